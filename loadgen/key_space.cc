@@ -25,10 +25,10 @@ std::string MakeNoise() {
 
 // Another part of the noise for each `sequence`.
 void Pad(std::string& value, std::size_t size, std::uint64_t sequence) {
-  static const std::string noise = MakeNoise();
+  static const std::string kNoise = MakeNoise();
   std::size_t from = Mix64(sequence) % kNoiseBytes;
   while (value.size() < size) {
-    value.append(noise, from, size - value.size());
+    value.append(kNoise, from, size - value.size());
     from = 0;
   }
 }

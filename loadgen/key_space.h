@@ -37,9 +37,9 @@ class KeySpace {
   double eta_ = 0;
 };
 
-// Unique values that name their key: KEY:RUN.SEQUENCE: and, up to the size asked for, text that does not
-// compress, so that a store's size on disk is not flattered. RUN tells one load generator's run from
-// another's.
+// Unique values that name their key: KEY:RUN.SEQUENCE: and, up to the size asked for, text that
+// does not compress, so that a store's size on disk is not flattered. RUN tells one load
+// generator's run from another's.
 class Values {
  public:
   Values(std::uint64_t run, std::size_t size) : run_(run), size_(size) {}

@@ -12,6 +12,7 @@
 #include <thread>
 #include <vector>
 
+#include "common/mvcc/testing/harness.h"
 #include "rocksdb/db.h"
 #include "rocksdb/env.h"
 
@@ -34,6 +35,25 @@ TEST(RocksDbEngine, WritesNoLogFileOfItsOwn) {
         << file.path();
   }
   std::filesystem::remove_all(path);
+}
+
+TEST(RocksDbEngine, CheckpointHoldsWhatWasApplied) {
+  testing::RocksDbPlace place;
+  testing::Harness h(std::make_unique<testing::RocksDbPlace>());
+  h.Put("a", "1");
+  h.Put("b", std::string(5000, 'x'));
+  const std::string path = place.NewPath();
+  ASSERT_TRUE(CheckpointRocksDb(*h.store().engine(), path).ok());
+  h.Put("c", "later");
+  auto copy = Store::Open(OpenRocksDb(path).value(), {});
+  ASSERT_TRUE(copy.ok());
+  EXPECT_EQ((*copy)->View(0).applied, Index(2));
+  EXPECT_EQ((*copy)->KeyCount(), 2U);
+  HistoryHash ours;
+  HistoryHash theirs;
+  EXPECT_EQ(h.store().HashKv({.revision = 3}, nullptr, ours), Error::kNone);
+  EXPECT_EQ((*copy)->HashKv({}, nullptr, theirs), Error::kNone);
+  EXPECT_EQ(ours.hash, theirs.hash);
 }
 
 TEST(RocksDbEngine, OpensWithAnotherCompressionThanItWasWrittenWith) {

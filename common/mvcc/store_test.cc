@@ -8,7 +8,6 @@
 #include <utility>
 #include <vector>
 
-#include "common/mvcc/rocksdb_engine.h"
 #include "common/mvcc/testing/harness.h"
 
 namespace coppice::mvcc {
@@ -468,25 +467,6 @@ TEST(Store, ForeignAndNewerFormatsAreRefused) {
       newer->Apply(std::vector<KvEngine::Write>{{KvEngine::Family::kMeta, "mvcc/format", "2"}})
           .ok());
   EXPECT_EQ(Store::Open(std::move(newer), {}).status().code(), StatusCode::kFailedPrecondition);
-}
-
-TEST(Store, CheckpointHoldsWhatWasApplied) {
-  testing::RocksDbPlace place;
-  Harness h(std::make_unique<testing::RocksDbPlace>());
-  h.Put("a", "1");
-  h.Put("b", std::string(5000, 'x'));
-  const std::string path = place.NewPath();
-  ASSERT_TRUE(CheckpointRocksDb(*h.store().engine(), path).ok());
-  h.Put("c", "later");
-  auto copy = Store::Open(OpenRocksDb(path).value(), {});
-  ASSERT_TRUE(copy.ok());
-  EXPECT_EQ((*copy)->View(0).applied, Index(2));
-  EXPECT_EQ((*copy)->KeyCount(), 2U);
-  HistoryHash ours;
-  HistoryHash theirs;
-  EXPECT_EQ(h.store().HashKv({.revision = 3}, nullptr, ours), Error::kNone);
-  EXPECT_EQ((*copy)->HashKv({}, nullptr, theirs), Error::kNone);
-  EXPECT_EQ(ours.hash, theirs.hash);
 }
 
 TEST(Store, RingForgetsTheOldestFirst) {
