@@ -100,6 +100,9 @@ StatusOr<ContextPtr> Context::MakeSide(bool server, const Pair* self_signed) {
   SSL_CTX_set_options(
       &context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION | SSL_OP_CIPHER_SERVER_PREFERENCE);
   SSL_CTX_set_mode(&context, SSL_MODE_RELEASE_BUFFERS);
+  // We show what the certificate's file has, as etcd does. OpenSSL would add the authorities that
+  // we trust, and verify that chain, in every handshake.
+  SSL_CTX_set_mode(&context, SSL_MODE_NO_AUTO_CHAIN);
   COPPICE_RETURN_IF_ERROR(Choose(context));
   if (self_signed != nullptr) {
     SSL_CTX_use_certificate(&context, self_signed->certificate.get());

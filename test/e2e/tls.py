@@ -99,14 +99,22 @@ def strangers_at_peer_ports():
                 learner.wait()
 
 
+def shown_by(node):
+    return subprocess.run(["openssl", "s_client", "-connect", node.client, "-showcerts"], input="",
+                          capture_output=True, text=True, timeout=10, check=False).stdout
+
+
+def shows_its_file(cluster):
+    """Without the authority's own certificate, which each client would have to read."""
+    assert shown_by(cluster.node("p1")).count("BEGIN CERTIFICATE") == 1
+
+
 def changes_certificates(cluster):
     """New files are shown to who connects next, without a restart."""
     authority, node = cluster.authority, cluster.node("v1")
-    shown = ["openssl", "s_client", "-connect", node.client, "-showcerts"]
 
     def subject():
-        return subprocess.run(shown, input="", capture_output=True, text=True, timeout=10,
-                              check=False).stdout.partition("subject=")[2].splitlines()[0]
+        return shown_by(node).partition("subject=")[2].splitlines()[0]
     assert "v1" in subject()
     for new, old in zip(authority.certify("renewed"), authority.certify("v1")):
         os.replace(new, old)
@@ -142,6 +150,7 @@ def main():
         results.case("every tier serves who has a certificate", serves, cluster)
         results.case("nobody else is served", refuses, cluster)
         results.case("plain text and TLS are told apart", plain_text, cluster)
+        results.case("a server shows what its certificate's file has", shows_its_file, cluster)
         results.case("certificates change without a restart", changes_certificates, cluster)
     results.case("peer ports are closed to strangers", strangers_at_peer_ports)
     results.case("certificates made at the start", made_at_the_start)
