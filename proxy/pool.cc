@@ -46,8 +46,7 @@ void Pool::Start() {
   router_.BeginTurn(loop_.Refresh());
   last_up_ = loop_.now();
   Reconcile();
-  tick_at_ = loop_.now() + kTick;
-  timer_ = loop_.RunAt(tick_at_, [this] { Tick(); });
+  TickAt(loop_.now() + kTick);
 }
 
 Pool::Entry* Pool::Find(const links::Backend& backend) {
@@ -330,6 +329,7 @@ void Pool::OnFrame(links::Backend& backend, const io::Frame& frame) {
       registry_.Heard(loop_.now(), entry.connection, state.registry_version);
       term_ = std::max(term_, state.term);
       UpdateFreshness(entry);
+      if (state.leader == entry.node) HeardLeader(state.term);
       return owner_.OnChange();
     }
     case io::FrameType::kRegistry: {
@@ -439,6 +439,15 @@ void Pool::GiveUpHung() {
   }
 }
 
+// The tick that ends the writes at a deposed leader comes at once when a new one speaks.
+void Pool::HeardLeader(Term term) {
+  if (term <= leader_term_) return;
+  const bool first = std::exchange(leader_term_, term) == Term(0);
+  if (first || tick_at_ <= loop_.now()) return;
+  loop_.Cancel(timer_);
+  TickAt(loop_.now());
+}
+
 // A leader that hangs answers no write, and another one leads by now. What it was sent ends here:
 // its outcome is unknown. One that only lost the leadership speaks, and answers by itself.
 void Pool::GiveUpDeposed() {
@@ -457,10 +466,14 @@ void Pool::GiveUpDeposed() {
   }
 }
 
+void Pool::TickAt(Time at) {
+  tick_at_ = at;
+  timer_ = loop_.RunAt(at, [this] { Tick(); });
+}
+
 void Pool::Tick() {
   const Micros lateness = loop_.now() - tick_at_;
-  tick_at_ = loop_.now() + kTick;
-  timer_ = loop_.RunAt(tick_at_, [this] { Tick(); });
+  TickAt(loop_.now() + kTick);
   retired_.clear();
   router_.BeginTurn(loop_.now());
   for (auto& [address, entry] : entries_) {

@@ -136,6 +136,7 @@ class Pool final : public links::Backend::Observer {
   void OnAnswered(links::Backend& /*backend*/, Micros /*latency*/) override { owner_.OnRoom(); }
   void OnFrame(links::Backend& backend, const io::Frame& frame) override;
 
+  void TickAt(Time at);
   void Tick();
   // Dials what is wanted and not there; lets go of what is not wanted and down, or not used.
   void Reconcile();
@@ -154,6 +155,7 @@ class Pool final : public links::Backend::Observer {
   void UpdateFreshness(Entry& entry);
   void RemindOfStale();
   void GiveUpHung();
+  void HeardLeader(Term term);
   void GiveUpDeposed();
   void TurnAway(const Address& address, links::Backend& backend);
   void JoinCluster(std::uint64_t cluster_id);
@@ -189,6 +191,7 @@ class Pool final : public links::Backend::Observer {
   Time last_up_ = 0;                         // when a node of its own was last ready
   bool said_replaced_ = false;
   Term term_;
+  Term leader_term_;  // the highest in which a voter has said that it leads
   io::Loop::TimerId timer_ = 0;
   Time tick_at_ = 0;
   bool reconcile_ = false;
