@@ -18,10 +18,13 @@ std::size_t CommonPrefix(std::string_view a, std::string_view b) {
 
 std::uint64_t Head(std::string_view key, std::size_t prefix_size) {
   if (key.size() <= prefix_size) return 0;
-  key.remove_prefix(prefix_size);
-  if (key.size() >= sizeof(std::uint64_t)) return GetBe64(key.data());
+  constexpr std::size_t kBytes = sizeof(std::uint64_t);
+  const std::size_t rest = key.size() - prefix_size;
+  if (rest >= kBytes) return GetBe64(key.data() + prefix_size);
+  // One load of the key's end is much quicker than a copy of some bytes.
+  if (key.size() >= kBytes) return GetBe64(key.data() + key.size() - kBytes) << 8 * (kBytes - rest);
   std::uint64_t head = 0;
-  std::memcpy(&head, key.data(), key.size());
+  std::memcpy(&head, key.data() + prefix_size, rest);
   return __builtin_bswap64(head);
 }
 

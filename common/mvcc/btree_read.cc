@@ -35,6 +35,7 @@ void PrefetchLines(const void* begin, std::size_t bytes) {
 }
 
 // Walks one group level by level; all its leaves are at the same depth.
+template <bool kForPut>
 void WarmGroup(const Inner& root, std::span<const std::string_view> keys) {
   std::array<const Node*, kWarmGroup> nodes;
   nodes.fill(&root);
@@ -52,18 +53,30 @@ void WarmGroup(const Inner& root, std::span<const std::string_view> keys) {
     if (pos == leaf->count) continue;
     slots[i] = &leaf->slots[pos];
     __builtin_prefetch(slots[i]);
+    if (kForPut) __builtin_prefetch(&leaf->bytes[pos]);
   }
   for (std::size_t i = 0; i < keys.size(); ++i) {
-    if (slots[i] != nullptr) PrefetchLines(slots[i]->record, kWarmRecordBytes);
+    if (slots[i] == nullptr) continue;
+    PrefetchLines(slots[i]->record, kForPut ? 2 * kLine : kWarmRecordBytes);
+    if (kForPut && slots[i]->older != nullptr) PrefetchLines(slots[i]->older, 4 * kLine);
+  }
+}
+
+template <bool kForPut>
+void WarmGroups(const Inner& root, std::span<const std::string_view> keys) {
+  for (; keys.size() > 1; keys = keys.subspan(std::min(keys.size(), kWarmGroup))) {
+    WarmGroup<kForPut>(root, keys.first(std::min(keys.size(), kWarmGroup)));
   }
 }
 
 }  // namespace
 
 void Warm(const Inner& root, std::span<const std::string_view> keys) {
-  for (; keys.size() > 1; keys = keys.subspan(std::min(keys.size(), kWarmGroup))) {
-    WarmGroup(root, keys.first(std::min(keys.size(), kWarmGroup)));
-  }
+  WarmGroups<false>(root, keys);
+}
+
+void WarmForPut(const Inner& root, std::span<const std::string_view> keys) {
+  WarmGroups<true>(root, keys);
 }
 
 Rank RankBefore(const Inner& root, std::string_view key) {

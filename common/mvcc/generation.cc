@@ -1,6 +1,7 @@
 #include "common/mvcc/generation.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "common/mvcc/meta.h"
@@ -11,6 +12,7 @@ namespace {
 
 using Family = KvEngine::Family;
 
+constexpr std::size_t kLoadGroup = 32;
 constexpr std::size_t kLoadBatch = 4096;
 constexpr std::size_t kLoadBytes = 16U << 20;  // of one
 // What a row costs in the engine's memory besides its key and value.
@@ -93,13 +95,27 @@ void AttachKeys(GenerationImpl& generation) {
   }
 }
 
+// Rows come in the order of their revisions, so their keys are all over the index. The walks to a
+// group of them wait for memory together.
+void PutGroup(std::vector<RecordPtr>& group, Tree& tree) {
+  std::array<std::string_view, kLoadGroup> keys;
+  for (std::size_t i = 0; i < group.size(); ++i) keys[i] = group[i]->key();
+  const std::span<const std::string_view> wanted(keys.data(), group.size());
+  // Keys that ascend are mostly neighbors.
+  if (!std::is_sorted(wanted.begin(), wanted.end())) WarmForPut(*tree.root(), wanted);
+  for (RecordPtr& record : group) tree.Put(std::move(record));
+  group.clear();
+  tree.Settle();  // what was replaced is still in the cache, and its memory serves the next group
+}
+
 // Makes the index.
 Status LoadRows(GenerationImpl& generation, const ValueBudget& values) {
   Tree& tree = generation.tree;
   Status damage = OkStatus();
-  std::size_t rows = 0;  // since the last Settle, and their bytes
+  std::size_t rows = 0;  // since values last left the memory, and their bytes
   std::size_t bytes = 0;
   bool any_leases = false;
+  std::vector<RecordPtr> group;
   const auto visit = [&](std::string_view key, std::string_view value) {
     RowId id;
     RecordPtr record;
@@ -109,15 +125,17 @@ Status LoadRows(GenerationImpl& generation, const ValueBudget& values) {
       return false;
     }
     any_leases = any_leases || record->lease() != 0;
-    tree.Put(std::move(record));
+    group.push_back(std::move(record));
+    if (group.size() == kLoadGroup) PutGroup(group, tree);
     bytes += value.size();
     if (++rows < kLoadBatch && bytes < kLoadBytes) return true;
     rows = bytes = 0;
-    tree.Settle();
+    PutGroup(group, tree);
     if (generation.hand.Advance(tree, values, SIZE_MAX)) tree.Settle();
     return true;
   };
   COPPICE_RETURN_IF_ERROR(generation.engine->Scan(Family::kRev, "", "", visit));
+  PutGroup(group, tree);
   if (any_leases) AttachKeys(generation);
   Garbage garbage;
   tree.Commit(garbage);
