@@ -43,6 +43,7 @@ class PartSource {
   // where it arrives. Not after kEnd or kLost.
   virtual Next Take(std::string& out) = 0;
   // Before the first Take. `ready` is never called from within Take, and may destroy the source.
+  // A source that works ahead may call it though no Take has said kWait.
   virtual void SetReady(std::function<void()> ready) = 0;
   virtual Served served() const = 0;  // after kEnd
   virtual Status status() const = 0;  // after kLost

@@ -49,46 +49,46 @@ void BoltWriter::PutMeta(std::uint64_t number, const Size& size) {
 }
 
 void BoltWriter::BeginBucket(std::string_view name) {
+  COPPICE_CHECK(root_.items.empty() || bucket_ < name, "buckets are in order");
   bucket_ = name;
   levels_.assign(1, {});
 }
 
 void BoltWriter::Put(std::string_view key, std::string_view value) {
-  Item item;
-  item.key = key;
-  item.value_size = value.size();
-  if (out_ != nullptr) item.value = value;
-  Add(0, std::move(item));
+  MakeRoom(0, key.size() + value.size());
+  Add(levels_[0], key, value);
 }
 
-void BoltWriter::Add(std::size_t level, Item item) {
-  const std::size_t bytes = kElementBytes + item.key.size() + item.value_size;
+void BoltWriter::MakeRoom(std::size_t level, std::size_t item_bytes) {
   const Page& page = levels_[level];
   // Two on each branch at least, however long their keys: so a tree ends.
   const std::size_t items_min = level == 0 ? 1 : 2;
-  if (page.items.size() >= items_min && kPageHeaderBytes + page.bytes + bytes > kPageBytes) {
-    Flush(level);
-  }
-  levels_[level].bytes += bytes;
-  levels_[level].items.push_back(std::move(item));
+  const bool fits = kPageHeaderBytes + page.bytes + kElementBytes + item_bytes <= kPageBytes;
+  if (!fits && page.items.size() >= items_min) Flush(level);
+}
+
+void BoltWriter::Add(Page& page, std::string_view key, std::string_view value,
+                     std::uint64_t child) const {
+  page.items.push_back({key.size(), value.size(), child});
+  page.bytes += kElementBytes + key.size() + value.size();
+  page.data.append(key);
+  if (out_ != nullptr) page.data.append(value);
 }
 
 // The page is complete: the level above points to it.
 void BoltWriter::Flush(std::size_t level) {
   if (level + 1 == levels_.size()) levels_.emplace_back();
-  Item item;
-  item.key = levels_[level].items.front().key;
-  item.child = Write(level == 0 ? Kind::kLeaf : Kind::kBranch, levels_[level]);
-  Add(level + 1, std::move(item));
+  const std::string first = levels_[level].data.substr(0, levels_[level].items.front().key_size);
+  const std::uint64_t child = Write(level == 0 ? Kind::kLeaf : Kind::kBranch, levels_[level]);
+  MakeRoom(level + 1, first.size());
+  Add(levels_[level + 1], first, {}, child);
 }
 
 void BoltWriter::EndBucket() {
   std::size_t top = 0;
   for (; top + 1 < levels_.size(); ++top) Flush(top);  // which may add a level
   Page& last = levels_[top];
-  Item bucket;
-  bucket.key = bucket_;
-  std::string& value = bucket.value;
+  std::string value;
   if (top > 0 && last.items.size() == 1) {
     PutLe(value, last.items.front().child);
     PutLe<std::uint64_t>(value, 0);
@@ -102,10 +102,7 @@ void BoltWriter::EndBucket() {
     PutLe(value, Write(top == 0 ? Kind::kLeaf : Kind::kBranch, last));
     PutLe<std::uint64_t>(value, 0);
   }
-  bucket.value_size = value.size();
-  root_.bytes += kElementBytes + bucket.key.size() + bucket.value_size;
-  COPPICE_CHECK(root_.items.empty() || root_.items.back().key < bucket.key, "buckets are in order");
-  root_.items.push_back(std::move(bucket));
+  Add(root_, bucket_, value);
 }
 
 BoltWriter::Size BoltWriter::Finish() {
@@ -124,7 +121,9 @@ std::uint64_t BoltWriter::Write(Kind kind, Page& page) {
     Encode(kind, number, page, static_cast<std::uint32_t>(pages - 1), *out_);
     out_->resize(begin + pages * kPageBytes);
   }
-  page = {};
+  page.items.clear();
+  page.data.clear();
+  page.bytes = 0;
   return number;
 }
 
@@ -137,15 +136,15 @@ void BoltWriter::Encode(Kind kind, std::uint64_t number, const Page& page, std::
   for (const Item& item : page.items) {
     if (!branch) PutLe<std::uint32_t>(out, kind == Kind::kRoot ? kBucketItem : 0);
     PutLe(out, static_cast<std::uint32_t>(distance));
-    PutLe(out, static_cast<std::uint32_t>(item.key.size()));
+    PutLe(out, static_cast<std::uint32_t>(item.key_size));
     if (branch) {
       PutLe(out, item.child);
     } else {
       PutLe(out, static_cast<std::uint32_t>(item.value_size));
     }
-    distance += item.key.size() + item.value_size - kElementBytes;
+    distance += item.key_size + item.value_size - kElementBytes;
   }
-  for (const Item& item : page.items) out.append(item.key).append(item.value);
+  out.append(page.data);
 }
 
 }  // namespace coppice::backup

@@ -37,20 +37,21 @@ class BoltWriter {
 
  private:
   struct Item {
-    std::string key;
-    std::string value;           // of a leaf; empty while counting
+    std::size_t key_size = 0;
     std::size_t value_size = 0;  // of a leaf
     std::uint64_t child = 0;     // of a branch
   };
   // One that is being filled.
   struct Page {
     std::vector<Item> items;
-    std::size_t bytes = 0;  // of them
+    std::string data;       // their keys and values in turn; while counting, the keys alone
+    std::size_t bytes = 0;  // that they take of the page
   };
   enum class Kind : std::uint8_t { kBranch, kLeaf, kRoot };  // the root is a leaf of buckets
 
   void PutMeta(std::uint64_t number, const Size& size);
-  void Add(std::size_t level, Item item);
+  void MakeRoom(std::size_t level, std::size_t item_bytes);
+  void Add(Page& page, std::string_view key, std::string_view value, std::uint64_t child = 0) const;
   void Flush(std::size_t level);
   std::uint64_t Write(Kind kind, Page& page);
   static void Encode(Kind kind, std::uint64_t number, const Page& page, std::uint32_t more_pages,

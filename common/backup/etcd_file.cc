@@ -46,6 +46,7 @@ class EtcdFile::Pass {
   Status Step(std::size_t bytes) {
     int left = kRowsPerLook;
     bool more = false;
+    std::string buffer;
     Status damage = OkStatus();
     const auto add = [&](std::string_view key, std::string_view value) {
       more = left-- == 0 || (out_ != nullptr && out_->size() >= bytes);
@@ -61,7 +62,7 @@ class EtcdFile::Pass {
         return false;
       }
       last_ = id.main;
-      bolt_.Put(mvcc::EtcdKey(id, record->tombstone()), mvcc::EtcdValue(*record));
+      bolt_.Put(mvcc::EtcdKey(id, record->tombstone()), mvcc::EtcdValue(*record, buffer));
       return true;
     };
     COPPICE_RETURN_IF_ERROR(rows_.Scan(Family::kRev, from_, "", add));

@@ -13,16 +13,17 @@ std::string EtcdKey(RowId id, bool tombstone) {
   return key;
 }
 
-std::string EtcdValue(const Record& record) {
-  std::string value;
-  PutBytesField(value, 1, record.key());
-  if (record.tombstone()) return value;
-  PutIntField(value, 2, static_cast<std::uint64_t>(record.create_revision()));
-  PutIntField(value, 3, static_cast<std::uint64_t>(record.mod_revision()));
-  PutIntField(value, 4, static_cast<std::uint64_t>(record.version()));
-  PutBytesField(value, 5, record.value());
-  PutIntField(value, 6, static_cast<std::uint64_t>(record.lease()));
-  return value;
+std::string_view EtcdValue(const Record& record, std::string& buffer) {
+  if (!record.tombstone() && record.lease() == 0) return record.encoded();
+  buffer.clear();
+  PutBytesField(buffer, 1, record.key());
+  if (record.tombstone()) return buffer;
+  PutIntField(buffer, 2, static_cast<std::uint64_t>(record.create_revision()));
+  PutIntField(buffer, 3, static_cast<std::uint64_t>(record.mod_revision()));
+  PutIntField(buffer, 4, static_cast<std::uint64_t>(record.version()));
+  PutBytesField(buffer, 5, record.value());
+  PutIntField(buffer, 6, static_cast<std::uint64_t>(record.lease()));
+  return buffer;
 }
 
 }  // namespace coppice::mvcc

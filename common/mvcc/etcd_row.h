@@ -1,6 +1,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 
 #include "common/mvcc/record.h"
 
@@ -11,7 +12,8 @@ namespace coppice::mvcc {
 
 // The revision, the version's place in its transaction, and whether it is a deletion.
 std::string EtcdKey(RowId id, bool tombstone);
-// An encoded mvccpb.KeyValue with its fields in the order of their numbers.
-std::string EtcdValue(const Record& record);
+// An encoded mvccpb.KeyValue with its fields in the order of their numbers. The bytes are the
+// record's own where they are the same, else they are made in `buffer`.
+std::string_view EtcdValue(const Record& record, std::string& buffer);
 
 }  // namespace coppice::mvcc

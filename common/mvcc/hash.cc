@@ -87,7 +87,8 @@ class StoreImpl::Hashing {
     }
     if (!counts && !is_left) return;
     const std::string key = EtcdKey(record.id(), record.tombstone());
-    const std::string value = EtcdValue(record);
+    std::string buffer;
+    const std::string_view value = EtcdValue(record, buffer);
     if (counts) shown_ = HashRow(shown_, key, value);
     if (is_left) left_ = HashRow(*left_, key, value);
   }

@@ -80,14 +80,15 @@ class BackupService::Parts final : public api::PartSource {
     if (backup_ == nullptr) return Next::kLost;
     if (give_up_ != 0) loop_.Cancel(std::exchange(give_up_, 0));
     if (!std::exchange(made_, false)) {
-      making_ = true;
-      side_.Add(std::make_unique<Making>(backup_, piece_), client_, kSteps);
+      Make();
       return Next::kWait;
     }
     out += piece_->bytes;
     piece_->bytes.clear();
     if (!piece_->more.ok()) return Next::kLost;
-    return *piece_->more ? Next::kMore : Next::kEnd;
+    if (!*piece_->more) return Next::kEnd;
+    Make();  // while this piece is sent
+    return Next::kMore;
   }
   void SetReady(std::function<void()> ready) override { ready_ = std::move(ready); }
   api::Served served() const override { return served_; }
@@ -102,6 +103,10 @@ class BackupService::Parts final : public api::PartSource {
   }
 
  private:
+  void Make() {
+    making_ = true;
+    side_.Add(std::make_unique<Making>(backup_, piece_), client_, kSteps);
+  }
   void AwaitClient() {
     give_up_ = loop_.RunAt(loop_.now() + kUnreadMax, [this] {
       give_up_ = 0;

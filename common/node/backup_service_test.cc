@@ -78,5 +78,14 @@ TEST_F(BackupServiceTest, GivesUpWhatNobodyReads) {
   EXPECT_NE(fourth.source, nullptr) << fourth.status;
 }
 
+TEST_F(BackupServiceTest, GivesUpWhatIsReadOnlyInPart) {
+  Client client;
+  Ask(client);
+  while (client.source->Take(client.body) == Next::kWait) host.Work();
+  while (host.Work()) Pass(0);
+  Pass(61 * kSecond);
+  EXPECT_TRUE(service.idle());
+}
+
 }  // namespace
 }  // namespace coppice::node
