@@ -15,10 +15,11 @@ constexpr Micros kLookAgain = 10 * kMillisecond;
 }  // namespace
 
 CatchUp::CatchUp(io::Turns& turns, process::Host& host, io::Transport& transport,
-                 mvcc::Store& store, const process::Storage& storage, process::StorePlace place)
+                 mvcc::Store& store, Options options)
     : store_(store),
-      storage_(storage),
-      place_(std::move(place)),
+      storage_(std::move(options.storage)),
+      place_(std::move(options.place)),
+      bytes_per_s_(options.bytes_per_s),
       cleaner_(host.MakeWorker(turns.loop(), "cleaner", process::Host::Urgency::kOneWaits)),
       fetcher_(
           turns, host, transport, store,
@@ -37,7 +38,7 @@ void CatchUp::Want(Time now, const std::vector<api::Url>& sources, Index at_leas
   }
   COPPICE_LOG(kInfo,
               "the log that this node needs next is gone: fetching the state of another node");
-  fetcher_.Begin(sources, at_least);
+  fetcher_.Begin(sources, at_least, bytes_per_s_);
 }
 
 void CatchUp::Step(Time now) {

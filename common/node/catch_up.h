@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <memory>
 #include <vector>
 
@@ -18,10 +19,15 @@ namespace coppice::node {
 // Thread: the core loop's.
 class CatchUp {
  public:
-  // `turns` are those of whoever steps it. `place` is where `store` is. The storage and the store
-  // outlive it.
+  struct Options {
+    process::Storage storage;
+    process::StorePlace place;      // where the store is
+    std::uint64_t bytes_per_s = 0;  // at which a state is fetched at most; not 0
+  };
+
+  // `turns` are those of whoever steps it. The storage's disk and the store outlive it.
   CatchUp(io::Turns& turns, process::Host& host, io::Transport& transport, mvcc::Store& store,
-          const process::Storage& storage, process::StorePlace place);
+          Options options);
 
   // A state as of `at_least` or later is wanted, from the first of `sources` that has it. Nothing
   // happens while one is fetched already, or waits to be taken. To be said again until then.
@@ -49,6 +55,7 @@ class CatchUp {
   mvcc::Store& store_;
   const process::Storage storage_;
   process::StorePlace place_;
+  const std::uint64_t bytes_per_s_;
   std::unique_ptr<process::Host::Worker> cleaner_;  // closes and removes what is old
   StateFetcher fetcher_;
   std::optional<StateFetcher::Fetched> fetched_;

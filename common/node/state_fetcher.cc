@@ -10,6 +10,7 @@ namespace {
 
 constexpr Micros kPatience = 10 * kSecond;  // without an answer
 constexpr int kWritingMax = 2;              // parts in memory: one is written, one waits
+constexpr Micros kPauseMax = 2 * kSecond;   // a source forgets a node that is silent for 5 s
 constexpr int kStallsMax = 1000;
 
 }  // namespace
@@ -25,8 +26,9 @@ StateFetcher::StateFetcher(io::Turns& turns, process::Host& host, io::Transport&
 
 StateFetcher::~StateFetcher() = default;
 
-void StateFetcher::Begin(std::vector<api::Url> sources, Index at_least) {
+void StateFetcher::Begin(std::vector<api::Url> sources, Index at_least, std::uint64_t bytes_per_s) {
   busy_ = true;
+  bytes_per_s_ = bytes_per_s;
   sources_ = std::move(sources);
   at_least_ = at_least;
   refusal_ = MakeStatus(StatusCode::kUnavailable, "no other node is known");
@@ -48,6 +50,8 @@ void StateFetcher::Step(Time now) {
     return Connect(now);
   }
   if (part_) TakePart(now, *std::exchange(part_, std::nullopt));
+  if (paused_until_ && now < *paused_until_) return;
+  paused_until_.reset();
   if (!refusal_ && backend_ && backend_->up() && !asked_ && !head_.last && writing_ < kWritingMax) {
     Ask(now);
   }
@@ -77,6 +81,7 @@ void StateFetcher::Abandon() {
   bytes_ = 0;
   backend_.reset();
   part_.reset();
+  paused_until_.reset();
   writing_ = 0;
   if (target_ == nullptr) return;
   worker_->Run(
@@ -89,6 +94,7 @@ void StateFetcher::Abandon() {
 
 void StateFetcher::Ask(Time now) {
   asked_ = true;
+  asked_at_ = now;
   api::Request request;
   request.method = api::Method::kState;
   request.consistency.mode = ReadMode::kSerializable;
@@ -158,8 +164,15 @@ void StateFetcher::TakePart(Time now, StatePart part) {
   head_ = {part.snapshot, part.applied, part.term, part.last, {}};
   if (COPPICE_MUTANT(kLoseStateRow) && !part.rows.empty()) part.rows.pop_back();
   if (part.last) give_up_at_ = kNever;  // the rest is this node's own work
+  const std::size_t before = bytes_;
   for (const mvcc::KvEngine::Write& row : part.rows) bytes_ += row.key.size() + row.value.size();
+  Pace(bytes_ - before);
   Write(std::move(part));
+}
+
+void StateFetcher::Pace(std::size_t part_bytes) {
+  const auto takes = static_cast<Micros>(part_bytes * kSecond / bytes_per_s_);
+  paused_until_ = asked_at_ + std::min(takes, kPauseMax);
 }
 
 void StateFetcher::Write(StatePart part) {

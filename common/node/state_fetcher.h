@@ -1,6 +1,8 @@
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -20,8 +22,9 @@ namespace coppice::node {
 
 // StateFetcher copies the whole state of another node (StateSender) into an engine of its own, and
 // makes a generation of it that the store can install. It asks for one part after the other, so
-// that neither node has much in memory; a lost connection goes on where it was. Writes beside the
-// loop. Thread: the core loop's.
+// that neither node has much in memory, and no faster than a given rate, so that the source has
+// time for its clients. A lost connection goes on where it was. Writes beside the loop.
+// Thread: the core loop's.
 class StateFetcher final : private links::Backend::Observer,
                            private api::Node,
                            private api::OwnAnswers {
@@ -48,13 +51,15 @@ class StateFetcher final : private links::Backend::Observer,
   ~StateFetcher() override;
 
   // From the first of `sources` that can give a state as of `at_least` or later. Not while busy().
-  void Begin(std::vector<api::Url> sources, Index at_least);
+  void Begin(std::vector<api::Url> sources, Index at_least, std::uint64_t bytes_per_s);
   bool busy() const { return busy_; }
   // The host that it fetches from; empty: none.
   std::string source() const { return backend_ ? backend_->host() : std::string(); }
   const Counts& counts() const { return counts_; }
   void Step(Time now);
-  Time NextDeadline() const { return busy_ ? give_up_at_ : kNever; }
+  Time NextDeadline() const {
+    return busy_ ? std::min(give_up_at_, paused_until_.value_or(kNever)) : kNever;
+  }
   // How it ended, once it has.
   std::optional<StatusOr<Fetched>> Take() { return std::exchange(result_, std::nullopt); }
 
@@ -78,6 +83,7 @@ class StateFetcher final : private links::Backend::Observer,
   void Abandon();
   void Ask(Time now);
   void TakePart(Time now, StatePart part);
+  void Pace(std::size_t part_bytes);
   void Write(StatePart part);
   static Status WriteRows(mvcc::KvEngine& engine, const std::vector<mvcc::KvEngine::Write>& rows);
   void Written();
@@ -91,6 +97,9 @@ class StateFetcher final : private links::Backend::Observer,
   bool busy_ = false;
   std::vector<api::Url> sources_;  // the next one first
   Index at_least_;
+  std::uint64_t bytes_per_s_ = 0;
+  Time asked_at_ = 0;
+  std::optional<Time> paused_until_;  // the next question waits, to keep to the rate
   std::optional<links::Backend> backend_;
   bool asked_ = false;             // an answer is on its way
   bool resumes_ = false;           // it is the first one over a connection that was lost before

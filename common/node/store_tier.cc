@@ -56,8 +56,8 @@ StoreTier::StoreTier(process::Runtime& runtime, std::unique_ptr<mvcc::Store> sto
       peer_listener_(runtime.host().MakeListener(
           runtime.core(), process::PeerTransport(options_.flags, options_.hello),
           [this](const io::Hello& hello) { return ChooseLoop(hello); })),
-      catch_up_(core_.turns(), runtime.host(), *core_transport_, *store_, options_.storage,
-                options_.place) {
+      catch_up_(core_.turns(), runtime.host(), *core_transport_, *store_,
+                {options_.storage, options_.place, options_.flags.snapshot_rate}) {
   core_.SetCatchUp(catch_up_);
   const IoSettings settings = Settings();
   for (int i = 0; i < runtime_.io_count(); ++i) {

@@ -114,6 +114,9 @@ void AddStoreFlags(CommandLine& line, CommonFlags& flags) {
       "How much of the newest values is kept in memory, the rest is read from the disk; by "
       "default two fifths of the memory that the machine, or the cgroup, has",
       [&flags](const std::string& text) { return ParseValueCache(text, flags.value_cache); });
+  line.NumberIn("--snapshot-rate-bytes", flags.snapshot_rate, std::uint64_t{1} << 20,
+                std::uint64_t{1} << 40,
+                "Most bytes a second at which this node fetches the state of another one");
 }
 
 Status OpenTls(CommonFlags& flags, const std::vector<api::Url>& peers) {

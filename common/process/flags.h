@@ -28,6 +28,7 @@ struct CommonFlags {
   std::uint64_t value_cache = 0;  // bytes; 0: by the memory this process may use (AddStoreFlags)
   Micros shutdown_delay = 0;      // from the signal to the end of listening; not ready meanwhile
   std::string peer_secret;        // the contents of --peer-secret-file, without the last newline
+  std::uint64_t snapshot_rate = 128U << 20;  // bytes/s of another node's state (AddStoreFlags)
   TlsFlags tls;
   std::vector<std::string> warnings;  // to be logged
   LogLevel log_level = LogLevel::kInfo;

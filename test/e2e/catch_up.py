@@ -14,7 +14,8 @@ import join
 
 # The log keeps 256 MiB, in files of 64 MiB. It is written until the first ones are gone.
 VALUE_BYTES, KEYS = 64 << 10, 200
-TAKEN = re.compile(r"took another node's state as of entry \d+")
+TAKEN = re.compile(r"took another node's state as of entry \d+, (\d+) bytes")
+RATE = 64 << 20  # of learners, bytes a second
 
 
 def oldest_file(cluster, name):
@@ -76,8 +77,10 @@ def joins(cluster):
     began = time.monotonic()
     name = join.local(cluster, "add-learner")
     cluster.config["names"].append(name)
-    print(f"     ready after {time.monotonic() - began:.1f} s", flush=True)
-    assert took_state(cluster, name)
+    took_s = time.monotonic() - began
+    size = int(took_state(cluster, name).group(1))
+    print(f"     ready after {took_s:.1f} s, with {size >> 20} MiB", flush=True)
+    assert took_s > size / RATE - 0.1, "faster than --snapshot-rate-bytes"
     harness.eventually(lambda: len(hashes(cluster, ["v1", name])) == 1)
 
 
@@ -85,12 +88,13 @@ def main():
     results = harness.Results()
     flags = ["--snapshot-count=100", "--auto-compaction-mode=revision", "--auto-compaction-retention=100"]
     # Learners keep a part of the values in memory: of a state that they take over, too.
-    with harness.coppice(3, 1, 0, {"voter": flags, "learner": ["--value-cache-bytes=1000000"]}) as cluster:
+    learner = ["--value-cache-bytes=1000000", f"--snapshot-rate-bytes={RATE}"]
+    with harness.coppice(3, 1, 0, {"voter": flags, "learner": learner}) as cluster:
         cluster.stop(["v3", "l1"])
         results.case("the log loses its oldest part", write_until_cut, cluster, ["v1", "v2"])
         results.case("a voter and a learner that were away take over a state", come_back, cluster, ["v3", "l1"])
         results.case("they start again", starts_again, cluster)
-        results.case("so does a new learner", joins, cluster)
+        results.case("so does a new learner, no faster than it is told to", joins, cluster)
     return results.close()
 
 
