@@ -129,6 +129,7 @@ Status FirstStart::Join() {
   COPPICE_RETURN_IF_ERROR(process::CreateDataDirectory(disk_, folder_));
   COPPICE_ASSIGN_OR_RETURN(lock_, disk_.Lock(folder_ + "/lock"));
   COPPICE_ASSIGN_OR_RETURN(std::optional<Joined> known, LoadJoined(disk_, folder_));
+  asked_before_ = known.has_value();
   if (!known) {
     known.emplace().directory = host_.RandomId();
     COPPICE_RETURN_IF_ERROR(SaveJoined(disk_, folder_, *known));
@@ -165,7 +166,9 @@ void FirstStart::Finish(const Status& status) {
   // Only where the others have refused it: else they may know this directory already.
   const bool refused =
       status.code() == StatusCode::kFailedPrecondition || status.code() == StatusCode::kNotFound;
-  if (refused) RemoveWhatItMade();
+  // A request that is still on its way may bind this directory to a member that is added later.
+  const bool in_doubt = joining_ != nullptr && (asked_before_ || joining_->in_doubt());
+  if (refused && !in_doubt) RemoveWhatItMade();
   done_(status);
 }
 

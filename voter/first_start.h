@@ -53,6 +53,7 @@ class FirstStart {
   std::unique_ptr<io::Transport> transport_;
   std::unique_ptr<Admission> admission_;
   std::unique_ptr<Joining> joining_;
+  bool asked_before_ = false;  // an earlier start may have asked to join with this directory
   std::unique_ptr<io::Listener> listener_;
   Admission::Done done_;
 };

@@ -30,6 +30,8 @@ class Joining {
   ~Joining();
   // `done` runs once, from within a turn. An error: the cluster does not take this voter.
   void Start(Done done);
+  // Whether a request has ended without a yes or a no. The cluster may still act on such a one.
+  bool in_doubt() const { return asked_ > 0; }
 
  private:
   void Ask();
