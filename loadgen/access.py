@@ -51,17 +51,20 @@ def handshakes(system, seconds):
     target = system.target().split(",")[0].removeprefix("https://")
     command = ["openssl", "s_time", "-connect", target, "-new", "-time", str(int(seconds + 1)),
                "-cert", certificate, "-key", key]
-    running = [subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
+    # OpenSSL's own defaults, whatever this machine prefers: X25519, which etcd's clients offer too.
+    env = dict(os.environ, OPENSSL_CONF=os.devnull)
+    began = time.monotonic()
+    running = [subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True, env=env)
                for _ in range(2)]
     said = [process.communicate(timeout=60)[0] for process in running]
-    return sum(float(count) / float(real) for text in said
-               for count, real in re.findall(r"(\d+) connections in (\d+) real seconds", text))
+    made = sum(int(count) for text in said for count in re.findall(r"(\d+) connections in \d+ real", text))
+    return made / (time.monotonic() - began)  # s_time counts whole seconds
 
 
-def idle_cpu(system, seconds):
+def idle_cpu(system, seconds, leases=IDLE_LEASES):
     """Cores that the voters need for leases which are renewed now and then."""
-    result = run_load("keepalive", system, "--keys", IDLE_LEASES, "--rate",
-                      IDLE_LEASES // RENEWED_EVERY_S, seconds=max(seconds, 5))
+    result = run_load("keepalive", system, "--keys", leases, "--rate",
+                      leases // RENEWED_EVERY_S, seconds=max(seconds, 5))
     return bench_env.cores_of(result, "voter") + bench_env.cores_of(result, "etcd")
 
 
@@ -123,11 +126,12 @@ learners and a proxy, and etcd {found["etcd"]} with {VOTERS} voters. 256 request
 |---|---|---|---|---|---|
 {rows}
 
-There are 10,000 idle leases and not 100,000: those would need 20,000 renewals a second, of which etcd answers less than
-half here (third row). Its leases would end, and there would be nothing to compare.
+There are 10,000 idle leases and not 100,000: those would need 20,000 renewals a second, more than etcd answers
+here (third row). Its leases would end, and there would be nothing to compare. Coppice's voters alone need
+{found["many_leases_cores"]:.2f} cores for 100,000.
 
-Two thirds of a handshake's time is the client's own. The servers' part takes OpenSSL 3.0, which Debian 12 has,
-2.6 ms, and Go less. JSON is translated by protobuf's own mapping, which looks up every type anew for each message.
+Handshakes exchange keys by X25519, and much of their time is the client's own. With P-384, which some machines' OpenSSL is
+set to prefer, Coppice makes 0.6 times as many as etcd: Debian 12's OpenSSL 3.0 has no fast code for that curve.
 
 [run.json](run.json) has every round.
 """
@@ -142,9 +146,11 @@ def main():
     args = parser.parse_args()
     plain, version = measure(PLAIN, False, args.rounds, args.seconds)
     encrypted, _ = measure(ENCRYPTED, True, args.rounds, args.seconds)
+    with Coppice(VOTERS, 2, 1) as ours:
+        many_leases_cores = idle_cpu(ours, 10, 100_000)
     found = {"time": datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%d %H:%M UTC"),
              "commit": bench_env.commit(), "rounds": args.rounds, "etcd": version,
-             "machine": bench_env.machine(), "rows": plain + encrypted}
+             "machine": bench_env.machine(), "rows": plain + encrypted, "many_leases_cores": many_leases_cores}
     bench_env.write_results(args.out, found, page(found))
 
 

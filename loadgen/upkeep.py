@@ -9,10 +9,12 @@ Writes README.md and run.json there. With a million keys it takes half an hour a
 
 import argparse
 import concurrent.futures
+import contextlib
 import datetime
 import http.client
 import json
 import os
+import statistics
 import subprocess
 import tempfile
 import time
@@ -22,6 +24,7 @@ import local
 from bench_env import Caps, Coppice, EtcdPeer, run_load
 from cluster import disk_mib, memory_mib
 
+ROUNDS = 3
 JOIN_S = 15  # of reads, while a learner joins
 READ = json.dumps({"key": "YmVuY2gvMDAwMDAwMDA="})  # bench/00000000
 
@@ -58,10 +61,13 @@ def restart_s(system):
     return time.monotonic() - began
 
 
+def revision(system):
+    return json.loads(etcdctl(system, "get", "none", "-w", "json"))["header"]["revision"]
+
+
 def compact(system):
     """All but the newest revision, and waits until the rows are gone."""
-    status = json.loads(etcdctl(system, "endpoint", "status", "-w", "json"))
-    etcdctl(system, "compact", "--physical", str(status[0]["Status"]["header"]["revision"]))
+    etcdctl(system, "compact", "--physical", str(revision(system)))
 
 
 def backup_s(system):
@@ -73,24 +79,59 @@ def backup_s(system):
 
 def write_all(system, keys, value_size):
     """Every key once; the load generator does that before its load."""
-    run_load("put", system, "--preload", "--keys", keys, "--value-size", value_size, seconds=0.5, warmup=0,
-             preload_s=1800)
+    run_load("put", system, "--preload", "--keys", keys, "--value-size", value_size, "--streams", 256,
+             seconds=0.1, warmup=0, preload_s=1800)
 
 
-def alone(keys):
-    """What one node does, and etcd's. They take turns, each alone on the machine."""
-    for name, make in (("coppice", lambda: Coppice(1, 0, 0)), ("etcd", lambda: EtcdPeer(1))):
-        with make() as system:
+def in_turns(what, figure, systems):
+    """The median of each."""
+    rounds = [[figure(system) for system in systems.values()] for _ in range(ROUNDS)]
+    for name, values in zip(systems, zip(*rounds)):
+        yield what, name, statistics.median(values)
+
+
+@contextlib.contextmanager
+def one_node_each():
+    with Coppice(1, 0, 0, {"voter": [f"--quota-backend-bytes={8 << 30}"]}) as ours, EtcdPeer(1) as etcd:
+        yield {"coppice": ours, "etcd": etcd}
+
+
+def copy_to_etcd(coppice, etcd):
+    """By a backup, as etcd would take many minutes for the same puts. So it has no log to replay, and a compact file."""
+    with tempfile.TemporaryDirectory(prefix="coppice-upkeep-") as folder:
+        path = os.path.join(folder, "backup.db")
+        etcdctl(coppice, "snapshot", "save", path)
+        etcd.etcd.stop()
+        etcd.etcd.restore(path)
+    restart_s(etcd)
+    if revision(etcd) != revision(coppice):
+        raise RuntimeError("etcd has restored another revision")
+
+
+def history(keys):
+    """Each key is written twice and the first version compacted away. Then eight times as many puts follow, at random."""
+    with one_node_each() as systems:
+        for system in systems.values():
             for _ in range(2):
                 write_all(system, keys, 256)
-            yield f"start after a kill, {keys:,} keys each written twice, to the first read, s", name, restart_s(system)
             compact(system)
-            yield "disk after that and a compaction, log included, MiB", name, disk_mib(system.folder)
+        for name, system in systems.items():
+            yield f"disk, {keys:,} keys written twice and compacted, log included, MiB", name, disk_mib(system.folder)
             etcdctl(system, "defrag")
             yield "the same after `defrag`, MiB", name, disk_mib(system.folder)
-        with make() as system:
-            write_all(system, keys, 1000)
-            yield "`snapshot save` of as many keys of 1 kB, s", name, backup_s(system)
+        yield from in_turns("start after a kill with these, to the first linearizable read, s", restart_s, systems)
+        ours = systems["coppice"]
+        while revision(ours) < 10 * keys:
+            run_load("put", ours, "--keys", keys, "--streams", 256, seconds=2, warmup=0)
+        copy_to_etcd(**systems)
+        yield from in_turns(f"the same after {10 * keys:,} puts, without another compaction, s", restart_s, systems)
+
+
+def backup(keys):
+    with one_node_each() as systems:
+        write_all(systems["coppice"], keys, 1000)
+        copy_to_etcd(**systems)
+        yield from in_turns(f"`snapshot save` of {keys:,} keys of 1 kB, s", backup_s, systems)
 
 
 def overwrites(puts):
@@ -117,11 +158,33 @@ def reads_p99_ms(system, endpoint, seconds):
     return max(s["latency_us"]["p99"] for s in result["series"]) / 1000
 
 
+def puts_p99_ms(system):
+    result = run_load("put", system, "--rate", 500, "--prefix", "beside/", seconds=4)
+    return result["series"][0]["latency_us"]["p99"] / 1000
+
+
+def puts_beside_a_backup(system):
+    """The backup's client stands for one on another machine: it has low priority, and does not use this disk."""
+    quiet, beside = [], []
+    for _ in range(ROUNDS):
+        quiet.append(puts_p99_ms(system))
+        with tempfile.TemporaryDirectory(dir="/dev/shm") as folder, subprocess.Popen(
+                ["nice", "-n", "19", "etcdctl", f"--endpoints={system.target()}", "snapshot", "save", f"{folder}/backup.db"],
+                stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env=dict(os.environ, ETCDCTL_API="3")) as saving:
+            beside.append(puts_p99_ms(system))
+            if saving.wait(300) != 0:
+                raise RuntimeError("the backup failed")
+    yield "p99 of 500 puts/s through a proxy, ms", "coppice", statistics.median(quiet)
+    yield "... and while a backup is taken through it, ms", "coppice", statistics.median(beside)
+
+
 def new_learner(keys):
     """It joins a cluster that has a gigabyte, beside reads at the learner that it gets the state from. Each node that
     was there has a quarter of a core."""
-    with Caps(0.25) as caps, Coppice(3, 1, 0) as system:
+    with Caps(0.25) as caps, Coppice(3, 1, 1) as system:
         write_all(system, keys, 1000)
+        time.sleep(10)  # the last flushes
+        yield from puts_beside_a_backup(system)
         cluster = system.cluster
         endpoint = cluster.node("l1").client
         leader = cluster.require_pid(cluster.leader())
@@ -174,7 +237,8 @@ def page(found):
     return f"""# Upkeep
 
 `loadgen/upkeep.py --keys {found["keys"]}`, {found["time"]}, commit `{found["commit"][:12]}`. {machine["cpu"]}, {machine["cores"]}
-cores, which the clients and all nodes share; etcd 3.7.1. One round: the systems took turns, each alone on the machine.
+cores, which the clients and all nodes share; etcd 3.7.1. Values do not compress. Starts and backups beside etcd's are
+medians of {ROUNDS} rounds in turns; the rest was measured once. [notes.md](notes.md) has the goals, and what was missed.
 
 | | Coppice | etcd | |
 |---|---|---|---|
@@ -186,13 +250,17 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--keys", type=int, default=1_000_000)
     parser.add_argument("--out", default=os.path.join(bench_env.ROOT, "results", "upkeep"))
-    parser.add_argument("--part", action="append", choices=["learner", "voter", "overwrites", "alone"],
-                        help="only this (may be repeated)")
+    parser.add_argument("--part", action="append", choices=["learner", "voter", "overwrites", "backup", "history"],
+                        help="only this (may be repeated); the other rows stay")
     args = parser.parse_args()
     found = {"time": datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%d %H:%M UTC"),
              "commit": bench_env.commit(), "machine": bench_env.machine(), "keys": args.keys, "rows": {}}
+    if args.part and os.path.exists(before := os.path.join(args.out, "run.json")):
+        with open(before, encoding="utf-8") as file:
+            found["rows"] = json.load(file)["rows"]
     parts = {"learner": lambda: new_learner(args.keys), "voter": lambda: replaced_voter(10_000),
-             "overwrites": lambda: overwrites(10 * args.keys), "alone": lambda: alone(args.keys)}
+             "overwrites": lambda: overwrites(10 * args.keys), "backup": lambda: backup(args.keys),
+             "history": lambda: history(args.keys)}
     for part in args.part or parts:
         for what, system, value in parts[part]():
             print(f"{system}: {what}: {value:.2f}", flush=True)

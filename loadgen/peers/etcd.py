@@ -23,7 +23,6 @@ import sys
 import time
 import urllib.request
 
-MODULE = "go.etcd.io/etcd/server/v3"
 VERSION = "v3.7.1"
 HOST = "127.0.0.1"
 READY_TIMEOUT_S = 60
@@ -38,7 +37,16 @@ import (
 
 func main() { etcdmain.Main(os.Args) }
 """
-GO_MOD = f"module etcdpeer\n\ngo 1.26\n\nrequire {MODULE} {VERSION}\n"
+GO_MOD = f"""module etcdpeer
+
+go 1.26
+
+require go.etcd.io/etcd/server/v3 {VERSION}
+require go.etcd.io/etcd/etcdutl/v3 {VERSION}
+
+tool go.etcd.io/etcd/etcdutl/v3
+"""
+PACKAGES = {"etcd": ".", "etcdutl": "go.etcd.io/etcd/etcdutl/v3"}
 
 
 class PeerError(Exception):
@@ -50,10 +58,10 @@ def cache_dir():
     return os.path.join(base, "coppice")
 
 
-def build():
-    """The path of etcd VERSION, built if it is not there yet; None if it cannot be built."""
+def build(program="etcd"):
+    """The path of that program of VERSION, built if it is not there yet; None if it cannot be built."""
     folder = os.path.join(cache_dir(), f"etcd-{VERSION}")
-    binary = os.path.join(folder, "etcd")
+    binary = os.path.join(folder, program)
     if os.access(binary, os.X_OK):
         return binary
     go = shutil.which("go")
@@ -63,13 +71,13 @@ def build():
     for name, text in (("main.go", MAIN_GO), ("go.mod", GO_MOD)):
         with open(os.path.join(folder, name), "w", encoding="utf-8") as f:
             f.write(text)
-    print(f"building etcd {VERSION}, some minutes the first time", file=sys.stderr)
-    for command in ([go, "mod", "tidy"], [go, "build", "-trimpath", "-o", "etcd.new", "."]):
+    print(f"building {program} {VERSION}, some minutes the first time", file=sys.stderr)
+    for command in ([go, "mod", "tidy"], [go, "build", "-trimpath", "-o", "new", PACKAGES[program]]):
         done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
         if done.returncode != 0:
             print(f"{' '.join(command)}: {done.stderr.strip().splitlines()[-1:]}", file=sys.stderr)
             return None
-    os.replace(os.path.join(folder, "etcd.new"), binary)
+    os.replace(os.path.join(folder, "new"), binary)
     return binary
 
 
@@ -161,6 +169,17 @@ class Etcd:
             if time.monotonic() > deadline:
                 raise PeerError(f"etcd is not ready after {READY_TIMEOUT_S} s; see {self.folder}")
             time.sleep(0.1)
+
+    def restore(self, backup):
+        """After stop(), of one voter without TLS: its data becomes that of the file."""
+        tool, data = build("etcdutl"), os.path.join(self.folder, "e0")
+        if tool is None:
+            raise PeerError("no etcdutl: install Go 1.26")
+        shutil.rmtree(data)
+        peer = f"http://{HOST}:{self._peers[0]}"
+        subprocess.run([tool, "snapshot", "restore", backup, "--name=e0", f"--data-dir={data}",
+                        f"--initial-cluster=e0={peer}", f"--initial-advertise-peer-urls={peer}"],
+                       capture_output=True, check=True)
 
     def start_again(self):
         """After stop(). Does not wait until they are ready."""
