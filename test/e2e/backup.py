@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Backups in etcd's format: its tools save, check and restore those of Coppice, and Coppice restores those of etcd.
-Keys, history, revisions and leases stay as they are."""
+Keys, history, revisions, leases, users and roles stay as they are."""
 
 import json
 import os
@@ -95,11 +95,26 @@ def hash_of(endpoint):
     return json.loads(etcdctl(endpoint, "endpoint", "hashkv", "-w", "json"))[0]["HashKV"]["hash"]
 
 
+def add_user(endpoint):
+    etcdctl(endpoint, "role", "add", "reader")
+    etcdctl(endpoint, "role", "grant-permission", "reader", "read", "a/", "--prefix")
+    etcdctl(endpoint, "user", "add", "ann:secret")
+    etcdctl(endpoint, "user", "grant-role", "ann", "reader")
+
+
+def knows_user(endpoint):
+    """With her password, and with what she may read."""
+    etcdctl(endpoint, "user", "add", "root:root")
+    etcdctl(endpoint, "auth", "enable")
+    assert "again" in etcdctl(endpoint, "--user=ann:secret", "get", "a/changed")
+
+
 def moves_in_and_out(folder):
     """From an etcd to a cluster of Coppice, and from that to another etcd."""
     there, back = os.path.join(folder, "there"), os.path.join(folder, "back")
     with harness.etcd("first") as first:
         lease = fill(first["client"])
+        add_user(first["client"])
         etcdctl(first["client"], "snapshot", "save", there)
         said = json.loads(coppicectl("snapshot", "status", there, "-w", "json"))
         theirs = json.loads(etcdctl(first["client"], "snapshot", "status", there, "-w", "json"))
@@ -112,6 +127,7 @@ def moves_in_and_out(folder):
                 agree(first["client"], second["client"], lease)
                 assert hash_of(second["client"]) == hash_of(first["client"])
                 assert {hash_of(cluster.node(name).client) for name in ("p1", "l1")} == {hash_of(first["client"])}
+                knows_user(second["client"])
             goes_on(cluster.node("p1").client, lease)
             cluster.stop(["v1", "v2", "v3"])
             for name in ("v1", "v2", "v3"):

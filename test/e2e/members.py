@@ -13,7 +13,7 @@ import time
 import harness
 import join
 
-LOAD_S = 20
+LOAD_S = 35
 
 
 def etcdctl(endpoint, *words, fails=False):
@@ -41,17 +41,19 @@ def ends(cluster, name):
 def replaces_all(cluster):
     """By what the cluster's own tool does: member add, start, member remove."""
     proxy = cluster.node("p1").client
+    voters, added = [node.name for node in cluster.nodes("voter")], set()
     with join.load_of_old_keys(proxy, LOAD_S) as load:
         began = time.monotonic()
-        for old in ("v1", "v2", "v3"):
+        for old in voters:
             new = join.local(cluster, "add-voter")
+            added.add(new)
             join.local(cluster, "remove-voter", old)
             print(f"     {new} in the place of {old} after {time.monotonic() - began:.1f} s", flush=True)
             with open(os.path.join(cluster.folder, "cluster.json"), encoding="utf-8") as file:
                 cluster.config = json.load(file)
         assert time.monotonic() - began < LOAD_S, "the load ended before the changes did"
         load.check()
-    assert sorted(m["name"] for m in members(proxy).values()) == ["v4", "v5", "v6"]
+    assert {m["name"] for m in members(proxy).values()} == added
 
 
 def others_follow(cluster):
@@ -59,10 +61,10 @@ def others_follow(cluster):
     proxy, learner = cluster.node("p1").client, cluster.node("l1").client
     etcdctl(proxy, "put", "followed", "yes")
     assert "yes" in etcdctl(learner, "get", "followed")
-    cluster.stop(["v4"])
-    cluster.start("v4")
-    cluster.wait_ready(["v4"], 20)
-    assert "yes" in etcdctl(cluster.node("v4").client, "get", "followed")
+    cluster.stop(["v6"])
+    cluster.start("v6")
+    cluster.wait_ready(["v6"], 20)
+    assert "yes" in etcdctl(cluster.node("v6").client, "get", "followed")
 
 
 def add_by_hand(cluster, *flags):
@@ -85,7 +87,7 @@ def loses_its_disk(cluster):
     cluster.start(name)
     ends(cluster, name)
     assert "another data directory" in log_of(cluster, name)
-    etcdctl(cluster.node("v5").client, "member", "remove", member)
+    etcdctl(cluster.node("v7").client, "member", "remove", member)
     cluster.forget(name)
 
 
@@ -94,7 +96,7 @@ def is_removed_while_away(cluster):
     cluster.start(name)
     cluster.wait_ready([name], 20)
     cluster.stop([name])
-    etcdctl(cluster.node("v6").client, "member", "remove", member)
+    etcdctl(cluster.node("v8").client, "member", "remove", member)
     for _ in range(2):
         cluster.start(name)
         ends(cluster, name)
@@ -120,13 +122,13 @@ def learner_is_promoted(cluster):
 
 
 def refuses(cluster):
-    endpoint, peer = cluster.node("p1").client, cluster.node("v4").peer
+    endpoint, peer = cluster.node("p1").client, cluster.node("v6").peer
     for words, reason in ((["add", "x", f"--peer-urls=http://{peer}"], "Peer URLs already exists"),
                           (["add", "x", "--peer-urls=nonsense"], "URL"),
                           (["remove", "abcdef"], "member not found"),
                           (["promote", "abcdef"], "member not found")):
         assert reason in etcdctl(endpoint, "member", *words, fails=True), words
-    assert len(members(endpoint)) == 3
+    assert len(members(endpoint)) == 5
 
 
 def one_grows(cluster):
@@ -143,7 +145,7 @@ def one_grows(cluster):
 
 def main():
     results = harness.Results()
-    with harness.coppice(3, 1, 1) as cluster:
+    with harness.coppice(5, 1, 1) as cluster:
         results.case("all voters are replaced under load", replaces_all, cluster)
         results.case("learners and proxies follow", others_follow, cluster)
         results.case("a new voter that loses its disk is refused", loses_its_disk, cluster)
