@@ -135,12 +135,13 @@ class Counter {
   }
   std::uint64_t keys() const { return read_ + deleted_; }
   std::uint64_t bytes() const { return bytes_; }
+  // Never too many: the bound of an answer's bytes is one of its values too.
+  std::uint64_t values() const { return values_; }
 
  private:
   // Those that are not in memory are read from the engine, one by one.
   void AddValues(std::uint64_t keys, std::uint64_t bytes) {
-    if (!options_.all_values)
-      read_ += std::min(keys, bytes / ValueBudget().value_min) * kOldRowKeys;
+    if (!options_.all_values) values_ += std::min(keys, bytes / ValueBudget().value_min);
   }
   std::uint64_t KeysOfRange(const KeyRange& range) const {
     if (range.Empty() || range.SingleKey()) return 1;
@@ -164,6 +165,7 @@ class Counter {
   std::uint64_t read_ = 0;
   std::uint64_t deleted_ = 0;
   std::uint64_t bytes_ = 0;
+  std::uint64_t values_ = 0;  // that may have to be read from the engine
 };
 
 }  // namespace
@@ -192,7 +194,7 @@ CommandCost CostOf(const Inner& root, const Command& command, bool all_values) {
   Counter counter(root,
                   {.all_values = all_values, .one_pass_free = true, .keys_max = kCommandKeysMax});
   std::visit([&counter](const auto& op) { counter.Add(op); }, command);
-  return {counter.keys(), counter.bytes(), counter.TooMany()};
+  return {counter.keys() + counter.values() * kOldRowKeys, counter.bytes(), counter.TooMany()};
 }
 
 std::uint64_t KeysOf(const Inner& root, const Command& command, bool wanted, std::uint64_t max) {

@@ -123,6 +123,15 @@ TEST_F(Values, ThatAreReadFromTheEngineMakeACommandLong) {
   EXPECT_GT(cost(PutOp{.key = KeyOf(0), .prev_kv = true}), 50U);
 }
 
+// Else it would depend on the leader's memory whether a request is valid.
+TEST_F(Values, ThatAreReturnedNeverMakeACommandTooLong) {
+  TxnOp txn;
+  for (int i = 0; i < 10'000 / kKeys; ++i) txn.success.emplace_back(RangeOp{.range = All()});
+  const CommandCost cost = h.store().CostOf(h.View(), Command(std::move(txn)));
+  EXPECT_GT(cost.keys, kCommandKeysMax);
+  EXPECT_FALSE(cost.too_many_keys);
+}
+
 TEST_F(Values, CountForTheStoresSizeWhereverTheyAre) {
   Harness whole(std::make_unique<MemoryPlace>());
   for (int i = 0; i < kKeys; ++i) whole.Put(KeyOf(i), ValueOf(i));
