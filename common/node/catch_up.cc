@@ -32,7 +32,7 @@ CatchUp::CatchUp(io::Turns& turns, process::Host& host, io::Transport& transport
 
 void CatchUp::Want(Time now, const std::vector<api::Url>& sources, Index at_least) {
   if (busy()) return;
-  if (closing_old_ || now < retry_at_) {
+  if (closing_old_ || dropping_ || now < retry_at_) {
     look_at_ = std::max(retry_at_, now + kLookAgain);
     return;
   }
@@ -70,9 +70,10 @@ StatusOr<std::unique_ptr<mvcc::Generation>> CatchUp::Move() {
 }
 
 void CatchUp::Drop() {
+  dropping_ = true;
   cleaner_->Run([state = std::shared_ptr<mvcc::Generation>(
                      std::move(fetched_->state))]() mutable { state = nullptr; },
-                [] {});
+                [this] { dropping_ = false; });
   fetched_.reset();
 }
 

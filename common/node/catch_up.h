@@ -62,6 +62,7 @@ class CatchUp {
   Time retry_at_ = 0;
   Time look_at_ = kNever;  // again, for what was wanted and could not be begun
   bool closing_old_ = false;
+  bool dropping_ = false;  // an engine is still open where the next state will go
   int moved_ = 0;
 };
 
