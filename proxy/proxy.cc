@@ -51,7 +51,7 @@ ProxyLoop::ProxyLoop(io::Loop& loop, Settings settings)
       node_(loop, *transport_, NodeOptions(settings_)),
       watches_(loop, node_,
                {settings_.transport.hello.node_id, settings_.listener_defaults,
-                settings_.watch_buffer_bytes, settings_.memory}),
+                settings_.watch_buffer_bytes, settings_.memory, settings_.watch_progress_interval}),
       locks_({loop, node_, watches_.source(), [this] { watches_.Wake(); }}),
       range_stream_(loop, node_, settings_.listener_defaults),
       snapshot_stream_(node_),
@@ -157,6 +157,7 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host)
   settings.upstreams = options_.upstreams;
   settings.cluster = &cluster_;
   settings.connections = options_.connections;
+  settings.watch_progress_interval = options_.flags.watch_progress_interval;
   settings.watch_buffer_bytes =
       options_.watch_buffer_bytes / static_cast<std::size_t>(runtime_.io_count());
   settings.limits = options_.flags.limits;

@@ -42,6 +42,7 @@ class ProxyLoop {
     std::vector<Consistency> listener_defaults;
     ConnectionPlanOptions connections;
     std::size_t watch_buffer_bytes = 0;
+    Micros watch_progress_interval = 600 * kSecond;
     api::Limits limits;
     api::Authorizer* authorizer = &api::AllowAll();  // of clients' requests
     metrics::Registry* metrics = nullptr;

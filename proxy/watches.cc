@@ -89,6 +89,7 @@ void Watches::OnChange() {
     options.member_id = options_.member_id;
     options.listener_defaults = options_.listener_defaults;
     options.memory = options_.memory;
+    options.progress_interval = options_.progress_interval;
     options.wake_source = [this] { Step(); };
     edge_ = std::make_unique<api::WatchEdge>(loop_, mux_, *this, std::move(options));
   }

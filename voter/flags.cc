@@ -66,6 +66,9 @@ void AddFlags(process::CommandLine& line, VoterOptions& options, Raw& raw) {
                               "Milliseconds between heartbeats");
   line.NumberIn<std::int64_t>("--election-timeout", raw.election_ms, 5, 600'000,
                               "Milliseconds without a leader to an election");
+  line.NumberIn(
+      "--max-learners", options.learners_max, 0, 100,
+      "Most members that wait for a vote (member add --learner); read learners do not count");
   line.Number("--snapshot-count", options.log_entries_kept,
               "Log entries that are kept for voters and learners that lag");
   line.NumberIn<std::int64_t>("--quota-backend-bytes", raw.quota_bytes, 0, INT64_MAX,

@@ -15,7 +15,6 @@ using api::EtcdError;
 using replica::Member;
 using replica::Membership;
 
-constexpr std::ptrdiff_t kLearnersMax = 1;  // as etcd's --max-learners
 constexpr double kCaughtUp = 0.9;
 
 // An address stays itself when it is encrypted.
@@ -61,7 +60,9 @@ class Rules {
     if (IsTaken(now_, add.member.id, add.member.peer_urls)) return Error(EtcdError::kPeerUrlExist);
     const std::ptrdiff_t learners =
         Count(now_, [](const Member& member) { return member.learner; });
-    if (add.member.learner && learners >= kLearnersMax) return Error(EtcdError::kTooManyLearners);
+    if (add.member.learner && learners >= health_.learners_max) {
+      return Error(EtcdError::kTooManyLearners);
+    }
     const std::ptrdiff_t voters = Voters();
     // A cluster of one may always grow.
     if (!add.member.learner && voters > 1 && Started(NodeId()) < QuorumOf(voters + 1)) {

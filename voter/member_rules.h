@@ -19,6 +19,7 @@ struct MemberHealth {
   std::function<bool(NodeId)> connected;
   // How much of the leader's log a member has, from 0 to 1.
   std::function<double(NodeId)> caught_up;
+  int learners_max = 1;  // Raft learners (--max-learners)
 };
 
 struct ChangedMembers {

@@ -29,6 +29,7 @@ struct VoterOptions {
   bool initial_corrupt_check = false;     // compare keys with the other voters before serving
   Micros corrupt_check_interval = 0;      // of the leader's, by the clock; 0: never
   std::uint64_t quota_bytes = 2U << 30;   // etcd's default; 0 = that too
+  int learners_max = 1;                   // Raft learners
   std::string store_compression = "lz4";  // mvcc::CompressionNamed
   node::Tuning tuning;
   std::uint64_t wal_segment_bytes = 64U << 20;

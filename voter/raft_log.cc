@@ -148,7 +148,8 @@ void RaftLog::ChangeMembers(Time now) {
                             [this, last](NodeId id) {
                               return static_cast<double>(driver_.core().MatchOf(id).value()) /
                                      static_cast<double>(last);
-                            }};
+                            },
+                            options_.learners_max};
   auto change = changes_.Next(cluster_.members, health);
   if (!change) return;
   if (cluster_.voters.size() > 1 && !raft::IsVoter(change->configuration, cluster_.self)) {

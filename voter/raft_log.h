@@ -33,6 +33,7 @@ class RaftLog final : public node::Log {
     // What stays of the log when the store has its entries on disk: so many, and so many bytes.
     std::uint64_t entries_kept = 100'000;
     std::uint64_t bytes_kept = 256U << 20;
+    int learners_max = 1;  // Raft learners
   };
   // What it works with; all of it outlives the log.
   struct Environment {

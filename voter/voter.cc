@@ -215,6 +215,7 @@ RaftLog::Options Voter::LogOptions() const {
       &tier_->metrics().AddHistogram("etcd_disk_wal_fsync_duration_seconds", "Syncs of the log");
   options.commands.auto_compaction = options_.auto_compaction;
   options.commands.corrupt_check_interval = options_.corrupt_check_interval;
+  options.learners_max = options_.learners_max;
   options.entries_kept = options_.log_entries_kept;
   options.bytes_kept = options_.log_bytes_kept;
   options.commands.space.self = cluster_.self;

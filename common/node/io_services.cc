@@ -50,7 +50,8 @@ WatchService::Options WatchOptions(int index, const IoSettings& settings) {
           settings.listener_defaults,
           settings.tuning,
           settings.memory,
-          settings.host};
+          settings.host,
+          settings.watch_progress_interval};
 }
 
 // Of the time, what reads must leave. Writes come first at a voter, and all rounds of the cluster

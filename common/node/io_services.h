@@ -44,6 +44,7 @@ struct IoSettings {
   std::vector<Consistency> listener_defaults;
   rpc::HttpHandler http;
   Tuning tuning;
+  Micros watch_progress_interval = 600 * kSecond;
   api::Authorizer* authorizer = &api::AllowAll();  // of clients' and forwarded requests
 };
 

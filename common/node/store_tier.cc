@@ -79,6 +79,7 @@ IoSettings StoreTier::Settings() {
   settings.transport = process::PeerTransport(options_.flags, options_.hello);
   settings.limits = options_.limits;
   settings.tuning = options_.tuning;
+  settings.watch_progress_interval = options_.flags.watch_progress_interval;
   for (const api::ListenUrl& url : options_.flags.listen_client_urls) {
     settings.listener_defaults.push_back(url.default_consistency);
   }

@@ -21,7 +21,7 @@ api::WatchEdgeOptions EdgeOptions(const WatchService::Options& options,
   out.cluster_id = options.cluster_id;
   out.member_id = options.member_id;
   out.listener_defaults = options.listener_defaults;
-  out.progress_interval = options.tuning.watch_progress_interval;
+  out.progress_interval = options.progress_interval;
   out.memory = options.memory;
   out.response_bytes_max = options.tuning.watch_response_bytes;
   out.wake_source = std::move(wake);

@@ -35,6 +35,7 @@ class WatchService final : public links::WatchServer,
     Tuning tuning;
     Budget* memory = nullptr;       // for what clients' watches hold; null: not counted
     process::Host* host = nullptr;  // null: of a test whose watchers read no history below the ring
+    Micros progress_interval = 600 * kSecond;  // of progress_notify
   };
 
   WatchService(io::Loop& loop, Options options, mvcc::Store& store, CorePort& core,

@@ -1,10 +1,12 @@
 #include "common/process/flags.h"
 
+#include <algorithm>
 #include <charconv>
 #include <fstream>
 #include <sstream>
 #include <utility>
 
+#include "common/api/duration.h"
 #include "common/base/log.h"
 #include "common/base/version.h"
 #include "common/process/host.h"
@@ -26,6 +28,22 @@ std::string Join(const std::vector<std::string>& parts) {
   std::string out;
   for (const std::string& part : parts) out += (out.empty() ? "" : ",") + part;
   return out;
+}
+
+// As in etcd: 0 is the default, and nothing is shorter than 100 ms. Its configuration files
+// have a number of nanoseconds.
+std::string ParseProgressInterval(const std::string& text, Micros& out) {
+  Micros interval = 0;
+  std::uint64_t nanoseconds = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), nanoseconds);
+  if (error == std::errc() && end == text.data() + text.size()) {
+    interval = static_cast<Micros>(nanoseconds / 1000);
+  } else if (!api::ParseDuration(text, interval)) {
+    return "\"" + text + "\" is not a duration such as 5s";
+  }
+  out = interval == 0 ? CommonFlags().watch_progress_interval
+                      : std::max(interval, 100 * kMillisecond);
+  return {};
 }
 
 std::string ParseValueCache(const std::string& text, std::uint64_t& out) {
@@ -101,6 +119,13 @@ void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
       "--shutdown-delay", flags.shutdown_delay,
       "How long a process that is told to stop says so in /readyz before it takes no more "
       "connections, so that a load balancer sends clients elsewhere first");
+  line.Parsed(
+      "--watch-progress-notify-interval", "DURATION",
+      "How often an idle watch with progress_notify is told the revision",
+      [&flags](const std::string& text) {
+        return ParseProgressInterval(text, flags.watch_progress_interval);
+      },
+      "10m");
   line.Parsed("--peer-secret-file", "FILE",
               "Holds the secret by which Coppice's processes know each other",
               [&flags](const std::string& path) { return ReadSecret(path, flags.peer_secret); });

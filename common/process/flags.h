@@ -29,6 +29,7 @@ struct CommonFlags {
   Micros shutdown_delay = 0;      // from the signal to the end of listening; not ready meanwhile
   std::string peer_secret;        // the contents of --peer-secret-file, without the last newline
   std::uint64_t snapshot_rate = 128U << 20;  // bytes/s of another node's state (AddStoreFlags)
+  Micros watch_progress_interval = 600 * kSecond;  // of watches with progress_notify
   TlsFlags tls;
   std::vector<std::string> warnings;  // to be logged
   LogLevel log_level = LogLevel::kInfo;

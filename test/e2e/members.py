@@ -131,6 +131,13 @@ def refuses(cluster):
     assert len(members(endpoint)) == 5
 
 
+def takes_two_learners(cluster):
+    for port in (7, 8, 9):
+        said = etcdctl(cluster.node("v1").client, "member", "add", "x", "--learner",
+                       f"--peer-urls=http://127.0.0.1:{port}", fails=port == 9)
+    assert "too many learner" in said
+
+
 def one_grows(cluster):
     """A cluster of one, with what it has, into three."""
     etcdctl(cluster.node("v1").client, "put", "kept", "1")
@@ -154,6 +161,8 @@ def main():
         results.case("what may not be is refused in etcd's words", refuses, cluster)
     with harness.coppice(1) as cluster:
         results.case("a cluster of one grows", one_grows, cluster)
+    with harness.coppice(1, extra={"voter": ["--max-learners=2"]}) as cluster:
+        results.case("--max-learners", takes_two_learners, cluster)
     return results.close()
 
 

@@ -2,6 +2,8 @@
 """The three tiers together, with one thread and with four: put, get, txn and watch through the
 proxy, reads of each consistency at the learner, events of the past, and what an idle cluster costs."""
 
+import contextlib
+import http.client
 import json
 import os
 import re
@@ -81,6 +83,17 @@ def past_events(cluster):
         assert responses <= 4, f"{name}: {responses}"
 
 
+def progress(cluster):
+    """An idle watch hears the revision as often as the flag says, not after ten minutes."""
+    request = json.dumps({"create_request": {"key": "aWRsZQ==", "progress_notify": True}})
+    for name in ("v1", "l1", "p1"):
+        with contextlib.closing(http.client.HTTPConnection(cluster.node(name).client, timeout=15)) as connection:
+            connection.request("POST", "/v3/watch", request)
+            reply = connection.getresponse()
+            created, notified = (json.loads(reply.readline())["result"] for _ in range(2))
+        assert created["created"] and list(notified) == ["header"], (name, created, notified)
+
+
 def gauges(cluster):
     assert cluster.leader() == "v1"
     for name in ("v1", "l1"):
@@ -121,14 +134,15 @@ def idle(cluster):
 
 def main():
     results = harness.Results()
-    for threads in (1, 4):
-        extra = {role: [f"--threads={threads}"] for role in ("voter", "learner", "proxy")}
+    for threads, interval in ((1, "200ms"), (4, "200000000")):
+        flags = [f"--threads={threads}", f"--watch-progress-notify-interval={interval}"]
+        extra = {role: flags for role in ("voter", "learner", "proxy")}
         with harness.coppice(1, 1, 1, extra) as cluster:
             for name, case in (("put, get, txn, watch", smoke),
                                ("session revision", session_revision),
                                ("consistency and trailers", trailers),
                                (f"{PAST} past events in 4 responses", past_events), ("gauges", gauges),
-                               ("idle", idle),
+                               ("progress of an idle watch", progress), ("idle", idle),
                                ("gauges from the start", gauges_from_the_start)):
                 results.case(f"--threads={threads}: {name}", case, cluster)
     return results.close()

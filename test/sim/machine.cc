@@ -59,6 +59,7 @@ process::CommonFlags Machine::Flags() const {
   flags.name = name_;
   flags.listen_client_urls = {{{name_, kClientPort}, {}}};
   flags.threads = plan_.threads;
+  flags.watch_progress_interval = plan_.watch_progress_interval;
   flags.value_cache = plan_.value_cache;
   return flags;
 }

@@ -86,7 +86,7 @@ void DrawStores(Plan& plan) {
   plan.tuning.apply_keys = Rng(plan.seed, kLargeCommands).Chance(0.5) ? 4 : 1000;
   plan.rocksdb = Rng(plan.seed, kRocksDb).Chance(0.02);
   plan.tuning.watch_response_bytes = rng.Chance(0.5) ? 400 : 2U << 20;
-  plan.tuning.watch_progress_interval = rng.Chance(0.5) ? 2 * kSecond : 600 * kSecond;
+  plan.watch_progress_interval = rng.Chance(0.5) ? 2 * kSecond : 600 * kSecond;
 }
 
 // In half the worlds voters drop what their stores have, so that who lags gets a snapshot.

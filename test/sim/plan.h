@@ -66,8 +66,9 @@ struct Plan {
   std::uint64_t log_entries_kept = UINT64_MAX;
   Micros corrupt_check_interval = 0;  // of the leader, who compares all voters' keys; 0: never
   double flush_chance = 0;            // of a batch, by the store itself
-  std::uint64_t value_cache = 0;      // bytes of values in memory; 0: all
-  bool rocksdb = false;               // the real one; else rows in memory
+  Micros watch_progress_interval = 600 * kSecond;
+  std::uint64_t value_cache = 0;  // bytes of values in memory; 0: all
+  bool rocksdb = false;           // the real one; else rows in memory
   double operations_per_second = 60;
   std::array<bool, kFaultKinds> faults{};
   std::array<Micros, kFaultKinds> intervals{};  // mean time between two of a kind
