@@ -17,15 +17,6 @@ constexpr Micros kRedialStranger = 5 * kSecond;  // one of another cluster, or r
 constexpr std::size_t kUnsentMax = 16U << 20;
 constexpr std::size_t kPeersMax = 200;  // that have dialed this voter; members always may
 
-void SendMessage(const raft::Message& message, io::Connection* connection) {
-  if (connection == nullptr || connection->unsent_bytes() > kUnsentMax) return;
-  const std::string bytes = raft::EncodeMessage(message);
-  io::Frame frame;
-  frame.type = io::FrameType::kRaft;
-  frame.payload = bytes;
-  connection->Send(frame);
-}
-
 }  // namespace
 
 class Peers::Outgoing final : public io::ConnectionHandler {
@@ -89,7 +80,7 @@ class Peers::Outgoing final : public io::ConnectionHandler {
     Dial();
   }
 
-  void Send(const raft::Message& message) { SendMessage(message, connection_); }
+  void Send(const raft::Message& message) { peers_.SendOver(connection_, message); }
   bool connected() const { return connection_ != nullptr; }
   bool idle() const { return connection_ == nullptr && !dialing_; }
   const PeerAddress& address() const { return address_; }
@@ -164,7 +155,7 @@ class Peers::Incoming final : public io::ConnectionHandler {
     if (connection_ == &connection) connection_ = nullptr;
   }
 
-  void Send(const raft::Message& message) { SendMessage(message, connection_); }
+  void Send(const raft::Message& message) { peers_.SendOver(connection_, message); }
   void SayRemoved() {
     if (connection_ != nullptr) TellRemoved(*connection_);
   }
@@ -195,6 +186,27 @@ Peers::Peers(io::Turns& turns, io::Transport& transport, std::vector<PeerAddress
 
 Peers::~Peers() = default;
 
+void Peers::AddMetrics(metrics::Registry& registry) const {
+  const auto add = [&registry](const char* name, const char* help, const metrics::Counter& count) {
+    registry.AddCounterFunction(name, help, {},
+                                [&count] { return static_cast<double>(count.value()); });
+  };
+  add("etcd_network_peer_sent_bytes_total", "Of Raft messages to voters", sent_bytes_);
+  add("etcd_network_peer_received_bytes_total", "Of Raft messages from voters", received_bytes_);
+  add("etcd_network_peer_sent_failures_total", "Raft messages to voters that are away or slow",
+      dropped_);
+}
+
+void Peers::SendOver(io::Connection* connection, const raft::Message& message) {
+  if (connection == nullptr || connection->unsent_bytes() > kUnsentMax) return dropped_.Add();
+  const std::string bytes = raft::EncodeMessage(message);
+  sent_bytes_.Add(bytes.size());
+  io::Frame frame;
+  frame.type = io::FrameType::kRaft;
+  frame.payload = bytes;
+  connection->Send(frame);
+}
+
 void Peers::Arrived(raft::Input input) {
   arrived_.push_back(std::move(input));
   turns_.Now();
@@ -206,6 +218,7 @@ void Peers::Take(NodeId from, const io::Frame& frame, io::Connection& connection
     COPPICE_LOG(kError, "voter {:x} sent a malformed Raft message", from.value());
     return connection.Close(MakeStatus(StatusCode::kDataLoss, "malformed Raft message"));
   }
+  received_bytes_.Add(frame.payload.size());
   Arrived(raft::Received{from, std::move(message)});
 }
 

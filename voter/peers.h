@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
+#include "common/base/metrics.h"
 #include "common/base/rng.h"
 #include "common/io/transport.h"
 #include "common/io/turns.h"
@@ -53,12 +54,15 @@ class Peers final : public RaftSender {
   bool Connected(NodeId peer) const;
   // Grows when somebody is connected, or not any more.
   std::uint64_t changes() const { return changes_; }
+  // Has `registry` show etcd's counts of Raft's traffic, for as long as this lives.
+  void AddMetrics(metrics::Registry& registry) const;
 
  private:
   class Outgoing;
   class Incoming;
   class Farewell;
 
+  void SendOver(io::Connection* connection, const raft::Message& message);
   void Arrived(raft::Input input);
   void Take(NodeId from, const io::Frame& frame, io::Connection& connection);
 
@@ -73,6 +77,9 @@ class Peers final : public RaftSender {
   std::vector<std::unique_ptr<Outgoing>> leaving_;  // of those that are no members any more
   std::vector<NodeId> removed_members_;
   const std::unique_ptr<Farewell> farewell_;
+  metrics::Counter sent_bytes_;
+  metrics::Counter received_bytes_;
+  metrics::Counter dropped_;  // messages
   bool started_ = false;
   bool removed_ = false;
   bool forgetful_ = false;

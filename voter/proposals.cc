@@ -1,5 +1,7 @@
 #include "voter/proposals.h"
 
+#include <algorithm>
+
 #include "common/base/check.h"
 
 namespace coppice::voter {
@@ -16,6 +18,17 @@ constexpr std::uint64_t kFewKeys = 1000;
 
 }  // namespace
 
+void Proposals::AddMetrics(metrics::Registry& registry) const {
+  registry.AddGauge("etcd_server_proposals_pending",
+                    "Writes that this voter has proposed and not applied", {}, [this] {
+                      const std::uint64_t ended = ended_.value();
+                      return static_cast<double>(std::max(added_.value(), ended) - ended);
+                    });
+  registry.AddCounterFunction("etcd_server_proposals_failed_total",
+                              "Writes that the log had no room for, or whose outcome is unknown",
+                              {}, [this] { return static_cast<double>(failed_.value()); });
+}
+
 bool Proposals::HasRoom(const mvcc::CommandCost& cost) const {
   if (cost.bytes > 0 && cost_.bytes + cost.bytes > kBytesMax) return false;
   // One that walks over the whole index has its turn too.
@@ -23,6 +36,7 @@ bool Proposals::HasRoom(const mvcc::CommandCost& cost) const {
 }
 
 std::uint64_t Proposals::Add(int loop, std::uint64_t io_token, const mvcc::CommandCost& cost) {
+  added_.Add();
   cost_.bytes += cost.bytes;
   cost_.keys += cost.keys;
   std::uint64_t token = askers_.size();
@@ -37,6 +51,7 @@ std::uint64_t Proposals::Add(int loop, std::uint64_t io_token, const mvcc::Comma
 }
 
 void Proposals::Tell(const Asker& asker, WriteOutcome outcome) {
+  ended_.Add();
   cost_.bytes -= asker.cost.bytes;
   cost_.keys -= asker.cost.keys;
   outcome.token = asker.io_token;
@@ -46,6 +61,7 @@ void Proposals::Tell(const Asker& asker, WriteOutcome outcome) {
 void Proposals::Tell(const Asker& asker, WriteOutcome::Kind kind) {
   WriteOutcome outcome;
   outcome.kind = kind;
+  if (kind != WriteOutcome::Kind::kNotProposed) failed_.Add();  // that one goes to the next leader
   Tell(asker, std::move(outcome));
 }
 

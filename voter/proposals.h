@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/base/entry.h"
+#include "common/base/metrics.h"
 #include "common/mvcc/store.h"
 #include "common/node/ports.h"
 #include "common/raft/core.h"
@@ -39,6 +40,8 @@ class Proposals {
   // From the first to the last entry whose result somebody waits for; the last is below the first
   // if nobody does.
   std::pair<Index, Index> Awaited() const;
+  // Has `registry` show etcd's counts of proposals, for as long as this lives.
+  void AddMetrics(metrics::Registry& registry) const;
 
  private:
   struct Asker {
@@ -61,6 +64,9 @@ class Proposals {
   mvcc::CommandCost cost_;                                 // of all askers
   std::deque<Pending> pending_;                            // by index
   std::vector<std::vector<node::WriteOutcome>> outcomes_;  // by loop
+  metrics::Counter added_;
+  metrics::Counter ended_;
+  metrics::Counter failed_;  // of those ended
 };
 
 }  // namespace coppice::voter

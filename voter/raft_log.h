@@ -49,6 +49,10 @@ class RaftLog final : public node::Log {
   RaftLog(const Environment& environment, Options options, Rng rng,
           std::unique_ptr<raft::Core> core, std::unique_ptr<wal::Wal> wal);
 
+  void AddMetrics(metrics::Registry& registry) const {
+    proposals_.AddMetrics(registry);
+    peers_.AddMetrics(registry);
+  }
   void Start();
   // Hands leadership over, if this voter has it.
   void Resign();

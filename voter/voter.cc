@@ -248,6 +248,7 @@ void Voter::Wire(const raft::BootState& boot, std::unique_ptr<mvcc::Store> store
   log_ = std::make_unique<RaftLog>(environment, LogOptions(), Rng(rng.Next()), std::move(raft),
                                    std::move(wal));
   core.SetLog(*log_);
+  log_->AddMetrics(tier_->metrics());
   const double quota = static_cast<double>(
       options_.quota_bytes != 0 ? options_.quota_bytes : SpaceWatch::Options().quota_bytes);
   tier_->metrics().AddGauge("etcd_server_quota_backend_bytes", "Store size that raises NOSPACE", {},

@@ -58,6 +58,11 @@ void EdgeMetrics::OnAnswered(Method method, StatusCode code, Micros duration,
   counts.requests->Add();
   if (code != StatusCode::kOk) counts.errors->Add();
   counts.duration->Record(duration);
+  if (counts.handling == nullptr) {
+    counts.handling = &registry_.AddHistogram(
+        "grpc_server_handling_seconds", "From a call's arrival to its answer.", counts.grpc_labels);
+  }
+  counts.handling->Record(duration);
   const std::size_t number = std::min(static_cast<std::size_t>(code), kStatusCodes - 1);
   metrics::Counter*& handled = counts.handled[number];
   if (handled == nullptr) {

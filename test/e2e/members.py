@@ -67,6 +67,20 @@ def others_follow(cluster):
     assert "yes" in etcdctl(cluster.node("v6").client, "get", "followed")
 
 
+def count_as_etcd(cluster):
+    """What etcd's dashboard and alerts ask a leader for."""
+    leader = cluster.leader()
+    etcdctl(cluster.node(leader).client, "put", "counted", "1")
+    body = harness.http_get(cluster.node(leader).metrics, "/metrics")[1]
+    values = {name: float(value) for name, value in re.findall(r"^(\w\S*) (\S+)$", body, re.M)}
+    put = 'grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"'
+    for name in (f"grpc_server_started_total{{{put}}}", f'grpc_server_handled_total{{grpc_code="OK",{put}}}',
+                 f"grpc_server_handling_seconds_count{{{put}}}", "etcd_network_peer_sent_bytes_total",
+                 "etcd_network_peer_received_bytes_total"):
+        assert values[name] > 0, name
+    assert values["etcd_server_proposals_pending"] == values["etcd_server_proposals_failed_total"] == 0
+
+
 def add_by_hand(cluster, *flags):
     """Through the learner, which passes it on. Returns the new voter's name and id."""
     name = cluster.add("v")
@@ -153,6 +167,7 @@ def one_grows(cluster):
 def main():
     results = harness.Results()
     with harness.coppice(5, 1, 1) as cluster:
+        results.case("voters count what etcd's do", count_as_etcd, cluster)
         results.case("all voters are replaced under load", replaces_all, cluster)
         results.case("learners and proxies follow", others_follow, cluster)
         results.case("a new voter that loses its disk is refused", loses_its_disk, cluster)
