@@ -91,6 +91,9 @@ ProxyNode::ProxyNode(io::Loop& loop, io::Transport& transport, const Options& op
   counters_.spilled = &options.metrics->AddCounter(
       "coppice_proxy_spilled_total",
       "Times that reads went to another node because the first in order had no room");
+  counters_.came_back = &options.metrics->AddCounter(
+      "coppice_proxy_came_back_total",
+      "Times that the first node in order had room again after reads had spilled");
   counters_.held = &options.metrics->AddCounter("coppice_proxy_held_total",
                                                 "Reads that waited here because no node had room");
 }
@@ -145,12 +148,16 @@ void ProxyNode::BeginTrip(GroupId id, const api::Request& request, bool read, bo
 void ProxyNode::OnTurn(Time now) {
   const std::size_t outstanding = pool_.BeginTurn(now);
   const std::uint64_t spilled = pool_.router().spilled();
+  const std::uint64_t came_back = pool_.router().came_back();
   RouteParked(now);
   RouteHeld(now);
   to_send_.clear();
   coalescer_.Take(now, outstanding, to_send_);
   for (const GroupId id : to_send_) Route(id, now);
-  if (counters_.spilled != nullptr) counters_.spilled->Add(pool_.router().spilled() - spilled);
+  if (counters_.spilled != nullptr) {
+    counters_.spilled->Add(pool_.router().spilled() - spilled);
+    counters_.came_back->Add(pool_.router().came_back() - came_back);
+  }
   if (now >= expire_at_) Expire(now);
   turns_.At(NextTurn(now));
 }

@@ -97,6 +97,7 @@ class ProxyNode final : public api::Node, private Pool::Owner, private io::TurnT
     metrics::Counter* retried = nullptr;
     metrics::Counter* unknown = nullptr;
     metrics::Counter* spilled = nullptr;
+    metrics::Counter* came_back = nullptr;
     metrics::Counter* held = nullptr;
   };
 

@@ -231,7 +231,9 @@ std::optional<BackendId> Router::ChooseForRead(const Want& want, std::optional<B
   }
   if (best.rank == kUnusable) return std::nullopt;
   if (want.watch) return best.id;
-  if (best.id != first.id) ++spilled_;
+  const bool spills = best.id != first.id;
+  if (spills) ++spilled_;
+  if ((best.rank & kFull) == 0 && std::exchange(spilling_, spills) && !spills) ++came_back_;
   const bool past_learners = backends_[best.id].state.role == NodeRole::kVoter &&
                              backends_[first.id].state.role == NodeRole::kLearner;
   lacks_room_ = lacks_room_ || past_learners || (best.rank & kFull) != 0;

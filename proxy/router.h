@@ -90,6 +90,8 @@ class Router {
   bool HasRoom(BackendId id) const;
   // How often a read went past the first in order, as that had no room.
   std::uint64_t spilled() const { return spilled_; }
+  // How often the first in order had room again after that.
+  std::uint64_t came_back() const { return came_back_; }
   // Whether, since this was last asked, a read went to a voter because no learner had room, or
   // found none anywhere: another learner would help.
   bool TakeLackOfRoom() { return std::exchange(lacks_room_, false); }
@@ -135,6 +137,8 @@ class Router {
   std::vector<Backend> backends_;
   std::optional<BackendId> turns_choice_;  // for plain linearizable reads, this turn
   std::uint64_t spilled_ = 0;
+  std::uint64_t came_back_ = 0;
+  bool spilling_ = false;  // the last read that found room
   bool lacks_room_ = false;
   Time now_ = 0;
 };

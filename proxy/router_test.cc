@@ -150,6 +150,10 @@ TEST_F(RouterTest, ReadsFillLearnersThenFollowersThenTheLeader) {
   EXPECT_EQ(router.Choose(Linearizable()), follower);
   EXPECT_EQ(router.Choose(Bounded(kSecond)), follower);
   EXPECT_EQ(router.Choose(Serializable()), follower);
+  EXPECT_EQ(router.came_back(), 0U);
+  router.SetOutstanding(other, 0, 0);
+  EXPECT_EQ(router.Choose(Serializable()), other);
+  EXPECT_EQ(router.came_back(), 1U);
 }
 
 TEST_F(RouterTest, SaysOnceThatReadsLackRoomAtLearners) {

@@ -81,6 +81,7 @@ constexpr CoverageLine kLines[] = {
     {"learners-let-go", "a proxy closed the connection to a learner that it did not use"},
     {"reads-coalesced-by-a-proxy", "a read shared the upstream read of an identical one"},
     {"reads-spilled", "reads went past the first node in order, as that had no room"},
+    {"reads-came-back", "... and went to it again"},
     {"reads-held-by-a-proxy", "a read waited as no node had room"},
     {"silent-leaders-given-up", "a voter gave a leader up before an election timeout"},
     {"requests-retried-by-a-proxy", "a request was sent to another backend"},

@@ -380,6 +380,7 @@ void World::Ending(Machine& machine) {
     const metrics::Registry& metrics = proxy->metrics();
     coverage_.Add("reads-coalesced-by-a-proxy", metrics.Total("coppice_proxy_coalesced_total"));
     coverage_.Add("reads-spilled", metrics.Total("coppice_proxy_spilled_total"));
+    coverage_.Add("reads-came-back", metrics.Total("coppice_proxy_came_back_total"));
     coverage_.Add("reads-held-by-a-proxy", metrics.Total("coppice_proxy_held_total"));
     coverage_.Add("requests-retried-by-a-proxy", metrics.Total("coppice_proxy_retried_total"));
     coverage_.Add("learners-dialed-for-watches", metrics.Total("coppice_proxy_watch_dials_total"));
