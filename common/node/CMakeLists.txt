@@ -8,5 +8,6 @@ coppice_library(node
 
 coppice_test(node_test
   SOURCES authorizer_test.cc backup_service_test.cc erase_pace_test.cc maintenance_service_test.cc pending_writes_test.cc
-          read_grant_test.cc reads_test.cc replica_core_test.cc side_work_test.cc state_rows_test.cc watch_service_test.cc
+          read_grant_test.cc reads_test.cc replica_core_test.cc side_work_test.cc state_rows_test.cc
+          store_upkeep_test.cc watch_service_test.cc
   DEPS node disk mvcc_testing)

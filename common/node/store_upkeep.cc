@@ -94,7 +94,8 @@ EraseSlice::Moment StoreUpkeep::MomentNow() const {
 }
 
 bool StoreUpkeep::FlushDue(Time now, Index applied) const {
-  if (store_.flushed() == applied) return false;
+  // Erasures have no entry, and free no space before they are flushed.
+  if (store_.flushed() == applied && store_.unflushed_bytes() == 0) return false;
   const Time since = now - last_flush_;
   // A flush that failed leaves the bytes where they are: no second one at once.
   if (since < kFlushCheck) return false;
