@@ -4,6 +4,7 @@ and watches through HAProxy while nodes are drained and killed, and a node that 
 
 import base64
 import contextlib
+import dataclasses
 import json
 import os
 import re
@@ -17,6 +18,7 @@ from collections import Counter
 
 import first
 import harness
+import join
 from faults import BACK_S, ENV, ctl
 
 PAGE = os.path.join(harness.ROOT, "docs", "load-balancers.md")
@@ -204,6 +206,21 @@ def says_that_it_stops(cluster, name):
     cluster.wait_ready([name])
 
 
+def grows(recipe):
+    """HAProxy knows of learners that are not there yet. Each gets clients once it is added, and nobody an error."""
+    port = harness.free_port()
+    with harness.coppice(1, 1) as cluster:
+        nodes = [dataclasses.replace(cluster.node("l1"), name=f"l{i}") for i in range(1, NODES + 1)]
+        with HaProxy(with_addresses(recipe, nodes, port), port) as balancer:
+            harness.eventually(lambda: all(balancer.says(node.name, "DOWN") for node in nodes[1:]), BACK_S)
+            with contextlib.closing(Clients(balancer.endpoint, "grows/")) as clients:
+                with clients:
+                    for node in nodes[1:]:
+                        cluster.config["names"].append(join.local(cluster, "add-learner"))
+                        harness.eventually(lambda node=node: requests(cluster, node.name) > 2, BACK_S)
+                clients.check(0)
+
+
 def main():
     results = harness.Results()
     (tcp, http), delay = recipes()
@@ -224,6 +241,7 @@ def main():
                              signal.SIGTERM, 0)
                 results.case(f"{what}: killed, no error but of puts in flight", goes_and_comes, cluster, balancer,
                              names, signal.SIGKILL, WRITERS * len(names), what.startswith("HTTP/2"))
+    results.case("learners are added behind it", grows, tcp)
     return results.close()
 
 

@@ -4,8 +4,11 @@
 Never two hold a lock, a waiter that goes away leaves nothing, and a lease lives while it is renewed and
 then ends, whoever leads. etcdctl's own locks and those of the server's Lock service exclude each other."""
 
+import concurrent.futures
+import json
 import os
 import re
+import signal
 import subprocess
 import sys
 import threading
@@ -15,9 +18,9 @@ import harness
 
 ENV = dict(os.environ, ETCDCTL_API="3")
 CTL = os.path.join(harness.BIN_DIR, "coppicectl")
-# Fails if another one is inside; says by which key it got in, and when that was created.
-SECTION = ("mkdir {0}/inside || exit 3; sleep 0.05; rmdir {0}/inside; "
-           "echo $ETCD_LOCK_KEY $ETCD_LOCK_REV >> {0}/entered")
+# Leaves a mark if another one is inside; says by which key it got in, and when that was created.
+SECTION = ("mkdir {0}/inside || touch {0}/two; echo $ETCD_LOCK_KEY $ETCD_LOCK_REV >> {0}/entered; "
+           "sleep 0.05; rmdir {0}/inside")
 
 
 def run(tool, endpoint, *words, timeout_s=30):
@@ -61,12 +64,23 @@ def lock_excludes(cluster):
         ending.set()
         for worker in workers:
             worker.join()
-    assert not [f for f in failed if f[1] == 3], f"two held the lock: {failed}"
+    assert not os.path.exists(os.path.join(cluster.folder, "two")), "two held the lock"
     with open(os.path.join(cluster.folder, "entered"), encoding="utf-8") as f:
         entered = f.read().splitlines()
     assert len(entered) >= len(done), (len(entered), len(done))
     print(f"     held {len(entered)} times, {len(failed)} commands failed", flush=True)
     harness.eventually(lambda: not keys(proxy, "mutex/"), 15)
+
+
+def holders_are_fenced(cluster):
+    """Each one's key was created after that of the holder before."""
+    proxy, path = cluster.node("p1").client, os.path.join(cluster.folder, "fences")
+    section = f"{CTL} --endpoints={proxy} get $ETCD_LOCK_KEY -w json >> {path}"
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        list(pool.map(lambda tool: run(tool, proxy, "lock", "fenced", "--", "sh", "-c", section), ["etcdctl", CTL] * 6))
+    with open(path, encoding="utf-8") as f:
+        fences = [json.loads(line)["kvs"][0]["create_revision"] for line in f]
+    assert len(fences) == 12 and fences == sorted(set(fences)), fences
 
 
 def waiter_leaves_nothing(cluster):
@@ -92,15 +106,15 @@ def elections_are_observed(cluster):
     with open(os.path.join(cluster.folder, "observed"), "w+", encoding="utf-8") as out:
         observer = subprocess.Popen([CTL, f"--endpoints={proxy}", "elect", "-l", "e"], stdout=out)
         try:
-            for name in ("first", "second"):
-                leader = subprocess.Popen([CTL, f"--endpoints={proxy}", "elect", "e", name],
-                                          stdout=subprocess.PIPE)
+            for name, tool in (("first", CTL), ("second", CTL), ("third", "etcdctl")):
+                leader = subprocess.Popen([tool, f"--endpoints={proxy}", "elect", "e", name],
+                                          stdout=subprocess.PIPE, env=ENV)
                 leader.stdout.readline()  # from now on it knows that it leads; others may have known before
                 harness.eventually(lambda name=name: open(out.name, encoding="utf-8").read()
                                    .splitlines()[1::2][-1:] == [name])
                 if name == "first":
                     cluster.kill(cluster.leader())  # of the voters: the election goes on
-                leader.terminate()
+                leader.send_signal(signal.SIGTERM if tool == CTL else signal.SIGINT)
                 assert leader.wait(15) == 0, "it gives up its lead in order"
         finally:
             observer.kill()
@@ -138,6 +152,7 @@ def main():
     results = harness.Results()
     with harness.coppice(voters=3, learners=1, proxies=1) as cluster:
         results.case("a lock has one holder while nodes die", lock_excludes, cluster)
+        results.case("holders come in the order of their keys' revisions", holders_are_fenced, cluster)
         results.case("a waiter that goes away leaves nothing", waiter_leaves_nothing, cluster)
         results.case("an election is observed", elections_are_observed, cluster)
         results.case("a lease lives while it is renewed", lease_lives_while_renewed, cluster)

@@ -94,6 +94,14 @@ def progress(cluster):
         assert created["created"] and list(notified) == ["header"], (name, created, notified)
 
 
+def like_kubernetes(cluster):
+    """The load generator checks lists, guarded updates and watches."""
+    done = subprocess.run([LOADGEN, "run", "kube", "--target", cluster.node("p1").client, "--keys", "1000", "--streams", "2",
+                           "--warmup", "0s", "--duration", "2s", "--quiet"],
+                          capture_output=True, text=True, timeout=90, check=False)
+    assert done.returncode == 0, done
+
+
 def gauges(cluster):
     assert cluster.leader() == "v1"
     for name in ("v1", "l1"):
@@ -143,7 +151,8 @@ def main():
                                ("consistency and trailers", trailers),
                                (f"{PAST} past events in 4 responses", past_events), ("gauges", gauges),
                                ("progress of an idle watch", progress), ("idle", idle),
-                               ("gauges from the start", gauges_from_the_start)):
+                               ("gauges from the start", gauges_from_the_start),
+                               ("a kube-apiserver's traffic", like_kubernetes)):
                 results.case(f"--threads={threads}: {name}", case, cluster)
     return results.close()
 
