@@ -339,6 +339,14 @@ void Machine::Wipe() {
   damaged = refused = false;
 }
 
+std::string Machine::FileOfData() {
+  for (const auto& [path, bytes] : disk_.memory().Image()) {
+    const bool asks = joins && (path.ends_with("/joined") || path.ends_with("/lock"));
+    if (!asks) return path;
+  }
+  return {};
+}
+
 void Machine::Ended() {
   const bool power_loss = disk_.TakePowerLoss();
   if (power_loss) {

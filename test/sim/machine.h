@@ -66,6 +66,8 @@ class Machine {
   void Stop();  // SIGTERM
   void Pause(Micros time);
   void Wipe();  // a new, empty disk; while down
+  // A file on a voter's disk other than those with which it asks to join. Empty: there is none.
+  std::string FileOfData();
 
   MachineClock& clock() { return clock_; }
   SimDisk& disk() { return disk_; }

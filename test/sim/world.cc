@@ -28,15 +28,6 @@ void LogToTrace(LogLevel level, std::string_view message) {
              kLevels[static_cast<int>(level)], message);
 }
 
-// A file on a voter's disk other than those with which it asks to join. Empty: there is none.
-std::string LeftBy(Machine& machine) {
-  for (const auto& [path, bytes] : machine.disk().memory().Image()) {
-    const bool asks = machine.joins && (path.ends_with("/joined") || path.ends_with("/lock"));
-    if (!asks) return path;
-  }
-  return {};
-}
-
 }  // namespace
 
 World::World(const Plan& plan, const RunOptions& options)
@@ -317,7 +308,7 @@ void World::Renew(Machine& machine) {
   durability_.Replaced(machine.name());
   applied_at_end_.erase(machine.name());
   machine.replaces = machine.damaged;
-  if (!LeftBy(machine).empty()) machine.Wipe();
+  if (!machine.FileOfData().empty()) machine.Wipe();
   machine.damaged = machine.refused = machine.amnesiac = machine.removed = false;
   machine.absent = machine.joins = true;
 }
@@ -409,7 +400,7 @@ void World::Refused(Machine& machine, const Status& status) {
   }
   if (machine.amnesiac && status.code() == StatusCode::kFailedPrecondition) {
     coverage_.Add("wiped-voters-refused");
-    if (const std::string left = LeftBy(machine); !left.empty()) {
+    if (const std::string left = machine.FileOfData(); !left.empty()) {
       Violated("Start", fmt::format("{} was refused and has left {}", machine.name(), left));
     }
     return;
