@@ -9,10 +9,11 @@ import subprocess
 import time
 
 import http2
-from cluster import memory_mib
 from process_faults import rounds
 from rig import BIN, eventually
 from scenario import Scenario
+
+from cluster import memory_mib  # on the path that rig has set
 
 RANGE, WATCH, PUT, TXN = (b"/etcdserverpb." + m for m in (b"KV/Range", b"Watch/Watch", b"KV/Put",
                                                           b"KV/Txn"))
