@@ -322,7 +322,7 @@ STEPS = [
     ("unit", unit, 600),
     ("sim", simulator, 900),
     ("clang-tidy", clang_tidy, 1200),
-    ("e2e", end_to_end, 900),
+    ("e2e", end_to_end, 1500),
     ("hostile", hostile, 900),
     ("mutants", mutants, 900),
     ("asan-ubsan", memory, 1800),

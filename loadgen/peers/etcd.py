@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The peer to measure against: an etcd cluster on loopback, its data on disk.
 
-  loadgen/peers/etcd.py build             etcd 3.7 from its Go module (2 minutes cold); prints its path
+  loadgen/peers/etcd.py build             etcd and etcdutl 3.7 from their Go modules (3 minutes cold); prints etcd's path
   loadgen/peers/etcd.py up [--voters N] [--dir D]   starts it; prints endpoints and pids
   loadgen/peers/etcd.py down [--dir D]    stops it and removes D
 
@@ -58,10 +58,14 @@ def cache_dir():
     return os.path.join(base, "coppice")
 
 
+def path_of(program):
+    return os.path.join(cache_dir(), f"etcd-{VERSION}", program)
+
+
 def build(program="etcd"):
     """The path of that program of VERSION, built if it is not there yet; None if it cannot be built."""
-    folder = os.path.join(cache_dir(), f"etcd-{VERSION}")
-    binary = os.path.join(folder, program)
+    binary = path_of(program)
+    folder = os.path.dirname(binary)
     if os.access(binary, os.X_OK):
         return binary
     go = shutil.which("go")
@@ -229,6 +233,7 @@ def main():
     args = parser.parse_args()
     try:
         if args.verb == "build":
+            build("etcdutl")
             print(find())
         else:
             {"up": up, "down": down}[args.verb](args)

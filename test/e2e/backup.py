@@ -12,6 +12,10 @@ import tempfile
 import harness
 import join
 
+sys.path.append(os.path.join(harness.ROOT, "loadgen", "peers"))
+
+import etcd as peer  # noqa: E402  (needs the path above)
+
 KEYS = 30_000  # more than one level of the file's tree
 LARGE = b"0123456789abcdef" * (1 << 16)  # 1 MiB
 
@@ -136,6 +140,36 @@ def moves_in_and_out(folder):
             assert "here" in etcdctl(cluster.node("p1").client, "get", "a/changed")
 
 
+def hash_of_file(path):
+    """Of a copy: etcdutl writes to what it opens."""
+    done = subprocess.run([peer.path_of("etcdutl"), "hashkv", shutil.copy(path, path + ".copy"), "-w", "json"],
+                          capture_output=True, timeout=60, check=True)
+    return json.loads(done.stdout)
+
+
+def moves_with_etcdutl(folder):
+    """The same way with the current etcd, and its own tool."""
+    there, back = os.path.join(folder, "there"), os.path.join(folder, "back")
+    current = peer.Etcd(folder, 1, peer.path_of("etcd"))
+    try:
+        lease = fill(current.endpoints)
+        add_user(current.endpoints)
+        etcdctl(current.endpoints, "snapshot", "save", there)
+        with harness.coppice(1, backup=there) as cluster:
+            ours = cluster.node("v1").client
+            agree(current.endpoints, ours, lease)
+            etcdctl(ours, "snapshot", "save", back)
+            assert hash_of_file(back) == hash_of_file(there)
+            current.stop()
+            current.restore(back)
+            current.start_again()
+            harness.eventually(lambda: harness.http_get(current.endpoints, "/health")[0] == 200, 60)
+            agree(ours, current.endpoints, lease)
+            knows_user(current.endpoints)
+    finally:
+        current.stop()
+
+
 def refuses(folder):
     """Files and directories that would lose or mix data, by name and with nothing changed."""
     good, bad, target = (os.path.join(folder, name) for name in ("v1", "bad", "target"))
@@ -179,6 +213,10 @@ def main():
                 results.case(f"etcdctl saves from {tier}, and finds the file whole", saves, cluster, folder, tier)
             results.case("a real etcd goes on from it", restores, cluster, folder, lease)
         results.case("from etcd to Coppice, and back to etcd", moves_in_and_out, folder)
+        if all(os.path.exists(peer.path_of(program)) for program in peer.PACKAGES):
+            results.case(f"the same with etcd and etcdutl {peer.VERSION}", moves_with_etcdutl, os.path.join(folder, "new"))
+        else:
+            print(f"skip the same with etcd {peer.VERSION}: `loadgen/peers/etcd.py build` makes it", flush=True)
         results.case("a restore refuses what is damaged, and directories in use", refuses, folder)
         results.case("a revision that jumps ahead", jumps, folder)
     return results.close()
