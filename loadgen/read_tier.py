@@ -242,6 +242,9 @@ voter is paused by SIGSTOP after it has led for {KNOWN_S} s at least.
 |---|---|---|---|---|
 {rows}
 
+A watch is opened by a Python client here, so that few arrive together, and few share a read round. Those that are
+resumed come all at once.
+
 Why the leader's silence takes so long to notice: [ADR 0019](../../docs/adr/0019-silent-leaders.md).
 [run.json](run.json) has every round.
 """
