@@ -375,7 +375,7 @@ def print_tail(path, problem):
         lines = f.read().splitlines()
     telling = [l for l in lines if re.search(r"FAIL|error:|Error|ERROR|\[[a-z-]+\]$", l)][-25:]
     for line in telling + ["..."] + lines[-15:]:
-        print("    | " + line[:200])
+        print("    | " + (line if len(line) <= 600 else line[:200] + " ... " + line[-400:]))
     if problem:
         print("    " + problem)
     print(f"    the whole log: {os.path.relpath(path, ROOT)}", flush=True)

@@ -12,7 +12,6 @@ namespace {
 
 constexpr Micros kTick = 100 * kMillisecond;
 constexpr Micros kTickLate = 500 * kMillisecond;
-constexpr Micros kDeposedSilence = 250 * kMillisecond;  // states come each 100 ms where one is used
 // A new learner is used within a second, and one that restarts too: hence short pauses.
 constexpr Micros kDialPauseMin = 20 * kMillisecond;
 constexpr Micros kDialPauseMax = 500 * kMillisecond;
@@ -451,13 +450,8 @@ void Pool::HeardLeader(Term term) {
 // A leader that hangs answers no write, and another one leads by now. What it was sent ends here:
 // its outcome is unknown. One that only lost the leadership speaks, and answers by itself.
 void Pool::GiveUpDeposed() {
-  const std::optional<BackendId> leader = router_.Leader();
-  if (!leader) return;
-  const Term term = router_.StateOf(*leader)->term;
   for (const auto& [address, entry] : entries_) {
-    const replica::NodeState* state = router_.StateOf(entry.id);
-    if (state == nullptr || state->term >= term || entry.backend->outstanding() == 0) continue;
-    if (router_.SilentFor(entry.id) < kDeposedSilence) continue;
+    if (entry.backend->outstanding() == 0 || !router_.LeftBehind(entry.id)) continue;
     auto left = entry.backend->Withdraw([](const api::Replier&) { return true; });
     for (links::Unanswered& request : left) {
       if (COPPICE_MUTANT(kRepeatAtNewLeader)) request.certainly_not_done = true;

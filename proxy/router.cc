@@ -151,6 +151,16 @@ bool Router::Silent(BackendId id) const {
   return backends_[id].up && backends_[id].heard && Silent(backends_[id]);
 }
 
+// A node that only forwards may hear of the new term late, and then passes its writes on.
+bool Router::LeftBehind(BackendId id) const {
+  const Backend& backend = backends_[id];
+  const std::optional<BackendId> leader = Leader();
+  if (!leader || !backend.heard || backend.state.term >= backends_[*leader].state.term)
+    return false;
+  if (!SaysItLeads(backend.state)) return Silent(backend);
+  return now_ - backend.heard_at >= options_.deposed_silence_max;
+}
+
 bool Router::SpokeLately(BackendId id) const {
   const Backend& backend = backends_[id];
   return backend.up && backend.heard && now_ - backend.heard_at <= options_.cut_off_after;

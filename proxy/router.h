@@ -35,6 +35,8 @@ struct RouterOptions {
   std::uint32_t reads_max = 256;       // in flight on a node that does not say how many
   Micros silence_max = 1 * kSecond;    // states come twice a second: one silent for so long hangs
   Micros cut_off_after = 3 * kSecond;  // no confirmed round for 3 election timeouts
+  // Of a leader, once another one leads. Its states come each 100 ms while it is used.
+  Micros deposed_silence_max = 250 * kMillisecond;
   // Between two rounds' ages, else they count as equal: reports come when they come.
   Micros fresher_by = 500 * kMillisecond;
 };
@@ -100,7 +102,8 @@ class Router {
   std::optional<BackendId> Leader() const;
   bool Usable(BackendId id) const;  // up, ready, not draining
   bool Silent(BackendId id) const;
-  Micros SilentFor(BackendId id) const { return now_ - backends_[id].heard_at; }
+  // It hangs, and another leads in a later term: the writes that it was sent will get no answer.
+  bool LeftBehind(BackendId id) const;
   bool SpokeLately(BackendId id) const;  // within 3 election timeouts
   bool Fresh(BackendId id) const;        // a round was confirmed within 3 election timeouts
   // How stale an answer of this one would be, at most, if it got no round since its last report;

@@ -452,6 +452,23 @@ TEST_F(RouterTest, AnOverloadedLearnerGetsNoNewWatches) {
   EXPECT_EQ(router.Choose({.watch = 1}), chosen == a ? b : a);
 }
 
+TEST_F(RouterTest, ANodeThatForwardsIsNotLeftBehindBetweenTwoReports) {
+  const BackendId deposed = Voter(1);
+  const BackendId elected = Voter(2);
+  const BackendId learner = Learner(8);
+  NextTurn(499 * kMillisecond);
+  EXPECT_FALSE(router.LeftBehind(deposed));
+  NodeState state = State(elected);
+  state.leader = state.id;
+  state.term = Term(6);
+  Say(elected, state);
+  EXPECT_TRUE(router.LeftBehind(deposed));
+  EXPECT_FALSE(router.LeftBehind(learner));
+  NextTurn(600 * kMillisecond);
+  EXPECT_TRUE(router.LeftBehind(learner));
+  EXPECT_FALSE(router.LeftBehind(elected));
+}
+
 TEST_F(RouterTest, ARemovedOnesPlaceIsUsedAgain) {
   const BackendId a = Learner(8);
   router.Remove(a);

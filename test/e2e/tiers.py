@@ -99,7 +99,7 @@ def like_kubernetes(cluster):
     done = subprocess.run([LOADGEN, "run", "kube", "--target", cluster.node("p1").client, "--keys", "1000", "--streams", "2",
                            "--warmup", "0s", "--duration", "2s", "--quiet"],
                           capture_output=True, text=True, timeout=90, check=False)
-    assert done.returncode == 0, done
+    assert done.returncode == 0, done.stderr + done.stdout
 
 
 def gauges(cluster):
@@ -151,8 +151,8 @@ def main():
                                ("consistency and trailers", trailers),
                                (f"{PAST} past events in 4 responses", past_events), ("gauges", gauges),
                                ("progress of an idle watch", progress), ("idle", idle),
-                               ("gauges from the start", gauges_from_the_start),
-                               ("a kube-apiserver's traffic", like_kubernetes)):
+                               ("a kube-apiserver's traffic", like_kubernetes),
+                               ("gauges from the start", gauges_from_the_start)):  # last: it kills nodes
                 results.case(f"--threads={threads}: {name}", case, cluster)
     return results.close()
 
