@@ -140,7 +140,7 @@ void Coalescer::Ok(GroupId id, std::span<const std::string_view> pieces,
   while (next != kNone) FreeWaiter(next, next)->Ok(pieces, served);
 }
 
-std::vector<GroupId> Coalescer::Scatter(Time now, GroupId id) {
+std::vector<GroupId> Coalescer::Scatter(Time now, GroupId id, std::uint64_t bytes) {
   std::vector<GroupId> scattered;
   if (waiters(id) < 2) return scattered;
   Group& group = groups_[id.slot];
@@ -150,6 +150,7 @@ std::vector<GroupId> Coalescer::Scatter(Time now, GroupId id) {
     api::Request request = group.request;
     request.deadline = waiters_[next].deadline;
     auto replier = FreeWaiter(next, next);
+    if (replier->Postpone(bytes)) continue;
     const std::uint32_t slot = NewGroup(now, request, group.auth_revision);
     AddWaiter(slot, request.deadline, std::move(replier));
     scattered.push_back({slot, groups_[slot].generation});

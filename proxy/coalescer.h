@@ -59,8 +59,9 @@ class Coalescer {
   std::size_t waiters(GroupId id) const;
 
   // Leaves a written group its first waiter and gives each other a group of its own, unshared and
-  // not written yet: for an answer that is too large to keep a copy for everybody.
-  std::vector<GroupId> Scatter(Time now, GroupId id);
+  // not written yet: for an answer that is too large to keep a copy for everybody. Waiters whose
+  // clients have no room for its `bytes` leave (api::Replier::Postpone).
+  std::vector<GroupId> Scatter(Time now, GroupId id, std::uint64_t bytes);
 
   // End the group: each waiter gets the answer.
   void Ok(GroupId id, std::span<const std::string_view> pieces, const api::Served& served);

@@ -11,6 +11,7 @@ namespace {
 
 // What became of one request.
 struct Outcome {
+  bool has_room = true;
   int answers = 0;
   std::string body;
   Status status;
@@ -19,6 +20,7 @@ struct Outcome {
 class FakeReplier final : public api::Replier {
  public:
   explicit FakeReplier(Outcome& outcome) : outcome_(outcome) {}
+  bool Postpone(std::uint64_t /*bytes*/) override { return !outcome_.has_room; }
   void Ok(std::span<const std::string_view> pieces, const api::Served& /*served*/) override {
     ++outcome_.answers;
     for (const std::string_view piece : pieces) outcome_.body += piece;
@@ -237,12 +239,22 @@ TEST_F(CoalescerTest, KeepsItsOwnCopyOfTheRequest) {
   EXPECT_EQ(coalescer.Find(group)->bytes, "key");
 }
 
+TEST_F(CoalescerTest, AWaiterWithoutRoomIsNotScattered) {
+  const GroupId group = Add(Range("key"));
+  Add(Range("key"));
+  Add(Range("key"));
+  Take(0);
+  outcomes[1].has_room = false;
+  EXPECT_EQ(coalescer.Scatter(now, group, 1U << 20).size(), 1U);
+  EXPECT_EQ(coalescer.requests(), 2U);
+}
+
 TEST_F(CoalescerTest, ScatteredWaitersAskEachForThemselves) {
   const GroupId group = Add(Range("key"));
   Add(Range("key"));
   Add(Range("key"));
   Take(0);
-  const std::vector<GroupId> others = coalescer.Scatter(now, group);
+  const std::vector<GroupId> others = coalescer.Scatter(now, group, 1U << 20);
   ASSERT_EQ(others.size(), 2U);
   EXPECT_EQ(coalescer.waiters(group), 1U);
   EXPECT_EQ(coalescer.Find(others[0])->bytes, "key");

@@ -285,7 +285,7 @@ void ProxyNode::AnsweredInParts(GroupId id, std::uint64_t total,
     it->source->SetReady([this, it] { Gather(it); });
     return Gather(it);
   }
-  for (const GroupId other : coalescer_.Scatter(loop_.now(), id)) {
+  for (const GroupId other : coalescer_.Scatter(loop_.now(), id, total)) {
     if (other.slot >= trips_.size()) trips_.resize(other.slot + 1);
     LeaveParked(other.slot);
     Trip& trip = TripOf(other);

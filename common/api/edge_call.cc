@@ -176,7 +176,7 @@ void PendingCall::Count(StatusCode code, const Served* served) {
 
 // A client that does not take its answers gets no more of them for now: a read is done again once
 // it does, from what there is then. What a write returns is kept for it.
-bool PendingCall::Postponed(std::uint64_t bytes) {
+bool PendingCall::Postpone(std::uint64_t bytes) {
   if (call_ == nullptr || bytes < kSmallAnswer) return false;
   if (!OnlyReads(method_, bytes_) || !call_->Postpone(bytes)) return false;
   Take();
@@ -186,7 +186,7 @@ bool PendingCall::Postponed(std::uint64_t bytes) {
 void PendingCall::Ok(std::span<const std::string_view> pieces, const Served& served) {
   std::size_t size = 0;
   for (const std::string_view piece : pieces) size += piece.size();
-  if (Postponed(size)) return;
+  if (Postpone(size)) return;
   rpc::Call* const call = Take();
   if (call == nullptr) return;
   Count(StatusCode::kOk, &served);
@@ -208,7 +208,7 @@ void PendingCall::FailNotProposed(const Status& status) {
 
 void PendingCall::Parts(std::uint64_t total, std::unique_ptr<PartSource> source) {
   if (total > kAnswerBytesMax) return Fail(TooLargeToSend());
-  if (Postponed(total)) return;
+  if (Postpone(total)) return;
   rpc::Call* const call = Take();
   if (call == nullptr) return;
   auto* const sender =

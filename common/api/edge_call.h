@@ -78,6 +78,7 @@ class PendingCall final : public Replier,
   PendingCall(const PendingCall&) = delete;
   PendingCall& operator=(const PendingCall&) = delete;
 
+  bool Postpone(std::uint64_t bytes) override;
   void Ok(std::span<const std::string_view> pieces, const Served& served) override;
   void Fail(const Status& status) override;
   void FailNotProposed(const Status& status) override;
@@ -91,7 +92,6 @@ class PendingCall final : public Replier,
 
  private:
   rpc::Call* Take();
-  bool Postponed(std::uint64_t bytes);
   void Count(StatusCode code, const Served* served);
 
   rpc::Call* call_;  // null once answered or gone

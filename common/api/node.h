@@ -103,6 +103,9 @@ class Replier {
   virtual ~Replier() = default;
   // False once the client has canceled, or is gone: work that has not begun may be dropped.
   virtual bool IsAwaited() const { return true; }
+  // Asked before a large answer to a read is made. True: the client has no room for `bytes` now.
+  // This replier is spent then, and the read is served anew once there is room.
+  virtual bool Postpone(std::uint64_t /*bytes*/) { return false; }
   // The response message is the concatenation of `pieces`.
   virtual void Ok(std::span<const std::string_view> pieces, const Served& served) = 0;
   virtual void Fail(const Status& status) = 0;

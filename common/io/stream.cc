@@ -290,7 +290,8 @@ Micros Stream::round_trip() const {
 }
 
 std::size_t Stream::held_bytes() const {
-  return filtered_ == nullptr ? 0 : filtered_->held.capacity() + filtered_->filter->held_bytes();
+  if (filtered_ == nullptr) return unread_.size();
+  return unread_.size() + filtered_->held.capacity() + filtered_->filter->held_bytes();
 }
 
 tcp::endpoint Stream::local() const {

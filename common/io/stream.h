@@ -99,7 +99,7 @@ class Stream {
   // acknowledgement, instead of TCP's quarter of an hour.
   void NoticeLoss();
   Micros round_trip() const;       // the network's share, by the kernel; 0: unknown
-  std::size_t held_bytes() const;  // memory of the filter and for its bytes
+  std::size_t held_bytes() const;  // memory for unread bytes, of the filter and for its bytes
   // 0.0.0.0:0 if unknown.
   boost::asio::ip::tcp::endpoint local() const;
   boost::asio::ip::tcp::endpoint remote() const;

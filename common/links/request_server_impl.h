@@ -161,12 +161,22 @@ class RequestServer::StreamReplier final : public api::Replier, public Recycled<
     held_ = Charge(account, bytes);
   }
 
+  bool Postpone(std::uint64_t bytes) override {
+    Peer* const peer = awaited_ ? server_.Find(connection_id_) : nullptr;
+    if (peer == nullptr) return false;
+    held_ = Charge();
+    if (peer->HasRoom(bytes) || !api::OnlyReads(request_.method, request_.bytes)) return false;
+    TakePeer();
+    peer->postponed.push_back(std::make_unique<StreamReplier>(*this, *peer, bytes));
+    return true;
+  }
+
   void Ok(std::span<const std::string_view> pieces, const api::Served& served) override {
-    Peer* peer = TakePeer();
-    if (peer == nullptr) return;
     std::size_t size = 0;
     for (const std::string_view piece : pieces) size += piece.size();
-    if (size > kSmall && Postponed(*peer, size)) return;
+    if (size > kSmall && Postpone(size)) return;
+    Peer* peer = TakePeer();
+    if (peer == nullptr) return;
     if (size > io::kStreamCreditBytes) return Large(*peer, pieces, size, served);
     io::Frame frame = Reply(0);
     std::string& out = peer->connection->BeginFrame(frame, size + io::kReplyTailSize);
@@ -229,13 +239,6 @@ class RequestServer::StreamReplier final : public api::Replier, public Recycled<
     sending.buffer.reserve(size);
     for (const std::string_view piece : pieces) sending.buffer.append(piece);
     server_.Pump(peer, KeyOf(stream_), sending);
-  }
-
-  bool Postponed(Peer& peer, std::size_t size) {
-    held_ = Charge();
-    if (peer.HasRoom(size) || !api::OnlyReads(request_.method, request_.bytes)) return false;
-    peer.postponed.push_back(std::make_unique<StreamReplier>(*this, peer, size));
-    return true;
   }
 
   void SendError(const Status& status, bool not_proposed) {

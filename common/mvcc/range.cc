@@ -15,8 +15,9 @@ bool Emit(const ReadState& state, const RangeOp& op, const Version& version, Ran
       op.keys_only ? FetchHead(state, version, loaded) : Fetch(state, version, loaded);
   if (record == nullptr) return false;
   const std::string_view shown = op.keys_only ? record->encoded_without_value() : record->encoded();
+  if (state.effort != nullptr && !state.effort->Copied(shown.size())) return false;
   AppendFramed(out.kvs, kKvsTag, shown);
-  return state.effort == nullptr || state.effort->Copied(shown.size());
+  return true;
 }
 
 void ReadSingle(const ReadState& state, const RangeOp& op, Revision revision, RangeResult& out) {

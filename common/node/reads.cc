@@ -16,6 +16,7 @@ namespace {
 // As mvcc::Effort counts.
 constexpr std::int64_t kAnswerSteps = 20;    // of sending an answer
 constexpr std::int64_t kStepsPerLook = 800;  // at the clock: about 50 us
+constexpr std::int64_t kOneKeySteps = 100;   // to find it, and for a value of up to some 80 KiB
 constexpr std::int64_t kLongSteps = 100'000;
 constexpr std::int64_t kStepsOfRow = 40;  // of a value that may not be in memory
 
@@ -326,7 +327,6 @@ void Reads::Serve(PendingPtr read) {
   }
   ++served_;
   io_loop_.Doing(read->activity);
-  effort_.Reset(options_.tuning.read_steps);
   if (std::holds_alternative<mvcc::RangeOp>(read->body)) {
     ServeRange(std::move(read));
   } else if (std::holds_alternative<mvcc::TxnOp>(read->body)) {
@@ -336,7 +336,7 @@ void Reads::Serve(PendingPtr read) {
     const api::Served served = ServedFrom(view, *read);
     std::get<Question>(read->body)(view, std::move(read->replier), served);
   }
-  steps_ += kAnswerSteps + options_.tuning.read_steps - effort_.left();
+  steps_ += kAnswerSteps;
 }
 
 void Reads::ServeRange(PendingPtr read) {
@@ -357,15 +357,28 @@ void Reads::ServeRange(PendingPtr read) {
                          cost.keys * steps_of_key + static_cast<std::int64_t>(cost.bytes / 1024));
     }
   }
-  result_.kvs.clear();
-  result_.count = 0;
-  result_.more = false;
-  const mvcc::Error error = store_.Range(view, op, result_, &effort_);
+  // The first try of one key stops before it copies a large value: its client may have no room.
+  const std::int64_t steps = options_.tuning.read_steps;
+  const bool tries = op.range.SingleKey() && steps > kOneKeySteps;
+  mvcc::Error error = ReadRange(view, op, tries ? kOneKeySteps : steps);
+  if (tries && effort_.over()) {
+    if (effort_.bytes() > 0 && read->replier->Postpone(effort_.bytes())) return;
+    error = ReadRange(view, op, steps);
+  }
   if (error != mvcc::Error::kNone) return read->replier->Fail(api::ToStatus(error));
   if (effort_.over()) return ServeBeside(std::move(read), options_.tuning.read_steps);
   const api::RangeResponse response(HeaderOf(view.revision, view.term), result_.kvs, result_.more,
                                     result_.count);
   read->replier->Ok(response.pieces(), ServedFrom(view, *read));
+}
+
+mvcc::Error Reads::ReadRange(const mvcc::ReadView& view, const mvcc::RangeOp& op,
+                             std::int64_t steps) {
+  result_.kvs.clear();
+  effort_.Reset(steps);
+  const mvcc::Error error = store_.Range(view, op, result_, &effort_);
+  steps_ += steps - effort_.left();
+  return error;
 }
 
 void Reads::SendParts(Pending& read, const api::ResponseHeader& header, RangeParts::Answer answer) {
@@ -382,8 +395,10 @@ void Reads::SendParts(Pending& read, const api::ResponseHeader& header, RangePar
 void Reads::ServeTxn(PendingPtr read) {
   const mvcc::ReadView& view = store_.View(options_.loop);
   mvcc::TxnResult result;
+  effort_.Reset(options_.tuning.read_steps);
   const mvcc::Error error =
       store_.ReadTxn(view, std::get<mvcc::TxnOp>(read->body), result, &effort_);
+  steps_ += options_.tuning.read_steps - effort_.left();
   if (effort_.over()) return ServeBeside(std::move(read), options_.tuning.read_steps);
   if (error != mvcc::Error::kNone) return read->replier->Fail(api::ToStatus(error));
   std::string bytes;

@@ -88,6 +88,8 @@ class Reads {
   void GoOn();
   void Serve(PendingPtr read);
   void ServeRange(PendingPtr read);
+  // Into result_, as far as `steps` go: effort_ says whether they did.
+  mvcc::Error ReadRange(const mvcc::ReadView& view, const mvcc::RangeOp& op, std::int64_t steps);
   void ServeTxn(PendingPtr read);
   void ServeBeside(PendingPtr read, std::int64_t steps);
   // `answer` has its cursor, and what was served.

@@ -87,6 +87,21 @@ TEST_F(ReadsTest, AReadThatTakesLongIsDoneBesideTheLoop) {
   EXPECT_TRUE(reads->idle());
 }
 
+TEST_F(ReadsTest, ALargeValueIsNotCopiedForAClientWithoutRoom) {
+  h.Put("large", std::string(1U << 20, 'v'));
+  options.tuning = {};
+  Make();
+  Client& full = Ask(Get("large"));
+  Client& small = Ask(Get("k7"));
+  full.has_room = small.has_room = false;
+  const Client& other = Ask(Get("large"));
+  Turn();
+  EXPECT_EQ(full.answers, 0);
+  EXPECT_EQ(small.answers, 1);
+  EXPECT_NE(other.body.find(Whole(Get("large"))), std::string::npos);
+  EXPECT_TRUE(reads->idle());
+}
+
 // As a watch's client does that has many to open.
 TEST_F(ReadsTest, AReadThatAnAnswerBringsIsServedInTheNextTurn) {
   Make();

@@ -52,6 +52,7 @@ class HeldWork final : public process::PosixHost {
 
 struct Client {
   bool waits = true;
+  bool has_room = true;
   int answers = 0;
   std::string body;
   Status status;
@@ -64,6 +65,7 @@ class TestReplier final : public api::Replier {
  public:
   explicit TestReplier(Client& client) : client_(client) {}
   bool IsAwaited() const override { return client_.waits; }
+  bool Postpone(std::uint64_t /*bytes*/) override { return !client_.has_room; }
   void Ok(std::span<const std::string_view> pieces, const api::Served& served) override {
     ++client_.answers;
     for (const std::string_view piece : pieces) client_.body += piece;

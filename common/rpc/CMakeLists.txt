@@ -13,7 +13,7 @@ coppice_library(rpc_test_service
   DEPS rpc)
 
 coppice_test(rpc_test
-  SOURCES attack_test.cc block_runs_test.cc buffers_test.cc client_test.cc deadlines_test.cc filter_test.cc framing_test.cc http1_test.cc plain_streams_test.cc room_test.cc
+  SOURCES attack_test.cc block_runs_test.cc buffers_test.cc client_test.cc deadlines_test.cc filter_test.cc framing_test.cc http1_test.cc plain_streams_test.cc room_test.cc socket_test.cc
   DEPS rpc_test_service
   LABELS threads)
 

@@ -77,15 +77,17 @@ class ServerCall final : public Call,
   Want want() const { return want_; }
   // Of those that a connection gives at once. A page or JSON is work already.
   int turns() const { return plain_ ? 16 : 1; }
+  bool unary() const;
   // Its request waits to be worked on.
   bool queued() const { return want_ == Want::kWindow || want_ == Want::kTurn; }
   std::size_t room_wanted() const { return room_wanted_; }
   // What the call makes the server hold.
   struct Counted {
-    std::size_t open = 0;    // because the stream is open
-    std::size_t sent = 0;    // by the client, and not worked on yet
-    std::size_t work = 0;    // the rest: what is worked on, and the answer
-    std::size_t unsent = 0;  // of the answer, or kept for it
+    std::size_t open = 0;          // because the stream is open
+    std::size_t sent = 0;          // by the client, and not worked on yet
+    std::size_t work = 0;          // the rest: what is worked on, and the answer
+    std::size_t unsent = 0;        // of the answer, or kept for it
+    std::size_t unsent_unary = 0;  // the same, unless the call is a stream
   };
   const Counted& counted() const { return counted_; }
   void TakeTurn();  // there is room

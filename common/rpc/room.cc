@@ -16,15 +16,20 @@ constexpr std::size_t kWindowSlack = 4U << 10;
 
 }  // namespace
 
+bool ServerCall::unary() const {
+  return method_ != nullptr && !method_->client_streams && !method_->server_streams;
+}
+
 void ServerCall::Count() {
   const std::size_t request =
       admitted_ ? std::max<std::size_t>(reader_.message_size(), reader_.buffered())
                 : reader_.buffered();
+  const std::size_t unsent = std::max(out_.size(), room_);
   // nghttp2 has a copy of the trailers that are on their way.
-  const std::size_t reply = std::max(out_.size(), room_) + 2 * trailers_.size();
+  const std::size_t reply = unsent + 2 * trailers_.size();
   const std::size_t sent = text_.size() + request + plain_bytes_;
-  const Counted now = {kCallBytes, working_ ? 0 : sent, working_ ? sent + reply : reply,
-                       std::max(out_.size(), room_)};
+  const Counted now = {kCallBytes, working_ ? 0 : sent, working_ ? sent + reply : reply, unsent,
+                       unary() ? unsent : 0};
   session_->Recount(std::exchange(counted_, now), now);
 }
 
@@ -40,8 +45,10 @@ Charge ServerCall::Hold(std::size_t bytes) {
 
 bool ServerCall::Postpone(std::size_t bytes) {
   const bool streams = !plain_ && (method_->client_streams || method_->server_streams);
-  if (!writable() || !half_closed_ || streams ||
-      (session_->HasRoom(*this, bytes) && session_->MayAnswer(*this, bytes))) {
+  if (!writable() || !half_closed_ || streams) return false;
+  if (session_->HasRoom(*this, bytes) && session_->MayAnswer(*this, bytes)) {
+    room_ = bytes;
+    Count();
     return false;
   }
   AwaitRoom(Want::kTurn, bytes);

@@ -121,6 +121,22 @@ TEST_F(RoomTest, AnswersThatAreNotReadHoldBackTheNextOnesUntilTheyAre) {
   EXPECT_TRUE(Freed());  // though the client stays
 }
 
+TEST_F(RoomTest, OfLargeAnswersThatAreNotReadOnlyAFewAreMade) {
+  Budget plenty{1024 * kMiB};
+  ServerOptions options;
+  options.memory = &plenty;
+  TestServer server(options);
+  RawClient client(server.port());
+  client.Handshake();
+  client.SendFrame(NGHTTP2_SETTINGS, 0, 0, std::string("\0\4\0\0\0\0", 6));  // no window
+  for (std::int32_t id = 1; id < 40; id += 2) {
+    client.SendRequest(id, "/test.Echo/Large", false);
+    client.SendMessage(id, "1000000", true);
+  }
+  EXPECT_TRUE(TestServer::Eventually([&] { return server.counts().messages >= 20; }));
+  EXPECT_LT(plenty.used(), 5 * kMiB);
+}
+
 TEST_F(RoomTest, HeadersThatAreSmallOnTheWireAreCountedAndFreed) {
   TestServer server(options_);
   RawClient client(server.port());

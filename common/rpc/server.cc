@@ -15,7 +15,7 @@ constexpr Micros kTickMax = 10 * kSecond;
 // How long a client has to answer the PING that precedes the final GOAWAY.
 constexpr Micros kDrainRound = 200 * kMillisecond;
 constexpr std::size_t kGone = SIZE_MAX;
-constexpr int kCallsEndedAtOnce = 1000;
+constexpr int kCallsEndedAtOnce = 128;  // about 200 us
 
 }  // namespace
 

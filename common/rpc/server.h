@@ -92,7 +92,7 @@ class Call {
   virtual Charge Hold(std::size_t /*bytes*/) { return {}; }
   // Asked by a unary method that has its answer and could make it again. True: the client holds too
   // much already, mostly answers that it does not take, for `bytes` more. The answer is to be
-  // dropped, and OnMessage comes again once there is room.
+  // dropped, and OnMessage comes again once there is room. False: the room is kept for it.
   virtual bool Postpone(std::size_t /*bytes*/) { return false; }
 
   void* context = nullptr;  // the handler's own; freed by it in OnDone

@@ -8,11 +8,16 @@ namespace coppice::rpc {
 namespace {
 
 constexpr std::size_t kSendSize = 256U << 10;
-constexpr int kSendsPerTurnMax = 8;
+constexpr int kSendsPerTurnMax = 2;
 // Bytes that the kernel refused: beyond this a server stops reading, and the client's sends with
 // it.
 constexpr std::size_t kPendingMax = 256U << 10;
 constexpr Micros kLinger = kSecond;
+// Bytes say little of the work that they bring: 2 KiB of indexed headers may stand for a megabyte.
+constexpr std::size_t kBytesPerLook = 2U << 10;  // at the clock
+// A burst of hundreds of ordinary requests stays one batch; input that goes on gets less.
+constexpr Micros kInputPerTurn = 1500;
+constexpr Micros kInputPerTurnBehind = 200;
 
 // Shared by the connections of a thread: it holds bytes only for the length of a call.
 std::string& ThreadOut() {
@@ -66,6 +71,7 @@ void Socket::WaitReadable() {
 }
 
 void Socket::ReadOn() {
+  if (yielded_) return;
   if (side_ == Side::kClient || pending_.size() - pending_sent_ < kPendingMax) WaitReadable();
 }
 
@@ -75,22 +81,46 @@ void Socket::WaitWritable() {
 
 void Socket::OnReadable() {
   if (user_ == nullptr && !lingering_) return;
-  // Once: more would be another turn's work, as 64 KiB of headers may stand for megabytes.
   const io::Stream::Input input = stream_.Read();
   if (lingering_) return input.ended ? Close() : WaitReadable();
   if (input.opened) {
     user_->OnReady();
     WakeFlush();
   }
-  if (user_ != nullptr && !input.bytes.empty()) {
-    if (!stopping_ && !user_->OnBytes(input.bytes)) stopping_ = true;
-    if (stopping_) WakeFlush();
-  }
+  behind_ = !Deliver(input);
+  if (stopping_) WakeFlush();
   if (user_ == nullptr) return;
   if (input.refused) return FinishGracefully(stream_.end_reason());
   if (input.ended) return Fail(stream_.end_reason());
   if (input.held) WaitWritable();
-  ReadOn();
+  behind_ ? ReadInNextTurn() : ReadOn();
+}
+
+bool Socket::Deliver(const io::Stream::Input& input) {
+  std::string_view left = input.bytes;
+  const bool much = behind_ || left.size() > kBytesPerLook;
+  // A stream that has ended is not read again.
+  const bool sliced = side_ == Side::kServer && much && !input.ended;
+  const Micros share = behind_ ? kInputPerTurnBehind : kInputPerTurn;
+  const Time until = sliced ? loop_.Refresh() + share : kNever;
+  while (user_ != nullptr && !stopping_ && !left.empty()) {
+    const std::string_view piece = sliced ? left.substr(0, kBytesPerLook) : left;
+    left.remove_prefix(piece.size());
+    stopping_ = !user_->OnBytes(piece);
+    if (sliced && loop_.Refresh() >= until) {
+      stream_.Unread(std::string(left));
+      return false;
+    }
+  }
+  return !(sliced && input.more);
+}
+
+void Socket::ReadInNextTurn() {
+  yielded_ = true;
+  loop_.Post([self = shared_from_this()] {
+    self->yielded_ = false;
+    self->ReadOn();
+  });
 }
 
 void Socket::OnWritable() {

@@ -10,7 +10,8 @@
 namespace coppice::rpc {
 
 // A stream on a loop: reads when there is something, sends once at the end of each turn in which it
-// was woken, waits only for what the kernel has refused. Thread: the loop's.
+// was woken, waits only for what the kernel has refused. A server's works on its input for a short
+// time in each turn, and leaves the rest to the next. Thread: the loop's.
 class Socket final : public io::TurnTask, public std::enable_shared_from_this<Socket> {
  public:
   // The protocol spoken. Outlives the socket's closing (OnClosed or Close).
@@ -46,7 +47,7 @@ class Socket final : public io::TurnTask, public std::enable_shared_from_this<So
   void OnTurn(Time now) override;
 
   const io::Stream& stream() const { return stream_; }
-  // Memory for what the kernel refused, and of the stream's filter.
+  // Memory for what the kernel refused, and of the stream.
   std::size_t held_bytes() const { return pending_.capacity() + stream_.held_bytes(); }
   Time refused_since() const { return refused_since_; }  // kNever: it takes what it is given
 
@@ -55,6 +56,9 @@ class Socket final : public io::TurnTask, public std::enable_shared_from_this<So
   void ReadOn();  // waits, unless it is not to read now
   void WaitWritable();
   void OnReadable();
+  // Gives the user the bytes that this turn has time for. False: that time is over.
+  bool Deliver(const io::Stream::Input& input);
+  void ReadInNextTurn();
   void OnWritable();
   bool Flush();  // false: closed
   bool SendPending();
@@ -69,6 +73,8 @@ class Socket final : public io::TurnTask, public std::enable_shared_from_this<So
   std::string pending_;
   std::size_t pending_sent_ = 0;
   Time refused_since_ = kNever;
+  bool behind_ = false;     // the last turn left input over
+  bool yielded_ = false;    // it reads no more in this turn
   bool stopping_ = false;   // no more bytes are wanted
   bool lingering_ = false;  // the user is gone, our FIN sent or on its way; the rest is thrown away
 };
