@@ -129,6 +129,7 @@ void TailSink::Adopt(Time now, const TailState& state, Output& out) {
   if (cluster_id_ == 0) cluster_id_ = state.cluster_id;
   current_ = std::exchange(probe_, {});
   current_.since = now;
+  current_.backlog = state.commit;
   if (current_.address == home_) home_.clear();
   ungranted_ = 0;
   const std::size_t room =
@@ -154,6 +155,7 @@ void TailSink::On(Time now, const Entries& in, Output& out) {
   for (const EntryPtr& entry : in.message.entries) {
     if (!TakeEntry(entry, error, out)) return Leave(now, error, true, out);
   }
+  if (last_index_ < current_.backlog) current_.fed_at = now;
   NoteCommit(in.message.commit);
   GrantCredit(0, out);
 }
@@ -382,8 +384,9 @@ Time TailSink::StuckAt() const {
   if (current_.id == 0) return kNever;
   const Micros heartbeat = config_.heartbeat << fruitless_;
   const Micros stuck = kStuckHeartbeats * std::max(heartbeat, round_took_);
-  return std::min(std::max(round_done_at_, current_.since) + stuck,
-                  std::max(round_sent_at_, current_.since) + kOldHeartbeats * heartbeat);
+  const Time since = std::max(current_.since, current_.fed_at);
+  return std::min(std::max(round_done_at_, since) + stuck,
+                  std::max(round_sent_at_, since) + kOldHeartbeats * heartbeat);
 }
 
 Time TailSink::NextTry() const {

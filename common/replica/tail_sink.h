@@ -33,7 +33,8 @@ struct TailSinkConfig {
 // that is too deep, one of another cluster; one without a voter above it is asked last. Switches
 // when the connection dies, or when no round was completed in 3 heartbeats, or only such as were
 // sent more than 10 ago, and another upstream reports a newer one; later where rounds take long, or
-// where the upstreams before had not completed one either. After Behind a voter fills the gap, then
+// where the upstreams before had not completed one either. Not while it is being sent its
+// backlog, behind which the answers to its rounds wait. After Behind a voter fills the gap, then
 // the sink returns to the relay it came from.
 //
 // Pure. Thread: the core loop. `link` names one connection attempt and is never reused.
@@ -151,6 +152,8 @@ class TailSink {
     std::string address;
     Time since = 0;  // of the attempt, then of the subscription
     bool returning = false;
+    Index backlog{};  // what the upstream had committed at the subscription
+    Time fed_at = 0;  // when some of that came last
   };
   struct Buffered {
     Index index;

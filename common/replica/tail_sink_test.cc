@@ -227,6 +227,17 @@ TEST(TailSink, WithoutARoundIn3HeartbeatsItSwitchesToWhoReportsANewerOneElseStay
   }
 }
 
+TEST(TailSink, AnUpstreamIsKeptWhileItSendsTheBacklogButNotForNewEntries) {
+  SinkFixture f;
+  const auto link = f.Subscribed({Configured("a"), Configured("b")}, {NodeId(1)});
+  std::uint64_t index = 0;
+  while (f.out.connect.empty() && index < 200) {
+    f.now += 100 * kMillisecond;
+    f.Do(Sink::Entries{link, {Index(200), {At(++index)}}});
+  }
+  EXPECT_EQ(index, 102U) << "the backlog ends at 100";
+}
+
 TEST(TailSink, AnUpstreamWhoseRoundsTakeLongButKeepComingIsKept) {
   SinkFixture f;
   f.Subscribed({Configured("a"), Configured("b")}, {NodeId(1)});

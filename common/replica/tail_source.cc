@@ -81,6 +81,7 @@ void TailSource::On(Time /*now*/, const Gone& in, Output& /*out*/) {
 }
 
 void TailSource::On(Time now, const Committed& in, Output& out) {
+  const std::uint64_t end_before = end_;
   for (const EntryPtr& entry : in.entries) {
     COPPICE_CHECK(entry->index() == last_index() + 1, "committed entries come in order");
     COPPICE_CHECK(entry->term() >= last_term());
@@ -95,7 +96,7 @@ void TailSource::On(Time now, const Committed& in, Output& out) {
     begin_ += front.entry->record().size();
     window_.pop_front();
   }
-  PumpAll(now, out);
+  PumpAll(now, out, end_ - end_before);
 }
 
 void TailSource::On(Time now, const BeforeAnswer& in, Output& out) {
@@ -181,8 +182,8 @@ void TailSource::On(Time /*now*/, const RoundConfirmed& in, Output& /*out*/) {
   round_sent_at_ = std::max(round_sent_at_, in.sent_at);
 }
 
-void TailSource::PumpAll(Time now, Output& out) {
-  for (auto& [conn, link] : links_) Pump(now, conn, link, Gather::kMayWait, out);
+void TailSource::PumpAll(Time now, Output& out, std::size_t new_bytes) {
+  for (auto& [conn, link] : links_) Pump(now, conn, link, Gather::kMayWait, out, new_bytes);
 }
 
 Term TailSource::TermAt(Index index) const {
@@ -219,9 +220,11 @@ bool TailSource::Pending(const Link& link) const {
          link.credit > 0;
 }
 
-void TailSource::Pump(Time now, std::uint64_t conn, Link& link, Gather gather, Output& out) {
+void TailSource::Pump(Time now, std::uint64_t conn, Link& link, Gather gather, Output& out,
+                      std::size_t new_bytes) {
   if (!link.subscribed || link.reading_wal || !Verify(conn, link, out)) return;
-  while (Pending(link)) {
+  std::size_t left = new_bytes + config_.backlog_bytes;
+  while (left > 0 && Pending(link)) {
     if (link.index < base_index_) {
       if (config_.reads_wal) {
         AskWal(conn, link, link.index + 1, out);
@@ -236,11 +239,13 @@ void TailSource::Pump(Time now, std::uint64_t conn, Link& link, Gather gather, O
     }
     std::vector<EntryPtr> entries;
     std::size_t bytes = 0;
-    const auto limit = std::min(config_.frame_bytes_max, static_cast<std::size_t>(link.credit));
+    const auto limit =
+        std::min({config_.frame_bytes_max, static_cast<std::size_t>(link.credit), left});
     for (std::size_t i = link.index - base_index_; i < window_.size() && bytes < limit; ++i) {
       entries.push_back(window_[i].entry);
       bytes += entries.back()->record().size();
     }
+    left -= std::min(left, bytes);
     SendFrame(now, conn, link, std::move(entries), out);
   }
 }

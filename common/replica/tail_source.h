@@ -23,6 +23,7 @@ struct TailSourceConfig {
   Micros gather = 1 * kMillisecond;      // ...or when the last one is this old
   std::size_t frame_bytes_max = 1U << 20;
   Micros state_interval = 100 * kMillisecond;  // heartbeat: TailState to every connection
+  std::size_t backlog_bytes = 256U << 10;      // to a subscriber that is behind, in one step
 };
 
 // The upstream end of the log tail: what a voter or a relay does for its subscribers
@@ -33,7 +34,7 @@ struct TailSourceConfig {
 // ones only, each frame at most the subscriber's credit and one entry more; of its credit 64 MiB
 // count at a time. Under load frames
 // gather to `gather` or `gather_bytes`; when idle, and before a read round's answer, they leave at
-// once.
+// once. A backlog leaves in portions, one for each `gather`: all of it would hold up the loop.
 //
 // Pure. Thread: the core loop. Connections are named by the driver, never reused.
 class TailSource {
@@ -166,8 +167,10 @@ class TailSource {
   void On(Time now, const RoundConfirmed& in, Output& out);
 
   enum class Gather : std::uint8_t { kMayWait, kNow };
-  void PumpAll(Time now, Output& out);
-  void Pump(Time now, std::uint64_t conn, Link& link, Gather gather, Output& out);
+  // `new_bytes` were committed in this step: so many more than a portion may leave.
+  void PumpAll(Time now, Output& out, std::size_t new_bytes = 0);
+  void Pump(Time now, std::uint64_t conn, Link& link, Gather gather, Output& out,
+            std::size_t new_bytes = 0);
   bool Verify(std::uint64_t conn, Link& link, Output& out);
   void AskWal(std::uint64_t conn, Link& link, Index from, Output& out);
   void SendFrame(Time now, std::uint64_t conn, Link& link, std::vector<EntryPtr> entries,

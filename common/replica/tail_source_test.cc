@@ -53,6 +53,20 @@ TEST(TailSource, SendsWhatASubscriberLacksAtOnceAndThenWhatIsCommitted) {
   EXPECT_EQ(f.out.entries[0].message.entries.size(), 1U);
 }
 
+TEST(TailSource, ABacklogLeavesInPortionsAndWhatIsNewDoesNotAddToIt) {
+  SourceFixture f;
+  const auto last_sent = [&] { return f.out.entries.back().message.entries.back()->index(); };
+  f.Do(Source::Committed{Range(1, 100, 64U << 10)});
+  f.Subscribe(0, 0, 16U << 20);
+  ASSERT_EQ(last_sent(), Index(4));
+  f.now += kMillisecond;
+  ASSERT_EQ(f.source.NextDeadline(), f.now);
+  f.Do(Source::Timer{});
+  ASSERT_EQ(last_sent(), Index(8));
+  f.Do(Source::Committed{Range(101, 140, 64U << 10)});
+  EXPECT_EQ(last_sent(), Index(52));
+}
+
 TEST(TailSource, AnotherTermAtTheIndexIsRefused) {
   SourceFixture f;
   f.Do(Source::Committed{Range(1, 3)});
