@@ -12,7 +12,7 @@ set_source_files_properties(round_trip.cc PROPERTIES
   SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
 
 coppice_test(io_test
-  SOURCES fair_order_test.cc loop_test.cc watchdog_test.cc frame_test.cc envelope_test.cc hello_test.cc
+  SOURCES fair_order_test.cc loop_test.cc thread_cpu_test.cc watchdog_test.cc frame_test.cc envelope_test.cc hello_test.cc
           liveness_test.cc memory_transport_test.cc stream_test.cc asio_connection_test.cc asio_transport_test.cc
   DEPS io
   LABELS threads

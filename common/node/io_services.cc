@@ -169,6 +169,7 @@ void IoServices::UpdateFigures() {
   figures_.fresh_as_of.store(view.fresh_as_of, std::memory_order_relaxed);
   figures_.received.store(requests_.received(), std::memory_order_relaxed);
   figures_.granted.store(ReadsMax(), std::memory_order_relaxed);
+  if (facts_->ready) figures_.ready.store(true, std::memory_order_release);
 }
 
 void IoServices::Tick() {
@@ -189,15 +190,24 @@ void IoServices::Tick() {
   counted_at_ = loop_.now();
 }
 
+// Of the last `length`. The loop cannot tell a wait for work from a wait for a processor once the
+// work is there, nor from the first event's handler: under a CPU quota that is half of its time.
+Micros IoServices::TakeIdle(Micros length) {
+  const Micros waited = loop_.idle_time() - idle_before_;
+  idle_before_ += waited;
+  if (loop_.watch()->thread() == 0) return waited;
+  if (!runnable_) runnable_.emplace();
+  return std::min(waited, std::max<Micros>(length - runnable_->Take(), 0));
+}
+
 void IoServices::UpdateGrant() {
   const Time now = loop_.now();
-  const Micros idle = loop_.idle_time();
+  const Micros length = now - std::exchange(granted_at_, now);
   const std::uint64_t answered = requests_.answered();
   Reads& reads = node_.state().reads();
   // Reads beside the loop neither keep it busy nor take the room of others.
   const std::size_t most = requests_.TakeMostOutstanding();
-  grant_.Observe({now - std::exchange(granted_at_, now), idle - std::exchange(idle_before_, idle),
-                  most - std::min(most, reads.beside()),
+  grant_.Observe({length, TakeIdle(length), most - std::min(most, reads.beside()),
                   answered - std::exchange(answered_before_, answered), reads.TakeShortestRound()},
                  ReserveOf(*facts_));
   if (grant_.overloaded()) overloaded_until_ = now + kOverloadedFor;

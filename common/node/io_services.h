@@ -3,6 +3,7 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "common/api/authorizer.h"
@@ -19,6 +20,7 @@
 #include "common/base/budget.h"
 #include "common/base/metrics.h"
 #include "common/io/loop.h"
+#include "common/io/thread_cpu.h"
 #include "common/io/transport.h"
 #include "common/links/registry_sender.h"
 #include "common/links/request_server.h"
@@ -51,6 +53,7 @@ struct IoSettings {
 // Of the view that this loop answers from, and of what proxies and other nodes asked of it, as of
 // its last tick, or change of facts. The loop writes, any thread reads.
 struct ViewFigures {
+  std::atomic<bool> ready{false};  // the others are those of a node that was ready
   std::atomic<std::uint64_t> applied{0};
   std::atomic<std::int64_t> revision{0};
   std::atomic<Time> fresh_as_of{0};  // 0: no read round was completed yet
@@ -103,6 +106,7 @@ class IoServices final : public IoPort {
   void Tick();
   void UpdateFigures();
   void UpdateGrant();
+  Micros TakeIdle(Micros length);
   std::uint32_t ReadsMax();
   void WaitIdle(Time until, std::function<void()> done);
   std::string StateBytes();
@@ -134,7 +138,8 @@ class IoServices final : public IoPort {
   std::unique_ptr<rpc::Server> server_;  // null where no client is listened for
   ReadGrant grant_;
   Time granted_at_ = 0;
-  Micros idle_before_ = 0;  // the loop's idle time as of then
+  Micros idle_before_ = 0;                    // the loop's idle time as of then
+  std::optional<io::RunnableTime> runnable_;  // of the loop's thread; a driven loop has none
   std::uint64_t answered_before_ = 0;
   Time overloaded_until_ = 0;
   std::uint64_t ticks_ = 0;

@@ -84,7 +84,15 @@ IoSettings StoreTier::Settings() {
     settings.listener_defaults.push_back(url.default_consistency);
   }
   api::HttpSources sources;
-  sources.condition = [&board = core_.board()] { return board.condition(); };
+  sources.condition = [this] {
+    api::Condition condition = core_.board().condition();
+    // Whoever sees that it is ready finds its gauges, which another loop writes.
+    if (condition.not_serving.empty() && condition.no_quorum.empty() &&
+        !ios_.front()->figures().ready.load(std::memory_order_acquire)) {
+      condition.not_serving = "starting";
+    }
+    return condition;
+  };
   sources.metrics = &metrics_;
   settings.http = api::MakeHttpHandler(std::move(sources));
   return settings;
