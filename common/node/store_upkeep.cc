@@ -32,7 +32,8 @@ StoreUpkeep::StoreUpkeep(io::Turns& turns, process::Host& host, mvcc::Store& sto
       host_(host),
       store_(store),
       options_(options),
-      last_flush_(turns.loop().now()) {}
+      last_flush_(turns.loop().now()),
+      interval_(DrawInterval()) {}
 
 void StoreUpkeep::Defragment() {
   defragment_ = true;
@@ -93,13 +94,20 @@ EraseSlice::Moment StoreUpkeep::MomentNow() const {
   return {host_.clock().Now(), real ? io::ThreadCpu() : 0};
 }
 
+// Up to a third less, at random: voters that flush together are slow together, and so is the
+// quorum.
+Micros StoreUpkeep::DrawInterval() {
+  const auto third = static_cast<std::uint64_t>(options_.flush_interval / 3);
+  return options_.flush_interval - static_cast<Micros>(host_.RandomId() % (third + 1));
+}
+
 bool StoreUpkeep::FlushDue(Time now, Index applied) const {
   // Erasures have no entry, and free no space before they are flushed.
   if (store_.flushed() == applied && store_.unflushed_bytes() == 0) return false;
   const Time since = now - last_flush_;
   // A flush that failed leaves the bytes where they are: no second one at once.
   if (since < kFlushCheck) return false;
-  return since >= options_.flush_interval || store_.unflushed_bytes() >= options_.flush_bytes ||
+  return since >= interval_ || store_.unflushed_bytes() >= options_.flush_bytes ||
          failpoint::Reached("flush.due") != failpoint::Fault::kNone;
 }
 
@@ -107,6 +115,7 @@ void StoreUpkeep::BeginFlush(Time now) {
   flusher_.reset();
   flushing_ = true;
   last_flush_ = now;
+  interval_ = DrawInterval();
   flusher_ =
       host_.Run([this, defragment = std::exchange(defragment_, false)] { RunFlush(defragment); });
 }

@@ -17,7 +17,7 @@ namespace coppice::node {
 class StoreUpkeep {
  public:
   struct Options {
-    Micros flush_interval = 30 * kSecond;
+    Micros flush_interval = 30 * kSecond;  // at most
     std::size_t flush_bytes = 64U << 20;
   };
 
@@ -39,6 +39,7 @@ class StoreUpkeep {
  private:
   void EraseRows(Time now);
   EraseSlice::Moment MomentNow() const;
+  Micros DrawInterval();
   bool FlushDue(Time now, Index applied) const;
   void BeginFlush(Time now);
   void RunFlush(bool defragment);
@@ -53,6 +54,7 @@ class StoreUpkeep {
   bool erasing_awaited_ = false;
   bool erased_ = false;
   Time last_flush_ = 0;
+  Micros interval_ = 0;  // until the next
   bool flushing_ = false;
   bool defragment_ = false;  // asked for, not begun
   std::optional<Status> defragmented_;
