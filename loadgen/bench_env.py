@@ -255,6 +255,16 @@ class Caps:
                 os.mkdir(folder)
                 self._write(os.path.join(folder, "cgroup.procs"), str(pid))
 
+    @contextlib.contextmanager
+    def together(self):
+        """Meanwhile this process and all that it starts are one group. Priorities count only within one, and Linux
+        makes a group of each session otherwise (sched(7), autogroup)."""
+        self.put([os.getpid()])
+        try:
+            yield
+        finally:
+            self._write(os.path.join(os.path.dirname(self.root), "cgroup.procs"), str(os.getpid()))
+
     def set(self, on):
         for folder in glob.glob(os.path.join(self.root, "*/")):
             if self.v1:

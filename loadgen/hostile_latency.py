@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """What each hostile client costs the others: the p99 of puts at the leader while it is at work, against
-quiet. hostile_latency.py [SCENARIO...], of those that `deploy/chaos.sh --hostile` has; all of them take 6
-minutes, on a machine that is quiet otherwise. The attackers share its cores, with low priority.
+quiet. hostile_latency.py [SCENARIO...], of those that `deploy/chaos.sh --hostile` has; a round of all takes 4
+minutes, as root on a machine that is quiet otherwise. The attackers share its cores, with low priority.
 500 puts/s, from their intended start. Prints the rows of docs/chaos.md's table."""
 
+import argparse
 import contextlib
 import json
 import os
@@ -12,6 +13,7 @@ import subprocess
 import sys
 import threading
 import time
+from statistics import median
 from unittest import mock
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
@@ -21,7 +23,7 @@ import hostile_apply  # noqa: E402  (needs the path above)
 import hostile_edge  # noqa: E402
 import hostile_reads  # noqa: E402
 import main as chaos  # noqa: E402
-from bench_env import BIN  # noqa: E402
+from bench_env import BIN, Caps  # noqa: E402
 from hostile import elections  # noqa: E402
 from rig import Rig  # noqa: E402
 
@@ -76,20 +78,29 @@ def measure(scenario):
         time.sleep(0.5)
         attacked = puts(rig, ATTACKED_S - 2)
         attacker.join()
-        print(f"| `{scenario.name}` | {attacked['p99']:.1f} | {quiet['p99']:.1f} |"
-              f" {attacked['p99'] / quiet['p99']:.1f} | {attacked['max']:.0f} |"
-              f" {elections(rig) - term:.0f} |", flush=True)
+        return {"attacked": attacked["p99"], "quiet": quiet["p99"], "times": attacked["p99"] / quiet["p99"],
+                "longest": attacked["max"], "elections": elections(rig) - term}
+
+
+def row(name, rounds):
+    of = {key: [one[key] for one in rounds] for key in rounds[0]}
+    return (f"| `{name}` | {median(of['attacked']):.1f} | {median(of['quiet']):.1f} | {median(of['times']):.1f}"
+            f" ({min(of['times']):.1f} to {max(of['times']):.1f}) | {max(of['longest']):.0f} |"
+            f" {sum(of['elections']):.0f} |")
 
 
 def main():
-    able = [s for s in chaos.HOSTILE if not s.alone and s.name != "hostile-together"]
-    unknown = set(sys.argv[1:]) - {s.name for s in able}
-    if unknown:
-        sys.exit(f"no scenario {', '.join(unknown)}; there are {', '.join(s.name for s in able)}")
+    able = {s.name: s for s in chaos.HOSTILE if not s.alone and s.name != "hostile-together"}
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("scenarios", nargs="*", metavar="SCENARIO", default=list(able))
+    parser.add_argument("--rounds", type=int, default=3, help="default 3")
+    args = parser.parse_args()
+    if unknown := set(args.scenarios) - set(able):
+        parser.error(f"no scenario {', '.join(unknown)}; there are {', '.join(able)}")
     print("| attack | p99, ms | quiet, ms | times | longest, ms | elections |\n|---|---|---|---|---|---|")
-    for scenario in able:
-        if not sys.argv[1:] or scenario.name in sys.argv[1:]:
-            measure(scenario)
+    with Caps(1) as groups, groups.together():
+        for name in args.scenarios:
+            print(row(name, [measure(able[name]) for _ in range(args.rounds)]), flush=True)
 
 
 if __name__ == "__main__":

@@ -97,7 +97,7 @@ class Run:
                 for learners in (turn, 0) if turn else (0,):
                     self.switch(learners)
                     for mix in mixes:
-                        for mode in modes:
+                        for mode in modes[::-1] if number % 2 else modes:  # none is always the last
                             scenario = "range" if mix == "read-only" else "mixed"
                             result = self.load(scenario, "--consistency", mode, "--read-ratio", MIXES[mix],
                                                *IN_FLIGHT[part])
