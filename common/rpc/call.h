@@ -87,7 +87,7 @@ class ServerCall final : public Call,
     std::size_t sent = 0;          // by the client, and not worked on yet
     std::size_t work = 0;          // the rest: what is worked on, and the answer
     std::size_t unsent = 0;        // of the answer, or kept for it
-    std::size_t unsent_unary = 0;  // the same, unless the call is a stream
+    std::size_t unsent_large = 0;  // the same, if it is a large answer of a unary call
   };
   const Counted& counted() const { return counted_; }
   void TakeTurn();  // there is room

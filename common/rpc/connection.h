@@ -38,6 +38,8 @@ class ServerConnection final : public Socket::User,
   void Tick(Time now);  // keep-alive and idle limits, now and then
 
   bool OnBytes(std::string_view bytes) override;
+  // HTTP/1.1 parses an unfinished request from its beginning each time.
+  bool TakesPieces() const override { return http1_ == nullptr; }
   void Produce(std::string& out, std::size_t size_max) override;
   bool Finished() override;
   void OnClosed(std::string_view reason) override;

@@ -13,6 +13,8 @@ namespace {
 constexpr std::size_t kCallBytes = 1024;
 // More than the message and its prefix: a client may pad.
 constexpr std::size_t kWindowSlack = 4U << 10;
+// Room may be kept for a value alone: its answer has a header too.
+constexpr std::size_t kAnswerSlack = 256;
 
 }  // namespace
 
@@ -29,7 +31,7 @@ void ServerCall::Count() {
   const std::size_t reply = unsent + 2 * trailers_.size();
   const std::size_t sent = text_.size() + request + plain_bytes_;
   const Counted now = {kCallBytes, working_ ? 0 : sent, working_ ? sent + reply : reply, unsent,
-                       unary() ? unsent : 0};
+                       unary() && unsent > kLargeAnswer ? unsent : 0};
   session_->Recount(std::exchange(counted_, now), now);
 }
 
@@ -46,7 +48,8 @@ Charge ServerCall::Hold(std::size_t bytes) {
 bool ServerCall::Postpone(std::size_t bytes) {
   const bool streams = !plain_ && (method_->client_streams || method_->server_streams);
   if (!writable() || !half_closed_ || streams) return false;
-  if (session_->HasRoom(*this, bytes) && session_->MayAnswer(*this, bytes)) {
+  const bool kept = room_ > 0 && bytes <= room_ + kAnswerSlack;
+  if (kept || (session_->HasRoom(*this, bytes) && session_->MayAnswer(*this, bytes))) {
     room_ = bytes;
     Count();
     return false;

@@ -16,6 +16,7 @@ namespace coppice::rpc {
 // Of a request that is not whole yet; HTTP/2's default (RFC 9113 section 6.9.2). A larger one gets
 // the rest once there is room for it.
 constexpr std::uint32_t kStreamWindow = 65535;
+constexpr std::size_t kLargeAnswer = 256U << 10;  // beyond this
 
 // The HTTP/2 side of one connection, without its socket: bytes in, bytes out, calls between.
 // Thread: the loop's. Receive, Produce and the destructor are never called from within a handler.
@@ -69,7 +70,7 @@ class ServerSession {
     open_ += now.open - before.open;
     sent_ += now.sent - before.sent;
     unsent_ += now.unsent - before.unsent;
-    unsent_unary_ += now.unsent_unary - before.unsent_unary;
+    unsent_large_ += now.unsent_large - before.unsent_large;
     account_->Change(before.open + before.sent + before.work, now.open + now.sent + now.work);
   }
   // Whether there is room for `bytes` more of `call` beside what the other calls have in work. More
@@ -82,12 +83,11 @@ class ServerSession {
   }
   // Whether an answer of `bytes` may wait to be sent beside those that do: more at a time would not
   // reach the client sooner, and copying it takes its time from others. A large one waits
-  // earlier, but only for other answers: a watch that is not read must not hold it back.
+  // earlier, but only for other large ones: a watch that is not read must not hold it back.
   bool MayAnswer(const ServerCall& call, std::size_t bytes) const {
     constexpr std::size_t kAnswersMax = 16U << 20;
-    constexpr std::size_t kLarge = 256U << 10;
     constexpr std::size_t kBeforeLargeMax = 2U << 20;
-    if (bytes > kLarge && unsent_unary_ - call.counted().unsent_unary > kBeforeLargeMax)
+    if (bytes > kLargeAnswer && unsent_large_ - call.counted().unsent_large > kBeforeLargeMax)
       return false;
     const std::size_t others = unsent_ - call.counted().unsent;
     return others + bytes <= kAnswersMax || others <= kAnswersMax / 2;
@@ -140,7 +140,7 @@ class ServerSession {
   std::size_t open_ = 0;            // sums of ServerCall::Counted
   std::size_t sent_ = 0;
   std::size_t unsent_ = 0;
-  std::size_t unsent_unary_ = 0;
+  std::size_t unsent_large_ = 0;
   io::Loop::TimerId retry_ = 0;  // other clients may have made room
   std::uint64_t bytes_moved_ = 0;
   Time idle_since_;

@@ -104,7 +104,8 @@ bool Socket::Deliver(const io::Stream::Input& input) {
   const Micros share = behind_ ? kInputPerTurnBehind : kInputPerTurn;
   const Time until = sliced ? loop_.Refresh() + share : kNever;
   while (user_ != nullptr && !stopping_ && !left.empty()) {
-    const std::string_view piece = sliced ? left.substr(0, kBytesPerLook) : left;
+    const std::string_view piece =
+        sliced && user_->TakesPieces() ? left.substr(0, kBytesPerLook) : left;
     left.remove_prefix(piece.size());
     stopping_ = !user_->OnBytes(piece);
     if (sliced && loop_.Refresh() >= until) {

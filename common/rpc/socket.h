@@ -22,6 +22,8 @@ class Socket final : public io::TurnTask, public std::enable_shared_from_this<So
     virtual void OnReady() {}
     // Bytes came. Returns false if no more are wanted: what Produce has is sent, then closed.
     virtual bool OnBytes(std::string_view bytes) = 0;
+    // Whether bytes cost it no more in small pieces than in one.
+    virtual bool TakesPieces() const { return true; }
     // Appends what is to be sent, up to about `size_max` bytes of `out`.
     virtual void Produce(std::string& out, std::size_t size_max) = 0;
     // Nothing is left to read or write: the connection can be closed. Asked after each flush.
