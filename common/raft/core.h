@@ -158,7 +158,7 @@ struct Status {
   Index last_index;
   Index durable;  // our own log is on disk up to here
   Index first_in_window;
-  std::uint64_t silent_leaders = 0;  // given up before an election timeout, since the start
+  std::uint64_t silent_leaders = 0;  // that this node has replaced (Pulse), since the start
 };
 
 // A Raft node's decisions. Pure: no I/O, clock, threads or randomness of its own; the same inputs

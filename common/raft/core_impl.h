@@ -149,6 +149,8 @@ class Core::Impl {
   std::deque<std::pair<Index, Configuration>> configurations_;
   RoleState role_;
   Pulse pulse_;  // of the leader that is followed
+  Term
+      pulse_term_;  // that leader's: if it speaks again after a false alarm, it is known to be late
   std::uint64_t silent_leaders_ = 0;
   Invariants invariants_;
 

@@ -168,11 +168,7 @@ TEST_F(CoreTest, AReadThatNobodyWaitsForIsConfirmedByTheNextHeartbeat) {
 
 TEST_F(CoreTest, ALeaderThatFallsSilentIsGivenUpBeforeAnElectionTimeout) {
   Start(3);
-  const auto heartbeat = [this] {
-    Append append;
-    append.term = Term(1);
-    From(2, append);
-  };
+  const auto heartbeat = [this] { From(2, FromLeader(0, 0, 1, {})); };
   const auto run_until = [this](Time until) {
     while (core_->NextDeadline() <= until && core_->status().role == Role::kFollower) {
       now_ = core_->NextDeadline();
@@ -195,6 +191,12 @@ TEST_F(CoreTest, ALeaderThatFallsSilentIsGivenUpBeforeAnElectionTimeout) {
   EXPECT_TRUE(std::get<PreVoteReply>(Take().send_now.back().message).granted);
   run_until(silent_since + 600 * kMillisecond);
   EXPECT_EQ(core_->status().role, Role::kPreCandidate);
+  for (int i = 0; i < 150; ++i) {
+    heartbeat();
+    run_until(now_ + 100 * kMillisecond);
+  }
+  run_until(now_ + 500 * kMillisecond);
+  EXPECT_EQ(core_->status().role, Role::kFollower) << "the false alarm is remembered";
 }
 
 TEST_F(CoreTest, AnEchoOfAnEarlierRoundConfirmsNothing) {

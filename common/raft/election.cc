@@ -1,6 +1,7 @@
 // Who leads: pre-vote, votes, timeouts (thesis sections 3.4, 3.6.1, 4.2.3, 9.6).
 
 #include <algorithm>
+#include <utility>
 
 #include "common/base/check.h"
 #include "common/base/mutant.h"
@@ -12,6 +13,7 @@ namespace {
 // When a leader's process died its followers know at once: a short jitter separates their
 // campaigns, where an election timeout would only add to the outage.
 constexpr Micros kGoneJitter = 50 * kMillisecond;
+constexpr Micros kSilentJitter = 20 * kMillisecond;  // their timers for a silence differ already
 
 }  // namespace
 
@@ -45,6 +47,7 @@ bool Core::Impl::HearsLeader() const {
 void Core::Impl::HeardLeader(Follower& follows) {
   follows.heard = now_;
   follows.election_at = DrawElectionTime();
+  if (std::exchange(pulse_term_, term_) != term_) pulse_.Reset(now_);
   pulse_.Heard(now_);
 }
 
@@ -54,15 +57,14 @@ void Core::Impl::CountSilence() {
   if (follows == nullptr || follows->leader == NodeId(0) || pulse_.stopped()) return;
   pulse_.Count(now_);
   if (!pulse_.stopped()) return;
-  ++silent_leaders_;
-  follows->election_at = std::min(follows->election_at, now_ + rng_.Between(0, kGoneJitter));
+  follows->election_at = std::min(follows->election_at, now_ + rng_.Between(0, kSilentJitter));
 }
 
 void Core::Impl::BecomeFollower(Term term, NodeId leader_id) {
   COPPICE_CHECK(term >= term_);
   if (Leader* leads = leader()) leads->reads.RefuseAll(out_->reads_refused);
   const Time* election = ElectionTime();
-  if (leader_id != LeaderId() || term != term_) pulse_.Reset(now_);
+  if (term != term_) pulse_.Reset(now_);
   Follower next;
   next.leader = leader_id;
   next.heard = now_;
@@ -174,6 +176,8 @@ void Core::Impl::CountElectionVotes() {
 }
 
 void Core::Impl::BecomeLeader() {
+  if (pulse_.stopped()) ++silent_leaders_;
+  pulse_.Reset(now_);
   Leader next;
   for (const NodeId id : MembersOf(configuration())) {
     if (id != config_.id) next.peers.emplace(id, Progress(log_.last_index() + 1, now_));

@@ -42,11 +42,7 @@ void Core::Impl::LeaderTimer(Leader& leads) {
   if (now_ < leads.heartbeat_at) return;
   leads.heartbeat_at = now_ + config_.heartbeat_interval;
   for (auto& [id, peer] : leads.peers) {
-    const bool recent = now_ - peer.sent_at < config_.heartbeat_interval / 2;
-    if (!recent || peer.sent_round > peer.echo || peer.sent_round < leads.reads.round() ||
-        peer.match() < log_.last_index()) {
-      SendEmpty(leads, id, peer);
-    }
+    SendEmpty(leads, id, peer);  // even just after an append: the next one would seem late (Pulse)
     const bool due = peer.state() != Progress::State::kSnapshot
                          ? !log_.Knows(peer.next() - 1)  // no append could follow what it has
                          : now_ >= peer.snapshot_sent_at + config_.election_timeout;
@@ -155,7 +151,6 @@ void Core::Impl::Stamp(const Leader& leads, Progress& peer, Append& append) {
   // The receiver takes over only what the append has shown to be equal.
   const Index shown = append.prev_index + append.entries.size();
   peer.sent_commit = std::max(peer.sent_commit, std::min(commit_, shown));
-  peer.sent_at = now_;
   peer.SentRound(append.round, now_);
 }
 

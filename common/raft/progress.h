@@ -56,7 +56,6 @@ class Progress {
  public:
   // Bookkeeping of what was sent and heard; it has no rules of its own.
   Time contact;                   // when the peer last answered in this term
-  Time sent_at = 0;               // when anything was last sent to it
   Time snapshot_sent_at = 0;      // in state snapshot
   Index sent_commit;              // the highest commit index it could take over
   std::uint64_t sent_round = 0;   // the newest read round it was sent...

@@ -1,26 +1,32 @@
 #include "common/raft/pulse.h"
 
+#include <utility>
+
 #include "common/base/mutant.h"
 
 namespace coppice::raft {
 
 void Pulse::Reset(Time now) {
-  silence_ = longest_ = longest_before_ = 0;
+  known_ = false;
+  silence_ = lateness_ = lateness_before_ = 0;
   counted_at_ = window_from_ = now;
 }
 
 void Pulse::Heard(Time now) {
-  longest_ = std::max(longest_, SilenceAt(now));
+  // Nothing is counted before the leader is known: then all the time is taken for its silence.
+  const Micros silence = known_ ? SilenceAt(now) : std::min(now - counted_at_, election_timeout_);
+  lateness_ = std::max(lateness_, silence - OnTime());
   silence_ = 0;
   counted_at_ = now;
   if (now - window_from_ < kWindow) return;
   window_from_ = now;
-  longest_before_ = std::exchange(longest_, 0);
+  known_ = true;
+  lateness_before_ = std::max(lateness_before_ / 2, std::exchange(lateness_, 0));
 }
 
 void Pulse::Count(Time now) {
   if (now < next()) return;
-  silence_ += COPPICE_MUTANT(kImpatient) ? election_timeout_ : Step();
+  silence_ = COPPICE_MUTANT(kImpatient) ? election_timeout_ : SilenceAt(now);
   counted_at_ = now;
 }
 

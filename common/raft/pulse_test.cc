@@ -48,12 +48,29 @@ TEST_F(PulseTest, ASilentLeaderIsNoticedAfterTwoAndAHalfHeartbeats) {
 
 TEST_F(PulseTest, OneThatWasLateBeforeIsWaitedForLonger) {
   pulse.Reset(now);
-  Hear(200 * kMillisecond);
+  Hear(150 * kMillisecond);
   EXPECT_EQ(TimeToNotice(), 500 * kMillisecond);
   Hear(900 * kMillisecond);
   EXPECT_EQ(TimeToNotice(), kTimeout);
   Hear(kHeartbeat);
+  EXPECT_EQ(TimeToNotice(), kTimeout) << "that is not forgotten soon";
+  for (int i = 0; i < 10; ++i) Hear(kHeartbeat);
   EXPECT_EQ(TimeToNotice(), 250 * kMillisecond) << "once it has been regular for a while";
+}
+
+// A leader under a CPU quota lost an election as soon as it was known.
+TEST_F(PulseTest, LatenessBeforeTheLeaderIsKnownCounts) {
+  pulse.Reset(now);
+  for (const Time known = now + 10 * kSecond; now < known;) pulse.Heard(now += 4 * kHeartbeat);
+  EXPECT_EQ(TimeToNotice(), kTimeout);
+}
+
+TEST_F(PulseTest, TimersThatFireALittleLateDoNotAddUp) {
+  pulse.Reset(now);
+  Hear(kHeartbeat);
+  const Time from = now;
+  while (!pulse.stopped()) pulse.Count(now = pulse.next() + 9 * kMillisecond);
+  EXPECT_EQ(now - from, 259 * kMillisecond);
 }
 
 TEST_F(PulseTest, ALeaderThatIsNotKnownHasAnElectionTimeout) {
@@ -75,7 +92,7 @@ TEST_F(PulseTest, APauseOfTheFollowerItselfIsNoSilence) {
   EXPECT_FALSE(pulse.stopped());
   EXPECT_FALSE(pulse.doubtful(now));
   pulse.Heard(now);
-  EXPECT_EQ(TimeToNotice(), 325 * kMillisecond) << "of the pause, one step counts";
+  EXPECT_EQ(TimeToNotice(), 350 * kMillisecond) << "of the pause, one step counts";
 }
 
 }  // namespace

@@ -83,7 +83,7 @@ constexpr CoverageLine kLines[] = {
     {"reads-spilled", "reads went past the first node in order, as that had no room"},
     {"reads-came-back", "... and went to it again"},
     {"reads-held-by-a-proxy", "a read waited as no node had room"},
-    {"silent-leaders-given-up", "a voter gave a leader up before an election timeout"},
+    {"silent-leaders-replaced", "a voter gave up a leader for its silence, and was elected"},
     {"requests-retried-by-a-proxy", "a request was sent to another backend"},
     {"outcomes-unknown-to-a-proxy", "a mutation's backend was lost before it answered"},
     // Of the clients (clients/workload.cc).

@@ -365,7 +365,7 @@ void World::Ending(Machine& machine) {
     safety_.Restarted(machine.name());
     elections_.Ended(machine.name());
     coverage_.Add("logs-cut", machine.voter()->driver().wal().first_index() > Index(1) ? 1 : 0);
-    coverage_.Add("silent-leaders-given-up", machine.voter()->driver().status().silent_leaders);
+    coverage_.Add("silent-leaders-replaced", machine.voter()->driver().status().silent_leaders);
   }
   if (proxy::Proxy* const proxy = machine.proxy()) {
     const metrics::Registry& metrics = proxy->metrics();
