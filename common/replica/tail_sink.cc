@@ -14,6 +14,8 @@ constexpr int kOldHeartbeats = 10;   // since the newest completed one was sent
 constexpr int kFailuresMax = 16;
 constexpr int kRoundHeartbeatsMax = 10;  // a round that took longer says nothing about the way
 constexpr int kFruitlessMax = 5;
+constexpr Micros kPatientFor = 30 * kSecond;
+constexpr int kPatientDoublings = 2;
 
 }  // namespace
 
@@ -125,6 +127,7 @@ void TailSink::Adopt(Time now, const TailState& state, Output& out) {
     out.notes.push_back(fmt::format("upstream {} left for {}", current_.address, probe_.address));
     out.disconnect.push_back(current_.id);
     if (round_done_at_ <= current_.since) fruitless_ = std::min(fruitless_ + 1, kFruitlessMax);
+    if (!probe_.returning) patient_until_ = now + kPatientFor;
   }
   if (cluster_id_ == 0) cluster_id_ = state.cluster_id;
   current_ = std::exchange(probe_, {});
@@ -380,9 +383,14 @@ bool TailSink::MayReturn() const {
 
 // Longer where rounds take long (links of many milliseconds, relays of relays), and twice as long
 // for each upstream in a row that did not get as far as one: else none ever would.
+//
+// Where all are busy, another upstream always looks fresher: it is a hop nearer to the leader. A
+// switch then only loses the rounds that are out. So the next one has to wait four times as long.
 Time TailSink::StuckAt() const {
   if (current_.id == 0) return kNever;
-  const Micros heartbeat = config_.heartbeat << fruitless_;
+  const bool patient = std::max(current_.since, round_done_at_) < patient_until_;
+  const Micros heartbeat = config_.heartbeat
+                           << std::max(patient ? kPatientDoublings : 0, fruitless_);
   const Micros stuck = kStuckHeartbeats * std::max(heartbeat, round_took_);
   const Time since = std::max(current_.since, current_.fed_at);
   return std::min(std::max(round_done_at_, since) + stuck,

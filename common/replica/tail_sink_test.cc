@@ -259,7 +259,7 @@ TEST(TailSink, AnUpstreamWhoseRoundsTakeLongButKeepComingIsKept) {
 TEST(TailSink, UpstreamsThatDoNotGetAsFarAsARoundAreGivenMoreTimeEach) {
   SinkFixture f;
   f.Subscribed({Configured("a"), Configured("b")}, {NodeId(1)});
-  for (const Micros patience : {300, 600, 1200, 2400}) {
+  for (const Micros patience : {300, 1200, 1200, 2400, 4800}) {
     const Time since = f.now;
     f.out.Clear();
     const auto probe = f.NextConnect();
@@ -267,12 +267,26 @@ TEST(TailSink, UpstreamsThatDoNotGetAsFarAsARoundAreGivenMoreTimeEach) {
     f.Do(Sink::State{probe, f.StateOf({NodeId(2)})});
     ASSERT_EQ(f.sink.upstream(), probe);
   }
-  f.now += 350 * kMillisecond;
+  f.now += 30 * kSecond;
   f.Do(Sink::RoundCompleted{f.now - 350 * kMillisecond});
   f.out.Clear();
   const Time done = f.now;
   f.NextConnect();
   EXPECT_EQ(f.now, done + 650 * kMillisecond) << "10 heartbeats after the round was sent";
+}
+
+// Under CPU quotas, learners changed their upstreams every second.
+TEST(TailSink, ItDoesNotGoToAndFroWhereAllUpstreamsAreSlow) {
+  SinkFixture f;
+  f.Subscribed({Configured("a"), Configured("b")}, {NodeId(1)});
+  int switches = 0;
+  for (int round = 0; round < 200; ++round) {
+    f.now += 250 * kMillisecond;
+    if (f.Do(Sink::RoundCompleted{f.now - 1200 * kMillisecond}).connect.empty()) continue;
+    f.Do(Sink::State{f.out.connect[0].link, f.StateOf({NodeId(2)}, false, 600 * kMillisecond)});
+    switches += static_cast<int>(f.out.subscribe.size());
+  }
+  EXPECT_EQ(switches, 2) << "in 50 s";
 }
 
 TEST(TailSink, BehindTakesTheGapFromAVoterAndReturns) {
