@@ -17,6 +17,9 @@ constexpr Micros kStallRetryInterval = 5 * kMillisecond;
 constexpr std::size_t kSliceBytes = 1U << 20;  // of what waits, in one turn
 // Of one batch: some 10 ms. What is left of what was committed follows in the next turn.
 constexpr std::size_t kBatchRows = 4096;
+// No batch has more, and none begins once a turn has had as many: some 3 ms of puts. Heartbeats and
+// read rounds leave between two turns.
+constexpr std::size_t kTurnEntries = 512;
 // Of one batch. The leader admits half as much, by what the index says before: only what grew since
 // can pass this.
 constexpr std::size_t kBatchResultBytes = 128U << 20;
@@ -38,11 +41,13 @@ Applier::Applier(io::Turns& turns, process::Host& host, state::Machine& machine,
 }
 
 void Applier::Resume(Time now, const Log& log, std::vector<Applied>& applied) {
-  rests_ = false;
+  turn_entries_ = 0;
   if (work_ != nullptr && work_->ended) {
     const std::shared_ptr<Work> work = std::exchange(work_, nullptr);
     Took(now, work->status, work->out, applied);
-    rests_ = true;
+    // The store's owner does what else it has to (StoreUpkeep, PublishFresh) before it is lent
+    // again.
+    turn_entries_ = kTurnEntries;
     return;
   }
   if (lent() || now < retry_at_) return;
@@ -125,7 +130,7 @@ bool Applier::ReadBack(Time now, const Log& log) {
 
 // Of what waits in memory. False: nothing more is applied for now.
 bool Applier::TryFirst(Time now, const Log& log, std::vector<Applied>& applied) {
-  if (lent() || rests_) return false;
+  if (lent() || turn_entries_ >= kTurnEntries) return false;
   const Batch& batch = batches_.front();
   state::Machine::Output out;
   // A batch is executed before the backend is asked: not in vain every few milliseconds.
@@ -134,6 +139,7 @@ bool Applier::TryFirst(Time now, const Log& log, std::vector<Applied>& applied) 
   }
   turns_.loop().Doing({"applying entries", batch.bytes});
   mvcc::ApplyInput input = InputOf(batch, log);
+  input.entries = input.entries.first(std::min(input.entries.size(), kTurnEntries));
   input.keys_max = options_.keys_max;
   input.may_wait = false;
   const Status status = Write(input, out);
@@ -194,6 +200,7 @@ bool Applier::Took(Time now, const Status& status, state::Machine::Output& out,
   applied.push_back({{left.begin(), left.begin() + static_cast<std::ptrdiff_t>(count)},
                      std::move(out.store),
                      std::move(registry)});
+  turn_entries_ += count;
   batch.done += count;
   if (batch.done < batch.entries.size()) return false;
   waiting_bytes_ -= batch.bytes;

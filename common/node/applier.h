@@ -47,8 +47,8 @@ class Applier {
   // Once a turn: applies a slice of what had to wait. Here and below, what the store has taken is
   // appended to `applied`, and `log` is where the entries come from.
   void Resume(Time now, const Log& log, std::vector<Applied>& applied);
-  // Takes `committed`, which follow what was given before, and applies them all, unless something
-  // waits before them.
+  // Takes `committed`, which follow what was given before, and applies a turn's worth of them,
+  // unless something waits before them.
   void Apply(Time now, std::span<const EntryPtr> committed, const Log& log,
              std::vector<Applied>& applied);
   // The state is that after this entry now, from another node. What waited is part of it. Not while
@@ -112,9 +112,7 @@ class Applier {
   std::optional<Time> stalled_since_;
   Status stuck_reason_;
   std::shared_ptr<Work> work_;
-  // This turn nothing more is applied, so that the store's owner can do what else it has to do with
-  // it (StoreUpkeep, PublishFresh), though one batch after the other is lent.
-  bool rests_ = false;
+  std::size_t turn_entries_ = 0;                   // applied in this turn
   std::unique_ptr<process::Host::Worker> worker_;  // dies before what it works on
 };
 

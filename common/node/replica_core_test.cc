@@ -14,6 +14,14 @@ TEST_F(ReplicaCoreTest, WhatIsCommittedIsAppliedInTheSameTurn) {
   EXPECT_EQ(ViewRevision(), 3);
 }
 
+TEST_F(ReplicaCoreTest, ThousandsOfPutsAreAppliedInSeveralTurns) {
+  Commit(3000);
+  EXPECT_LE(core_->applied(), Index(1024));
+  Pass(10 * kMillisecond);
+  EXPECT_EQ(core_->applied(), Index(3000));
+  EXPECT_EQ(ViewRevision(), 3001);
+}
+
 TEST_F(ReplicaCoreTest, AStallHoldsUpNothingButWhatItStallsAndIsOverSoonAfterItEnds) {
   Commit(1);
   Fail(StatusCode::kUnavailable);
