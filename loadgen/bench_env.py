@@ -14,6 +14,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import urllib.request
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 BIN = os.environ.get("COPPICE_BIN_DIR", os.path.join(ROOT, "build", "bin"))
@@ -119,6 +120,14 @@ class Coppice:
 
     def client_flags(self):
         return self.cluster.client_flags()
+
+
+def flush(nodes):
+    """Has these voters or learners save what they hold. Call it before caps are set: what was written without a cap
+    takes most of one for 15 s."""
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    for node in nodes:
+        direct.open(f"http://{node.client}/v3/maintenance/defragment", b"{}", timeout=60).close()
 
 
 def gauge(node, name):

@@ -6,11 +6,12 @@ and learner is capped to the same small share of a core, so that they are the li
 own; proxies and the load generator are not capped. Three parts:
 
   reads   read-only, 1 to 5 learners; linearizable, bounded (500 ms) and serializable; 5 rounds
-  mixes   5 % and 20 % puts, 8,192 requests in flight; linearizable and bounded; 3 rounds
+  mixes   5 % and 20 % puts, 8,192 requests in flight; clusters with 0, 1 and 3 learners side by side;
+          linearizable and bounded; 5 rounds
   puts    p99 of puts at a third of their peak rate, beside as many reads as are answered: with clients at the
           proxies, where voters help the learners, and at the learners, which then do all reads; 5 rounds
 
-Writes results/NAME/: run.json (raw), plots, README.md. As it stands it takes 23 minutes, and the machine
+Writes results/NAME/: run.json (raw), plots, README.md. As it stands it takes 25 minutes, and the machine
 has to be quiet. For development:
 
   coppice-loadgen run read-scale-out --only linearizable --learners 0,1,3 --rounds 1
@@ -18,6 +19,8 @@ has to be quiet. For development:
 
 import argparse
 import concurrent.futures
+import contextlib
+import itertools
 import json
 import os
 import shlex
@@ -28,6 +31,7 @@ import time
 
 import bench_env
 from bench_env import Caps, Coppice, ROOT, run_load
+from cluster import ClusterError
 from scale_out_samples import MIXES, MODES, PARTS, problems
 
 MIXED_MODES = ("linearizable", "bounded")
@@ -37,9 +41,23 @@ IN_FLIGHT = {"reads": ("--connections", 32, "--streams", 1000), "mixes": ("--con
              # A learner has no proxy in front of it that holds back what it has no room for.
              "learners": ("--connections", 32, "--streams", 64)}
 # When each part is over at the latest, of --minutes: a slow machine does fewer rounds.
-ENDS = {"reads": 0.7, "mixes": 0.9, "puts": 1.0}
+ENDS = {"reads": 0.65, "puts": 0.75, "mixes": 1.0}
 # Saturation is seen by a process that has used a whole core, so each has one thread on any machine.
 ONE_THREAD = {role: ["--threads=1"] for role in ("voter", "learner", "proxy")}
+
+
+def try_load(*what, **how):
+    """What run_load returns, or None if it failed."""
+    try:
+        return run_load(*what, **how)
+    except (RuntimeError, subprocess.TimeoutExpired) as error:
+        print(f"  left out: {error}", file=sys.stderr)
+        return None
+
+
+def in_turns(modes, number):
+    """Their order in this round: none is always the last."""
+    return modes[::-1] if number % 2 else modes
 
 
 class Run:
@@ -65,12 +83,8 @@ class Run:
         that is not measured."""
         warmup = self.args.warmup if self.settled else self.args.warmup + self.args.settle
         self.settled = True
-        try:
-            return run_load(scenario, self.system, "--keys", self.args.keys, *options,
-                            seconds=seconds or self.args.seconds, warmup=warmup, **how)
-        except (RuntimeError, subprocess.TimeoutExpired) as error:
-            print(f"  left out: {error}", file=sys.stderr)
-            return None
+        return try_load(scenario, self.system, "--keys", self.args.keys, *options,
+                        seconds=seconds or self.args.seconds, warmup=warmup, **how)
 
     def add(self, result, **what):
         self.samples.append({**what, "result": result})
@@ -90,19 +104,32 @@ class Run:
             yield number
             longest = max(longest, time.monotonic() - begun)
 
-    def turns(self, part, rounds, counts, mixes, modes):
-        """Each of `counts` learners takes turns with none."""
-        for number in self.rounds(part, rounds):
-            for turn in counts:
+    def reads(self):
+        """Each number of learners takes turns with none."""
+        for number in self.rounds("reads", self.args.rounds):
+            for turn in self.args.learners:
                 for learners in (turn, 0) if turn else (0,):
                     self.switch(learners)
-                    for mix in mixes:
-                        for mode in modes[::-1] if number % 2 else modes:  # none is always the last
-                            scenario = "range" if mix == "read-only" else "mixed"
-                            result = self.load(scenario, "--consistency", mode, "--read-ratio", MIXES[mix],
-                                               *IN_FLIGHT[part])
-                            self.add(result, part=part, turn=turn, learners=learners, mode=mode, mix=mix,
-                                     round=number)
+                    for mode in in_turns(self.args.modes, number):
+                        result = self.load("range", "--consistency", mode, *IN_FLIGHT["reads"])
+                        self.add(result, part="reads", turn=turn, learners=learners, mode=mode, mix="read-only",
+                                 round=number)
+
+    def mixes(self, systems):
+        """`systems`: a cluster for each number of learners. All are measured at once, and for long: a node that
+        flushes its store is slow for seconds, twice a minute."""
+        modes = [m for m in self.args.modes if m in MIXED_MODES]
+        with concurrent.futures.ThreadPoolExecutor(len(systems)) as beside:
+            for number in self.rounds("mixes", self.args.rounds):
+                for mix, mode in itertools.product(("95/5", "80/20"), in_turns(modes, number)):
+                    options = ("--keys", self.args.keys, "--consistency", mode, "--read-ratio", MIXES[mix],
+                               *IN_FLIGHT["mixes"])
+                    loads = {learners: beside.submit(try_load, "mixed", system, *options, seconds=self.args.mix_seconds,
+                                                     warmup=self.args.warmup + self.args.settle)
+                             for learners, system in systems.items()}
+                    for learners, load in loads.items():
+                        self.add(load.result(), part="mixes", turn=learners, learners=learners, mode=mode, mix=mix,
+                                 round=number)
 
     def puts(self):
         learners = self.args.put_learners
@@ -136,18 +163,35 @@ class Run:
         return puts
 
 
-def measure(args, report):
-    learners = max(args.learners + args.mix_learners + [args.put_learners])
-    with Caps(args.cap) as caps, Coppice(args.voters, learners, args.proxies, ONE_THREAD) as system:
+@contextlib.contextmanager
+def loaded_cluster(args, learners, caps):
+    """With its keys on disk, and capped."""
+    with Coppice(args.voters, learners, args.proxies, ONE_THREAD) as system:
         run_load("put", system, "--preload", "--keys", args.keys, seconds=0.5)
-        run = Run(args, system, caps)
-        if "reads" in args.parts:
-            run.turns("reads", args.rounds, args.learners, ("read-only",), args.modes)
+        bench_env.flush(system.running("voter") + system.running("learner"))
+        caps.put(system.pids("voter") + system.pids("learner"))
+        caps.set(True)
+        try:
+            yield system
+        finally:
+            caps.set(False)  # even a process that is killed needs CPU to end
+
+
+def measure(args, report):
+    with Caps(args.cap) as caps:
+        with loaded_cluster(args, max(*args.learners, args.put_learners), caps) as system:
+            run = Run(args, system, caps)
+            if "reads" in args.parts:
+                run.reads()
+            if "puts" in args.parts:
+                run.puts()
         if "mixes" in args.parts:
-            modes = [m for m in args.modes if m in MIXED_MODES]
-            run.turns("mixes", args.mix_rounds, args.mix_learners, ("95/5", "80/20"), modes)
-        if "puts" in args.parts:
-            run.puts()
+            try:
+                with contextlib.ExitStack() as stack:
+                    run.mixes({learners: stack.enter_context(loaded_cluster(args, learners, caps))
+                               for learners in sorted({0, *args.mix_learners})})
+            except (ClusterError, OSError, RuntimeError) as error:  # the other parts are still worth a page
+                print(f"  mixes left out: {error}", file=sys.stderr)
     report["samples"] = run.samples
     report["minutes"] = round((time.monotonic() - run.began) / 60, 1)
 
@@ -187,16 +231,17 @@ def parse_args():
     parser.add_argument("--learners", type=numbers, default=[1, 2, 3, 4, 5], metavar="N[,N]",
                         help="each takes turns with none; default 1,2,3,4,5")
     parser.add_argument("--mix-learners", type=numbers, default=[1, 3], metavar="N[,N]",
-                        help="the same of mixes; default 1,3")
+                        help="of mixes: a cluster for each runs beside one without learners; default 1,3")
     parser.add_argument("--put-learners", type=int, default=3, help="of the part about puts; default 3")
     for flag, default, text in (
-            ("--rounds", 5, "of reads and puts"), ("--mix-rounds", 3, "of mixes"), ("--voters", 5, ""),
+            ("--rounds", 5, "of each part"), ("--voters", 5, ""),
             ("--proxies", 2, ""), ("--keys", 100000, "of 256 bytes")):
         parser.add_argument(flag, type=int, default=default, help=f"{text} (default {default})".strip())
     for flag, default, text in (
             ("--seconds", 3.0, "measured in each sample"), ("--warmup", 1.5, "seconds before each"),
             ("--settle", 1.5, "more of them after learners came or went"),
-            ("--minutes", 25, "at most: rounds for which there is no time are left out"),
+            ("--mix-seconds", 15.0, "measured in each sample of a mix"),
+            ("--minutes", 30, "at most: rounds for which there is no time are left out"),
             ("--cap", 0.025, "of a core, each voter and learner")):
         parser.add_argument(flag, type=float, default=default, help=f"{text} (default {default})")
     args = parser.parse_args()

@@ -3,7 +3,7 @@
 
   loadgen/read_tier.py [--rounds N] [--out results/read-tier]
 
-Three voters, a learner and two proxies, and etcd with three voters. Takes 3 minutes at most, on a machine that has to be
+Three voters, a learner and two proxies, and etcd with three voters. Takes 5 minutes at most, on a machine that has to be
 quiet.
 """
 
@@ -22,12 +22,17 @@ import bench_env
 from bench_env import BIN, Coppice, EtcdPeer, ROOT
 from figures import acknowledged_us, boot_time_us
 from scale_costs import cpu_us
+from scale_out_samples import spread
 
 sys.path += [os.path.join(ROOT, "test", folder) for folder in ("chaos", "e2e")]
 
 import http2  # noqa: E402  (needs the path above)
 import tiers  # noqa: E402
+from fault_proxy import FaultProxy  # noqa: E402
 from hostile_watch import WATCH, create  # noqa: E402
+from network_faults import cut, others  # noqa: E402
+from rig import Rig  # noqa: E402
+from scenario import Scenario  # noqa: E402
 
 WATCHES = 10_000
 IN_FLIGHT = 20
@@ -169,19 +174,18 @@ def puts(target, history, *options):
         stdout=subprocess.DEVNULL)
 
 
-def gaps_s(system):
-    """SIGSTOP of the leader: the longest time without an acknowledged put, of four clients that wait for each
-    answer, and of 200 puts/s that come whatever became of those before."""
-    target = ",".join(address for address, _ in system.doors())
+def gaps_s(target, silence, mend):
+    """Between `silence()` and `mend()` of the leader: the longest time without an acknowledged put, of four
+    clients that wait for each answer, and of 200 puts/s that come whatever became of those before."""
     with tempfile.TemporaryDirectory() as folder:
         histories = [os.path.join(folder, name) for name in ("waiting", "coming")]
         loads = [puts(target, histories[0], "--streams", "1"),
                  puts(target, histories[1], "--streams", "1000", "--rate", "200")]
         time.sleep(1)
-        leader, paused = system.leader(), boot_time_us()
-        os.kill(leader, signal.SIGSTOP)
+        paused = boot_time_us()
+        silence()
         time.sleep(PAUSED_S)
-        os.kill(leader, signal.SIGCONT)
+        mend()
         for load in loads:
             load.wait(60)
         found = []
@@ -189,6 +193,20 @@ def gaps_s(system):
             after = [at for at in acknowledged_us(history) if at > paused]
             found.append(max(b - a for a, b in zip([paused, *after], after)) / 1e6)
         return found
+
+
+def paused_gaps_s(system):
+    leader = system.leader()
+    return gaps_s(",".join(address for address, _ in system.doors()), lambda: os.kill(leader, signal.SIGSTOP),
+                  lambda: os.kill(leader, signal.SIGCONT))
+
+
+def cut_off_gaps_s():
+    """Of a cluster of its own, whose processes talk through the fault proxy of the chaos runs."""
+    with Rig(Scenario("cut-off", "", None), 0, None, FaultProxy()) as rig:
+        time.sleep(KNOWN_S)
+        leader = rig.leader()
+        return gaps_s(rig.cluster.endpoints("proxy"), lambda: cut(rig, [leader], others(rig, leader)), rig.network.heal)
 
 
 # --- All of it.
@@ -204,9 +222,9 @@ def measure(rounds):
         past = [tiers.responses_of_the_past(system.doors()[0][0]) for system in systems]
         for _ in range(rounds):
             time.sleep(max(0, paused_at + KNOWN_S - time.monotonic()))
-            gaps.append([gaps_s(ours)])
+            gaps.append([paused_gaps_s(ours)])
             paused_at = time.monotonic()
-            gaps[-1].append(gaps_s(etcd))
+            gaps[-1].append(paused_gaps_s(etcd))
         resumed = [resuming_us(system) for system in systems]
         return etcd.version, [
             row(f"a watch opened through a proxy, {IN_FLIGHT} in flight: server CPU", 60, "us", opened),
@@ -242,10 +260,13 @@ voter is paused by SIGSTOP after it has led for {KNOWN_S} s at least.
 |---|---|---|---|---|
 {rows}
 
-A watch is opened by a Python client here, so that few arrive together, and few share a read round. Those that are
-resumed come all at once.
+A leader that is cut off from all other processes stops puts for {spread(found["cut_off_s"], "{:.3f}")} s. That is
+measured without etcd, and all traffic between the processes passes a proxy in Python.
 
-Why the leader's silence takes so long to notice: [ADR 0019](../../docs/adr/0019-silent-leaders.md).
+A watch is opened by a Python client here, so that few arrive together, and few share a read round. Those that are
+resumed come all at once. CPU times on a shared machine change by a factor of two from hour to hour: compare the columns.
+
+Where the time goes until a silent leader is replaced: [ADR 0019](../../docs/adr/0019-silent-leaders.md).
 [run.json](run.json) has every round.
 """
 
@@ -259,6 +280,7 @@ def main():
     found = {"time": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()), "commit": bench_env.commit(),
              "machine": bench_env.machine()}
     found["etcd"], found["rows"] = measure(args.rounds)
+    found["cut_off_s"] = [max(cut_off_gaps_s()) for _ in range(args.rounds)]
     bench_env.write_results(args.out, found, page(found))
 
 

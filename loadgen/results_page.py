@@ -81,7 +81,7 @@ def rates_table(report, part):
     """A row for each number of learners: requests/s, and who was how busy."""
     keys = list(dict.fromkeys((s["mix"], s["mode"]) for s in matching(report, part=part)))
     lines = ["| learners | " + " | ".join(f"{mix}, {mode}/s" for mix, mode in keys)
-             + " | caps used: voters, learners | busiest proxy, load generator, machine idle |",
+             + " | caps used: voters, learners, the busiest voter | busiest proxy, load generator, machine idle |",
              "|---" * (len(keys) + 3) + "|"]
     for learners in sorted({s["learners"] for s in matching(report, part=part)}):
         here = matching(report, part=part, learners=learners)
@@ -89,6 +89,7 @@ def rates_table(report, part):
         cells = [rates_cell([s for s in here if (s["mix"], s["mode"]) == key]) for key in keys]
         used = ", ".join(cap_use(report, results, role, nodes) for role, nodes in
                          (("voter", report["args"]["voters"]), ("learner", learners)))
+        used += ", " + median([busiest(r, "voter") / report["args"]["cap"] for r in results], "{:.0%}")
         busy = ", ".join(f"{max((busiest(r, name) for r in results), default=0):.2f}"
                          for name in ("proxy", "loadgen"))
         idle = min((r["machine_idle"] for r in results), default=0)
@@ -129,7 +130,8 @@ def page(report):
         lines += ["", "## Reads only", "", "![reads/s over learners](reads.png)", "", *rates_table(report, "reads")]
     if "mixes" in parts:
         lines += ["", "## With writes", "", "The leader has its cap too, so a mix is a write figure: more learners "
-                  "need not make it faster, only never slower. 8,192 requests are in flight.", "",
+                  "need not make it faster, only never slower. 8,192 requests are in flight. The clusters run side by "
+                  f"side, and a sample lasts {report['args']['mix_seconds']:.0f} s.", "",
                   "![requests/s over learners](mixes.png)", "",
                   *rates_table(report, "mixes")]
     if "puts" in parts:

@@ -31,6 +31,9 @@ class Shape:
     def target(self):
         return self.system.cluster.node(self.leader).client
 
+    def client_flags(self):
+        return self.system.client_flags()
+
     def tiers(self):
         return {"leader": [self.system.cluster.require_pid(self.leader)]}
 

@@ -58,8 +58,8 @@ def pairs(report, first, second, **wanted):
 
 def ratios(report, part, turn, mode, mix):
     """Requests/s with `turn` learners against none, of each valid round."""
-    return [rate(a) / rate(b) for a, b in pairs(report, {"learners": turn}, {"learners": 0}, part=part,
-                                                turn=turn, mode=mode, mix=mix)]
+    none = {"learners": 0, "turn": turn if part == "reads" else 0}  # mixes share one cluster without learners
+    return [rate(a) / rate(b) for a, b in pairs(report, {"learners": turn}, none, part=part, mode=mode, mix=mix)]
 
 
 def wanted_ratio(part, learners):
