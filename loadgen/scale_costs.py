@@ -12,6 +12,7 @@ import statistics
 import time
 
 from bench_env import Coppice, run_load
+from cluster import COUNT_MAX
 
 VOTERS = 5
 
@@ -72,7 +73,7 @@ def main():
     parser.add_argument("--rate", type=int, default=2000)
     parser.add_argument("--rounds", type=int, default=1)
     args = parser.parse_args()
-    shapes = {"alone": (0, 0), "learners": (args.nodes, 0), "proxies": (0, args.nodes)}
+    shapes = {"alone": (0, 0), "learners": (args.nodes, 0), "proxies": (0, min(args.nodes, COUNT_MAX["p"]))}
     found = {name: [] for name in shapes}
     for _ in range(args.rounds):
         for name, (learners, proxies) in shapes.items():
@@ -83,9 +84,9 @@ def main():
     for name, values in medians.items():
         print(f"{name:15} | " + " | ".join(f"{v:,.0f}" for v in values))
     # A proxy is connected to every voter, a learner to one follower.
-    at_a_follower = {"learners": args.nodes / (VOTERS - 1), "proxies": args.nodes}
+    at_a_follower = {"learners": args.nodes / (VOTERS - 1), "proxies": sum(shapes["proxies"])}
     for name, nodes in at_a_follower.items():
-        shares = (args.nodes, nodes) * 2
+        shares = (sum(shapes[name]), nodes) * 2
         added = [(v - alone) / share
                  for v, alone, share in zip(medians[name], medians["alone"], shares)]
         print(f"each of the {name} adds | " + " | ".join(f"{v:,.1f}" for v in added))

@@ -49,8 +49,13 @@ void RangeParts::LetGo() {
   answer_.beside = true;
 }
 
+// "Compacted" would tell a client that asked for the newest keys not to ask again.
 Status RangeParts::status() const {
-  return api::ToStatus(step_->cursor->error());
+  const mvcc::Error error = step_->cursor->error();
+  if (error != mvcc::Error::kCompacted) return api::ToStatus(error);
+  return MakeStatus(StatusCode::kUnavailable,
+                    "a compaction overtook this answer while it was sent: read again, or ask for "
+                    "less at once, with a limit");
 }
 
 api::PartSource::Next RangeParts::After(bool more, std::string& out) {

@@ -220,7 +220,7 @@ TEST_F(ReadsTest, ASlowClientKeepsNothingOfThePast) {
   EXPECT_GT(client.ready, 0);
 }
 
-TEST_F(ReadsTest, AnAnswerWhoseRevisionIsCompactedMeanwhileSaysSo) {
+TEST_F(ReadsTest, AnAnswerWhoseRevisionIsCompactedMeanwhileMayBeAskedForAgain) {
   Make();
   Client& client = Ask({.range = All()});
   Turn();
@@ -231,7 +231,7 @@ TEST_F(ReadsTest, AnAnswerWhoseRevisionIsCompactedMeanwhileSaysSo) {
   EXPECT_EQ(client.source->Take(client.body), api::PartSource::Next::kWait);
   ASSERT_TRUE(host.Work());
   EXPECT_EQ(client.source->Take(client.body), api::PartSource::Next::kLost);
-  EXPECT_EQ(client.source->status().code(), StatusCode::kOutOfRange);
+  EXPECT_EQ(client.source->status().code(), StatusCode::kUnavailable);
 }
 
 TEST_F(ReadsTest, StalenessCountsFromTheRequest) {

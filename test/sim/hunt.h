@@ -10,9 +10,9 @@
 namespace coppice::sim {
 
 struct HuntOptions {
-  std::uint64_t budget = 500;  // seeds for a mutant
-  std::uint64_t more = 0;      // beyond the first that kills, to meet other checkers
-  bool from_one = false;       // without the seed that is known to kill
+  std::uint64_t budget = 1000;  // seeds for a mutant
+  std::uint64_t more = 0;       // beyond the first that kills, to meet other checkers
+  bool from_one = false;        // without the seed that is known to kill
 };
 
 // One mutant's seeds, one after the other. A seed kills it if a checker whose business this mistake

@@ -330,8 +330,11 @@ void Machine::Pause(Micros time) {
 void Machine::Wipe() {
   COPPICE_CHECK(process_ == nullptr);
   for (const auto& [path, bytes] : disk_.memory().Image()) {
-    (void)disk_.memory().Remove(path);
-    (void)disk_.memory().SyncDirectory(path.substr(0, path.rfind('/')));  // for ever
+    // An error that a fault has planted for the process may strike here, once.
+    const std::string folder = path.substr(0, path.rfind('/'));
+    io::MemoryDisk& disk = disk_.memory();
+    if (!disk.Remove(path).ok()) (void)disk.Remove(path);
+    if (!disk.SyncDirectory(folder).ok()) (void)disk.SyncDirectory(folder);  // for ever
   }
   rows_.clear();
   if (!rocksdb_.empty()) std::filesystem::remove_all(rocksdb_);
