@@ -182,7 +182,7 @@ void Backend::OnWhole(std::uint32_t index, std::string_view payload) {
   api::Served served;
   if (!ReadServed(payload.substr(body.size()), slots_[index].sent_at, served)) return Malformed();
   const auto replier = std::move(slots_[index].replier);
-  const Micros latency = loop_.wake_time() - slots_[index].sent_at;
+  const Micros latency = loop_.now() - slots_[index].sent_at;
   Free(index);
   replier->Ok({&body, 1}, served);
   observer_.OnAnswered(*this, latency);
@@ -193,7 +193,7 @@ void Backend::OnFirstPart(std::uint32_t index, std::string_view payload) {
   Slot& slot = slots_[index];
   const auto total = GetLe<std::uint64_t>(payload.data());
   const auto replier = std::move(slot.replier);
-  const Micros latency = loop_.wake_time() - slot.sent_at;
+  const Micros latency = loop_.now() - slot.sent_at;
   const auto incoming = std::make_shared<Incoming>();
   incoming->backend = this;
   incoming->index = index;
