@@ -161,13 +161,19 @@ def wait_until(condition: Callable[[], bool], what: str) -> None:
 
 
 def read_cost(system: System, seconds: float, many_users: bool) -> Json:
-    """Server CPU per read, in microseconds. With `many_users`, each user has a connection with one read in flight."""
+    """Server CPU per read, in microseconds. With `many_users`, each user has a connection with one read in flight.
+
+    The order is off, on, on, off, so that a drift in the machine's speed affects both sides equally.
+    """
     shape = ["--consistency", "linearizable", *(["--connections", USERS, "--streams", 1] if many_users else [])]
     login = ["--user", f"user:{PASSWORD}", "--users", USERS] if many_users else ["--user", f"app:{PASSWORD}"]
-    off = env.server_us(system.load("range", *shape, seconds=seconds))
+
+    def cpu_us(*options: object) -> float:
+        return float(env.server_us(system.load("range", *shape, *options, seconds=seconds / 2)))
+    off = cpu_us()
     with system.authenticating():
-        on = env.server_us(system.load("range", *shape, *login, seconds=seconds))
-    return {"base": off, "measured": on}
+        on = cpu_us(*login) + cpu_us(*login)
+    return {"base": (off + cpu_us()) / 2, "measured": on / 2}
 
 
 def log_in_at_once(system: System) -> Json:
