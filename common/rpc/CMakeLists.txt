@@ -67,8 +67,12 @@ coppice_test(rpc_allocation_test
 
 # grpc++ as the peer: the proof that the wire is right. It is not built with sanitizers.
 if(NOT COPPICE_SANITIZE)
-  pkg_check_modules(GRPCPP REQUIRED IMPORTED_TARGET grpc++)
+  # pkg-config takes over a minute to expand grpc++'s dependencies.
+  find_library(GRPCPP_LIBRARY grpc++ REQUIRED)
+  find_library(GRPC_LIBRARY grpc REQUIRED)
+  find_library(GPR_LIBRARY gpr REQUIRED)
   coppice_test(rpc_grpcpp_test
     SOURCES testing/grpcpp_client.cc grpcpp_server_test.cc grpcpp_test.cc
-    DEPS rpc_test_service PkgConfig::GRPCPP)
+    DEPS rpc_test_service ${GRPCPP_LIBRARY} ${GRPC_LIBRARY} ${GPR_LIBRARY} absl::cord
+      absl::synchronization)
 endif()
