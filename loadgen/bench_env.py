@@ -18,7 +18,8 @@ import urllib.request
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 BIN = os.environ.get("COPPICE_BIN_DIR", os.path.join(ROOT, "build", "bin"))
-sys.path += [os.path.join(ROOT, "deploy"), os.path.join(ROOT, "loadgen", "peers")]
+sys.path.append(os.path.join(ROOT, "deploy"))
+sys.path.insert(0, os.path.join(ROOT, "loadgen", "peers"))  # Debian's python3-etcd has a module `etcd` too
 
 from certificates import Authority  # pylint: disable=wrong-import-position
 from cluster import Cluster, PORT_SPAN, http_get  # pylint: disable=wrong-import-position
@@ -50,9 +51,9 @@ def is_free(port):
 class Coppice:
     """A cluster of ours for one measurement; `with` stops it and removes its data."""
 
-    def __init__(self, voters, learners, proxies, extra=None, tls=False):
+    def __init__(self, voters, learners, proxies, extra=None, tls=False, bin_dir=BIN):
         self.folder = tempfile.mkdtemp(prefix="coppice-bench-")
-        self.cluster = Cluster(self.folder, BIN)
+        self.cluster = Cluster(self.folder, bin_dir)
         self.cluster.create(voters, learners, proxies, base_port(), extra, tls)
         self.stopped = set()  # names
         names = self.cluster.config["names"]
