@@ -53,4 +53,12 @@ Micros Histogram::Quantile(double fraction) const {
   return max_;
 }
 
+std::vector<std::pair<Micros, std::uint64_t>> Histogram::Buckets() const {
+  std::vector<std::pair<Micros, std::uint64_t>> used;
+  for (std::size_t i = 0; i < kBuckets; ++i) {
+    if (buckets_[i] > 0) used.emplace_back(static_cast<Micros>(UpperBound(i)), buckets_[i]);
+  }
+  return used;
+}
+
 }  // namespace coppice::loadgen

@@ -2,6 +2,8 @@
 
 #include <array>
 #include <cstdint>
+#include <utility>
+#include <vector>
 
 #include "common/base/time.h"
 
@@ -19,6 +21,8 @@ class Histogram {
   Micros max() const { return max_; }
   // The smallest value that at least `fraction` (0 to 1) of all are not above; 0 if there is none.
   Micros Quantile(double fraction) const;
+  // The highest value and the count of each bucket that is not empty, in ascending order.
+  std::vector<std::pair<Micros, std::uint64_t>> Buckets() const;
 
  private:
   static constexpr int kSubBits = 6;

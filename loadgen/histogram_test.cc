@@ -21,6 +21,13 @@ TEST(Histogram, PercentilesAreWithinTwoPercentAndNeverBelow) {
   }
 }
 
+TEST(Histogram, ListsTheBucketsInUse) {
+  Histogram histogram;
+  for (const Micros value : {1000, 5, 1007, 1008}) histogram.Add(value);
+  const decltype(histogram.Buckets()) expected = {{5, 1}, {1007, 2}, {1015, 1}};
+  EXPECT_EQ(histogram.Buckets(), expected);
+}
+
 TEST(Histogram, SmallValuesAreExact) {
   Histogram histogram;
   for (const Micros value : {3, 5, 7}) histogram.Add(value);

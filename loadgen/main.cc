@@ -68,11 +68,12 @@ int Run(const std::vector<std::string>& args) {
   const auto result = Execute(*options);
   if (!result.ok()) return Fail(1, MessageOf(result.status()));
   const std::string json = ToJson(*options, *result);
-  if (!options->json_path.empty()) {
+  const bool print_json = options->json_path == "-";
+  if (!options->json_path.empty() && !print_json) {
     std::ofstream out(options->json_path);
     if (!(out << json << std::flush)) return Fail(1, "cannot write " + options->json_path);
   }
-  fmt::print("{}", TableOf(json).value());
+  fmt::print("{}", print_json ? json : TableOf(json).value());
   if (result->ok() == 0) return Fail(1, "no request was answered");
   if (!result->watch.clean()) return Fail(1, "watches were not served right");
   return 0;

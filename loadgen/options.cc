@@ -40,6 +40,8 @@ how
   --streams N              32 requests in flight on each
   --rate R                 open loop: R requests/s, latency from the intended start; else closed
   --duration D  --warmup D 10s, 2s
+  --operations N           send N requests and measure all, instead of warm-up and duration
+  --await-start            print "ready" once connected, and start after a line on standard input
   --timeout D              per request; none
   --seed N                 1
 watches (watch, and mixed with --record)
@@ -47,7 +49,9 @@ watches (watch, and mixed with --record)
   --watch-streams N  --watch-connections N    8, 8
 what comes out
   --cpu-of NAME=PID[+PID][,NAME=...]  CPU of processes, in tiers
-  --json FILE              the result; `coppice-loadgen report FILE...` prints it again
+  --json FILE              the result; `coppice-loadgen report FILE...` prints it again;
+                           - writes it to standard output, instead of the table
+  --histograms             add the latency histograms to it, so that results can be merged
   --record FILE            each operation, for `coppice-loadgen check FILE`
   --quiet                  no progress lines
 )";
@@ -74,7 +78,7 @@ std::optional<Number> ParseNumber(std::string_view text, Number min, Number max)
   Number value{};
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
   if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  if (value < min || value > max) return std::nullopt;
+  if (!(value >= min && value <= max)) return std::nullopt;
   return value;
 }
 
@@ -205,6 +209,7 @@ const std::map<std::string_view, Setter>& Setters() {
       {"--value-size",
        kNumber("--value-size", std::uint64_t{64}, std::uint64_t{1 << 20}, &Options::value_size)},
       {"--seed", kNumber("--seed", std::uint64_t{0}, kMany, &Options::seed)},
+      {"--operations", kNumber("--operations", std::uint64_t{1}, kMany, &Options::operations)},
       {"--read-ratio", kNumber("--read-ratio", 0.0, 1.0, &Options::read_ratio)},
       {"--min-revision",
        kNumber("--min-revision", std::int64_t{0}, std::int64_t{1} << 62, &Options::min_revision)},
@@ -234,7 +239,11 @@ const std::map<std::string_view, Setter>& Setters() {
 
 const std::map<std::string_view, bool Options::*>& Flags() {
   static const std::map<std::string_view, bool Options::*> kFlags = {
-      {"--etcd", &Options::etcd}, {"--preload", &Options::preload}, {"--quiet", &Options::quiet}};
+      {"--etcd", &Options::etcd},
+      {"--preload", &Options::preload},
+      {"--quiet", &Options::quiet},
+      {"--await-start", &Options::await_start},
+      {"--histograms", &Options::histograms}};
   return kFlags;
 }
 
@@ -246,6 +255,12 @@ Status Validate(Options& options) {
   const bool bounded = std::count(options.modes.begin(), options.modes.end(), ReadMode::kBounded);
   if (options.etcd && (bounded || options.min_revision > 0 || options.sessions > 0)) {
     return fail("--etcd: etcd has no bounded reads, --min-revision or --sessions");
+  }
+  const bool single_keys = options.scenario == Scenario::kPut ||
+                           options.scenario == Scenario::kRange ||
+                           options.scenario == Scenario::kMixed;
+  if ((options.operations > 0 || options.await_start) && !single_keys) {
+    return fail("--operations and --await-start: only with put, range or mixed");
   }
   if (options.prefix.empty()) return fail("--prefix: must not be empty");
   // The key and what makes the value unique stand in the value.
@@ -278,6 +293,7 @@ StatusOr<Options> ParseRun(const std::vector<std::string>& args) {
   Options options;
   if (args.empty()) return MakeStatus(StatusCode::kInvalidArgument, "run: the scenario is missing");
   COPPICE_RETURN_IF_ERROR(SetName("run", args[0], kScenarios, options.scenario));
+  bool timed = false;
   for (std::size_t i = 1; i < args.size(); ++i) {
     std::string name = args[i];
     std::optional<std::string> value;
@@ -298,6 +314,11 @@ StatusOr<Options> ParseRun(const std::vector<std::string>& args) {
       return MakeStatus(StatusCode::kInvalidArgument, name + ": a value is missing");
     }
     COPPICE_RETURN_IF_ERROR(setter->second(value ? *value : args[i], options));
+    timed = timed || name == "--duration" || name == "--warmup";
+  }
+  if (timed && options.operations > 0) {
+    return MakeStatus(StatusCode::kInvalidArgument,
+                      "--operations cannot be combined with --duration or --warmup");
   }
   COPPICE_RETURN_IF_ERROR(Validate(options));
   if (!options.tls.trusted_ca_file.empty() || !options.tls.cert_file.empty()) {

@@ -61,7 +61,9 @@ struct Options {
   double rate = 0;   // requests/s of an open loop; 0: closed loop
   Micros duration = 10 * kSecond;
   Micros warmup = 2 * kSecond;
-  Micros timeout = 0;  // per request; 0: none
+  std::uint64_t operations = 0;  // requests to send, instead of warm-up and duration; 0: no limit
+  bool await_start = false;      // print "ready", and start the load after a line of input
+  Micros timeout = 0;            // per request; 0: none
   bool preload = false;
 
   int watchers = 0;
@@ -69,7 +71,8 @@ struct Options {
   int watch_connections = 8;
 
   std::vector<CpuGroup> cpu_of;
-  std::string json_path;
+  std::string json_path;  // "-": standard output
+  bool histograms = false;
   std::string record_path;
   bool quiet = false;
 };

@@ -31,12 +31,20 @@ std::string LatencyJson(const Histogram& latency) {
   return out + fmt::format("\"max\": {}}}", latency.max());
 }
 
-std::string SeriesJson(const char* name, const Series& series, double seconds) {
+std::string HistogramJson(const Histogram& latency) {
+  std::string out;
+  for (const auto& [highest, count] : latency.Buckets()) {
+    out += fmt::format("{}[{}, {}]", out.empty() ? "" : ", ", highest, count);
+  }
+  return ", \"histogram_us\": [" + out + "]";
+}
+
+std::string SeriesJson(const char* name, const Series& series, double seconds, bool histogram) {
   return fmt::format(
       "    {{\"name\": \"{}\", \"ok\": {}, \"per_s\": {:.1f}, \"errors\": {}, \"wrong\": {}, "
-      "\"missing\": {}, \"latency_us\": {}}}",
+      "\"missing\": {}, \"latency_us\": {}{}}}",
       name, series.ok, static_cast<double>(series.ok) / seconds, series.errors, series.wrong,
-      series.missing, LatencyJson(series.latency));
+      series.missing, LatencyJson(series.latency), histogram ? HistogramJson(series.latency) : "");
 }
 
 std::string CpuJson(const CpuUse& use, double seconds, double units) {
@@ -159,7 +167,8 @@ std::string ToJson(const Options& options, const RunResult& result) {
   for (std::size_t i = 0; i < kSeriesNames.size(); ++i) {
     const Series& one = result.series[i];
     if (one.ok + one.errors + one.wrong == 0) continue;
-    series += (series.empty() ? "" : ",\n") + SeriesJson(kSeriesNames[i], one, seconds);
+    series += (series.empty() ? "" : ",\n") +
+              SeriesJson(kSeriesNames[i], one, seconds, options.histograms);
   }
   return fmt::format(
       "{{\n  \"run\": {},\n  \"seconds\": {:.3f},\n  \"requests_per_s\": {:.1f},\n  \"bad\": {},\n"

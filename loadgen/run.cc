@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <iostream>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -131,7 +132,7 @@ class Run final : public OpListener, public Watchers::Listener {
 
   // The revision before the load, known to be complete: a linearizable read's.
   void FindStart() {
-    if (options_.watchers == 0) return WarmUp();
+    if (options_.watchers == 0) return AwaitStart();
     start_revision_ = 0;
     Sweep(OpKind::kGet, names_.fence(), names_.fence() + 1, [this] { Watch(); });
   }
@@ -139,20 +140,45 @@ class Run final : public OpListener, public Watchers::Listener {
   void Watch() {
     watchers_.emplace(loop_, options_, start_revision_ + 1, *this);
     if (history_) RecordWatches(RecordKind::kWatch, start_revision_ + 1);
-    watchers_->Start([this](const Status& status) { status.ok() ? WarmUp() : Fail(status); });
+    watchers_->Start([this](const Status& status) { status.ok() ? AwaitStart() : Fail(status); });
+  }
+
+  // Blocks the loop, which has nothing in flight yet.
+  void AwaitStart() {
+    if (options_.await_start) {
+      std::cout << "ready\n" << std::flush;
+      if (std::string line; !std::getline(std::cin, line)) {
+        return Fail(MakeStatus(StatusCode::kCancelled, "--await-start: standard input was closed"));
+      }
+    }
+    StartLoad();
+  }
+
+  void StartLoad() {
+    if (options_.operations == 0) return WarmUp();
+    Measure();
+    engine_.Start(mixed_, *this, options_.rate, [this] {
+      EndMeasure();
+      Fence();
+    });
   }
 
   void WarmUp() {
     engine_.Start(mixed_, *this, options_.rate, [this] { Fence(); });
-    loop_.RunAt(loop_.now() + options_.warmup, [this] { Measure(); });
+    loop_.RunAt(loop_.now() + options_.warmup, [this] {
+      Measure();
+      loop_.RunAt(began_ + options_.duration, [this] {
+        EndMeasure();
+        engine_.Stop();
+      });
+    });
   }
 
   void Measure() {
     measuring_ = true;
     if (watchers_) watchers_->Measure();
-    began_ = ticked_ = loop_.Refresh();
+    began_ = ticked_ = counted_ = loop_.Refresh();
     meter_.Begin();
-    loop_.RunAt(began_ + options_.duration, [this] { EndMeasure(); });
     loop_.RunAt(began_ + kSecond, [this] { Tick(); });
   }
 
@@ -162,7 +188,6 @@ class Run final : public OpListener, public Watchers::Listener {
     result_.reconnects = engine_.reconnects();
     if (watchers_) result_.watch = watchers_->summary();
     measuring_ = false;
-    engine_.Stop();
   }
 
   void Fence() {
@@ -208,6 +233,7 @@ class Run final : public OpListener, public Watchers::Listener {
   }
 
   void Count(const Op& op, const OpResult& result) {
+    counted_ = result.end;
     Series& series = result_.series[SeriesOf(op)];
     if (result.outcome == Outcome::kOk) {
       ++series.ok;
@@ -227,9 +253,21 @@ class Run final : public OpListener, public Watchers::Listener {
     }
   }
 
+  // A run with --operations has no time limit, so it must notice a target that is gone.
+  bool Stalled(Time now) const {
+    const double interval = options_.rate > 0 ? 1e6 / options_.rate : 0;
+    return options_.operations > 0 &&
+           static_cast<double>(now - counted_ - kSweepStallMax) > interval;
+  }
+
   void Tick() {
     if (!measuring_) return;
     const Time now = loop_.Refresh();
+    if (Stalled(now)) {
+      return Fail(MakeStatus(
+          StatusCode::kUnavailable,
+          fmt::format("--operations: no request has ended for {} s", (now - counted_) / kSecond)));
+    }
     const double seconds = static_cast<double>(now - ticked_) / 1e6;
     const std::uint64_t events = watchers_ ? watchers_->summary().events : 0;
     if (!options_.quiet) {
@@ -327,6 +365,7 @@ class Run final : public OpListener, public Watchers::Listener {
   bool measuring_ = false;
   Time began_ = 0;
   Time ticked_ = 0;
+  Time counted_ = 0;  // when a measured request last ended
   Time give_up_ = 0;
   Histogram second_;  // of the progress line
   std::uint64_t events_before_ = 0;

@@ -25,9 +25,12 @@ MixedSource::MixedSource(const Options& options)
     : keys_(options.prefix, options.keys, options.distribution, options.seed),
       rng_(options.seed, 1),
       read_ratio_(ReadRatio(options)),
-      modes_(options.modes) {}
+      modes_(options.modes),
+      remaining_(options.operations > 0 ? options.operations : UINT64_MAX) {}
 
 bool MixedSource::Next(Op& op) {
+  if (remaining_ == 0) return false;
+  --remaining_;
   op.key = keys_.Draw();
   if (read_ratio_ < 1 && (read_ratio_ == 0 || !rng_.Chance(read_ratio_))) {
     op.kind = OpKind::kPut;

@@ -7,7 +7,7 @@
 
 namespace coppice::loadgen {
 
-// Puts and gets of drawn keys, without end. Reads take the run's consistencies in turn.
+// Puts and gets of drawn keys, up to --operations. Reads take the run's consistencies in turn.
 class MixedSource final : public OpSource {
  public:
   explicit MixedSource(const Options& options);
@@ -19,6 +19,7 @@ class MixedSource final : public OpSource {
   double read_ratio_;
   std::vector<ReadMode> modes_;
   std::size_t next_mode_ = 0;
+  std::uint64_t remaining_;
 };
 
 // Each of the keys [first, end) once, and again those that Retry names.
