@@ -177,11 +177,11 @@ def run_load(scenario, system, *options, seconds=2.0, warmup=0.5, target=None, p
     `cpu` has a row for each process, by the name of its tier. `target`: other clients' addresses.
     `preload_s`: how long it may prepare."""
     tiers = ",".join(f"{name}={pid}" for name, pids in system.tiers().items() for pid in pids)
+    timed = [] if "--operations" in options else ["--duration", f"{seconds}s", "--warmup", f"{warmup}s"]
     with tempfile.NamedTemporaryFile(suffix=".json") as out:
         command = [os.path.join(BIN, "coppice-loadgen"), "run", scenario,
                    "--target", target or system.target(), "--quiet", "--json", out.name,
-                   "--duration", f"{seconds}s", "--warmup", f"{warmup}s", "--cpu-of", tiers,
-                   *system.client_flags(), *map(str, options)]
+                   *timed, "--cpu-of", tiers, *system.client_flags(), *map(str, options)]
         if isinstance(system, EtcdPeer):
             command.append("--etcd")
         busy, total = cpu_times()
@@ -322,6 +322,16 @@ def commit():
                               check=False).stdout.strip()
     return git("rev-parse", "HEAD") + (" with changes" if git("status", "--porcelain", "-uno")
                                        else "")
+
+
+def draw(script, folder):
+    """Runs a plotting script of loadgen/ with whichever Python has matplotlib."""
+    for python in (sys.executable, "/usr/bin/python3"):
+        has = subprocess.run([python, "-c", "import matplotlib"], capture_output=True, check=False)
+        if has.returncode == 0:
+            subprocess.run([python, os.path.join(ROOT, "loadgen", script), folder], check=True)
+            return
+    print(f"no plots: install python3-matplotlib, then: python3 loadgen/{script} {folder}", file=sys.stderr)
 
 
 def write_results(folder, found, page):

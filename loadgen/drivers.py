@@ -15,6 +15,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -66,11 +67,16 @@ def checked(result: Json) -> Json:
     return result
 
 
+def options_for(system: Any, options: Sequence[object]) -> list[str]:
+    """Returns the options as strings. etcd has no bounded reads, so it gets serializable ones."""
+    return ["serializable" if word == "bounded" and isinstance(system, env.EtcdPeer) else str(word) for word in options]
+
+
 def run_go(scenario: str, system: Any, *options: object, seconds: float, warmup: float) -> Json:
     """Runs a scenario of loadgen/go against all of the system's client addresses."""
     tiers = ",".join(f"{name}={pid}" for name, pids in system.tiers().items() for pid in pids)
     command = [go_driver(), scenario, "--target", system.target(), "--cpu-of", tiers, "--duration", f"{seconds}s",
-               "--warmup", f"{warmup}s", *map(str, options)]
+               "--warmup", f"{warmup}s", *options_for(system, options)]
     done = subprocess.run(command, capture_output=True, text=True, check=False,
                           timeout=seconds + warmup + SETUP_LIMIT_S)
     if done.returncode != 0:

@@ -40,7 +40,6 @@ def panel(axes, part, mode, samples):
     axes.set_xticks(range(max(learners) + 1))
     axes.set_xlabel("learners beside the voters")
     axes.grid(alpha=0.3)
-    axes.legend(fontsize=7, loc="lower right")
 
 
 def draw(report, part, path):
@@ -51,6 +50,10 @@ def draw(report, part, path):
     figure, row = plt.subplots(1, len(keys), figsize=(1 + 3.2 * len(keys), 3.8), sharey=True, squeeze=False)
     for axes, (mix, mode) in zip(row[0], keys):
         panel(axes, part, mode, matching(report, part=part, mix=mix, mode=mode))
+        for _, middle, _, _ in points(matching(report, part="etcd", mix=mix, mode=mode)):
+            axes.axhline(middle, color="tab:red", linestyle=":", label="etcd, same voters and caps")
+        if axes.lines:
+            axes.legend(fontsize=7, loc="upper left")
         axes.set_title(f"{mix}, {mode}", fontsize=10)
     row[0][0].set(ylabel="requests/s", ylim=(0, None))
     figure.tight_layout()
@@ -62,7 +65,7 @@ def main():
     folder = sys.argv[1]
     with open(os.path.join(folder, "run.json"), encoding="utf-8") as f:
         report = json.load(f)
-    for part in ("reads", "mixes"):
+    for part in ("reads", "mixes", "haproxy"):
         draw(report, part, os.path.join(folder, part + ".png"))
 
 

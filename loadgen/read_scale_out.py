@@ -3,15 +3,17 @@
 
 5 voters and 2 proxies have 32,000 reads in flight, with N learners and without any in turns. Each voter
 and learner is capped to the same small share of a core, so that they are the limit, as on machines of their
-own; proxies and the load generator are not capped. Three parts:
+own; proxies and the load generator are not capped. The parts:
 
   reads   read-only, 1 to 5 learners; linearizable, bounded (500 ms) and serializable; 5 rounds
   mixes   5 % and 20 % puts, 8,192 requests in flight; clusters with 0, 1 and 3 learners side by side;
           linearizable and bounded; 5 rounds
   puts    p99 of puts at a third of their peak rate, beside as many reads as are answered: with clients at the
           proxies, where voters help the learners, and at the learners, which then do all reads; 5 rounds
+  haproxy read-only, with 1 to 5 learners directly behind HAProxy instead of the proxies; 5 rounds
+  etcd    read-only, etcd's voters under the same caps; 5 rounds; runs only if --only names it
 
-Writes results/NAME/: run.json (raw), plots, README.md. As it stands it takes 25 minutes, and the machine
+Writes results/NAME/: run.json (raw), plots, README.md. As it stands it takes 33 minutes, and the machine
 has to be quiet. For development:
 
   coppice-loadgen run read-scale-out --only linearizable --learners 0,1,3 --rounds 1
@@ -30,8 +32,10 @@ import sys
 import time
 
 import bench_env
-from bench_env import Caps, Coppice, ROOT, run_load
+from bench_env import Caps, Coppice, EtcdPeer, ROOT, run_load
 from cluster import ClusterError
+from etcd import PeerError
+from load_balancer import learners_behind_haproxy
 from scale_out_samples import MIXES, MODES, PARTS, problems
 
 MIXED_MODES = ("linearizable", "bounded")
@@ -39,9 +43,12 @@ MIXED_MODES = ("linearizable", "bounded")
 IN_FLIGHT = {"reads": ("--connections", 32, "--streams", 1000), "mixes": ("--connections", 32, "--streams", 256),
              "puts": ("--connections", 8, "--streams", 128),
              # A learner has no proxy in front of it that holds back what it has no room for.
-             "learners": ("--connections", 32, "--streams", 64)}
-# When each part is over at the latest, of --minutes: a slow machine does fewer rounds.
-ENDS = {"reads": 0.65, "puts": 0.75, "mixes": 1.0}
+             "learners": ("--connections", 32, "--streams", 64),
+             # A capped etcd serves about a thousand reads/s, so more would time out.
+             "etcd": ("--connections", 10, "--streams", 32)}
+CONNECTIONS_PER_LEARNER = 12  # behind HAProxy, of 128 streams each
+# The parts in the order in which they run, and their shares of --minutes: a slow machine does fewer rounds.
+SHARES = {"reads": 19.5, "puts": 3, "haproxy": 8, "etcd": 4.5, "mixes": 7.5}
 # Saturation is seen by a process that has used a whole core, so each has one thread on any machine.
 ONE_THREAD = {role: ["--threads=1"] for role in ("voter", "learner", "proxy")}
 
@@ -78,27 +85,29 @@ class Run:
         self.caps.set(True)
         self.settled = False
 
-    def load(self, scenario, *options, seconds=None, **how):
+    def load(self, scenario, *options, seconds=None, system=None, **how):
         """A result, or None if it failed. After a switch the nodes first find out how much they can do:
         that is not measured."""
         warmup = self.args.warmup if self.settled else self.args.warmup + self.args.settle
         self.settled = True
-        return try_load(scenario, self.system, "--keys", self.args.keys, *options,
+        return try_load(scenario, system or self.system, "--keys", self.args.keys, *options,
                         seconds=seconds or self.args.seconds, warmup=warmup, **how)
 
     def add(self, result, **what):
         self.samples.append({**what, "result": result})
         rate = f"{result['requests_per_s']:>9,.0f}/s" if result else "   failed"
         wrong = "; ".join(problems(result)) if result else ""
-        print(f"{time.monotonic() - self.began:5.0f} s  {what['part']:<6} {what['learners']} learners  "
+        print(f"{time.monotonic() - self.began:5.0f} s  {what['part']:<7} {what['learners']} learners  "
               f"{what['mode']:<13} {what['mix']:<9} {rate}  {wrong}", flush=True)
 
     def rounds(self, part, count):
         """Their numbers, as long as there is time for one more."""
+        chosen = [p for p in SHARES if p in self.args.parts]
+        end = sum(SHARES[p] for p in chosen[:chosen.index(part) + 1]) / sum(SHARES[p] for p in chosen)
         longest = 0
         for number in range(count):
             begun = time.monotonic()
-            if begun - self.began + longest > ENDS[part] * self.args.minutes * 60:
+            if number and begun - self.began + longest > end * self.args.minutes * 60:
                 print(f"  no time for more than {number} rounds of {part}", file=sys.stderr)
                 return
             yield number
@@ -114,6 +123,34 @@ class Run:
                         result = self.load("range", "--consistency", mode, *IN_FLIGHT["reads"])
                         self.add(result, part="reads", turn=turn, learners=learners, mode=mode, mix="read-only",
                                  round=number)
+
+    def haproxy(self):
+        """Only the learners serve: the voters answer their ReadIndex rounds, and the proxies are idle."""
+        for number in self.rounds("haproxy", self.args.rounds):
+            for learners in filter(None, in_turns(self.args.learners, number)):
+                self.switch(learners)
+                for mode in in_turns(self.args.modes, number):
+                    with learners_behind_haproxy(self.system) as front:
+                        result = self.load("range", "--consistency", mode, "--streams", 128, "--connections",
+                                           CONNECTIONS_PER_LEARNER * learners, system=front)
+                    self.add(result, part="haproxy", turn=learners, learners=learners, mode=mode, mix="read-only",
+                             round=number)
+
+    def etcd(self):
+        """Its samples are twice as long, because a garbage collection takes seconds under a cap."""
+        with EtcdPeer(self.args.voters) as peer:
+            run_load("put", peer, "--preload", "--keys", self.args.keys, seconds=0.5)
+            self.caps.put(peer.tiers()["etcd"])
+            self.caps.set(True)
+            self.settled = False
+            try:
+                for number in self.rounds("etcd", self.args.rounds):
+                    for mode in in_turns([m for m in self.args.modes if m != "bounded"], number):
+                        result = self.load("range", "--consistency", mode, *IN_FLIGHT["etcd"], system=peer,
+                                           seconds=2 * self.args.seconds)
+                        self.add(result, part="etcd", turn=0, learners=0, mode=mode, mix="read-only", round=number)
+            finally:
+                self.caps.set(False)
 
     def mixes(self, systems):
         """`systems`: a cluster for each number of learners. All are measured at once, and for long: a node that
@@ -177,35 +214,36 @@ def loaded_cluster(args, learners, caps):
             caps.set(False)  # even a process that is killed needs CPU to end
 
 
+@contextlib.contextmanager
+def optional(part):
+    """If this part fails, the others are still worth a page."""
+    try:
+        yield
+    except (ClusterError, OSError, PeerError, RuntimeError, subprocess.TimeoutExpired) as error:
+        print(f"  {part} left out: {error}", file=sys.stderr)
+
+
 def measure(args, report):
-    with Caps(args.cap) as caps:
-        with loaded_cluster(args, max(*args.learners, args.put_learners), caps) as system:
-            run = Run(args, system, caps)
-            if "reads" in args.parts:
-                run.reads()
-            if "puts" in args.parts:
-                run.puts()
-        if "mixes" in args.parts:
-            try:
-                with contextlib.ExitStack() as stack:
+    """Adds each sample to the report as it is taken."""
+    began = time.monotonic()
+    try:
+        with Caps(args.cap) as caps:
+            with loaded_cluster(args, max(*args.learners, args.put_learners), caps) as system:
+                run = Run(args, system, caps)
+                report["samples"] = run.samples
+                for part in ("reads", "puts", "haproxy"):
+                    if part in args.parts:
+                        with optional(part):
+                            getattr(run, part)()
+            if "etcd" in args.parts:
+                with optional("etcd"):
+                    run.etcd()
+            if "mixes" in args.parts:
+                with optional("mixes"), contextlib.ExitStack() as stack:
                     run.mixes({learners: stack.enter_context(loaded_cluster(args, learners, caps))
                                for learners in sorted({0, *args.mix_learners})})
-            except (ClusterError, OSError, RuntimeError) as error:  # the other parts are still worth a page
-                print(f"  mixes left out: {error}", file=sys.stderr)
-    report["samples"] = run.samples
-    report["minutes"] = round((time.monotonic() - run.began) / 60, 1)
-
-
-def draw(folder):
-    """By whichever Python has matplotlib."""
-    script = os.path.join(ROOT, "loadgen", "plots.py")
-    for python in (sys.executable, "/usr/bin/python3"):
-        has = subprocess.run([python, "-c", "import matplotlib"], capture_output=True, check=False)
-        if has.returncode == 0:
-            subprocess.run([python, script, folder], check=True)
-            return
-    print("no plots: install python3-matplotlib, then: "
-          f"python3 loadgen/plots.py {folder}", file=sys.stderr)
+    finally:
+        report["minutes"] = round((time.monotonic() - began) / 60, 1)
 
 
 def write(report, folder):
@@ -220,7 +258,7 @@ def numbers(text):
     return [int(n) for n in text.split(",")]
 
 
-def parse_args():
+def parse_args(argv):
     parser = argparse.ArgumentParser(prog="coppice-loadgen run read-scale-out", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--name", default=time.strftime("read-scale-out-%Y%m%d-%H%M"),
@@ -241,30 +279,38 @@ def parse_args():
             ("--seconds", 3.0, "measured in each sample"), ("--warmup", 1.5, "seconds before each"),
             ("--settle", 1.5, "more of them after learners came or went"),
             ("--mix-seconds", 15.0, "measured in each sample of a mix"),
-            ("--minutes", 30, "at most: rounds for which there is no time are left out"),
+            ("--minutes", 38, "at most: rounds for which there is no time are left out"),
             ("--cap", 0.025, "of a core, each voter and learner")):
         parser.add_argument(flag, type=float, default=default, help=f"{text} (default {default})")
-    args = parser.parse_args()
+    args = parser.parse_args(argv)
     words = set(filter(None, args.only.split(",")))
     if words - {*PARTS, *MODES}:
         parser.error(f"--only: there is no {', '.join(sorted(words - {*PARTS, *MODES}))}")
     args.modes = [m for m in MODES if m in words] or list(MODES)
-    args.parts = [p for p in PARTS if p in words] or (["reads"] if words else list(PARTS))
+    args.parts = [p for p in PARTS if p in words] or (["reads"] if words else [p for p in PARTS if p != "etcd"])
     args.learners = [n for n in args.learners if n] or [0]
     return args
 
 
-def main():
-    args = parse_args()
-    folder = os.path.join(ROOT, "results", args.name)
-    command = "build/bin/coppice-loadgen run read-scale-out " + shlex.join(sys.argv[1:])
-    report = {"command": command.strip(), "commit": bench_env.commit(), "machine": bench_env.machine(),
-              "when": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()), "args": vars(args)}
-    measure(args, report)
+def new_report(args, argv):
+    command = "build/bin/coppice-loadgen run read-scale-out " + shlex.join(argv)
+    return {"command": command.strip(), "commit": bench_env.commit(), "machine": bench_env.machine(),
+            "when": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()), "args": vars(args), "samples": []}
+
+
+def publish(report, folder):
     os.makedirs(folder, exist_ok=True)
     write(report, folder)
-    draw(folder)
+    bench_env.draw("plots.py", folder)
     subprocess.run([sys.executable, os.path.join(ROOT, "loadgen", "results_page.py"), folder], check=True)
+
+
+def main():
+    args = parse_args(sys.argv[1:])
+    folder = os.path.join(ROOT, "results", args.name)
+    report = new_report(args, sys.argv[1:])
+    measure(args, report)
+    publish(report, folder)
     print(f"{report['minutes']} minutes; see {os.path.relpath(folder)}/README.md")
 
 

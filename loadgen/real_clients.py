@@ -10,19 +10,20 @@ takes about two minutes. COPPICE_BIN_DIR names Coppice's programs, and COPPICE_E
 import argparse
 import contextlib
 import functools
+import math
 import os
 import signal
 import statistics
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Generator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 import bench_env
 import drivers
 import side_by_side
-from side_by_side import Json, Sample, compared, median, number, progress, ratios, spread, table
+from side_by_side import Json, Plan, Sample, compared, median, number, progress, ratios, table
 
 env: Any = bench_env  # it has no type annotations
 
@@ -51,6 +52,8 @@ ROWS = {
                             ("--clients", 1000, "--connections", 1000)),
     "read-spread": Row("Linearizable read of 10,000 keys, 1,000 clients on 100 connections", None, "range", SPREAD,
                        CROWD),
+    "read-bounded": Row("Bounded read (etcd: serializable) of 10,000 keys, 1,000 clients on 100 connections", None,
+                        "range", SPREAD, (*CROWD, "--consistency", "bounded")),
     "read-one": Row("Linearizable read, one client", 0.25, "range", HOT),
     "h2load": Row("Linearizable read by h2load, 8 connections of 32 streams", 0.06, "h2load", HOT),
     "list": Row("List of 500 values of 10 KB, 4 clients", 0.30, "list", LARGE, ("--clients", 4, "--connections", 4)),
@@ -61,12 +64,12 @@ ROWS = {
 }
 
 
-def run_row(row: Row, seconds: float, system: Any) -> Sample:
+def run_row(row: Row, plan: Plan, system: Any) -> Sample:
     if row.scenario == "h2load":
-        return side_by_side.sample_of(drivers.run_h2load(system, "hot/00000000", VALUE_SIZE, 8, 32, seconds))
-    count = ("--operations", max(1, round(WATCHES_PER_SECOND * seconds))) if row.scenario == "watch-open" else ()
-    return side_by_side.sample_of(drivers.run_go(row.scenario, system, *row.data, *row.load, *count, seconds=seconds,
-                                                 warmup=min(1.0, seconds / 2)))
+        return side_by_side.sample_of(drivers.run_h2load(system, "hot/00000000", VALUE_SIZE, 8, 32, plan.seconds))
+    count = ("--operations", math.ceil(WATCHES_PER_SECOND * plan.seconds)) if row.scenario == "watch-open" else ()
+    return side_by_side.sample_of(drivers.run_go(row.scenario, system, *row.data, *row.load, *count,
+                                                 seconds=plan.seconds, warmup=plan.warmup))
 
 
 def preload(system: Any, rows: Sequence[Row]) -> None:
@@ -76,19 +79,19 @@ def preload(system: Any, rows: Sequence[Row]) -> None:
         env.flush(system.running("voter") + system.running("learner"))
 
 
-def profile(row: Row, seconds: float, system: Any, path: str) -> None:
+def profile(row: Row, plan: Plan, system: Any, path: str) -> None:
     """Runs the row once more, unmeasured, while perf records Coppice's processes."""
     pids = ",".join(str(pid) for pids in system.tiers().values() for pid in pids)
     with subprocess.Popen(["perf", "record", "--quiet", "-g", "--pid", pids, "--output", path]) as perf:
         try:
-            run_row(row, seconds, system)
+            run_row(row, plan, system)
         finally:
             perf.send_signal(signal.SIGINT)
     progress(f"see: perf report --no-children --sort comm,symbol --input {path}")
 
 
-def measure(names: Sequence[str], rounds: int, seconds: float, against: str | None = None,
-            profiles: str | None = None) -> Iterator[Json]:
+def measure(names: Sequence[str], plan: Plan, against: str | None = None,
+            profiles: str | None = None) -> Generator[Json, None, None]:
     """Yields the result of each row as soon as it is complete."""
     side_by_side.raise_file_limit()
     drivers.go_driver()
@@ -98,13 +101,13 @@ def measure(names: Sequence[str], rounds: int, seconds: float, against: str | No
             env.Coppice(VOTERS, LEARNERS, PROXIES, bin_dir=against) if against else env.EtcdPeer(VOTERS))
         for system in (ours, theirs):
             preload(system, [ROWS[name] for name in names])
-        for name in names:
-            row = ROWS[name]
-            found = side_by_side.alternate(row.what, (ours, theirs), rounds, functools.partial(run_row, row, seconds))
-            yield {**found, "name": name, "goal": None if against else row.goal,
+        rows = {name: (ROWS[name].what, functools.partial(run_row, ROWS[name], plan)) for name in names}
+        for found in side_by_side.compare((ours, theirs), plan, rows):
+            name = found["name"]
+            yield {**found, "goal": None if against else ROWS[name].goal,
                    "peer": "Baseline" if against else f"etcd {theirs.version}"}
             if profiles:
-                profile(row, seconds, ours, os.path.join(profiles, f"{name}.data"))
+                profile(ROWS[name], plan, ours, os.path.join(profiles, f"{name}.data"))
 
 
 def goal_cell(row: Json) -> str:
@@ -125,7 +128,7 @@ def markdown(rows: Sequence[Json]) -> str:
                 [[row["what"], *compared(row["rounds"], "cpu_us"), goal_cell(row),
                   *(tiers_cell(row, side) for side in sides.values())] for row in rows])
     speed = table(["Rate and latency", "Coppice, per s", peer, "Ratio", "Coppice p50 / p99, ms", peer],
-                  [[row["what"], *compared(row["rounds"], "per_s")[:2], spread(ratios(row["rounds"], "per_s")),
+                  [[row["what"], *compared(row["rounds"], "per_s"),
                     *(" / ".join(number(median(row["rounds"], side, name)) for name in ("p50_ms", "p99_ms"))
                       for side in (0, 1))] for row in rows])
     return (f"Coppice has {VOTERS} voters, {LEARNERS} learners and {PROXIES} proxies. The client is etcd's Go client "
@@ -155,7 +158,7 @@ def main() -> int:
     found: Json = {**side_by_side.provenance(), "rows": []}
     names = [name for name in ROWS if name in args.rows.split(",")]
     try:
-        for row in measure(names, args.rounds, args.seconds, args.against, args.profile):
+        for row in measure(names, Plan(args.rounds, args.seconds), args.against, args.profile):
             found["rows"].append(row)
     except (*side_by_side.FAILURES, KeyboardInterrupt) as error:
         print(f"real_clients.py: {str(error) or 'interrupted'}", file=sys.stderr)

@@ -8,6 +8,7 @@ import os
 import statistics
 import sys
 
+import scale_out_costs
 from bench_env import busiest, cores_of
 from scale_out_samples import goals, matching, p99_ms, problems, rate, spread, valid
 
@@ -111,7 +112,11 @@ def page(report):
     parts = {s["part"] for s in report["samples"]}
     lines = [*head(report), "", *goals_part(report), "", *validity(report)]
     if "reads" in parts:
-        lines += ["", "## Reads only", "", "![reads/s over learners](reads.png)", "", *rates_table(report, "reads")]
+        lines += ["", "## Reads only", "", "![reads/s over learners](reads.png)", "", *rates_table(report, "reads"),
+                  "", scale_out_costs.through_proxies(report).rstrip()]
+    if "haproxy" in parts:
+        lines += ["", "## Learners behind HAProxy", "", "![reads/s over learners](haproxy.png)", "",
+                  scale_out_costs.behind_haproxy(report).rstrip()]
     if "mixes" in parts:
         lines += ["", "## With writes", "", "The leader is capped too, so writes limit the throughput "
                   "of a mixed load. 8,192 requests are in flight. The clusters run side by "

@@ -7,7 +7,7 @@ from bench_env import busiest
 
 MODES = ("linearizable", "bounded", "serializable")
 MIXES = {"read-only": 1.0, "95/5": 0.95, "80/20": 0.8}  # the part of reads
-PARTS = ("reads", "mixes", "puts")
+PARTS = ("reads", "mixes", "puts", "haproxy", "etcd")
 SATURATED = 0.9  # cores, of a process with one thread
 IDLE_MIN = 0.05  # of the machine
 PUTS_P99_MAX = 1.2  # with voters that help, of that without
@@ -21,7 +21,7 @@ def problems(result):
             found.append(f"{count:,} {what}")
     if any(s["missing"] for s in result["series"]):
         found.append("keys were missing")
-    for name, what in (("loadgen", "load generator"), ("proxy", "proxy")):
+    for name, what in (("loadgen", "load generator"), ("proxy", "proxy"), ("haproxy", "HAProxy")):
         if busiest(result, name) > SATURATED:
             found.append(f"{what} near saturation")
     if result["machine_idle"] < IDLE_MIN:
@@ -104,7 +104,7 @@ def bounded_goal(report, mix):
 def goals(report):
     found = []
     keys = dict.fromkeys((s["part"], s["mix"], s["mode"], s["turn"]) for s in report["samples"]
-                         if s["part"] != "puts" and s["turn"])
+                         if s["part"] in ("reads", "mixes") and s["turn"])
     for part, mix, mode, turn in sorted(keys, key=lambda k: (list(MIXES).index(k[1]), MODES.index(k[2]))):
         must = wanted_ratio(part, turn)
         rounds = len({s["round"] for s in matching(report, part=part)})

@@ -6,7 +6,8 @@ import statistics
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 import bench_env
@@ -16,11 +17,40 @@ from etcd import PeerError
 Json = dict[str, Any]
 Sample = dict[str, float]  # the values of one measurement, by name
 Rounds = list[list[Sample]]  # in each round, a sample of Coppice and one of its peer
+Measure = Callable[[Any], Sample]  # takes a system
 env: Any = bench_env  # it has no type annotations
 
 FAILURES = (RuntimeError, OSError, subprocess.SubprocessError, ClusterError, PeerError)
 TIERS = ("voter", "learner", "proxy")
 BEGAN = time.monotonic()
+
+
+@dataclass(frozen=True)
+class Plan:
+    """Plan says how much to measure. Rounds after the first are left out if they would end after the deadline."""
+
+    rounds: int
+    seconds: float  # measured in each sample
+    deadline: float = math.inf  # of time.monotonic
+
+    @property
+    def warmup(self) -> float:
+        return min(1.0, self.seconds / 2)
+
+    def share(self, fraction: float) -> "Plan":
+        """Returns a plan with that fraction of the remaining time."""
+        now = time.monotonic()
+        return Plan(self.rounds, self.seconds, now + (self.deadline - now) * fraction)
+
+    def turns(self) -> Iterator[int]:
+        """Yields the number of each round for which there is time."""
+        began = time.monotonic()
+        for turn in range(self.rounds):
+            now = time.monotonic()
+            if turn and now + (now - began) / turn > self.deadline:
+                progress(f"no time for more than {turn} of {self.rounds} rounds")
+                return
+            yield turn
 
 
 def progress(text: str) -> None:
@@ -57,11 +87,11 @@ def sample_of(result: Json) -> Sample:
     return sample
 
 
-def alternate(what: str, systems: Sequence[Any], rounds: int, measure: Callable[[Any], Sample]) -> Json:
+def alternate(what: str, systems: Sequence[Any], plan: Plan, measure: Measure) -> Json:
     """Measures each system once a round, in reverse order every other round. Returns the complete `rounds`, and the
     `failures` of the others."""
     found: Json = {"what": what, "rounds": [], "failures": []}
-    for turn in range(rounds):
+    for turn in plan.turns():
         try:
             step = -1 if turn % 2 else 1
             found["rounds"].append([measure(system) for system in systems[::step]][::step])
@@ -70,9 +100,15 @@ def alternate(what: str, systems: Sequence[Any], rounds: int, measure: Callable[
             progress(f"{what}: round {turn + 1} FAILED: {found['failures'][-1]}")
             continue
         shown = [name for name in ("cpu_us", "per_s", "seconds") if name in found["rounds"][-1][0]]
-        progress(f"{what}: round {turn + 1} of {rounds}: " + ", ".join(
+        progress(f"{what}: round {turn + 1} of {plan.rounds}: " + ", ".join(
             f"{name} " + " against ".join(number(sample[name]) for sample in found["rounds"][-1]) for name in shown))
     return found
+
+
+def compare(systems: Sequence[Any], plan: Plan, rows: Mapping[str, tuple[str, Measure]]) -> Iterator[Json]:
+    """Yields the result of `alternate` for each row, with its `name`. The rows share the plan's time equally."""
+    for done, (name, (what, measure)) in enumerate(rows.items()):
+        yield {"name": name, **alternate(what, systems, plan.share(1 / (len(rows) - done)), measure)}
 
 
 def number(value: float | None) -> str:

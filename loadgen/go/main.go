@@ -43,7 +43,8 @@ type options struct {
 	valueSize    int
 	prefix       string
 	readRatio    float64
-	serializable bool
+	consistency  string
+	maxStaleness time.Duration
 	preload      bool
 	duration     time.Duration
 	warmup       time.Duration
@@ -81,7 +82,8 @@ func (o *options) flags() *flag.FlagSet {
 	flags.IntVar(&o.valueSize, "value-size", 256, "bytes in a value")
 	flags.StringVar(&o.prefix, "prefix", "go/", "prefix of each key")
 	flags.Float64Var(&o.readRatio, "read-ratio", 0.95, "share of reads in mixed")
-	flags.BoolVar(&o.serializable, "serializable", false, "make reads serializable, not linearizable")
+	flags.StringVar(&o.consistency, "consistency", "linearizable", "linearizable, bounded or serializable")
+	flags.DurationVar(&o.maxStaleness, "max-staleness", 500*time.Millisecond, "bound of a bounded read")
 	flags.BoolVar(&o.preload, "preload", false, "write every key first")
 	flags.DurationVar(&o.duration, "duration", 10*time.Second, "measured time")
 	flags.DurationVar(&o.warmup, "warmup", 2*time.Second, "time before the measurement")
@@ -96,6 +98,8 @@ func (o *options) validate() error {
 		return fmt.Errorf("the scenario must be one of %s", strings.Join(scenarios, ", "))
 	case len(o.targets) == 0 || slices.Contains(o.targets, ""):
 		return errors.New("--target ADDR[,ADDR] is required")
+	case !slices.Contains([]string{"linearizable", "bounded", "serializable"}, o.consistency):
+		return errors.New("--consistency must be linearizable, bounded or serializable")
 	case o.connections < 1 || o.connections > 10000:
 		return errors.New("--connections must be from 1 to 10000")
 	case o.clients < 1 || o.clients > 100000:

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/metadata"
 )
 
 // errWrong marks a reply that cannot be right, as opposed to a request that failed.
@@ -46,10 +47,8 @@ func (w *workload) next(client *clientv3.Client) (string, error) {
 		return "list", w.read(client, 0, w.keys)
 	case w.scenario == "put", w.scenario == "mixed" && rand.Float64() >= w.readRatio:
 		return "put", w.put(client, rand.IntN(w.keys))
-	case w.serializable:
-		return "serializable", w.read(client, rand.IntN(w.keys), 1)
 	}
-	return "linearizable", w.read(client, rand.IntN(w.keys), 1)
+	return w.consistency, w.read(client, rand.IntN(w.keys), 1)
 }
 
 func (w *workload) put(client *clientv3.Client, number int) error {
@@ -74,15 +73,19 @@ func (w *workload) read(client *clientv3.Client, first, count int) error {
 	if count > 1 {
 		how = append(how, clientv3.WithRange(w.data.key(first+count)))
 	}
-	if w.serializable {
+	switch w.consistency {
+	case "serializable":
 		how = append(how, clientv3.WithSerializable())
+	case "bounded":
+		ctx = metadata.AppendToOutgoingContext(ctx, "coppice-consistency", "bounded",
+			"coppice-max-staleness", fmt.Sprintf("%dms", w.maxStaleness.Milliseconds()))
 	}
 	before := w.revision.Load()
 	reply, err := client.Get(ctx, w.data.key(first), how...)
 	if err != nil {
 		return err
 	}
-	if !w.serializable && reply.Header.GetRevision() < before {
+	if w.consistency == "linearizable" && reply.Header.GetRevision() < before {
 		return wrong("a linearizable read was stale")
 	}
 	w.observe(reply.Header.GetRevision())

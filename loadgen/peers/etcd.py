@@ -93,6 +93,12 @@ def find(binary=None):
     return binary
 
 
+def find_etcdutl():
+    """The etcdutl beside the etcd in use, else that of VERSION; None if it cannot be built."""
+    beside = os.path.join(os.path.dirname(find()), "etcdutl")
+    return beside if os.access(beside, os.X_OK) else build("etcdutl")
+
+
 def version_of(binary):
     text = subprocess.run([binary, "--version"], capture_output=True, text=True, check=True).stdout
     return re.search(r"etcd Version: (\S+)", text).group(1)
@@ -176,7 +182,7 @@ class Etcd:
 
     def restore(self, backup):
         """After stop(), of one voter without TLS: its data becomes that of the file."""
-        tool, data = build("etcdutl"), os.path.join(self.folder, "e0")
+        tool, data = find_etcdutl(), os.path.join(self.folder, "e0")
         if tool is None:
             raise PeerError("no etcdutl: install Go 1.26")
         shutil.rmtree(data)

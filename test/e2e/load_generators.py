@@ -1,0 +1,203 @@
+#!/usr/bin/env python3
+"""Several load generators as one, and the benchmark scripts' arithmetic and failure handling. Nothing asserts a time.
+
+The suite runs itself in a network and mount namespace, and gives each generator a further one as its host. Where
+namespaces are not permitted, the cases that need them are reported as skipped.
+"""
+
+import contextlib
+import json
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.request
+
+import harness
+from cluster import Cluster, Node
+
+LOADGEN = os.path.join(harness.ROOT, "loadgen")
+sys.path.append(LOADGEN)
+
+import capacity_model  # noqa: E402  (needs the path above)
+import drivers  # noqa: E402
+import fleet  # noqa: E402
+import headline  # noqa: E402
+import side_by_side  # noqa: E402
+
+UNSHARE = ["unshare", "--mount", "--net", "--map-root-user"]
+SERVER = "10.78.0.1"
+# Hosts a and b reach the server through a veth pair each. Host c has no link.
+NETWORK = f"""set -e
+mount -n -t tmpfs hosts /run
+ip link set lo up
+ip address add {SERVER}/32 dev lo
+ip netns add c
+for host in a:1 b:2; do
+  name=${{host%:*}} net=10.78.${{host#*:}}
+  ip netns add $name
+  ip link add to-$name type veth peer name eth0 netns $name
+  ip address add $net.1/24 dev to-$name
+  ip link set to-$name up
+  ip -n $name address add $net.2/24 dev eth0
+  ip -n $name link set eth0 up
+  ip -n $name route add default via $net.1
+done
+"""
+# Like ssh, it hands the command to a shell on the host.
+MOCK_SSH = """#!/bin/sh
+while [ "$1" != -- ]; do shift; done
+echo "a login script's greeting"
+exec ip netns exec "$2" sh -c "$3"
+"""
+
+
+class Remote(Cluster):
+    def make_node(self, name):
+        return Node(name, self.config["base_port"], SERVER)
+
+
+@contextlib.contextmanager
+def one_voter():
+    with tempfile.TemporaryDirectory() as folder:
+        with open(os.open(os.path.join(folder, "ssh"), os.O_WRONLY | os.O_CREAT, 0o700), "w") as ssh:
+            ssh.write(MOCK_SSH)
+        cluster = Remote(folder, harness.BIN_DIR)
+        cluster.create(1, 0, 0, harness.free_base_port())
+        try:
+            cluster.start("v1")
+            cluster.wait_ready(["v1"])
+            yield cluster
+        finally:
+            cluster.stop(["v1"])
+
+
+def revision(cluster):
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with direct.open(f"http://{cluster.endpoints('voter')}/v3/kv/range", b'{"key": "aw=="}', harness.WAIT_S) as reply:
+        return int(json.load(reply)["header"]["revision"])
+
+
+def run_fleet(cluster, *arguments):
+    return subprocess.run([sys.executable, os.path.join(LOADGEN, "fleet.py"), *arguments, "--target",
+                           cluster.endpoints("voter")], capture_output=True, text=True, timeout=120, check=False,
+                          env=dict(os.environ, PATH=f"{cluster.folder}:{os.environ['PATH']}"))
+
+
+def generators_on_two_hosts_send_the_operations_asked_for(cluster):
+    before, path = revision(cluster), os.path.join(cluster.folder, "merged.json")
+    done = run_fleet(cluster, "mixed", "--on", "ip netns exec a", "--ssh", "b", "--operations", "501", "--keys", "20",
+                     "--preload", "--read-ratio", "0.5", "--prefix", "a b;", "--json", path)
+    assert done.returncode == 0 and "generators: 2" in done.stdout, done.stderr
+    with open(path, encoding="utf-8") as file:
+        merged = json.load(file)
+    series = {one["name"]: one for one in merged["series"]}
+    assert series["put"]["ok"] + series["linearizable"]["ok"] == 501, series
+    assert revision(cluster) - before == 20 + series["put"]["ok"], "one preload, and each counted put"
+    assert merged["bad"] == series["linearizable"]["missing"] == 0, "no read starts before the preload has ended"
+    assert all(sum(count for _, count in one["histogram_us"]) == one["ok"] for one in series.values()), series
+    assert [use["name"] for use in merged["cpu"]] == ["loadgen"] * 2, merged["cpu"]
+
+
+def no_generator_starts_if_one_cannot_connect(cluster):
+    before = revision(cluster)
+    done = run_fleet(cluster, "put", "--on", "ip netns exec a", "--on", "ip netns exec c", "--operations", "10")
+    assert done.returncode == 1 and "ip netns exec c: " in done.stderr, done.stderr
+    assert revision(cluster) == before
+    done = run_fleet(cluster, "put", "--on", "ip netns exec a", "--operations", "10", "--duration", "1s")
+    assert done.returncode == 1 and "--operations cannot be combined" in done.stderr, done.stderr
+
+
+def percentiles_come_from_the_summed_histograms():
+    def part(histogram, slowest):
+        return {"name": "put", "ok": sum(count for _, count in histogram), "errors": 1, "wrong": 0, "missing": 0,
+                "histogram_us": histogram, "latency_us": {"max": slowest}}
+
+    merged = fleet.merge_series([part([[10, 890], [50, 90]], 50), part([[10, 10], [1007, 10]], 1003)], seconds=2)
+    assert merged["latency_us"] == {"p50": 10, "p90": 10, "p99": 50, "p99_9": 1003, "max": 1003}, merged
+    assert (merged["ok"], merged["errors"], merged["per_s"]) == (1000, 2, 500), merged
+
+
+def rounds_alternate_and_a_failed_one_is_left_out():
+    order = []
+
+    def measure(system):
+        order.append(system)
+        if len(order) == 6:
+            raise RuntimeError("a wrong reply")
+        return {"cpu_us": system}
+
+    found = side_by_side.alternate("row", (1, 4), side_by_side.Plan(rounds=3, seconds=1), measure)
+    assert order == [1, 4, 4, 1, 1, 4], order
+    assert side_by_side.ratios(found["rounds"], "cpu_us") == [0.25, 0.25] and found["failures"] == ["a wrong reply"]
+    assert list(side_by_side.Plan(3, 1, deadline=time.monotonic() - 1).turns()) == [0], "a late row gets one round"
+
+
+def a_part_that_fails_or_overruns_keeps_its_rows_and_cleans_up():
+    def fail():
+        raise RuntimeError("no cluster")
+
+    for stop, message in ((fail, "no cluster"), (lambda: signal.raise_signal(signal.SIGALRM), "it was stopped")):
+        part, cleaned = {"rows": []}, []
+
+        def rows():
+            try:
+                yield {"name": "first"}
+                stop()
+                yield {"name": "second"}
+            finally:
+                cleaned.append(True)
+
+        headline.run_part(rows(), 600, part, save=lambda: None)
+        assert part["rows"] == [{"name": "first"}] and part["failure"].startswith(message) and cleaned, part
+
+
+def h2load_replies_without_values_are_refused():
+    report = "requests: 9 done, 9 succeeded, 0 failed, 0 errored\ntraffic: 1KB (999) total, 1KB ({}) data"
+    assert drivers.h2load_replies(report.format(9 * 300), 256) == 9
+    with contextlib.suppress(RuntimeError):
+        drivers.h2load_replies(report.format(0), 256)
+        raise AssertionError("gRPC errors have status 200 and no data")
+
+
+def the_model_multiplies_the_rate_by_the_cost():
+    row = {"rounds": [[{"voter_us": 1, "learner_us": 2, "proxy_us": 40}, {"etcd_us": 100}]]}
+    cells = capacity_model.derive(capacity_model.Target(cores=16, utilization=0.6), 600_000, row)
+    assert cells == ["3.00 + 40.0", "3 on 2 hosts", "40 on 3 hosts", "1.7", "100"], cells
+
+
+def isolate():
+    """Restarts the suite in its own namespaces and makes the hosts there. Returns False if that is not permitted."""
+    here = " ".join(os.readlink(f"/proc/self/ns/{kind}") for kind in ("mnt", "net"))
+    outer = os.environ.get("COPPICE_OUTER_NAMESPACES")
+    if not outer:
+        if subprocess.run([*UNSHARE, "sh", "-c", NETWORK], capture_output=True, check=False).returncode != 0:
+            return False
+        os.environ["COPPICE_OUTER_NAMESPACES"] = here
+        os.execvp(UNSHARE[0], [*UNSHARE, sys.executable, *sys.argv])
+    assert not set(outer.split()) & set(here.split())
+    del os.environ["COPPICE_OUTER_NAMESPACES"]
+    subprocess.run(["sh", "-c", NETWORK], check=True)
+    return True
+
+
+def main():
+    isolated = isolate()
+    results = harness.Results()
+    for case in (percentiles_come_from_the_summed_histograms, rounds_alternate_and_a_failed_one_is_left_out,
+                 a_part_that_fails_or_overruns_keeps_its_rows_and_cleans_up, h2load_replies_without_values_are_refused,
+                 the_model_multiplies_the_rate_by_the_cost):
+        results.case(case.__name__.replace("_", " "), case)
+    with one_voter() if isolated else contextlib.nullcontext() as cluster:
+        for case in (generators_on_two_hosts_send_the_operations_asked_for, no_generator_starts_if_one_cannot_connect):
+            if cluster:
+                results.case(case.__name__.replace("_", " "), case, cluster)
+            else:
+                print(f"skip {case.__name__}: namespaces are not permitted here")
+    return results.close()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
