@@ -51,6 +51,7 @@ coppice_test(rpc_test
     deadlines_test.cc
     filter_test.cc
     framing_test.cc
+    probe_ack_test.cc
     room_test.cc
     socket_test.cc
     http/http1_call_test.cc

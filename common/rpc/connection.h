@@ -46,6 +46,7 @@ class ServerConnection final : public Socket::User,
   void OnClosed(std::string_view reason) override;
   void WakeFlush() override { socket_->WakeFlush(); }
   io::Origin origin() const override { return origin_; }
+  Micros round_trip() const override { return socket_->stream().round_trip(); }
   std::size_t unsent_bytes() const override { return socket_->unsent_bytes(); }
   Charge Hold(std::size_t bytes) override { return {account_, bytes}; }
   bool encrypted() const override { return socket_->stream().filter() != nullptr; }

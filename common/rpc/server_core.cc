@@ -27,6 +27,7 @@ ServerCore::ServerCore(io::Loop& the_loop, const ServerOptions& the_options,
   for (const MethodSpec& method : methods_) by_path_.emplace(method.path, &method);
   COPPICE_CHECK(nghttp2_option_new(&session_options) == 0);
   nghttp2_option_set_no_auto_window_update(session_options, 1);
+  nghttp2_option_set_no_auto_ping_ack(session_options, 1);
   nghttp2_option_set_no_closed_streams(session_options, 1);
   nghttp2_option_set_max_outbound_ack(session_options, kAcksMax);
   // nghttp2 would count every reset; ServerSession::OnReset counts the harmful ones.

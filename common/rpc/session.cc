@@ -164,6 +164,7 @@ bool ServerSession::Receive(std::string_view bytes) {
 void ServerSession::Produce(std::string& out, std::size_t size_max) {
   frames_ = &out;
   frames_max_ = size_max;
+  if (probe_ack_.IsDue(bytes_in_all())) ReleaseProbeAck();
   while (out.size() < size_max) {
     const std::uint8_t* data = nullptr;
     const ssize_t size = nghttp2_session_mem_send(session_, &data);
@@ -296,12 +297,26 @@ void ServerSession::OnPing(const nghttp2_frame& frame) {
     if (draining_ == Draining::kAnnounced) Drain();
     return;
   }
+  const bool withheld = ProbeAck::IsProbe(frame.ping.opaque_data) && !broken_ &&
+                        probe_ack_.Withhold(bytes_in_all(), host_.round_trip());
+  if (!withheld) AcknowledgePing(frame.ping.opaque_data);
   const Time now = core_.loop.wake_time();
   const bool strike = !sent_since_ping_ && now - last_ping_ < kPingStrikeWithin;
   ping_strikes_ = strike ? ping_strikes_ + 1 : 0;
   last_ping_ = now;
   sent_since_ping_ = false;
   if (ping_strikes_ >= kPingStrikesMax) GoAway(NGHTTP2_ENHANCE_YOUR_CALM, "too_many_pings");
+}
+
+void ServerSession::AcknowledgePing(const std::uint8_t* payload) {
+  if (broken_ || nghttp2_submit_ping(session_, NGHTTP2_FLAG_ACK, payload) == 0) return;
+  GoAway(NGHTTP2_ENHANCE_YOUR_CALM, "too_many_pings");
+}
+
+void ServerSession::ReleaseProbeAck() {
+  if (!probe_ack_.Release(bytes_in_all())) return;
+  AcknowledgePing(ProbeAck::kPayload.data());
+  host_.WakeFlush();
 }
 
 // Canceling calls at once starts work without regard to the stream limit (CVE-2023-44487). Other
@@ -405,6 +420,7 @@ void ServerSession::Drain() {
 bool ServerSession::Tick(Time now) {
   // A client that does not take our last words has had its time.
   if (broken_) return ++ticks_broken_ < 2;
+  ReleaseProbeAck();
   if (ping_sent_ != kNever) {
     if (last_received_ > ping_sent_) {
       ping_sent_ = kNever;

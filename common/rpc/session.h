@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/rpc/call.h"
+#include "common/rpc/probe_ack.h"
 #include "common/rpc/request_head.h"
 #include "common/rpc/server_core.h"
 
@@ -32,6 +33,7 @@ class ServerSession {
     virtual io::Origin origin() const { return {}; }  // the client
     virtual bool encrypted() const { return false; }
     virtual std::string_view common_name() const { return {}; }  // as Call's
+    virtual Micros round_trip() const { return 0; }              // 0: unknown
   };
 
   // What the client makes the server hold is counted in `account`; null: it has one of its own.
@@ -125,6 +127,9 @@ class ServerSession {
   void OnRequestHeaders(std::int32_t stream_id);
   void OnFrame(const nghttp2_frame& frame);
   void OnPing(const nghttp2_frame& frame);
+  void AcknowledgePing(const std::uint8_t* payload);
+  void ReleaseProbeAck();
+  std::uint64_t bytes_in_all() const { return bytes_moved_ + unsent_; }
   void OnReset(std::int32_t stream_id);
   void SubmitSetting(std::int32_t id, std::uint32_t value);
   void OnSettingsAck();
@@ -173,6 +178,7 @@ class ServerSession {
   Time last_received_;
   Time ping_sent_ = kNever;  // our own, unanswered
   Time last_ping_ = -kNever;
+  ProbeAck probe_ack_;
   int ping_strikes_ = 0;
   bool sent_since_ping_ = true;  // a HEADERS or DATA frame
 };
