@@ -16,7 +16,7 @@ coppice_binary(coppice-proxy
   DEPS proxy allocator)
 
 coppice_test(proxy_core_test
-  SOURCES coalescer_test.cc connection_plan_test.cc router_test.cc
+  SOURCES coalescer_test.cc connection_plan_test.cc pacer_test.cc router_test.cc
   DEPS proxy_core)
 
 coppice_test(proxy_test

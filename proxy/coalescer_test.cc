@@ -359,5 +359,33 @@ TEST_F(CoalescerTest, AReadThatWaitsForRoomMayBeJoinedUntilItIsSent) {
   EXPECT_EQ(outcomes[2].answers, 0);
 }
 
+TEST_F(CoalescerTest, OnlyLinearizableReadsAndWritesWaitForTheirPacers) {
+  Coalescer paced({.pause_max = kMillisecond});
+  std::vector<GroupId> sent;
+  const auto add = [&](api::Request request) {
+    request.counts_as_read = request.method == api::Method::kRange;
+    return paced.Add(now, request, std::make_unique<FakeReplier>(outcomes.emplace_back()),
+                     request.counts_as_read);
+  };
+  for (int i = 0; i < 100; ++i) add(Range(std::to_string(i)));
+  paced.Take(now, 0, sent);
+  ASSERT_EQ(std::exchange(sent, {}).size(), 100U);
+
+  const GroupId waiting = add(Range("key"));
+  api::Request local = Range("key");
+  local.consistency.mode = ReadMode::kSerializable;
+  api::Request put = Range("key");
+  put.method = api::Method::kPut;
+  const GroupId unpaced = add(local);
+  const GroupId lone_write = add(put);
+  paced.Take(now, 0, sent);
+  EXPECT_EQ(std::exchange(sent, {}), (std::vector{unpaced, lone_write}));
+  EXPECT_EQ(add(Range("key")), waiting);
+  EXPECT_EQ(paced.NextDeadline(), now + kMillisecond);
+  paced.Take(now + kMillisecond, 0, sent);
+  EXPECT_EQ(sent, std::vector{waiting});
+  EXPECT_EQ(paced.NextDeadline(), kNever);
+}
+
 }  // namespace
 }  // namespace coppice::proxy

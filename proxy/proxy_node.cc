@@ -149,9 +149,9 @@ void ProxyNode::Serve(const api::Request& request, std::unique_ptr<api::Replier>
       read &&
       authenticator_.AccessOf(rules_.get(), request.principal).CheckUser() == mvcc::Error::kNone;
   id = coalescer_.Add(loop_.now(), asked, std::move(replier), shares);
+  turns_.Now();  // also for one that joins a group: it may complete a batch
   if (coalescer_.groups() == groups) return Count(counters_.coalesced);
   BeginTrip(id, request, read, info->retry_safe);
-  turns_.Now();
 }
 
 void ProxyNode::Send(NodeId voter, const api::Request& request,
