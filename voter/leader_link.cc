@@ -51,8 +51,8 @@ void LeaderLink::Send(io::FrameType type, std::string_view payload) {
   link_->connection()->Send(frame);
 }
 
-void LeaderLink::SendRound(const ReadGate::SendRound& round) {
-  Send(io::FrameType::kReadRound, replica::EncodeReadRound({round.id, round.relaxed}));
+void LeaderLink::SendRound(const ReadGate::SendRound& round, Term term) {
+  Send(io::FrameType::kReadRound, replica::EncodeReadRound({round.id, round.relaxed, term}));
 }
 
 void LeaderLink::SendRenewals(const replica::RenewBundle& bundle) {

@@ -26,7 +26,7 @@ class LeaderLink final : public links::Link::Observer {
   // Connects to that voter; null: to nobody.
   void SetLeader(const PeerAddress* leader);
   bool up() const { return link_ != nullptr && link_->connection() != nullptr; }
-  void SendRound(const replica::ReadGate::SendRound& round);
+  void SendRound(const replica::ReadGate::SendRound& round, Term term);  // this voter's, now
   void SendRenewals(const replica::RenewBundle& bundle);
   // What became of read rounds since the last call, and whether the connection came or went.
   std::vector<replica::ReadGate::Input> TakeArrived() { return std::exchange(arrived_, {}); }

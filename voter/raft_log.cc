@@ -271,8 +271,9 @@ bool RaftLog::ProposeOwn(RecordKind kind, std::string payload) {
 }
 
 void RaftLog::SendRound(const ReadGate::SendRound& round) {
-  if (leader_ != cluster_.self) return leader_link_.SendRound(round);
-  driver_.Input(raft::ReadRoundRequest{round.id, round.relaxed});
+  if (leader_ != cluster_.self) return leader_link_.SendRound(round, driver_.core().status().term);
+  driver_.Input(
+      raft::ReadRoundRequest{round.id, round.relaxed, round.witness.voter, round.witness.term});
 }
 
 void RaftLog::FollowLeader(Output& output) {

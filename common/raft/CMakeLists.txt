@@ -36,5 +36,6 @@ coppice_test(raft_test
     progress_test.cc
     pulse_test.cc
     quorum_test.cc
+    reads_test.cc
     snapshot_test.cc
   DEPS raft)

@@ -46,6 +46,10 @@ struct ReadRoundRequest {
   std::uint64_t id = 0;  // fresh: never used before in this process
   // Nobody waits for it: it is confirmed by the next messages that leave anyway.
   bool relaxed = false;
+  // A voter that was in `witness_term` after all reads of this request had arrived; 0: none. If
+  // that is the leader's term, it counts towards the quorum without being asked again.
+  NodeId witness{};
+  Term witness_term{};
 };
 struct Appended {
   Term term;

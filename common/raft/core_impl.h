@@ -122,7 +122,7 @@ class Core::Impl {
   void LogDurable(Follower& follower);
 
   // --- reads.cc
-  void ProbeQuorum(Leader& leader);
+  void ProbeQuorum(Leader& leader, NodeId witness = NodeId());
   void ProbeRest(Leader& leader);
   void ConfirmReads(Leader& leader);
   void ReleaseHeldReads(Leader& leader);

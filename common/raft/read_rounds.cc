@@ -4,9 +4,9 @@
 
 namespace coppice::raft {
 
-void ReadRounds::Begin(std::uint64_t id, Index commit) {
+void ReadRounds::Begin(std::uint64_t id, Index commit, NodeId witness) {
   if (!COPPICE_MUTANT(kRoundBeforeReceipt)) ++round_;
-  waiting_.push_back({id, round_, commit});
+  waiting_.push_back({id, round_, commit, witness});
 }
 
 void ReadRounds::Release(Index commit) {
@@ -15,11 +15,15 @@ void ReadRounds::Release(Index commit) {
   held_.clear();
 }
 
-void ReadRounds::Confirm(std::uint64_t round, std::vector<ReadReady>& ready) {
-  while (!waiting_.empty() && waiting_.front().round <= round) {
-    ready.push_back({waiting_.front().id, waiting_.front().index});
-    waiting_.pop_front();
-  }
+void ReadRounds::Confirm(absl::FunctionRef<std::uint64_t(NodeId witness)> echoed,
+                         std::vector<ReadReady>& ready) {
+  const std::uint64_t round = echoed(NodeId());
+  std::erase_if(waiting_, [&](const Waiting& read) {
+    const bool confirmed =
+        read.round <= round || (read.witness != NodeId() && read.round <= echoed(read.witness));
+    if (confirmed) ready.push_back({read.id, read.index});
+    return confirmed;
+  });
 }
 
 void ReadRounds::RefuseAll(std::vector<ReadRefused>& refused) {

@@ -4,6 +4,7 @@
 #include <deque>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "common/raft/core.h"
 
 namespace coppice::raft {
@@ -14,6 +15,8 @@ namespace coppice::raft {
 // this term echoes. A read is confirmed by a quorum of echoes of a round begun after the read came:
 // those nodes had then not yet gone to a newer term, so nobody else can have committed anything
 // that this leader's commit index at receipt does not cover.
+//
+// A follower that forwards a read has shown the same by its term, and is that read's witness.
 //
 // Pure. Invariant: waiting reads ascend by round; a held read waits for no round yet.
 class ReadRounds {
@@ -28,11 +31,13 @@ class ReadRounds {
   // (thesis section 6.4, step 1): the read waits for Release.
   void Hold(std::uint64_t id) { held_.push_back(id); }
   // Begins a round for a read that has just come. `commit` is what the leader has committed now.
-  void Begin(std::uint64_t id, Index commit);
+  void Begin(std::uint64_t id, Index commit, NodeId witness);
   // Begins one round for all held reads.
   void Release(Index commit);
-  // A quorum echoed `round`: its reads and all older ones are ready.
-  void Confirm(std::uint64_t round, std::vector<ReadReady>& ready);
+  // Moves confirmed reads to `ready`. `echoed` returns the newest round that a quorum has echoed,
+  // if the given witness is taken to have echoed them all.
+  void Confirm(absl::FunctionRef<std::uint64_t(NodeId witness)> echoed,
+               std::vector<ReadReady>& ready);
   // The leader stepped down.
   void RefuseAll(std::vector<ReadRefused>& refused);
 
@@ -41,6 +46,7 @@ class ReadRounds {
     std::uint64_t id;
     std::uint64_t round;
     Index index;
+    NodeId witness{};
   };
   std::uint64_t round_ = 0;
   std::vector<std::uint64_t> held_;

@@ -18,8 +18,9 @@ void Core::Impl::On(const ReadRoundRequest& input) {
     leads->reads.Hold(input.id);
     return;
   }
-  leads->reads.Begin(input.id, commit_);
-  if (!input.relaxed) return ProbeQuorum(*leads);
+  const NodeId witness = input.witness_term == term_ ? input.witness : NodeId();
+  leads->reads.Begin(input.id, commit_, witness);
+  if (!input.relaxed) return ProbeQuorum(*leads, witness);
   ConfirmReads(*leads);  // a leader by itself is its own quorum
 }
 
@@ -29,17 +30,18 @@ void Core::Impl::ReleaseHeldReads(Leader& leads) {
   ProbeQuorum(leads);
 }
 
-void Core::Impl::ProbeQuorum(Leader& leads) {
+void Core::Impl::ProbeQuorum(Leader& leads, NodeId witness) {
   // Those who answer soonest; the rest is spared the work unless one of them fails.
   std::vector<std::pair<Micros, NodeId>> voters;
   for (const auto& [id, peer] : leads.peers) {
-    if (IsVoter(configuration(), id)) voters.emplace_back(peer.ResponseTime(now_), id);
+    if (id != witness && IsVoter(configuration(), id))
+      voters.emplace_back(peer.ResponseTime(now_), id);
   }
   std::sort(voters.begin(), voters.end());
   std::size_t asked = 0;
   const auto in_quorum = [&](NodeId id) {
     const auto end = voters.begin() + static_cast<std::ptrdiff_t>(asked);
-    return id == config_.id ||
+    return id == config_.id || id == witness ||
            std::find_if(voters.begin(), end, [id](const auto& v) { return v.second == id; }) != end;
   };
   Micros slowest = 0;
@@ -68,12 +70,14 @@ void Core::Impl::ProbeRest(Leader& leads) {
 
 void Core::Impl::ConfirmReads(Leader& leads) {
   if (!leads.reads.waiting()) return;
-  const std::uint64_t confirmed = QuorumValue(configuration(), [&](NodeId id) -> std::uint64_t {
-    if (id == config_.id) return leads.reads.round();
-    const auto peer = leads.peers.find(id);
-    return peer == leads.peers.end() ? 0 : peer->second.echo;
-  });
-  leads.reads.Confirm(confirmed, out_->reads);
+  const auto echoed = [&](NodeId witness) {
+    return QuorumValue(configuration(), [&](NodeId id) -> std::uint64_t {
+      if (id == config_.id || id == witness) return leads.reads.round();
+      const auto peer = leads.peers.find(id);
+      return peer == leads.peers.end() ? 0 : peer->second.echo;
+    });
+  };
+  leads.reads.Confirm(echoed, out_->reads);
   if (!leads.reads.waiting()) leads.probe_rest_at = kNever;
 }
 

@@ -152,6 +152,7 @@ std::string EncodeReadRound(const ReadRound& m) {
   std::string out;
   PutIntField(out, 1, m.id);
   PutIntField(out, 2, m.relaxed ? 1 : 0);
+  PutIntField(out, 3, m.term.value());
   return out;
 }
 
@@ -160,6 +161,7 @@ bool DecodeReadRound(std::string_view bytes, ReadRound& out) {
   return ForEachNumber(bytes, [&](std::uint32_t field, std::uint64_t value) {
     if (field == 1) out.id = value;
     if (field == 2) out.relaxed = value != 0;
+    if (field == 3) out.term = Term(value);
     return true;
   });
 }

@@ -64,6 +64,7 @@ struct TailState {  // kTailState: on connecting, when it changes, and at each h
 struct ReadRound {  // kReadRound
   std::uint64_t id = 0;
   bool relaxed = false;  // an idle refresh
+  Term term{};           // of a voter that asks, when it sent this; else 0
 };
 struct ReadRoundReply {  // kReadRoundReply
   std::uint64_t id = 0;

@@ -19,6 +19,11 @@ std::size_t CountsAsLearner(const io::Connection& connection) {
   return connection.peer().role == NodeRole::kLearner ? 1 : 0;
 }
 
+ReadGate::Witness WitnessOf(const io::Hello& from, const replica::ReadRound& request) {
+  if (from.role != NodeRole::kVoter || request.term == Term()) return {};
+  return {NodeId(from.node_id), request.term};
+}
+
 }  // namespace
 
 TailServer::Arrived TailServer::BeginTurn() {
@@ -69,7 +74,8 @@ bool TailServer::Handle(io::Connection& connection, const io::Frame& frame) {
     case io::FrameType::kReadRound: {
       replica::ReadRound request;
       if (!replica::DecodeReadRound(frame.payload, request)) return false;
-      arrived_.rounds.emplace_back(ReadGate::ChildRound{id, request.id, request.relaxed});
+      arrived_.rounds.emplace_back(ReadGate::ChildRound{id, request.id, request.relaxed,
+                                                        WitnessOf(connection.peer(), request)});
       turns_.Now();
       return true;
     }

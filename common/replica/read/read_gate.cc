@@ -34,6 +34,14 @@ void ReadGate::Members::Clear() {
   urgent = false;
 }
 
+ReadGate::Witness ReadGate::Members::CommonWitness() const {
+  if (!urgent || children.empty() || loops[0] != 0 || loops[1] != 0) return {};
+  const Witness first = children.front().witness;
+  const bool same = std::all_of(children.begin(), children.end(),
+                                [&first](const Child& child) { return child.witness == first; });
+  return same ? first : Witness();
+}
+
 ReadGate::ReadGate(const ReadGateConfig& config)
     : config_(config),
       refresh_interval_(config.refresh_interval),
@@ -68,7 +76,7 @@ void ReadGate::On(Time now, const ChildRound& in, Output& out) {
     return;
   }
   DropOldest(in.child, out);
-  waiting_.children.push_back({in.child, in.child_id, in.relaxed});
+  waiting_.children.push_back({in.child, in.child_id, in.relaxed, in.witness});
   if (in.relaxed) {
     relaxed_since_ = std::min(relaxed_since_, now);
   } else {
@@ -253,16 +261,15 @@ Time ReadGate::SendDue() const {
   } else if (!waiting_.children.empty()) {
     due = relaxed_since_ + config_.merge_window;
   }
-  if (rounds < kGateRoundsMax) {
-    const Micros interval =
-        refresh_interval_ == 0 && fresh_ == 0 ? kFirstRoundInterval : refresh_interval_;
-    if (refresh_now_ && rounds == 0) {
-      due = 0;
-    } else if (interval > 0) {
-      due = std::min(due, last_sent_ + interval);
-    }
-  }
+  if (rounds < kGateRoundsMax) due = std::min(due, RefreshDue());
   return due == kNever ? kNever : std::max(due, hold_until_);
+}
+
+Time ReadGate::RefreshDue() const {
+  if (refresh_now_ && rounds_out() == 0) return 0;
+  const Micros interval =
+      refresh_interval_ == 0 && fresh_ == 0 ? kFirstRoundInterval : refresh_interval_;
+  return interval > 0 ? last_refresh_ + interval : kNever;
 }
 
 std::uint64_t ReadGate::FreshId() {
@@ -282,25 +289,31 @@ ReadGate::Round* ReadGate::FreeRound(Time now) {
 }
 
 void ReadGate::Send(Time now, Output& out) {
+  const bool refreshes = refresh_now_ || RefreshDue() <= now;
   Round& round = *FreeRound(now);
   round.out = true;
   round.tries = {};
   round.relaxed = !waiting_.urgent;
   std::swap(round.members, waiting_);
   relaxed_since_ = kNever;
+  round.witness = refreshes ? Witness() : round.members.CommonWitness();
   last_sent_ = now;
-  refresh_now_ = false;
+  if (round.witness.voter == NodeId()) {
+    last_refresh_ = now;
+    refresh_now_ = false;
+  }
   Ask(now, round, out);
 }
 
 void ReadGate::Ask(Time now, Round& round, Output& out) {
   round.newest = (round.newest + 1) % round.tries.size();
-  round.tries[round.newest] = {.id = FreshId(), .sent_at = now};
+  round.tries[round.newest] = {
+      .id = FreshId(), .sent_at = now, .stamped = round.witness.voter == NodeId()};
   const Micros base = std::max(2 * srtt_, config_.retry_min);
   const Micros patience = round.relaxed ? config_.relaxed_patience : 0;
   round.retry_at =
       now + patience + std::min(base << std::min(lost_in_a_row_, 10), std::max(kRetryMax, base));
-  out.send.push_back({round.tries[round.newest].id, round.relaxed});
+  out.send.push_back({round.tries[round.newest].id, round.relaxed, round.witness});
 }
 
 Time ReadGate::NextDeadline() const {

@@ -45,12 +45,20 @@ struct ReadGateConfig {
 // - fresh_as_of is the local time before the round left, never a relay's stamp, and never goes back
 //   but for Resumed;
 // - a round that only keeps this node fresh is in no hurry, and gives way to one that somebody
-//   waits for.
+//   waits for;
+// - a round has a witness only if all that is in it came from that voter. Such a round says nothing
+//   about this node's freshness, as the witness spoke before the round left.
 //
 // Pure: inputs and `now` in, effects out. Thread: the core loop. Applied{i} is input only after the
 // view that has i is published.
 class ReadGate {
  public:
+  // A follower that asks for a round, and its term when it asked (raft::ReadRoundRequest).
+  struct Witness {
+    NodeId voter;  // 0 = none
+    Term term;
+    bool operator==(const Witness&) const = default;
+  };
   struct LocalWaiting {  // `loop` moved what waited into asked[slot]; until its ServeLoop it keeps
     int loop = 0;        // that list closed
     int slot = 0;
@@ -59,6 +67,7 @@ class ReadGate {
     std::uint64_t child = 0;     // connection
     std::uint64_t child_id = 0;  // the child's own id of its round, echoed in the answer
     bool relaxed = false;        // an idle refresh: may wait for `merge_window`
+    Witness witness{};
   };
   struct ChildGone {
     std::uint64_t child = 0;
@@ -87,6 +96,7 @@ class ReadGate {
   struct SendRound {
     std::uint64_t id = 0;
     bool relaxed = false;  // nobody waits: only refreshes
+    Witness witness{};
   };
   struct ServeLoop {
     int loop = 0;
@@ -132,18 +142,20 @@ class ReadGate {
     std::uint64_t child;
     std::uint64_t child_id;
     bool relaxed;
+    Witness witness;
   };
   struct Members {
     std::array<std::uint64_t, kGateSlots> loops{};  // bit l of loops[s]: slot s of loop l
     std::vector<Child> children;
     bool urgent = false;  // someone in it must not wait for `merge_window`
     bool empty() const { return loops[0] == 0 && loops[1] == 0 && children.empty(); }
+    Witness CommonWitness() const;
     void Clear();
   };
   struct Try {
     std::uint64_t id = 0;  // 0 = none
     Time sent_at = 0;
-    bool stamped = true;  // false: sent before a resume, says nothing about freshness
+    bool stamped = true;  // false: says nothing about freshness (a resume, a witness)
   };
   struct Round {
     bool out = false;
@@ -151,6 +163,7 @@ class ReadGate {
     std::size_t newest = 0;
     Time retry_at = kNever;
     bool relaxed = false;
+    Witness witness;
     Members members;
     Try* Find(std::uint64_t id);
   };
@@ -183,6 +196,7 @@ class ReadGate {
   void Send(Time now, Output& out);
   void Ask(Time now, Round& round, Output& out);
   Time SendDue() const;
+  Time RefreshDue() const;
   Time LostAt() const;
 
   const ReadGateConfig config_;
@@ -195,6 +209,7 @@ class ReadGate {
   std::vector<Answered> answered_;  // local batches that wait for apply
   Index applied_;
   Time last_sent_ = 0;       // of the newest round; 0 = none yet
+  Time last_refresh_ = 0;    // the same of rounds without a witness
   Time hold_until_ = 0;      // after a refusal
   bool refresh_now_ = true;  // the first round goes unasked
   Micros gap_ = 0;

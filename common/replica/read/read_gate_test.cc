@@ -385,5 +385,43 @@ TEST(ReadGate, AChildThatIsGoneIsNotAnswered) {
   EXPECT_TRUE(f.Do(Gate::UpstreamAnswer{id, Index(10)}).answer.empty());
 }
 
+constexpr Gate::Witness kWitness{NodeId(2), Term(3)};
+
+TEST(ReadGate, ARoundOfOneFollowerHasItsWitnessAndDoesNotMakeThisNodeFresh) {
+  GateFixture f;
+  f.Warm();
+  const Gate::SendRound round = f.Do(Gate::ChildRound{5, 77, false, kWitness}).send.at(0);
+  EXPECT_EQ(round.witness, kWitness);
+  EXPECT_EQ(f.Do(Gate::UpstreamAnswer{round.id, Index(10)}).answer.size(), 1U);
+  EXPECT_EQ(f.gate.fresh_as_of(), kStart);
+}
+
+TEST(ReadGate, ARoundWithAnybodyElseHasNoWitness) {
+  for (const Gate::Input& other :
+       std::vector<Gate::Input>{Gate::LocalWaiting{0, 0}, Gate::ChildRound{6, 78, true},
+                                Gate::ChildRound{6, 78, false, {NodeId(3), Term(3)}},
+                                Gate::ChildRound{5, 78, false, {NodeId(2), Term(4)}}}) {
+    GateFixture f;
+    f.Warm();
+    const std::vector<Gate::Input> inputs = {Gate::ChildRound{5, 77, false, kWitness}, other};
+    f.out.Clear();
+    f.gate.Step(f.now, inputs, f.out);
+    EXPECT_EQ(f.out.send.at(0).witness, Gate::Witness());
+  }
+}
+
+TEST(ReadGate, RoundsWithAWitnessDoNotPostponeTheRefresh) {
+  ReadGateConfig config = QuietConfig();
+  config.refresh_interval = 100 * kMillisecond;
+  GateFixture f(config);
+  f.Warm();
+  for (std::uint64_t i = 0; i < 1000; ++i) {
+    f.now += kMillisecond;
+    const auto id = f.Do(Gate::ChildRound{5, i, false, kWitness}).send.at(0).id;
+    f.Do(Gate::UpstreamAnswer{id, Index(10)});
+    ASSERT_LE(f.now - f.gate.fresh_as_of(), config.refresh_interval + kMillisecond);
+  }
+}
+
 }  // namespace
 }  // namespace coppice::replica
