@@ -87,7 +87,7 @@ coppice_library(api_lock
 # The Watch service: a pure session, and the gRPC method on it.
 coppice_library(api_watch
   SOURCES watch/watch_header.cc watch/watch_request.cc watch/watch_session.cc
-          watch/watch_session_rights.cc
+          watch/watch_session_create.cc watch/watch_session_rights.cc
   DEPS api_wire mvcc_types base)
 
 coppice_library(api_watch_edge
@@ -95,7 +95,8 @@ coppice_library(api_watch_edge
   DEPS api_watch api rpc io)
 
 coppice_test(api_watch_test
-  SOURCES watch/watch_session_many_test.cc watch/watch_session_rights_test.cc
+  SOURCES watch/watch_session_create_test.cc
+          watch/watch_session_many_test.cc watch/watch_session_rights_test.cc
           watch/watch_session_test.cc
   DEPS api_watch)
 

@@ -13,6 +13,7 @@
 #include "common/api/authenticator.h"
 #include "common/api/node.h"
 #include "common/api/stream_handler.h"
+#include "common/api/watch/creation_burst.h"
 #include "common/api/watch/watch_session.h"
 #include "common/base/budget.h"
 #include "common/base/consistency.h"
@@ -49,6 +50,7 @@ struct WatchEdgeOptions {
   Budget* memory = nullptr;  // of all that clients make the process hold; null: no limit in all
   // A client changed something: step the source before this turn ends. Not called from Poll.
   std::function<void()> wake_source{};
+  std::function<void()> refresh_source{};  // called before each request is read
   Authenticator* authenticator = nullptr;  // outlives the edge; null: no checks
 };
 
@@ -88,6 +90,8 @@ class WatchEdge final : public StreamHandler {
 
   void Drive(Stream& stream);
   void Admit(Stream& stream, WatchSession::Admission admission, const Consistency& consistency);
+  void Defer(Stream& stream, WatchSession::Admission admission);
+  void AdmitDeferred();
   void RecheckSome();
   void Schedule(Stream& stream);
   void CloseSome();
@@ -114,6 +118,9 @@ class WatchEdge final : public StreamHandler {
   io::Loop::TimerId timer_ = 0;
   bool armed_ = false;
   bool replaced_ = false;  // the cluster
+  CreationBurst burst_;
+  std::vector<std::pair<std::weak_ptr<Stream>, WatchSession::Admission>> deferred_;
+  io::Loop::TimerId deferred_timer_ = 0;  // 0: none
   // Idle streams are polled some at a time after the rules change.
   std::uint64_t rules_version_ = 0;
   std::vector<std::weak_ptr<Stream>> to_recheck_;

@@ -11,14 +11,6 @@
 namespace coppice::api {
 namespace {
 
-constexpr std::int64_t kNoWatchId = -1;
-// etcd's strings, which clients compare.
-constexpr std::string_view kCompacted = "etcdserver: mvcc: required revision has been compacted";
-constexpr std::string_view kEmptyRange = "mvcc: watcher range is empty";
-constexpr std::string_view kTooMany =
-    "etcdserver: too many watches on one stream: use another, or fewer over ranges";
-constexpr std::string_view kDuplicateId = "mvcc: duplicate watch ID provided on the WatchStream";
-
 // WatchResponse's field numbers.
 constexpr std::uint32_t kWatchIdField = 2;
 constexpr std::uint32_t kCreatedField = 3;
@@ -27,29 +19,7 @@ constexpr std::uint32_t kCompactRevisionField = 5;
 constexpr std::uint32_t kCancelReasonField = 6;
 constexpr std::uint32_t kFragmentField = 7;
 
-// Watcher::flags
-constexpr std::uint8_t kFragment = 1;
-constexpr std::uint8_t kNotify = 2;
-constexpr std::uint8_t kQuiet = 4;   // no events since the last round of notifications
-constexpr std::uint8_t kFuture = 8;  // its start has not come: floor is start - 1
-
 constexpr std::size_t kPartBytes = 64U << 10;
-constexpr std::size_t kWatcherBytes = 256;  // that one takes, with what others keep of it
-constexpr std::size_t kShortRange = 128;    // counted as part of that
-
-// Nothing is wrong with such a request, only with the moment: the stream ends, so that clients try
-// again by themselves. Others are refused one by one.
-bool Temporary(StatusCode code) {
-  return code == StatusCode::kUnavailable || code == StatusCode::kDeadlineExceeded ||
-         code == StatusCode::kResourceExhausted || code == StatusCode::kInternal ||
-         code == StatusCode::kAborted || code == StatusCode::kUnknown;
-}
-
-// Never empty: that would be no refusal.
-std::string_view ReasonOf(const Status& status) {
-  const std::string_view message = MessageOf(status);
-  return message.empty() ? "etcdserver: the watch is refused" : message;
-}
 
 }  // namespace
 
@@ -66,7 +36,7 @@ WatchSession::~WatchSession() {
   Close(SIZE_MAX);
 }
 
-void WatchSession::OnMessage(Time now, std::string_view message) {
+void WatchSession::OnMessage(Time now, std::string_view message, Revision recent) {
   now_ = now;
   if (finish_.has_value()) return;
   WatchRequest request;
@@ -76,13 +46,13 @@ void WatchSession::OnMessage(Time now, std::string_view message) {
   }
   switch (request.kind) {
     case WatchRequest::Kind::kCreate:
-      Enqueue(std::move(request), message.size());
+      Enqueue(std::move(request), message.size(), recent);
       break;
     case WatchRequest::Kind::kCancel:
       if (pending_.empty() && writable) {
         Cancel(request.cancel_id);
       } else {
-        Enqueue(std::move(request), message.size());
+        Enqueue(std::move(request), message.size(), recent);
       }
       break;
     case WatchRequest::Kind::kProgress:
@@ -92,140 +62,6 @@ void WatchSession::OnMessage(Time now, std::string_view message) {
     case WatchRequest::Kind::kNone:
       break;
   }
-}
-
-void WatchSession::Enqueue(WatchRequest request, std::size_t bytes) {
-  Pending pending{.request = std::move(request), .ticket = ++tickets_};
-  pending.bytes = sizeof(Pending) + bytes;
-  if (pending_.size() >= options_.requests_max || held_bytes_ + pending.bytes > held_max_) {
-    finish_ = MakeStatus(StatusCode::kResourceExhausted, "etcdserver: too many requests");
-    return;
-  }
-  if (pending.request.kind == WatchRequest::Kind::kCreate) {
-    pending.refused = Refusal(pending.request.create);
-  }
-  held_bytes_ += pending.bytes;
-  pending_.push_back(std::move(pending));
-  Pump();
-}
-
-std::string_view WatchSession::Refusal(const WatchCreate& create) const {
-  if (create.start < 0) return kCompacted;
-  return create.range.Empty() ? kEmptyRange : std::string_view();
-}
-
-// For those next in line. The others wait, so that not all are answered in one turn.
-void WatchSession::AskAdmissions() {
-  while (asked_ < tickets_ && admitting_ < options_.admissions_max) {
-    ++asked_;
-    if (pending_.empty() || asked_ < pending_.front().ticket) continue;
-    Pending& pending = pending_[asked_ - pending_.front().ticket];
-    const bool asks = pending.request.kind == WatchRequest::Kind::kCreate;
-    if (!asks || !pending.refused.empty()) continue;
-    const WatchCreate& create = pending.request.create;
-    pending.prepared = source_.Prepare({.range = create.range,
-                                        .filters = create.filters,
-                                        .prev_kv = create.prev_kv,
-                                        .start = create.start,
-                                        .min_revision = options_.min_revision},
-                                       *this);
-    admissions_.push_back({pending.ticket, create.range});
-    pending.asked = true;
-    ++admitting_;
-  }
-}
-
-std::vector<WatchSession::Admission> WatchSession::TakeAdmissions() {
-  return std::exchange(admissions_, {});
-}
-
-void WatchSession::OnAdmitted(Time now, std::uint64_t ticket, const Status& status,
-                              Revision revision) {
-  now_ = now;
-  if (finish_.has_value()) return;
-  const auto it = std::lower_bound(pending_.begin(), pending_.end(), ticket,
-                                   [](const Pending& p, std::uint64_t t) { return p.ticket < t; });
-  COPPICE_CHECK(it != pending_.end() && it->ticket == ticket && !it->admitted,
-                "a ticket is answered once");
-  if (status.ok()) {
-    it->admitted = true;
-    it->prepared->floor = std::max(revision, options_.min_revision);
-  } else if (Temporary(status.code())) {
-    finish_ = status;
-    return;
-  } else {
-    it->refused = ReasonOf(status);
-    source_.Close(*std::exchange(it->prepared, nullptr));
-  }
-  Pump();
-}
-
-void WatchSession::Pump() {
-  while (writable && !pending_.empty() && Answer(pending_.front())) {
-    held_bytes_ -= pending_.front().bytes;
-    admitting_ -= pending_.front().asked ? 1 : 0;
-    pending_.pop_front();
-  }
-  AskAdmissions();
-}
-
-bool WatchSession::Answer(Pending& pending) {
-  if (pending.request.kind == WatchRequest::Kind::kCancel) {
-    Cancel(pending.request.cancel_id);
-    return true;
-  }
-  if (!pending.refused.empty()) {
-    SendRefused(pending.refused);
-    return true;
-  }
-  return pending.admitted && Open(pending);
-}
-
-bool WatchSession::Open(Pending& pending) {
-  const WatchCreate& create = pending.request.create;
-  mvcc::Watcher& watcher = *pending.prepared;
-  const bool duplicate = create.watch_id != 0 && watchers_.contains(create.watch_id);
-  const bool full = watchers_.size() >= options_.watchers_max ||
-                    held_bytes_ > held_max_ / 2;  // the rest is for requests
-  const std::string denied = RightsRefusal(create.range);
-  if (!denied.empty() || duplicate || full) {
-    source_.Close(watcher);
-    SendRefused(!denied.empty() ? denied : duplicate ? kDuplicateId : kTooMany);
-    return true;
-  }
-  watcher.id = create.watch_id;
-  if (create.watch_id == 0) {
-    while (watchers_.contains(next_id_)) ++next_id_;
-    watcher.id = next_id_;
-  }
-  watcher.flags = static_cast<std::uint8_t>((create.fragment ? kFragment : 0) |
-                                            (create.progress_notify ? kNotify | kQuiet : 0));
-  opening_ = &create;
-  const bool open = source_.TryOpen(watcher);  // after true it may be gone already
-  opening_ = nullptr;
-  if (!open) return false;
-  if (create.watch_id == 0) ++next_id_;
-  return true;
-}
-
-void WatchSession::OnReady(mvcc::Watcher& /*watcher*/) {
-  out_.WantPoll();
-}
-
-void WatchSession::OnOpened(mvcc::Watcher& watcher, Revision at) {
-  watchers_.emplace(watcher.id, &watcher);
-  if ((watcher.flags & kNotify) != 0 && ++notified_ == 1) ScheduleProgress();
-  const Revision start = opening_->start;
-  COPPICE_CHECK(start != 0 || at >= floor, "a watch does not start below what its stream was told");
-  watcher.floor = start == 0 ? at : start - 1;
-  if (watcher.floor > at) {
-    watcher.flags |= kFuture;
-    future_.emplace(start, watcher.id);
-  }
-  held_bytes_ += kWatcherBytes;
-  const std::size_t range = opening_->range.begin.size() + opening_->range.end.size();
-  if (range > kShortRange) held_bytes_ += long_ranges_[watcher.id] = range;
-  Send(at, {.watch_id = watcher.id, .created = true});
 }
 
 // The first event after a start in the future, or its end.
@@ -267,12 +103,6 @@ void WatchSession::Forget(mvcc::Watcher& watcher) {
   if (range == long_ranges_.end()) return;
   held_bytes_ -= range->second;
   long_ranges_.erase(range);
-}
-
-// No watch has begun: its header promises nothing, and tells where the source is, as in etcd.
-void WatchSession::SendRefused(std::string_view reason) {
-  Send(std::max(floor, source_.revision()),
-       {.watch_id = kNoWatchId, .created = true, .canceled = true, .cancel_reason = reason});
 }
 
 std::string_view WatchSession::HeaderOf(Revision revision) {

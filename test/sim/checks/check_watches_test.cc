@@ -36,7 +36,7 @@ TEST(CheckWatches, AcceptsWatchesThatAreServedRight) {
   RunScript script;
   StreamRecord& live = script.Stream();
   script.Create(live, 0);
-  WatchCreated prev = RunScript::All();
+  WatchCreated prev = All();
   prev.prev_kv = true;
   script.Create(live, 1, prev);
   Fill(script);
@@ -291,6 +291,18 @@ TEST(CheckWatches, FindsAStaleCreation) {
     stream.consistency.max_staleness = 100;
     script.Create(stream, 0).header = 4;
     EXPECT_THAT(script.Broken(), Contains(property));
+  }
+}
+
+TEST(CheckWatches, AllowsASlightlyOlderHeaderOnlyWithAStartRevision) {
+  for (const Micros wait : {Micros{500}, 100 * kMillisecond}) {
+    RunScript script;
+    Fill(script);
+    script.Wait(wait);
+    WatchCreated spec = RunScript::All();
+    spec.start = 5;
+    script.Create(script.Stream(ReadMode::kLinearizable), 0, spec).header = 4;
+    EXPECT_EQ(testing::Value(script.Broken(), Contains("L1")), wait > 50 * kMillisecond);
   }
 }
 
