@@ -47,6 +47,7 @@ coppice_test(node_test
     core/peer_admission_test.cc
     core/replica_core_test.cc
     core/store_upkeep_test.cc
+    core/view_audience_test.cc
     requests/pending_writes_test.cc
     requests/read_grant_test.cc
     requests/reads_test.cc

@@ -31,7 +31,7 @@ ReplicaCore::ReplicaCore(process::Runtime& runtime, mvcc::Store& store, const Op
       options_(options),
       turns_(runtime.core(), *this),
       machine_(store),
-      wants_events_(static_cast<std::size_t>(runtime.io_count()), false),
+      audience_(runtime.io_count()),
       applier_(turns_, runtime.host(), machine_, options.apply),
       upkeep_(turns_, runtime.host(), store, options.upkeep),
       gate_(options.gate),
@@ -43,7 +43,7 @@ ReplicaCore::ReplicaCore(process::Runtime& runtime, mvcc::Store& store, const Op
       board_(machine_.registry()) {}
 
 void ReplicaCore::Start() {
-  COPPICE_CHECK(ios_.size() == wants_events_.size() && log_ != nullptr);
+  COPPICE_CHECK(static_cast<int>(ios_.size()) == runtime_.io_count() && log_ != nullptr);
   if (const Status status = machine_.Load(); !status.ok()) {
     COPPICE_LOG(kError, "the store cannot be read, so this process exits: {}", MessageOf(status));
     runtime_.host().EndProcess(EX_IOERR);
@@ -75,6 +75,7 @@ void ReplicaCore::OnCore(int loop, F&& act) {
 void ReplicaCore::ReadsWait(int loop, int slot) {
   OnCore(loop, [this, loop, slot] {
     to_gate_.emplace_back(ReadGate::LocalWaiting{loop, slot});
+    if (audience_.ReadsQueued(loop)) TellView(loop, {});
     turns_.Now();
   });
 }
@@ -106,7 +107,9 @@ void ReplicaCore::SessionsUsed(std::vector<std::uint64_t> sessions) {
 }
 
 void ReplicaCore::WantEvents(int loop, bool wanted) {
-  OnCore(loop, [this, loop, wanted] { wants_events_[static_cast<std::size_t>(loop)] = wanted; });
+  OnCore(loop, [this, loop, wanted] {
+    if (audience_.SetWatching(loop, wanted)) TellView(loop, {});
+  });
 }
 
 void ReplicaCore::MoveLeader(NodeId to) {
@@ -228,11 +231,8 @@ void ReplicaCore::TakeState(Time now) {
   TellRegistry(std::make_shared<const replica::RegistryChanges>(registry().Contents()));
   to_log_.registry_changed = state_changed_ = true;
   TellFacts(now);  // before the view, as some reads are answered from both
-  Revision revision = 0;
-  store().Visit([&revision](const mvcc::ReadView& view) { revision = view.revision; });
-  for (int loop = 0; loop < static_cast<int>(ios_.size()); ++loop) {
-    OnIo(loop, [revision](IoPort& io) { io.ViewPublished(revision, {}); });
-  }
+  store().Visit([this](const mvcc::ReadView& view) { published_ = view.revision; });
+  for (int loop = 0; loop < static_cast<int>(ios_.size()); ++loop) TellView(loop, {});
   turns_.Now();
 }
 
@@ -312,14 +312,18 @@ void ReplicaCore::Publish(Time now, Applier::Applied& batch) {
     TellFacts(now);  // before the view, as some reads are answered from both
   }
   const std::vector<mvcc::EventBatchPtr>& events = batch.out.events;
-  const Revision made = events.empty() ? 0 : events.back()->revision;
+  if (!events.empty()) published_ = events.back()->revision;
   for (int loop = 0; loop < static_cast<int>(ios_.size()); ++loop) {
-    const bool wanted = wants_events_[static_cast<std::size_t>(loop)];
-    OnIo(loop, [made, events = wanted ? events : std::vector<mvcc::EventBatchPtr>()](IoPort& io) {
-      io.ViewPublished(made, events);
-    });
+    if (&runtime_.io(loop) != &turns_.loop() && !audience_.Published(loop)) continue;
+    TellView(loop, audience_.watching(loop) ? events : std::vector<mvcc::EventBatchPtr>());
   }
   to_gate_.emplace_back(ReadGate::Applied{batch.entries.back()->index()});
+}
+
+void ReplicaCore::TellView(int loop, std::vector<mvcc::EventBatchPtr> events) {
+  OnIo(loop, [revision = published_, events = std::move(events)](IoPort& io) {
+    io.ViewPublished(revision, events);
+  });
 }
 
 void ReplicaCore::StepGate(Time now) {
@@ -341,6 +345,7 @@ void ReplicaCore::StepGate(Time now) {
     tail_.Add(TailSource::RoundConfirmed{*out.publish_fresh});
   }
   for (const ReadGate::ServeLoop& serve : out.serve) {
+    audience_.ReadsServed(serve.loop);
     OnIo(serve.loop, [slot = serve.slot](IoPort& io) { io.ServeAsked(slot); });
   }
   tail_.Answer(now, *log_, out);

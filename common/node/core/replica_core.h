@@ -15,6 +15,7 @@
 #include "common/node/core/peer_admission.h"
 #include "common/node/core/store_upkeep.h"
 #include "common/node/core/tail_server.h"
+#include "common/node/core/view_audience.h"
 #include "common/node/ports.h"
 #include "common/node/snapshot/catch_up.h"
 #include "common/process/runtime.h"
@@ -98,6 +99,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void StepSessions(Time now);
   void Apply(Time now);
   void Publish(Time now, Applier::Applied& batch);
+  void TellView(int loop, std::vector<mvcc::EventBatchPtr> events);
   void StepGate(Time now);
   void TellRegistry(const replica::RegistryChangesPtr& changes);
   void Reply();
@@ -118,7 +120,8 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   Log* log_ = nullptr;
   CatchUp* catch_up_ = nullptr;
   std::vector<IoPort*> ios_;
-  std::vector<bool> wants_events_;  // by io loop
+  ViewAudience audience_;
+  Revision published_ = 0;  // the newest revision that a batch added
   Applier applier_;
   StoreUpkeep upkeep_;
   replica::ReadGate gate_;

@@ -17,7 +17,7 @@ constexpr std::size_t kHubStepBytes = 1U << 20;  // of events encoded in a turn:
 constexpr std::size_t kClosedAtOnce = 2000;      // subscriptions: about 1 ms
 
 api::WatchEdgeOptions EdgeOptions(const WatchService::Options& options, StateAccess& state,
-                                  std::function<void()> wake) {
+                                  std::function<void()> wake, std::function<void()> refresh) {
   api::WatchEdgeOptions out;
   out.cluster_id = options.cluster_id;
   out.member_id = options.member_id;
@@ -27,6 +27,7 @@ api::WatchEdgeOptions EdgeOptions(const WatchService::Options& options, StateAcc
   out.response_bytes_max = options.tuning.watch_response_bytes;
   out.authenticator = &state.authenticator();
   out.wake_source = std::move(wake);
+  out.refresh_source = std::move(refresh);
   return out;
 }
 
@@ -74,7 +75,9 @@ WatchService::WatchService(io::Loop& loop, Options options, mvcc::Store& store, 
       state_(state),
       hub_({.step_bytes = kHubStepBytes}, store.View(options.index).revision,
            store.View(options.index).compact_revision),
-      edge_(loop, hub_, *this, EdgeOptions(options, state, [this] { turns_.Now(); })),
+      edge_(loop, hub_, *this,
+            EdgeOptions(
+                options, state, [this] { turns_.Now(); }, [this] { FollowView(); })),
       published_(hub_.revision()),
       turns_(loop, *this),
       reader_(options.host == nullptr
@@ -104,13 +107,23 @@ void WatchService::Admit(const mvcc::KeyRange& /*range*/, const Consistency& con
   Question answer = [this, done](const mvcc::ReadView& view, std::unique_ptr<api::Replier>,
                                  const api::Served&) {
     // A compaction that was done before the watch was asked for is known to it.
+    FollowView();
     hub_.OnView(published_, view.compact_revision);
     done(OkStatus(), view.revision);
   };
   state_.Read(round, std::move(answer), std::make_unique<AdmissionReplier>(std::move(done)));
 }
 
+// The core does not tell a loop without watchers of new views (ViewAudience).
+void WatchService::FollowView() {
+  if (wants_events_) return;
+  const mvcc::ReadView& view = store_.View(index_);
+  published_ = std::max(published_, view.revision);
+  hub_.OnView(published_, view.compact_revision);
+}
+
 void WatchService::OnTurn(Time now) {
+  FollowView();
   if (hub_.Continue()) loop_.Post([this] { turns_.Now(); });
   CloseSome();
   const mvcc::ReadView& view = store_.View(index_);
@@ -159,6 +172,7 @@ Time WatchService::NextTurn() const {
 }
 
 void WatchService::OnWatchFrame(io::Connection& connection, const io::Frame& frame) {
+  FollowView();
   auto it = peers_.find(connection.id());
   if (it == peers_.end()) {
     if (frame.type != io::FrameType::kWatchCreate) return;  // late credit for a forwarded answer

@@ -46,7 +46,7 @@ class WatchService final : public links::WatchServer,
   // etcdserverpb.Watch
   api::StreamHandler& edge() { return edge_; }
   void ClusterReplaced() { edge_.ClusterReplaced(); }
-  // A view is out: the newest revision that it added (0: none), and the batches.
+  // A view is out: the newest revision that a view has added (0: none), and the batches.
   void OnEvents(Revision revision, const std::vector<mvcc::EventBatchPtr>& events);
   void SetFacts(const FactsPtr& facts);
   // For what waits for events on this loop; Wake after each use.
@@ -66,6 +66,7 @@ class WatchService final : public links::WatchServer,
 
   void OnTurn(Time now) override;
   void Admit(const mvcc::KeyRange& range, const Consistency& consistency, Done done) override;
+  void FollowView();
   void ReadHistory();
   void ReadBeside(const replica::NeedHistory& need);
   void CloseSome();
