@@ -113,6 +113,7 @@ LogTail::Options Learner::TailOptions() const {
   options.own.id = identity_.id;
   options.own.name = options_.flags.name;
   options.own.role = NodeRole::kLearner;
+  options.own.zone = options_.flags.zone;
   options.own.boot = boot_time_;
   options.advertise_client_urls = options_.flags.advertise_client_urls;
   for (const api::ListenUrl& listen : options_.flags.listen_client_urls) {

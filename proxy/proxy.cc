@@ -220,6 +220,7 @@ Registrar::Options Proxy::RegistrarOptions() const {
   options.self.name =
       options_.flags.name.empty() ? DefaultName(listening_.front()) : options_.flags.name;
   options.self.role = NodeRole::kProxy;
+  options.self.zone = options_.flags.zone;
   options.self.boot = boot_;
   options.advertised = options_.flags.advertise_client_urls;
   options.listening = listening_;

@@ -286,6 +286,7 @@ RaftLog::Options Voter::LogOptions() const {
   }
   options.own.boot = boot_time_;
   options.own.ttl = kVoterTtl;
+  options.own.zone = options_.flags.zone;
   return options;
 }
 

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <map>
 
 #include "client/ctl/text.h"
@@ -38,6 +39,11 @@ std::string UpstreamOf(const coppice::Node& node, const Names& names) {
   return it == names.end() ? fmt::format("{:x}", node.parent()) : it->second;
 }
 
+bool HasZones(const coppice::ClusterStatusResponse& reply) {
+  return std::any_of(reply.nodes().begin(), reply.nodes().end(),
+                     [](const coppice::Node& node) { return !node.zone().empty(); });
+}
+
 class TablePrinter final : public Printer {
  public:
   Outcome Members(const etcdserverpb::MemberListResponse& reply) override {
@@ -64,7 +70,7 @@ class TablePrinter final : public Printer {
     return Show(SnapshotHeads(), {SnapshotRow(status)});
   }
   Outcome Cluster(const coppice::ClusterStatusResponse& reply) override {
-    return Show(ClusterHeads(), ClusterRows(reply));
+    return Show(ClusterHeads(reply), ClusterRows(reply));
   }
 
  protected:
@@ -124,15 +130,17 @@ Row SnapshotRow(const SnapshotStatus& status) {
           std::to_string(status.keys), HumanBytes(status.bytes), status.version};
 }
 
-const Row& ClusterHeads() {
-  static const Row kHeads = {"name", "role",      "ID",         "address", "term",    "revision",
-                             "lag",  "staleness", "requests/s", "health",  "upstream"};
-  return kHeads;
+Row ClusterHeads(const coppice::ClusterStatusResponse& reply) {
+  Row heads = {"name", "role",      "ID",         "address", "term",    "revision",
+               "lag",  "staleness", "requests/s", "health",  "upstream"};
+  if (HasZones(reply)) heads.emplace_back("zone");
+  return heads;
 }
 
 std::vector<Row> ClusterRows(const coppice::ClusterStatusResponse& reply) {
   Names names;
   for (const auto& node : reply.nodes()) names[node.id()] = node.name();
+  const bool zones = HasZones(reply);
   std::vector<Row> rows;
   for (const auto& node : reply.nodes()) {
     const bool stores = node.role() != coppice::Node::PROXY;
@@ -146,6 +154,7 @@ std::vector<Row> ClusterRows(const coppice::ClusterStatusResponse& reply) {
              : fmt::format("{:.1f}ms", static_cast<double>(node.staleness_us()) / 1000),
          node.requests_per_second() < 0 ? "-" : fmt::format("{:.0f}", node.requests_per_second()),
          node.healthy() ? "ok" : "unreachable", UpstreamOf(node, names)});
+    if (zones) rows.back().push_back(node.zone().empty() ? "-" : node.zone());
   }
   return rows;
 }

@@ -103,7 +103,8 @@ const Row& StatusHeads();
 std::vector<Row> StatusRows(const std::vector<EndpointStatus>& list);
 const Row& SnapshotHeads();
 Row SnapshotRow(const SnapshotStatus& status);
-const Row& ClusterHeads();
+// The last column is the zone, if any node has one.
+Row ClusterHeads(const coppice::ClusterStatusResponse& reply);
 std::vector<Row> ClusterRows(const coppice::ClusterStatusResponse& reply);
 
 }  // namespace coppice::ctl

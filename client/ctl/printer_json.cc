@@ -186,7 +186,8 @@ Json ToJson(const coppice::Node& node) {
           {"requests_per_second", node.requests_per_second()},
           {"healthy", node.healthy()},
           {"parent", node.parent()},
-          {"version", node.version()}};
+          {"version", node.version()},
+          {"zone", node.zone()}};
 }
 
 Outcome Show(const Json& json) {

@@ -108,7 +108,7 @@ class SimplePrinter final : public Printer {
   }
   Outcome Snapshot(const SnapshotStatus& status) override { return Rows({SnapshotRow(status)}); }
   Outcome Cluster(const coppice::ClusterStatusResponse& reply) override {
-    fmt::print("{}", PlainTable(ClusterHeads(), ClusterRows(reply)));
+    fmt::print("{}", PlainTable(ClusterHeads(reply), ClusterRows(reply)));
     return {};
   }
   Outcome AuthChanged(const std::string& sentence, const etcdserverpb::ResponseHeader&) override {

@@ -13,6 +13,7 @@
 #include "common/process/host.h"
 #include "common/process/http_flags.h"
 #include "common/process/peer_trust.h"
+#include "common/replica/registry/registration.h"
 
 namespace coppice::process {
 namespace {
@@ -58,6 +59,16 @@ std::string ParseValueCache(const std::string& text, std::uint64_t& out) {
   const std::uint64_t bytes = ParseNumberValue<std::uint64_t>(text).value_or(0);
   if (bytes == 0) return InvalidValue(text, "a positive number of bytes or \"all\"");
   out = bytes;
+  return {};
+}
+
+std::string ParseZone(const std::string& text, std::string& out) {
+  const std::string_view zone = TrimValue(text);
+  if (!zone.empty() && !replica::IsZoneName(zone)) {
+    return InvalidValue(text, fmt::format("a name of at most {} letters, digits, '-', '_' and '.'",
+                                          replica::kZoneNameMax));
+  }
+  out = zone;
   return {};
 }
 
@@ -108,6 +119,9 @@ void BeginLog(const CommonFlags& flags) {
 void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
   line.Version(BuildVersion());
   line.Text("--name", flags.name, "Name of this node, unique in its cluster");
+  line.ParsedText(
+      "--zone", "NAME", "Zone or region of this node; nodes prefer peers in their own zone",
+      [&flags](const std::string& text) { return ParseZone(text, flags.zone); }, "");
   line.UseConfigFile();
   std::vector<std::string> defaults;
   for (const auto& listener : flags.listen_client_urls) {

@@ -21,6 +21,7 @@ namespace coppice::process {
 
 struct CommonFlags {
   std::string name;
+  std::string zone;  // empty: none
   // Each with the consistency of clients that ask for none.
   std::vector<api::ListenUrl> listen_client_urls = {{{"localhost", 2379}, {}}};
   std::vector<api::Url> advertise_client_urls;  // empty: as listen_client_urls

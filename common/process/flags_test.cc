@@ -77,6 +77,8 @@ TEST(Flags, AValueThatIsNoGoodIsOneLineThatNamesTheFlag) {
       {"--threads", "65"},
       {"--threads", "many"},
       {"--peer-secret-file", "/nonexistent/secret"},
+      {"--zone", "eu west"},
+      {"--zone", "a,b"},
       {"--log-level", "loud"},
       {"--log-format", "xml"},
       {"--interval", "5"},
@@ -87,6 +89,16 @@ TEST(Flags, AValueThatIsNoGoodIsOneLineThatNamesTheFlag) {
     EXPECT_NE(parsed.error.find(line[0]), std::string::npos) << parsed.error;
     EXPECT_EQ(std::count(parsed.error.begin(), parsed.error.end(), '\n'), 1) << parsed.error;
   }
+}
+
+TEST(Flags, TheZoneIsOptionalAndBounded) {
+  EXPECT_EQ(Parsed({}).flags.zone, "");
+  EXPECT_EQ(Parsed({"--zone", " eu-west-1a\n"}).flags.zone, "eu-west-1a");
+  EXPECT_EQ(Parsed({"--zone=a", "--zone", ""}).flags.zone, "");
+  EXPECT_EQ(Parsed({"--zone", std::string(63, 'z').c_str()}).code, std::nullopt);
+  const Parsed too_long({"--zone", std::string(64, 'z').c_str()});
+  EXPECT_EQ(too_long.code, 2);
+  EXPECT_NE(too_long.error.find("at most 63"), std::string::npos) << too_long.error;
 }
 
 TEST(Flags, TheValueCacheIsANumberOfBytesOrAll) {

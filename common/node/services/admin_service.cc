@@ -31,6 +31,7 @@ void AdminService::ClusterStatus(const api::Request& /*request*/,
       node.set_is_leader(member.id == facts.leader);
       for (const std::string& url : member.client_urls) node.add_client_urls(url);
       node.set_parent(member.parent.value());
+      node.set_zone(member.zone);
       node.set_version(
           VersionName(member.id == facts.node ? kOwnVersion : facts.version->Of(member.id)));
       node.set_staleness_us(-1);

@@ -1,9 +1,40 @@
 #include "common/replica/registry/registration.h"
 
+#include <algorithm>
+
 #include "common/base/coding.h"
 #include "common/replica/wire_fields.h"
 
 namespace coppice::replica {
+namespace {
+
+// The zone is encoded as a fragment of the metrics URL, which earlier releases store, compare and
+// forward without parsing it. They would drop a new field, and their registries would then diverge
+// from the others' (ADR 0035).
+constexpr std::string_view kZoneFragment = "#zone=";
+
+std::string JoinMetricsUrlAndZone(const Registration& r) {
+  return r.zone.empty() ? r.metrics_url : r.metrics_url + std::string(kZoneFragment) + r.zone;
+}
+
+void SplitMetricsUrlAndZone(std::string_view text, Registration& out) {
+  const std::size_t at = text.rfind(kZoneFragment);
+  const bool has_zone =
+      at != std::string_view::npos && IsZoneName(text.substr(at + kZoneFragment.size()));
+  out.metrics_url = has_zone ? text.substr(0, at) : text;
+  out.zone = has_zone ? text.substr(at + kZoneFragment.size()) : std::string_view();
+}
+
+}  // namespace
+
+bool IsZoneName(std::string_view name) {
+  const auto allowed = [](char c) {
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
+           c == '_' || c == '.';
+  };
+  return !name.empty() && name.size() <= kZoneNameMax &&
+         std::all_of(name.begin(), name.end(), allowed);
+}
 
 void RenewBundle::SetSenderVersion(NodeId sender, MinorVersion version, bool unverified) {
   for (const Registration& join : joins) {
@@ -28,7 +59,11 @@ std::string CheckRegistration(const Registration& r) {
       if (url.empty() || url.size() > kRegistrationUrlBytesMax) return "an address is too long";
     }
   }
-  if (r.metrics_url.size() > kRegistrationUrlBytesMax) return "the metrics address is too long";
+  if (!r.zone.empty() && !IsZoneName(r.zone)) return "an invalid zone name";
+  // The limit applies to the encoded field, as it does in earlier releases.
+  if (JoinMetricsUrlAndZone(r).size() > kRegistrationUrlBytesMax) {
+    return "the metrics address is too long";
+  }
   if (r.ttl < kRegistrationTtlMin || r.ttl > kRegistrationTtlMax) {
     return "a registration's TTL is 1 s to 600 s";
   }
@@ -41,7 +76,7 @@ void PutRegistration(std::string& out, const Registration& r) {
   PutIntField(out, 3, static_cast<std::uint64_t>(r.role));
   for (const std::string& url : r.client_urls) PutBytesField(out, 4, url);
   for (const std::string& url : r.peer_urls) PutBytesField(out, 5, url);
-  PutBytesField(out, 6, r.metrics_url);
+  PutBytesField(out, 6, JoinMetricsUrlAndZone(r));
   PutIntField(out, 7, r.parent.value());
   PutIntField(out, 8, static_cast<std::uint64_t>(r.boot));
   PutIntField(out, 9, static_cast<std::uint64_t>(r.ttl));
@@ -76,7 +111,7 @@ void ReadText(std::uint32_t field, std::string_view text, Registration& out) {
   if (field == 2) out.name = text;
   if (field == 4) out.client_urls.emplace_back(text);
   if (field == 5) out.peer_urls.emplace_back(text);
-  if (field == 6) out.metrics_url = text;
+  if (field == 6) SplitMetricsUrlAndZone(text, out);
 }
 
 }  // namespace

@@ -24,6 +24,7 @@ struct Registration {
   std::int64_t boot = 0;  // wall clock at process start, us: only to tell which of two processes
                           // with one name is the newer
   Micros ttl = 10 * kSecond;
+  std::string zone{};  // --zone: empty, or a name that IsZoneName accepts
 
   bool operator==(const Registration&) const = default;
 };
@@ -58,6 +59,11 @@ constexpr Micros kRegistrationTtlMin = 1 * kSecond;
 constexpr Micros kRegistrationTtlMax = 600 * kSecond;
 // Empty if acceptable, else what is wrong with it.
 std::string CheckRegistration(const Registration& registration);
+
+// A zone's name has 1 to 63 ASCII letters, digits, '-', '_' and '.', which covers the values of
+// Kubernetes labels. The rule is part of the format: every replica must decode the same zone.
+constexpr std::size_t kZoneNameMax = 63;
+bool IsZoneName(std::string_view name);
 
 void PutRegistration(std::string& out, const Registration& registration);
 bool ReadRegistration(std::string_view bytes, Registration& out);

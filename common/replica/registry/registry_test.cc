@@ -52,6 +52,63 @@ TEST(Registration, ATtlOfZeroIsMalformed) {
   EXPECT_FALSE(ReadRegistration(bytes, read));
 }
 
+std::string Encoded(const Registration& registration) {
+  std::string bytes;
+  PutRegistration(bytes, registration);
+  return bytes;
+}
+
+// Releases without zones decode these bytes as `opaque`, and so store and forward all of them.
+TEST(Registration, TheZoneIsEncodedAsAFragmentOfTheMetricsUrl) {
+  for (const std::string url : {"", "http://h:2", "unix:///run/a#zone=b"}) {
+    Registration zoned = Make(1, "l1");
+    zoned.metrics_url = url;
+    zoned.zone = "eu-west_1.A";
+    Registration opaque = Make(1, "l1");
+    opaque.metrics_url = url + "#zone=eu-west_1.A";
+    EXPECT_EQ(Encoded(zoned), Encoded(opaque));
+    Registration read;
+    ASSERT_TRUE(ReadRegistration(Encoded(zoned), read));
+    EXPECT_EQ(read, zoned);
+  }
+}
+
+TEST(Registration, AFragmentThatIsNoZoneNameStaysInTheMetricsUrl) {
+  for (const std::string& name : {std::string(), std::string("a b"), std::string(64, 'z')}) {
+    Registration sent = Make(1, "l1");
+    sent.metrics_url = "http://h:2#zone=" + name;
+    Registration read;
+    ASSERT_TRUE(ReadRegistration(Encoded(sent), read));
+    EXPECT_EQ(read, sent);
+    EXPECT_EQ(CheckRegistration(read), "");
+  }
+}
+
+TEST(Registration, TheZoneCountsTowardsTheLengthOfTheMetricsUrl) {
+  Registration r = Make(1, "l1");
+  r.metrics_url = std::string(kRegistrationUrlBytesMax - 7, 'u');
+  r.zone = "a";
+  EXPECT_EQ(CheckRegistration(r), "");
+  r.zone = "ab";
+  EXPECT_EQ(CheckRegistration(r), "the metrics address is too long");
+  r.zone = "#";
+  EXPECT_EQ(CheckRegistration(r), "an invalid zone name");
+}
+
+TEST(Registry, AZoneReachesTheRowsAndTheProxies) {
+  RegistryFixture f;
+  Registration r = Make(1, "l1");
+  f.Do(RegistryJoin{r});
+  r.zone = "far";
+  EXPECT_TRUE(f.Do(RegistryJoin{r}).changed);
+  Registry restarted;
+  for (const auto& [key, value] : f.rows) ASSERT_TRUE(restarted.LoadRow(key, value));
+  EXPECT_EQ(restarted.Find(NodeId(1))->registration, r);
+  Registry proxy;
+  ASSERT_TRUE(proxy.LoadContents(f.registry.EncodeContents()));
+  EXPECT_EQ(proxy.Find(NodeId(1))->registration, r);
+}
+
 TEST(Registry, JoinChangeAndExpireAndTheRowsSayTheSame) {
   RegistryFixture f;
   EXPECT_TRUE(f.Do(RegistryJoin{Make(1, "l1")}).changed);
