@@ -21,6 +21,7 @@ nav:
       - operating/clustering.md
       - operating/members.md
       - operating/learners.md
+      - operating/zones.md
       - operating/sizing.md
       - operating/security.md
       - operating/users.md

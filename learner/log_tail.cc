@@ -19,6 +19,18 @@ namespace {
 
 constexpr std::size_t kSentRoundsMax = 64;  // far more than are ever out at a time
 
+// Gives the candidates of --upstream the IDs under which their addresses are registered.
+void IdentifyConfigured(const replica::Registry& registry,
+                        std::vector<TailSink::Candidate>& candidates) {
+  for (TailSink::Candidate& candidate : candidates) {
+    if (!candidate.configured) continue;
+    for (const auto& [id, node] : registry.nodes()) {
+      const std::vector<std::string>& urls = node.registration.peer_urls;
+      if (std::find(urls.begin(), urls.end(), candidate.address) != urls.end()) candidate.id = id;
+    }
+  }
+}
+
 }  // namespace
 
 LogTail::LogTail(io::Turns& turns, io::Transport& transport, const replica::Registry& registry,
@@ -135,6 +147,10 @@ void LogTail::TellCandidates(Time now, Output& output) {
                                    [&](const auto& c) { return c.address == address; });
     if (known) continue;
     candidates.list.push_back({address, id, other.role == NodeRole::kVoter, false});
+  }
+  if (!options_.own.zone.empty()) {
+    IdentifyConfigured(registry_, candidates.list);
+    candidates.zone = replica::PlanZone(registry_.nodes(), options_.own);
   }
   // Before the registry is here: those that this learner asks itself know more.
   if (voters.addresses.empty()) {

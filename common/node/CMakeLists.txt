@@ -11,6 +11,7 @@ coppice_library(node
     core/facts_board.cc
     core/peer_admission.cc
     core/replica_core.cc
+    core/snapshot_sources.cc
     core/store_upkeep.cc
     core/tail_server.cc
     requests/leader_forwarder.cc
@@ -46,6 +47,7 @@ coppice_test(node_test
     core/erase_pace_test.cc
     core/peer_admission_test.cc
     core/replica_core_test.cc
+    core/snapshot_sources_test.cc
     core/store_upkeep_test.cc
     core/view_audience_test.cc
     requests/pending_writes_test.cc

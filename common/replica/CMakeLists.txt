@@ -11,6 +11,7 @@ coppice_library(replica
     registry/registry_keeper.cc
     tail/tail_sink.cc
     tail/tail_source.cc
+    tail/zone_plan.cc
     version/cluster_version.cc
     version/version_keeper.cc
   DEPS base)
@@ -26,6 +27,8 @@ coppice_test(replica_test
     tail/tail_credit_test.cc
     tail/tail_sink_test.cc
     tail/tail_source_test.cc
+    tail/zone_plan_test.cc
+    tail/zone_relay_test.cc
     version/version_keeper_test.cc
   DEPS replica
   APART)

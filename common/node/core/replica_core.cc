@@ -11,6 +11,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/mutant.h"
+#include "common/node/core/snapshot_sources.h"
 
 namespace coppice::node {
 
@@ -172,7 +173,9 @@ void ReplicaCore::StepCatchUp(Time now) {
   if (catch_up_ == nullptr) return;
   catch_up_->Step(now);
   if (needed && !catch_up_->busy()) {
-    catch_up_->Want(now, SourcesOfState(), std::max(*needed, applier_.given() + 1));
+    const std::vector<api::Url> sources = SnapshotSources(
+        registry().nodes(), log_->Own(), log_->standing().leader, log_->Neighbors());
+    catch_up_->Want(now, sources, std::max(*needed, applier_.given() + 1));
   }
   if (const StateFetcher::Fetched* const fetched = catch_up_->fetched(); fetched != nullptr) {
     const Log::Takes takes = fetched->applied > applier_.given()
@@ -181,27 +184,6 @@ void ReplicaCore::StepCatchUp(Time now) {
     if (takes == Log::Takes::kNever) catch_up_->Drop();
     if (takes == Log::Takes::kNow && !applier_.lent()) TakeState(now);
   }
-}
-
-// Learners first, and the leader last: it has the most to do.
-std::vector<api::Url> ReplicaCore::SourcesOfState() const {
-  std::vector<api::Url> sources[3];
-  for (const auto& [id, node] : registry().nodes()) {
-    const replica::Registration& other = node.registration;
-    if (id == options_.self || other.role == NodeRole::kProxy || other.peer_urls.empty()) continue;
-    const bool leads = id == log_->standing().leader;
-    for (const std::string& text : other.peer_urls) {
-      const auto url = api::ParseUrl("peer", text);
-      if (url.ok()) sources[other.role == NodeRole::kLearner ? 0 : leads ? 2 : 1].push_back(*url);
-    }
-  }
-  std::vector<api::Url> all = std::move(sources[0]);
-  all.insert(all.end(), sources[1].begin(), sources[1].end());
-  all.insert(all.end(), sources[2].begin(), sources[2].end());
-  for (const api::Url& url : log_->Neighbors()) {
-    if (std::find(all.begin(), all.end(), url) == all.end()) all.push_back(url);
-  }
-  return all;
 }
 
 // Puts what was fetched in the place of this node's state, under its readers. A crash on the way is

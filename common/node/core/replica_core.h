@@ -92,7 +92,6 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void TakeArrived(Time now);
   void StepCatchUp(Time now);
   void TakeState(Time now);
-  std::vector<api::Url> SourcesOfState() const;
   bool HasWork() const;
   void StepLog(Time now);
   void StepLessor(Time now);

@@ -55,6 +55,7 @@ void TailSink::On(Time now, const Candidates& in, Output& out) {
     }
   }
   peers_ = std::move(peers);
+  zone_.SetPlan(in.zone);
   if (probe_.id != 0 && Find(probe_.address) == nullptr) DropProbe(now, false, out);
 }
 
@@ -98,15 +99,25 @@ void TailSink::OnProbeState(Time now, const TailState& state, Output& out) {
     if (!state.path.empty()) peer->candidate.id = state.path.front();
   }
   if (const std::string objection = Objection(state); !objection.empty()) {
-    out.notes.push_back(fmt::format("upstream {} refused: {}", probe_.address, objection));
+    if (probe_.purpose != Purpose::kMove) {
+      out.notes.push_back(fmt::format("upstream {} refused: {}", probe_.address, objection));
+    }
     return DropProbe(now, true, out);
   }
-  if (!state.rooted) return DropProbe(now, false, out);
-  const bool newer = state.round_age >= 0 && now - state.round_age > round_sent_at_;
-  const bool wanted =
-      current_.id == 0 || (probe_.returning ? MayReturn() : now >= StuckAt() && newer);
-  if (!wanted) return DropProbe(now, false, out);
+  if (!state.rooted || !Wanted(now, state)) return DropProbe(now, false, out);
   Adopt(now, state, out);
+}
+
+// Whether the probed node, which has reported this state, is to become the upstream.
+bool TailSink::Wanted(Time now, const TailState& state) const {
+  if (current_.id == 0) return true;
+  if (probe_.purpose == Purpose::kReturn) return MayReturn();
+  if (state.round_age < 0) return false;
+  const Micros newer_by = now - state.round_age - round_sent_at_;
+  if (probe_.purpose == Purpose::kReplace) return now >= StuckAt() && newer_by > 0;
+  const NodeId id = state.path.front();
+  return newer_by > -kOldHeartbeats * config_.heartbeat &&
+         zone_.Tier(id, state.leader ? id : NodeId()) < zone_.Tier(upstream_id(), leader_);
 }
 
 void TailSink::OnCurrentState(Time now, const TailState& state, Output& out) {
@@ -127,13 +138,18 @@ void TailSink::Adopt(Time now, const TailState& state, Output& out) {
     out.notes.push_back(fmt::format("upstream {} left for {}", current_.address, probe_.address));
     out.disconnect.push_back(current_.id);
     if (round_done_at_ <= current_.since) fruitless_ = std::min(fruitless_ + 1, kFruitlessMax);
-    if (!probe_.returning) patient_until_ = now + kPatientFor;
+    if (probe_.purpose == Purpose::kReplace) {
+      patient_until_ = now + kPatientFor;
+      zone_.Failed(now, upstream_id(), now - current_.since);
+    }
   }
   if (cluster_id_ == 0) cluster_id_ = state.cluster_id;
   current_ = std::exchange(probe_, {});
   current_.since = now;
   current_.backlog = state.commit;
-  if (current_.address == home_) home_.clear();
+  const NodeId id = state.path.front();
+  const bool preferred = zone_.Tier(id, state.leader ? id : NodeId()) != ZonePreference::kNone;
+  if (current_.address == home_ || preferred) home_.clear();
   ungranted_ = 0;
   const std::size_t room =
       buffered_ < config_.buffer_bytes_max ? config_.buffer_bytes_max - buffered_ : 0;
@@ -144,7 +160,7 @@ void TailSink::Adopt(Time now, const TailState& state, Output& out) {
   message.index = last_index_;
   message.term = last_term_;
   message.credit = room;
-  message.insist = peer != nullptr && peer->sent_away;
+  message.insist = (peer != nullptr && peer->sent_away) || (preferred && state.leader);
   out.subscribe.push_back({current_.id, message});
   out.upstream = current_.id;
   OnCurrentState(now, state, out);
@@ -214,7 +230,7 @@ void TailSink::On(Time now, const Behind& in, Output& out) {
   LearnVoters(in.message.voters);
   Leave(now, "we are below its memory", false, out);
   const bool others = std::any_of(peers_.begin(), peers_.end(), [&](const Peer& p) {
-    return p.candidate.address != relay && Rank(p) < 50;
+    return p.candidate.address != relay && Rank(now, p) < 50;
   });
   if (from_voter || !others) {
     wants_snapshot_ = out.need_snapshot = true;
@@ -284,28 +300,43 @@ void TailSink::Act(Time now, Output& out) {
   if (wants_snapshot_ || probe_.id != 0 || now < probe_pause_until_) return;
   if (current_.id != 0 && MayReturn()) {
     Peer* home = Find(home_);
-    if (home->not_before <= now) return StartProbe(now, *home, true, out);
+    if (home->not_before <= now) return StartProbe(now, *home, Purpose::kReturn, out);
   }
-  if (current_.id != 0 && now < StuckAt()) return;
+  if (current_.id != 0 && now < StuckAt()) return StartMove(now, out);
   if (Peer* peer = Pick(now)) {
-    StartProbe(now, *peer, false, out);
+    StartProbe(now, *peer, Purpose::kReplace, out);
   } else if (current_.id != 0) {
     probe_pause_until_ = now + config_.heartbeat;
   }
 }
 
-void TailSink::ExpireProbe(Time now, Output& out) {
-  if (probe_.id != 0 && now >= probe_.since + config_.connect_timeout) DropProbe(now, true, out);
+void TailSink::StartMove(Time now, Output& out) {
+  if (now < MoveAt()) return;
+  Peer* peer = Pick(now);
+  if (peer != nullptr && Rank(now, *peer) < 0 &&
+      zone_.Tier(peer->candidate.id, leader_) < zone_.Tier(upstream_id(), leader_)) {
+    return StartProbe(now, *peer, Purpose::kMove, out);
+  }
+  probe_pause_until_ = now + config_.heartbeat;  // it is in its back-off, or has said Behind
 }
 
-void TailSink::StartProbe(Time now, Peer& peer, bool returning, Output& out) {
-  probe_ = {++last_link_, peer.candidate.address, now, returning};
+void TailSink::ExpireProbe(Time now, Output& out) {
+  if (probe_.id == 0) return;
+  if (now >= probe_.since + config_.connect_timeout) return DropProbe(now, true, out);
+  // A move to a node that hangs must not delay the replacement of the upstream.
+  const bool needs_upstream = current_.id == 0 || now >= StuckAt();
+  if (probe_.purpose == Purpose::kMove && needs_upstream) DropProbe(now, false, out);
+}
+
+void TailSink::StartProbe(Time now, Peer& peer, Purpose purpose, Output& out) {
+  probe_ = {++last_link_, peer.candidate.address, now, purpose};
   out.connect.push_back({probe_.id, probe_.address});
 }
 
 void TailSink::DropProbe(Time now, bool failed, Output& out) {
   out.disconnect.push_back(probe_.id);
   if (Peer* peer = Find(probe_.address)) {
+    zone_.Rejected(now, peer->candidate.id, failed);
     if (failed) {
       Failed(now, *peer);
     } else {
@@ -320,6 +351,7 @@ void TailSink::Leave(Time now, const std::string& why, bool failed, Output& out)
   out.notes.push_back(fmt::format("upstream {} left: {}", current_.address, why));
   out.disconnect.push_back(current_.id);
   out.upstream = 0;
+  if (failed) zone_.Failed(now, upstream_id(), now - current_.since);
   if (Peer* peer = Find(current_.address)) {
     if (failed) {
       Failed(now, *peer);
@@ -353,8 +385,13 @@ TailSink::Peer* TailSink::Find(const std::string& address) {
 
 // Lower is better. What said Behind is of no use until the gap is filled; a relay without a voter
 // above it comes after the leader, or two of them, asked in turn, would keep us from it for ever.
-int TailSink::Rank(const Peer& peer) const {
+// The tiers of the zone plan are below 0.
+int TailSink::Rank(Time now, const Peer& peer) const {
   if (peer.first_index > last_index_ + 1) return 50;
+  if (const int tier = zone_.TierAt(now, peer.candidate.id, leader_);
+      tier != ZonePreference::kNone) {
+    return tier - ZonePreference::kNone;
+  }
   if (peer.unrooted) return 45;
   if (peer.leader) return 40;
   if (peer.candidate.configured) return 0;
@@ -366,7 +403,7 @@ TailSink::Peer* TailSink::Pick(Time now) {
   std::uint64_t equals = 0;
   for (Peer& peer : peers_) {
     if (peer.not_before > now || peer.candidate.address == current_.address) continue;
-    const int difference = best == nullptr ? -1 : Rank(peer) - Rank(*best);
+    const int difference = best == nullptr ? -1 : Rank(now, peer) - Rank(now, *best);
     if (difference > 0) continue;
     equals = difference < 0 ? 1 : equals + 1;
     if (rng_.Below(equals) == 0) best = &peer;
@@ -397,13 +434,19 @@ Time TailSink::StuckAt() const {
                   std::max(round_sent_at_, since) + kOldHeartbeats * heartbeat);
 }
 
+// While the sink catches up, its registry is out of date and a relay may lack the entries it needs.
+Time TailSink::MoveAt() const {
+  if (last_index_ < commit_ || round_done_at_ <= current_.since) return kNever;
+  return zone_.BetterAt(upstream_id(), leader_);
+}
+
 Time TailSink::NextTry() const {
   if (wants_snapshot_) return kNever;
   Time due = kNever;
   if (current_.id == 0) {
     for (const Peer& peer : peers_) due = std::min(due, peer.not_before);
   } else {
-    due = StuckAt();
+    due = std::min(StuckAt(), MoveAt());
     for (const Peer& peer : peers_) {
       if (MayReturn() && peer.candidate.address == home_) due = std::min(due, peer.not_before);
     }
@@ -412,7 +455,9 @@ Time TailSink::NextTry() const {
 }
 
 Time TailSink::NextDeadline() const {
-  return probe_.id != 0 ? probe_.since + config_.connect_timeout : NextTry();
+  if (probe_.id == 0) return NextTry();
+  const Time timeout = probe_.since + config_.connect_timeout;
+  return probe_.purpose == Purpose::kMove ? std::min(timeout, StuckAt()) : timeout;
 }
 
 }  // namespace coppice::replica

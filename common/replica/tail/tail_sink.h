@@ -12,6 +12,7 @@
 #include "common/base/rng.h"
 #include "common/base/time.h"
 #include "common/replica/replica_wire.h"
+#include "common/replica/tail/zone_plan.h"
 
 namespace coppice::replica {
 
@@ -37,6 +38,9 @@ struct TailSinkConfig {
 // while it is being sent its backlog, behind which the answers to its rounds wait. After Behind a
 // voter fills the gap, then the sink returns to the relay it came from.
 //
+// The upstreams of a ZonePlan come before all others. A sink that has caught up also leaves a
+// working upstream for a better one of the plan, once that one has reported a recent round.
+//
 // Pure. Thread: the core loop. `link` names one connection attempt and is never reused.
 class TailSink {
  public:
@@ -50,6 +54,7 @@ class TailSink {
   struct Timer {};
   struct Candidates {  // all there are now: configuration and registry
     std::vector<Candidate> list;
+    ZonePlan zone{};  // names candidates by their IDs
   };
   struct ConnectionUp {
     std::uint64_t link = 0;
@@ -147,11 +152,16 @@ class TailSink {
     Time not_before = 0;
     Index first_index;  // said Behind: useless until we have what is before this
   };
+  enum class Purpose : std::uint8_t {
+    kReplace,  // there is no upstream, or it is stuck
+    kReturn,   // to the relay that said Behind
+    kMove,     // to a better upstream of the zone plan
+  };
   struct Link {
     std::uint64_t id = 0;  // 0 = none
     std::string address;
     Time since = 0;  // of the attempt, then of the subscription
-    bool returning = false;
+    Purpose purpose = Purpose::kReplace;
     Index backlog{};  // what the upstream had committed at the subscription
     Time fed_at = 0;  // when some of that came last
   };
@@ -177,7 +187,9 @@ class TailSink {
   std::string Objection(const TailState& state) const;
   void OnProbeState(Time now, const TailState& state, Output& out);
   void OnCurrentState(Time now, const TailState& state, Output& out);
-  void StartProbe(Time now, Peer& peer, bool returning, Output& out);
+  void StartProbe(Time now, Peer& peer, Purpose purpose, Output& out);
+  void StartMove(Time now, Output& out);
+  bool Wanted(Time now, const TailState& state) const;
   void Adopt(Time now, const TailState& state, Output& out);
   void Leave(Time now, const std::string& why, bool failed, Output& out);
   void DropProbe(Time now, bool failed, Output& out);
@@ -188,9 +200,10 @@ class TailSink {
   void LearnVoters(const std::vector<std::string>& addresses);
   Peer* Find(const std::string& address);
   Peer* Pick(Time now);
-  int Rank(const Peer& peer) const;
+  int Rank(Time now, const Peer& peer) const;
   void Failed(Time now, Peer& peer);
   Time StuckAt() const;
+  Time MoveAt() const;
   Time NextTry() const;
   bool MayReturn() const;
 
@@ -198,6 +211,7 @@ class TailSink {
   Rng rng_;
   std::uint64_t cluster_id_;
   std::vector<Peer> peers_;
+  ZonePreference zone_;
   Link current_;
   Link probe_;
   std::uint64_t last_link_ = 0;

@@ -1,0 +1,69 @@
+#pragma once
+
+#include <cstddef>
+#include <vector>
+
+#include "common/base/ids.h"
+#include "common/base/time.h"
+#include "common/replica/registry/registry.h"
+
+// Which upstreams a learner prefers, so that the log enters its zone only once (ADR 0035).
+// Pure. Thread: the core loop's.
+namespace coppice::replica {
+
+constexpr std::size_t kZoneFanOut = 32;  // learners per relay, while all relays are healthy
+constexpr std::size_t kZoneRelays = 3;   // a learner's planned relay and its two substitutes
+
+// ZonePlan lists the upstreams in a learner's own zone. It is empty for a learner without a zone.
+struct ZonePlan {
+  struct Upstream {
+    NodeId id;
+    int tier = 0;  // lower is better
+  };
+  std::vector<Upstream> upstreams{};
+  bool oldest = false;  // of its zone's learners; only this one may follow the leader
+};
+
+// Plans for the learner `self`, which need not be registered. The zone's kZoneFanOut oldest
+// learners prefer its voters to their relays, and the others their relays to its voters.
+//
+// The zone's learners form a tree, ordered by start time. Every learner computes the same tree from
+// the registry. A relay is always older than its subscribers, so the tree has no cycles, and a
+// learner that starts or restarts displaces no other.
+ZonePlan PlanZone(const Registry::Nodes& nodes, const Registration& self);
+
+// ZonePreference ranks upstreams by a ZonePlan, and suspends the preference for those that have
+// failed. A suspended upstream can still be chosen, like any node outside the zone.
+class ZonePreference {
+ public:
+  static constexpr int kNone = 9;  // the tier of a node that is not preferred
+
+  // Keeps the suspensions of upstreams that stay in the plan.
+  void SetPlan(const ZonePlan& plan);
+
+  // Returns the node's tier while `leader` leads, whether or not it is suspended.
+  int Tier(NodeId id, NodeId leader) const;
+  // The same, but kNone while it is suspended.
+  int TierAt(Time now, NodeId id, NodeId leader) const;
+  // Returns when an upstream of a better tier than `current` may be tried; kNever if there is none.
+  Time BetterAt(NodeId current, NodeId leader) const;
+
+  // A connection attempt did not lead to a subscription.
+  void Rejected(Time now, NodeId id, bool unreachable);
+  // A subscription that had lasted `served` broke or stalled. Repeated failures double the
+  // suspension, so that a learner does not flap between an unsteady relay and another zone.
+  void Failed(Time now, NodeId id, Micros served);
+
+ private:
+  struct Preferred {
+    ZonePlan::Upstream upstream;
+    Time suspended_until = 0;
+    int failures = 0;
+  };
+  int TierOf(const Preferred& preferred, NodeId leader) const;
+
+  std::vector<Preferred> preferred_;
+  bool oldest_ = false;
+};
+
+}  // namespace coppice::replica
