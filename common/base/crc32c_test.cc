@@ -17,6 +17,20 @@ TEST(Crc32c, MatchesTheRfcVectors) {
   EXPECT_EQ(Crc32c(0, "123456789"), 0xe3069283U);
 }
 
+// The hardware paths take eight bytes at a time, and the rest singly.
+TEST(Crc32c, MatchesTheBitwiseDefinitionAtEveryLengthAndAlignment) {
+  std::string bytes;
+  for (int i = 0; i < 80; ++i) bytes.push_back(static_cast<char>(i * 37 + 201));
+  for (std::size_t begin = 0; begin < 8; ++begin) {
+    std::uint32_t state = ~0U;
+    for (std::size_t end = begin; end < bytes.size(); ++end) {
+      ASSERT_EQ(Crc32c(0, std::string_view(bytes).substr(begin, end - begin)), ~state);
+      state ^= static_cast<unsigned char>(bytes[end]);
+      for (int bit = 0; bit < 8; ++bit) state = (state >> 1) ^ ((state & 1) * 0x82f63b78U);
+    }
+  }
+}
+
 TEST(Crc32c, ContinuesAcrossPieces) {
   const std::string text = "a coppice is a wood in which many stems grow from one root";
   for (std::size_t cut = 0; cut <= text.size(); ++cut) {
