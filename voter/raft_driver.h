@@ -78,6 +78,7 @@ class RaftDriver {
     drop_through_ = index;
     log_bytes_kept_ = bytes_kept;
   }
+  void TrimWindow(std::size_t bytes_max) { core_->TrimWindow(bytes_max); }
   // Whether a snapshot of that entry is wanted, and may take the place of the log now.
   node::Log::Takes TakesSnapshot(Index index, Term term) const;
   // It has taken the state's: kNow was the answer, and nothing has happened since.

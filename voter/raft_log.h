@@ -71,6 +71,7 @@ class RaftLog final : public node::Log {
   std::vector<node::WriteOutcome> TakeOutcomes(int loop) override { return proposals_.Take(loop); }
   Index first_index() const override { return driver_.wal().first_index(); }
   StatusOr<std::vector<EntryPtr>> Read(Index from, Index to, std::size_t bytes_max) const override;
+  void TrimCache(std::size_t bytes_max) override { driver_.TrimWindow(bytes_max); }
   io::ConnectionHandler* Accept(const io::Hello& hello) override;
   Takes TakesState(Index index, Term term) const override {
     return driver_.TakesSnapshot(index, term);

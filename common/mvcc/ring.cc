@@ -22,6 +22,16 @@ void EventRing::Push(const std::vector<EventBatchPtr>& batches) {
   }
 }
 
+void EventRing::Trim(std::size_t bytes_max) {
+  std::vector<EventBatchPtr> dropped;  // declared first: freed once the lock is gone
+  const MutexLock lock(mutex_);
+  while (bytes_ > bytes_max) {
+    bytes_ -= batches_.front()->bytes;
+    dropped.push_back(std::move(batches_.front()));
+    batches_.pop_front();
+  }
+}
+
 bool EventRing::From(Revision from, std::size_t max, std::vector<EventBatchPtr>& out) const {
   const MutexLock lock(mutex_);
   if (from >= next_) return true;

@@ -10,12 +10,14 @@
 namespace coppice::mvcc {
 
 // The most recent event batches, bounded in bytes, one per revision without a gap.
-// Thread: Push by the writer, From by any; the lock is held to copy pointers only.
+// Thread: Push and Trim by the writer, From by any; the lock is held to copy pointers only.
 class EventRing {
  public:
   explicit EventRing(std::size_t bytes_max) : bytes_max_(bytes_max) {}
 
   void Push(const std::vector<EventBatchPtr>& batches);
+  // Drops the oldest batches, even the last one, until at most `bytes_max` are left.
+  void Trim(std::size_t bytes_max);
   // See Store::EventsFrom.
   bool From(Revision from, std::size_t max, std::vector<EventBatchPtr>& out) const;
   Revision First() const;  // the oldest revision it reaches back to

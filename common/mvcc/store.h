@@ -217,6 +217,8 @@ class KvEngine {
   // waits for space on the disk. Any thread.
   virtual void StopCompacting() = 0;
   virtual std::uint64_t DiskBytes() const = 0;
+  // Frees spare buffers, and cached blocks if no row was read since the last call. Thread: Apply's.
+  virtual void ReleaseMemory() {}
 };
 
 // KvSnapshot is what an engine held at one moment: whole batches, whatever was written since.
@@ -278,6 +280,8 @@ class Store {
   // One bounded slice of keeping the newest values within their budget, as many as were written
   // since the last: to be called in every turn. True if there is more to do at once.
   virtual bool TrimValues() = 0;
+  // Shrinks the ring of recent events to `bytes_max`. It grows again with the next writes.
+  virtual void TrimEvents(std::size_t bytes_max) = 0;
   virtual StatusOr<std::string> GetMeta(std::string_view key) const = 0;  // empty if absent
   virtual Status ScanMeta(
       std::string_view prefix,

@@ -36,6 +36,7 @@ class StoreImpl final : public Store {
   }
   Revision ErasedThrough() const override { return generation_->sweep.done; }
   bool TrimValues() override;
+  void TrimEvents(std::size_t bytes_max) override { generation_->ring.Trim(bytes_max); }
   StatusOr<std::string> GetMeta(std::string_view key) const override;
   Status ScanMeta(
       std::string_view prefix,

@@ -479,5 +479,18 @@ TEST(Store, RingForgetsTheOldestFirst) {
   EXPECT_EQ(h.History(2).size(), 100U);
 }
 
+TEST(Store, TrimmedEventsComeFromTheEngineAndTheRingRefills) {
+  Harness h(std::make_unique<testing::MemoryPlace>());
+  for (int i = 0; i < 100; ++i) h.Put("k", "v");
+  h.store().TrimEvents(2000);
+  EXPECT_GT(h.store().RingFirst(), 2);
+  EXPECT_LT(h.store().RingFirst(), 101);
+  h.store().TrimEvents(0);
+  EXPECT_EQ(h.store().RingFirst(), 102);
+  h.Put("k", "v");
+  EXPECT_EQ(h.store().RingFirst(), 102);
+  EXPECT_EQ(h.History(2).size(), 101U);
+}
+
 }  // namespace
 }  // namespace coppice::mvcc

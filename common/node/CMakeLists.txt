@@ -9,6 +9,7 @@ coppice_library(node
     core/enrollment.cc
     core/erase_pace.cc
     core/facts_board.cc
+    core/idle_trim.cc
     core/peer_admission.cc
     core/replica_core.cc
     core/snapshot_sources.cc
@@ -45,6 +46,7 @@ coppice_test(node_test
     access_control_test.cc
     core/compaction_hasher_test.cc
     core/erase_pace_test.cc
+    core/idle_trim_test.cc
     core/peer_admission_test.cc
     core/replica_core_test.cc
     core/snapshot_sources_test.cc

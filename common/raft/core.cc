@@ -83,6 +83,9 @@ Index Core::MatchOf(NodeId member) const {
 Term Core::TermAt(Index index) const {
   return impl_->log().TermAt(index);
 }
+void Core::TrimWindow(std::size_t bytes_max) {
+  impl_->TrimWindow(bytes_max);
+}
 bool Core::WantsSnapshot(Index index, Term term) const {
   return impl_->WantsSnapshot(index, term);
 }

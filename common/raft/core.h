@@ -178,6 +178,10 @@ class Core {
   void Step(Time now, Input input, Output& out);
   Time NextDeadline() const;  // when a Timer input is due; kNever if none
 
+  // Forgets the oldest entries that were handed out, until at most `bytes_max` are in memory. A
+  // peer that needs them gets them through ReadLog. Between steps.
+  void TrimWindow(std::size_t bytes_max);
+
   Status status() const;
   const Configuration& configuration() const;  // the newest in the log, committed or not
   Index configuration_index() const;           // of its entry

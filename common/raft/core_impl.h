@@ -32,6 +32,7 @@ class Core::Impl {
   const Configuration& configuration() const { return configurations_.back().second; }
   Index configuration_index() const { return configurations_.back().first; }
   bool WantsSnapshot(Index index, Term term) const;
+  void TrimWindow(std::size_t bytes_max) { log_.TrimWindow(handed_, bytes_max); }
 
  private:
   // --- core.cc: inputs.

@@ -173,8 +173,9 @@ class RocksDbSnapshot final : public KvSnapshot {
 class RocksDbEngine final : public KvEngine {
  public:
   RocksDbEngine(Disk disk, std::unique_ptr<rocksdb::DB> db, Handles families,
-                bool no_background_work)
+                std::shared_ptr<rocksdb::Cache> cache, bool no_background_work)
       : disk_(std::move(disk)),
+        cache_(std::move(cache)),
         db_(std::move(db)),
         families_(std::move(families)),
         no_background_work_(no_background_work) {
@@ -216,6 +217,7 @@ class RocksDbEngine final : public KvEngine {
   }
 
   Status Get(Family family, std::string_view key, std::string& value) const override {
+    NoteRead(family);
     rocksdb::PinnableSlice slice;
     const rocksdb::Status status = db_->Get(read_, Handle(family), ToSlice(key), &slice);
     if (status.ok()) value = FromSlice(slice);
@@ -224,6 +226,7 @@ class RocksDbEngine final : public KvEngine {
 
   Status Scan(Family family, std::string_view begin, std::string_view end,
               const std::function<bool(std::string_view, std::string_view)>& visit) const override {
+    NoteRead(family);
     return ScanRows(*db_, *Handle(family), read_, begin, end, visit);
   }
 
@@ -268,6 +271,11 @@ class RocksDbEngine final : public KvEngine {
     return total;
   }
 
+  void ReleaseMemory() override {
+    batch_ = rocksdb::WriteBatch();
+    if (!rows_read_.exchange(false, std::memory_order_relaxed)) cache_->EraseUnRefEntries();
+  }
+
   Status Checkpoint(const std::string& path) {
     rocksdb::Checkpoint* raw = nullptr;
     if (const rocksdb::Status status = rocksdb::Checkpoint::Create(db_.get(), &raw); !status.ok()) {
@@ -278,6 +286,13 @@ class RocksDbEngine final : public KvEngine {
   }
 
  private:
+  // It checks first, so that concurrent readers do not contend for the cache line.
+  void NoteRead(Family family) const {
+    if (family == Family::kRev && !rows_read_.load(std::memory_order_relaxed)) {
+      rows_read_.store(true, std::memory_order_relaxed);
+    }
+  }
+
   Status MergeTables() {
     const std::unique_lock lock(merging_, std::try_to_lock);
     if (!lock) return OkStatus();
@@ -291,6 +306,7 @@ class RocksDbEngine final : public KvEngine {
   rocksdb::ColumnFamilyHandle* Handle(Family family) const { return HandleOf(families_, family); }
 
   const Disk disk_;
+  const std::shared_ptr<rocksdb::Cache> cache_;
   const std::unique_ptr<rocksdb::DB> db_;
   const Handles families_;
   rocksdb::WriteOptions write_;
@@ -299,7 +315,8 @@ class RocksDbEngine final : public KvEngine {
   rocksdb::WriteBatch batch_;  // of the writer; keeps its buffer
   const bool no_background_work_;
   std::atomic<bool> stop_compacting_{false};
-  std::mutex merging_;  // held by who merges
+  mutable std::atomic<bool> rows_read_{false};  // since the last ReleaseMemory
+  std::mutex merging_;                          // held by who merges
 };
 
 }  // namespace
@@ -334,7 +351,7 @@ StatusOr<std::unique_ptr<KvEngine>> OpenRocksDb(const std::string& path,
   if (!status.ok()) return ToStatus(status);
   return std::unique_ptr<KvEngine>(
       std::make_unique<RocksDbEngine>(std::move(disk), std::unique_ptr<rocksdb::DB>(db),
-                                      std::move(handles), options.no_background_work));
+                                      std::move(handles), cache, options.no_background_work));
 }
 
 Status RemoveRocksDb(const std::string& path) {

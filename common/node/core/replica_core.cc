@@ -156,6 +156,7 @@ void ReplicaCore::OnTurn(Time now) {
   tail_.Step(now, *log_);
   Reply();
   TellFacts(now);
+  TrimIfIdle(now);
   upkeep_.Step(now, applied(), applier_.lent());
   turns_.At(NextDeadline());
 }
@@ -295,6 +296,10 @@ void ReplicaCore::Publish(Time now, Applier::Applied& batch) {
   }
   const std::vector<mvcc::EventBatchPtr>& events = batch.out.events;
   if (!events.empty()) published_ = events.back()->revision;
+  std::size_t written = 0;
+  for (const EntryPtr& entry : batch.entries) written += entry->record().size();
+  for (const mvcc::EventBatchPtr& each : events) written += each->bytes;
+  idle_.Wrote(now, written);
   for (int loop = 0; loop < static_cast<int>(ios_.size()); ++loop) {
     if (&runtime_.io(loop) != &turns_.loop() && !audience_.Published(loop)) continue;
     TellView(loop, audience_.watching(loop) ? events : std::vector<mvcc::EventBatchPtr>());
@@ -332,6 +337,15 @@ void ReplicaCore::StepGate(Time now) {
   }
   tail_.Answer(now, *log_, out);
   to_log_.rounds = std::move(out.send);
+}
+
+void ReplicaCore::TrimIfIdle(Time now) {
+  const std::optional<std::size_t> bytes = idle_.Step(now);
+  if (!bytes || applier_.lent()) return;
+  store().TrimEvents(*bytes);
+  tail_.Trim(now, *log_);
+  log_->TrimCache(*bytes);
+  if (*bytes == IdleTrim::kKeptBytes) upkeep_.ReleaseMemory();
 }
 
 template <typename F>
@@ -382,7 +396,7 @@ Time ReplicaCore::NextDeadline() const {
                         tail_.NextDeadline(), enrollment_.NextDeadline(published_term_),
                         lessor_.NextDeadline(), sessions_.NextDeadline(), upkeep_.NextDeadline()});
   if (catch_up_ != nullptr) next = std::min(next, catch_up_->NextDeadline());
-  return std::min(next, FactsDue());
+  return std::min({next, FactsDue(), idle_.NextDeadline()});
 }
 
 // --- What everybody is told.

@@ -11,6 +11,7 @@
 #include "common/node/core/applier.h"
 #include "common/node/core/enrollment.h"
 #include "common/node/core/facts_board.h"
+#include "common/node/core/idle_trim.h"
 #include "common/node/core/log.h"
 #include "common/node/core/peer_admission.h"
 #include "common/node/core/store_upkeep.h"
@@ -100,6 +101,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void Publish(Time now, Applier::Applied& batch);
   void TellView(int loop, std::vector<mvcc::EventBatchPtr> events);
   void StepGate(Time now);
+  void TrimIfIdle(Time now);
   void TellRegistry(const replica::RegistryChangesPtr& changes);
   void Reply();
   void TellFacts(Time now);
@@ -130,6 +132,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   auth::SessionKeeper sessions_;
   FactsBoard board_;
   PeerAdmission admission_{options_.peers};
+  IdleTrim idle_{turns_.loop().now(), options_.tail.window_bytes};
 
   // What one part of a turn hands to the next.
   Log::Input to_log_;

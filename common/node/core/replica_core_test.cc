@@ -305,6 +305,63 @@ TEST_F(BoundedReplicaCoreTest, ALogThatCannotBeReadIsToldAndTriedAgain) {
   EXPECT_EQ(log_.applied, UpTo(100));
 }
 
+struct CachingReplicaCoreTest : ReplicaCoreTest {
+  static constexpr std::size_t kValue = 100U << 10;
+  CachingReplicaCoreTest() : ReplicaCoreTest(64U << 20, 64U << 20) {}
+  void Write(int puts) {
+    Commit(puts, kValue);
+    Pass(kSecond);
+  }
+};
+
+TEST_F(CachingReplicaCoreTest, ABusyNodeKeepsItsCaches) {
+  for (int second = 0; second < 15; ++second) Write(4);
+  EXPECT_EQ(core_->tail().source().first_index(), Index(1));
+  EXPECT_EQ(store_->RingFirst(), 2);
+  EXPECT_EQ(log_.trimmed_to, std::nullopt);
+}
+
+TEST_F(CachingReplicaCoreTest, AnIdleNodeShrinksItsCachesAndFlushes) {
+  Write(60);
+  Pass(IdleTrim::kIdleAfter + kSecond);
+  const replica::TailSource& tail = core_->tail().source();
+  EXPECT_EQ(tail.first_index(), Index(41)) << "20 entries fit";
+  EXPECT_EQ(tail.last_index(), Index(60));
+  EXPECT_EQ(store_->RingFirst(), 52) << "10 events fit, with their predecessors";
+  EXPECT_EQ(log_.trimmed_to, IdleTrim::kKeptBytes);
+  EXPECT_EQ(store_->unflushed_bytes(), 0U);
+  Write(30);
+  EXPECT_EQ(tail.first_index(), Index(41));
+  EXPECT_EQ(tail.last_index(), Index(90));
+}
+
+TEST_F(CachingReplicaCoreTest, ASubscriberGetsEachEntryOnceAcrossATrim) {
+  NotingConnection learner;
+  const std::string bytes = replica::EncodeTailSubscribe({0, NodeId(9), {}, {}, 16U << 20});
+  io::Frame subscribe;
+  subscribe.type = io::FrameType::kTailSubscribe;
+  subscribe.payload = bytes;
+  Turn([&] {
+    core_->tail().OnOpen(learner);
+    core_->tail().OnFrame(learner, subscribe);
+  });
+  Write(60);
+  Pass(IdleTrim::kIdleAfter + kSecond);
+  ASSERT_GT(core_->tail().source().first_index(), Index(1));
+  Write(5);
+  Index last;
+  for (const auto& [type, payload] : learner.frames) {
+    if (type == io::FrameType::kTailState) continue;
+    ASSERT_EQ(type, io::FrameType::kTailEntries);
+    replica::TailEntries sent;
+    ASSERT_TRUE(replica::DecodeTailEntries(payload, sent));
+    for (const EntryPtr& entry : sent.entries) ASSERT_EQ(entry->index(), ++last);
+  }
+  EXPECT_EQ(last, Index(65));
+  EXPECT_EQ(log_.reads, 0);
+  core_->tail().OnClosed(learner, OkStatus());
+}
+
 TEST_F(ReplicaCoreTest, ANewNodeHasNoStateUntilItHasAppliedItsOwnRegistration) {
   Commit(5);
   EXPECT_FALSE(core_->board().facts().has_state);

@@ -14,6 +14,8 @@ namespace {
 
 constexpr Micros kFlushCheck = 1 * kSecond;
 constexpr int kEraseSlices = 4;  // in one turn
+// Smaller write buffers are not worth an early flush, which adds a file.
+constexpr std::size_t kIdleFlushBytes = 4U << 20;
 
 }  // namespace
 
@@ -45,6 +47,11 @@ void StoreUpkeep::Defragment() {
 void StoreUpkeep::AwaitErased() {
   erasing_awaited_ = true;
   turns_.Now();
+}
+
+void StoreUpkeep::ReleaseMemory() {
+  store_.engine()->ReleaseMemory();
+  flush_wanted_ = store_.unflushed_bytes() >= kIdleFlushBytes;
 }
 
 void StoreUpkeep::Stop() {
@@ -114,13 +121,14 @@ bool StoreUpkeep::FlushDue(Time now, Index applied) const {
   const Time since = now - last_flush_;
   // A flush that failed leaves the bytes where they are: no second one at once.
   if (since < kFlushCheck) return false;
-  return since >= interval_ || store_.unflushed_bytes() >= options_.flush_bytes ||
+  return flush_wanted_ || since >= interval_ || store_.unflushed_bytes() >= options_.flush_bytes ||
          failpoint::Reached("flush.due") != failpoint::Fault::kNone;
 }
 
 void StoreUpkeep::BeginFlush(Time now, bool defragment) {
   flusher_.reset();
   flushing_ = true;
+  flush_wanted_ = false;
   last_flush_ = now;
   interval_ = DrawInterval();
   if (defragment) defragment_ = false;

@@ -30,6 +30,9 @@ class StoreUpkeep {
   void Defragment();
   // TakeErased is true once after nothing is left to erase.
   void AwaitErased();
+  // Releases the engine's caches and write buffers, for a node that is idle. The store must not be
+  // lent.
+  void ReleaseMemory();
   // `applied`: the last entry that the store has taken. `lent`: somebody else has its writing side.
   void Step(Time now, Index applied, bool lent);
   Time NextDeadline() const;
@@ -59,6 +62,7 @@ class StoreUpkeep {
   Time last_flush_ = 0;
   Micros interval_ = 0;  // until the next
   bool flushing_ = false;
+  bool flush_wanted_ = false;      // by ReleaseMemory
   bool defragment_ = false;        // asked for, not begun
   Revision defragment_after_ = 0;  // the compaction whose rows it waits for
   std::optional<Status> defragmented_;

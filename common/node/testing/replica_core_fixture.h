@@ -97,6 +97,7 @@ struct TestLog final : Log {
     }
     return found;
   }
+  void TrimCache(std::size_t bytes_max) override { trimmed_to = bytes_max; }
   void Commit(const mvcc::Command& command) {
     entries.push_back(Entry::Make(Term(1), Index(entries.size() + 1), RecordKind::kCommand,
                                   mvcc::EncodeCommand(command)));
@@ -111,6 +112,7 @@ struct TestLog final : Log {
   Status failure;
   mutable int reads = 0;
   int steps = 0;
+  std::optional<std::size_t> trimmed_to;
 };
 
 struct NoIo final : IoPort {
@@ -159,7 +161,8 @@ class CountingEngine final : public mvcc::KvEngine {
 
 class ReplicaCoreTest : public testing::Test {
  protected:
-  explicit ReplicaCoreTest(std::size_t waiting_bytes_max = 64U << 20) {
+  explicit ReplicaCoreTest(std::size_t waiting_bytes_max = 64U << 20,
+                           std::size_t window_bytes = 1U << 20) {
     ReplicaCore::Options options;
     options.self = NodeId(1);
     options.apply.waiting_bytes_max = waiting_bytes_max;
@@ -167,7 +170,7 @@ class ReplicaCoreTest : public testing::Test {
     options.apply.keys_max = 40;
     options.gate.refresh_interval = 0;
     options.tail.reads_wal = true;
-    options.tail.window_bytes = 1U << 20;
+    options.tail.window_bytes = window_bytes;
     core_.emplace(runtime_, *store_, options);
     core_->SetLog(log_);
     core_->AddIo(&io_);
