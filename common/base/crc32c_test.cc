@@ -24,5 +24,16 @@ TEST(Crc32c, ContinuesAcrossPieces) {
   }
 }
 
+TEST(Crc32c, LongInputsMatchTheirBytesTakenOneByOne) {
+  std::string text;
+  std::uint32_t bytewise = 0;
+  for (std::uint32_t i = 0; i < 10'000; ++i) {
+    text.push_back(static_cast<char>(i * 2654435761U >> 24));
+    bytewise = Crc32c(bytewise, text.substr(i));
+    if (i % 256 < 254) continue;
+    ASSERT_EQ(Crc32c(0, text), bytewise) << text.size();
+  }
+}
+
 }  // namespace
 }  // namespace coppice
