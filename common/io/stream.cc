@@ -132,25 +132,26 @@ Stream Stream::Detach() {
   return detached;
 }
 
-Stream::Input Stream::Read() {
+Stream::Input Stream::Read(std::span<char> into) {
   StreamScratch& scratch = ThreadScratch();
   if (!unread_.empty()) {
     scratch.plain = std::exchange(unread_, {});
     return {.bytes = scratch.plain, .more = true};
   }
+  if (into.empty() || filtered_ != nullptr) into = scratch.in;
   ssize_t size = 0;
   do {
-    size = ::recv(descriptor_, scratch.in.data(), kReadBytes, MSG_DONTWAIT);
+    size = ::recv(descriptor_, into.data(), into.size(), MSG_DONTWAIT);
   } while (size < 0 && errno == EINTR);
   if (size < 0 && (errno == EAGAIN || errno == EWOULDBLOCK)) return {};
   if (size <= 0) {
     if (size < 0) error_ = errno;
     return {.ended = true};
   }
-  const std::string_view wire(scratch.in.data(), static_cast<std::size_t>(size));
+  const std::string_view wire(into.data(), static_cast<std::size_t>(size));
   Input input = filtered_ == nullptr ? Input{.bytes = wire} : Decode(wire);
   // Less than was asked for: the kernel has no more, and asking would cost as much as waiting.
-  input.more = wire.size() == kReadBytes;
+  input.more = wire.size() == into.size();
   return input;
 }
 

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -60,7 +61,8 @@ class Stream {
   // Write takes bytes as soon as the kernel does: there is no filter, or its handshake is over.
   bool ready() const { return filtered_ == nullptr || FilterIsOpen(); }
 
-  Input Read();
+  // Without a filter, the kernel copies straight to `into`, if that is not empty.
+  Input Read(std::span<char> into = {});
   // Sends some of `bytes`, and says how many; the rest is to be written again once that may help
   // (AwaitWritable, Input::opened). None: the connection has failed.
   std::optional<std::size_t> Write(std::string_view bytes);

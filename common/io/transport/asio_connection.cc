@@ -3,7 +3,9 @@
 #include <fmt/format.h>
 #include <sys/random.h>
 
+#include <algorithm>
 #include <atomic>
+#include <cstring>
 #include <utility>
 
 #include "common/base/check.h"
@@ -16,6 +18,7 @@ namespace {
 constexpr std::size_t kReadBytes = 256U << 10;    // at most per readiness, so that loops stay fair
 constexpr std::size_t kPacketTarget = 64U << 10;  // a turn's frames beyond this start a new packet
 constexpr std::size_t kFullBytes = 256U << 10;
+constexpr std::size_t kReadInPlaceMin = 16U << 10;  // missing bytes of a packet
 constexpr std::size_t kHelloBytesMax = 1024;
 constexpr Micros kLogRefusalEvery = 30 * kSecond;
 
@@ -89,7 +92,7 @@ Stream AsioConnection::Release() {
   }
   state_ = State::kClosed;
   Stream stream = stream_.Detach();
-  stream.Unread(std::exchange(in_, {}));
+  stream.Unread(in_.substr(0, std::exchange(in_size_, 0)));
   return stream;
 }
 
@@ -183,16 +186,28 @@ void AsioConnection::Flush() {
   }
   if (sent_ == out_.size()) {
     out_.clear();
-    if (out_.capacity() > 2 * kFullBytes) out_.shrink_to_fit();
+    if (out_.capacity() > 4 * kFullBytes) out_.shrink_to_fit();
     sent_ = 0;
-  } else if (sent_ > kFullBytes) {
+  } else if (sent_ > std::max(kFullBytes, unsent_bytes())) {
     out_.erase(0, sent_);
     sent_ = 0;
   }
   if (was_full_ && unsent_bytes() < kFullBytes) {
     was_full_ = false;
-    if (handler_ != nullptr && state_ == State::kOpen) handler_->OnWritable(*this);
+    TellWritable();
   }
+}
+
+// Once a turn: a sender with megabytes of credit would otherwise keep the loop until it is done.
+void AsioConnection::TellWritable() {
+  if (handler_ == nullptr || state_ != State::kOpen) return;
+  if (std::exchange(writable_at_, loop_.wake_time()) != loop_.wake_time()) {
+    return handler_->OnWritable(*this);
+  }
+  loop_.Post([self = shared_from_this()] {
+    self->writable_at_ = kNever;
+    self->TellWritable();
+  });
 }
 
 void AsioConnection::AwaitRead() {
@@ -202,7 +217,7 @@ void AsioConnection::AwaitRead() {
 
 void AsioConnection::ReadSome() {
   for (std::size_t total = 0; total < kReadBytes && state_ != State::kClosed;) {
-    const Stream::Input input = stream_.Read();
+    const Stream::Input input = stream_.Read(RestOfPacket());
     total += input.bytes.size();
     if (input.opened || input.held) loop_.Wake(*this, Loop::Phase::kFlush);
     if (!input.bytes.empty()) {
@@ -216,18 +231,33 @@ void AsioConnection::ReadSome() {
   AwaitRead();
 }
 
+// Returns where to read the rest of a large packet without a copy, or nothing. It includes the next
+// packet's header, so that a run of large packets is never copied.
+std::span<char> AsioConnection::RestOfPacket() {
+  const std::size_t size = PacketSize({in_.data(), in_size_});
+  if (state_ != State::kOpen || size < in_size_ + kReadInPlaceMin) return {};
+  const std::size_t end = std::min(size + kPacketHeaderSize, in_size_ + kReadBytes);
+  if (in_.size() < end) in_.resize(end);
+  return {in_.data() + in_size_, end - in_size_};
+}
+
 // Whole packets are read where they lie; what is left of them is the part of one.
 void AsioConnection::Take(std::string_view bytes) {
-  const bool continues = !in_.empty();
-  if (continues) in_.append(bytes);
-  unparsed_ = continues ? std::string_view(in_) : bytes;
+  const bool continues = in_size_ > 0;
+  if (continues) Keep(bytes);
+  unparsed_ = continues ? std::string_view(in_.data(), in_size_) : bytes;
   ParsePackets();
-  const std::string_view rest = std::exchange(unparsed_, {});
-  if (continues) {
-    in_.erase(0, in_.size() - rest.size());
-  } else {
-    in_.assign(rest);
-  }
+  in_size_ = 0;
+  Keep(std::exchange(unparsed_, {}));
+}
+
+// Appends to the kept bytes. `bytes` may lie in in_, at or behind the place where they belong.
+void AsioConnection::Keep(std::string_view bytes) {
+  if (bytes.empty()) return;
+  if (in_.size() < in_size_ + bytes.size()) in_.resize(in_size_ + bytes.size());
+  char* const place = in_.data() + in_size_;
+  if (bytes.data() != place) std::memmove(place, bytes.data(), bytes.size());
+  in_size_ += bytes.size();
 }
 
 void AsioConnection::ParsePackets() {

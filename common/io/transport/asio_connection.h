@@ -4,6 +4,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -57,7 +58,9 @@ class AsioConnection final : public Connection,
   void SendHello(ConnectionClass connection_class, std::string proof);
   void AwaitRead();
   void ReadSome();
+  std::span<char> RestOfPacket();
   void Take(std::string_view bytes);
+  void Keep(std::string_view bytes);
   void ParsePackets();
   bool HandleFrames(std::string_view frames);
   void HandleHello(const Frame& frame);
@@ -69,6 +72,7 @@ class AsioConnection final : public Connection,
   void AwaitTick();
   void Tick();
   void Flush();
+  void TellWritable();
   void End(const Status& reason);
   void FailWith(StatusCode code, const std::string& why);
   std::string PeerName() const;
@@ -84,10 +88,12 @@ class AsioConnection final : public Connection,
   bool was_full_ = false;
   std::uint64_t nonce_ = 0;
   Hello peer_;
-  std::string in_;             // the part of a packet that has come
+  std::string in_;             // starts with the part of a packet that has come...
+  std::size_t in_size_ = 0;    // ...which is so long
   std::string_view unparsed_;  // during Take
   std::string out_;
   std::size_t sent_ = 0;
+  Time writable_at_ = kNever;  // wake time of the turn in which the handler last heard OnWritable
   std::optional<Liveness> liveness_;  // while open, with a peer that pings
   Loop::TimerId tick_timer_ = 0;
   std::size_t packet_ = std::string::npos;  // offset in out_ of the packet that is open

@@ -52,7 +52,7 @@ constexpr std::uint8_t kFlagError =
     2;  // a kReply that failed: gRPC code u8, not-proposed u8, message
 constexpr std::uint8_t kFlagTotal = 4;  // the first of several: u64 of the message's size in front
 
-// What a stream's sender may send before the first kCredit, and so what its receiver keeps at most.
+// What a stream's sender may send before the first kCredit.
 constexpr std::size_t kStreamCreditBytes = 256U << 10;
 
 struct StreamId {
