@@ -52,6 +52,7 @@ coppice_test(rpc_test
     filter_test.cc
     framing_test.cc
     probe_ack_test.cc
+    reply_queue_test.cc
     room_test.cc
     socket_test.cc
     http/http1_call_test.cc

@@ -7,6 +7,7 @@
 #include "common/rpc/deadlines.h"
 #include "common/rpc/framing.h"
 #include "common/rpc/http/plain_call.h"
+#include "common/rpc/reply_queue.h"
 #include "common/rpc/server_core.h"
 
 namespace coppice::rpc {
@@ -30,6 +31,7 @@ class ServerCall final : public Call,
   void Write(std::span<const std::string_view> pieces) override;
   void BeginParts(std::size_t total) override;
   void AppendPart(std::string_view part) override;
+  void AdoptPart(std::string&& part) override;
   void Finish(const Status& status,
               std::span<const std::pair<std::string_view, std::string_view>> trailers) override;
   std::size_t unsent_bytes() const override;
@@ -154,7 +156,7 @@ class ServerCall final : public Call,
   MessageReader reader_;
   std::uint64_t parts_left_ = 0;
   std::uint32_t promised_ = 0;  // bytes of out_ that are in a frame whose header is written
-  ByteQueue out_;
+  ReplyQueue out_;
   std::string text_;      // metadata_ points into it
   std::string trailers_;  // "name\0value\0" of the trailers that follow the messages
   std::size_t plain_bytes_ = 0;

@@ -88,6 +88,15 @@ void ServerCall::AppendPart(std::string_view part) {
   Resume();
 }
 
+void ServerCall::AdoptPart(std::string&& part) {
+  if (!writable()) return;
+  COPPICE_CHECK(part.size() <= parts_left_, "parts are no longer than was announced");
+  parts_left_ -= part.size();
+  out_.Adopt(std::move(part), session_->core().buffers);
+  Count();
+  Resume();
+}
+
 void ServerCall::OpenReply(std::size_t message_size) {
   COPPICE_CHECK(parts_left_ == 0, "a message ends before the next begins");
   COPPICE_CHECK(message_size <= UINT32_MAX, "gRPC has 32 bits for a message's length");
@@ -252,8 +261,7 @@ ssize_t ServerCall::Read(std::size_t size, std::uint32_t& flags) {
 }
 
 void ServerCall::TakeInto(std::string& frame, std::size_t size) {
-  frame.append(out_.data(), size);
-  out_.Consume(size, session_->core().buffers);
+  out_.MoveTo(frame, size, session_->core().buffers);
   promised_ = 0;
   Count();
   if (above_low_ && out_.size() < kLowWater) {

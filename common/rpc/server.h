@@ -85,6 +85,8 @@ class Call {
   // by AppendPart, paced by unsent_bytes() and OnDrained.
   virtual void BeginParts(std::size_t total) = 0;
   virtual void AppendPart(std::string_view part) = 0;
+  // As AppendPart, but may keep the buffer instead of copying it.
+  virtual void AdoptPart(std::string&& part) { AppendPart(part); }
   // Ends the call. `trailers` are names (lower case) and values. After an error nothing more is
   // sent than the status. OnDone follows, not from within. Later writes and Finish are ignored.
   virtual void Finish(

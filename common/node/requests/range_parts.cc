@@ -75,6 +75,8 @@ api::PartSource::Next RangeParts::Take(std::string& out) {
   }
   if (!answer_.beside) {
     const std::size_t before = out.size();
+    // The last record overshoots. Growing the buffer step by step would copy the part again.
+    out.reserve(before + part_bytes_ + part_bytes_ / 4);
     const bool more = step_->cursor->Next(part_bytes_, out);
     // A short part has passed many keys: the next may pass more.
     answer_.beside = out.size() - before < part_bytes_;

@@ -1,0 +1,39 @@
+#include "common/rpc/reply_queue.h"
+
+#include <gtest/gtest.h>
+
+#include "common/base/rng.h"
+
+namespace coppice::rpc {
+namespace {
+
+TEST(ReplyQueue, BehavesLikeOneString) {
+  Rng rng(1);
+  BufferPool pool;
+  ReplyQueue queue;
+  std::string model;
+  for (int step = 0; step < 5000; ++step) {
+    const std::size_t size = rng.Below(rng.Chance(0.5) ? 100 : 50'000);
+    const std::uint64_t action = rng.Below(20);
+    if (action < 10) {
+      std::string bytes = std::to_string(rng.Next());
+      while (bytes.size() < size) bytes += bytes;
+      bytes.resize(size);
+      model += bytes;
+      action < 3 ? queue.Append(bytes, pool) : queue.Adopt(std::move(bytes), pool);
+    } else if (action < 19) {
+      const std::size_t count = std::min(size, model.size());
+      std::string out = "header";
+      queue.MoveTo(out, count, pool);
+      ASSERT_TRUE(out == "header" + model.substr(0, count)) << "step " << step;
+      model.erase(0, count);
+    } else {
+      queue.Truncate(size);
+      model.resize(std::min(size, model.size()));
+    }
+    ASSERT_EQ(queue.size(), model.size()) << "step " << step;
+  }
+}
+
+}  // namespace
+}  // namespace coppice::rpc
