@@ -84,6 +84,10 @@ coppice_library(api_lock
     lock/withdrawal.cc
   DEPS api)
 
+coppice_test(range_stream_test
+  SOURCES range_stream_test.cc
+  DEPS api_lock)
+
 # The Watch service: a pure session, and the gRPC method on it.
 coppice_library(api_watch
   SOURCES watch/watch_header.cc watch/watch_request.cc watch/watch_session.cc

@@ -18,6 +18,12 @@ namespace {
 
 constexpr std::int64_t kFirstPage = 10;       // keys, of which nobody knows how large they are
 constexpr std::size_t kPageBytes = 1U << 20;  // of the later ones, roughly
+// Pages from a distant node are larger: so many bytes for each microsecond of the round trip, up to
+// what a growing window carries in three round trips.
+constexpr std::size_t kPageBytesPerMicro = 64;
+constexpr std::size_t kFarPageBytesMax = 5'000'000;
+constexpr std::int64_t kFarPageGrowthMax = 8;
+constexpr std::size_t kPageShare = 8;  // a page takes at most one in so many of a client's bytes
 constexpr Micros kPageRetryPause = 50 * kMillisecond;
 
 // What is asked for must be a plain range.
@@ -77,6 +83,7 @@ class RangeStream::Pages final : private OwnAnswers {
 
   void Send() {
     retry_ = 0;
+    sent_at_ = owner_.loop_.now();
     Request request;
     request.method = Method::kRange;
     identity_.SetCaller(request);
@@ -100,6 +107,7 @@ class RangeStream::Pages final : private OwnAnswers {
     const Status parsed = status.ok() ? ParseMessage(response, page) : status;
     if (!parsed.ok()) return call_->Finish(StreamStatusOf(parsed));
     if (!begun_) Pin(page);
+    round_trip_ = std::min(round_trip_, owner_.loop_.now() - sent_at_);
     left_ -= std::min<std::int64_t>(left_, page.kvs_size());
     const bool last = !page.more() || left_ == 0;
     if (!last) Advance(page, response.size());
@@ -111,10 +119,32 @@ class RangeStream::Pages final : private OwnAnswers {
     } else {
       page.clear_more();
     }
-    const std::string bytes = out.SerializeAsString();
+    if (response.size() > 2 * kPageBytes) WriteLeadingChunks(page);
+    Write(out);
+    last ? call_->Finish(OkStatus()) : Ask();
+  }
+
+  void Write(const etcdserverpb::RangeStreamResponse& chunk) {
+    const std::string bytes = chunk.SerializeAsString();
     const std::string_view piece = bytes;
     call_->Write({&piece, 1});
-    last ? call_->Finish(OkStatus()) : Ask();
+  }
+
+  // Leaves only the last chunk's keys in `page`. Many clients refuse messages over 4 MiB.
+  void WriteLeadingChunks(etcdserverpb::RangeResponse& page) {
+    etcdserverpb::RangeStreamResponse chunk;
+    auto& kvs = *chunk.mutable_range_response()->mutable_kvs();
+    std::size_t bytes = 0;
+    for (auto& kv : *page.mutable_kvs()) {
+      if (bytes >= kPageBytes) {
+        Write(chunk);
+        kvs.Clear();
+        bytes = 0;
+      }
+      bytes += kv.ByteSizeLong();
+      kvs.Add()->Swap(&kv);
+    }
+    page.mutable_kvs()->Swap(&kvs);
   }
 
   // What follows is of the same revision, from whichever node has it.
@@ -130,8 +160,21 @@ class RangeStream::Pages final : private OwnAnswers {
 
   void Advance(const etcdserverpb::RangeResponse& page, std::size_t bytes) {
     next_.set_key(page.kvs(page.kvs_size() - 1).key() + '\0');
+    if (const std::size_t wanted = FarPageBytes(); wanted > kPageBytes) {
+      const auto keys = static_cast<std::size_t>(page.kvs_size()) * wanted / bytes;
+      page_ =
+          std::clamp<std::int64_t>(static_cast<std::int64_t>(keys), 1, page_ * kFarPageGrowthMax);
+      return;
+    }
     if (bytes < kPageBytes / 2) page_ *= 2;
     if (bytes > kPageBytes * 2) page_ = std::max<std::int64_t>(page_ / 2, 1);
+  }
+
+  std::size_t FarPageBytes() {
+    const Charge probe = call_->Hold(0);
+    const std::size_t allowed = probe.account() == nullptr ? SIZE_MAX : probe.account()->max();
+    return std::min({static_cast<std::size_t>(round_trip_) * kPageBytesPerMicro, kFarPageBytesMax,
+                     allowed / kPageShare});
   }
 
   RangeStream& owner_;
@@ -145,6 +188,8 @@ class RangeStream::Pages final : private OwnAnswers {
   etcdserverpb::ResponseHeader header_;  // of the first page, as is the count of all keys
   std::int64_t count_ = 0;
   Time deadline_ = 0;  // of the page, including its retries
+  Time sent_at_ = 0;
+  Micros round_trip_ = kNever;  // the shortest time that a page took
   io::Loop::TimerId retry_ = 0;
   bool asking_ = false;
   bool waits_for_client_ = false;

@@ -110,6 +110,13 @@ class Charge {
     if (account_ != nullptr) account_->Change(bytes_, 0);
   }
 
+  void Resize(std::size_t bytes) {
+    if (account_ == nullptr || bytes == bytes_) return;
+    account_->Change(std::exchange(bytes_, bytes), bytes);
+  }
+  std::size_t bytes() const { return bytes_; }
+  const Account* account() const { return account_.get(); }  // null: nothing is counted
+
  private:
   std::shared_ptr<Account> account_;
   std::size_t bytes_ = 0;
