@@ -46,6 +46,7 @@ class PartsSender final : public CallState {
         counting_(counting),
         pace_(counting.loop.now()) {
     source_->SetReady([this, &call] { Send(call); });
+    source_->ChargeTo(call.Hold(0));
   }
 
   ~PartsSender() {
@@ -59,10 +60,10 @@ class PartsSender final : public CallState {
     auto next = PartSource::Next::kMore;
     while (source_ != nullptr && next == PartSource::Next::kMore) {
       if (call.unsent_bytes() >= rpc::Call::kHighWater) return WatchClient(call);
-      buffer_.clear();
-      next = source_->Take(buffer_);
-      if (!buffer_.empty()) call.AppendPart(buffer_);
-      given_ += buffer_.size();
+      std::string part;
+      next = source_->Take(part);
+      given_ += part.size();
+      if (!part.empty()) call.AdoptPart(std::move(part));
     }
     if (source_ != nullptr && next == PartSource::Next::kWait) return;
     if (const std::unique_ptr<PartSource> source = std::move(source_)) {
@@ -107,7 +108,6 @@ class PartsSender final : public CallState {
   std::unique_ptr<PartSource> source_;  // null once its last part is taken
   const bool trailers_;
   const Counting counting_;
-  std::string buffer_;
   io::Loop::TimerId timer_ = 0;
   Pace pace_;
   std::uint64_t given_ = 0;  // bytes to the call

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "common/base/account.h"
 #include "common/base/consistency.h"
 #include "common/base/ids.h"
 #include "common/base/status.h"
@@ -39,12 +40,16 @@ class PartSource {
     kLost,  // the rest never comes: status() says why
   };
   virtual ~PartSource() = default;
-  // Appends what comes next to `out`: about 64 KiB where it is made here, up to a stream's credit
-  // where it arrives. Not after kEnd or kLost.
+  // Appends what comes next to `out`: about 64 KiB where it is made here, one frame where it
+  // arrives. Not after kEnd or kLost.
   virtual Next Take(std::string& out) = 0;
   // Before the first Take. `ready` is never called from within Take, and may destroy the source.
   // A source that works ahead may call it though no Take has said kWait.
   virtual void SetReady(std::function<void()> ready) = 0;
+  // Before the first Take, by a consumer that takes at a client's pace. The source resizes `charge`
+  // to what it reads ahead, and stays within that account. Without it, the source assumes that the
+  // consumer keeps the whole answer anyway.
+  virtual void ChargeTo(Charge&& /*charge*/) {}
   virtual Served served() const = 0;  // after kEnd
   virtual Status status() const = 0;  // after kLost
 };

@@ -32,6 +32,7 @@ class SnapshotStream::Sender {
     left_ = total;
     source_ = std::move(source);
     source_->SetReady([this] { Send(); });
+    if (call_ != nullptr) source_->ChargeTo(call_->Hold(0));
     Send();
   }
   void Send() {

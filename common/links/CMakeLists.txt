@@ -3,5 +3,5 @@ coppice_library(links
   DEPS api replica watch_wire io base)
 
 coppice_test(links_test
-  SOURCES backend_parts_test.cc backend_test.cc link_test.cc replacement_test.cc
+  SOURCES backend_parts_test.cc backend_test.cc backend_window_test.cc link_test.cc replacement_test.cc
   DEPS links)

@@ -1,12 +1,15 @@
 #include "common/links/backend.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "common/api/errors.h"
 #include "common/base/coding.h"
 #include "common/base/free_memory.h"
 #include "common/base/log.h"
+#include "common/base/receive_window.h"
 #include "common/io/transport/envelope.h"
+#include "common/links/part_queue.h"
 
 namespace coppice::links {
 namespace {
@@ -14,8 +17,13 @@ namespace {
 // Of a slot's buffers between requests; those that only a burst uses keep nothing.
 constexpr std::size_t kKeptBytesMax = 4096;
 constexpr std::uint32_t kKeepingSlots = 1024;
-// An answer that has begun and whose bytes are waited for this long comes no more.
+// An answer that has begun and whose bytes are waited for this long, and for the round trips that
+// its parts may spend in queues, comes no more.
 constexpr Micros kPartTimeout = 7 * kSecond;
+constexpr int kPartTimeoutRoundTrips = 4;
+// Windows grow until their client holds one in so many bytes of what it may. That leaves room for
+// its other calls, which wait beyond a half.
+constexpr std::size_t kWindowsShare = 3;
 constexpr int kExpiredAtOnceMax = 1000;
 constexpr std::size_t kLookedAtOnceMax = 4096;
 
@@ -45,9 +53,10 @@ bool ReadServed(std::string_view last24, Time sent_at, api::Served& served) {
 struct Backend::Incoming {
   Backend* backend = nullptr;  // null once nothing more comes
   std::uint32_t index = 0;     // of the slot
-  std::string arrived;         // and not taken
-  std::uint64_t left = 0;      // announced, not arrived
-  Time waiting_since = 0;      // for more
+  PartQueue arrived;           // and not taken
+  ReceiveWindow window{io::kStreamCreditBytes};
+  std::uint64_t left = 0;  // announced, not arrived
+  Time waiting_since = 0;  // for more
   bool ended = false;
   Status lost;
   api::Served served;
@@ -72,20 +81,32 @@ class Backend::IncomingParts final : public api::PartSource {
 
   Next Take(std::string& out) override {
     if (!incoming_->lost.ok()) return Next::kLost;
-    const std::size_t size = incoming_->arrived.size();
-    if (size == 0) return incoming_->ended ? Next::kEnd : Next::kWait;
-    out.append(incoming_->arrived);
-    incoming_->arrived.clear();
-    if (incoming_->ended) return Next::kEnd;
-    incoming_->backend->Grant(*incoming_, size);
-    return Next::kWait;
+    PartQueue& arrived = incoming_->arrived;
+    if (arrived.size() > 0) {
+      const std::size_t taken = arrived.Pop(out);
+      if (!incoming_->ended) incoming_->backend->Grant(*incoming_, taken, WindowMax());
+      const std::size_t held = incoming_->ended ? arrived.size() : incoming_->window.open();
+      charge_.Resize(held - std::min(held, io::kStreamCreditBytes));
+    }
+    if (arrived.size() > 0) return Next::kMore;
+    return incoming_->ended ? Next::kEnd : Next::kWait;
   }
+  void ChargeTo(Charge&& charge) override { charge_ = std::move(charge); }
   void SetReady(std::function<void()> ready) override { incoming_->ready = std::move(ready); }
   api::Served served() const override { return incoming_->served; }
   Status status() const override { return incoming_->lost; }
 
  private:
+  std::size_t WindowMax() const {
+    const Account* const account = charge_.account();
+    if (account == nullptr) return ReceiveWindow::kBytesMax;
+    const std::size_t allowed = account->max() / kWindowsShare;
+    const std::size_t others = account->held() - charge_.bytes();
+    return io::kStreamCreditBytes + allowed - std::min(allowed, others);
+  }
+
   const std::shared_ptr<Incoming> incoming_;
+  Charge charge_;  // for the window beyond the initial credit, which the consumer accounts for
 };
 
 Backend::Backend(io::Loop& loop, io::Transport& transport, Link::Options address,
@@ -151,6 +172,9 @@ void Backend::Send(const api::Request& request, std::unique_ptr<api::Replier> re
 }
 
 void Backend::OnFrame(Link& /*link*/, const io::Frame& frame) {
+  // A loop that has slept reads its clock only after its first event. Latencies and windows need
+  // the time of arrival, which is read once for each packet.
+  if (!std::exchange(in_packet_, frame.followed)) loop_.Refresh();
   if (frame.type == io::FrameType::kReply) return OnReply(frame);
   observer_.OnFrame(*this, frame);
 }
@@ -183,7 +207,7 @@ void Backend::OnWhole(std::uint32_t index, std::string_view payload) {
   api::Served served;
   if (!ReadServed(payload.substr(body.size()), slots_[index].sent_at, served)) return Malformed();
   const auto replier = std::move(slots_[index].replier);
-  const Micros latency = loop_.now() - slots_[index].sent_at;
+  const Micros latency = MeasureLatency(index);
   Free(index);
   replier->Ok({&body, 1}, served);
   observer_.OnAnswered(*this, latency);
@@ -194,14 +218,14 @@ void Backend::OnFirstPart(std::uint32_t index, std::string_view payload) {
   Slot& slot = slots_[index];
   const auto total = GetLe<std::uint64_t>(payload.data());
   const auto replier = std::move(slot.replier);
-  const Micros latency = loop_.now() - slot.sent_at;
+  const Micros latency = MeasureLatency(index);
   const auto incoming = std::make_shared<Incoming>();
   incoming->backend = this;
   incoming->index = index;
   incoming->left = total;
   slot.incoming = incoming;
   due_.Remove(index);
-  due_.Add(index, loop_.now() + kPartTimeout);
+  due_.Add(index, loop_.now() + PartTimeout());
   FreeMemory(slot.kept);
   OnPart(index, payload.substr(8), false);
   replier->Parts(total, std::make_unique<IncomingParts>(incoming));
@@ -216,10 +240,10 @@ void Backend::OnPart(std::uint32_t index, std::string_view payload, bool last) {
   if (last && !ReadServed(payload.substr(body.size()), slots_[index].sent_at, incoming->served)) {
     return Malformed();
   }
-  incoming->arrived.append(body);
+  incoming->arrived.Push(body);
   incoming->left -= body.size();
-  incoming->waiting_since = loop_.wake_time();
-  if (incoming->arrived.size() > io::kStreamCreditBytes) return Malformed();
+  incoming->waiting_since = loop_.now();
+  if (incoming->arrived.size() > incoming->window.open()) return Malformed();
   if (last) {
     incoming->ended = true;
     incoming->backend = nullptr;
@@ -236,7 +260,7 @@ void Backend::OnError(std::uint32_t index, std::string_view payload) {
   const bool not_proposed = payload[1] != 0;
   if (slots_[index].incoming != nullptr) return Lose(index, status);
   // Whoever hears of it may send, which moves the slots: all is taken out before.
-  const Micros latency = loop_.now() - slots_[index].sent_at;
+  const Micros latency = MeasureLatency(index);
   Unanswered refused = Take(index);
   if (not_proposed && status.code() == StatusCode::kUnavailable) {
     refused.certainly_not_done = true;
@@ -257,13 +281,27 @@ void Backend::Lose(std::uint32_t index, const Status& why) {
   Incoming::Tell(incoming);
 }
 
-void Backend::Grant(Incoming& incoming, std::size_t bytes) {
+Micros Backend::MeasureLatency(std::uint32_t index) {
+  const Micros latency = loop_.now() - slots_[index].sent_at;
+  if (round_trip_ == 0 || latency < round_trip_) round_trip_ = std::max<Micros>(latency, 1);
+  return latency;
+}
+
+Micros Backend::PartTimeout() const {
+  return kPartTimeout + kPartTimeoutRoundTrips * round_trip_;
+}
+
+void Backend::Grant(Incoming& incoming, std::size_t taken, std::size_t window_max) {
   incoming.waiting_since = loop_.now();
   due_.Remove(incoming.index);
-  due_.Add(incoming.index, incoming.waiting_since + kPartTimeout);
-  if (link_.connection() == nullptr) return;
+  due_.Add(incoming.index, incoming.waiting_since + PartTimeout());
+  incoming.window.Consume(loop_.now(), round_trip_, taken);
+  // One byte more, because a sender without credit does not send even an empty last frame.
+  const std::uint64_t needed = incoming.arrived.size() + incoming.left + 1;
+  const std::uint32_t bytes = incoming.window.Grant(loop_.now(), window_max, needed);
+  if (bytes == 0 || link_.connection() == nullptr) return;
   std::string grant;
-  PutLe(grant, static_cast<std::uint32_t>(bytes));
+  PutLe(grant, bytes);
   io::Frame credit;
   credit.type = io::FrameType::kCredit;
   credit.stream = {incoming.index, slots_[incoming.index].generation};
@@ -272,6 +310,8 @@ void Backend::Grant(Incoming& incoming, std::size_t bytes) {
 }
 
 void Backend::Down(const Status& reason) {
+  round_trip_ = 0;
+  in_packet_ = false;
   std::vector<Unanswered> left;
   std::vector<std::uint32_t> begun;
   for (std::uint32_t index = 0; index < slots_.size(); ++index) {
@@ -318,8 +358,8 @@ void Backend::ExpireSlot(std::uint32_t index, Time now) {
   if (slot.incoming != nullptr) {
     // One that nobody takes may wait for ever: its client's deadline ends it. Grant comes next.
     const Incoming& incoming = *slot.incoming;
-    if (!incoming.arrived.empty()) return;
-    if (const Time due = incoming.waiting_since + kPartTimeout; due > now) {
+    if (incoming.arrived.size() > 0) return;
+    if (const Time due = incoming.waiting_since + PartTimeout(); due > now) {
       return due_.Add(index, due);
     }
     SendCancel(index);

@@ -35,9 +35,9 @@ struct Unanswered {
 // Backend sends requests to one voter or learner over one connection, and gives each answer to its
 // replier. Whatever else the node says goes to the observer. Pending requests are in a slab, whose
 // slots are the streams. Reconnects by itself. An answer in several frames goes to its replier with
-// the first of them, and what was not taken yet is bounded by the stream's credit: a slow client
-// holds back its own answer only. One that has begun and is lost is not asked for again. Thread:
-// its loop's.
+// the first of them, and what was not taken yet is bounded by the stream's ReceiveWindow: a slow
+// client holds back its own answer only. One that has begun and is lost is not asked for again.
+// Thread: its loop's.
 class Backend final : private Link::Observer {
  public:
   class Observer {
@@ -66,6 +66,9 @@ class Backend final : private Link::Observer {
   std::uint16_t port() const { return link_.options().port; }
   std::size_t outstanding() const { return slots_.size() - free_.size(); }
   std::size_t reads_outstanding() const { return reads_; }  // Request::counts_as_read
+  // The shortest time that an answer took on this connection; 0 before the first. Unlike the
+  // kernel's figure, it includes the way beyond a TCP proxy.
+  Micros round_trip() const { return round_trip_; }
 
   // Whether what the request's views point to is kept for Unanswered, or the caller has it.
   enum class Keep : bool { kNo, kYes };
@@ -110,7 +113,9 @@ class Backend final : private Link::Observer {
   void CancelUnawaited();
   void ExpireSlot(std::uint32_t index, Time now);
   void Lose(std::uint32_t index, const Status& why);
-  void Grant(Incoming& incoming, std::size_t bytes);
+  void Grant(Incoming& incoming, std::size_t taken, std::size_t window_max);
+  Micros MeasureLatency(std::uint32_t index);
+  Micros PartTimeout() const;
   void Down(const Status& reason);
   void Free(std::uint32_t index);
   void SendCancel(std::uint32_t index);
@@ -122,6 +127,8 @@ class Backend final : private Link::Observer {
   std::vector<Slot> slots_;
   std::vector<std::uint32_t> free_;
   std::size_t reads_ = 0;
+  Micros round_trip_ = 0;
+  bool in_packet_ = false;  // the last frame had another behind it
   DueQueue due_;  // the used slots: a request's deadline, or when its answer may have stopped
   std::uint32_t looked_ = 0;  // CancelUnawaited goes on at this slot
   std::string head_;          // of the request being sent; kept for its memory

@@ -51,7 +51,10 @@ TEST_F(BackendTest, NobodyMakesMoreThanTheCreditOfWhatIsNotTaken) {
   };
   node.asked[0].replier->Parts(kTotal, std::make_unique<api::MadeParts>(next, api::Served{}));
   network.DeliverAll();
-  constexpr std::size_t kBound = io::kStreamCreditBytes + (64U << 10);
+  // The account has no room for a larger window.
+  const auto account = std::make_shared<Account>(std::make_shared<Share>(nullptr, 0));
+  outcome.source->ChargeTo(Charge(account, 0));
+  constexpr std::size_t kBound = io::kStreamCreditBytes + (128U << 10);
   EXPECT_LE(made, kBound);
   for (Next taken = Next::kWait; taken != Next::kEnd;) {
     taken = outcome.Drain();
@@ -119,7 +122,7 @@ TEST_F(BackendTest, AnAnswerThatStopsComingIsGivenUp) {
   EXPECT_EQ(outcome.Drain(), Next::kWait);
   backend->Expire(loop.now() + kSecond);
   EXPECT_EQ(outcome.Drain(), Next::kWait);
-  backend->Expire(loop.now() + 8 * kSecond);
+  backend->Expire(loop.now() + 60 * kSecond);
   EXPECT_EQ(outcome.Drain(), Next::kLost);
   network.DeliverAll();
   EXPECT_FALSE(tap.alive);

@@ -1,5 +1,6 @@
 #include "common/links/request_server.h"
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -186,7 +187,7 @@ void RequestServer::Pump(Peer& peer, std::uint64_t key, Sending& sending) {
 
 // Whether that was the last one.
 bool RequestServer::SendPart(Peer& peer, Sending& sending) {
-  const std::size_t part = std::min({sending.ready(), sending.credit, kPartBytes});
+  const std::size_t part = std::min({sending.ready(), sending.credit, kPartBytesMax});
   const bool last = sending.source == nullptr && part == sending.ready();
   io::Frame frame = ReplyTo(sending);
   frame.flags =
@@ -198,6 +199,7 @@ bool RequestServer::SendPart(Peer& peer, Sending& sending) {
   sending.first = false;
   sending.sent += part;
   sending.given += part;
+  sending.last_part = ++peer.parts;
   sending.credit -= part;
   if (last) {
     io::PutReplyTail(out, TailOf(sending.served));
@@ -229,11 +231,14 @@ void RequestServer::CutSlow() {
   });
 }
 
+// The reply that has waited longest goes first, or one with a large window would starve the rest.
 void RequestServer::PumpAll(Peer& peer) {
-  std::vector<std::uint64_t> keys;
-  keys.reserve(peer.sending.size());
-  for (const auto& [key, sending] : peer.sending) keys.push_back(key);
-  for (const std::uint64_t key : keys) {
+  std::vector<std::pair<std::uint64_t, std::uint64_t>> order;
+  for (const auto& [key, sending] : peer.sending) {
+    if (sending.credit > 0) order.emplace_back(sending.last_part, key);
+  }
+  std::sort(order.begin(), order.end());
+  for (const auto& [last_part, key] : order) {
     if (const auto it = peer.sending.find(key); it != peer.sending.end())
       Pump(peer, key, it->second);
   }

@@ -39,7 +39,8 @@ inline io::ReplyTail TailOf(const api::Served& served) {
   return tail;
 }
 
-constexpr std::size_t kPartBytes = 64U << 10;
+constexpr std::size_t kPartBytes = 128U << 10;  // a frame waits for no more of a source than this
+constexpr std::size_t kPartBytesMax = io::kStreamCreditBytes;
 constexpr std::size_t kSmall = 4U << 10;  // requests and answers that are not counted
 constexpr std::size_t kPeerBytesMax = std::size_t{32} << 20;  // of a connection, thus of a proxy
 constexpr Micros kInUseFor = 10 * kSecond;     // after a request: longer than most take
@@ -83,8 +84,9 @@ struct RequestServer::Sending {
   std::unique_ptr<api::PartSource> source;  // null: the buffer has all that is left
   api::Served served;
   api::Pace pace{0};
-  std::uint64_t given = 0;  // bytes to the connection
-  Charge held;              // for the buffer
+  std::uint64_t given = 0;      // bytes to the connection
+  std::uint64_t last_part = 0;  // the value of Peer::parts when it last sent one
+  Charge held;                  // for the buffer
 };
 
 // One connection, and the requests that came over it.
@@ -109,6 +111,7 @@ struct RequestServer::Peer {
   std::vector<StreamReplier*> waiting;  // for their answer, by the stream's slot; null: none
   std::deque<std::unique_ptr<StreamReplier>> postponed;  // reads that are to be done again
   std::size_t canceled = 0;  // since those of them that nobody awaits were dropped
+  std::uint64_t parts = 0;   // sent so far
   Time asked_at = 0;         // when the last request came
   bool waking = false;       // ServePostponed is on its way
 };
@@ -196,6 +199,7 @@ class RequestServer::StreamReplier final : public api::Replier, public Recycled<
       const auto it = receiver->sending.find(key);
       if (it != receiver->sending.end()) server->Pump(*receiver, key, it->second);
     });
+    source->ChargeTo(Charge(peer->account, 0));
     sending.source = std::move(source);
     server_.Pump(*peer, KeyOf(stream_), sending);
   }
