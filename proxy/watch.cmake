@@ -5,6 +5,7 @@ coppice_library(proxy_watch
     watch/nesting.cc
     watch/sink_marks.cc
     watch/watch_mux.cc
+    watch/watch_mux_flow.cc
     watch/watch_mux_moves.cc
     watch/watch_subscription.cc
   DEPS watch_wire mvcc_types base)
@@ -13,6 +14,7 @@ coppice_test(proxy_watch_test
   SOURCES
     watch/nesting_test.cc
     watch/watch_fan_out_test.cc
+    watch/watch_mux_flow_test.cc
     watch/watch_mux_random_test.cc
     watch/watch_mux_test.cc
     watch/watch_stream_test.cc

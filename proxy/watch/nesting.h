@@ -44,6 +44,7 @@ class Nesting {
   Subscription* HandOn(std::size_t& work);
 
   bool busy() const { return !handing_on_.empty() || !left_.empty(); }
+  std::size_t feeding() const { return feeding_; }  // subscriptions that feed others
   std::size_t fed() const { return fed_; }          // subscriptions that others feed
   std::uint64_t joined() const { return joined_; }  // how often one began to be
 

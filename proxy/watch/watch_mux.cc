@@ -50,6 +50,7 @@ void WatchMux::Close(mvcc::Watcher& watcher) {
 
 void WatchMux::Drained(mvcc::WatchSink& sink) {
   shared_.waiting.OnDrained(sink);
+  drained_ = drained_ || queued_bytes_ > 0;
 }
 
 const mvcc::KeyRange& WatchMux::RangeOf(const mvcc::Watcher& watcher) const {
@@ -105,6 +106,8 @@ bool WatchMux::OnCreated(Subscription& s, Upstream& u, std::string_view payload)
   Learn(created.at, created.compact_revision);
   u.state = Upstream::State::kOpen;
   Connection& connection = connections_[u.connection];
+  const Micros took = std::max<Micros>(now_ - u.opened_at, 1);
+  if (connection.round_trip == 0 || took < connection.round_trip) connection.round_trip = took;
   const bool first = IsMain(s, u) && !s.created();
   if (IsMain(s, u)) {
     s.OnCreated(created.at);
@@ -129,18 +132,21 @@ bool WatchMux::OnEvents(Subscription& s, Upstream& u, const io::Frame& frame) {
   if (u.state != Upstream::State::kOpen) return false;
   if (u.partial == nullptr) u.partial = std::make_shared<mvcc::EncodedEvents>();
   if (!replica::DecodeWatchEvents(frame.payload, *u.partial)) return false;
-  GrantCredit(s, u, frame.payload.size());
+  // The first parts of a revision need no credit back: the backend finishes it regardless.
+  u.partial_bytes += frame.payload.size();
   if ((frame.flags & io::kFlagMore) != 0) return true;
+  const std::size_t wire_bytes = std::exchange(u.partial_bytes, 0);
   const mvcc::EncodedEventsPtr events = std::exchange(u.partial, nullptr);
   revision_ = std::max(revision_, events->revision);
   shared_.more_follows = frame.followed;
   if (IsMain(s, u)) {
+    GrantCredit(s, u, wire_bytes);
     nesting_.OnEvents(s, events);
     s.OnEvents(events);
-    if (shared_.ring_bytes > options_.rings_bytes) TrimRings();
   } else {
-    s.OnCatchUpEvents(events);
+    QueueCatchUp(s, events, wire_bytes);
   }
+  if (ring_bytes() > options_.rings_bytes) TrimRings();
   return true;
 }
 
@@ -156,25 +162,13 @@ void WatchMux::TrimRings() {
                    [](const Subscription* a, const Subscription* b) {
                      return a->ring_bytes() < b->ring_bytes();
                    });
-  std::size_t left = options_.rings_bytes - options_.rings_bytes / 8;
+  std::size_t left = options_.rings_bytes - options_.rings_bytes / 8 - queued_bytes_;
   std::size_t rings = smallest_first.size();
   for (Subscription* s : smallest_first) {
     s->TrimRing(left / rings--);
     left -= s->ring_bytes();
     if (s->behind() != 0) Touch(*s);
   }
-}
-
-// None while whom it feeds has yet to be given what came, so that no more waits for them than
-// credit was given for.
-void WatchMux::GrantCredit(const Subscription& s, Upstream& u, std::size_t bytes) {
-  u.consumed += bytes;
-  const bool waits = IsMain(s, u) && s.inner != nullptr && s.inner->waits();
-  if (waits || u.consumed < options_.credit / 2) return;
-  const std::string payload = replica::EncodeCredit(static_cast<std::uint32_t>(u.consumed));
-  backends_.Send(u.connection,
-                 {.type = io::FrameType::kCredit, .stream = u.stream, .payload = payload});
-  u.consumed = 0;
 }
 
 bool WatchMux::OnCanceled(Subscription& s, Upstream& u, std::string_view payload) {
@@ -227,7 +221,7 @@ bool WatchMux::OnWatermark(ConnectionId id, std::string_view payload) {
     Subscription& s = *upstreams_.at(slot).subscription;
     const Upstream& u = *s.catch_up;
     if (u.connection != id || u.lagging || u.state != Upstream::State::kOpen) continue;
-    s.OnCatchUpComplete(connection.mark.complete);
+    if (u.queued.empty()) s.OnCatchUpComplete(connection.mark.complete);
     Touch(s);
   }
   return true;
@@ -267,7 +261,8 @@ void WatchMux::OpenAt(ConnectionId connection, Subscription& s, Upstream& u, Rev
   u.state = Upstream::State::kOpening;
   u.stream = {.slot = last_slot_ | kSlotBit, .generation = ++generation_};
   u.connection = connection;
-  u.consumed = 0;
+  u.window = ReceiveWindow(options_.credit);
+  u.opened_at = now_;
   u.lagging = false;
   u.lagged_at = 0;
   upstreams_[u.stream.slot] = {&s, !IsMain(s, u)};
@@ -304,6 +299,9 @@ void WatchMux::Drop(Subscription& s, Upstream& u, bool tell) {
   u.state = Upstream::State::kIdle;
   u.connection = kNoConnection;
   u.partial = nullptr;
+  u.partial_bytes = 0;
+  for (const Upstream::Queued& each : u.queued) queued_bytes_ -= CostOf(*each.events);
+  u.queued.clear();
   u.lagging = false;
   u.leaving = false;
 }
@@ -359,6 +357,7 @@ void WatchMux::Poll(Time now) {
   }
   if (now_ >= stalls_at_) CancelStalled();
   ResumeDrained();
+  ResumePaused();
   GiveTurns();
   FeedInner();
   Rebalance();
@@ -369,7 +368,7 @@ void WatchMux::Poll(Time now) {
     s.touched = false;
     Maintain(s);
   }
-  if (shared_.ring_bytes > options_.rings_bytes) TrimRings();
+  if (ring_bytes() > options_.rings_bytes) TrimRings();
 }
 
 void WatchMux::ResumeDrained() {
@@ -394,7 +393,8 @@ void WatchMux::GiveTurns() {
 
 Time WatchMux::NextDeadline() const {
   const bool turn = !catch_up_turns_.empty() && catch_ups_.size() < options_.catch_ups_max;
-  if (!touched_.empty() || shared_.waiting.ready() || turn || nesting_.busy()) return now_;
+  const bool resumes = shared_.waiting.ready() || drained_;
+  if (!touched_.empty() || resumes || turn || nesting_.busy()) return now_;
   const Time retry_at = retries_.empty() ? kNever : retries_.begin()->first.first;
   if (subscriptions_.empty()) return retry_at;
   const Time walk_at = std::min(rebalance_.at, join_.at);
@@ -435,6 +435,7 @@ void WatchMux::End(Subscription& s) {
 }
 
 void WatchMux::MaintainCatchUp(Subscription& s) {
+  if (s.catch_up != nullptr) DeliverCatchUp(s);
   if (s.catch_up != nullptr && s.CatchUpDone()) EndCatchUp(s);
   if (s.catch_up == nullptr && now_ < s.catch_up_retry_at) return RetryAt(s, s.catch_up_retry_at);
   if (s.catch_up == nullptr && !HasTurn(s)) return;

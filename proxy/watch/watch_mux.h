@@ -47,7 +47,7 @@ class WatchBackends {
 struct WatchMuxOptions {
   std::size_t ring_bytes = 16U << 20;    // of recent events, per subscription
   std::size_t rings_bytes = 256U << 20;  // of all subscriptions together
-  std::uint32_t credit = 256U << 10;     // per upstream
+  std::uint32_t credit = 256U << 10;     // per upstream, until its window grows
   Revision cohort_revisions = 10'000;    // watchers this close together share a catch-up
   Micros stall_max = 60 * kSecond;       // blocked for so long and off the ring: canceled
   Micros retry_min = 10 * kMillisecond;
@@ -117,7 +117,8 @@ class WatchMux final : public mvcc::WatchSource {
   std::size_t subscriptions() const { return subscriptions_.size(); }
   std::size_t upstreams() const { return upstreams_.size(); }
   const Nesting& nesting() const { return nesting_; }
-  std::size_t ring_bytes() const { return shared_.ring_bytes; }
+  // Of the rings and of what catch-ups have queued; WatchMuxOptions::rings_bytes limits it.
+  std::size_t ring_bytes() const { return shared_.ring_bytes + queued_bytes_; }
   bool HasUpstreams(ConnectionId connection) const;
 
  private:
@@ -126,6 +127,7 @@ class WatchMux final : public mvcc::WatchSource {
     Mark mark;                          // its last watermark
     std::vector<io::StreamId> lagging;  // may have some that are over
     std::size_t upstreams = 0;
+    Micros round_trip = 0;  // the shortest time that opening a stream took; 0: none has opened
   };
   struct Slot {
     Subscription* subscription = nullptr;
@@ -146,8 +148,13 @@ class WatchMux final : public mvcc::WatchSource {
   bool OnWatermark(ConnectionId connection, std::string_view payload);
   void CaughtUp(Subscription& s, Upstream& u, const Connection& connection);
   void Learn(Revision revision, Revision compact_revision);
-  void GrantCredit(const Subscription& s, Upstream& u, std::size_t bytes);
   void TrimRings();
+
+  void GrantCredit(const Subscription& s, Upstream& u, std::size_t bytes);
+  void QueueCatchUp(Subscription& s, mvcc::EncodedEventsPtr events, std::size_t wire_bytes);
+  void DeliverCatchUp(Subscription& s);
+  bool MayPause(Subscription& s);
+  void ResumePaused();
 
   bool Open(Subscription& s, Upstream& u, Revision start);
   void OpenAt(ConnectionId connection, Subscription& s, Upstream& u, Revision start);
@@ -190,6 +197,8 @@ class WatchMux final : public mvcc::WatchSource {
   std::map<std::uint64_t, Subscription*> catch_up_turns_;  // who waits for one
   std::uint64_t turns_ = 0;                                // numbers of both
   std::uint64_t watermarks_ = 0;                           // seen so far
+  std::size_t queued_bytes_ = 0;                           // in Upstream::queued
+  bool drained_ = false;  // a sink has room again, for which a catch-up may have paused
   std::uint32_t last_slot_ = 0;
   std::uint32_t generation_ = 0;
   Time stalls_at_ = 0;

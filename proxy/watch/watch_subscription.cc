@@ -16,16 +16,11 @@ using replica::Filter;
 using replica::kWatchCompacted;
 using replica::kWatchTooSlow;
 
-namespace {
-
-// What a ring's entry takes, what the allocator and the queue add included.
 std::size_t CostOf(const mvcc::EncodedEvents& events) {
   constexpr std::size_t kAround = 48;
   return sizeof(events) + kAround + events.bytes.size() +
          events.ends.size() * sizeof(events.ends.front());
 }
-
-}  // namespace
 
 Subscription::Subscription(mvcc::KeyRange range, bool prev_kv, MuxShared& shared)
     : RangeEntry(std::move(range)), prev_kv_(prev_kv), shared_(shared) {}
@@ -221,6 +216,19 @@ bool Subscription::Needs(const MuxWatcher& watcher) const {
 bool Subscription::NeedsCatchUp() const {
   return std::any_of(behind_.begin(), behind_.end(),
                      [this](const MuxWatcher* watcher) { return Needs(*watcher); });
+}
+
+bool Subscription::AwaitsNextCatchUp() const {
+  return std::any_of(behind_.begin(), behind_.end(), [this](const MuxWatcher* watcher) {
+    return !watcher->catching_up && Needs(*watcher);
+  });
+}
+
+bool Subscription::CatchUpBlocked() const {
+  return !CatchUpDone() &&
+         std::none_of(behind_.begin(), behind_.end(), [](const MuxWatcher* watcher) {
+           return watcher->catching_up && watcher->sink->writable;
+         });
 }
 
 std::optional<Revision> Subscription::BeginCatchUp(Revision cohort) {

@@ -4,6 +4,7 @@
 #include <array>
 #include <cstdint>
 #include <deque>
+#include <list>
 #include <memory>
 #include <optional>
 #include <string_view>
@@ -11,6 +12,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
+#include "common/base/receive_window.h"
 #include "common/base/time.h"
 #include "common/io/transport/frame.h"
 #include "common/mvcc/types/key_range.h"
@@ -43,8 +45,15 @@ class MuxWatcher final : public mvcc::Watcher {
   Revision next = 0;  // as in HubWatcher
 };
 
+// The memory that a revision's events take in a ring or queue, the allocator's overhead included.
+std::size_t CostOf(const mvcc::EncodedEvents& events);
+
 // A stream of events from a backend.
 struct Upstream {
+  struct Queued {
+    mvcc::EncodedEventsPtr events;
+    std::size_t wire_bytes = 0;  // that are credited once the events are delivered
+  };
   enum class State : std::uint8_t { kIdle, kOpening, kOpen };
   State state = State::kIdle;
   bool lagging = false;  // the connection's watermark does not speak for it yet
@@ -52,9 +61,13 @@ struct Upstream {
   ConnectionId connection = kNoConnection;
   ConnectionId avoid = kNoConnection;            // it just refused
   std::shared_ptr<mvcc::EncodedEvents> partial;  // a revision of which parts are missing
-  std::size_t consumed = 0;                      // bytes since credit was last granted
-  std::uint64_t lagged_at = 0;                   // the last watermark that named it
-  bool leaving = false;                          // its backend is not fresh any more
+  std::size_t partial_bytes = 0;                 // of its frames
+  ReceiveWindow window;
+  Time opened_at = 0;
+  std::list<Queued> queued;     // of a catch-up whose watchers' sinks are all full...
+  Time pause_until = kNever;    // ...and how long it waits for them
+  std::uint64_t lagged_at = 0;  // the last watermark that named it
+  bool leaving = false;         // its backend is not fresh any more
   int failures = 0;
   Time retry_at = 0;
 };
@@ -117,6 +130,10 @@ class Subscription final : public replica::RangeEntry {
   // The revision from which one is needed, if so; marks the watchers that will share it.
   std::optional<Revision> BeginCatchUp(Revision cohort);
   bool NeedsCatchUp() const;
+  // A watcher needs a catch-up and has no part in the open one.
+  bool AwaitsNextCatchUp() const;
+  // The catch-up has more for its watchers, and all their sinks are full.
+  bool CatchUpBlocked() const;
   void OnCatchUpEvents(const mvcc::EncodedEventsPtr& events);
   void OnCatchUpComplete(Revision revision);
   Revision catch_up_next() const { return catch_up_next_; }
