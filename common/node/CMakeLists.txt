@@ -55,5 +55,6 @@ coppice_test(node_test
     services/backup_service_test.cc
     services/maintenance_service_test.cc
     services/watch_service_test.cc
+    snapshot/state_fetcher_test.cc
     snapshot/state_rows_test.cc
   DEPS node disk mvcc_testing)

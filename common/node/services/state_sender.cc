@@ -1,5 +1,6 @@
 #include "common/node/services/state_sender.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -85,26 +86,47 @@ mvcc::Error StateSender::Begin(Pinned& pinned) {
   return mvcc::Error::kNone;
 }
 
-mvcc::Error StateSender::Read(Pinned& pinned, const StateQuestion& question, std::size_t part_bytes,
-                              std::string& out) {
-  std::string rows;
-  const auto add = [&rows, part_bytes](Family family) {
-    return [&rows, part_bytes, family](std::string_view key, std::string_view value) {
+// Reads the part that begins at starts[part], and notes where the next one begins.
+Status StateSender::Scan(Pinned& pinned, std::size_t part, std::size_t part_bytes,
+                         std::string& rows) {
+  const Start start = pinned.starts[part];
+  Start next = start;
+  const auto add = [&rows, &next, part_bytes](Family family) {
+    return [&rows, &next, part_bytes, family](std::string_view key, std::string_view value) {
       AddStateRow(family, key, value, rows);
+      next.family = family;
+      next.from.assign(key).push_back('\0');
       return rows.size() < part_bytes;
     };
   };
-  Status status = OkStatus();
-  std::string from = question.from;
-  if (question.family == Family::kMeta) {
-    status = pinned.rows->Scan(Family::kMeta, from, "", add(Family::kMeta));
-    from.clear();
+  rows.clear();
+  const bool meta = start.family == Family::kMeta;
+  if (meta) {
+    COPPICE_RETURN_IF_ERROR(pinned.rows->Scan(Family::kMeta, start.from, "", add(Family::kMeta)));
   }
-  if (status.ok() && rows.size() < part_bytes) {
-    status = pinned.rows->Scan(Family::kRev, from, "", add(Family::kRev));
+  if (rows.size() < part_bytes) {
+    const std::string from = meta ? std::string() : start.from;
+    COPPICE_RETURN_IF_ERROR(pinned.rows->Scan(Family::kRev, from, "", add(Family::kRev)));
   }
-  if (!status.ok()) return mvcc::ReadErrorOf(status);
+  if (part + 1 == pinned.starts.size()) pinned.starts.push_back(std::move(next));
+  return OkStatus();
+}
+
+mvcc::Error StateSender::Read(Pinned& pinned, const StateQuestion& question, std::size_t part_bytes,
+                              std::string& out) {
+  std::deque<Start>& starts = pinned.starts;
+  const Start named{question.family, question.from};
+  starts.erase(starts.begin(), std::find(starts.begin(), starts.end(), named));
+  if (starts.empty()) starts.push_back(named);
+  // Parts that are passed over were normally read for earlier questions, so this reads only one.
+  const std::size_t wanted = question.skip.value_or(0);
+  std::string rows;
+  for (std::size_t part = std::min(wanted, starts.size() - 1); part <= wanted; ++part) {
+    const Status status = Scan(pinned, part, part_bytes, rows);
+    if (!status.ok()) return mvcc::ReadErrorOf(status);
+  }
   StatePart head = pinned.head;
+  head.skips = question.skip.has_value();
   head.last = rows.size() < part_bytes;
   if (head.last) pinned.sent = true;
   BeginStatePart(head, out);

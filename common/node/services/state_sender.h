@@ -2,8 +2,10 @@
 
 #include <atomic>
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <memory>
+#include <string>
 
 #include "common/api/node.h"
 #include "common/io/loop.h"
@@ -26,11 +28,18 @@ class StateSender {
   void Register(MethodTable& table);
 
  private:
+  // Where a part begins.
+  struct Start {
+    mvcc::KvEngine::Family family;
+    std::string from;
+    bool operator==(const Start&) const = default;
+  };
   struct Pinned {
     std::shared_ptr<mvcc::KvEngine> engine;
     // From here on filled in beside the loop, by the first question.
     std::unique_ptr<mvcc::KvSnapshot> rows;
     StatePart head;                  // of each part
+    std::deque<Start> starts;        // of the latest parts, without a gap
     std::atomic<bool> sent = false;  // all of it
     Time asked_at = 0;
   };
@@ -39,6 +48,7 @@ class StateSender {
   static mvcc::Error Begin(Pinned& pinned);
   static mvcc::Error Read(Pinned& pinned, const StateQuestion& question, std::size_t part_bytes,
                           std::string& out);
+  static Status Scan(Pinned& pinned, std::size_t part, std::size_t part_bytes, std::string& rows);
   void MakeRoom();
   void DropUnused();
 

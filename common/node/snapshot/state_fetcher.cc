@@ -8,12 +8,41 @@
 namespace coppice::node {
 namespace {
 
-constexpr Micros kPatience = 10 * kSecond;  // without an answer
-constexpr int kWritingMax = 2;              // parts in memory: one is written, one waits
-constexpr Micros kPauseMax = 2 * kSecond;   // a source forgets a node that is silent for 5 s
+constexpr Micros kPatience = 10 * kSecond;  // without an answer, on top of the round trips
+constexpr int kPatienceRoundTrips = 8;
+constexpr int kWritingMax = 2;             // parts in memory: one is written, one waits
+constexpr Micros kPauseMax = 2 * kSecond;  // a source forgets a node that is silent for 5 s
 constexpr int kStallsMax = 1000;
 
+static_assert(FetchDepth::kPartsMax <= StateQuestion::kSkipMax);
+
 }  // namespace
+
+// A request for one part, and its answer. Lives at least until the backend has answered it.
+class StateFetcher::Question final : public api::OwnAnswers {
+ public:
+  Question(io::Turns& turns, Time now) : asked_at(now), turns_(turns) {}
+
+  void OnAnswer(const Status& status, std::string_view response) override {
+    latency = turns_.loop().now() - asked_at;
+    turns_.Now();
+    StatePart part;
+    if (!status.ok()) {
+      answer = status;
+    } else if (!DecodeStatePart(response, part)) {
+      answer = MakeStatus(StatusCode::kDataLoss, "it sent a malformed part of its state");
+    } else {
+      answer = std::move(part);
+    }
+  }
+
+  const Time asked_at;
+  Micros latency = 0;
+  std::optional<StatusOr<StatePart>> answer;
+
+ private:
+  io::Turns& turns_;
+};
 
 StateFetcher::StateFetcher(io::Turns& turns, process::Host& host, io::Transport& transport,
                            const mvcc::Store& store, OpenEngine open, Rng rng)
@@ -49,12 +78,9 @@ void StateFetcher::Step(Time now) {
     if (sources_.empty()) return End(*std::exchange(refusal_, std::nullopt));
     return Connect(now);
   }
-  if (part_) TakePart(now, *std::exchange(part_, std::nullopt));
-  if (paused_until_ && now < *paused_until_) return;
-  paused_until_.reset();
-  if (!refusal_ && backend_ && backend_->up() && !asked_ && !head_.last && writing_ < kWritingMax) {
-    Ask(now);
-  }
+  TakeAnswers(now);
+  if (paused_until_ && now >= *paused_until_) paused_until_.reset();
+  while (MayAsk()) Ask(now);
 }
 
 // Begins anew at the next source.
@@ -77,10 +103,11 @@ void StateFetcher::Connect(Time now) {
 
 // What was fetched so far goes, before the worker opens another engine in its place.
 void StateFetcher::Abandon() {
-  asked_ = resumes_ = false;
-  bytes_ = 0;
+  resumes_ = false;
+  bytes_ = part_bytes_ = 0;
   backend_.reset();
-  part_.reset();
+  asked_.clear();
+  depth_ = {};
   paused_until_.reset();
   writing_ = 0;
   if (target_ == nullptr) return;
@@ -92,34 +119,31 @@ void StateFetcher::Abandon() {
       [] {});
 }
 
+Micros StateFetcher::Patience() const {
+  return kPatience + kPatienceRoundTrips * backend_->round_trip();
+}
+
+bool StateFetcher::MayAsk() const {
+  if (refusal_ || paused_until_ || !backend_ || !backend_->up() || head_.last) return false;
+  const std::size_t depth = next_.snapshot != 0 && head_.skips ? depth_.parts() : 1;
+  const std::size_t held = asked_.size() + static_cast<std::size_t>(writing_);
+  return asked_.size() < depth && held < depth + kWritingMax - 1;
+}
+
 void StateFetcher::Ask(Time now) {
-  asked_ = true;
-  asked_at_ = now;
+  next_.skip = asked_.size();
+  asked_.push_back(std::make_unique<Question>(turns_, now));
+  Pace(now);
   api::Request request;
   request.method = api::Method::kState;
   request.principal = api::kClusterPrincipal;
   request.consistency.mode = ReadMode::kSerializable;
-  request.deadline = now + kPatience;
-  api::MakeOwnRequest(*this, request, EncodeStateQuestion(next_), *this);
+  request.deadline = now + Patience();
+  api::MakeOwnRequest(*this, request, EncodeStateQuestion(next_), *asked_.back());
 }
 
 void StateFetcher::Serve(const api::Request& request, std::unique_ptr<api::Replier> replier) {
   backend_->Send(request, std::move(replier), links::Backend::Keep::kNo);
-}
-
-// Of the question that is out, or, after the next source was chosen, of one that nobody awaits.
-void StateFetcher::OnAnswer(const Status& status, std::string_view response) {
-  if (!std::exchange(asked_, false)) return;
-  turns_.Now();
-  if (!backend_->up()) return;  // it comes again: the same question, then
-  StatePart part;
-  if (!status.ok()) {
-    refusal_ = status;
-  } else if (!DecodeStatePart(response, part)) {
-    refusal_ = MakeStatus(StatusCode::kDataLoss, "it sent a malformed part of its state");
-  } else {
-    part_ = std::move(part);
-  }
 }
 
 void StateFetcher::OnUp(links::Backend& /*backend*/) {
@@ -132,13 +156,32 @@ void StateFetcher::OnDown(links::Backend& /*backend*/, const Status& reason,
   for (links::Unanswered& each : left) {
     each.replier->Fail(MakeStatus(StatusCode::kUnavailable, MessageOf(reason)));
   }
+  // All have their answers now. The next connection asks again from the first that failed.
+  const auto failed = [](const auto& each) { return !each->answer || !each->answer->ok(); };
+  asked_.erase(std::find_if(asked_.begin(), asked_.end(), failed), asked_.end());
+  depth_ = {};
 }
 
 void StateFetcher::OnNotProposed(links::Backend& /*backend*/, links::Unanswered request) {
   request.replier->Fail(request.reason);
 }
 
-void StateFetcher::TakePart(Time now, StatePart part) {
+void StateFetcher::TakeAnswers(Time now) {
+  while (!asked_.empty() && asked_.front()->answer && writing_ < kWritingMax && !refusal_ &&
+         !head_.last) {
+    const std::unique_ptr<Question> question = std::move(asked_.front());
+    asked_.pop_front();
+    StatusOr<StatePart>& answer = *question->answer;
+    if (!answer.ok()) {
+      refusal_ = answer.status();
+      return turns_.Now();
+    }
+    depth_.OnPart(question->latency, backend_->round_trip(), bytes_per_s_);
+    TakePart(now, question->asked_at, *std::move(answer));
+  }
+}
+
+void StateFetcher::TakePart(Time now, Time asked_at, StatePart part) {
   if (part.snapshot == 0 && COPPICE_MUTANT(kHalfState)) {
     part = head_;
     part.last = true;
@@ -155,25 +198,28 @@ void StateFetcher::TakePart(Time now, StatePart part) {
     refusal_ = MakeStatus(StatusCode::kFailedPrecondition, "it is too far behind itself");
     return turns_.Now();
   }
-  give_up_at_ = now + kPatience;
+  give_up_at_ = now + Patience();
   if (std::exchange(resumes_, false)) ++counts_.resumed;
   next_.snapshot = part.snapshot;
   if (!part.rows.empty()) {
     next_.family = part.rows.back().family;
     next_.from = part.rows.back().key + '\0';
   }
-  head_ = {part.snapshot, part.applied, part.term, part.last, {}};
+  head_ = {part.snapshot, part.applied, part.term, part.last, {}, part.skips};
   if (COPPICE_MUTANT(kLoseStateRow) && !part.rows.empty()) part.rows.pop_back();
   if (part.last) give_up_at_ = kNever;  // the rest is this node's own work
   const std::size_t before = bytes_;
   for (const mvcc::KvEngine::Write& row : part.rows) bytes_ += row.key.size() + row.value.size();
-  Pace(bytes_ - before);
+  part_bytes_ = bytes_ - before;
+  Pace(asked_at);
   Write(std::move(part));
 }
 
-void StateFetcher::Pace(std::size_t part_bytes) {
-  const auto takes = static_cast<Micros>(part_bytes * kSecond / bytes_per_s_);
-  paused_until_ = asked_at_ + std::min(takes, kPauseMax);
+// A part that has not arrived yet is taken to be as large as the latest one.
+void StateFetcher::Pace(Time asked_at) {
+  const auto takes = static_cast<Micros>(part_bytes_ * kSecond / bytes_per_s_);
+  if (takes == 0) return;
+  paused_until_ = std::max(paused_until_.value_or(0), asked_at + std::min(takes, kPauseMax));
 }
 
 void StateFetcher::Write(StatePart part) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -15,19 +16,18 @@
 #include "common/io/turns.h"
 #include "common/links/backend.h"
 #include "common/mvcc/store.h"
+#include "common/node/snapshot/fetch_depth.h"
 #include "common/node/snapshot/state_rows.h"
 #include "common/process/host.h"
 
 namespace coppice::node {
 
 // StateFetcher copies the whole state of another node (StateSender) into an engine of its own, and
-// makes a generation of it that the store can install. It asks for one part after the other, so
-// that neither node has much in memory, and no faster than a given rate, so that the source has
+// makes a generation of it that the store can install. It asks for as many parts at a time
+// as the round trip calls for (FetchDepth), and no faster than a given rate, so that the source has
 // time for its clients. A lost connection goes on where it was. Writes beside the loop.
 // Thread: the core loop's.
-class StateFetcher final : private links::Backend::Observer,
-                           private api::Node,
-                           private api::OwnAnswers {
+class StateFetcher final : private links::Backend::Observer, private api::Node {
  public:
   // Makes an empty engine. Called on the worker's thread, after the engine before is closed.
   using OpenEngine = std::function<StatusOr<std::unique_ptr<mvcc::KvEngine>>()>;
@@ -71,8 +71,9 @@ class StateFetcher final : private links::Backend::Observer,
     Status status;
   };
 
+  class Question;
+
   void Serve(const api::Request& request, std::unique_ptr<api::Replier> replier) override;
-  void OnAnswer(const Status& status, std::string_view response) override;
   void OnUp(links::Backend& backend) override;
   void OnDown(links::Backend& backend, const Status& reason,
               std::vector<links::Unanswered> left) override;
@@ -81,9 +82,12 @@ class StateFetcher final : private links::Backend::Observer,
 
   void Connect(Time now);
   void Abandon();
+  Micros Patience() const;
+  bool MayAsk() const;
   void Ask(Time now);
-  void TakePart(Time now, StatePart part);
-  void Pace(std::size_t part_bytes);
+  void TakeAnswers(Time now);
+  void TakePart(Time now, Time asked_at, StatePart part);
+  void Pace(Time asked_at);
   void Write(StatePart part);
   static Status WriteRows(mvcc::KvEngine& engine, const std::vector<mvcc::KvEngine::Write>& rows);
   void Written();
@@ -98,13 +102,13 @@ class StateFetcher final : private links::Backend::Observer,
   std::vector<api::Url> sources_;  // the next one first
   Index at_least_;
   std::uint64_t bytes_per_s_ = 0;
-  Time asked_at_ = 0;
-  std::optional<Time> paused_until_;  // the next question waits, to keep to the rate
+  std::size_t part_bytes_ = 0;  // of the latest part
+  FetchDepth depth_;
+  std::optional<Time> paused_until_;             // the next question waits, to keep to the rate
+  std::deque<std::unique_ptr<Question>> asked_;  // in the order of their parts; outlives backend_
   std::optional<links::Backend> backend_;
-  bool asked_ = false;             // an answer is on its way
-  bool resumes_ = false;           // it is the first one over a connection that was lost before
+  bool resumes_ = false;  // the next part is the first over a connection that was lost before
   std::optional<Status> refusal_;  // of this source: the next one is to be asked
-  std::optional<StatePart> part_;  // has come, and is not looked at yet
   Time give_up_at_ = kNever;       // this source, if nothing comes until then
   StateQuestion next_;
   StatePart head_;                  // of what is fetched

@@ -7,6 +7,9 @@ namespace {
 
 using Family = mvcc::KvEngine::Family;
 
+constexpr std::uint64_t kPartIsLast = 1;
+constexpr std::uint64_t kSenderSkips = 2;
+
 bool ReadFamily(WireReader& reader, Family& family) {
   std::uint64_t number = 0;
   if (!reader.Varint(number) || number > static_cast<std::uint64_t>(Family::kMeta)) return false;
@@ -26,6 +29,7 @@ std::string EncodeStateQuestion(const StateQuestion& question) {
   PutVarint(out, question.snapshot);
   PutVarint(out, static_cast<std::uint64_t>(question.family));
   PutBytes(out, question.from);
+  if (question.skip) PutVarint(out, *question.skip);
   return out;
 }
 
@@ -37,6 +41,10 @@ bool DecodeStateQuestion(std::string_view bytes, StateQuestion& question) {
     return false;
   }
   question.from = from;
+  if (reader.done()) return true;
+  std::uint64_t skip = 0;
+  if (!reader.Varint(skip) || skip > StateQuestion::kSkipMax) return false;
+  question.skip = skip;
   return true;
 }
 
@@ -44,7 +52,7 @@ void BeginStatePart(const StatePart& part, std::string& out) {
   PutVarint(out, part.snapshot);
   PutVarint(out, part.applied.value());
   PutVarint(out, part.term.value());
-  PutVarint(out, part.last ? 1 : 0);
+  PutVarint(out, (part.last ? kPartIsLast : 0) | (part.skips ? kSenderSkips : 0));
 }
 
 void AddStateRow(Family family, std::string_view key, std::string_view value, std::string& out) {
@@ -57,14 +65,15 @@ bool DecodeStatePart(std::string_view bytes, StatePart& part) {
   WireReader reader(bytes);
   std::uint64_t applied = 0;
   std::uint64_t term = 0;
-  std::uint64_t last = 0;
+  std::uint64_t flags = 0;
   if (!reader.Varint(part.snapshot) || !reader.Varint(applied) || !reader.Varint(term) ||
-      !reader.Varint(last)) {
+      !reader.Varint(flags)) {
     return false;
   }
   part.applied = Index(applied);
   part.term = Term(term);
-  part.last = last != 0;
+  part.last = (flags & kPartIsLast) != 0;
+  part.skips = (flags & kSenderSkips) != 0;
   while (!reader.done()) {
     Family family{};
     std::string_view key;

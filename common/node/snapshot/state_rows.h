@@ -1,6 +1,8 @@
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -17,6 +19,10 @@ struct StateQuestion {
   std::uint64_t snapshot = 0;  // that an earlier part was of; 0: take one now
   mvcc::KvEngine::Family family = mvcc::KvEngine::Family::kMeta;
   std::string from;  // the first row that is wanted, or what comes after it
+  // How many parts after `from` to pass over, because they are requested already. Earlier releases
+  // neither send nor read it, so it is more than 0 only after a part with `skips`.
+  std::optional<std::size_t> skip{};
+  static constexpr std::size_t kSkipMax = 32;
 };
 
 struct StatePart {
@@ -25,6 +31,7 @@ struct StatePart {
   Term term;                   // which has this term
   bool last = false;
   std::vector<mvcc::KvEngine::Write> rows;
+  bool skips = false;  // the question had a `skip`, and the sender honours it
 };
 
 std::string EncodeStateQuestion(const StateQuestion& question);

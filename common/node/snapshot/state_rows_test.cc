@@ -36,6 +36,10 @@ TEST(StateRows, QuestionsComeBackAndNonsenseDoesNot) {
   EXPECT_EQ(read.snapshot, 9U);
   EXPECT_EQ(read.family, Family::kRev);
   EXPECT_EQ(read.from, "after this");
+  EXPECT_FALSE(read.skip.has_value());
+  ASSERT_TRUE(DecodeStateQuestion(EncodeStateQuestion(question) + "\3", read));
+  EXPECT_EQ(read.skip, 3U);
+  EXPECT_FALSE(DecodeStateQuestion(EncodeStateQuestion(question) + "\41", read)) << "33 parts";
   EXPECT_FALSE(DecodeStateQuestion("", read));
   EXPECT_FALSE(DecodeStateQuestion("\1\5\1a", read)) << "there is no such family";
 }

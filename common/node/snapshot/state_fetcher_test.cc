@@ -1,0 +1,209 @@
+#include "common/node/snapshot/state_fetcher.h"
+
+#include <gtest/gtest.h>
+
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "common/io/testing/delayed_handler.h"
+#include "common/io/testing/memory_transport.h"
+#include "common/links/request_server.h"
+#include "common/mvcc/testing/harness.h"
+#include "common/node/services/state_sender.h"
+#include "common/node/testing/test_client.h"
+#include "common/node/testing/test_ports.h"
+
+namespace coppice::node {
+namespace {
+
+// A fetcher that is 100 ms from its source, on the test's clock.
+class StateFetcherTest : public testing::Test, public api::Node, public io::TurnTask {
+ protected:
+  StateFetcherTest() {
+    delayed_.delay = 100 * kMillisecond;
+    sender_.Register(methods_);
+    io::TransportOptions options;
+    options.hello.node_id = 1;
+    near_ = network_.Join(options);
+    options.hello.node_id = 2;
+    far_ = network_.Join(options);
+    network_.Listen(*far_, "far", 1, [this](const io::Hello&) { return &delayed_; });
+    const auto open = [this]() -> StatusOr<std::unique_ptr<mvcc::KvEngine>> {
+      return place_.Open();
+    };
+    fetcher_.emplace(turns_, host_, *near_, target_.store(), open, Rng(1));
+  }
+  ~StateFetcherTest() override {
+    while (host_.Work()) {
+    }
+    fetcher_.reset();
+    network_.DeliverAll();
+  }
+
+  void Serve(const api::Request& request, std::unique_ptr<api::Replier> replier) override {
+    StateQuestion question;
+    ASSERT_TRUE(DecodeStateQuestion(request.bytes, question));
+    most_skipped_ = std::max(most_skipped_, question.skip.value_or(0));
+    if (old_source_) question.skip.reset();
+    const std::string bytes = EncodeStateQuestion(question);
+    api::Request passed = request;
+    passed.bytes = bytes;
+    methods_.Handle(passed, std::move(replier));
+  }
+  void OnTurn(Time now) override { fetcher_->Step(now); }
+
+  void Fill(int megabytes) {
+    for (int i = 0; i < 10 * megabytes; ++i) {
+      source_.Put("k" + std::to_string(i), std::string(100'000, static_cast<char>('a' + i % 26)));
+    }
+  }
+  void Begin(std::uint64_t bytes_per_s = 128U << 20) {
+    api::Url url;
+    url.host = "far";
+    url.port = 1;
+    began_ = clock_.now;
+    fetcher_->Begin({url}, Index(1), bytes_per_s);
+  }
+  void Step() {
+    clock_.now += kMillisecond;
+    loop_.DriveWake();
+    loop_.DriveTurn([this] {
+      delayed_.Release();
+      while (host_.Work()) {
+      }
+      network_.DeliverAll();
+      turns_.Now();
+    });
+  }
+  // Returns the rate in MB/s, and expects the copy to have the source's rows.
+  double Finish() {
+    while (fetcher_->busy()) Step();
+    StatusOr<StateFetcher::Fetched> fetched = *fetcher_->Take();
+    EXPECT_TRUE(fetched.ok()) << fetched.status();
+    if (!fetched.ok()) return 0;
+    fetched->state = nullptr;
+    EXPECT_TRUE(RowsOf(*place_.Open()) == RowsOf(*source_.store().engine()));
+    return static_cast<double>(fetched->bytes) / static_cast<double>(clock_.now - began_);
+  }
+  static std::vector<std::pair<std::string, std::size_t>> RowsOf(mvcc::KvEngine& engine) {
+    std::vector<std::pair<std::string, std::size_t>> rows;
+    const auto note = [&rows](std::string_view key, std::string_view value) {
+      rows.emplace_back(key, std::hash<std::string_view>()(value));
+      return true;
+    };
+    EXPECT_TRUE(engine.TakeSnapshot()->Scan(mvcc::KvEngine::Family::kRev, "", "", note).ok());
+    return rows;
+  }
+  std::string Ask(const StateQuestion& question) {
+    Client client;
+    const std::string bytes = EncodeStateQuestion(question);
+    api::Request request;
+    request.method = api::Method::kState;
+    request.bytes = bytes;
+    methods_.Handle(request, std::make_unique<TestReplier>(client));
+    while (client.answers == 0) Step();
+    while (client.source && client.source->Take(client.body) == api::PartSource::Next::kMore) {
+    }
+    return client.body;
+  }
+
+  mvcc::testing::Harness source_{std::make_unique<mvcc::testing::MemoryPlace>()};
+  mvcc::testing::Harness target_{std::make_unique<mvcc::testing::MemoryPlace>()};
+  mvcc::testing::MemoryPlace place_;
+  GivenClock clock_;
+  io::Loop loop_{"test", clock_};
+  HeldWork host_;
+  NoCore core_;
+  NoForwarder forwarder_;
+  links::RequestServer server_{loop_, *this, nullptr};
+  StateAccess state_{
+      loop_, {.limits = {}, .host = &host_, .tuning = {}}, source_.store(), core_, forwarder_};
+  StateSender sender_{loop_, state_, Tuning().state_part_bytes};
+  MethodTable methods_;
+  io::DelayedHandler delayed_{clock_, server_};
+  io::MemoryNetwork network_;
+  std::unique_ptr<io::Transport> near_;
+  std::unique_ptr<io::Transport> far_;
+  io::Turns turns_{loop_, *this};
+  std::optional<StateFetcher> fetcher_;
+  Time began_ = 0;
+  bool old_source_ = false;  // it does not know StateQuestion::skip
+  std::size_t most_skipped_ = 0;
+};
+
+TEST_F(StateFetcherTest, AFarTransferExceedsThirtyMegabytesASecond) {
+  Fill(45);
+  Begin();
+  EXPECT_GT(Finish(), 30);
+  EXPECT_LT(most_skipped_, FetchDepth::kPartsMax);
+}
+
+TEST_F(StateFetcherTest, APipelinedTransferKeepsToItsRate) {
+  Fill(20);
+  Begin(15'000'000);
+  EXPECT_LE(Finish(), 15);
+  EXPECT_GT(most_skipped_, 0U);
+}
+
+TEST_F(StateFetcherTest, ANearSourceIsAskedForOnePartAtATime) {
+  delayed_.delay = 0;
+  Fill(5);
+  Begin();
+  Finish();
+  EXPECT_EQ(most_skipped_, 0U);
+}
+
+TEST_F(StateFetcherTest, AnOldSourceIsAskedForOnePartAtATime) {
+  old_source_ = true;
+  Fill(5);
+  Begin();
+  Finish();
+  EXPECT_EQ(most_skipped_, 0U);
+}
+
+TEST_F(StateFetcherTest, ALostConnectionResumesAtTheFirstMissingPart) {
+  Fill(15);
+  Begin();
+  while (most_skipped_ < 4) Step();
+  network_.Cut([](const io::Hello&, const io::Hello&) { return true; });
+  Finish();
+  EXPECT_EQ(fetcher_->counts().resumed, 1);
+  EXPECT_EQ(fetcher_->counts().sources_lost, 0);
+}
+
+TEST_F(StateFetcherTest, AnOldFetcherGetsNoNewFlags) {
+  Fill(2);
+  StatePart part;
+  ASSERT_TRUE(DecodeStatePart(Ask({}), part));
+  EXPECT_FALSE(part.skips);
+  EXPECT_FALSE(part.last);
+}
+
+TEST_F(StateFetcherTest, PartsMayBeRequestedInAnyOrder) {
+  Fill(4);
+  StatePart third;
+  ASSERT_TRUE(DecodeStatePart(Ask({.from = "", .skip = 2}), third));
+  StatePart second;
+  ASSERT_TRUE(DecodeStatePart(Ask({.snapshot = third.snapshot, .from = "", .skip = 1}), second));
+  StatePart next;
+  const mvcc::KvEngine::Write& end = second.rows.back();
+  ASSERT_TRUE(DecodeStatePart(Ask({third.snapshot, end.family, end.key + '\0'}), next));
+  EXPECT_EQ(next.rows.front().key, third.rows.front().key);
+  StatePart beyond;
+  ASSERT_TRUE(DecodeStatePart(Ask({.snapshot = third.snapshot, .from = "", .skip = 9}), beyond));
+  EXPECT_TRUE(beyond.last && beyond.rows.empty());
+}
+
+TEST(FetchDepth, ShrinksWhenPartsOnlyQueue) {
+  constexpr Micros kTrip = 100 * kMillisecond;
+  FetchDepth depth;
+  for (int i = 0; i < 20; ++i) depth.OnPart(2 * kTrip, kTrip, 128U << 20);
+  EXPECT_EQ(depth.parts(), FetchDepth::kPartsMax);
+  for (int i = 0; i < 20; ++i) depth.OnPart(kSecond, kTrip, 128U << 20);
+  EXPECT_EQ(depth.parts(), 1U);
+}
+
+}  // namespace
+}  // namespace coppice::node
