@@ -7,8 +7,8 @@ include(watch.cmake)
 
 # The loops of a proxy, and what is around them.
 coppice_library(proxy
-  SOURCES flags.cc member_calls.cc member_list.cc pool.cc proxy.cc proxy_node.cc proxy_node_auth.cc
-          registrar.cc watches.cc
+  SOURCES cluster_guard.cc dialer.cc discovery.cc flags.cc member_calls.cc member_list.cc pool.cc
+          proxy.cc proxy_node.cc proxy_node_auth.cc registrar.cc watch_placement.cc watches.cc
   DEPS proxy_core proxy_watch api_gateway api_lock api_watch_edge links process rpc api replica io base)
 
 coppice_binary(coppice-proxy

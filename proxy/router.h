@@ -113,6 +113,7 @@ class Router {
   bool LeftBehind(BackendId id) const;
   bool SpokeLately(BackendId id) const;  // within 3 election timeouts
   bool Fresh(BackendId id) const;        // a round was confirmed within 3 election timeouts
+  bool Serves(BackendId id) const { return Usable(id) && !Silent(id) && Fresh(id); }
   // How stale an answer of this one would be, at most, if it got no round since its last report;
   // -1 = never confirmed.
   Micros BelievedStaleness(BackendId id) const;
