@@ -1,6 +1,6 @@
 # Routing and read coalescing: pure.
 coppice_library(proxy_core
-  SOURCES coalescer.cc connection_plan.cc router.cc
+  SOURCES coalescer.cc connection_plan.cc hedge_policy.cc outlier.cc router.cc
   DEPS api mvcc_types replica base)
 
 include(watch.cmake)
@@ -8,7 +8,8 @@ include(watch.cmake)
 # The loops of a proxy, and what is around them.
 coppice_library(proxy
   SOURCES cluster_guard.cc dialer.cc discovery.cc flags.cc member_calls.cc member_list.cc pool.cc
-          proxy.cc proxy_node.cc proxy_node_auth.cc registrar.cc watch_placement.cc watches.cc
+          proxy.cc proxy_node.cc proxy_node_auth.cc proxy_node_hedging.cc registrar.cc
+          watch_placement.cc watches.cc
   DEPS proxy_core proxy_watch api_gateway api_lock api_watch_edge links process rpc api replica io base)
 
 coppice_binary(coppice-proxy
@@ -16,9 +17,10 @@ coppice_binary(coppice-proxy
   DEPS proxy allocator)
 
 coppice_test(proxy_core_test
-  SOURCES coalescer_test.cc connection_plan_test.cc router_test.cc
+  SOURCES coalescer_test.cc connection_plan_test.cc hedge_policy_test.cc outlier_test.cc
+          router_test.cc
   DEPS proxy_core)
 
 coppice_test(proxy_test
-  SOURCES member_calls_test.cc pool_test.cc proxy_node_test.cc
+  SOURCES hedging_test.cc member_calls_test.cc pool_test.cc proxy_node_test.cc regions_test.cc
   DEPS proxy)

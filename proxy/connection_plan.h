@@ -18,6 +18,7 @@ struct ConnectionPlanOptions {
   Micros unused_for = 60 * kSecond;      // then a connection is let go
   Micros reach_within = 1 * kSecond;     // else a learner is passed over
   Micros wait_max = 100 * kMillisecond;  // that a watch waits for its learner's connection
+  std::size_t surveyed_at_once = 16;     // learners that are dialed only to measure the round trip
 };
 
 // ConnectionPlan decides to which learners one loop of a proxy is connected. A few learners are all
@@ -36,7 +37,12 @@ struct ConnectionPlanOptions {
 // - What was not needed for a minute is let go, but for two spare ones. The minute begins anew with
 //   each need, so that nothing is dialed and let go in turn.
 //
-// How near a learner is does not count here: that is known of connected ones only (router.h).
+// Far learners (distance.h) get no watches, and are added for reads only when all near ones are
+// full. Only a connection shows how far a learner is. So once any learner is known to be outside
+// the proxy's region, the plan surveys the others: it wants each, a few at a time, until it is
+// measured. A cluster in one region is never surveyed.
+//
+// While a learner of the proxy's own zone serves, all outside the zone count as far, unmeasured.
 //
 // Pure: reports and `now` in, a choice out. Thread: its loop's.
 class ConnectionPlan {
@@ -51,8 +57,12 @@ class ConnectionPlan {
 
   // The registry's learners, ascending by id.
   void SetLearners(std::vector<NodeId> learners);
+  // Those of them that are in the proxy's zone, ascending by id.
+  void SetOwnZone(const std::vector<NodeId>& learners);
   // A connected learner said how it is. `overloaded`: new watches are better opened elsewhere.
   void Heard(NodeId learner, bool serves, bool overloaded);
+  void Measured(Time now, NodeId learner, Micros round_trip);              // of the network
+  void SetNearest(Micros round_trip) { nearest_connected_ = round_trip; }  // Router::Nearest
   void Lost(Time now, NodeId learner);
   void Read(Time now, NodeId learner);  // it was sent a read
   void Keep(Time now, NodeId learner);  // it is needed: its connection has subscriptions
@@ -77,6 +87,10 @@ class ConnectionPlan {
     NodeId id;
     bool passed = false;  // over
     bool overloaded = false;
+    bool own_zone = false;
+    bool far = false;
+    Micros round_trip = kNever;  // until it is measured
+    Time survey_at = 0;          // when it is to be measured again
   };
   // What is known of a learner that is, or is to be, connected to.
   struct Link {
@@ -84,7 +98,7 @@ class ConnectionPlan {
     bool serves = false;
     Time down_since = 0;  // while it is not up
     Time read_until = 0;  // by then, its last read is unused_for ago
-    Time kept_until = 0;  // likewise, whatever needed it
+    Time kept_until = 0;  // likewise, whatever needed it; 0: it is only surveyed
   };
 
   std::vector<Learner>::iterator Find(NodeId id);
@@ -92,6 +106,10 @@ class ConnectionPlan {
   void Want(Time now, NodeId id);
   bool Unreached(Time now, const Link& link) const;
   void PassOverSome(Time now);
+  void MarkFar();
+  bool IsFar(const Learner& learner) const;
+  void ForgetLinks();
+  void Survey(Time now);
   void WantFirst(Time now);
   void WantNeeded(Time now);
   void WantSpare(Time now);
@@ -101,6 +119,9 @@ class ConnectionPlan {
   std::map<NodeId, Link> links_;
   std::set<NodeId> wanted_;
   std::set<NodeId> told_;  // wanted_ as Update last left it
+  Micros nearest_connected_ = kNever;
+  Micros near_limit_ = kNever;
+  bool zone_serves_ = false;  // a near learner of the proxy's zone is not passed over
   bool watches_moved_ = false;
 };
 

@@ -69,6 +69,11 @@ void Pool::Send(BackendId id, const api::Request& request, std::unique_ptr<api::
   router_.Sent(id, request.counts_as_read);
 }
 
+void Pool::Withdraw(BackendId id, const std::function<bool(const api::Replier&)>& which) {
+  auto left = dialer_.At(id).backend->Withdraw(which);
+  if (!left.empty()) owner_.OnLost(std::move(left));
+}
+
 bool Pool::Expire(Time now) {
   bool more = false;
   for (auto& [address, entry] : dialer_.entries()) more = entry.backend->Expire(now) || more;
@@ -169,6 +174,7 @@ void Pool::OnUp(links::Backend& backend) {
     it->second = NodeId(peer.node_id);
   }
   if (!dialer_.Connected(*entry)) return dialer_.Retire(address);
+  router_.SetRoundTrip(entry->id, backend.connection()->round_trip());
   COPPICE_LOG(kInfo, "connected to {} {:x} at {}:{}", NameOf(peer.role), peer.node_id,
               address.first, address.second);
 }
@@ -269,6 +275,7 @@ void Pool::UpdatePlan() {
       plan_.Read(now, entry.node);
     }
   }
+  plan_.SetNearest(router_.Nearest());
   if (router_.TakeLackOfRoom()) plan_.LackRoom(now);
   if (plan_.Update(now)) reconcile_ = true;
 }
@@ -288,7 +295,9 @@ void Pool::UpdateStatus(const Entry& entry) {
   if (entry.connection == 0) return;
   const replica::NodeState* const state = router_.StateOf(entry.id);
   if (state != nullptr && state->role == NodeRole::kLearner) {
-    plan_.Heard(entry.node, router_.Serves(entry.id), state->overloaded);
+    const bool serves = router_.Serves(entry.id) && !router_.Ejected(entry.id);
+    plan_.Heard(entry.node, serves, state->overloaded);
+    plan_.Measured(loop_.now(), entry.node, router_.RoundTrip(entry.id));
   }
   placement_.Update(entry);
 }
@@ -303,9 +312,7 @@ void Pool::GiveUpHung() {
   if (!another) return;
   for (const auto& [address, entry] : dialer_.entries()) {
     if (!router_.Silent(entry.id) || entry.backend->outstanding() == 0) continue;
-    auto left = entry.backend->Withdraw(
-        [this](const api::Replier& replier) { return owner_.MayRepeat(replier); });
-    if (!left.empty()) owner_.OnLost(std::move(left));
+    Withdraw(entry.id, [this](const api::Replier& replier) { return owner_.MayRepeat(replier); });
   }
 }
 
@@ -355,6 +362,7 @@ void Pool::Tick() {
   // After a pause of this process, what others said meanwhile may be unread.
   if (lateness < kTick) GiveUpDeposed();
   LookForReplacement();
+  owner_.OnTick();
   // Silence changes something too.
   if (lateness <= kTickLate) owner_.OnChange();
 }

@@ -2,6 +2,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -41,6 +42,7 @@ class Pool final : public links::Backend::Observer {
     virtual void OnChange() = 0;
     // A request was answered: there is room for another.
     virtual void OnRoom() = 0;
+    virtual void OnTick() = 0;  // every 100 ms
     virtual void OnLost(std::vector<links::Unanswered> left) = 0;
     virtual void OnNotProposed(links::Unanswered request) = 0;
     // Of a request that was sent: whether another backend may get it too.
@@ -79,6 +81,8 @@ class Pool final : public links::Backend::Observer {
   // Before a turn's choices; returns the number of requests outstanding.
   std::size_t BeginTurn(Time now);
   void Send(BackendId id, const api::Request& request, std::unique_ptr<api::Replier> replier);
+  // Cancels the backend's unanswered requests that `which` selects, and gives them to OnLost.
+  void Withdraw(BackendId id, const std::function<bool(const api::Replier&)>& which);
   // Ends what is past its deadline; true if there is more than was ended at once.
   bool Expire(Time now);
 

@@ -10,7 +10,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/log.h"
 #include "common/base/mutant.h"
-#include "common/base/recycled.h"
+#include "proxy/group_replier.h"
 #include "proxy/member_list.h"
 
 namespace coppice::proxy {
@@ -70,34 +70,12 @@ bool ShowLeadersRevision(std::span<const std::string_view> pieces, const Router&
 
 }  // namespace
 
-// The answer of a group's upstream request, wherever it is sent.
-class ProxyNode::GroupReplier final : public api::Replier, public Recycled<GroupReplier> {
- public:
-  GroupReplier(ProxyNode& node, GroupId id) : node_(node), id_(id) {}
-
-  bool IsAwaited() const override { return node_.coalescer_.Find(id_) != nullptr; }
-
-  void Ok(std::span<const std::string_view> pieces, const api::Served& served) override {
-    node_.Answered(id_, pieces, served);
-  }
-  void Fail(const Status& status) override { node_.Refused(id_, status, false); }
-  void FailNotProposed(const Status& status) override { node_.Refused(id_, status, true); }
-  void Parts(std::uint64_t total, std::unique_ptr<api::PartSource> source) override {
-    node_.AnsweredInParts(id_, total, std::move(source));
-  }
-
-  GroupId id() const { return id_; }
-
- private:
-  ProxyNode& node_;
-  const GroupId id_;
-};
-
 ProxyNode::ProxyNode(io::Loop& loop, io::Transport& transport, const Options& options)
     : loop_(loop),
       authenticator_(loop, {options.auth, [this] { return rules_.get(); },
                             [this] { return pool_.cluster_id(); }, options.clock, this}),
       coalescer_(options.coalescer),
+      hedging_(options.hedging),
       turns_(loop, *this),
       pool_(loop, transport, options.pool, Rng(options.seed), *this) {
   if (options.metrics == nullptr) return;
@@ -115,6 +93,7 @@ ProxyNode::ProxyNode(io::Loop& loop, io::Transport& transport, const Options& op
       "Times that the first node in order had room again after reads had spilled");
   counters_.held = &options.metrics->AddCounter("coppice_proxy_held_total",
                                                 "Reads that waited here because no node had room");
+  AddHedgingMetrics(*options.metrics);
 }
 
 ProxyNode::~ProxyNode() {
@@ -181,6 +160,8 @@ void ProxyNode::BeginTrip(GroupId id, const api::Request& request, bool read, bo
   trip = {};
   trip.generation = id.generation;
   trip.may_repeat = read || retry_safe;
+  trip.may_hedge =
+      read && (request.method == api::Method::kRange || request.method == api::Method::kTxn);
   trip.want.backup = request.method == api::Method::kSnapshot;
   // A backup has no default deadline, and would wait for ever.
   trip.hurried = request.consistency.require_leader || trip.want.backup;
@@ -206,6 +187,7 @@ void ProxyNode::OnTurn(Time now) {
   to_send_.clear();
   coalescer_.Take(now, outstanding, to_send_);
   for (const GroupId id : to_send_) Route(id, now);
+  HedgeLate(now);
   if (counters_.spilled != nullptr) {
     counters_.spilled->Add(pool_.router().spilled() - spilled);
     counters_.came_back->Add(pool_.router().came_back() - came_back);
@@ -222,7 +204,7 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
     return Routed::kDone;
   }
   Trip& trip = TripOf(id);
-  const std::optional<BackendId> backend = pool_.router().Choose(trip.want, trip.avoid);
+  std::optional<BackendId> backend = pool_.router().Choose(trip.want, trip.avoid);
   if (!backend) {
     if (trip.parked_at == 0) trip.parked_at = now;
     if (trip.hurried && now - trip.parked_at >= HurriedWait(trip.want)) {
@@ -234,14 +216,26 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
   }
   trip.parked_at = 0;
   if (!trip.want.leader && !pool_.router().HasRoom(*backend)) {
+    backend = pool_.router().ChooseFar(trip.want, trip.place == 0 ? 0 : now - trip.held_at);
+  }
+  if (!backend) {
     Hold(id);
     return Routed::kHeld;
   }
   if (std::exchange(trip.place, 0) != 0) coalescer_.Sent(id);
   trip.sent_to = *backend;
+  trip.sent_at = now;
+  trip.hedged_at = 0;
   if (++trip.tries > 1) Count(counters_.retried);
-  pool_.Send(*backend, *request, std::make_unique<GroupReplier>(*this, id));
+  if (trip.may_hedge) late_.Add(id.slot, now + hedging_.Sent(now, trip.want.mode));
+  pool_.Send(*backend, *request,
+             std::make_unique<GroupReplier>(*this, id, trip.attempt, /*hedge=*/false));
   return Routed::kDone;
+}
+
+void ProxyNode::EndAttempt(GroupId id) {
+  ++TripOf(id).attempt;
+  late_.Remove(id.slot);
 }
 
 void ProxyNode::Pause(GroupId id, Time until) {
@@ -262,6 +256,7 @@ void ProxyNode::Hold(GroupId id) {
   Trip& trip = TripOf(id);
   if (trip.place == 0) {
     trip.place = fair_.Place(coalescer_.Find(id)->origin, 1);
+    trip.held_at = loop_.now();
     Count(counters_.held);
   }
   LeaveParked(id.slot);
@@ -273,6 +268,7 @@ void ProxyNode::LeaveParked(std::uint32_t slot) {
   pausing_.Remove(slot);
   stranded_.Remove(slot);
   held_.Remove(slot);
+  late_.Remove(slot);
 }
 
 ProxyNode::Routed ProxyNode::RouteSlot(std::uint32_t slot, Time now) {
@@ -390,13 +386,14 @@ void ProxyNode::Refused(GroupId id, const Status& status, bool not_proposed) {
 }
 
 void ProxyNode::OnNotProposed(links::Unanswered request) {
-  Refused(static_cast<GroupReplier&>(*request.replier).id(), request.reason, true);
+  request.replier->FailNotProposed(request.reason);
 }
 
 void ProxyNode::OnLost(std::vector<links::Unanswered> left) {
   for (links::Unanswered& request : left) {
-    const GroupId group = static_cast<GroupReplier&>(*request.replier).id();
-    if (coalescer_.Find(group) == nullptr) continue;
+    auto& replier = static_cast<GroupReplier&>(*request.replier);
+    if (!replier.TakeFailure()) continue;
+    const GroupId group = replier.id();
     Trip& trip = TripOf(group);
     trip.avoid = trip.sent_to;
     if (trip.may_repeat || request.certainly_not_done || COPPICE_MUTANT(kSendTwice)) {
@@ -466,7 +463,7 @@ void ProxyNode::Expire(Time now) {
 Time ProxyNode::NextTurn(Time now) const {
   Time next = coalescer_.NextDeadline();
   if (coalescer_.requests() > 0) next = std::min(next, std::max(expire_at_, now));
-  next = std::min(next, std::max(std::min(pausing_.next(), stranded_.next()), now));
+  next = std::min(next, std::max(std::min({pausing_.next(), stranded_.next(), late_.next()}), now));
   if (changed_ && stranded_.size() > 0) next = std::min(next, retry_at_);
   return retrying_ > 0 || more_room_ ? now : next;
 }

@@ -19,6 +19,7 @@
 #include "common/io/transport/transport.h"
 #include "common/io/turns.h"
 #include "proxy/coalescer.h"
+#include "proxy/hedge_policy.h"
 #include "proxy/member_calls.h"
 #include "proxy/pool.h"
 
@@ -45,6 +46,9 @@ class WatchEvents {
 // finds no backend waits for one until its deadline, so that neither a dying learner nor a change
 // of leader is an error while there is time.
 //
+// A Range or read-only Txn that is late is hedged: it is also sent to a second backend, and the
+// first answer counts. A backend that keeps losing such races is ejected (ADR 0033).
+//
 // Backends check every request, and send their rules before any answer or event that depends on
 // them. A client that shares another's read is checked here, against those rules, when the answer
 // comes. If it fails, its read is sent again by itself, so only backends refuse. Thread: its
@@ -59,6 +63,7 @@ class ProxyNode final : public api::Node,
     std::uint64_t seed = 0;
     metrics::Registry* metrics = nullptr;  // null: nothing is counted
     Coalescer::Options coalescer;
+    HedgeOptions hedging{};
     auth::Settings auth{};
     const Clock* clock = nullptr;  // needed for JWTs
   };
@@ -85,10 +90,13 @@ class ProxyNode final : public api::Node,
 
  private:
   class GroupReplier;
+  class ProbeReplier;
   // What became of a group so far; by the group's slot.
   struct Trip {
     std::uint32_t generation = 0;
+    std::uint32_t attempt = 0;  // grows when one ends (GroupReplier)
     bool may_repeat = false;
+    bool may_hedge = false;
     bool hurried = false;  // is not kept waiting for a backend until its deadline
     int tries = 0;
     Want want;
@@ -96,6 +104,10 @@ class ProxyNode final : public api::Node,
     std::optional<BackendId> avoid;  // it could not do it
     Time parked_at = 0;              // since when nobody was found for it; 0 = it was sent
     std::int64_t place = 0;          // among those that wait for room; 0 = it does not wait
+    Time held_at = 0;                // since when it does
+    Time sent_at = 0;
+    Time hedged_at = 0;  // 0 = this attempt has no hedge in flight
+    BackendId hedged_to = 0;
   };
   // An answer in parts that is wanted whole.
   struct Gathering {
@@ -111,11 +123,16 @@ class ProxyNode final : public api::Node,
     metrics::Counter* spilled = nullptr;
     metrics::Counter* came_back = nullptr;
     metrics::Counter* held = nullptr;
+    metrics::Counter* hedged = nullptr;
+    metrics::Counter* hedges_won = nullptr;
+    metrics::Counter* ejected = nullptr;
+    metrics::Counter* readmitted = nullptr;
   };
 
   void OnTurn(Time now) override;
   void OnChange() override;
   void OnRoom() override;
+  void OnTick() override;
   void OnLost(std::vector<links::Unanswered> left) override;
   void OnNotProposed(links::Unanswered request) override;
   bool MayRepeat(const api::Replier& replier) const override;
@@ -144,6 +161,7 @@ class ProxyNode final : public api::Node,
   bool TryElsewhere(GroupId id, Trip& trip, const Status& status);
   enum class Routed { kDone, kHeld };
   Routed Route(GroupId id, Time now);
+  void EndAttempt(GroupId id);
   void Pause(GroupId id, Time until);
   void Strand(GroupId id, Time now);
   void Hold(GroupId id);
@@ -157,6 +175,14 @@ class ProxyNode final : public api::Node,
   const Trip& TripOf(GroupId id) const { return trips_[id.slot]; }
   void BeginTrip(GroupId id, const api::Request& request, bool read, bool retry_safe);
   void Count(metrics::Counter* counter);
+
+  void AddHedgingMetrics(metrics::Registry& registry);
+  void HedgeLate(Time now);
+  // Returns when to try again; kNever if the hedge was sent.
+  Time Hedge(GroupId id, Time now);
+  void NoteAnswer(GroupId id, bool hedge);
+  void Ejected(BackendId backend);
+  void Probed(NodeId node, bool timely);
 
   io::Loop& loop_;
   WatchEvents* watches_ = nullptr;
@@ -178,6 +204,8 @@ class ProxyNode final : public api::Node,
   bool more_room_ = false;    // than was filled with them in this turn
   std::size_t retrying_ = 0;  // of the stranded, since the last news
   Time retry_at_ = 0;         // before, news do not stir up a crowd again
+  HedgePolicy hedging_;
+  DueQueue late_;  // slots of reads that are with one backend, by when they are late
   std::list<Gathering> gathering_;
   bool changed_ = false;  // stranded requests may have somewhere to go
   bool closing_ = false;

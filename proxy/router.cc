@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/crc32c.h"
 #include "common/base/rng.h"
+#include "proxy/distance.h"
 
 namespace coppice::proxy {
 namespace {
@@ -17,14 +18,18 @@ using replica::NodeState;
 constexpr std::uint32_t kLacksRevision = 1;
 constexpr std::uint32_t kDistanceStep = 1U << 1;
 constexpr std::uint32_t kDistanceMax = 15;
-constexpr std::uint32_t kCutOffButMaySay = 1U << 5;  // cut off, and the read does not mind
-constexpr std::uint32_t kFollower = 1U << 6;
-constexpr std::uint32_t kLeader = 1U << 7;
-constexpr std::uint32_t kFull = 1U << 8;
-constexpr std::uint32_t kCutOff = 1U << 9;
-constexpr std::uint32_t kNotReady = 1U << 10;
-constexpr std::uint32_t kSilent = 1U << 11;
-constexpr std::uint32_t kAvoided = 1U << 12;
+constexpr std::uint32_t kOtherZone = 1U << 5;
+constexpr std::uint32_t kCutOffButMaySay = 1U << 6;  // cut off, and the read does not mind
+constexpr std::uint32_t kFollower = 1U << 7;
+constexpr std::uint32_t kLeader = 1U << 8;
+constexpr std::uint32_t kEjected = 1U << 9;
+constexpr std::uint32_t kFull = 1U << 10;
+constexpr std::uint32_t kFar = 1U << 11;
+constexpr std::uint32_t kStalled = 1U << 12;
+constexpr std::uint32_t kCutOff = 1U << 13;
+constexpr std::uint32_t kNotReady = 1U << 14;
+constexpr std::uint32_t kSilent = 1U << 15;
+constexpr std::uint32_t kAvoided = 1U << 16;
 constexpr std::uint32_t kUnusable = UINT32_MAX;
 
 bool SaysItLeads(const NodeState& state) {
@@ -51,7 +56,7 @@ BackendId Router::Add() {
 
 void Router::Remove(BackendId id) {
   backends_[id] = {};
-  turns_choice_.reset();
+  Reorder();
 }
 
 void Router::Up(BackendId id) {
@@ -63,21 +68,23 @@ void Router::Down(BackendId id) {
   backends_[id].up = false;
   backends_[id].heard = false;
   backends_[id].requests = backends_[id].reads = 0;
-  turns_choice_.reset();
+  backends_[id].outlier = {};
+  Reorder();
 }
 
 void Router::Heard(BackendId id, const NodeState& state, Time now) {
   Backend& backend = backends_[id];
   COPPICE_DCHECK(backend.exists);
   backend.heard = true;
+  backend.stalled = false;
   backend.state = state;
   backend.heard_at = now;
-  turns_choice_.reset();
+  Reorder();
 }
 
 void Router::GoingAway(BackendId id) {
   backends_[id].state.draining = true;
-  turns_choice_.reset();
+  Reorder();
 }
 
 void Router::BeginTurn(Time now) {
@@ -85,9 +92,65 @@ void Router::BeginTurn(Time now) {
   turns_choice_.reset();
 }
 
+void Router::Reorder() {
+  turns_choice_.reset();
+  far_marked_ = false;
+}
+
 void Router::SetRoundTrip(BackendId id, Micros round_trip) {
   const auto doublings = std::bit_width(static_cast<std::uint64_t>(round_trip / kMillisecond));
   backends_[id].distance = std::min(static_cast<std::uint32_t>(doublings), kDistanceMax);
+  backends_[id].round_trip = round_trip;
+  Reorder();
+}
+
+Micros Router::Nearest() const {
+  Micros nearest = kNever;
+  for (BackendId id = 0; id < backends_.size(); ++id) {
+    if (Serves(id) && !Ejected(id)) nearest = std::min(nearest, backends_[id].round_trip);
+  }
+  return nearest;
+}
+
+void Router::MarkFar() {
+  if (std::exchange(far_marked_, true)) return;
+  const Micros limit = NearLimit(Nearest());
+  any_far_ = false;
+  for (Backend& backend : backends_) {
+    const bool far = backend.up && backend.round_trip > limit;
+    if (std::exchange(backend.far, far) != far) order_changed_ = true;
+    any_far_ = any_far_ || far;
+  }
+}
+
+bool Router::TakeOrderChanged() {
+  MarkFar();
+  return std::exchange(order_changed_, false);
+}
+
+bool Router::LostRace(BackendId id, ReadMode mode, Time now) {
+  Backend& backend = backends_[id];
+  if (!backend.heard || !backend.outlier.LostRace(now, mode)) return false;
+  backend.stalled = true;
+  order_changed_ = true;
+  Reorder();
+  return true;
+}
+
+std::vector<Router::Probe> Router::TakeProbes(Time now) {
+  std::vector<Probe> probes;
+  for (Backend& backend : backends_) {
+    if (!Talks(backend) || Silent(backend) || !backend.outlier.TakeProbe(now)) continue;
+    probes.push_back({backend.state.id, backend.outlier.probe_mode()});
+  }
+  return probes;
+}
+
+bool Router::Probed(BackendId id, bool timely, Time now) {
+  if (!backends_[id].outlier.Probed(now, timely)) return false;
+  order_changed_ = true;
+  Reorder();
+  return true;
 }
 
 void Router::SetOutstanding(BackendId id, std::size_t requests, std::size_t reads) {
@@ -100,10 +163,17 @@ void Router::Sent(BackendId id, bool read) {
   if (read) ++backends_[id].reads;
 }
 
+std::uint32_t Router::ReadsMax(const Backend& backend) const {
+  return backend.state.reads_max == 0 ? options_.reads_max : backend.state.reads_max;
+}
+
 bool Router::HasRoom(BackendId id) const {
+  return backends_[id].reads < ReadsMax(backends_[id]);
+}
+
+bool Router::Saturated(BackendId id) const {
   const Backend& backend = backends_[id];
-  const std::uint32_t said = backend.state.reads_max;
-  return backend.reads < (said == 0 ? options_.reads_max : said);
+  return backend.state.overloaded || 2 * backend.reads >= ReadsMax(backend);
 }
 
 bool Router::Silent(const Backend& backend) const {
@@ -212,6 +282,10 @@ std::uint32_t Router::RankForRead(BackendId id, const Want& want) const {
   }
   if (backend.state.revision < want.min_revision) rank |= kLacksRevision;
   if (want.watch ? backend.state.overloaded : !HasRoom(id)) rank |= kFull;
+  if (backend.other_zone) rank |= kOtherZone;
+  if (backend.outlier.ejected()) rank |= kEjected;
+  if (backend.far) rank |= kFar;
+  if (backend.stalled) rank |= kStalled;
   if (!backend.state.ready) rank |= kNotReady;
   if (Silent(backend)) rank |= kSilent;
   return rank;
@@ -228,6 +302,7 @@ std::optional<BackendId> Router::ChooseForRead(const Want& want, std::optional<B
     BackendId id = 0;
     std::uint32_t rank = kUnusable;
   };
+  MarkFar();
   Candidate best;
   Candidate first;  // if all had room
   const auto take = [&](Candidate candidate, Candidate& place) {
@@ -251,6 +326,34 @@ std::optional<BackendId> Router::ChooseForRead(const Want& want, std::optional<B
                              backends_[first.id].state.role == NodeRole::kLearner;
   lacks_room_ = lacks_room_ || past_learners || (best.rank & kFull) != 0;
   return best.id;
+}
+
+// The first in order of the eligible nodes that are ready, fresh and reporting.
+template <typename Filter>
+std::optional<BackendId> Router::ChooseHealthy(const Want& want, const Filter& eligible) const {
+  std::optional<BackendId> best;
+  std::uint32_t best_rank = kStalled;
+  for (BackendId id = 0; id < backends_.size(); ++id) {
+    if (!MayServe(id, want) || !eligible(id)) continue;
+    const std::uint32_t rank = RankForRead(id, want);
+    const bool tie = best && rank == best_rank && Before(backends_[id], backends_[*best], want);
+    if (rank >= best_rank && !tie) continue;
+    best = id;
+    best_rank = rank;
+  }
+  return best;
+}
+
+// A linearizable read there takes two round trips if the leader is near the proxy.
+std::optional<BackendId> Router::ChooseFar(const Want& want, Micros waited) const {
+  if (!any_far_) return std::nullopt;
+  return ChooseHealthy(want, [&](BackendId id) {
+    return backends_[id].far && HasRoom(id) && waited >= 2 * backends_[id].round_trip;
+  });
+}
+
+std::optional<BackendId> Router::ChooseForHedge(const Want& want, BackendId first) const {
+  return ChooseHealthy(want, [first](BackendId id) { return id != first; });
 }
 
 std::optional<BackendId> Router::ChooseForBackup(std::optional<BackendId> avoid) {

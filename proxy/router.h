@@ -1,5 +1,7 @@
 #pragma once
 
+#include <algorithm>
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <utility>
@@ -10,6 +12,8 @@
 #include "common/base/time.h"
 #include "common/mvcc/types/key_range.h"
 #include "common/replica/replica_wire.h"
+#include "proxy/hedge_policy.h"
+#include "proxy/outlier.h"
 
 namespace coppice::proxy {
 
@@ -49,10 +53,16 @@ struct RouterOptions {
 // Reads go where there is room. Each node says how many reads it takes from this connection; the
 // router fills the nodes in an order that is the same for all proxies:
 // - learners, then followers, the leader last;
-// - among learners, or followers, the nearer first, by powers of two of the network's round trip;
+// - among learners, or followers, those of the proxy's zone first;
+// - then the nearer first, by powers of two of the network's round trip;
 // - among those, by their ids.
 // So few nodes serve while there is little to do, and their read rounds are full. When nobody has
 // room the first in order is returned, and HasRoom says that the read should wait.
+//
+// Latency overrides that order (ADR 0033). An ejected node (outlier.h) comes after the leader, so
+// it gets only reads that the others have no room for. A node that is far, compared with the
+// nearest one that serves (distance.h), comes after all near ones, even full ones: it gets only
+// reads that have waited for them longer than it would take to answer.
 //
 // How fresh a node is does not matter: a read waits for its round wherever it is. Only a node
 // without a confirmed round for 3 election timeouts comes after all others; a serializable read
@@ -75,6 +85,11 @@ struct RouterOptions {
 // Pure: reports and `now` in, a choice out. Thread: its loop's.
 class Router {
  public:
+  struct Probe {
+    NodeId node;
+    ReadMode mode = ReadMode::kLinearizable;
+  };
+
   explicit Router(const RouterOptions& options);
 
   BackendId Add();
@@ -85,6 +100,7 @@ class Router {
   void GoingAway(BackendId id);  // kGoAway: drains from now on
   // The network's share of a round trip to it; 0: unknown, taken for near.
   void SetRoundTrip(BackendId id, Micros round_trip);
+  void SetOtherZone(BackendId id, bool other) { backends_[id].other_zone = other; }
 
   // At the start of a turn's choices, what is outstanding on each: requests, and the reads of them.
   void BeginTurn(Time now);
@@ -93,6 +109,10 @@ class Router {
 
   // `avoid`: one that just refused or lost the request; chosen only if there is no other.
   std::optional<BackendId> Choose(const Want& want, std::optional<BackendId> avoid = {});
+  // For a read that has `waited` because no near node has room: a far one that has, if any.
+  std::optional<BackendId> ChooseFar(const Want& want, Micros waited) const;
+  // The best other node for a late read at `first`, with or without room.
+  std::optional<BackendId> ChooseForHedge(const Want& want, BackendId first) const;
   // Whether a read may be sent there now. False of a choice: nobody has room for it.
   bool HasRoom(BackendId id) const;
   // How often a read went past the first in order, as that had no room.
@@ -102,6 +122,32 @@ class Router {
   // Whether, since this was last asked, a read went to a voter because no learner had room, or
   // found none anywhere: another learner would help.
   bool TakeLackOfRoom() { return std::exchange(lacks_room_, false); }
+
+  // It has answered a read that was sent at `sent_at`.
+  void Answered(BackendId id, ReadMode mode, Time sent_at, Time now) {
+    backends_[id].answered_at = now;
+    Time& newest = backends_[id].newest_answered[LatencyClassOf(mode)];
+    newest = std::max(newest, sent_at);
+  }
+  bool AnsweredSince(BackendId id, Time time) const { return backends_[id].answered_at > time; }
+  // Whether it has answered a similar read that was sent after `sent_at`.
+  bool AnsweredLater(BackendId id, ReadMode mode, Time sent_at) const {
+    return backends_[id].newest_answered[LatencyClassOf(mode)] > sent_at;
+  }
+  // It says that it is overloaded, or has at least half the reads that it accepts.
+  bool Saturated(BackendId id) const;
+
+  // These three are Outlier's, for a backend.
+  bool LostRace(BackendId id, ReadMode mode, Time now);
+  std::vector<Probe> TakeProbes(Time now);
+  bool Probed(BackendId id, bool timely, Time now);
+  bool Ejected(BackendId id) const { return backends_[id].outlier.ejected(); }
+  // True once after a backend was ejected or readmitted, or became far or near.
+  bool TakeOrderChanged();
+
+  Micros RoundTrip(BackendId id) const { return backends_[id].round_trip; }
+  // The round trip to the nearest node that serves and is not ejected; kNever if there is none.
+  Micros Nearest() const;
 
   // The connection to that node, if it is up and neither silent nor draining.
   std::optional<BackendId> Find(NodeId node) const;
@@ -130,11 +176,23 @@ class Router {
     std::size_t requests = 0;    // outstanding
     std::size_t reads = 0;       // of them
     std::uint32_t distance = 0;  // 0: below a millisecond; each step doubles it
+    Micros round_trip = 0;
+    bool far = false;
+    bool other_zone = false;
+    bool stalled = false;  // it has not reported since it was ejected
+    Time answered_at = 0;
+    std::array<Time, kLatencyClasses> newest_answered{};  // when that read was sent
+    Outlier outlier;
   };
 
   std::optional<BackendId> ChooseForRead(const Want& want, std::optional<BackendId> avoid);
   std::optional<BackendId> ChooseForLeader(std::optional<BackendId> avoid) const;
   std::optional<BackendId> ChooseForBackup(std::optional<BackendId> avoid);
+  template <typename Filter>
+  std::optional<BackendId> ChooseHealthy(const Want& want, const Filter& eligible) const;
+  void Reorder();
+  void MarkFar();
+  std::uint32_t ReadsMax(const Backend& backend) const;
   std::uint32_t RankForRead(BackendId id, const Want& want) const;
   static bool Before(const Backend& a, const Backend& b, const Want& want);
   static bool Talks(const Backend& backend);
@@ -152,6 +210,9 @@ class Router {
   std::uint64_t came_back_ = 0;
   bool spilling_ = false;  // the last read that found room
   bool lacks_room_ = false;
+  bool far_marked_ = true;  // Backend::far is up to date
+  bool any_far_ = false;
+  bool order_changed_ = false;
   Time now_ = 0;
 };
 

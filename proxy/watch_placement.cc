@@ -28,7 +28,8 @@ void WatchPlacement::Update(const Dialer::Entry& entry) {
 }
 
 void WatchPlacement::Tick() {
-  if (plan_.TakeWatchesMoved()) listener_.OnWatchHomesMoved();
+  const bool reordered = router_.TakeOrderChanged();
+  if (plan_.TakeWatchesMoved() || reordered) listener_.OnWatchHomesMoved();
   // Stale connections are reported again, because a fresher one may have appeared.
   for (const auto& [address, entry] : dialer_.entries()) {
     if (entry.connection == 0 || fresh_.contains(entry.connection)) continue;

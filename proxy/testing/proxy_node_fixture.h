@@ -99,6 +99,7 @@ class ProxyNodeTest : public testing::Test {
     options.pool.replaced_after = 300 * kMillisecond;
     options.pool.connections = connections;
     options.pool.router.silence_max = silence_max;
+    options.hedging.burst = 0;  // on the real clock any read may be late
     for (FakeBackend* backend : upstreams) {
       options.pool.upstreams.push_back({"127.0.0.1", backend->port});
     }
