@@ -85,8 +85,7 @@ void Core::Impl::SendEntriesToAll(Leader& leads) {
 }
 
 void Core::Impl::SendEntries(Leader& leads, NodeId to, Progress& peer) {
-  const int in_flight_max = peer.InFlightMax(config_.appends_in_flight_max);
-  while (peer.next() <= log_.last_index() && peer.CanSend(in_flight_max)) {
+  while (peer.next() <= log_.last_index() && peer.CanSend(config_.appends_in_flight_max)) {
     if (!log_.Knows(peer.next() - 1)) {
       SendSnapshot(to, peer);
       return;
@@ -117,7 +116,6 @@ void Core::Impl::SendOneAppend(Leader& leads, NodeId to, Progress& peer,
   }
   append->entries = std::move(entries);
   Stamp(leads, peer, *append);
-  peer.SentAppend(last, now_);
   peer.Sent(last);
 }
 
@@ -174,7 +172,6 @@ void Core::Impl::On(NodeId from, const AppendReply& m) {
   if (m.ok) {
     // A peer whose next entry the log no longer has stays with its snapshot.
     if (peer.state() == Progress::State::kSnapshot && !log_.Knows(m.match)) return;
-    peer.AppendAccepted(m.match, now_);
     peer.Accepted(m.match);
     AdvanceLeaderCommit(*leads);
     if ((leads = leader()) == nullptr || !leads->peers.contains(from)) return;

@@ -56,28 +56,6 @@ void Progress::Become(State state) {
   probing_ = false;
   reading_ = false;
   in_flight_.clear();
-  timed_append = Index();
-}
-
-void Progress::SentAppend(Index last, Time now) {
-  if (timed_append != Index() || last < next_) return;
-  timed_append = last;
-  append_at = now;
-}
-
-void Progress::AppendAccepted(Index match, Time now) {
-  if (timed_append == Index() || match < timed_append) return;
-  const Micros sample = std::max<Micros>(now - append_at, 1);
-  if (fastest_append == 0 || sample < fastest_append) fastest_append = sample;
-  timed_append = Index();
-}
-
-// The minimum is used because load must not widen the window: batches would shrink just when they
-// matter most. Twelve full appends fit into what a connection to a peer may queue.
-int Progress::InFlightMax(int least) const {
-  constexpr Micros kPerAppend = 8 * kMillisecond;
-  constexpr Micros kAppendsMax = 12;
-  return std::max(least, static_cast<int>(std::min(fastest_append / kPerAppend, kAppendsMax)));
 }
 
 void Progress::SentRound(std::uint64_t round, Time now) {

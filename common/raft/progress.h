@@ -63,14 +63,6 @@ class Progress {
   std::uint64_t timed_round = 0;  // the round whose answer is being timed; 0 = none...
   Time timed_at = 0;              // ...and when it was sent
   Micros srtt = 0;                // smoothed round trip; 0 = not measured
-  Index timed_append;             // the last index of the append that is being timed; 0 = none...
-  Time append_at = 0;             // ...and when it was sent
-  Micros fastest_append = 0;      // the shortest time until one was accepted; 0 = not measured
-
-  void SentAppend(Index last, Time now);
-  void AppendAccepted(Index match, Time now);
-  // How many appends may be in flight: `least` on a local network, more for a distant peer.
-  int InFlightMax(int least) const;
 
   void SentRound(std::uint64_t round, Time now);
   void Echoed(std::uint64_t round, Time now);

@@ -74,24 +74,6 @@ TEST(Progress, NothingIsSentDuringASnapshotOrARead) {
   EXPECT_EQ(peer.next(), Index(51));
 }
 
-TEST(Progress, TheWindowFollowsTheFastestAppend) {
-  Progress peer = Replicating(9);
-  EXPECT_EQ(peer.InFlightMax(2), 2);
-  const auto append = [&peer](Micros takes) {
-    const Index last = peer.next();
-    peer.SentAppend(last, kSecond);
-    peer.Sent(last);
-    peer.AppendAccepted(last - 1, kSecond);
-    peer.AppendAccepted(last, kSecond + takes);
-    peer.Accepted(last);
-    return peer.InFlightMax(2);
-  };
-  EXPECT_EQ(append(kSecond), 12);
-  EXPECT_EQ(append(60 * kMillisecond), 7);
-  EXPECT_EQ(append(kMillisecond), 2);
-  EXPECT_EQ(append(kSecond), 2) << "a busy peer is not a distant one";
-}
-
 TEST(Progress, RoundTripsAreSmoothedAndWaitingCounts) {
   Progress peer = Replicating(9);
   EXPECT_EQ(peer.ResponseTime(0), kMillisecond);
