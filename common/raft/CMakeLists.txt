@@ -24,6 +24,10 @@ coppice_test(raft_random_test LONG
   SOURCES random_test.cc
   DEPS raft_sim)
 
+coppice_test(raft_distance_test
+  SOURCES distance_test.cc
+  DEPS raft_sim)
+
 coppice_test(raft_scenario_test
   SOURCES scenario_test.cc testing/scenario.cc testing/scenario_print.cc
   DEPS raft)

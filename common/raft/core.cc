@@ -80,6 +80,10 @@ Index Core::MatchOf(NodeId member) const {
   return impl_->MatchOf(member);
 }
 
+std::optional<std::uint64_t> Core::LagOf(NodeId member, Time now) const {
+  return impl_->LagOf(member, now);
+}
+
 Term Core::TermAt(Index index) const {
   return impl_->log().TermAt(index);
 }
@@ -139,6 +143,11 @@ Index Core::Impl::MatchOf(NodeId member) const {
   return peer == leads->peers.end() ? Index(0) : peer->second.match();
 }
 
+std::optional<std::uint64_t> Core::Impl::LagOf(NodeId member, Time now) const {
+  if (MatchOf(member) == Index(0)) return std::nullopt;
+  return std::get<Leader>(role_).peers.at(member).Lag(log_.last_index(), now);
+}
+
 Status Core::Impl::status() const {
   Status status;
   status.role = static_cast<Role>(role_.index());
@@ -149,6 +158,7 @@ Status Core::Impl::status() const {
   status.durable = durable_;
   status.first_in_window = log_.first_in_window();
   status.silent_leaders = silent_leaders_;
+  if (const auto* leads = std::get_if<Leader>(&role_)) status.round_trip = leads->round_trip;
   return status;
 }
 
@@ -163,7 +173,7 @@ void Core::Impl::On(const Timer&) {
     LeaderTimer(*leads);
   } else if (CanCampaign()) {
     CountSilence();
-    if (now_ >= *ElectionTime()) BecomePreCandidate();
+    if (now_ >= *ElectionTime()) OnElectionTime();
   }
 }
 

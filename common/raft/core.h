@@ -21,7 +21,7 @@ struct Config {
   Micros heartbeat_interval = 100 * kMillisecond;
   Micros election_timeout = 1000 * kMillisecond;  // T: elections start after a draw from [T, 2T]
   std::size_t append_bytes_max = 1U << 20;        // entries in one Append
-  int appends_in_flight_max = 2;                  // unacknowledged append rounds per peer
+  int appends_in_flight_max = 2;                  // unacknowledged appends per near peer (Progress)
   std::size_t uncommitted_bytes_max = 64U << 20;  // beyond it proposals are refused: Busy
   std::size_t window_bytes_max = 64U << 20;       // log kept in memory; older entries are asked for
 };
@@ -163,6 +163,7 @@ struct Status {
   Index durable;  // our own log is on disk up to here
   Index first_in_window;
   std::uint64_t silent_leaders = 0;  // that this node has replaced (Pulse), since the start
+  Micros round_trip = 0;  // of the network, from a leader to its nearest quorum; 0 = unknown
 };
 
 // A Raft node's decisions. Pure: no I/O, clock, threads or randomness of its own; the same inputs
@@ -189,6 +190,9 @@ class Core {
   Term TermAt(Index index) const;  // 0 if it is not known
   // Up to where that member's log is durable and equal to this leader's; 0: not known.
   Index MatchOf(NodeId member) const;
+  // How many entries that member lacks, without those that are merely on a long way to it. Nothing
+  // unless this node leads and the member has acknowledged an append.
+  std::optional<std::uint64_t> LagOf(NodeId member, Time now) const;
   // Whether a fetched snapshot is still needed. To be asked right before it replaces state and log,
   // with no write outstanding and no other step before SnapshotSaved: entries that were
   // acknowledged must not be thrown away for a snapshot that came late.

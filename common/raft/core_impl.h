@@ -28,6 +28,7 @@ class Core::Impl {
   const Log& log() const { return log_; }
   Index commit() const { return commit_; }
   Index MatchOf(NodeId member) const;
+  std::optional<std::uint64_t> LagOf(NodeId member, Time now) const;
   // The newest in the log, committed or not.
   const Configuration& configuration() const { return configurations_.back().second; }
   Index configuration_index() const { return configurations_.back().first; }
@@ -79,6 +80,7 @@ class Core::Impl {
 
   // --- election.cc
   void BecomeFollower(Term term, NodeId leader);
+  void OnElectionTime();
   void BecomePreCandidate();
   void BecomeCandidate(bool transfer);
   void BecomeLeader();
@@ -91,6 +93,7 @@ class Core::Impl {
   Time DrawElectionTime();
   Time DrawRetryTime();  // sooner: nobody leads, and only campaigns have to be kept apart
   const Time* ElectionTime() const;  // null for a leader
+  void MeetRival(PreCandidate& state, NodeId rival, const PreVoteRequest& m);
   void CountPreVotes();
   void CountElectionVotes();
 
@@ -98,6 +101,7 @@ class Core::Impl {
   void LeaderTimer(Leader& leader);
   Time LeaderDeadline(const Leader& leader) const;
   Time QuorumContact(const Leader& leader) const;
+  Micros QuorumRoundTrip(const Leader& leader) const;
   void SendEntriesToAll(Leader& leader);
   void SendEntries(Leader& leader, NodeId to, Progress& peer);
   void SendOneAppend(Leader& leader, NodeId to, Progress& peer, std::vector<EntryPtr> entries);

@@ -1,6 +1,12 @@
 // Who leads: pre-vote, votes, timeouts (thesis sections 3.4, 3.6.1, 4.2.3, 9.6).
+//
+// Jitter keeps campaigns apart only if it is much longer than a message takes. Between distant
+// voters they overlap, and their pre-vote requests cross. Both then know of the other before either
+// has won, and the one without precedence yields for the round trip that its pre-vote has measured
+// (docs/internals/adr/0019-silent-leaders.md). Yielding only delays: nobody is refused for it.
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "common/base/check.h"
@@ -79,11 +85,26 @@ void Core::Impl::BecomeFollower(Term term, NodeId leader_id) {
   SaveHardState();
 }
 
+void Core::Impl::OnElectionTime() {
+  const auto* state = std::get_if<PreCandidate>(&role_);
+  // The rival has not come. After a pause, though, the pre-votes are too old to act on.
+  const bool won = state != nullptr && state->yields &&
+                   now_ - state->campaign.began <= 2 * config_.election_timeout;
+  won ? BecomeCandidate(/*transfer=*/false) : BecomePreCandidate();
+}
+
 void Core::Impl::BecomePreCandidate() {
   PreCandidate next;
   next.votes[config_.id] = true;
+  next.campaign.began = now_;
+  // An answer does not say which request it is for, so round trips count from the first one.
+  auto* before = std::get_if<PreCandidate>(&role_);
+  if (before != nullptr && now_ - before->campaign.began < config_.election_timeout) {
+    next.campaign = std::move(before->campaign);
+  }
   // Others may notice a little later that the leader is silent.
-  next.election_at = pulse_.stopped() ? DrawRetryTime() : DrawElectionTime();
+  next.election_at =
+      pulse_.stopped() ? DrawRetryTime() + next.campaign.round_trip : DrawElectionTime();
   role_ = std::move(next);
   const PreVoteRequest request{term_ + 1, log_.last_index(), log_.last_term()};
   for (const NodeId id : VotersOf(configuration())) {
@@ -96,6 +117,9 @@ void Core::Impl::BecomeCandidate(bool transfer) {
   Candidate next;
   next.votes[config_.id] = true;
   next.election_at = DrawElectionTime();
+  if (const auto* before = std::get_if<PreCandidate>(&role_)) {
+    next.round_trip = before->campaign.round_trip;
+  }
   role_ = std::move(next);
   ++term_;
   vote_ = config_.id;
@@ -117,11 +141,32 @@ void Core::Impl::On(NodeId from, const PreVoteRequest& m) {
     // The sender is about to campaign; one that starts just after it would split the votes.
     follows->election_at = std::max(follows->election_at, DrawRetryTime());
   }
+  auto* state = std::get_if<PreCandidate>(&role_);
+  if (state != nullptr && !state->yields && m.term > term_) MeetRival(*state, from, m);
+}
+
+// The more complete log has precedence, and among equal logs the lower ID.
+void Core::Impl::MeetRival(PreCandidate& state, NodeId rival, const PreVoteRequest& m) {
+  if (std::tuple(m.last_term, m.last_index, config_.id) >
+      std::tuple(log_.last_term(), log_.last_index(), rival)) {
+    state.campaign.rival_at = now_;
+    return;
+  }
+  // A voter that was farther from the leader lost it later, and has fewer entries. It refused us
+  // while it heard the leader, and we refuse it for its log: ask again now.
+  const auto vote = state.votes.find(rival);
+  const bool refused_us = vote != state.votes.end() && !vote->second;
+  if (refused_us && !log_.UpToDate(m.last_index, m.last_term)) BecomePreCandidate();
 }
 
 void Core::Impl::On(NodeId from, const PreVoteReply& m) {
   auto* state = std::get_if<PreCandidate>(&role_);
-  if (state == nullptr || (m.granted && m.term != term_ + 1)) return;
+  if (state == nullptr || state->yields || (m.granted && m.term != term_ + 1)) return;
+  Campaign& campaign = state->campaign;
+  if (campaign.answered.insert(from).second) {
+    // Capped, because the first requests may have been lost.
+    campaign.round_trip = std::min(now_ - campaign.began, config_.election_timeout / 2);
+  }
   state->votes[from] = m.granted;
   CountPreVotes();
 }
@@ -133,8 +178,15 @@ void Core::Impl::CountPreVotes() {
     if (vote == state.votes.end()) return std::nullopt;
     return vote->second;
   });
-  if (tally == Tally::kWon) BecomeCandidate(/*transfer=*/false);
-  if (tally == Tally::kLost) BecomeFollower(term_, NodeId(0));
+  if (tally == Tally::kLost) return BecomeFollower(term_, NodeId(0));
+  if (tally != Tally::kWon) return;
+  const Campaign& campaign = state.campaign;
+  state.yields = campaign.rival_at &&
+                 now_ - *campaign.rival_at <= campaign.round_trip + config_.election_timeout / 20;
+  if (!state.yields) return BecomeCandidate(/*transfer=*/false);
+  // Our pre-vote reaches the rival, and its vote request comes back, within a round trip and a
+  // sync.
+  state.election_at = DrawRetryTime() + campaign.round_trip;
 }
 
 void Core::Impl::On(NodeId from, const VoteRequest& m) {
@@ -159,8 +211,11 @@ void Core::Impl::On(NodeId from, const VoteReply& m) {
   if (state == nullptr) return;
   state->votes[from] = m.granted;
   // The votes are split, perhaps with a voter that is gone for good. A quorum had pre-voted, so
-  // there is no leader to disturb, and waiting a whole timeout only adds to the outage.
-  if (!m.granted) state->election_at = std::min(state->election_at, DrawRetryTime());
+  // there is no leader to disturb, and waiting a whole timeout only adds to the outage. Votes from
+  // farther away may still come.
+  if (!m.granted) {
+    state->election_at = std::min(state->election_at, DrawRetryTime() + state->round_trip);
+  }
   CountElectionVotes();
 }
 

@@ -22,8 +22,23 @@ Time Core::Impl::QuorumContact(const Leader& leads) const {
   }));
 }
 
+Micros Core::Impl::QuorumRoundTrip(const Leader& leads) const {
+  // QuorumValue finds the highest value, so this ranks voters by how far below the timeout they
+  // are.
+  const Micros limit = config_.election_timeout;
+  const auto margin = static_cast<Micros>(QuorumValue(configuration(), [&](NodeId id) {
+    if (id == config_.id) return static_cast<std::uint64_t>(limit);
+    const auto peer = leads.peers.find(id);
+    const bool answers = peer != leads.peers.end() && now_ - peer->second.contact < limit;
+    const Micros round_trip = answers ? std::min(peer->second.round_trip(), limit) : 0;
+    return static_cast<std::uint64_t>(round_trip == 0 ? 0 : limit - round_trip);
+  }));
+  return margin == 0 ? 0 : limit - margin;
+}
+
 Time Core::Impl::LeaderDeadline(const Leader& leads) const {
   Time deadline = std::min({leads.heartbeat_at, leads.commit_due, leads.probe_rest_at});
+  deadline = std::min(deadline, leads.paced_at);
   if (leads.transfer) deadline = std::min(deadline, leads.transfer->abort_at);
   if (leads.peers.empty()) return deadline;
   return std::min(deadline, QuorumContact(leads) + config_.election_timeout);
@@ -37,10 +52,15 @@ void Core::Impl::LeaderTimer(Leader& leads) {
     return;
   }
   if (leads.transfer && now_ >= leads.transfer->abort_at) leads.transfer.reset();
+  if (now_ >= leads.paced_at) {
+    leads.paced_at = kNever;
+    SendEntriesToAll(leads);
+  }
   if (now_ >= leads.probe_rest_at) ProbeRest(leads);
   if (now_ >= leads.commit_due) TellCommit(leads, /*at_once=*/true);
   if (now_ < leads.heartbeat_at) return;
   leads.heartbeat_at = now_ + config_.heartbeat_interval;
+  leads.round_trip = QuorumRoundTrip(leads);
   for (auto& [id, peer] : leads.peers) {
     SendEmpty(leads, id, peer);  // even just after an append: the next one would seem late (Pulse)
     const bool due = peer.state() != Progress::State::kSnapshot
@@ -85,7 +105,14 @@ void Core::Impl::SendEntriesToAll(Leader& leads) {
 }
 
 void Core::Impl::SendEntries(Leader& leads, NodeId to, Progress& peer) {
-  while (peer.next() <= log_.last_index() && peer.CanSend(config_.appends_in_flight_max)) {
+  while (peer.next() <= log_.last_index()) {
+    if (!peer.CanSend(config_.appends_in_flight_max)) {
+      const Time paced_at = peer.PacedAt(config_.appends_in_flight_max, now_);
+      if (paced_at > now_) {
+        leads.paced_at = std::min(leads.paced_at, paced_at);
+        return;
+      }
+    }
     if (!log_.Knows(peer.next() - 1)) {
       SendSnapshot(to, peer);
       return;
@@ -116,7 +143,7 @@ void Core::Impl::SendOneAppend(Leader& leads, NodeId to, Progress& peer,
   }
   append->entries = std::move(entries);
   Stamp(leads, peer, *append);
-  peer.Sent(last);
+  peer.Sent(last, now_);
 }
 
 void Core::Impl::SendEmpty(Leader& leads, NodeId to, Progress& peer) {

@@ -3,6 +3,14 @@
 #include <algorithm>
 
 namespace coppice::raft {
+namespace {
+
+// Appends per round trip beyond the window. An entry waits for an eighth of a round trip at most,
+// and full appends stay below the 16 MiB that a connection buffers.
+constexpr int kPacedAppends = 8;
+constexpr Micros kDistant = kPacedAppends * kMillisecond;
+
+}  // namespace
 
 bool Progress::CanSend(int in_flight_max) const {
   if (reading_) return false;
@@ -17,11 +25,26 @@ bool Progress::CanSend(int in_flight_max) const {
   return false;
 }
 
-void Progress::Sent(Index last) {
+bool Progress::WaitsOnlyForDistance(Time when) const {
+  return round_trip() >= kDistant && !in_flight_.empty() &&
+         when - in_flight_.front().sent_at <= 2 * round_trip();
+}
+
+Time Progress::PacedAt(int in_flight_max, Time now) const {
+  if (in_flight_.empty() || !CanSend(in_flight_max + kPacedAppends)) return kNever;
+  const Time due = std::max(now, in_flight_.back().sent_at + round_trip() / kPacedAppends);
+  return WaitsOnlyForDistance(due) ? due : kNever;
+}
+
+std::uint64_t Progress::Lag(Index last, Time now) const {
+  return last - (WaitsOnlyForDistance(now) ? next_ - 1 : match_);
+}
+
+void Progress::Sent(Index last, Time now) {
   if (state_ == State::kProbe) {
     probing_ = true;
   } else if (last >= next_) {
-    in_flight_.push_back(last);
+    in_flight_.push_back({last, now});
     next_ = last + 1;
   }
 }
@@ -29,7 +52,7 @@ void Progress::Sent(Index last) {
 void Progress::Accepted(Index match) {
   match_ = std::max(match_, match);
   if (state_ == State::kReplicate) {
-    while (!in_flight_.empty() && in_flight_.front() <= match_) in_flight_.pop_front();
+    while (!in_flight_.empty() && in_flight_.front().last <= match_) in_flight_.pop_front();
     next_ = std::max(next_, match_ + 1);
     return;
   }
@@ -71,6 +94,7 @@ void Progress::Echoed(std::uint64_t round, Time now) {
   if (timed_round == 0 || round < timed_round) return;
   const Micros sample = std::max<Micros>(now - timed_at, 1);
   srtt = srtt == 0 ? sample : (7 * srtt + sample) / 8;
+  round_trip_.Add(now, sample);
   timed_round = 0;
 }
 

@@ -5,6 +5,7 @@
 
 #include "common/base/ids.h"
 #include "common/base/time.h"
+#include "common/raft/round_trip.h"
 
 namespace coppice::raft {
 
@@ -13,6 +14,9 @@ namespace coppice::raft {
 //   probe      where the logs agree is not known: one append at a time, until one is accepted
 //   replicate  appends leave before the ones before them are answered, a bounded number of them
 //   snapshot   the peer needs entries that the log no longer has; it is fetching a snapshot
+//
+// A small window makes for large batches. To a distant peer it would make entries wait for most of
+// a round trip, so further appends leave beyond it, evenly spaced over the measured round trip.
 //
 // Invariant: match < next.
 class Progress {
@@ -28,8 +32,13 @@ class Progress {
 
   // Whether entries may be sent now.
   bool CanSend(int in_flight_max) const;
+  // When an append may leave although that window is full. kNever: not before the next answer.
+  Time PacedAt(int in_flight_max, Time now) const;
   // An append of entries up to `last` was sent (last = next - 1: a probe without entries).
-  void Sent(Index last);
+  void Sent(Index last, Time now);
+  // How many entries up to `last` the peer lacks, other than for its distance.
+  std::uint64_t Lag(Index last, Time now) const;
+  Micros round_trip() const { return round_trip_.value(); }
   // Entries are being read from the WAL for this peer; nothing else is sent meanwhile.
   void Reading() { reading_ = true; }
   bool reading() const { return reading_; }
@@ -44,14 +53,22 @@ class Progress {
   void BecomeSnapshot() { Become(State::kSnapshot); }
 
  private:
+  struct InFlight {
+    Index last;
+    Time sent_at = 0;
+  };
+
   void Become(State state);
+  // The peer is far away, and by `when` no append is overdue: nothing queues on the way or there.
+  bool WaitsOnlyForDistance(Time when) const;
 
   State state_ = State::kProbe;
   Index match_;
   Index next_;
   bool probing_ = false;  // a probe is out
   bool reading_ = false;
-  std::deque<Index> in_flight_;  // the last index of each unanswered append
+  std::deque<InFlight> in_flight_;  // the unanswered appends
+  RoundTrip round_trip_;
 
  public:
   // Bookkeeping of what was sent and heard; it has no rules of its own.

@@ -16,7 +16,7 @@ Progress Replicating(std::uint64_t match) {
 TEST(Progress, OneProbeIsOutAtATime) {
   Progress peer(Index(10), 0);
   EXPECT_TRUE(peer.CanSend(2));
-  peer.Sent(Index(12));
+  peer.Sent(Index(12), 0);
   EXPECT_FALSE(peer.CanSend(2));
   EXPECT_EQ(peer.next(), Index(10)) << "what a probe carries may be refused";
   peer.Accepted(Index(12));
@@ -26,8 +26,8 @@ TEST(Progress, OneProbeIsOutAtATime) {
 
 TEST(Progress, AppendsInFlightAreBounded) {
   Progress peer = Replicating(9);
-  peer.Sent(Index(10));
-  peer.Sent(Index(12));
+  peer.Sent(Index(10), 0);
+  peer.Sent(Index(12), 0);
   EXPECT_FALSE(peer.CanSend(2));
   peer.Accepted(Index(11));
   EXPECT_TRUE(peer.CanSend(2));
@@ -38,7 +38,7 @@ TEST(Progress, AppendsInFlightAreBounded) {
 
 TEST(Progress, ARefusalGoesBackToWhereTheLogsCanAgree) {
   Progress peer = Replicating(5);
-  peer.Sent(Index(20));
+  peer.Sent(Index(20), 0);
   EXPECT_TRUE(peer.Refused(Index(20), Index(8)));
   EXPECT_EQ(peer.state(), State::kProbe);
   EXPECT_EQ(peer.next(), Index(9));
@@ -86,6 +86,57 @@ TEST(Progress, RoundTripsAreSmoothedAndWaitingCounts) {
   EXPECT_EQ(peer.ResponseTime(6000), 5000);
   peer.Echoed(3, 6000);
   EXPECT_EQ(peer.srtt, (7 * 200 + 5000) / 8);
+}
+
+Progress Measured(Micros round_trip) {
+  Progress peer = Replicating(9);
+  peer.SentRound(1, 0);
+  peer.Echoed(1, round_trip);
+  return peer;
+}
+
+TEST(Progress, ANearPeerGetsNoAppendBeyondTheWindow) {
+  Progress peer = Measured(2 * kMillisecond);
+  peer.Sent(Index(10), kSecond);
+  peer.Sent(Index(20), kSecond);
+  EXPECT_EQ(peer.PacedAt(2, kSecond), kNever);
+  EXPECT_EQ(peer.Lag(Index(25), kSecond), 16U);
+}
+
+TEST(Progress, ADistantPeerGetsEightMoreAppendsSpacedOverARoundTrip) {
+  Progress peer = Measured(80 * kMillisecond);
+  Time now = kSecond;
+  peer.Sent(Index(10), now);
+  peer.Sent(Index(11), now);
+  for (int i = 0; i < 8; ++i) {
+    ASSERT_EQ(peer.PacedAt(2, now), now + 10 * kMillisecond);
+    peer.Sent(peer.next(), now += 10 * kMillisecond);
+  }
+  EXPECT_EQ(peer.PacedAt(2, now), kNever);
+  peer.Accepted(Index(10));
+  EXPECT_EQ(peer.PacedAt(2, now), now + 10 * kMillisecond);
+}
+
+TEST(Progress, AnOverdueAppendStopsThePacingAndCountsAsLag) {
+  Progress peer = Measured(80 * kMillisecond);
+  peer.Sent(Index(5000), kSecond);
+  peer.Sent(Index(9000), kSecond);
+  const Time in_time = kSecond + 160 * kMillisecond;
+  EXPECT_EQ(peer.PacedAt(2, in_time), in_time);
+  EXPECT_EQ(peer.Lag(Index(9009), in_time), 9U);
+  EXPECT_EQ(peer.PacedAt(2, in_time + 1), kNever);
+  EXPECT_EQ(peer.Lag(Index(9009), in_time + 1), 9000U);
+}
+
+TEST(RoundTrip, IgnoresSlowAnswersAndFollowsALongerRoute) {
+  RoundTrip round_trip;
+  EXPECT_EQ(round_trip.value(), 0);
+  Time now = 100 * kSecond;
+  round_trip.Add(now, 200);
+  for (int i = 0; i < 19; ++i) round_trip.Add(now += kSecond, 50 * kMillisecond);
+  EXPECT_EQ(round_trip.value(), 200);
+  round_trip.Add(now + kSecond, 60 * kMillisecond);
+  EXPECT_EQ(round_trip.value(), 50 * kMillisecond);
 }
 
 }  // namespace

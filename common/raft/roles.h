@@ -2,6 +2,7 @@
 
 #include <map>
 #include <optional>
+#include <set>
 #include <variant>
 
 #include "common/base/ids.h"
@@ -29,15 +30,26 @@ struct Follower {
   std::optional<Append> deferred;
 };
 
+// What a pre-candidate has learned since it first asked. Retries keep it for an election timeout.
+struct Campaign {
+  Time began = 0;
+  std::set<NodeId> answered;
+  Micros round_trip = 0;         // the longest wait for a voter's first answer
+  std::optional<Time> rival_at;  // when a voter with precedence last asked for our pre-vote
+};
+
 // Thesis section 9.6: asks whether it could win before it disturbs anybody with a new term.
 struct PreCandidate {
   std::map<NodeId, bool> votes;
   Time election_at = 0;
+  Campaign campaign;
+  bool yields = false;  // it has won, and leaves the term to a rival until `election_at`
 };
 
 struct Candidate {  // thesis section 3.4
   std::map<NodeId, bool> votes;
   Time election_at = 0;
+  Micros round_trip = 0;  // as its pre-vote measured
 };
 
 struct Transfer {  // thesis section 3.10
@@ -54,6 +66,8 @@ struct Leader {
   Time heartbeat_at = 0;
   Time commit_due = kNever;     // when peers that were not told the commit index must be
   Time probe_rest_at = kNever;  // when a read round goes to those who were not asked at first
+  Time paced_at = kNever;       // when a distant peer may be sent the entries that wait
+  Micros round_trip = 0;        // to the nearest quorum, as of the last heartbeat
   std::optional<Transfer> transfer;
 };
 

@@ -105,6 +105,10 @@ void SimCluster::HealNetwork() {
   cut_.clear();
 }
 
+void SimCluster::SetDistance(int a, int b, Micros round_trip) {
+  one_way_[{a, b}] = one_way_[{b, a}] = round_trip / 2;
+}
+
 void SimCluster::Step(int node, Input input) {
   Node& n = at(node);
   if (n.core == nullptr) return;
@@ -168,7 +172,7 @@ void SimCluster::Send(int from, const Outbound& outbound) {
   const std::string bytes = EncodeMessage(outbound.message);
   const int copies = rng_.Chance(faults_.duplicate) ? 2 : 1;
   for (int i = 0; i < copies; ++i) {
-    At(now_ + rng_.Between(50, faults_.delay_max), [this, from, to, bytes] {
+    At(now_ + one_way_[{from, to}] + rng_.Between(50, faults_.delay_max), [this, from, to, bytes] {
       if (cut_.contains({from, to})) return;
       Message message;
       COPPICE_CHECK(DecodeMessage(bytes, message));

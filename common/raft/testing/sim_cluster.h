@@ -44,6 +44,8 @@ class SimCluster {
   void Partition(std::set<int> side);  // those on one side do not hear those on the other
   void CutOneWay(int from, int to);
   void HealNetwork();
+  // Messages between the two take half of `round_trip` longer, in both directions.
+  void SetDistance(int a, int b, Micros round_trip);
 
   void Step(int node, Input input);
   void ProposeAt(int node, int count);
@@ -123,6 +125,7 @@ class SimCluster {
   std::map<Index, Configuration> configurations_;  // committed, by the index of the entry
   std::vector<Node> nodes_;
   std::set<std::pair<int, int>> cut_;
+  std::map<std::pair<int, int>, Micros> one_way_;
   std::priority_queue<Event, std::vector<Event>, std::greater<>> events_;
   SimSafety safety_;
 };
