@@ -141,7 +141,7 @@ void RaftLog::TakeInput(Time now, Input input) {
 void RaftLog::ChangeMembers(Time now) {
   if (!leads()) return changes_.LostLead();
   const std::uint64_t last = driver_.wal().last_index().value();
-  if (now >= look_at_joining_) LetVote(now, last);
+  if (now >= look_at_joining_) LetVote(now);
   if (!changes_.IsDue(now)) return;
   // What is in the log alone may be lost again: nothing is said, or built, on it.
   if (driver_.core().configuration_index() > driver_.status().commit) return changes_.Wait(now);
@@ -162,14 +162,13 @@ void RaftLog::ChangeMembers(Time now) {
 }
 
 // Those that were added and have caught up.
-void RaftLog::LetVote(Time now, std::uint64_t last) {
+void RaftLog::LetVote(Time now) {
   look_at_joining_ = kNever;
   for (const replica::Member& member : cluster_.members.members) {
     if (!member.joining) continue;
     look_at_joining_ = now + kLookAtJoining;
-    const std::uint64_t match = driver_.core().MatchOf(member.id).value();
-    const bool here =
-        member.directory != 0 && match != 0 && last - std::min(match, last) <= kCaughtUpEntries;
+    const std::optional<std::uint64_t> lag = driver_.core().LagOf(member.id, now);
+    const bool here = member.directory != 0 && lag && *lag <= kCaughtUpEntries;
     if (here && peers_.Connected(member.id) && changes_.idle()) {
       changes_.Ask(replica::MemberVotes{member.id});
     }
@@ -375,7 +374,7 @@ Time RaftLog::NextDeadline() const {
 
 node::Log::Standing RaftLog::standing() const {
   const raft::Status& status = driver_.status();
-  return {status.leader, status.term, status.commit, leads()};
+  return {status.leader, status.term, status.commit, leads(), NodeId(), status.round_trip};
 }
 
 void RaftLog::Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& out) {

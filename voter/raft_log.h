@@ -84,7 +84,7 @@ class RaftLog final : public node::Log {
   void Propose(Input::Writes writes, bool busy);
   void ProposeOwnCommands(Time now);
   void ChangeMembers(Time now);
-  void LetVote(Time now, std::uint64_t last);
+  void LetVote(Time now);
   void FollowMembers(Time now, Output& output);
   bool TakeMembers();
   void MembersApplied(const replica::Membership& members);

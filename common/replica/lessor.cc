@@ -15,8 +15,11 @@ using Kind = Lessor::Answer::Kind;
 constexpr std::size_t kLoadedMax = 2000;
 constexpr std::size_t kLookedAtMax = 4000;
 // Revocations that are proposed and not applied: some thousands a second, which leave most of the
-// time to clients when 100,000 leases end at once.
-constexpr std::size_t kRevokingMax = 20;
+// time to clients when 100,000 leases end at once. With a distant quorum the window grows, to keep
+// that rate.
+constexpr Micros kRevokeEvery = 250;
+constexpr std::size_t kRevokingMin = 20;
+constexpr std::size_t kRevokingMax = 1000;
 constexpr Micros kProposeAgain = 1 * kSecond;  // a proposal may be lost
 // Checkpoints take microseconds each on every replica's loop, and 100,000 may be due at once: so
 // many are made together, and the others later. An entry has part of them.
@@ -235,7 +238,7 @@ void Lessor::LookAt(Time now, Slot slot, Output& out) {
     // For the first time, or because it may have been lost.
     std::erase_if(lease.waiting, [now](const Question& asked) { return asked.deadline <= now; });
     if (lease.waiting.empty()) awaited_.erase(slot);
-    due_.Add(slot, now + kProposeAgain);
+    due_.Add(slot, now + std::max(kProposeAgain, 4 * round_trip_));
     if (lease.proposed == Proposed::kRevocation) {
       out.commands.push_back(mvcc::EncodeCommand(mvcc::LeaseRevokeOp{lease.id, lease.granted}));
     } else {
@@ -258,7 +261,9 @@ void Lessor::LookAt(Time now, Slot slot, Output& out) {
 }
 
 void Lessor::RevokeEnded(Time now, Time confirmed_at, Output& out) {
-  while (revoking_ < kRevokingMax) {
+  const std::size_t window =
+      std::clamp(static_cast<std::size_t>(round_trip_ / kRevokeEvery), kRevokingMin, kRevokingMax);
+  while (revoking_ < window) {
     const std::optional<Slot> slot = ended_.TakeDue(confirmed_at);
     if (!slot) break;
     Held& lease = held_[*slot];
@@ -270,7 +275,7 @@ void Lessor::RevokeEnded(Time now, Time confirmed_at, Output& out) {
     lease.proposed = Proposed::kRevocation;
     LookAt(now, *slot, out);
   }
-  waits_for_round_ = revoking_ < kRevokingMax && ended_.size() > 0;
+  waits_for_round_ = revoking_ < window && ended_.size() > 0;
 }
 
 Time Lessor::BookCheckpoint(Time now) {

@@ -69,6 +69,8 @@ class Lessor {
   void Ask(std::span<const Question> questions) {
     asked_.insert(asked_.end(), questions.begin(), questions.end());
   }
+  // The network's round trip to a quorum, which a proposal takes at least; 0: unknown.
+  void SetRoundTrip(Micros round_trip) { round_trip_ = round_trip; }
   // The store has taken these.
   void Applied(Time now, std::span<const mvcc::LeaseChange> changes, Output& out);
   // `leads`: this node does. `confirmed_at`: as in Question, of the newest round.
@@ -113,6 +115,7 @@ class Lessor {
 
   const mvcc::Store& store_;
   const Micros election_timeout_;
+  Micros round_trip_ = 0;
   bool leads_ = false;
   Time since_ = 0;            // of this leadership
   bool loading_ = false;      // some leases were not looked at yet in this leadership

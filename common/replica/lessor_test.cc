@@ -272,5 +272,21 @@ TEST_F(LessorTest, ManyThatEndAtOnceAreRevokedAFewAtATime) {
   EXPECT_FALSE(Lives(1000));
 }
 
+TEST_F(LessorTest, TheRevocationsInFlightGrowWithTheRoundTripUpToALimit) {
+  Step();
+  for (int id = 1; id <= 1500; ++id) Grant(id, 10);
+  Pass(10 * kSecond);
+  now_ += 2 * kSecond;
+  const auto in_flight_at = [this](Micros round_trip) {
+    lessor_.SetRoundTrip(round_trip);
+    lessor_.Step(now_, true, now_, out_);
+    return out_.commands.size();
+  };
+  EXPECT_EQ(in_flight_at(0), 20U);
+  EXPECT_EQ(in_flight_at(2 * kMillisecond), 20U);
+  EXPECT_EQ(in_flight_at(100 * kMillisecond), 400U);
+  EXPECT_EQ(in_flight_at(900 * kMillisecond), 1000U);
+}
+
 }  // namespace
 }  // namespace coppice::replica

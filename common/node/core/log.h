@@ -70,9 +70,10 @@ class Log {
   struct Standing {
     NodeId leader;  // 0: unknown
     Term term;
-    Index commit;        // the newest committed entry that it has heard of
-    bool leads = false;  // this node does: writes are proposed here
-    NodeId parent{};     // whose log a learner follows; 0: nobody's
+    Index commit;           // the newest committed entry that it has heard of
+    bool leads = false;     // this node does: writes are proposed here
+    NodeId parent{};        // whose log a learner follows; 0: nobody's
+    Micros round_trip = 0;  // from a leader to its nearest quorum; 0: unknown
   };
   virtual Standing standing() const = 0;
   // Signs of life can be sent towards the leader, or this node is it.

@@ -263,7 +263,9 @@ void ReplicaCore::StepLog(Time now) {
 }
 
 void ReplicaCore::StepLessor(Time now) {
-  lessor_.Step(now, log_->standing().leads, gate_.fresh_as_of(), from_lessor_);
+  const Log::Standing standing = log_->standing();
+  lessor_.SetRoundTrip(standing.round_trip);
+  lessor_.Step(now, standing.leads, gate_.fresh_as_of(), from_lessor_);
   std::move(from_lessor_.commands.begin(), from_lessor_.commands.end(),
             std::back_inserter(to_log_.commands));
   from_lessor_.commands.clear();
