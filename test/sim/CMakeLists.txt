@@ -9,7 +9,7 @@ add_subdirectory(clients)
 # The production's processes on simulated machines (docs/internals/simulator.md).
 coppice_library(sim
   SOURCES client.cc committed_log.cc disk.cc durability.cc elections.cc faults.cc grpc_server.cc machine.cc members.cc network.cc plan.cc process.cc
-          lifetime_checker.cc safety.cc scheduler.cc shrink.cc snapshots.cc streams.cc traffic.cc transport.cc run.cc world.cc
+          lifetime_checker.cc regions.cc safety.cc scheduler.cc shrink.cc snapshots.cc streams.cc traffic.cc transport.cc run.cc world.cc
   DEPS sim_clients sim_coverage voter learner proxy disk mvcc mvcc_rocksdb base)
 
 coppice_binary(coppice-sim
@@ -22,7 +22,7 @@ coppice_test(sim_test LONG
   TIMEOUT 600)
 
 coppice_test(sim_tree_test LONG
-  SOURCES tree_test.cc
+  SOURCES far_voters_test.cc tree_test.cc
   DEPS sim)
 
 coppice_test(sim_streams_test

@@ -1,5 +1,6 @@
 #include "test/sim/faults.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "test/sim/machine.h"
@@ -24,6 +25,7 @@ Faults::~Faults() {
 }
 
 void Faults::Start() {
+  heals_at_ = world_.scheduler().now() + world_.plan().faults_for;
   for (int kind = 0; kind < kFaultKinds; ++kind) {
     if (world_.plan().faults[static_cast<std::size_t>(kind)]) Next(static_cast<FaultKind>(kind));
   }
@@ -67,6 +69,9 @@ void Faults::Act(FaultKind kind, Rng& rng) {
     case FaultKind::kStop:
     case FaultKind::kWipe:
       return ActOnProcess(kind, rng);
+    case FaultKind::kStutter:
+    case FaultKind::kSlowNode:
+      return SlowProcess(kind, rng);
     case FaultKind::kPartition:
     case FaultKind::kOneWay:
     case FaultKind::kIsolate:
@@ -129,6 +134,20 @@ void Faults::ActOnProcess(FaultKind kind, Rng& rng) {
       if (!Wipe(machine, rng)) return;
       return world_.StartLater(machine, pause);
   }
+}
+
+void Faults::SlowProcess(FaultKind kind, Rng& rng) {
+  Process* const process = Any(rng).process();
+  const Time until =
+      std::min(heals_at_, world_.scheduler().now() + rng.Between(kSecond, 10 * kSecond));
+  if (process == nullptr) return;
+  if (kind == FaultKind::kSlowNode) {
+    world_.coverage().Add("processes-slowed");
+    return process->SlowDown(rng.Between(2 * kMillisecond, 100 * kMillisecond), until);
+  }
+  world_.coverage().Add("processes-stuttered");
+  const Micros period = rng.Between(50 * kMillisecond, 500 * kMillisecond);
+  process->Stutter(period, period * rng.Between(60, 95) / 100, until);
 }
 
 // A voter only where enough others remain: it is lost for good.

@@ -27,6 +27,7 @@ class Faults {
   void Next(FaultKind kind);
   void Act(FaultKind kind, Rng& rng);
   void ActOnProcess(FaultKind kind, Rng& rng);
+  void SlowProcess(FaultKind kind, Rng& rng);
   bool Wipe(Machine& machine, Rng& rng);
   void ActOnNetwork(FaultKind kind, Rng& rng);
   // All links of a host are slow for `time`.
@@ -40,6 +41,7 @@ class Faults {
 
   World& world_;
   std::vector<Rng> rngs_;  // by kind
+  Time heals_at_ = 0;
   bool stopped_ = false;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };

@@ -57,6 +57,7 @@ node::StoreTier* Machine::tier_of_store() {
 process::CommonFlags Machine::Flags() const {
   process::CommonFlags flags;
   flags.name = name_;
+  flags.zone = names_.zone;
   flags.listen_client_urls = {{{name_, kClientPort}, {}}};
   flags.threads = plan_.threads;
   flags.watch_progress_interval = plan_.watch_progress_interval;

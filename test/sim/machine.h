@@ -41,6 +41,7 @@ class Machine {
     std::vector<std::string> voters;
     std::string upstream;                  // a learner's: one host, or empty: the voters
     std::vector<std::string> neighbors{};  // that a voter asks which is added later
+    std::string zone{};
   };
 
   Machine(Fabric& fabric, const Plan& plan, NodeRole role, std::string name, HostId host,

@@ -1,6 +1,8 @@
 // The machine's parts that production code runs on: its clock, its disk, its state store.
 #include <gtest/gtest.h>
 
+#include <vector>
+
 #include "test/sim/clock.h"
 #include "test/sim/disk.h"
 #include "test/sim/process.h"
@@ -46,6 +48,32 @@ TEST_F(MachineTest, ATimerComesWhenTheProcessesOwnClockSaysSo) {
   Run(kSecond);
   EXPECT_GE(fired, start + 100 * kMillisecond);
   EXPECT_LT(fired, start + 112 * kMillisecond);  // the loop's grid
+  process_.Forget(*loop);
+}
+
+TEST_F(MachineTest, AStutteringProcessTurnsOnlyAtTheEndOfEachPeriod) {
+  const auto loop = process_.MakeLoop("core");
+  const Time start = scheduler_.now();
+  process_.Stutter(250 * kMillisecond, 200 * kMillisecond, start + 600 * kMillisecond);
+  std::vector<Micros> turns_ms;
+  for (int i = 0; i < 7; ++i, Run(110 * kMillisecond)) {
+    process_.slot(0).Deliver(
+        [&] { turns_ms.push_back((scheduler_.now() - start) / kMillisecond); });
+  }
+  EXPECT_EQ(turns_ms, (std::vector<Micros>{200, 200, 220, 450, 450, 600, 660}));
+  process_.Forget(*loop);
+}
+
+TEST_F(MachineTest, ASlowProcessTakesUpItsInputLateUntilItRecovers) {
+  const auto loop = process_.MakeLoop("core");
+  const Time start = scheduler_.now();
+  process_.SlowDown(40 * kMillisecond, start + 210 * kMillisecond);
+  std::vector<Micros> turns_ms;
+  for (int i = 0; i < 4; ++i, Run(100 * kMillisecond)) {
+    process_.slot(0).Deliver(
+        [&] { turns_ms.push_back((scheduler_.now() - start) / kMillisecond); });
+  }
+  EXPECT_EQ(turns_ms, (std::vector<Micros>{40, 140, 210, 300}));
   process_.Forget(*loop);
 }
 

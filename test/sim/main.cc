@@ -42,6 +42,8 @@ std::string Replay(const RunOptions& run, std::uint64_t seed) {
   add("--clients", run.clients);
   add("--spares", run.spares);
   add("--auth", run.auth);
+  add("--regions", run.regions);
+  add("--slow-nodes", run.slow_nodes);
   if (run.operations_max != UINT64_MAX)
     command += fmt::format(" --operations {}", run.operations_max);
   return command;
@@ -213,6 +215,10 @@ void AddFlags(process::CommandLine& line, Flags& flags) {
   line.Number("--spares", flags.run.spares,
               "Voters that are added while it runs, as others are removed; 0: none change");
   line.Number("--auth", flags.run.auth, "1: every seed uses authentication; 0: none does");
+  line.NumberIn("--regions", flags.run.regions, 1, Regions::kCountMax,
+                "Instead of what the seed says");
+  line.Number("--slow-nodes", flags.run.slow_nodes,
+              "1: nodes stutter and answer slowly in every seed; 0: in none");
   line.Number("--operations", flags.run.operations_max, "Begin no more than so many");
 }
 

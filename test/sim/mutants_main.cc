@@ -51,6 +51,8 @@ RunResult RunPacked(std::uint64_t number) {
   RunOptions options;
   options.seed = number >> 8;
   options.auth = 0;  // unless the bias asks for it
+  options.regions = 1;
+  options.slow_nodes = 0;
   t_bias = planted.bias;
   options.bias = Plain;
   return RunSeed(options);

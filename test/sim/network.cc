@@ -27,6 +27,15 @@ HostId Network::AddHost() {
   return hosts_++;
 }
 
+void Network::SetDelays(Micros jitter, const std::function<Micros(HostId, HostId)>& latency) {
+  for (HostId from = 0; from < hosts_; ++from) {
+    for (HostId to = 0; to < hosts_; ++to) {
+      way(from, to).latency = latency(from, to);
+      way(from, to).jitter = jitter;
+    }
+  }
+}
+
 void Network::SetCut(HostId from, HostId to, bool cut) {
   Way& w = way(from, to);
   w.cuts += cut ? 1 : -1;

@@ -53,6 +53,8 @@ class Network {
   HostId AddHost();
   int hosts() const { return hosts_; }
   Way& way(HostId from, HostId to) { return ways_[{from, to}]; }
+  // Sets the one-way delays between all hosts that were added so far.
+  void SetDelays(Micros jitter, const std::function<Micros(HostId, HostId)>& latency);
   void SetCut(HostId from, HostId to, bool cut);
   bool IsCut(HostId from, HostId to) { return way(from, to).cuts > 0; }
 

@@ -10,10 +10,10 @@ namespace coppice::sim {
 namespace {
 
 constexpr std::string_view kNames[kFaultKinds] = {
-    "kill",        "power-loss", "pause",      "partition",   "one-way",
-    "isolate",     "slow-link",  "loss",       "reset",       "clock-jump",
-    "clock-rate",  "disk-full",  "disk-error", "bit-flip",    "slow-disk",
-    "die-in-disk", "stop",       "wipe",       "store-stall",
+    "kill",        "power-loss", "pause",     "partition",   "one-way",    "isolate",
+    "slow-link",   "loss",       "reset",     "clock-jump",  "clock-rate", "disk-full",
+    "disk-error",  "bit-flip",   "slow-disk", "die-in-disk", "stop",       "wipe",
+    "store-stall", "stutter",    "slow-node",
 };
 
 constexpr int kDepthMax = 3;
@@ -43,6 +43,8 @@ enum Stream : std::uint64_t {
   kComparisons,
   kValues,
   kAuth,
+  kRegions,
+  kSlowNodes,
 };
 
 void DrawTree(Plan& plan) {
@@ -137,7 +139,7 @@ void DrawConnections(Plan& plan) {
 void DrawFaults(Plan& plan) {
   Rng rng(plan.seed, kFaults);
   const double share = rng.Unit() * 0.6;
-  for (int kind = 0; kind < kFaultKinds; ++kind) {
+  for (int kind = 0; kind <= static_cast<int>(FaultKind::kStoreStall); ++kind) {
     const bool on = rng.Chance(share);
     const Micros interval = rng.Between(2, 20) * kSecond;
     plan.faults[static_cast<std::size_t>(kind)] = on;
@@ -153,6 +155,34 @@ void DrawStalls(Plan& plan) {
   if (!rng.Chance(0.1) || 2 * (plan.latency + plan.jitter) > kRoundTripForStalls) return;
   plan.stalled_watchers = static_cast<int>(rng.Between(1, 2));
   plan.healed_for = kHealedForStalls;
+}
+
+void DrawSlowNodes(Plan& plan, int forced) {
+  Rng rng(plan.seed, kSlowNodes);
+  for (const FaultKind kind : {FaultKind::kStutter, FaultKind::kSlowNode}) {
+    const bool drawn = rng.Chance(0.12);
+    plan.faults[static_cast<std::size_t>(kind)] = forced < 0 ? drawn : forced != 0;
+    plan.intervals[static_cast<std::size_t>(kind)] = rng.Between(2, 12) * kSecond;
+  }
+}
+
+// A fifth of the seeds span two or three regions. In a third of those, the first voters share one.
+void DrawRegions(Plan& plan, int forced) {
+  Rng rng(plan.seed, kRegions);
+  Regions& regions = plan.regions;
+  const bool drawn = rng.Chance(0.2) && plan.stalled_watchers == 0;
+  const int count = static_cast<int>(rng.Between(2, Regions::kCountMax));
+  regions.count = forced < 0 ? (drawn ? count : 1) : std::clamp(forced, 1, Regions::kCountMax);
+  if (regions.count == 1) return;
+  regions.placement = rng.Next();
+  regions.hosts_at_home = rng.Below(3) == 0 ? plan.voters : 0;
+  for (Micros& round_trip : regions.round_trips) {
+    round_trip = rng.Between(Regions::kRoundTripMin, Regions::kRoundTripMax);
+  }
+  regions.zones = rng.Chance(0.6);
+  // As an operator would set it: an election takes two round trips, and a first commit a third.
+  plan.election_timeout = std::max(plan.election_timeout, 5 * regions.Widest());
+  plan.stalled_watchers = 0;  // see kRoundTripForStalls
 }
 
 // A quarter of the seeds use authentication, and in half of those tokens expire.
@@ -193,7 +223,8 @@ ClockPlan Plan::ClockOf(int host) const {
 // next heartbeat. A second for all that waits for its batch.
 Micros Plan::DeliveryMax() const {
   constexpr int kHops = 3 + kDepthMax;
-  return kSecond + 2 * heartbeat + kHops * (latency + jitter + 2 * hesitation_max);
+  const Micros one_way = latency + jitter + regions.Widest() / 2;
+  return kSecond + 2 * heartbeat + kHops * (one_way + 2 * hesitation_max);
 }
 
 bool Plan::Faultless() const {
@@ -214,10 +245,10 @@ std::string Plan::ToString() const {
   if (!parents.empty()) parents.pop_back();
   return fmt::format(
       "{} voters, {} learners ({}), {} proxies, {} clients; heartbeat {} ms, election {} ms, "
-      "{} threads, latency {} us{}{}{}; faults: {}",
+      "{} threads, latency {} us{}{}{}{}; faults: {}",
       voters, learners, parents, proxies, clients, heartbeat / kMillisecond,
-      election_timeout / kMillisecond, threads, latency, rocksdb ? ", RocksDB" : "",
-      spare_voters > 0 ? ", members change" : "",
+      election_timeout / kMillisecond, threads, latency, regions.ToString(),
+      rocksdb ? ", RocksDB" : "", spare_voters > 0 ? ", members change" : "",
       auth.on ? fmt::format(", auth with a TTL of {} s", auth.token_ttl / kSecond) : "",
       kinds.empty() ? "none" : kinds);
 }
@@ -245,7 +276,9 @@ Plan MakePlan(std::uint64_t seed, const PlanChanges& changes) {
   DrawReads(plan);
   DrawConnections(plan);
   DrawFaults(plan);
+  DrawSlowNodes(plan, changes.slow_nodes);
   DrawStalls(plan);
+  DrawRegions(plan, changes.regions);
   Rng comparisons(seed, kComparisons);
   if (comparisons.Chance(0.25)) plan.corrupt_check_interval = comparisons.Between(1, 10) * kSecond;
   DrawMembers(plan);

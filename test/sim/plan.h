@@ -10,6 +10,7 @@
 #include "common/node/requests/tuning.h"
 #include "proxy/connection_plan.h"
 #include "test/sim/ports.h"
+#include "test/sim/regions.h"
 
 namespace coppice::sim {
 
@@ -34,7 +35,9 @@ enum class FaultKind : std::uint8_t {
   kStop = 16,        // a process ends in order (SIGTERM)
   kWipe = 17,        // a learner or voter loses its data directory
   kStoreStall = 18,  // a state store takes nothing for a while: RocksDB's flushes are late
-  kCount = 19,
+  kStutter = 19,     // a process is paused for most of every period, as under a CPU quota
+  kSlowNode = 20,    // a process takes up all its input late
+  kCount = 21,
 };
 constexpr int kFaultKinds = static_cast<int>(FaultKind::kCount);
 std::string_view FaultName(FaultKind kind);
@@ -58,6 +61,7 @@ struct Plan {
   int threads = 1;  // of each process
   Micros latency = 200;
   Micros jitter = 100;
+  Regions regions;  // their distances add to `latency`
   double hesitation = 0.05;
   Micros hesitation_max = 200;
   node::Tuning tuning;
@@ -104,7 +108,9 @@ struct PlanChanges {
   int proxies = -1;
   int clients = -1;
   int spares = -1;
-  int auth = -1;  // 0 or 1
+  int auth = -1;        // 0 or 1
+  int regions = -1;     // 1 to Regions::kCountMax
+  int slow_nodes = -1;  // 0 or 1: both kStutter and kSlowNode
 };
 Plan MakePlan(std::uint64_t seed, const PlanChanges& changes);
 

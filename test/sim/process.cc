@@ -21,7 +21,7 @@ constexpr Micros kApplyMax = 20 * kMillisecond;  // of a command beside the loop
 void LoopSlot::Deliver(Task input) {
   if (!alive()) return;
   inbox_.push_back(std::move(input));
-  TurnAt(process_.fabric_.scheduler.now());
+  TurnAt(process_.Soonest());
 }
 
 void LoopSlot::TurnAt(Time when) {
@@ -85,7 +85,7 @@ void LoopSlot::Turn(std::uint64_t generation) {
 
 void LoopSlot::Arrange() {
   if (!alive()) return;
-  if (!inbox_.empty() || loop_->HasWork()) return TurnAt(process_.fabric_.scheduler.now());
+  if (!inbox_.empty() || loop_->HasWork()) return TurnAt(process_.Soonest());
   const Time timer = loop_->NextTimer();
   if (timer != kNever) TurnAt(process_.clock_.TrueTimeOf(timer));
 }
@@ -120,6 +120,25 @@ void Process::TellEnd() {
 
 void Process::PauseUntil(Time when) {
   paused_until_ = std::max(paused_until_, when);
+}
+
+void Process::Stutter(Micros period, Micros paused, Time until) {
+  const Time now = fabric_.scheduler.now();
+  if (now >= until) return;
+  PauseUntil(std::min(now + paused, until));
+  fabric_.scheduler.After(period, [this, alive = alive_, period, paused, until] {
+    if (*alive) Stutter(period, paused, until);
+  });
+}
+
+void Process::SlowDown(Micros lag, Time until) {
+  lag_ = lag;
+  lag_until_ = until;
+}
+
+Time Process::Soonest() const {
+  const Time now = fabric_.scheduler.now();
+  return std::max(now, std::min(now + lag_, lag_until_));
 }
 
 void Process::EndOfTurn() {

@@ -99,6 +99,10 @@ class Process final : public process::Host {
   // After each turn of any loop.
   void SetAfterTurn(std::function<void()> after) { after_turn_ = std::move(after); }
   void PauseUntil(Time when);
+  // Pauses for the first `paused` of every `period`, from now until `until`.
+  void Stutter(Micros period, Micros paused, Time until);
+  // Until `until`, a loop that gets input or work turns `lag` later.
+  void SlowDown(Micros lag, Time until);
   Time paused_until() const { return paused_until_; }
   // What the process did took the time that its clock says: it turns again after that.
   void EndOfTurn();
@@ -139,6 +143,7 @@ class Process final : public process::Host {
   class SideWorker;
 
   Micros Hesitation();
+  Time Soonest() const;  // when a loop that gets work now can turn
   void TellEnd();
 
   Fabric& fabric_;
@@ -151,6 +156,8 @@ class Process final : public process::Host {
   bool told_end_ = false;
   Time busy_until_ = 0;
   Time paused_until_ = 0;
+  Micros lag_ = 0;
+  Time lag_until_ = 0;
   std::function<void()> on_end_;
   std::function<void()> after_turn_;
   std::vector<std::unique_ptr<LoopSlot>> slots_;

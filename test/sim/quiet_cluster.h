@@ -24,11 +24,15 @@ struct Shape {
   // The upstream of each learner: another one before it, or -1: the voters.
   std::vector<int> learner_parents;
   int proxies = 0;
+  // By name, and "client" for the cluster's client. Hosts that are not listed are in region 0.
+  std::map<std::string, int> regions{};
+  Micros round_trip = 0;  // between any two regions
+  bool zones = false;     // each node is given its region as --zone
 };
 
 class QuietCluster {
  public:
-  explicit QuietCluster(const Shape& shape) {
+  explicit QuietCluster(const Shape& shape) : shape_(shape) {
     SetLogSink([](LogLevel, std::string_view) {}, LogLevel::kError);
     fabric_.traffic = &traffic_;
     plan_.voters = shape.voters;
@@ -46,6 +50,7 @@ class QuietCluster {
     for (const auto& machine : machines_) addresses.push_back({machine->host(), kClientPort});
     client_ = std::make_unique<SimClient>(fabric_, SimClient::Options{.host = network_.AddHost()},
                                           endpoints_, addresses);
+    Place();
   }
   ~QuietCluster() {
     puts_.clear();
@@ -70,10 +75,14 @@ class QuietCluster {
   // Puts a value each `interval` for `time`, at the process `name`.
   void Write(const std::string& name, Micros interval, Micros time) {
     const int endpoint = EndpointOf(name);
+    CallOptions options;
+    options.path = "/etcdserverpb.KV/Put";
     for (const Time until = scheduler_.now() + time; scheduler_.now() < until; Run(interval)) {
-      puts_.remove_if([](const Put& put) { return put.ended; });
-      puts_.emplace_back(acknowledged_);
-      puts_.back().Send(*client_, endpoint, "key" + std::to_string(written_++ % 1000));
+      puts_.remove_if([](const Unary& put) { return put.ended; });
+      std::string request;
+      PutBytesField(request, 1, "key" + std::to_string(written_++ % 1000));
+      PutBytesField(request, 2, std::string(256, 'x'));
+      puts_.emplace_back(acknowledged_).Send(*client_, endpoint, options, std::move(request));
     }
   }
   int acknowledged() const { return acknowledged_; }
@@ -82,6 +91,23 @@ class QuietCluster {
                              CallEvents& events) {
     return client_->Open(EndpointOf(name), options, events);
   }
+
+  // Sends unary requests to the process `name`, all at once, and runs until they have succeeded.
+  // Returns how long that took.
+  Micros Ask(const std::string& name, const CallOptions& options,
+             const std::vector<std::string>& requests) {
+    const Time began = now();
+    int ended = 0;
+    std::list<Unary> calls;
+    for (const std::string& request : requests) {
+      calls.emplace_back(ended).Send(*client_, EndpointOf(name), options, request);
+    }
+    while (ended < std::ssize(requests) && scheduler_.RunNext(began + 60 * kSecond)) {
+    }
+    EXPECT_EQ(ended, std::ssize(requests));
+    return now() - began;
+  }
+  Time now() const { return scheduler_.now(); }
 
   Machine* leader() {
     for (const auto& machine : machines_) {
@@ -102,14 +128,9 @@ class QuietCluster {
   Traffic& traffic() { return traffic_; }
 
  private:
-  struct Put final : CallEvents {
-    explicit Put(int& the_acknowledged) : acknowledged(the_acknowledged) {}
-    void Send(ClientWorld& client, int endpoint, const std::string& key) {
-      std::string request;
-      PutBytesField(request, 1, key);
-      PutBytesField(request, 2, std::string(256, 'x'));
-      CallOptions options;
-      options.path = "/etcdserverpb.KV/Put";
+  struct Unary final : CallEvents {
+    explicit Unary(int& the_acknowledged) : acknowledged(the_acknowledged) {}
+    void Send(ClientWorld& client, int endpoint, const CallOptions& options, std::string request) {
       call = client.Open(endpoint, options, *this);
       call->Send(std::move(request));
       call->HalfClose();
@@ -125,12 +146,23 @@ class QuietCluster {
     bool ended = false;
   };
 
+  void Place() {
+    std::map<HostId, int> regions;
+    for (const auto& [name, region] : shape_.regions) {
+      regions[name == "client" ? network_.hosts() - 1 : fabric_.names.at(name)] = region;
+    }
+    network_.SetDelays(plan_.jitter, [&](HostId a, HostId b) {
+      return plan_.latency + (regions[a] == regions[b] ? 0 : shape_.round_trip / 2);
+    });
+  }
   int EndpointOf(const std::string& name) const {
     int endpoint = 0;
     while (endpoints_[static_cast<std::size_t>(endpoint)].name != name) ++endpoint;
     return endpoint;
   }
-  void Add(NodeRole role, const std::string& name, const Machine::Names& names) {
+  void Add(NodeRole role, const std::string& name, Machine::Names names) {
+    const int region = shape_.regions.contains(name) ? shape_.regions.at(name) : 0;
+    if (shape_.zones) names.zone = Regions::ZoneName(region);
     const HostId host = network_.AddHost();
     fabric_.names[name] = host;
     Machine::Hooks hooks;
@@ -144,6 +176,7 @@ class QuietCluster {
     endpoints_.push_back({name, role});
   }
 
+  const Shape shape_;
   Plan plan_;
   Scheduler scheduler_;
   Trace trace_;
@@ -154,7 +187,7 @@ class QuietCluster {
   std::vector<std::unique_ptr<Machine>> machines_;
   std::vector<Endpoint> endpoints_;
   std::unique_ptr<SimClient> client_;
-  std::list<Put> puts_;
+  std::list<Unary> puts_;
   int written_ = 0;
   int acknowledged_ = 0;
 };

@@ -14,6 +14,8 @@ RunResult RunSeed(const RunOptions& options) {
   changes.clients = options.clients;
   changes.spares = options.spares;
   changes.auth = options.auth;
+  changes.regions = options.regions;
+  changes.slow_nodes = options.slow_nodes;
   Plan plan = MakePlan(options.seed, changes);
   if (options.bias != nullptr) options.bias(plan);
   return World(plan, options).Run();

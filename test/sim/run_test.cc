@@ -22,6 +22,39 @@ TEST(Plan, AFaultKindLessShiftsNothingElse) {
   EXPECT_EQ(whole.latency, less.latency);
 }
 
+TEST(Plan, RegionsAndSlowNodesShiftNothingElse) {
+  int plain = 0;
+  for (std::uint64_t seed = 1; seed <= 500; ++seed) {
+    const Plan without = MakePlan(seed, {.regions = 1, .slow_nodes = 0});
+    Plan with = MakePlan(seed, {});
+    plain += with.ToString() == without.ToString() ? 1 : 0;
+    EXPECT_GE(with.election_timeout, 5 * with.regions.Widest());
+    with.regions = {};
+    with.election_timeout = without.election_timeout;
+    with.faults[static_cast<std::size_t>(FaultKind::kStutter)] = false;
+    with.faults[static_cast<std::size_t>(FaultKind::kSlowNode)] = false;
+    EXPECT_EQ(with.ToString(), without.ToString());
+    EXPECT_EQ(with.intervals, without.intervals);
+  }
+  EXPECT_GT(plain, 250);
+  EXPECT_LT(plain, 400);
+}
+
+TEST(Plan, OnlyHostsInDifferentRegionsAreFarApart) {
+  const Regions regions = MakePlan(7, {.regions = 3}).regions;
+  int far_pairs = 0;
+  for (int a = 0; a < 20; ++a) {
+    for (int b = 0; b < a; ++b) {
+      const bool far = regions.Of(a) != regions.Of(b);
+      far_pairs += far ? 1 : 0;
+      EXPECT_EQ(regions.Between(a, b), regions.Between(b, a));
+      EXPECT_GE(regions.Between(a, b), far ? Regions::kRoundTripMin : 0);
+      EXPECT_LE(regions.Between(a, b), far ? regions.Widest() : 0);
+    }
+  }
+  EXPECT_GT(far_pairs, 0);
+}
+
 TEST(Plan, RelayTreesAreAtMostThreeDeep) {
   for (std::uint64_t seed = 1; seed <= 500; ++seed) {
     const Plan plan = MakePlan(seed, {});
@@ -56,7 +89,8 @@ TEST(Run, TheSameSeedDoesTheSameWithAuthentication) {
   EXPECT_GT(first.coverage.Get("logins"), 0U);
 }
 
-// Each line of kept_seeds.txt: a seed, or one with `--spares N` or `--auth N`, then its cause.
+// Each line of kept_seeds.txt: a seed, its options, then its cause. A seed runs in one region and
+// without slow nodes unless its options say otherwise.
 TEST(Run, TheSeedsThatOnceFailedPass) {
   std::ifstream file("test/sim/kept_seeds.txt");
   ASSERT_TRUE(file.good());
@@ -64,10 +98,15 @@ TEST(Run, TheSeedsThatOnceFailedPass) {
     if (line.empty() || line[0] == '#') continue;
     std::istringstream words(line);
     RunOptions options;
-    std::string next;
-    words >> options.seed >> next;
-    if (next == "--spares") words >> options.spares;
-    if (next == "--auth") words >> options.auth;
+    options.regions = 1;
+    options.slow_nodes = 0;
+    words >> options.seed;
+    for (std::string next; words >> next && next.starts_with("--");) {
+      if (next == "--spares") words >> options.spares;
+      if (next == "--auth") words >> options.auth;
+      if (next == "--regions") words >> options.regions;
+      if (next == "--slow-nodes") words >> options.slow_nodes;
+    }
     const RunResult result = RunSeed(options);
     for (const Violation& violation : result.violations) {
       ADD_FAILURE() << "seed " << options.seed << ": " << violation.property << ": "

@@ -36,7 +36,8 @@ class Shrinker {
   }
 
   void DropFaults() {
-    const Plan plan = MakePlan(best_.seed, {best_.fault_kinds_off, -1, -1, -1, -1});
+    const Plan plan = MakePlan(
+        best_.seed, {.fault_kinds_off = best_.fault_kinds_off, .slow_nodes = best_.slow_nodes});
     for (int kind = 0; kind < kFaultKinds; ++kind) {
       if (!plan.faults[static_cast<std::size_t>(kind)]) continue;
       RunOptions smaller = best_;
@@ -48,6 +49,8 @@ class Shrinker {
   void DropNodes() {
     const Plan plan =
         MakePlan(best_.seed, {0, best_.voters, best_.learners, best_.proxies, best_.clients});
+    const int regions = best_.regions < 0 ? plan.regions.count : best_.regions;
+    Lower(&RunOptions::regions, regions, 1, "regions");
     Lower(&RunOptions::learners, plan.learners, 0, "learners");
     Lower(&RunOptions::proxies, plan.proxies, 1, "proxies");
     Lower(&RunOptions::voters, plan.voters, 1, "voters");

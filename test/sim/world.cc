@@ -76,6 +76,7 @@ World::~World() {
 void World::AddMachine(NodeRole role, const std::string& name, Machine::Names names) {
   const HostId host = network_.AddHost();
   fabric_.names[name] = fabric_.names[Machine::SecondName(name)] = host;
+  names.zone = plan_.regions.ZoneOf(host);
   Machine::Hooks hooks;
   hooks.after_turn = [this](Machine& machine) { AfterTurn(machine); };
   hooks.ended = [this](Machine& machine) { StartLater(machine, kRestartPause); };
@@ -110,14 +111,11 @@ void World::Build() {
     machines_.back()->absent = machines_.back()->joins = true;
     endpoints_.pop_back();
   }
-  const int hosts = network_.hosts();
-  for (HostId a = 0; a < hosts; ++a) {
-    for (HostId b = 0; b < hosts; ++b) {
-      Network::Way& way = network_.way(a, b);
-      way.latency = plan_.latency;
-      way.jitter = plan_.jitter;
-    }
-  }
+  network_.SetDelays(plan_.jitter, [this](HostId a, HostId b) {
+    return plan_.latency + plan_.regions.Between(a, b) / 2;
+  });
+  if (plan_.regions.count > 1) coverage_.Add("runs-in-several-regions");
+  if (plan_.regions.zones) coverage_.Add("runs-with-zones");
 }
 
 void World::AddClients() {
@@ -341,6 +339,7 @@ void World::AfterTurn(Machine& machine) {
     if (voter->tier().core().applier().behind()) coverage_.Add("entries-left-in-the-log");
     if (safety_.leader() != term_leader_) {
       term_leader_ = safety_.leader();
+      if (plan_.regions.Of(machine.host()) != 0) coverage_.Add("leaders-in-a-far-region");
       for (const auto& other : machines_) {
         node::StoreTier* const tier = other->tier_of_store();
         if (tier != nullptr && tier->core().gate().rounds_out() > 0) {
