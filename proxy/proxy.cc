@@ -17,6 +17,7 @@ constexpr Micros kDrainGrace = 5 * kSecond;
 
 ProxyNode::Options NodeOptions(const ProxyLoop::Settings& settings) {
   ProxyNode::Options options;
+  options.coalescer.pause_max = Pacer::kPauseMax;
   options.pool.upstreams = settings.upstreams;
   options.pool.cluster = settings.cluster;
   options.pool.connections = settings.connections;
@@ -219,6 +220,7 @@ Registrar::Options Proxy::RegistrarOptions() const {
   options.self.name =
       options_.flags.name.empty() ? DefaultName(listening_.front()) : options_.flags.name;
   options.self.role = NodeRole::kProxy;
+  options.self.zone = options_.flags.zone;
   options.self.boot = boot_;
   options.advertised = options_.flags.advertise_client_urls;
   options.listening = listening_;

@@ -9,8 +9,10 @@ coppice_library(node
     core/enrollment.cc
     core/erase_pace.cc
     core/facts_board.cc
+    core/idle_trim.cc
     core/peer_admission.cc
     core/replica_core.cc
+    core/snapshot_sources.cc
     core/store_upkeep.cc
     core/tail_server.cc
     requests/leader_forwarder.cc
@@ -44,9 +46,12 @@ coppice_test(node_test
     access_control_test.cc
     core/compaction_hasher_test.cc
     core/erase_pace_test.cc
+    core/idle_trim_test.cc
     core/peer_admission_test.cc
     core/replica_core_test.cc
+    core/snapshot_sources_test.cc
     core/store_upkeep_test.cc
+    core/view_audience_test.cc
     requests/pending_writes_test.cc
     requests/read_grant_test.cc
     requests/reads_test.cc
@@ -54,5 +59,6 @@ coppice_test(node_test
     services/backup_service_test.cc
     services/maintenance_service_test.cc
     services/watch_service_test.cc
+    snapshot/state_fetcher_test.cc
     snapshot/state_rows_test.cc
   DEPS node disk mvcc_testing)

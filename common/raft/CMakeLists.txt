@@ -24,6 +24,10 @@ coppice_test(raft_random_test LONG
   SOURCES random_test.cc
   DEPS raft_sim)
 
+coppice_test(raft_distance_test
+  SOURCES distance_test.cc
+  DEPS raft_sim)
+
 coppice_test(raft_scenario_test
   SOURCES scenario_test.cc testing/scenario.cc testing/scenario_print.cc
   DEPS raft)
@@ -36,5 +40,6 @@ coppice_test(raft_test
     progress_test.cc
     pulse_test.cc
     quorum_test.cc
+    reads_test.cc
     snapshot_test.cc
   DEPS raft)

@@ -80,8 +80,15 @@ Index Core::MatchOf(NodeId member) const {
   return impl_->MatchOf(member);
 }
 
+std::optional<std::uint64_t> Core::LagOf(NodeId member, Time now) const {
+  return impl_->LagOf(member, now);
+}
+
 Term Core::TermAt(Index index) const {
   return impl_->log().TermAt(index);
+}
+void Core::TrimWindow(std::size_t bytes_max) {
+  impl_->TrimWindow(bytes_max);
 }
 bool Core::WantsSnapshot(Index index, Term term) const {
   return impl_->WantsSnapshot(index, term);
@@ -139,6 +146,11 @@ Index Core::Impl::MatchOf(NodeId member) const {
   return peer == leads->peers.end() ? Index(0) : peer->second.match();
 }
 
+std::optional<std::uint64_t> Core::Impl::LagOf(NodeId member, Time now) const {
+  if (MatchOf(member) == Index(0)) return std::nullopt;
+  return std::get<Leader>(role_).peers.at(member).Lag(log_.last_index(), now);
+}
+
 Status Core::Impl::status() const {
   Status status;
   status.role = static_cast<Role>(role_.index());
@@ -149,6 +161,7 @@ Status Core::Impl::status() const {
   status.durable = durable_;
   status.first_in_window = log_.first_in_window();
   status.silent_leaders = silent_leaders_;
+  if (const auto* leads = std::get_if<Leader>(&role_)) status.round_trip = leads->round_trip;
   return status;
 }
 
@@ -163,7 +176,7 @@ void Core::Impl::On(const Timer&) {
     LeaderTimer(*leads);
   } else if (CanCampaign()) {
     CountSilence();
-    if (now_ >= *ElectionTime()) BecomePreCandidate();
+    if (now_ >= *ElectionTime()) OnElectionTime();
   }
 }
 

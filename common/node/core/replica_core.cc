@@ -11,6 +11,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/mutant.h"
+#include "common/node/core/snapshot_sources.h"
 
 namespace coppice::node {
 
@@ -31,7 +32,7 @@ ReplicaCore::ReplicaCore(process::Runtime& runtime, mvcc::Store& store, const Op
       options_(options),
       turns_(runtime.core(), *this),
       machine_(store),
-      wants_events_(static_cast<std::size_t>(runtime.io_count()), false),
+      audience_(runtime.io_count()),
       applier_(turns_, runtime.host(), machine_, options.apply),
       upkeep_(turns_, runtime.host(), store, options.upkeep),
       gate_(options.gate),
@@ -43,7 +44,7 @@ ReplicaCore::ReplicaCore(process::Runtime& runtime, mvcc::Store& store, const Op
       board_(machine_.registry()) {}
 
 void ReplicaCore::Start() {
-  COPPICE_CHECK(ios_.size() == wants_events_.size() && log_ != nullptr);
+  COPPICE_CHECK(static_cast<int>(ios_.size()) == runtime_.io_count() && log_ != nullptr);
   if (const Status status = machine_.Load(); !status.ok()) {
     COPPICE_LOG(kError, "the store cannot be read, so this process exits: {}", MessageOf(status));
     runtime_.host().EndProcess(EX_IOERR);
@@ -75,6 +76,7 @@ void ReplicaCore::OnCore(int loop, F&& act) {
 void ReplicaCore::ReadsWait(int loop, int slot) {
   OnCore(loop, [this, loop, slot] {
     to_gate_.emplace_back(ReadGate::LocalWaiting{loop, slot});
+    if (audience_.ReadsQueued(loop)) TellView(loop, {});
     turns_.Now();
   });
 }
@@ -106,7 +108,9 @@ void ReplicaCore::SessionsUsed(std::vector<std::uint64_t> sessions) {
 }
 
 void ReplicaCore::WantEvents(int loop, bool wanted) {
-  OnCore(loop, [this, loop, wanted] { wants_events_[static_cast<std::size_t>(loop)] = wanted; });
+  OnCore(loop, [this, loop, wanted] {
+    if (audience_.SetWatching(loop, wanted)) TellView(loop, {});
+  });
 }
 
 void ReplicaCore::MoveLeader(NodeId to) {
@@ -152,6 +156,7 @@ void ReplicaCore::OnTurn(Time now) {
   tail_.Step(now, *log_);
   Reply();
   TellFacts(now);
+  TrimIfIdle(now);
   upkeep_.Step(now, applied(), applier_.lent());
   turns_.At(NextDeadline());
 }
@@ -169,7 +174,9 @@ void ReplicaCore::StepCatchUp(Time now) {
   if (catch_up_ == nullptr) return;
   catch_up_->Step(now);
   if (needed && !catch_up_->busy()) {
-    catch_up_->Want(now, SourcesOfState(), std::max(*needed, applier_.given() + 1));
+    const std::vector<api::Url> sources = SnapshotSources(
+        registry().nodes(), log_->Own(), log_->standing().leader, log_->Neighbors());
+    catch_up_->Want(now, sources, std::max(*needed, applier_.given() + 1));
   }
   if (const StateFetcher::Fetched* const fetched = catch_up_->fetched(); fetched != nullptr) {
     const Log::Takes takes = fetched->applied > applier_.given()
@@ -178,27 +185,6 @@ void ReplicaCore::StepCatchUp(Time now) {
     if (takes == Log::Takes::kNever) catch_up_->Drop();
     if (takes == Log::Takes::kNow && !applier_.lent()) TakeState(now);
   }
-}
-
-// Learners first, and the leader last: it has the most to do.
-std::vector<api::Url> ReplicaCore::SourcesOfState() const {
-  std::vector<api::Url> sources[3];
-  for (const auto& [id, node] : registry().nodes()) {
-    const replica::Registration& other = node.registration;
-    if (id == options_.self || other.role == NodeRole::kProxy || other.peer_urls.empty()) continue;
-    const bool leads = id == log_->standing().leader;
-    for (const std::string& text : other.peer_urls) {
-      const auto url = api::ParseUrl("peer", text);
-      if (url.ok()) sources[other.role == NodeRole::kLearner ? 0 : leads ? 2 : 1].push_back(*url);
-    }
-  }
-  std::vector<api::Url> all = std::move(sources[0]);
-  all.insert(all.end(), sources[1].begin(), sources[1].end());
-  all.insert(all.end(), sources[2].begin(), sources[2].end());
-  for (const api::Url& url : log_->Neighbors()) {
-    if (std::find(all.begin(), all.end(), url) == all.end()) all.push_back(url);
-  }
-  return all;
 }
 
 // Puts what was fetched in the place of this node's state, under its readers. A crash on the way is
@@ -228,11 +214,8 @@ void ReplicaCore::TakeState(Time now) {
   TellRegistry(std::make_shared<const replica::RegistryChanges>(registry().Contents()));
   to_log_.registry_changed = state_changed_ = true;
   TellFacts(now);  // before the view, as some reads are answered from both
-  Revision revision = 0;
-  store().Visit([&revision](const mvcc::ReadView& view) { revision = view.revision; });
-  for (int loop = 0; loop < static_cast<int>(ios_.size()); ++loop) {
-    OnIo(loop, [revision](IoPort& io) { io.ViewPublished(revision, {}); });
-  }
+  store().Visit([this](const mvcc::ReadView& view) { published_ = view.revision; });
+  for (int loop = 0; loop < static_cast<int>(ios_.size()); ++loop) TellView(loop, {});
   turns_.Now();
 }
 
@@ -263,7 +246,9 @@ void ReplicaCore::StepLog(Time now) {
 }
 
 void ReplicaCore::StepLessor(Time now) {
-  lessor_.Step(now, log_->standing().leads, gate_.fresh_as_of(), from_lessor_);
+  const Log::Standing standing = log_->standing();
+  lessor_.SetRoundTrip(standing.round_trip);
+  lessor_.Step(now, standing.leads, gate_.fresh_as_of(), from_lessor_);
   std::move(from_lessor_.commands.begin(), from_lessor_.commands.end(),
             std::back_inserter(to_log_.commands));
   from_lessor_.commands.clear();
@@ -312,14 +297,22 @@ void ReplicaCore::Publish(Time now, Applier::Applied& batch) {
     TellFacts(now);  // before the view, as some reads are answered from both
   }
   const std::vector<mvcc::EventBatchPtr>& events = batch.out.events;
-  const Revision made = events.empty() ? 0 : events.back()->revision;
+  if (!events.empty()) published_ = events.back()->revision;
+  std::size_t written = 0;
+  for (const EntryPtr& entry : batch.entries) written += entry->record().size();
+  for (const mvcc::EventBatchPtr& each : events) written += each->bytes;
+  idle_.Wrote(now, written);
   for (int loop = 0; loop < static_cast<int>(ios_.size()); ++loop) {
-    const bool wanted = wants_events_[static_cast<std::size_t>(loop)];
-    OnIo(loop, [made, events = wanted ? events : std::vector<mvcc::EventBatchPtr>()](IoPort& io) {
-      io.ViewPublished(made, events);
-    });
+    if (&runtime_.io(loop) != &turns_.loop() && !audience_.Published(loop)) continue;
+    TellView(loop, audience_.watching(loop) ? events : std::vector<mvcc::EventBatchPtr>());
   }
   to_gate_.emplace_back(ReadGate::Applied{batch.entries.back()->index()});
+}
+
+void ReplicaCore::TellView(int loop, std::vector<mvcc::EventBatchPtr> events) {
+  OnIo(loop, [revision = published_, events = std::move(events)](IoPort& io) {
+    io.ViewPublished(revision, events);
+  });
 }
 
 void ReplicaCore::StepGate(Time now) {
@@ -341,10 +334,20 @@ void ReplicaCore::StepGate(Time now) {
     tail_.Add(TailSource::RoundConfirmed{*out.publish_fresh});
   }
   for (const ReadGate::ServeLoop& serve : out.serve) {
+    audience_.ReadsServed(serve.loop);
     OnIo(serve.loop, [slot = serve.slot](IoPort& io) { io.ServeAsked(slot); });
   }
   tail_.Answer(now, *log_, out);
   to_log_.rounds = std::move(out.send);
+}
+
+void ReplicaCore::TrimIfIdle(Time now) {
+  const std::optional<std::size_t> bytes = idle_.Step(now);
+  if (!bytes || applier_.lent()) return;
+  store().TrimEvents(*bytes);
+  tail_.Trim(now, *log_);
+  log_->TrimCache(*bytes);
+  if (*bytes == IdleTrim::kKeptBytes) upkeep_.ReleaseMemory();
 }
 
 template <typename F>
@@ -395,7 +398,7 @@ Time ReplicaCore::NextDeadline() const {
                         tail_.NextDeadline(), enrollment_.NextDeadline(published_term_),
                         lessor_.NextDeadline(), sessions_.NextDeadline(), upkeep_.NextDeadline()});
   if (catch_up_ != nullptr) next = std::min(next, catch_up_->NextDeadline());
-  return std::min(next, FactsDue());
+  return std::min({next, FactsDue(), idle_.NextDeadline()});
 }
 
 // --- What everybody is told.

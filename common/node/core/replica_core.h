@@ -11,10 +11,12 @@
 #include "common/node/core/applier.h"
 #include "common/node/core/enrollment.h"
 #include "common/node/core/facts_board.h"
+#include "common/node/core/idle_trim.h"
 #include "common/node/core/log.h"
 #include "common/node/core/peer_admission.h"
 #include "common/node/core/store_upkeep.h"
 #include "common/node/core/tail_server.h"
+#include "common/node/core/view_audience.h"
 #include "common/node/ports.h"
 #include "common/node/snapshot/catch_up.h"
 #include "common/process/runtime.h"
@@ -91,14 +93,15 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void TakeArrived(Time now);
   void StepCatchUp(Time now);
   void TakeState(Time now);
-  std::vector<api::Url> SourcesOfState() const;
   bool HasWork() const;
   void StepLog(Time now);
   void StepLessor(Time now);
   void StepSessions(Time now);
   void Apply(Time now);
   void Publish(Time now, Applier::Applied& batch);
+  void TellView(int loop, std::vector<mvcc::EventBatchPtr> events);
   void StepGate(Time now);
+  void TrimIfIdle(Time now);
   void TellRegistry(const replica::RegistryChangesPtr& changes);
   void Reply();
   void TellFacts(Time now);
@@ -118,7 +121,8 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   Log* log_ = nullptr;
   CatchUp* catch_up_ = nullptr;
   std::vector<IoPort*> ios_;
-  std::vector<bool> wants_events_;  // by io loop
+  ViewAudience audience_;
+  Revision published_ = 0;  // the newest revision that a batch added
   Applier applier_;
   StoreUpkeep upkeep_;
   replica::ReadGate gate_;
@@ -128,6 +132,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   auth::SessionKeeper sessions_;
   FactsBoard board_;
   PeerAdmission admission_{options_.peers};
+  IdleTrim idle_{turns_.loop().now(), options_.tail.window_bytes};
 
   // What one part of a turn hands to the next.
   Log::Input to_log_;
