@@ -114,7 +114,8 @@ bool ConnectionPlan::Unreached(Time now, const Link& link) const {
 }
 
 void ConnectionPlan::PassOverSome(Time now) {
-  const bool any_serves = std::any_of(links_.begin(), links_.end(),
+  const bool any_serves = nearest_connected_ != kNever ||
+                          std::any_of(links_.begin(), links_.end(),
                                       [](const auto& item) { return item.second.serves; });
   for (const auto& [id, link] : links_) {
     const auto it = Find(id);

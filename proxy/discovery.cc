@@ -40,6 +40,17 @@ std::vector<NodeId> Discovery::Learners() const {
   return learners;
 }
 
+std::vector<NodeId> Discovery::LearnersOfOwnZone() const {
+  std::vector<NodeId> learners = Learners();
+  std::erase_if(learners, [this](NodeId id) { return !InOwnZone(id); });
+  return learners;
+}
+
+bool Discovery::InOwnZone(NodeId node) const {
+  const replica::Registry::Node* const found = zone_.empty() ? nullptr : registry().Find(node);
+  return found != nullptr && found->registration.zone == zone_;
+}
+
 void Discovery::AddAddresses(NodeId node, Addresses& out) const {
   const replica::Registry::Node* const found = registry().Find(node);
   if (found == nullptr) return;

@@ -1,6 +1,8 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include "common/base/rng.h"
@@ -16,7 +18,8 @@ namespace coppice::proxy {
 // learners in it with their addresses. Thread: its loop's.
 class Discovery {
  public:
-  explicit Discovery(Rng rng) : follower_(rng) {}
+  // `zone`: the proxy's own; empty if it has none.
+  Discovery(std::string zone, Rng rng) : zone_(std::move(zone)), follower_(rng) {}
 
   // A backend has reported which version of the registry it has.
   void Heard(Time now, std::uint64_t connection, std::uint64_t version) {
@@ -31,9 +34,12 @@ class Discovery {
   const replica::Registry& registry() const { return follower_.registry(); }
   const Addresses& voters() const { return voters_; }
   std::vector<NodeId> Learners() const;  // ascending
+  std::vector<NodeId> LearnersOfOwnZone() const;
+  bool InOwnZone(NodeId node) const;  // false if the proxy has no zone
   void AddAddresses(NodeId node, Addresses& out) const;
 
  private:
+  const std::string zone_;
   replica::RegistryFollower follower_;
   Addresses voters_;
 };

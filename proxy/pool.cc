@@ -20,7 +20,7 @@ Pool::Pool(io::Loop& loop, io::Transport& transport, const Options& options, Rng
       owner_(owner),
       router_(options.router),
       guard_(options.cluster, options.replaced_after),
-      discovery_(Rng(rng.Next())),
+      discovery_(options.zone, Rng(rng.Next())),
       plan_(options.connections),
       dialer_(loop, transport, router_, *this, rng),
       placement_(dialer_, router_, plan_, owner) {
@@ -244,6 +244,7 @@ void Pool::OnFrame(links::Backend& backend, const io::Frame& frame) {
     case io::FrameType::kRegistry:
       if (!discovery_.OnFrame(loop_.now(), entry.connection, frame)) return;
       plan_.SetLearners(discovery_.Learners());
+      plan_.SetOwnZone(discovery_.LearnersOfOwnZone());
       plan_.Update(loop_.now());
       Reconcile();
       return owner_.OnRegistry();
@@ -293,6 +294,7 @@ Pool::WatchHome Pool::FindWatchHome(std::uint64_t range, std::optional<BackendId
 
 void Pool::UpdateStatus(const Entry& entry) {
   if (entry.connection == 0) return;
+  router_.SetOtherZone(entry.id, !discovery_.InOwnZone(entry.node));
   const replica::NodeState* const state = router_.StateOf(entry.id);
   if (state != nullptr && state->role == NodeRole::kLearner) {
     const bool serves = router_.Serves(entry.id) && !router_.Ejected(entry.id);

@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "common/api/urls.h"
@@ -67,6 +68,7 @@ class Pool final : public links::Backend::Observer {
     // Null: this pool is the only one.
     std::atomic<std::uint64_t>* cluster = nullptr;
     ConnectionPlanOptions connections;
+    std::string zone{};  // --zone; empty: none
     RouterOptions router{};
     metrics::Registry* metrics = nullptr;  // null: nothing is counted
   };

@@ -21,6 +21,7 @@ ProxyNode::Options NodeOptions(const ProxyLoop::Settings& settings) {
   options.pool.upstreams = settings.upstreams;
   options.pool.cluster = settings.cluster;
   options.pool.connections = settings.connections;
+  options.pool.zone = settings.zone;
   options.pool.metrics = settings.metrics;
   options.auth = settings.auth;
   options.clock = &settings.host->clock();
@@ -164,6 +165,7 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host)
   hello.role = NodeRole::kProxy;
   settings.transport = process::PeerTransport(options_.flags, hello);
   settings.upstreams = options_.upstreams;
+  settings.zone = options_.flags.zone;
   settings.cluster = &cluster_;
   settings.connections = options_.connections;
   settings.watch_progress_interval = options_.flags.watch_progress_interval;

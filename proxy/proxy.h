@@ -37,6 +37,7 @@ class ProxyLoop {
     Budget* memory = nullptr;  // of all that clients make the process hold
     io::TransportOptions transport;
     std::vector<api::Url> upstreams;
+    std::string zone;
     std::atomic<std::uint64_t>* cluster = nullptr;  // Pool::Options::cluster
     std::vector<Consistency> listener_defaults;
     ConnectionPlanOptions connections;

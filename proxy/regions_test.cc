@@ -123,8 +123,10 @@ TEST_F(RegionsTest, AFarProxyReadsAtHomeWhenItsNeighbourHangs) {
   LeaveHome();
   TimedNode& neighbour = AddNeighbour();
   Start();
+  network.RunFor(70 * kSecond);  // the connections to the other learners are closed
   neighbour.StopFor(3600 * kSecond);
   EXPECT_LT(Read(50, 2 * kSecond, ReadMode::kBounded).Max(), 4 * kBetweenRegions);
+  EXPECT_GT(Node(4).asked, 0) << "learners take over from the voters";
 }
 
 TEST_F(RegionsTest, AHomeProxySkipsFarLearnersWithLowIds) {
@@ -159,6 +161,48 @@ TEST_F(RegionsTest, ASurveyDialsFewLearnersAtATimeAndGoesPastHungOnes) {
   EXPECT_EQ(DialedLearners(), 3 + 16);
   network.RunFor(3 * kSecond);
   EXPECT_LT(Slowest(ReadMode::kBounded), kMillisecond);
+}
+
+TEST_F(RegionsTest, AZoneLeadsToTheNeighbourWithoutASurvey) {
+  AddLearners(16);
+  LeaveHome();
+  options.pool.zone = AddNeighbour().zone = "far";
+  Start();
+  EXPECT_LT(Slowest(ReadMode::kBounded), kMillisecond);
+  EXPECT_EQ(DialedLearners(), 1);
+}
+
+TEST_F(RegionsTest, OfEquallyNearLearnersThoseOfTheOwnZoneComeFirst) {
+  AddLearners(3);
+  options.pool.zone = Node(6).zone = "b";
+  Start();
+  const Load load = Read(1, 100 * kMillisecond);
+  EXPECT_EQ(Node(6).asked, static_cast<int>(load.latencies.size()));
+  for (std::uint64_t range = 0; range < 20; ++range) EXPECT_EQ(WatchedAt(range), 6U);
+}
+
+TEST_F(RegionsTest, OtherZonesServeWhileTheOwnIsFullOrDown) {
+  AddLearners(17);
+  for (TimedNode& node : nodes) node.state.reads_max = 2;
+  options.pool.zone = Node(20).zone = "b";
+  Start();
+  Read(4, 500 * kMillisecond);
+  EXPECT_GT(Node(4).asked, 0);
+  Node(20).state.ready = false;
+  network.RunFor(70 * kSecond);
+  EXPECT_GT(WatchedAt(1), 3U);
+  EXPECT_NE(WatchedAt(1), 20U);
+  Node(20).state.ready = true;
+  network.RunFor(300 * kMillisecond);
+  EXPECT_EQ(WatchedAt(1), 20U);
+}
+
+TEST_F(RegionsTest, AMeasuredDistanceOverridesAWrongZone) {
+  options.pool.zone = AddFarLearner().zone = "home";
+  AddLearners(16);
+  Start();
+  EXPECT_LT(Slowest(ReadMode::kLinearizable), kMillisecond);
+  EXPECT_GT(Node(5).asked, 0);
 }
 
 }  // namespace

@@ -79,6 +79,7 @@ class TimedNode final : public api::Node {
   Micros cost = 0;     // of a request
   Micros round = 300;  // ReadIndex
   Status refusal;      // of every request, unless OK
+  std::string zone;
   std::string padding;
   int asked = 0;  // by clients
   int probes = 0;
@@ -141,6 +142,7 @@ class TimedClusterTest : public testing::Test {
       replica::Registration registration;
       registration.id = node.state.id;
       registration.name = std::to_string(node.state.id.value());
+      registration.zone = node.zone;
       registration.role = node.state.role;
       registration.peer_urls = {"http://node:" + registration.name};
       std::vector<mvcc::MetaWrite> writes;
