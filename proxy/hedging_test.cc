@@ -16,7 +16,7 @@ constexpr Micros kForEver = 3600 * kSecond;
 class HedgingTest : public TimedClusterTest {
  protected:
   HedgingTest() {
-    AddLearners(3);
+    AddLearner();
     for (TimedNode& node : nodes) node.round = 1800;
   }
 
@@ -31,8 +31,8 @@ class HedgingTest : public TimedClusterTest {
     return txn;
   }
 
-  TimedNode& first = Node(4);
-  TimedNode& second = Node(5);
+  TimedNode& first = AddLearner();
+  TimedNode& second = AddLearner();
 };
 
 TEST_F(HedgingTest, HealthyLearnersGetNoHedgesOrProbes) {
