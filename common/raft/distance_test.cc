@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <iostream>
 #include <vector>
 
 #include "common/raft/testing/sim_cluster.h"
@@ -80,8 +79,6 @@ Failovers FailOver(const Layout& layout, Loss loss) {
     const int next = cluster.leader();
     if (next >= 0 && cluster.core(next).status().term == term + 1) ++result.in_one_term;
   }
-  std::cout << result.in_one_term << " of " << kFailovers << " in one term, mean " << result.mean
-            << " us, longest " << result.longest << " us\n";
   return result;
 }
 
