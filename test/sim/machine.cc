@@ -23,6 +23,30 @@ std::uint64_t IncarnationOf(HostId host, std::uint64_t starts) {
   return static_cast<std::uint64_t>(host) << 16 | starts;
 }
 
+// Coverage lines, and the metrics of a proxy that count them.
+constexpr std::pair<const char*, const char*> kProxyCounters[] = {
+    {"reads-coalesced-by-a-proxy", "coppice_proxy_coalesced_total"},
+    {"reads-spilled", "coppice_proxy_spilled_total"},
+    {"reads-came-back", "coppice_proxy_came_back_total"},
+    {"reads-held-by-a-proxy", "coppice_proxy_held_total"},
+    {"reads-hedged", "coppice_proxy_hedged_total"},
+    {"hedges-won", "coppice_proxy_hedges_won_total"},
+    {"backends-ejected", "coppice_proxy_ejections_total"},
+    {"backends-readmitted", "coppice_proxy_readmissions_total"},
+    {"requests-retried-by-a-proxy", "coppice_proxy_retried_total"},
+    {"learners-dialed-for-watches", "coppice_proxy_watch_dials_total"},
+    {"learners-let-go", "coppice_proxy_let_go_total"},
+    {"outcomes-unknown-to-a-proxy", "coppice_proxy_outcome_unknown_total"},
+};
+
+void CountProxy(proxy::Proxy& proxy, Coverage& coverage) {
+  for (const auto& [line, metric] : kProxyCounters)
+    coverage.Add(line, proxy.metrics().Total(metric));
+  for (int i = 0; i < proxy.runtime().io_count(); ++i) {
+    coverage.Add("joined-a-wider-subscription", proxy.loop(i).watches().nesting().joined());
+  }
+}
+
 }  // namespace
 
 std::string Machine::SecondName(const std::string& name) {
@@ -366,6 +390,7 @@ void Machine::Ended() {
 
 void Machine::Destroy() {
   hooks_.ending(*this);
+  if (proxy_ != nullptr) CountProxy(*proxy_, fabric_.coverage);
   if (node::StoreTier* const tier = tier_of_store()) {
     fabric_.coverage.Add("values-read-from-disk", tier->core().store().Values().reads);
   }

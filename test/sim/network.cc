@@ -32,8 +32,17 @@ void Network::SetDelays(Micros jitter, const std::function<Micros(HostId, HostId
     for (HostId to = 0; to < hosts_; ++to) {
       way(from, to).latency = latency(from, to);
       way(from, to).jitter = jitter;
+      equidistant_ = equidistant_ && way(from, to).latency == way(0, 0).latency;
     }
   }
+}
+
+Micros Network::RoundTrip(std::uint64_t flow) {
+  const auto at = flows_.find(flow);
+  if (equidistant_ || at == flows_.end()) return 0;
+  const HostId a = at->second.ends[0].host;
+  const HostId b = at->second.ends[1].host;
+  return way(a, b).latency + way(b, a).latency;
 }
 
 void Network::SetCut(HostId from, HostId to, bool cut) {

@@ -55,6 +55,9 @@ class Network {
   Way& way(HostId from, HostId to) { return ways_[{from, to}]; }
   // Sets the one-way delays between all hosts that were added so far.
   void SetDelays(Micros jitter, const std::function<Micros(HostId, HostId)>& latency);
+  // A connection's shortest round trip, as a kernel reports it. Where all hosts are equally far
+  // apart it would tell them nothing, and is 0: unknown.
+  Micros RoundTrip(std::uint64_t flow);
   void SetCut(HostId from, HostId to, bool cut);
   bool IsCut(HostId from, HostId to) { return way(from, to).cuts > 0; }
 
@@ -122,6 +125,7 @@ class Network {
   Coverage& coverage_;
   const std::uint64_t seed_;
   int hosts_ = 0;
+  bool equidistant_ = true;
   std::uint64_t last_flow_ = 0;
   std::map<std::pair<HostId, HostId>, Way> ways_;
   std::map<std::pair<HostId, std::uint16_t>, Accept> ports_;

@@ -105,7 +105,16 @@ class QuietCluster {
     while (ended < std::ssize(requests) && scheduler_.RunNext(began + 60 * kSecond)) {
     }
     EXPECT_EQ(ended, std::ssize(requests));
+    served_by_ = calls.back().served_by;
     return now() - began;
+  }
+  // The node that answered the last request of Ask, by its trailer; null if that had none.
+  Machine* served_by() {
+    for (const auto& machine : machines_) {
+      node::StoreTier* const tier = machine->tier_of_store();
+      if (tier != nullptr && tier->facts().node == served_by_) return machine.get();
+    }
+    return nullptr;
   }
   Time now() const { return scheduler_.now(); }
 
@@ -138,12 +147,16 @@ class QuietCluster {
     void OnMessage(std::string_view /*message*/) override {}
     void OnEnd(const CallEnd& end) override {
       EXPECT_TRUE(end.status.ok()) << end.status.ToString();
+      for (const auto& [name, value] : end.trailers) {
+        if (name == "coppice-served-by") served_by = NodeId(std::stoull(value, nullptr, 16));
+      }
       ended = true;
       ++acknowledged;
     }
     int& acknowledged;
     std::unique_ptr<Call> call;
     bool ended = false;
+    NodeId served_by;
   };
 
   void Place() {
@@ -188,6 +201,7 @@ class QuietCluster {
   std::vector<Endpoint> endpoints_;
   std::unique_ptr<SimClient> client_;
   std::list<Unary> puts_;
+  NodeId served_by_;
   int written_ = 0;
   int acknowledged_ = 0;
 };

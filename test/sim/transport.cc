@@ -135,6 +135,7 @@ class SimConnection final : public io::Connection,
   }
   std::uint64_t id() const override { return flow_ * 2 + (acceptor_ ? 1 : 0); }
   std::string local_host() const override { return slot_->process().name(); }
+  Micros round_trip() override { return network().RoundTrip(flow_); }
 
  private:
   enum class State { kConnecting, kAwaitHello, kReady, kOpen, kClosed };

@@ -371,21 +371,6 @@ void World::Ending(Machine& machine) {
     coverage_.Add("logs-cut", machine.voter()->driver().wal().first_index() > Index(1) ? 1 : 0);
     coverage_.Add("silent-leaders-replaced", machine.voter()->driver().status().silent_leaders);
   }
-  if (proxy::Proxy* const proxy = machine.proxy()) {
-    const metrics::Registry& metrics = proxy->metrics();
-    coverage_.Add("reads-coalesced-by-a-proxy", metrics.Total("coppice_proxy_coalesced_total"));
-    coverage_.Add("reads-spilled", metrics.Total("coppice_proxy_spilled_total"));
-    coverage_.Add("reads-came-back", metrics.Total("coppice_proxy_came_back_total"));
-    coverage_.Add("reads-held-by-a-proxy", metrics.Total("coppice_proxy_held_total"));
-    coverage_.Add("requests-retried-by-a-proxy", metrics.Total("coppice_proxy_retried_total"));
-    coverage_.Add("learners-dialed-for-watches", metrics.Total("coppice_proxy_watch_dials_total"));
-    coverage_.Add("learners-let-go", metrics.Total("coppice_proxy_let_go_total"));
-    coverage_.Add("outcomes-unknown-to-a-proxy",
-                  metrics.Total("coppice_proxy_outcome_unknown_total"));
-    for (int i = 0; i < proxy->runtime().io_count(); ++i) {
-      coverage_.Add("joined-a-wider-subscription", proxy->loop(i).watches().nesting().joined());
-    }
-  }
 }
 
 void World::Refused(Machine& machine, const Status& status) {
