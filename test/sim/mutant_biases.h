@@ -58,6 +58,18 @@ inline void DyingInSync(Plan& plan) {
 inline void Pauses(Plan& plan) {
   Only(plan, {FaultKind::kPause}, 300 * kMillisecond);
   plan.operations_per_second = 200;
+  plan.hesitation = 0.5;
+  plan.hesitation_max = 5 * kMillisecond;
+}
+
+// Damaged logs whose entries the store has not flushed yet.
+inline void DamagedLogs(Plan& plan) {
+  Only(plan, {FaultKind::kBitFlip}, kSecond);
+  plan.voters = 3 + 2 * static_cast<int>(plan.seed % 2);
+  plan.flush_chance = 0;
+  plan.tuning.flush_interval = 600 * kSecond;
+  plan.tuning.flush_bytes = 64U << 20;
+  plan.wal_segment_bytes = 4U << 20;
 }
 
 // Answers that are lost on their way to a proxy.
