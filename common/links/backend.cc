@@ -83,6 +83,7 @@ class Backend::IncomingParts final : public api::PartSource {
     if (!incoming_->lost.ok()) return Next::kLost;
     PartQueue& arrived = incoming_->arrived;
     if (arrived.size() > 0) {
+      if (!paced_ && !out.empty()) ReserveRest(out);
       const std::size_t taken = arrived.Pop(out);
       if (!incoming_->ended) incoming_->backend->Grant(*incoming_, taken, WindowMax());
       const std::size_t held = incoming_->ended ? arrived.size() : incoming_->window.open();
@@ -91,12 +92,24 @@ class Backend::IncomingParts final : public api::PartSource {
     if (arrived.size() > 0) return Next::kMore;
     return incoming_->ended ? Next::kEnd : Next::kWait;
   }
-  void ChargeTo(Charge&& charge) override { charge_ = std::move(charge); }
+  void ChargeTo(Charge&& charge) override {
+    charge_ = std::move(charge);
+    paced_ = true;
+  }
   void SetReady(std::function<void()> ready) override { incoming_->ready = std::move(ready); }
   api::Served served() const override { return incoming_->served; }
   Status status() const override { return incoming_->lost; }
 
  private:
+  // The consumer gathers the whole answer, which would be copied each time that `out` doubles. The
+  // announced size is only the peer's word, so it is believed up to a window's worth.
+  void ReserveRest(std::string& out) const {
+    const std::uint64_t rest = incoming_->arrived.size() + incoming_->left;
+    if (rest <= ReceiveWindow::kBytesMax && out.size() + rest > out.capacity()) {
+      out.reserve(out.size() + rest);
+    }
+  }
+
   std::size_t WindowMax() const {
     const Account* const account = charge_.account();
     if (account == nullptr) return ReceiveWindow::kBytesMax;
@@ -106,7 +119,8 @@ class Backend::IncomingParts final : public api::PartSource {
   }
 
   const std::shared_ptr<Incoming> incoming_;
-  Charge charge_;  // for the window beyond the initial credit, which the consumer accounts for
+  Charge charge_;       // for the window beyond the initial credit, which the consumer accounts for
+  bool paced_ = false;  // ChargeTo was called
 };
 
 Backend::Backend(io::Loop& loop, io::Transport& transport, Link::Options address,
