@@ -22,7 +22,11 @@ coppice_test(sim_test LONG
   TIMEOUT 600)
 
 coppice_test(sim_tree_test LONG
-  SOURCES far_voters_test.cc slow_learners_test.cc tree_test.cc
+  SOURCES tree_test.cc
+  DEPS sim)
+
+coppice_test(sim_distance_test
+  SOURCES far_voters_test.cc slow_learners_test.cc
   DEPS sim)
 
 coppice_test(sim_streams_test
