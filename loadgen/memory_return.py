@@ -33,7 +33,7 @@ GOAL = 0.7
 class Load:
     objects: int = 10_000
     value_size: int = 4096
-    settle_s: int = 45
+    settle_s: int = 150  # long enough for Go's periodic garbage collection, and for khugepaged
 
 
 def encoded(key: str) -> str:

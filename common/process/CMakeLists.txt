@@ -24,6 +24,6 @@ else()
     SOURCES allocator.cc
     DEPS ${JEMALLOC_ARCHIVE} ${CMAKE_DL_LIBS} m)
   coppice_test(allocator_test
-    SOURCES allocator_test.cc
+    SOURCES allocator_test.cc huge_page_policy_test.cc
     DEPS allocator)
 endif()

@@ -1,11 +1,17 @@
 #include "common/process/allocator.h"
 
 #include <jemalloc/jemalloc.h>
+#include <pthread.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
 
 #include <atomic>
+#include <csignal>
 #include <cstdint>
+#include <ctime>
 #include <string>
+
+#include "common/process/huge_page_policy.h"
 
 // jemalloc reads it before main. By default it has four arenas a CPU; threads that share four have
 // their own caches, and what lies free in an arena is lost to the others.
@@ -40,6 +46,33 @@ void* Map(extent_hooks_t* /*hooks*/, void* at, std::size_t size, std::size_t ali
   return extent;
 }
 
+void* FollowHeapSize(void* /*unused*/) {
+  HugePagePolicy policy;
+  for (bool enabled = true;;) {
+    const timespec second{1, 0};
+    (void)nanosleep(&second, nullptr);
+    std::uint64_t epoch = 1;  // writing it refreshes the statistics
+    (void)mallctl("epoch", nullptr, nullptr, &epoch, sizeof(epoch));
+    const bool wanted = policy.Sample(Read("stats.active"));
+    if (wanted != enabled) (void)prctl(PR_SET_THP_DISABLE, wanted ? 0UL : 1UL, 0UL, 0UL, 0UL);
+    enabled = wanted;
+  }
+}
+
+// The thread runs until the process exits, and takes no signals.
+void StartHugePagePolicy() {
+  if (prctl(PR_GET_THP_DISABLE, 0UL, 0UL, 0UL, 0UL) != 0) return;  // the parent's choice stands
+  sigset_t all;
+  sigset_t before;
+  sigfillset(&all);
+  pthread_sigmask(SIG_SETMASK, &all, &before);
+  if (pthread_t thread{}; pthread_create(&thread, nullptr, FollowHeapSize, nullptr) == 0) {
+    pthread_setname_np(thread, "huge-pages");
+    pthread_detach(thread);
+  }
+  pthread_sigmask(SIG_SETMASK, &before, nullptr);
+}
+
 }  // namespace
 
 void UseHugePages() {
@@ -53,6 +86,7 @@ void UseHugePages() {
     const std::string name = "arena." + std::to_string(i) + ".extent_hooks";
     (void)mallctl(name.c_str(), nullptr, nullptr, &ours, sizeof(void*));
   }
+  StartHugePagePolicy();
 }
 
 std::size_t AllocatedByThread() {

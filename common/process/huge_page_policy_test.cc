@@ -1,0 +1,35 @@
+#include "common/process/huge_page_policy.h"
+
+#include <gtest/gtest.h>
+
+namespace coppice::process {
+namespace {
+
+constexpr std::size_t kHeapMib = 1U << 20;
+
+// Returns the last decision for a heap that keeps this size for a minute.
+bool AfterAMinuteAt(HugePagePolicy& policy, std::size_t mib) {
+  for (int second = 0; second < 59; ++second) policy.Sample(mib * kHeapMib);
+  return policy.Sample(mib * kHeapMib);
+}
+
+TEST(HugePagePolicy, SuspendsHugePagesOnlyBelowHalfThePeak) {
+  HugePagePolicy policy;
+  EXPECT_TRUE(AfterAMinuteAt(policy, 400));
+  EXPECT_TRUE(AfterAMinuteAt(policy, 200));
+  EXPECT_FALSE(policy.Sample(199 * kHeapMib));
+  EXPECT_TRUE(AfterAMinuteAt(policy, 250));
+}
+
+TEST(HugePagePolicy, AHeapThatGrowsAgainGetsThemAtOnce) {
+  HugePagePolicy policy;
+  AfterAMinuteAt(policy, 400);
+  ASSERT_FALSE(AfterAMinuteAt(policy, 20));
+  EXPECT_FALSE(policy.Sample(20 * kHeapMib + 4096));
+  EXPECT_TRUE(policy.Sample(30 * kHeapMib));
+  EXPECT_TRUE(policy.Sample(25 * kHeapMib)) << "a write buffer was flushed";
+  EXPECT_FALSE(AfterAMinuteAt(policy, 25));
+}
+
+}  // namespace
+}  // namespace coppice::process
