@@ -26,10 +26,7 @@ bool ReadsKeys(const api::Request& request) {
 
 }  // namespace
 
-Coalescer::Coalescer(const Options& options)
-    : options_(options),
-      lanes_{Lane{Pacer(options.pause_max)}, Lane{Pacer(options.pause_max)}},
-      table_(kFirstTableSize, kNone) {}
+Coalescer::Coalescer(const Options& options) : options_(options), table_(kFirstTableSize, kNone) {}
 
 Coalescer::~Coalescer() {
   for (Waiter& waiter : waiters_) {
@@ -61,9 +58,7 @@ bool Coalescer::Alive(GroupId id) const {
 
 GroupId Coalescer::Add(Time now, const api::Request& request, std::unique_ptr<api::Replier> replier,
                        bool shareable) {
-  Lane* const lane = LaneOf(request);
-  if (lane != nullptr) lane->pacer.Arrived(now);
-  if (!shareable) return AddAlone(now, request, std::move(replier), lane);
+  if (!shareable) return AddAlone(now, request, std::move(replier));
   const std::uint64_t hash = HashOf(request);
   const std::uint32_t found = Lookup(hash, request);
   const bool written = found != kNone && groups_[found].state == Group::State::kWritten;
@@ -72,11 +67,13 @@ GroupId Coalescer::Add(Time now, const api::Request& request, std::unique_ptr<ap
     Group& group = groups_[found];
     group.request.deadline = std::max(group.request.deadline, request.deadline);
     group.request.hops = std::max(group.request.hops, request.hops);
-    if (lane != nullptr && group.lane == nullptr) lane->pacer.Joined();
-    AddWaiter(found, request, std::move(replier), lane);
+    if (group.paced) pacer_.Arrived(now, request.origin);
+    AddWaiter(found, request, std::move(replier));
     return {found, group.generation};
   }
-  const std::uint32_t slot = NewGroup(now, request, lane);
+  const bool paced = ReadsKeys(request) && request.consistency.mode == ReadMode::kLinearizable;
+  if (paced) pacer_.Arrived(now, request.origin);
+  const std::uint32_t slot = NewGroup(now, request, paced);
   Group& group = groups_[slot];
   group.hash = hash;
   if (found != kNone) {
@@ -84,34 +81,16 @@ GroupId Coalescer::Add(Time now, const api::Request& request, std::unique_ptr<ap
     Leave(found);
   }
   Enter(slot);
-  AddWaiter(slot, request, std::move(replier), lane);
+  AddWaiter(slot, request, std::move(replier));
   return {slot, group.generation};
 }
 
-Coalescer::Lane* Coalescer::LaneOf(const api::Request& request) {
-  if (options_.pause_max == 0) return nullptr;
-  if (request.counts_as_read) {
-    const bool needs_round = request.consistency.mode == ReadMode::kLinearizable;
-    return needs_round && ReadsKeys(request) ? &lanes_.front() : nullptr;
-  }
-  const bool writes = request.method == api::Method::kPut || request.method == api::Method::kTxn ||
-                      request.method == api::Method::kDeleteRange;
-  return writes ? &lanes_.back() : nullptr;
-}
-
-bool Coalescer::gathering() const {
-  return !gathering_.empty() || !lanes_.front().slots.empty() || !lanes_.back().slots.empty();
-}
-
 void Coalescer::Take(Time now, std::size_t outstanding, std::vector<GroupId>& out) {
-  for (Lane& lane : lanes_) {
-    if (lane.slots.empty() || now < lane.pacer.Due()) continue;
-    lane.pacer.Sent(now);
-    for (const std::uint32_t slot : lane.slots) {
-      groups_[slot].lane = nullptr;
-      gathering_.push_back(slot);
-    }
-    lane.slots.clear();
+  if (!paced_.empty() && now >= pacer_.Due()) {
+    pacer_.Sent(now);
+    for (const std::uint32_t slot : paced_) groups_[slot].paced = false;
+    gathering_.insert(gathering_.end(), paced_.begin(), paced_.end());
+    paced_.clear();
   }
   std::size_t kept = 0;
   for (const std::uint32_t slot : gathering_) {
@@ -137,10 +116,7 @@ void Coalescer::Sent(GroupId id) {
 }
 
 Time Coalescer::NextDeadline() const {
-  Time next = kNever;
-  for (const Lane& lane : lanes_) {
-    if (!lane.slots.empty()) next = std::min(next, lane.pacer.Due());
-  }
+  Time next = paced_.empty() ? kNever : pacer_.Due();
   for (const std::uint32_t slot : gathering_) {
     next = std::min(next, groups_[slot].began + options_.gather_max);
   }
@@ -211,9 +187,9 @@ api::Request Coalescer::RequestOf(std::uint32_t waiter) const {
 }
 
 GroupId Coalescer::AddAlone(Time now, const api::Request& request,
-                            std::unique_ptr<api::Replier> replier, Lane* lane) {
-  const std::uint32_t slot = NewGroup(now, request, lane);
-  AddWaiter(slot, request, std::move(replier), lane);
+                            std::unique_ptr<api::Replier> replier) {
+  const std::uint32_t slot = NewGroup(now, request, /*paced=*/false);
+  AddWaiter(slot, request, std::move(replier));
   return {slot, groups_[slot].generation};
 }
 
@@ -232,7 +208,7 @@ void Coalescer::Fail(GroupId id, const Status& status, bool not_proposed) {
   }
 }
 
-std::uint32_t Coalescer::NewGroup(Time now, const api::Request& request, Lane* lane) {
+std::uint32_t Coalescer::NewGroup(Time now, const api::Request& request, bool paced) {
   std::uint32_t slot = 0;
   if (free_groups_.empty()) {
     slot = static_cast<std::uint32_t>(groups_.size());
@@ -248,13 +224,13 @@ std::uint32_t Coalescer::NewGroup(Time now, const api::Request& request, Lane* l
   group.sharers = 0;
   group.request = request;
   group.request.CopyTo(group.kept);
-  group.lane = lane;
-  (lane == nullptr ? gathering_ : lane->slots).push_back(slot);
+  group.paced = paced;
+  (paced ? paced_ : gathering_).push_back(slot);
   return slot;
 }
 
 void Coalescer::AddWaiter(std::uint32_t slot, const api::Request& request,
-                          std::unique_ptr<api::Replier> replier, Lane* lane) {
+                          std::unique_ptr<api::Replier> replier) {
   Group& group = groups_[slot];
   std::uint32_t index = 0;
   if (free_waiters_.empty()) {
@@ -264,8 +240,7 @@ void Coalescer::AddWaiter(std::uint32_t slot, const api::Request& request,
     index = free_waiters_.back();
     free_waiters_.pop_back();
   }
-  waiters_[index] = {lane,
-                     std::move(replier),
+  waiters_[index] = {std::move(replier),
                      request.principal,
                      request.origin,
                      request.deadline,
@@ -283,9 +258,8 @@ std::uint32_t Coalescer::TakeWaiters(GroupId id) {
   if (!Alive(id)) return kNone;
   Group& group = groups_[id.slot];
   if (group.in_table) Leave(id.slot);
-  if (group.state == Group::State::kGathering) {
-    std::erase(group.lane == nullptr ? gathering_ : group.lane->slots, id.slot);
-  }
+  if (group.state == Group::State::kGathering)
+    std::erase(group.paced ? paced_ : gathering_, id.slot);
   const std::uint32_t first = group.first;
   group.first = group.last = kNone;
   group.state = Group::State::kFree;
@@ -297,7 +271,6 @@ std::uint32_t Coalescer::TakeWaiters(GroupId id) {
 
 std::unique_ptr<api::Replier> Coalescer::FreeWaiter(std::uint32_t index, std::uint32_t& next) {
   next = waiters_[index].next;
-  if (waiters_[index].lane != nullptr) waiters_[index].lane->pacer.Ended();
   due_.Remove(index);
   free_waiters_.push_back(index);
   return std::move(waiters_[index].replier);

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <array>
 #include <cstdint>
 #include <deque>
 #include <memory>
@@ -33,7 +32,7 @@ struct GroupId {
 // in it arrived, and a linearizable one stays linearizable. Within a turn identical ones always
 // meet. Beyond it only while more than `share_above` are outstanding: then a group that is like
 // one in flight gathers until that one returns, or for `gather_max`.
-// Linearizable reads, and writes, wait besides for their Pacer, and can be joined meanwhile.
+// Linearizable reads of keys also wait for the Pacer, and can be joined meanwhile.
 // Each waiter keeps its own deadline; one that gives up changes nothing for the others.
 //
 // Pure: requests, answers and `now` in; what to send, and calls of repliers, out. No allocation per
@@ -43,7 +42,6 @@ class Coalescer {
   struct Options {
     std::size_t share_above = 64;
     Micros gather_max = kMillisecond;
-    Micros pause_max = 0;  // Pacer's
   };
   explicit Coalescer(const Options& options);
   ~Coalescer();
@@ -90,7 +88,8 @@ class Coalescer {
   template <typename Why>
   bool Expire(Time now, Why why);
 
-  bool gathering() const;  // some are not written yet
+  bool gathering() const { return !gathering_.empty() || !paced_.empty(); }  // some are unwritten
+  Pacer& pacer() { return pacer_; }
   std::size_t groups() const { return groups_.size() - free_groups_.size(); }
   std::size_t requests() const { return waiters_.size() - free_waiters_.size(); }
 
@@ -101,13 +100,7 @@ class Coalescer {
   // about 4 ms for all.
   static constexpr std::uint32_t kSharersMax = 64;
 
-  // Groups that wait for their batch to leave.
-  struct Lane {
-    Pacer pacer;
-    std::vector<std::uint32_t> slots{};
-  };
   struct Waiter {
-    Lane* lane = nullptr;  // whose pacer counts it
     std::unique_ptr<api::Replier> replier;
     api::Principal principal;  // the replier keeps its strings
     io::Origin origin;
@@ -120,13 +113,13 @@ class Coalescer {
     enum class State : std::uint8_t { kFree, kGathering, kHeld, kWritten };
     State state = State::kFree;
     bool in_table = false;
+    bool paced = false;  // it is in paced_
     std::uint32_t generation = 1;
     std::uint32_t first = kNone;
     std::uint32_t last = kNone;
     std::uint32_t sharers = 0;  // waiters that have joined it, gone ones too
     std::uint64_t hash = 0;
-    Lane* lane = nullptr;  // while it is among that lane's slots
-    GroupId behind;        // an identical one that was in flight when this one began
+    GroupId behind;  // an identical one that was in flight when this one began
     Time began = 0;
     api::Request request;  // its views point into `kept`
     std::string kept;
@@ -134,13 +127,11 @@ class Coalescer {
 
   static std::uint64_t HashOf(const api::Request& request);
   static bool Same(const Group& group, const api::Request& request);
-  Lane* LaneOf(const api::Request& request);  // null: it is not paced
-  std::uint32_t NewGroup(Time now, const api::Request& request, Lane* lane);
+  std::uint32_t NewGroup(Time now, const api::Request& request, bool paced);
   void AddWaiter(std::uint32_t slot, const api::Request& request,
-                 std::unique_ptr<api::Replier> replier, Lane* lane);
+                 std::unique_ptr<api::Replier> replier);
   api::Request RequestOf(std::uint32_t waiter) const;
-  GroupId AddAlone(Time now, const api::Request& request, std::unique_ptr<api::Replier> replier,
-                   Lane* lane = nullptr);
+  GroupId AddAlone(Time now, const api::Request& request, std::unique_ptr<api::Replier> replier);
   std::uint32_t TakeWaiters(GroupId id);  // ends the group; the first of its waiters
   std::unique_ptr<api::Replier> FreeWaiter(std::uint32_t index, std::uint32_t& next);
   std::unique_ptr<api::Replier> LeaveGroup(std::uint32_t index);
@@ -159,9 +150,10 @@ class Coalescer {
   std::vector<std::uint32_t> free_groups_;
   std::vector<Waiter> waiters_;
   std::vector<std::uint32_t> free_waiters_;
-  DueQueue due_;               // the waiters' deadlines
-  std::uint32_t looked_ = 0;   // DropUnawaited goes on at this waiter
-  std::array<Lane, 2> lanes_;  // reads, writes
+  DueQueue due_;              // the waiters' deadlines
+  std::uint32_t looked_ = 0;  // DropUnawaited goes on at this waiter
+  Pacer pacer_;
+  std::vector<std::uint32_t> paced_;  // groups that join gathering_ when the pacer says so
   std::vector<std::uint32_t> gathering_;
   std::vector<std::uint32_t> table_;  // slots of groups; kNone = empty
   std::size_t entered_ = 0;

@@ -359,32 +359,27 @@ TEST_F(CoalescerTest, AReadThatWaitsForRoomMayBeJoinedUntilItIsSent) {
   EXPECT_EQ(outcomes[2].answers, 0);
 }
 
-TEST_F(CoalescerTest, OnlyLinearizableReadsAndWritesWaitForTheirPacers) {
-  Coalescer paced({.pause_max = kMillisecond});
-  std::vector<GroupId> sent;
-  const auto add = [&](api::Request request) {
-    request.counts_as_read = request.method == api::Method::kRange;
-    return paced.Add(now, request, std::make_unique<FakeReplier>(outcomes.emplace_back()),
-                     request.counts_as_read);
-  };
-  for (int i = 0; i < 100; ++i) add(Range(std::to_string(i)));
-  paced.Take(now, 0, sent);
-  ASSERT_EQ(std::exchange(sent, {}).size(), 100U);
+TEST_F(CoalescerTest, OnlyLinearizableReadsWaitForThePacer) {
+  coalescer.pacer().SetLatency(kMillisecond);
+  api::Request read = Range("key");
+  for (read.origin.port = 1; read.origin.port <= 50; ++read.origin.port) Add(read);
+  Take(0);
+  now += Pacer::kWindow;
+  Add(read);
+  ASSERT_EQ(Take(0).size(), 1U);
 
-  const GroupId waiting = add(Range("key"));
-  api::Request local = Range("key");
+  const GroupId waiting = Add(read);
+  api::Request local = read;
   local.consistency.mode = ReadMode::kSerializable;
-  api::Request put = Range("key");
+  api::Request put = read;
   put.method = api::Method::kPut;
-  const GroupId unpaced = add(local);
-  const GroupId lone_write = add(put);
-  paced.Take(now, 0, sent);
-  EXPECT_EQ(std::exchange(sent, {}), (std::vector{unpaced, lone_write}));
-  EXPECT_EQ(add(Range("key")), waiting);
-  EXPECT_EQ(paced.NextDeadline(), now + kMillisecond);
-  paced.Take(now + kMillisecond, 0, sent);
-  EXPECT_EQ(sent, std::vector{waiting});
-  EXPECT_EQ(paced.NextDeadline(), kNever);
+  const std::vector<GroupId> unpaced = {Add(local), Add(put, /*shareable=*/false)};
+  EXPECT_EQ(Take(0), unpaced);
+  EXPECT_EQ(Add(read), waiting);
+  EXPECT_EQ(coalescer.NextDeadline(), now + 2 * kMillisecond);
+  now += 2 * kMillisecond;
+  EXPECT_EQ(Take(0), std::vector{waiting});
+  EXPECT_EQ(coalescer.NextDeadline(), kNever);
 }
 
 }  // namespace

@@ -39,7 +39,8 @@ void HedgePolicy::EndInterval(Latencies& latencies) const {
   latencies.sum = latencies.count = 0;
   auto sorted = latencies.means;
   std::sort(sorted.begin(), sorted.end());
-  latencies.delay = std::max(options_.delay_min, kLateFactor * sorted[sorted.size() / 2]);
+  latencies.usual = sorted[sorted.size() / 2];
+  latencies.delay = std::max(options_.delay_min, kLateFactor * latencies.usual);
 }
 
 }  // namespace coppice::proxy

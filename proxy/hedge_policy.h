@@ -39,6 +39,7 @@ class HedgePolicy {
   Micros Sent(Time now, ReadMode mode);
   void Answered(Time now, ReadMode mode, Micros latency);
   Micros Delay(ReadMode mode) const { return latencies_[LatencyClassOf(mode)].delay; }
+  Micros Usual(ReadMode mode) const { return latencies_[LatencyClassOf(mode)].usual; }
 
   bool HasBudget() const { return tokens_ >= kHedgeCost; }
   void Spend() { tokens_ -= kHedgeCost; }
@@ -51,6 +52,7 @@ class HedgePolicy {
     Time interval_end = 0;
     Micros sum = 0;
     std::int64_t count = 0;
+    Micros usual = 0;
     Micros delay = 0;
   };
 

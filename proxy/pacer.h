@@ -1,60 +1,58 @@
 #pragma once
 
 #include <algorithm>
+#include <bitset>
 #include <cstddef>
 
+#include "common/base/rng.h"
 #include "common/base/time.h"
+#include "common/io/activity.h"
 
 namespace coppice::proxy {
 
-// Pacer decides when a batch of requests leaves for the backends. A ReadIndex round or a log sync
-// costs the cluster about the same for one request as for hundreds, so under high concurrency a
-// request waits briefly for others (ADR 0036).
+// Pacer decides when a batch of linearizable reads leaves for the backends. A ReadIndex round costs
+// the cluster about the same for one read as for hundreds, and reads from many connections arrive
+// one by one. So while many connections are active, a read waits briefly for others (ADR 0036).
 //
-// A batch leaves when it has a quarter of the recent peak concurrency, so clients that wait for
-// their answers keep several batches in flight and are not slowed down by the timer. It leaves at
-// the latest after a pause that grows with that peak. With few clients nothing waits.
-//
-// Pure. The owner calls Arrived and Ended once for each request.
+// A batch leaves when it has a read for every second active connection, so clients that wait for
+// their answers are not slowed down by the timer. Otherwise it leaves a pause after the previous
+// batch. The pause follows the backends' latency, which is short while they have time to spare.
+// Pure. Thread: its loop's.
 class Pacer {
  public:
-  static constexpr std::size_t kPeakMin = 16;
-  static constexpr Micros kPausePerRequest = 20;         // of the peak
-  static constexpr Micros kPauseMax = 5 * kMillisecond;  // in production
-  static constexpr Micros kHalfLife = 200 * kMillisecond;
+  static constexpr std::size_t kConnectionsMin = 16;
+  static constexpr Micros kWindow = 100 * kMillisecond;  // in which a connection counts as active
+  static constexpr Micros kPauseMax = 5 * kMillisecond;
 
-  explicit Pacer(Micros pause_max) : pause_max_(pause_max) {}
+  // How long backends usually take for a linearizable read.
+  void SetLatency(Micros latency) { pause_ = std::min(2 * latency, kPauseMax); }
 
-  void Arrived(Time now) {
-    const Micros halvings = (now - halved_at_) / kHalfLife;
-    halved_at_ += halvings * kHalfLife;
-    peak_ = std::max(peak_ >> std::min<Micros>(halvings, 32), ++open_);
+  // A read joins the batch.
+  void Arrived(Time now, const io::Origin& client) {
+    if (now - window_from_ >= kWindow) {
+      connections_ = now - window_from_ < 2 * kWindow ? seen_.count() : 0;
+      seen_.reset();
+      window_from_ = now;
+    }
+    seen_.set(Mix64(client.high ^ Mix64(client.low) ^ client.port) % seen_.size());
     ++batch_;
   }
-  // A request has joined a batch that has left already.
-  void Joined() { --batch_; }
-  void Ended() { --open_; }
-
-  // When the current batch is to leave, if it is not empty.
+  // When the batch is to leave.
   Time Due() const {
-    const bool lone = last_batch_ <= 1 && open_ <= 1;
-    if (lone || peak_ < kPeakMin || batch_ >= peak_ / 4) return 0;
-    return sent_at_ + std::min(pause_max_, static_cast<Micros>(peak_) * kPausePerRequest);
+    return connections_ < kConnectionsMin || 2 * batch_ >= connections_ ? 0 : sent_at_ + pause_;
   }
   void Sent(Time now) {
     sent_at_ = now;
-    last_batch_ = batch_;
     batch_ = 0;
   }
 
  private:
-  const Micros pause_max_;
-  std::size_t open_ = 0;  // in the batch or in flight
-  std::size_t peak_ = 0;  // of open_
+  std::bitset<1024> seen_;       // hashes of the connections in this window
+  std::size_t connections_ = 0;  // in the previous window; collisions lower it
   std::size_t batch_ = 0;
-  std::size_t last_batch_ = 0;
-  Time halved_at_ = 0;
+  Time window_from_ = 0;
   Time sent_at_ = 0;
+  Micros pause_ = 0;
 };
 
 }  // namespace coppice::proxy

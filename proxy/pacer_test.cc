@@ -2,81 +2,76 @@
 
 #include <gtest/gtest.h>
 
+#include <cstdint>
+
 namespace coppice::proxy {
 namespace {
 
 class PacerTest : public testing::Test {
  protected:
-  void Arrive(int requests) {
-    for (int i = 0; i < requests; ++i) pacer.Arrived(now);
+  PacerTest() { pacer.SetLatency(kMillisecond); }
+
+  void Arrive(int connections) {
+    for (int i = 0; i < connections; ++i) {
+      pacer.Arrived(now, {.port = static_cast<std::uint16_t>(i)});
+    }
   }
-  // Sends the batch, and answers that many requests 500 microseconds later.
-  void Serve(int requests) {
+  // So many connections read for a window, and a batch has just left.
+  void Activate(int connections) {
+    Arrive(connections);
+    now += Pacer::kWindow;
+    Arrive(1);
     pacer.Sent(now);
-    now += 500;
-    for (int i = 0; i < requests; ++i) pacer.Ended();
   }
   bool Waits() const { return pacer.Due() > now; }
 
   Time now = 100 * kSecond;
-  Pacer pacer{Pacer::kPauseMax};
+  Pacer pacer;
 };
 
-TEST_F(PacerTest, FewClientsNeverWait) {
-  for (int i = 0; i < 100; ++i) {
-    const int clients = 1 + i % 15;
-    for (int j = 0; j < clients; ++j) {
-      Arrive(1);
-      ASSERT_FALSE(Waits());
-    }
-    Serve(clients);
+TEST_F(PacerTest, FewConnectionsNeverWaitHoweverMuchTheyRead) {
+  for (int i = 0; i < 1000; ++i, now += kMillisecond) {
+    Arrive(1);
+    ASSERT_FALSE(Waits());
+    Arrive(15);
+    pacer.Sent(now);
   }
 }
 
-TEST_F(PacerTest, UnderHighConcurrencyASmallBatchWaitsForABoundedTime) {
-  Arrive(1000);
-  const Time sent_at = now;
-  Serve(1000);
+TEST_F(PacerTest, WithManyConnectionsASmallBatchWaitsForTwiceTheLatency) {
+  Activate(100);
   Arrive(3);
-  EXPECT_EQ(pacer.Due(), sent_at + Pacer::kPauseMax);
+  EXPECT_EQ(pacer.Due(), now + 2 * kMillisecond);
 }
 
-TEST_F(PacerTest, ThePauseGrowsWithThePeak) {
-  Arrive(50);
-  const Time sent_at = now;
-  Serve(50);
+TEST_F(PacerTest, ThePauseIsBounded) {
+  Activate(100);
+  pacer.SetLatency(kSecond);
   Arrive(3);
-  EXPECT_EQ(pacer.Due(), sent_at + 50 * Pacer::kPausePerRequest);
+  EXPECT_EQ(pacer.Due(), now + Pacer::kPauseMax);
 }
 
-TEST_F(PacerTest, AQuarterOfTheClientsLeavesAtOnce) {
-  Arrive(400);
-  Serve(400);
-  Arrive(99);
-  EXPECT_TRUE(Waits());
+TEST_F(PacerTest, AReadAfterAQuietPauseLeavesAtOnce) {
+  Activate(100);
+  now += 2 * kMillisecond;
   Arrive(1);
   EXPECT_FALSE(Waits());
 }
 
-TEST_F(PacerTest, AfterABurstALoneClientWaitsOnceAtMost) {
-  Arrive(1000);
-  Serve(1000);
-  Arrive(1);
-  Serve(1);
-  for (int i = 0; i < 10; ++i) {
-    Arrive(1);
-    EXPECT_FALSE(Waits());
-    Serve(1);
-  }
+TEST_F(PacerTest, ReadsOfHalfTheConnectionsLeaveAtOnce) {
+  Activate(100);
+  Arrive(40);
+  EXPECT_TRUE(Waits());
+  Arrive(10);
+  EXPECT_FALSE(Waits());
 }
 
-TEST_F(PacerTest, ThePeakIsForgotten) {
-  Arrive(1000);
-  Serve(1000);
-  now += 2 * kSecond;
-  Arrive(2);
-  Serve(2);
-  Arrive(2);
+TEST_F(PacerTest, ConnectionsThatStopReadingAreForgotten) {
+  Activate(100);
+  now += Pacer::kWindow;
+  Arrive(1);
+  pacer.Sent(now);
+  Arrive(1);
   EXPECT_FALSE(Waits());
 }
 

@@ -17,7 +17,6 @@ constexpr Micros kDrainGrace = 5 * kSecond;
 
 ProxyNode::Options NodeOptions(const ProxyLoop::Settings& settings) {
   ProxyNode::Options options;
-  options.coalescer.pause_max = Pacer::kPauseMax;
   options.pool.upstreams = settings.upstreams;
   options.pool.cluster = settings.cluster;
   options.pool.connections = settings.connections;

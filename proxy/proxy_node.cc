@@ -185,6 +185,7 @@ void ProxyNode::OnTurn(Time now) {
   RouteParked(now);
   RouteHeld(now);
   to_send_.clear();
+  coalescer_.pacer().SetLatency(hedging_.Usual(ReadMode::kLinearizable));
   coalescer_.Take(now, outstanding, to_send_);
   for (const GroupId id : to_send_) Route(id, now);
   HedgeLate(now);
