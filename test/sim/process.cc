@@ -1,6 +1,7 @@
 #include "test/sim/process.h"
 
 #include <algorithm>
+#include <deque>
 #include <utility>
 
 #include "common/base/check.h"
@@ -238,7 +239,7 @@ std::unique_ptr<process::Host::Background> Process::Run(std::function<void()> wo
 
 // A thread beside a loop. What a work does is done at once, after the hand-over; the time that it
 // takes passes before the loop hears of its end. That of a command that is applied passes before:
-// it is seen at its end.
+// it is seen at its end. As on a real thread, works begin and end in the order of their Run.
 class Process::SideWorker final : public process::Host::Worker {
  public:
   SideWorker(Process& process, io::Loop& home, std::string_view line, Micros hand_over_max)
@@ -248,16 +249,24 @@ class Process::SideWorker final : public process::Host::Worker {
   void Run(std::function<void()> work, std::function<void()> done) override {
     process_.fabric_.coverage.Add(line_);
     const Micros hand_over = process_.pace_.Between(0, hand_over_max_);
-    Later(process_.clock_.spent() + hand_over, [this, work = std::move(work), done] {
-      const Micros took = process_.clock_.Beside(work);
-      Later(took, [this, done] {
-        home_.Post(done);
+    works_.push_back(std::move(work));
+    dones_.push_back(std::move(done));
+    Later(process_.clock_.spent() + hand_over, [this] {
+      Later(process_.clock_.Beside(TakeFirst(works_)), [this] {
+        home_.Post(TakeFirst(dones_));
         process_.Kick();
       });
     });
   }
 
  private:
+  using Queue = std::deque<std::function<void()>>;
+
+  static std::function<void()> TakeFirst(Queue& queue) {
+    std::function<void()> first = std::move(queue.front());
+    queue.pop_front();
+    return first;
+  }
   void Later(Micros delay, std::function<void()> task) {
     process_.fabric_.scheduler.After(
         delay, [process = &process_, here = alive_, there = process_.alive_, task] {
@@ -269,6 +278,8 @@ class Process::SideWorker final : public process::Host::Worker {
   io::Loop& home_;
   const std::string_view line_;  // of the coverage
   const Micros hand_over_max_;
+  Queue works_;
+  Queue dones_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
 
