@@ -36,7 +36,7 @@ TEST(CheckWatches, AcceptsWatchesThatAreServedRight) {
   RunScript script;
   StreamRecord& live = script.Stream();
   script.Create(live, 0);
-  WatchCreated prev = All();
+  WatchCreated prev = RunScript::All();
   prev.prev_kv = true;
   script.Create(live, 1, prev);
   Fill(script);
