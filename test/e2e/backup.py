@@ -13,7 +13,7 @@ import harness
 import join
 import network
 
-sys.path.append(os.path.join(harness.ROOT, "loadgen", "peers"))
+sys.path.insert(0, os.path.join(harness.ROOT, "loadgen", "peers"))  # before Debian's python3-etcd
 
 import etcd as peer  # noqa: E402  (needs the path above)
 
