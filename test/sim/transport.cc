@@ -145,8 +145,10 @@ class SimConnection final : public io::Connection,
   Time Depart() { return process().Depart(); }
 
   void OnTurn(Time /*now*/) override {
+    // Before the network takes it: a sender may have stopped at what one write empties.
+    if (unsent_bytes() >= kFullBytes) was_full_ = true;
     SendPacket();
-    if (unsent_bytes() > kFullBytes) was_full_ = true;
+    if (was_full_ && unsent_bytes() < kFullBytes) Post(&SimConnection::Taken);
   }
   void SendPacket() {
     if (!std::exchange(packet_open_, false)) return;
@@ -201,7 +203,7 @@ class SimConnection final : public io::Connection,
     End(MakeStatus(StatusCode::kUnavailable, "the peer closed the connection"), false);
   }
   void Taken() {
-    if (!was_full_ || unsent_bytes() > kFullBytes || state_ != State::kOpen) return;
+    if (!was_full_ || unsent_bytes() >= kFullBytes || state_ != State::kOpen) return;
     was_full_ = false;
     handler_->OnWritable(*this);
   }
