@@ -29,6 +29,13 @@ class TimedNetwork final : public Clock, public io::Transport {
     int dials = 0;
   };
 
+  // A link keeps itself alive until its connection is closed.
+  ~TimedNetwork() override {
+    for (End& end : ends_) {
+      if (!end.at_host) end.Closed(MakeStatus(StatusCode::kCancelled, "the test is over"));
+    }
+  }
+
   Time Now() const override { return now_; }
   std::int64_t UnixMicros() const override { return now_; }
   io::Loop& loop() { return loop_; }

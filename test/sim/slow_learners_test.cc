@@ -39,6 +39,7 @@ struct Latencies {
 // One client reads through p1, with a millisecond between an answer and its next read.
 Latencies ReadFor(QuietCluster& cluster, Micros time, CallOptions options = {}) {
   options.path = "/etcdserverpb.KV/Range";
+  if (options.consistency.empty()) options.consistency = "linearizable";  // asks for the trailers
   Latencies latencies;
   for (const Time end = cluster.now() + time; cluster.now() < end; cluster.Run(kMillisecond)) {
     const Micros took = cluster.Ask("p1", options, {KeyField()});
