@@ -18,7 +18,8 @@ import urllib.request
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 BIN = os.environ.get("COPPICE_BIN_DIR", os.path.join(ROOT, "build", "bin"))
-sys.path += [os.path.join(ROOT, "deploy"), os.path.join(ROOT, "loadgen", "peers")]
+sys.path.append(os.path.join(ROOT, "deploy"))
+sys.path.insert(0, os.path.join(ROOT, "loadgen", "peers"))  # before Debian's python3-etcd
 
 from certificates import Authority  # pylint: disable=wrong-import-position
 from cluster import Cluster, PORT_SPAN, http_get  # pylint: disable=wrong-import-position
