@@ -20,6 +20,7 @@ from bench_env import Coppice, EtcdPeer, run_load
 
 VOTERS = 5
 IDLE_LEASES, RENEWED_EVERY_S = 10_000, 5  # page() says why no more
+KEYS = 10_000  # that are written first, and then read
 KEY = '{"key":"YmVuY2gvMDAwMDAwMDA="}'  # bench/00000000
 
 
@@ -78,7 +79,7 @@ PLAIN = [
     ("JSON ranges/s", json_ranges, 5, False),
 ]
 ENCRYPTED = [
-    ("linearizable reads/s with mutual TLS", scenario("range"), 4, False),
+    ("linearizable reads/s with mutual TLS", scenario("range", "--keys", KEYS), 4, False),
     ("new TLS connections/s", handshakes, 1, False),
 ]
 
@@ -98,7 +99,7 @@ def measure(figures, tls, rounds, seconds):
     rows = []
     with Coppice(VOTERS, 2, 1, tls=tls) as ours, EtcdPeer(VOTERS, tls=tls) as etcd:
         for system in (ours, etcd):
-            run_load("put", system, "--preload", "--keys", 10_000, seconds=0.5)
+            run_load("put", system, "--preload", "--keys", KEYS, seconds=0.5)
         for what, figure, wanted, less in figures:
             pairs = [(answered(figure, ours, seconds), answered(figure, etcd, seconds))
                      for _ in range(rounds)]
