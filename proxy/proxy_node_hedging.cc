@@ -13,6 +13,7 @@ namespace coppice::proxy {
 namespace {
 
 constexpr std::size_t kHedgedAtOnceMax = 1000;  // late reads that one turn looks at
+constexpr Micros kLateRoundTrips = 3;           // a read at a far backend is not late sooner
 
 // A RangeRequest that counts the first possible key.
 std::string ProbeBytes() {
@@ -71,6 +72,8 @@ void ProxyNode::HedgeLate(Time now) {
 Time ProxyNode::Hedge(GroupId id, Time now) {
   Trip& trip = TripOf(id);
   const Router& router = pool_.router();
+  const Time expected = trip.sent_at + kLateRoundTrips * router.RoundTrip(trip.sent_to);
+  if (now < expected) return expected;
   const Micros delay = hedging_.Delay(trip.want.mode);
   const Time later = now + std::max(delay, now - trip.sent_at) / 2;
   if (!hedging_.HasBudget()) return later;
@@ -130,8 +133,8 @@ void ProxyNode::OnTick() {
     request.principal = api::kClusterPrincipal;
     request.consistency.mode = probe.mode;
     request.deadline = now + Outlier::kProbeTimeout;
-    Send(probe.node, request,
-         std::make_unique<ProbeReplier>(*this, probe.node, now + hedging_.Delay(probe.mode)));
+    const Micros timely = std::max(hedging_.Delay(probe.mode), kLateRoundTrips * probe.round_trip);
+    Send(probe.node, request, std::make_unique<ProbeReplier>(*this, probe.node, now + timely));
   }
 }
 

@@ -79,6 +79,17 @@ TEST_F(RegionsTest, AFarLearnerGetsReadsOnlyWhenTheQueueIsLongerThanTheTrip) {
   EXPECT_GT(far.asked, 0);
 }
 
+TEST_F(RegionsTest, AReadThatSpillsToAFarLearnerIsNotLateForTheDistance) {
+  const TimedNode& far = AddFarLearner();
+  for (TimedNode& node : nodes) node.state.reads_max = 2;
+  for (const std::size_t id : {1, 2, 3}) Node(id).round = 10 * kMillisecond;
+  Start();
+  for (int burst = 0; burst < 5; ++burst) Read(150, 500 * kMillisecond);
+  ASSERT_GT(far.asked, 0);
+  EXPECT_EQ(Total("hedged"), 0U);
+  EXPECT_EQ(Total("ejections"), 0U);
+}
+
 TEST_F(RegionsTest, AFarLearnerServesWhenNoNearNodeDoes) {
   AddFarLearner();
   Start();

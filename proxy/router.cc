@@ -141,7 +141,7 @@ std::vector<Router::Probe> Router::TakeProbes(Time now) {
   std::vector<Probe> probes;
   for (Backend& backend : backends_) {
     if (!Talks(backend) || Silent(backend) || !backend.outlier.TakeProbe(now)) continue;
-    probes.push_back({backend.state.id, backend.outlier.probe_mode()});
+    probes.push_back({backend.state.id, backend.outlier.probe_mode(), backend.round_trip});
   }
   return probes;
 }

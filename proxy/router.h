@@ -88,6 +88,7 @@ class Router {
   struct Probe {
     NodeId node;
     ReadMode mode = ReadMode::kLinearizable;
+    Micros round_trip = 0;
   };
 
   explicit Router(const RouterOptions& options);
