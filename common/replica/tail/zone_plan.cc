@@ -14,8 +14,8 @@ constexpr int kLeaderTier = kVoterLastTier + 1;
 static_assert(kLeaderTier < ZonePreference::kNone);
 
 constexpr Micros kNotReadySuspension = 1 * kSecond;
-// Longer than it takes to time out on all relays, or they would be tried in turn for ever.
 constexpr Micros kFailureSuspension = 5 * kSecond;
+constexpr Micros kAttemptMax = 2 * kSecond;  // to connect to an upstream and hear from it
 constexpr int kSuspensionDoublingsMax = 4;
 constexpr Micros kSteadyService = 60 * kSecond;  // after which earlier failures are forgotten
 
@@ -87,7 +87,10 @@ Time ZonePreference::BetterAt(NodeId current, NodeId leader) const {
 }
 
 void ZonePreference::Rejected(Time now, NodeId id, bool unreachable) {
-  const Time until = now + (unreachable ? kFailureSuspension : kNotReadySuspension);
+  // Long enough to time out on all planned upstreams, or they would be tried in turn for ever.
+  const Micros try_all = kAttemptMax * static_cast<Micros>(preferred_.size());
+  const Time until =
+      now + (unreachable ? std::max(kFailureSuspension, try_all) : kNotReadySuspension);
   for (Preferred& p : preferred_) {
     if (p.upstream.id == id) p.suspended_until = std::max(p.suspended_until, until);
   }

@@ -92,6 +92,18 @@ TEST(ZonePreference, OnlyTheOldestLearnerPrefersTheLeaderAndOnlyAfterFollowers) 
   EXPECT_EQ(preference.BetterAt(follower, leader), kNever);
 }
 
+TEST(ZonePreference, SilentUpstreamsStaySuspendedUntilAllHaveBeenTried) {
+  ZonePlan plan;
+  for (std::uint64_t id = 2; id < 11; ++id) plan.upstreams.push_back({NodeId(id), 0});
+  ZonePreference preference;
+  preference.SetPlan(plan);
+  Time now = 1000 * kSecond;
+  for (const auto& upstream : plan.upstreams) {
+    preference.Rejected(now += 2 * kSecond, upstream.id, /*unreachable=*/true);
+  }
+  EXPECT_GT(preference.BetterAt(NodeId(99), NodeId(1)), now);
+}
+
 TEST(ZonePreference, SuspensionsDoubleUpToALimitAndSteadyServiceResetsThem) {
   const NodeId relay(5);
   ZonePreference preference;
