@@ -133,6 +133,8 @@ void Core::Impl::SendEntries(Leader& leads, NodeId to, Progress& peer) {
 void Core::Impl::SendOneAppend(Leader& leads, NodeId to, Progress& peer,
                                std::vector<EntryPtr> entries) {
   const Index last = peer.next() - 1 + entries.size();
+  std::size_t bytes = 0;
+  for (const EntryPtr& entry : entries) bytes += entry->record().size();
   Append* append = UnsentAppend(to);
   if (append == nullptr || !append->entries.empty() || append->prev_index != peer.next() - 1) {
     SendNow(to, Append{});
@@ -143,7 +145,7 @@ void Core::Impl::SendOneAppend(Leader& leads, NodeId to, Progress& peer,
   }
   append->entries = std::move(entries);
   Stamp(leads, peer, *append);
-  peer.Sent(last, now_);
+  peer.Sent(last, now_, bytes);
 }
 
 void Core::Impl::SendEmpty(Leader& leads, NodeId to, Progress& peer) {

@@ -5,9 +5,9 @@
 namespace coppice::raft {
 namespace {
 
-// Appends per round trip beyond the window. An entry waits for an eighth of a round trip at most,
-// and full appends stay below the 16 MiB that a connection buffers.
+// Appends per round trip beyond the window. An entry waits for an eighth of a round trip at most.
 constexpr int kPacedAppends = 8;
+constexpr std::size_t kPacedBytesMax = 10U << 20;  // in flight; a connection buffers 16 MiB
 constexpr Micros kDistant = kPacedAppends * kMillisecond;
 
 }  // namespace
@@ -32,6 +32,9 @@ bool Progress::WaitsOnlyForDistance(Time when) const {
 
 Time Progress::PacedAt(int in_flight_max, Time now) const {
   if (in_flight_.empty() || !CanSend(in_flight_max + kPacedAppends)) return kNever;
+  std::size_t bytes = 0;
+  for (const InFlight& append : in_flight_) bytes += append.bytes;
+  if (bytes >= kPacedBytesMax) return kNever;
   const Time due = std::max(now, in_flight_.back().sent_at + round_trip() / kPacedAppends);
   return WaitsOnlyForDistance(due) ? due : kNever;
 }
@@ -40,11 +43,11 @@ std::uint64_t Progress::Lag(Index last, Time now) const {
   return last - (WaitsOnlyForDistance(now) ? next_ - 1 : match_);
 }
 
-void Progress::Sent(Index last, Time now) {
+void Progress::Sent(Index last, Time now, std::size_t bytes) {
   if (state_ == State::kProbe) {
     probing_ = true;
   } else if (last >= next_) {
-    in_flight_.push_back({last, now});
+    in_flight_.push_back({last, now, bytes});
     next_ = last + 1;
   }
 }

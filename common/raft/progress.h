@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <deque>
 
@@ -35,7 +36,7 @@ class Progress {
   // When an append may leave although that window is full. kNever: not before the next answer.
   Time PacedAt(int in_flight_max, Time now) const;
   // An append of entries up to `last` was sent (last = next - 1: a probe without entries).
-  void Sent(Index last, Time now);
+  void Sent(Index last, Time now, std::size_t bytes = 0);
   // How many entries up to `last` the peer lacks, other than for its distance.
   std::uint64_t Lag(Index last, Time now) const;
   Micros round_trip() const { return round_trip_.value(); }
@@ -56,6 +57,7 @@ class Progress {
   struct InFlight {
     Index last;
     Time sent_at = 0;
+    std::size_t bytes = 0;
   };
 
   void Become(State state);

@@ -117,6 +117,14 @@ TEST(Progress, ADistantPeerGetsEightMoreAppendsSpacedOverARoundTrip) {
   EXPECT_EQ(peer.PacedAt(2, now), now + 10 * kMillisecond);
 }
 
+TEST(Progress, LargeAppendsAreNotPacedBeyondTheSendBuffer) {
+  Progress peer = Measured(80 * kMillisecond);
+  for (int i = 0; i < 2; ++i) peer.Sent(peer.next(), kSecond, 4U << 20);
+  EXPECT_NE(peer.PacedAt(2, kSecond), kNever);
+  peer.Sent(peer.next(), kSecond, 4U << 20);
+  EXPECT_EQ(peer.PacedAt(2, kSecond), kNever);
+}
+
 TEST(Progress, AnOverdueAppendStopsThePacingAndCountsAsLag) {
   Progress peer = Measured(80 * kMillisecond);
   peer.Sent(Index(5000), kSecond);
