@@ -345,7 +345,7 @@ void ReplicaCore::TrimIfIdle(Time now) {
   const std::optional<std::size_t> bytes = idle_.Step(now);
   if (!bytes || applier_.lent()) return;
   store().TrimEvents(*bytes);
-  tail_.Trim(now, *log_);
+  tail_.Trim(*bytes);
   log_->TrimCache(*bytes);
   if (*bytes == IdleTrim::kKeptBytes) upkeep_.ReleaseMemory();
 }

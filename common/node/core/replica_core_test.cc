@@ -335,6 +335,18 @@ TEST_F(CachingReplicaCoreTest, AnIdleNodeShrinksItsCachesAndFlushes) {
   EXPECT_EQ(tail.last_index(), Index(90));
 }
 
+TEST_F(CachingReplicaCoreTest, TheLogTailShrinksASliceAtATime) {
+  Write(60);
+  const replica::TailSource& tail = core_->tail().source();
+  Pass(IdleTrim::kIdleAfter - 2 * kSecond);
+  for (Micros passed = 0; passed < 3 * kSecond; passed += IdleTrim::kSlicePause) {
+    const std::size_t before = tail.window_bytes();
+    Pass(IdleTrim::kSlicePause);
+    ASSERT_LE(before - tail.window_bytes(), IdleTrim::kSliceBytes + 2 * kValue);
+  }
+  EXPECT_LE(tail.window_bytes(), IdleTrim::kKeptBytes);
+}
+
 TEST_F(CachingReplicaCoreTest, ASubscriberGetsEachEntryOnceAcrossATrim) {
   NotingConnection learner;
   const std::string bytes = replica::EncodeTailSubscribe({0, NodeId(9), {}, {}, 16U << 20});

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "common/base/log.h"
-#include "common/node/core/idle_trim.h"
 #include "common/replica/replica_wire.h"
 
 namespace coppice::node {
@@ -95,38 +94,9 @@ bool TailServer::Handle(io::Connection& connection, const io::Frame& frame) {
 }
 
 void TailServer::Step(Time now, const Log& log) {
-  for (const TailSource::Input& input : inputs_) {
-    Remember(input);
-    source_.Step(now, input, out_);
-  }
+  for (const TailSource::Input& input : inputs_) source_.Step(now, input, out_);
   inputs_.clear();
   if (now >= source_.NextDeadline()) source_.Step(now, TailSource::Timer{}, out_);
-  Perform(now, log);
-}
-
-void TailServer::Remember(const TailSource::Input& input) {
-  if (const auto* restarted = std::get_if<TailSource::Restarted>(&input)) {
-    kept_base_ = *restarted;
-    kept_.clear();
-    kept_bytes_ = 0;
-  }
-  const auto* committed = std::get_if<TailSource::Committed>(&input);
-  if (committed == nullptr) return;
-  for (const EntryPtr& entry : committed->entries) {
-    kept_.push_back(entry);
-    kept_bytes_ += entry->record().size();
-  }
-  for (; kept_bytes_ > IdleTrim::kKeptBytes; kept_.pop_front()) {
-    kept_base_ = {kept_.front()->index(), kept_.front()->term()};
-    kept_bytes_ -= kept_.front()->record().size();
-  }
-}
-
-// Subscribers within the kept entries notice nothing. The others are below the window from now on.
-void TailServer::Trim(Time now, const Log& log) {
-  if (source_.window_bytes() <= IdleTrim::kKeptBytes) return;
-  source_.Step(now, kept_base_, out_);
-  source_.Step(now, TailSource::Committed{{kept_.begin(), kept_.end()}}, out_);
   Perform(now, log);
 }
 

@@ -40,8 +40,7 @@ class TailServer final : public io::ConnectionHandler {
   Time NextDeadline() const { return source_.NextDeadline(); }
   // Answers read rounds of those below. The entries that a round needs go out before the answer.
   void Answer(Time now, const Log& log, const replica::ReadGate::Output& rounds);
-  // Shrinks the window of entries in memory to the newest IdleTrim::kKeptBytes.
-  void Trim(Time now, const Log& log);
+  void Trim(std::size_t bytes_max) { source_.TrimWindow(bytes_max); }
 
   const replica::TailSource& source() const { return source_; }
   std::size_t learners() const { return learners_; }  // connected here
@@ -53,7 +52,6 @@ class TailServer final : public io::ConnectionHandler {
  private:
   bool Handle(io::Connection& connection, const io::Frame& frame);
   void Arrive(replica::TailSource::Input input);
-  void Remember(const replica::TailSource::Input& input);
   void Perform(Time now, const Log& log);
   void SendAll(const replica::TailSource::Output& out);
   std::size_t ReadLog(Time now, const replica::TailSource::ReadWal& wanted, const Log& log);
@@ -69,10 +67,6 @@ class TailServer final : public io::ConnectionHandler {
   std::size_t may_read_ = 0;                          // bytes of it in this turn
   std::unordered_map<std::uint64_t, io::Connection*> connections_;
   std::size_t learners_ = 0;
-  // What Trim leaves of the window: the entries after `kept_base_`.
-  replica::TailSource::Restarted kept_base_;
-  std::deque<EntryPtr> kept_;
-  std::size_t kept_bytes_ = 0;
 };
 
 }  // namespace coppice::node

@@ -88,15 +88,19 @@ void TailSource::On(Time now, const Committed& in, Output& out) {
     window_.push_back({entry, end_});
     end_ += entry->record().size();
   }
+  TrimWindow(config_.window_bytes);
+  PumpAll(now, out, end_ - end_before);
+}
+
+void TailSource::TrimWindow(std::size_t bytes_max) {
   // One entry stays even if it alone is over the budget: someone is about to ask for it.
-  while (end_ - begin_ > config_.window_bytes && window_.size() > 1) {
+  while (end_ - begin_ > bytes_max && window_.size() > 1) {
     const Slot& front = window_.front();
     base_index_ = front.entry->index();
     base_term_ = front.entry->term();
     begin_ += front.entry->record().size();
     window_.pop_front();
   }
-  PumpAll(now, out, end_ - end_before);
 }
 
 void TailSource::On(Time now, const BeforeAnswer& in, Output& out) {

@@ -126,6 +126,8 @@ class TailSource {
 
   void Step(Time now, const Input& input, Output& out);
   Time NextDeadline() const;
+  // Forgets the oldest entries until at most `bytes_max`, or one entry, are left. Between steps.
+  void TrimWindow(std::size_t bytes_max);
 
   Index first_index() const { return base_index_ + 1; }  // of the window
   Index last_index() const { return base_index_ + window_.size(); }
