@@ -46,6 +46,7 @@ IN_FLIGHT = {"reads": ("--connections", 32, "--streams", 1000), "mixes": ("--con
              "learners": ("--connections", 32, "--streams", 64),
              # A capped etcd serves about a thousand reads/s, so more would time out.
              "etcd": ("--connections", 10, "--streams", 32)}
+IDLE_TRIM_S = 14  # nodes free their caches 10 s after the preload, which would take seconds under a cap
 CONNECTIONS_PER_LEARNER = 12  # behind HAProxy, of 128 streams each
 # The parts in the order in which they run, and their shares of --minutes: a slow machine does fewer rounds.
 SHARES = {"reads": 19.5, "puts": 3, "haproxy": 8, "etcd": 4.5, "mixes": 7.5}
@@ -206,6 +207,7 @@ def loaded_cluster(args, learners, caps):
     with Coppice(args.voters, learners, args.proxies, ONE_THREAD) as system:
         run_load("put", system, "--preload", "--keys", args.keys, seconds=0.5)
         bench_env.flush(system.running("voter") + system.running("learner"))
+        time.sleep(IDLE_TRIM_S)
         caps.put(system.pids("voter") + system.pids("learner"))
         caps.set(True)
         try:
