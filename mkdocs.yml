@@ -40,6 +40,7 @@ nav:
       - reference/errors.md
       - reference/coppicectl.md
       - reference/load-generator.md
+      - reference/costs.md
   - benchmarks.md
   - Internals:
       - internals/architecture.md
