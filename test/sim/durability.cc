@@ -66,7 +66,9 @@ void Durability::Started(const std::string& name, const voter::Voter& voter) {
 
 void Durability::CheckVote(const std::string& name, const wal::HardState& now, Term term,
                            NodeId vote) {
-  if (now.term > term || (now.term == term && now.vote == vote)) return;
+  // A vote may have reached the disk although its sync had not returned.
+  const bool keeps_vote = vote == NodeId() || now.vote == vote;
+  if (now.term > term || (now.term == term && keeps_vote)) return;
   Violated(name, fmt::format("in term {} with a vote for {}; it had been in term {} and voted "
                              "for {}",
                              now.term.value(), now.vote.value(), term.value(), vote.value()));
