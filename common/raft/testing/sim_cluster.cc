@@ -7,6 +7,20 @@
 #include "common/base/check.h"
 
 namespace coppice::raft {
+namespace {
+
+// A configuration counts from its append, so it must end when its entry is overwritten.
+void CheckConfiguration(const Core& core, const Output& out) {
+  const Index index = core.configuration_index();
+  const bool overwritten = std::any_of(out.append.begin(), out.append.end(), [&](const auto& e) {
+    return e->index() == index && e->term() == core.TermAt(index) &&
+           e->kind() != RecordKind::kConfiguration;
+  });
+  COPPICE_CHECK(index <= core.status().last_index && !overwritten,
+                "the configuration is in the log");
+}
+
+}  // namespace
 
 SimCluster::SimCluster(std::uint64_t seed, int nodes, Micros election_timeout, double skew,
                        std::size_t append_bytes_max)
@@ -127,6 +141,7 @@ void SimCluster::EndTurn(int node) {
   n.in_turn = false;
   const Output out = std::exchange(n.turn, {});
   safety_.Stepped(Id(node), n.before, *n.core, out);
+  CheckConfiguration(*n.core, out);
   Perform(node, out);
 }
 
