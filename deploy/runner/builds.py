@@ -1,6 +1,7 @@
 """Configures and compiles the CMake presets, and runs the unit tests and the simulator that they produce."""
 
 import json
+import os
 import re
 from collections.abc import Collection
 from xml.etree import ElementTree
@@ -13,6 +14,13 @@ SANITIZER_ENV = {
     "TSAN_OPTIONS": f"halt_on_error=1:second_deadlock_stack=1:suppressions={ROOT}/deploy/tsan_suppressions.txt",
 }
 SIM_TOO_MANY_INVALID = 3  # coppice-sim's exit code if 5% of the seeds did too little work
+UNIT_TEST_VARIABLES = {"COPPICE_REWRITE", "COPPICE_SEEDS"}
+
+
+def without_settings() -> list[str]:
+    """A command prefix that unsets the variables which the flag parsers under test would take for settings."""
+    return ["env", *(f"--unset={name}" for name in os.environ
+                     if name.startswith(("COPPICE_", "ETCD_")) and name not in UNIT_TEST_VARIABLES)]
 
 
 def gtest_cases(output: str, succeeded: bool) -> tuple[int, int]:
@@ -59,7 +67,8 @@ class Build:
         self.compile(step, names)
         report = step.log_path.with_suffix(".xml")
         report.unlink(missing_ok=True)
-        code, _ = step.run("ctest", "--test-dir", self.folder, "--parallel", str(step.options.jobs),
+        code, _ = step.run(*without_settings(), "ctest", "--test-dir", self.folder,
+                           "--parallel", str(step.options.jobs),
                            "--output-on-failure", "--no-tests=error", "--test-output-size-passed", "9999999",
                            "--test-output-size-failed", "9999999", "--output-junit", report,
                            "-R", f"^({'|'.join(sorted(names))})$", env=SANITIZER_ENV)
