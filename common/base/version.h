@@ -7,7 +7,7 @@
 namespace coppice {
 
 // Our own release.
-constexpr std::string_view kVersion = "0.4.0";
+constexpr std::string_view kVersion = "0.5.0";
 // The etcd whose behaviour this is. Clients switch features by it: kube-apiserver its progress
 // requests.
 constexpr std::string_view kEtcdVersion = "3.7.0";
@@ -24,7 +24,7 @@ constexpr MinorVersion kLeasesVersion = 2;     // leases, member changes, snapsh
 constexpr MinorVersion kUnixPeersVersion = 3;  // unix:// peer URLs in the member list
 constexpr MinorVersion kAuthVersion = 3;       // users and roles
 constexpr MinorVersion kReadLeasesVersion = 4;
-constexpr MinorVersion kOwnVersion = 4;
+constexpr MinorVersion kOwnVersion = 5;
 
 // Returns "0.N", or "unknown".
 std::string VersionName(MinorVersion version);

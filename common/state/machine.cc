@@ -25,9 +25,9 @@ MinorVersion VersionFor(const replica::Membership& membership) {
   return needed;
 }
 
-// Releases 0.1 and 0.2 share format 1.
+// Releases 0.1 and 0.2 share format 1, and 0.4 and 0.5 share format 3.
 std::string StoreFormatOf(MinorVersion version) {
-  static_assert(mvcc::kFormatVersionMax == kOwnVersion - 1);
+  static_assert(mvcc::kFormatVersionMax == kReadLeasesVersion - 1);
   return std::to_string(version - 1);
 }
 
@@ -81,7 +81,7 @@ Status Machine::LoadVersion() {
     if (mvcc::LeaseCount(view) > 0) RaiseStorage(kLeasesVersion);
     rules_ = view.rules;
   });
-  for (MinorVersion marked = kLeasesVersion + 1; marked <= kOwnVersion; ++marked) {
+  for (MinorVersion marked = kLeasesVersion + 1; marked <= kReadLeasesVersion; ++marked) {
     if (format == StoreFormatOf(marked)) RaiseStorage(marked);
   }
   return OkStatus();
