@@ -2,14 +2,13 @@
 
 #include <jemalloc/jemalloc.h>
 #include <pthread.h>
-#include <sys/mman.h>
 #include <sys/prctl.h>
 
-#include <atomic>
+#include <algorithm>
+#include <chrono>
 #include <csignal>
 #include <cstdint>
-#include <ctime>
-#include <string>
+#include <thread>
 
 #include "common/process/huge_page_policy.h"
 
@@ -18,15 +17,25 @@
 // What nobody has used for 10 s goes back to the machine by a thread of jemalloc's. Without it that
 // happens only while memory is allocated, thus not when a client that held much leaves an idle
 // process.
-const char* malloc_conf = "narenas:4,background_thread:true,max_background_threads:1";
+// Do not install extent hooks: with any, jemalloc 5.3 deadlocks in a thread that only frees memory.
+const char* malloc_conf = "narenas:4,background_thread:true,max_background_threads:1,thp:always";
 
 namespace coppice::process {
 namespace {
 
-constexpr int kArenas = 4;  // as malloc_conf says
+bool g_parent_allows_huge_pages = false;  // written before there are threads
 
-extent_hooks_t* g_default = nullptr;  // written before there are threads
-std::atomic<std::size_t> g_mapped{0};
+void AllowHugePages(bool allow) {
+  (void)prctl(PR_SET_THP_DISABLE, allow ? 0UL : 1UL, 0UL, 0UL, 0UL);
+}
+
+void StartWithSmallPages() {
+  g_parent_allows_huge_pages = prctl(PR_GET_THP_DISABLE, 0UL, 0UL, 0UL, 0UL) == 0;
+  if (g_parent_allows_huge_pages) AllowHugePages(false);
+}
+
+// The constructors of shared libraries allocate, and only .preinit_array runs before them.
+[[gnu::used, gnu::section(".preinit_array")]] void (*g_at_start)() = StartWithSmallPages;
 
 std::uint64_t Read(const char* name) {
   std::uint64_t value = 0;
@@ -35,33 +44,26 @@ std::uint64_t Read(const char* name) {
   return value;
 }
 
-void* Map(extent_hooks_t* /*hooks*/, void* at, std::size_t size, std::size_t alignment, bool* zero,
-          bool* commit, unsigned arena) {
-  void* const extent = g_default->alloc(g_default, at, size, alignment, zero, commit, arena);
-  if (extent == nullptr) return nullptr;
-  // Advice only: where the kernel has no huge pages, small ones do.
-  if (g_mapped.fetch_add(size, std::memory_order_relaxed) >= kSmallPagesBelow) {
-    (void)madvise(extent, size, MADV_HUGEPAGE);
-  }
-  return extent;
-}
-
 void* FollowHeapSize(void* /*unused*/) {
+  using std::chrono::milliseconds;
   HugePagePolicy policy;
-  for (bool enabled = true;;) {
-    const timespec second{1, 0};
-    (void)nanosleep(&second, nullptr);
+  bool enabled = false;
+  // The first samples are close together, so that a store is loaded into huge pages.
+  for (milliseconds pause(10);; pause = std::min(pause * 5 / 4, milliseconds(1000))) {
+    std::this_thread::sleep_for(pause);
     std::uint64_t epoch = 1;  // writing it refreshes the statistics
     (void)mallctl("epoch", nullptr, nullptr, &epoch, sizeof(epoch));
     const bool wanted = policy.Sample(Read("stats.active"));
-    if (wanted != enabled) (void)prctl(PR_SET_THP_DISABLE, wanted ? 0UL : 1UL, 0UL, 0UL, 0UL);
+    if (wanted != enabled) AllowHugePages(wanted);
     enabled = wanted;
   }
 }
 
+}  // namespace
+
 // The thread runs until the process exits, and takes no signals.
-void StartHugePagePolicy() {
-  if (prctl(PR_GET_THP_DISABLE, 0UL, 0UL, 0UL, 0UL) != 0) return;  // the parent's choice stands
+void UseHugePages() {
+  if (!g_parent_allows_huge_pages) return;
   sigset_t all;
   sigset_t before;
   sigfillset(&all);
@@ -71,22 +73,6 @@ void StartHugePagePolicy() {
     pthread_detach(thread);
   }
   pthread_sigmask(SIG_SETMASK, &before, nullptr);
-}
-
-}  // namespace
-
-void UseHugePages() {
-  static extent_hooks_t hooks;
-  std::size_t size = sizeof(void*);  // of what is read
-  if (mallctl("arena.0.extent_hooks", &g_default, &size, nullptr, 0) != 0) return;
-  hooks = *g_default;
-  hooks.alloc = Map;
-  extent_hooks_t* ours = &hooks;
-  for (int i = 0; i < kArenas; ++i) {  // makes those that are not there yet
-    const std::string name = "arena." + std::to_string(i) + ".extent_hooks";
-    (void)mallctl(name.c_str(), nullptr, nullptr, &ours, sizeof(void*));
-  }
-  StartHugePagePolicy();
 }
 
 std::size_t AllocatedByThread() {

@@ -7,13 +7,9 @@
 // does nothing.
 namespace coppice::process {
 
-// A process that has mapped less than this keeps small pages, so that an idle one stays small.
-constexpr std::size_t kSmallPagesBelow = std::size_t{32} << 20;
-
-// Asks the kernel to back with huge pages (Linux: transparent_hugepage, "always" or "madvise") what
-// the allocator maps once the process has mapped kSmallPagesBelow bytes. Where the machine has them
-// off, or jemalloc refuses, this changes nothing. It also starts a thread that applies
-// HugePagePolicy. Thread: main, before any other is started.
+// Starts a thread that lets the kernel back the heap with huge pages while HugePagePolicy wants
+// them. A program that links this library has none until then. Nothing changes if the machine
+// (transparent_hugepage) or the parent process has disabled them. Thread: main.
 void UseHugePages();
 
 // Bytes that the calling thread has allocated so far, less those that it has freed; 0 with a

@@ -1,6 +1,8 @@
 #include "common/process/allocator.h"
 
 #include <gtest/gtest.h>
+#include <sys/prctl.h>
+#include <unistd.h>
 
 #include <cstddef>
 #include <cstdint>
@@ -8,6 +10,7 @@
 #include <fstream>
 #include <memory>
 #include <string>
+#include <thread>
 #include <vector>
 
 namespace coppice::process {
@@ -33,16 +36,29 @@ bool Advised(const void* address) {
 
 using Block = std::vector<char>;
 
-TEST(Allocator, HugePagesOnceTheProcessIsLarge) {
-  constexpr std::size_t kBlock = 4096;
+TEST(Allocator, TheHeapIsMarkedForHugePagesWhichStartDisabled) {
+  EXPECT_EQ(prctl(PR_GET_THP_DISABLE, 0UL, 0UL, 0UL, 0UL), 1);
+  std::string mode;
+  std::getline(std::ifstream("/sys/kernel/mm/transparent_hugepage/enabled"), mode);
+  const Block block(4096);
+  // In the other modes, a mark makes no difference and jemalloc sets none.
+  EXPECT_EQ(Advised(block.data()), mode.find("[madvise]") != std::string::npos);
+}
+
+[[noreturn]] void FreeOnNewThreads() {
+  alarm(60);  // ends a deadlock
   UseHugePages();
-  const Block first(kBlock);
-  std::vector<std::unique_ptr<Block>> blocks;  // as records are: many that are small
-  for (std::size_t bytes = 0; bytes < 3 * kSmallPagesBelow; bytes += kBlock) {
-    blocks.push_back(std::make_unique<Block>(kBlock));
+  for (int thread = 0; thread < 8; ++thread) {  // they take the arenas in turn
+    std::vector<std::unique_ptr<Block>> blocks(50'000);
+    for (auto& block : blocks) block = std::make_unique<Block>(1100);
+    std::thread([&blocks] { blocks.clear(); }).join();
   }
-  EXPECT_FALSE(Advised(first.data()));
-  EXPECT_TRUE(Advised(blocks.back()->data()));
+  _exit(0);
+}
+
+TEST(Allocator, AThreadThatOnlyFreesDoesNotDeadlock) {
+  GTEST_FLAG_SET(death_test_style, "threadsafe");
+  EXPECT_EXIT(FreeOnNewThreads(), testing::ExitedWithCode(0), "");
 }
 
 TEST(Allocator, CountsWhatAThreadHas) {

@@ -13,6 +13,13 @@ bool AfterAMinuteAt(HugePagePolicy& policy, std::size_t mib) {
   return policy.Sample(mib * kHeapMib);
 }
 
+TEST(HugePagePolicy, ASmallHeapGetsNone) {
+  HugePagePolicy policy;
+  EXPECT_FALSE(policy.Sample(5 * kHeapMib));
+  EXPECT_FALSE(AfterAMinuteAt(policy, 15));
+  EXPECT_TRUE(policy.Sample(16 * kHeapMib));
+}
+
 TEST(HugePagePolicy, SuspendsHugePagesOnlyBelowHalfThePeak) {
   HugePagePolicy policy;
   EXPECT_TRUE(AfterAMinuteAt(policy, 400));
