@@ -1,23 +1,29 @@
 #!/usr/bin/env python3
 """The log loses its oldest part, and who needs that gets the state of another node: a voter and a learner that
-were away, and a new learner."""
+were away, and a new learner. A running follower and learner do so too, with a store of real size."""
 
+import base64
+import contextlib
 import glob
+import http.client
 import json
 import os
 import re
+import signal
 import subprocess
 import sys
 import time
 
 import harness
 import join
+import releases
 from exposition import Scrape
 
 # The log keeps 256 MiB, in files of 64 MiB. It is written until the first ones are gone.
 VALUE_BYTES, KEYS = 64 << 10, 200
 TAKEN = re.compile(r"installed a snapshot at entry \d+, (\d+) bytes")
 RATE = 64 << 20  # of learners, bytes a second
+LARGE_STORE_KEYS = 50_000
 
 
 def oldest_file(cluster, name):
@@ -29,7 +35,7 @@ def oldest_file(cluster, name):
 def write_until_cut(cluster, names):
     for _ in range(120):
         done = subprocess.run(
-            [join.LOADGEN, "run", "put", "--target", cluster.node("v1").client, "--keys", str(KEYS),
+            [join.LOADGEN, "run", "put", "--target", cluster.node(names[0]).client, "--keys", str(KEYS),
              "--value-size", str(VALUE_BYTES), "--warmup", "0s", "--duration", "1s", "--quiet"],
             capture_output=True, text=True, timeout=60, check=False)
         assert done.returncode == 0, done
@@ -96,6 +102,48 @@ def joins(cluster):
     harness.eventually(lambda: len(hashes(cluster, ["v1", name])) == 1)
 
 
+def write_large_store(cluster):
+    def put(number):
+        return {"request_put": {"key": base64.b64encode(b"large/%06d" % number).decode(),
+                                "value": base64.b64encode(os.urandom(1024)).decode()}}
+
+    with contextlib.closing(http.client.HTTPConnection(cluster.node("v1").client, timeout=30)) as connection:
+        def commits(body):
+            connection.request("POST", "/v3/kv/txn", body)
+            return json.load(connection.getresponse()).get("succeeded")
+
+        for first in range(0, LARGE_STORE_KEYS, 100):
+            txn = json.dumps({"success": [put(number) for number in range(first, first + 100)]})
+            harness.eventually(lambda txn=txn: commits(txn))
+
+
+def large_store_keys(cluster, name):
+    """Counts them with a linearizable read."""
+    return releases.ctl(cluster, name, "get", "large/", "--prefix", "--limit=1")["count"]
+
+
+def running_nodes_install_a_snapshot():
+    """Unlike a restarted node, each has an old store in memory, which a worker thread frees afterwards."""
+    with harness.coppice(3, 1, 0, {"voter": ["--snapshot-count=100"]}) as cluster:
+        write_large_store(cluster)
+        paused = ["v3" if harness.leader(cluster) != "v3" else "v2", "l1"]
+        for name in paused:
+            assert large_store_keys(cluster, name) == LARGE_STORE_KEYS
+            cluster.signal(name, signal.SIGSTOP)
+        write_until_cut(cluster, sorted({"v1", "v2", "v3"} - set(paused)))
+        releases.ctl(cluster, "v1", "compact", str(releases.ctl(cluster, "v1", "get", "k")["header"]["revision"]))
+        for name in paused:
+            cluster.signal(name, signal.SIGCONT)
+        for name in paused:
+            harness.eventually(lambda name=name: took_state(cluster, name), 120)
+        cluster.wait_ready(paused, 60)
+        write_large_store(cluster)
+        for name in paused:
+            assert large_store_keys(cluster, name) == LARGE_STORE_KEYS
+        harness.eventually(lambda: len(hashes(cluster, cluster.config["names"])) == 1)
+        assert not cluster.stop(paused), "they did not exit on SIGTERM"
+
+
 def main():
     results = harness.Results()
     flags = ["--snapshot-count=100", "--auto-compaction-mode=revision", "--auto-compaction-retention=100"]
@@ -108,6 +156,7 @@ def main():
         results.case("the metrics count the snapshots", snapshots_are_counted, cluster)
         results.case("they start again", starts_again, cluster)
         results.case("so does a new learner, no faster than it is told to", joins, cluster)
+    results.case("a running follower and learner install a large snapshot", running_nodes_install_a_snapshot)
     return results.close()
 
 
