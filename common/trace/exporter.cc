@@ -16,11 +16,6 @@ constexpr Micros kBackoffMax = 5 * kSecond;
 constexpr Micros kFlushMax = 250 * kMillisecond;
 constexpr Micros kClockStepMin = 100;
 
-bool IsRetryable(const Status& status) {
-  return status.code() == StatusCode::kUnavailable ||
-         status.code() == StatusCode::kDeadlineExceeded;
-}
-
 }  // namespace
 
 Exporter::Exporter(std::shared_ptr<Tracer> tracer, io::HostPort collector, Resource resource)
@@ -47,11 +42,15 @@ void Exporter::After(Micros delay, io::Loop::Task task) {
 }
 
 void Exporter::Export() {
-  if (batch_.empty()) batch_ = tracer_->Take(kBatchSpansMax);
+  if (batch_.empty()) {
+    batch_ = tracer_->Take(kBatchSpansMax);
+    failing_since_ = kNever;
+  }
   if (batch_.empty()) {
     return stopping_ ? loop_.Stop() : After(kExportInterval, [this] { Export(); });
   }
   state_ = State::kSending;
+  retry_delay_.reset();
   // A call's own deadline would never end it if the collector has stopped reading its socket.
   After(kExportTimeout,
         [this] { Finish(MakeStatus(StatusCode::kDeadlineExceeded, "no answer within 10 s")); });
@@ -72,6 +71,10 @@ void Exporter::Send() {
 
 void Exporter::OnMessage(std::uint64_t /*tag*/, std::string_view message) {
   rejected_ = std::min<std::uint64_t>(RejectedSpans(message), batch_.size());
+}
+
+void Exporter::OnTrailer(std::uint64_t /*tag*/, std::string_view name, std::string_view value) {
+  if (name == "grpc-status-details-bin") retry_delay_ = RetryDelayOf(value);
 }
 
 // Finish may destroy the connection, so it must not run inside one of its callbacks.
@@ -95,9 +98,14 @@ void Exporter::Finish(const Status& status) {
                 collector_.ToString(), MessageOf(status).substr(0, 256));
   }
   connection_.reset();
-  if (!IsRetryable(status)) tracer_->CountDropped(std::exchange(batch_, {}).size());
+  const Time now = loop_.now();
+  failing_since_ = std::min(failing_since_, now);
+  if (!ShouldRetryExport(status.code(), retry_delay_.has_value(), now - failing_since_)) {
+    tracer_->CountDropped(std::exchange(batch_, {}).size());
+  }
   backoff_ = std::clamp(2 * backoff_, kExportInterval, kBackoffMax);
-  stopping_ ? loop_.Stop() : After(backoff_, [this] { Export(); });
+  const Micros delay = std::max(backoff_, retry_delay_.value_or(0));
+  stopping_ ? loop_.Stop() : After(delay, [this] { Export(); });
 }
 
 // The offset changes only when the wall clock is set. Ignoring the noise of its measurement keeps a

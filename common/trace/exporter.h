@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <thread>
@@ -17,8 +18,8 @@ namespace coppice::trace {
 
 // Exporter sends a tracer's spans to an OTLP/gRPC collector, one batch at a time. It has its own
 // thread and event loop, so a collector can only make the tracer's queue overflow. It connects when
-// there is a span to send. A batch is sent again while the collector is unavailable or does not
-// answer, and is dropped if the collector refuses it.
+// there is a span to send. After a failure it backs off, for at least the delay that the collector
+// asks for, and ShouldRetryExport decides whether the batch is sent again or dropped.
 // Thread: any one constructs and destroys it.
 class Exporter final : private rpc::ClientConnection::Observer {
  public:
@@ -34,6 +35,7 @@ class Exporter final : private rpc::ClientConnection::Observer {
   enum class State : std::uint8_t { kIdle, kSending, kFinishing };
 
   void OnMessage(std::uint64_t tag, std::string_view message) override;
+  void OnTrailer(std::uint64_t tag, std::string_view name, std::string_view value) override;
   void OnFinish(std::uint64_t tag, const Status& status) override;
 
   void Export();
@@ -53,7 +55,9 @@ class Exporter final : private rpc::ClientConnection::Observer {
   rpc::ClientConnection::Template headers_ = 0;
   io::Loop::TimerId timer_ = 0;  // the next export, or the timeout or end of the current one
   std::vector<Span> batch_;
-  std::uint64_t rejected_ = 0;  // of the batch, according to the collector
+  std::uint64_t rejected_ = 0;         // of the batch, according to the collector
+  std::optional<Micros> retry_delay_;  // that the collector asked for in this export
+  Time failing_since_ = kNever;        // of the batch
   State state_ = State::kIdle;
   bool stopping_ = false;
   Micros backoff_ = 0;  // 0: the last export succeeded

@@ -1,5 +1,8 @@
 #include "common/trace/otlp.h"
 
+#include <algorithm>
+
+#include "absl/strings/escaping.h"
 #include "common/base/coding.h"
 #include "common/base/version.h"
 
@@ -117,6 +120,32 @@ bool SeekField(WireReader& reader, std::uint32_t wanted, WireType wanted_type) {
   return false;
 }
 
+// These return the first field with that number, or its default value.
+std::string_view BytesFieldOf(std::string_view message, std::uint32_t field) {
+  WireReader reader(message);
+  std::string_view bytes;
+  return SeekField(reader, field, WireType::kBytes) && reader.Bytes(bytes) ? bytes
+                                                                           : std::string_view();
+}
+
+std::uint64_t VarintFieldOf(std::string_view message, std::uint32_t field) {
+  WireReader reader(message);
+  std::uint64_t value = 0;
+  return SeekField(reader, field, WireType::kVarint) && reader.Varint(value) ? value : 0;
+}
+
+constexpr Micros kRetryTimeMax = 60 * kSecond;
+
+// Reads a google.protobuf.Duration.
+Micros ClampedDelay(std::string_view duration) {
+  const auto part = [duration](std::uint32_t field, std::int64_t max) {
+    return std::clamp<std::int64_t>(static_cast<std::int64_t>(VarintFieldOf(duration, field)), 0,
+                                    max);
+  };
+  return std::min(part(1, kRetryTimeMax / kSecond) * kSecond + part(2, 999'999'999) / 1000,
+                  kRetryTimeMax);
+}
+
 }  // namespace
 
 std::string EncodeExportRequest(const Resource& resource, std::span<const Span> spans,
@@ -138,12 +167,38 @@ std::string EncodeExportRequest(const Resource& resource, std::span<const Span> 
 }
 
 std::uint64_t RejectedSpans(std::string_view response) {
-  WireReader outer(response);
-  std::string_view partial_success;
-  if (!SeekField(outer, 1, WireType::kBytes) || !outer.Bytes(partial_success)) return 0;
-  WireReader inner(partial_success);
-  std::uint64_t rejected = 0;
-  return SeekField(inner, 1, WireType::kVarint) && inner.Varint(rejected) ? rejected : 0;
+  return VarintFieldOf(BytesFieldOf(response, 1), 1);
+}
+
+// The trailer is a google.rpc.Status in base64, whose field 3 repeats google.protobuf.Any.
+std::optional<Micros> RetryDelayOf(std::string_view trailer) {
+  std::string status;
+  if (!absl::Base64Unescape(ToAbsl(trailer), &status)) return std::nullopt;
+  WireReader reader(status);
+  std::string_view detail;
+  while (SeekField(reader, 3, WireType::kBytes) && reader.Bytes(detail)) {
+    if (BytesFieldOf(detail, 1).ends_with("/google.rpc.RetryInfo")) {
+      return ClampedDelay(BytesFieldOf(BytesFieldOf(detail, 2), 1));
+    }
+  }
+  return std::nullopt;
+}
+
+bool ShouldRetryExport(StatusCode code, bool has_retry_info, Micros failing_for) {
+  switch (code) {
+    case StatusCode::kUnavailable:
+    case StatusCode::kDeadlineExceeded:
+      return true;
+    case StatusCode::kCancelled:
+    case StatusCode::kAborted:
+    case StatusCode::kOutOfRange:
+    case StatusCode::kDataLoss:
+      return failing_for < kRetryTimeMax;
+    case StatusCode::kResourceExhausted:
+      return has_retry_info && failing_for < kRetryTimeMax;
+    default:
+      return false;
+  }
 }
 
 }  // namespace coppice::trace

@@ -8,6 +8,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import time
 
 import grpc
 
@@ -130,11 +131,43 @@ def refused_spans_count_as_dropped():
         assert span_count(node, "exported") == 0
 
 
+def retryable_refusals_lose_no_spans():
+    address = free_address()
+    retry_info = message(b"type.googleapis.com/google.rpc.RetryInfo", message(b"\x08\x01"))  # one second
+    details = [("grpc-status-details-bin", b"\x08\x08\x1a" + bytes([len(retry_info)]) + retry_info)]
+    refusals, times = [], []
+
+    def answer(context):
+        times.append(time.monotonic())
+        if refusals:
+            code, trailers = refusals.pop()
+            context.set_trailing_metadata(trailers)
+            context.abort(grpc.StatusCode[code], "later")
+        return b""
+
+    with collector(address, answer), harness.coppice(extra={"voter": tracing_flags(address, ALWAYS)}) as cluster:
+        node = cluster.node("v1")
+
+        def dropped_after(code, trailers=()):
+            before = span_count(node, "exported") + span_count(node, "dropped")
+            refusals.append((code, trailers))
+            with caller(node.client) as call:
+                call("etcdserverpb.Maintenance/Status", b"").result()
+            eventually(lambda: span_count(node, "exported") + span_count(node, "dropped") > before)
+            return span_count(node, "dropped")
+
+        for code in ("CANCELLED", "ABORTED", "OUT_OF_RANGE", "DATA_LOSS"):
+            assert dropped_after(code) == 0, code
+        assert dropped_after("RESOURCE_EXHAUSTED", details) == 0
+        assert times[-1] - times[-2] >= 0.99, "the collector's delay was not kept"
+        assert dropped_after("RESOURCE_EXHAUSTED") == 1
+
+
 def main():
     results = harness.Results()
     for case in (bad_flags_are_refused, nothing_is_traced_while_off, bad_headers_are_served_but_not_traced,
                  a_dead_collector_loses_spans_until_it_is_back, a_silent_collector_delays_neither_requests_nor_exits,
-                 refused_spans_count_as_dropped):
+                 refused_spans_count_as_dropped, retryable_refusals_lose_no_spans):
         results.case(case.__name__.replace("_", " "), case)
     return results.close()
 
