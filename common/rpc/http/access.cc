@@ -87,4 +87,16 @@ bool HttpAccess::AllowsHost(std::string_view host) const {
          std::find(hosts_.begin(), hosts_.end(), CanonicalHost(host)) != hosts_.end();
 }
 
+// DNS rebinding makes a page's origin equal the host, but then the cookies are the page's own.
+bool HttpAccess::TrustsCookies(std::string_view origin, std::string_view host,
+                               bool encrypted) const {
+  if (origin.empty()) return true;
+  if (checks_origins()) return AllowsOrigin(origin);
+  const auto is_own = [&](std::string_view scheme) {
+    return CanonicalOrigin(origin) == CanonicalOrigin(fmt::format("{}://{}", scheme, host));
+  };
+  // A load balancer may have terminated TLS.
+  return is_own("https") || (!encrypted && is_own("http"));
+}
+
 }  // namespace coppice::rpc

@@ -9,7 +9,8 @@
 namespace coppice::rpc {
 
 // HttpAccess decides which web pages may use the HTTP endpoints of a client port (--cors), and
-// under which host names (--host-whitelist, against DNS rebinding). It allows all by default.
+// under which host names (--host-whitelist, against DNS rebinding), and whether those endpoints
+// include the JSON gateway (--enable-grpc-gateway). It allows all by default.
 // Thread: any, once it is set up.
 class HttpAccess {
  public:
@@ -23,6 +24,11 @@ class HttpAccess {
   bool AllowsOrigin(std::string_view origin) const;
   // `host` is a Host header. Case and the port are ignored.
   bool AllowsHost(std::string_view host) const;
+  // Returns whether a request's cookies may authenticate it. A browser adds them whichever page
+  // sends the request, so they count only without an origin, from a listed one, or from `host`.
+  bool TrustsCookies(std::string_view origin, std::string_view host, bool encrypted) const;
+
+  bool serves_gateway = true;
 
  private:
   std::vector<std::string> origins_;

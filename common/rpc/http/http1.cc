@@ -202,6 +202,11 @@ void Http1Session::StartCall(const Http1Request& request) {
 void Http1Session::Upgrade(const Http1Request& request, PlainHeaders headers) {
   const Status status = AcceptWebSocket(request, route_->headers, headers.token);
   if (!status.ok()) return PlainCall::SendError(*options().transcoder, *this, status);
+  const std::optional<HttpAccess>& access = options().http_access;
+  if (headers.token.empty() && access &&
+      access->TrustsCookies(request.Header("origin"), request.host, host_->encrypted())) {
+    headers.token = TokenCookie(request);
+  }
   answer_ += "HTTP/1.1 101 Switching Protocols\r\n";
   AppendHeaderLines(route_->headers, answer_);
   answer_ += "\r\n";

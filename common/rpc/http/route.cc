@@ -98,6 +98,10 @@ HttpRoute RouteRequest(const ServerOptions& options, const RouteInput& input) {
   Transcoder* const transcoder = options.transcoder;
   if (NeedsRedirect(route.path)) {
     RedirectRoute(route);
+  } else if (options.http_access && !options.http_access->serves_gateway && transcoder != nullptr &&
+             (input.method == "POST" || !transcoder->MethodOf(route.path).empty())) {
+    RefuseRoute(404, "404 page not found: this node runs with --enable-grpc-gateway=false\n",
+                route);
   } else if (input.has_common_name && options.auth_enabled && options.auth_enabled() &&
              transcoder != nullptr && !transcoder->MethodOf(route.path).empty()) {
     RefuseRoute(400,

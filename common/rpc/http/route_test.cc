@@ -42,6 +42,20 @@ TEST(HttpAccess, AnEmptyListOrAStarAllowsAll) {
   }
 }
 
+TEST(HttpAccess, CookiesCountOnlyFromTheOwnOrAListedOrigin) {
+  HttpAccess access;
+  EXPECT_TRUE(access.TrustsCookies("", "db.test:2379", /*encrypted=*/true));
+  EXPECT_TRUE(access.TrustsCookies("http://db.test:2379", "DB.test:2379", /*encrypted=*/false));
+  EXPECT_TRUE(access.TrustsCookies("https://db.test", "db.test:443", /*encrypted=*/false));
+  for (const char* origin : {"https://ui.test", "https://db.test", "https://db.test:23790",
+                             "http://db.test:2379", "null"}) {
+    EXPECT_FALSE(access.TrustsCookies(origin, "db.test:2379", /*encrypted=*/true)) << origin;
+  }
+  ASSERT_TRUE(access.SetOrigins("https://ui.test").ok());
+  EXPECT_TRUE(access.TrustsCookies("https://ui.test", "db.test:2379", /*encrypted=*/true));
+  EXPECT_FALSE(access.TrustsCookies("https://other.test", "db.test:2379", /*encrypted=*/true));
+}
+
 TEST(HttpAccess, MalformedEntriesAreRefused) {
   HttpAccess access;
   for (const char* origin : {"ui.test", "://a", "http://", "http://a/path"}) {

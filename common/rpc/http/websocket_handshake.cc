@@ -7,6 +7,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 
 namespace coppice::rpc {
 namespace {
@@ -39,6 +40,20 @@ Status AcceptWebSocket(const Http1Request& request, PlainCall::Fields& headers,
     if (token.empty()) token = FromAbsl(absl::StripAsciiWhitespace(protocols.second));
   }
   return OkStatus();
+}
+
+std::string_view TokenCookie(const Http1Request& request) {
+  for (const auto& [name, cookies] : request.headers) {
+    if (name != "cookie") continue;
+    for (const absl::string_view cookie : absl::StrSplit(cookies, ';')) {
+      absl::string_view value = absl::StripAsciiWhitespace(cookie);
+      if (!absl::ConsumePrefix(&value, "token=")) continue;
+      // The value may be in double quotes (RFC 6265, section 4.1.1).
+      const bool quoted = value.size() >= 2 && value.front() == '"' && value.back() == '"';
+      return FromAbsl(quoted ? value.substr(1, value.size() - 2) : value);
+    }
+  }
+  return {};
 }
 
 }  // namespace coppice::rpc
