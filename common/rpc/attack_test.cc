@@ -295,8 +295,8 @@ TEST(AttackLimits, StreamsOverTheLimitAreRefused) {
 
 TEST(AttackLimits, SilentClientIsPingedAndThenDropped) {
   ServerOptions options;
-  options.keepalive_interval = 40 * kMillisecond;
-  options.keepalive_timeout = 40 * kMillisecond;
+  options.connection.keepalive_interval = 40 * kMillisecond;
+  options.connection.keepalive_timeout = 40 * kMillisecond;
   TestServer server(options);
   RawClient client(server.port());
   client.Handshake();

@@ -157,6 +157,10 @@ bool ServerConnection::TakesTooLong(Time now) const {
 
 void ServerConnection::Tick(Time now) {
   if (http1_ != nullptr) http1_->Tick(now);
+  // The socket is not read while it has a backlog, so the answer to a ping may be waiting unseen.
+  if (session_ != nullptr && socket_->refused_since() != kNever) {
+    session_->NoteAlive(socket_->refused_since());
+  }
   const bool alive = !TakesTooLong(now) && (session_ == nullptr || session_->Tick(now));
   if (!alive) owner_.OnGone(*this);
 }

@@ -15,7 +15,9 @@ namespace coppice::rpc {
 // a second exchange. On a nearby connection that moves little data, the acknowledgement is
 // therefore withheld; it leaves ahead of any data that the client's window could limit (ADR 0036).
 //
-// `bytes` is the connection's total in both directions, including responses not sent yet. Pure.
+// `moved` is the connection's total of DATA bytes in both directions, and `unsent` is the size of
+// the responses that wait to be sent. Those count again for each probe until they have left: the
+// client grows its window by at most one step for each acknowledgement. Pure.
 class ProbeAck {
  public:
   static constexpr std::array<std::uint8_t, 8> kPayload = {2, 4, 16, 16, 9, 14, 7, 7};
@@ -28,21 +30,23 @@ class ProbeAck {
   }
 
   // A probe has arrived. Returns whether its acknowledgement is withheld.
-  bool Withhold(std::uint64_t bytes, Micros round_trip) {
+  bool Withhold(std::uint64_t moved, std::uint64_t unsent, Micros round_trip) {
     if (withheld_) return false;
-    withheld_ = bytes < bytes_ + kBytesMax && round_trip <= kRoundTripMax;
-    bytes_ = bytes;
+    withheld_ = moved + unsent < moved_ + kBytesMax && round_trip <= kRoundTripMax;
+    moved_ = moved;
     return withheld_;
   }
-  bool IsDue(std::uint64_t bytes) const { return withheld_ && bytes >= bytes_ + kBytesMax; }
+  bool IsDue(std::uint64_t moved, std::uint64_t unsent) const {
+    return withheld_ && moved + unsent >= moved_ + kBytesMax;
+  }
   // Returns whether an acknowledgement was withheld. The caller sends it.
-  bool Release(std::uint64_t bytes) {
-    if (withheld_) bytes_ = bytes;
+  bool Release(std::uint64_t moved) {
+    if (withheld_) moved_ = moved;
     return std::exchange(withheld_, false);
   }
 
  private:
-  std::uint64_t bytes_ = 0;  // at the last probe or release
+  std::uint64_t moved_ = 0;  // at the last probe or release
   bool withheld_ = false;
 };
 

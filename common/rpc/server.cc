@@ -118,10 +118,12 @@ class Server::Impl final : public ServerConnection::Owner {
 
   void ScheduleTick() {
     ticking_ = true;
-    const ServerOptions& options = core_.options;
-    const Micros every = std::clamp(
-        std::min({options.keepalive_interval, options.keepalive_timeout, options.patience}) / 2,
-        kTickMin, kTickMax);
+    const ConnectionOptions& options = core_.options.connection;
+    Micros shortest = core_.options.patience;
+    if (options.pings_clients()) {
+      shortest = std::min({shortest, options.keepalive_interval, options.keepalive_timeout});
+    }
+    const Micros every = std::clamp(shortest / 2, kTickMin, kTickMax);
     tick_ = core_.loop.RunAt(core_.loop.now() + every, [this] {
       ticking_ = false;
       const Time now = core_.loop.now();

@@ -17,6 +17,7 @@
 #include "common/io/loop.h"
 #include "common/io/net/address.h"
 #include "common/io/stream.h"
+#include "common/rpc/connection_options.h"
 #include "common/rpc/http/access.h"
 
 namespace coppice::rpc {
@@ -163,8 +164,7 @@ struct ServerOptions {
   // Limits how many calls a connection may cancel within their first second, before any response.
   std::uint64_t reset_burst = 20'000;
   std::uint64_t reset_per_second = 2'000;
-  Micros keepalive_interval = 2 * 3600 * kSecond;  // of our PINGs to a silent client
-  Micros keepalive_timeout = 20 * kSecond;
+  ConnectionOptions connection = {};
 };
 
 // gRPC over HTTP/2 (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md) on one loop:

@@ -13,7 +13,6 @@ constexpr std::uint32_t kConnectionWindow = 16U << 20;
 constexpr std::uint32_t kThrottledWindow = 1024;
 // Far from the end of the ids, so that what is under way can end (gRPC servers do the same).
 constexpr std::int32_t kStreamIdMax = 1 << 30;
-constexpr Micros kPingStrikeWithin = 5 * kSecond;
 constexpr int kPingStrikesMax = 3;
 constexpr std::size_t kDataHeaderSize = 9;
 constexpr Micros kRetryRoom = 100 * kMillisecond;
@@ -137,7 +136,7 @@ ServerSession::~ServerSession() {
 
 void ServerSession::SubmitSettings() {
   const nghttp2_settings_entry settings[] = {
-      {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, core_.options.streams_max},
+      {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, static_cast<std::uint32_t>(streams_max_)},
       {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, kStreamWindow},
       {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE,
        static_cast<std::uint32_t>(core_.options.header_list_bytes_max)},
@@ -164,7 +163,7 @@ bool ServerSession::Receive(std::string_view bytes) {
 void ServerSession::Produce(std::string& out, std::size_t size_max) {
   frames_ = &out;
   frames_max_ = size_max;
-  if (probe_ack_.IsDue(bytes_in_all())) ReleaseProbeAck();
+  if (probe_ack_.IsDue(bytes_moved_, unsent_)) ReleaseProbeAck();
   while (out.size() < size_max) {
     const std::uint8_t* data = nullptr;
     const ssize_t size = nghttp2_session_mem_send(session_, &data);
@@ -298,10 +297,12 @@ void ServerSession::OnPing(const nghttp2_frame& frame) {
     return;
   }
   const bool withheld = ProbeAck::IsProbe(frame.ping.opaque_data) && !broken_ &&
-                        probe_ack_.Withhold(bytes_in_all(), host_.round_trip());
+                        probe_ack_.Withhold(bytes_moved_, unsent_, host_.round_trip());
   if (!withheld) AcknowledgePing(frame.ping.opaque_data);
   const Time now = core_.loop.wake_time();
-  const bool strike = !sent_since_ping_ && now - last_ping_ < kPingStrikeWithin;
+  // A bandwidth probe always follows a DATA frame, so it is no strike under any minimum interval.
+  const bool strike =
+      !sent_since_ping_ && now - last_ping_ < core_.options.connection.ping_interval_min;
   ping_strikes_ = strike ? ping_strikes_ + 1 : 0;
   last_ping_ = now;
   sent_since_ping_ = false;
@@ -314,7 +315,7 @@ void ServerSession::AcknowledgePing(const std::uint8_t* payload) {
 }
 
 void ServerSession::ReleaseProbeAck() {
-  if (!probe_ack_.Release(bytes_in_all())) return;
+  if (!probe_ack_.Release(bytes_moved_)) return;
   AcknowledgePing(ProbeAck::kPayload.data());
   host_.WakeFlush();
 }
@@ -338,6 +339,7 @@ void ServerSession::OnReset(std::int32_t stream_id) {
 void ServerSession::ScheduleStreamLimit() {
   const bool near_limit = open_ / kCallBytes + core_.options.streams_max / 2 >= streams_max_;
   if (!near_limit || limit_timer_ != 0) return;
+  if (streams_max_ == core_.options.connection.streams_cap) return;
   limit_timer_ = core_.loop.RunAt(core_.loop.now() + kLongLivedAfter, [this] {
     limit_timer_ = 0;
     RaiseStreamLimit(core_.loop.now());
@@ -348,7 +350,8 @@ void ServerSession::ScheduleStreamLimit() {
 // Clients queue calls beyond the stream limit. If watches or lock waiters filled it, nothing else
 // would get through, not even the Unlock that they wait for. The limit stays below Overfull.
 void ServerSession::RaiseStreamLimit(Time now) {
-  const std::size_t affordable = account_->max() / kCallBytes * 3 / 4;
+  const std::size_t affordable = std::min<std::size_t>(account_->max() / kCallBytes * 3 / 4,
+                                                       core_.options.connection.streams_cap);
   if (affordable <= streams_max_) return;
   std::size_t wanted = core_.options.streams_max;
   for (const ServerCall* call = calls_; call != nullptr; call = call->session_next) {
@@ -421,14 +424,16 @@ bool ServerSession::Tick(Time now) {
   // A client that does not take our last words has had its time.
   if (broken_) return ++ticks_broken_ < 2;
   ReleaseProbeAck();
+  const ConnectionOptions& options = core_.options.connection;
+  if (!options.pings_clients()) return true;
   if (ping_sent_ != kNever) {
     if (last_received_ > ping_sent_) {
       ping_sent_ = kNever;
     } else {
-      return now - ping_sent_ <= core_.options.keepalive_timeout;
+      return now - ping_sent_ <= options.keepalive_timeout;
     }
   }
-  if (now - last_received_ >= core_.options.keepalive_interval) {
+  if (now - last_received_ >= options.keepalive_interval) {
     ping_sent_ = now;
     nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, nullptr);
     host_.WakeFlush();

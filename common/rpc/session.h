@@ -2,6 +2,7 @@
 
 #include <nghttp2/nghttp2.h>
 
+#include <algorithm>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -59,6 +60,8 @@ class ServerSession {
   void Drain();
   // Keep-alive; to be called now and then. False: the client is gone.
   bool Tick(Time now);
+  // Counts as input for the keep-alive: the client was taking our output at that time.
+  void NoteAlive(Time at) { last_received_ = std::max(last_received_, at); }
 
   ServerCore& core() { return core_; }
   nghttp2_session* raw() { return session_; }
@@ -129,7 +132,6 @@ class ServerSession {
   void OnPing(const nghttp2_frame& frame);
   void AcknowledgePing(const std::uint8_t* payload);
   void ReleaseProbeAck();
-  std::uint64_t bytes_in_all() const { return bytes_moved_ + unsent_; }
   void OnReset(std::int32_t stream_id);
   void SubmitSetting(std::int32_t id, std::uint32_t value);
   void OnSettingsAck();
@@ -165,8 +167,10 @@ class ServerSession {
   io::Loop::TimerId retry_ = 0;  // other clients may have made room
   std::uint64_t bytes_moved_ = 0;
   Time idle_since_;
-  std::size_t streams_max_ = core_.options.streams_max;  // as last announced
-  std::uint32_t stream_window_ = kStreamWindow;          // as last announced
+  // As last announced.
+  std::size_t streams_max_ =
+      std::min(core_.options.streams_max, core_.options.connection.streams_cap);
+  std::uint32_t stream_window_ = kStreamWindow;  // as last announced
   int settings_unacknowledged_ = 1;
   io::Loop::TimerId limit_timer_ = 0;
   Time resets_paid_at_ = 0;  // when the rate limit will have made up for all resets so far
