@@ -98,33 +98,51 @@ void TlsFlags::Add(CommandLine& line) {
   line.Text("--peer-trusted-ca-file", peer.trusted_ca_file, "CAs that sign peer certificates");
   line.Switch("--peer-auto-tls", peer_is_made,
               "Generate a self-signed peer certificate; encrypts, but does not authenticate peers");
-  // The rest of etcd's.
-  line.Hidden("--client-crl-file", Value(client.crl_file));
-  line.Hidden("--client-cert-allowed-cn", List(client.allowed_names));
-  line.Hidden("--client-cert-allowed-hostname", List(client.allowed_hosts));
-  line.Hidden("--peer-client-cert-file", Value(peer.client_cert_file));
-  line.Hidden("--peer-client-key-file", Value(peer.client_key_file));
-  line.Hidden("--peer-crl-file", Value(peer.crl_file));
-  line.Hidden("--peer-cert-allowed-cn", List(peer.allowed_names));
-  line.Hidden("--peer-cert-allowed-hostname", List(peer.allowed_hosts));
-  line.Hidden("--cipher-suites", [this](const std::string& text) {
-    List(peer.cipher_suites)(text);
-    return List(client.cipher_suites)(text);
-  });
-  line.Hidden("--tls-min-version", [this](const std::string& text) {
-    peer.min_version = text;
-    return Value(client.min_version)(text);
-  });
-  line.Hidden("--tls-max-version", [this](const std::string& text) {
-    peer.max_version = text;
-    return Value(client.max_version)(text);
-  });
-  line.Hidden("--self-signed-cert-validity", [this](const std::string& text) -> std::string {
-    // atoi ignores a suffix, as in "10y". As in etcd's configuration files, 0 is the default.
-    made_for_years = text == "0" ? 1 : std::atoi(text.c_str());
-    if (made_for_years > 0 && made_for_years < 1000) return {};
-    return InvalidValue(text, "a number of years from 1 to 999");
-  });
+  line.Parsed("--client-crl-file", "FILE", "Revocation lists for client certificates",
+              Value(client.crl_file));
+  line.Parsed("--client-cert-allowed-cn", "NAME[,NAME]",
+              "Accept only client certificates with one of these common names",
+              List(client.allowed_names));
+  line.Parsed("--client-cert-allowed-hostname", "HOST[,HOST]",
+              "Accept only client certificates that are valid for one of these hosts",
+              List(client.allowed_hosts));
+  line.Parsed("--peer-client-cert-file", "FILE",
+              "Certificate for outgoing peer connections (default: --peer-cert-file)",
+              Value(peer.client_cert_file));
+  line.Parsed("--peer-client-key-file", "FILE", "Private key for --peer-client-cert-file",
+              Value(peer.client_key_file));
+  line.Parsed("--peer-crl-file", "FILE", "Revocation lists for peer certificates",
+              Value(peer.crl_file));
+  line.Parsed("--peer-cert-allowed-cn", "NAME[,NAME]",
+              "Accept only peer certificates with one of these common names",
+              List(peer.allowed_names));
+  line.Parsed("--peer-cert-allowed-hostname", "HOST[,HOST]",
+              "Accept only peer certificates that are valid for one of these hosts",
+              List(peer.allowed_hosts));
+  line.Parsed("--cipher-suites", "NAME[,NAME]", "Allowed cipher suites, by Go's names",
+              [this](const std::string& text) {
+                List(peer.cipher_suites)(text);
+                return List(client.cipher_suites)(text);
+              });
+  line.Parsed("--tls-min-version", "VERSION", "TLS1.2 (default) or TLS1.3",
+              [this](const std::string& text) {
+                peer.min_version = text;
+                return Value(client.min_version)(text);
+              });
+  line.Parsed("--tls-max-version", "VERSION", "TLS1.2 or TLS1.3 (default)",
+              [this](const std::string& text) {
+                peer.max_version = text;
+                return Value(client.max_version)(text);
+              });
+  line.Parsed("--self-signed-cert-validity", "YEARS",
+              "Validity of generated certificates (default: 1)",
+              [this](const std::string& text) -> std::string {
+                // atoi ignores a suffix, as in "10y". As in etcd's configuration files, 0 is the
+                // default.
+                made_for_years = text == "0" ? 1 : std::atoi(text.c_str());
+                if (made_for_years > 0 && made_for_years < 1000) return {};
+                return InvalidValue(text, "a number of years from 1 to 999");
+              });
   line.Hidden("--peer-client-cert-auth", BoolParser([this](bool required) {
                 peer.clients_need_certificate = required;
                 peer_auth_declined = !required;
