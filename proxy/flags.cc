@@ -14,8 +14,8 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, ProxyOptions& o
   line.Urls("--upstream", options.upstreams,
             "Peer addresses of voters or learners; the others are found through these",
             /*required=*/true);
-  line.Number("--watch-buffer-bytes", options.watch_buffer_bytes,
-              "Memory for recent watch events; older events are fetched from a learner");
+  line.Bytes("--watch-buffer-bytes", options.watch_buffer_bytes,
+             "Memory for recent watch events; older events are fetched from a learner");
   std::int64_t election_ms = options.election_timeout / kMillisecond;
   line.NumberIn<std::int64_t>("--election-timeout", election_ms, 5, 600'000,
                               "The voters' election timeout in milliseconds; streams that require "

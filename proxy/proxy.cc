@@ -86,6 +86,7 @@ rpc::Server& ProxyLoop::OpenServer() {
   options.memory = settings_.memory;
   options.transcoder = &gateway_;
   options.http_access = settings_.http_access;
+  options.connection = settings_.client_connection;
   options.auth_enabled = [this] { return auth::IsEnabled(node_.authenticator()->rules()); };
   server_ = std::make_unique<rpc::Server>(loop_, options, grpc_metrics_.Observe(methods_), Http());
   return *server_;
@@ -173,6 +174,7 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host)
   settings.watch_progress_interval = options_.flags.watch_progress_interval;
   settings.election_timeout = options_.election_timeout;
   settings.http_access = options_.flags.http_access;
+  settings.client_connection = options_.flags.client_connection;
   settings.watch_buffer_bytes =
       options_.watch_buffer_bytes / static_cast<std::size_t>(runtime_.io_count());
   settings.limits = options_.flags.limits;

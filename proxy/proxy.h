@@ -50,6 +50,7 @@ class ProxyLoop {
     Micros election_timeout = kSecond;
     api::Limits limits;
     rpc::HttpAccess http_access;
+    rpc::ConnectionOptions client_connection;
     auth::Settings auth;
     metrics::Registry* metrics = nullptr;
     trace::Tracer* tracer = nullptr;

@@ -101,6 +101,7 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
       }),
       message_bytes_max_(settings.limits.request_bytes_max + rpc::kMessageSlack),
       http_access_(settings.http_access),
+      client_connection_(settings.client_connection),
       memory_(settings.memory),
       http_(settings.http),
       grpc_metrics_(metrics),
@@ -129,6 +130,7 @@ rpc::Server& IoServices::OpenServer() {
   options.memory = memory_;
   options.transcoder = &gateway_;
   options.http_access = http_access_;
+  options.connection = client_connection_;
   options.auth_enabled = [this] { return auth::IsEnabled(node_.authenticator()->rules()); };
   server_ = std::make_unique<rpc::Server>(loop_, options, grpc_metrics_.Observe(methods_), http_);
   return *server_;

@@ -47,6 +47,7 @@ struct IoSettings {
   std::vector<Consistency> listener_defaults;
   rpc::HttpHandler http;
   rpc::HttpAccess http_access;
+  rpc::ConnectionOptions client_connection;
   Tuning tuning;
   Micros election_timeout = kSecond;
   Micros watch_progress_interval = 600 * kSecond;
@@ -144,6 +145,7 @@ class IoServices final : public IoPort {
   api::Gateway gateway_;
   const std::size_t message_bytes_max_;
   const rpc::HttpAccess http_access_;
+  const rpc::ConnectionOptions client_connection_;
   Budget* const memory_;
   const rpc::HttpHandler http_;
   api::GrpcMetrics grpc_metrics_;

@@ -114,6 +114,7 @@ IoSettings StoreTier::Settings() {
   settings.tracing = tracing();
   settings.watch_progress_interval = options_.flags.watch_progress_interval;
   settings.http_access = options_.flags.http_access;
+  settings.client_connection = options_.flags.client_connection;
   for (const api::ListenUrl& url : options_.flags.listen_client_urls) {
     settings.listener_defaults.push_back(url.default_consistency);
   }

@@ -9,7 +9,7 @@ endif()
 coppice_library(process
   SOURCES before_start.cc command_line.cc data_dir.cc flags.cc identity.cc listen_check.cc logging.cc posix_host.cc
           process_metrics.cc restored.cc runtime.cc store_place.cc tls_flags.cc
-          config_file.cc flag_values.cc http_flags.cc initial_cluster.cc joined_file.cc wal_link.cc
+          config_file.cc flag_values.cc help_sections.cc http_flags.cc initial_cluster.cc joined_file.cc wal_link.cc
           listen_flags.cc listeners.cc startup_probes.cc auth_flags.cc peer_trust.cc
           tracing.cc tracing_flags.cc
   DEPS auth_tokens replica api rpc tls trace io base CLI11::CLI11 OpenSSL::Crypto yaml-cpp)

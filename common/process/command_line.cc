@@ -118,6 +118,27 @@ template void CommandLine::Number<std::uint64_t>(std::string_view, std::uint64_t
                                                  std::string_view);
 template void CommandLine::Number<double>(std::string_view, double&, std::string_view);
 
+template <typename T>
+void CommandLine::BytesIn(std::string_view flag, T& out, T min, T max, std::string_view help) {
+  Parsed(flag, "SIZE", help, [&out, min, max](const std::string& text) -> std::string {
+    const std::optional<T> value = ParseSizeValue<T>(text);
+    if (!value) return InvalidValue(text, "a size such as 8GiB, 500MB or 1048576");
+    if (*value < min) return InvalidValue(text, fmt::format("at least {} bytes", min));
+    if (*value > max) return InvalidValue(text, fmt::format("at most {} bytes", max));
+    out = *value;
+    return {};
+  });
+}
+template void CommandLine::BytesIn<std::uint64_t>(std::string_view, std::uint64_t&, std::uint64_t,
+                                                  std::uint64_t, std::string_view);
+
+template <typename T>
+void CommandLine::Bytes(std::string_view flag, T& out, std::string_view help) {
+  BytesIn(flag, out, std::numeric_limits<T>::lowest(), std::numeric_limits<T>::max(), help);
+}
+template void CommandLine::Bytes<std::int64_t>(std::string_view, std::int64_t&, std::string_view);
+template void CommandLine::Bytes<std::uint64_t>(std::string_view, std::uint64_t&, std::string_view);
+
 void CommandLine::Parsed(std::string_view flag, std::string_view type, std::string_view help,
                          Parser parse, std::string_view shown) {
   Add(flag, Kind::kValue, type, help, std::move(parse)).shown_default = shown;
@@ -165,7 +186,7 @@ void CommandLine::Duration(std::string_view flag, Micros& out, std::string_view 
 }
 
 void CommandLine::Version(std::string_view version) {
-  app_->set_version_flag("--version", app_->get_name() + " " + std::string(version));
+  version_ = app_->get_name() + " " + std::string(version);
 }
 
 void CommandLine::UseConfigFile() {
@@ -180,18 +201,32 @@ void CommandLine::UseConfigFile() {
 }
 
 void CommandLine::DeclareOptions() {
-  for (const Flag& flag : flags_) {
+  const auto place = [this](std::string_view flag) {
+    return help_place_ ? help_place_(flag) : HelpPlace{"Options"};
+  };
+  // CLI11 prints sections and flags in the order in which it learns of them.
+  std::multimap<std::size_t, const Flag*> ranked;
+  for (const Flag& flag : flags_) ranked.emplace(place(flag.name).rank, &flag);
+  for (const auto& entry : ranked) {
+    const Flag& flag = *entry.second;
+    const std::string section(place(flag.name).section);
     if (flag.kind == Kind::kSwitch) {
-      app_->add_flag(flag.name)->description(flag.help);
+      app_->add_flag(flag.name)->description(flag.help)->group(section);
     } else if (flag.kind == Kind::kHidden || flag.kind == Kind::kFallback) {
       app_->add_option(flag.name)->expected(0, 1)->default_str("true")->group("");
     } else {
       app_->add_option(flag.name)
           ->description(flag.help + (flag.required ? " (required)" : ""))
           ->type_name(flag.type)
-          ->default_str(flag.shown_default);
+          ->default_str(flag.shown_default)
+          ->group(section);
     }
   }
+  app_->set_help_flag("-h,--help", "Print this help and exit")
+      ->group(std::string(place("--help").section));
+  if (version_.empty()) return;
+  app_->set_version_flag("--version", version_, "Print the version and exit")
+      ->group(std::string(place("--version").section));
 }
 
 // Rewrites Go's flag syntax into CLI11's.

@@ -21,6 +21,12 @@ namespace coppice::process {
 
 struct Setting;
 
+// HelpPlace says where the help lists a flag. Flags of equal rank stay in the order of declaration.
+struct HelpPlace {
+  std::string_view section;
+  std::size_t rank = 0;
+};
+
 // CommandLine declares a program's flags and reads their values from the arguments, the environment
 // and a configuration file. CLI11 splits the arguments and prints the help; its headers are slow to
 // compile, so only command_line.cc includes them. flag_values.h has the syntax of values.
@@ -44,6 +50,11 @@ class CommandLine {
   void Number(std::string_view flag, T& out, std::string_view help);
   template <typename T>
   void NumberIn(std::string_view flag, T& out, T min, T max, std::string_view help);
+  // A size such as 8GiB, for std::int64_t and std::uint64_t.
+  template <typename T>
+  void Bytes(std::string_view flag, T& out, std::string_view help);
+  template <typename T>
+  void BytesIn(std::string_view flag, T& out, T min, T max, std::string_view help);
 
   // A value that `parse` reads: what it returns says why it is refused, nothing that it is
   // accepted. `type` stands for the value in the help; `shown` is the default there.
@@ -65,6 +76,10 @@ class CommandLine {
   void Duration(std::string_view flag, Micros& out, std::string_view help);
   // "PROGRAM VERSION" is what --version prints.
   void Version(std::string_view version);
+  // Divides the help into sections. --help and --version come last in theirs.
+  void GroupHelp(std::function<HelpPlace(std::string_view flag)> place) {
+    help_place_ = std::move(place);
+  }
 
   // Flags that are not given are looked for in the environment, as PREFIX_DATA_DIR for --data-dir;
   // of several prefixes the last counts.
@@ -96,6 +111,8 @@ class CommandLine {
 
   const std::unique_ptr<CLI::App> app_;
   std::vector<Flag> flags_;
+  std::string version_;
+  std::function<HelpPlace(std::string_view flag)> help_place_;
   std::vector<std::string> prefixes_;
   std::vector<std::string> warnings_;
 };

@@ -12,6 +12,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "common/base/duration.h"
 #include "common/base/status.h"
 
@@ -63,6 +64,29 @@ template std::optional<std::int64_t> ParseNumberValue(std::string_view);
 template std::optional<std::uint32_t> ParseNumberValue(std::string_view);
 template std::optional<std::uint64_t> ParseNumberValue(std::string_view);
 template std::optional<double> ParseNumberValue(std::string_view);
+
+template <typename T>
+std::optional<T> ParseSizeValue(std::string_view text) {
+  if (const auto bytes = ParseNumberValue<T>(text)) return bytes;
+  const std::string lower = absl::AsciiStrToLower(ToAbsl(TrimValue(text)));
+  absl::string_view rest = lower;
+  const bool in_bytes = absl::ConsumeSuffix(&rest, "b");
+  const bool binary = absl::ConsumeSuffix(&rest, "i");
+  if (rest.empty()) return std::nullopt;
+  const std::size_t prefix = std::string_view("kmgt").find(rest.back());
+  if (prefix == std::string_view::npos) {
+    return in_bytes && !binary ? ParseNumberValue<T>(FromAbsl(rest)) : std::nullopt;
+  }
+  rest.remove_suffix(1);
+  const double unit = std::pow(binary ? 1024.0 : 1000.0, static_cast<double>(prefix + 1));
+  // Rounding to the nearest byte makes 4.1MB exact, although no double equals 4.1.
+  const double bytes = std::round(ParseNumberValue<double>(FromAbsl(rest)).value_or(NAN) * unit);
+  if (std::isnan(bytes) || std::abs(bytes) >= 0x1p63) return std::nullopt;
+  if (!std::in_range<T>(static_cast<std::int64_t>(bytes))) return std::nullopt;
+  return static_cast<T>(bytes);
+}
+template std::optional<std::int64_t> ParseSizeValue(std::string_view);
+template std::optional<std::uint64_t> ParseSizeValue(std::string_view);
 
 std::optional<bool> ParseBoolValue(std::string_view text) {
   const std::string word = absl::AsciiStrToLower(ToAbsl(TrimValue(text)));

@@ -22,6 +22,12 @@ std::optional<bool> ParseBoolValue(std::string_view text);
 template <typename T>
 std::optional<T> ParseNumberValue(std::string_view text);
 
+// T is std::int64_t or std::uint64_t. Accepts an integer, or a number with a unit in any case, such
+// as 8GiB or "1.5 MB", rounded to whole bytes. KiB to TiB are powers of 1024 and kB to TB powers of
+// 1000; the B is optional, as in Kubernetes.
+template <typename T>
+std::optional<T> ParseSizeValue(std::string_view text);
+
 // Accepts a Go duration, or an integer number of nanoseconds as in etcd's configuration files.
 std::optional<Micros> ParseDurationOrNanos(std::string_view text);
 

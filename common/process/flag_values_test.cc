@@ -30,6 +30,22 @@ TEST(FlagValues, Integers) {
   EXPECT_EQ(ParseNumberValue<std::uint64_t>("-1"), std::nullopt);
 }
 
+TEST(FlagValues, Sizes) {
+  for (const char* text : {"8589934592", "8.589934592e+09", "0x200000000", "8GiB", "8Gi", "8gib",
+                           " 8 GiB ", "8192MiB", "8388608KiB", "0.0078125TiB", "8589934592B"}) {
+    EXPECT_EQ(ParseSizeValue<std::uint64_t>(text), std::uint64_t{8} << 30) << text;
+  }
+  for (const char* text : {"4.1MB", "4.1M", "4100kB", "0.0041GB"}) {
+    EXPECT_EQ(ParseSizeValue<std::int64_t>(text), 4'100'000) << text;
+  }
+  EXPECT_EQ(ParseSizeValue<std::int64_t>("0x1B"), 27);
+  EXPECT_EQ(ParseSizeValue<std::int64_t>("-1"), -1);
+  for (const char* text : {"", "B", "GiB", "8iB", "8i", "8XB", "8GiBB", "8GG", "1,5GiB", "1.5",
+                           "1.5B", "-1GiB", "nanGiB", "infGiB", "8388608TiB", "8GiB/s"}) {
+    EXPECT_EQ(ParseSizeValue<std::uint64_t>(text), std::nullopt) << text;
+  }
+}
+
 TEST(FlagValues, Durations) {
   for (const char* text : {"90s", "1.5m", "+1m30s", ".025h", "90000000\u00b5s", "90000000\u03bcs",
                            "90000000999ns", "90000000000", "9e+10"}) {

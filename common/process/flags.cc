@@ -11,6 +11,7 @@
 #include "common/io/transport/figure_frames.h"
 #include "common/process/auth_flags.h"
 #include "common/process/flag_values.h"
+#include "common/process/help_sections.h"
 #include "common/process/host.h"
 #include "common/process/http_flags.h"
 #include "common/process/peer_trust.h"
@@ -57,8 +58,8 @@ std::string ParseValueCache(const std::string& text, std::uint64_t& out) {
     out = UINT64_MAX;
     return {};
   }
-  const std::uint64_t bytes = ParseNumberValue<std::uint64_t>(text).value_or(0);
-  if (bytes == 0) return InvalidValue(text, "a positive number of bytes or \"all\"");
+  const std::uint64_t bytes = ParseSizeValue<std::uint64_t>(text).value_or(0);
+  if (bytes == 0) return InvalidValue(text, "a positive size such as 8GiB, or \"all\"");
   out = bytes;
   return {};
 }
@@ -77,9 +78,13 @@ std::string ParseZone(const std::string& text, std::string& out) {
 template <typename T>
 void AddRequestLimit(CommandLine& line, std::string_view flag, T& out, std::uint64_t max,
                      std::string_view help) {
-  const auto parse = [&line, flag, &out, max](const std::string& text) -> std::string {
-    const std::uint64_t value = ParseNumberValue<std::uint64_t>(text).value_or(0);
-    if (value == 0) return InvalidValue(text, "a positive integer");
+  const bool is_size = flag.ends_with("-bytes");
+  const auto parse = [&line, flag, &out, max, is_size](const std::string& text) -> std::string {
+    const auto read = is_size ? ParseSizeValue<std::uint64_t> : ParseNumberValue<std::uint64_t>;
+    const std::uint64_t value = read(text).value_or(0);
+    if (value == 0) {
+      return InvalidValue(text, is_size ? "a positive size such as 2MiB" : "a positive integer");
+    }
     if (value > max) {
       line.warnings().push_back(
           fmt::format("{}={} is above the maximum; using {}", flag, value, max));
@@ -87,7 +92,7 @@ void AddRequestLimit(CommandLine& line, std::string_view flag, T& out, std::uint
     out = static_cast<T>(std::min(value, max));
     return {};
   };
-  line.Parsed(flag, "NUMBER", help, parse, std::to_string(out));
+  line.Parsed(flag, is_size ? "SIZE" : "NUMBER", help, parse, std::to_string(out));
 }
 
 void AddLogFlags(CommandLine& line, CommonFlags& flags) {
@@ -105,6 +110,13 @@ void AddLogFlags(CommandLine& line, CommonFlags& flags) {
         return "\"" + text + "\" is not one of json, text";
       },
       "json");
+  line.Parsed(
+      "--log-outputs", "OUTPUT[,OUTPUT]", "stderr, stdout, or files to append the log to",
+      [&flags](const std::string& text) {
+        flags.log_outputs = SplitListValue(text);
+        return std::string();
+      },
+      "stderr");
   line.Hidden("--debug", BoolParser([&flags](bool debug) {
                 if (debug) flags.log_level = LogLevel::kDebug;
               }));
@@ -114,11 +126,13 @@ void AddLogFlags(CommandLine& line, CommonFlags& flags) {
 
 void BeginLog(const CommonFlags& flags) {
   SetUpLogging(flags.log_level, flags.log_format);
+  SetLogOutputs(flags.log_outputs);
   for (const std::string& warning : flags.warnings) COPPICE_LOG(kWarn, "{}", warning);
 }
 
 void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
   line.Version(BuildVersion());
+  line.GroupHelp(ServerHelpPlace);
   line.Text("--name", flags.name, "Name of this node, unique in its cluster");
   line.ParsedText(
       "--zone", "NAME", "Zone or region of this node; nodes prefer peers in their own zone",
@@ -144,9 +158,9 @@ void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
             "Addresses of /metrics, /health, /livez, /readyz and /version");
   line.NumberIn("--threads", flags.threads, 1, kThreadsMax,
                 "Threads; by default one on two CPUs or fewer, else one for each CPU, up to 64");
-  line.NumberIn("--memory-budget", flags.memory_budget, std::size_t{1} << 20, SIZE_MAX / 2,
-                "Most bytes held for client requests and replies (default: 25% of the machine's or "
-                "cgroup's memory)");
+  line.BytesIn("--memory-budget", flags.memory_budget, std::size_t{1} << 20, SIZE_MAX / 2,
+               "Most bytes held for client requests and replies (default: 25% of the machine's or "
+               "cgroup's memory)");
   AddRequestLimit(line, "--max-request-bytes", flags.limits.request_bytes_max, 32U << 20,
                   "Largest write request, up to 32 MiB; use the same value on all nodes");
   AddRequestLimit(line, "--max-txn-ops", flags.limits.txn_ops_max, 1'000'000,
@@ -169,6 +183,7 @@ void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
   flags.tls.Add(line);
   AddAuthFlags(line, flags.auth);
   AddHttpFlags(line, flags.http_access);
+  AddConnectionFlags(line, flags.client_connection);
   flags.listen.Add(line);
   flags.tracing.Add(line);
   AddLogFlags(line, flags);
@@ -176,12 +191,12 @@ void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
 
 void AddStoreFlags(CommandLine& line, CommonFlags& flags) {
   line.Parsed(
-      "--value-cache-bytes", "BYTES|all",
+      "--value-cache-bytes", "SIZE|all",
       "Memory for caching current values (default: 40% of the machine's or cgroup's memory)",
       [&flags](const std::string& text) { return ParseValueCache(text, flags.value_cache); });
-  line.NumberIn("--snapshot-rate-bytes", flags.snapshot_rate, std::uint64_t{1} << 20,
-                std::uint64_t{1} << 40,
-                "Rate limit for fetching a snapshot from another node, in bytes per second");
+  line.BytesIn("--snapshot-rate-bytes", flags.snapshot_rate, std::uint64_t{1} << 20,
+               std::uint64_t{1} << 40,
+               "Rate limit for fetching a snapshot from another node, in bytes per second");
   line.Switch("--auth-allow-unverified-peers", flags.allow_unverified_peers,
               "With authentication enabled, admit learners and proxies that have no peer secret or "
               "certificate; they get full access");

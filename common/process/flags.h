@@ -14,6 +14,7 @@
 #include "common/process/logging.h"
 #include "common/process/tls_flags.h"
 #include "common/process/tracing_flags.h"
+#include "common/rpc/connection_options.h"
 #include "common/rpc/http/access.h"
 
 // The flags that coppice-voter, coppice-learner and coppice-proxy have in common
@@ -39,11 +40,13 @@ struct CommonFlags {
   auth::Settings auth;
   bool allow_unverified_peers = false;  // AddStoreFlags
   rpc::HttpAccess http_access;
+  rpc::ConnectionOptions client_connection;
   ListenFlags listen;
   TracingFlags tracing;
   std::vector<std::string> warnings;  // to be logged
   LogLevel log_level = LogLevel::kInfo;
   LogFormat log_format = LogFormat::kJson;
+  std::vector<std::string> log_outputs;  // as SetLogOutputs takes them
 };
 
 // Before anything else is logged: sets logging up as the flags say, and says what has no effect.

@@ -116,7 +116,7 @@ TEST(Flags, TheValueCacheIsANumberOfBytesOrAll) {
   EXPECT_EQ(flags.value_cache, 0U);
   EXPECT_TRUE(parse("1600000000", flags));
   EXPECT_EQ(flags.value_cache, 1'600'000'000U);
-  for (const char* wrong : {"0", "-1", "2G", "none", "99999999999999999999"}) {
+  for (const char* wrong : {"0", "-1", "2X", "none", "99999999999999999999"}) {
     EXPECT_FALSE(parse(wrong, flags)) << wrong;
   }
   EXPECT_EQ(flags.value_cache, 1'600'000'000U);

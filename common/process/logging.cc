@@ -1,9 +1,13 @@
 #include "common/process/logging.h"
 
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <cerrno>
 #include <ctime>
+#include <system_error>
 
 #include "absl/strings/ascii.h"
 #include "common/io/loop.h"
@@ -12,6 +16,21 @@ namespace coppice::process {
 namespace {
 
 LogFormat g_format = LogFormat::kJson;
+
+// The descriptors to write to; stderr if there is none. Never destroyed, because other threads may
+// log during exit.
+std::vector<int>& LogDescriptors() {
+  static auto* const kDescriptors = new std::vector<int>();
+  return *kDescriptors;
+}
+
+// Returns -1 and sets errno on failure.
+int OpenLogOutput(const std::string& output) {
+  if (output == "stdout") return STDOUT_FILENO;
+  if (output == "stderr" || output == "default" || output == "systemd/journal")
+    return STDERR_FILENO;
+  return ::open(output.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0644);
+}
 
 std::string_view NameOf(LogLevel level) {
   switch (level) {
@@ -53,10 +72,14 @@ std::string JsonEscaped(std::string_view text) {
   return out;
 }
 
-void ToStderr(LogLevel level, std::string_view message) {
+void WriteLogLine(LogLevel level, std::string_view message) {
   const std::string line = FormatLogLine(g_format, level, io::SystemClock().UnixMicros(), message);
-  // Nobody could be told of a log that cannot be written.
-  [[maybe_unused]] const ssize_t n = ::write(STDERR_FILENO, line.data(), line.size());
+  const auto write_to = [&line](int descriptor) {
+    // Nobody could be told of a log that cannot be written.
+    [[maybe_unused]] const ssize_t n = ::write(descriptor, line.data(), line.size());
+  };
+  if (LogDescriptors().empty()) write_to(STDERR_FILENO);
+  for (const int descriptor : LogDescriptors()) write_to(descriptor);
 }
 
 }  // namespace
@@ -95,7 +118,24 @@ std::string FormatLogLine(LogFormat format, LogLevel level, std::int64_t unix_mi
 
 void SetUpLogging(LogLevel lowest, LogFormat format) {
   g_format = format;
-  SetLogSink(&ToStderr, lowest);
+  SetLogSink(&WriteLogLine, lowest);
+}
+
+void SetLogOutputs(const std::vector<std::string>& outputs) {
+  std::vector<int> descriptors;
+  for (const std::string& output : outputs) {
+    int descriptor = OpenLogOutput(output);
+    if (descriptor < 0) {
+      const std::string reason = std::generic_category().message(errno);
+      COPPICE_LOG(kError, "--log-outputs: cannot open {}: {}; logging to standard error instead",
+                  output, reason);
+      descriptor = STDERR_FILENO;
+    }
+    if (std::find(descriptors.begin(), descriptors.end(), descriptor) == descriptors.end()) {
+      descriptors.push_back(descriptor);
+    }
+  }
+  LogDescriptors() = std::move(descriptors);
 }
 
 }  // namespace coppice::process

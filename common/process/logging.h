@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "common/base/log.h"
 
@@ -23,5 +24,10 @@ std::string FormatLogLine(LogFormat format, LogLevel level, std::int64_t unix_mi
 // From now on log lines of `lowest` and above go to stderr, each in one write. Called once, by
 // main, before any thread starts.
 void SetUpLogging(LogLevel lowest, LogFormat format);
+
+// Sends log lines to `outputs` instead: "stdout", "stderr", or the path of a file to append to.
+// etcd's "default" and "systemd/journal" mean stderr. So does a file that cannot be opened, which
+// is logged. Called by main after SetUpLogging, before any thread starts.
+void SetLogOutputs(const std::vector<std::string>& outputs);
 
 }  // namespace coppice::process

@@ -13,7 +13,6 @@ FLAG_SECTIONS = {"voter": ("All servers", "TLS", "Authentication", "Voters and l
 METRIC_SECTIONS = {"v1": ("All servers", "Voters and learners", "Voters"),
                    "l1": ("All servers", "Voters and learners"),
                    "p1": ("All servers", "Proxies")}
-UNKNOWN_FLAG = "--no-such-flag"
 
 
 def output(program, *arguments):
@@ -30,25 +29,14 @@ def listed_flags(help_text):
     return set(re.findall(r"^ {1,6}(?:-\w, ?)?(--[\w-]+)", help_text, re.M))
 
 
-def is_known(program, flag):
-    """Detects flags that --help omits: the error for one differs from the error for an unknown flag."""
-    other = UNKNOWN_FLAG + "-either"
-    rest = [UNKNOWN_FLAG] if program == "coppice-voter" else [UNKNOWN_FLAG, "--upstream=http://127.0.0.1:2380"]
-    unknown = output(program, other + "=1", *rest)
-    assert other in unknown, f"{program} does not name an unknown flag: {unknown}"
-    return output(program, flag + "=1", *rest) != unknown.replace(other, flag)
-
-
 def server_flags():
     problems = []
     for role, sections in FLAG_SECTIONS.items():
         program = f"coppice-{role}"
-        assert not is_known(program, "--planted-flag"), "the probe accepts any flag"
         documented = Page("docs/reference/flags.md").table(*sections)
         listed = listed_flags(output(program, "--help"))
         assert "--name" in listed, f"cannot parse {program} --help"
-        hidden = {flag for flag in documented.keys() - listed if is_known(program, flag)}
-        problems += differences(program, documented, listed | hidden)
+        problems += differences(program, documented, listed)
     assert_none(problems)
 
 

@@ -15,12 +15,14 @@ constexpr std::string_view kNoDiscovery =
     "discovery services are not implemented; use --initial-cluster";
 constexpr std::string_view kNoBolt = "the store is RocksDB, not bbolt";
 constexpr std::string_view kNoV2 = "the v2 API is not served";
-constexpr std::string_view kNoPings = "the server's keep-alive settings are fixed";
-constexpr std::string_view kAlways = "it is always on";
-constexpr std::string_view kByItself = "Coppice tunes this automatically";
-constexpr std::string_view kLogsToStderr = "logs go to standard error";
+constexpr std::string_view kBackgroundCompaction =
+    "compacted revisions are removed in the background, at a pace that is not configurable";
+constexpr std::string_view kPeerTimeout = "a peer connection is closed after 5 s without input";
+constexpr std::string_view kNoRotation =
+    "files in --log-outputs are not rotated; use logrotate with copytruncate";
 constexpr std::string_view kLogRetention = "--snapshot-count sets how much of the log is kept";
-constexpr std::string_view kSlowTurns = "event loop stalls of 100 ms or more are logged";
+constexpr std::string_view kSlowTurns =
+    "slow requests are not logged, only event loop stalls; use the latency metrics or tracing";
 constexpr std::string_view kGone = "etcd ignores it too";
 
 struct EtcdFlag {
@@ -41,10 +43,11 @@ constexpr EtcdFlag kIgnored[] = {
     {"--backend-batch-interval", "0", kNoBolt},
     {"--backend-batch-limit", "0", kNoBolt},
     {"--backend-bbolt-freelist-type", "map", kNoBolt},
-    {"--bootstrap-defrag-threshold-megabytes", "0", kByItself},
+    {"--bootstrap-defrag-threshold-megabytes", "0",
+     "the store reclaims space without defragmentation"},
     {"--compact-hash-check-time", "1m", "--corrupt-check-time sets how often hashes are compared"},
-    {"--compaction-batch-limit", "1000", kByItself},
-    {"--compaction-sleep-interval", "10ms", kByItself},
+    {"--compaction-batch-limit", "1000", kBackgroundCompaction},
+    {"--compaction-sleep-interval", "10ms", kBackgroundCompaction},
     {"--discovery-cacert", "", kNoDiscovery},
     {"--discovery-cert", "", kNoDiscovery},
     {"--discovery-dial-timeout", "2s", kNoDiscovery},
@@ -58,39 +61,34 @@ constexpr EtcdFlag kIgnored[] = {
     {"--discovery-proxy", "", kNoDiscovery},
     {"--discovery-request-timeout", "5s", kNoDiscovery},
     {"--discovery-user", "", kNoDiscovery},
-    {"--downgrade-check-time", "5s", kByItself},
-    {"--enable-grpc-gateway", "true", "the JSON gateway is always on"},
-    {"--enable-log-rotation", "false", kLogsToStderr},
+    {"--downgrade-check-time", "5s", "a downgrade ends with the first downgraded voter"},
+    {"--enable-log-rotation", "false", kNoRotation},
     {"--enable-pprof", "false", "Go's profiler is not available; use perf"},
     {"--enable-v2", "false", kNoV2},
     {"--experimental-enable-v2v3", "", kNoV2},
-    {"--grpc-keepalive-interval", "2h", kNoPings},
-    {"--grpc-keepalive-min-time", "5s", "the limit on client pings is fixed"},
-    {"--grpc-keepalive-timeout", "20s", kNoPings},
     {"--initial-election-tick-advance", "true",
      "the first election starts as soon as a quorum is connected"},
-    {"--log-outputs", "default,stderr", kLogsToStderr},
     {"--log-package-levels", "", "--log-level applies to all components"},
-    {"--log-rotation-config-json", "", kLogsToStderr},
+    {"--log-rotation-config-json", "", kNoRotation},
     {"--logger", "zap", "--log-format selects the format"},
-    {"--max-concurrent-streams", "4294967295", "--memory-budget limits client load instead"},
     {"--max-snapshots", "5", kLogRetention},
     {"--max-wals", "5", kLogRetention},
     {"--memory-mlock", "false", "memory is not locked; disable swap instead"},
     {"--metrics", "basic,extensive", "all metrics are always exported"},
     {"--next-cluster-version-compatible", "false", "it only applies to etcd 3.4"},
-    {"--pre-vote", "true", kAlways},
+    {"--pre-vote", "true", "every election begins with a pre-vote"},
     {"--proxy-dial-timeout", "1000", kNoV2},
     {"--proxy-failure-wait", "5000", kNoV2},
     {"--proxy-read-timeout", "0", kNoV2},
     {"--proxy-refresh-interval", "30000", kNoV2},
     {"--proxy-write-timeout", "5000", kNoV2},
-    {"--raft-read-timeout", "5s", kByItself},
-    {"--raft-write-timeout", "5s", kByItself},
+    {"--raft-read-timeout", "5s", kPeerTimeout},
+    {"--raft-write-timeout", "5s", kPeerTimeout},
     {"--snapshot-catchup-entries", "", kLogRetention},
-    {"--strict-reconfig-check", "true", kAlways},
+    {"--strict-reconfig-check", "true",
+     "member changes that would lose the quorum are always refused"},
     {"--unsafe-no-fsync", "false", "writes are always synced before they are acknowledged"},
-    {"--v2-deprecation", "", kGone},
+    {"--v2-deprecation", "", kNoV2},
     {"--warning-apply-duration", "100ms", kSlowTurns},
     {"--warning-unary-request-duration", "300ms", kSlowTurns},
     {"--cluster-active-size", "", kGone},

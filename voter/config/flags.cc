@@ -81,8 +81,8 @@ void AddFlags(process::CommandLine& line, VoterOptions& options, Raw& raw) {
                 "Most non-voting Raft members (member add --learner); read learners do not count");
   line.Number("--snapshot-count", options.log_entries_kept,
               "Log entries that are kept for voters and learners that lag");
-  line.Number("--quota-backend-bytes", raw.quota_bytes,
-              "Store size that raises the NOSPACE alarm; 0: 2 GiB; negative: no quota");
+  line.Bytes("--quota-backend-bytes", raw.quota_bytes,
+             "Store size that raises the NOSPACE alarm; 0: 2 GiB; negative: no quota");
   line.Choice("--auto-compaction-mode", raw.compaction_mode, {"periodic", "revision"},
               "Whether --auto-compaction-retention is a time or a number of revisions");
   line.Text("--auto-compaction-retention", raw.compaction_retention,

@@ -99,6 +99,36 @@ TEST(VoterFlags, FlagsWithoutTheirEffectAreAcceptedWithAWarning) {
   }
 }
 
+TEST(VoterFlags, SizesTakeUnits) {
+  const Variable cache("ETCD_VALUE_CACHE_BYTES", "1.5Gi");
+  const Parsed parsed({"--quota-backend-bytes=8GiB", "--memory-budget", "500 MB",
+                       "--max-request-bytes=2MiB", "--snapshot-rate-bytes=64mib"});
+  ASSERT_EQ(parsed.code, std::nullopt) << parsed.error;
+  EXPECT_EQ(parsed.options.quota_bytes, std::uint64_t{8} << 30);
+  EXPECT_EQ(parsed.options.flags.value_cache, 3U << 29);
+  EXPECT_EQ(parsed.options.flags.memory_budget, 500'000'000U);
+  EXPECT_EQ(parsed.options.flags.limits.request_bytes_max, 2U << 20);
+  EXPECT_EQ(parsed.options.flags.snapshot_rate, 64U << 20);
+  EXPECT_THAT(Parsed({"--quota-backend-bytes=8 gigs"}).error, HasSubstr("a size such as 8GiB"));
+  EXPECT_THAT(Parsed({"--memory-budget=1KiB"}).error, HasSubstr("at least 1048576 bytes"));
+  EXPECT_EQ(Parsed({"--max-txn-ops=1KiB"}).code, 2);
+}
+
+TEST(VoterFlags, KeepAliveValuesAreReadAsInEtcd) {
+  const auto read = [](const char* flag) { return Parsed({flag}).options.flags.client_connection; };
+  EXPECT_EQ(read("--grpc-keepalive-interval=30000000000").keepalive_interval, 30 * kSecond);
+  EXPECT_EQ(read("--grpc-keepalive-interval=10ms").keepalive_interval, kSecond);
+  EXPECT_FALSE(read("--grpc-keepalive-interval=0").pings_clients());
+  EXPECT_FALSE(read("--grpc-keepalive-timeout=-1s").pings_clients());
+  EXPECT_EQ(read("--grpc-keepalive-min-time=0s").ping_interval_min, 5 * kSecond);
+  EXPECT_EQ(read("--grpc-keepalive-min-time=1ns").ping_interval_min, 1);
+  EXPECT_EQ(read("--max-concurrent-streams=0").streams_cap, UINT32_MAX);
+  const Parsed no_unit({"--grpc-keepalive-timeout=5"});
+  EXPECT_EQ(no_unit.options.flags.client_connection.keepalive_timeout, 20 * kSecond);
+  EXPECT_THAT(no_unit.options.flags.warnings, ElementsAre(HasSubstr("add a unit")));
+  EXPECT_EQ(Parsed({"--grpc-keepalive-interval=often"}).code, 2);
+}
+
 TEST(VoterFlags, FeatureGatesAccumulateAndANamedGateOverridesAllAlpha) {
   EXPECT_TRUE(Parsed({"--feature-gates=AllBeta=1, AllAlpha = True"}).options.initial_corrupt_check);
   const Parsed parsed({"--feature-gates=InitialCorruptCheck=f", "--feature-gates=AllAlpha=true"});
