@@ -79,9 +79,11 @@ std::optional<T> ParseSizeValue(std::string_view text) {
   }
   rest.remove_suffix(1);
   const double unit = std::pow(binary ? 1024.0 : 1000.0, static_cast<double>(prefix + 1));
+  const std::optional<double> count = ParseNumberValue<double>(FromAbsl(rest));
+  if (!count) return std::nullopt;
   // Rounding to the nearest byte makes 4.1MB exact, although no double equals 4.1.
-  const double bytes = std::round(ParseNumberValue<double>(FromAbsl(rest)).value_or(NAN) * unit);
-  if (std::isnan(bytes) || std::abs(bytes) >= 0x1p63) return std::nullopt;
+  const double bytes = std::round(*count * unit);
+  if (std::abs(bytes) >= 0x1p63) return std::nullopt;
   if (!std::in_range<T>(static_cast<std::int64_t>(bytes))) return std::nullopt;
   return static_cast<T>(bytes);
 }

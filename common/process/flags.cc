@@ -80,8 +80,9 @@ void AddRequestLimit(CommandLine& line, std::string_view flag, T& out, std::uint
                      std::string_view help) {
   const bool is_size = flag.ends_with("-bytes");
   const auto parse = [&line, flag, &out, max, is_size](const std::string& text) -> std::string {
-    const auto read = is_size ? ParseSizeValue<std::uint64_t> : ParseNumberValue<std::uint64_t>;
-    const std::uint64_t value = read(text).value_or(0);
+    const std::optional<std::uint64_t> given =
+        is_size ? ParseSizeValue<std::uint64_t>(text) : ParseNumberValue<std::uint64_t>(text);
+    const std::uint64_t value = given.value_or(0);
     if (value == 0) {
       return InvalidValue(text, is_size ? "a positive size such as 2MiB" : "a positive integer");
     }
