@@ -143,7 +143,7 @@ class Cluster:
 
     def create(self, voters, learners, proxies, base_port, extra=None, tls=False, auth=False):
         """Writes down a new cluster. `extra`: more flags by role, {"voter": ["--threads=1"]}. `tls`:
-        clients and peers show certificates of an authority that is made for it. `auth`: generates
+        clients and peers use certificates, each of a CA that is made for them. `auth`: generates
         a peer secret and root's password; call enable_auth once the cluster is ready."""
         names = [f"{kind}{i}" for kind, count in (("v", voters), ("l", learners), ("p", proxies))
                  for i in range(1, count + 1)]
@@ -158,7 +158,7 @@ class Cluster:
             with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as f:
                 f.write(secrets.token_hex(24) + "\n")
         self.config = {"base_port": base_port, "names": names, "extra": extra or {},
-                       "tls": tls, "auth": auth}
+                       "tls": tls, "peer_ca": tls, "auth": auth}
         self._save()
 
     # --- Who there is.
@@ -188,8 +188,13 @@ class Cluster:
 
     @property
     def authority(self):
-        """Who has signed all certificates; None: there is no TLS."""
+        """The CA of the client ports; None: there is no TLS."""
         return Authority(os.path.join(self.folder, "tls")) if self.config.get("tls") else None
+
+    @property
+    def peer_authority(self):
+        """The CA of the peer ports. A cluster that an earlier release created has only one CA."""
+        return Authority(os.path.join(self.folder, "tls", "peer")) if self.config.get("peer_ca") else self.authority
 
     def client_flags(self):
         return self.authority.client_flags() if self.authority else []
@@ -299,10 +304,9 @@ class Cluster:
     def tls_flags(self, node):
         if not self.authority:
             return []
-        certificate, key = self.authority.certify(node.name)
-        return [f"--{peer}{flag}={path}" for peer in ("", "peer-")
-                for flag, path in (("cert-file", certificate), ("key-file", key),
-                                   ("trusted-ca-file", self.authority.path("ca.pem")))]
+        return [f"--{prefix}{flag}={path}" for prefix, ca in (("", self.authority), ("peer-", self.peer_authority))
+                for flag, path in zip(("cert-file", "key-file", "trusted-ca-file"),
+                                      (*ca.certify(node.name), ca.path("ca.pem")))]
 
     def launch(self, _node):
         """(words before the command, environment or None for ours); the fault tests have their own."""

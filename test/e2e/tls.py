@@ -81,14 +81,14 @@ def plain_text(cluster):
 
 
 def strangers_at_peer_ports():
-    """A learner of another authority, and one without TLS, get nothing; the voter's log has the reason."""
+    """A learner with a client's certificate, and one without TLS, get nothing; the voter's log has the reason."""
     with harness.coppice(1, 0, tls=True) as cluster, tempfile.TemporaryDirectory() as folder:
         voter = cluster.node("v1")
-        certificate, key = Authority(folder).certify("stranger")
+        certificate, key = cluster.authority.certify("client")
         urls = [f"http://{harness.HOST}:{harness.free_port()}" for _ in range(2)]
         for scheme, tls, why in (
                 ("https", [f"--peer-cert-file={certificate}", f"--peer-key-file={key}",
-                           f"--peer-trusted-ca-file={cluster.authority.path('ca.pem')}"], "certificate"),
+                           f"--peer-trusted-ca-file={cluster.peer_authority.path('ca.pem')}"], "certificate"),
                 ("http", [], "plain text")):
             learner = subprocess.Popen(
                 [os.path.join(harness.BIN_DIR, "coppice-learner"), "--name=x", f"--data-dir={folder}/x",

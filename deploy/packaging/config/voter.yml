@@ -19,6 +19,7 @@ initial-cluster: v1=http://127.0.0.1:2380
 # cert-file: /etc/coppice/node.crt
 # key-file: /etc/coppice/node.key
 # trusted-ca-file: /etc/coppice/ca.crt
-# peer-cert-file: /etc/coppice/node.crt
-# peer-key-file: /etc/coppice/node.key
-# peer-trusted-ca-file: /etc/coppice/ca.crt
+# Peers need a separate CA that signs no client certificates: a peer certificate gives full access.
+# peer-cert-file: /etc/coppice/peer.crt
+# peer-key-file: /etc/coppice/peer.key
+# peer-trusted-ca-file: /etc/coppice/peer-ca.crt
