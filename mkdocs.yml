@@ -32,6 +32,7 @@ nav:
       - operating/zones.md
       - operating/sizing.md
       - operating/security.md
+      - operating/peer-changes.md
       - operating/users.md
       - operating/status-page.md
       - operating/monitoring.md

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/process/flags.h"
+#include "common/process/listeners.h"
 
 namespace coppice::learner {
 
@@ -38,10 +39,15 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, LearnerOptions&
         StatusCode::kInvalidArgument,
         "--upstream is missing: give the peer address of one or more voters or learners"));
   }
-  if (options.flags.name.empty()) {
+  // The default data directory must not depend on the host name, which can change.
+  if (options.flags.name.empty() && options.data_dir.empty()) {
     return process::FlagError(
         MakeStatus(StatusCode::kInvalidArgument,
-                   "--name is missing: give the learner a name that is unique in its cluster"));
+                   "--name is missing: give the learner a name that is unique in its cluster, or "
+                   "give --data-dir to name it after its host and port"));
+  }
+  if (options.flags.name.empty()) {
+    options.flags.name = process::DefaultName(options.flags.listen_client_urls.front().url);
   }
   if (options.data_dir.empty()) options.data_dir = options.flags.name + ".coppice";
   if (options.listen_peer_urls.empty()) options.listen_peer_urls = {{"localhost", 2380}};

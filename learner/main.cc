@@ -9,6 +9,7 @@
 #include "common/process/logging.h"
 #include "common/process/posix_host.h"
 #include "common/process/startup_probes.h"
+#include "common/process/upstream_check.h"
 #include "learner/flags.h"
 #include "learner/learner.h"
 
@@ -26,6 +27,7 @@ int main(int argc, char** argv) {
   }
   process::WarnIfAccessibleToOthers(options.data_dir);
   process::PosixHost host;
+  const process::UpstreamCheck upstream_check(options.flags, NodeRole::kLearner, options.upstream);
   io::PosixDisk disk;
   mvcc::RocksDbOptions store;
   store.compression = mvcc::CompressionNamed(options.store_compression);

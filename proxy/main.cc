@@ -3,6 +3,7 @@
 #include "common/process/listen_check.h"
 #include "common/process/logging.h"
 #include "common/process/posix_host.h"
+#include "common/process/upstream_check.h"
 #include "proxy/flags.h"
 #include "proxy/proxy.h"
 
@@ -14,6 +15,7 @@ int main(int argc, char** argv) {
   process::BeginLog(options.flags);
   process::ChooseIpStacks(options.flags, {});
   process::PosixHost host;
+  const process::UpstreamCheck upstream_check(options.flags, NodeRole::kProxy, options.upstreams);
   auto end = proxy::Proxy::End::kReplaced;
   while (end == proxy::Proxy::End::kReplaced) {
     proxy::Proxy proxy(options, host);

@@ -1,8 +1,5 @@
 #include "proxy/proxy.h"
 
-#include <fmt/format.h>
-#include <unistd.h>
-
 #include <utility>
 
 #include "common/api/http/http.h"
@@ -38,13 +35,6 @@ api::EdgeOptions EdgeOptions(const ProxyLoop::Settings& settings, api::EdgeObser
   options.tracer = settings.tracer;
   options.election_timeout = settings.election_timeout;
   return options;
-}
-
-std::string DefaultName(const api::Url& listening) {
-  char host[256] = {};
-  gethostname(host, sizeof host - 1);
-  if (!io::SocketPathOf(listening.host).empty()) return fmt::format("{}:{}", host, listening.host);
-  return fmt::format("{}:{}", host, listening.port);
 }
 
 }  // namespace
@@ -226,7 +216,7 @@ Registrar::Options Proxy::RegistrarOptions() const {
   Registrar::Options options;
   options.self.id = NodeId(id_);
   options.self.name =
-      options_.flags.name.empty() ? DefaultName(listening_.front()) : options_.flags.name;
+      options_.flags.name.empty() ? process::DefaultName(listening_.front()) : options_.flags.name;
   options.self.role = NodeRole::kProxy;
   options.self.zone = options_.flags.zone;
   options.self.boot = boot_;

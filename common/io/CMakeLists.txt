@@ -24,9 +24,11 @@ coppice_library(io
     transport/asio_transport.cc
     transport/envelope.cc
     transport/frame.cc
+    transport/handshake_failures.cc
     transport/hello.cc
     transport/liveness.cc
     transport/peer_gate.cc
+    transport/peer_secret.cc
     transport/round_trip.cc
   DEPS base absl::any_invocable Boost::headers OpenSSL::Crypto Threads::Threads resolv)
 
@@ -49,9 +51,11 @@ coppice_test(io_test
     transport/asio_transport_test.cc
     transport/envelope_test.cc
     transport/frame_test.cc
+    transport/handshake_failures_test.cc
     transport/hello_test.cc
     transport/liveness_test.cc
     transport/peer_gate_test.cc
+    transport/peer_secret_test.cc
   DEPS io
   LABELS threads
   APART)

@@ -155,6 +155,14 @@ Stream::Input Stream::Read(std::span<char> into) {
   return input;
 }
 
+std::optional<std::string> Stream::PeekByte() const {
+  char byte = 0;
+  const ssize_t size = ::recv(descriptor_, &byte, 1, MSG_PEEK | MSG_DONTWAIT);
+  if (size > 0) return std::string(1, byte);
+  if (size < 0 && (errno == EAGAIN || errno == EINTR)) return std::string();
+  return std::nullopt;
+}
+
 Stream::Input Stream::Decode(std::string_view wire) {
   const State before = filtered_->state;
   if (before == State::kEnded || before == State::kFailed) return {};

@@ -63,6 +63,9 @@ class Stream {
 
   // Without a filter, the kernel copies straight to `into`, if that is not empty.
   Input Read(std::span<char> into = {});
+  // Returns the next byte on the wire without taking it: empty if none has arrived yet, and nothing
+  // if the connection has ended.
+  std::optional<std::string> PeekByte() const;
   // Sends some of `bytes`, and says how many; the rest is to be written again once that may help
   // (AwaitWritable, Input::opened). None: the connection has failed.
   std::optional<std::size_t> Write(std::string_view bytes);

@@ -20,7 +20,7 @@
 namespace coppice::process {
 namespace {
 
-std::string ReadSecret(const std::string& path, std::string& out,
+std::string ReadSecret(std::string_view flag, const std::string& path, std::string& out,
                        std::vector<std::string>& warnings) {
   StatusOr<std::string> contents = io::ReadSettingsFile(path);
   if (!contents.ok()) return std::string(MessageOf(contents.status()));
@@ -30,9 +30,9 @@ std::string ReadSecret(const std::string& path, std::string& out,
   if (out.starts_with("\xef\xbb\xbf") || out.starts_with("\xff\xfe") ||
       out.starts_with("\xfe\xff") || TrimValue(out) != out) {
     warnings.push_back(
-        fmt::format("--peer-secret-file: {} has a byte order mark or surrounding whitespace, which "
+        fmt::format("{}: {} has a byte order mark or surrounding whitespace, which "
                     "counts as part of the secret; use an identical file on every node",
-                    path));
+                    flag, path));
   }
   return out.empty() ? path + " is empty; it must hold the secret that all processes share" : "";
 }
@@ -179,8 +179,16 @@ void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
   line.Parsed("--peer-secret-file", "FILE",
               "File with the shared secret that nodes use to authenticate each other",
               [&flags, &line](const std::string& path) {
-                return ReadSecret(path, flags.peer_secret, line.warnings());
+                return ReadSecret("--peer-secret-file", path, flags.peer_secret, line.warnings());
               });
+  line.Parsed("--peer-second-secret-file", "FILE",
+              "File with another secret that is also accepted, while rotating the peer secret",
+              [&flags, &line](const std::string& path) {
+                return ReadSecret("--peer-second-secret-file", path, flags.second_peer_secret,
+                                  line.warnings());
+              });
+  line.Switch("--peer-secret-optional", flags.peer_secret_optional,
+              "Also connect with nodes that have no peer secret, while turning it on or off");
   flags.tls.Add(line);
   AddAuthFlags(line, flags.auth);
   AddHttpFlags(line, flags.http_access);
@@ -209,7 +217,7 @@ Status OpenTls(CommonFlags& flags, const std::vector<api::Url>& peers) {
   for (const api::Url& url : flags.listen.client_http_urls) clients.push_back(url);
   COPPICE_RETURN_IF_ERROR(flags.tls.Open(clients, peers, flags.warnings));
   WarnOfSharedCa(flags, flags.warnings);
-  return OkStatus();
+  return CheckSecretTransition(flags, flags.warnings);
 }
 
 io::TransportOptions PeerTransport(const CommonFlags& flags, const io::Hello& hello) {
@@ -217,9 +225,13 @@ io::TransportOptions PeerTransport(const CommonFlags& flags, const io::Hello& he
   options.hello = hello;
   options.hello.features |= io::kFeatureFigures;
   options.peer_secret = flags.peer_secret;
+  options.second_peer_secret = flags.second_peer_secret;
+  options.peer_secret_optional = flags.peer_secret_optional;
   options.listen = flags.listen.sockets;
   options.filter = flags.tls.peer_filter;
-  options.peers_are_certified = flags.tls.peers_are_certified();
+  options.accepts_plain = flags.tls.peer_is_optional;
+  options.dials_plain = flags.tls.peer_urls_are_plain;
+  options.peers_are_certified = VerifiesPeerCertificates(flags);
   return options;
 }
 

@@ -28,12 +28,14 @@ struct CommonFlags {
   std::vector<api::ListenUrl> listen_client_urls = {{{"localhost", 2379}, {}}};
   std::vector<api::Url> advertise_client_urls;  // empty: as listen_client_urls
   std::vector<api::Url> listen_metrics_urls;
-  api::Limits limits;             // of clients' requests
-  int threads = 0;                // 0: by the CPUs this process may use
-  std::size_t memory_budget = 0;  // bytes; 0: by the memory this process may use
-  std::uint64_t value_cache = 0;  // bytes; 0: by the memory this process may use (AddStoreFlags)
-  Micros shutdown_delay = 0;      // from the signal to the end of listening; not ready meanwhile
-  std::string peer_secret;        // the contents of --peer-secret-file, without the last newline
+  api::Limits limits;              // of clients' requests
+  int threads = 0;                 // 0: by the CPUs this process may use
+  std::size_t memory_budget = 0;   // bytes; 0: by the memory this process may use
+  std::uint64_t value_cache = 0;   // bytes; 0: by the memory this process may use (AddStoreFlags)
+  Micros shutdown_delay = 0;       // from the signal to the end of listening; not ready meanwhile
+  std::string peer_secret;         // the contents of --peer-secret-file, without the last newline
+  std::string second_peer_secret;  // the same of --peer-second-secret-file
+  bool peer_secret_optional = false;
   std::uint64_t snapshot_rate = 128U << 20;  // bytes/s of another node's state (AddStoreFlags)
   Micros watch_progress_interval = 600 * kSecond;  // of watches with progress_notify
   TlsFlags tls;
@@ -61,7 +63,8 @@ void AddCommonFlags(CommandLine& line, CommonFlags& flags);
 // The flags of processes that have a store.
 void AddStoreFlags(CommandLine& line, CommonFlags& flags);
 
-// After parsing: reads what the TLS flags name. `peers` as TlsFlags::Open has them.
+// After parsing: reads what the TLS flags name, and checks the peer secret flags. `peers` as
+// TlsFlags::Open has them.
 Status OpenTls(CommonFlags& flags, const std::vector<api::Url>& peers);
 
 // What to tell others of where this process listens: `advertised` if given, else `listening` with

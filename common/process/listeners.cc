@@ -1,5 +1,8 @@
 #include "common/process/listeners.h"
 
+#include <fmt/format.h>
+#include <unistd.h>
+
 #include <algorithm>
 
 namespace coppice::process {
@@ -37,6 +40,13 @@ std::vector<Binding> MetricsBindings(const CommonFlags& flags) {
   std::vector<Binding> bindings;
   for (const api::Url& url : flags.listen_metrics_urls) AddBinding(bindings, url, 0);
   return bindings;
+}
+
+std::string DefaultName(const api::Url& listening) {
+  char host[256] = {};
+  gethostname(host, sizeof host - 1);
+  if (!io::SocketPathOf(listening.host).empty()) return fmt::format("{}:{}", host, listening.host);
+  return fmt::format("{}:{}", host, listening.port);
 }
 
 StatusOr<std::vector<api::Url>> Bind(rpc::Acceptor& acceptor, const std::vector<Binding>& bindings,

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <string>
 #include <vector>
 
 #include "common/api/urls.h"
@@ -26,5 +27,8 @@ std::vector<Binding> MetricsBindings(const CommonFlags& flags);
 // --listen-client-http-urls, which are never advertised.
 StatusOr<std::vector<api::Url>> Bind(rpc::Acceptor& acceptor, const std::vector<Binding>& bindings,
                                      const CommonFlags& flags);
+
+// Returns the name of a learner or proxy without --name: the host's, and its first client port.
+std::string DefaultName(const api::Url& listening);
 
 }  // namespace coppice::process

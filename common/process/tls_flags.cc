@@ -98,6 +98,8 @@ void TlsFlags::Add(CommandLine& line) {
   line.Text("--peer-trusted-ca-file", peer.trusted_ca_file, "CAs that sign peer certificates");
   line.Switch("--peer-auto-tls", peer_is_made,
               "Generate a self-signed peer certificate; encrypts, but does not authenticate peers");
+  line.Switch("--peer-tls-optional", peer_is_optional,
+              "Accept peer connections with and without TLS, while turning peer TLS on or off");
   line.Parsed("--client-crl-file", "FILE", "Revocation lists for client certificates",
               Value(client.crl_file));
   line.Parsed("--client-cert-allowed-cn", "NAME[,NAME]",
@@ -199,7 +201,8 @@ Status TlsFlags::OpenClient(const std::vector<api::Url>& clients,
 Status TlsFlags::OpenPeer(const std::vector<api::Url>& peers, std::vector<std::string>& warnings) {
   const auto is_encrypted = [](const api::Url& url) { return url.tls; };
   const auto encrypted = std::find_if(peers.begin(), peers.end(), is_encrypted);
-  if (encrypted == peers.end()) {
+  peer_urls_are_plain = encrypted == peers.end();
+  if (peer_urls_are_plain && !peer_is_optional) {
     if (peer_is_made || !peer.cert_file.empty()) {
       warnings.emplace_back("peer traffic is not encrypted: no peer URL uses https://");
     }
@@ -207,7 +210,7 @@ Status TlsFlags::OpenPeer(const std::vector<api::Url>& peers, std::vector<std::s
     return OkStatus();
   }
   const auto plain = std::find_if_not(peers.begin(), peers.end(), is_encrypted);
-  if (plain != peers.end()) {
+  if (!peer_urls_are_plain && plain != peers.end()) {
     return Bad(
         fmt::format("{} is encrypted and {} is not: use https:// for all peer URLs or for none",
                     encrypted->ToString(), plain->ToString()));
@@ -220,13 +223,19 @@ Status TlsFlags::OpenPeer(const std::vector<api::Url>& peers, std::vector<std::s
     peer.self_signed_days = made_for_years * kDaysOfAYear;
   } else if (peer.cert_file.empty() || peer.key_file.empty()) {
     return Bad(fmt::format("{} needs --peer-cert-file and --peer-key-file, or --peer-auto-tls",
-                           encrypted->ToString()));
+                           peer_urls_are_plain ? "--peer-tls-optional" : encrypted->ToString()));
   } else {
     if (peer_is_made) WarnUnused({"--peer-auto-tls"}, "--peer-cert-file is set", warnings);
     if (peer_auth_declined) {
       WarnUnused({"--peer-client-cert-auth=false"}, "peers always need a certificate", warnings);
     }
     peer_is_made = false;
+  }
+  if (peer_is_optional) {
+    warnings.push_back(fmt::format(
+        "peer TLS is in transition: unencrypted peer connections are accepted, and outgoing ones "
+        "are {}. Remove --peer-tls-optional once all nodes use the same scheme",
+        peer_urls_are_plain ? "not encrypted" : "encrypted"));
   }
   peer.clients_need_certificate = true;
   COPPICE_ASSIGN_OR_RETURN(peer_filter, tls::MakeFilters(peer));

@@ -21,10 +21,12 @@ struct TlsFlags {
   bool peer_is_made = false;
   int made_for_years = 1;
   bool peer_auth_declined = false;  // --peer-client-cert-auth=false
+  bool peer_is_optional = false;    // --peer-tls-optional: the peer port also accepts plain text
 
   // What Open makes of them. Null: plain text.
   io::MakeStreamFilter client_filter = nullptr;  // of addresses with https://
-  io::MakeStreamFilter peer_filter = nullptr;    // of every connection
+  io::MakeStreamFilter peer_filter = nullptr;    // of every connection, unless it is optional
+  bool peer_urls_are_plain = false;              // outgoing peer connections do not use the filter
   io::MakeStreamFilter FilterFor(const api::Url& client_url) const {
     return client_url.tls ? client_filter : nullptr;
   }

@@ -10,7 +10,9 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/io/transport/handshake_failures.h"
 #include "common/io/transport/peer_gate.h"
+#include "common/io/transport/peer_secret.h"
 
 namespace coppice::io {
 namespace {
@@ -21,6 +23,7 @@ constexpr std::size_t kFullBytes = 256U << 10;
 constexpr std::size_t kReadInPlaceMin = 16U << 10;  // missing bytes of a packet
 constexpr std::size_t kHelloBytesMax = 1024;
 constexpr Micros kLogRefusalEvery = 30 * kSecond;
+constexpr char kTlsFirstByte = 0x16;  // A first Hello begins with its length, which is never this.
 
 std::atomic<std::uint64_t> g_last_id{0};
 std::atomic<Time> g_log_refusal_at{0};
@@ -54,13 +57,24 @@ AsioConnection::~AsioConnection() {
 }
 
 void AsioConnection::BeginAsDialer(ConnectionClass connection_class) {
+  dialed_ = PeerName();
   SendHello(connection_class, {});
   AwaitRead();
 }
 
 void AsioConnection::BeginAsAcceptor() {
   acceptor_ = true;
+  if (options_.filter != nullptr && options_.accepts_plain) return AwaitFirstByte();
   AwaitRead();
+}
+
+void AsioConnection::AwaitFirstByte() {
+  stream_.AwaitReadable(shared_from_this(), [](AsioConnection& self) {
+    const std::optional<std::string> first = self.stream_.PeekByte();
+    if (first && first->empty()) return self.AwaitFirstByte();
+    if (first && first->front() == kTlsFirstByte) self.stream_.SetFilter(self.options_.filter({}));
+    self.ReadSome();
+  });
 }
 
 void AsioConnection::BeginAdopted(const Hello& peer) {
@@ -97,6 +111,7 @@ Stream AsioConnection::Release() {
 }
 
 std::string AsioConnection::PeerName() const {
+  if (!dialed_.empty()) return dialed_;  // A reset connection has no remote address.
   const auto endpoint = stream_.remote();
   return endpoint.port() == 0
              ? std::string("a peer")
@@ -116,6 +131,7 @@ void AsioConnection::SendHello(ConnectionClass connection_class, std::string pro
   Hello hello = options_.hello;
   if (nonce_ == 0) nonce_ = RandomNonce();
   hello.nonce = nonce_;
+  if (!options_.peer_secret.empty()) hello.features |= kFeatureSecret;
   hello.connection_class = connection_class;
   hello.proof = std::move(proof);
   std::string bytes;
@@ -267,7 +283,10 @@ void AsioConnection::ParsePackets() {
     std::size_t size = 0;
     // By its announced length: a stranger's packet is not waited for.
     if (state_ != State::kOpen && PacketSize(unparsed_) > kHelloBytesMax) {
-      return FailWith(StatusCode::kDataLoss, "sent something else than a Hello first");
+      return FailWith(StatusCode::kDataLoss,
+                      unparsed_.starts_with("HTTP")
+                          ? "answered in HTTP: check the port, and whether it needs https://"
+                          : "sent something else than a Hello first");
     }
     switch (ReadPacket(unparsed_, frames, size)) {
       case PacketError::kShort:
@@ -334,16 +353,17 @@ void AsioConnection::HandleHello(const Frame& frame) {
 void AsioConnection::AcceptorGotHello(const Hello& hello) {
   if (state_ == State::kAwaitHello) {
     peer_ = hello;
-    if (RefuseDialer()) return;
     if (nonce_ == 0) nonce_ = RandomNonce();
-    SendHello(hello.connection_class, MakeProof(options_.peer_secret, true, hello.nonce, nonce_));
-    if (!options_.peer_secret.empty()) {
+    const std::string proofs = AcceptorProofs(options_, hello, nonce_);
+    if (RefuseDialer(!proofs.empty())) return;
+    SendHello(hello.connection_class, proofs);
+    if (!proofs.empty()) {
       state_ = State::kAwaitProof;
       return;
     }
     return BecomeReady();
   }
-  if (hello.proof != MakeProof(options_.peer_secret, false, peer_.nonce, nonce_)) {
+  if (!IsDialerProof(options_, hello.proof, peer_.nonce, nonce_)) {
     return FailWith(StatusCode::kPermissionDenied,
                     "does not know the peer secret (--peer-secret-file)");
   }
@@ -356,12 +376,13 @@ void AsioConnection::DialerGotHello(const Hello& hello) {
     return FailWith(StatusCode::kPermissionDenied,
                     "asks for the peer secret, and this process has none (--peer-secret-file)");
   }
-  if (!options_.peer_secret.empty()) {
-    if (hello.proof != MakeProof(options_.peer_secret, true, nonce_, hello.nonce)) {
+  if (!options_.peer_secret.empty() && !(options_.peer_secret_optional && hello.proof.empty())) {
+    std::string proof = DialerProof(options_, hello, nonce_);
+    if (proof.empty()) {
       return FailWith(StatusCode::kPermissionDenied,
                       "does not know the peer secret (--peer-secret-file)");
     }
-    SendHello(hello.connection_class, MakeProof(options_.peer_secret, false, nonce_, hello.nonce));
+    SendHello(hello.connection_class, std::move(proof));
     // Alone in its packet: the acceptor may hand the socket to another loop behind it.
     Flush();
   }
@@ -369,9 +390,11 @@ void AsioConnection::DialerGotHello(const Hello& hello) {
 }
 
 // Returns true if the gate refuses the dialer, which is told why.
-bool AsioConnection::RefuseDialer() {
+bool AsioConnection::RefuseDialer(bool proves_secret) {
   if (options_.gate == nullptr) return false;
-  peer_.unverified = options_.gate->IsUnverified(peer_, IsFromThisHost(stream_));
+  const bool certified = options_.peers_are_certified && stream_.filter() != nullptr;
+  peer_.unverified =
+      options_.gate->IsUnverified(peer_, IsFromThisHost(stream_), proves_secret || certified);
   Hello answer = options_.hello;
   answer.connection_class = peer_.connection_class;
   answer.refusal = options_.gate->Check(peer_);
@@ -401,11 +424,14 @@ bool AsioConnection::EndIfRefused() {
 void AsioConnection::BecomeReady() {
   if (state_ == State::kClosed) return;  // sending the proof has failed
   state_ = State::kReady;
+  if (!acceptor_) HandshakeFailures::OfProcess().Succeeded(std::exchange(dialed_, {}));
   if (events_.on_ready) events_.on_ready(*this);
 }
 
 void AsioConnection::FailWith(StatusCode code, const std::string& why) {
-  COPPICE_LOG(kWarn, "closing the connection with {}: it {}", PeerName(), why);
+  if (dialed_.empty() || HandshakeFailures::OfProcess().Failed(dialed_, why)) {
+    COPPICE_LOG(kWarn, "closing the connection with {}: it {}", PeerName(), why);
+  }
   Close(MakeStatus(code, why));
 }
 

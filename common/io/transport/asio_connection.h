@@ -57,6 +57,7 @@ class AsioConnection final : public Connection,
   void OnTurn(Time now) override;
   void SendHello(ConnectionClass connection_class, std::string proof);
   void AwaitRead();
+  void AwaitFirstByte();
   void ReadSome();
   std::span<char> RestOfPacket();
   void Take(std::string_view bytes);
@@ -66,7 +67,7 @@ class AsioConnection final : public Connection,
   void HandleHello(const Frame& frame);
   void AcceptorGotHello(const Hello& hello);
   void DialerGotHello(const Hello& hello);
-  bool RefuseDialer();
+  bool RefuseDialer(bool proves_secret);
   bool EndIfRefused();
   void BecomeReady();
   void AwaitTick();
@@ -88,6 +89,7 @@ class AsioConnection final : public Connection,
   bool was_full_ = false;
   std::uint64_t nonce_ = 0;
   Hello peer_;
+  std::string dialed_;         // the address, during an outgoing handshake
   std::string in_;             // starts with the part of a packet that has come...
   std::size_t in_size_ = 0;    // ...which is so long
   std::string_view unparsed_;  // during Take

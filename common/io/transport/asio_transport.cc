@@ -88,7 +88,9 @@ void AsioTransport::BeginHandshake(std::uint64_t dial, Stream stream, const Host
     connections_.erase(connection.id());
     HandshakeFailed(dial, reason);
   };
-  if (options_.filter) stream.SetFilter(options_.filter(address.ServerName()));
+  if (options_.filter && !options_.dials_plain) {
+    stream.SetFilter(options_.filter(address.ServerName()));
+  }
   const auto connection = Make(std::move(stream), std::move(events));
   Dialing& dialing = *dials_.at(dial);
   const std::weak_ptr<AsioConnection> weak = connection;
@@ -186,7 +188,7 @@ void PeerListener::AcceptNext(std::size_t index) {
       greeting_.erase(connection.id());
     };
     Stream stream(std::move(socket));
-    if (options_.filter) stream.SetFilter(options_.filter({}));
+    if (options_.filter && !options_.accepts_plain) stream.SetFilter(options_.filter({}));
     auto connection =
         std::make_shared<AsioConnection>(loop_, std::move(stream), options_, std::move(events));
     if (greeting_.size() >= kGreetingMax) {

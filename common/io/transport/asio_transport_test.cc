@@ -186,6 +186,20 @@ TEST_F(Pair, ADialerWithoutTheSecretIsNotLetIn) {
   EXPECT_EQ(accepted.opened, nullptr);
 }
 
+TEST_F(Pair, ARequiredSecretIsNotWaivedByADialerForWhichItIsOptional) {
+  TransportOptions dialer = Options(1, 7, "wrong");
+  dialer.peer_secret_optional = true;
+  Run(dialer, Options(2, 7, "right"));
+  ASSERT_TRUE(failed.has_value());
+  EXPECT_EQ(accepted.opened, nullptr);
+}
+
+TEST_F(Pair, ADialerThatRequiresTheSecretRefusesAnAcceptorWithoutOne) {
+  Run(Options(1, 7, "s"), Options(2, 7, ""));
+  ASSERT_TRUE(failed.has_value());
+  EXPECT_EQ(failed->status.code(), StatusCode::kPermissionDenied);
+}
+
 TEST_F(Pair, AnotherClusterIsRefused) {
   Run(Options(1, 7, ""), Options(2, 8, ""));
   ASSERT_TRUE(failed.has_value());

@@ -16,16 +16,19 @@ enum class ConnectionClass : std::uint8_t { kRaft = 1, kTail = 2, kRequest = 3, 
 // What a process can do besides, a bit each. kFeaturePings: pings when it has nothing to say, so
 // that it may be given up when it is silent, and understands pings.
 constexpr std::uint32_t kFeaturePings = 1;
+constexpr std::uint32_t kFeatureSecret = 4;  // The sender has a peer secret.
 
 // Why a node with authentication enabled refuses a peer (PeerGate). The numbers are on the wire.
 enum class PeerRefusal : std::uint8_t { kNone = 0, kUnverified = 1, kTooOld = 2 };
 constexpr std::string_view kUnverifiedPeerRemedy =
-    "give all nodes the same --peer-secret-file or peer certificates with --peer-trusted-ca-file, "
-    "or start voters and learners with --auth-allow-unverified-peers";
+    "restart all nodes, one at a time, with the same --peer-secret-file and with "
+    "--peer-secret-optional, and then again without --peer-secret-optional. Or use peer "
+    "certificates with --peer-trusted-ca-file, or start voters and learners with "
+    "--auth-allow-unverified-peers";
 
 // The first frame in each direction. The dialer speaks first and without a proof; the acceptor's
 // Hello proves that it knows the secret; the dialer's second Hello proves the same. Without a peer
-// secret proofs are empty.
+// secret proofs are empty. See peer_secret.h.
 struct Hello {
   std::uint16_t protocol_min = 1;
   std::uint16_t protocol_max = 1;

@@ -23,9 +23,9 @@ class PeerGate {
   bool enforced() const { return enforced_.load(); }
 
   // Returns Hello::unverified for a node that has dialed us. `local`: over loopback or a unix
-  // socket.
-  bool IsUnverified(const Hello& peer, bool local) const {
-    return !verifies_all_ && !local && peer.role != NodeRole::kVoter;
+  // socket. `proves`: this connection needs the peer secret or a certificate.
+  bool IsUnverified(const Hello& peer, bool local, bool proves = false) const {
+    return !verifies_all_ && !local && !proves && peer.role != NodeRole::kVoter;
   }
   // Returns why `peer` is refused at this moment.
   PeerRefusal Check(const Hello& peer) const {

@@ -16,6 +16,7 @@ TEST(PeerGate, OnlyLearnersAndProxiesOfOtherHostsNeedAProof) {
   for (const NodeRole role : {NodeRole::kLearner, NodeRole::kProxy}) {
     EXPECT_TRUE(gate.IsUnverified(PeerOfRole(role), /*local=*/false));
     EXPECT_FALSE(gate.IsUnverified(PeerOfRole(role), /*local=*/true));
+    EXPECT_FALSE(gate.IsUnverified(PeerOfRole(role), /*local=*/false, /*proves=*/true));
     EXPECT_FALSE(PeerGate(/*verifies_all=*/true).IsUnverified(PeerOfRole(role), /*local=*/false));
   }
   EXPECT_FALSE(gate.IsUnverified(PeerOfRole(NodeRole::kVoter), /*local=*/false));

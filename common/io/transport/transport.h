@@ -60,8 +60,12 @@ struct DialFailure {
 struct TransportOptions {
   Hello hello;              // connection_class, nonce and proof are filled in for each connection
   std::string peer_secret;  // empty: none
-  MakeStreamFilter filter = nullptr;  // of each connection over TCP; null: none has one
-  bool peers_are_certified = false;   // it lets in only who is of the cluster
+  std::string second_peer_secret = {};  // also accepted; only together with peer_secret
+  bool peer_secret_optional = false;    // peers that have no secret are admitted
+  MakeStreamFilter filter = nullptr;    // TLS, of each connection over TCP; null: none has one
+  bool accepts_plain = false;  // an incoming connection gets the filter only if it begins with TLS
+  bool dials_plain = false;    // outgoing connections do not get the filter
+  bool peers_are_certified = false;  // the filter admits only nodes of the cluster
   // A ping leaves where nothing else did for so long; a peer that is silent five times as long is
   // given up. Over TCP, if both ends can (kFeaturePings).
   Micros liveness_tick = kSecond;

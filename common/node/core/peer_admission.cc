@@ -41,8 +41,9 @@ void PeerAdmission::Applied(Index applied, const auth::Rules* rules) {
   if (enabled_ && !was_enabled && options_.port_unprotected) {
     COPPICE_LOG(kWarn,
                 "authentication is enabled, but the peer port is unprotected: whoever can reach it "
-                "has full access. Set --peer-secret-file, or use peer certificates with "
-                "--peer-trusted-ca-file");
+                "has full access. Restart all nodes, one at a time, with --peer-secret-file and "
+                "--peer-secret-optional, and then again without --peer-secret-optional. Or require "
+                "peer certificates with --peer-trusted-ca-file");
   }
 }
 
