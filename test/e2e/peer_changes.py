@@ -119,11 +119,11 @@ class Fleet:
         for name in ROLES:
             assert "audit: refused" not in log_of(name) and "peer secret (" not in log_of(name), (name, flags)
 
-    def refuses(self, why, logged_by="stranger", **flags):
+    def refuses(self, why, **flags):
         """A proxy with these flags is kept out."""
         pathlib.Path("stranger.log").write_text("")
         address = self.nodes.start("proxy", "stranger", upstream=f"http://{self.peers['v1']}", **flags)
-        await_log(logged_by, why)
+        await_log("stranger", why)
         assert network.request(address, "/readyz")[0] != 200
         self.nodes.processes["stranger"].kill()
         self.nodes.processes["stranger"].wait()
@@ -166,8 +166,8 @@ def tls_is_turned_on(nodes, host):
                f"--peer-urls=https://{fleet.peers[member['name']]}")
         fleet.roll(False, scheme="https", **files)
         assert [member["peerURLs"][0][:6] for member in members()] == ["https:"] * 3
-        fleet.refuses("speaks plain text", logged_by="v1")
-        await_log("stranger", "whether it needs https://")
+        fleet.refuses("whether it needs https://")
+        await_log("v1", "speaks plain text")
 
 
 def a_transition_admits_only_verified_nodes_under_authentication(nodes, host):
