@@ -95,7 +95,7 @@ bool TailServer::Handle(io::Connection& connection, const io::Frame& frame) {
     }
     case io::FrameType::kReadLeaseRequest:
     case io::FrameType::kReadLeaseRelease: {
-      replica::FromChild from{id, {}};
+      replica::FromChild from{id, {}, NodeId(connection.peer().node_id)};
       if (!replica::DecodeReadLease(frame.type, frame.payload, from.message)) return false;
       arrived_.read_leases.push_back(std::move(from));
       turns_.Now();

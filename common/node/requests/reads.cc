@@ -103,7 +103,10 @@ void Reads::OnTurn(Time now) {
     for (const PendingPtr& read : admitting_) {
       ReadMode& mode = read->consistency.mode;
       // A response of unknown staleness has no trailer to say that a lease served it.
-      if (mode == ReadMode::kLeased && (!HoldsLeasesFor(now, *read) || view.fresh_as_of == 0)) {
+      // Only a permitted read may make this node ask for a lease.
+      if (mode == ReadMode::kLeased &&
+          (view.fresh_as_of == 0 || Check(*read, view) != mvcc::Error::kNone ||
+           !HoldsLeasesFor(now, *read))) {
         mode = ReadMode::kLinearizable;
       }
       if (mode != ReadMode::kLinearizable) Note(*read);

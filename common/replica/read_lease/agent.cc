@@ -50,11 +50,12 @@ void LeaseAgent::Step(Time now, const Input& in, Output& out) {
     CreateLeases(now, wanted & ~written, in.confirmed_at);
     lend();
   }
-  if (const auto release = holder_.TakeRelease(grantor_.lent())) out.up.emplace_back(*release);
   ForEachSlot(holder_.held() & ~held_lately_, [&](std::size_t slot) {
     if (now < holder_.leases()[slot].validity.UsableUntil()) held_lately_ |= SlotBit(slot);
   });
   if (wanted != asked_for_ || now >= ask_at_) Ask(now, wanted, in.read_here, out);
+  // After the request, or a stopping node could be granted again what it has just released.
+  if (const auto release = holder_.TakeRelease(grantor_.lent())) out.up.emplace_back(*release);
 }
 
 void LeaseAgent::CreateLeases(Time now, PrefixSet wanted, Time confirmed_at) {

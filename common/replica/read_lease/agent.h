@@ -41,8 +41,11 @@ class LeaseAgent {
   void Receive(Time now, const ToHolder& message);
   void Receive(Time now, FromChild from) { grantor_.Receive(now, *list_, std::move(from)); }
   void CountReads(const PrefixUse& reads) { reads_[reads.slot].AddReads(reads); }
-  // Gives all leases back, so that no write waits for a node that is stopping.
+  // Recalls what this node has lent and gives all leases back, so that no write waits for a node
+  // that is stopping.
   void Drain();
+  // After Drain: whether a Step has output the last release.
+  bool drained() const { return holder_.recalled() == 0; }
 
   void Step(Time now, const Input& in, Output& out);
   Time NextDeadline(Time now) const;

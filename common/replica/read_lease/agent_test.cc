@@ -47,7 +47,8 @@ struct LeaseTree {
     node.agent.Step(now, {node.reads, index == 0 ? awaited : 0, now}, out);
     EXPECT_GT(node.agent.NextDeadline(now), now);
     if (index == 0) out.up.clear();
-    for (ToGrantor& up : out.up) nodes[index == 1 ? 0 : 1].from_below.push_back({index, up});
+    for (ToGrantor& up : out.up)
+      nodes[index == 1 ? 0 : 1].from_below.push_back({index, up, NodeId(index + 1)});
     for (ToChild& down : out.down) nodes[down.child].from_above.push_back(down.message);
     if (index <= 1) leader_messages += index == 0 ? out.down.size() : out.up.size();
     if (out.report) report = *out.report;
@@ -143,6 +144,32 @@ TEST(LeaseAgent, NoWriteWaitsForARelayThatHasDrained) {
   tree.nodes[1].agent.Drain();
   tree.Settle();
   tree.nodes[1].paused = true;
+  EXPECT_EQ(tree.Write(), 0);
+}
+
+TEST(LeaseAgent, ARelayHasDrainedOnlyOnceItsChildrenHaveReleased) {
+  LeaseTree tree;
+  tree.nodes[3].paused = true;
+  tree.nodes[1].agent.Drain();
+  tree.Settle();
+  EXPECT_FALSE(tree.nodes[1].agent.drained());
+  EXPECT_EQ(tree.nodes[0].agent.Writable(tree.now) & kSlotA, 0U);
+  tree.nodes[3].paused = false;
+  tree.Settle();
+  EXPECT_TRUE(tree.nodes[1].agent.drained());
+  EXPECT_NE(tree.nodes[0].agent.Writable(tree.now) & kSlotA, 0U);
+}
+
+TEST(LeaseAgent, NoWriteWaitsForAGrantThatAStoppedRelayNeverReceived) {
+  LeaseTree tree;
+  LeaseTree::Node& relay = tree.nodes[1];
+  relay.paused = true;
+  tree.Pass(kDuration / 4);
+  ASSERT_FALSE(std::exchange(relay.from_above, {}).empty());
+  relay.paused = false;
+  relay.agent.Drain();
+  tree.Settle();
+  relay.paused = true;
   EXPECT_EQ(tree.Write(), 0);
 }
 

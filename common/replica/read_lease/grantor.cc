@@ -17,6 +17,8 @@ void LeaseGrantor::Receive(Time now, const LeasedPrefixes& list, FromChild from)
     Child& child = children_[from.child];
     child.request = std::move(*request);
     child.asked_at = now;
+    child.node = from.node;
+    if (!from.name.empty()) child.name = std::move(from.name);
     changed_ = true;
     if (child.request.version != list.version) return;
     for (const PrefixUse& use : child.request.wanted) reads_[use.slot].AddReads(use);
@@ -52,6 +54,9 @@ void LeaseGrantor::Step(Time now, const Offer& offer, std::vector<ToChild>& out)
   if (!news && now < deadline_ && (offer.recall & unrecalled_) == 0) return;
   wanted_ = lent_ = unrecalled_ = 0;
   deadline_ = kNever;
+  const auto has_ended = [now](const auto& bar) { return now >= bar.second; };
+  std::erase_if(barred_nodes_, has_ended);
+  std::erase_if(barred_names_, has_ended);
   for (auto at = children_.begin(); at != children_.end();) {
     auto& [id, child] = *at;
     Expire(now, offer.list, child);
@@ -73,7 +78,9 @@ void LeaseGrantor::Expire(Time now, const LeasedPrefixes& list, Child& child) {
       return;
     }
     if (child.unanswered != 0 && now - child.unanswered_since >= list.duration / 4) {
-      child.barred_until = now + kBarredDurations * list.duration;
+      const Time until = now + kBarredDurations * list.duration;
+      barred_nodes_[child.node] = until;
+      if (!child.name.empty()) barred_names_[child.name] = until;
     }
     record = {};
     child.granted &= ~SlotBit(slot);
@@ -85,6 +92,10 @@ void LeaseGrantor::Expire(Time now, const LeasedPrefixes& list, Child& child) {
   if (!child.connected || now >= lapses_at || child.request.version != list.version) return;
   for (const PrefixUse& use : child.request.wanted) child.wanted |= SlotBit(use.slot) & list.All();
   deadline_ = std::min(deadline_, lapses_at);
+}
+
+bool LeaseGrantor::IsBarred(const Child& child) const {
+  return barred_nodes_.contains(child.node) || barred_names_.contains(child.name);
 }
 
 void LeaseGrantor::Recall(Time now, PrefixSet prefixes, std::uint64_t id, Child& child,
@@ -102,7 +113,7 @@ void LeaseGrantor::Recall(Time now, PrefixSet prefixes, std::uint64_t id, Child&
 
 ReadLeaseGrant LeaseGrantor::Grant(Time now, const ReadLeaseSlots& leases, Child& child) {
   ReadLeaseGrant grant{child.epoch + 1, child.request.id};
-  if (now < child.barred_until) return grant;
+  if (IsBarred(child)) return grant;
   ForEachSlot(child.wanted & ~child.recalled, [&](std::size_t slot) {
     const ReadLease& lease = leases[slot];
     Record& record = child.records[slot];

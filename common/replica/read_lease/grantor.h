@@ -3,8 +3,10 @@
 #include <array>
 #include <cstdint>
 #include <map>
+#include <string>
 #include <vector>
 
+#include "common/base/ids.h"
 #include "common/base/time.h"
 #include "common/replica/read_lease/messages.h"
 #include "common/replica/read_lease/prefixes.h"
@@ -16,7 +18,9 @@ using PrefixUses = std::array<PrefixUse, kLeasedPrefixesMax>;  // by slot
 
 // LeaseGrantor lends this node's read leases to its children, and recalls them. Only a release on
 // the same connection or expiry ends a grant; a disconnect does not. A child that leaves a recall
-// unanswered until then gets no grant for five durations. Pure. Thread: the core loop's.
+// unanswered until then gets no grant for five durations, on any connection. The bar applies to its
+// node ID and to its name, which a learner keeps when it restarts without its data.
+// Pure. Thread: the core loop's.
 // Invariant: in true time, no grant ends later than the lease that it was made from.
 class LeaseGrantor {
  public:
@@ -47,6 +51,8 @@ class LeaseGrantor {
     Time source_until = 0;    // of the lease that the last one was made from
   };
   struct Child {
+    NodeId node;
+    std::string name;
     ReadLeaseRequest request;
     Time asked_at = 0;
     PrefixSet wanted = 0;
@@ -56,17 +62,20 @@ class LeaseGrantor {
     std::uint64_t epoch = 0;
     std::uint64_t unanswered = 0;  // the epoch of the oldest recall without an answer; 0: none
     Time unanswered_since = 0;
-    Time barred_until = 0;
     bool connected = true;
   };
 
   static void Release(const ReadLeaseRelease& release, Child& child);
   void Expire(Time now, const LeasedPrefixes& list, Child& child);
+  bool IsBarred(const Child& child) const;
   static void Recall(Time now, PrefixSet prefixes, std::uint64_t id, Child& child,
                      std::vector<ToChild>& out);
   ReadLeaseGrant Grant(Time now, const ReadLeaseSlots& leases, Child& child);
 
   std::map<std::uint64_t, Child> children_;
+  // Until when; a step removes those that have ended.
+  std::map<NodeId, Time> barred_nodes_;
+  std::map<std::string, Time> barred_names_;
   PrefixUses reads_{};
   PrefixSet wanted_ = 0;
   PrefixSet lent_ = 0;

@@ -32,7 +32,10 @@ class LeaseGrantorTest : public testing::Test {
     return sent;
   }
   Sent From(std::uint64_t child, ToGrantor message) {
-    grantor_.Receive(now_, *list_, {child, std::move(message)});
+    return From({child, std::move(message), NodeId(child), child == 1 ? "l1" : ""});
+  }
+  Sent From(FromChild from) {
+    grantor_.Receive(now_, *list_, std::move(from));
     return Step();
   }
   Sent Extend() {
@@ -102,6 +105,20 @@ TEST_F(LeaseGrantorTest, ADisconnectDoesNotEndAGrantButExpiryDoes) {
   Recall();
   EXPECT_EQ(grantor_.lent(), 0U);
   EXPECT_EQ(grantor_.NextDeadline(), kNever);
+}
+
+TEST_F(LeaseGrantorTest, ABarFollowsTheNodeAndItsNameToNewConnections) {
+  From(1, ReadLeaseLinkLost{});
+  Recall();
+  now_ += 1100 * kMillisecond;
+  Recall();
+  now_ += 5 * list_->duration - 1;
+  Extend();
+  EXPECT_EQ(From({2, Request(), NodeId(1), ""}), Sent()) << "it has restarted";
+  EXPECT_EQ(From({3, Request(), NodeId(8), "l1"}), Sent()) << "without its data";
+  EXPECT_EQ(From({4, Request(), NodeId(9), ""}).size(), 1U);
+  ++now_;
+  EXPECT_EQ(From({2, Request(), NodeId(1), "l1"}).size(), 2U);
 }
 
 }  // namespace

@@ -56,7 +56,7 @@ void LeaseHolder::ListChanged() {
 
 void LeaseHolder::Drain() {
   draining_ = true;
-  GiveUp(held_);
+  GiveUp(last_request_ == 0 ? held_ : kEverySlot);  // any grant may be on its way
 }
 
 std::uint64_t LeaseHolder::NextRequest(Time now) {
@@ -69,7 +69,7 @@ std::optional<ReadLeaseRelease> LeaseHolder::TakeRelease(PrefixSet lent) {
   const PrefixSet unused = COPPICE_MUTANT(kReleaseBeforeChildren) ? recalled_ : recalled_ & ~lent;
   if (!std::exchange(must_answer_, false) && unused == 0) return std::nullopt;
   recalled_ &= ~unused;
-  return ReadLeaseRelease{epoch_, unused};
+  return ReadLeaseRelease{draining_ ? kEveryEpoch : epoch_, unused};
 }
 
 }  // namespace coppice::replica

@@ -24,7 +24,7 @@ class LeaseHolder {
   void Drop(PrefixSet prefixes);
   // Slots change their meaning with the list, so leases and requests end with it.
   void ListChanged();
-  // Releases every lease, including those that are granted later.
+  // Releases every lease, including those that are granted later. No request for one may follow.
   void Drain();
 
   // Returns the ID for a request that is sent after `now`.

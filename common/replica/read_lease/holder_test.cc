@@ -72,13 +72,13 @@ TEST_F(LeaseHolderTest, AnOwedReleaseIsDroppedByANewGrantOrANewConnection) {
   EXPECT_EQ(holder_.TakeRelease(0), std::nullopt);
 }
 
-TEST_F(LeaseHolderTest, DrainingAlsoReleasesAGrantThatCrossedTheRelease) {
+TEST_F(LeaseHolderTest, DrainingAlsoReleasesTheGrantsThatAreOnTheirWay) {
   Granted(1, first_);
   holder_.Drain();
-  EXPECT_EQ(holder_.TakeRelease(0), (ReadLeaseRelease{1, kSlotA}));
+  EXPECT_EQ(holder_.TakeRelease(kSlotA), (ReadLeaseRelease{kEveryEpoch, ~kSlotA}));
+  EXPECT_EQ(holder_.TakeRelease(0), (ReadLeaseRelease{kEveryEpoch, kSlotA}));
   Granted(2, first_);
   EXPECT_EQ(UsableUntil(), 0);
-  EXPECT_EQ(holder_.TakeRelease(0), (ReadLeaseRelease{2, kSlotA}));
 }
 
 }  // namespace

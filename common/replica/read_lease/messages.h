@@ -58,6 +58,9 @@ struct ReadLeaseRecall {
   bool operator==(const ReadLeaseRecall&) const = default;
 };
 
+// The epoch in the releases of a node that is stopping. It covers the grants that are on their way.
+constexpr std::uint64_t kEveryEpoch = UINT64_MAX;
+
 // Neither the sender nor a node below it still uses a grant up to `epoch` for these prefixes.
 // Without prefixes, it only shows that the sender is alive and has seen a recall.
 struct ReadLeaseRelease {
@@ -77,6 +80,8 @@ using ToHolder = std::variant<ReadLeaseLinkLost, ReadLeaseGrant, ReadLeaseRecall
 struct FromChild {
   std::uint64_t child = 0;  // its connection
   ToGrantor message;
+  NodeId node{};
+  std::string name{};  // empty while the node is not registered
 };
 struct ToChild {
   std::uint64_t child = 0;
