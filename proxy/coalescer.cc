@@ -150,6 +150,11 @@ bool Coalescer::IsAwaited(GroupId id) const {
   return false;
 }
 
+void Coalescer::OnHeld(GroupId id) {
+  if (!Alive(id) || groups_[id.slot].first == kNone) return;
+  waiters_[groups_[id.slot].first].replier->OnHeld();
+}
+
 void Coalescer::Ok(GroupId id, std::span<const std::string_view> pieces,
                    const api::Served& served) {
   std::uint32_t next = TakeWaiters(id);

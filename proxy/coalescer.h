@@ -81,6 +81,8 @@ class Coalescer {
 
   // Whether any of the group's clients still waits.
   bool IsAwaited(GroupId id) const;
+  // Passes api::Replier::OnHeld to the client of a write, which is alone in its group.
+  void OnHeld(GroupId id);
 
   // Fails the waiters whose deadline has come, each with what `why` says of its group; a group
   // that has none left is over. A thousand of them at once: true if there are more. Lets go of

@@ -22,6 +22,7 @@ class ProxyNode::GroupReplier final : public api::Replier, public Recycled<Group
   bool IsAwaited() const override {
     return node_.TripOf(id_).attempt == attempt_ && node_.coalescer_.Find(id_) != nullptr;
   }
+  void OnHeld() override { node_.coalescer_.OnHeld(id_); }
 
   void Ok(std::span<const std::string_view> pieces, const api::Served& served) override {
     if (TakeAnswer(served.mode == ReadMode::kLeased)) node_.Answered(id_, pieces, served);

@@ -134,6 +134,9 @@ class Replier {
   // Asked before a large answer to a read is made. True: the client has no room for `bytes` now.
   // This replier is spent then, and the read is served anew once there is room.
   virtual bool Postpone(std::uint64_t /*bytes*/) { return false; }
+  // The write has begun to wait for read lease holders, and must give up any capacity that it
+  // shares with other clients. May be called repeatedly. A replier that wraps another passes it on.
+  virtual void OnHeld() {}
   // The response message is the concatenation of `pieces`.
   virtual void Ok(std::span<const std::string_view> pieces, const Served& served) = 0;
   virtual void Fail(const Status& status) = 0;

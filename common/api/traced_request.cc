@@ -18,6 +18,7 @@ class TracedReplier final : public Replier {
   TracedReplier& operator=(const TracedReplier&) = delete;
 
   bool IsAwaited() const override { return replier_->IsAwaited(); }
+  void OnHeld() override { replier_->OnHeld(); }
   bool Postpone(std::uint64_t bytes) override {
     if (!replier_->Postpone(bytes)) return false;
     span_->End(StatusCode::kAborted);  // the read starts again when its client has capacity

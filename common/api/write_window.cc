@@ -4,18 +4,21 @@
 
 namespace coppice::api {
 
-// Slot occupies a part of the window for as long as the node holds the write's replier.
+// Slot occupies a part of the window until the node drops the write's replier, or holds the write
+// for a read lease.
 class WriteWindow::Slot final : public Replier {
  public:
   Slot(WriteWindow& window, std::size_t bytes, std::unique_ptr<Replier> replier)
       : window_(window.self_), bytes_(bytes), replier_(std::move(replier)) {}
-  ~Slot() override {
-    if (const auto window = window_.lock()) (*window)->Release(bytes_);
-  }
+  ~Slot() override { Leave(); }
   Slot(const Slot&) = delete;
   Slot& operator=(const Slot&) = delete;
 
   bool IsAwaited() const override { return replier_->IsAwaited(); }
+  void OnHeld() override {
+    Leave();
+    replier_->OnHeld();
+  }
   void Ok(std::span<const std::string_view> pieces, const Served& served) override {
     replier_->Ok(pieces, served);
   }
@@ -26,7 +29,11 @@ class WriteWindow::Slot final : public Replier {
   }
 
  private:
-  const std::weak_ptr<WriteWindow*> window_;
+  void Leave() {
+    if (const auto window = std::exchange(window_, {}).lock()) (*window)->Release(bytes_);
+  }
+
+  std::weak_ptr<WriteWindow*> window_;  // empty once it has left
   const std::size_t bytes_;
   const std::unique_ptr<Replier> replier_;
 };

@@ -13,7 +13,8 @@ namespace coppice::api {
 // WriteWindow limits the bytes of large writes that one loop has in flight, and queues the rest in
 // order of arrival. The leader refuses writes beyond its budgets for a forwarding connection
 // (links::RequestServer) and for uncommitted entries; the window keeps a burst below both. A queued
-// write stays charged to its client's connection, which bounds the queue.
+// write stays charged to its client's connection, which bounds the queue. A write that waits for
+// a read lease leaves the window (Replier::OnHeld), as it counts against neither budget.
 // Thread: the loop's. The node may hold repliers longer than the window lives.
 class WriteWindow final : private io::TurnTask {
  public:

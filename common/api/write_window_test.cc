@@ -46,6 +46,16 @@ TEST_F(WriteWindowTest, EachAnswerAdmitsTheOldestQueuedWrite) {
   EXPECT_EQ(node_.requests_.back().bytes[0], 'a');
 }
 
+TEST_F(WriteWindowTest, AWriteThatIsHeldForAReadLeaseGivesUpItsPlaceOnce) {
+  node_.repliers_[0]->OnHeld();
+  node_.repliers_[0]->OnHeld();
+  driver_.Turn();
+  EXPECT_EQ(node_.requests_.size(), kFit + 1);
+  Answer(0);
+  EXPECT_TRUE(calls_[0].finished_ && calls_[0].status_.ok());
+  EXPECT_EQ(node_.requests_.size(), kFit + 1);
+}
+
 TEST_F(WriteWindowTest, SmallWritesDoNotQueue) {
   put_->OnMessage(calls_.emplace_back(), "small");
   EXPECT_EQ(node_.requests_.back().bytes, "small");

@@ -199,7 +199,14 @@ void Backend::OnFrame(Link& /*link*/, const io::Frame& frame) {
   // the time of arrival, which is read once for each packet.
   if (!std::exchange(in_packet_, frame.followed)) loop_.Refresh();
   if (frame.type == io::FrameType::kReply) return OnReply(frame);
+  if (frame.type == io::FrameType::kHeld) return OnHeld(frame.stream);
   observer_.OnFrame(*this, frame);
+}
+
+void Backend::OnHeld(io::StreamId stream) {
+  if (stream.slot >= slots_.size()) return;
+  const Slot& slot = slots_[stream.slot];
+  if (slot.generation == stream.generation && slot.replier != nullptr) slot.replier->OnHeld();
 }
 
 void Backend::OnReply(const io::Frame& frame) {

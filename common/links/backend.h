@@ -105,6 +105,7 @@ class Backend final : private Link::Observer {
   void OnFailed(Link& /*link*/, const Status& reason) override { Down(reason); }
   void OnWritable(Link& /*link*/) override { observer_.OnWritable(*this); }
   void OnReply(const io::Frame& frame);
+  void OnHeld(io::StreamId stream);
   void OnFirstPart(std::uint32_t index, std::string_view payload);
   void OnPart(std::uint32_t index, std::string_view payload, bool last);
   void OnWhole(std::uint32_t index, std::string_view payload);

@@ -23,6 +23,7 @@ using Next = api::PartSource::Next;
 
 struct Outcome {
   bool awaited = true;
+  int held = 0;
   int answers = 0;
   std::string body;
   Status status;
@@ -44,6 +45,7 @@ class NotingReplier final : public api::Replier {
  public:
   explicit NotingReplier(Outcome& outcome) : outcome_(outcome) {}
   bool IsAwaited() const override { return outcome_.awaited; }
+  void OnHeld() override { ++outcome_.held; }
   void Ok(std::span<const std::string_view> pieces, const api::Served& served) override {
     ++outcome_.answers;
     for (const std::string_view piece : pieces) outcome_.body += piece;

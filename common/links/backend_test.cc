@@ -27,6 +27,35 @@ TEST_F(BackendTest, RequestAndAnswerTravelWithAllThatBelongsToThem) {
   EXPECT_EQ(backend->outstanding(), 0U);
 }
 
+class BackendHeldTest : public BackendTest {
+ protected:
+  // A sender of that release has more writes held than its connection has capacity for.
+  void HoldWritesFrom(MinorVersion version) {
+    io::TransportOptions options;
+    options.hello.node_id = 3;
+    options.hello.version = version;
+    near = network.Join(options);
+    Connect();
+    for (std::size_t i = 0; i < 20; ++i) {
+      Ask(std::string(1U << 20, 'x'));
+      ASSERT_EQ(node.asked.size(), i + 1);
+      node.asked.back().replier->OnHeld();
+    }
+    Answer("done");
+    EXPECT_EQ(outcomes.front().body, "done");
+  }
+};
+
+TEST_F(BackendHeldTest, HeldWritesDoNotFillTheConnectionAndTheSenderIsTold) {
+  HoldWritesFrom(kOwnVersion);
+  for (const Outcome& outcome : outcomes) EXPECT_EQ(outcome.held, 1);
+}
+
+TEST_F(BackendHeldTest, AnOlderSenderIsNotTold) {
+  HoldWritesFrom(kReadLeasesVersion);
+  for (const Outcome& outcome : outcomes) EXPECT_EQ(outcome.held, 0);
+}
+
 class BackendVersionTest : public BackendTest {
  protected:
   // Sends a leased read to a peer of that release, which serves it at the level that it was asked.

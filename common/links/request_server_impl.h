@@ -16,6 +16,7 @@
 #include "common/api/pace.h"
 #include "common/api/wire/parse.h"
 #include "common/base/recycled.h"
+#include "common/base/version.h"
 #include "common/io/transport/envelope.h"
 #include "common/links/request_server.h"
 
@@ -45,6 +46,7 @@ constexpr std::size_t kSmall = 4U << 10;  // requests and answers that are not c
 constexpr std::size_t kPeerBytesMax = std::size_t{32} << 20;  // of a connection, thus of a proxy
 constexpr Micros kInUseFor = 10 * kSecond;     // after a request: longer than most take
 constexpr std::uint32_t kSlotsMax = 1U << 18;  // streams whose cancellation is heard
+constexpr MinorVersion kHeldFrameVersion = 5;
 
 inline void PutError(io::Connection& connection, io::Frame frame, const Status& status,
                      bool not_proposed) {
@@ -172,6 +174,17 @@ class RequestServer::StreamReplier final : public api::Replier, public Recycled<
     TakePeer();
     peer->postponed.push_back(std::make_unique<StreamReplier>(*this, *peer, bytes));
     return true;
+  }
+
+  // Its bytes still count against the memory budget, but no longer against its connection.
+  void OnHeld() override {
+    if (held_.bytes() == 0) return;  // a small write has no place in its sender's window either
+    Hold(std::make_shared<Account>(server_.share_), held_.bytes());
+    Peer* const peer = awaited_ ? server_.Find(connection_id_) : nullptr;
+    if (peer == nullptr || peer->connection->peer().version < kHeldFrameVersion) return;
+    io::Frame frame = Reply(0);
+    frame.type = io::FrameType::kHeld;
+    peer->connection->Send(frame);
   }
 
   void Ok(std::span<const std::string_view> pieces, const api::Served& served) override {

@@ -19,6 +19,7 @@ coppice_library(node
     core/tail_server.cc
     read_lease/board.cc
     read_lease/held_writes.cc
+    read_lease/queue_shares.cc
     read_lease/read_leases.cc
     requests/leader_forwarder.cc
     requests/long_reads.cc
@@ -64,6 +65,7 @@ coppice_test(node_test
     core/view_audience_test.cc
     read_lease/board_test.cc
     read_lease/held_writes_test.cc
+    read_lease/io_loop_test.cc
     requests/pending_writes_test.cc
     requests/read_grant_test.cc
     requests/reads_test.cc

@@ -58,6 +58,10 @@ struct WriteIntent {
   std::string payload;      // mvcc::EncodeCommand
   std::uint32_t payload_crc = 0;
   mvcc::CommandCost cost{};
+  // For HeldWrites:
+  Time deadline = kNever;
+  std::uint64_t user = 0;    // a hash of the name
+  std::uint64_t client = 0;  // a hash of the connection's address
 };
 
 struct WriteOutcome {
@@ -66,6 +70,7 @@ struct WriteOutcome {
     kNotProposed,  // certainly not in the log: it may be sent elsewhere
     kBusy,         // not in the log: the queue is full
     kUnknown,      // was in the log of a leader that stepped down; another entry took its place
+    kHeld,         // waits for read leases; another outcome follows, unless it is withdrawn
   };
   std::uint64_t token = 0;
   Kind kind = Kind::kUnknown;
@@ -96,6 +101,8 @@ class CorePort {
   // Loop `loop` moved its waiting reads into asked[slot].
   virtual void ReadsWait(int loop, int slot) = 0;
   virtual void Propose(int loop, std::vector<WriteIntent> intents) = 0;
+  // Nobody awaits these writes any more. Those that are still held are dropped.
+  virtual void Withdraw(int loop, std::vector<std::uint64_t> tokens) = 0;
   // Hands leadership to that voter, if this process leads; who leads then shows in the facts.
   virtual void MoveLeader(NodeId to) = 0;
   // If this process leads; MembersChanged follows.

@@ -17,6 +17,7 @@ namespace coppice::node {
 namespace {
 
 constexpr Micros kDrainGrace = 2 * kSecond;
+constexpr Micros kReadLeasesCheck = 10 * kMillisecond;
 
 ReplicaCore::Options CoreOptions(const process::Runtime& runtime, const StoreTier::Options& options,
                                  std::shared_ptr<io::PeerGate> gate, NodeTracing* tracing) {
@@ -259,14 +260,20 @@ void StoreTier::ShutdownReplaced() {
 void StoreTier::EndClients() {
   if (acceptor_ != nullptr) acceptor_->Close();
   peer_listener_->Close();
-  auto left = std::make_shared<std::atomic<int>>(io_count());
+  const auto done = [this, left = std::make_shared<std::atomic<int>>(io_count() + 1)] {
+    if (--*left == 0) runtime_.Stop();
+  };
+  AwaitReadLeases(runtime_.core().now() + kDrainGrace, done);
   for (auto& services : ios_) {
-    services->loop().Post([this, left, &services = *services] {
-      services.Drain(kDrainGrace, [this, left] {
-        if (--*left == 0) runtime_.Stop();
-      });
-    });
+    services->loop().Post([done, &services = *services] { services.Drain(kDrainGrace, done); });
   }
+}
+
+// A lease that a child has not returned by `until` is left to expire.
+void StoreTier::AwaitReadLeases(Time until, const std::function<void()>& done) {
+  io::Loop& loop = runtime_.core();
+  if (core_.read_leases().drained() || loop.now() >= until) return done();
+  loop.RunAt(loop.now() + kReadLeasesCheck, [this, until, done] { AwaitReadLeases(until, done); });
 }
 
 }  // namespace coppice::node

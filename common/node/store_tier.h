@@ -81,6 +81,7 @@ class StoreTier {
   void AddGauges();
   void AddIoGauges();
   void EndClients();
+  void AwaitReadLeases(Time until, const std::function<void()>& done);
 
   process::Runtime& runtime_;
   std::unique_ptr<mvcc::Store> store_;

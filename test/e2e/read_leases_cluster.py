@@ -41,6 +41,10 @@ class Reader(Client):
         metadata = [*self._options["metadata"], ("coppice-consistency", "leased"), *metadata]
         return self._method(rpc).future(message, timeout=harness.WAIT_S, metadata=metadata, wait_for_ready=True)
 
+    def start_put(self, key, value):
+        """Unlike start(), this takes no time to convert a large value."""
+        return self._method("Put").future(METHODS["Put"][2](key=key, value=value), harness.WAIT_S, **self._options)
+
     def leased(self, rpc="Range", metadata=(), **request):
         return answer_of(self.start_leased(rpc, metadata, **request))
 
@@ -78,6 +82,11 @@ class Leasing(auth_cluster.Coppice):
     def client(self, name, token=None):
         return Reader(self.channel(name), token)
 
+    def own_client(self, name):
+        """A client with a connection of its own, which closes with the cluster."""
+        channel = self._channels[name, len(self._channels)] = self._connect(name, None)
+        return Reader(channel)
+
     def tool(self, name="p1"):
         return Tool(self.node(name).client)
 
@@ -103,8 +112,8 @@ class Leasing(auth_cluster.Coppice):
         return int(response["duration_ms"]), [base64.b64decode(one["prefix"]) for one in response.get("prefixes", [])]
 
 
-def running(voters=1):
-    return auth_cluster.running(Leasing, voters=voters)
+def running(voters=1, flags=()):
+    return auth_cluster.running(Leasing, *flags, voters=voters)
 
 
 def on_cluster(function, voters=1):

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Leased reads never return an overwritten value while nodes are paused, killed and restarted.
+"""Leased reads never return an overwritten value while nodes are paused, killed and restarted, and a failed
+holder delays no more writes than it must.
 
 A stale answer fails a case at once, whatever else has happened. A case is repeated only if a busy machine kept it from
 reaching the situation that it tests, for example because the lease had expired before the write arrived.
@@ -7,13 +8,16 @@ reaching the situation that it tests, for example because the lease had expired 
 
 import concurrent.futures
 import functools
+import os
+import shutil
 import signal
 import sys
 import threading
+import time
 
 import harness
 import read_leases_cluster
-from auth_client import Refused, expect
+from auth_client import Refused, expect, prefix
 from cluster import is_paused
 from read_leases_cluster import KEY, PREFIX, answer_of, is_transient, running, values
 
@@ -26,9 +30,9 @@ class NotReached(Exception):
     """The cluster did not get into the situation that the case tests."""
 
 
-def until_reached(case, *args, voters=1):
+def until_reached(case, *args, voters=1, flags=()):
     for _ in range(ATTEMPTS):
-        with running(voters) as cluster:
+        with running(voters, flags) as cluster:
             try:
                 return case(cluster, *args)
             except NotReached as reason:
@@ -96,9 +100,9 @@ def check_queued(reads, revision, name):
         raise NotReached("every queued read failed")
 
 
-def hold(cluster, name):
+def hold(cluster, name, duration_ms=1000):
     """Returns once the node serves the old value by lease."""
-    cluster.mark(PREFIX, duration_ms=1000)
+    cluster.mark(PREFIX, duration_ms=duration_ms)
     put(cluster.client("v1"), b"old")
     expect(values(cluster.client(name).by_lease(key=KEY)), [b"old"])
 
@@ -136,6 +140,69 @@ def isolated_holder(cluster, stop_relay):
     if not has_old_value:
         raise NotReached("the holder had received the write")
     check_not_older(reader.by_lease(key=KEY), revision, holder)
+
+
+def held_writes_delay_no_others(cluster):
+    """Each tier has more than a write window held. The proxy has more than the leader allows one connection."""
+    relay, holder = cluster.relay_and_child()
+    tiers = ["v1", relay, "p1"]
+    writers = [cluster.own_client(name) for name in (*tiers, "p1")]
+    value = b"x" * 1_000_000
+    cluster.mark(PREFIX, duration_ms=4000)
+    cluster.client(holder).by_lease(key=KEY)
+    pause(cluster, holder)
+    kept = cluster.client("p1").start("Put", key=KEY, value=b"kept")
+    held = [writer.start_put(PREFIX + b"canceled", value) for writer in writers for _ in range(9)]
+
+    def await_waiting(count):
+        harness.eventually(lambda: kept.done() or cluster.metric("v1", "coppice_read_lease_writes_waiting") == count)
+        if kept.done():
+            raise NotReached(f"the lease ended before exactly {count} writes were waiting")
+
+    await_waiting(1 + len(held))
+    for name in tiers:
+        cluster.client(name).put(OUTSIDE, value[:10_000])
+    for write in held:
+        write.cancel()
+    await_waiting(1)
+    cluster.signal(holder, signal.SIGCONT)
+    kept.result()
+    expect(values(cluster.client("v1").call("Range", **prefix(PREFIX))), [b"kept"])
+
+
+def relay_stops_gracefully(cluster):
+    relay, holder = cluster.relay_and_child()
+    cluster.mark(PREFIX, duration_ms=4000)
+    cluster.client(holder).by_lease(key=KEY)
+    pause(cluster, holder)
+    cluster.signal(relay, signal.SIGTERM)
+    time.sleep(0.3)  # stands for the distance to the holder
+    cluster.signal(holder, signal.SIGCONT)
+    harness.eventually(lambda: cluster.pid(relay) is None)
+    revision = put(cluster.client("v1"), b"new")
+    check_not_older(cluster.client(holder).by_lease(key=KEY), revision, holder)
+    if cluster.metric("v1", "coppice_read_lease_write_wait_seconds_sum") > 1:
+        raise NotReached("the write waited for the relay's lease to expire")
+
+
+def late_holder_restarts(cluster):
+    """The bar lasts for 10 s. Without it, a node holds the lease one round trip after its first read."""
+    cluster.stop(["l1", "l2"])
+    cluster.start("l1")
+    hold(cluster, "l1", duration_ms=2000)
+    cluster.kill("l1")
+    began = time.monotonic()
+    put(cluster.client("v1"), b"new")
+    for keeps_data in (True, False):
+        if not keeps_data:
+            cluster.kill("l1")
+            shutil.rmtree(os.path.join(cluster.folder, "l1"))
+        cluster.start("l1")
+        cluster.wait_ready(["l1"])
+        for _ in range(10):
+            if cluster.client("l1").leased(key=KEY).served == "leased":
+                raise NotReached(f"it held the lease again after {time.monotonic() - began:.1f} s")
+            time.sleep(0.05)
 
 
 def leader_is_killed():
@@ -194,5 +261,9 @@ if __name__ == "__main__":
         "a paused learner behind a relay": repeated(paused_holder, lambda cluster: cluster.relay_and_child()[1]),
         "a paused learner whose relay is paused": repeated(isolated_holder, pause),
         "a paused learner whose relay is killed": repeated(isolated_holder, lambda cluster, name: cluster.kill(name)),
+        "held writes delay no others, and canceled ones are dropped":
+            repeated(held_writes_delay_no_others, flags=["--threads=1", f"--memory-budget={1 << 30}"]),
+        "a relay that stops gracefully returns its leases": repeated(relay_stops_gracefully),
+        "a late holder stays barred after a restart": repeated(late_holder_restarts),
         "the leader is killed while holders read": leader_is_killed,
         "the list survives restarts of all nodes": list_survives_restarts}))

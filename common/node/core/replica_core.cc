@@ -89,6 +89,13 @@ void ReplicaCore::Propose(int loop, std::vector<WriteIntent> intents) {
   });
 }
 
+void ReplicaCore::Withdraw(int loop, std::vector<std::uint64_t> tokens) {
+  OnCore(loop, [this, loop, tokens = std::move(tokens)] {
+    read_leases_.held().Withdraw(loop, tokens);
+    turns_.Now();
+  });
+}
+
 void ReplicaCore::Renewals(int loop, replica::RenewBundle bundle) {
   OnCore(loop, [this, bundle = std::move(bundle)] {
     enrollment_.Received(turns_.loop().now(), bundle);
@@ -172,7 +179,7 @@ void ReplicaCore::TakeArrived(Time now) {
   TailServer::Arrived arrived = tail_.BeginTurn();
   std::move(arrived.rounds.begin(), arrived.rounds.end(), std::back_inserter(to_gate_));
   for (const replica::RenewBundle& bundle : arrived.renewals) enrollment_.Received(now, bundle);
-  read_leases_.Receive(now, std::move(arrived.read_leases));
+  read_leases_.BeginTurn(now, std::move(arrived.read_leases));
 }
 
 // A node whose log ends before the others' begin takes over the state of one of them.
@@ -383,6 +390,7 @@ void ReplicaCore::Reply() {
     // Before the outcomes: it is no answer to a compaction among them.
     if (erased) OnIo(loop, [](IoPort& io) { io.Erased(); });
     std::vector<WriteOutcome> outcomes = log_->TakeOutcomes(loop);
+    read_leases_.held().TakeNotices(loop, outcomes);
     if (!outcomes.empty()) {
       OnIo(loop, [outcomes = std::move(outcomes)](IoPort& io) mutable {
         io.WritesDone(std::move(outcomes));

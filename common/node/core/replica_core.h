@@ -70,6 +70,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   // CorePort.
   void ReadsWait(int loop, int slot) override;
   void Propose(int loop, std::vector<WriteIntent> intents) override;
+  void Withdraw(int loop, std::vector<std::uint64_t> tokens) override;
   void MoveLeader(NodeId to) override;
   void ChangeMembers(MemberQuestion question) override;
   void SetDowngrade(MinorVersion target) override;

@@ -1,58 +1,110 @@
 #include "common/node/read_lease/held_writes.h"
 
+#include <algorithm>
 #include <string>
-#include <utility>
 
 namespace coppice::node {
 
-bool HeldWrites::IsDue(Gate gate) const {
-  return !writes_.empty() && (gate.generation != tried_.generation ||
+// Step has the arguments and the result of one call of Filter.
+struct HeldWrites::Step {
+  Time now;
+  Gate gate;
+  const Classify& classify;
+  Log::Input& input;
+  replica::Footprint proposed{};
+};
+
+std::size_t HeldWrites::Write::Weight() const {
+  return std::clamp(intent.payload.size(), kBytesMax / kWritesMax, kBytesMax);
+}
+
+bool HeldWrites::HasOpened(Gate gate) const {
+  return !writes_.empty() && (unfinished_ || gate.generation != tried_.generation ||
                               (gate.writable & ~tried_.writable & awaited_) != 0);
+}
+
+bool HeldWrites::IsDue(Gate gate) const {
+  return HasOpened(gate) && released_bytes_ < kReleasedBytes;
 }
 
 replica::Footprint HeldWrites::Filter(Time now, Gate gate, const Classify& classify,
                                       Log::Input& input) {
   std::vector<Log::Input::Writes> arrived = std::exchange(input.writes, {});
   std::vector<std::string> commands = std::exchange(input.commands, {});
-  replica::Footprint proposed;
-  const auto offer = [&](Write write, bool was_held) {
-    const replica::Footprint footprint = classify(write.intent.payload);
-    write.touches = footprint.touches;
-    if ((write.touches & ~gate.writable) != 0) return Hold(std::move(write), input);
-    if (was_held && waits_ != nullptr) waits_->Record(now - write.since);
-    proposed.Add(footprint);
-    Give(std::move(write), Log::Input::Refusal::kNone, input);
-  };
-  if (IsDue(gate)) {
-    bytes_ = 0;
-    awaited_ = 0;
-    for (Write& write : std::exchange(writes_, {})) {
-      if (gate.generation == tried_.generation && (write.touches & ~gate.writable) != 0) {
-        Hold(std::move(write), input);
-      } else {
-        offer(std::move(write), true);
-      }
-    }
-  }
+  Step step{now, gate, classify, input};
+  unfinished_ = HasOpened(gate);
   tried_ = gate;
+  if (unfinished_) Release(step);
   for (Log::Input::Writes& writes : arrived) {
-    for (WriteIntent& intent : writes.intents)
-      offer({writes.loop, std::move(intent), 0, now}, false);
+    for (WriteIntent& intent : writes.intents) Admit({writes.loop, std::move(intent)}, step);
   }
   for (std::string& command : commands) {
-    offer({kOwnCommand, {.payload = std::move(command)}, 0, now}, false);
+    Admit({kOwnCommand, {.payload = std::move(command), .user = UINT64_MAX}}, step);
   }
-  return proposed;
+  return step.proposed;
 }
 
-void HeldWrites::Hold(Write write, Log::Input& input) {
-  const std::size_t bytes = write.intent.payload.size();
-  if (writes_.size() == kWritesMax || (bytes_ > 0 && bytes_ + bytes > kBytesMax)) {
-    return Give(std::move(write), Log::Input::Refusal::kBusy, input);
+void HeldWrites::Release(Step& step) {
+  for (auto next = writes_.begin(); next != writes_.end();) {
+    if (TurnIsOver() || released_bytes_ >= kReleasedBytes) return;
+    const auto at = next++;
+    const bool blocked = (at->second.touches & ~step.gate.writable) != 0;
+    if (blocked && at->second.generation == step.gate.generation) continue;
+    Write write = Take(at);
+    ++turn_.writes;
+    if (step.now >= write.intent.deadline) continue;
+    turn_.bytes += write.intent.payload.size();
+    if (!MayPass(write, step)) {
+      Hold(std::move(write));
+      continue;
+    }
+    if (waits_ != nullptr) waits_->Record(step.now - write.since);
+    released_bytes_ += write.intent.payload.size();
+    releasing_ = true;
+    Give(std::move(write), Log::Input::Refusal::kNone, step.input);
   }
-  bytes_ += bytes;
+  unfinished_ = false;
+}
+
+// Classifies the write. If it may pass, its footprint counts as proposed.
+bool HeldWrites::MayPass(Write& write, Step& step) {
+  const replica::Footprint footprint = step.classify(write.intent.payload);
+  write.touches = footprint.touches;
+  write.generation = step.gate.generation;
+  if ((write.touches & ~step.gate.writable) != 0) return false;
+  step.proposed.Add(footprint);
+  return true;
+}
+
+void HeldWrites::Admit(Write write, Step& step) {
+  if (MayPass(write, step)) return Give(std::move(write), Log::Input::Refusal::kNone, step.input);
+  write.since = step.now;
+  write.number = ++last_number_;
+  if (write.loop != kOwnCommand) notices_[write.loop].push_back(write.intent.token);
+  Hold(std::move(write));
+  while (shares_.total() > kBytesMax) {
+    Give(Take(writes_.find(shares_.Heaviest().back())), Log::Input::Refusal::kBusy, step.input);
+  }
+}
+
+void HeldWrites::Hold(Write write) {
+  const std::uint64_t number = write.number;
+  shares_.Add(write.Path(), write.Weight());
+  replica::ForEachSlot(write.touches, [this](std::size_t slot) { ++waiting_[slot]; });
   awaited_ |= write.touches;
-  writes_.push_back(std::move(write));
+  if (write.loop != kOwnCommand) numbers_[{write.loop, write.intent.token}] = number;
+  writes_.emplace(number, std::move(write));
+}
+
+HeldWrites::Write HeldWrites::Take(Writes::iterator at) {
+  Write write = std::move(at->second);
+  writes_.erase(at);
+  numbers_.erase({write.loop, write.intent.token});
+  shares_.Remove(write.Path(), write.Weight());
+  replica::ForEachSlot(write.touches, [this](std::size_t slot) {
+    if (--waiting_[slot] == 0) awaited_ &= ~replica::SlotBit(slot);
+  });
+  return write;
 }
 
 void HeldWrites::Give(Write write, Log::Input::Refusal refusal, Log::Input& input) {
@@ -69,14 +121,40 @@ void HeldWrites::Give(Write write, Log::Input::Refusal refusal, Log::Input& inpu
   input.writes.back().intents.push_back(std::move(write.intent));
 }
 
+void HeldWrites::Progress(Index last, Index applied) {
+  if (std::exchange(releasing_, false)) released_through_ = last;
+  // Another leader may have shortened the log.
+  if (applied >= std::min(released_through_, last)) released_bytes_ = 0;
+}
+
 void HeldWrites::Refuse(Log::Input& input) {
   for (Log::Input::Writes& writes : input.writes) writes.refusal = Log::Input::Refusal::kNotLeader;
   input.commands.clear();
-  for (Write& write : std::exchange(writes_, {})) {
+  for (auto& [number, write] : std::exchange(writes_, {})) {
     Give(std::move(write), Log::Input::Refusal::kNotLeader, input);
   }
-  bytes_ = 0;
+  numbers_.clear();
+  shares_ = {};
+  waiting_ = {};
   awaited_ = 0;
+}
+
+void HeldWrites::Withdraw(int loop, std::span<const std::uint64_t> tokens) {
+  for (const std::uint64_t token : tokens) {
+    const auto found = numbers_.find({loop, token});
+    if (found != numbers_.end()) Take(writes_.find(found->second));
+  }
+}
+
+void HeldWrites::TakeNotices(int loop, std::vector<WriteOutcome>& out) {
+  const auto found = notices_.find(loop);
+  if (found == notices_.end()) return;
+  for (const std::uint64_t token : found->second) {
+    WriteOutcome& notice = out.emplace_back();
+    notice.token = token;
+    notice.kind = WriteOutcome::Kind::kHeld;
+  }
+  notices_.erase(found);
 }
 
 }  // namespace coppice::node

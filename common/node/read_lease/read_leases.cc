@@ -33,8 +33,13 @@ void ReadLeases::FollowList() {
   shared_board_ = board_;
 }
 
-void ReadLeases::Receive(Time now, std::vector<replica::FromChild> messages) {
-  for (replica::FromChild& message : messages) agent_.Receive(now, std::move(message));
+void ReadLeases::BeginTurn(Time now, std::vector<replica::FromChild> messages) {
+  held_.BeginTurn();
+  for (replica::FromChild& message : messages) {
+    const replica::Registry::Node* const sender = machine_.registry().Find(message.node);
+    if (sender != nullptr) message.name = sender->registration.name;
+    agent_.Receive(now, std::move(message));
+  }
 }
 
 void ReadLeases::Observe(Time now, const Log& log, Index applied) {
@@ -75,8 +80,12 @@ void ReadLeases::AfterLog(Time now, const Log& log, Log::Output& output) {
 void ReadLeases::Step(Time now, const Log& log, Progress progress) {
   Observe(now, log, progress.applied);
   Exchange(now, progress);
-  due_ = agent_.authority().leads() ? held_.IsDue(GateAt(now)) : !held_.empty();
-  deadline_ = std::min(agent_.NextDeadline(now), count_at_);
+  held_.Progress(log.standing().last, progress.applied);
+  writes_waiting_.store(held_.size(), std::memory_order_relaxed);
+  const bool leads = agent_.authority().leads();
+  const bool releases = leads && held_.IsDue(GateAt(now));
+  due_ = leads ? releases && !held_.TurnIsOver() : !held_.empty();
+  deadline_ = releases ? now : std::min(agent_.NextDeadline(now), count_at_);
 }
 
 void ReadLeases::Exchange(Time now, Progress progress) {
@@ -137,6 +146,8 @@ void ReadLeases::AddMetrics(metrics::Registry& registry, const Clock& clock) {
   };
   add_reads(R"(served="leased")", local_reads_);
   add_reads(R"(served="linearizable")", fallback_reads_);
+  registry.AddGauge("coppice_read_lease_writes_waiting", "Writes that the leader holds back now",
+                    {}, [this] { return static_cast<double>(writes_waiting_.load()); });
   held_.SetWaits(registry.AddHistogram("coppice_read_lease_write_wait_seconds",
                                        "How long the writes waited that the leader held back"));
 }

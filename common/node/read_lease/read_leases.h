@@ -1,6 +1,8 @@
 #pragma once
 
 #include <array>
+#include <atomic>
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <vector>
@@ -30,8 +32,10 @@ class ReadLeases {
 
   // Starts a new board if the machine has a new list.
   void FollowList();
-  void Receive(Time now, std::vector<replica::FromChild> messages);
+  void BeginTurn(Time now, std::vector<replica::FromChild> messages);
   void Drain() { agent_.Drain(); }
+  // After Drain: whether every lease has been returned, so that the process may exit.
+  bool drained() const { return agent_.drained() && out_.up.empty(); }
 
   // These two enclose every step of the log.
   void BeforeLog(Time now, const Log& log, Progress progress, Log::Input& input);
@@ -45,6 +49,7 @@ class ReadLeases {
   // Whether this leader needs frequent ReadIndex rounds, to extend leases.
   bool NeedsRounds() const { return agent_.authority().leads() && agent_.wanted() != 0; }
   const std::shared_ptr<ReadLeaseBoard>& board() const { return board_; }
+  HeldWrites& held() { return held_; }
   // The registry and the clock are used for as long as this lives.
   void AddMetrics(metrics::Registry& registry, const Clock& clock);
 
@@ -73,7 +78,8 @@ class ReadLeases {
   replica::PrefixSet read_here_ = 0;
   Time count_at_ = kNever;
   Time deadline_ = kNever;
-  bool due_ = false;  // a held write can be proposed or refused
+  bool due_ = false;                            // a held write can be proposed or refused
+  std::atomic<std::size_t> writes_waiting_{0};  // for scrapes
   metrics::Counter local_reads_;
   metrics::Counter fallback_reads_;
   mutable mvcc::Mutex mutex_;

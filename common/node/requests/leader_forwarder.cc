@@ -85,7 +85,11 @@ bool LeaderForwarder::SendWaiting() {
   waiting_.BeginSweep();
   for (int i = 0; i < kForwardedPerTurnMax && waiting_.sweeping(); ++i) {
     links::Unanswered held = waiting_.TakeSwept();
-    backend_->Send(held.Renew(), std::move(held.replier));
+    if (held.replier->IsAwaited()) {
+      backend_->Send(held.Renew(), std::move(held.replier));
+    } else {
+      held.replier->Fail(api::ToStatus(api::EtcdError::kCanceled));
+    }
   }
   return waiting_.sweeping();
 }

@@ -38,10 +38,16 @@ class PendingRequests {
     return static_cast<std::uint64_t>(slots_[slot].generation) << 32 | slot;
   }
 
+  // Returns null if the token's request is over.
+  const Held* Find(std::uint64_t token) const {
+    const auto slot = static_cast<std::uint32_t>(token);
+    if (slot >= slots_.size() || slots_[slot].generation != token >> 32) return nullptr;
+    return &slots_[slot].pending;
+  }
   // Takes it out; its replier is null if the token's request is over.
   Held Take(std::uint64_t token) {
+    if (Find(token) == nullptr) return {};
     const auto slot = static_cast<std::uint32_t>(token);
-    if (slot >= slots_.size() || slots_[slot].generation != token >> 32) return {};
     due_.Remove(slot);
     return Release(slot);
   }

@@ -5,8 +5,10 @@
 #include <utility>
 
 #include "common/api/errors.h"
+#include "common/base/crc32c.h"
 #include "common/base/entry.h"
 #include "common/base/mutant.h"
+#include "common/base/rng.h"
 #include "common/mvcc/leases.h"
 #include "common/node/tracing/node_tracing.h"
 #include "common/trace/active_span.h"
@@ -16,6 +18,7 @@ namespace {
 
 constexpr std::uint8_t kHopsMax = 4;
 constexpr Micros kParkedRetry = 100 * kMillisecond;
+constexpr Micros kHeldCheckInterval = 20 * kMillisecond;
 constexpr Micros kVersionWait = 2 * kSecond;
 constexpr Micros kLeftAfterVersionWait = 2 * kSecond;
 // Requests that end, or are tried again, in one turn: some milliseconds of work.
@@ -100,6 +103,7 @@ void StateAccess::Write(const api::Request& request, const mvcc::Command& comman
     return replier->FailNotProposed(status);
   }
   if (!facts_->is_leader) return Forward(request, std::move(replier));
+  if (!replier->IsAwaited()) return replier->Fail(api::ToStatus(api::EtcdError::kCanceled));
   const mvcc::ReadView& newest = view();
   const mvcc::Error refusal =
       AccessOf(newest, request).CheckCommand(command, mvcc::LeaseKeysOf(newest));
@@ -114,8 +118,11 @@ void StateAccess::Write(const api::Request& request, const mvcc::Command& comman
   if (request.span) request.span->BeginPhase("propose");
   WriteIntent intent;
   intent.cost = cost;
-  intent.payload =
-      mvcc::EncodeCommand(command, authenticator_.ActorOf(newest.rules.get(), request.principal));
+  const mvcc::Actor actor = authenticator_.ActorOf(newest.rules.get(), request.principal);
+  intent.payload = mvcc::EncodeCommand(command, actor);
+  intent.deadline = request.deadline;
+  intent.user = Crc32c(0, actor.user);
+  intent.client = Mix64(request.origin.high + request.origin.port) + request.origin.low;
   intent.payload_crc = Entry::PayloadCrc(intent.payload);
   intent.token = writes_.Add({std::move(replier), request, encode});
   intents_.push_back(std::move(intent));
@@ -131,6 +138,7 @@ bool StateAccess::HasRoom(std::uint64_t result_bytes) const {
 }
 
 void StateAccess::Forward(const api::Request& request, std::unique_ptr<api::Replier> replier) {
+  if (!replier->IsAwaited()) return replier->Fail(api::ToStatus(api::EtcdError::kCanceled));
   if (request.hops > kHopsMax) {
     return replier->FailNotProposed(api::ToStatus(api::EtcdError::kNoLeader));
   }
@@ -233,11 +241,11 @@ void StateAccess::WorkOff(Time now) {
   Expire(now);
   if (now >= parked_retry_at_) RetryParked();
   for (std::size_t i = 0; i < kPerTurnMax && !outcomes_.empty(); ++i) {
-    WriteOutcome outcome = std::move(outcomes_.front());
+    const WriteOutcome outcome = std::move(outcomes_.front());
     outcomes_.pop_front();
-    PendingWrite pending = writes_.Take(outcome.token);
-    if (pending.replier != nullptr) Finish(std::move(pending), std::move(outcome));
+    TakeOutcome(outcome);
   }
+  if (now >= held_check_at_) WithdrawAbandoned(now);
   for (std::size_t i = 0; i < kPerTurnMax && parked_.sweeping(); ++i) {
     PendingWrite parked = parked_.TakeSwept();
     options_.node->Serve(parked.request, std::move(parked.replier));
@@ -255,9 +263,31 @@ void StateAccess::Expire(Time now) {
   }
 }
 
+// Repliers do not report a cancellation, so the held writes are polled.
+void StateAccess::WithdrawAbandoned(Time now) {
+  if (held_unchecked_ == 0) held_unchecked_ = held_.size();
+  std::vector<std::uint64_t> abandoned;
+  for (std::size_t i = 0; i < kPerTurnMax && held_unchecked_ > 0; ++i, --held_unchecked_) {
+    const std::uint64_t token = held_.front();
+    held_.pop_front();
+    const PendingWrite* const pending = writes_.Find(token);
+    if (pending != nullptr && pending->replier->IsAwaited()) {
+      held_.push_back(token);
+      continue;
+    }
+    abandoned.push_back(token);
+    if (pending != nullptr) {
+      writes_.Take(token).replier->Fail(api::ToStatus(api::EtcdError::kCanceled));
+    }
+  }
+  held_check_at_ = held_unchecked_ == 0 ? now + kHeldCheckInterval : now;
+  if (!abandoned.empty()) core_.Withdraw(options_.index, std::move(abandoned));
+}
+
 Time StateAccess::NextWork(Time now) const {
   if (parked_.sweeping() || !outcomes_.empty()) return now;
-  const Time deadline = std::min(writes_.NextDeadline(), parked_.NextDeadline());
+  const Time deadline = std::min({writes_.NextDeadline(), parked_.NextDeadline(),
+                                  held_.empty() ? kNever : std::max(held_check_at_, now)});
   return parked_.size() > 0 ? std::min(deadline, parked_retry_at_) : deadline;
 }
 
@@ -271,13 +301,17 @@ void StateAccess::WritesDone(std::vector<WriteOutcome> outcomes) {
     std::move(outcomes.begin(), outcomes.end(), std::back_inserter(outcomes_));
     return turns_.Now();
   }
-  for (WriteOutcome& outcome : outcomes) {
-    PendingWrite pending = writes_.Take(outcome.token);
-    if (pending.replier != nullptr) Finish(std::move(pending), std::move(outcome));
-  }
+  for (const WriteOutcome& outcome : outcomes) TakeOutcome(outcome);
 }
 
-void StateAccess::Finish(PendingWrite pending, WriteOutcome outcome) {
+void StateAccess::TakeOutcome(const WriteOutcome& outcome) {
+  if (outcome.kind == WriteOutcome::Kind::kHeld) {
+    held_.push_back(outcome.token);
+    if (const PendingWrite* held = writes_.Find(outcome.token)) held->replier->OnHeld();
+    return turns_.Now();
+  }
+  PendingWrite pending = writes_.Take(outcome.token);
+  if (pending.replier == nullptr) return;
   if (pending.request.span) options_.tracing->writes.AddSpans(outcome.index, pending.request.span);
   switch (outcome.kind) {
     case WriteOutcome::Kind::kApplied:
@@ -285,6 +319,7 @@ void StateAccess::Finish(PendingWrite pending, WriteOutcome outcome) {
     case WriteOutcome::Kind::kBusy:
       return pending.replier->FailNotProposed(
           api::ToStatus(api::EtcdError::kRequestTooManyRequests));
+    case WriteOutcome::Kind::kHeld:  // handled above
     case WriteOutcome::Kind::kUnknown:
       return pending.replier->Fail(api::ToStatus(api::EtcdError::kLeaderChanged));
     case WriteOutcome::Kind::kNotProposed:

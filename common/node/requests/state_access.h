@@ -103,7 +103,8 @@ class StateAccess final : private io::TurnTask {
   void ConfirmRules(api::Request request, std::unique_ptr<api::Replier> replier);
   void RetryParked();
   void WorkOff(Time now);
-  void Finish(PendingWrite pending, WriteOutcome outcome);
+  void TakeOutcome(const WriteOutcome& outcome);
+  void WithdrawAbandoned(Time now);
   void ReplyApplied(const PendingWrite& pending, const WriteOutcome& outcome);
   void Expire(Time now);
   Time NextWork(Time now) const;
@@ -119,6 +120,9 @@ class StateAccess final : private io::TurnTask {
   PendingWrites writes_;
   std::vector<WriteIntent> intents_;
   std::deque<WriteOutcome> outcomes_;  // of writes that are not answered yet
+  std::deque<std::uint64_t> held_;     // tokens of writes that wait for read leases, or did
+  std::size_t held_unchecked_ = 0;     // at the front of `held_`, left of the current pass
+  Time held_check_at_ = 0;             // when the next pass begins
   ParkedRequests<PendingWrite> parked_;
   Time parked_retry_at_ = 0;
   Time work_at_ = 0;  // when WorkOff has something to do

@@ -18,7 +18,12 @@ namespace coppice::node {
 struct NoCore final : CorePort {
   void ReadsWait(int /*loop*/, int /*slot*/) override { ++rounds; }
   void ReadLeaseWanted() override { ++leases_wanted; }
-  void Propose(int /*loop*/, std::vector<WriteIntent> /*intents*/) override {}
+  void Propose(int /*loop*/, std::vector<WriteIntent> intents) override {
+    for (WriteIntent& intent : intents) proposed.push_back(std::move(intent));
+  }
+  void Withdraw(int /*loop*/, std::vector<std::uint64_t> tokens) override {
+    withdrawn.insert(withdrawn.end(), tokens.begin(), tokens.end());
+  }
   void MoveLeader(NodeId /*to*/) override {}
   void ChangeMembers(MemberQuestion /*question*/) override {}
   void Defragment() override {}
@@ -30,6 +35,8 @@ struct NoCore final : CorePort {
   int awaited = 0;
   int rounds = 0;
   int leases_wanted = 0;
+  std::vector<WriteIntent> proposed;
+  std::vector<std::uint64_t> withdrawn;
 };
 
 struct NoForwarder final : Forwarder {
