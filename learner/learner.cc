@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/log.h"
+#include "common/links/member_urls.h"
 #include "common/process/data_dir.h"
 #include "learner/alternates.h"
 #include "learner/find_cluster.h"
@@ -115,6 +116,8 @@ LogTail::Options Learner::TailOptions() const {
   options.own.role = NodeRole::kLearner;
   options.own.zone = options_.flags.zone;
   options.own.boot = boot_time_;
+  options.own.read_defaults = links::ReadDefaultsOf(options_.flags.advertise_client_urls,
+                                                    options_.flags.listen_client_urls);
   options.advertise_client_urls = options_.flags.advertise_client_urls;
   for (const api::ListenUrl& listen : options_.flags.listen_client_urls) {
     options.listen_client_urls.push_back(listen.url);

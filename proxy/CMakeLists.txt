@@ -9,7 +9,7 @@ include(watch.cmake)
 coppice_library(proxy
   SOURCES cluster_guard.cc dialer.cc discovery.cc flags.cc member_calls.cc member_list.cc pool.cc
           proxy.cc proxy_node.cc proxy_node_auth.cc proxy_node_hedging.cc registrar.cc
-          status_page.cc watch_placement.cc watches.cc
+          status_page.cc term_floor.cc watch_placement.cc watches.cc
   DEPS ui proxy_core proxy_watch api_gateway api_lock api_watch_edge links process rpc api replica io base)
 
 coppice_binary(coppice-proxy
@@ -23,4 +23,5 @@ coppice_test(proxy_core_test
 
 coppice_test(proxy_test
   SOURCES hedging_test.cc member_calls_test.cc pool_test.cc proxy_node_test.cc regions_test.cc
+          term_floor_test.cc
   DEPS proxy)

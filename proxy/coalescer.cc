@@ -55,7 +55,8 @@ std::uint64_t Coalescer::HashOf(const api::Request& request) {
 bool Coalescer::Same(const Group& group, const api::Request& request) {
   return group.request.method == request.method &&
          group.request.consistency == request.consistency && group.request.bytes == request.bytes &&
-         (ReadsKeys(request) || group.request.principal == request.principal);
+         (ReadsKeys(request) || (group.request.principal == request.principal &&
+                                 group.request.listener_default == request.listener_default));
 }
 
 bool Coalescer::Alive(GroupId id) const {

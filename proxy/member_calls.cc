@@ -111,6 +111,12 @@ class MemberCall final : public std::enable_shared_from_this<MemberCall> {
 
   void OnStatus(const VoterAnswer& answer) {
     std::string response = answer.bytes;
+    // TermFloor may have raised the header's term.
+    etcdserverpb::StatusResponse status;
+    if (status.ParseFromString(response) && status.raftterm() < status.header().raft_term()) {
+      status.set_raftterm(status.header().raft_term());
+      response = status.SerializeAsString();
+    }
     for (const replica::Registration* voter : voters_.Unreachable()) {
       PutBytesField(response, etcdserverpb::StatusResponse::kErrorsFieldNumber,
                     fmt::format("coppice-proxy: member {} is unreachable",

@@ -1,30 +1,33 @@
 #include "proxy/member_list.h"
 
+#include <deque>
 #include <vector>
 
+#include "common/links/member_urls.h"
 #include "etcd/rpc.pb.h"
 
 namespace coppice::proxy {
 
-bool ShowProxies(std::span<const std::string_view> response, const replica::Registry& registry,
-                 std::string& out) {
-  std::vector<std::string> urls;
-  for (const auto& [id, node] : registry.nodes()) {
-    if (node.registration.role != NodeRole::kProxy) continue;
-    urls.insert(urls.end(), node.registration.client_urls.begin(),
-                node.registration.client_urls.end());
-  }
-  if (urls.empty()) return false;
+bool ShowProxies(const api::Request& request, std::span<const std::string_view> response,
+                 const replica::Registry& registry, std::string& out) {
+  if (request.listener_default == nullptr) return false;
   std::string bytes;
   for (const std::string_view piece : response) bytes += piece;
   etcdserverpb::MemberListResponse list;
   if (!list.ParseFromString(bytes)) return false;
-  for (etcdserverpb::Member& member : *list.mutable_members()) {
-    const bool unstarted = member.name().empty() && member.clienturls().empty();
-    if (member.islearner() || unstarted) continue;
-    member.clear_clienturls();
-    for (const std::string& url : urls) member.add_clienturls(url);
+  std::vector<const replica::Registration*> nodes;
+  for (const auto& [id, node] : registry.nodes()) nodes.push_back(&node.registration);
+  // The proxy's copy of the registry may lag behind the response.
+  std::deque<replica::Registration> unregistered;
+  for (const etcdserverpb::Member& member : list.members()) {
+    if (registry.Find(NodeId(member.id())) != nullptr) continue;
+    replica::Registration& node = unregistered.emplace_back();
+    node.id = NodeId(member.id());
+    node.role = NodeRole::kVoter;
+    node.client_urls.assign(member.clienturls().begin(), member.clienturls().end());
+    nodes.push_back(&node);
   }
+  links::ChooseClientUrls(nodes, NodeRole::kProxy, *request.listener_default, list);
   return list.SerializeToString(&out);
 }
 

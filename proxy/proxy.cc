@@ -4,6 +4,7 @@
 
 #include "common/api/http/http.h"
 #include "common/base/log.h"
+#include "common/links/member_urls.h"
 #include "common/process/listeners.h"
 #include "common/process/process_metrics.h"
 #include "proxy/status_page.h"
@@ -21,6 +22,7 @@ ProxyNode::Options NodeOptions(const ProxyLoop::Settings& settings) {
   options.pool.zone = settings.zone;
   options.pool.metrics = settings.metrics;
   options.auth = settings.auth;
+  options.term_floor = settings.term_floor;
   options.clock = &settings.host->clock();
   options.seed = settings.host->RandomId();
   options.metrics = settings.metrics;
@@ -160,6 +162,7 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host)
   settings.upstreams = options_.upstreams;
   settings.zone = options_.flags.zone;
   settings.cluster = &cluster_;
+  settings.term_floor = &term_floor_;
   settings.connections = options_.connections;
   settings.watch_progress_interval = options_.flags.watch_progress_interval;
   settings.election_timeout = options_.election_timeout;
@@ -222,6 +225,9 @@ Registrar::Options Proxy::RegistrarOptions() const {
   options.self.boot = boot_;
   options.advertised = options_.flags.advertise_client_urls;
   options.listening = listening_;
+  options.self.read_defaults =
+      links::ReadDefaultsOf(options.advertised.empty() ? listening_ : options.advertised,
+                            options_.flags.listen_client_urls);
   options.metrics = listening_metrics_;
   return options;
 }

@@ -43,6 +43,7 @@ class ProxyLoop {
     std::vector<api::Url> upstreams;
     std::string zone;
     std::atomic<std::uint64_t>* cluster = nullptr;  // Pool::Options::cluster
+    TermFloor* term_floor = nullptr;
     std::vector<Consistency> listener_defaults;
     ConnectionPlanOptions connections;
     std::size_t watch_buffer_bytes = 0;
@@ -147,6 +148,7 @@ class Proxy {
   metrics::Registry metrics_;
   const process::Tracing tracing_;
   std::atomic<std::uint64_t> cluster_{0};  // Pool::Options::cluster
+  TermFloor term_floor_;
   std::vector<std::unique_ptr<ProxyLoop>> loops_;
   std::vector<api::Url> listening_;  // with the ports bound
   std::vector<api::Url> listening_metrics_;

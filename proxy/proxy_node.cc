@@ -72,6 +72,7 @@ bool ShowLeadersRevision(std::span<const std::string_view> pieces, const Router&
 
 ProxyNode::ProxyNode(io::Loop& loop, io::Transport& transport, const Options& options)
     : loop_(loop),
+      term_floor_(options.term_floor != nullptr ? *options.term_floor : own_term_floor_),
       authenticator_(loop, {options.auth, [this] { return rules_.get(); },
                             [this] { return pool_.cluster_id(); }, options.clock, this}),
       coalescer_(options.coalescer),
@@ -308,9 +309,15 @@ void ProxyNode::Answered(GroupId id, std::span<const std::string_view> pieces,
   DetachUnauthorized(id);
   const api::Request* request = coalescer_.Find(id);
   if (request == nullptr) return;
+  std::string corrected;
+  std::string_view whole;
+  if (term_floor_.Correct(request->method, pieces, corrected)) {
+    whole = corrected;
+    pieces = {&whole, 1};
+  }
   std::string shown;
   if ((request->method == api::Method::kMemberList &&
-       ShowProxies(pieces, pool_.registry(), shown)) ||
+       ShowProxies(*request, pieces, pool_.registry(), shown)) ||
       (COPPICE_MUTANT(kRewriteHeader) && ShowLeadersRevision(pieces, pool_.router(), shown))) {
     const std::string_view piece = shown;
     return coalescer_.Ok(id, {&piece, 1}, served);
@@ -337,6 +344,7 @@ void ProxyNode::AnsweredInParts(GroupId id, std::uint64_t total,
     it->source->SetReady([this, it] { Gather(it); });
     return Gather(it);
   }
+  term_floor_.Correct(request->method, total, source);
   ContinueTrip(TripOf(id), coalescer_.Scatter(loop_.now(), id, total));
   coalescer_.Parts(id, total, std::move(source));
 }
@@ -421,6 +429,7 @@ void ProxyNode::OnRoom() {
 }
 
 void ProxyNode::OnChange() {
+  term_floor_.Raise(pool_.term().value());
   if (on_change_) on_change_();
   OnRoom();
   if (stranded_.size() == 0) return;

@@ -22,6 +22,7 @@
 #include "proxy/hedge_policy.h"
 #include "proxy/member_calls.h"
 #include "proxy/pool.h"
+#include "proxy/term_floor.h"
 
 namespace coppice::proxy {
 
@@ -65,7 +66,8 @@ class ProxyNode final : public api::Node,
     Coalescer::Options coalescer;
     HedgeOptions hedging{};
     auth::Settings auth{};
-    const Clock* clock = nullptr;  // needed for JWTs
+    const Clock* clock = nullptr;     // needed for JWTs
+    TermFloor* term_floor = nullptr;  // shared by the proxy's loops; null for a single loop
   };
 
   ProxyNode(io::Loop& loop, io::Transport& transport, const Options& options);
@@ -83,6 +85,7 @@ class ProxyNode final : public api::Node,
     on_replaced_ = std::move(on_replaced);
   }
 
+  const TermFloor& term_floor() const { return term_floor_; }
   Pool& pool() { return pool_; }
   const Pool& pool() const { return pool_; }
   bool ready() const { return pool_.router().usable() > 0; }
@@ -185,6 +188,8 @@ class ProxyNode final : public api::Node,
   void Probed(NodeId node, bool timely);
 
   io::Loop& loop_;
+  TermFloor own_term_floor_;
+  TermFloor& term_floor_;
   WatchEvents* watches_ = nullptr;
   std::function<void()> on_change_;
   std::function<void(std::uint64_t)> on_replaced_;

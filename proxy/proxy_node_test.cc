@@ -248,7 +248,9 @@ TEST_F(ProxyNodeTest, MemberListShowsProxiesWhereTheVotersAre) {
   registration.id = NodeId(100);
   registration.name = "p1";
   registration.role = NodeRole::kProxy;
-  registration.client_urls = {"http://proxy:2379"};
+  registration.client_urls = {"http://proxy:2379", "http://proxy:2481"};
+  registration.read_defaults.resize(2);
+  registration.read_defaults[1].mode = ReadMode::kSerializable;
   replica::Registry registry;
   std::vector<mvcc::MetaWrite> writes;
   registry.Apply(Index(1), EncodeRegistryChange(replica::RegistryJoin{registration}), writes);
@@ -257,11 +259,20 @@ TEST_F(ProxyNodeTest, MemberListShowsProxiesWhereTheVotersAre) {
     learner.SayRegistry(registry);
   });
   Until([&] { return proxy->pool().registry().version() == 1; });
-  etcdserverpb::MemberListResponse shown;
-  ASSERT_TRUE(shown.ParseFromString(AskAndWait(api::Method::kMemberList, "").body));
-  EXPECT_EQ(shown.header().revision(), 7);
-  EXPECT_EQ(shown.members(0).clienturls(0), "http://proxy:2379");
-  EXPECT_EQ(shown.members(1).clienturls(0), "http://own");
+  // Identical requests of one turn, at two listeners.
+  for (const Consistency& each : registration.read_defaults) {
+    listener_default = &each;
+    Ask(api::Method::kMemberList, "");
+  }
+  Until([&] { return outcomes[0].answers > 0 && outcomes[1].answers > 0; });
+  for (std::size_t i = 0; i < 2; ++i) {
+    etcdserverpb::MemberListResponse shown;
+    ASSERT_TRUE(shown.ParseFromString(outcomes[i].body));
+    EXPECT_EQ(shown.header().revision(), 7);
+    ASSERT_EQ(shown.members(0).clienturls_size(), 1);
+    EXPECT_EQ(shown.members(0).clienturls(0), registration.client_urls[i]);
+    EXPECT_EQ(shown.members(1).clienturls(0), "http://own");
+  }
 }
 
 TEST_F(ProxyNodeTest, ANodeOfAnotherClusterIsNeverUsedNotEvenWhenItIsTheLast) {

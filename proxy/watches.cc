@@ -93,9 +93,8 @@ void Watches::OnChange() {
     options.authenticator = node_.authenticator();
     options.wake_source = [this] { Step(); };
     edge_ = std::make_unique<api::WatchEdge>(loop_, mux_, *this, std::move(options));
+    edge_->FollowTerm(node_.term_floor().term());
   }
-  if (edge_ == nullptr) return;
-  edge_->SetTerm(node_.pool().term().value());
 }
 
 void Watches::OnStart(rpc::Call& call) {

@@ -7,6 +7,7 @@
 
 #include "common/base/log.h"
 #include "common/base/mutant.h"
+#include "common/links/member_urls.h"
 #include "common/process/data_dir.h"
 #include "common/process/initial_cluster.h"
 #include "common/process/restored.h"
@@ -229,6 +230,8 @@ node::Members Voter::StaticMembers() const {
       }
       member.client_urls =
           process::AdvertisedUrls(options_.flags.advertise_client_urls, listening, own_host_);
+      member.read_defaults = links::ReadDefaultsOf(options_.flags.advertise_client_urls,
+                                                   options_.flags.listen_client_urls);
     }
     members.push_back(std::move(member));
   }

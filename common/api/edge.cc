@@ -175,9 +175,9 @@ Status Edge::Resolve(const rpc::Call& call, Request& request) const {
   static const Consistency kLinearizable;
   const auto listener = static_cast<std::size_t>(call.listener());
   const auto& defaults = options_.listener_defaults;
-  Status status = ResolveConsistency(
-      call.metadata(), serializable,
-      listener < defaults.size() ? defaults[listener] : kLinearizable, request.consistency);
+  request.listener_default = listener < defaults.size() ? &defaults[listener] : &kLinearizable;
+  Status status = ResolveConsistency(call.metadata(), serializable, *request.listener_default,
+                                     request.consistency);
   if (request.method != Method::kRange && request.method != Method::kTxn) {
     request.consistency.mode = WithoutLease(request.consistency.mode);
   }

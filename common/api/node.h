@@ -113,6 +113,8 @@ struct Request {
   bool rules_confirmed = false;
   io::Origin origin;
   trace::SpanRef span;  // null unless the request is traced
+  // Of the listener that the client is connected to; null if another node sent the request.
+  const Consistency* listener_default = nullptr;
 
   std::size_t viewed_bytes() const {
     return bytes.size() + principal.token.size() + principal.name.size();

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "common/base/account.h"
@@ -43,6 +44,8 @@ class PartSource {
   // Appends what comes next to `out`: about 64 KiB where it is made here, one frame where it
   // arrives. Not after kEnd or kLost.
   virtual Next Take(std::string& out) = 0;
+  // The start of what the next Take appends, if it has arrived from another node; otherwise empty.
+  virtual std::string_view Peek() const { return {}; }
   // Before the first Take. `ready` is never called from within Take, and may destroy the source.
   // A source that works ahead may call it though no Take has said kWait.
   virtual void SetReady(std::function<void()> ready) = 0;

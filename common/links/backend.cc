@@ -93,6 +93,7 @@ class Backend::IncomingParts final : public api::PartSource {
     if (arrived.size() > 0) return Next::kMore;
     return incoming_->ended ? Next::kEnd : Next::kWait;
   }
+  std::string_view Peek() const override { return incoming_->arrived.front(); }
   void ChargeTo(Charge&& charge) override {
     charge_ = std::move(charge);
     paced_ = true;

@@ -12,6 +12,7 @@ namespace coppice::links {
 class PartQueue {
  public:
   std::size_t size() const { return size_; }
+  std::string_view front() const { return parts_.empty() ? std::string_view() : parts_.front(); }
 
   void Push(std::string_view bytes) {
     if (bytes.empty()) return;

@@ -137,6 +137,7 @@ class ProxyNodeTest : public testing::Test {
     request.bytes = requests.back();
     request.consistency = consistency;
     request.origin = client;
+    request.listener_default = listener_default;
     request.deadline = io::SystemClock().Now() + timeout;
     loop.Post([this, request, &outcome] {
       proxy->Serve(request, std::make_unique<NotingReplier>(outcome));
@@ -159,6 +160,7 @@ class ProxyNodeTest : public testing::Test {
   std::deque<FakeBackend> strangers;
   std::unique_ptr<io::AsioTransport> transport;
   io::Origin client{0, 1, 1000};  // that asks
+  const Consistency* listener_default = nullptr;
   std::deque<Outcome> outcomes;
   std::deque<std::string> requests;
   // Fake backends report only when told to, so a slow test would otherwise find them all hung.

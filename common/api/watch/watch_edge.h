@@ -79,6 +79,7 @@ class WatchEdge final : public StreamHandler {
   // cluster, a watch would miss what the new one has below it.
   void ClusterReplaced() { replaced_ = true; }
   void SetTerm(std::uint64_t term) { header_.SetTerm(term); }  // raft_term of headers
+  void FollowTerm(const std::atomic<std::uint64_t>& term) { header_.FollowTerm(term); }
   // Answers what waited for the source; after each of its steps.
   void Poll(Time now);
   std::size_t streams() const { return streams_.size(); }

@@ -9,6 +9,7 @@ void WatchHeader::SetTerm(std::uint64_t term) {
 }
 
 std::string_view WatchHeader::Encode(Revision revision) {
+  if (followed_ != nullptr) SetTerm(followed_->load());
   if (revision == revision_) return bytes_;
   revision_ = revision;
   std::string header;

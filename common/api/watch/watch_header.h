@@ -1,6 +1,7 @@
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -17,12 +18,15 @@ class WatchHeader {
   WatchHeader(std::uint64_t cluster_id, std::uint64_t member_id)
       : cluster_id_(cluster_id), member_id_(member_id) {}
   void SetTerm(std::uint64_t term);
+  // From now on each header has the current value of `term`, which outlives this.
+  void FollowTerm(const std::atomic<std::uint64_t>& term) { followed_ = &term; }
   // The framed header field. Valid until the next call.
   std::string_view Encode(Revision revision);
 
  private:
   const std::uint64_t cluster_id_;
   const std::uint64_t member_id_;
+  const std::atomic<std::uint64_t>* followed_ = nullptr;
   std::uint64_t term_ = 0;
   Revision revision_ = -1;
   std::string bytes_;

@@ -9,6 +9,7 @@
 #include "common/api/urls.h"
 #include "common/api/wire/parse.h"
 #include "common/base/coding.h"
+#include "common/links/member_urls.h"
 #include "common/node/services/response.h"
 
 namespace coppice::node {
@@ -110,13 +111,21 @@ void ClusterService::Register(MethodTable& table) {
 
 void ClusterService::MemberList(const api::Request& request,
                                 std::unique_ptr<api::Replier> replier) {
-  Question answer = [this](const mvcc::ReadView& view, std::unique_ptr<api::Replier> to,
-                           const api::Served& served) {
+  Question answer = [this, wanted = request.listener_default](const mvcc::ReadView& view,
+                                                              std::unique_ptr<api::Replier> to,
+                                                              const api::Served& served) {
     const Facts& facts = *state_.facts();
     etcdserverpb::MemberListResponse response;
     FillHeader(facts, view, *response.mutable_header());
     response.mutable_header()->clear_revision();  // as etcd: membership has no revision
     if (facts.members != nullptr) AddMembers(*facts.members, *facts.membership, response);
+    // A proxy chooses the URLs for its own clients.
+    if (facts.members != nullptr && wanted != nullptr) {
+      std::vector<const replica::Registration*> nodes;
+      for (const replica::Registration& node : *facts.members) nodes.push_back(&node);
+      links::ChooseClientUrls(nodes, facts.learner ? NodeRole::kLearner : NodeRole::kVoter, *wanted,
+                              response);
+    }
     Reply(*to, response, served);
   };
   state_.Read(request, std::move(answer), std::move(replier));

@@ -1,6 +1,8 @@
 #include "common/replica/registry/registration.h"
 
 #include <algorithm>
+#include <charconv>
+#include <utility>
 
 #include "common/base/coding.h"
 #include "common/replica/wire_fields.h"
@@ -8,13 +10,48 @@
 namespace coppice::replica {
 namespace {
 
-// The zone is encoded as a fragment of the metrics URL, which earlier releases store, compare and
-// forward without parsing it. They would drop a new field, and their registries would then diverge
-// from the others' (ADR 0035).
+// The read defaults and the zone are encoded as fragments of the metrics URL, which earlier
+// releases store, compare and forward without parsing it. They would drop a new field, and their
+// registries would then diverge from the others' (ADR 0035).
+constexpr std::string_view kReadsFragment = "#reads=";
 constexpr std::string_view kZoneFragment = "#zone=";
 
+std::string ReadDefaultsFragment(const std::vector<Consistency>& defaults) {
+  std::string text;
+  for (const Consistency& each : defaults) {
+    text += text.empty() ? kReadsFragment : ",";
+    text += std::to_string(static_cast<int>(each.mode));
+    if (each.max_staleness) text.append(":").append(std::to_string(*each.max_staleness));
+  }
+  return text;
+}
+
+// Text that would not be encoded to the same bytes again stays part of the URL.
+void SplitReadDefaults(Registration& out) {
+  const std::size_t at = out.metrics_url.rfind(kReadsFragment);
+  if (at == std::string::npos) return;
+  std::vector<Consistency> defaults;
+  const char* const end = out.metrics_url.data() + out.metrics_url.size();
+  const char* next = out.metrics_url.data() + at + kReadsFragment.size();
+  while (next != end && defaults.size() < kRegistrationUrlsMax) {
+    std::size_t mode = kReadModes.size();
+    next = std::from_chars(next, end, mode).ptr;
+    if (mode >= kReadModes.size()) return;
+    Consistency& each = defaults.emplace_back();
+    each.mode = static_cast<ReadMode>(mode);
+    if (next != end && *next == ':') {
+      next = std::from_chars(next + 1, end, each.max_staleness.emplace(0)).ptr;
+    }
+    if (next != end) ++next;
+  }
+  if (ReadDefaultsFragment(defaults) != out.metrics_url.substr(at)) return;
+  out.read_defaults = std::move(defaults);
+  out.metrics_url.resize(at);
+}
+
 std::string JoinMetricsUrlAndZone(const Registration& r) {
-  return r.zone.empty() ? r.metrics_url : r.metrics_url + std::string(kZoneFragment) + r.zone;
+  const std::string url = r.metrics_url + ReadDefaultsFragment(r.read_defaults);
+  return r.zone.empty() ? url : url + std::string(kZoneFragment) + r.zone;
 }
 
 void SplitMetricsUrlAndZone(std::string_view text, Registration& out) {
@@ -23,6 +60,8 @@ void SplitMetricsUrlAndZone(std::string_view text, Registration& out) {
       at != std::string_view::npos && IsZoneName(text.substr(at + kZoneFragment.size()));
   out.metrics_url = has_zone ? text.substr(0, at) : text;
   out.zone = has_zone ? text.substr(at + kZoneFragment.size()) : std::string_view();
+  out.read_defaults.clear();
+  SplitReadDefaults(out);
 }
 
 }  // namespace

@@ -73,6 +73,24 @@ TEST(Registration, TheZoneIsEncodedAsAFragmentOfTheMetricsUrl) {
   }
 }
 
+TEST(Registration, ReadDefaultsAreAFragmentBeforeTheZone) {
+  Registration sent = Make(1, "l1");
+  sent.zone = "a";
+  Registration opaque = sent;
+  opaque.metrics_url = "#reads=0,1:500000,2,3";
+  for (const ReadMode mode : kReadModes) sent.read_defaults.emplace_back().mode = mode;
+  sent.read_defaults[1].max_staleness = 500 * kMillisecond;
+  EXPECT_EQ(Encoded(sent), Encoded(opaque));
+  Registration read;
+  ASSERT_TRUE(ReadRegistration(Encoded(sent), read));
+  EXPECT_EQ(read, sent);
+  for (const char* malformed : {"", "4", "0,", "00", "1:", "1:x", "0;0", "-1"}) {
+    opaque.metrics_url = std::string("#reads=") + malformed;
+    ASSERT_TRUE(ReadRegistration(Encoded(opaque), read));
+    EXPECT_EQ(read, opaque) << malformed;
+  }
+}
+
 TEST(Registration, AFragmentThatIsNoZoneNameStaysInTheMetricsUrl) {
   for (const std::string& name : {std::string(), std::string("a b"), std::string(64, 'z')}) {
     Registration sent = Make(1, "l1");

@@ -1,0 +1,143 @@
+#include "common/links/member_urls.h"
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "etcd/rpc.pb.h"
+
+namespace coppice::links {
+namespace {
+
+// Lower is stricter.
+std::pair<int, Micros> Weakness(const Consistency& consistency) {
+  switch (consistency.mode) {
+    case ReadMode::kLinearizable:
+      return {0, 0};
+    case ReadMode::kLeased:
+      return {1, 0};
+    case ReadMode::kBounded:
+      return {2, consistency.max_staleness.value_or(kNever)};
+    case ReadMode::kSerializable:
+      break;
+  }
+  return {3, 0};
+}
+
+void KeepWeaker(std::optional<Consistency>& kept, const Consistency& other) {
+  if (!kept || Weakness(other) > Weakness(*kept)) kept = other;
+}
+
+// The weakest default of the listeners that match `url`, which are marked in `claimed`.
+std::optional<Consistency> DefaultByAddress(const api::Url& url,
+                                            const std::vector<api::ListenUrl>& listeners,
+                                            std::vector<bool>& claimed) {
+  std::optional<Consistency> found;
+  for (const bool any_host : {false, true}) {
+    for (std::size_t i = 0; i < listeners.size(); ++i) {
+      const api::Url& own = listeners[i].url;
+      if (!(any_host ? url.port != 0 && url.port == own.port : url.SameSocket(own))) continue;
+      claimed[i] = true;
+      KeepWeaker(found, listeners[i].default_consistency);
+    }
+    if (found) break;
+  }
+  return found;
+}
+
+struct PublishedUrl {
+  NodeId node;
+  std::string_view url;
+  Consistency read_default;
+};
+
+std::vector<PublishedUrl> UrlsOfTier(const std::vector<const replica::Registration*>& nodes,
+                                     NodeRole tier) {
+  // By number of URLs and position: the weakest default that a node has published.
+  std::map<std::pair<std::size_t, std::size_t>, std::optional<Consistency>> usual;
+  for (const replica::Registration* node : nodes) {
+    if (node->role != tier) continue;
+    for (std::size_t i = 0; i < node->read_defaults.size(); ++i) {
+      KeepWeaker(usual[{node->read_defaults.size(), i}], node->read_defaults[i]);
+    }
+  }
+  std::vector<PublishedUrl> urls;
+  for (const replica::Registration* node : nodes) {
+    if (node->role != tier) continue;
+    const std::size_t count = node->client_urls.size();
+    Consistency assumed;
+    if (count > 1) assumed.mode = ReadMode::kSerializable;
+    for (std::size_t i = 0; i < count; ++i) {
+      const bool published = node->read_defaults.size() == count;
+      urls.push_back({node->id, node->client_urls[i],
+                      published ? node->read_defaults[i] : usual[{count, i}].value_or(assumed)});
+    }
+  }
+  return urls;
+}
+
+std::vector<PublishedUrl> MatchingUrls(std::vector<PublishedUrl> urls, const Consistency& wanted) {
+  const auto same = [&](const PublishedUrl& each) {
+    return Weakness(each.read_default) == Weakness(wanted);
+  };
+  const bool any_same = std::any_of(urls.begin(), urls.end(), same);
+  std::erase_if(urls, [&](const PublishedUrl& each) {
+    return any_same ? !same(each) : Weakness(each.read_default) > Weakness(wanted);
+  });
+  return urls;
+}
+
+}  // namespace
+
+std::vector<Consistency> ReadDefaultsOf(const std::vector<api::Url>& advertised,
+                                        const std::vector<api::ListenUrl>& listeners) {
+  std::vector<Consistency> defaults;
+  std::optional<Consistency> weakest;
+  for (const api::ListenUrl& listener : listeners) {
+    if (advertised.empty()) defaults.push_back(listener.default_consistency);
+    KeepWeaker(weakest, listener.default_consistency);
+  }
+  std::vector<bool> claimed(listeners.size());
+  std::vector<std::optional<Consistency>> by_address;
+  by_address.reserve(advertised.size());
+  for (const api::Url& url : advertised) {
+    by_address.push_back(DefaultByAddress(url, listeners, claimed));
+  }
+  std::size_t next = 0;
+  for (std::optional<Consistency>& found : by_address) {
+    while (next < listeners.size() && claimed[next]) ++next;
+    if (!found && next < listeners.size()) found = listeners[next++].default_consistency;
+    defaults.push_back(found.value_or(weakest.value_or(Consistency())));
+  }
+  return defaults;
+}
+
+void ChooseClientUrls(const std::vector<const replica::Registration*>& nodes, NodeRole tier,
+                      const Consistency& wanted, etcdserverpb::MemberListResponse& list) {
+  const auto of_voters = MatchingUrls(UrlsOfTier(nodes, NodeRole::kVoter), wanted);
+  std::set<std::string_view> of_tier;  // proxies behind one load balancer publish the same URL
+  if (tier != NodeRole::kVoter) {
+    for (const PublishedUrl& each : MatchingUrls(UrlsOfTier(nodes, tier), wanted)) {
+      of_tier.insert(each.url);
+    }
+  }
+  for (etcdserverpb::Member& member : *list.mutable_members()) {
+    const bool unstarted = member.name().empty() && member.clienturls().empty();
+    if (unstarted) continue;
+    member.clear_clienturls();
+    // Clients skip Raft learners, so their URLs are there for operators.
+    if (!member.islearner() && !of_tier.empty()) {
+      for (const std::string_view url : of_tier) member.add_clienturls(std::string(url));
+      continue;
+    }
+    for (const PublishedUrl& each : of_voters) {
+      if (each.node == NodeId(member.id())) member.add_clienturls(std::string(each.url));
+    }
+  }
+}
+
+}  // namespace coppice::links

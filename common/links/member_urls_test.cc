@@ -1,0 +1,109 @@
+#include "common/links/member_urls.h"
+
+#include <gtest/gtest.h>
+
+#include <deque>
+#include <string>
+
+#include "common/api/metadata.h"
+#include "etcd/rpc.pb.h"
+
+namespace coppice::links {
+namespace {
+
+constexpr char kHalfSecond[] = "consistency=bounded&max-staleness=500ms";
+constexpr char kMinuteOld[] = "consistency=bounded&max-staleness=1m";
+constexpr char kAnyAge[] = "consistency=serializable";
+
+Consistency DefaultOf(std::string_view query) {
+  Consistency consistency;
+  EXPECT_TRUE(api::ParseListenerDefault(query, consistency).ok());
+  return consistency;
+}
+
+class MemberUrlsTest : public testing::Test {
+ protected:
+  // `queries` is empty for a node that runs release 0.4.
+  void Add(NodeRole role, std::vector<std::string> urls, const std::vector<const char*>& queries) {
+    replica::Registration& node = nodes_.emplace_back();
+    node.id = NodeId(nodes_.size());
+    node.role = role;
+    node.client_urls = std::move(urls);
+    for (const char* query : queries) node.read_defaults.push_back(DefaultOf(query));
+  }
+
+  // Each member's URLs, ended by ";".
+  std::string Listed(NodeRole tier, std::string_view query) {
+    etcdserverpb::MemberListResponse list;
+    std::vector<const replica::Registration*> nodes;
+    for (const replica::Registration& node : nodes_) {
+      nodes.push_back(&node);
+      if (node.role != NodeRole::kVoter) continue;
+      etcdserverpb::Member& member = *list.add_members();
+      member.set_id(node.id.value());
+      if (!node.client_urls.empty()) member.set_name("voter");
+    }
+    ChooseClientUrls(nodes, tier, DefaultOf(query), list);
+    std::string text;
+    for (const etcdserverpb::Member& member : list.members()) {
+      for (const std::string& url : member.clienturls()) text += url + " ";
+      text += ";";
+    }
+    return text;
+  }
+
+  std::deque<replica::Registration> nodes_;
+};
+
+TEST_F(MemberUrlsTest, EachTierListsItsListenersWithTheSameDefaultAndBound) {
+  Add(NodeRole::kVoter, {"v1", "v1b"}, {"", kHalfSecond});
+  Add(NodeRole::kVoter, {"v2"}, {""});
+  Add(NodeRole::kLearner, {"l1b", "l1"}, {kHalfSecond, ""});
+  Add(NodeRole::kLearner, {"l2", "l2m"}, {"", kMinuteOld});
+  Add(NodeRole::kProxy, {"lb", "p1b"}, {"", kHalfSecond});
+  Add(NodeRole::kProxy, {"lb"}, {""});
+  EXPECT_EQ(Listed(NodeRole::kVoter, ""), "v1 ;v2 ;");
+  EXPECT_EQ(Listed(NodeRole::kVoter, kHalfSecond), "v1b ;;");
+  EXPECT_EQ(Listed(NodeRole::kLearner, ""), "l1 l2 ;l1 l2 ;");
+  EXPECT_EQ(Listed(NodeRole::kLearner, kHalfSecond), "l1b ;l1b ;");
+  EXPECT_EQ(Listed(NodeRole::kLearner, kMinuteOld), "l2m ;l2m ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, ""), "lb ;lb ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, kHalfSecond), "p1b ;p1b ;");
+}
+
+TEST_F(MemberUrlsTest, AnUnadvertisedDefaultGetsStricterUrlsAndNeverWeakerOnes) {
+  Add(NodeRole::kVoter, {"v1", "v1s"}, {"", kAnyAge});
+  Add(NodeRole::kVoter, {}, {});  // has not started
+  Add(NodeRole::kProxy, {"p1b", "p1s"}, {kHalfSecond, kAnyAge});
+  EXPECT_EQ(Listed(NodeRole::kProxy, kMinuteOld), "p1b ;;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, "consistency=leased"), "v1 ;;");
+}
+
+TEST_F(MemberUrlsTest, AnOlderNodeIsAssumedToBeConfiguredLikeItsTier) {
+  Add(NodeRole::kVoter, {"v1"}, {});
+  Add(NodeRole::kProxy, {"p1", "p1b"}, {"", kHalfSecond});
+  Add(NodeRole::kProxy, {"p2", "p2b"}, {});
+  Add(NodeRole::kProxy, {"p3"}, {});
+  Add(NodeRole::kProxy, {"p4x", "p4y", "p4z"}, {});
+  EXPECT_EQ(Listed(NodeRole::kVoter, ""), "v1 ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, ""), "p1 p2 p3 ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, kHalfSecond), "p1b p2b ;");
+}
+
+TEST(ReadDefaultsOf, MatchesByAddressThenByPortThenInOrder) {
+  const Consistency strict;
+  const Consistency loose = DefaultOf(kHalfSecond);
+  using Defaults = std::vector<Consistency>;
+  const std::vector<api::ListenUrl> two = {{{"0.0.0.0", 1}, strict}, {{"0.0.0.0", 2}, loose}};
+  EXPECT_EQ(ReadDefaultsOf({}, two), (Defaults{strict, loose}));
+  EXPECT_EQ(ReadDefaultsOf({{"h", 2}, {"h", 1}}, two), (Defaults{loose, strict}));
+  EXPECT_EQ(ReadDefaultsOf({{"lb", 80}, {"lb", 81}}, two), (Defaults{strict, loose}));
+  EXPECT_EQ(ReadDefaultsOf({{"lb", 80}, {"h", 1}}, two), (Defaults{loose, strict}));
+  EXPECT_EQ(ReadDefaultsOf({{"h", 1}, {"h", 2}, {"lb", 80}}, two),
+            (Defaults{strict, loose, loose}));
+  const std::vector<api::ListenUrl> one_port = {{{"a", 1}, strict}, {{"b", 1}, loose}};
+  EXPECT_EQ(ReadDefaultsOf({{"a", 1}, {"c", 1}}, one_port), (Defaults{strict, loose}));
+}
+
+}  // namespace
+}  // namespace coppice::links
