@@ -40,6 +40,12 @@ TEST(MetadataFor, SaysWhatTheOptionsAskFor) {
   EXPECT_EQ(MetadataFor(options, session).size(), 2u);
 }
 
+TEST(MetadataFor, LinearizableIsSentSoThatItOverridesTheListenersDefault) {
+  EXPECT_EQ(MetadataFor({.mode = ReadMode::kLinearizable}, {}),
+            (Metadata{{"coppice-consistency", "linearizable"}}));
+  EXPECT_EQ(MetadataFor({}, {}), Metadata());
+}
+
 TEST(MetadataFor, ALeasedReadStaysInTheSession) {
   SessionRevision session;
   session.Observe({0x2a, 5});

@@ -11,7 +11,7 @@ coppice_library(ctl STUBS
     txn_command.cc unused_flags.cc
     watch_command.cc watch_interactive.cc server_probe.cc child.cc
     catalog.cc completion_command.cc help_commands.cc discovery.cc printer_protobuf.cc progress_bar.cc
-    check_commands.cc maintenance_commands.cc server_memory.cc write_load.cc
+    check_commands.cc maintenance_commands.cc server_memory.cc tls_probe.cc write_load.cc
   DEPS client backup process mvcc_rocksdb disk base nlohmann_json::nlohmann_json absl::strings
        io OpenSSL::SSL)
 
@@ -22,4 +22,5 @@ coppice_binary(coppicectl STUBS
 coppice_test(ctl_test
   SOURCES flags_test.cc printer_test.cc requests_test.cc text_test.cc unused_flags_test.cc
           catalog_test.cc discovery_test.cc progress_bar_test.cc watch_test.cc write_load_test.cc
+          printer_output_test.cc
   DEPS ctl)

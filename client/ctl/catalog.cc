@@ -26,6 +26,7 @@ std::vector<std::string> MatchingNames(const Commands& commands, const std::stri
 }
 
 void AddConnectionFlags(FlagSet& flags, Options& options) {
+  flags.Group("Connection");
   flags.List("endpoints", &options.endpoints, "host:port,host:port; may be repeated");
   flags.Text("discovery-srv", &options.discovery_domain,
              "take the endpoints from this domain's SRV records", 'd');
@@ -59,21 +60,25 @@ Commands AllCommands() {
 
 void AddGlobalFlags(FlagSet& flags, Options& options) {
   AddConnectionFlags(flags, options);
+  flags.Group("Output");
   flags.Text("write-out", &options.write_out, "simple, json, fields, protobuf or table", 'w');
   flags.Suggest({"simple", "json", "fields", "protobuf", "table"});
   flags.Bool("hex", &options.hex, "print bytes (simple) or IDs (fields, json) in hexadecimal");
   flags.Bool("show-served", &options.show_served,
              "print the serving node, consistency and staleness on stderr", 'v');
+  flags.Group("TLS");
   flags.Text("cacert", &options.cacert, "CA bundle for verifying server certificates");
   flags.Text("cert", &options.cert, "client certificate");
-  flags.Text("key", &options.key, "its key");
+  flags.Text("key", &options.key, "private key of the client certificate");
   flags.Bool("insecure-skip-tls-verify", &options.any_server, "do not verify server certificates");
   flags.Bool("insecure-transport", &options.plain,
              "no TLS where an endpoint has no https:// (default true)");
+  flags.Group("Authentication");
   flags.Text("user", &options.credentials.user, "name[:password]; prompts if no password is given");
   flags.Text("password", &options.credentials.password,
              "the password; --user is then only the name");
   flags.Text("auth-jwt-token", &options.credentials.token, "send this token instead of logging in");
+  flags.Group("Help");
   flags.Bool("debug", &options.debug, "print the settings and gRPC's log on stderr");
   flags.Bool("help", &options.help, "print this help", 'h');
 }

@@ -105,7 +105,7 @@ class CheckCommand : public Command {
     request.set_key(prefix_);
     request.set_range_end(PrefixEnd(prefix_));
     request.set_count_only(true);
-    const auto result = context.session.client().Range(request);
+    const auto result = context.session.client().Range(request, {.mode = ReadMode::kLinearizable});
     if (Outcome failed = context.session.Report(result)) return failed;
     if (result.reply.count() == 0) return {};
     return Failure{

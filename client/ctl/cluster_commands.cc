@@ -24,7 +24,8 @@ class MemberListCommand final : public Command {
   std::string usage() const override { return ""; }
   std::string summary() const override { return "Lists the cluster's voters and learners"; }
   void AddFlags(FlagSet& flags) override {
-    flags.Text("consistency", &consistency_, "linearizable (l, the default) or serializable (s)");
+    flags.Text("consistency", &consistency_,
+               "linearizable (l) or serializable (s); default: the listener's");
     flags.Suggest({"linearizable", "serializable"});
   }
   Outcome Run(Context& context, const std::vector<std::string>&) override {
@@ -35,12 +36,15 @@ class MemberListCommand final : public Command {
     if (metadata == "bounded" || metadata == "leased") {
       WarnOfUnusedFlag("consistency=" + metadata, "on member list, which takes l or s");
     }
+    if (metadata == "linearizable" || metadata == "leased") {
+      context.options.consistency = "linearizable";
+    }
     if (Outcome failed = ListMembers(context, !serializable, reply)) return failed;
     return context.printer.Members(reply);
   }
 
  private:
-  std::string consistency_ = "l";
+  std::string consistency_;
 };
 
 class ClusterCommand final : public Command {

@@ -57,8 +57,17 @@ void AddRoleCommands(Commands& out);
 void AddCompletionCommand(Commands& out);
 void AddHelpCommands(Commands& out);
 
-// The endpoints of --endpoints, or with `cluster` the client addresses of all members.
-Outcome ListEndpoints(Context& context, bool cluster, std::vector<std::string>& out);
+struct Endpoints {
+  std::vector<std::string> addresses;
+  // Members that have no client URL, because they have been down for long or have never run.
+  std::vector<std::string> absent;
+
+  // Fails, and names the absent members, if there are any.
+  Outcome RequireAll() const;
+};
+// The endpoints of --endpoints, or with `cluster` the members' own client URLs, whichever tier
+// --endpoints names.
+Outcome ListEndpoints(Context& context, bool cluster, Endpoints& out);
 
 // Renews a lease once. A TTL of 0 in the reply: it is gone.
 Outcome RenewLease(Context& context, std::int64_t id, etcdserverpb::LeaseKeepAliveResponse& reply);

@@ -10,16 +10,36 @@
 namespace coppice::ctl {
 namespace {
 
+constexpr char kNoClientUrl[] = "the member has published no client URL; is it running?";
+
+// MemberList has the URLs that a client should sync to, which may be those of proxies or learners.
+// This replaces them with the members' own. etcd lacks the call, and needs no such correction.
+Outcome UseOwnClientUrls(Context& context, etcdserverpb::MemberListResponse& list) {
+  const auto cluster = context.session.client().Call<coppice::ClusterStatusResponse>(
+      Kind::kRead, {}, [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+        return stubs.admin->ClusterStatus(&call, {}, &out);
+      });
+  if (cluster.status.code() == StatusCode::kUnimplemented) return {};
+  if (!cluster.ok()) return context.session.Report(cluster);
+  for (etcdserverpb::Member& member : *list.mutable_members()) {
+    member.clear_clienturls();
+    for (const coppice::Node& node : cluster.reply.nodes()) {
+      if (node.id() == member.id()) *member.mutable_clienturls() = node.client_urls();
+    }
+  }
+  return {};
+}
+
 // The endpoints of an `endpoint` command: those of --endpoints, or with --cluster every member's.
 class EndpointCommand : public Command {
  public:
   std::string usage() const override { return ""; }
   void AddFlags(FlagSet& flags) override {
-    flags.Bool("cluster", &cluster_, "every client address of the member list");
+    flags.Bool("cluster", &cluster_, "use the client URLs of all voters");
   }
 
  protected:
-  Outcome List(Context& context, std::vector<std::string>& out) const {
+  Outcome List(Context& context, Endpoints& out) const {
     return ListEndpoints(context, cluster_, out);
   }
 
@@ -32,8 +52,9 @@ class StatusCommand final : public EndpointCommand {
   std::string name() const override { return "endpoint status"; }
   std::string summary() const override { return "Prints the status of each endpoint"; }
   Outcome Run(Context& context, const std::vector<std::string>&) override {
-    std::vector<std::string> endpoints;
-    if (Outcome failed = List(context, endpoints)) return failed;
+    Endpoints listed;
+    if (Outcome failed = List(context, listed)) return failed;
+    const std::vector<std::string>& endpoints = listed.addresses;
     std::vector<EndpointStatus> list;
     for (const std::string& endpoint : endpoints) {
       EndpointStatus one{endpoint, {}};
@@ -51,7 +72,7 @@ class StatusCommand final : public EndpointCommand {
       }
     }
     if (Outcome failed = context.printer.Statuses(list)) return failed;
-    return list.size() == endpoints.size() ? Outcome() : Failure{kExitError, ""};
+    return list.size() == endpoints.size() ? listed.RequireAll() : Failure{kExitError, ""};
   }
 };
 
@@ -62,8 +83,9 @@ class HealthCommand final : public EndpointCommand {
     return "Checks that each endpoint answers a read and has no alarm";
   }
   Outcome Run(Context& context, const std::vector<std::string>&) override {
-    std::vector<std::string> endpoints;
-    if (Outcome failed = List(context, endpoints)) return failed;
+    Endpoints listed;
+    if (Outcome failed = List(context, listed)) return failed;
+    const std::vector<std::string>& endpoints = listed.addresses;
     std::vector<EndpointHealth> list(endpoints.size());
     std::vector<std::jthread> checks;
     for (std::size_t i = 0; i < endpoints.size(); ++i) {
@@ -71,13 +93,14 @@ class HealthCommand final : public EndpointCommand {
       checks.emplace_back([&, i] { list[i] = Check(context, endpoints[i]); });
     }
     checks.clear();
+    for (const std::string& name : listed.absent) list.push_back({name, false, 0, kNoClientUrl});
     const bool all = std::all_of(list.begin(), list.end(), [](const auto& h) { return h.healthy; });
     if (Outcome failed = context.printer.Healths(list)) return failed;
     return all ? Outcome() : Error("unhealthy cluster");
   }
 
  private:
-  // As etcdctl: a linearizable read of any key, which only a node with a quorum behind it answers.
+  // As etcdctl: a read of any key, at the listener's default consistency.
   static EndpointHealth Check(Context& context, const std::string& endpoint) {
     etcdserverpb::RangeRequest request;
     etcdserverpb::RangeResponse reply;
@@ -121,8 +144,9 @@ class HashKvCommand final : public EndpointCommand {
     flags.Int("rev", &revision_, "hash up to this revision");
   }
   Outcome Run(Context& context, const std::vector<std::string>&) override {
-    std::vector<std::string> endpoints;
-    if (Outcome failed = List(context, endpoints)) return failed;
+    Endpoints listed;
+    if (Outcome failed = List(context, listed)) return failed;
+    const std::vector<std::string>& endpoints = listed.addresses;
     etcdserverpb::HashKVRequest request;
     request.set_revision(revision_);
     std::vector<EndpointHash> list;
@@ -144,7 +168,7 @@ class HashKvCommand final : public EndpointCommand {
       }
     }
     if (Outcome failed = context.printer.Hashes(list)) return failed;
-    return worst;
+    return worst ? worst : listed.RequireAll();
   }
 
  private:
@@ -153,9 +177,14 @@ class HashKvCommand final : public EndpointCommand {
 
 }  // namespace
 
-Outcome ListEndpoints(Context& context, bool cluster, std::vector<std::string>& out) {
-  out = context.session.endpoints();
-  if (out.empty()) return BadArgs("--endpoints names none");
+Outcome Endpoints::RequireAll() const {
+  if (absent.empty()) return {};
+  return Error(fmt::format("skipped {}: {}", fmt::join(absent, ", "), kNoClientUrl));
+}
+
+Outcome ListEndpoints(Context& context, bool cluster, Endpoints& out) {
+  out.addresses = context.session.endpoints();
+  if (out.addresses.empty()) return BadArgs("--endpoints names none");
   if (!cluster) return {};
   etcdserverpb::MemberListRequest request;
   etcdserverpb::MemberListResponse reply;
@@ -166,9 +195,13 @@ Outcome ListEndpoints(Context& context, bool cluster, std::vector<std::string>& 
           })) {
     return failed;
   }
-  out.clear();
+  if (Outcome failed = UseOwnClientUrls(context, reply)) return failed;
+  out.addresses.clear();
   for (const auto& member : reply.members()) {
-    out.insert(out.end(), member.clienturls().begin(), member.clienturls().end());
+    const auto& urls = member.clienturls();
+    out.addresses.insert(out.addresses.end(), urls.begin(), urls.end());
+    // As etcdctl, skip a member that was added and has not started: it has no name yet.
+    if (urls.empty() && !member.name().empty()) out.absent.push_back(member.name());
   }
   return {};
 }

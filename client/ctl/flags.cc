@@ -177,7 +177,11 @@ bool FlagSet::TakesNext(const std::string& word) const {
 
 std::string FlagSet::Usage() const {
   std::string out;
+  auto heading = headings_.begin();
   for (const Flag& flag : flags_) {
+    if (heading != headings_.end() && &flag == &flags_[heading->first]) {
+      out += fmt::format("{} {}:\n", out.empty() ? "" : "\n", (heading++)->second);
+    }
     const std::string letter = flag.letter ? fmt::format("-{}, ", flag.letter) : "    ";
     out += fmt::format("  {}--{:<24} {}\n", letter, flag.name, flag.help);
   }

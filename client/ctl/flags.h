@@ -28,6 +28,8 @@ class FlagSet {
   // Go's notation: 300ms, 5s, 1m30s.
   void Duration(std::string name, Micros* value, std::string help);
 
+  // Usage lists the flags that are added from now on under this heading.
+  void Group(std::string heading) { headings_.emplace_back(flags_.size(), std::move(heading)); }
   // Gives the flag added last the values that a shell offers for it.
   void Suggest(std::vector<std::string> values) { flags_.back().suggestions = std::move(values); }
 
@@ -63,6 +65,7 @@ class FlagSet {
   static Outcome Set(const Flag& flag, const std::string& value);
 
   std::vector<Flag> flags_;
+  std::vector<std::pair<std::size_t, std::string>> headings_;  // with their first flag's index
 };
 
 // Moves the words after "--" to `program`, and drops the separator.

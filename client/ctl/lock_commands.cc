@@ -103,7 +103,7 @@ Outcome AwaitTurn(Context& context, Reply& reply, Fn&& call) {
 Outcome ShowKey(Context& context, const std::string& key, const char* if_gone) {
   etcdserverpb::RangeRequest request;
   request.set_key(key);
-  const auto result = context.session.client().Range(request);
+  const auto result = context.session.client().Range(request, {.mode = ReadMode::kLinearizable});
   if (Outcome failed = context.session.Report(result)) return failed;
   if (result.reply.kvs_size() == 0) return Error(if_gone);
   const Outcome shown = context.printer.Get(result.reply);

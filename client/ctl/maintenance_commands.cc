@@ -63,13 +63,13 @@ class DefragCommand final : public Command {
   std::string usage() const override { return ""; }
   std::string summary() const override { return "Reclaims disk space on each endpoint in turn"; }
   void AddFlags(FlagSet& flags) override {
-    flags.Bool("cluster", &cluster_, "every client address of the member list");
+    flags.Bool("cluster", &cluster_, "use the client URLs of all voters");
   }
   Outcome Run(Context& context, const std::vector<std::string>&) override {
-    std::vector<std::string> endpoints;
+    Endpoints endpoints;
     if (Outcome failed = ListEndpoints(context, cluster_, endpoints)) return failed;
-    Outcome outcome;
-    for (const std::string& endpoint : endpoints) {
+    Outcome outcome = endpoints.RequireAll();
+    for (const std::string& endpoint : endpoints.addresses) {
       etcdserverpb::DefragmentResponse reply;
       const auto begun = std::chrono::steady_clock::now();
       const auto result =
@@ -86,7 +86,7 @@ class DefragCommand final : public Command {
       } else {
         fmt::print(stderr, "Failed to defragment etcd member[{}]. took {}. ({})\n", endpoint,
                    GoDuration(took.count()), Explain(result.status));
-        outcome = Error("");
+        if (!outcome) outcome = Error("");
       }
     }
     return outcome;

@@ -134,14 +134,15 @@ Failure InvalidInput(std::string_view what, std::string_view line) {
 Outcome ConsistencyMetadata(const std::string& flag, std::string& metadata, bool& serializable) {
   metadata.clear();
   serializable = flag == "s" || flag == "serializable";
-  if (flag == "l" || flag == "s") return {};
-  if (flag != "linearizable" && flag != "leased" && flag != "bounded" && flag != "serializable") {
+  if (flag.empty() || flag == "s") return {};
+  if (flag != "l" && flag != "linearizable" && flag != "leased" && flag != "bounded" &&
+      flag != "serializable") {
     return BadFeature(
         fmt::format("unknown consistency flag {}; there are linearizable (l), leased, "
                     "bounded and serializable (s)",
                     Quote(flag)));
   }
-  metadata = flag;
+  metadata = flag == "l" ? "linearizable" : flag;
   return {};
 }
 
@@ -151,7 +152,7 @@ bool ParseLease(std::string_view text, std::int64_t& id) {
 
 void GetFlags::Add(FlagSet& flags) {
   flags.Text("consistency", &consistency,
-             "linearizable (l, the default), leased, bounded or serializable (s)");
+             "linearizable (l), leased, bounded or serializable (s); default: the listener's");
   flags.Suggest({"linearizable", "leased", "bounded", "serializable"});
   flags.Text("order", &order, "order of results: ASCEND or DESCEND");
   flags.Suggest({"ASCEND", "DESCEND"});
@@ -279,7 +280,7 @@ Outcome ParseCompare(std::string_view line, Compare& out) {
   return {};
 }
 
-Outcome ParseOp(std::string_view line, etcdserverpb::RequestOp& out) {
+Outcome ParseOp(std::string_view line, etcdserverpb::RequestOp& out, std::string* metadata) {
   std::vector<std::string> words;
   if (!SplitWords(line, words) || words.size() < 2) {
     return InvalidInput("invalid txn request", line);
@@ -308,6 +309,9 @@ Outcome ParseOp(std::string_view line, etcdserverpb::RequestOp& out) {
   if (get.consistency == "bounded" || get.consistency == "leased") {
     WarnOfUnusedFlag("consistency=" + get.consistency, "inside a transaction");
   }
+  const bool current =
+      get.consistency == "l" || get.consistency == "linearizable" || get.consistency == "leased";
+  if (metadata != nullptr && current) *metadata = "linearizable";
   // What is wrong with the arguments ends as it does outside a transaction, as in etcdctl.
   if (verb == "get") return get.Build(arguments, *out.mutable_request_range());
   if (verb == "put") return put.Build(arguments, false, *out.mutable_request_put());

@@ -14,7 +14,7 @@ namespace coppice::ctl {
 // lines of a txn share them.
 
 struct GetFlags {
-  std::string consistency = "l";
+  std::string consistency;  // empty: the listener's default
   std::string order{};
   std::string sort_by{};
   std::int64_t limit = 0;
@@ -61,11 +61,13 @@ bool ParseLease(std::string_view text, std::int64_t& id);
 
 // `mod("key") > "0"`
 Outcome ParseCompare(std::string_view line, etcdserverpb::Compare& out);
-// `put key "value" --lease=1`
-Outcome ParseOp(std::string_view line, etcdserverpb::RequestOp& out);
+// `put key "value" --lease=1`. A get that asks to be linearizable sets `metadata`, the
+// transaction's coppice-consistency.
+Outcome ParseOp(std::string_view line, etcdserverpb::RequestOp& out,
+                std::string* metadata = nullptr);
 
-// One of get's --consistency values, as the coppice-consistency metadata says it; empty for etcd's
-// own `l` and `s`, which need no metadata.
+// One of get's --consistency values, as the coppice-consistency metadata says it. It is empty
+// without a value, and for `s`, which the request itself says.
 Outcome ConsistencyMetadata(const std::string& flag, std::string& metadata, bool& serializable);
 
 }  // namespace coppice::ctl

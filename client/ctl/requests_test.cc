@@ -42,7 +42,7 @@ TEST(GetFlags, RefusesWhatEtcdctlRefuses) {
   EXPECT_EQ((GetFlags{.consistency = "z"}.Build(one, out)->code), kExitBadFeature);
 }
 
-TEST(ConsistencyMetadata, EtcdsLettersNeedNone) {
+TEST(ConsistencyMetadata, SendsWhatTheRequestCannotSay) {
   std::string metadata = "old";
   bool serializable = false;
   EXPECT_FALSE(ConsistencyMetadata("s", metadata, serializable));
@@ -51,6 +51,10 @@ TEST(ConsistencyMetadata, EtcdsLettersNeedNone) {
   EXPECT_FALSE(ConsistencyMetadata("bounded", metadata, serializable));
   EXPECT_FALSE(serializable);
   EXPECT_EQ(metadata, "bounded");
+  EXPECT_FALSE(ConsistencyMetadata("l", metadata, serializable));
+  EXPECT_EQ(metadata, "linearizable");
+  EXPECT_FALSE(ConsistencyMetadata("", metadata, serializable));
+  EXPECT_EQ(metadata, "");
 }
 
 TEST(ParseCompare, ReadsEachTarget) {

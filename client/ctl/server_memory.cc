@@ -9,6 +9,8 @@
 #include <ctime>
 #include <memory>
 
+#include "client/ctl/tls_probe.h"
+
 namespace coppice::ctl {
 namespace {
 
@@ -23,29 +25,6 @@ Status MetricsError(std::string_view what) {
   ERR_clear_error();
   return MakeStatus(StatusCode::kUnavailable,
                     reason == nullptr ? std::string(what) : fmt::format("{}: {}", what, reason));
-}
-
-// Returns a TLS filter for a connection to `host`, or null if the certificate files are unusable.
-BIO* NewTlsFilter(const std::string& host, const Options& options) {
-  const std::unique_ptr<SSL_CTX, decltype(&SSL_CTX_free)> owner(SSL_CTX_new(TLS_client_method()),
-                                                                SSL_CTX_free);
-  SSL_CTX* const tls = owner.get();
-  if (tls == nullptr) return nullptr;
-  const int trusted = options.cacert.empty()
-                          ? SSL_CTX_set_default_verify_paths(tls)
-                          : SSL_CTX_load_verify_file(tls, options.cacert.c_str());
-  const bool identified =
-      options.cert.empty() ||
-      (SSL_CTX_use_certificate_chain_file(tls, options.cert.c_str()) == 1 &&
-       SSL_CTX_use_PrivateKey_file(tls, options.key.c_str(), SSL_FILETYPE_PEM) == 1);
-  if (trusted != 1 || !identified) return nullptr;
-  SSL_CTX_set_verify(tls, options.any_server ? SSL_VERIFY_NONE : SSL_VERIFY_PEER, nullptr);
-  BioChain filter(BIO_new_ssl(tls, 1), BIO_free_all);
-  SSL* session = nullptr;
-  if (filter) BIO_get_ssl(filter.get(), &session);
-  if (session == nullptr || SSL_set1_host(session, host.c_str()) != 1) return nullptr;
-  SSL_set_tlsext_host_name(session, host.c_str());
-  return filter.release();
 }
 
 // HTTP/1.0 keeps the body unchunked, and ends it by closing the connection.
@@ -84,8 +63,11 @@ StatusOr<double> ResidentMemoryBytes(const std::string& endpoint, const Options&
   if (!connection) return MetricsError("bad address");
   if (tls) {
     const char* const host = BIO_get_conn_hostname(connection.get());
-    BIO* const filter = NewTlsFilter(host == nullptr ? "" : host, options);
+    COPPICE_ASSIGN_OR_RETURN(TlsSession session,
+                             NewTlsSession(host == nullptr ? "" : host, options.tls));
+    BIO* const filter = BIO_new(BIO_f_ssl());
     if (filter == nullptr) return MetricsError("cannot set up TLS");
+    BIO_set_ssl(filter, session.release(), BIO_CLOSE);
     connection.reset(BIO_push(filter, connection.release()));
   }
   // A timeout makes the connection non-blocking.

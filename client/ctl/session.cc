@@ -9,10 +9,30 @@
 #include <tuple>
 
 #include "client/ctl/text.h"
+#include "client/ctl/tls_probe.h"
 #include "common/base/pem_text.h"
 
 namespace coppice::ctl {
 namespace {
+
+constexpr Micros kTlsProbeMax = 5 * kSecond;
+
+// "NAME (ID)", or only the ID if the name cannot be had in time.
+std::string NodeLabel(client::Client& client, const std::string& hex_id, Micros timeout) {
+  if (hex_id == client::Served().by) return hex_id;  // the server is not Coppice
+  const auto cluster = client.Call<coppice::ClusterStatusResponse>(
+      Kind::kRead, {.in_session = false, .timeout = timeout, .retry = false},
+      [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+        return stubs.admin->ClusterStatus(&call, {}, &out);
+      });
+  for (const coppice::Node& node : cluster.reply.nodes()) {
+    if (fmt::format("{:x}", node.id()) != hex_id || node.name().empty()) continue;
+    const bool printable = std::all_of(node.name().begin(), node.name().end(),
+                                       [](char c) { return c > ' ' && c <= '~'; });
+    return fmt::format("{} ({})", printable ? node.name() : Quote(node.name()), hex_id);
+  }
+  return hex_id;
+}
 
 Outcome CheckMessageSize(const google::protobuf::MessageLite& message, std::int64_t bytes_max,
                          std::string_view what, std::string_view flag) {
@@ -83,15 +103,16 @@ Outcome Session::CheckReplySize(const google::protobuf::MessageLite& reply) cons
   return CheckMessageSize(reply, options_.reply_bytes_max, "response", "--max-recv-bytes");
 }
 
-void Session::ShowServed(const client::CallResult& result) const {
+void Session::ShowServed(client::Client& client, const client::CallResult& result) const {
   if (!options_.show_served) return;
-  fmt::print(stderr, "served by {}, consistency {}, staleness {}\n", result.served.by,
-             result.served.consistency, result.served.staleness);
+  fmt::print(stderr, "served by {}, consistency {}, staleness {}\n",
+             NodeLabel(client, result.served.by, options_.dial_timeout), result.served.consistency,
+             result.served.staleness);
 }
 
 Outcome Session::Report(const client::CallResult& result) const {
   if (result.ok()) {
-    ShowServed(result);
+    ShowServed(client_, result);
     return {};
   }
   if (!result.reached) return Unreachable();
@@ -107,15 +128,31 @@ Outcome Session::Report(const client::Watcher& watcher) const {
 }
 
 Outcome Session::Unreachable() const {
+  if (endpoints_.empty()) return Failure{kExitBadConnection, "--endpoints names none"};
+  const std::vector<std::string> faults =
+      FindTlsFaults(endpoints_, options_.tls, std::min(options_.dial_timeout, kTlsProbeMax));
+  std::string causes;
+  for (std::size_t i = 0; i < faults.size(); ++i) {
+    if (faults[i].empty()) continue;
+    causes += faults.size() == 1 ? " " : fmt::format("\n  {}: ", endpoints_[i]);
+    causes += faults[i];
+  }
   const double seconds = static_cast<double>(options_.dial_timeout) / static_cast<double>(kSecond);
-  const bool tls = options_.tls.always || options_.endpoints.find("https://") != std::string::npos;
   return Failure{
       kExitBadConnection,
-      endpoints_.empty()
-          ? "--endpoints names none"
-          : fmt::format("cannot connect to any of {} within {:g}s; is the server running, and {}?",
-                        options_.endpoints, seconds,
-                        tls ? "do your certificate and its own fit" : "without TLS")};
+      fmt::format("cannot connect to any of {}{}", options_.endpoints,
+                  causes.empty() ? fmt::format(" within {:g}s; is the server running?", seconds)
+                                 : ":" + causes)};
+}
+
+Status Session::WhyUnreached(const std::string& endpoint, Time dialed_at) const {
+  // A TLS fault ends the dial early. A silent endpoint would only be awaited twice.
+  if (client::Now() - dialed_at < std::min(options_.dial_timeout, options_.command_timeout)) {
+    const std::string fault =
+        FindTlsFaults({endpoint}, options_.tls, std::min(options_.dial_timeout, kTlsProbeMax))[0];
+    if (!fault.empty()) return MakeStatus(StatusCode::kUnavailable, fault);
+  }
+  return MakeStatus(StatusCode::kDeadlineExceeded, "cannot connect");  // as etcdctl says it
 }
 
 std::string CancelReason(const etcdserverpb::WatchResponse& reply) {

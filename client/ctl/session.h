@@ -62,6 +62,7 @@ class Session {
   // What to tell the user of a call that ended. Prints the reply's coppice-* trailers on stderr, if
   // --show-served asks for it.
   Outcome Report(const client::CallResult& result) const;
+  // Names the TLS fault of each endpoint that has one.
   Outcome Unreachable() const;
   // What to tell the user of a watch that ended without the server's cancel.
   Outcome Report(const client::Watcher& watcher) const;
@@ -94,14 +95,12 @@ class Session {
   // To this endpoint alone, which need not be one of endpoints(). Thread: any.
   template <typename Reply, typename Fn>
   client::CallResult CallAt(const std::string& endpoint, Kind kind, Reply& reply, Fn&& call) const {
+    const Time begun = client::Now();
     client::Client one(OptionsFor({endpoint}));
     auto result = one.Call<Reply>(kind, AsFlagsSay(), std::forward<Fn>(call));
     reply = std::move(result.reply);
-    if (result.ok()) ShowServed(result);
-    if (!result.ok() && !result.reached) {
-      // As etcdctl says it.
-      result.status = MakeStatus(StatusCode::kDeadlineExceeded, "cannot connect");
-    }
+    if (result.ok()) ShowServed(one, result);
+    if (!result.ok() && !result.reached) result.status = WhyUnreached(endpoint, begun);
     return static_cast<const client::CallResult&>(result);
   }
   template <typename Reply, typename Fn>
@@ -110,11 +109,13 @@ class Session {
   }
 
  private:
-  void ShowServed(const client::CallResult& result) const;
+  // Asks `client` for the serving node's name.
+  void ShowServed(client::Client& client, const client::CallResult& result) const;
+  Status WhyUnreached(const std::string& endpoint, Time dialed_at) const;
 
   const Options& options_;
   std::vector<std::string> endpoints_;
-  client::Client client_;
+  mutable client::Client client_;
 };
 
 // etcd's message for the user; what etcdctl says where gRPC has words of its own.

@@ -35,7 +35,7 @@ class TxnCommand final : public Command {
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     if (!arguments.empty()) return BadArgs("txn command does not accept argument");
     etcdserverpb::TxnRequest request;
-    if (Outcome failed = Read(request)) return failed;
+    if (Outcome failed = Read(request, context.options.consistency)) return failed;
     etcdserverpb::TxnResponse reply;
     if (Outcome failed = context.session.Send(&client::Client::Txn, request, reply)) return failed;
     return context.printer.Txn(reply);
@@ -46,7 +46,7 @@ class TxnCommand final : public Command {
     if (interactive_) std::cout << text << std::endl;
   }
 
-  Outcome Read(etcdserverpb::TxnRequest& request) const {
+  Outcome Read(etcdserverpb::TxnRequest& request, std::string& consistency) const {
     Prompt("compares:");
     if (Outcome failed = ReadBlock(std::cin, [&](const std::string& line) {
           return ParseCompare(line, *request.add_compare());
@@ -55,13 +55,14 @@ class TxnCommand final : public Command {
     }
     Prompt("success requests (get, put, del):");
     if (Outcome failed = ReadBlock(std::cin, [&](const std::string& line) {
-          return ParseOp(line, *request.add_success());
+          return ParseOp(line, *request.add_success(), &consistency);
         })) {
       return failed;
     }
     Prompt("failure requests (get, put, del):");
-    return ReadBlock(
-        std::cin, [&](const std::string& line) { return ParseOp(line, *request.add_failure()); });
+    return ReadBlock(std::cin, [&](const std::string& line) {
+      return ParseOp(line, *request.add_failure(), &consistency);
+    });
   }
 
   bool interactive_ = false;

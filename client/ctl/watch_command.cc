@@ -33,7 +33,7 @@ class WatchCommand final : public Command {
   void SetExec(std::vector<std::string> words) override { job_.program = std::move(words); }
   void AddFlags(FlagSet& flags) override {
     flags.Text("consistency", &consistency_,
-               "linearizable (l, the default), bounded or serializable (s)");
+               "linearizable (l), bounded or serializable (s); default: the listener's");
     flags.Suggest({"linearizable", "bounded", "serializable"});
     flags.Bool("interactive", &interactive_, "read watch and progress commands from stdin", 'i');
     flags_.Add(flags);
@@ -97,7 +97,7 @@ class WatchCommand final : public Command {
     return failed ? failed : context.session.Report(watcher);
   }
 
-  std::string consistency_ = "l";
+  std::string consistency_;
   bool interactive_ = false;
   WatchFlags flags_;
   WatchJob job_;

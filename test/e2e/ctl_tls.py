@@ -1,0 +1,78 @@
+#!/usr/bin/env python3
+"""coppicectl names the cause of a TLS failure."""
+
+import os
+import subprocess
+import sys
+
+import harness
+import network
+from certificates import Authority
+from ctl_tool import Tool
+
+
+def expired(authority, name):
+    _, key = authority.certify(name)
+    request = subprocess.check_output(["openssl", "req", "-new", "-key", key, "-subj", f"/CN={name}",
+                                       "-addext", f"subjectAltName=IP:{harness.HOST}"])
+    subprocess.run(["openssl", "x509", "-req", "-CA", authority.path("ca.pem"), "-CAkey", authority.path("ca.key"),
+                    "-copy_extensions", "copy", "-days", "0", "-out", f"{name}.pem"],
+                   input=request, capture_output=True, check=True)
+    return f"{name}.pem", key
+
+
+def each_mistake_has_its_message(nodes):
+    ours, other = Authority("ours"), Authority("other")
+    ca, cert, key = ours.client_flags()
+    good = f"{ca} {cert} {key}"
+
+    def start(name, files, **flags):
+        return nodes.start("proxy", name, upstream=peer, listen_client_urls=network.url(scheme="https"),
+                           cert_file=files[0], key_file=files[1], trusted_ca_file=ours.path("ca.pem"), **flags)
+
+    peer = network.url()
+    plain = nodes.start("voter", "v1", listen_peer_urls=peer)
+    secure = start("secure", ours.certify("secure"), client_cert_auth="true")
+    misnamed = start("misnamed", ours.certify("misnamed", address="192.0.2.1"))
+    outdated = start("outdated", expired(ours, "outdated"))
+    network.serves(plain)
+    harness.eventually(lambda: Tool(secure).run(f"get k {good}").returncode == 0)
+    rejected = "the server rejected the client certificate"
+    for endpoint, flags, cause in (
+            (misnamed, good, "not valid for the host name 127.0.0.1"),
+            (outdated, good, "the server's certificate has expired"),
+            (secure, f"--cacert={other.path('ca.pem')} {cert} {key}", "signed by an unknown authority"),
+            (secure, f"{cert} {key}", "signed by an unknown authority"),
+            (secure, ca, "requires a client certificate"),
+            (secure, "--insecure-skip-tls-verify", "requires a client certificate"),
+            (secure, " ".join([ca, *other.client_flags()[1:]]), rejected),
+            (secure, "{} --cert={} --key={}".format(ca, *expired(ours, "old")), rejected),
+            (secure, f"{ca} {cert} {other.client_flags()[2]}", "private key does not match"),
+            (secure, f"--cacert={ours.path('ca.key')} {cert} {key}", "no PEM certificate"),
+            (plain.replace("http", "https"), good, "the server does not use TLS"),
+            (secure.replace("https", "http"), "", "the server expects TLS")):
+        harness.eventually(lambda: cause in Tool(endpoint).run(f"get k {flags}").stderr)
+        Tool(endpoint).fails(f"endpoint health {flags}", 1, cause)
+    dead = network.url(scheme="https")
+    for line in ("put k v", "watch k", "snapshot save backup.db", "lock name"):
+        said = Tool(f"{dead},{misnamed},{outdated}").fails(f"{line} {good}", 2, f"{misnamed}: the server's").stderr
+        assert f"{outdated}: the server's certificate has expired" in said and f"{dead}: " not in said, said
+    Tool(dead).fails(f"get k {good}", 2, "is the server running?")
+
+
+def help_groups_the_tls_flags():
+    group = Tool("").ok("--help").split(" TLS:\n")[1].split("\n\n")[0]
+    assert [line.split()[0] for line in group.splitlines()] == [
+        "--cacert", "--cert", "--key", "--insecure-skip-tls-verify", "--insecure-transport"], group
+
+
+def main():
+    harness.BIN_DIR = os.path.abspath(harness.BIN_DIR)  # network.run changes the directory
+    results = harness.Results()
+    results.case("each TLS mistake has its message", network.run, each_mistake_has_its_message)
+    results.case("--help groups the TLS flags", help_groups_the_tls_flags)
+    return results.close()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
