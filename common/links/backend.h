@@ -61,6 +61,7 @@ class Backend final : private Link::Observer {
 
   void Start() { link_.Start(); }
   bool up() const { return link_.connection() != nullptr; }
+  bool refused() const { return link_.refused(); }
   io::Connection* connection() const { return link_.connection(); }
   const std::string& host() const { return link_.options().host; }
   std::uint16_t port() const { return link_.options().port; }

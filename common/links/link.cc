@@ -19,6 +19,7 @@ class Link::Impl final : public io::ConnectionHandler, public std::enable_shared
 
   void Dial() {
     timer = 0;
+    refused = false;
     self = shared_from_this();  // until the dial has ended one way or the other
     io::Destination destination{options.alternates, options.node_id};
     destination.addresses.insert(destination.addresses.begin(), {options.host, options.port});
@@ -26,6 +27,7 @@ class Link::Impl final : public io::ConnectionHandler, public std::enable_shared
                       [this](const io::DialFailure& failure) {
                         const auto keep = std::move(self);
                         if (stopped) return;
+                        refused = failure.refused;
                         observer.OnFailed(link, failure.status);
                         if (!stopped && options.redial) Later();
                       });
@@ -78,6 +80,7 @@ class Link::Impl final : public io::ConnectionHandler, public std::enable_shared
   Micros pause;
   io::Loop::TimerId timer = 0;
   bool stopped = false;
+  bool refused = false;
 };
 
 Link::Link(io::Loop& loop, io::Transport& transport, Options options, Observer& observer, Rng rng)
@@ -97,6 +100,10 @@ io::Connection* Link::connection() const {
 
 const Link::Options& Link::options() const {
   return impl_->options;
+}
+
+bool Link::refused() const {
+  return impl_->refused;
 }
 
 void Link::Close(const Status& reason) {

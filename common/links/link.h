@@ -45,6 +45,7 @@ class Link {
   void Start();
   io::Connection* connection() const;  // null while it is down
   const Options& options() const;
+  bool refused() const;              // the last dial was (io::DialFailure::refused)
   void Close(const Status& reason);  // redials, if that was asked for
 
   std::uint64_t tag = 0;  // the observer's own

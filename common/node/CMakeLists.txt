@@ -45,6 +45,8 @@ coppice_library(node
     services/state_sender.cc
     services/watch_service.cc
     snapshot/catch_up.cc
+    snapshot/source_link.cc
+    snapshot/source_race.cc
     snapshot/state_fetcher.cc
     snapshot/state_rows.cc
     status_page.cc

@@ -17,7 +17,7 @@ constexpr Micros kTellCommit = 50 * kMillisecond;  // how far a learner is behin
 // command may be applied for a while, and it stays ready.
 bool ReplicaCore::IsReady(Time now) const {
   if (applier_.stuck() || applier_.behind()) return false;
-  if (catch_up_ != nullptr && catch_up_->busy()) return false;
+  if (catch_up_ != nullptr && catch_up_->needed()) return false;
   if (registry().Find(options_.self) == nullptr) return false;
   if (!options_.learner) {
     return log_->standing().leader != NodeId() && (board_.facts().ready || applier_.caught_up());

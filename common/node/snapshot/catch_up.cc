@@ -10,6 +10,9 @@ namespace coppice::node {
 namespace {
 
 constexpr Micros kRetry = 1 * kSecond;
+// A voter tries again only when the leader next tells it to, which it does each election timeout.
+constexpr Micros kStillNeeded = 3 * kSecond;
+constexpr Micros kLogRetriesEvery = 10 * kSecond;
 constexpr Micros kLookAgain = 10 * kMillisecond;
 
 }  // namespace
@@ -36,20 +39,29 @@ void CatchUp::Want(Time now, const std::vector<api::Url>& sources, Index at_leas
     look_at_ = std::max(retry_at_, now + kLookAgain);
     return;
   }
-  COPPICE_LOG(kInfo, "the log entries that this node needs were truncated: fetching a snapshot");
+  if (now >= quiet_until_) {
+    COPPICE_LOG(kInfo, "the log entries that this node needs were truncated: fetching a snapshot");
+  }
   fetcher_.Begin(sources, at_least, bytes_per_s_);
 }
 
 void CatchUp::Step(Time now) {
   if (now >= look_at_) look_at_ = kNever;
+  if (now >= needed_until_) needed_until_ = kNever;
   fetcher_.Step(now);
   if (auto result = fetcher_.Take()) {
     if (result->ok()) {
       fetched_ = *std::move(*result);
+      quiet_until_ = 0;
+      needed_until_ = kNever;
     } else {
       retry_at_ = now + kRetry;
-      COPPICE_LOG(kWarn, "could not fetch a snapshot from any node: {}; trying again",
-                  MessageOf(result->status()));
+      needed_until_ = now + kStillNeeded;
+      if (now >= quiet_until_) {
+        quiet_until_ = now + kLogRetriesEvery;
+        COPPICE_LOG(kWarn, "could not fetch a snapshot from any node: {}; trying again",
+                    MessageOf(result->status()));
+      }
     }
   }
   if (closing_old_) CloseOld();

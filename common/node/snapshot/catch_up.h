@@ -29,14 +29,15 @@ class CatchUp {
   CatchUp(io::Turns& turns, process::Host& host, io::Transport& transport, mvcc::Store& store,
           Options options);
 
-  // A state as of `at_least` or later is wanted, from the first of `sources` that has it. Nothing
+  // A state as of `at_least` or later is wanted, from the best of `sources` that has it. Nothing
   // happens while one is fetched already, or waits to be taken. To be said again until then.
   void Want(Time now, const std::vector<api::Url>& sources, Index at_least);
   void Step(Time now);
-  // Until it has taken a state's place this node has little to say.
   bool busy() const { return fetcher_.busy() || fetched_; }
+  // Whether the node needs a snapshot, and so is not ready: also between two attempts.
+  bool needed() const { return busy() || needed_until_ != kNever; }
   // A node that has no upstream has no other reason to take a turn.
-  Time NextDeadline() const { return std::min(fetcher_.NextDeadline(), look_at_); }
+  Time NextDeadline() const { return std::min({fetcher_.NextDeadline(), look_at_, needed_until_}); }
 
   // What was fetched and can take the store's place; null: nothing.
   const StateFetcher::Fetched* fetched() const { return fetched_ ? &*fetched_ : nullptr; }
@@ -60,7 +61,9 @@ class CatchUp {
   StateFetcher fetcher_;
   std::optional<StateFetcher::Fetched> fetched_;
   Time retry_at_ = 0;
-  Time look_at_ = kNever;  // again, for what was wanted and could not be begun
+  Time needed_until_ = kNever;  // after a failure
+  Time quiet_until_ = 0;        // retries are not logged before
+  Time look_at_ = kNever;       // again, for what was wanted and could not be begun
   bool closing_old_ = false;
   bool dropping_ = false;  // an engine is still open where the next state will go
   int moved_ = 0;

@@ -8,8 +8,6 @@
 namespace coppice::node {
 namespace {
 
-constexpr Micros kPatience = 10 * kSecond;  // without an answer, on top of the round trips
-constexpr int kPatienceRoundTrips = 8;
 constexpr int kWritingMax = 2;             // parts in memory: one is written, one waits
 constexpr Micros kPauseMax = 2 * kSecond;  // a source forgets a node that is silent for 5 s
 constexpr int kStallsMax = 1000;
@@ -18,49 +16,22 @@ static_assert(FetchDepth::kPartsMax <= StateQuestion::kSkipMax);
 
 }  // namespace
 
-// A request for one part, and its answer. Lives at least until the backend has answered it.
-class StateFetcher::Question final : public api::OwnAnswers {
- public:
-  Question(io::Turns& turns, Time now) : asked_at(now), turns_(turns) {}
-
-  void OnAnswer(const Status& status, std::string_view response) override {
-    latency = turns_.loop().now() - asked_at;
-    turns_.Now();
-    StatePart part;
-    if (!status.ok()) {
-      answer = status;
-    } else if (!DecodeStatePart(response, part)) {
-      answer = MakeStatus(StatusCode::kDataLoss, "it sent a malformed part of its state");
-    } else {
-      answer = std::move(part);
-    }
-  }
-
-  const Time asked_at;
-  Micros latency = 0;
-  std::optional<StatusOr<StatePart>> answer;
-
- private:
-  io::Turns& turns_;
-};
-
 StateFetcher::StateFetcher(io::Turns& turns, process::Host& host, io::Transport& transport,
                            const mvcc::Store& store, OpenEngine open, Rng rng)
     : turns_(turns),
-      transport_(transport),
       store_(store),
       open_(std::move(open)),
-      rng_(rng),
+      race_(turns, transport, rng),
       worker_(host.MakeWorker(turns.loop(), "state", process::Host::Urgency::kOneWaits)) {}
 
 StateFetcher::~StateFetcher() = default;
 
-void StateFetcher::Begin(std::vector<api::Url> sources, Index at_least, std::uint64_t bytes_per_s) {
+void StateFetcher::Begin(const std::vector<api::Url>& sources, Index at_least,
+                         std::uint64_t bytes_per_s) {
   busy_ = true;
   bytes_per_s_ = bytes_per_s;
-  sources_ = std::move(sources);
+  race_.Reset(sources);
   at_least_ = at_least;
-  refusal_ = MakeStatus(StatusCode::kUnavailable, "no other node is known");
   turns_.Now();
 }
 
@@ -69,44 +40,48 @@ void StateFetcher::Step(Time now) {
   if (now >= give_up_at_) {
     refusal_ = MakeStatus(StatusCode::kDeadlineExceeded, "it does not answer");
   }
+  // The parts that have arrived may be all that is needed.
+  if (source_ && !source_->failure().ok() && !head_.last && source_->asked() == 0)
+    refusal_ = source_->failure();
   if (refusal_) {
     if (bytes_ > 0) ++counts_.sources_lost;
-    if (backend_) {
-      COPPICE_LOG(kInfo, "no state from {}:{}: {}", backend_->host(), backend_->port(),
-                  MessageOf(*refusal_));
-    }
-    if (sources_.empty()) return End(*std::exchange(refusal_, std::nullopt));
-    return Connect(now);
+    race_.NoteFailure(source_->url(), MessageOf(*refusal_));
+    Abandon();
+  }
+  if (!source_) ChooseSource(now);
+  if (!source_) return;
+  if (losses_ != source_->losses()) {
+    losses_ = source_->losses();
+    depth_ = {};
+    resumes_ = next_.snapshot != 0;
   }
   TakeAnswers(now);
   if (paused_until_ && now >= *paused_until_) paused_until_.reset();
   while (MayAsk()) Ask(now);
 }
 
-// Begins anew at the next source.
-void StateFetcher::Connect(Time now) {
-  Abandon();
-  refusal_.reset();
+void StateFetcher::ChooseSource(Time now) {
+  source_ = race_.Step(now);
+  if (!source_) {
+    if (!race_.exhausted()) return;
+    const std::string failures = race_.TakeFailures();
+    return End(MakeStatus(StatusCode::kUnavailable,
+                          failures.empty() ? "no other node is known" : failures));
+  }
   next_ = {};
   head_ = {};
   target_ = std::make_shared<Target>();
-  give_up_at_ = now + kPatience;
-  links::Link::Options address;
-  address.host = sources_.front().host;
-  address.port = sources_.front().port;
-  address.connection_class = io::ConnectionClass::kSnapshot;
-  sources_.erase(sources_.begin());
-  links::Backend::Observer& observer = *this;
-  backend_.emplace(turns_.loop(), transport_, address, observer, Rng(rng_.Next()));
-  backend_->Start();
+  give_up_at_ = now + source_->Patience();
 }
 
 // What was fetched so far goes, before the worker opens another engine in its place.
 void StateFetcher::Abandon() {
   resumes_ = false;
   bytes_ = part_bytes_ = 0;
-  backend_.reset();
-  asked_.clear();
+  source_.reset();
+  losses_ = 0;
+  refusal_.reset();
+  give_up_at_ = kNever;
   depth_ = {};
   paused_until_.reset();
   writing_ = 0;
@@ -119,65 +94,29 @@ void StateFetcher::Abandon() {
       [] {});
 }
 
-Micros StateFetcher::Patience() const {
-  return kPatience + kPatienceRoundTrips * backend_->round_trip();
-}
-
 bool StateFetcher::MayAsk() const {
-  if (refusal_ || paused_until_ || !backend_ || !backend_->up() || head_.last) return false;
+  if (refusal_ || paused_until_ || !source_->up() || head_.last) return false;
   const std::size_t depth = next_.snapshot != 0 && head_.skips ? depth_.parts() : 1;
-  const std::size_t held = asked_.size() + static_cast<std::size_t>(writing_);
-  return asked_.size() < depth && held < depth + kWritingMax - 1;
+  const std::size_t held = source_->asked() + static_cast<std::size_t>(writing_);
+  return source_->asked() < depth && held < depth + kWritingMax - 1;
 }
 
 void StateFetcher::Ask(Time now) {
-  next_.skip = asked_.size();
-  asked_.push_back(std::make_unique<Question>(turns_, now));
+  next_.skip = source_->asked();
   Pace(now);
-  api::Request request;
-  request.method = api::Method::kState;
-  request.principal = api::kClusterPrincipal;
-  request.consistency.mode = ReadMode::kSerializable;
-  request.deadline = now + Patience();
-  api::MakeOwnRequest(*this, request, EncodeStateQuestion(next_), *asked_.back());
-}
-
-void StateFetcher::Serve(const api::Request& request, std::unique_ptr<api::Replier> replier) {
-  backend_->Send(request, std::move(replier), links::Backend::Keep::kNo);
-}
-
-void StateFetcher::OnUp(links::Backend& /*backend*/) {
-  resumes_ = next_.snapshot != 0;
-  turns_.Now();
-}
-
-void StateFetcher::OnDown(links::Backend& /*backend*/, const Status& reason,
-                          std::vector<links::Unanswered> left) {
-  for (links::Unanswered& each : left) {
-    each.replier->Fail(MakeStatus(StatusCode::kUnavailable, MessageOf(reason)));
-  }
-  // All have their answers now. The next connection asks again from the first that failed.
-  const auto failed = [](const auto& each) { return !each->answer || !each->answer->ok(); };
-  asked_.erase(std::find_if(asked_.begin(), asked_.end(), failed), asked_.end());
-  depth_ = {};
-}
-
-void StateFetcher::OnNotProposed(links::Backend& /*backend*/, links::Unanswered request) {
-  request.replier->Fail(request.reason);
+  source_->Ask(now, next_);
 }
 
 void StateFetcher::TakeAnswers(Time now) {
-  while (!asked_.empty() && asked_.front()->answer && writing_ < kWritingMax && !refusal_ &&
-         !head_.last) {
-    const std::unique_ptr<Question> question = std::move(asked_.front());
-    asked_.pop_front();
-    StatusOr<StatePart>& answer = *question->answer;
-    if (!answer.ok()) {
-      refusal_ = answer.status();
+  while (writing_ < kWritingMax && !refusal_ && !head_.last) {
+    std::optional<SourceLink::Answer> answer = source_->Take();
+    if (!answer) return;
+    if (!answer->part.ok()) {
+      refusal_ = answer->part.status();
       return turns_.Now();
     }
-    depth_.OnPart(question->latency, backend_->round_trip(), bytes_per_s_);
-    TakePart(now, question->asked_at, *std::move(answer));
+    depth_.OnPart(answer->latency, source_->round_trip(), bytes_per_s_);
+    TakePart(now, answer->asked_at, *std::move(answer->part));
   }
 }
 
@@ -198,7 +137,10 @@ void StateFetcher::TakePart(Time now, Time asked_at, StatePart part) {
     refusal_ = MakeStatus(StatusCode::kFailedPrecondition, "it is too far behind itself");
     return turns_.Now();
   }
-  give_up_at_ = now + Patience();
+  if (const std::string failures = race_.TakeFailures(); !failures.empty()) {
+    COPPICE_LOG(kInfo, "skipped snapshot sources: {}", failures);
+  }
+  give_up_at_ = now + source_->Patience();
   if (std::exchange(resumes_, false)) ++counts_.resumed;
   next_.snapshot = part.snapshot;
   if (!part.rows.empty()) {
@@ -272,8 +214,7 @@ void StateFetcher::Written() {
 
 void StateFetcher::End(StatusOr<Fetched> result) {
   busy_ = false;
-  give_up_at_ = kNever;
-  sources_.clear();
+  race_.Reset({});
   result_ = std::move(result);
   Abandon();
   turns_.Now();

@@ -3,20 +3,18 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "common/api/own_request.h"
 #include "common/api/urls.h"
 #include "common/base/rng.h"
 #include "common/io/turns.h"
-#include "common/links/backend.h"
 #include "common/mvcc/store.h"
 #include "common/node/snapshot/fetch_depth.h"
+#include "common/node/snapshot/source_race.h"
 #include "common/node/snapshot/state_rows.h"
 #include "common/process/host.h"
 
@@ -27,7 +25,7 @@ namespace coppice::node {
 // as the round trip calls for (FetchDepth), and no faster than a given rate, so that the source has
 // time for its clients. A lost connection goes on where it was. Writes beside the loop.
 // Thread: the core loop's.
-class StateFetcher final : private links::Backend::Observer, private api::Node {
+class StateFetcher {
  public:
   // Makes an empty engine. Called on the worker's thread, after the engine before is closed.
   using OpenEngine = std::function<StatusOr<std::unique_ptr<mvcc::KvEngine>>()>;
@@ -48,17 +46,18 @@ class StateFetcher final : private links::Backend::Observer, private api::Node {
   // `turns` are those of whoever steps it.
   StateFetcher(io::Turns& turns, process::Host& host, io::Transport& transport,
                const mvcc::Store& store, OpenEngine open, Rng rng);
-  ~StateFetcher() override;
+  ~StateFetcher();
 
-  // From the first of `sources` that can give a state as of `at_least` or later. Not while busy().
-  void Begin(std::vector<api::Url> sources, Index at_least, std::uint64_t bytes_per_s);
+  // From the best of `sources` that answers (SourceRace) and has a state as of `at_least` or later.
+  // Not while busy().
+  void Begin(const std::vector<api::Url>& sources, Index at_least, std::uint64_t bytes_per_s);
   bool busy() const { return busy_; }
   // The host that it fetches from; empty: none.
-  std::string source() const { return backend_ ? backend_->host() : std::string(); }
+  std::string source() const { return source_ ? source_->url().host : std::string(); }
   const Counts& counts() const { return counts_; }
   void Step(Time now);
   Time NextDeadline() const {
-    return busy_ ? std::min(give_up_at_, paused_until_.value_or(kNever)) : kNever;
+    return std::min({race_.NextDeadline(), give_up_at_, paused_until_.value_or(kNever)});
   }
   // How it ended, once it has.
   std::optional<StatusOr<Fetched>> Take() { return std::exchange(result_, std::nullopt); }
@@ -71,18 +70,8 @@ class StateFetcher final : private links::Backend::Observer, private api::Node {
     Status status;
   };
 
-  class Question;
-
-  void Serve(const api::Request& request, std::unique_ptr<api::Replier> replier) override;
-  void OnUp(links::Backend& backend) override;
-  void OnDown(links::Backend& backend, const Status& reason,
-              std::vector<links::Unanswered> left) override;
-  void OnNotProposed(links::Backend& backend, links::Unanswered request) override;
-  void OnFrame(links::Backend& /*backend*/, const io::Frame& /*frame*/) override {}
-
-  void Connect(Time now);
+  void ChooseSource(Time now);
   void Abandon();
-  Micros Patience() const;
   bool MayAsk() const;
   void Ask(Time now);
   void TakeAnswers(Time now);
@@ -94,19 +83,17 @@ class StateFetcher final : private links::Backend::Observer, private api::Node {
   void End(StatusOr<Fetched> result);
 
   io::Turns& turns_;
-  io::Transport& transport_;
   const mvcc::Store& store_;
   const OpenEngine open_;
-  Rng rng_;
+  SourceRace race_;
   bool busy_ = false;
-  std::vector<api::Url> sources_;  // the next one first
   Index at_least_;
   std::uint64_t bytes_per_s_ = 0;
   std::size_t part_bytes_ = 0;  // of the latest part
   FetchDepth depth_;
-  std::optional<Time> paused_until_;             // the next question waits, to keep to the rate
-  std::deque<std::unique_ptr<Question>> asked_;  // in the order of their parts; outlives backend_
-  std::optional<links::Backend> backend_;
+  std::optional<Time> paused_until_;    // the next question waits, to keep to the rate
+  std::unique_ptr<SourceLink> source_;  // null during the race
+  int losses_ = 0;                      // of its connection, as of the last step
   bool resumes_ = false;  // the next part is the first over a connection that was lost before
   std::optional<Status> refusal_;  // of this source: the next one is to be asked
   Time give_up_at_ = kNever;       // this source, if nothing comes until then

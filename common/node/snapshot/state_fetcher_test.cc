@@ -12,17 +12,43 @@
 #include "common/links/request_server.h"
 #include "common/mvcc/testing/harness.h"
 #include "common/node/services/state_sender.h"
+#include "common/node/snapshot/catch_up.h"
 #include "common/node/testing/test_client.h"
 #include "common/node/testing/test_ports.h"
 
 namespace coppice::node {
 namespace {
 
+// Dials to the host "hole" never end, as if its packets were dropped.
+class HoledTransport final : public io::Transport {
+ public:
+  explicit HoledTransport(const std::unique_ptr<io::Transport>& real) : real_(real) {}
+  void Dial(const std::string& host, std::uint16_t port, io::ConnectionClass connection_class,
+            io::ConnectionHandler& handler, OnFailure on_failure) override {
+    ++dials;
+    if (host != "hole")
+      return real_->Dial(host, port, connection_class, handler, std::move(on_failure));
+    held_.push_back(std::move(on_failure));
+  }
+  void SetClusterId(std::uint64_t /*cluster_id*/) override {}
+  void FailHeld() {
+    for (const auto& fail : std::exchange(held_, {}))
+      fail({MakeStatus(StatusCode::kUnavailable, "timed out")});
+  }
+
+  int dials = 0;
+
+ private:
+  const std::unique_ptr<io::Transport>& real_;
+  std::vector<OnFailure> held_;
+};
+
 // A fetcher that is 100 ms from its source, on the test's clock.
 class StateFetcherTest : public testing::Test, public api::Node, public io::TurnTask {
  protected:
   StateFetcherTest() {
     delayed_.delay = 100 * kMillisecond;
+    slow_.delay = 1050 * kMillisecond;
     sender_.Register(methods_);
     io::TransportOptions options;
     options.hello.node_id = 1;
@@ -30,21 +56,25 @@ class StateFetcherTest : public testing::Test, public api::Node, public io::Turn
     options.hello.node_id = 2;
     far_ = network_.Join(options);
     network_.Listen(*far_, "far", 1, [this](const io::Hello&) { return &delayed_; });
+    network_.Listen(*far_, "mute", 1, [this](const io::Hello&) { return &mute_; });
+    network_.Listen(*far_, "slow", 1, [this](const io::Hello&) { return &slow_; });
     const auto open = [this]() -> StatusOr<std::unique_ptr<mvcc::KvEngine>> {
       return place_.Open();
     };
-    fetcher_.emplace(turns_, host_, *near_, target_.store(), open, Rng(1));
+    fetcher_.emplace(turns_, host_, dialer_, target_.store(), open, Rng(1));
   }
   ~StateFetcherTest() override {
     while (host_.Work()) {
     }
     fetcher_.reset();
+    dialer_.FailHeld();
     network_.DeliverAll();
   }
 
   void Serve(const api::Request& request, std::unique_ptr<api::Replier> replier) override {
     StateQuestion question;
     ASSERT_TRUE(DecodeStateQuestion(request.bytes, question));
+    ++(question.snapshot == 0 ? first_parts_ : later_parts_);
     most_skipped_ = std::max(most_skipped_, question.skip.value_or(0));
     if (old_source_) question.skip.reset();
     const std::string bytes = EncodeStateQuestion(question);
@@ -52,29 +82,42 @@ class StateFetcherTest : public testing::Test, public api::Node, public io::Turn
     passed.bytes = bytes;
     methods_.Handle(passed, std::move(replier));
   }
-  void OnTurn(Time now) override { fetcher_->Step(now); }
+  // The fetcher gets only the turns that it asks for.
+  void OnTurn(Time now) override {
+    ++turn_count_;
+    fetcher_->Step(now);
+    turns_.At(fetcher_->NextDeadline());
+  }
 
   void Fill(int megabytes) {
     for (int i = 0; i < 10 * megabytes; ++i) {
       source_.Put("k" + std::to_string(i), std::string(100'000, static_cast<char>('a' + i % 26)));
     }
   }
-  void Begin(std::uint64_t bytes_per_s = 128U << 20) {
-    api::Url url;
-    url.host = "far";
-    url.port = 1;
-    began_ = clock_.now;
-    fetcher_->Begin({url}, Index(1), bytes_per_s);
+  static std::vector<api::Url> UrlsOf(const std::vector<std::string>& hosts) {
+    std::vector<api::Url> urls;
+    for (const std::string& host : hosts) {
+      urls.emplace_back().host = host;
+      urls.back().port = 1;
+    }
+    return urls;
   }
+  // "closed" refuses, "hole" never connects, "mute" never answers, and "slow" answers late.
+  void BeginWith(const std::vector<std::string>& hosts, std::uint64_t bytes_per_s = 128U << 20) {
+    began_ = clock_.now;
+    fetcher_->Begin(UrlsOf(hosts), Index(1), bytes_per_s);
+  }
+  void Begin(std::uint64_t bytes_per_s = 128U << 20) { BeginWith({"far"}, bytes_per_s); }
+  Micros elapsed() const { return clock_.now - began_; }
   void Step() {
     clock_.now += kMillisecond;
     loop_.DriveWake();
     loop_.DriveTurn([this] {
       delayed_.Release();
+      slow_.Release();
       while (host_.Work()) {
       }
       network_.DeliverAll();
-      turns_.Now();
     });
   }
   // Returns the rate in MB/s, and expects the copy to have the source's rows.
@@ -123,12 +166,18 @@ class StateFetcherTest : public testing::Test, public api::Node, public io::Turn
   StateSender sender_{loop_, state_, Tuning().state_part_bytes};
   MethodTable methods_;
   io::DelayedHandler delayed_{clock_, server_};
+  io::DelayedHandler slow_{clock_, server_};
+  io::DelayedHandler mute_{clock_, server_};  // never released
   io::MemoryNetwork network_;
   std::unique_ptr<io::Transport> near_;
   std::unique_ptr<io::Transport> far_;
+  HoledTransport dialer_{near_};
   io::Turns turns_{loop_, *this};
   std::optional<StateFetcher> fetcher_;
   Time began_ = 0;
+  int turn_count_ = 0;
+  int first_parts_ = 0;  // that were requested
+  int later_parts_ = 0;
   bool old_source_ = false;  // it does not know StateQuestion::skip
   std::size_t most_skipped_ = 0;
 };
@@ -171,6 +220,100 @@ TEST_F(StateFetcherTest, ALostConnectionResumesAtTheFirstMissingPart) {
   Finish();
   EXPECT_EQ(fetcher_->counts().resumed, 1);
   EXPECT_EQ(fetcher_->counts().sources_lost, 0);
+}
+
+TEST_F(StateFetcherTest, RefusedDialsCostNoTime) {
+  Fill(1);
+  BeginWith({"closed", "closed", "closed", "far"});
+  Finish();
+  EXPECT_LT(elapsed(), SourceRace::kHeadStart / 2);
+}
+
+TEST_F(StateFetcherTest, AHealthyFirstSourceIsTheOnlyOneDialed) {
+  Fill(3);
+  BeginWith({"far", "slow"});
+  Finish();
+  EXPECT_EQ(dialer_.dials, 1);
+}
+
+TEST_F(StateFetcherTest, ManyDeadHostsCostAFewHeadStarts) {
+  Fill(1);
+  std::vector<std::string> hosts(20, "hole");
+  hosts.emplace_back("far");
+  BeginWith(hosts);
+  Finish();
+  EXPECT_LT(elapsed(), 6 * SourceRace::kHeadStart);
+  EXPECT_LT(turn_count_, 50);
+}
+
+TEST_F(StateFetcherTest, ASourceThatConnectsButDoesNotAnswerCostsAHeadStart) {
+  Fill(1);
+  BeginWith({"mute", "mute", "far"});
+  Finish();
+  EXPECT_LT(elapsed(), 3 * SourceRace::kHeadStart);
+}
+
+TEST_F(StateFetcherTest, SourcesThatConnectTogetherAreAskedInOrder) {
+  Fill(3);
+  BeginWith({"hole", "far", "slow"});
+  while (fetcher_->source().empty()) Step();
+  EXPECT_EQ(fetcher_->source(), "far");
+  Finish();
+  EXPECT_EQ(first_parts_, 1);
+}
+
+TEST_F(StateFetcherTest, OnlyTheWinnerOfARaceSendsMoreThanOnePart) {
+  Fill(3);
+  Begin();
+  Finish();
+  const int alone = std::exchange(later_parts_, 0);
+  BeginWith({"slow", "far"});
+  while (fetcher_->source().empty()) Step();
+  EXPECT_EQ(fetcher_->source(), "slow");
+  EXPECT_EQ(dialer_.dials, 3);
+  slow_.delay = delayed_.delay;
+  Finish();
+  EXPECT_LE(later_parts_, alone);
+  EXPECT_EQ(sender_.sent(), 2U);
+}
+
+TEST_F(StateFetcherTest, ASourceThatDiesInATransferIsReplacedAtOnce) {
+  Fill(5);
+  io::TransportOptions options;
+  options.hello.node_id = 3;
+  const std::unique_ptr<io::Transport> doomed = network_.Join(options);
+  network_.Listen(*doomed, "doomed", 1, [this](const io::Hello&) { return &delayed_; });
+  BeginWith({"doomed", "far"});
+  while (later_parts_ == 0) Step();
+  // The handler is shared with "far", so it must hear of the close, which a crash would not tell
+  // it.
+  network_.Cut([](const io::Hello&, const io::Hello&) { return true; });
+  Step();
+  network_.CloseProcess(*doomed);
+  Finish();
+  EXPECT_LT(elapsed(), 2 * kSecond);
+  EXPECT_EQ(fetcher_->counts().sources_lost, 1);
+}
+
+TEST_F(StateFetcherTest, TheErrorNamesEachSourceAndItsCause) {
+  BeginWith({"mute", "closed", "hole"});
+  while (fetcher_->busy()) Step();
+  EXPECT_LT(elapsed(), 12 * kSecond);
+  EXPECT_EQ(MessageOf(fetcher_->Take()->status()),
+            "closed:1: cannot reach closed:1: Connection refused; mute:1: it does not answer; "
+            "hole:1: it does not answer");
+}
+
+TEST_F(StateFetcherTest, WhenAllSourcesRefuseEachIsDialedOnceASecond) {
+  CatchUp catch_up(turns_, host_, dialer_, target_.store(),
+                   {.storage = {}, .place = {}, .bytes_per_s = 1});
+  for (int ms = 0; ms < 4500; ++ms) {
+    catch_up.Step(clock_.now);
+    catch_up.Want(clock_.now, UrlsOf({"closed", "closed"}), Index(1));
+    ASSERT_TRUE(catch_up.needed()) << "the node must not become ready between attempts";
+    Step();
+  }
+  EXPECT_EQ(dialer_.dials, 10);
 }
 
 TEST_F(StateFetcherTest, AnOldFetcherGetsNoNewFlags) {
