@@ -42,7 +42,11 @@ void Joining::Start(Done done) {
 
 void Joining::Ask() {
   const api::Url& url = others_[asked_ % others_.size()];
-  const PeerAddress other{NodeId(), "", url.host, url.port};
+  PeerAddress other{NodeId(), "", url.host, url.port};
+  // Any member will do, so the dial races them all and a silent one costs only its head start.
+  for (std::size_t i = 1; i < others_.size(); ++i) {
+    other.alternates.push_back(others_[(asked_ + i) % others_.size()].Address());
+  }
   asking_ = std::make_unique<PeerRequest>(
       loop_, transport_, other,
       PeerRequest::What{api::Method::kMemberStart, replica::EncodeMemberStart(start_),
