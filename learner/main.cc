@@ -26,7 +26,7 @@ int main(int argc, char** argv) {
     return 1;
   }
   process::WarnIfAccessibleToOthers(options.data_dir);
-  process::PosixHost host;
+  process::PosixHost host(options.flags.hang_timeout);
   const process::UpstreamCheck upstream_check(options.flags, NodeRole::kLearner, options.upstream);
   io::PosixDisk disk;
   mvcc::RocksDbOptions store;

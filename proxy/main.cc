@@ -14,7 +14,7 @@ int main(int argc, char** argv) {
   if (const auto code = proxy::ParseFlags(argc, argv, options)) return *code;
   process::BeginLog(options.flags);
   process::ChooseIpStacks(options.flags, {});
-  process::PosixHost host;
+  process::PosixHost host(options.flags.hang_timeout);
   const process::UpstreamCheck upstream_check(options.flags, NodeRole::kProxy, options.upstreams);
   auto end = proxy::Proxy::End::kReplaced;
   while (end == proxy::Proxy::End::kReplaced) {

@@ -55,7 +55,7 @@ ProxyLoop::ProxyLoop(io::Loop& loop, Settings settings)
       range_stream_(loop, node_, settings_.listener_defaults),
       snapshot_stream_(node_),
       edge_(node_, loop, EdgeOptions(settings_, metrics_)),
-      health_([this] { return ready(); }),
+      health_([this] { return ready() && settings_.host->hang().empty(); }),
       methods_(reflection_.AddTo(edge_.Methods({{api::Method::kWatch, &watches_},
                                                 {api::Method::kRangeStream, &range_stream_},
                                                 {api::Method::kSnapshot, &snapshot_stream_},
@@ -107,6 +107,7 @@ rpc::HttpHandler ProxyLoop::Http() {
     api::Condition condition;
     condition.has_leader = pool().HasLeader();
     condition.alarms = pool().alarms();
+    condition.hang = settings_.host->hang();
     if (draining_) {
       condition.not_serving = "stopping";
     } else if (pool().up() == 0) {

@@ -25,7 +25,7 @@ int main(int argc, char** argv) {
     COPPICE_LOG(kError, "cannot start: {}", MessageOf(free));
     return 1;
   }
-  process::PosixHost host;
+  process::PosixHost host(options.flags.hang_timeout);
   io::PosixDisk disk;
   mvcc::RocksDbOptions store;
   store.compression = mvcc::CompressionNamed(options.store_compression);

@@ -7,11 +7,14 @@ coppice_library(io
     cgroup.cc
     cpus.cc
     fair_order.cc
+    hang_detector.cc
+    hang_finder.cc
     listen.cc
     loop.cc
     settings_file.cc
     stream.cc
     thread_cpu.cc
+    threads.cc
     turns.cc
     watchdog.cc
     disk/replace_file.cc
@@ -30,7 +33,7 @@ coppice_library(io
     transport/peer_gate.cc
     transport/peer_secret.cc
     transport/round_trip.cc
-  DEPS base absl::any_invocable Boost::headers OpenSSL::Crypto Threads::Threads resolv)
+  DEPS base absl::any_invocable absl::function_ref Boost::headers OpenSSL::Crypto Threads::Threads resolv)
 
 # The kernel's tcp.h and the C library's exclude each other; resolv.h defines many short macros.
 set_source_files_properties(net/srv.cc transport/round_trip.cc PROPERTIES
@@ -40,6 +43,7 @@ coppice_test(io_test
   SOURCES
     cgroup_test.cc
     fair_order_test.cc
+    hang_finder_test.cc
     listen_test.cc
     loop_test.cc
     stream_test.cc

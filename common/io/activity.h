@@ -28,7 +28,8 @@ struct Activity {
 };
 
 // LoopWatch shows other threads what an event loop does: whether it is in the middle of a turn, and
-// with which activity. A turn costs the loop a few plain stores.
+// with which activity. A turn costs the loop a few plain stores. A worker thread has one too, with
+// a turn for each task.
 // Thread: Begin, End, Note and SetThread are the loop's; the rest any. Reading an activity while
 // the loop notes another one may mix the two.
 class LoopWatch {

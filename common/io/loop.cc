@@ -9,6 +9,7 @@
 #include <map>
 
 #include "common/base/check.h"
+#include "common/base/failpoint.h"
 
 namespace coppice::io {
 namespace {
@@ -232,17 +233,18 @@ void Loop::FireTimers() {
 }
 
 void Loop::ArmTimer() {
-  const Time next = timers_->by_time.empty() ? kNever : timers_->by_time.begin()->first.first;
+  const Time next = std::min(NextTimer(), now_ + kIdleMax);
   if (next == timers_->armed_for) return;
   // An earlier expiry that is armed already only wakes the loop once for nothing.
   if (timers_->armed_for != kNever && next > timers_->armed_for && timers_->armed_for > now_)
     return;
   timers_->armed_for = next;
-  if (next == kNever) return;
   boost::asio::steady_timer& timer = machine_->timer;
   timer.expires_after(std::chrono::microseconds(std::max<Micros>(next - now_, 0)));
   timer.async_wait([this](const boost::system::error_code& error) {
-    if (!error) timers_->armed_for = kNever;
+    if (error) return;
+    timers_->armed_for = kNever;
+    if (failpoint::Armed()) failpoint::Pass("loop." + name_);
   });
 }
 

@@ -51,6 +51,8 @@ class Loop {
  public:
   using Task = absl::AnyInvocable<void()>;
   enum class Phase { kCore, kFlush };
+  // A running loop turns at least this often, so one that does not is hung (HangDetector).
+  static constexpr Micros kIdleMax = 1 * kSecond;
 
   explicit Loop(std::string name);
   Loop(std::string name, const Clock& clock);  // driven; the clock outlives it

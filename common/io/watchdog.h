@@ -41,7 +41,7 @@ class StallFinder {
 
 // Watchdog logs and counts the turns of a process's event loops that take too long, with what the
 // loop was doing. It has a thread of its own, so that a loop which hangs is reported too.
-// Thread: any.
+// It allocates and logs, so it may hang with that loop; HangDetector does not. Thread: any.
 class Watchdog {
  public:
   Watchdog() = default;
@@ -50,13 +50,13 @@ class Watchdog {
   Watchdog& operator=(const Watchdog&) = delete;
 
   // Starts with the first one.
-  void Watch(std::string name, std::shared_ptr<const LoopWatch> loop);
+  void Watch(std::string name, std::weak_ptr<const LoopWatch> loop);
   std::uint64_t found(Stall kind) const { return found_[static_cast<std::size_t>(kind)].load(); }
 
  private:
   struct Watched {
     std::string name;
-    std::shared_ptr<const LoopWatch> loop;
+    std::weak_ptr<const LoopWatch> loop;
     StallFinder finder;
   };
   void Run();

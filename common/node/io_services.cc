@@ -88,7 +88,9 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
       range_stream_(loop, node_, settings.listener_defaults),
       snapshot_stream_(node_),
       edge_(node_, loop, EdgeOptionsOf(settings, metrics_)),
-      health_([this] { return facts_->ready && !facts_->draining; }),
+      health_([this, host = settings.host] {
+        return facts_->ready && !facts_->draining && host->hang().empty();
+      }),
       methods_(reflection_.AddTo(edge_.Methods({{api::Method::kWatch, &watches_.edge()},
                                                 {api::Method::kRangeStream, &range_stream_},
                                                 {api::Method::kSnapshot, &snapshot_stream_},
@@ -191,6 +193,7 @@ void IoServices::UpdateFigures() {
 void IoServices::Tick() {
   timer_ = loop_.RunAt(loop_.now() + kStateInterval, [this] { Tick(); });
   UpdateGrant();
+  health_.Update();
   if (requests_.connections() > 0) {
     const bool all = ++ticks_ % kUnusedEvery == 0;
     requests_.Broadcast(io::FrameType::kNodeState, StateBytes(),

@@ -122,6 +122,7 @@ IoSettings StoreTier::Settings() {
   api::HttpSources sources;
   sources.condition = [this] {
     api::Condition condition = core_.board().condition();
+    condition.hang = runtime_.host().hang();
     // Whoever sees that it is ready finds its gauges, which another loop writes.
     if (condition.not_serving.empty() && condition.no_quorum.empty() &&
         !ios_.front()->figures().ready.load(std::memory_order_acquire)) {

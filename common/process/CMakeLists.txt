@@ -32,4 +32,5 @@ else()
   coppice_test(allocator_test
     SOURCES allocator_test.cc huge_page_policy_test.cc
     DEPS allocator)
+  coppice_test(hang_test SOURCES hang_test.cc DEPS process)  # replaces operator new
 endif()

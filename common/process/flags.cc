@@ -53,6 +53,16 @@ std::string ParseProgressInterval(const std::string& text, Micros& out) {
   return {};
 }
 
+std::string ParseHangTimeout(const std::string& text, Micros& out) {
+  const std::optional<Micros> timeout = ParseDurationOrNanos(text);
+  // Health checks fail after half of it, and an idle loop turns only once a second.
+  if (!timeout || (*timeout != 0 && *timeout < 4 * kSecond)) {
+    return InvalidValue(text, "0 or a duration of at least 4s");
+  }
+  out = *timeout;
+  return {};
+}
+
 std::string ParseValueCache(const std::string& text, std::uint64_t& out) {
   if (text == "all") {
     out = UINT64_MAX;
@@ -169,6 +179,11 @@ void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
   line.Duration("--shutdown-delay", flags.shutdown_delay,
                 "How long to keep serving after SIGTERM while /readyz fails, so that load "
                 "balancers can move clients away");
+  line.Parsed(
+      "--hang-timeout", "DURATION",
+      "Exit when a thread has work but makes no progress for this long; 0 never exits",
+      [&flags](const std::string& text) { return ParseHangTimeout(text, flags.hang_timeout); },
+      "2m");
   line.Parsed(
       "--watch-progress-notify-interval", "DURATION",
       "Interval between progress notifications on idle watches that request them",

@@ -84,6 +84,8 @@ class Host {
   virtual void EndProcess(int code) = 0;
   // Turns of the loops that took too long (io::Watchdog).
   virtual std::uint64_t stalls(io::Stall /*kind*/) const { return 0; }
+  // Says in one line which loop or worker thread is hung (io::HangDetector). Empty if none is.
+  virtual std::string hang() const { return {}; }
 };
 
 // Where a process keeps its data.

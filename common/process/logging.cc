@@ -5,8 +5,10 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
-#include <ctime>
+#include <chrono>
+#include <iterator>
 #include <system_error>
 
 #include "absl/strings/ascii.h"
@@ -19,16 +21,23 @@ LogFormat g_format = LogFormat::kJson;
 
 // The descriptors to write to; stderr if there is none. Never destroyed, because other threads may
 // log during exit.
-std::vector<int>& LogDescriptors() {
-  static auto* const kDescriptors = new std::vector<int>();
-  return *kDescriptors;
+std::vector<int>* g_descriptors = nullptr;
+
+void WriteToOutputs(std::string_view line) {
+  const auto write_to = [line](int descriptor) {
+    // Nobody could be told of a log that cannot be written.
+    [[maybe_unused]] const ssize_t n = ::write(descriptor, line.data(), line.size());
+  };
+  if (g_descriptors == nullptr || g_descriptors->empty()) return write_to(STDERR_FILENO);
+  for (const int descriptor : *g_descriptors) write_to(descriptor);
 }
 
 // Returns -1 and sets errno on failure.
 int OpenLogOutput(const std::string& output) {
   if (output == "stdout") return STDOUT_FILENO;
-  if (output == "stderr" || output == "default" || output == "systemd/journal")
+  if (output == "stderr" || output == "default" || output == "systemd/journal") {
     return STDERR_FILENO;
+  }
   return ::open(output.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0644);
 }
 
@@ -46,13 +55,29 @@ std::string_view NameOf(LogLevel level) {
   return "?";
 }
 
-std::string TimeText(std::int64_t unix_micros) {
-  const std::time_t seconds = unix_micros / 1'000'000;
-  std::tm utc{};
-  gmtime_r(&seconds, &utc);
-  return fmt::format("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}.{:06}Z", utc.tm_year + 1900,
-                     utc.tm_mon + 1, utc.tm_mday, utc.tm_hour, utc.tm_min, utc.tm_sec,
-                     unix_micros % 1'000'000);
+// Unlike gmtime_r, this takes no lock.
+template <typename Out>
+Out WriteTime(Out out, std::int64_t unix_micros) {
+  namespace chrono = std::chrono;
+  const chrono::sys_time<chrono::microseconds> when{chrono::microseconds(unix_micros)};
+  const chrono::sys_days day = chrono::floor<chrono::days>(when);
+  const chrono::year_month_day date(day);
+  const chrono::hh_mm_ss<chrono::microseconds> time(when - day);
+  return fmt::format_to(out, "{:04}-{:02}-{:02}T{:02}:{:02}:{:02}.{:06}Z",
+                        static_cast<int>(date.year()), static_cast<unsigned>(date.month()),
+                        static_cast<unsigned>(date.day()), time.hours().count(),
+                        time.minutes().count(), time.seconds().count(), time.subseconds().count());
+}
+
+// `message` is already escaped, if the format needs that.
+template <typename Out>
+Out WriteLine(Out out, LogFormat format, LogLevel level, std::int64_t unix_micros,
+              std::string_view message) {
+  if (format == LogFormat::kText) {
+    return fmt::format_to(WriteTime(out, unix_micros), " {:<5} {}\n", NameOf(level), message);
+  }
+  out = fmt::format_to(out, R"({{"level":"{}","ts":")", NameOf(level));
+  return fmt::format_to(WriteTime(out, unix_micros), "\",\"msg\":\"{}\"}}\n", message);
 }
 
 // Quotes, backslashes and control characters as RFC 8259 section 7 wants them.
@@ -73,13 +98,7 @@ std::string JsonEscaped(std::string_view text) {
 }
 
 void WriteLogLine(LogLevel level, std::string_view message) {
-  const std::string line = FormatLogLine(g_format, level, io::SystemClock().UnixMicros(), message);
-  const auto write_to = [&line](int descriptor) {
-    // Nobody could be told of a log that cannot be written.
-    [[maybe_unused]] const ssize_t n = ::write(descriptor, line.data(), line.size());
-  };
-  if (LogDescriptors().empty()) write_to(STDERR_FILENO);
-  for (const int descriptor : LogDescriptors()) write_to(descriptor);
+  WriteToOutputs(FormatLogLine(g_format, level, io::SystemClock().UnixMicros(), message));
 }
 
 }  // namespace
@@ -108,12 +127,23 @@ bool ParseLogFormat(std::string_view text, LogFormat& out) {
 
 std::string FormatLogLine(LogFormat format, LogLevel level, std::int64_t unix_micros,
                           std::string_view message) {
-  const std::string when = TimeText(unix_micros);
-  if (format == LogFormat::kText) {
-    return fmt::format("{} {:<5} {}\n", when, NameOf(level), message);
-  }
-  return fmt::format("{{\"level\":\"{}\",\"ts\":\"{}\",\"msg\":\"{}\"}}\n", NameOf(level), when,
-                     JsonEscaped(message));
+  std::string line;
+  WriteLine(std::back_inserter(line), format, level, unix_micros,
+            format == LogFormat::kText ? std::string(message) : JsonEscaped(message));
+  return line;
+}
+
+void LogWithoutAllocating(LogLevel level, std::string_view message) {
+  if (!LogEnabled(level)) return;
+  std::array<char, 384> text{};
+  message = message.substr(0, text.size());
+  std::replace_copy_if(
+      message.begin(), message.end(), text.begin(),
+      [](unsigned char c) { return c == '"' || c == '\\' || c < 0x20; }, '?');
+  std::array<char, 512> line{};
+  const char* const end = WriteLine(line.data(), g_format, level, io::SystemClock().UnixMicros(),
+                                    {text.data(), message.size()});
+  WriteToOutputs({line.data(), static_cast<std::size_t>(end - line.data())});
 }
 
 void SetUpLogging(LogLevel lowest, LogFormat format) {
@@ -135,7 +165,8 @@ void SetLogOutputs(const std::vector<std::string>& outputs) {
       descriptors.push_back(descriptor);
     }
   }
-  LogDescriptors() = std::move(descriptors);
+  if (g_descriptors == nullptr) g_descriptors = new std::vector<int>();
+  *g_descriptors = std::move(descriptors);
 }
 
 }  // namespace coppice::process

@@ -21,6 +21,10 @@ bool ParseLogFormat(std::string_view text, LogFormat& out);  // json, text
 std::string FormatLogLine(LogFormat format, LogLevel level, std::int64_t unix_micros,
                           std::string_view message);
 
+// Writes a line to stderr in the log's format without allocating or taking a lock, for a process
+// that may be deadlocked. Truncates a long message, and replaces what JSON would escape with '?'.
+void LogWithoutAllocating(LogLevel level, std::string_view message);
+
 // From now on log lines of `lowest` and above go to stderr, each in one write. Called once, by
 // main, before any thread starts.
 void SetUpLogging(LogLevel lowest, LogFormat format);

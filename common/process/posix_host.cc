@@ -20,10 +20,12 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/base/failpoint.h"
 #include "common/base/log.h"
 #include "common/io/cgroup.h"
 #include "common/io/cpus.h"
 #include "common/io/transport/asio_transport.h"
+#include "common/process/logging.h"
 
 namespace coppice::process {
 namespace {
@@ -37,7 +39,14 @@ constexpr int kNice = 10;  // a tenth of what a loop gets, where both want a pro
 
 class Thread final : public Host::Background {
  public:
-  explicit Thread(std::function<void()> work) : thread_(std::move(work)) {}
+  Thread(std::function<void()> work, std::shared_ptr<io::LoopWatch> watch)
+      : thread_([work = std::move(work), watch = std::move(watch)] {
+          watch->SetThread(gettid());
+          watch->Begin();
+          work();
+          watch->End();
+          watch->SetThread(0);
+        }) {}
   ~Thread() override { thread_.join(); }
 
  private:
@@ -48,8 +57,9 @@ class Thread final : public Host::Background {
 // needs no descriptor: there may be none left.
 class ThreadWorker final : public Host::Worker {
  public:
-  ThreadWorker(io::Loop& home, std::string name, Host::Urgency urgency)
-      : home_(home), name_(std::move(name)), urgency_(urgency) {}
+  ThreadWorker(io::Loop& home, std::string name, Host::Urgency urgency,
+               std::shared_ptr<io::LoopWatch> watch)
+      : home_(home), name_(std::move(name)), urgency_(urgency), watch_(std::move(watch)) {}
   ~ThreadWorker() override {
     *alive_ = false;
     {
@@ -78,13 +88,17 @@ class ThreadWorker final : public Host::Worker {
     prctl(PR_SET_NAME, name_.c_str());
     // Of this thread alone, as Linux has it.
     if (urgency_ == Host::Urgency::kOneWaits) setpriority(PRIO_PROCESS, 0, kNice);
+    watch_->SetThread(gettid());
     std::unique_lock lock(mutex_);
     for (;;) {
+      watch_->End();
       changed_.wait(lock, [this] { return ended_ || !tasks_.empty(); });
-      if (ended_) return;
+      if (ended_) return watch_->SetThread(0);
+      watch_->Begin();
       Task task = std::move(tasks_.front());
       tasks_.pop_front();
       lock.unlock();
+      if (failpoint::Armed()) failpoint::Pass("worker." + name_);
       task.work();
       task.work = nullptr;  // what it holds is freed here
       home_.Post([alive = alive_, done = std::move(task.done)] {
@@ -97,6 +111,7 @@ class ThreadWorker final : public Host::Worker {
   io::Loop& home_;
   const std::string name_;
   const Host::Urgency urgency_;
+  const std::shared_ptr<io::LoopWatch> watch_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);  // for the home loop's thread
   std::mutex mutex_;                                                  // protects the two below
   std::deque<Task> tasks_;
@@ -107,7 +122,8 @@ class ThreadWorker final : public Host::Worker {
 
 }  // namespace
 
-PosixHost::PosixHost() {
+PosixHost::PosixHost(Micros hang_timeout)
+    : hangs_({.timeout = hang_timeout, .engine_prefix = "rocksdb:", .log = &LogWithoutAllocating}) {
   rlimit files{};
   if (getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_cur == files.rlim_max) return;
   const rlim_t before = std::exchange(files.rlim_cur, files.rlim_max);
@@ -155,6 +171,7 @@ int PosixHost::ThreadsFor(int threads) {
 std::unique_ptr<io::Loop> PosixHost::MakeLoop(const std::string& name) {
   auto loop = std::make_unique<io::Loop>(name);
   watchdog_.Watch(name, loop->watch());
+  hangs_.Watch(name, io::ThreadKind::kLoop, loop->watch());
   return loop;
 }
 
@@ -170,13 +187,21 @@ std::unique_ptr<io::Listener> PosixHost::MakeListener(io::Loop& loop,
   return std::make_unique<io::PeerListener>(loop, options, std::move(choose));
 }
 
+std::shared_ptr<io::LoopWatch> PosixHost::WatchWorker(const std::string& name, Urgency urgency) {
+  auto watch = std::make_shared<io::LoopWatch>();
+  const bool urgent = urgency == Urgency::kAllWait;
+  hangs_.Watch(name, urgent ? io::ThreadKind::kUrgentWorker : io::ThreadKind::kBackgroundWorker,
+               watch);
+  return watch;
+}
+
 std::unique_ptr<Host::Background> PosixHost::Run(std::function<void()> work) {
-  return std::make_unique<Thread>(std::move(work));
+  return std::make_unique<Thread>(std::move(work), WatchWorker("flush", Urgency::kOneWaits));
 }
 
 std::unique_ptr<Host::Worker> PosixHost::MakeWorker(io::Loop& loop, const std::string& name,
                                                     Urgency urgency) {
-  return std::make_unique<ThreadWorker>(loop, name, urgency);
+  return std::make_unique<ThreadWorker>(loop, name, urgency, WatchWorker(name, urgency));
 }
 
 // To systemd, for units of Type=notify, as sd_notify(3) describes.

@@ -3,6 +3,7 @@
 #include <memory>
 #include <string>
 
+#include "common/io/hang_detector.h"
 #include "common/io/watchdog.h"
 #include "common/process/host.h"
 
@@ -13,7 +14,9 @@ namespace coppice::process {
 // open files to the hard one.
 class PosixHost : public Host {
  public:
-  PosixHost();
+  PosixHost() : PosixHost(0) {}
+  // The process exits when a thread is hung for `hang_timeout`; 0: never.
+  explicit PosixHost(Micros hang_timeout);
   const Clock& clock() override { return clock_; }
   std::uint64_t RandomId() override;
   int ThreadsFor(int threads) override;
@@ -31,9 +34,13 @@ class PosixHost : public Host {
   void SayReady() override;
   void EndProcess(int code) override;
   std::uint64_t stalls(io::Stall kind) const override { return watchdog_.found(kind); }
+  std::string hang() const override { return hangs_.hang(); }
 
  private:
+  std::shared_ptr<io::LoopWatch> WatchWorker(const std::string& name, Urgency urgency);
+
   const io::SystemClock clock_{};
+  io::HangDetector hangs_;  // outlives the watchdog, which may hang when it is joined
   io::Watchdog watchdog_;
 };
 

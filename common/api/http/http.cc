@@ -47,6 +47,7 @@ rpc::HttpResponse Version() {
 }
 
 std::string WhyUnhealthy(const Condition& condition, std::string_view query) {
+  if (!condition.hang.empty()) return condition.hang;
   for (const auto& [type, name] : kAlarms) {
     const bool raised = (condition.alarms & BitOf(type)) != 0;
     if (raised && !Has(query, "exclude", name)) return fmt::format("ALARM {}", name);
@@ -63,11 +64,13 @@ rpc::HttpResponse Healthy(const Condition& condition, std::string_view query) {
 
 struct Check {
   std::string_view name;
-  std::string (*failure)(const Condition& condition);  // null: whoever answers passes
+  std::string (*failure)(const Condition& condition);
 };
 
-// A restart mends none of the things that can be wrong, so that whoever answers is live.
-constexpr Check kLivez[] = {{"serializable_read", nullptr}};
+// A hang is the only fault that a restart fixes.
+constexpr Check kNotHung = {"serializable_read",
+                            [](const Condition& condition) { return condition.hang; }};
+constexpr Check kLivez[] = {kNotHung};
 
 constexpr Check kReadyz[] = {
     {"data_corruption",
@@ -75,7 +78,7 @@ constexpr Check kReadyz[] = {
        const bool corrupt = (condition.alarms & BitOf(AlarmType::kCorrupt)) != 0;
        return std::string(corrupt ? "alarm activated: CORRUPT" : "");
      }},
-    {"serializable_read", nullptr},
+    kNotHung,
     {"linearizable_read", [](const Condition& condition) { return condition.no_quorum; }},
     {"serving", [](const Condition& condition) { return condition.not_serving; }},
 };
@@ -86,7 +89,7 @@ rpc::HttpResponse Run(std::span<const Check> checks, const Condition& condition,
   bool passed = true;
   for (const Check& check : checks) {
     if (Has(query, "exclude", check.name)) continue;
-    const std::string failure = check.failure == nullptr ? "" : check.failure(condition);
+    const std::string failure = check.failure(condition);
     passed = passed && failure.empty();
     report += failure.empty() ? fmt::format("[+]{} ok\n", check.name)
                               : fmt::format("[-]{} failed: {}\n", check.name, failure);

@@ -23,6 +23,7 @@ struct Condition {
   AlarmBits alarms = 0;          // raised by any member
   std::string no_quorum = {};    // why linearizable reads would not be answered
   std::string not_serving = {};  // why clients should go elsewhere, the quorum apart
+  std::string hang = {};         // which thread is hung; fails every endpoint
 };
 
 // Where the answers come from; called on the loop that serves the request.

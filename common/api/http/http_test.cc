@@ -66,6 +66,14 @@ TEST(Http, ProbesAnswerOkOrTheChecks) {
               HasSubstr("[-]serving failed: staleness is 9s"));
 }
 
+TEST(Http, AHangFailsEveryEndpoint) {
+  const auto handler = MakeHttpHandler({.condition = [] { return Condition{.hang = "loop io0"}; }});
+  for (const char* path : {"/livez", "/readyz", "/health"}) {
+    EXPECT_EQ(handler(path, "serializable=true").status, 503) << path;
+    EXPECT_THAT(handler(path, "").body, HasSubstr("loop io0")) << path;
+  }
+}
+
 TEST(Http, OnlyCorruptionIsAnAlarmToReadyz) {
   Condition condition{.alarms = BitOf(AlarmType::kNoSpace)};
   const auto handler = MakeHttpHandler({.condition = [&condition] { return condition; }});
