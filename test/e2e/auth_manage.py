@@ -44,6 +44,7 @@ WHILE_ON = [
      (UNKNOWN, "auth: authentication failed, password was given for no password user")),
     *((rpc, {"name": "nobody"}, 0, USER_NOT_FOUND) for rpc in ("UserGet", "UserDelete")),
     ("UserChangePassword", {**ANN, "name": "nobody"}, 0, USER_NOT_FOUND),
+    ("UserChangePassword", {**ANN, "password": password_of("second")}, 1, {}),
     ("UserChangePassword", ANN, 1, {}),
     ("RoleAdd", {"name": "two"}, 1, {}),
     ("RoleAdd", {"name": "one"}, 1, {}),
@@ -153,6 +154,25 @@ def replaces_a_grant(cluster):
     expect(cluster.login(cluster.front(), "ann").status("Put", key=b"a"), DENIED)
 
 
+def same_password_ends_nothing(cluster):
+    root = cluster.enable()
+    root.add_user("hashed", "READWRITE", b"a/")
+    root.call("UserChangePassword", name="hashed", hashedPassword=b64(HASHES[4]))
+    clients = [cluster.login(node, "hashed") for node in cluster.tiers().values()]
+    watches = [client.watch(key=b"a/k") for client in clients]
+    for node in cluster.tiers().values():
+        for same in ({"password": password_of("hashed")}, {"hashedPassword": b64(HASHES[4])}):
+            cluster.client(node, root.token).call("UserChangePassword", name="hashed", **same)
+            expect(cluster.client(node, clients[0].token).status("UserChangePassword", name="hashed", **same), DENIED)
+    for client in clients:
+        client.put(b"a/k", b"kept")
+        for watch in watches:
+            expect(watch.next_values(), [b"kept"])
+    root.call("UserChangePassword", name="hashed", password=password_of("second"))
+    for client in clients:
+        expect(client.status("Range", key=b"a/k"), BAD_TOKEN, "after a real change")
+
+
 def changes_to_a_hash(cluster):
     root = cluster.enable()
     root.add_user("ann")
@@ -215,6 +235,7 @@ CASES = [
     case("responses, errors and the auth revision", manages),
     case("the rights of a user's roles are united", unites_rights, voters=1),
     case("a grant replaces one of the same range", replaces_a_grant, ours=True, voters=1),
+    case("setting the same password ends no token or stream", same_password_ends_nothing, ours=True),
     case("UserChangePassword takes a hash", changes_to_a_hash, voters=1),
     case("UserAdd takes a hash", adds_with_a_hash, ours=True, voters=1),
     case("token headers and HTTP statuses", takes_headers, voters=1),

@@ -205,7 +205,7 @@ def auth_rows():
     yield admin("RoleDelete", lambda root: {"role": user(root)})
     yield admin("RoleGrantPermission", lambda root: {"name": user(root), "perm": KEY})
     yield admin("RoleRevokePermission", lambda root: {"role": user(root), **prefix(b"x/")})
-    # These two end tokens when they succeed, so they come last.
+    # These two end tokens when they succeed (the first only in etcd), so they come last.
     yield admin("UserChangePassword", {"name": "editor", "password": password_of("editor")}, detail="the editor's own")
     yield admin("AuthDisable")
 

@@ -16,6 +16,7 @@ import termios
 import urllib.request
 
 import harness
+import passwords
 
 CTL = os.path.join(harness.BIN_DIR, "coppicectl")
 LOADGEN = os.path.join(harness.BIN_DIR, "coppice-loadgen")
@@ -99,8 +100,7 @@ class Ctl:
                 process.wait()
 
     def end_tokens(self, user, password):
-        """Setting a password, even the same one, ends the user's tokens."""
-        self.ok(f"{ROOT} user passwd {user} --interactive=false < {password}")
+        passwords.end_tokens(self.endpoint, "rootpw", user, password)
 
 
 @contextlib.contextmanager

@@ -12,6 +12,7 @@ import threading
 
 import harness
 import network
+import passwords
 from ctl_tool import Tool, await_cluster_version, raise_alarm
 
 
@@ -136,7 +137,7 @@ def interactive_watch_logs_in_again(ctl, _cluster):
     start = ctl.json("--user=root:pw put t/a 1")["header"]["revision"]
     with ctl.background(f"--user=root:pw watch -i < watch t/a --rev={start}\n") as watch:
         watch.expect("1\n")
-        ctl.ok("--user=root:pw user passwd root --interactive=false < pw")  # This ends root's tokens.
+        passwords.end_tokens(ctl.endpoints, "pw", "root", "pw")
         watch.send(f"watch t/b --rev={start}\n")
         ctl.ok("--user=root:pw put t/b 2")
         watch.expect("2\n")

@@ -20,6 +20,13 @@ void EncodeAuthResult(const api::ResponseHeader& header, const mvcc::CommandResu
   api::EncodeHeaderOnly(header, out);
 }
 
+// Returns the hash that a change of password would replace. Empty for any other change.
+std::string CurrentHash(const auth::Rules& rules, const auth::Change& change) {
+  if (change.kind != auth::Change::Kind::kSetPassword) return {};
+  const auth::User* const user = rules.FindUser(change.user);
+  return user == nullptr ? std::string() : user->password;
+}
+
 // The queries. The caller has the method's clearance.
 struct AuthQueries {
   mvcc::Error Answer(const pb::AuthStatusRequest& /*request*/, pb::AuthStatusResponse& out) const {
@@ -120,6 +127,9 @@ void AuthService::Change(const api::Request& request, std::unique_ptr<api::Repli
   if (!state_.CheckVersion(kAuthVersion, request, replier)) return;
   if (parsed->password) return HashAndPropose(request, *std::move(parsed), std::move(replier));
   auth::Change& change = parsed->change;
+  if (!change.password.empty() && change.password == CurrentHash(*state_.view().rules, change)) {
+    return KeepPassword(request, change, std::move(replier));
+  }
   if (change.kind == auth::Change::Kind::kEnable) {
     const std::optional<Status> peers = CheckPeersForAuthEnable(*state_.facts());
     if (!peers) return state_.Park(request, std::move(replier));
@@ -134,19 +144,42 @@ void AuthService::Change(const api::Request& request, std::unique_ptr<api::Repli
 void AuthService::HashAndPropose(const api::Request& request, ParsedAuthChange parsed,
                                  std::unique_ptr<api::Replier> replier) {
   const auto hash = std::make_shared<StatusOr<std::string>>();
+  const std::string current = CurrentHash(*state_.view().rules, parsed.change);
   PasswordWork::Steps steps;
-  steps.work = [hash, password = *std::move(parsed.password),
+  steps.work = [hash, current, password = *std::move(parsed.password),
                 cost = state_.authenticator().settings().bcrypt_cost,
                 salt = host_->RandomBytes(auth::kPasswordSaltBytes)] {
-    *hash = auth::HashPassword(password, cost, salt);
+    if (!current.empty() && auth::VerifyPassword(password, current, cost)) {
+      *hash = current;
+    } else {
+      *hash = auth::HashPassword(password, cost, salt);
+    }
   };
-  steps.done = [this, request, hash,
+  steps.done = [this, request, hash, current,
                 change = std::move(parsed.change)](std::unique_ptr<api::Replier> to) mutable {
     if (!hash->ok()) return to->FailNotProposed(hash->status());
     change.password = **hash;
+    if (change.password == current) return KeepPassword(request, change, std::move(to));
     Propose(request, change, std::move(to));
   };
   work_.Add(request.origin, std::move(replier), std::move(steps));
+}
+
+// Every release ends the user's logins when it applies kSetPassword, so no entry is logged. The
+// request takes effect as a linearizable read that finds the hash in place.
+void AuthService::KeepPassword(const api::Request& request, const auth::Change& change,
+                               std::unique_ptr<api::Replier> replier) {
+  Question confirm = [this, request, change](const mvcc::ReadView& view,
+                                             std::unique_ptr<api::Replier> to,
+                                             const api::Served& /*served*/) {
+    if (CurrentHash(*view.rules, change) != change.password) return Change(request, std::move(to));
+    pb::AuthUserChangePasswordResponse response;
+    FillHeader(*state_.facts(), view, *response.mutable_header());
+    Reply(*to, response, ServedBy(*state_.facts()));
+  };
+  api::Request read = request;
+  read.consistency.mode = ReadMode::kLinearizable;
+  state_.Read(read, std::move(confirm), std::move(replier));
 }
 
 void AuthService::Propose(const api::Request& request, const auth::Change& change,

@@ -25,6 +25,8 @@ class AuthService {
   void Change(const api::Request& request, std::unique_ptr<api::Replier> replier);
   void HashAndPropose(const api::Request& request, ParsedAuthChange parsed,
                       std::unique_ptr<api::Replier> replier);
+  void KeepPassword(const api::Request& request, const auth::Change& change,
+                    std::unique_ptr<api::Replier> replier);
   void Propose(const api::Request& request, const auth::Change& change,
                std::unique_ptr<api::Replier> replier);
   template <typename Request, typename Response>
