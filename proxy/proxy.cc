@@ -5,6 +5,7 @@
 #include "common/api/http/http.h"
 #include "common/base/log.h"
 #include "common/links/member_urls.h"
+#include "common/process/jwt_worker.h"
 #include "common/process/listeners.h"
 #include "common/process/process_metrics.h"
 #include "proxy/status_page.h"
@@ -14,7 +15,7 @@ namespace {
 
 constexpr Micros kDrainGrace = 5 * kSecond;
 
-ProxyNode::Options NodeOptions(const ProxyLoop::Settings& settings) {
+ProxyNode::Options NodeOptions(io::Loop& loop, const ProxyLoop::Settings& settings) {
   ProxyNode::Options options;
   options.pool.upstreams = settings.upstreams;
   options.pool.cluster = settings.cluster;
@@ -23,6 +24,7 @@ ProxyNode::Options NodeOptions(const ProxyLoop::Settings& settings) {
   options.pool.metrics = settings.metrics;
   options.auth = settings.auth;
   options.term_floor = settings.term_floor;
+  options.jwt_worker = process::MakeJwtWorker(settings.host, loop, settings.auth);
   options.clock = &settings.host->clock();
   options.seed = settings.host->RandomId();
   options.metrics = settings.metrics;
@@ -47,7 +49,7 @@ ProxyLoop::ProxyLoop(io::Loop& loop, Settings settings)
       metrics_(*settings_.metrics),
       transport_(settings_.host->MakeTransport(loop, settings_.transport,
                                                [](const io::Hello&) { return nullptr; })),
-      node_(loop, *transport_, NodeOptions(settings_)),
+      node_(loop, *transport_, NodeOptions(loop, settings_)),
       watches_(loop, node_,
                {settings_.transport.hello.node_id, settings_.listener_defaults,
                 settings_.watch_buffer_bytes, settings_.memory, settings_.watch_progress_interval}),

@@ -73,8 +73,9 @@ bool ShowLeadersRevision(std::span<const std::string_view> pieces, const Router&
 ProxyNode::ProxyNode(io::Loop& loop, io::Transport& transport, const Options& options)
     : loop_(loop),
       term_floor_(options.term_floor != nullptr ? *options.term_floor : own_term_floor_),
-      authenticator_(loop, {options.auth, [this] { return rules_.get(); },
-                            [this] { return pool_.cluster_id(); }, options.clock, this}),
+      authenticator_(
+          loop, {options.auth, [this] { return rules_.get(); },
+                 [this] { return pool_.cluster_id(); }, options.clock, this, options.jwt_worker}),
       coalescer_(options.coalescer),
       hedging_(options.hedging),
       turns_(loop, *this),
@@ -106,6 +107,7 @@ void ProxyNode::Count(metrics::Counter* counter) {
 }
 
 void ProxyNode::Serve(const api::Request& request, std::unique_ptr<api::Replier> replier) {
+  if (authenticator_.Intercept(request, replier)) return;
   if (request.method == api::Method::kSessionsUsed)
     return Send(NodeId(), request, std::move(replier));
   const api::MethodInfo* info = api::FindMethod(request.method);

@@ -68,6 +68,7 @@ class ProxyNode final : public api::Node,
     auth::Settings auth{};
     const Clock* clock = nullptr;     // needed for JWTs
     TermFloor* term_floor = nullptr;  // shared by the proxy's loops; null for a single loop
+    api::JwtVerifier::Offload jwt_worker{};
   };
 
   ProxyNode(io::Loop& loop, io::Transport& transport, const Options& options);

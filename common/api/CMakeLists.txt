@@ -14,6 +14,7 @@ coppice_library(api
     grpc_metrics.cc
     health.cc
     identity.cc
+    jwt_verifier.cc
     leader_monitor.cc
     metadata.cc
     methods.cc
@@ -35,6 +36,7 @@ coppice_test(api_test
     authenticator_test.cc
     edge_test.cc
     errors_test.cc
+    jwt_verifier_test.cc
     leader_monitor_test.cc
     metadata_test.cc
     methods_test.cc

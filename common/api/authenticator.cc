@@ -12,6 +12,7 @@
 #include "common/auth/rows.h"
 #include "common/auth/simple_token.h"
 #include "common/base/log.h"
+#include "common/base/rng.h"
 
 namespace coppice::api {
 namespace {
@@ -32,13 +33,79 @@ std::string_view WithoutBearer(std::string_view token) {
   return token.starts_with(kBearer) ? token.substr(kBearer.size()) : token;
 }
 
+Principal ScreenedPrincipal(std::string_view token, bool valid) {
+  return {.token = valid ? token : "invalid", .by = io::AuthenticatedBy::kAcceptedToken};
+}
+
+// Empty if the cluster has no token key, and then no session is valid.
+std::string PageSessionKey(const auth::Rules& rules, std::uint64_t cluster) {
+  const std::string_view key = rules.TokenKeyFor(cluster);
+  return key.empty() ? std::string() : auth::KeyedDigest(key, "status page");
+}
+
 }  // namespace
 
 Authenticator::Authenticator(io::Loop& loop, Options options)
-    : loop_(loop), options_(std::move(options)) {}
+    : loop_(loop),
+      options_(std::move(options)),
+      verifier_(loop, options_.settings, options_.offload) {}
 
 Authenticator::~Authenticator() {
   if (timer_ != 0) loop_.Cancel(timer_);
+}
+
+bool Authenticator::Screen(Principal& principal) {
+  if (!IsUnscreened(principal)) return true;
+  const std::string_view token = WithoutBearer(principal.token);
+  if (!auth::LooksLikeJwt(token)) {
+    // Every node has the key of simple tokens, and checks their HMAC itself.
+    if (options_.issues_tokens && AcceptsSimple())
+      principal = ScreenedPrincipal(principal.token, true);
+    return true;
+  }
+  if (!verifier_.has_keys()) return true;
+  const std::optional<bool> valid = verifier_.Find(token);
+  if (valid) principal = ScreenedPrincipal(principal.token, *valid);
+  return valid.has_value();
+}
+
+void Authenticator::ScreenLater(std::string_view token, const io::Origin& origin,
+                                std::function<bool()> awaited, Screened done) {
+  verifier_.Add(WithoutBearer(token), origin,
+                {std::move(awaited), [token, done = std::move(done)](bool valid) mutable {
+                   done(ScreenedPrincipal(token, valid));
+                 }});
+}
+
+// This does not ask whether authentication is on: the view that serves the request may be newer.
+bool Authenticator::ScreenRequest(const Request& request, std::unique_ptr<Replier>& replier) {
+  if (request.method == Method::kAuthenticate) return false;  // its token is ignored
+  Principal principal = request.principal;
+  const bool known = Screen(principal);
+  if (known && IsUnscreened(principal)) return false;
+  if (!known && !CanScreenLater(request.origin)) {
+    replier->FailNotProposed(ToStatus(EtcdError::kRequestTooManyRequests));
+    return true;
+  }
+  const Replier* const waiting = replier.get();
+  auto serve = [this, screened = request,
+                to = std::move(replier)](const Principal& caller) mutable {
+    screened.principal = caller;
+    options_.node->Serve(screened, std::move(to));
+  };
+  if (known) {
+    serve(principal);
+    return true;
+  }
+  const auto awaited = [waiting] { return waiting->IsAwaited(); };
+  ScreenLater(principal.token, request.origin, awaited, std::move(serve));
+  return true;
+}
+
+bool Authenticator::Accepts(const Principal& principal) {
+  if (principal.by == io::AuthenticatedBy::kAcceptedToken) return true;
+  const std::string_view token = WithoutBearer(principal.token);
+  return auth::LooksLikeJwt(token) ? verifier_.Find(token).value_or(false) : AcceptsSimple();
 }
 
 const auth::Access& Authenticator::Resolve(const auth::Rules& rules, const Principal& principal) {
@@ -48,10 +115,11 @@ const auth::Access& Authenticator::Resolve(const auth::Rules& rules, const Princ
                                              : auth::Access(rules, principal.name, principal.epoch);
   }
   Follow(rules);
-  Login* const login = FindLogin(WithoutBearer(principal.token));
+  Login* const login = Accepts(principal) ? FindLogin(WithoutBearer(principal.token)) : nullptr;
   bool valid = login != nullptr;
-  if (valid && options_.settings.jwt != nullptr) {
-    const std::int64_t now = options_.clock->UnixMicros() / kSecond;
+  if (valid && login->jwt) {
+    const std::int64_t now =
+        options_.clock == nullptr ? INT64_MAX : options_.clock->UnixMicros() / kSecond;
     valid = now >= login->not_before && now < login->expires;
   }
   if (!valid) return scratch_ = auth::Access::Refusing(mvcc::Error::kInvalidToken);
@@ -73,12 +141,14 @@ void Authenticator::Follow(const auth::Rules& rules) {
   ++resolving_;
 }
 
+// The caller has made sure of a JWT's signature.
 Authenticator::Login* Authenticator::FindLogin(std::string_view token) {
   if (const auto found = logins_.find(ToAbsl(token)); found != logins_.end()) return &found->second;
   Login login;
-  if (options_.settings.jwt != nullptr) {
+  login.jwt = auth::LooksLikeJwt(token);
+  if (login.jwt) {
     auth::JwtClaims claims;
-    if (!options_.settings.jwt->Verify(token, claims)) return nullptr;
+    if (!auth::ReadJwtClaims(token, claims)) return nullptr;
     login.user = std::move(claims.user);
     login.epoch = claims.revision;
     login.not_before = claims.not_before;
@@ -103,11 +173,10 @@ Authenticator::Login* Authenticator::FindLogin(std::string_view token) {
 auth::Access Authenticator::ResolveLogin(const Login& login) {
   const auth::User* const user = followed_.FindUser(login.user);
   const std::uint64_t epoch = user == nullptr ? 0 : followed_.EpochOf(*user);
-  const bool jwt = options_.settings.jwt != nullptr;
-  const bool valid = jwt ? login.epoch >= epoch
-                         : login.epoch == epoch && followed_.sessions->IsLive(login.session);
+  const bool valid = login.jwt ? login.epoch >= epoch
+                               : login.epoch == epoch && followed_.sessions->IsLive(login.session);
   if (user == nullptr || !valid) return auth::Access::Refusing(mvcc::Error::kInvalidToken);
-  if (!jwt && followed_.sessions->LastUse(login.session) < followed_.sessions->clock) {
+  if (!login.jwt && followed_.sessions->LastUse(login.session) < followed_.sessions->clock) {
     NoteUse(login.session);
   }
   return {followed_, login.user, epoch};
@@ -124,14 +193,43 @@ mvcc::Actor Authenticator::ActorOf(const auth::Rules* rules, const Principal& pr
 
 std::shared_ptr<void> Authenticator::Hold(std::string_view token) {
   const Login* const login = FindLogin(WithoutBearer(token));
-  const bool jwt = options_.settings.jwt != nullptr;
   // A JWT from newer rules may belong to a password that this node does not know yet.
-  if (login == nullptr || (jwt && login->epoch > followed_.revision)) return nullptr;
-  Use* const use = jwt ? nullptr : NoteUse(login->session);
+  if (login == nullptr || (login->jwt && login->epoch > followed_.revision)) return nullptr;
+  Use* const use = login->jwt ? nullptr : NoteUse(login->session);
   if (use == nullptr) return std::make_shared<char>();
   std::shared_ptr<void> holder = use->holder.lock();
   if (holder == nullptr) use->holder = holder = std::make_shared<char>();
   return holder;
+}
+
+StatusOr<std::string> Authenticator::NewPageSession(std::string_view user) const {
+  const auth::Rules* const newest = rules();
+  const auth::User* const found = auth::IsEnabled(newest) ? newest->FindUser(user) : nullptr;
+  const std::string key = found == nullptr ? "" : PageSessionKey(*newest, options_.cluster_id());
+  if (key.empty()) {
+    return MakeStatus(StatusCode::kUnavailable,
+                      "coppice: this node lacks the user or the token key; try again");
+  }
+  // The number only tells sessions apart, so it need not be secret.
+  const auto number = static_cast<std::uint32_t>(Mix64(static_cast<std::uint64_t>(loop_.now())));
+  return auth::EncodeSimpleToken(
+      {found->name, newest->EpochOf(*found), newest->sessions->NewSession(number)}, key);
+}
+
+std::optional<mvcc::Error> Authenticator::CheckPageSession(std::string_view token) {
+  const auth::Rules* const newest = rules();
+  auth::SimpleToken session;
+  if (!auth::IsEnabled(newest) ||
+      !auth::DecodeSimpleToken(WithoutBearer(token), PageSessionKey(*newest, options_.cluster_id()),
+                               session)) {
+    return std::nullopt;
+  }
+  Follow(*newest);
+  Login login;
+  login.user = std::move(session.user);
+  login.epoch = session.epoch;
+  login.session = session.session;
+  return ResolveLogin(login).CheckUser();
 }
 
 Authenticator::Use* Authenticator::NoteUse(std::uint64_t session) {

@@ -4,11 +4,13 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "absl/container/btree_map.h"
 #include "absl/container/flat_hash_map.h"
+#include "common/api/jwt_verifier.h"
 #include "common/api/methods.h"
 #include "common/api/node.h"
 #include "common/auth/access.h"
@@ -16,13 +18,20 @@
 #include "common/auth/settings.h"
 #include "common/base/clock.h"
 #include "common/base/status.h"
+#include "common/base/version.h"
 #include "common/io/loop.h"
 
 namespace coppice::api {
 
+constexpr MinorVersion kAcceptedTokensVersion = 5;  // io::AuthenticatedBy::kAcceptedToken
+
 // Authenticator finds out who the callers of one loop are, on any tier. It caches checked tokens,
 // reports the simple tokens in use to the leader so that they do not expire, and writes the audit
-// lines of refusals. Thread: its loop's.
+// lines of refusals.
+//
+// A token is checked in two steps (ADR 0032). The first node with a key for it screens it: it
+// verifies the signature, and marks the principal as kAcceptedToken. The node that serves the
+// request checks expiry, user and epoch against its view, and needs no key. Thread: its loop's.
 class Authenticator {
  public:
   struct Options {
@@ -30,7 +39,10 @@ class Authenticator {
     std::function<const auth::Rules*()> rules{};  // the newest, valid until the turn ends; or null
     std::function<std::uint64_t()> cluster_id{};
     const Clock* clock = nullptr;  // for the expiry of JWTs
-    Node* node = nullptr;          // takes the reports to the leader
+    Node* node = nullptr;          // takes screened requests, and the reports to the leader
+    JwtVerifier::Offload offload{};
+    // A proxy issues no tokens, so its default flags must not make a cluster accept simple ones.
+    bool issues_tokens = false;
   };
   Authenticator(io::Loop& loop, Options options);
   ~Authenticator();
@@ -39,6 +51,26 @@ class Authenticator {
 
   const auth::Rules* rules() const { return options_.rules(); }
   const auth::Settings& settings() const { return options_.settings; }
+
+  // Node::Serve begins with this. True: it has taken the request, and passes it to the node again
+  // with its token screened, now or later.
+  bool Intercept(const Request& request, std::unique_ptr<Replier>& replier) {
+    return IsUnscreened(request.principal) && ScreenRequest(request, replier);
+  }
+  // Screens the token if this node can, or returns false if that takes ScreenLater. An invalid
+  // token is replaced with one that every release refuses without a signature check.
+  bool Screen(Principal& principal);
+  // Calls `done` with the screened principal, unless `awaited` returns false by then. The token
+  // must live that long. Only while CanScreenLater.
+  using Screened = absl::AnyInvocable<void(const Principal&)>;
+  bool CanScreenLater(const io::Origin& origin) const { return verifier_.HasCapacity(origin); }
+  void ScreenLater(std::string_view token, const io::Origin& origin, std::function<bool()> awaited,
+                   Screened done);
+
+  // A session of the status page ends as a simple token does, but is valid for nothing else.
+  StatusOr<std::string> NewPageSession(std::string_view user) const;
+  // Returns nothing if `token` is no such session. Counts as a use of it.
+  std::optional<mvcc::Error> CheckPageSession(std::string_view token);
 
   // Returns what the caller may do under `rules`, which may be null, and counts that as a use of
   // its token. The result is valid until the next call.
@@ -59,6 +91,7 @@ class Authenticator {
  private:
   struct Login {
     std::string user;
+    bool jwt = false;
     std::uint64_t epoch = 0;    // of a JWT: the auth revision at the login
     std::uint64_t session = 0;  // of a simple token
     std::int64_t not_before = 0;
@@ -71,6 +104,12 @@ class Authenticator {
     std::weak_ptr<void> holder;
   };
 
+  static bool IsUnscreened(const Principal& principal) {
+    return !principal.token.empty() && principal.by == io::AuthenticatedBy::kNone;
+  }
+  bool ScreenRequest(const Request& request, std::unique_ptr<Replier>& replier);
+  bool AcceptsSimple() const { return settings().jwt == nullptr || settings().accept_simple; }
+  bool Accepts(const Principal& principal);
   const auth::Access& Resolve(const auth::Rules& rules, const Principal& principal);
   void Follow(const auth::Rules& rules);
   Login* FindLogin(std::string_view token);
@@ -81,6 +120,7 @@ class Authenticator {
 
   io::Loop& loop_;
   const Options options_;
+  JwtVerifier verifier_;
   const auth::Access unrestricted_;
   auth::Access scratch_;
   // A copy of the rules that were last asked about, which keeps the tables that `logins_` point

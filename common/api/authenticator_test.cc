@@ -19,10 +19,20 @@ namespace {
 class AuthenticatorTest : public testing::Test, private Clock {
  protected:
   AuthenticatorTest() { rules.Apply(auth::RootAndAlice()); }
-  void Make(const auth::Settings& settings = {}) {
+  void Make(const auth::Settings& settings = {}, JwtVerifier::Offload offload = nullptr,
+            bool issues_tokens = false) {
     authenticator.emplace(driven.loop(),
                           Authenticator::Options{settings, [this] { return rules.now.get(); },
-                                                 [] { return auth::kTestCluster; }, this, &leader});
+                                                 [] { return auth::kTestCluster; }, this, &leader,
+                                                 std::move(offload), issues_tokens});
+  }
+  Principal Screened(std::string_view token) {
+    Principal principal{.token = token};
+    EXPECT_TRUE(authenticator->Screen(principal));
+    return principal;
+  }
+  mvcc::Error Serve(const Principal& principal) {
+    return authenticator->AccessOf(rules.now.get(), principal).CheckUser();
   }
   std::string Login(std::uint32_t random = 1) {
     const auth::Rules& now = *rules.now;
@@ -116,6 +126,80 @@ TEST_F(AuthenticatorTest, AStreamAtALaggingNodeIsNotBoundToThePreviousPassword) 
   Identity stream(&*authenticator, call);
   rules.Apply({{auth::Change::Kind::kSetPassword, "alice"}});
   EXPECT_EQ(stream.access().CheckUser(), mvcc::Error::kNone);
+}
+
+TEST_F(AuthenticatorTest, AScreenedJwtNeedsNoKeyButStillEndsWithItsTimeAndPassword) {
+  const auto jwt = *auth::Jwt::Make({.method = "HS256", .private_key = "secret"});
+  const std::string token = *jwt->Sign("alice", rules.now->revision, unix_seconds);
+  const std::string forged = token.substr(0, token.rfind('.') + 1) + "AAAA";
+  Make({.accepted_jwt = jwt});
+  const Principal valid = Screened(token);
+  const Principal invalid = Screened(forged);
+  EXPECT_FALSE(auth::LooksLikeJwt(invalid.token));
+  Make();
+  EXPECT_EQ(Serve(valid), mvcc::Error::kNone);
+  EXPECT_EQ(Serve(invalid), mvcc::Error::kInvalidToken);
+  EXPECT_EQ(Serve(Screened(token)), mvcc::Error::kInvalidToken) << "this node has no key";
+  unix_seconds += 300;
+  EXPECT_EQ(Serve(valid), mvcc::Error::kInvalidToken);
+  unix_seconds -= 300;
+  rules.Apply({{auth::Change::Kind::kSetPassword, "alice"}});
+  EXPECT_EQ(Serve(valid), mvcc::Error::kInvalidToken);
+}
+
+TEST_F(AuthenticatorTest, OnlyANodeThatIssuesTokensVouchesForSimpleOnes) {
+  const auto jwt = *auth::Jwt::Make({.method = "HS256", .private_key = "secret"});
+  const std::string token = Login();
+  Make();
+  const Principal from_proxy = Screened(token);
+  Make({}, nullptr, /*issues_tokens=*/true);
+  const Principal from_follower = Screened(token);
+  const Principal forged = Screened("AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA");
+  Make({.jwt = jwt});
+  EXPECT_EQ(Serve(from_proxy), mvcc::Error::kInvalidToken);
+  EXPECT_EQ(Serve(from_follower), mvcc::Error::kNone);
+  EXPECT_EQ(Serve(forged), mvcc::Error::kInvalidToken);
+  Make({.jwt = jwt, .accept_simple = true});
+  EXPECT_EQ(Serve(from_proxy), mvcc::Error::kNone);
+}
+
+TEST_F(AuthenticatorTest, AStreamIsBoundToItsUserAsSoonAsTheWorkerHasVerifiedItsJwt) {
+  const auto jwt = *auth::Jwt::Make({.method = "HS256", .private_key = "secret"});
+  Make({.jwt = jwt}, [this](const auto& work, const auto& done) {
+    work();
+    driven.loop().Post(done);
+  });
+  const std::string token = *jwt->Sign("alice", rules.now->revision, unix_seconds);
+  FakeCall call;
+  call.metadata_.token = token;
+  Identity stream(&*authenticator, call);
+  std::optional<Identity> closed(std::in_place, &*authenticator, call);
+  ASSERT_FALSE(stream.screened());
+  EXPECT_EQ(stream.access().CheckUser(), mvcc::Error::kInvalidToken);
+  int calls = 0;
+  stream.AfterScreening([&](const Status& status) { calls += status.ok() ? 1 : 0; });
+  closed->AfterScreening([](const Status& /*status*/) { ADD_FAILURE(); });
+  closed.reset();
+  for (int i = 0; i < 2; ++i) driven.Turn();
+  EXPECT_EQ(calls, 1);
+  unix_seconds += 300;
+  EXPECT_EQ(stream.access().CheckUser(), mvcc::Error::kNone);
+}
+
+TEST_F(AuthenticatorTest, APageSessionIsNoTokenAndEndsWithDisuseOrItsPassword) {
+  Make();
+  const std::string idle = *authenticator->NewPageSession("alice");
+  driven.Turn(1);
+  const std::string used = *authenticator->NewPageSession("alice");
+  EXPECT_EQ(Use(used), mvcc::Error::kInvalidToken);
+  EXPECT_EQ(authenticator->CheckPageSession(Login()), std::nullopt);
+  for (int i = 0; i < 30; ++i) {
+    ASSERT_EQ(authenticator->CheckPageSession(used), mvcc::Error::kNone) << i;
+    PassTick();
+  }
+  EXPECT_EQ(authenticator->CheckPageSession(idle), mvcc::Error::kInvalidToken);
+  rules.Apply({{auth::Change::Kind::kSetPassword, "alice"}});
+  EXPECT_EQ(authenticator->CheckPageSession(used), mvcc::Error::kInvalidToken);
 }
 
 TEST(Clearance, AMethodWithoutARuleIsForOtherNodesOnly) {

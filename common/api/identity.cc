@@ -19,16 +19,44 @@ Principal PrincipalOf(const rpc::Call& call) {
 
 Identity::Identity(Authenticator* authenticator, const rpc::Call& call)
     : authenticator_(authenticator), origin_(call.origin()) {
-  const Principal claimed = PrincipalOf(call);
+  Principal claimed = PrincipalOf(call);
+  if (authenticator_ != nullptr) screened_ = authenticator_->Screen(claimed);
   token_ = claimed.token;
   name_ = claimed.name;
   by_ = claimed.by;
+  // The token may expire before the call next needs it, so it is verified right away.
+  if (!screened_) StartScreening();
   Pin();
 }
 
+void Identity::StartScreening() {
+  if (waiting_ != nullptr || !authenticator_->CanScreenLater(origin_)) return;
+  waiting_ = std::make_shared<decltype(waiting_)::element_type>();
+  authenticator_->ScreenLater(
+      token_, origin_, [weak = std::weak_ptr<void>(waiting_)] { return !weak.expired(); },
+      [this](const Principal& principal) { OnScreened(principal); });
+}
+
+void Identity::AfterScreening(std::function<void(const Status&)> done) {
+  StartScreening();
+  if (waiting_ != nullptr) return waiting_->push_back(std::move(done));
+  done(MakeStatus(StatusCode::kUnavailable,
+                  "coppice: too many tokens are waiting for a signature check; try again"));
+}
+
+void Identity::OnScreened(const Principal& principal) {
+  token_ = std::string(principal.token);
+  by_ = principal.by;
+  screened_ = true;
+  Pin();
+  const auto waiting = std::move(waiting_);  // a callback may destroy this
+  for (const auto& done : *waiting) done(OkStatus());
+}
+
 void Identity::Pin() {
-  if (token_.empty() || authenticator_ == nullptr) return;
-  mvcc::Actor actor = authenticator_->ActorOf(authenticator_->rules(), {.token = token_});
+  if (token_.empty() || authenticator_ == nullptr || !screened_) return;
+  mvcc::Actor actor =
+      authenticator_->ActorOf(authenticator_->rules(), {.token = token_, .by = by_});
   if (actor.kind != mvcc::Actor::Kind::kUser) return;
   in_use_ = authenticator_->Hold(token_);
   if (in_use_ == nullptr) return;

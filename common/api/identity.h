@@ -1,8 +1,10 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "common/api/node.h"
 #include "common/auth/access.h"
@@ -22,6 +24,15 @@ class Identity {
  public:
   // `authenticator` may be null. Only the destructor may run after it is gone.
   Identity(Authenticator* authenticator, const rpc::Call& call);
+  Identity(const Identity&) = delete;
+  Identity& operator=(const Identity&) = delete;
+
+  // Until the signature of its JWT has been verified, access() refuses the caller. Requests need
+  // not wait for that, as the node screens them.
+  bool screened() const { return screened_; }
+  // Calls `done` once screened(), or with an error if too many tokens are waiting; not at all if
+  // this is destroyed first. Only while !screened().
+  void AfterScreening(std::function<void(const Status&)> done);
 
   // The views are valid until the next call of a method.
   Principal principal();
@@ -33,6 +44,8 @@ class Identity {
   Status Refuse(mvcc::Error error, const char* method);
 
  private:
+  void StartScreening();
+  void OnScreened(const Principal& principal);
   void Pin();
 
   Authenticator* const authenticator_;
@@ -42,6 +55,9 @@ class Identity {
   io::AuthenticatedBy by_ = io::AuthenticatedBy::kNone;
   std::uint64_t epoch_ = 0;
   std::shared_ptr<void> in_use_;
+  bool screened_ = true;
+  // Set while the verifier has the token; it drops its waiter when this is gone.
+  std::shared_ptr<std::vector<std::function<void(const Status&)>>> waiting_;
 };
 
 }  // namespace coppice::api

@@ -98,16 +98,10 @@ class KeyedJwt final : public Jwt {
         !key_->Verify(token.substr(0, last_dot), signature)) {
       return false;
     }
-    Json payload;
-    JwtClaims read;
-    if (!AcceptsHeader(token.substr(0, first_dot)) ||
-        !DecodeJsonObject(token.substr(first_dot + 1, last_dot - first_dot - 1), payload) ||
-        !ReadClaims(payload, read)) {
-      return false;
-    }
-    claims = std::move(read);
-    return true;
+    return AcceptsHeader(token.substr(0, first_dot)) && ReadJwtClaims(token, claims);
   }
+
+  bool uses_public_key() const override { return !method_.starts_with("HS"); }
 
   StatusOr<std::string> Sign(std::string_view user, std::uint64_t revision,
                              std::int64_t now) const override {
@@ -143,6 +137,20 @@ class KeyedJwt final : public Jwt {
 };
 
 }  // namespace
+
+bool ReadJwtClaims(std::string_view token, JwtClaims& claims) {
+  const std::size_t first_dot = token.find('.');
+  const std::size_t last_dot = token.rfind('.');
+  Json payload;
+  JwtClaims read;
+  if (token.size() > kTokenBytesMax || first_dot == last_dot ||
+      !DecodeJsonObject(token.substr(first_dot + 1, last_dot - first_dot - 1), payload) ||
+      !ReadClaims(payload, read)) {
+    return false;
+  }
+  claims = std::move(read);
+  return true;
+}
 
 StatusOr<std::shared_ptr<const Jwt>> Jwt::Make(const Options& options) {
   COPPICE_ASSIGN_OR_RETURN(std::unique_ptr<const JwtKey> key,

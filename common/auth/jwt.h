@@ -18,6 +18,13 @@ struct JwtClaims {
   std::int64_t expires = INT64_MAX;
 };
 
+// Simple tokens contain no dot.
+inline bool LooksLikeJwt(std::string_view token) {
+  return token.find('.') != std::string_view::npos;
+}
+// Reads the claims of a token whose signature has been verified. Returns false if it is malformed.
+bool ReadJwtClaims(std::string_view token, JwtClaims& claims);
+
 // Jwt signs and verifies JSON Web Tokens (RFC 7519) with one algorithm and key. It reads no clock.
 // Thread: any.
 class Jwt {
@@ -34,6 +41,8 @@ class Jwt {
   // Returns false if the token is malformed, names another algorithm or has a wrong signature. The
   // caller checks the times.
   virtual bool Verify(std::string_view token, JwtClaims& claims) const = 0;
+  // Whether Verify may take milliseconds.
+  virtual bool uses_public_key() const = 0;
   // May take milliseconds. Fails if there is no private key.
   virtual StatusOr<std::string> Sign(std::string_view user, std::uint64_t revision,
                                      std::int64_t now) const = 0;

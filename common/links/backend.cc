@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/api/authenticator.h"
 #include "common/api/errors.h"
 #include "common/base/coding.h"
 #include "common/base/free_memory.h"
@@ -166,6 +167,10 @@ void Backend::Send(const api::Request& request, std::unique_ptr<api::Replier> re
   io::Envelope envelope;
   envelope.principal = request.principal.name;
   envelope.authenticated_by = request.principal.by;
+  if (envelope.authenticated_by == io::AuthenticatedBy::kAcceptedToken &&
+      link_.connection()->peer().version < api::kAcceptedTokensVersion) {
+    envelope.authenticated_by = io::AuthenticatedBy::kNone;
+  }
   envelope.token = request.principal.token;
   envelope.epoch = request.principal.epoch;
   envelope.consistency = request.consistency;

@@ -21,6 +21,7 @@ using TokenOptions = std::map<std::string, std::string>;
 class NoTokens final : public auth::Jwt {
  public:
   bool Verify(std::string_view, auth::JwtClaims&) const override { return false; }
+  bool uses_public_key() const override { return false; }
   StatusOr<std::string> Sign(std::string_view, std::uint64_t, std::int64_t) const override {
     return MakeStatus(StatusCode::kInvalidArgument,
                       "etcdserver: authentication failed, invalid user ID or password");
@@ -71,7 +72,7 @@ Status ReadJwtKey(const std::string& name, const std::string& path, std::string&
   return OkStatus();
 }
 
-StatusOr<std::shared_ptr<const auth::Jwt>> LoadJwt(TokenOptions given,
+StatusOr<std::shared_ptr<const auth::Jwt>> LoadJwt(std::string_view flag, TokenOptions given,
                                                    std::vector<std::string>& warnings) {
   const auto take = [&given](const std::string& name) {
     const auto option = given.extract(name);
@@ -83,7 +84,7 @@ StatusOr<std::shared_ptr<const auth::Jwt>> LoadJwt(TokenOptions given,
   COPPICE_RETURN_IF_ERROR(ReadJwtKey("priv-key", take("priv-key"), options.private_key, files));
   COPPICE_RETURN_IF_ERROR(ReadJwtKey("pub-key", take("pub-key"), options.public_key, files));
   for (const auto& [name, value] : given) {
-    warnings.push_back(fmt::format("--auth-token: unknown option \"{}\" has no effect", name));
+    warnings.push_back(fmt::format("{}: unknown option \"{}\" has no effect", flag, name));
   }
   auto jwt = auth::Jwt::Make(options);
   if (jwt.ok() || files.empty()) return jwt;
@@ -96,7 +97,7 @@ Status ParseAuthToken(std::string_view text, auth::Settings& settings,
   const std::string type = parts.empty() ? "" : parts[0];
   COPPICE_ASSIGN_OR_RETURN(TokenOptions options, SplitTokenOptions(parts));
   if (type == "jwt") {
-    COPPICE_ASSIGN_OR_RETURN(settings.jwt, LoadJwt(std::move(options), warnings));
+    COPPICE_ASSIGN_OR_RETURN(settings.jwt, LoadJwt("--auth-token", std::move(options), warnings));
   } else if (type == "simple") {
     settings.jwt = nullptr;
     if (!options.empty()) warnings.emplace_back("--auth-token: options have no effect on simple");
@@ -104,6 +105,24 @@ Status ParseAuthToken(std::string_view text, auth::Settings& settings,
     settings.jwt = std::make_shared<NoTokens>();
     warnings.emplace_back("--auth-token is empty, so logins with a password are refused");
   } else {
+    return TokenFlagError("the token type must be simple or jwt");
+  }
+  return OkStatus();
+}
+
+// Takes the values of --auth-token, so that one can be moved between the flags unchanged.
+Status ParseAcceptedToken(std::string_view text, auth::Settings& settings,
+                          std::vector<std::string>& warnings) {
+  const std::vector<std::string> parts = absl::StrSplit(ToAbsl(TrimValue(text)), ',');
+  const std::string type = parts.empty() ? "" : parts[0];
+  COPPICE_ASSIGN_OR_RETURN(TokenOptions options, SplitTokenOptions(parts));
+  settings.accept_simple = type == "simple";
+  settings.accepted_jwt = nullptr;
+  if (type == "jwt") {
+    options.erase("ttl");  // a token carries its own expiry
+    COPPICE_ASSIGN_OR_RETURN(settings.accepted_jwt,
+                             LoadJwt("--auth-token-accept", std::move(options), warnings));
+  } else if (!settings.accept_simple && !TrimValue(text).empty()) {
     return TokenFlagError("the token type must be simple or jwt");
   }
   return OkStatus();
@@ -143,6 +162,13 @@ void AddAuthFlags(CommandLine& line, auth::Settings& settings) {
         return std::string(ParseAuthToken(text, settings, line.warnings()).message());
       },
       "simple");
+  line.ParsedText(
+      "--auth-token-accept", "simple|jwt,OPTION=VALUE,..",
+      "Also accept these tokens, without issuing them; for a rolling change of --auth-token",
+      [&line, &settings](const std::string& text) {
+        return std::string(ParseAcceptedToken(text, settings, line.warnings()).message());
+      },
+      "");
   line.Parsed(
       "--auth-token-ttl", "SECONDS", "How long a simple token stays valid after its last use",
       [&settings](const std::string& text) {

@@ -5,8 +5,8 @@
 
 namespace coppice::process {
 
-// Registers --auth-token, --auth-token-ttl, --bcrypt-cost and --auth-max-staleness. Parsing reads
-// the key files. `settings` outlives `line`. Thread: main's.
+// Registers --auth-token, --auth-token-accept, --auth-token-ttl, --bcrypt-cost and
+// --auth-max-staleness. Parsing reads the key files. `settings` outlives `line`. Thread: main's.
 void AddAuthFlags(CommandLine& line, auth::Settings& settings);
 
 }  // namespace coppice::process

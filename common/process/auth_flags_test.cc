@@ -105,6 +105,18 @@ TEST_F(AuthFlags, AnEmptyTokenTypeRefusesLogins) {
   }
 }
 
+TEST_F(AuthFlags, AcceptedTokensAreNotIssued) {
+  const ParsedAuth to_jwt({"--auth-token-accept", jwt_ + ",ttl=1m"});
+  EXPECT_EQ(to_jwt.auth.jwt, nullptr);
+  EXPECT_NE(to_jwt.auth.accepted_jwt, nullptr);
+  EXPECT_THAT(to_jwt.warnings, ElementsAre());
+  EXPECT_TRUE(ParsedAuth({"--auth-token", jwt_, "--auth-token-accept=simple"}).auth.accept_simple);
+  const ParsedAuth empty({"--auth-token", jwt_, "--auth-token-accept="});
+  EXPECT_EQ(empty.error, "");
+  EXPECT_FALSE(empty.auth.accept_simple);
+  EXPECT_THAT(ParsedAuth({"--auth-token-accept=x"}).error, HasSubstr("--auth-token-accept"));
+}
+
 TEST_F(AuthFlags, OddValuesThatEtcdAcceptsStart) {
   for (const std::string& value : {jwt_ + ",x=1", jwt_ + ",ttl=0", std::string("simple,ttl=1m")}) {
     const ParsedAuth parsed({"--auth-token", value});

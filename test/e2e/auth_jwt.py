@@ -2,18 +2,24 @@
 """JSON web tokens. The test signs its own with openssl, so the servers must agree with another implementation."""
 
 import base64
+import concurrent.futures
 import functools
+import glob
 import hmac
+import itertools
 import json
 import os
 import subprocess
 import sys
 import tempfile
+import threading
 import time
+import urllib.error
+import urllib.request
 
 import auth_cluster
 import harness
-from auth_client import BAD_TOKEN, DENIED, OK, OLD_REVISION, expect, password_of
+from auth_client import BAD_TOKEN, DENIED, OK, OLD_REVISION, Gateway, cancel_reason, expect, password_of, status_of
 from auth_cluster import case, read
 
 KEY = b"a/k"
@@ -159,6 +165,141 @@ def only_verifies(key, cluster):
     everywhere(cluster, key.sign(claims), OK, "a token signed elsewhere")
 
 
+def restart(cluster, name, *flags):
+    cluster.flags = ["--bcrypt-cost=4", *flags]
+    assert not cluster.stop([name]), f"{name} did not stop"
+    cluster.start(name)
+    cluster.wait_ready([name])
+
+
+def verifier_wakeups(cluster, name):
+    """How often the node's threads for signatures have gone to sleep. They start with their first check."""
+    threads = [read(path).decode() for path in glob.glob(f"/proc/{cluster.pid(name)}/task/*/status")]
+    return sum(int(status.split("\nvoluntary_ctxt_switches:")[1].split()[0])
+               for status in threads if status.startswith("Name:\tjwt\n"))
+
+
+def flood(cluster, name, token):
+    """Sends puts with 500 different wrong signatures at once. A valid token must work meanwhile."""
+    signed = token.rpartition(".")[0]
+    puts = [cluster.client(name, f"{signed}.{encode(os.urandom(64))}").start("Put", key=KEY) for _ in range(500)]
+    cluster.client(name, token).put(KEY)
+    expect({status_of(put) for put in puts}, {BAD_TOKEN}, f"forged tokens at {name}")
+
+
+def verified_where_the_client_connects(cluster):
+    with_ann(cluster)
+    tiers, term = cluster.tiers(), harness.raft_term(cluster)
+    leader, token = tiers.pop("leader"), cluster.login(cluster.front(), "ann").token
+    for name in tiers.values():
+        flood(cluster, name, token)
+        assert verifier_wakeups(cluster, name) > 0, f"{name} checks no signature on a worker thread"
+    expect(verifier_wakeups(cluster, leader), 0, "the leader checks no signature for nodes that have the key")
+    restart(cluster, tiers["proxy"])
+    flood(cluster, tiers["proxy"], token)
+    assert verifier_wakeups(cluster, leader) > 0, "the leader's worker checks for a proxy without the key"
+    expect(harness.raft_term(cluster), term, "the term")
+
+
+def page_status(node, token):
+    request = urllib.request.Request(f"http://{node.metrics}/ui/data", b"", {"Authorization": token})
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    try:
+        with opener.open(request, timeout=harness.WAIT_S) as reply:
+            return reply.status
+    except urllib.error.HTTPError as error:
+        return error.code
+
+
+def every_call_waits_for_the_signature(key, cluster):
+    """Each call has a token that no node has seen before."""
+    root = with_ann(cluster)
+    lease, revision, expiries = root.lease(), root.auth_revision(), itertools.count(int(time.time()) + 600)
+    root.put(KEY)
+    for node in cluster.nodes():
+        cluster.client(node.name, root.token).get(KEY)  # the node has the rules
+        for signer, outcome in ((key, OK), (Key(key.folder, key.algorithm), BAD_TOKEN)):
+            def fresh():
+                claims = {"username": "root", "revision": revision, "exp": next(expiries)}
+                return cluster.client(node.name, signer.sign(claims))
+            expect(fresh().status("Lock", name=b"lock", lease=lease)[1], outcome[1], f"Lock at {node.name}")
+            expect(Gateway(node.client, fresh().token).status("Put", key=KEY), outcome, f"the gateway of {node.name}")
+            expect(page_status(node, fresh().token), 200 if outcome == OK else 401, f"the page of {node.name}")
+            for rpc, request in (("LeaseKeepAlive", {"ID": lease}), ("RangeStream", {"key": KEY}), ("Snapshot", {})):
+                stream = fresh().stream(rpc, **request)
+                expect(OK if stream.next() else stream.status(), outcome, f"{rpc} at {node.name}")
+                stream.close()
+            watch = fresh().stream("Watch", create_request={"key": KEY})
+            expect(watch.next().get("cancel_reason"), None if outcome == OK else cancel_reason(outcome), node.name)
+            watch.close()
+
+
+class Load:
+    """Load logs in at each node in turn, and uses that token at all nodes. Like a load balancer, it leaves out the
+    node that is being restarted."""
+
+    def __init__(self, cluster):
+        self.cluster, self.rounds, self.stopped = cluster, 0, False
+        self._lock, self._drained = threading.Lock(), None
+
+    def drain(self, name):
+        with self._lock:
+            self._drained = name
+
+    def run(self):
+        names = self.cluster.config["names"]
+        for issuer in itertools.takewhile(lambda _: not self.stopped, itertools.cycle(names)):
+            with self._lock:
+                serving = [name for name in names if name != self._drained]
+                token = self.cluster.login(issuer if issuer in serving else serving[0], "ann").token
+                for name in serving:
+                    client = self.cluster.client(name, token)
+                    client.put(KEY)
+                    client.get(KEY)
+                    client.watch(key=KEY).close()
+            self.rounds += 1
+            time.sleep(0.001)  # lets drain() take the lock
+
+
+def rolling_changes(first, second, cluster):
+    """From simple tokens to JWTs, to another key, and back. A change's last step is also the next one's first."""
+    with_ann(cluster)
+    one, two, simple = (flag.partition("=")[2] for flag in (first.flag(), second.flag(), "--auth-token=simple"))
+    load, retired = Load(cluster), []
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        running = pool.submit(load.run)
+        try:
+            for issued, accepted in ((simple, one), (one, simple), (one, two), (two, one), (two, simple),
+                                     (simple, two)):
+                earlier = cluster.login(cluster.front(), "ann").token
+                for name in cluster.config["names"]:
+                    load.drain(name)
+                    restart(cluster, name, f"--auth-token={issued}", f"--auth-token-accept={accepted}")
+                    load.drain(None)
+                    goal = load.rounds + 2
+                    harness.eventually(lambda: running.done() or load.rounds >= goal, every_s=0.01)
+                    assert not running.done(), f"{name} with {issued}: {running.exception()!r}"
+                everywhere(cluster, earlier, OK, "a token from before this step")
+                retired.append(earlier)
+                if (issued, accepted) in ((one, two), (two, simple)):
+                    everywhere(cluster, retired[-2], BAD_TOKEN, "a token of a kind that is no longer accepted")
+        finally:
+            load.stopped = True
+    running.result()
+
+
+def voters_with_different_tokens(key, cluster):
+    """As in etcd, a token works at the voter that issued it, whatever the leader's flags are."""
+    with_ann(cluster)
+    for changed in cluster.nodes("voter")[:2]:
+        restart(cluster, changed.name, key.flag())
+    for leader in cluster.nodes("voter")[1:]:  # one issues JWTs, and one simple tokens
+        member = cluster.login(leader.name, "root").call("Status")["header"]["member_id"]
+        cluster.login(harness.leader(cluster), "root").call("MoveLeader", targetID=member)
+        for node in cluster.nodes("voter"):
+            cluster.login(node.name, "ann").put(KEY)
+
+
 def main():
     with tempfile.TemporaryDirectory(prefix="coppice-jwt-") as folder:
         keys = {algorithm: Key(folder, algorithm) for algorithm in ("HS256", "RS256", "PS256", "ES256", "EdDSA")}
@@ -167,6 +308,14 @@ def main():
                    key.flag(), voters=1) for algorithm, key in keys.items()),
             case("a JWT expires although it is used", expires, keys["HS256"].flag("3s"), voters=1),
             case("a JWT ends with its password only", ends_with_its_password, keys["HS256"].flag(), voters=1),
+            case("signatures are verified where the client connects", verified_where_the_client_connects,
+                 keys["ES256"].flag(), ours=True),
+            case("every kind of call waits for its signature", functools.partial(every_call_waits_for_the_signature,
+                 keys["ES256"]), keys["ES256"].flag(), voters=1, ours=True),
+            case("rolling changes of tokens fail no request",
+                 functools.partial(rolling_changes, keys["HS256"], keys["ES256"]), ours=True),
+            case("voters with different tokens", functools.partial(voters_with_different_tokens, keys["ES256"]),
+                 ours=True),
             case("a public key alone verifies", functools.partial(only_verifies, keys["ES256"]),
                  f"--auth-token=jwt,sign-method=ES256,pub-key={keys['ES256'].public}", voters=1)])
 

@@ -74,6 +74,7 @@ class WatchEdge::Stream final : public WatchOut,
     if (held != held_.bytes()) (void)held_.Resize(held);
   }
   void ApplyBackPressure() { call_.SetReading(!session_.backlogged()); }
+  Identity& identity() { return identity_; }
   WatchSession& session() { return session_; }
   const Consistency& consistency() const { return consistency_; }
   bool finished() const { return finished_; }
@@ -231,7 +232,11 @@ void WatchEdge::Admit(Stream& stream, WatchSession::Admission admission,
     Drive(*found);
     WakeSource();
   };
-  admitter_.Admit(range, consistency, std::move(done));
+  if (stream.identity().screened()) return admitter_.Admit(range, consistency, std::move(done));
+  stream.identity().AfterScreening([this, range, consistency, done](const Status& status) {
+    if (!status.ok()) return done(status, 0);
+    admitter_.Admit(range, consistency, done);
+  });
 }
 
 void WatchEdge::RecheckSome() {

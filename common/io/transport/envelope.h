@@ -12,10 +12,11 @@ namespace coppice::io {
 
 // How the sender knows who its client is.
 enum class AuthenticatedBy : std::uint8_t {
-  kNone = 0,         // it does not; the receiver checks the token, if there is one
-  kToken = 1,        // it checked the token when a long call began, and sends the user and epoch
-  kCertificate = 2,  // the user is the certificate's common name
-  kCluster = 3,      // there is no client: the request is the sender's own
+  kNone = 0,           // it does not; the receiver checks the token, if there is one
+  kToken = 1,          // it checked the token when a long call began, and sends the user and epoch
+  kCertificate = 2,    // the user is the certificate's common name
+  kCluster = 3,        // there is no client: the request is the sender's own
+  kAcceptedToken = 4,  // it accepts the token's kind and signature; the receiver checks the rest
 };
 
 // What goes in front of the client's bytes in a forwarded request (frame kRequest).

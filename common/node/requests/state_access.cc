@@ -11,6 +11,7 @@
 #include "common/base/rng.h"
 #include "common/mvcc/leases.h"
 #include "common/node/tracing/node_tracing.h"
+#include "common/process/jwt_worker.h"
 #include "common/trace/active_span.h"
 
 namespace coppice::node {
@@ -72,10 +73,11 @@ StateAccess::StateAccess(io::Loop& loop, const Options& options, mvcc::Store& st
       store_(store),
       core_(core),
       forwarder_(forwarder),
-      authenticator_(loop,
-                     {options.auth, [this] { return view().rules.get(); },
-                      [this] { return options_.cluster_id; },
-                      options.host == nullptr ? nullptr : &options.host->clock(), options.node}),
+      authenticator_(loop, {options.auth, [this] { return view().rules.get(); },
+                            [this] { return options_.cluster_id; },
+                            options.host == nullptr ? nullptr : &options.host->clock(),
+                            options.node, process::MakeJwtWorker(options.host, loop, options.auth),
+                            /*issues_tokens=*/true}),
       reads_(loop,
              {options.index, options.cluster_id, options.host, options.memory, options.tuning,
               &authenticator_, [this] { turns_.Now(); }, options.tracing},
