@@ -206,8 +206,7 @@ Status Proxy::ListenForClients() {
   for (const api::Url& bound : listening_) {
     COPPICE_LOG(kInfo, "listening for clients on {}", bound.ToString());
   }
-  metrics_server_ = status_page_->MakeServer([this] { return RegistrarOptions().self; },
-                                             flags.listen.ui_allow_anonymous);
+  metrics_server_ = status_page_->MakeServer([this] { return RegistrarOptions().self; }, flags);
   metrics_acceptor_ = std::make_unique<rpc::Acceptor>(
       runtime_.core(),
       std::vector<std::pair<io::Loop*, rpc::Server*>>{{&runtime_.core(), metrics_server_.get()}},

@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <utility>
 
+#include "common/process/page_logins.h"
 #include "common/process/process_metrics.h"
 #include "proxy/proxy.h"
 
@@ -34,14 +35,14 @@ StatusPage::StatusPage(Proxy& proxy, NodeId self)
 }
 
 std::unique_ptr<rpc::Server> StatusPage::MakeServer(std::function<replica::Registration()> own,
-                                                    bool allow_anonymous) {
+                                                    const process::CommonFlags& flags) {
   ProxyLoop& first = proxy_.loop(0);
   page_ = std::make_unique<ui::PageServer>(
       first.loop(),
       ui::PageServer::Source{first.loop(), first.transport(), first.node(), sampler_,
                              [this, own = std::move(own)] { return MakeRoster(own()); },
                              [this, &first] { return CheckRules(first.pool(), self_); },
-                             allow_anonymous});
+                             flags.listen.ui_allow_anonymous, process::CheckPageLogins(flags)});
   return page_->MakeServer(process::MetricsServerOptions(proxy_.runtime()), first.Http());
 }
 

@@ -4,6 +4,7 @@
 #include <functional>
 #include <memory>
 
+#include "common/process/flags.h"
 #include "common/replica/registry/registration.h"
 #include "common/rpc/server.h"
 #include "common/ui/page_server.h"
@@ -22,7 +23,7 @@ class StatusPage {
 
   // The server of the metrics port. `own` describes this proxy while it is not registered.
   std::unique_ptr<rpc::Server> MakeServer(std::function<replica::Registration()> own,
-                                          bool allow_anonymous);
+                                          const process::CommonFlags& flags);
 
  private:
   // These run on the loop that they read.

@@ -9,6 +9,7 @@
 #include "common/node/read_lease/board.h"
 #include "common/node/services/response.h"
 #include "common/node/store_tier.h"
+#include "common/process/page_logins.h"
 #include "common/process/process_metrics.h"
 
 namespace coppice::node {
@@ -49,7 +50,7 @@ std::unique_ptr<rpc::Server> StatusPage::MakeServer(rpc::HttpHandler http) {
       tier_.runtime().core(),
       ui::PageServer::Source{io.loop(), io.transport(), io.node(), sampler_,
                              [this] { return MakeRoster(); }, [this] { return CheckRules(); },
-                             flags_.listen.ui_allow_anonymous});
+                             flags_.listen.ui_allow_anonymous, process::CheckPageLogins(flags_)});
   return page_->MakeServer(process::MetricsServerOptions(tier_.runtime()), std::move(http));
 }
 

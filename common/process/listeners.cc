@@ -39,6 +39,7 @@ std::vector<Binding> ClientBindings(const CommonFlags& flags) {
 std::vector<Binding> MetricsBindings(const CommonFlags& flags) {
   std::vector<Binding> bindings;
   for (const api::Url& url : flags.listen_metrics_urls) AddBinding(bindings, url, 0);
+  for (std::size_t i = 0; i < bindings.size(); ++i) bindings[i].listener = static_cast<int>(i);
   return bindings;
 }
 

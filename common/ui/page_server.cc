@@ -11,13 +11,12 @@
 #include <vector>
 
 #include "common/api/authenticator.h"
+#include "common/api/errors.h"
 #include "common/api/http/gateway.h"
-#include "common/api/methods.h"
-#include "common/api/own_request.h"
-#include "common/base/coding.h"
-#include "common/replica/wire_fields.h"
+#include "common/ui/call_queue.h"
 #include "common/ui/files.h"
 #include "common/ui/gatherer.h"
+#include "common/ui/login.h"
 
 namespace coppice::ui {
 namespace {
@@ -26,15 +25,19 @@ constexpr char kDataMethod[] = "/coppice.StatusPage/Data";
 constexpr char kLoginMethod[] = "/coppice.StatusPage/Login";
 constexpr std::size_t kBodyBytesMax = 16U << 10;
 constexpr std::size_t kDataCallsMax = 64;
-constexpr std::size_t kLoginCallsMax = 4;  // each costs a password hash
+// Each costs a password hash, and the client port's logins wait behind no more than these.
+constexpr std::size_t kLoginCallsMax = 2;
+// With the logins in progress, this leaves a quarter of the metrics port's connections to others.
+constexpr std::size_t kWaitingCallsMax = 22;
 
 using Answer = std::function<void(const Status& status, Gatherer::Json body)>;
 
 // What a call brings to the node's loop.
 struct Question {
   std::string token;
-  std::string body;
+  StatusOr<Credentials> credentials;  // in the body of a login
   io::Origin origin;
+  int listener = 0;
 };
 
 const char* ContentTypeOf(std::string_view name) {
@@ -92,7 +95,7 @@ class PageTranscoder final : public rpc::Transcoder {
 };
 
 // RemoteMethod is a unary method whose work is done on another loop. A call counts against the
-// limit until that work ends, even if its client has left.
+// limit until that work ends, even if its client has left. Further calls wait in a CallQueue.
 class RemoteMethod final : public rpc::CallHandler {
  public:
   using Work = std::function<void(const Question& question, Answer answer)>;
@@ -102,86 +105,75 @@ class RemoteMethod final : public rpc::CallHandler {
   ~RemoteMethod() override { *alive_ = false; }
 
   void OnMessage(rpc::Call& call, std::string_view message) override {
-    if (calls_.size() >= calls_max_) {
-      return call.Finish(MakeStatus(StatusCode::kResourceExhausted,
-                                    "too many requests for the status page; try again"));
-    }
     const std::uint64_t id = ++last_id_;
-    call.context = &(calls_[id] = &call);
-    Answer answer = [this, &loop = loop_, alive = alive_, id](const Status& status,
-                                                              const Gatherer::Json& body) {
-      loop.Post([this, alive, id, status, body] {
-        if (*alive) Finish(id, status, body);
-      });
-    };
-    Question question{std::string(call.metadata().token), std::string(message), call.origin()};
-    work_loop_.Post(
-        [this, alive = alive_, question = std::move(question), answer = std::move(answer)] {
-          if (*alive) work_(question, answer);
-        });
+    Question question{std::string(call.metadata().token), ParseLogin(message), call.origin(),
+                      call.listener()};
+    const std::string user = question.credentials.ok() ? question.credentials->name : "";
+    call.context = &calls_.emplace(id, Entry{id, &call, std::move(question)}).first->second;
+    if (const auto refused = queue_.Add({id, call.origin(), user})) {
+      Finish(*refused,
+             MakeStatus(StatusCode::kResourceExhausted,
+                        "too many requests for the status page; try again"),
+             nullptr);
+    }
+    StartWork();
   }
   void OnDone(rpc::Call& call) override {
-    if (call.context != nullptr) *static_cast<rpc::Call**>(call.context) = nullptr;
+    if (call.context == nullptr) return;
+    const std::uint64_t id = static_cast<Entry*>(call.context)->id;
+    queue_.Remove(id);
+    calls_.erase(id);
   }
 
  private:
+  struct Entry {
+    std::uint64_t id = 0;
+    rpc::Call* call = nullptr;
+    Question question;
+  };
+
+  void StartWork() {
+    if (working_ == calls_max_) return;
+    const std::optional<std::uint64_t> next = queue_.Take();
+    if (!next) return;
+    ++working_;
+    Answer answer = [this, &loop = loop_, alive = alive_, id = *next](const Status& status,
+                                                                      const Gatherer::Json& body) {
+      loop.Post([this, alive, id, status, body] {
+        if (!*alive) return;
+        --working_;
+        Finish(id, status, body);
+        StartWork();
+      });
+    };
+    work_loop_.Post([this, alive = alive_, question = std::move(calls_.at(*next).question),
+                     answer = std::move(answer)] {
+      if (*alive) work_(question, answer);
+    });
+  }
+
   void Finish(std::uint64_t id, const Status& status, const Gatherer::Json& body) {
-    rpc::Call* const call = calls_.extract(id).mapped();
-    if (call == nullptr) return;
-    call->context = nullptr;
+    const auto entry = calls_.extract(id);
+    if (entry.empty()) return;  // the client has left
+    rpc::Call& call = *entry.mapped().call;
+    call.context = nullptr;
     if (status.ok()) {
       const std::string_view piece = *body;
-      call->Write({&piece, 1});
+      call.Write({&piece, 1});
     }
-    call->Finish(status);
+    call.Finish(status);
   }
 
   io::Loop& loop_;
   io::Loop& work_loop_;
   const std::size_t calls_max_;
   const Work work_;
-  std::map<std::uint64_t, rpc::Call*> calls_;  // null: the client has left
+  std::map<std::uint64_t, Entry> calls_;
+  CallQueue queue_{kWaitingCallsMax};
+  std::size_t working_ = 0;
   std::uint64_t last_id_ = 0;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
-
-// Turns an AuthenticateResponse into JSON, and deletes itself.
-class LoginAnswer final : public api::OwnAnswers {
- public:
-  explicit LoginAnswer(Answer answer) : answer_(std::move(answer)) {}
-
-  void OnAnswer(const Status& status, std::string_view response) override {
-    nlohmann::json body;
-    replica::ForEachField(
-        response, [](std::uint32_t, std::uint64_t) { return true; },
-        [&body](std::uint32_t field, std::string_view value) {
-          if (field == 2) body["token"] = value;
-          return true;
-        });
-    answer_(status, std::make_shared<const std::string>(
-                        body.dump(-1, ' ', true, nlohmann::json::error_handler_t::replace)));
-    delete this;
-  }
-
- private:
-  const Answer answer_;
-};
-
-// Returns the AuthenticateRequest of a login's body.
-StatusOr<std::string> ParseLogin(const std::string& text) {
-  const nlohmann::json body = nlohmann::json::parse(text, nullptr, /*allow_exceptions=*/false);
-  std::string request;
-  std::uint32_t field = 0;
-  for (const char* key : {"name", "password"}) {
-    const auto value = body.find(key);
-    if (value == body.end() || !value->is_string()) {
-      return MakeStatus(StatusCode::kInvalidArgument,
-                        R"(a login is a JSON object with the strings "name" and "password")");
-    }
-    PutBytesField(request, ++field, value->get_ref<const std::string&>());
-  }
-  return request;
-}
 
 }  // namespace
 
@@ -204,38 +196,70 @@ class PageServer::Impl {
   }
 
  private:
+  Status CheckListener(const Question& question) const {
+    return source_.logins.at(static_cast<std::size_t>(question.listener));
+  }
+
   // The token is checked here and not by the leader, so that the page works without one.
-  Status Authorize(const Question& question) const {
+  Status Authorize(const Question& question, const api::Principal& principal) const {
     if (source_.allow_anonymous) return OkStatus();
     if (source_.check_rules) COPPICE_RETURN_IF_ERROR(source_.check_rules());
     api::Authenticator& authenticator = *source_.node.authenticator();
-    const api::Principal principal{.token = question.token};
-    const mvcc::Error error = authenticator.AccessOf(authenticator.rules(), principal).CheckUser();
-    if (error == mvcc::Error::kNone) return OkStatus();
-    if (question.token.empty()) {
+    if (!auth::IsEnabled(authenticator.rules())) return OkStatus();
+    COPPICE_RETURN_IF_ERROR(CheckListener(question));
+    if (principal.token.empty()) {
       return MakeStatus(StatusCode::kUnauthenticated,
                         "authentication is enabled: log in, or start this node with "
                         "--ui-allow-anonymous");
     }
-    const Status refusal = authenticator.Refuse(error, principal, {"/ui/data", 0, question.origin});
+    std::optional<mvcc::Error> error = authenticator.CheckPageSession(principal.token);
+    if (!error) error = authenticator.AccessOf(authenticator.rules(), principal).CheckUser();
+    if (*error == mvcc::Error::kNone) return OkStatus();
+    const Status refusal =
+        authenticator.Refuse(*error, principal, {"/ui/data", 0, question.origin});
     return MakeStatus(StatusCode::kUnauthenticated, MessageOf(refusal));
   }
 
   void ServeData(const Question& question, Answer answer) {
-    if (const Status status = Authorize(question); !status.ok()) return answer(status, nullptr);
+    api::Authenticator& authenticator = *source_.node.authenticator();
+    api::Principal principal{.token = question.token};
+    if (source_.allow_anonymous || !CheckListener(question).ok() ||
+        authenticator.Screen(principal)) {
+      return ServeScreened(question, principal, std::move(answer));
+    }
+    if (!authenticator.CanScreenLater(question.origin)) {
+      return answer(api::ToStatus(api::EtcdError::kRequestTooManyRequests), nullptr);
+    }
+    const auto kept = std::make_shared<const Question>(question);
+    authenticator.ScreenLater(
+        kept->token, kept->origin, [] { return true; },
+        [this, kept, answer = std::move(answer)](const api::Principal& screened) {
+          ServeScreened(*kept, screened, answer);
+        });
+  }
+
+  void ServeScreened(const Question& question, const api::Principal& principal, Answer answer) {
+    const Status status = Authorize(question, principal);
+    if (!status.ok()) return answer(status, nullptr);
     gatherer_.Get(
         [answer = std::move(answer)](Gatherer::Json json) { answer(OkStatus(), std::move(json)); });
   }
 
   void ServeLogin(const Question& question, Answer answer) const {
-    StatusOr<std::string> bytes = ParseLogin(question.body);
-    if (!bytes.ok()) return answer(bytes.status(), nullptr);
-    api::Request request;
-    request.method = api::Method::kAuthenticate;
-    request.deadline = source_.loop.now() + api::kDefaultTimeout;
-    request.origin = question.origin;
-    api::MakeOwnRequest(source_.node, request, std::move(*bytes),
-                        *new LoginAnswer(std::move(answer)));
+    if (source_.allow_anonymous) {
+      return answer(
+          MakeStatus(StatusCode::kPermissionDenied,
+                     "this page takes no logins: the node runs with --ui-allow-anonymous"),
+          nullptr);
+    }
+    if (const Status status = CheckListener(question); !status.ok()) return answer(status, nullptr);
+    if (!question.credentials.ok()) return answer(question.credentials.status(), nullptr);
+    LogIn(source_.loop, source_.node, *question.credentials, question.origin,
+          [answer = std::move(answer)](const StatusOr<std::string>& session) {
+            if (!session.ok()) return answer(session.status(), nullptr);
+            const nlohmann::json body = {{"token", *session}};
+            answer(OkStatus(), std::make_shared<const std::string>(body.dump()));
+          });
   }
 
   const Source source_;

@@ -2,6 +2,7 @@
 
 #include <functional>
 #include <memory>
+#include <vector>
 
 #include "common/api/node.h"
 #include "common/base/status.h"
@@ -16,8 +17,8 @@ namespace coppice::ui {
 // PageServer adds the status page to the server of a metrics port:
 //
 //   GET /ui, /ui/FILE   the page, which holds no data
-//   POST /ui/data       the Gatherer's report; needs any user's token while authentication is on
-//   POST /ui/login      {"name", "password"} to {"token"}
+//   POST /ui/data       the Gatherer's report; needs a session or token while authentication is on
+//   POST /ui/login      {"name", "password"} to {"token"}, a session that opens only the page
 //
 // Thread: the server's loop's, which may differ from the node's.
 class PageServer {
@@ -32,6 +33,7 @@ class PageServer {
     // Fails while the node's users and roles cannot be relied on. Null: they always can.
     std::function<Status()> check_rules;
     bool allow_anonymous;
+    std::vector<Status> logins;  // by rpc::Call::listener(): why it takes no credentials, or OK
   };
 
   PageServer(io::Loop& loop, Source source);

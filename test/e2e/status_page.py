@@ -8,19 +8,26 @@ import http.client
 import json
 import os
 import signal
+import ssl
 import subprocess
 import sys
+import threading
 import time
+import unittest.mock
 
 import harness
+from certificates import Authority
 from harness import eventually
 
 HOSTILE = "<img src=x onerror=\"window.hacked=1\"></script>\\'&amp;\u202e"
+ROOT = {"name": "root", "password": "secret"}
 PAGE = os.path.join(harness.ROOT, "common", "ui", "page")
 
 
-def request(address, method, path, body=None, headers=None):
-    with contextlib.closing(http.client.HTTPConnection(address, timeout=harness.WAIT_S)) as connection:
+def request(address, method, path, body=None, headers=None, tls=None):
+    connection = (http.client.HTTPSConnection(address, timeout=harness.WAIT_S, context=tls) if tls
+                  else http.client.HTTPConnection(address, timeout=harness.WAIT_S))
+    with contextlib.closing(connection):
         connection.request(method, path, body, headers or {})
         reply = connection.getresponse()
         return reply.status, reply.read(), reply.headers
@@ -191,6 +198,57 @@ def data_needs_a_login(cluster):
     eventually(lambda: data(node, token)[0] == 401)
 
 
+def a_session_opens_only_the_page(cluster):
+    for node in cluster.nodes():
+        session = log_in(node, ROOT)[1]["token"]
+        for other in cluster.nodes():
+            eventually(lambda: data(other, session)[0] == 200)
+            for path in ("/v3/kv/range", "/v3/kv/put"):
+                status, body, _ = request(other.client, "POST", path, '{"key": "aw=="}', {"Authorization": session})
+                assert status == 401 and b"invalid auth token" in body, (node.name, other.name, status, body)
+        token = json.loads(request(node.client, "POST", "/v3/auth/authenticate", json.dumps(ROOT))[1])["token"]
+        assert data(node, token)[0] == 200
+
+
+def wrong_passwords_lock_nobody_out(cluster):
+    node, done, guesses = cluster.node("p1"), threading.Event(), []
+
+    def guess():
+        while not done.is_set():
+            guesses.append(log_in(node, {"name": "root", "password": "wrong"})[0])
+
+    with concurrent.futures.ThreadPoolExecutor(12) as pool:
+        guessers = [pool.submit(guess) for _ in range(12)]
+        try:
+            eventually(lambda: len(guesses) > 50)
+            statuses = [log_in(node, ROOT)[0] for _ in range(20)]
+        finally:
+            done.set()
+    assert statuses == [200] * 20 and not any(guesser.exception() for guesser in guessers), statuses
+
+
+def logins_need_what_the_client_port_needs(cluster):
+    authority, secure = Authority(os.path.join(cluster.folder, "ca")), f"{harness.HOST}:{harness.free_port()}"
+    certificate, key = authority.certify("node")
+    node, command = cluster.node(cluster.add("l")), cluster.command
+    flags = [f"--listen-client-urls=https://{node.client}", f"--advertise-client-urls=https://{node.client}",
+             f"--listen-metrics-urls=http://{node.metrics},https://{secure}", f"--cert-file={certificate}",
+             f"--key-file={key}", "--client-cert-auth", f"--trusted-ca-file={authority.path('ca.pem')}"]
+    with unittest.mock.patch.object(cluster, "command", lambda each: command(each) + flags):
+        cluster.start(node.name)
+    cluster.wait_ready([node.name])
+    tls = ssl.create_default_context(cafile=authority.path("ca.pem"))
+    with contextlib.suppress(OSError):
+        assert not request(secure, "POST", "/ui/login", json.dumps(ROOT), tls=tls), "served without a certificate"
+    tls.load_cert_chain(*authority.certify("client"))
+    session = json.loads(request(secure, "POST", "/ui/login", json.dumps(ROOT), tls=tls)[1])["token"]
+    assert request(secure, "POST", "/ui/data", headers={"Authorization": session}, tls=tls)[0] == 200
+    refusal = log_in(node, ROOT)
+    assert refusal[0] == 403 and "https://" in refusal[1]["message"], refusal
+    assert log_in(node, {**ROOT, "password": "wrong"}) == data(node, session) == data(node) == refusal
+    cluster.stop([node.name])
+
+
 def the_flag_opens_the_data(cluster):
     cluster.config["extra"]["proxy"].append("--ui-allow-anonymous")
     name = cluster.add("p")
@@ -198,6 +256,7 @@ def the_flag_opens_the_data(cluster):
     cluster.wait_ready([name])
     complete(cluster.node(name), 4)
     assert data(cluster.node("p1"))[0] == 401
+    assert log_in(cluster.node(name), ROOT)[0] == 403
 
 
 def a_node_that_has_not_joined_serves_no_data():
@@ -225,7 +284,8 @@ def main():
                      browsers_share_rounds, an_alarm_names_its_member, it_reports_without_a_leader):
             results.case(case.__name__, case, cluster)
     with harness.coppice(1, 1, 1, auth_flags()) as cluster:
-        for case in (data_needs_a_login, the_flag_opens_the_data):
+        for case in (data_needs_a_login, a_session_opens_only_the_page, wrong_passwords_lock_nobody_out,
+                     the_flag_opens_the_data, logins_need_what_the_client_port_needs):
             results.case(case.__name__, case, cluster)
     results.case("a node that has not joined serves no data", a_node_that_has_not_joined_serves_no_data)
     return results.close()
