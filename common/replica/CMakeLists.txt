@@ -69,7 +69,7 @@ coppice_library(lessor
   DEPS mvcc base)
 
 coppice_test(lessor_test
-  SOURCES lessor_test.cc
+  SOURCES lessor_test.cc lessor_delay_test.cc
   DEPS lessor mvcc_testing)
 
 # The watch path at voters and learners. watch_wire is what a proxy needs of it too.

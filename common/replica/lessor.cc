@@ -108,6 +108,7 @@ Lessor::Slot Lessor::Load(Time now, const mvcc::Lease& lease) {
   held.booked = false;
   held.checkpoint = lease.remaining != 0;
   held.proposed = Proposed::kNothing;
+  held.clears = held.stale_clears = 0;
   due_.Add(slot, std::min(held.deadline, held.checkpoint_at));
   return slot;
 }
@@ -145,15 +146,35 @@ void Lessor::Applied(Time now, std::span<const mvcc::LeaseChange> changes, Outpu
       if (leads_ && Leading(held) && held.proposed == Proposed::kRevocation) --revoking_;
       AnswerWaiting(now, slot, Kind::kGone, out);
       Forget(slot);
+    } else if (leads_ && Leading(held) && change.lease.remaining == 0) {
+      Cleared(now, slot, out);
     } else if (leads_ && Leading(held)) {
-      held.checkpoint = change.lease.remaining != 0;
-      // A duplicate of an earlier renewal cannot take back a revocation that is on its way.
-      if (held.checkpoint || held.proposed == Proposed::kRevocation) continue;
-      if (held.proposed == Proposed::kRenewal) held.proposed = Proposed::kNothing;
-      Renew(now, held);
-      AnswerWaiting(now, slot, Kind::kLives, out);
+      held.checkpoint = true;
+      held.clears -= std::exchange(held.stale_clears, 0);  // those were lost
     }
   }
+}
+
+// A clear is proposed until one is applied, so duplicates may follow it, and precede a newer
+// checkpoint. They all look alike, and are told apart by counting.
+void Lessor::Cleared(Time now, Slot slot, Output& out) {
+  Held& held = held_[slot];
+  if (held.clears > 0) --held.clears;  // else an earlier leader proposed it
+  if (held.stale_clears > 0) {
+    --held.stale_clears;
+    if (held.proposed != Proposed::kRenewal) return;
+    // The duplicate may have been lost, and this was the clear that the renewal waits for.
+    due_.Remove(slot);
+    due_.Add(slot, now);
+    next_ = now;
+    return;
+  }
+  held.checkpoint = false;
+  // A duplicate of an earlier renewal cannot take back a revocation that is on its way.
+  if (held.proposed == Proposed::kRevocation) return;
+  held.proposed = Proposed::kNothing;
+  Renew(now, held);
+  AnswerWaiting(now, slot, Confirms(now, confirmed_at_) ? Kind::kLives : Kind::kAskAgain, out);
 }
 
 // --- Questions.
@@ -178,9 +199,13 @@ void Lessor::AnswerWaiting(Time now, Slot slot, Answer::Kind kind, Output& out) 
   }
 }
 
+// Whether a round that began then still shows that no other leader's deadlines have started.
+bool Lessor::Confirms(Time now, Time confirmed_at) const {
+  return confirmed_at >= since_ && now - confirmed_at <= election_timeout_;
+}
+
 void Lessor::Take(Time now, const Question& question, Output& out) {
-  const bool confirmed =
-      question.confirmed_at >= since_ && now - question.confirmed_at <= election_timeout_;
+  const bool confirmed = Confirms(now, question.confirmed_at);
   if (!leads_ || (!confirmed && !COPPICE_MUTANT(kRenewWithoutQuorum))) {
     out.answers.push_back({question.loop, question.token, Kind::kAskAgain});
     return;
@@ -213,18 +238,24 @@ void Lessor::Take(Time now, const Question& question, Output& out) {
 void Lessor::Step(Time now, bool leads, Time confirmed_at, Output& out) {
   if (leads_ && !leads) StepDown(out);
   if (!leads_ && leads) BeginToLead(now);
+  confirmed_at_ = confirmed_at;
   for (const Question& question : std::exchange(asked_, {})) Take(now, question, out);
   if (!leads_) return;
   if (loading_) LoadSome(now);
+  // An earlier leader's renewal may not be applied yet, and a checkpoint would then undo it.
+  const bool caught_up = confirmed_at >= since_;
   std::size_t left = kLookedAtMax;
-  for (; left > 0; --left) {
+  for (; caught_up && left > 0; --left) {
     const std::optional<Slot> slot = due_.TakeDue(now);
     if (!slot) break;
     LookAt(now, *slot, out);
   }
   RevokeEnded(now, confirmed_at, out);
   ProposeCheckpoints(out);
-  next_ = loading_ || left == 0 ? now : due_.next();
+  const bool postponed = !caught_up && due_.next() <= now;
+  waits_for_round_ = waits_for_round_ || postponed;
+  next_ = postponed ? kNever : due_.next();
+  if (loading_ || left == 0) next_ = now;
   if (waits_for_round_) next_ = std::min(next_, now + kConfirmedAgain);
 }
 
@@ -244,6 +275,7 @@ void Lessor::LookAt(Time now, Slot slot, Output& out) {
       out.commands.push_back(mvcc::EncodeCommand(mvcc::LeaseRevokeOp{lease.id, lease.granted}));
     } else {
       checkpoints_.items.push_back({lease.id, lease.granted, 0});
+      ++lease.clears;
     }
     return;
   }
@@ -256,6 +288,7 @@ void Lessor::LookAt(Time now, Slot slot, Output& out) {
     const std::int64_t remaining = SecondsUp(lease.deadline - now);
     checkpoints_.items.push_back({lease.id, lease.granted, remaining});
     lease.checkpoint = true;
+    lease.stale_clears = lease.clears;
     lease.checkpoint_at = CheckpointAfter(now, remaining, lease.ttl);
   }
   due_.Add(slot, std::min(lease.deadline, lease.checkpoint_at));

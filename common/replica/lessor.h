@@ -23,13 +23,13 @@ namespace coppice::replica {
 //
 // What it keeps (docs/internals/adr/0022-leases.md):
 // - a lease ends no earlier than its ttl after its last renewal was answered, whoever led then. So
-// a
-//   new leader gives each lease all the time that the log says it may have, and an election
-//   timeout;
+//   a new leader gives each lease all the time that the log says it may have, and an election
+//   timeout. It proposes nothing until it has applied its predecessors' entries;
 // - only a leader that a quorum has just confirmed answers, or revokes. A lease is revoked after a
 //   read round that began after its end;
 // - a lease that was not renewed for half its ttl has its remaining time logged: it ends, whatever
-//   the number of elections. Its next renewal is answered once the log has taken that back;
+//   the number of elections. Its next renewal is answered once the log has taken that back, with an
+//   entry that follows every checkpoint. Proposals may be lost, but must not be reordered;
 // - nobody hears that a lease is gone before it is.
 //
 // Pure; thread: the core loop's. It runs on every voter, and does nothing unless this one leads.
@@ -76,7 +76,7 @@ class Lessor {
   // `leads`: this node does. `confirmed_at`: as in Question, of the newest round.
   void Step(Time now, bool leads, Time confirmed_at, Output& out);
   Time NextDeadline() const;
-  // A lease has ended, and is revoked after the next read round.
+  // A lease is revoked, or a new leader writes its first checkpoint, after the next read round.
   bool WaitsForRound() const { return leads_ && waits_for_round_; }
 
  private:
@@ -91,6 +91,10 @@ class Lessor {
     bool checkpoint = false;  // one is in the log, or on its way
     bool booked = false;      // checkpoint_at has room for it
     Proposed proposed = Proposed::kNothing;
+    // Proposals that clear the checkpoint and were not seen applied, so in flight or lost; and how
+    // many of them precede the newest checkpoint.
+    std::uint32_t clears = 0;
+    std::uint32_t stale_clears = 0;
     std::vector<Question> waiting;  // for what is proposed, or for the revocation
   };
   using Slot = std::uint32_t;
@@ -103,6 +107,8 @@ class Lessor {
   std::optional<Slot> Find(Time now, std::int64_t id);
   void Forget(Slot slot);
 
+  void Cleared(Time now, Slot slot, Output& out);
+  bool Confirms(Time now, Time confirmed_at) const;
   void Take(Time now, const Question& question, Output& out);
   void Renew(Time now, Held& lease) const;
   void Wait(Slot slot, const Question& question);
@@ -118,6 +124,7 @@ class Lessor {
   Micros round_trip_ = 0;
   bool leads_ = false;
   Time since_ = 0;            // of this leadership
+  Time confirmed_at_ = 0;     // of the newest round
   bool loading_ = false;      // some leases were not looked at yet in this leadership
   std::int64_t load_at_ = 0;  // the id to go on with
 
