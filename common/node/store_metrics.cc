@@ -6,6 +6,7 @@
 
 #include "common/mvcc/engine_figures.h"
 #include "common/mvcc/leases.h"
+#include "common/mvcc/quota.h"
 
 namespace coppice::node {
 namespace {
@@ -63,9 +64,14 @@ void StoreMetrics::AddViewMetrics(metrics::Registry& registry) {
   add("coppice_leases", "Leases that exist", [](View view) { return mvcc::LeaseCount(view); });
   registry.AddGauge("etcd_debugging_mvcc_keys_total", "Keys that exist", {},
                     [this] { return static_cast<double>(store_.KeyCount()); });
-  registry.AddGauge("coppice_quota_used_bytes", "Size that counts towards the quota", {}, [this] {
-    return static_cast<double>(std::max(disk_bytes_.load(), store_.ValueBytes()));
-  });
+  const auto used = [this] {
+    return static_cast<double>(mvcc::QuotaUsedBytes(store_, disk_bytes_.load()));
+  };
+  registry.AddGauge("coppice_quota_used_bytes", "Size that counts towards the quota", {}, used);
+  registry.AddGauge("etcd_mvcc_db_total_size_in_bytes", "Size that counts towards the quota", {},
+                    used);
+  registry.AddGauge("etcd_mvcc_db_total_size_in_use_in_bytes",
+                    "Equal to the total size, because RocksDB reclaims space by itself", {}, used);
 }
 
 void StoreMetrics::AddSampledMetrics(metrics::Registry& registry) {
@@ -75,9 +81,7 @@ void StoreMetrics::AddSampledMetrics(metrics::Registry& registry) {
   const auto counter = [&registry](const char* name, const char* help, const Sample& sample) {
     registry.AddCounterFunction(name, help, {}, ReaderOf(sample));
   };
-  gauge("etcd_mvcc_db_total_size_in_bytes", "Size of the store on disk", disk_bytes_);
-  gauge("etcd_mvcc_db_total_size_in_use_in_bytes",
-        "Equal to the size on disk, because RocksDB reclaims space by itself", disk_bytes_);
+  gauge("coppice_store_disk_bytes", "Size of the store on disk", disk_bytes_);
   counter("etcd_debugging_mvcc_db_compaction_keys_total", "Key versions erased by compactions",
           rows_erased_);
   gauge("coppice_rocksdb_sst_files", "SST files of the store", table_files_);

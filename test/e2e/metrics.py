@@ -176,10 +176,25 @@ def rocksdb(cluster):
     scrape = Scrape(node)
     assert scrape.sum("coppice_rocksdb_flushed_bytes_total") > 50_000
     assert scrape.sum("etcd_disk_backend_commit_duration_seconds_count") > 0
-    assert scrape.sum("coppice_quota_used_bytes") >= scrape.sum("etcd_mvcc_db_total_size_in_bytes") > 50_000
+    eventually(lambda: value(node, "coppice_store_disk_bytes") > 50_000)
     assert scrape.sum("coppice_rocksdb_memtable_bytes") > 0 and scrape.sum("coppice_rocksdb_write_stalled") == 0
     store = os.path.join(cluster.folder, "l1", "store")
     eventually(lambda: value(node, "coppice_rocksdb_sst_files") == sum(f.endswith(".sst") for f in os.listdir(store)))
+
+
+def database_size(cluster):
+    """etcd's size is what the quota counts, although values that compress well are small on disk."""
+    node, size = cluster.node("l1").client, 8_000_000
+    for number in range(8):
+        put(node, f"compressible/{number}", "x" * (size // 8))
+    call(node, "KV", "Range", {"key": stubs.b64("flushed")})  # The learner has applied them now.
+    call(node, "Maintenance", "Defragment", {})
+    eventually(lambda: value(node, "coppice_store_disk_bytes") < size / 2)
+    scrape, status = Scrape(node), call(node, "Maintenance", "Status", {})
+    assert status.dbSize == status.dbSizeInUse > size, status
+    for name in ("etcd_mvcc_db_total_size_in_bytes", "etcd_mvcc_db_total_size_in_use_in_bytes"):
+        assert scrape.sum(name) == scrape.sum("coppice_quota_used_bytes") > size, name
+    call(node, "KV", "DeleteRange", {"key": stubs.b64("compressible/"), "range_end": stubs.b64("compressible0")})
 
 
 def alarms(cluster):
@@ -275,7 +290,7 @@ def main():
         etcd_cases(results, "voter", cluster.node("v1").client, MEMBER_SERIES)
         etcd_cases(results, "learner", cluster.node("l1").client, CLIENT_SERIES)
         etcd_cases(results, "proxy", cluster.node("p1").client, CLIENT_SERIES)
-        for case in (history_and_leases, rocksdb, alarms, versions, peers, expired_calls):
+        for case in (history_and_leases, rocksdb, database_size, alarms, versions, peers, expired_calls):
             results.case(case.__name__.replace("_", " "), case, cluster)
     return results.close()
 

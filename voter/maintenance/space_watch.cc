@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "common/base/log.h"
+#include "common/mvcc/quota.h"
 
 namespace coppice::voter {
 namespace {
@@ -46,8 +47,7 @@ std::optional<mvcc::AlarmOp> SpaceWatch::Step(Time now, bool has_leader) {
     return std::nullopt;
   }
   const std::uint64_t free_bytes = FreeBytes();
-  // What compresses well is small on the disk, and is not in memory.
-  const std::uint64_t used = std::max(store_.DiskBytes(), store_.ValueBytes());
+  const std::uint64_t used = mvcc::QuotaUsedBytes(store_, store_.DiskBytes());
   if (free_bytes >= kDiskReserve && used <= options_.quota_bytes) return std::nullopt;
   COPPICE_LOG(kWarn,
               "raising the NOSPACE alarm: the store uses {} of its quota of {} bytes, and the "

@@ -11,6 +11,7 @@
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
 #include "common/base/version.h"
+#include "common/mvcc/quota.h"
 #include "common/node/services/response.h"
 
 namespace coppice::node {
@@ -78,8 +79,10 @@ void MaintenanceService::ReportStatus(const api::Request& /*request*/,
     measured_at_ = loop_.now();
     disk_bytes_ = static_cast<std::int64_t>(state_.store().DiskBytes());
   }
-  response.set_dbsize(disk_bytes_);
-  response.set_dbsizeinuse(disk_bytes_);
+  response.set_dbsize(static_cast<std::int64_t>(
+      mvcc::QuotaUsedBytes(state_.store(), static_cast<std::uint64_t>(disk_bytes_))));
+  // Tools read the difference as space that only a defragmentation frees. RocksDB needs none.
+  response.set_dbsizeinuse(response.dbsize());
   response.set_leader(facts.leader.value());
   response.set_raftindex(std::max(facts.commit, view.applied).value());
   response.set_raftappliedindex(view.applied.value());
