@@ -75,6 +75,7 @@ coppice_test(mvcc_test
   SOURCES
     apply_test.cc
     codec_test.cc
+    cost_test.cc
     hash_test.cc
     long_read_test.cc
     read_failure_test.cc

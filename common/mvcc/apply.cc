@@ -339,10 +339,10 @@ void BatchWriter::Put(const PutOp& op, PutResult& out) {
 
 void BatchWriter::Delete(const DeleteOp& op, DeleteResult& out) {
   std::vector<RecordPtr> doomed;
-  Iterator it(*tree_.root());
+  Iterator it = Iterator::Live(*tree_.root());
   if (!op.range.Empty()) {
     for (it.Seek(op.range.begin); it.valid() && !Beyond(op.range, it.key()); it.Next()) {
-      if (it.live()) doomed.push_back(RecordPtr::Share(it.slot().record));
+      doomed.push_back(RecordPtr::Share(it.slot().record));
     }
   }
   for (const RecordPtr& record : doomed) {

@@ -161,7 +161,7 @@ TEST_F(ApplyTest, PrevKvOfAnEventIsFromBeforeItsTransaction) {
       << "the delete itself tells what it deleted";
 }
 
-TEST_F(ApplyTest, ACommandCostsTheBytesOfBothItsBranches) {
+TEST_F(ApplyTest, ACommandCostsTheBytesOfItsLargerBranch) {
   CommitKeys(100);
   Apply();
   const std::uint64_t all = Cost(Txn(RangeOp{.range = All()}, PutOp{.key = "x"})).bytes;
@@ -171,26 +171,14 @@ TEST_F(ApplyTest, ACommandCostsTheBytesOfBothItsBranches) {
     txn.success.emplace_back(RangeOp{.range = All()});
     txn.failure.emplace_back(Nested(RangeOp{.range = All()}));
   }
-  EXPECT_EQ(Cost(Command(std::move(txn))).bytes, 60 * all);
+  txn.failure.emplace_back(RangeOp{.range = All()});
+  EXPECT_EQ(Cost(Command(std::move(txn))).bytes, 31 * all);
   EXPECT_EQ(Cost(DeleteOp{.range = All(), .prev_kv = true}).bytes, all);
   EXPECT_EQ(Cost(DeleteOp{.range = All()}).bytes, 0U);
   EXPECT_EQ(Cost(MakePut("k/1000", "new")).bytes, 0U);
   const std::uint64_t one = Cost(PutOp{.key = "k/1000", .ignore_value = true}).bytes;
   EXPECT_GT(one, 0U) << "it is written once more";
   EXPECT_EQ(Cost(PutOp{.key = "k/1000", .prev_kv = true, .ignore_value = true}).bytes, 2 * one);
-}
-
-TEST_F(ApplyTest, KeysThatWereDeletedAreWalkedOverToo) {
-  CommitKeys(2000);
-  Commit(DeleteOp{.range = Between("k", "l")});
-  Commit(MakePut("k/9", "live"));
-  Apply();
-  const RangeOp first{.range = Between("k", "l"), .limit = 1};
-  EXPECT_GE(Cost(Txn(first, PutOp{.key = "x"})).keys, 2000U);
-  Commit(MakePut("k/0", "live"));
-  Commit(MakePut("k/00", "live"));  // the walk ends here, as it has to say that there is more
-  Apply();
-  EXPECT_LT(Cost(Txn(first, PutOp{.key = "x"})).keys, 200U);
 }
 
 TEST_F(ApplyTest, KeysOfARangeAreAtMostAFewTimesOverestimated) {

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <memory>
 #include <string_view>
+#include <utility>
 #include <variant>
+#include <vector>
 
 #include "common/mvcc/reader.h"
 
@@ -47,24 +49,6 @@ std::uint64_t KeysBetween(const Node& node, const std::string_view* begin,
          KeysBetween(*inner.children[high], nullptr, end, max);
 }
 
-// Where a walk from `begin` ends that stops after `limit` live keys; null: not before the end.
-const Record* LastOf(const Inner& root, std::string_view begin, std::int64_t limit) {
-  std::int64_t rank = CountBefore(root, begin) + limit;
-  const Node* node = &root;
-  while (!node->leaf) {
-    const auto* inner = static_cast<const Inner*>(node);
-    int i = 0;
-    while (i < inner->count && inner->live[i] <= rank) rank -= inner->live[i++];
-    if (i == inner->count) return nullptr;
-    node = inner->children[i];
-  }
-  const auto* leaf = static_cast<const Leaf*>(node);
-  for (int i = 0; i < leaf->count; ++i) {
-    if (leaf->bytes[i] != 0 && rank-- == 0) return leaf->slots[i].record;
-  }
-  return nullptr;
-}
-
 std::uint64_t BytesOfKey(const Inner& root, std::string_view key) {
   const Slot* slot = Find(root, key);
   return slot == nullptr || slot->record->tombstone() ? 0 : FramedSize(*slot->record);
@@ -85,25 +69,34 @@ class Counter {
   void Add(const RangeOp& op) {
     if (!options_.results || op.range.Empty()) return;
     const std::uint64_t keys = KeysRead(op);
-    read_ += keys;
-    if (!options_.bytes) return;
-    const std::uint64_t bytes = BytesReturned(root_, op);
-    bytes_ += bytes;
-    if (op.revision <= 0 && !op.keys_only) AddValues(keys, bytes);
+    work_.read += keys;
+    const bool sorted = op.revision <= 0 && op.limit > 0 && !InKeyOrder(op);
+    if (!options_.bytes || (sorted && TooMany())) return;
+    // The estimate for a sorted range visits its leaves, and does so for every branch.
+    estimated_ += keys;
+    const bool coarse = sorted && estimated_ > 2 * options_.keys_max;
+    const std::uint64_t bytes = coarse ? Extent(root_, op.range).bytes : BytesReturned(root_, op);
+    work_.bytes += bytes;
+    if (op.revision > 0 || op.count_only) return;
+    if (op.sort_target == SortTarget::kValue) {
+      AddValues(keys, Extent(root_, op.range).bytes);
+    } else if (!op.keys_only) {
+      AddValues(op.limit > 0 ? std::min(keys, static_cast<std::uint64_t>(op.limit)) : keys, bytes);
+    }
   }
   void Add(const PutOp& op) {
-    ++read_;
+    ++work_.read;
     if (!options_.bytes || (!op.prev_kv && !op.ignore_value)) return;
     const std::uint64_t size = BytesOfKey(root_, op.key);
-    bytes_ += (op.prev_kv ? size : 0) + (op.ignore_value ? size : 0);
+    work_.bytes += (op.prev_kv ? size : 0) + (op.ignore_value ? size : 0);
     AddValues(1, size);
   }
   void Add(const DeleteOp& op) {
     const std::uint64_t keys = KeysOfRange(op.range);
-    deleted_ += keys;
+    work_.deleted += keys;
     if (!op.prev_kv || !options_.bytes) return;
     const std::uint64_t bytes = Extent(root_, op.range).bytes;
-    bytes_ += bytes;
+    work_.bytes += bytes;
     AddValues(keys, bytes);
   }
   void Add(const std::unique_ptr<TxnOp>& txn) { Add(*txn); }
@@ -111,14 +104,15 @@ class Counter {
     for (const Compare& compare : txn.compares) {
       if (TooMany()) return;
       const bool from_disk = compare.target == CompareTarget::kValue && !options_.all_values;
-      read_ += KeysOfRange(compare.range) * (from_disk ? kOldRowKeys : 1);
+      work_.read += KeysOfRange(compare.range) * (from_disk ? kOldRowKeys : 1);
     }
-    for (const auto* branch : {&txn.success, &txn.failure}) {
-      for (const Op& op : *branch) {
-        if (TooMany()) return;
-        std::visit([this](const auto& kind) { Add(kind); }, op);
-      }
-    }
+    // One branch runs, and which one may change before the command is applied.
+    const Work before = work_;
+    AddBranch(txn.success);
+    const Work success = std::exchange(work_, before);
+    AddBranch(txn.failure);
+    work_ = {std::max(work_.read, success.read), std::max(work_.deleted, success.deleted),
+             std::max(work_.bytes, success.bytes), std::max(work_.values, success.values)};
   }
   void Add(const CompactOp& /*op*/) {}
   void Add(const AlarmOp& /*op*/) {}
@@ -129,45 +123,60 @@ class Counter {
   void Add(const AuthOp& /*op*/) {}
   void Add(const ReadLeaseOp& /*op*/) {}
 
-  bool TooMany() {
+  bool TooMany() const {
     if (keys() <= options_.keys_max) return false;
     if (!options_.one_pass_free) return true;
-    if (index_keys_ == 0) index_keys_ = KeysBelow(root_, 0, root_.count, UINT64_MAX);
-    return keys() - std::min(deleted_, index_keys_) > options_.keys_max;
+    const auto live = static_cast<std::uint64_t>(Total(root_).live);
+    return keys() - std::min(work_.deleted, live) > options_.keys_max;
   }
-  std::uint64_t keys() const { return read_ + deleted_; }
-  std::uint64_t bytes() const { return bytes_; }
+  std::uint64_t keys() const { return work_.read + work_.deleted; }
+  std::uint64_t bytes() const { return work_.bytes; }
   // Never too many: the bound of an answer's bytes is one of its values too.
-  std::uint64_t values() const { return values_; }
+  std::uint64_t values() const { return work_.values; }
 
  private:
+  struct Work {
+    std::uint64_t read = 0;     // keys
+    std::uint64_t deleted = 0;  // keys
+    std::uint64_t bytes = 0;
+    std::uint64_t values = 0;  // that may have to be read from the engine
+  };
+
+  void AddBranch(const std::vector<Op>& branch) {
+    for (const Op& op : branch) {
+      if (TooMany()) return;
+      std::visit([this](const auto& kind) { Add(kind); }, op);
+    }
+  }
   // Those that are not in memory are read from the engine, one by one.
   void AddValues(std::uint64_t keys, std::uint64_t bytes) {
-    if (!options_.all_values) values_ += std::min(keys, bytes / ValueBudget().value_min);
+    if (!options_.all_values) work_.values += std::min(keys, bytes / ValueBudget().value_min);
   }
   std::uint64_t KeysOfRange(const KeyRange& range) const {
     if (range.Empty() || range.SingleKey()) return 1;
-    return kSeekKeys + KeysWithin(root_, range, UINT64_MAX);
+    return kSeekKeys + static_cast<std::uint64_t>(Extent(root_, range).live);
   }
   std::uint64_t KeysRead(const RangeOp& op) const {
     const bool old = op.revision > 0;
     if (op.range.SingleKey()) return old ? kOldRowKeys : 1;
-    if (op.count_only && !old) return kSeekKeys;
-    if (op.limit <= 0 || old || !InKeyOrder(op)) {
-      return KeysOfRange(op.range) * (old && !op.count_only ? kOldRowKeys : 1);
+    if (old) {  // deleted keys may have existed then
+      return (kSeekKeys + KeysWithin(root_, op.range, UINT64_MAX)) *
+             (op.count_only ? 1 : kOldRowKeys);
     }
-    const Record* const last = LastOf(root_, op.range.begin, op.limit);
-    if (last == nullptr || Beyond(op.range, last->key())) return KeysOfRange(op.range);
-    return KeysOfRange({.begin = op.range.begin, .end = std::string(last->key())});
+    if (op.count_only) return kSeekKeys;
+    std::int64_t keys = Extent(root_, op.range).live;
+    if (AsksForOldest(op)) {
+      keys = std::min(keys, kOldestSteps);
+    } else if (op.limit > 0 && op.limit < keys && ReadsOnlyLimit(op)) {
+      keys = op.limit + 1;
+    }
+    return kSeekKeys + static_cast<std::uint64_t>(keys);
   }
 
   const Inner& root_;
   const Options options_;
-  std::uint64_t index_keys_ = 0;  // once it was needed
-  std::uint64_t read_ = 0;
-  std::uint64_t deleted_ = 0;
-  std::uint64_t bytes_ = 0;
-  std::uint64_t values_ = 0;  // that may have to be read from the engine
+  Work work_;
+  std::uint64_t estimated_ = 0;  // keys of the ranges in all branches
 };
 
 }  // namespace
@@ -186,8 +195,15 @@ std::uint64_t BytesReturned(const Inner& root, const RangeOp& op) {
     if (op.limit > 0) keys = std::min(keys, static_cast<std::uint64_t>(op.limit));
     return keys * kOldRowBytes;
   }
+  if (AsksForOldest(op)) {
+    const Record* const oldest = OldestOf(root, op.range);
+    if (oldest == nullptr) return 0;
+    return op.keys_only ? FramedSize(oldest->encoded_without_value().size()) : FramedSize(*oldest);
+  }
   const Rank extent = Extent(root, op.range);
-  return InKeyOrder(op) ? BytesOf(root, op, extent) : extent.bytes;
+  if (InKeyOrder(op)) return BytesOf(root, op, extent);
+  if (op.limit <= 0 || op.limit >= extent.live) return extent.bytes;
+  return std::min(extent.bytes, static_cast<std::uint64_t>(op.limit) * LargestOf(root, op.range));
 }
 
 CommandCost CostOf(const Inner& root, const Command& command, bool all_values) {

@@ -20,7 +20,7 @@ class KeyCursor final : public RangeCursor {
         op_(op),
         revision_(view->revision),
         view_(std::move(view)),
-        it_(*static_cast<const Inner*>(view_->root)) {
+        it_(Iterator::Live(*static_cast<const Inner*>(view_->root))) {
     const ReadState state = store_.StateOf(*view_, effort);
     const Rank extent = Extent(*state.root, op_.range);
     count_ = extent.live;
@@ -66,7 +66,7 @@ class KeyCursor final : public RangeCursor {
   void Measure(const ReadState& state) {
     for (it_.Seek(op_.range.begin); it_.valid() && !Beyond(op_.range, it_.key()); it_.Next()) {
       if (!state.Spend(1)) return;
-      if (!it_.live() || !Passes(op_, *it_.slot().record)) continue;
+      if (!Passes(op_, *it_.slot().record)) continue;
       if (op_.limit > 0 && left_ == op_.limit) {
         more_ = true;
         return;
@@ -167,6 +167,10 @@ RangeCost StoreImpl::Estimate(const ReadView& view, const RangeOp& op) const {
   const auto& root = *static_cast<const Inner*>(view.root);
   const Rank extent = Extent(root, op.range);
   const bool latest = op.revision <= 0 || op.revision == view.revision;
+  if (latest && AsksForOldest(op)) {
+    const Record* const oldest = OldestOf(root, op.range);
+    return {std::min(extent.live, kOldestSteps), oldest == nullptr ? 0 : FramedSize(*oldest)};
+  }
   RangeCost cost{extent.live, extent.bytes};
   if (!InKeyOrder(op)) return cost;
   cost.bytes = BytesOf(root, op, extent);

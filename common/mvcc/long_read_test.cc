@@ -54,10 +54,11 @@ TEST_F(LongRead, ARangeStopsOnceItsStepsAreUsedUp) {
   }
 }
 
-TEST_F(LongRead, DeletedKeysCountAsWell) {
+TEST_F(LongRead, DeletedKeysCountOnlyAtAnOlderRevision) {
   h.Delete(All());
   Effort little(500);
-  EXPECT_FALSE(Ends({.range = All()}, little));
+  EXPECT_TRUE(Ends({.range = All()}, little));
+  EXPECT_FALSE(Ends({.range = All(), .revision = 1}, little));
 }
 
 TEST_F(LongRead, RowsAreLeftToThoseWhoMayWaitForTheDisk) {

@@ -29,12 +29,26 @@ void ReadSingle(const ReadState& state, const RangeOp& op, Revision revision, Ra
   Emit(state, op, version, out);
 }
 
+void ReadOldest(const ReadState& state, const RangeOp& op, RangeResult& out) {
+  out.count = CountRange(state, op.range, state.revision);
+  out.more = out.count > 1;
+  if (out.count == 0 || !state.Spend(std::min(out.count, kOldestSteps))) return;
+  const Record* const oldest = OldestOf(*state.root, op.range);
+  Emit(state, op, {oldest, oldest->id(), true}, out);
+}
+
+// A key that is deleted now may have existed at an older revision.
+Iterator CandidatesOf(const ReadState& state, const RangeOp& op, Revision revision) {
+  if (revision != state.revision) return Iterator(*state.root);
+  return Iterator::Live(*state.root,
+                        op.max_create_revision == 0 ? kNoneCreated : op.max_create_revision);
+}
+
 void ReadInOrder(const ReadState& state, const RangeOp& op, Revision revision, RangeResult& out) {
   const bool latest = revision == state.revision;
-  Iterator it(*state.root);
+  Iterator it = CandidatesOf(state, op, revision);
   for (it.Seek(op.range.begin); it.valid() && !Beyond(op.range, it.key()); it.Next()) {
     if (!state.Spend(1)) return;
-    if (latest && !it.live()) continue;
     const Version version = VersionAt(it.slot(), revision);
     if (!version.exists) continue;
     if (op.limit > 0 && out.count >= op.limit) {
@@ -63,27 +77,6 @@ bool Less(SortTarget target, const Record& a, const Record& b) {
   }
   return false;
 }
-
-struct Selection {
-  std::vector<const Record*> records;  // heads too, unless they are ordered by their values
-  std::vector<RecordPtr> loaded;       // keeps those that the tree does not
-
-  // False: the read is to stop.
-  bool Take(const ReadState& state, const RangeOp& op, const Version& version) {
-    RecordPtr row;
-    const Record* const record = op.sort_target == SortTarget::kValue
-                                     ? Fetch(state, version, row)
-                                     : FetchHead(state, version, row);
-    if (record == nullptr) return false;
-    records.push_back(record);
-    std::size_t size = sizeof(void*);
-    if (row != nullptr) {
-      size += record->footprint();
-      loaded.push_back(std::move(row));
-    }
-    return state.effort == nullptr || state.effort->Copied(size);
-  }
-};
 
 // A stable merge sort that counts its steps, so that a long one can be stopped between them.
 template <typename Before>
@@ -133,32 +126,81 @@ void EmitAll(const ReadState& state, const RangeOp& op, const std::vector<const 
   }
 }
 
-// A filter or another order: all are fetched, then filtered, sorted, cut. With a target but no
-// order etcd fetches only limit + 1 and sorts those (rangeLimit in its server/etcdserver/txn).
+// Selection keeps the first `limit` records that pass the op's filters, in the op's order. It sorts
+// and cuts as it grows, so most records cost one comparison.
+class Selection {
+ public:
+  Selection(const ReadState& state, const RangeOp& op) : state_(state), op_(op) {}
+
+  // Versions arrive in key order, which decides ties. False: the read is to stop.
+  bool Take(const Version& version) {
+    const bool by_value = op_.sort_target == SortTarget::kValue;
+    RecordPtr row;
+    const Record* const record =
+        by_value ? Fetch(state_, version, row) : FetchHead(state_, version, row);
+    if (record == nullptr) return false;
+    if (!Passes(op_, *record)) return true;
+    if (last_ != nullptr && !Before(record, last_)) {
+      return !by_value || state_.Spend(static_cast<std::int64_t>(record->value_size() / 1024));
+    }
+    records_.push_back(record);
+    std::size_t size = sizeof(void*);
+    if (row != nullptr) {
+      size += record->footprint();
+      loaded_.push_back(std::move(row));
+    }
+    if (state_.effort != nullptr && !state_.effort->Copied(size)) return false;
+    return op_.limit <= 0 || std::ssize(records_) / 2 < std::max(op_.limit, kCutMin) || Cut();
+  }
+
+  // Sorts the records and drops those beyond the limit. False: the read is to stop.
+  bool Cut() {
+    const auto before = [this](const Record* a, const Record* b) { return Before(a, b); };
+    if (!Sort(state_, records_, CompareSteps(op_, records_), before)) return false;
+    if (op_.limit > 0 && std::ssize(records_) > op_.limit) {
+      records_.resize(static_cast<std::size_t>(op_.limit));
+      last_ = records_.back();
+    }
+    return true;
+  }
+
+  const std::vector<const Record*>& records() const { return records_; }
+  bool more() const { return last_ != nullptr; }
+
+ private:
+  static constexpr std::int64_t kCutMin = 8;  // so that a sort is worth its allocation
+
+  bool Before(const Record* a, const Record* b) const {
+    return op_.sort_order == SortOrder::kDescend ? Less(op_.sort_target, *b, *a)
+                                                 : Less(op_.sort_target, *a, *b);
+  }
+
+  const ReadState& state_;
+  const RangeOp& op_;
+  std::vector<const Record*> records_;  // heads too, unless they are ordered by their values
+  std::vector<RecordPtr> loaded_;       // keeps those that the tree does not
+  const Record* last_ = nullptr;        // of those kept, once some were dropped
+};
+
+// A filter or another order.
 void ReadSorted(const ReadState& state, const RangeOp& op, Revision revision, RangeResult& out) {
-  const bool cut_first = !op.filtered() && op.sort_order == SortOrder::kNone && op.limit > 0;
-  Selection selection;
-  Iterator it(*state.root);
+  const bool latest = revision == state.revision;
+  const bool cut_first = op.limit > 0 && ReadsOnlyLimit(op);
+  Selection selection(state, op);
+  Iterator it = CandidatesOf(state, op, revision);
   for (it.Seek(op.range.begin); it.valid() && !Beyond(op.range, it.key()); it.Next()) {
     if (!state.Spend(1)) return;
     const Version version = VersionAt(it.slot(), revision);
     if (!version.exists) continue;
+    const bool beyond_cut = cut_first && out.count > op.limit;
+    if (beyond_cut && latest) break;
     ++out.count;
-    if (cut_first && static_cast<std::int64_t>(selection.records.size()) > op.limit) continue;
-    if (!selection.Take(state, op, version)) return;
+    if (!beyond_cut && !selection.Take(version)) return;
   }
-  auto& records = selection.records;
-  std::erase_if(records, [&op](const Record* record) { return !Passes(op, *record); });
-  const auto less = [&op](const Record* a, const Record* b) {
-    return op.sort_order == SortOrder::kDescend ? Less(op.sort_target, *b, *a)
-                                                : Less(op.sort_target, *a, *b);
-  };
-  if (!Sort(state, records, CompareSteps(op, records), less)) return;
-  if (op.limit > 0 && static_cast<std::int64_t>(records.size()) > op.limit) {
-    records.resize(static_cast<std::size_t>(op.limit));
-    out.more = true;
-  }
-  EmitAll(state, op, records, out);
+  if (latest) out.count = CountRange(state, op.range, revision);
+  if (!selection.Cut()) return;
+  out.more = selection.more();
+  EmitAll(state, op, selection.records(), out);
 }
 
 }  // namespace
@@ -183,6 +225,8 @@ Error ReadRange(const ReadState& state, const RangeOp& op, RangeResult& out) {
   if (op.range.Empty() || !state.Spend(kSeekSteps)) return Error::kNone;
   if (op.count_only) {
     out.count = CountRange(state, op.range, revision);
+  } else if (revision == state.revision && AsksForOldest(op)) {
+    ReadOldest(state, op, out);
   } else if (!InKeyOrder(op)) {
     ReadSorted(state, op, revision, out);
   } else if (op.range.SingleKey()) {

@@ -105,6 +105,15 @@ bool InKeyOrder(const RangeOp& op) {
          op.sort_order != SortOrder::kDescend;
 }
 
+bool ReadsOnlyLimit(const RangeOp& op) {
+  return InKeyOrder(op) || (!op.filtered() && op.sort_order == SortOrder::kNone);
+}
+
+bool AsksForOldest(const RangeOp& op) {
+  return op.limit == 1 && op.sort_target == SortTarget::kCreate &&
+         op.sort_order == SortOrder::kAscend && !op.filtered();
+}
+
 void AppendFramed(std::string& out, char tag, std::string_view message) {
   char frame[1 + kVarintSizeMax];
   frame[0] = tag;

@@ -45,6 +45,8 @@ const Record* FetchHead(const ReadState& state, const Version& version, RecordPt
 
 // What finding a key costs, in steps of an Effort.
 constexpr std::int64_t kSeekSteps = 10;
+// What OldestOf costs: the records of a few leaves.
+constexpr std::int64_t kOldestSteps = std::int64_t{2} * kFanout;
 
 // Resolves a request's revision (0 or below: the newest) against the state.
 Error AdmitRevision(const ReadState& state, Revision asked, Revision& revision);
@@ -55,6 +57,12 @@ Error ReadRange(const ReadState& state, const RangeOp& op, RangeResult& out);
 std::int64_t CountRange(const ReadState& state, const KeyRange& range, Revision revision);
 // Answered in key order without looking at more than what is returned.
 bool InKeyOrder(const RangeOp& op);
+// Looks at no more than limit + 1 keys, if it has a limit. With a sort target but no order, etcd
+// fetches only so many and sorts those (rangeLimit in its server/etcdserver/txn).
+bool ReadsOnlyLimit(const RangeOp& op);
+// Asks only for the key that was created first, as a lock does for its owner. For the newest
+// state, OldestOf finds it without a scan.
+bool AsksForOldest(const RangeOp& op);
 // Whether the op's filters let the record through.
 bool Passes(const RangeOp& op, const Record& record);
 

@@ -65,10 +65,9 @@ bool Evaluate(const ReadState& state, const Compare& compare) {
     if (slot == nullptr || slot->record->tombstone()) return HoldsForMissing(compare);
     return HoldsFor(state, compare, *slot->record);
   }
-  Iterator it(*state.root);
+  Iterator it = Iterator::Live(*state.root);
   for (it.Seek(compare.range.begin); it.valid() && !Beyond(compare.range, it.key()); it.Next()) {
     if (!state.Spend(StepsOf(compare))) return false;
-    if (!it.live()) continue;
     any = true;
     if (!HoldsFor(state, compare, *it.slot().record)) return false;
   }

@@ -37,6 +37,10 @@ std::string_view Between(std::string_view low, std::string_view high) {
   return high.substr(0, i + 1);
 }
 
+Revision CreatedIfLive(const Record* record) {
+  return record == nullptr || record->tombstone() ? kNoneCreated : record->create_revision();
+}
+
 // The last ones of `parts`, as many as `parts_max` allows.
 template <typename T, typename F>
 void FreeLast(std::vector<T>& parts, std::size_t& parts_max, F free) {
@@ -116,6 +120,22 @@ Inner* Tree::EditInner(Inner& parent, int i) {
 
 void Tree::UpdateSums(Inner& node, int i) {
   Sum(*node.children[i], node.live[i], node.bytes[i]);
+  node.oldest[i] = OldestIn(*node.children[i]);
+}
+
+// The create revision of the key at the end of the path has changed.
+void Tree::UpdateOldest(const Path& path, Revision before, Revision after) {
+  for (int d = path.depth - 1; d >= 0 && before != after; --d) {
+    const auto [node, child] = path.steps[d];
+    Revision& oldest = node->oldest[child];
+    if (after < oldest) {
+      oldest = after;
+    } else if (before == oldest) {
+      oldest = OldestIn(*node->children[child], before);
+    } else {
+      return;
+    }
+  }
 }
 
 // Returns the parent of the leaf for `key`, all on the way editable and with room for one child
@@ -124,10 +144,7 @@ Inner* Tree::Descend(std::string_view key, Path& path) {
   Inner* node = EditRoot();
   if (node->count == kFanout) {
     Inner* grown = NewInner();
-    std::int64_t live = 0;
-    std::uint64_t bytes = 0;
-    Sum(*node, live, bytes);
-    InsertChild(*grown, 0, {nullptr, node, live, bytes});
+    InsertChild(*grown, 0, {nullptr, node, 0, 0});  // the split sets the sums
     root_ = node = grown;
     SplitInner(*node, 0);
   }
@@ -222,6 +239,7 @@ const Record* Tree::Put(RecordPtr owned) {
     path.steps[d].node->live[path.steps[d].child] += live;
     path.steps[d].node->bytes[path.steps[d].child] += bytes;
   }
+  UpdateOldest(path, CreatedIfLive(before), CreatedIfLive(record));
   return before;
 }
 
@@ -274,7 +292,10 @@ bool Tree::RemoveBelow(Inner& node, std::string_view key) {
     if (leaf->slots[pos].older != nullptr) retired_.olders.push_back(leaf->slots[pos].older);
     EraseSlot(*leaf, pos);
   }
-  UpdateSums(node, i);
+  // Compaction removes tombstones, which must not cost a look at every record of the leaf.
+  const std::int64_t live_before = node.live[i];
+  Sum(*node.children[i], node.live[i], node.bytes[i]);
+  if (node.live[i] != live_before) node.oldest[i] = OldestIn(*node.children[i], node.oldest[i]);
   Rebalance(node, i);
   return true;
 }

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/mvcc/index/btree_node.h"
+#include "common/mvcc/types/key_range.h"
 
 namespace coppice::mvcc {
 
@@ -108,6 +109,7 @@ class Tree {
   void DropChild(Inner& node, int i);
   void Collapse();
   static void UpdateSums(Inner& node, int i);
+  static void UpdateOldest(const Path& path, Revision before, Revision after);
 
   const std::shared_ptr<NodePool> pool_;
   const std::size_t value_min_;
@@ -140,11 +142,19 @@ std::int64_t CountBefore(const Inner& root, std::string_view key);  // RankBefor
 Rank Total(const Inner& root);
 // Framed bytes of the `count` lowest live keys.
 std::uint64_t BytesOfFirst(const Inner& root, std::int64_t count);
+// The first of the range's live keys with the lowest create revision; null if it has none.
+// O(log n).
+const Record* OldestOf(const Inner& root, const KeyRange& range);
+// Framed bytes of the range's largest live key. Visits the leaves with live keys, but no record.
+std::uint64_t LargestOf(const Inner& root, const KeyRange& range);
 
 // Walks keys upwards, tombstones included.
 class Iterator {
  public:
   explicit Iterator(const Inner& root) : root_(&root) {}
+  // One that skips tombstones, any number of them in O(log n). It also skips the subtrees whose
+  // keys were all created after `created_max`, but may still stop at such a key.
+  static Iterator Live(const Inner& root, Revision created_max = kNoneCreated);
   void Seek(std::string_view key);  // to the first key >= `key`
   bool valid() const { return leaf_ != nullptr; }
   const Slot& slot() const { return leaf_->slots[pos_]; }
@@ -155,15 +165,18 @@ class Iterator {
 
  private:
   void Prefetch(int pos) const;
-  void Down(const Inner* node, int child);
+  bool Skips(const Inner& node, int child) const;
   void NextLeaf();
+  void SkipToKey();
 
   struct Step {
     const Inner* node;
     int child;
   };
   const Inner* root_;
-  Step path_[16];
+  bool live_only_ = false;
+  Revision created_max_ = kNoneCreated;
+  Step path_[16]{};
   int depth_ = 0;
   const Leaf* leaf_ = nullptr;
   int pos_ = 0;

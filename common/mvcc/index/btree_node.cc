@@ -215,11 +215,13 @@ void InsertChild(Inner& node, int pos, const Child& child) {
   Open(node.children, pos, node.count);
   Open(node.live, pos, node.count);
   Open(node.bytes, pos, node.count);
+  Open(node.oldest, pos, node.count);
   ++node.count;
   node.separators[pos] = child.separator;
   node.children[pos] = child.node;
   node.live[pos] = child.live;
   node.bytes[pos] = child.bytes;
+  node.oldest[pos] = child.oldest;
   Reindex(node);
 }
 
@@ -228,6 +230,7 @@ void EraseChild(Inner& node, int pos) {
   Close(node.children, pos, node.count);
   Close(node.live, pos, node.count);
   Close(node.bytes, pos, node.count);
+  Close(node.oldest, pos, node.count);
   --node.count;
   if (node.count > 0) node.separators[0] = nullptr;
   Reindex(node);
@@ -244,6 +247,7 @@ void MoveTail(Inner& node, int from, Inner& to) {
   Append(node.separators, from, node.count, to.separators, to.count);
   Append(node.children, from, node.count, to.children, to.count);
   Append(node.live, from, node.count, to.live, to.count);
+  Append(node.oldest, from, node.count, to.oldest, to.count);
   Append(node.bytes, from, node.count, to.bytes, to.count);
   to.count = static_cast<std::uint8_t>(to.count + node.count - from);
   node.count = static_cast<std::uint8_t>(from);
@@ -265,6 +269,18 @@ void Sum(const Node& node, std::int64_t& live, std::uint64_t& bytes) {
     live += inner.live[i];
     bytes += inner.bytes[i];
   }
+}
+
+Revision OldestIn(const Node& node, Revision floor) {
+  Revision oldest = kNoneCreated;
+  for (int i = 0; i < node.count && oldest > floor; ++i) {
+    if (!node.leaf) {
+      oldest = std::min(oldest, static_cast<const Inner&>(node).oldest[i]);
+    } else if (const auto& leaf = static_cast<const Leaf&>(node); leaf.bytes[i] != 0) {
+      oldest = std::min(oldest, leaf.slots[i].record->create_revision());
+    }
+  }
+  return oldest;
 }
 
 }  // namespace coppice::mvcc

@@ -15,6 +15,7 @@ namespace coppice::mvcc {
 
 constexpr int kFanout = 64;
 constexpr int kPrefixMax = 52;
+constexpr Revision kNoneCreated = INT64_MAX;  // the lowest create revision of no keys
 
 // One key: its newest version, tombstones included, and those before it.
 struct Slot {
@@ -70,6 +71,7 @@ struct Inner : Node {
   std::array<Node*, kFanout> children{};
   std::array<std::int64_t, kFanout> live{};    // keys below the child that are not tombstones
   std::array<std::uint64_t, kFanout> bytes{};  // sum of their framed sizes
+  std::array<Revision, kFanout> oldest{};      // their lowest create revision
 };
 
 // Nodes that are free, so that each batch's copies reuse those of the batches before.
@@ -113,6 +115,7 @@ struct Child {
   Node* node;
   std::int64_t live;
   std::uint64_t bytes;
+  Revision oldest = kNoneCreated;
 };
 void InsertChild(Inner& node, int pos, const Child& child);
 void EraseChild(Inner& node, int pos);
@@ -121,5 +124,8 @@ void MoveTail(Leaf& node, int from, Leaf& to);
 void MoveTail(Inner& node, int from, Inner& to);
 // Sums over all children or slots.
 void Sum(const Node& node, std::int64_t& live, std::uint64_t& bytes);
+// The lowest create revision of the live keys below the node. None is below `floor`, so the search
+// ends at a key that has it.
+Revision OldestIn(const Node& node, Revision floor = INT64_MIN);
 
 }  // namespace coppice::mvcc

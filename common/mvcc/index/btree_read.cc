@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <array>
+#include <string>
 
 #include "common/mvcc/index/btree.h"
 
@@ -150,6 +151,76 @@ std::uint64_t BytesOfFirst(const Inner& root, std::int64_t count) {
   return bytes;
 }
 
+namespace {
+
+// Visits the live keys in [begin, end) below `node`; a null bound is open. `enter(inner, i, whole)`
+// decides whether to descend into a child, and `whole` says that all its keys are in the range.
+template <typename Enter, typename Visit>
+void VisitBetween(const Node& node, const std::string* begin, const std::string* end, Enter& enter,
+                  Visit& visit) {
+  if (node.leaf) {
+    const auto& leaf = static_cast<const Leaf&>(node);
+    bool equal = false;
+    const int high = end == nullptr ? leaf.count : LowerBound(leaf, *end, equal);
+    for (int i = begin == nullptr ? 0 : LowerBound(leaf, *begin, equal); i < high; ++i) {
+      if (leaf.bytes[i] != 0) visit(leaf, i);
+    }
+    return;
+  }
+  const auto& inner = static_cast<const Inner&>(node);
+  const int low = begin == nullptr ? 0 : ChildOf(inner, *begin);
+  const int high = end == nullptr ? inner.count - 1 : ChildOf(inner, *end);
+  for (int i = low; i <= high; ++i) {
+    const std::string* const from = i == low ? begin : nullptr;
+    const std::string* const to = i == high ? end : nullptr;
+    if (enter(inner, i, from == nullptr && to == nullptr)) {
+      VisitBetween(*inner.children[i], from, to, enter, visit);
+    }
+  }
+}
+
+template <typename Enter, typename Visit>
+void VisitRange(const Inner& root, const KeyRange& range, Enter enter, Visit visit) {
+  if (range.Empty()) return;
+  VisitBetween(root, &range.begin, range.unbounded ? nullptr : &range.end, enter, visit);
+}
+
+}  // namespace
+
+const Record* OldestOf(const Inner& root, const KeyRange& range) {
+  Revision oldest = kNoneCreated;
+  VisitRange(
+      root, range,
+      [&oldest](const Inner& inner, int i, bool whole) {
+        if (whole) oldest = std::min(oldest, inner.oldest[i]);
+        return inner.oldest[i] < oldest;
+      },
+      [&oldest](const Leaf& leaf, int i) {
+        oldest = std::min(oldest, leaf.slots[i].record->create_revision());
+      });
+  Iterator it = Iterator::Live(root, oldest);
+  for (it.Seek(range.begin); it.valid() && range.Contains(it.key()); it.Next()) {
+    if (it.slot().record->create_revision() == oldest) return it.slot().record;
+  }
+  return nullptr;
+}
+
+std::uint64_t LargestOf(const Inner& root, const KeyRange& range) {
+  std::uint32_t largest = 0;
+  VisitRange(
+      root, range,
+      [&largest](const Inner& inner, int i, bool /*whole*/) { return inner.bytes[i] > largest; },
+      [&largest](const Leaf& leaf, int i) { largest = std::max(largest, leaf.bytes[i]); });
+  return largest;
+}
+
+Iterator Iterator::Live(const Inner& root, Revision created_max) {
+  Iterator it(root);
+  it.live_only_ = true;
+  it.created_max_ = created_max;
+  return it;
+}
+
 void Iterator::Seek(std::string_view key) {
   depth_ = 0;
   const Inner* node = root_;
@@ -165,13 +236,13 @@ void Iterator::Seek(std::string_view key) {
   }
   bool equal = false;
   pos_ = LowerBound(*leaf_, key, equal);
-  if (pos_ == leaf_->count) NextLeaf();
+  SkipToKey();
 }
 
 // A walk's time is waiting for records to come from memory: ask for them ahead.
 void Iterator::Prefetch(int pos) const {
   constexpr int kLines = 4;
-  if (pos >= leaf_->count) return;
+  if (pos >= leaf_->count || (live_only_ && leaf_->bytes[pos] == 0)) return;
   const char* record = reinterpret_cast<const char*>(leaf_->slots[pos].record);
   for (int line = 0; line < kLines; ++line) __builtin_prefetch(record + line * 64);
 }
@@ -179,34 +250,39 @@ void Iterator::Prefetch(int pos) const {
 void Iterator::Next() {
   constexpr int kAhead = 6;
   Prefetch(pos_ + kAhead);
-  if (++pos_ == leaf_->count) NextLeaf();
+  if (++pos_ == leaf_->count || !live()) SkipToKey();
 }
 
-void Iterator::Down(const Inner* node, int child) {
-  for (;;) {
-    path_[depth_++] = {node, child};
-    const Node* below = node->children[child];
-    if (below->leaf) {
+// To the first key from the current position on that is not skipped.
+void Iterator::SkipToKey() {
+  while (leaf_ != nullptr) {
+    while (live_only_ && pos_ < leaf_->count && !live()) ++pos_;
+    if (pos_ < leaf_->count) return;
+    NextLeaf();
+  }
+}
+
+bool Iterator::Skips(const Inner& node, int child) const {
+  return live_only_ && (node.live[child] == 0 || node.oldest[child] > created_max_);
+}
+
+void Iterator::NextLeaf() {
+  while (depth_ > 0) {
+    auto& [node, child] = path_[depth_ - 1];
+    ++child;
+    while (child < node->count && Skips(*node, child)) ++child;
+    if (child == node->count) {
+      --depth_;
+    } else if (const Node* const below = node->children[child]; !below->leaf) {
+      path_[depth_++] = {static_cast<const Inner*>(below), -1};
+    } else {
       leaf_ = static_cast<const Leaf*>(below);
       pos_ = 0;
       for (int i = 0; i < 6; ++i) Prefetch(i);
       return;
     }
-    node = static_cast<const Inner*>(below);
-    child = 0;
   }
-}
-
-void Iterator::NextLeaf() {
-  do {
-    while (depth_ > 0 && path_[depth_ - 1].child + 1 == path_[depth_ - 1].node->count) --depth_;
-    if (depth_ == 0) {
-      leaf_ = nullptr;
-      return;
-    }
-    const Step step = path_[--depth_];
-    Down(step.node, step.child + 1);
-  } while (leaf_->count == 0);
+  leaf_ = nullptr;
 }
 
 }  // namespace coppice::mvcc

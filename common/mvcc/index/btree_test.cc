@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <map>
 #include <string>
 
@@ -13,6 +14,7 @@ namespace {
 struct Expected {
   bool live = false;
   std::uint64_t bytes = 0;
+  Revision create = 0;
 };
 using Model = std::map<std::string, Expected>;
 
@@ -27,15 +29,50 @@ std::string RandomKey(Rng& rng) {
 }
 
 void Put(Tree& tree, Model& model, const std::string& key, Revision revision, bool tombstone) {
+  const Revision create = 1 + revision * 7919 % 5003;  // in no order, and with ties
   const RecordPtr record =
-      tombstone ? Record::MakeTombstone(key, {revision, 0})
-                : Record::Make(
-                      {.key = key, .value = "v", .create = 1, .id = {revision, 0}, .version = 1});
+      tombstone
+          ? Record::MakeTombstone(key, {revision, 0})
+          : Record::Make(
+                {.key = key, .value = "v", .create = create, .id = {revision, 0}, .version = 1});
   tree.Put(record);
-  model[key] = {!tombstone, tombstone ? 0 : FramedSize(*record)};
+  model[key] = {!tombstone, tombstone ? 0 : FramedSize(*record), create};
+}
+
+void ExpectLiveKeysEqual(const Tree& tree, const Model& model, const KeyRange& range) {
+  Iterator it = Iterator::Live(*tree.root());
+  it.Seek(range.begin);
+  auto oldest = model.end();
+  std::uint64_t largest = 0;
+  for (auto at = model.lower_bound(range.begin); at != model.end() && range.Contains(at->first);
+       ++at) {
+    if (!at->second.live) continue;
+    ASSERT_TRUE(it.valid());
+    ASSERT_EQ(it.key(), at->first);
+    it.Next();
+    if (oldest == model.end() || at->second.create < oldest->second.create) oldest = at;
+    largest = std::max(largest, at->second.bytes);
+  }
+  ASSERT_FALSE(it.valid() && range.Contains(it.key()));
+  const Record* const found = OldestOf(*tree.root(), range);
+  ASSERT_EQ(found == nullptr ? "none" : found->key(),
+            oldest == model.end() ? "none" : oldest->first);
+  ASSERT_EQ(LargestOf(*tree.root(), range), largest);
+}
+
+// Checks the summaries below the node, and returns its own.
+Revision CheckOldest(const Node& node) {
+  if (!node.leaf) {
+    const auto& inner = static_cast<const Inner&>(node);
+    for (int i = 0; i < inner.count; ++i)
+      EXPECT_EQ(inner.oldest[i], CheckOldest(*inner.children[i]));
+  }
+  return OldestIn(node);
 }
 
 void ExpectEqual(const Tree& tree, const Model& model, Rng& rng) {
+  CheckOldest(*tree.root());
+  ExpectLiveKeysEqual(tree, model, {RandomKey(rng), RandomKey(rng), rng.Chance(0.2)});
   Iterator it(*tree.root());
   it.Seek("");
   Rank rank;
@@ -119,6 +156,20 @@ TEST(Tree, RemovesEverythingInAnyOrder) {
     if (model.size() % 1000 == 0) ExpectEqual(tree, model, rng);
   }
   EXPECT_EQ(Find(*tree.root(), "1"), nullptr);
+}
+
+TEST(Tree, FindsLiveKeysAmongWholeSubtreesOfTombstones) {
+  Tree tree;
+  Model model;
+  Rng rng(7);
+  for (int i = 0; i < 20000; ++i) Put(tree, model, std::to_string(i), i + 2, false);
+  for (int i = 0; i < 20000; ++i) {
+    if (!rng.Chance(0.0005)) Put(tree, model, std::to_string(i), i + 30000, true);
+    if (i % 2000 != 1999) continue;
+    CheckOldest(*tree.root());
+    ExpectLiveKeysEqual(tree, model, {std::to_string(rng.Below(20000)), "9"});
+  }
+  ExpectLiveKeysEqual(tree, model, {"", "", true});
 }
 
 TEST(Tree, AnOlderRootStaysAsItWas) {
