@@ -278,16 +278,18 @@ std::vector<api::Url> RaftLog::Neighbors() const {
 
 void RaftLog::Propose(Input::Writes writes, bool busy) {
   for (node::WriteIntent& intent : writes.intents) {
-    const bool has_room =
-        !busy && writes.refusal == Input::Refusal::kNone && proposals_.HasRoom(intent.cost);
+    const bool refused = busy || writes.refusal == Input::Refusal::kBusy;
+    const bool has_room = proposals_.HasRoom(intent.cost);
     raft::Proposal proposal;
     proposal.token = proposals_.Add(writes.loop, intent.token, intent.cost);
     proposal.payload = std::move(intent.payload);
     proposal.payload_crc = intent.payload_crc;
     const std::uint64_t token = proposal.token;
-    if (writes.refusal == Input::Refusal::kNotLeader) {
+    if (writes.refusal == Input::Refusal::kNotLeader || (!refused && !has_room)) {
+      // Not proposed: its I/O loop keeps it, and retries until its deadline. It cannot wait here,
+      // because the read leases that it touches are checked in the step that proposes it.
       proposals_.Proposed({token, raft::NotLeader{}});
-    } else if (!has_room || !driver_.Propose(std::move(proposal))) {
+    } else if (refused || !driver_.Propose(std::move(proposal))) {
       proposals_.Proposed({token, raft::Busy{}});
     }
   }

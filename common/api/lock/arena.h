@@ -26,6 +26,12 @@ inline Status LockStatusOf(const Status& status) {
   return MakeStatus(StatusCode::kUnknown, MessageOf(status));
 }
 
+// Whether a request of these services is to be sent again, so that its client keeps waiting.
+inline bool IsTransient(const Status& status) {
+  return status.code() == StatusCode::kUnavailable ||
+         status == ToStatus(EtcdError::kRequestTooManyRequests);
+}
+
 // NextChange waits for one event. Whoever has it gets a turn when there are news, and calls Step.
 // Thread: the loop's.
 class NextChange final : private mvcc::WatchSink {

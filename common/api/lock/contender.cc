@@ -63,7 +63,7 @@ void Contender::OnAnswer(const Status& status, std::string_view response) {
   const Status taken = status.ok() ? Take(response) : status;
   if (call_ == nullptr) return entered_ ? Leave() : delete this;
   if (taken.ok()) return Next();
-  if (taken.code() != StatusCode::kUnavailable) return Fail(taken);
+  if (!IsTransient(taken)) return Fail(taken);
   again_at_ = arena_.loop.now() + kAskAgain;
   turns_.At(again_at_);
 }

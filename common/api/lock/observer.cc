@@ -55,7 +55,7 @@ void Observer::OnAnswer(const Status& status, std::string_view response) {
   const Status parsed = status.ok() ? ParseMessage(response, found) : status;
   if (parsed.ok()) return Tell(found);
   if (IsAuthRefusal(parsed)) return call_->Finish(OkStatus());  // etcd reports no error here
-  if (parsed.code() != StatusCode::kUnavailable) return call_->Finish(parsed);
+  if (!IsTransient(parsed)) return call_->Finish(parsed);
   again_at_ = arena_.loop.now() + kLookAgain;
   turns_.At(again_at_);
 }

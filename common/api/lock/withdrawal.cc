@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/api/errors.h"
+#include "common/api/lock/arena.h"
 #include "common/api/methods.h"
 #include "common/api/own_request.h"
 
@@ -30,9 +31,7 @@ class Withdrawal final : public OwnAnswers {
   void OnAnswer(const Status& status, std::string_view /*response*/) override {
     std::unique_ptr<Withdrawal> self(this);
     // It is refused if it was proposed just before authentication was enabled.
-    const bool transient = status.code() == StatusCode::kUnavailable || IsAuthRefusal(status) ||
-                           status == ToStatus(EtcdError::kRequestTooManyRequests);
-    if (!transient) return;
+    if (!IsTransient(status) && !IsAuthRefusal(status)) return;
     loop_.RunAt(loop_.now() + kWithdrawalPause,
                 [self = std::move(self)]() mutable { Send(std::move(self)); });
   }

@@ -248,9 +248,11 @@ void StateAccess::WorkOff(Time now) {
     TakeOutcome(outcome);
   }
   if (now >= held_check_at_) WithdrawAbandoned(now);
+  const Time until = parked_.sweeping() ? loop_.Refresh() + kMillisecond : now;
   for (std::size_t i = 0; i < kPerTurnMax && parked_.sweeping(); ++i) {
     PendingWrite parked = parked_.TakeSwept();
     options_.node->Serve(parked.request, std::move(parked.replier));
+    if (loop_.Refresh() >= until) break;  // a large transaction is slow to parse
   }
 }
 
@@ -325,7 +327,7 @@ void StateAccess::TakeOutcome(const WriteOutcome& outcome) {
     case WriteOutcome::Kind::kUnknown:
       return pending.replier->Fail(api::ToStatus(api::EtcdError::kLeaderChanged));
     case WriteOutcome::Kind::kNotProposed:
-      // The leader moved between the turn that looked and the one that proposed.
+      // The leader has moved, or has no room yet for a write of this cost.
       return Forward(pending.request, std::move(pending.replier));
   }
 }
