@@ -1,5 +1,6 @@
 #include "common/node/services/kv_service.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 #include <variant>
@@ -32,6 +33,34 @@ void EncodeTxnResult(const api::ResponseHeader& header, const mvcc::CommandResul
 void EncodeCompactResult(const api::ResponseHeader& header, const mvcc::CommandResult& /*result*/,
                          std::string& out) {
   api::EncodeHeaderOnly(header, out);
+}
+
+// The highest revision that a range names, in any branch; 0 if none does.
+Revision NamedRevision(const mvcc::TxnOp& txn) {
+  Revision revision = 0;
+  for (const auto* branch : {&txn.success, &txn.failure}) {
+    for (const mvcc::Op& op : *branch) {
+      if (const auto* range = std::get_if<mvcc::RangeOp>(&op)) {
+        revision = std::max(revision, range->revision);
+      } else if (const auto* nested = std::get_if<std::unique_ptr<mvcc::TxnOp>>(&op)) {
+        revision = std::max(revision, NamedRevision(**nested));
+      }
+    }
+  }
+  return revision;
+}
+
+// A proxy's client may name a revision that another backend has just told it, as STM does in its
+// serializable reads. That is no future revision to the client, so this node catches up first.
+void ReadAt(StateAccess& state, const api::Request& request, Revision revision, ReadBody&& body,
+            std::unique_ptr<api::Replier> replier) {
+  const bool catches_up = request.hops > 0 && request.consistency.mode == ReadMode::kSerializable &&
+                          revision > request.consistency.min_revision &&
+                          revision > state.view().revision && state.facts()->leader != NodeId();
+  if (!catches_up) return state.Read(request, std::move(body), std::move(replier), revision);
+  api::Request strict = request;
+  strict.consistency.mode = ReadMode::kLinearizable;
+  state.Read(strict, std::move(body), std::move(replier), revision);
 }
 
 }  // namespace
@@ -72,7 +101,7 @@ void KvService::Range(const api::Request& request, std::unique_ptr<api::Replier>
     return replier->Fail(status);
   }
   const Revision revision = parsed.op.revision;
-  state_.Read(request, std::move(parsed.op), std::move(replier), revision);
+  ReadAt(state_, request, revision, std::move(parsed.op), std::move(replier));
 }
 
 void KvService::Put(const api::Request& request, std::unique_ptr<api::Replier> replier) {
@@ -96,7 +125,10 @@ void KvService::Txn(const api::Request& request, std::unique_ptr<api::Replier> r
   if (const Status status = api::ParseTxn(request.bytes, state_.limits(), txn); !status.ok()) {
     return replier->FailNotProposed(status);
   }
-  if (mvcc::ReadOnly(txn)) return state_.Read(request, std::move(txn), std::move(replier));
+  if (mvcc::ReadOnly(txn)) {
+    const Revision revision = NamedRevision(txn);
+    return ReadAt(state_, request, revision, std::move(txn), std::move(replier));
+  }
   state_.Write(request, std::move(txn), EncodeTxnResult, std::move(replier));
 }
 
