@@ -3,6 +3,7 @@
 
 import collections
 import os
+import queue
 import subprocess
 import sys
 
@@ -53,6 +54,25 @@ def crowd(node, count, branch):
 def contenders_enter(node):
     for response in crowd(node, 500, [{"request_range": {**LOCK, "sort_target": "CREATE"}}]):
         assert [kv.key for kv in response.responses[1].response_range.kvs] == [b"lock/00000"]
+
+
+def lock_service_serves_all(node):
+    """Each contender unlocks as soon as it has the lock."""
+    def unary(rpc):
+        path, _, request, response = stubs.METHODS["Lock", rpc]
+        method = channel.unary_unary(path, request.SerializeToString, response.FromString)
+        return lambda **fields: method.future(request(**fields), timeout=TIMEOUT_S)
+
+    with stubs.channel(node.client) as channel:
+        lock, unlock, locked = unary("Lock"), unary("Unlock"), queue.Queue()
+        leases = [stubs.ask(channel, "Lease", "LeaseGrant", {"TTL": 600}).ID for _ in range(300)]
+        calls = [lock(name=b"service", lease=lease) for lease in leases]
+        for call in calls:
+            call.add_done_callback(locked.put)
+        for _ in calls:
+            key = locked.get().result().key
+            assert locked.empty(), "two hold the lock"
+            unlock(key=key).result()
 
 
 def costly_writes_wait(node):
@@ -130,6 +150,7 @@ def main():
         add_waiters(cluster.node("v1"))
         for node in cluster.nodes():
             results.case(f"a crowd enters a lock with many waiters: {node.name}", contenders_enter, node)
+            results.case(f"the Lock service serves a crowd: {node.name}", lock_service_serves_all, node)
             results.case(f"costly writes wait for their turn: {node.name}", costly_writes_wait, node)
     lagging_learner(results)
     return results.close()
