@@ -109,6 +109,19 @@ TEST_F(ApplyTest, ACommandThatWalksOverTooManyKeysIsLeftForAnotherCall) {
   EXPECT_EQ(std::get<DeleteResult>(done.results[0].second.value).deleted, 50);
 }
 
+// Else a crowd of costly commands would be decoded again for each small batch.
+TEST_F(ApplyTest, EntriesBeyondABoundAreNotDecoded) {
+  CommitKeys(50);
+  Commit(DeleteOp{.range = All()});
+  entries_.push_back(Entry::Make(Term(1), Index(52), RecordKind::kCommand, "\xff"));
+  EXPECT_EQ(Apply({.keys_max = 40}).applied, Index(50));
+  ApplyOutput out;
+  EXPECT_EQ(store().Apply({.entries = std::span(entries_).last(2)}, out).code(),
+            StatusCode::kFailedPrecondition);
+  EXPECT_EQ(out.applied, Index(50));
+  EXPECT_EQ(store().KeyCount(), 50U);
+}
+
 TEST_F(ApplyTest, CheckpointsOfLeasesCountAsKeys) {
   LeaseCheckpointOp checkpoint;
   for (int id = 1; id <= 30; ++id) checkpoint.items.push_back({id, Index(1), 5});

@@ -29,6 +29,20 @@ bool DecodeProposed(std::string_view payload, Proposed& out) {
   return op == nullptr || auth::DecodeChange(*op, change);
 }
 
+// Sets `out` only for a command.
+Status DecodeStoreEntry(const Entry& entry, Proposed& out) {
+  if (!KnownKind(entry)) {
+    return MakeStatus(StatusCode::kFailedPrecondition,
+                      "store: entry " + std::to_string(entry.index().value()) +
+                          " is of a kind or version this release does not know");
+  }
+  if (entry.kind() != RecordKind::kCommand || DecodeProposed(entry.payload(), out))
+    return OkStatus();
+  return MakeStatus(StatusCode::kFailedPrecondition,
+                    "store: entry " + std::to_string(entry.index().value()) +
+                        " holds a command this release cannot read");
+}
+
 // What a command needs and the engine cannot read leaves the disk's state in no doubt: the same is
 // to be tried again once it is mended, as after a full disk.
 Status WaitForReader(const Status& read) {
@@ -107,45 +121,30 @@ void StoreImpl::PublishFresh(Time fresh_as_of) {
   Publish({});
 }
 
-Status StoreImpl::Decode(std::span<const EntryPtr> entries, std::vector<Proposed>& commands) const {
-  Index expected = generation_->state.applied;
-  for (const EntryPtr& entry : entries) {
-    COPPICE_CHECK(entry->index() == ++expected, "entries are applied in order and once");
-    if (!KnownKind(*entry)) {
-      return MakeStatus(StatusCode::kFailedPrecondition,
-                        "store: entry " + std::to_string(entry->index().value()) +
-                            " is of a kind or version this release does not know");
-    }
-    if (entry->kind() != RecordKind::kCommand) continue;
-    if (!DecodeProposed(entry->payload(), commands.emplace_back())) {
-      return MakeStatus(StatusCode::kFailedPrecondition,
-                        "store: entry " + std::to_string(entry->index().value()) +
-                            " holds a command this release cannot read");
-    }
-  }
-  return OkStatus();
-}
-
 // Executes commands until all are done or a bound is reached. Returns how many entries were passed.
-std::size_t StoreImpl::Execute(const ApplyInput& input, std::span<const Proposed> commands,
-                               BatchWriter& batch, ApplyOutput& out) const {
+// Entries are decoded one by one, as a bound may leave most of them for the next call.
+StatusOr<std::size_t> StoreImpl::Execute(const ApplyInput& input, BatchWriter& batch,
+                                         ApplyOutput& out) const {
   std::uint64_t keys_left = input.keys_max;
   std::size_t passed = 0;
-  auto command = commands.begin();
   for (const EntryPtr& entry : input.entries) {
     if (batch.rows() >= input.rows_max || passed >= input.rows_max) break;
+    COPPICE_CHECK(entry->index() == batch.after().applied + 1,
+                  "entries are applied in order and once");
+    Proposed proposed;
+    COPPICE_RETURN_IF_ERROR(DecodeStoreEntry(*entry, proposed));
     if (entry->kind() == RecordKind::kCommand) {
       const bool wanted =
           entry->index() >= input.wanted_first && entry->index() <= input.wanted_last;
       if (keys_left != UINT64_MAX) {
-        const std::uint64_t keys = batch.KeysOf(command->command, wanted, keys_left);
+        const std::uint64_t keys = batch.KeysOf(proposed.command, wanted, keys_left);
         if (keys > keys_left) break;
         keys_left -= keys;
       }
-      if (!input.may_wait && batch.MustWait(command->command, wanted)) break;
+      if (!input.may_wait && batch.MustWait(proposed.command, wanted)) break;
       CommandResult ignored;
       batch.Execute(
-          *command++, wanted,
+          proposed, wanted,
           wanted ? out.results.emplace_back(entry->index(), CommandResult()).second : ignored);
     }
     batch.Passed(entry->index(), entry->term());
@@ -159,16 +158,12 @@ Status StoreImpl::Apply(const ApplyInput& input, ApplyOutput& out) {
   GenerationImpl& current = *generation_;
   out.Clear();
   out.applied = current.state.applied;
-  std::vector<Proposed> commands;
-  COPPICE_RETURN_IF_ERROR(
-      Decode(input.entries.first(std::min(input.entries.size(), input.rows_max)), commands));
-
   BatchWriter batch({current.tree, current.leases, *current.engine, recalls_}, current.state,
                     discarded_, input.result_bytes_max);
   const ReadFailure reads;
-  const std::size_t passed = Execute(input, commands, batch, out);
+  const StatusOr<std::size_t> passed = Execute(input, batch, out);
   if (out.too_long) return OkStatus();
-  if (passed == input.entries.size()) {
+  if (passed.ok() && *passed == input.entries.size()) {
     for (const MetaWrite& write : input.meta) {
       COPPICE_CHECK(!write.key.starts_with(kMetaPrefix) || write.key == kMetaFormat,
                     "the store's own keys");
@@ -179,7 +174,7 @@ Status StoreImpl::Apply(const ApplyInput& input, ApplyOutput& out) {
   const std::size_t rows = batch.rows();
   batch.WriteMeta(std::string(kMetaApplied),
                   EncodeApplied({after.applied, after.term, after.revision}));
-  Status status = WaitForReader(reads.status());
+  Status status = passed.ok() ? WaitForReader(reads.status()) : passed.status();
   if (status.ok()) status = current.Write(batch.TakeWrites());
   if (!status.ok()) {
     current.tree.Rollback();

@@ -103,9 +103,8 @@ class StoreImpl final : public Store {
   static ViewPtr Keep(const PublishedView& view);  // which is protected now
   void Use(std::shared_ptr<GenerationImpl> generation);
   void Publish(Garbage garbage);
-  Status Decode(std::span<const EntryPtr> entries, std::vector<Proposed>& commands) const;
-  std::size_t Execute(const ApplyInput& input, std::span<const Proposed> commands,
-                      BatchWriter& batch, ApplyOutput& out) const;
+  StatusOr<std::size_t> Execute(const ApplyInput& input, BatchWriter& batch,
+                                ApplyOutput& out) const;
   void PublishAlarms();
   void NoteCompactions(std::span<const Revision> revisions, Revision previous);
   Error HashCompaction(const HashMemory::Compaction& compaction, Effort* effort) const;
