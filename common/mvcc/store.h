@@ -143,10 +143,10 @@ struct ApplyOutput {
   void Clear();
 };
 
-// CommandCost says what a command takes to apply, by the index: upper bounds. Both branches of a
-// transaction count.
+// CommandCost says what a command takes to apply, by the index: upper bounds. A transaction costs
+// its larger branch.
 struct CommandCost {
-  std::uint64_t keys = 0;   // that it walks over, deleted ones included
+  std::uint64_t keys = 0;   // that it scans; deleted ones only at an older revision
   std::uint64_t bytes = 0;  // that it returns, or writes anew because of ignore_value
   // It walks over more than kCommandKeysMax, not counting one pass over the index to delete.
   bool too_many_keys = false;
@@ -342,7 +342,8 @@ class Store {
     return ReadTxn(view, txn, out, nullptr);
   }
 
-  // What the command would take in that state: O(log n) for each of its ranges.
+  // What the command would take in that state: O(log n) for each of its ranges. A sorted range
+  // with a limit also visits its leaves, for at most 2 * kCommandKeysMax keys in all.
   virtual CommandCost CostOf(const ReadView& view, const Command& command) const = 0;
 
   // --- Watch history.
