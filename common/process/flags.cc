@@ -106,6 +106,22 @@ void AddRequestLimit(CommandLine& line, std::string_view flag, T& out, std::uint
   line.Parsed(flag, is_size ? "SIZE" : "NUMBER", help, parse, std::to_string(out));
 }
 
+void AddPeerSecretFlags(CommandLine& line, CommonFlags& flags) {
+  line.Parsed("--peer-secret-file", "FILE",
+              "File with the shared secret that nodes use to authenticate each other",
+              [&flags, &line](const std::string& path) {
+                return ReadSecret("--peer-secret-file", path, flags.peer_secret, line.warnings());
+              });
+  line.Parsed("--peer-second-secret-file", "FILE",
+              "File with another secret that is also accepted, while rotating the peer secret",
+              [&flags, &line](const std::string& path) {
+                return ReadSecret("--peer-second-secret-file", path, flags.second_peer_secret,
+                                  line.warnings());
+              });
+  line.Switch("--peer-secret-optional", flags.peer_secret_optional,
+              "Also connect with nodes that have no peer secret, while turning it on or off");
+}
+
 void AddLogFlags(CommandLine& line, CommonFlags& flags) {
   line.Parsed(
       "--log-level", "LEVEL", "debug, info, warn or error",
@@ -191,19 +207,7 @@ void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
         return ParseProgressInterval(text, flags.watch_progress_interval);
       },
       "10m");
-  line.Parsed("--peer-secret-file", "FILE",
-              "File with the shared secret that nodes use to authenticate each other",
-              [&flags, &line](const std::string& path) {
-                return ReadSecret("--peer-secret-file", path, flags.peer_secret, line.warnings());
-              });
-  line.Parsed("--peer-second-secret-file", "FILE",
-              "File with another secret that is also accepted, while rotating the peer secret",
-              [&flags, &line](const std::string& path) {
-                return ReadSecret("--peer-second-secret-file", path, flags.second_peer_secret,
-                                  line.warnings());
-              });
-  line.Switch("--peer-secret-optional", flags.peer_secret_optional,
-              "Also connect with nodes that have no peer secret, while turning it on or off");
+  AddPeerSecretFlags(line, flags);
   flags.tls.Add(line);
   AddAuthFlags(line, flags.auth);
   AddHttpFlags(line, flags.http_access);
