@@ -30,6 +30,7 @@ void Enrollment::Step(Time now, const Log& log, Log::Input& to_log) {
     keeper_.BecomeLeader(now);
     if (!versions_ || versions_->term() != standing.term) {
       versions_.emplace(now, standing.leader, standing.term);
+      next_ = 0;
     }
   } else if (keeper_.leading()) {
     keeper_.StepDown();
@@ -45,6 +46,7 @@ void Enrollment::Step(Time now, const Log& log, Log::Input& to_log) {
     } else {
       to_log.renewals = std::move(due);
     }
+    looked_at_ = now;
     next_ = std::max(now + kPause,
                      std::min(keeper_.NextDeadline(), has_way ? renewer_.NextDeadline() : kNever));
   }
@@ -53,11 +55,13 @@ void Enrollment::Step(Time now, const Log& log, Log::Input& to_log) {
 }
 
 void Enrollment::StepVersion(Time now, const Facts& facts, Term applied_term, Log::Input& to_log) {
+  keeper_.SetMembership(facts.membership);
   if (!versions_ || versions_->term() != applied_term || facts.members == nullptr) return;
   versions_->Step(now, *facts.version, *facts.members, to_log.registry);
 }
 
 void Enrollment::StateChanged() {
+  next_ = std::min(next_, looked_at_ + kPause);  // a node that has joined may expire the soonest
   if (versions_) versions_->Changed();
 }
 

@@ -28,7 +28,7 @@ class Enrollment {
   void Step(Time now, const Log& log, Log::Input& to_log);
   // Follows Step. `applied_term` is the term of the last entry that `facts` reflect.
   void StepVersion(Time now, const Facts& facts, Term applied_term, Log::Input& to_log);
-  // The members or the cluster version record have changed.
+  // The registry, the members or the cluster version record have changed.
   void StateChanged();
   void SetDowngrade(MinorVersion target);  // CorePort::SetDowngrade
   Time NextDeadline(Term applied_term) const;
@@ -42,6 +42,7 @@ class Enrollment {
   std::optional<replica::VersionKeeper> versions_;  // while this node leads
   std::vector<std::string> changes_;                // of the registry, to be proposed
   Time next_ = 0;
+  Time looked_at_ = 0;
 };
 
 }  // namespace coppice::node

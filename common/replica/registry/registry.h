@@ -54,7 +54,8 @@ using RegistryChangesPtr = std::shared_ptr<const RegistryChanges>;
 // - a banned id is refused, for ever, with the reason that the ban names;
 // - a name belongs to one node. A join with another id takes it over if its process started later
 //   (the older entry goes); an older process is refused. So a replaced machine needs no cleaning
-//   up, and two live ones with one name do not take turns;
+//   up, and two live ones with one name do not take turns. RegistryKeeper proposes no such join
+//   while the older one is running;
 // - of one id the newer boot wins likewise; the same boot may change its data.
 //
 // Thread: the core loop's. Deterministic.

@@ -1,6 +1,9 @@
 #include "common/replica/registry/registry_keeper.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
+#include <string_view>
 #include <utility>
 
 namespace coppice::replica {
@@ -13,6 +16,42 @@ constexpr Micros kJoinBundle = 10 * kMillisecond;  // joins are urgent, renewals
 constexpr Micros kRenewBundle = 500 * kMillisecond;
 constexpr int kRenewalsPerTtl = 4;
 constexpr std::size_t kBundleNodesMax = 4096;
+
+// A node counts as stopped once it has missed two heartbeats, allowing for their relays.
+Micros SilenceOfStopped(const Registration& node) {
+  return node.ttl * 2 / kRenewalsPerTtl + 2 * kRenewBundle;
+}
+
+bool HasOnlyLocalUrls(const Registration& node) {
+  const auto is_local = [](std::string_view url) {
+    return url.starts_with("unix") || url.find("//localhost:") != url.npos ||
+           url.find("//127.") != url.npos || url.find("//[::1]:") != url.npos;
+  };
+  const auto& urls = node.peer_urls.empty() ? node.client_urls : node.peer_urls;
+  return std::all_of(urls.begin(), urls.end(), is_local);
+}
+
+// Whether `join` listens where `holder` did, which shows that `holder` has stopped. Loopback
+// addresses show that only in a cluster on one host.
+bool TakesOverAddresses(const Registry& registry, const Registration& join,
+                        const Registration& holder) {
+  if (join.client_urls != holder.client_urls || join.peer_urls != holder.peer_urls ||
+      join.metrics_url != holder.metrics_url) {
+    return false;
+  }
+  const auto is_local = [](const auto& node) { return HasOnlyLocalUrls(node.second.registration); };
+  return !HasOnlyLocalUrls(join) ||
+         std::all_of(registry.nodes().begin(), registry.nodes().end(), is_local);
+}
+
+// Returns the other node that has the name of `join` and may still be running, or null.
+const Registration* RivalOf(const Registry& registry, const Registration& join) {
+  for (const auto& [id, node] : registry.nodes()) {
+    if (id == join.id || node.registration.name != join.name) continue;
+    return TakesOverAddresses(registry, join, node.registration) ? nullptr : &node.registration;
+  }
+  return nullptr;
+}
 
 }  // namespace
 
@@ -40,7 +79,7 @@ void RegistryKeeper::Received(Time now, const RenewBundle& bundle,
     heard = std::max(heard, now - renewal.age);
   }
   for (const Registration& join : bundle.joins) {
-    if (!registry_.WhyRefused(join).empty()) continue;
+    if (!registry_.WhyRefused(join).empty() || NameIsInUse(now, join)) continue;
     const Registry::Node* node = registry_.Find(join.id);
     heard_[join.id] = now;
     if (node != nullptr && node->registration == join) continue;
@@ -51,12 +90,30 @@ void RegistryKeeper::Received(Time now, const RenewBundle& bundle,
   }
 }
 
-Time RegistryKeeper::Deadline(NodeId id, const Registry::Node& node) const {
+// Voters are exempt: the membership decides who they are.
+bool RegistryKeeper::NameIsInUse(Time now, const Registration& join) const {
+  if (join.role == NodeRole::kVoter) return false;
+  if (const Registration* const rival = RivalOf(registry_, join); rival != nullptr) {
+    const bool removed = rival->role == NodeRole::kVoter && membership_ != nullptr &&
+                         membership_->HasRemoved(rival->id);
+    if (!removed && now < LastHeard(rival->id) + SilenceOfStopped(*rival)) return true;
+  }
+  return std::any_of(proposed_.begin(), proposed_.end(), [&](const auto& item) {
+    const auto& [id, proposed] = item;
+    return id != join.id && proposed.registration.name == join.name && now < proposed.retry_at &&
+           registry_.Find(id) == nullptr;
+  });
+}
+
+Time RegistryKeeper::LastHeard(NodeId id) const {
   const auto heard = heard_.find(id);
-  const Time last = heard == heard_.end() ? since_ : std::max(heard->second, since_);
+  return heard == heard_.end() ? since_ : std::max(heard->second, since_);
+}
+
+Time RegistryKeeper::Deadline(NodeId id, const Registry::Node& node) const {
   const auto expiring = expiring_.find(id);
   const Time again = expiring == expiring_.end() ? 0 : expiring->second;
-  return std::max(last + node.registration.ttl, again);
+  return std::max(LastHeard(id) + node.registration.ttl, again);
 }
 
 void RegistryKeeper::Expire(Time now, std::vector<std::string>& propose) {
@@ -114,7 +171,14 @@ bool RegistryRenewer::Registered() const {
 }
 
 std::string RegistryRenewer::Refused() const {
-  return has_own_ ? registry_.WhyRefused(own_) : std::string();
+  if (!has_own_) return {};
+  const Registration* const rival = RivalOf(registry_, own_);
+  if (rival == nullptr || registry_.FindBan(own_.id) != nullptr) return registry_.WhyRefused(own_);
+  return fmt::format(
+      "the name \"{}\" is in use by node {:x}. Give each node its own --name; this one retries, "
+      "and "
+      "joins if the other has stopped",
+      own_.name, rival->id.value());
 }
 
 Time RegistryRenewer::OwnDue() const {

@@ -3,10 +3,12 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/base/ids.h"
 #include "common/base/time.h"
+#include "common/replica/membership.h"
 #include "common/replica/registry/registration.h"
 #include "common/replica/registry/registry.h"
 
@@ -15,6 +17,9 @@ namespace coppice::replica {
 // The leader's part of the registry: who was heard of when, in memory only. Joins, changes and
 // expiries become entries; renewals never do. A new leader waits a full TTL before it expires
 // anyone, for it cannot know what its predecessor heard.
+//
+// The Registry would give a name to whichever process started last. The keeper therefore holds back
+// the join of a learner or proxy while another node with that name still sends heartbeats.
 //
 // Runs on every voter, and does nothing unless this one leads. Pure; thread: the core loop's, which
 // owns the Registry it looks at.
@@ -25,6 +30,8 @@ class RegistryKeeper {
   // Each appends to `propose` the payloads of kRegistry entries to be proposed.
   void BecomeLeader(Time now);
   void StepDown();
+  // A voter that is not among these has been removed, and keeps no name.
+  void SetMembership(MembershipPtr membership) { membership_ = std::move(membership); }
   void Received(Time now, const RenewBundle& bundle, std::vector<std::string>& propose);
   // Looks at most twice a second, however often it is called: there may be thousands of nodes.
   void Expire(Time now, std::vector<std::string>& propose);
@@ -38,8 +45,11 @@ class RegistryKeeper {
     Time retry_at = 0;
   };
   Time Deadline(NodeId id, const Registry::Node& node) const;
+  Time LastHeard(NodeId id) const;
+  bool NameIsInUse(Time now, const Registration& join) const;
 
   const Registry& registry_;
+  MembershipPtr membership_;
   bool leading_ = false;
   Time since_ = 0;                       // of leadership
   std::map<NodeId, Time> heard_;         // when, by our clock, less the age told
@@ -65,7 +75,7 @@ class RegistryRenewer {
   RenewBundle Take(Time now);
   Time NextDeadline() const;
 
-  // Why the registry refuses us (a banned id, a name taken over); empty if it does not.
+  // Why the registry refuses us (a banned id, a name in use); empty if it does not.
   std::string Refused() const;
 
  private:

@@ -261,6 +261,74 @@ TEST(RegistryKeeper, LooksForSilentNodesTwiceASecond) {
   EXPECT_EQ(out.size(), 1U);
 }
 
+Registration At(const std::string& url, std::uint64_t id, std::int64_t boot) {
+  Registration r = Make(id, "l1", boot);
+  r.client_urls = r.peer_urls = {url};
+  return r;
+}
+
+// Whether the leader proposes the join.
+bool Admits(LeaderFixture& f, const Registration& join) {
+  std::vector<std::string> out;
+  f.keeper.Received(f.now, {{}, {join}}, out);
+  return !out.empty();
+}
+
+TEST(RegistryKeeper, ANameIsKeptUntilItsHolderMissesTwoHeartbeats) {
+  LeaderFixture f;
+  f.Do(RegistryJoin{At("http://a:1", 1, 100)});
+  f.keeper.BecomeLeader(f.now);
+  const Registration second = At("http://b:1", 2, 200);
+  EXPECT_FALSE(Admits(f, second)) << "a new leader has not had time to hear the holder";
+  f.now += 60 * kSecond;
+  std::vector<std::string> out;
+  f.keeper.Received(f.now, {{{NodeId(1), 100, 0}}, {}}, out);
+  f.now += 5 * kSecond;
+  EXPECT_FALSE(Admits(f, second));
+  RegistryRenewer renewer(f.registry);
+  renewer.SetOwn(second);
+  EXPECT_TRUE(renewer.Refused().starts_with("the name \"l1\" is in use by node 1."));
+  f.now += kSecond;
+  EXPECT_TRUE(Admits(f, second));
+}
+
+TEST(RegistryKeeper, OfTwoNewNodesWithOneNameOnlyTheFirstIsProposed) {
+  LeaderFixture f;
+  f.keeper.BecomeLeader(f.now);
+  EXPECT_TRUE(Admits(f, At("http://a:1", 1, 100)));
+  EXPECT_FALSE(Admits(f, At("http://b:1", 2, 200)));
+}
+
+TEST(RegistryKeeper, ANodeAtTheHoldersAddressesTakesItsNameAtOnce) {
+  LeaderFixture f;
+  f.Do(RegistryJoin{At("http://a:1", 1, 100)});
+  f.keeper.BecomeLeader(f.now);
+  EXPECT_TRUE(Admits(f, At("http://a:1", 2, 200)));
+}
+
+TEST(RegistryKeeper, EqualLoopbackAddressesCountOnlyInAClusterOnOneHost) {
+  LeaderFixture f;
+  f.Do(RegistryJoin{At("http://localhost:1", 1, 100)});
+  f.Do(RegistryJoin{Make(9, "remote")});
+  f.keeper.BecomeLeader(f.now);
+  EXPECT_FALSE(Admits(f, At("http://localhost:1", 2, 200)));
+  f.Do(RegistryRemove{NodeId(9), "gone"});
+  EXPECT_TRUE(Admits(f, At("http://localhost:1", 2, 200)));
+}
+
+TEST(RegistryKeeper, AVoterKeepsItsNameUntilItIsRemoved) {
+  LeaderFixture f;
+  Registration voter = At("http://a:1", 1, 100);
+  voter.role = NodeRole::kVoter;
+  f.Do(RegistryJoin{voter});
+  f.keeper.BecomeLeader(f.now);
+  EXPECT_FALSE(Admits(f, At("http://b:1", 2, 200)));
+  auto membership = std::make_shared<Membership>();
+  membership->removed.push_back(voter.id);
+  f.keeper.SetMembership(membership);
+  EXPECT_TRUE(Admits(f, At("http://b:1", 2, 200)));
+}
+
 TEST(RegistryRenewer, SendsItselfUntilRegisteredThenSignsOfLife) {
   LeaderFixture f;
   RegistryRenewer renewer(f.registry);
