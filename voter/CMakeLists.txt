@@ -17,6 +17,7 @@ coppice_library(voter
     bootstrap/new_cluster.cc
     bootstrap/prepare_directories.cc
     bootstrap/recover_members.cc
+    bootstrap/restored_state.cc
     config/etcd_flags.cc
     config/feature_gates.cc
     config/flags.cc

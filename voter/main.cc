@@ -9,6 +9,7 @@
 #include "common/process/posix_host.h"
 #include "common/process/startup_probes.h"
 #include "voter/bootstrap/first_start.h"
+#include "voter/bootstrap/restored_state.h"
 #include "voter/bootstrap/srv_discovery.h"
 #include "voter/config/flags.h"
 #include "voter/voter.h"
@@ -34,6 +35,7 @@ int main(int argc, char** argv) {
       mvcc::RemoveRocksDb};
   process::StartupProbes probes(options.flags);
   Status first = voter::DiscoverCluster(options);
+  if (first.ok()) first = voter::RecordRestoredState(storage, options.data_dir);
   if (first.ok()) first = voter::PassFirstStart(options, host, disk);
   if (first.code() == StatusCode::kCancelled) return 0;  // told to stop, and has said so
   auto voter = first.ok() ? voter::Voter::Open(options, host, storage) : first;

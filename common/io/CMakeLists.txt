@@ -29,6 +29,7 @@ coppice_library(io
     transport/frame.cc
     transport/handshake_failures.cc
     transport/hello.cc
+    transport/restored_state.cc
     transport/liveness.cc
     transport/peer_gate.cc
     transport/peer_secret.cc

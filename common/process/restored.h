@@ -23,6 +23,7 @@ class Restored {
   std::uint64_t ClusterId(std::uint64_t id) const { return id ^ digest_; }
   // The inverse of ClusterId.
   std::uint64_t FoundersHash(std::uint64_t cluster_id) const { return cluster_id ^ digest_; }
+  std::uint64_t digest() const { return digest_; }
   bool awaits_start() const { return awaits_start_; }
   // From now on a log is part of it. Durable when it returns.
   Status Start(io::Disk& disk);

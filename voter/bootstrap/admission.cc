@@ -56,6 +56,11 @@ class Admission::Asking final : public io::ConnectionHandler {
 
  private:
   void Failed(const Status& status) {
+    // The reminder of who is missing may be half a minute away.
+    if (status.code() == StatusCode::kFailedPrecondition && refusal_ != MessageOf(status)) {
+      refusal_ = MessageOf(status);
+      COPPICE_LOG(kWarn, "cannot form a cluster with voter {}: {}", peer_.name, refusal_);
+    }
     last_ = MessageOf(status);
     if (stopped_ || knows_) return;
     io::Loop& loop = admission_.loop_;
@@ -69,7 +74,8 @@ class Admission::Asking final : public io::ConnectionHandler {
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   bool stopped_ = false;
   bool knows_ = false;
-  std::string last_;  // why there is no answer
+  std::string last_;     // why there is no answer
+  std::string refusal_;  // the last one that was logged
   Micros backoff_ = kAskAgainMin;
   io::Loop::TimerId timer_ = 0;
 };

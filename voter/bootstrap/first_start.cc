@@ -11,6 +11,7 @@
 #include "common/process/data_dir.h"
 #include "common/process/restored.h"
 #include "voter/bootstrap/prepare_directories.h"
+#include "voter/bootstrap/restored_state.h"
 
 namespace coppice::voter {
 namespace {
@@ -86,6 +87,7 @@ Status FirstStart::Open() {
   hello.node_id = cluster.self.value();
   hello.boot_nonce = host_.RandomId();
   hello.directory_id = directories_->own();
+  COPPICE_ASSIGN_OR_RETURN(hello.restored, LoadRestoredState(disk_, folder_));
   hello.role = NodeRole::kVoter;
   const io::TransportOptions transport = process::PeerTransport(options_.flags, hello);
   transport_ = host_.MakeTransport(

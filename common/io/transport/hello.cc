@@ -7,6 +7,23 @@
 #include "common/base/coding.h"
 
 namespace coppice::io {
+namespace {
+
+// A restored cluster's ID is the hash of its founders XOR the backup's digest, so voters that were
+// meant to form one cluster can be recognized even if their IDs differ.
+std::string RestoreDifference(const Hello& ours, const Hello& theirs) {
+  if (ours.role != NodeRole::kVoter || theirs.role != NodeRole::kVoter) return {};
+  if (ours.restored == theirs.restored ||
+      (ours.cluster_id ^ ours.restored.backup) != (theirs.cluster_id ^ theirs.restored.backup)) {
+    return {};
+  }
+  return fmt::format(
+      "belongs to another cluster: it {}. Restore every voter from the same file, with the same "
+      "options and the same coppicectl",
+      DescribeDifference(ours.restored, theirs.restored));
+}
+
+}  // namespace
 
 void PutHello(std::string& out, const Hello& hello) {
   PutLe(out, hello.protocol_min);
@@ -24,6 +41,10 @@ void PutHello(std::string& out, const Hello& hello) {
   PutLe(out, hello.replaced_cluster);
   PutLe(out, hello.version);
   PutLe(out, static_cast<std::uint8_t>(hello.refusal));
+  if (hello.restored.backup == 0) return;
+  const std::string restored = EncodeRestoredState(hello.restored);
+  PutVarint(out, restored.size());
+  out.append(restored);
 }
 
 bool ReadHello(std::string_view bytes, Hello& hello) {
@@ -47,6 +68,9 @@ bool ReadHello(std::string_view bytes, Hello& hello) {
     hello.version = kLeasesVersion;
   } else if (std::uint8_t refusal = 0; reader.Fixed(refusal)) {
     hello.refusal = static_cast<PeerRefusal>(refusal);
+    if (std::string_view restored; reader.Bytes(restored)) {
+      hello.restored = DecodeRestoredState(restored);
+    }
   }
   return true;
 }
@@ -69,6 +93,9 @@ std::string RefusalOf(const Hello& ours, const Hello& theirs) {
     return fmt::format(
         "speaks transport versions {}..{}, this process {}..{}: upgrade the older one",
         theirs.protocol_min, theirs.protocol_max, ours.protocol_min, ours.protocol_max);
+  }
+  if (std::string difference = RestoreDifference(ours, theirs); !difference.empty()) {
+    return difference;
   }
   if (ours.cluster_id == 0 || theirs.cluster_id == 0 || ours.cluster_id == theirs.cluster_id) {
     return {};

@@ -6,6 +6,7 @@
 
 #include "common/base/node_role.h"
 #include "common/base/version.h"
+#include "common/io/transport/restored_state.h"
 
 namespace coppice::io {
 
@@ -49,6 +50,7 @@ struct Hello {
   MinorVersion version = kOwnVersion;
   // Only an acceptor sets this, and then closes the connection.
   PeerRefusal refusal = PeerRefusal::kNone;
+  RestoredState restored{};  // of a voter whose directory was made from a backup
   // Not on the wire. The acceptor sets it for a learner or proxy that has proved nothing.
   bool unverified = false;
 };

@@ -53,6 +53,45 @@ TEST(Hello, ProofsDependOnSecretNoncesAndSide) {
   EXPECT_EQ(MakeProof("", true, 1, 2), "");
 }
 
+// Returns why a voter that was restored to `ours` refuses one that sends `theirs`.
+std::string RefusalOfRestored(const RestoredState& ours, const RestoredState& theirs) {
+  constexpr std::uint64_t kFounders = 0x100;
+  Hello own;
+  own.cluster_id = kFounders ^ ours.backup;
+  own.restored = ours;
+  Hello other;
+  other.cluster_id = kFounders ^ theirs.backup;
+  other.restored = theirs;
+  std::string bytes;
+  PutHello(bytes, other);
+  Hello read;
+  EXPECT_TRUE(ReadHello(bytes, read));
+  return RefusalOf(own, read);
+}
+
+TEST(Hello, VotersWithDifferentRestoredStatesAreToldTheDifference) {
+  const RestoredState ours{7, 10, true, 1};
+  EXPECT_EQ(RefusalOfRestored(ours, ours), "");
+  const std::pair<RestoredState, std::string> cases[] = {
+      {{8, 10, true, 1}, "a different backup"},
+      {{7, 1010, true, 2}, "--bump-revision (revision 1010; ours is 10)"},
+      {{7, 10, false, 2}, "--without-auth (authentication is off there)"},
+      {{7, 10, true, 2}, "read lease prefixes"},
+      {{}, "was not restored"}};
+  for (const auto& [theirs, words] : cases) {
+    EXPECT_NE(RefusalOfRestored(ours, theirs).find(words), std::string::npos) << words;
+  }
+}
+
+TEST(Hello, ARestoredVoterAcceptsAMemberThatSendsNoRestoredState) {
+  Hello ours;
+  ours.cluster_id = 1;
+  const Hello added_or_older = ours;
+  ours.restored = {7, 10, true, 1};
+  EXPECT_EQ(RefusalOf(ours, added_or_older), "");
+  EXPECT_EQ(RefusalOf(added_or_older, ours), "");
+}
+
 TEST(Hello, AnotherClusterOrVersionIsRefusedInWords) {
   Hello ours;
   Hello theirs;

@@ -1,0 +1,82 @@
+#include "voter/bootstrap/restored_state.h"
+
+#include <fmt/format.h>
+
+#include <cstdint>
+#include <string_view>
+
+#include "common/auth/rows.h"
+#include "common/base/coding.h"
+#include "common/base/crc32c.h"
+#include "common/io/disk/replace_file.h"
+#include "common/mvcc/meta.h"
+#include "common/mvcc/store.h"
+#include "common/process/data_dir.h"
+#include "common/process/restored.h"
+#include "common/process/store_place.h"
+
+namespace coppice::voter {
+namespace {
+
+constexpr std::uint64_t kRestoredStateMagic = 0x3174617453524301;  // includes the format's version
+constexpr std::size_t kRestoredStateBytesMax = 256;
+
+std::string RestoredStateFile(const io::RestoredState& state) {
+  std::string bytes;
+  PutLe(bytes, kRestoredStateMagic);
+  bytes.append(io::EncodeRestoredState(state));
+  PutLe(bytes, Crc32c(0, bytes));
+  return bytes;
+}
+
+StatusOr<io::RestoredState> SummarizeRestored(const mvcc::KvEngine& engine, std::uint64_t backup) {
+  const auto scan = [&engine](std::string_view prefix, const auth::RowVisitor& visit) {
+    return engine.Scan(mvcc::KvEngine::Family::kMeta, prefix, "",
+                       [&](std::string_view key, std::string_view value) {
+                         if (!key.starts_with(prefix)) return false;
+                         visit(key, value);
+                         return true;
+                       });
+  };
+  mvcc::AppliedMark mark;
+  std::uint32_t checksum = 0;
+  COPPICE_RETURN_IF_ERROR(scan("", [&](std::string_view key, std::string_view value) {
+    if (key == mvcc::kMetaApplied) mvcc::DecodeApplied(value, mark);
+    checksum = Crc32c(Crc32c(checksum, key), value);
+  }));
+  COPPICE_ASSIGN_OR_RETURN(const auth::RulesPtr rules, auth::LoadRules(scan));
+  return io::RestoredState{backup, mark.revision, rules->enabled, checksum};
+}
+
+}  // namespace
+
+Status RecordRestoredState(const process::Storage& storage, const std::string& data_dir) {
+  io::Disk& disk = *storage.disk;
+  const std::string member = data_dir + "/member";
+  const auto restored = process::Restored::Load(disk, member);
+  // The start goes on to explain a directory that cannot be read.
+  if (!restored.ok() || !restored->awaits_start()) return OkStatus();
+  COPPICE_RETURN_IF_ERROR(process::CheckVoterDirectory(disk, data_dir));
+  COPPICE_ASSIGN_OR_RETURN(const auto lock, disk.Lock(member + "/lock"));
+  COPPICE_ASSIGN_OR_RETURN(const auto place, process::StorePlace::Load(disk, member));
+  COPPICE_ASSIGN_OR_RETURN(const auto engine, storage.open_engine(place.path()));
+  COPPICE_ASSIGN_OR_RETURN(const auto state, SummarizeRestored(*engine, restored->digest()));
+  return io::ReplaceFile(disk, member + "/restored.state", RestoredStateFile(state));
+}
+
+StatusOr<io::RestoredState> LoadRestoredState(io::Disk& disk, const std::string& member) {
+  const std::string path = member + "/restored.state";
+  const auto file = disk.Open(path, io::Disk::Mode::kMustExist);
+  if (file.status().code() == StatusCode::kNotFound) return io::RestoredState();
+  COPPICE_RETURN_IF_ERROR(file.status());
+  std::string bytes;
+  COPPICE_RETURN_IF_ERROR((*file)->ReadAt(0, kRestoredStateBytesMax, bytes));
+  if (bytes.size() > sizeof(kRestoredStateMagic)) {
+    const auto state = io::DecodeRestoredState(bytes.substr(sizeof(kRestoredStateMagic)));
+    if (bytes == RestoredStateFile(state)) return state;
+  }
+  return MakeStatus(StatusCode::kDataLoss,
+                    fmt::format("{} is corrupt: copy it from another voter of this cluster", path));
+}
+
+}  // namespace coppice::voter
