@@ -17,7 +17,8 @@ Learner::Learner(const LearnerOptions& options, process::Host& host, process::St
     : options_(options),
       storage_(std::move(storage)),
       runtime_(host, {host.ThreadsFor(options.flags.threads), /*has_core=*/true,
-                      host.MemoryFor(options.flags.memory_budget)}) {}
+                      host.MemoryFor(options.flags.memory_budget)}),
+      floor_(std::make_unique<process::RulesFloor>(*storage_.disk, options.data_dir)) {}
 
 Learner::~Learner() = default;
 
@@ -55,6 +56,7 @@ Status Learner::FindIdentity() {
   COPPICE_ASSIGN_OR_RETURN(lock_, disk.Lock(options_.data_dir + "/lock"));
   // Read again now that the directory is this process's: another may have had it meanwhile.
   COPPICE_ASSIGN_OR_RETURN(identity_, LoadIdentity(disk, options_.data_dir, known.id));
+  floor_->BeforeOpen(/*first_start=*/identity_.cluster_id == 0);
   if (identity_.cluster_id != 0) return OkStatus();
   identity_ = known;
   return SaveIdentity(disk, options_.data_dir, identity_);
@@ -64,6 +66,7 @@ StatusOr<std::unique_ptr<mvcc::Store>> Learner::OpenStore() {
   COPPICE_ASSIGN_OR_RETURN(place_, process::StorePlace::Load(*storage_.disk, options_.data_dir));
   COPPICE_RETURN_IF_ERROR(process::RemoveOtherStores(storage_, place_));
   COPPICE_ASSIGN_OR_RETURN(auto engine, storage_.open_engine(place_.path()));
+  floor_->AfterOpen();
   return mvcc::Store::Open(
       std::move(engine), node::StoreTier::StoreOptions(runtime_, options_.flags, options_.tuning));
 }
@@ -78,6 +81,7 @@ void Learner::Wire(std::unique_ptr<mvcc::Store> store) {
   options.storage = storage_;
   options.place = place_;
   options.core.ready_max_staleness = options_.ready_max_staleness;
+  options.core.apply.floor = floor_.get();
   options.core.gate.election_timeout = options_.election_timeout;
   tier_ = std::make_unique<node::StoreTier>(runtime_, std::move(store), std::move(options));
   for (int i = 0; i < tier_->io_count(); ++i) {

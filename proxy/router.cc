@@ -212,7 +212,10 @@ bool Router::MayServe(BackendId id, const Want& want) const {
   if (!Talks(backend) || (want.fresher_than && !Fresher(backend, *want.fresher_than))) return false;
   if (backend.state.ready) return true;
   const Micros staleness = Believed(backend);
-  if (staleness < 0 || backend.state.revision < want.min_revision) return false;
+  if (backend.state.revision < want.min_revision) return false;
+  if (staleness < 0) {
+    return backend.state.has_state && want.mode == ReadMode::kSerializable && !want.watch;
+  }
   if (want.watch) return !want.fresher_than;
   return want.mode != ReadMode::kLinearizable &&
          (want.max_staleness < 0 || staleness <= want.max_staleness);

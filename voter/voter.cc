@@ -14,6 +14,7 @@
 #include "common/state/machine.h"
 #include "voter/bootstrap/new_cluster.h"
 #include "voter/bootstrap/recover_members.h"
+#include "voter/bootstrap/restored_state.h"
 #include "voter/maintenance/initial_check.h"
 #include "voter/membership/member_rules.h"
 
@@ -38,7 +39,8 @@ Voter::Voter(const VoterOptions& options, process::Host& host, process::Storage 
     : options_(options),
       storage_(std::move(storage)),
       runtime_(host, {host.ThreadsFor(options.flags.threads), /*has_core=*/true,
-                      host.MemoryFor(options.flags.memory_budget)}) {}
+                      host.MemoryFor(options.flags.memory_budget)}),
+      floor_(std::make_unique<process::RulesFloor>(*storage_.disk, options.data_dir + "/member")) {}
 
 Voter::~Voter() = default;
 
@@ -52,6 +54,7 @@ StatusOr<std::unique_ptr<Voter>> Voter::Open(const VoterOptions& options, proces
 Status Voter::OpenStore(std::unique_ptr<mvcc::Store>& store, std::optional<BootLog>& boot) {
   COPPICE_RETURN_IF_ERROR(process::RemoveOtherStores(storage_, place_));
   COPPICE_ASSIGN_OR_RETURN(auto engine, storage_.open_engine(place_.path()));
+  floor_->AfterOpen();
   COPPICE_ASSIGN_OR_RETURN(
       store, mvcc::Store::Open(std::move(engine), node::StoreTier::StoreOptions(
                                                       runtime_, options_.flags, options_.tuning)));
@@ -117,6 +120,8 @@ StatusOr<raft::BootState> Voter::OpenState(std::unique_ptr<mvcc::Store>& store,
   NewCluster new_cluster(options_, *storage_.disk);
   COPPICE_RETURN_IF_ERROR(new_cluster.TakeFlag());
   COPPICE_ASSIGN_OR_RETURN(place_, process::StorePlace::Load(*storage_.disk, member));
+  floor_->BeforeOpen(/*first_start=*/!HasLog(*storage_.disk, member));
+  COPPICE_ASSIGN_OR_RETURN(restored_, LoadRestoredState(*storage_.disk, member));
   // The log first: it knows whose directory this is, and refuses before the store is touched.
   wal::WalOptions wal_options;
   wal_options.cluster_id = cluster_.files_id;
@@ -245,6 +250,7 @@ io::Hello Voter::OwnHello() const {
   hello.node_id = cluster_.self.value();
   hello.boot_nonce = boot_nonce_;
   hello.directory_id = directories_.own();
+  hello.restored = restored_;
   hello.role = NodeRole::kVoter;
   return hello;
 }
@@ -264,6 +270,7 @@ node::StoreTier::Options Voter::TierOptions() const {
   options.core.refresh_alone = kRefreshAlone;
   options.core.gate.election_timeout = options_.election_timeout;
   options.core.apply.stall_max = options_.election_timeout;
+  options.core.apply.floor = floor_.get();
   options.core.tail.reads_wal = true;
   options.core.tail.state_interval = options_.heartbeat_interval;
   return options;

@@ -69,6 +69,8 @@ class Voter {
   process::Runtime runtime_;
   std::unique_ptr<io::File> lock_;
   process::StorePlace place_;
+  const std::unique_ptr<process::RulesFloor> floor_;
+  io::RestoredState restored_;
   wal::Recovered recovered_;
   Cluster cluster_;
   std::string own_host_;  // replaces a wildcard in advertised client URLs

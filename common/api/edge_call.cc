@@ -228,6 +228,11 @@ void FinishServed(rpc::Call& call, const Served& served, bool trailers, io::Loop
   char id[16];
   const auto id_end = fmt::format_to_n(id, sizeof(id), "{:x}", served.by.value());
   const std::string_view by(id, id_end.size);
+  if (served.staleness < 0 && served.mode == ReadMode::kSerializable) {  // before the first round
+    const std::pair<std::string_view, std::string_view> pairs[] = {
+        {"coppice-served-by", by}, {"coppice-served-consistency", NameOf(served.mode)}};
+    return call.Finish(OkStatus(), pairs);
+  }
   if (served.staleness < 0) {
     const std::pair<std::string_view, std::string_view> pairs[] = {{"coppice-served-by", by}};
     return call.Finish(OkStatus(), pairs);

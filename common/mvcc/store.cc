@@ -176,6 +176,9 @@ Status StoreImpl::Apply(const ApplyInput& input, ApplyOutput& out) {
                   EncodeApplied({after.applied, after.term, after.revision}));
   Status status = passed.ok() ? WaitForReader(reads.status()) : passed.status();
   if (status.ok()) status = current.Write(batch.TakeWrites());
+  if (status.ok() && input.flush_rules && after.rules != current.state.rules) {
+    status = current.Flush(current.state.applied);  // flushed() must not pass the newest view
+  }
   if (!status.ok()) {
     current.tree.Rollback();
     current.leases.Rollback();

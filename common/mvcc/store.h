@@ -122,6 +122,9 @@ struct ApplyInput {
   std::uint64_t keys_max = UINT64_MAX;      // that its commands walk over
   bool may_wait = true;  // for the disk, where a command needs a value that is not in memory
   std::size_t rows_max = SIZE_MAX;  // that it writes; a row counts again for each 2 KiB
+  // If the entry changes the rules, the engine is flushed before the view is published. That takes
+  // long. Only for a single entry, which can be written again after a failed flush.
+  bool flush_rules = false;
 };
 
 // What became of a lease; `lease` as it is now, or was.

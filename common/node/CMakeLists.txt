@@ -58,10 +58,12 @@ coppice_test(node_test
   SOURCES
     access_control_test.cc
     core/compaction_hasher_test.cc
+    core/enrollment_test.cc
     core/erase_pace_test.cc
     core/idle_trim_test.cc
     core/peer_admission_test.cc
     core/replica_core_test.cc
+    core/rules_durability_test.cc
     core/snapshot_sources_test.cc
     core/store_upkeep_test.cc
     core/view_audience_test.cc

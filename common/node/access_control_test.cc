@@ -100,6 +100,22 @@ TEST_F(AccessControlTest, EveryMethodHasAHandlerAndRefusesAnonymousCallers) {
   }
 }
 
+TEST_F(AccessControlTest, NoMethodSucceedsWhileTheRulesAreInDoubt) {
+  options.host = &host;
+  node.emplace(loop, options, *store, core, forwarder);
+  for (const api::MethodInfo& info : api::Methods()) {
+    if (!info.to_node || api::ClearanceOf(info.method) == api::Clearance::kCluster) continue;
+    const Client& client = Ask(info.method, info.method == api::Method::kRange ? "\x0a\x01k" : "",
+                               {}, ReadMode::kSerializable);
+    EXPECT_FALSE(client.answers > 0 && client.status.ok()) << info.path;
+  }
+  const Client& waiting = Get({}, ReadMode::kSerializable);
+  EXPECT_EQ(waiting.answers, 0);
+  SetFacts(false);
+  EXPECT_EQ(waiting.answers, 1);
+  EXPECT_EQ(waiting.status, OkStatus());
+}
+
 TEST_F(AccessControlTest, AReadIsCheckedAgainstTheViewAfterItsRound) {
   Change(auth::RootAndAlice());
   Make();

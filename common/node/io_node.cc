@@ -13,8 +13,8 @@ StateAccess::Options StateOptions(StateAccess::Options options, api::Node& node)
   return options;
 }
 
-// Whether the method answers from the local state without a ReadIndex round. All other reads wait
-// for the node's first round, and writes go to the leader.
+// Whether the method answers from the local state without a ReadIndex round. Other reads wait
+// for the state, and writes go to the leader.
 bool NeedsState(api::Method method, const Facts& facts) {
   // A voter knows the members from its configuration.
   if (method == api::Method::kClusterStatus) return facts.learner;

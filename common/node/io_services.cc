@@ -76,7 +76,9 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
       index_(index),
       store_(store),
       metrics_(metrics),
-      rules_([this]() -> const auth::RulesPtr& { return store_.View(index_).rules; }),
+      rules_([this, none = std::make_shared<const auth::Rules>()]() -> const auth::RulesPtr& {
+        return facts_->rules_in_doubt() ? none : store_.View(index_).rules;
+      }),
       requests_(loop, node_, &watches_, settings.memory),
       transport_(settings.host->MakeTransport(loop, settings.transport,
                                               [this](const io::Hello&) { return &requests_; })),
@@ -254,6 +256,7 @@ std::string IoServices::StateBytes() {
   state.registry_version = registry_.version();
   state.alarms = AlarmBitsOf(*facts_);
   state.reads_max = ReadsMax();
+  state.has_state = facts_->has_state;
   state.overloaded = loop_.now() < overloaded_until_;
   return replica::EncodeNodeState(state);
 }

@@ -34,8 +34,9 @@ struct Facts {
   bool confirmed = true;   // a read round completed within 3 election timeouts (`hasleader`)
   bool learner = false;    // this process is a read learner
   // The store holds the cluster's data, though perhaps not the newest. False at a new node until it
-  // has installed a snapshot or applied the log up to when it joined.
+  // has installed a snapshot or applied the log up to when it joined, and while rules_in_doubt().
   bool has_state = false;
+  bool joining = false;  // it lacks has_state only because it is new
   bool ready = false;
   bool draining = false;
   Term term;  // the highest seen
@@ -49,6 +50,10 @@ struct Facts {
   std::uint64_t quota_bytes = 0;  // --quota-backend-bytes; 0: the default
   replica::ClusterVersionPtr version = std::make_shared<const replica::ClusterVersion>();
   std::shared_ptr<ReadLeaseBoard> read_leases{};  // null until the core has started
+
+  // Before its restart the node may have enforced newer rules than its store has. It serves nothing
+  // under these until it reaches its rules floor or completes a ReadIndex round.
+  bool rules_in_doubt() const { return !has_state && !joining; }
 };
 using FactsPtr = std::shared_ptr<const Facts>;
 

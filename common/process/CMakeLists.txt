@@ -11,7 +11,7 @@ coppice_library(process
           process_metrics.cc restored.cc runtime.cc store_place.cc tls_flags.cc
           config_file.cc flag_values.cc help_sections.cc http_flags.cc initial_cluster.cc joined_file.cc wal_link.cc
           listen_flags.cc listeners.cc startup_probes.cc auth_flags.cc peer_trust.cc
-          tracing.cc tracing_flags.cc page_logins.cc upstream_check.cc
+          tracing.cc tracing_flags.cc page_logins.cc upstream_check.cc rules_floor.cc
   DEPS auth_tokens replica api rpc tls trace io base CLI11::CLI11 OpenSSL::Crypto yaml-cpp)
 
 coppice_test(process_test

@@ -89,6 +89,7 @@ struct NodeState {
   // How many reads the connection's proxy may have in flight; 0: the node does not say.
   std::uint32_t reads_max = 0;
   bool overloaded = false;  // new watches are better opened elsewhere
+  bool has_state = false;   // it serves serializable reads even if it was never confirmed
 };
 
 // kRegistryFollow: proxy -> learner or voter, which from then on sends what changes in the

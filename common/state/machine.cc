@@ -31,10 +31,6 @@ std::string StoreFormatOf(MinorVersion version) {
   return std::to_string(version - 1);
 }
 
-bool ChangesRules(const Entry& entry) {
-  return entry.kind() == RecordKind::kCommand && mvcc::IsAuthCommand(entry.payload());
-}
-
 // New rules are thus published before anything that is written after them is in the store.
 bool ChangesMoreThanKeys(const Entry& entry) {
   return entry.kind() == RecordKind::kRegistry || entry.kind() == RecordKind::kConfiguration ||
@@ -53,6 +49,10 @@ StatusOr<replica::MembershipPtr> MembershipOf(std::string_view configuration) {
 
 bool ChangesLeasedPrefixes(const Entry& entry) {
   return entry.kind() == RecordKind::kCommand && mvcc::IsReadLeaseCommand(entry.payload());
+}
+
+bool ChangesRules(const Entry& entry) {
+  return entry.kind() == RecordKind::kCommand && mvcc::IsAuthCommand(entry.payload());
 }
 
 Status Machine::Load() {

@@ -23,6 +23,8 @@ constexpr std::string_view kConfigurationKey = "raft/configuration";
 
 // Whether the entry is an mvcc::ReadLeaseOp.
 bool ChangesLeasedPrefixes(const Entry& entry);
+// Whether the entry is an mvcc::AuthOp.
+bool ChangesRules(const Entry& entry);
 
 // Machine is everything that committed entries change: keys, alarms, users and roles (in
 // mvcc::Store), the registry of nodes, the cluster version, the read lease prefixes and the Raft

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <tuple>
 #include <utility>
+#include <variant>
 
+#include "common/auth/change.h"
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
@@ -25,6 +27,15 @@ constexpr std::size_t kTurnEntries = 512;
 // can pass this.
 constexpr std::size_t kBatchResultBytes = 128U << 20;
 
+bool IsSessionTick(const Entry& entry) {
+  mvcc::Command command;
+  mvcc::Actor actor;
+  auth::Change change;
+  return mvcc::DecodeCommand(entry.payload(), command, &actor) &&
+         auth::DecodeChange(std::get<mvcc::AuthOp>(command), change) &&
+         change.kind == auth::Change::Kind::kTick;
+}
+
 }  // namespace
 
 Applier::Applier(io::Turns& turns, process::Host& host, state::Machine& machine,
@@ -33,6 +44,7 @@ Applier::Applier(io::Turns& turns, process::Host& host, state::Machine& machine,
       host_(host),
       machine_(machine),
       options_(options),
+      floor_(options.floor == nullptr ? Index(0) : options.floor->recovered()),
       worker_(host.MakeWorker(turns.loop(), "apply", process::Host::Urgency::kAllWait)) {
   mvcc::Store& store = machine.store();
   const mvcc::ReadView& view = store.View(0);
@@ -45,6 +57,7 @@ void Applier::Resume(Time now, const Log& log, std::vector<Applied>& applied) {
   turn_entries_ = 0;
   if (work_ != nullptr && work_->ended) {
     const std::shared_ptr<Work> work = std::exchange(work_, nullptr);
+    floor_ = std::max(floor_, work->floor);
     Took(now, work->status, work->out, applied);
     // The store's owner does what else it has to (StoreUpkeep, PublishFresh) before it is lent
     // again.
@@ -68,6 +81,23 @@ void Applier::Restart(Index applied, Term term) {
   retry_at_ = 0;
   stalled_since_.reset();
   stuck_reason_ = OkStatus();
+  RefreshFloor();  // the file names the store that was replaced
+}
+
+void Applier::LowerFloor() {
+  if (floor_ != process::RulesFloor::kUnknown || lent()) return;
+  floor_ = machine_.rules()->index;
+  RefreshFloor();
+}
+
+// The worker takes its jobs in order, so this cannot undo a higher floor that is saved later.
+void Applier::RefreshFloor() {
+  if (options_.floor == nullptr) return;
+  worker_->Run([file = options_.floor, floor = floor_] { file->Refresh(floor); }, [] {});
+}
+
+void Applier::SaveFloor() {
+  if (options_.floor != nullptr) options_.floor->Refresh(floor_);
 }
 
 Time Applier::NextDeadline() const {
@@ -140,18 +170,22 @@ bool Applier::TryFirst(Time now, const Log& log, std::vector<Applied>& applied) 
   }
   turns_.loop().Doing({"applying entries", batch.bytes});
   mvcc::ApplyInput input = InputOf(batch, log);
+  if (state::ChangesRules(*input.entries.front()) && ApplyRulesBeside(input)) return false;
   input.entries = input.entries.first(std::min(input.entries.size(), kTurnEntries));
   input.keys_max = options_.keys_max;
   input.may_wait = false;
   const Status status = Write(input, out);
   if (!status.ok() || !out.store.too_long) return Took(now, status, out, applied);
-  ApplyBeside(log);
+  ApplyBeside(InputOf(batch, log));
   return false;
 }
 
 mvcc::ApplyInput Applier::InputOf(const Batch& batch, const Log& log) const {
   mvcc::ApplyInput input;
   input.entries = batch.left();
+  if (input.entries.size() > 1 && state::ChangesRules(*input.entries.back())) {
+    input.entries = input.entries.first(input.entries.size() - 1);  // that one is applied alone
+  }
   std::tie(input.wanted_first, input.wanted_last) = log.Awaited();
   input.result_bytes_max = kBatchResultBytes;
   input.rows_max = kBatchRows;
@@ -173,16 +207,46 @@ Status Applier::Write(const mvcc::ApplyInput& input, state::Machine::Output& out
   return status;
 }
 
+// Of the entries that wait in memory. Such an entry is the last of its batch.
+Index Applier::LastRulesChange() const {
+  const auto last = std::find_if(batches_.rbegin(), batches_.rend(), [](const Batch& batch) {
+    return state::ChangesRules(*batch.entries.back());
+  });
+  return last == batches_.rend() ? Index(0) : last->entries.back()->index();
+}
+
+// `input` is one change to the rules. Returns false if it needs no disk access first.
+//
+// A flush holds up the entries that follow, so it is not done for the periodic ticks, nor for each
+// change of a backlog. One write of the floor covers those, and the store is flushed afterwards.
+bool Applier::ApplyRulesBeside(mvcc::ApplyInput input) {
+  const Entry& entry = *input.entries.front();
+  const Index last = LastRulesChange();
+  input.flush_rules = entry.index() == last && !IsSessionTick(entry);
+  const bool raises = !input.flush_rules && options_.floor != nullptr && entry.index() > floor_;
+  if (!input.flush_rules && !raises) return false;
+  ApplyBeside(input, raises ? last : Index(0));
+  return true;
+}
+
 // Lends the store's writing side to the worker until the first batch's command is applied. The
 // batch stays where it is, and as it is.
-void Applier::ApplyBeside(const Log& log) {
+void Applier::ApplyBeside(const mvcc::ApplyInput& input, Index floor) {
   work_ = std::make_shared<Work>();
-  work_->input = InputOf(batches_.front(), log);
-  worker_->Run([this, work = work_] { work->status = Write(work->input, work->out); },
-               [this, work = work_] {
-                 work->ended = true;
-                 turns_.Now();
-               });
+  work_->input = input;
+  work_->floor = floor;
+  const auto apply = [this, work = work_] {
+    if (work->floor != Index(0)) work->status = options_.floor->Save(work->floor);
+    if (work->status.ok()) {
+      work->status = Write(work->input, work->out);
+    } else {
+      work->floor = Index(0);
+    }
+  };
+  worker_->Run(apply, [this, work = work_] {
+    work->ended = true;
+    turns_.Now();
+  });
 }
 
 // What the store said to the first batch. True if all of it is applied.

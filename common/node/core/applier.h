@@ -12,6 +12,7 @@
 #include "common/io/turns.h"
 #include "common/node/core/log.h"
 #include "common/process/host.h"
+#include "common/process/rules_floor.h"
 #include "common/state/machine.h"
 
 namespace coppice::node {
@@ -22,7 +23,11 @@ namespace coppice::node {
 //
 // A command that takes long is applied by a worker thread, and what follows waits for it
 // (docs/internals/adr/0015-large-commands.md). What waits is kept in memory up to a bound. The rest
-// stays in the log, and is read back. Thread: the core loop's.
+// stays in the log, and is read back.
+//
+// Invariant: before a view has new rules, either they are flushed or the rules floor on disk covers
+// their entry (docs/internals/adr/0040-rules-after-a-restart.md). The worker does both.
+// Thread: the core loop's.
 class Applier {
  public:
   struct Options {
@@ -34,6 +39,7 @@ class Applier {
     // is one that needs values which are not in memory.
     std::uint64_t keys_max = 1000;
     NodeTracing* tracing = nullptr;
+    process::RulesFloor* floor = nullptr;  // outlives the applier; null in tests without a disk
   };
   // Entries that the store has taken as one batch, and what came of them.
   struct Applied {
@@ -58,10 +64,16 @@ class Applier {
   Time NextDeadline() const;
   // Ends the worker, and with it what it applies: the store's writing side is here again.
   void Stop() { worker_.reset(); }
+  // A ReadIndex round has shown that the rules are current, so no floor above them is needed.
+  void LowerFloor();
+  // After Stop and a flush.
+  void SaveFloor();
 
   Index applied() const { return applied_; }
   Term applied_term() const { return applied_term_; }
   Index given() const { return given_; }  // the last entry that it was given
+  // The next start serves once its store has applied this entry.
+  Index floor() const { return floor_; }
   // The worker has the store's writing side.
   bool lent() const { return work_ != nullptr; }
   // Nothing can be applied for now. A stall alone, while it is short, is not that.
@@ -81,6 +93,7 @@ class Applier {
   };
   struct Work {  // the first batch, at the worker
     mvcc::ApplyInput input;
+    Index floor;  // to be saved first; 0 if there is none, or after that has failed
     Status status;
     state::Machine::Output out;
     bool ended = false;
@@ -93,7 +106,10 @@ class Applier {
   bool TryFirst(Time now, const Log& log, std::vector<Applied>& applied);
   mvcc::ApplyInput InputOf(const Batch& batch, const Log& log) const;
   Status Write(const mvcc::ApplyInput& input, state::Machine::Output& out);
-  void ApplyBeside(const Log& log);
+  Index LastRulesChange() const;
+  bool ApplyRulesBeside(mvcc::ApplyInput input);
+  void ApplyBeside(const mvcc::ApplyInput& input, Index floor = {});
+  void RefreshFloor();
   bool Took(Time now, const Status& status, state::Machine::Output& out,
             std::vector<Applied>& applied);
   void CannotApply(Time now, Index index, const Status& status);
@@ -109,6 +125,7 @@ class Applier {
   std::size_t waiting_bytes_ = 0;
   Index queued_;
   Index given_;
+  Index floor_;        // the one on disk is no lower, or void
   Time retry_at_ = 0;  // of the first one
   std::optional<Time> stalled_since_;
   Status stuck_reason_;

@@ -15,7 +15,7 @@ bool Same(const Facts& a, const Facts& b) {
          a.registry_version == b.registry_version && a.membership == b.membership &&
          a.alarms == b.alarms && a.parent == b.parent && a.known_commit == b.known_commit &&
          a.cluster_id == b.cluster_id && a.has_state == b.has_state && a.version == b.version &&
-         a.read_leases == b.read_leases && a.members != nullptr;
+         a.joining == b.joining && a.read_leases == b.read_leases && a.members != nullptr;
 }
 
 }  // namespace

@@ -50,6 +50,11 @@ void ReplicaCore::Start() {
     COPPICE_LOG(kError, "the store cannot be read, so this process exits: {}", MessageOf(status));
     runtime_.host().EndProcess(EX_IOERR);
   }
+  if (start_floor_ == process::RulesFloor::kUnknown) {
+    COPPICE_LOG(kInfo,
+                "the data directory may have been last written by an older release: this node "
+                "serves clients once it has reached a leader");
+  }
   admission_.Applied(applied(), machine_.rules().get());
   board_.SetMembership(machine_.membership());
   TellRegistry(std::make_shared<const replica::RegistryChanges>(registry().Contents()));
@@ -63,7 +68,9 @@ void ReplicaCore::Start() {
 Status ReplicaCore::Stop() {
   upkeep_.Stop();
   applier_.Stop();
-  return store().Flush();
+  COPPICE_RETURN_IF_ERROR(store().Flush());
+  applier_.SaveFloor();
+  return OkStatus();
 }
 
 // --- What io loops ask for.
@@ -170,6 +177,8 @@ void ReplicaCore::OnTurn(Time now) {
   Reply();
   TellFacts(now);
   TrimIfIdle(now);
+  if (had_round_) applier_.LowerFloor();
+  upkeep_.FlushThrough(applier_.floor());
   upkeep_.Step(now, applied(), applier_.lent());
   turns_.At(NextDeadline());
 }
@@ -221,7 +230,7 @@ void ReplicaCore::TakeState(Time now) {
   board_.SetMembership(machine_.membership());
   admission_.Applied(index, machine_.rules().get());
   read_leases_.FollowList();
-  has_state_ = true;
+  caught_up_once_ = true;
   applier_.Restart(index, term);
   log_->StateTaken(index, term);
   tail_.Add(TailSource::Restarted{index, term});
@@ -354,6 +363,10 @@ void ReplicaCore::StepGate(Time now) {
     if (!applier_.lent()) store().PublishFresh(*std::exchange(fresh_as_of_, {}));
     to_log_.round_confirmed = *out.publish_fresh;
     tail_.Add(TailSource::RoundConfirmed{*out.publish_fresh});
+  }
+  if (!had_round_ && (gate_.fresh_as_of() != 0 || !out.serve.empty())) {
+    had_round_ = state_changed_ = true;
+    TellFacts(now);  // before the reads, so that proxies get the rules ahead of the data
   }
   for (const ReadGate::ServeLoop& serve : out.serve) {
     audience_.ReadsServed(serve.loop);

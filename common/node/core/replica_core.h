@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -113,6 +114,8 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void Reply();
   void TellFacts(Time now);
   bool IsReady(Time now) const;
+  bool RulesInDoubt() const { return !had_round_ && applied() < start_floor_; }
+  void CheckRefusal();
   void Tell(Facts next);
   Time NextDeadline() const;
   Time FactsDue() const;
@@ -150,12 +153,14 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   replica::Lessor::Output from_lessor_;
   std::optional<Time> fresh_as_of_;  // confirmed, and not in a view yet
   bool state_changed_ = true;        // the registry or the alarms, since facts were last told
-  bool refused_ = false;             // by the registry
-  Term published_term_;              // of the last entry that the facts reflect
+  std::string refusal_;              // why the registry refuses this learner, if it does
+  bool had_round_ = false;           // a ReadIndex round has completed since the start
+  const Index start_floor_ = applier_.floor();
+  Term published_term_;  // of the last entry that the facts reflect
   Time told_at_ = 0;
   bool said_ready_ = false;
-  bool has_state_ = options_.from_snapshot;  // for Facts; once true it stays so
-  Micros refresh_ = 0;                       // as the read gate was told last
+  bool caught_up_once_ = options_.from_snapshot;
+  Micros refresh_ = 0;  // as the read gate was told last
 };
 
 template <typename F>

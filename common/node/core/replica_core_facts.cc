@@ -16,14 +16,14 @@ constexpr Micros kTellCommit = 50 * kMillisecond;  // how far a learner is behin
 // knows its addresses: a client that then asks any node for the members finds it. Later a large
 // command may be applied for a while, and it stays ready.
 bool ReplicaCore::IsReady(Time now) const {
-  if (applier_.stuck() || applier_.behind()) return false;
+  if (applier_.stuck() || applier_.behind() || RulesInDoubt()) return false;
   if (catch_up_ != nullptr && catch_up_->needed()) return false;
   if (registry().Find(options_.self) == nullptr) return false;
   if (!options_.learner) {
     return log_->standing().leader != NodeId() && (board_.facts().ready || applier_.caught_up());
   }
   const Time fresh_as_of = gate_.fresh_as_of();
-  return fresh_as_of != 0 && now - fresh_as_of <= options_.ready_max_staleness && !refused_;
+  return fresh_as_of != 0 && now - fresh_as_of <= options_.ready_max_staleness && refusal_.empty();
 }
 
 // When a learner has something to tell though nothing happens.
@@ -36,8 +36,18 @@ Time ReplicaCore::FactsDue() const {
   return told.ready ? std::min(commit_due, stale_at) : commit_due;
 }
 
+// Before its first round a learner replays old registries, which say nothing about its name now.
+void ReplicaCore::CheckRefusal() {
+  if (!options_.learner || !had_round_) return;
+  std::string refusal = enrollment_.Refused();
+  if (!refusal.empty() && refusal != refusal_) {
+    COPPICE_LOG(kWarn, "this learner is not in the registry, and not ready: {}", refusal);
+  }
+  refusal_ = std::move(refusal);
+}
+
 void ReplicaCore::TellFacts(Time now) {
-  if (state_changed_) refused_ = options_.learner && !enrollment_.Refused().empty();
+  if (state_changed_) CheckRefusal();
   board_.SetStuck(applier_.stuck());
   const Log::Standing log = log_->standing();
   board_.SetCommit(std::max(log.commit, applied()));
@@ -46,10 +56,12 @@ void ReplicaCore::TellFacts(Time now) {
   const bool confirmed = options_.learner ? gate_.confirmed() : log.leader != NodeId();
   const bool ready = IsReady(now);
   // Its own registration shows, even after a restart without a quorum, that it has caught up once.
-  has_state_ = has_state_ || gate_.fresh_as_of() != 0 || registry().Find(options_.self) != nullptr;
+  caught_up_once_ = caught_up_once_ || had_round_ || registry().Find(options_.self) != nullptr;
+  const bool has_state = caught_up_once_ && !RulesInDoubt();
+  const bool joining = !caught_up_once_ && !RulesInDoubt();
   if (!state_changed_ && now < FactsDue() && told.leader == log.leader &&
       told.is_leader == log.leads && told.term == term && told.confirmed == confirmed &&
-      told.ready == ready && told.has_state == has_state_ &&
+      told.ready == ready && told.has_state == has_state && told.joining == joining &&
       told.read_leases == read_leases_.board()) {
     return;  // most often only the commit index has moved
   }
@@ -62,7 +74,8 @@ void ReplicaCore::TellFacts(Time now) {
   next.term = term;
   next.confirmed = confirmed;
   next.ready = ready;
-  next.has_state = has_state_;
+  next.has_state = has_state;
+  next.joining = joining;
   next.quota_bytes = options_.quota_bytes;
   next.version = machine_.version();
   next.read_leases = read_leases_.board();

@@ -121,6 +121,7 @@ bool StoreUpkeep::FlushDue(Time now, Index applied) const {
   const Time since = now - last_flush_;
   // A flush that failed leaves the bytes where they are: no second one at once.
   if (since < kFlushCheck) return false;
+  if (store_.flushed() < flush_through_ && flush_through_ <= applied) return true;
   return flush_wanted_ || since >= interval_ || store_.unflushed_bytes() >= options_.flush_bytes ||
          failpoint::Reached("flush.due") != failpoint::Fault::kNone;
 }

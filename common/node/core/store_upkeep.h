@@ -35,6 +35,8 @@ class StoreUpkeep {
   void ReleaseMemory();
   // `applied`: the last entry that the store has taken. `lent`: somebody else has its writing side.
   void Step(Time now, Index applied, bool lent);
+  // Flushes without waiting for the interval, until entry `index` is on disk.
+  void FlushThrough(Index index) { flush_through_ = index; }
   Time NextDeadline() const;
   std::optional<Status> TakeDefragmented() { return std::exchange(defragmented_, std::nullopt); }
   bool TakeErased() { return std::exchange(erased_, false); }
@@ -61,6 +63,7 @@ class StoreUpkeep {
   bool erased_ = false;
   Time last_flush_ = 0;
   Micros interval_ = 0;  // until the next
+  Index flush_through_;
   bool flushing_ = false;
   bool flush_wanted_ = false;      // by ReleaseMemory
   bool defragment_ = false;        // asked for, not begun

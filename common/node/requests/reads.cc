@@ -59,6 +59,12 @@ Reads::~Reads() {
   });
 }
 
+void Reads::SetFacts(FactsPtr facts) {
+  const bool gains_state = facts->has_state && facts_ != nullptr && !facts_->has_state;
+  facts_ = std::move(facts);
+  if (gains_state) ViewPublished(io_loop_.now());  // serializable reads may be waiting for it
+}
+
 bool Reads::idle() const {
   return arrived_.empty() && queue_.empty() && ready_.empty() && side_.idle() && long_side_.idle();
 }
@@ -91,7 +97,8 @@ void Reads::AddSurvey(const api::Request& request, Survey survey,
 }
 
 replica::ViewFacts Reads::FactsOf(const mvcc::ReadView& view) const {
-  return {view.revision + (COPPICE_MUTANT(kAdmitByAnotherView) ? 1 : 0), view.fresh_as_of};
+  return {view.revision + (COPPICE_MUTANT(kAdmitByAnotherView) ? 1 : 0), view.fresh_as_of,
+          facts_->has_state};
 }
 
 void Reads::OnTurn(Time now) {

@@ -64,7 +64,7 @@ class Reads {
   Reads(io::Loop& io_loop, const Options& options, mvcc::Store& store, CorePort& core);
   ~Reads();
 
-  void SetFacts(FactsPtr facts) { facts_ = std::move(facts); }
+  void SetFacts(FactsPtr facts);
   void Add(const api::Request& request, Revision revision, ReadBody&& body,
            std::unique_ptr<api::Replier> replier);
   // Of whatever view there is, without a round.

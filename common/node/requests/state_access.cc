@@ -192,7 +192,8 @@ bool StateAccess::Permit(api::Clearance clearance, const api::Request& request,
     // change to the rules yet.
     Park(request, std::move(replier));
   } else if (info != nullptr && !request.rules_confirmed &&
-             RulesAreStale(newest, options_.auth, loop_.now())) {
+             (RulesAreStale(newest, options_.auth, loop_.now()) ||
+              (facts_->rules_in_doubt() && clearance != api::Clearance::kCluster))) {
     ConfirmRules(request, std::move(replier));
   } else {
     return true;

@@ -29,8 +29,9 @@ inline api::Served ServedBy(const Facts& facts) {
 // The refusal of a node without Facts::has_state. Unavailable, so that clients try another node.
 inline Status NoStateYet() {
   return MakeStatus(StatusCode::kUnavailable,
-                    "coppice: this node has not received the cluster's data yet; wait until it is "
-                    "ready, or use another endpoint");
+                    "coppice: this node has not received the cluster's data yet, or must reach a "
+                    "leader after an upgrade or a crash; wait until it is ready, or use another "
+                    "endpoint");
 }
 
 template <typename Message>

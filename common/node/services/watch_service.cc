@@ -96,6 +96,7 @@ void WatchService::OnEvents(Revision revision, const std::vector<mvcc::EventBatc
 
 void WatchService::SetFacts(const FactsPtr& facts) {
   edge_.SetTerm(facts->term.value());
+  if (!peers_.empty()) turns_.Now();  // their subscriptions may be waiting for the rules
 }
 
 void WatchService::Admit(const mvcc::KeyRange& /*range*/, const Consistency& consistency,
@@ -137,7 +138,9 @@ void WatchService::OnTurn(Time now) {
   ReadHistory();
   edge_.Poll(now);
   ReadHistory();
-  for (auto& [id, peer] : peers_) peer->watches.OnTurn(now, view.rules->revision);
+  if (!state_.facts()->rules_in_doubt()) {
+    for (auto& [id, peer] : peers_) peer->watches.OnTurn(now, view.rules->revision);
+  }
   ReadHistory();
   const bool wants = hub_.watchers() > 0;
   if (wants != wants_events_) core_.WantEvents(index_, wants_events_ = wants);
@@ -167,6 +170,7 @@ void WatchService::ReadBeside(const replica::NeedHistory& need) {
 
 Time WatchService::NextTurn() const {
   Time next = hub_.watchers() > 0 ? ticked_at_ + kHubTick : kNever;
+  if (state_.facts()->rules_in_doubt()) return next;
   for (const auto& [id, peer] : peers_) next = std::min(next, peer->watches.NextDeadline());
   return next;
 }

@@ -16,6 +16,7 @@ class WatchServiceTest : public testing::Test {
       : store(*mvcc::Store::Open(std::make_unique<mvcc::MemoryEngine>(), {})),
         state(loop, {}, *store, core, forwarder),
         watches(loop, {}, *store, core, state) {
+    SetHasState(true);
     Watch(connection, 1);
     Turn();
     EXPECT_TRUE(core.wanted);
@@ -23,6 +24,12 @@ class WatchServiceTest : public testing::Test {
   }
   ~WatchServiceTest() override { watches.OnWatchClosed(connection); }
 
+  void SetHasState(bool has_state) {
+    const auto facts = std::make_shared<Facts>();
+    facts->has_state = has_state;
+    state.FactsChanged(facts);
+    watches.SetFacts(facts);
+  }
   void Watch(NotingConnection& by, std::uint32_t stream) {
     replica::WatchCreateFrame create;
     create.range = mvcc::KeyRange::FromWire("key", "");
@@ -64,6 +71,18 @@ class WatchServiceTest : public testing::Test {
   WatchService watches;
   Index index;
 };
+
+TEST_F(WatchServiceTest, AProxysSubscriptionWaitsWhileTheRulesAreInDoubt) {
+  SetHasState(false);
+  NotingConnection other(2);
+  Watch(other, 1);
+  Turn();
+  EXPECT_TRUE(other.frames.empty());
+  SetHasState(true);
+  Turn();
+  EXPECT_FALSE(other.frames.empty());
+  watches.OnWatchClosed(other);
+}
 
 TEST_F(WatchServiceTest, EventsThatAreOnTheirWayAreWaitedForAndNotReadFromHistory) {
   const auto first = Put("a");

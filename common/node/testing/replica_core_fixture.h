@@ -162,12 +162,14 @@ class CountingEngine final : public mvcc::KvEngine {
 class ReplicaCoreTest : public testing::Test {
  protected:
   explicit ReplicaCoreTest(std::size_t waiting_bytes_max = 64U << 20,
-                           std::size_t window_bytes = 1U << 20) {
+                           std::size_t window_bytes = 1U << 20,
+                           process::RulesFloor* floor = nullptr) {
     ReplicaCore::Options options;
     options.self = NodeId(1);
     options.apply.waiting_bytes_max = waiting_bytes_max;
     options.apply.stall_max = kSecond;
     options.apply.keys_max = 40;
+    options.apply.floor = floor;
     options.gate.refresh_interval = 0;
     options.tail.reads_wal = true;
     options.tail.window_bytes = window_bytes;

@@ -48,13 +48,12 @@ ReadNode* ReadQueue::Pop(List& list) {
   return node;
 }
 
-// Before the first round nothing is known to be ours to serve, serializable reads included.
+// Before its first round a node is infinitely stale.
 bool ReadQueue::Meets(Time now, const ViewFacts& view, const ReadNode& node) {
   const Consistency& wanted = node.consistency;
-  if (view.fresh_as_of == 0 || wanted.mode == ReadMode::kLinearizable) return false;
-  if (wanted.min_revision > view.revision) return false;
-  if (wanted.mode == ReadMode::kSerializable) return true;
-  if (node.revision > view.revision) return false;
+  if (wanted.mode == ReadMode::kLinearizable || wanted.min_revision > view.revision) return false;
+  if (wanted.mode == ReadMode::kSerializable) return view.has_state || view.fresh_as_of != 0;
+  if (view.fresh_as_of == 0 || node.revision > view.revision) return false;
   if (!wanted.max_staleness.has_value() || COPPICE_MUTANT(kServePastBound)) return true;
   return now - view.fresh_as_of <= *wanted.max_staleness;
 }

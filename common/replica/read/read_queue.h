@@ -13,7 +13,8 @@ namespace coppice::replica {
 // What admission needs of the view a read would be served from (mvcc::ReadView has all of it).
 struct ViewFacts {
   Revision revision = 0;
-  Time fresh_as_of = 0;  // 0 = no round has completed since the process started
+  Time fresh_as_of = 0;    // 0 = no round has completed since the process started
+  bool has_state = false;  // node::Facts::has_state: serializable reads need no round
 };
 
 enum class ReadVerdict : std::uint8_t {

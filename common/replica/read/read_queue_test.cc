@@ -75,6 +75,17 @@ TEST(ReadQueue, SerializableIsServedAtOnceOnceAFirstRoundIsDone) {
   EXPECT_EQ(f.queue.Admit(kNow, {5, kNow - kSecond}, a), ReadVerdict::kServe);
 }
 
+TEST(ReadQueue, BeforeItsFirstRoundANodeWithStateServesOnlySerializableReads) {
+  QueueFixture f;
+  const ViewFacts restarted{.revision = 5, .fresh_as_of = 0, .has_state = true};
+  ReadNode serializable = Serializable();
+  EXPECT_EQ(f.queue.Admit(kNow, restarted, serializable), ReadVerdict::kServe);
+  ReadNode bounded = Bounded(2 * kNow);
+  EXPECT_EQ(f.queue.Admit(kNow, restarted, bounded), ReadVerdict::kQueued);
+  serializable.consistency.min_revision = 6;
+  EXPECT_EQ(f.queue.Admit(kNow, restarted, serializable), ReadVerdict::kQueued);
+}
+
 TEST(ReadQueue, BoundedIsServedWithinItsBoundElseJoinsTheNextRound) {
   QueueFixture f;
   ReadNode a = Bounded(100);
