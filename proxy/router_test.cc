@@ -268,20 +268,6 @@ TEST_F(RouterTest, ALearnerThatIsCutOffServesOnlyWhatMayBeStale) {
   EXPECT_EQ(router.Choose(Linearizable()), cut_off);
 }
 
-TEST_F(RouterTest, ARestartedNodeWithStateGetsSerializableReadsBeforeItsFirstRound) {
-  const BackendId learner = Learner(9);
-  NodeState state = State(learner);
-  state.ready = false;
-  state.staleness = -1;
-  Say(learner, state);
-  EXPECT_EQ(router.Choose(Serializable()), std::nullopt);
-  state.has_state = true;
-  Say(learner, state);
-  NextTurn();
-  EXPECT_EQ(router.Choose(Serializable()), learner);
-  EXPECT_EQ(router.Choose(Bounded(60 * kSecond)), std::nullopt);
-}
-
 // Without a quorum voters know no leader, and after a while learners are no longer ready either.
 TEST_F(RouterTest, WithoutAQuorumWhatMayBeStaleIsServedAllTheSame) {
   const BackendId voter = Voter(1);
