@@ -74,7 +74,10 @@ def up(cluster, args):
     counts = ", ".join(f"{len(cluster.nodes(r))} {many}" for r, many in
                        (("voter", "voters"), ("learner", "learners"), ("proxy", "proxies")))
     print(f"ready: {counts}; state in {cluster.folder}")
-    print(f"status page: http://{(cluster.nodes('proxy') or cluster.nodes())[0].metrics}/ui")
+    if cluster.authority and cluster.config.get("auth"):
+        print("status page: closed, because its plain HTTP port takes no logins when clients use TLS")
+    else:
+        print(f"status page: http://{(cluster.nodes('proxy') or cluster.nodes())[0].metrics}/ui")
     if cluster.authority:
         print("clients need:", *cluster.client_flags())
     if cluster.config.get("auth"):

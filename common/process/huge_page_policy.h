@@ -16,7 +16,7 @@ class HugePagePolicy {
   static constexpr std::size_t kGrowthBytes = 1U << 20;  // between two samples
   static constexpr int kSamplesAfterGrowth = 10;
 
-  // Takes the heap's size in use, sampled about once a second. Returns whether huge pages are wanted.
+  // Takes the heap's size in use, about once a second. Returns whether huge pages are wanted.
   bool Sample(std::size_t active_bytes) {
     const bool grew = active_bytes >= last_bytes_ + kGrowthBytes;
     samples_left_ = grew ? kSamplesAfterGrowth : std::max(samples_left_ - 1, 0);
