@@ -20,6 +20,7 @@ NOT_A_MESSAGE = re.compile(
     r"|server \w+ [\d.:]+$"  # HAProxy configuration
     r"|\w+\(|\w+ - \w+$")  # expressions
 PAGE_WORDS_MAX = 1200
+LOOKUP_PAGES = ("docs/internals/", "docs/reference/", "docs/operating/upgrades.md")  # these may be longer
 
 
 @functools.cache
@@ -81,7 +82,7 @@ def unknown_names(page):
 
 
 def bad_structure(page):
-    if not page.name.startswith(("docs/internals/", "docs/reference/")) and len(page.text.split()) > PAGE_WORDS_MAX:
+    if not page.name.startswith(LOOKUP_PAGES) and len(page.text.split()) > PAGE_WORDS_MAX:
         yield f"more than {PAGE_WORDS_MAX} words; split the page"
     if re.match(r"docs/internals/adr/\d", page.name):
         index = Page("docs/internals/adr/README.md")
