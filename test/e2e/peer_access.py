@@ -119,19 +119,17 @@ def a_relay_refuses_too_after_a_snapshot(nodes):
 
 
 def an_open_connection_gets_no_entry_after_enable(nodes):
-    """A local learner takes over the remote one's name, so the leader does not object."""
+    """A local proxy holds the remote learner's name, so that one is not registered and the leader does not object."""
     peer, local = url(REMOTE), url()
     voter = nodes.start("voter", "v", listen_peer_urls=f"{peer},{local}", initial_advertise_peer_urls=peer,
                         initial_cluster=f"v={peer}", bcrypt_cost=4)
+    nodes.launch("namesake", [os.path.join(harness.BIN_DIR, "coppice-proxy"), "--name=l", f"--upstream={local}",
+                              f"--listen-client-urls={url()}"])
+    network.serves(voter)
+    await_members(voter, 2)
     learner = nodes.start("learner", "l", upstream=peer)
-    network.serves(learner)
+    await_log("l", "is in use by node")
     add_root(voter)
-    successor = url()
-    nodes.launch("successor", [os.path.join(harness.BIN_DIR, "coppice-learner"), "--name=l", "--data-dir=successor",
-                               f"--upstream={local}", f"--listen-client-urls={successor}",
-                               f"--listen-peer-urls={url()}"])
-    network.await_ok(successor, "/readyz")
-    nodes.stop("successor")  # it stays registered for 10 s; as a relay, it would admit the other over loopback
     ok(voter, "put", "k", "before")
     harness.eventually(lambda: etcdctl(learner, "get", "k", "--consistency=s").stdout == "k\nbefore\n", PATIENCE_S)
     harness.eventually(lambda: etcdctl(voter, "auth", "enable").returncode == 0, PATIENCE_S)
