@@ -14,7 +14,7 @@ namespace coppice::ctl {
 // lines of a txn share them.
 
 struct GetFlags {
-  std::string consistency;  // empty: the listener's default
+  std::string consistency{};  // empty: the listener's default
   std::string order{};
   std::string sort_by{};
   std::int64_t limit = 0;
