@@ -324,11 +324,14 @@ void Reads::ServeRange(PendingPtr read, const mvcc::ReadView& view) {
     const bool large = cost.bytes > options_.tuning.read_part_bytes;
     if (large && cost.plain) {
       const mvcc::ViewPtr pinned = store_.Pin(options_.loop);  // it may be newer
+      if (pinned.get() != &view && !store_.Estimate(*pinned, op).plain) {
+        return ServeBeside(std::move(read), cost.keys);
+      }
       if (!Allows(read, *pinned)) return;
       RangeParts::Answer answer{.cursor = store_.NewCursor(pinned, op, nullptr),
-                                .served = ServedFrom(view, *read)};
-      answer.beside = !view.all_values;
-      return SendParts(*read, HeaderOf(view.revision, view.term), std::move(answer));
+                                .served = ServedFrom(*pinned, *read)};
+      answer.beside = !pinned->all_values;
+      return SendParts(*read, HeaderOf(pinned->revision, pinned->term), std::move(answer));
     }
     if (cost.keys > options_.tuning.read_steps || (large && !op.keys_only)) {
       const std::int64_t steps_of_key = view.all_values ? 1 : kStepsOfRow;
