@@ -148,16 +148,19 @@ class BufferedCursor final : public RangeCursor {
   std::size_t given_ = 0;
 };
 
+bool SeesNewestState(const ReadState& state, const RangeOp& op) {
+  Revision revision = 0;
+  return AdmitRevision(state, op.revision, revision) == Error::kNone &&
+         (revision == state.revision || UnchangedSince(*state.root, op.range, revision));
+}
+
 }  // namespace
 
 std::unique_ptr<RangeCursor> StoreImpl::NewCursor(ViewPtr view, const RangeOp& op,
                                                   Effort* effort) const {
   const ReadState state = StateOf(*view, effort);
-  Revision revision = 0;
-  const bool latest =
-      AdmitRevision(state, op.revision, revision) == Error::kNone && revision == view->revision;
   const bool by_key = op.sort_target == SortTarget::kKey && op.sort_order != SortOrder::kDescend;
-  if (latest && by_key && !op.count_only) {
+  if (by_key && !op.count_only && SeesNewestState(state, op)) {
     return std::make_unique<KeyCursor>(*this, std::move(view), op, effort);
   }
   return std::make_unique<BufferedCursor>(state, op);
@@ -166,7 +169,7 @@ std::unique_ptr<RangeCursor> StoreImpl::NewCursor(ViewPtr view, const RangeOp& o
 RangeCost StoreImpl::Estimate(const ReadView& view, const RangeOp& op) const {
   const auto& root = *static_cast<const Inner*>(view.root);
   const Rank extent = Extent(root, op.range);
-  const bool latest = op.revision <= 0 || op.revision == view.revision;
+  const bool latest = SeesNewestState(StateOf(view), op);
   if (latest && AsksForOldest(op)) {
     const Record* const oldest = OldestOf(root, op.range);
     return {std::min(extent.live, kOldestSteps), oldest == nullptr ? 0 : FramedSize(*oldest)};
@@ -175,7 +178,7 @@ RangeCost StoreImpl::Estimate(const ReadView& view, const RangeOp& op) const {
   if (!InKeyOrder(op)) return cost;
   cost.bytes = BytesOf(root, op, extent);
   cost.plain = latest && !op.keys_only;
-  if (latest && op.limit > 0) cost.keys = std::min(cost.keys, op.limit);
+  if (op.limit > 0) cost.keys = std::min(cost.keys, op.limit);
   return cost;
 }
 

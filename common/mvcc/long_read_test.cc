@@ -43,7 +43,7 @@ TEST_F(LongRead, ARangeStopsOnceItsStepsAreUsedUp) {
   const RangeOp sorted{
       .range = All(), .sort_order = SortOrder::kDescend, .sort_target = SortTarget::kValue};
   for (const RangeOp& op : {RangeOp{.range = All()}, sorted,
-                            RangeOp{.range = All(), .revision = 900, .count_only = true}}) {
+                            RangeOp{.range = All(), .revision = 100, .count_only = true}}) {
     Effort little(500);
     EXPECT_FALSE(Ends(op, little));
     Effort enough(100'000);
@@ -59,6 +59,44 @@ TEST_F(LongRead, DeletedKeysCountOnlyAtAnOlderRevision) {
   Effort little(500);
   EXPECT_TRUE(Ends({.range = All()}, little));
   EXPECT_FALSE(Ends({.range = All(), .revision = 1}, little));
+}
+
+TEST_F(LongRead, APageAtAnOlderRevisionCostsWhatChangedSince) {
+  for (int i = 1000; i < 5000; ++i) h.Put("k" + std::to_string(i), "");
+  const RangeOp page{
+      .range = testing::Between("k2", "l"), .limit = 10, .revision = h.View().revision};
+  RangeOp count = page;
+  count.count_only = true;
+  const RangeResult before = h.Range(page);
+  const auto expect_within = [&](std::int64_t steps) {
+    for (const RangeOp& op : {page, count}) {
+      Effort effort(steps);
+      EXPECT_TRUE(Ends(op, effort));
+      EXPECT_EQ(h.Range(op).count, before.count);
+    }
+    EXPECT_EQ(h.Range(page).kvs, before.kvs);
+    EXPECT_TRUE(h.Range(page).more);
+  };
+
+  h.Put("k1999", "just before the range");
+  h.Put("l", "just after it");
+  expect_within(50);
+  EXPECT_TRUE(h.store().Estimate(h.View(), page).plain);
+
+  h.Put("k3000", "changed");
+  h.Put("k4000+", "created");
+  h.Delete(testing::Between("k4500", "k4503"));
+  expect_within(500);
+  EXPECT_FALSE(h.store().Estimate(h.View(), page).plain);
+  EXPECT_EQ(h.store().Estimate(h.View(), page).keys, page.limit);
+}
+
+TEST_F(LongRead, AnUnchangedRangeIsStillCompacted) {
+  const RangeOp old{.range = testing::Between("k", "l"), .revision = h.View().revision};
+  h.Put("other", "");
+  h.Compact(h.View().revision);
+  EXPECT_FALSE(h.store().Estimate(h.View(), old).plain);
+  EXPECT_EQ(h.store().NewCursor(0, old)->error(), Error::kCompacted);
 }
 
 TEST_F(LongRead, RowsAreLeftToThoseWhoMayWaitForTheDisk) {

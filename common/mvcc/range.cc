@@ -45,7 +45,6 @@ Iterator CandidatesOf(const ReadState& state, const RangeOp& op, Revision revisi
 }
 
 void ReadInOrder(const ReadState& state, const RangeOp& op, Revision revision, RangeResult& out) {
-  const bool latest = revision == state.revision;
   Iterator it = CandidatesOf(state, op, revision);
   for (it.Seek(op.range.begin); it.valid() && !Beyond(op.range, it.key()); it.Next()) {
     if (!state.Spend(1)) return;
@@ -53,13 +52,12 @@ void ReadInOrder(const ReadState& state, const RangeOp& op, Revision revision, R
     if (!version.exists) continue;
     if (op.limit > 0 && out.count >= op.limit) {
       out.more = true;
-      if (latest) break;  // the tree knows the count
-    } else if (!Emit(state, op, version, out)) {
+      out.count = CountRange(state, op.range, revision);
       return;
     }
+    if (!Emit(state, op, version, out)) return;
     ++out.count;
   }
-  if (latest && out.more) out.count = CountRange(state, op.range, revision);
 }
 
 bool Less(SortTarget target, const Record& a, const Record& b) {
@@ -184,7 +182,6 @@ class Selection {
 
 // A filter or another order.
 void ReadSorted(const ReadState& state, const RangeOp& op, Revision revision, RangeResult& out) {
-  const bool latest = revision == state.revision;
   const bool cut_first = op.limit > 0 && ReadsOnlyLimit(op);
   Selection selection(state, op);
   Iterator it = CandidatesOf(state, op, revision);
@@ -192,12 +189,11 @@ void ReadSorted(const ReadState& state, const RangeOp& op, Revision revision, Ra
     if (!state.Spend(1)) return;
     const Version version = VersionAt(it.slot(), revision);
     if (!version.exists) continue;
-    const bool beyond_cut = cut_first && out.count > op.limit;
-    if (beyond_cut && latest) break;
+    if (cut_first && out.count > op.limit) break;
     ++out.count;
-    if (!beyond_cut && !selection.Take(version)) return;
+    if (!selection.Take(version)) return;
   }
-  if (latest) out.count = CountRange(state, op.range, revision);
+  out.count = CountRange(state, op.range, revision);
   if (!selection.Cut()) return;
   out.more = selection.more();
   EmitAll(state, op, selection.records(), out);
@@ -223,6 +219,10 @@ Error ReadRange(const ReadState& state, const RangeOp& op, RangeResult& out) {
     return error;
   }
   if (op.range.Empty() || !state.Spend(kSeekSteps)) return Error::kNone;
+  if (revision != state.revision && !op.range.SingleKey() &&
+      UnchangedSince(*state.root, op.range, revision)) {
+    revision = state.revision;
+  }
   if (op.count_only) {
     out.count = CountRange(state, op.range, revision);
   } else if (revision == state.revision && AsksForOldest(op)) {

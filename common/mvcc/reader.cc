@@ -83,19 +83,29 @@ std::uint64_t BytesOf(const Inner& root, const RangeOp& op, const Rank& extent) 
   return BytesOfFirst(root, before.live + op.limit) - before.bytes;
 }
 
+bool UnchangedSince(const Inner& root, const KeyRange& range, Revision revision) {
+  Iterator it = Iterator::ChangedAfter(root, revision);
+  for (it.Seek(range.begin); it.valid() && !Beyond(range, it.key()); it.Next()) {
+    if (it.slot().record->mod_revision() > revision) return false;
+  }
+  return true;
+}
+
 std::int64_t CountRange(const ReadState& state, const KeyRange& range, Revision revision) {
   if (range.Empty()) return 0;
-  if (revision == state.revision) {
-    if (range.SingleKey()) return Extent(*state.root, range).live;
-    const std::int64_t below = CountBefore(*state.root, range.begin);
-    return (range.unbounded ? Total(*state.root).live : CountBefore(*state.root, range.end)) -
-           below;
+  const Inner& root = *state.root;
+  if (range.SingleKey()) {
+    const Slot* const slot = Find(root, range.begin);
+    return slot != nullptr && VersionAt(*slot, revision).exists ? 1 : 0;
   }
-  std::int64_t count = 0;
-  Iterator it(*state.root);
-  for (it.Seek(range.begin); it.valid() && !Beyond(range, it.key()); it.Next()) {
-    if (!state.Spend(1)) break;
-    count += VersionAt(it.slot(), revision).exists ? 1 : 0;
+  std::int64_t count = (range.unbounded ? Total(root).live : CountBefore(root, range.end)) -
+                       CountBefore(root, range.begin);
+  if (revision == state.revision) return count;
+  Iterator it = Iterator::ChangedAfter(root, revision);
+  for (it.Seek(range.begin); it.valid() && state.Spend(1); it.Next()) {
+    if (it.slot().record->mod_revision() <= revision) continue;
+    if (Beyond(range, it.key())) break;
+    count += (VersionAt(it.slot(), revision).exists ? 1 : 0) - (it.live() ? 1 : 0);
   }
   return count;
 }

@@ -51,9 +51,13 @@ constexpr std::int64_t kOldestSteps = std::int64_t{2} * kFanout;
 // Resolves a request's revision (0 or below: the newest) against the state.
 Error AdmitRevision(const ReadState& state, Revision asked, Revision& revision);
 
+// Whether no key of the range was put or deleted after `revision`, so that a read at that revision
+// sees the newest state. O(log n).
+bool UnchangedSince(const Inner& root, const KeyRange& range, Revision revision);
+
 // etcd's Range. Appends to out.kvs. Of no use if the state's effort is over afterwards.
 Error ReadRange(const ReadState& state, const RangeOp& op, RangeResult& out);
-// Keys of the range that exist at `revision`.
+// Keys of the range that exist at `revision`. Visits only the leaves that have changed since.
 std::int64_t CountRange(const ReadState& state, const KeyRange& range, Revision revision);
 // Answered in key order without looking at more than what is returned.
 bool InKeyOrder(const RangeOp& op);

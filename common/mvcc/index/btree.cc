@@ -121,6 +121,7 @@ Inner* Tree::EditInner(Inner& parent, int i) {
 void Tree::UpdateSums(Inner& node, int i) {
   Sum(*node.children[i], node.live[i], node.bytes[i]);
   node.oldest[i] = OldestIn(*node.children[i]);
+  node.newest[i] = NewestIn(*node.children[i]);
 }
 
 // The create revision of the key at the end of the path has changed.
@@ -236,8 +237,10 @@ const Record* Tree::Put(RecordPtr owned) {
   const std::uint64_t bytes = std::uint64_t{leaf->bytes[pos]} - bytes_before;  // wraps, as sums do
   path.steps[path.depth++] = {parent, i};
   for (int d = 0; d < path.depth; ++d) {
-    path.steps[d].node->live[path.steps[d].child] += live;
-    path.steps[d].node->bytes[path.steps[d].child] += bytes;
+    const auto [node, child] = path.steps[d];
+    node->live[child] += live;
+    node->bytes[child] += bytes;
+    node->newest[child] = std::max(node->newest[child], record->mod_revision());
   }
   UpdateOldest(path, CreatedIfLive(before), CreatedIfLive(record));
   return before;

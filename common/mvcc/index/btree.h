@@ -155,6 +155,9 @@ class Iterator {
   // One that skips tombstones, any number of them in O(log n). It also skips the subtrees whose
   // keys were all created after `created_max`, but may still stop at such a key.
   static Iterator Live(const Inner& root, Revision created_max = kNoneCreated);
+  // One that skips the subtrees in which no key was put or deleted after `revision`. It still stops
+  // at the unchanged keys of the leaves that it enters.
+  static Iterator ChangedAfter(const Inner& root, Revision revision);
   void Seek(std::string_view key);  // to the first key >= `key`
   bool valid() const { return leaf_ != nullptr; }
   const Slot& slot() const { return leaf_->slots[pos_]; }
@@ -176,6 +179,7 @@ class Iterator {
   const Inner* root_;
   bool live_only_ = false;
   Revision created_max_ = kNoneCreated;
+  Revision changed_after_ = -1;
   Step path_[16]{};
   int depth_ = 0;
   const Leaf* leaf_ = nullptr;

@@ -216,12 +216,14 @@ void InsertChild(Inner& node, int pos, const Child& child) {
   Open(node.live, pos, node.count);
   Open(node.bytes, pos, node.count);
   Open(node.oldest, pos, node.count);
+  Open(node.newest, pos, node.count);
   ++node.count;
   node.separators[pos] = child.separator;
   node.children[pos] = child.node;
   node.live[pos] = child.live;
   node.bytes[pos] = child.bytes;
   node.oldest[pos] = child.oldest;
+  node.newest[pos] = child.newest;
   Reindex(node);
 }
 
@@ -231,6 +233,7 @@ void EraseChild(Inner& node, int pos) {
   Close(node.live, pos, node.count);
   Close(node.bytes, pos, node.count);
   Close(node.oldest, pos, node.count);
+  Close(node.newest, pos, node.count);
   --node.count;
   if (node.count > 0) node.separators[0] = nullptr;
   Reindex(node);
@@ -248,6 +251,7 @@ void MoveTail(Inner& node, int from, Inner& to) {
   Append(node.children, from, node.count, to.children, to.count);
   Append(node.live, from, node.count, to.live, to.count);
   Append(node.oldest, from, node.count, to.oldest, to.count);
+  Append(node.newest, from, node.count, to.newest, to.count);
   Append(node.bytes, from, node.count, to.bytes, to.count);
   to.count = static_cast<std::uint8_t>(to.count + node.count - from);
   node.count = static_cast<std::uint8_t>(from);
@@ -281,6 +285,16 @@ Revision OldestIn(const Node& node, Revision floor) {
     }
   }
   return oldest;
+}
+
+Revision NewestIn(const Node& node) {
+  Revision newest = 0;
+  for (int i = 0; i < node.count; ++i) {
+    newest =
+        std::max(newest, node.leaf ? static_cast<const Leaf&>(node).slots[i].record->mod_revision()
+                                   : static_cast<const Inner&>(node).newest[i]);
+  }
+  return newest;
 }
 
 }  // namespace coppice::mvcc

@@ -72,6 +72,9 @@ struct Inner : Node {
   std::array<std::int64_t, kFanout> live{};    // keys below the child that are not tombstones
   std::array<std::uint64_t, kFanout> bytes{};  // sum of their framed sizes
   std::array<Revision, kFanout> oldest{};      // their lowest create revision
+  // No key below the child, deleted or not, has a higher mod revision. Removing a key may leave it
+  // too high.
+  std::array<Revision, kFanout> newest{};
 };
 
 // Nodes that are free, so that each batch's copies reuse those of the batches before.
@@ -116,6 +119,7 @@ struct Child {
   std::int64_t live;
   std::uint64_t bytes;
   Revision oldest = kNoneCreated;
+  Revision newest = 0;
 };
 void InsertChild(Inner& node, int pos, const Child& child);
 void EraseChild(Inner& node, int pos);
@@ -127,5 +131,7 @@ void Sum(const Node& node, std::int64_t& live, std::uint64_t& bytes);
 // The lowest create revision of the live keys below the node. None is below `floor`, so the search
 // ends at a key that has it.
 Revision OldestIn(const Node& node, Revision floor = INT64_MIN);
+// What Inner::newest is for the node.
+Revision NewestIn(const Node& node);
 
 }  // namespace coppice::mvcc

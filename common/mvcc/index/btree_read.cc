@@ -221,6 +221,12 @@ Iterator Iterator::Live(const Inner& root, Revision created_max) {
   return it;
 }
 
+Iterator Iterator::ChangedAfter(const Inner& root, Revision revision) {
+  Iterator it(root);
+  it.changed_after_ = revision;
+  return it;
+}
+
 void Iterator::Seek(std::string_view key) {
   depth_ = 0;
   const Inner* node = root_;
@@ -263,6 +269,7 @@ void Iterator::SkipToKey() {
 }
 
 bool Iterator::Skips(const Inner& node, int child) const {
+  if (node.newest[child] <= changed_after_) return true;
   return live_only_ && (node.live[child] == 0 || node.oldest[child] > created_max_);
 }
 

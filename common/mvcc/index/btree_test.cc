@@ -61,17 +61,19 @@ void ExpectLiveKeysEqual(const Tree& tree, const Model& model, const KeyRange& r
 }
 
 // Checks the summaries below the node, and returns its own.
-Revision CheckOldest(const Node& node) {
+Revision CheckSummaries(const Node& node) {
   if (!node.leaf) {
     const auto& inner = static_cast<const Inner&>(node);
-    for (int i = 0; i < inner.count; ++i)
-      EXPECT_EQ(inner.oldest[i], CheckOldest(*inner.children[i]));
+    for (int i = 0; i < inner.count; ++i) {
+      EXPECT_EQ(inner.oldest[i], CheckSummaries(*inner.children[i]));
+      EXPECT_GE(inner.newest[i], NewestIn(*inner.children[i]));
+    }
   }
   return OldestIn(node);
 }
 
 void ExpectEqual(const Tree& tree, const Model& model, Rng& rng) {
-  CheckOldest(*tree.root());
+  CheckSummaries(*tree.root());
   ExpectLiveKeysEqual(tree, model, {RandomKey(rng), RandomKey(rng), rng.Chance(0.2)});
   Iterator it(*tree.root());
   it.Seek("");
@@ -166,7 +168,7 @@ TEST(Tree, FindsLiveKeysAmongWholeSubtreesOfTombstones) {
   for (int i = 0; i < 20000; ++i) {
     if (!rng.Chance(0.0005)) Put(tree, model, std::to_string(i), i + 30000, true);
     if (i % 2000 != 1999) continue;
-    CheckOldest(*tree.root());
+    CheckSummaries(*tree.root());
     ExpectLiveKeysEqual(tree, model, {std::to_string(rng.Below(20000)), "9"});
   }
   ExpectLiveKeysEqual(tree, model, {"", "", true});
