@@ -16,8 +16,8 @@ namespace coppice::proxy {
 // group may be waiting for a retry, with clients that joined after this copy was sent.
 class ProxyNode::GroupReplier final : public api::Replier, public Recycled<GroupReplier> {
  public:
-  GroupReplier(ProxyNode& node, GroupId id, std::uint32_t attempt, bool hedge)
-      : node_(node), id_(id), attempt_(attempt), hedge_(hedge) {}
+  GroupReplier(ProxyNode& node, GroupId id, std::uint32_t attempt, BackendId backend, bool hedge)
+      : node_(node), id_(id), attempt_(attempt), backend_(backend), hedge_(hedge) {}
 
   bool IsAwaited() const override {
     return node_.TripOf(id_).attempt == attempt_ && node_.coalescer_.Find(id_) != nullptr;
@@ -56,12 +56,13 @@ class ProxyNode::GroupReplier final : public api::Replier, public Recycled<Group
     if (!IsAwaited()) return false;
     node_.EndAttempt(id_);
     node_.NoteAnswer(id_, hedge_, by_lease);
-    return true;
+    return node_.PassesNewestRules(id_, backend_);
   }
 
   ProxyNode& node_;
   const GroupId id_;
   const std::uint32_t attempt_;
+  const BackendId backend_;
   const bool hedge_;
 };
 

@@ -233,7 +233,7 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
   if (++trip.tries > 1) Count(counters_.retried);
   if (trip.may_hedge) late_.Add(id.slot, now + hedging_.Sent(now, trip.want.mode));
   pool_.Send(*backend, *request,
-             std::make_unique<GroupReplier>(*this, id, trip.attempt, /*hedge=*/false));
+             std::make_unique<GroupReplier>(*this, id, trip.attempt, *backend, /*hedge=*/false));
   return Routed::kDone;
 }
 
@@ -444,6 +444,7 @@ void ProxyNode::OnWatchFrame(std::uint64_t connection, const io::Frame& frame) {
   if (watches_ != nullptr) watches_->OnWatchFrame(connection, frame);
 }
 void ProxyNode::OnConnectionLost(std::uint64_t connection) {
+  backend_rules_.erase(connection);
   if (watches_ != nullptr) watches_->OnConnectionLost(connection);
 }
 void ProxyNode::OnConnectionStale(std::uint64_t connection) {

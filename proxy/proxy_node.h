@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <list>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -52,8 +53,8 @@ class WatchEvents {
 //
 // Backends check every request, and send their rules before any answer or event that depends on
 // them. A client that shares another's read is checked here, against those rules, when the answer
-// comes. If it fails, its read is sent again by itself, so only backends refuse. Thread: its
-// loop's.
+// comes. If it fails, its read is sent again by itself, for a backend to refuse. The proxy itself
+// refuses only what a backend has allowed under older rules than the proxy's. Thread: its loop's.
 class ProxyNode final : public api::Node,
                         private Pool::Owner,
                         private Voters,
@@ -157,6 +158,8 @@ class ProxyNode final : public api::Node,
   void Answered(GroupId id, std::span<const std::string_view> pieces, const api::Served& served);
   void AnsweredInParts(GroupId id, std::uint64_t total, std::unique_ptr<api::PartSource> source);
   void DetachUnauthorized(GroupId id);
+  // Returns whether the group may have the answer of `backend`. If not, it is refused or retried.
+  bool PassesNewestRules(GroupId id, BackendId backend);
   // The groups go on as `from` would have.
   void ContinueTrip(Trip from, const std::vector<GroupId>& groups);
   void TakeRules(std::uint64_t connection, std::string_view update);
@@ -194,7 +197,8 @@ class ProxyNode final : public api::Node,
   WatchEvents* watches_ = nullptr;
   std::function<void()> on_change_;
   std::function<void(std::uint64_t)> on_replaced_;
-  auth::RulesPtr rules_;  // null until a backend has sent any
+  auth::RulesPtr rules_;                          // null until a backend has sent any
+  std::map<std::uint64_t, Index> backend_rules_;  // the last Rules::index sent on each connection
   api::Authenticator authenticator_;
   Counters counters_;
   Coalescer coalescer_;

@@ -90,7 +90,7 @@ Time ProxyNode::Hedge(GroupId id, Time now) {
   trip.hedged_to = *second;
   trip.hedged_at = now;
   pool_.Send(*second, *coalescer_.Find(id),
-             std::make_unique<GroupReplier>(*this, id, trip.attempt, /*hedge=*/true));
+             std::make_unique<GroupReplier>(*this, id, trip.attempt, *second, /*hedge=*/true));
   return kNever;
 }
 

@@ -88,7 +88,7 @@ std::string EncodeRulesUpdate(const Rules* sent, const Rules& rules) {
   return out;
 }
 
-bool ApplyRulesUpdate(std::string_view payload, RulesPtr& rules) {
+bool ApplyRulesUpdate(std::string_view payload, RulesPtr& rules, Index* sent) {
   std::array<std::optional<std::string_view>, kUpdateFieldsEnd> fields;
   const bool split = VisitFields(payload, [&](std::uint32_t field, auto, std::string_view bytes) {
     if (field < fields.size()) fields[field] = bytes;
@@ -97,6 +97,7 @@ bool ApplyRulesUpdate(std::string_view payload, RulesPtr& rules) {
   const auto& [unused, state, users, roles, sessions] = fields;
   Rules next;
   if (!split || !state || !DecodeRulesState(*state, next)) return false;
+  if (sent != nullptr) *sent = next.index;
   if (rules != nullptr) {
     if (next.index <= rules->index) return true;
     next.users = rules->users;

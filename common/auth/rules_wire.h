@@ -15,7 +15,7 @@ namespace coppice::auth {
 std::string EncodeRulesUpdate(const Rules* sent, const Rules& rules);
 
 // Replaces `rules`, which may be null, unless they are at least as new as the update. Returns false
-// if the update is malformed.
-bool ApplyRulesUpdate(std::string_view payload, RulesPtr& rules);
+// if the update is malformed. Otherwise sets `*sent`, if given, to the update's Rules::index.
+bool ApplyRulesUpdate(std::string_view payload, RulesPtr& rules, Index* sent = nullptr);
 
 }  // namespace coppice::auth

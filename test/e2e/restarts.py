@@ -71,6 +71,25 @@ def crash_keeps_the_rules(cluster):
         expect(page_status(cluster, name), "401", name)
 
 
+def a_proxy_keeps_its_rules(cluster):
+    """The learner is down while the rules change, and is then the proxy's only backend."""
+    cluster.client("v1").put(KEY, b"kept")
+    cluster.client("l1").get(KEY)
+    cluster.stop(["l1"])
+    root = cluster.enable()
+    root.add_user("ann", "READ", b"a/")
+    root.add_user("bob", "READ", b"b/")
+    ann, bob = (cluster.login("p1", user) for user in ("ann", "bob"))
+    expect(ann.get(KEY), b"kept")
+    for node in cluster.nodes("voter"):
+        cluster.kill(node.name)
+    cluster.start("l1")
+    expect(ann.get(KEY, serializable=True), b"kept")
+    expect(bob.status("Range", **READ), DENIED)
+    expect(cluster.client("p1").status("Range", **READ), NO_USER)
+    expect(backup_status(cluster.client("p1")), NO_USER)
+
+
 def only_serializable_reads(cluster):
     cluster.client("v1").put(KEY, b"kept")
     cluster.client("l1").get(KEY)
@@ -177,13 +196,14 @@ def the_default_name_is_the_hosts(cluster):
     del command[command.index("--name"):command.index("--name") + 2]
     with subprocess.Popen(command, stderr=subprocess.DEVNULL, env=harness.server_environment()) as learner:
         try:
-            eventually(lambda: socket.gethostname() in names_in(cluster))
+            eventually(lambda: f"{socket.gethostname()}:{cluster.node('l1').client_port}" in names_in(cluster))
         finally:
             learner.kill()
 
 
 CASES = [
     case("a crash keeps the rules that were enforced", crash_keeps_the_rules, "--auth-token-ttl=4800", ours=True),
+    case("a proxy keeps its rules when only an older learner is left", a_proxy_keeps_its_rules, ours=True),
     case("without a quorum a restarted node serves only serializable reads", only_serializable_reads, ours=True),
     case("after a rollback a node waits for one round", rollback_waits_for_a_round, ours=True),
     case("rules from a snapshot survive a crash", rules_from_a_snapshot, "--auth-token-ttl=4800", ours=True, voters=1),
