@@ -118,7 +118,7 @@ std::vector<Consistency> ReadDefaultsOf(const std::vector<api::Url>& advertised,
 
 void ChooseClientUrls(const std::vector<const replica::Registration*>& nodes, NodeRole tier,
                       const Consistency& wanted, etcdserverpb::MemberListResponse& list) {
-  const auto of_voters = MatchingUrls(UrlsOfTier(nodes, NodeRole::kVoter), wanted);
+  const auto of_voters = UrlsOfTier(nodes, NodeRole::kVoter);
   std::set<std::string_view> of_tier;  // proxies behind one load balancer publish the same URL
   if (tier != NodeRole::kVoter) {
     for (const PublishedUrl& each : MatchingUrls(UrlsOfTier(nodes, tier), wanted)) {
@@ -134,8 +134,10 @@ void ChooseClientUrls(const std::vector<const replica::Registration*>& nodes, No
       for (const std::string_view url : of_tier) member.add_clienturls(std::string(url));
       continue;
     }
-    for (const PublishedUrl& each : of_voters) {
-      if (each.node == NodeId(member.id())) member.add_clienturls(std::string(each.url));
+    std::vector<PublishedUrl> own = of_voters;
+    std::erase_if(own, [&](const PublishedUrl& each) { return each.node != NodeId(member.id()); });
+    for (const PublishedUrl& each : MatchingUrls(std::move(own), wanted)) {
+      member.add_clienturls(std::string(each.url));
     }
   }
 }

@@ -27,8 +27,8 @@ std::vector<Consistency> ReadDefaultsOf(const std::vector<api::Url>& advertised,
 // default `wanted`. `nodes` are all registered nodes.
 //
 // At a learner or proxy, each started voter gets the URLs of that whole tier. At a voter, members
-// keep their own. Only URLs with the default `wanted` are listed. If there are none, stricter ones
-// are listed, and failing that the voters'. A weaker one is never listed.
+// keep their own. Only URLs with the default `wanted` are listed. If the tier or member has none,
+// stricter ones are listed, and failing that the voters'. A weaker one is never listed.
 //
 // Releases before 0.5 do not publish their defaults. Such a node is assumed to be configured like
 // the nodes of its tier that publish as many URLs. Without those, a single URL is assumed to be

@@ -63,7 +63,7 @@ TEST_F(MemberUrlsTest, EachTierListsItsListenersWithTheSameDefaultAndBound) {
   Add(NodeRole::kProxy, {"lb", "p1b"}, {"", kHalfSecond});
   Add(NodeRole::kProxy, {"lb"}, {""});
   EXPECT_EQ(Listed(NodeRole::kVoter, ""), "v1 ;v2 ;");
-  EXPECT_EQ(Listed(NodeRole::kVoter, kHalfSecond), "v1b ;;");
+  EXPECT_EQ(Listed(NodeRole::kVoter, kHalfSecond), "v1b ;v2 ;");
   EXPECT_EQ(Listed(NodeRole::kLearner, ""), "l1 l2 ;l1 l2 ;");
   EXPECT_EQ(Listed(NodeRole::kLearner, kHalfSecond), "l1b ;l1b ;");
   EXPECT_EQ(Listed(NodeRole::kLearner, kMinuteOld), "l2m ;l2m ;");
