@@ -20,10 +20,12 @@ LABEL org.opencontainers.image.title=Coppice \
       org.opencontainers.image.version=$VERSION \
       org.opencontainers.image.licenses=Apache-2.0
 COPY --from=unpacked /tree /usr/local
-# A new named volume takes the owner of the directory on which it is mounted.
+# A new named volume takes the owner of the directory on which it is mounted. OpenShift runs the image as an
+# arbitrary user in the group root. Secrets and data directories have their own, stricter modes.
 RUN groupadd --gid 10001 coppice \
  && useradd --uid 10001 --gid 10001 --home-dir /var/lib/coppice --shell /usr/sbin/nologin --no-log-init coppice \
- && install -d -o coppice -g coppice -m 0750 /var/lib/coppice /etc/coppice
+ && install -d -o coppice -g root -m 0775 /var/lib/coppice \
+ && install -d -o coppice -g coppice -m 0755 /etc/coppice
 # Kubernetes can enforce runAsNonRoot only for a numeric user.
 USER 10001:10001
 WORKDIR /var/lib/coppice

@@ -125,6 +125,22 @@ def the_default_command_serves_as_an_unprivileged_user(compose):
     host.close()
 
 
+def an_arbitrary_user_starts_with_a_mounted_secret(compose):
+    """OpenShift picks the user, whose group is root."""
+    host, secret = sandbox.Host("arbitrary"), compose.folder / "arbitrary"
+    secret.mkdir(0o755)
+    (secret / "peer-secret").write_text("s" * 48)
+    spec = sandbox.Spec(env={"COPPICE_PEER_SECRET_FILE": "/etc/coppice/secret/peer-secret"}, user="1000650000:0",
+                        mounts=[(secret, "/etc/coppice/secret", True)], read_only=False)
+    container = sandbox.Container(compose.image, host, spec, compose.folder / "arbitrary.log")
+    eventually(lambda: container.status() is not None or harness.http_get(f"{host.address}:2381", "/readyz")[0] == 200,
+               PATIENCE_S)
+    assert container.status() is None, container.log.read_text()
+    assert not run(*container.entry(), "find", ".", "-mindepth", "1", "-maxdepth", "1", "-perm", "/077")
+    assert container.stop(PATIENCE_S) == 0
+    host.close()
+
+
 def a_voter_without_a_quorum_is_unhealthy(compose):
     compose.follow(block("COMPOSE_FILE")[:1])
     services = compose.services()
@@ -173,7 +189,8 @@ def main():
     results = harness.Results()
     with tempfile.TemporaryDirectory(prefix="containers-") as folder:
         compose = Compose(program, Path(folder))
-        for case in (the_default_command_serves_as_an_unprivileged_user, a_voter_without_a_quorum_is_unhealthy,
+        for case in (the_default_command_serves_as_an_unprivileged_user,
+                     an_arbitrary_user_starts_with_a_mounted_secret, a_voter_without_a_quorum_is_unhealthy,
                      compose_starts_all_tiers, scaling_adds_learners, data_and_logins_survive_down_and_up):
             if not results.case(case.__name__.replace("_", " "), case, compose):
                 sandbox.print_logs(folder)
