@@ -111,6 +111,16 @@ def units_are_valid_and_hardened(root):
     root.run(f"systemd-analyze security --offline=true --threshold=20 {files}")  # an exposure of 2.0 out of 10
 
 
+def boot_does_not_wait_for_the_units(root):
+    """Reads the order that systemd derives when the units are enabled."""
+    dump = root.run("enabled=$(mktemp -d); mkdir $enabled/multi-user.target.wants",
+                    *(f"ln -s ../{unit}.service $enabled/multi-user.target.wants/" for unit in UNITS),
+                    "export SYSTEMD_UNIT_PATH=$enabled:${SYSTEMD_UNIT_PATH-} SYSTEMD_LOG_LEVEL=debug",
+                    "systemd-analyze verify --man=no multi-user.target 2>/dev/null", "rm -r $enabled")
+    assert sorted(re.findall(r"Wants: (coppice-\w+)", dump)) == sorted(UNITS), dump
+    assert not re.findall(r"After: (coppice-\w+)", dump), "multi-user.target waits for a quorum"
+
+
 def services_run(root):
     root.run(*example("systemctl enable"))
     assert "green" in root.run(READ_COLOUR)
@@ -151,6 +161,7 @@ def with_the_deb(results, root):
     results.case("the .deb runs coppice-local", runs_a_local_cluster, root)
     results.case("the .deb runs the benchmark", runs_the_benchmark, root)
     results.case("systemd-analyze accepts the units", units_are_valid_and_hardened, root)
+    results.case("boot does not wait for the units", boot_does_not_wait_for_the_units, root)
     try:
         with root.booted():
             results.case("systemd runs the three tiers", services_run, root)
