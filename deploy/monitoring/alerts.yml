@@ -168,3 +168,16 @@ groups:
         annotations:
           summary: Proxy {{ $labels.instance }} keeps ejecting slow backends.
           description: The proxy's log has their IDs.
+
+  # The Helm chart's backups. kube-state-metrics exports these series.
+  - name: coppice-backups
+    rules:
+      - alert: CoppiceBackupTooOld
+        expr: |
+          time() - (kube_cronjob_status_last_successful_time{cronjob=~".*coppice.*-backup"}
+            or kube_cronjob_created{cronjob=~".*coppice.*-backup"}) > 3 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.cronjob }} has saved no backup for three hours."
+          description: Read the log of its last job, and check the size of its volume.

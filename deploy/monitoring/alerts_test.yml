@@ -358,3 +358,26 @@ tests:
             exp_annotations:
               summary: Proxy a keeps ejecting slow backends.
               description: The proxy's log has their IDs.
+
+  - name: backups that stopped or never succeeded, but not hourly ones or other jobs
+    interval: 1m
+    input_series:
+      - {series: 'kube_cronjob_created{namespace="stopped", cronjob="coppice-backup"}', values: '0x300'}
+      - {series: 'kube_cronjob_status_last_successful_time{namespace="stopped", cronjob="coppice-backup"}', values: '60x300'}
+      - {series: 'kube_cronjob_created{namespace="never", cronjob="a-coppice-backup"}', values: '0x300'}
+      - {series: 'kube_cronjob_created{namespace="good", cronjob="coppice-backup"}', values: '0x300'}
+      - {series: 'kube_cronjob_status_last_successful_time{namespace="good", cronjob="coppice-backup"}', values: '0+60x300'}
+      - {series: 'kube_cronjob_created{namespace="good", cronjob="other-backup"}', values: '0x300'}
+    alert_rule_test:
+      - {alertname: CoppiceBackupTooOld, eval_time: 179m}
+      - alertname: CoppiceBackupTooOld
+        eval_time: 200m
+        exp_alerts:
+          - exp_labels: {namespace: stopped, cronjob: coppice-backup, severity: warning}
+            exp_annotations:
+              summary: stopped/coppice-backup has saved no backup for three hours.
+              description: Read the log of its last job, and check the size of its volume.
+          - exp_labels: {namespace: never, cronjob: a-coppice-backup, severity: warning}
+            exp_annotations:
+              summary: never/a-coppice-backup has saved no backup for three hours.
+              description: Read the log of its last job, and check the size of its volume.

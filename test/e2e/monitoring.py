@@ -142,6 +142,8 @@ def every_alert_has_series():
     eventually_none(lambda: (f"{rule['name']}: {rule.get('lastError')}" for rule in rules() if rule["health"] != "ok"))
     # Without its threshold a rule must return something, or the labels of its operands do not match.
     for rule in rules():
+        if "kube_cronjob_" in rule["query"]:  # These series come from kube-state-metrics.
+            continue
         relaxed = re.sub(r"(>|==) -?[\d.e+]+", "> -Inf", rule["query"]).partition(" unless ")[0]
         eventually_none(lambda: [] if query(relaxed) else [f"{rule['name']}: no result for {relaxed}"])
 
