@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """The Helm chart on a real control plane, following the manual's pages. kubelet.py runs the pods.
 
-Arguments select parts: values, variants, operate, voters and restore. The default is all of them.
+Arguments select parts: values, variants, defaults, operate, voters and restore. The default is all of them.
 """
 
 import base64
@@ -22,11 +22,14 @@ from pathlib import Path
 import conda
 import control_plane
 import harness
+import helm_backups
+import helm_defaults
 import helm_values
 import image
 import sandbox
 from docs_pages import ROOT, Page, assert_none
 from harness import eventually
+from helm_defaults import UPGRADE
 from kubelet import CORE, DNS_CACHE_S, DOMAIN, ZONES, Kubelet
 
 PATIENCE_S = 400
@@ -34,7 +37,6 @@ MAX_FAILED_WRITES = 3  # The writer has one request in flight, and a rollout sto
 PAGES = ("helm", "helm-voters", "helm-backups")
 CONTROLLERS = ["statefulset", "deployment", "replicaset", "job", "disruption", "endpointslice", "garbagecollector",
                "persistentvolume-binder", "pvc-protection"]
-UPGRADE = "helm upgrade coppice deploy/helm/coppice --reset-then-reuse-values"
 
 
 class Operator:
@@ -143,38 +145,6 @@ def writing(operator, prefix):
     assert len(failed) <= MAX_FAILED_WRITES, "only a write that meets a leader change may fail"
 
 
-def an_empty_cluster_does_not_rotate_older_backups_away():
-    with tempfile.TemporaryDirectory() as name:
-        folder = Path(name)
-
-        def run(cluster, *command):
-            env = dict(os.environ, KEEP="2", COPPICECTL_ENDPOINTS=cluster.endpoints("voter"),
-                       PATH=f"{os.path.abspath(harness.BIN_DIR)}:{os.environ['PATH']}")
-            done = subprocess.run(command, cwd=folder, env=env, capture_output=True, text=True, check=False)
-            assert done.returncode == 0, done.stderr
-            return done.stderr
-
-        def back_up(cluster):
-            time.sleep(1)  # File names have a resolution of one second.
-            log = run(cluster, "bash", helm_values.CHART / "files" / "backup.sh")
-            return "rotation skipped" in log, sorted(folder.glob("backup-*.db"))
-
-        with harness.coppice(1) as cluster:
-            run(cluster, "coppicectl", "put", "a", "b")
-            (folder / "backup-0.db").write_text("A corrupt file does not block the rotation.")
-            back_up(cluster)
-            skipped, good = back_up(cluster)
-            assert not skipped and len(good) == 2 and not (folder / "backup-0.db").exists(), good
-        with harness.coppice(1) as cluster:
-            for count in (3, 4):
-                skipped, files = back_up(cluster)
-                assert skipped and len(files) == count and (folder / "latest.db").samefile(good[-1]), files
-            for file in good:
-                file.unlink()
-            skipped, files = back_up(cluster)
-            assert not skipped and len(files) == 2 and (folder / "latest.db").samefile(files[-1]), files
-
-
 def the_api_server_accepts_every_variant(operator):
     for values in helm_values.VARIANTS:
         done = helm_values.render(operator.helm, "--set", values)
@@ -254,9 +224,27 @@ def the_budget_allows_one_eviction(operator):
     eventually(lambda: sum(pod.ready for pod in operator.kubelet.running("coppice-voter").values()) == 3, PATIENCE_S)
 
 
-def a_new_flag_reaches_the_voters(operator):
-    operator.follow("auto-compaction-retention")
-    assert "retention=1h" in operator.run("kubectl exec coppice-voter-0 -- cat /proc/1/cmdline")
+def proxies_serve_reads_and_backups_without_a_quorum(operator):
+    operator.run("kubectl scale statefulset coppice-voter --replicas=1")
+    eventually(lambda: not operator.kubelet.endpoints("coppice-learner"), PATIENCE_S)
+    time.sleep(8)  # The proxies' probes would have failed three times by now.
+    assert len(operator.kubelet.endpoints("coppice")) == 2
+    assert "world" in operator.ctl(f"--endpoints=https://coppice.{DOMAIN}:2379 get hello --consistency=serializable")
+    operator.follow("manual-backup")
+    # Without any backend, a proxy leaves the Service.
+    operator.run("kubectl scale statefulset coppice-voter coppice-learner --replicas=0")
+    eventually(lambda: not operator.kubelet.endpoints("coppice"), PATIENCE_S)
+    operator.run("kubectl scale statefulset coppice-voter --replicas=3")
+    operator.run("kubectl scale statefulset coppice-learner --replicas=1")
+    await_ready_voters(operator, 3)
+    operator.await_nodes(3, 1, 2)
+
+
+def a_new_flag_reaches_the_voters_although_the_rollout_outlasts_helm(operator):
+    operator.follow("--set voters.flags.auto", instead="--timeout=2s --set voters.flags.auto")
+    assert "retention=24h" in operator.run("kubectl exec coppice-voter-0 -- cat /proc/1/cmdline")
+    operator.run(UPGRADE)
+    assert helm_defaults.compaction_flags(operator) == ["--auto-compaction-retention=24h"]
 
 
 def unsafe_upgrades_are_refused(operator):
@@ -326,6 +314,14 @@ def backups_are_rotated_with_authentication_on(operator):
     assert len(set(re.findall(r"backup-\w+\.db", operator.follow("backup-files")))) == 2
 
 
+def the_status_page_takes_logins_on_its_tls_port(operator):
+    operator.ctl("user add viewer:password")
+    with contextlib.closing(http.client.HTTPSConnection(f"coppice-voter-0.coppice-voter.{DOMAIN}", 2382, timeout=60,
+                                                        context=operator.tls())) as connection:
+        connection.request("POST", "/ui/login", json.dumps({"name": "viewer", "password": "password"}))
+        assert connection.getresponse().status == 200
+
+
 def a_backup_is_restored(operator):
     operator.ctl("put backup too-late")
     operator.follow("helm get values")
@@ -374,12 +370,16 @@ INSTALL = [the_installation_spreads_over_zones, clients_need_a_certificate_of_th
 # Each case continues from the one before. The last three parts need INSTALL first.
 PARTS = {
     "variants": [the_api_server_accepts_every_variant, one_voter_without_tls_serves_alone],
+    "defaults": helm_defaults.CASES,
     "operate": [scaling_adds_learners, an_upgrade_keeps_secrets_and_scale_and_reloads_a_certificate,
-                a_rolling_restart_loses_no_write, the_budget_allows_one_eviction],
+                a_rolling_restart_loses_no_write, the_budget_allows_one_eviction,
+                proxies_serve_reads_and_backups_without_a_quorum],
     "voters": [unsafe_upgrades_are_refused, a_bad_setting_is_repaired_with_an_override_for_one_upgrade,
                a_voter_that_lost_its_volume_is_replaced,
-               voters_are_added_and_removed_without_restarts, a_new_flag_reaches_the_voters],
-    "restore": [backups_are_rotated_with_authentication_on, a_backup_is_restored,
+               voters_are_added_and_removed_without_restarts,
+               a_new_flag_reaches_the_voters_although_the_rollout_outlasts_helm],
+    "restore": [backups_are_rotated_with_authentication_on, the_status_page_takes_logins_on_its_tls_port,
+                a_backup_is_restored,
                 the_first_voter_of_a_restored_cluster_is_replaced_without_restarts,
                 a_new_installation_continues_with_the_volumes_and_own_secrets],
 }
@@ -387,7 +387,8 @@ PARTS = {
 
 def cases_of(parts):
     cases = [case for part in ("operate", "voters", "restore") if part in parts for case in PARTS[part]]
-    return ((PARTS["variants"] if "variants" in parts else []) + (INSTALL + cases if cases else [])
+    alone = [case for part in ("variants", "defaults") if part in parts for case in PARTS[part]]
+    return (alone + (INSTALL + cases if cases else [])
             + ([every_example_was_run] if set(PARTS) <= set(parts) else []))
 
 
@@ -431,9 +432,8 @@ def main():
     results = harness.Results()
     for case in helm_values.CASES if "values" in parts else []:
         results.case(case.__name__.replace("_", " "), case, helm)
-    if "values" in parts:
-        results.case("an empty cluster does not rotate older backups away",
-                     an_empty_cluster_does_not_rotate_older_backups_away)
+    for case in helm_backups.CASES if "values" in parts else []:
+        results.case(case.__name__.replace("_", " "), case)
     if cases:
         run_on_cluster(results, helm, cases)
     return results.close()

@@ -1,7 +1,10 @@
 """Checks of the chart that need only Helm. helm.py runs them."""
 
+import base64
 import re
+import ssl
 import subprocess
+import tempfile
 
 import yaml
 
@@ -85,6 +88,37 @@ def changing_voters_leaves_the_pod_template_alone(helm):
     assert restored[1] != voters("voters.flags.threads=3")[1]
 
 
+def spreading_keeps_the_users_affinity(helm):
+    own = "voters.affinity.podAntiAffinity.preferredDuringSchedulingIgnoredDuringExecution[0]"
+    done = render(helm, "-s", "templates/voters.yaml", "--set",
+                  f"{APART}.topologyKey=r,{own}.weight=1,{own}.podAffinityTerm.topologyKey=s")
+    required, preferred = (terms for _, terms in sorted(
+        yaml.safe_load(done.stdout)["spec"]["template"]["spec"]["affinity"]["podAntiAffinity"].items(), reverse=True))
+    assert required == [{"topologyKey": "r"}], required
+    assert [term["podAffinityTerm"]["topologyKey"] for term in preferred] == [
+        "s", "kubernetes.io/hostname", "topology.kubernetes.io/zone"], preferred
+
+
+def generated_keys_are_pkcs8(helm):
+    leaves = [each["data"] for each in yaml.safe_load_all(render(helm).stdout)
+              if each and "ca.crt" in each.get("data", {})]
+    assert len(leaves) == 4
+    for data in leaves:
+        key = base64.b64decode(data["tls.key"])
+        assert key.startswith(b"-----BEGIN PRIVATE KEY-----\n"), key.splitlines()[0]
+        with tempfile.NamedTemporaryFile(buffering=0) as pair:
+            pair.write(key + base64.b64decode(data["tls.crt"]))
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(pair.name)  # fails unless the key matches
+
+
+def no_upgrade_in_the_manual_can_time_out(_helm):
+    """Helm forgets the values of an upgrade that timed out, so the next one would undo it."""
+    assert_none(command for page in ("helm", "helm-voters", "helm-backups")
+                for block in Page(f"docs/operating/{page}.md").code("sh")
+                for command in block.replace("\\\n", "").splitlines()
+                if command.startswith("helm upgrade") and "--wait" in command)
+
+
 def the_reference_lists_every_value(_helm):
     page = Page("docs/reference/chart.md")
     listed = set(page.table("General", "Tiers", "Security", "Your own Secrets", "Backups"))
@@ -105,4 +139,5 @@ def versions_match_the_project(_helm):
 
 
 CASES = [lint_finds_nothing, bad_values_are_named, flags_reach_their_tiers, the_reference_lists_every_value,
-         changing_voters_leaves_the_pod_template_alone, versions_match_the_project]
+         changing_voters_leaves_the_pod_template_alone, versions_match_the_project,
+         spreading_keeps_the_users_affinity, generated_keys_are_pkcs8, no_upgrade_in_the_manual_can_time_out]

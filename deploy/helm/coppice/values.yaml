@@ -47,6 +47,7 @@ voters:
   resources:
     requests: {cpu: 250m, memory: 1Gi}
     limits: {memory: 2Gi}
+  # A new cluster keeps an hour of history, unless auto-compaction-retention is set here. 0 keeps everything.
   flags: {}
   podAnnotations: {}
   podLabels: {}
@@ -126,10 +127,11 @@ tls:
 backup:
   enabled: true
   schedule: "17 * * * *"
-  # The number of files to keep.
+  # The number of files to keep, if they fit.
   keep: 12
   storage:
-    size: 32Gi
+    # Empty selects 64Gi, or the size of the volume if it exists. It must hold at least two backups.
+    size: ""
     className: ""
     existingClaim: ""
   # More environment variables, such as COPPICECTL_USER from a Secret.

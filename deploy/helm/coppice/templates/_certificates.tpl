@@ -35,7 +35,18 @@ data:
   {{- else }}
   {{- $issued := genSignedCertWithKey $leaf.commonName $leaf.addresses $leaf.names $days $ca (genPrivateKey "ecdsa") }}
   tls.crt: {{ b64enc $issued.Cert }}
-  tls.key: {{ b64enc $issued.Key }}
+  tls.key: {{ include "coppice.pkcs8" $issued.Key | b64enc }}
   {{- end }}
 {{- end }}
 {{- end }}
+
+{{/* Converts a P-256 key from SEC1, which Helm generates and Netty cannot read, to PKCS#8 (RFC 5208). All such keys have
+the same length, so PKCS#8 is a constant header followed by the SEC1 structure. Takes and returns PEM. */}}
+{{- define "coppice.pkcs8" -}}
+{{- $sec1 := regexReplaceAll "-----[A-Z ]+-----|\\s" . "" | b64dec }}
+{{- if ne (len $sec1) 121 }}{{ fail "this Helm does not generate P-256 keys in SEC1 format: supply your own TLS Secrets" }}{{ end }}
+{{- $der := print (b64dec "MIGTAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBHk=") $sec1 -}}
+-----BEGIN PRIVATE KEY-----
+{{ regexFindAll ".{1,64}" (b64enc $der) -1 | join "\n" }}
+-----END PRIVATE KEY-----
+{{ end }}

@@ -40,7 +40,7 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{/* The pod template of a voter, learner or proxy. The caller appends its own arguments. */}}
 {{- define "coppice.server" -}}
 {{- $ := first . }}{{ $component := index . 1 }}{{ $tier := last . -}}
-{{ include "coppice.pod" . }}
+{{ include "coppice.pod" (list $ $component (set (deepCopy $tier) "affinity" (include "coppice.affinity" . | fromYaml))) }}
   terminationGracePeriodSeconds: {{ add $.Values.shutdownDelaySeconds 30 }}
   {{- include "coppice.spread" . | nindent 2 }}
   volumes: {{- include "coppice.volumes" . | trim | nindent 4 }}
@@ -61,8 +61,11 @@ terminationMessagePolicy: FallbackToLogsOnError
         failureThreshold: 6
       # Three failures outlast an election.
       readinessProbe:
+        {{- if eq $component "proxy" }}
+        # Without a quorum, a proxy still serves serializable reads and backups.
+        httpGet: {path: "/readyz?exclude=linearizable_read", port: metrics}
+        {{- else }}
         httpGet: {path: /readyz, port: metrics}
-        {{- if ne $component "proxy" }}
         initialDelaySeconds: {{ int $.Values.dnsCacheSeconds }}
         {{- end }}
         periodSeconds: 2
@@ -74,11 +77,28 @@ terminationMessagePolicy: FallbackToLogsOnError
       args: {{- include "coppice.args" . | trim | nindent 8 }}
 {{- end }}
 
+{{/* The tier's affinity, and a preference for nodes and zones that have fewer of its pods. */}}
+{{- define "coppice.affinity" -}}
+{{- $ := first . }}{{ $selector := dict "matchLabels" (include "coppice.selector" (initial .) | fromYaml) }}
+{{- $affinity := deepCopy ((last .).affinity | default dict) }}
+{{- $field := "preferredDuringSchedulingIgnoredDuringExecution" }}
+{{- range $key, $rule := dict "topology.kubernetes.io/zone" $.Values.spread.zones "kubernetes.io/hostname" $.Values.spread.nodes }}
+{{- if eq $rule "preferred" }}
+{{- $apart := $affinity.podAntiAffinity | default dict }}
+{{- $term := dict "weight" 100 "podAffinityTerm" (dict "topologyKey" $key "labelSelector" $selector) }}
+{{- $_ := set $affinity "podAntiAffinity" (set $apart $field (append (get $apart $field | default list) $term)) }}
+{{- end }}
+{{- end }}
+{{- toYaml $affinity }}
+{{- end }}
+
+{{/* Preferred zones are left to coppice.affinity. The scheduler ignores all preferred constraints on a node that lacks
+the label of one, so a constraint for zones would stop the spreading over nodes that have no zone. */}}
 {{- define "coppice.spread" -}}
 {{- $ := first . }}{{ $selector := include "coppice.selector" (initial .) -}}
 topologySpreadConstraints:
   {{- range $key, $rule := dict "topology.kubernetes.io/zone" $.Values.spread.zones "kubernetes.io/hostname" $.Values.spread.nodes }}
-  {{- if ne $rule "none" }}
+  {{- if or (eq $rule "required") (and (eq $rule "preferred") (eq $key "kubernetes.io/hostname")) }}
   - topologyKey: {{ $key }}
     maxSkew: 1
     whenUnsatisfiable: {{ ternary "DoNotSchedule" "ScheduleAnyway" (eq $rule "required") }}
@@ -122,7 +142,8 @@ topologySpreadConstraints:
 {{- $ := first . }}{{ $component := index . 1 }}{{ $tier := last . }}
 - --name=$(POD_NAME)
 - --listen-client-urls={{ include "coppice.clientScheme" $ }}://0.0.0.0:2379
-- --listen-metrics-urls=http://0.0.0.0:2381
+{{- /* When clients use TLS, the status page takes logins only over TLS. */}}
+- --listen-metrics-urls=http://0.0.0.0:2381{{ if $.Values.tls.client.enabled }},https://0.0.0.0:2382{{ end }}
 - --shutdown-delay={{ int $.Values.shutdownDelaySeconds }}s
 - --peer-secret-file=/etc/coppice/secret/peer-secret
 {{- if ne $component "proxy" }}

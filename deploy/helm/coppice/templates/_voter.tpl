@@ -10,6 +10,9 @@ down. Takes $. */}}
 {{ include "coppice.server" $tier }}
         - --initial-advertise-peer-urls={{ include "coppice.peerScheme" . }}://{{ $host }}:2380
         - --advertise-client-urls={{ include "coppice.clientScheme" . }}://{{ $host }}:2379
+        {{- with and (not (include "coppice.ownCompaction" .)) (include "coppice.defaultRetention" .) }}
+        - --auto-compaction-retention={{ . }}
+        {{- end }}
   initContainers:
     - name: restore
       {{- include "coppice.container" $tier | nindent 6 }}
@@ -23,4 +26,25 @@ down. Takes $. */}}
       workingDir: /var/lib/coppice
       volumeMounts:
         - {name: data, mountPath: /var/lib/coppice}
+{{- end }}
+
+{{/* The history to keep unless a flag says otherwise; empty keeps all. Compaction cannot be undone, so only a cluster
+that is known to be new gets a default, and the members ConfigMap remembers it. Takes $. */}}
+{{- define "coppice.defaultRetention" -}}
+{{- $name := include "coppice.name" . }}
+{{- with lookup "v1" "ConfigMap" .Release.Namespace (print $name "-members") }}
+{{- dig "data" "DEFAULT_RETENTION" "" . }}
+{{- else }}
+{{- /* Even an empty list is an object, except for a tool that only renders the chart. */}}
+{{- $new := not (empty (lookup "apps/v1" "StatefulSet" .Release.Namespace "")) }}
+{{- range until (int .Values.voters.replicas) }}
+{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-voter-%d" $name .) }}{{ $new = false }}{{ end }}
+{{- end }}
+{{- if $new }}1h{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* Not empty if the values have a compaction flag for the voters. Takes $. */}}
+{{- define "coppice.ownCompaction" -}}
+{{- range keys .Values.flags .Values.voters.flags }}{{ if hasPrefix "auto-compaction-" . }}true{{ end }}{{ end }}
 {{- end }}

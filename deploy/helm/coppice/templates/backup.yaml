@@ -65,14 +65,17 @@ spec:
         - name: backups
           persistentVolumeClaim: {claimName: {{ quote $claim }}}
 {{- if not $backup.storage.existingClaim }}
+{{- $live := lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim }}
+{{- /* Not every storage class can resize a volume. */}}
+{{- $size := $backup.storage.size | default (dig "spec" "resources" "requests" "storage" "64Gi" $live) }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {{- include "coppice.metadata" (list . "backup" "-backup") | nindent 2 }}
   annotations:
     helm.sh/resource-policy: keep
-spec: {{- include "coppice.claim" $backup.storage | nindent 2 }}
-{{- if ne (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim | dig "status" "phase" "") "Bound" }}
+spec: {{- include "coppice.claim" (dict "size" $size "className" $backup.storage.className) | nindent 2 }}
+{{- if ne (dig "status" "phase" "" $live) "Bound" }}
 {{- /* A Job cannot be changed, so other settings need another name. */}}
 {{- $settings := list (include "coppice.pod" $job) (include "coppice.container" $job) | toJson | sha256sum | trunc 8 }}
 ---

@@ -13,6 +13,13 @@ spec:
   serviceName: {{ $name }}-learner-pods
   {{- if not $learners.autoscaling.enabled }}
   replicas: {{ include "coppice.replicas" (list . "StatefulSet" "-learner" $learners) }}
+  {{- else }}
+  {{- /* Kubernetes resets the field to 1 when an upgrade drops it, so repeat the current number. */}}
+  {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (print $name "-learner") }}
+  {{- /* An autoscaler does not scale up from 0, so it must not begin there. */}}
+  {{- $least := ternary $learners.autoscaling.minReplicas 0 (hasKey (.metadata.annotations | default dict) "coppice/replicas") }}
+  replicas: {{ .spec.replicas | default $least | int }}
+  {{- end }}
   {{- end }}
   podManagementPolicy: Parallel
   selector:

@@ -13,6 +13,7 @@ kind: ConfigMap
 metadata: {{- include "coppice.metadata" (list . "voter" "-members") | nindent 2 }}
 data:
   BOOTSTRAP: {{ .Values.voters.bootstrap }}
+  DEFAULT_RETENTION: {{ include "coppice.defaultRetention" . | quote }}
   INITIAL_CLUSTER: {{ join "," $members | quote }}
   INITIAL_CLUSTER_STATE: {{ ternary "existing" "new" (eq .Values.voters.bootstrap "join") }}
   INITIAL_CLUSTER_TOKEN: {{ .Values.clusterToken | default (printf "%s/%s" .Release.Namespace $name) | quote }}

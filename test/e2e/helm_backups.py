@@ -1,0 +1,103 @@
+"""Checks of the chart's backup script that need no Kubernetes. helm.py runs them."""
+
+import base64
+import os
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+import harness
+from helm_values import CHART
+
+OWN_MOUNTS = ["unshare", "--map-root-user", "--mount"]
+
+
+def run(folder, cluster, *command, keep=2, text="", fails=False):
+    env = dict(os.environ, KEEP=str(keep), COPPICECTL_ENDPOINTS=cluster.endpoints("voter"),
+               PATH=f"{os.path.abspath(harness.BIN_DIR)}:{os.environ['PATH']}")
+    done = subprocess.run(command, cwd=folder, env=env, input=text, capture_output=True, text=True, check=False)
+    assert (done.returncode != 0) == fails, done.stdout + done.stderr
+    return done.stderr
+
+
+def back_up(folder, cluster, **options):
+    """Returns whether the rotation was skipped, and the backups."""
+    time.sleep(1)  # File names have a resolution of one second.
+    log = run(folder, cluster, "bash", CHART / "files" / "backup.sh", **options)
+    return "rotation skipped" in log, sorted(folder.glob("backup-*.db"))
+
+
+def an_empty_cluster_does_not_rotate_older_backups_away():
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        with harness.coppice(1) as cluster:
+            run(folder, cluster, "coppicectl", "put", "a", "b")
+            (folder / "backup-0.db").write_text("A corrupt file does not block the rotation.")
+            back_up(folder, cluster)
+            skipped, good = back_up(folder, cluster)
+            assert not skipped and len(good) == 2 and not (folder / "backup-0.db").exists(), good
+        with harness.coppice(1) as cluster:
+            for count in (3, 4):
+                skipped, files = back_up(folder, cluster)
+                assert skipped and len(files) == count and (folder / "latest.db").samefile(good[-1]), files
+            for file in good:
+                file.unlink()
+            skipped, files = back_up(folder, cluster)
+            assert not skipped and len(files) == 2 and (folder / "latest.db").samefile(files[-1]), files
+
+
+def a_full_volume_rotates_but_keeps_the_last_good_backup():
+    if subprocess.run([*OWN_MOUNTS, "true"], check=False).returncode != 0:
+        print("skip the full volume: namespaces are not permitted here")
+        return
+    with tempfile.TemporaryDirectory() as name:
+        subprocess.run([*OWN_MOUNTS, sys.executable, __file__, name], check=True)
+
+
+def fill_a_volume(folder):
+    """Mounts a small file system on `folder`, so it needs its own mount namespace."""
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=16m", "backups", folder], check=True)
+    latest = folder / "latest.db"
+
+    def grow(cluster, megabytes):
+        for _ in range(megabytes):
+            run(folder, cluster, "coppicectl", "put", "a", text=base64.b64encode(os.urandom(750_000)).decode())
+
+    def use_up_the_space():
+        subprocess.run(["sh", "-c", "cat /dev/zero >> other"], cwd=folder, capture_output=True, check=False)
+
+    with harness.coppice(1) as cluster:
+        grow(cluster, 2)
+        for _ in range(4):
+            _, before = back_up(folder, cluster, keep=12)
+        use_up_the_space()
+        _, files = back_up(folder, cluster, keep=12)
+        assert before[0] not in files and files[-3:-1] == before[-2:] and latest.samefile(files[-1]), files
+
+    # Neither an unreachable cluster nor an empty one makes room.
+    use_up_the_space()
+    assert back_up(folder, cluster, keep=12, fails=True)[1] == files
+    with harness.coppice(1) as cluster:
+        assert back_up(folder, cluster, keep=12, fails=True) == (True, files)
+
+        # A backup that is much larger than the last one gets its room too.
+        (folder / "other").unlink()
+        grow(cluster, 11)
+        _, after = back_up(folder, cluster, keep=12)
+        assert after[-2] == files[-1] and len(after) <= len(files) and latest.samefile(after[-1]), after
+
+        # The newest backup is corrupt, and the next cannot fit.
+        with after[-1].open("r+b") as file:
+            file.seek(5_000_000)
+            file.write(b"corrupt")
+        grow(cluster, 6)
+        assert back_up(folder, cluster, keep=12, fails=True)[1] == [after[-2]]
+        assert latest.samefile(after[-2]) and not list(folder.glob("*.part"))
+
+
+CASES = [an_empty_cluster_does_not_rotate_older_backups_away, a_full_volume_rotates_but_keeps_the_last_good_backup]
+
+if __name__ == "__main__":
+    fill_a_volume(Path(sys.argv[1]))
