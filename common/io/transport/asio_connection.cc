@@ -24,6 +24,7 @@ constexpr std::size_t kReadInPlaceMin = 16U << 10;  // missing bytes of a packet
 constexpr std::size_t kHelloBytesMax = 1024;
 constexpr Micros kLogRefusalEvery = 30 * kSecond;
 constexpr char kTlsFirstByte = 0x16;  // A first Hello begins with its length, which is never this.
+constexpr std::string_view kTlsRecordStart = "\x16\x03";
 
 std::atomic<std::uint64_t> g_last_id{0};
 std::atomic<Time> g_log_refusal_at{0};
@@ -37,6 +38,19 @@ std::uint64_t RandomNonce() {
 // Only a unix socket has no local port.
 bool IsFromThisHost(const Stream& stream) {
   return stream.remote().address().is_loopback() || stream.local().port() == 0;
+}
+
+// Returns why the stream ended. If only one side speaks TLS, a dialer's reason says so.
+std::string EndReason(const Stream& stream, bool dialing) {
+  std::string reason = stream.end_reason();
+  if (!dialing || stream.filter() == nullptr) return reason;
+  if (reason == "does not speak TLS") {
+    reason += ", and this node does: check the port, and whether it needs http://";
+  } else if (reason.ends_with("during the handshake")) {
+    // Releases before 0.5 close a plain peer port's connection without an answer.
+    reason += ": this node speaks TLS, and the peer may not";
+  }
+  return reason;
 }
 
 }  // namespace
@@ -64,6 +78,7 @@ void AsioConnection::BeginAsDialer(ConnectionClass connection_class) {
 
 void AsioConnection::BeginAsAcceptor() {
   acceptor_ = true;
+  remote_host_ = stream_.remote().address().to_string();
   if (options_.filter != nullptr && options_.accepts_plain) return AwaitFirstByte();
   AwaitRead();
 }
@@ -240,8 +255,11 @@ void AsioConnection::ReadSome() {
       if (liveness_) liveness_->Received();
       Take(input.bytes);
     }
-    if (input.refused) return FailWith(StatusCode::kUnavailable, stream_.end_reason());
-    if (input.ended) return Close(MakeStatus(StatusCode::kUnavailable, stream_.end_reason()));
+    if (input.ended) {
+      const std::string reason = EndReason(stream_, !dialed_.empty());
+      if (input.refused) return FailWith(StatusCode::kUnavailable, reason);
+      return Close(MakeStatus(StatusCode::kUnavailable, reason));
+    }
     if (!input.more) break;
   }
   AwaitRead();
@@ -282,12 +300,8 @@ void AsioConnection::ParsePackets() {
     std::string_view frames;
     std::size_t size = 0;
     // By its announced length: a stranger's packet is not waited for.
-    if (state_ != State::kOpen && PacketSize(unparsed_) > kHelloBytesMax) {
-      return FailWith(StatusCode::kDataLoss,
-                      unparsed_.starts_with("HTTP")
-                          ? "answered in HTTP: check the port, and whether it needs https://"
-                          : "sent something else than a Hello first");
-    }
+    if (state_ != State::kOpen && PacketSize(unparsed_) > kHelloBytesMax)
+      return RefuseOtherProtocol();
     switch (ReadPacket(unparsed_, frames, size)) {
       case PacketError::kShort:
         return;
@@ -302,6 +316,23 @@ void AsioConnection::ParsePackets() {
     unparsed_.remove_prefix(size);
     if (!HandleFrames(frames)) return;
   }
+}
+
+void AsioConnection::RefuseOtherProtocol() {
+  const bool plain = stream_.filter() == nullptr;
+  std::string why = "sent something else than a Hello first";
+  if (plain && acceptor_ && unparsed_.starts_with(kTlsRecordStart)) {
+    // An answer that is no TLS record lets the dialer name the cause too.
+    out_ += "this peer port does not speak TLS\n";
+    why =
+        "speaks TLS, and this peer port does not: give it http:// peer URLs, or give this node "
+        "peer certificates and --peer-tls-optional";
+  } else if (unparsed_.starts_with("HTTP")) {
+    why = plain ? "answered in HTTP, so it is a client port, or it speaks TLS and this node does "
+                  "not: check the port, and whether it needs https://"
+                : "answered in HTTP: check that it is a peer port";
+  }
+  FailWith(StatusCode::kDataLoss, why);
 }
 
 bool AsioConnection::HandleFrames(std::string_view frames) {
@@ -429,9 +460,14 @@ void AsioConnection::BecomeReady() {
 }
 
 void AsioConnection::FailWith(StatusCode code, const std::string& why) {
-  if (dialed_.empty() || HandshakeFailures::OfProcess().Failed(dialed_, why)) {
-    COPPICE_LOG(kWarn, "closing the connection with {}: it {}", PeerName(), why);
+  HandshakeFailures& failures = HandshakeFailures::OfProcess();
+  bool is_new = true;
+  if (!dialed_.empty()) {
+    is_new = failures.Failed(dialed_, why);
+  } else if (acceptor_ && state_ != State::kOpen) {
+    is_new = failures.Refused(loop_.now(), remote_host_, why);
   }
+  if (is_new) COPPICE_LOG(kWarn, "closing the connection with {}: it {}", PeerName(), why);
   Close(MakeStatus(code, why));
 }
 

@@ -63,6 +63,7 @@ class AsioConnection final : public Connection,
   void Take(std::string_view bytes);
   void Keep(std::string_view bytes);
   void ParsePackets();
+  void RefuseOtherProtocol();
   bool HandleFrames(std::string_view frames);
   void HandleHello(const Frame& frame);
   void AcceptorGotHello(const Hello& hello);
@@ -90,6 +91,7 @@ class AsioConnection final : public Connection,
   std::uint64_t nonce_ = 0;
   Hello peer_;
   std::string dialed_;         // the address, during an outgoing handshake
+  std::string remote_host_;    // of an accepted connection
   std::string in_;             // starts with the part of a packet that has come...
   std::size_t in_size_ = 0;    // ...which is so long
   std::string_view unparsed_;  // during Take

@@ -19,4 +19,15 @@ void HandshakeFailures::Succeeded(const std::string& address) {
   causes_.erase(address);
 }
 
+bool HandshakeFailures::Refused(Time now, const std::string& host, const std::string& cause) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  if (refusals_.size() >= kAddressesMax && !refusals_.contains(host)) {
+    std::erase_if(refusals_, [now](const auto& each) { return each.second.until <= now; });
+    if (refusals_.size() >= kAddressesMax) return false;
+  }
+  Refusals& known = refusals_[host];
+  if (known.until <= now) known = {now + kRefusalMemory, {}};
+  return known.causes.size() < kCausesMax && known.causes.insert(cause).second;
+}
+
 }  // namespace coppice::io
