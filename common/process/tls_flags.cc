@@ -234,8 +234,14 @@ Status TlsFlags::OpenPeer(const std::vector<api::Url>& peers, std::vector<std::s
   if (peer_is_optional) {
     warnings.push_back(fmt::format(
         "peer TLS is in transition: unencrypted peer connections are accepted, and outgoing ones "
-        "are {}. Remove --peer-tls-optional once all nodes use the same scheme",
-        peer_urls_are_plain ? "not encrypted" : "encrypted"));
+        "are {}",
+        peer_urls_are_plain
+            ? "not encrypted. To turn TLS on, change the peer URLs to https:// once all nodes have "
+              "--peer-tls-optional, and keep that flag. To turn TLS off, remove it and the peer "
+              "certificate flags once all nodes use http://"
+            : "encrypted. To turn TLS on, remove --peer-tls-optional once all nodes use https://. "
+              "To turn TLS off, change the peer URLs to http:// once all nodes have that flag, and "
+              "keep it"));
   }
   peer.clients_need_certificate = true;
   COPPICE_ASSIGN_OR_RETURN(peer_filter, tls::MakeFilters(peer));
