@@ -127,6 +127,8 @@ class CorePort {
   virtual void SessionsUsed(std::vector<std::uint64_t> /*sessions*/) {}
   // A loop's clients have begun to read a prefix (ReadLeaseBoard::Admission).
   virtual void ReadLeaseWanted() {}
+  // Since when that loop has tried in vain to connect to the leader for writes; kNever: it is over.
+  virtual void ForwardingDown(int /*loop*/, Time /*since*/) {}
   // Signs of life that came over one of loop `loop`'s connections, on their way to the leader.
   virtual void Renewals(int loop, replica::RenewBundle bundle) = 0;
 };

@@ -52,7 +52,8 @@ std::string WhyUnhealthy(const Condition& condition, std::string_view query) {
     const bool raised = (condition.alarms & BitOf(type)) != 0;
     if (raised && !Has(query, "exclude", name)) return fmt::format("ALARM {}", name);
   }
-  return condition.has_leader || Has(query, "serializable", "true") ? "" : "RAFT NO LEADER";
+  if (Has(query, "serializable", "true")) return "";
+  return condition.has_leader ? condition.no_quorum : "RAFT NO LEADER";
 }
 
 rpc::HttpResponse Healthy(const Condition& condition, std::string_view query) {

@@ -81,6 +81,8 @@ api::Condition FactsBoard::condition() const {
   api::Condition condition;
   condition.has_leader = has_leader();
   condition.alarms = alarms_.load(std::memory_order_relaxed);
+  const char* const cut_off = cut_off_.load(std::memory_order_relaxed);
+  if (condition.has_leader && cut_off != nullptr) condition.no_quorum = cut_off;
   if (draining_.load(std::memory_order_relaxed)) {
     condition.not_serving = "stopping";
     return condition;
@@ -88,10 +90,10 @@ api::Condition FactsBoard::condition() const {
   if (ready_.load(std::memory_order_relaxed)) return condition;
   if (stuck_.load(std::memory_order_relaxed)) {
     condition.not_serving = "what is committed cannot be applied: the log says why";
-  } else if (condition.has_leader) {
-    condition.not_serving = "not caught up, too stale, or not in the registry";
-  } else {
+  } else if (!condition.has_leader) {
     condition.no_quorum = "no leader";
+  } else if (cut_off == nullptr) {
+    condition.not_serving = "not caught up, too stale, or not in the registry";
   }
   return condition;
 }

@@ -31,6 +31,9 @@ class FactsBoard {
   // True if there is something new, which io loops are to be told.
   bool Set(Facts next);
   void SetStuck(bool stuck) { stuck_.store(stuck, std::memory_order_relaxed); }
+  // Why this voter cannot use the leader, as a string literal; null: it can.
+  void SetCutOff(const char* why) { cut_off_.store(why, std::memory_order_relaxed); }
+  bool cut_off() const { return cut_off_.load(std::memory_order_relaxed) != nullptr; }
   // In every turn: the commit index moves more often than facts are set. It never falls.
   void SetCommit(Index index) {
     if (index.value() > commit()) commit_.store(index.value(), std::memory_order_relaxed);
@@ -55,6 +58,7 @@ class FactsBoard {
   std::atomic<bool> ready_{false};
   std::atomic<bool> draining_{false};
   std::atomic<bool> stuck_{false};
+  std::atomic<const char*> cut_off_{nullptr};
   std::atomic<bool> has_leader_{false};
   std::atomic<bool> is_leader_{false};
   std::atomic<std::uint64_t> term_{0};

@@ -126,6 +126,14 @@ void ReplicaCore::ReadLeaseWanted() {
   turns_.loop().Post([this] { turns_.Now(); });
 }
 
+void ReplicaCore::ForwardingDown(int loop, Time since) {
+  turns_.loop().Post([this, loop, since] {
+    forwarding_down_.erase(loop);
+    if (since != kNever) forwarding_down_.emplace(loop, since);
+    turns_.Now();
+  });
+}
+
 void ReplicaCore::WantEvents(int loop, bool wanted) {
   OnCore(loop, [this, loop, wanted] {
     if (audience_.SetWatching(loop, wanted)) TellView(loop, {});

@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <utility>
@@ -81,6 +82,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void AskLessor(std::vector<replica::Lessor::Question> questions) override;
   void SessionsUsed(std::vector<std::uint64_t> sessions) override;
   void ReadLeaseWanted() override;
+  void ForwardingDown(int loop, Time since) override;
   void Renewals(int loop, replica::RenewBundle bundle) override;
 
   Log& log() { return *log_; }
@@ -96,6 +98,12 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   const Applier& applier() const { return applier_; }
 
  private:
+  // When a voter counts as cut off from the leader, unless it reaches it before.
+  struct CutOff {
+    Time at = kNever;
+    const char* why = nullptr;
+  };
+
   void OnTurn(Time now) override;
   void TakeArrived(Time now);
   void StepCatchUp(Time now);
@@ -113,6 +121,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void TellRegistry(const replica::RegistryChangesPtr& changes);
   void Reply();
   void TellFacts(Time now);
+  CutOff NextCutOff() const;
   bool IsReady(Time now) const;
   bool RulesInDoubt() const { return !had_round_ && applied() < start_floor_; }
   void CheckRefusal();
@@ -160,7 +169,8 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   Time told_at_ = 0;
   bool said_ready_ = false;
   bool caught_up_once_ = options_.from_snapshot;
-  Micros refresh_ = 0;  // as the read gate was told last
+  std::map<int, Time> forwarding_down_;  // since when, by io loop
+  Micros refresh_ = 0;                   // as the read gate was told last
 };
 
 template <typename F>

@@ -9,26 +9,48 @@ namespace coppice::node {
 namespace {
 
 constexpr Micros kTellCommit = 50 * kMillisecond;  // how far a learner is behind is told so often
+constexpr int kCutOffElectionTimeouts = 3;
+constexpr Micros kCutOffMin = 2 * kSecond;  // leaves time to repeat a lost ReadIndex round
 
 }  // namespace
 
-// A voter is ready once there is a leader, what was committed before is applied, and the cluster
-// knows its addresses: a client that then asks any node for the members finds it. Later a large
-// command may be applied for a while, and it stays ready.
+// A voter may hear the leader and yet be unable to connect to it. The ReadIndex rounds that an idle
+// voter sends anyway show this, and so do the connections for forwarded writes, once they are used.
+ReplicaCore::CutOff ReplicaCore::NextCutOff() const {
+  if (options_.learner) return {};
+  const Micros patience =
+      options_.refresh_alone +
+      std::max(kCutOffElectionTimeouts * options_.gate.election_timeout, kCutOffMin);
+  const Time confirmed_at = gate_.last_confirmed();
+  CutOff next{confirmed_at == 0 ? 0 : confirmed_at + patience,
+              log_->HasWay() ? "the leader has not confirmed a recent ReadIndex round"
+                             : "cannot connect to the leader's peer port"};
+  if (log_->standing().leads) return next;
+  for (const auto& [loop, since] : forwarding_down_) {
+    if (since + patience >= next.at) continue;
+    next = {since + patience, "cannot connect to the leader's peer port to forward writes"};
+  }
+  return next;
+}
+
+// A voter is ready once it has completed a ReadIndex round, what was committed before is applied,
+// and the cluster knows its addresses: a client that then asks any node for the members finds it.
+// Later a large command may be applied for a while, and it stays ready.
 bool ReplicaCore::IsReady(Time now) const {
   if (applier_.stuck() || applier_.behind() || RulesInDoubt()) return false;
   if (catch_up_ != nullptr && catch_up_->needed()) return false;
   if (registry().Find(options_.self) == nullptr) return false;
   if (!options_.learner) {
+    if (!had_round_ || board_.cut_off()) return false;
     return log_->standing().leader != NodeId() && (board_.facts().ready || applier_.caught_up());
   }
   const Time fresh_as_of = gate_.fresh_as_of();
   return fresh_as_of != 0 && now - fresh_as_of <= options_.ready_max_staleness && refusal_.empty();
 }
 
-// When a learner has something to tell though nothing happens.
+// When the status changes though nothing happens.
 Time ReplicaCore::FactsDue() const {
-  if (!options_.learner) return kNever;
+  if (!options_.learner) return board_.cut_off() ? kNever : NextCutOff().at;
   const Facts& told = board_.facts();
   const Time commit_due =
       log_->standing().commit == told.known_commit ? kNever : told_at_ + kTellCommit;
@@ -49,6 +71,8 @@ void ReplicaCore::CheckRefusal() {
 void ReplicaCore::TellFacts(Time now) {
   if (state_changed_) CheckRefusal();
   board_.SetStuck(applier_.stuck());
+  const CutOff cut_off = NextCutOff();
+  board_.SetCutOff(now >= cut_off.at ? cut_off.why : nullptr);
   const Log::Standing log = log_->standing();
   board_.SetCommit(std::max(log.commit, applied()));
   const Facts& told = board_.facts();

@@ -16,8 +16,9 @@ constexpr int kForwardedPerTurnMax = 1000;  // requests sent or given up: some m
 
 }  // namespace
 
-LeaderForwarder::LeaderForwarder(io::Loop& loop, io::Transport& transport, Rng rng)
-    : loop_(loop), transport_(transport), rng_(rng) {}
+LeaderForwarder::LeaderForwarder(io::Loop& loop, io::Transport& transport, Rng rng,
+                                 std::function<void(Time)> on_down)
+    : loop_(loop), transport_(transport), rng_(rng), on_down_(std::move(on_down)) {}
 
 LeaderForwarder::~LeaderForwarder() {
   if (timer_ != 0) loop_.Cancel(timer_);
@@ -58,6 +59,7 @@ void LeaderForwarder::Connect() {
   if (backend_ != nullptr && address == address_) return;
   if (backend_ != nullptr) retired_.push_back({std::move(backend_), loop_.now()});
   address_ = address;
+  SetDown(false);  // each address gets its own time to connect
   links::Link::Options options;
   options.host = address.host;
   options.port = address.port;
@@ -94,8 +96,14 @@ bool LeaderForwarder::SendWaiting() {
   return waiting_.sweeping();
 }
 
+void LeaderForwarder::SetDown(bool down) {
+  if (std::exchange(down_, down) != down) on_down_(down ? loop_.now() : kNever);
+}
+
 void LeaderForwarder::OnUp(links::Backend& backend) {
-  if (&backend == backend_.get() && SendWaiting()) TickAt(loop_.now());
+  if (&backend != backend_.get()) return;
+  SetDown(false);
+  if (SendWaiting()) TickAt(loop_.now());
 }
 
 void LeaderForwarder::OnDown(links::Backend& backend, const Status& reason,
@@ -143,6 +151,7 @@ void LeaderForwarder::Tick() {
   bool more = Expire(loop_.now());
   if (backend_ != nullptr && backend_->up()) more = SendWaiting() || more;
   if (backend_ == nullptr) Connect();
+  SetDown(backend_ != nullptr && !backend_->up());
   TickAt(more ? loop_.now() : loop_.now() + kTick);
 }
 

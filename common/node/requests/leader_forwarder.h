@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -20,7 +21,9 @@ namespace coppice::node {
 // leader that has fallen silent, once another leads. Thread: its io loop's.
 class LeaderForwarder final : public Forwarder, public links::Backend::Observer {
  public:
-  LeaderForwarder(io::Loop& loop, io::Transport& transport, Rng rng);
+  // `on_down` is told since when the connection to the leader is down, and kNever when that ends.
+  LeaderForwarder(io::Loop& loop, io::Transport& transport, Rng rng,
+                  std::function<void(Time)> on_down);
   ~LeaderForwarder() override;
 
   void ToLeader(const api::Request& request, std::unique_ptr<api::Replier> replier) override;
@@ -39,6 +42,7 @@ class LeaderForwarder final : public Forwarder, public links::Backend::Observer 
  private:
   bool LeaderAddress(api::Url& out) const;
   void Connect();
+  void SetDown(bool down);
   bool SendWaiting();
   bool Expire(Time now);
   void Tick();
@@ -54,6 +58,8 @@ class LeaderForwarder final : public Forwarder, public links::Backend::Observer 
   io::Loop& loop_;
   io::Transport& transport_;
   Rng rng_;
+  const std::function<void(Time)> on_down_;
+  bool down_ = false;
   FactsPtr facts_;
   std::vector<api::Url> fallback_;
   std::size_t next_fallback_ = 0;
