@@ -74,7 +74,7 @@ TEST(AuthEnablePeers, WaitsForTheRecordAndNamesWhomItWouldCutOff) {
   EXPECT_TRUE(CheckPeersForAuthEnable(facts)->ok());
   record->unverified.insert(proxy);
   EXPECT_THAT(CheckPeersForAuthEnable(facts)->ToString(),
-              ::testing::HasSubstr("proxy p2: give all"));
+              ::testing::HasSubstr("proxy p2: restart all nodes"));
   facts.term = Term(3);
   EXPECT_FALSE(CheckPeersForAuthEnable(facts).has_value());
 }
