@@ -15,7 +15,7 @@ from certificates import Authority
 from network import url
 from peer_access import await_log, log_of
 
-CLIENT_PORT = "is a client port"
+CLIENT_PORT = "is a client port, or another port"
 SHIPPED = pathlib.Path(harness.ROOT, "deploy", "packaging", "config")
 
 
