@@ -9,6 +9,7 @@ coppice_library(mvcc
     cost.cc
     cursor.cc
     discarded.cc
+    erasure_queue.cc
     etcd_row.cc
     generation.cc
     hash.cc
@@ -75,6 +76,7 @@ coppice_test(mvcc_test
   SOURCES
     apply_test.cc
     codec_test.cc
+    compaction_test.cc
     cost_test.cc
     hash_test.cc
     long_read_test.cc

@@ -11,17 +11,19 @@ namespace {
 
 // Bounds of one slice.
 constexpr int kSlotsMax = 1024;
-constexpr std::size_t kRowsMax = 128;
+constexpr std::size_t kTrimsMax = 128;
+constexpr std::size_t kCollectedMax = 4096;
+constexpr std::size_t kErasedMax = 512;
 constexpr std::size_t kFreedMax = 8192;  // parts of the index, and as many events
 
 // The versions of a key, oldest first: those that were superseded, then the newest.
 class Versions {
  public:
-  explicit Versions(const Slot& slot) : newest_{slot.record->id(), slot.record->tombstone()} {
+  explicit Versions(const Slot& slot) : newest_(*slot.record) {
     if (slot.older == nullptr) return;
     // A batch that the engine refused may have left its own behind; they are not older.
     older_ = slot.older->items();
-    older_ = older_.first(CountBelow(newest_.id));
+    older_ = older_.first(CountBelow(newest_.id()));
   }
   std::size_t size() const { return older_.size() + 1; }
   const Superseded& operator[](std::size_t i) const {
@@ -31,14 +33,14 @@ class Versions {
   // Those with a revision below `revision`.
   std::size_t CountBefore(Revision revision) const {
     const std::size_t count = CountBelow({revision, 0});
-    return count == older_.size() && newest_.id.main < revision ? count + 1 : count;
+    return count == older_.size() && newest_.id().main < revision ? count + 1 : count;
   }
 
  private:
   std::size_t CountBelow(RowId id) const {
-    const auto end =
-        std::lower_bound(older_.begin(), older_.end(), id,
-                         [](const Superseded& version, RowId limit) { return version.id < limit; });
+    const auto end = std::lower_bound(
+        older_.begin(), older_.end(), id,
+        [](const Superseded& version, RowId limit) { return version.id() < limit; });
     return static_cast<std::size_t>(end - older_.begin());
   }
 
@@ -55,7 +57,7 @@ std::size_t Released(const Versions& versions, Revision compact) {
   if (until == 0) return 0;
   const std::size_t needed = until - 1;  // the newest at the compact revision
   const std::size_t before = versions.CountBefore(compact);
-  return before > needed && versions[needed].tombstone ? needed + 1 : std::min(before, needed);
+  return before > needed && versions[needed].tombstone() ? needed + 1 : std::min(before, needed);
 }
 
 // What the index keeps of a key whose released rows are erased.
@@ -89,12 +91,59 @@ std::vector<KvEngine::Write> Erasures(const std::vector<RowId>& rows) {
   return writes;
 }
 
+// Moves the released versions of the next keys from the index to the sweep's queue. Returns whether
+// the index changed.
+bool SweepIndex(Tree& tree, Sweep& sweep) {
+  std::vector<RowId> rows;
+  std::vector<Trim> trims;
+  // The last compaction left nothing to release in keys that have not changed from its revision on.
+  Iterator it = Iterator::ChangedAfter(*tree.root(), std::max<Revision>(sweep.done - 1, -1));
+  it.Seek(sweep.key);
+  for (int slots = 0; it.valid() && slots < kSlotsMax && trims.size() < kTrimsMax; ++slots) {
+    if (!it.live() || it.slot().older != nullptr) {
+      const Versions versions(it.slot());
+      const std::size_t released = Released(versions, sweep.revision);
+      while (sweep.collected < released && rows.size() < kCollectedMax) {
+        rows.push_back(versions[sweep.collected++].id());
+      }
+      // A key may have any number of versions. The next slice goes on with it, and the index
+      // forgets them together.
+      if (sweep.collected < released) break;
+      if (released > 0) trims.push_back(TrimOf(it.key(), versions, released));
+    }
+    sweep.collected = 0;
+    it.Next();
+  }
+  sweep.in_index = it.valid();
+  sweep.key = it.valid() ? std::string(it.key()) : std::string();
+  sweep.released.Add(std::move(rows));
+  for (const Trim& trim : trims) {
+    if (trim.remove) {
+      tree.Remove(trim.key);
+    } else {
+      tree.SetOlder(trim.key, Rebuilt(trim.keep));
+    }
+  }
+  return !trims.empty();
+}
+
+// After a failure, such as a full disk, the next call tries the same rows.
+Status EraseReleased(GenerationImpl& generation) {
+  Sweep& sweep = generation.sweep;
+  if (sweep.erasing.empty()) sweep.erasing = sweep.released.Take(kErasedMax);
+  if (sweep.erasing.empty()) return OkStatus();
+  COPPICE_RETURN_IF_ERROR(generation.Write(Erasures(sweep.erasing)));
+  sweep.erasing.clear();
+  return OkStatus();
+}
+
 }  // namespace
 
-// A sweep over the index, a slice at a time, erases the rows that no read can ask for any more.
-// The erasures follow the compact revision in the engine's order, so that what a crash leaves
-// never lacks history that its own compact revision promises; and they wait until no reader holds a
-// view from before the compaction.
+// A sweep removes what no read can ask for any more, a slice at a time: first from the index, then
+// from the engine, oldest row first. It begins when no reader holds a view from before the
+// compaction. The erasures follow the compact revision in the engine's order, and a tombstone goes
+// after the versions that it hides. So a crash loses no history that the compact revision promises,
+// and brings back no deleted key.
 bool StoreImpl::CollectGarbage() {
   // What a large batch left. Until it is gone its views hold a sweep up.
   const bool more_garbage = views_.Reclaim(kFreedMax);
@@ -107,47 +156,16 @@ bool StoreImpl::CollectGarbage() {
   if (sweep.revision <= sweep.done) {
     if (views_.oldest().compact_revision < compact) return false;
     sweep.revision = compact;
-    sweep.key.clear();
+    sweep.in_index = true;
   }
-
-  std::vector<RowId> dead;
-  std::vector<Trim> trims;
-  Iterator it(*current.tree.root());
-  it.Seek(sweep.key);
-  // A key may have any number of versions: then one slice goes on where the last one stopped, and
-  // the index forgets them together.
-  std::size_t erased = sweep.erased;
-  for (int slots = 0; it.valid() && slots < kSlotsMax && dead.size() < kRowsMax; ++slots) {
-    if (!it.live() || it.slot().older != nullptr) {
-      const Versions versions(it.slot());
-      const std::size_t released = Released(versions, sweep.revision);
-      while (erased < released && dead.size() < kRowsMax) dead.push_back(versions[erased++].id);
-      if (erased < released) break;
-      if (released > 0) trims.push_back(TrimOf(it.key(), versions, released));
-    }
-    erased = 0;
-    it.Next();
-  }
-  const bool finished = !it.valid();
-  std::string next = finished ? std::string() : std::string(it.key());
-
-  // On a full disk the next call tries the same again.
-  if (!dead.empty() && !current.Write(Erasures(dead)).ok()) return false;
-  if (!trims.empty()) {
-    for (const Trim& trim : trims) {
-      if (trim.remove) {
-        current.tree.Remove(trim.key);
-      } else {
-        current.tree.SetOlder(trim.key, Rebuilt(trim.keep));
-      }
-    }
+  if (sweep.in_index && SweepIndex(current.tree, sweep)) {
     Garbage garbage;
     current.tree.Commit(garbage);
     Publish(std::move(garbage));
   }
-  sweep.key = std::move(next);
-  sweep.erased = erased;
-  if (finished) sweep.done = sweep.revision;
+  if (sweep.in_index) return true;
+  if (!EraseReleased(current).ok()) return false;
+  if (sweep.released.empty()) sweep.done = sweep.revision;
   return sweep.done < compact;
 }
 

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/mvcc/apply.h"
+#include "common/mvcc/erasure_queue.h"
 #include "common/mvcc/index/btree.h"
 #include "common/mvcc/lease_index.h"
 #include "common/mvcc/mutex.h"
@@ -22,10 +23,13 @@ namespace coppice::mvcc {
 
 // How far garbage collection has come (compaction.cc).
 struct Sweep {
-  Revision revision = -1;  // of the compaction that it works for: keys below `key` are done
+  Revision revision = -1;  // of the compaction that it works for
   Revision done = -1;      // the last one that it finished
+  bool in_index = false;   // the first phase, in which keys below `key` are done
   std::string key;
-  std::size_t erased = 0;  // rows of `key` that are gone, though the index has them
+  std::size_t collected = 0;   // versions of `key` that are in `released`, and still in the index
+  ErasureQueue released;       // rows that the second phase erases
+  std::vector<RowId> erasing;  // taken from `released`, and not yet accepted by the engine
 };
 
 // GenerationImpl is what a store holds from one Install to the next: the engine, the index over

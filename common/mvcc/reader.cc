@@ -22,10 +22,10 @@ Version VersionBefore(const Slot& slot, RowId id) {
   const auto items = slot.older->items();
   const auto after =
       std::lower_bound(items.begin(), items.end(), id,
-                       [](const Superseded& version, RowId at) { return version.id < at; });
+                       [](const Superseded& version, RowId at) { return version.id() < at; });
   if (after == items.begin()) return {};
   const Superseded& found = *std::prev(after);
-  return {nullptr, found.id, !found.tombstone};
+  return {nullptr, found.id(), !found.tombstone()};
 }
 
 namespace {

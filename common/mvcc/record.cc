@@ -65,27 +65,76 @@ bool ReadField(WireReader& in, std::uint32_t field, WireType type, Record::Field
   }
 }
 
-}  // namespace
-
-Record* Record::Allocate(const Fields& fields, std::size_t size) {
-  auto* record = new (::operator new(sizeof(Record) + size)) Record(fields);
-  record->size_ = static_cast<std::uint32_t>(size);
-  return record;
+// The size of the tag and the length in front of the bytes.
+std::uint8_t OffsetOf(std::string_view bytes) {
+  return static_cast<std::uint8_t>(BytesSize(bytes) - bytes.size());
 }
 
-void Record::Locate(const Fields& fields, std::size_t head_size) {
-  head_size_ = static_cast<std::uint32_t>(head_size);
-  key_size_ = static_cast<std::uint32_t>(fields.key.size());
-  key_offset_ = fields.key.empty() ? 0 : 1 + static_cast<std::uint32_t>(VarintSize(key_size_));
-  value_size_ = static_cast<std::uint32_t>(fields.value.size());
+// 0 if it is absent.
+std::int64_t FindIntField(std::string_view numbers, std::uint32_t wanted) {
+  WireReader in(numbers);
+  std::uint32_t field = 0;
+  WireType type{};
+  std::int64_t value = 0;
+  while (!in.done() && in.Tag(field, type) && ReadIntField(in, value)) {
+    if (field == wanted) return value;
+  }
+  return 0;
+}
+
+}  // namespace
+
+static_assert(sizeof(Record) == 40, "it is part of every key's memory");
+
+Record::Record(const Fields& fields, std::size_t head_size)
+    : size_(static_cast<std::uint32_t>(head_size + BytesSize(fields.value))),
+      head_size_(static_cast<std::uint32_t>(head_size)),
+      key_size_(static_cast<std::uint32_t>(fields.key.size())),
+      create_(fields.create),
+      mod_(fields.id.main),
+      sub_(fields.id.sub),
+      key_offset_(OffsetOf(fields.key)),
+      value_offset_(OffsetOf(fields.value)),
+      has_value_(true),
+      has_lease_(fields.lease != 0),
+      tombstone_(fields.version == 0) {}
+
+Record::Record(const Record& whole, HeadOnly /*tag*/)
+    : size_(whole.size_),
+      head_size_(whole.head_size_),
+      key_size_(whole.key_size_),
+      create_(whole.create_),
+      mod_(whole.mod_),
+      sub_(whole.sub_),
+      key_offset_(whole.key_offset_),
+      value_offset_(whole.value_offset_),
+      has_value_(false),
+      has_lease_(whole.has_lease_),
+      tombstone_(whole.tombstone_),
+      used_(false) {}
+
+Record* Record::Allocate(const Fields& fields, std::size_t head_size) {
+  void* const memory = ::operator new(sizeof(Record) + head_size + BytesSize(fields.value));
+  return new (memory) Record(fields, head_size);
+}
+
+std::string_view Record::numbers() const {
+  return encoded_without_value().substr(key_offset_ + key_size_);
+}
+
+std::int64_t Record::version() const {
+  return FindIntField(numbers(), kVersion);
+}
+
+std::int64_t Record::DecodeLease() const {
+  return FindIntField(numbers(), kLease);
 }
 
 RecordPtr Record::Make(const Fields& fields) {
   const std::size_t head = BytesSize(fields.key) + IntSize(fields.create) +
                            IntSize(fields.id.main) + IntSize(fields.version) +
                            IntSize(fields.lease);
-  Record* record = Allocate(fields, head + BytesSize(fields.value));
-  record->Locate(fields, head);
+  Record* record = Allocate(fields, head);
   char* p = record->bytes();
   p = WriteBytes(p, kKey, fields.key);
   p = WriteInt(p, kCreateRevision, fields.create);
@@ -112,8 +161,7 @@ RecordPtr Record::Parse(std::string_view encoded, RowId id, bool tombstone) {
   }
   if (fields.id.main != id.main || tombstone != (fields.version == 0)) return nullptr;
   fields.id.sub = id.sub;
-  Record* record = Allocate(fields, encoded.size());
-  record->Locate(fields, encoded.size() - BytesSize(fields.value));
+  Record* record = Allocate(fields, encoded.size() - BytesSize(fields.value));
   std::memcpy(record->bytes(), encoded.data(), encoded.size());
   record->used_ = false;
   return RecordPtr::Adopt(record);
@@ -121,15 +169,7 @@ RecordPtr Record::Parse(std::string_view encoded, RowId id, bool tombstone) {
 
 RecordPtr Record::MakeHead(const Record& whole) {
   const std::size_t size = whole.head_size_;
-  auto* head = new (::operator new(sizeof(Record) + size)) Record(Fields{
-      .create = whole.create_, .id = whole.id(), .version = whole.version_, .lease = whole.lease_});
-  head->size_ = whole.size_;
-  head->head_size_ = whole.head_size_;
-  head->key_offset_ = whole.key_offset_;
-  head->key_size_ = whole.key_size_;
-  head->value_size_ = whole.value_size_;
-  head->has_value_ = false;
-  head->used_ = false;
+  auto* head = new (::operator new(sizeof(Record) + size)) Record(whole, HeadOnly{});
   std::memcpy(head->bytes(), whole.bytes(), size);
   return RecordPtr::Adopt(head);
 }

@@ -30,7 +30,8 @@ class RecordPtr;
 // how large the value is; value() and encoded() are not to be asked of it.
 //
 // Ownership: counted; the index, the watch ring and whoever holds a RecordPtr share it, and any
-// thread may drop the last reference. One allocation: the bytes follow the object.
+// thread may drop the last reference. One allocation: the bytes follow the object. There is one for
+// every key, so the version and the lease, which few reads need, are decoded on demand.
 class Record {
  public:
   struct Fields {
@@ -56,18 +57,19 @@ class Record {
     return {bytes(), size_};
   }
   std::string_view encoded_without_value() const { return {bytes(), head_size_}; }  // keys_only
-  std::string_view value() const { return encoded().substr(size_ - value_size_); }
-  bool has_value() const { return has_value_; }           // false: it is a head
-  std::size_t encoded_size() const { return size_; }      // with the value, also of a head
-  std::size_t value_size() const { return value_size_; }  // also of a head
+  std::string_view value() const { return encoded().substr(head_size_ + value_offset_); }
+  bool has_value() const { return has_value_; }       // false: it is a head
+  std::size_t encoded_size() const { return size_; }  // with the value, also of a head
+  // Also of a head.
+  std::size_t value_size() const { return size_ - head_size_ - value_offset_; }
   // What it takes in memory.
   std::size_t footprint() const { return sizeof(Record) + (has_value_ ? size_ : head_size_); }
   RowId id() const { return {mod_, sub_}; }
   Revision create_revision() const { return create_; }
   Revision mod_revision() const { return mod_; }
-  std::int64_t version() const { return version_; }
-  std::int64_t lease() const { return lease_; }
-  bool tombstone() const { return version_ == 0; }
+  std::int64_t version() const;
+  std::int64_t lease() const { return has_lease_ ? DecodeLease() : 0; }
+  bool tombstone() const { return tombstone_; }
 
   // Whether it was read or written lately: by this the writer chooses whose value leaves the
   // memory. Looked at before it is set, as many threads read the same record.
@@ -86,30 +88,30 @@ class Record {
   }
 
  private:
-  explicit Record(const Fields& fields)
-      : create_(fields.create),
-        mod_(fields.id.main),
-        version_(fields.version),
-        lease_(fields.lease),
-        sub_(fields.id.sub) {}
-  static Record* Allocate(const Fields& fields, std::size_t size);
-  void Locate(const Fields& fields, std::size_t head_size);
+  struct HeadOnly {};
+
+  Record(const Fields& fields, std::size_t head_size);
+  Record(const Record& whole, HeadOnly /*tag*/);
+  // With room for the bytes, which the caller writes.
+  static Record* Allocate(const Fields& fields, std::size_t head_size);
+  std::int64_t DecodeLease() const;
+  std::string_view numbers() const;  // the encoded fields between key and value
   void Destroy() const;
   const char* bytes() const { return reinterpret_cast<const char*>(this + 1); }
   char* bytes() { return reinterpret_cast<char*>(this + 1); }
 
   mutable std::atomic<std::uint32_t> refs_{1};
-  std::uint32_t size_ = 0;
-  std::uint32_t head_size_ = 0;
-  std::uint32_t key_offset_ = 0;
-  std::uint32_t key_size_ = 0;
-  std::uint32_t value_size_ = 0;
-  Revision create_ = 0;
-  Revision mod_ = 0;
-  std::int64_t version_ = 0;
-  std::int64_t lease_ = 0;
-  std::uint32_t sub_ = 0;
-  bool has_value_ = true;
+  std::uint32_t size_;
+  std::uint32_t head_size_;
+  std::uint32_t key_size_;
+  Revision create_;
+  Revision mod_;
+  std::uint32_t sub_;
+  std::uint8_t key_offset_;    // the size of the key's tag and length
+  std::uint8_t value_offset_;  // the same of the value
+  bool has_value_ : 1;
+  bool has_lease_ : 1;
+  bool tombstone_ : 1;
   mutable std::atomic<bool> used_{true};
 };
 

@@ -203,7 +203,7 @@ void Tree::Replace(Leaf& leaf, int pos, const Record* record) {
     }
     slot.older = grown;
   }
-  slot.older->Append({slot.record->id(), slot.record->tombstone()});
+  slot.older->Append(Superseded(*slot.record));
   held_.Remove(*slot.record, value_min_);
   retired_.records.push_back(slot.record);
   slot.record = record;

@@ -19,7 +19,7 @@ void Older::Delete(Older* older) {
 
 void Older::Append(const Superseded& version) {
   const std::uint32_t size = size_.load(std::memory_order_relaxed);
-  if (size > 0 && data()[size - 1].id >= version.id) return;
+  if (size > 0 && data()[size - 1].id() >= version.id()) return;
   COPPICE_CHECK(size < capacity_);
   new (data() + size) Superseded(version);
   size_.store(size + 1, std::memory_order_release);

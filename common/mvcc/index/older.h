@@ -9,9 +9,18 @@
 namespace coppice::mvcc {
 
 // A version of a key that a later one replaced; its row is in the engine only.
-struct Superseded {
-  RowId id;
-  bool tombstone = false;
+class Superseded {
+ public:
+  explicit Superseded(const Record& record)
+      : main_(record.id().main), sub_(record.id().sub), tombstone_(record.tombstone()) {}
+  RowId id() const { return {main_, sub_}; }
+  bool tombstone() const { return tombstone_; }
+
+ private:
+  // Not a RowId, whose padding would make this half as large again.
+  Revision main_;
+  std::uint32_t sub_;
+  bool tombstone_;
 };
 
 // The superseded versions of one key, oldest first. The writer appends in place: a reader of an
