@@ -16,6 +16,17 @@ std::uint32_t HashRow(std::uint32_t hash, std::string_view key, std::string_view
   return Crc32c(Crc32c(hash, key), value);
 }
 
+// Looks at the first few live keys only, so false means "not known".
+bool SomeKeyExistsAt(const Inner& root, Revision revision) {
+  constexpr int kKeysMax = 256;
+  Iterator it = Iterator::Live(root, revision);
+  it.Seek("");
+  for (int keys = 0; it.valid() && keys < kKeysMax; ++keys, it.Next()) {
+    if (VersionAt(it.slot(), revision).exists) return true;
+  }
+  return false;
+}
+
 }  // namespace
 
 // Hashing hashes the history of all keys once, as etcd does (etcd server/storage/mvcc/hash.go).
@@ -41,6 +52,7 @@ class StoreImpl::Hashing {
     // While this view is visited, nothing is erased that it shows.
     rows_ = generation_->engine->TakeSnapshot();
     if (hold) held_ = Keep(view);
+    any_shown_ = SomeKeyExistsAt(view.tree(), out_.revision);
   }
 
   // The hash as of just before a compaction. Valid only if it is still pending afterwards: until
@@ -52,6 +64,7 @@ class StoreImpl::Hashing {
         uncollected_(true) {
     out_.revision = compaction.revision;
     out_.compact_revision = compaction.previous;
+    any_shown_ = SomeKeyExistsAt(store.Visit().view().tree(), out_.revision);
   }
 
   Error Run(Effort* effort) {
@@ -123,7 +136,7 @@ class StoreImpl::Hashing {
   HistoryHash out_;
   std::uint32_t shown_ = Crc32c(0, "key");
   std::optional<std::uint32_t> left_ = shown_;  // nothing once it is not needed, or forgotten
-  bool any_shown_ = false;
+  bool any_shown_ = false;  // until it is, every row costs a lookup in the index
   bool lost_ = false;
   Error error_ = Error::kNone;
 };
