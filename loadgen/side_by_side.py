@@ -99,7 +99,7 @@ def alternate(what: str, systems: Sequence[Any], plan: Plan, measure: Measure) -
             found["failures"].append(str(error)[-400:])
             progress(f"{what}: round {turn + 1} FAILED: {found['failures'][-1]}")
             continue
-        shown = [name for name in ("cpu_us", "per_s", "seconds") if name in found["rounds"][-1][0]]
+        shown = [name for name in ("cpu_us", "cpu_ms", "per_s", "seconds") if name in found["rounds"][-1][0]]
         progress(f"{what}: round {turn + 1} of {plan.rounds}: " + ", ".join(
             f"{name} " + " against ".join(number(sample[name]) for sample in found["rounds"][-1]) for name in shown))
     return found

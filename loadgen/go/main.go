@@ -1,7 +1,7 @@
 // Command go-driver generates load with etcd's official Go client and checks every reply.
 //
 // It takes a subset of the options of `coppice-loadgen run` and prints a result in the same JSON
-// format. loadgen/go_driver.py builds and runs it. The exit status is 0 after a run, even one with
+// format. loadgen/drivers.py builds and runs it. The exit status is 0 after a run, even one with
 // errors, which the result counts; 1 if the run could not be done; 2 for wrong usage.
 package main
 
@@ -22,11 +22,15 @@ scenarios
   put | range | mixed   puts, reads of single keys, or both (--read-ratio)
   list                  reads of all --keys in one range
   watch-open            opens watches on one key, with a start revision, and keeps them open
-Reads expect the keys that --preload wrote, with the same --prefix and --value-size.
+  fill                  transactions of 100 puts, which cover --keys in a scattered order
+  pages | stream        lists of all --keys, in pages of 500 or by RangeStream
+  count | keys          count-only or keys-only ranges over all --keys
+  resume                watches one key after another from --revision, until its first event
+Reads expect the keys that --preload or fill wrote, with the same --prefix and --value-size.
 options
 `
 
-var scenarios = []string{"put", "range", "mixed", "list", "watch-open"}
+var scenarios = []string{"put", "range", "mixed", "list", "watch-open", "fill", "pages", "stream", "count", "keys", "resume"}
 
 // A process is a server whose CPU time is counted under the name of its tier.
 type process struct {
@@ -50,6 +54,9 @@ type options struct {
 	warmup       time.Duration
 	timeout      time.Duration
 	operations   int64
+	atRevision   int64
+	otherWrite   bool
+	writeRate    int
 	processes    []process
 }
 
@@ -89,6 +96,9 @@ func (o *options) flags() *flag.FlagSet {
 	flags.DurationVar(&o.warmup, "warmup", 2*time.Second, "time before the measurement")
 	flags.DurationVar(&o.timeout, "timeout", 30*time.Second, "deadline of a request")
 	flags.Int64Var(&o.operations, "operations", 0, "send this many requests, without warm-up or time limit")
+	flags.Int64Var(&o.atRevision, "revision", 0, "revision of pages, stream, count, keys and resume; 0 is the newest")
+	flags.BoolVar(&o.otherWrite, "other-write", false, "write an unrelated key after the first part of pages or stream")
+	flags.IntVar(&o.writeRate, "write-rate", 0, "puts per second to --keys beside the scenario")
 	return flags
 }
 
@@ -114,8 +124,8 @@ func (o *options) validate() error {
 		return errors.New("--read-ratio must be from 0 to 1")
 	case o.duration <= 0 || o.timeout <= 0:
 		return errors.New("--duration and --timeout must be positive")
-	case o.warmup < 0 || o.operations < 0:
-		return errors.New("--warmup and --operations must not be negative")
+	case o.warmup < 0 || o.operations < 0 || o.atRevision < 0 || o.writeRate < 0:
+		return errors.New("--warmup, --operations, --revision and --write-rate must not be negative")
 	}
 	return nil
 }

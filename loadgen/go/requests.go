@@ -24,6 +24,8 @@ type workload struct {
 	data *dataSet
 	// The highest revision in any reply. A request that starts later must not see a lower one.
 	revision atomic.Int64
+	// How many keys fill and resume have begun with.
+	filled, resumed atomic.Int64
 
 	mutex   sync.Mutex
 	watches []clientv3.WatchChan // guarded by mutex
@@ -40,6 +42,11 @@ func (w *workload) observe(revision int64) {
 
 // next sends one request and returns the name of the series that counts it.
 func (w *workload) next(client *clientv3.Client) (string, error) {
+	if request := bulkRequests[w.scenario]; request != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), w.timeout)
+		defer cancel()
+		return w.scenario, request(w, ctx, client)
+	}
 	switch {
 	case w.scenario == "watch-open":
 		return "watch open", w.openWatch(client)

@@ -99,6 +99,9 @@ func load(w *workload, clients []*clientv3.Client, m *meter, more func() bool) {
 
 func measure(w *workload, clients []*clientv3.Client) *result {
 	m := newMeter(w.processes)
+	var over atomic.Bool
+	defer over.Store(true)
+	go w.writeMeanwhile(clients[0], m, &over)
 	if w.operations > 0 {
 		var sent atomic.Int64
 		m.begin()
@@ -106,7 +109,6 @@ func measure(w *workload, clients []*clientv3.Client) *result {
 		m.end()
 		return m.result()
 	}
-	var over atomic.Bool
 	go func() {
 		time.Sleep(w.warmup)
 		m.begin()
