@@ -156,15 +156,16 @@ def large(scale: float) -> Iterator[tuple[str, float]]:
             yield f"{role.capitalize()}'s peak memory since its start, GiB", memory_gib(system.pids(role)[0], "VmHWM")
 
 
-COMPARISONS: dict[str, Callable[[Plan, float], Iterator[Json]]] = {"lists": lists, "compaction": compaction, "watches": watches}
+COMPARISONS: dict[str, Callable[[Plan, float], Iterator[Json]]] = {
+    "lists": lists, "compaction": compaction, "watches": watches}
 
 
 def page(found: Json) -> str:
     text = "# Cost by size\n\nWritten by `loadgen/growth.py`. Ratios are medians and ranges over the rounds.\n"
     for name, part in found.items():
         machine = part["machine"]
-        text += (f"\n## {name.capitalize()}\n\nCommit `{part['commit'][:7]}`{part['commit'][40:]}, scale {part['scale']:g}. "
-                 f"{machine['cpu']}, {machine['cores']} cores.\n\n")
+        text += (f"\n## {name.capitalize()}\n\nCommit `{part['commit'][:7]}`{part['commit'][40:]}, "
+                 f"scale {part['scale']:g}. {machine['cpu']}, {machine['cores']} cores.\n\n")
         if name in COMPARISONS:
             rows = [[row["what"], *compared(row["rounds"], "cpu_ms")] for row in part["rows"]]
             text += table(["Server CPU, ms", "Coppice", "etcd", "Ratio"], rows) + failure_notes(part["rows"])
