@@ -41,7 +41,8 @@ LARGE_DISK_BYTES = 45 * GIB  # two stores, a log, and room for RocksDB to merge 
 
 def job(scenario: str, system: Any, *options: object, times: int = 1) -> Sample:
     """Returns the CPU time of all servers for one of that many requests."""
-    result = run_go(scenario, system, "--operations", times, "--timeout", f"{LIMIT_S}s", *options, seconds=LIMIT_S, warmup=0)
+    result = run_go(scenario, system, "--operations", times, "--timeout", f"{LIMIT_S}s", *options,
+                    seconds=LIMIT_S, warmup=0)
     return {"cpu_ms": env.server_us(result) / 1000}
 
 
@@ -73,7 +74,8 @@ def lists_of(keys: int, plan: Plan) -> Iterator[Json]:
     data = ("--keys", keys, "--value-size", 1024)
 
     def row(what: str, scenario: str, *options: object, times: int = 1) -> Json:
-        return alternate(f"{what}, {keys:,} keys", systems, plan, lambda system: job(scenario, system, *data, *options, times=times))
+        return alternate(f"{what}, {keys:,} keys", systems, plan,
+                         lambda system: job(scenario, system, *data, *options, times=times))
 
     with one_node_each() as systems:
         for system in systems:
@@ -115,7 +117,8 @@ def watches(plan: Plan, scale: float) -> Iterator[Json]:
     data = ("--prefix", "watched/", "--keys", watchers, "--value-size", 64)
 
     def measure(system: Any) -> Sample:
-        each = job("resume", system, *data, "--revision", 2, "--clients", watchers, "--connections", 200, times=watchers)
+        each = job("resume", system, *data, "--revision", 2, "--clients", watchers, "--connections", 200,
+                   times=watchers)
         await_idle(system)
         return {"cpu_ms": each["cpu_ms"] * watchers}
 
