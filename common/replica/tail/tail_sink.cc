@@ -17,6 +17,11 @@ constexpr int kFruitlessMax = 5;
 constexpr Micros kPatientFor = 30 * kSecond;
 constexpr int kPatientDoublings = 2;
 
+// It counts as one until it has said that it is a voter.
+bool IsConfiguredRelay(const TailSink::Candidate& candidate) {
+  return candidate.configured && !candidate.voter;
+}
+
 }  // namespace
 
 void TailSink::Output::Clear() {
@@ -116,8 +121,12 @@ bool TailSink::Wanted(Time now, const TailState& state) const {
   const Micros newer_by = now - state.round_age - round_sent_at_;
   if (probe_.purpose == Purpose::kReplace) return now >= StuckAt() && newer_by > 0;
   const NodeId id = state.path.front();
-  return newer_by > -kOldHeartbeats * config_.heartbeat &&
-         zone_.Tier(id, state.leader ? id : NodeId()) < zone_.Tier(upstream_id(), leader_);
+  if (newer_by <= -kOldHeartbeats * config_.heartbeat) return false;
+  if (zone_.Tier(id, state.leader ? id : NodeId()) < zone_.Tier(upstream_id(), leader_))
+    return true;
+  return RelayAt() != kNever && std::any_of(peers_.begin(), peers_.end(), [&](const Peer& peer) {
+           return peer.candidate.address == probe_.address && IsConfiguredRelay(peer.candidate);
+         });
 }
 
 void TailSink::OnCurrentState(Time now, const TailState& state, Output& out) {
@@ -154,6 +163,7 @@ void TailSink::Adopt(Time now, const TailState& state, Output& out) {
   const std::size_t room =
       buffered_ < config_.buffer_bytes_max ? config_.buffer_bytes_max - buffered_ : 0;
   const Peer* peer = Find(current_.address);
+  relay_return_.Subscribed(now, peer != nullptr && peer->candidate.configured);
   TailSubscribe message;
   message.cluster_id = cluster_id_;
   message.node = config_.self;
@@ -276,6 +286,7 @@ void TailSink::On(Time now, const RoundCompleted& in, Output& /*out*/) {
   round_done_at_ = now;
   round_took_ = std::min(now - in.sent_at, kRoundHeartbeatsMax * config_.heartbeat);
   fruitless_ = 0;
+  relay_return_.Served(now - current_.since);
   if (Peer* peer = Find(current_.address)) peer->failures = 0;
 }
 
@@ -316,6 +327,10 @@ void TailSink::StartMove(Time now, Output& out) {
   if (peer != nullptr && Rank(now, *peer) < 0 &&
       zone_.Tier(peer->candidate.id, leader_) < zone_.Tier(upstream_id(), leader_)) {
     return StartProbe(now, *peer, Purpose::kMove, out);
+  }
+  if (now >= RelayAt()) {
+    relay_return_.Attempted(now);
+    if (Peer* relay = PickRelay()) return StartProbe(now, *relay, Purpose::kMove, out);
   }
   probe_pause_until_ = now + config_.heartbeat;  // it is in its back-off, or has said Behind
 }
@@ -437,7 +452,25 @@ Time TailSink::StuckAt() const {
 // While the sink catches up, its registry is out of date and a relay may lack the entries it needs.
 Time TailSink::MoveAt() const {
   if (last_index_ < commit_ || round_done_at_ <= current_.since) return kNever;
-  return zone_.BetterAt(upstream_id(), leader_);
+  return std::min(zone_.BetterAt(upstream_id(), leader_), RelayAt());
+}
+
+Time TailSink::RelayAt() const {
+  const auto relay = [](const Peer& peer) { return IsConfiguredRelay(peer.candidate); };
+  const bool wanted = relay_return_.due() != kNever &&
+                      zone_.Tier(upstream_id(), leader_) == ZonePreference::kNone &&
+                      std::any_of(peers_.begin(), peers_.end(), relay);
+  return wanted ? relay_return_.due() : kNever;
+}
+
+// Each in turn, beginning with the one whose back-off ended first.
+TailSink::Peer* TailSink::PickRelay() {
+  Peer* best = nullptr;
+  for (Peer& peer : peers_) {
+    if (!IsConfiguredRelay(peer.candidate) || peer.candidate.address == current_.address) continue;
+    if (best == nullptr || peer.not_before < best->not_before) best = &peer;
+  }
+  return best;
 }
 
 Time TailSink::NextTry() const {

@@ -12,6 +12,7 @@
 #include "common/base/rng.h"
 #include "common/base/time.h"
 #include "common/replica/replica_wire.h"
+#include "common/replica/tail/relay_return.h"
 #include "common/replica/tail/zone_plan.h"
 
 namespace coppice::replica {
@@ -40,6 +41,7 @@ struct TailSinkConfig {
 //
 // The upstreams of a ZonePlan come before all others. A sink that has caught up also leaves a
 // working upstream for a better one of the plan, once that one has reported a recent round.
+// Outside its plan, it returns in the same way to a configured relay that it had to leave.
 //
 // Pure. Thread: the core loop. `link` names one connection attempt and is never reused.
 class TailSink {
@@ -155,7 +157,7 @@ class TailSink {
   enum class Purpose : std::uint8_t {
     kReplace,  // there is no upstream, or it is stuck
     kReturn,   // to the relay that said Behind
-    kMove,     // to a better upstream of the zone plan
+    kMove,     // to a better upstream of the zone plan, or back to a configured relay
   };
   struct Link {
     std::uint64_t id = 0;  // 0 = none
@@ -200,10 +202,12 @@ class TailSink {
   void LearnVoters(const std::vector<std::string>& addresses);
   Peer* Find(const std::string& address);
   Peer* Pick(Time now);
+  Peer* PickRelay();
   int Rank(Time now, const Peer& peer) const;
   void Failed(Time now, Peer& peer);
   Time StuckAt() const;
   Time MoveAt() const;
+  Time RelayAt() const;
   Time NextTry() const;
   bool MayReturn() const;
 
@@ -212,6 +216,7 @@ class TailSink {
   std::uint64_t cluster_id_;
   std::vector<Peer> peers_;
   ZonePreference zone_;
+  RelayReturn relay_return_{config_.self};
   Link current_;
   Link probe_;
   std::uint64_t last_link_ = 0;

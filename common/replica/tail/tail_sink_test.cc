@@ -289,6 +289,62 @@ TEST(TailSink, ItDoesNotGoToAndFroWhereAllUpstreamsAreSlow) {
   EXPECT_EQ(switches, 2) << "in 50 s";
 }
 
+// A sink that has caught up at "voter" after it lost its configured upstream "first".
+struct AwayFixture : SinkFixture {
+  explicit AwayFixture(const std::vector<NodeId>& path_of_first) {
+    Do(Sink::SnapshotInstalled{Index(100), Term(1), 0});
+    Lose(Subscribed({Configured("first"), {"voter", NodeId(2), true, false}}, path_of_first));
+  }
+  void Lose(std::uint64_t link) {
+    Do(Sink::ConnectionLost{link});
+    voter = NextConnect();
+    EXPECT_EQ(address, "voter");
+    Do(Sink::State{voter, StateOf({NodeId(2)})});
+  }
+  // Completes rounds until the sink connects somewhere. Returns the whole seconds, or -1 after 600.
+  Micros SecondsUntilConnect() {
+    const Time began = now;
+    while (now < began + 600 * kSecond) {
+      now += 100 * kMillisecond;
+      if (!Do(Sink::RoundCompleted{now}).connect.empty()) return (now - began) / kSecond;
+    }
+    return -1;
+  }
+  std::uint64_t voter = 0;
+};
+
+TEST(TailSink, ReturnsToItsConfiguredRelayOnceThatIsFreshAgain) {
+  const std::vector<NodeId> relay = {NodeId(60), NodeId(2)};
+  AwayFixture f(relay);
+  ASSERT_EQ(f.SecondsUntilConnect(), 15);
+  f.Do(Sink::ConnectionLost{f.out.connect[0].link});
+  ASSERT_EQ(f.SecondsUntilConnect(), 30);
+  f.Do(Sink::State{f.out.connect[0].link, f.StateOf(relay, false, 5 * kSecond)});
+  EXPECT_EQ(f.sink.upstream(), f.voter) << "the relay is stale";
+  ASSERT_EQ(f.SecondsUntilConnect(), 60);
+  f.Do(Sink::State{f.out.connect[0].link, f.StateOf(relay)});
+  EXPECT_EQ(f.sink.upstream_address(), "first");
+  EXPECT_EQ(f.SecondsUntilConnect(), -1);
+  f.Lose(f.sink.upstream());
+  EXPECT_EQ(f.SecondsUntilConnect(), 15) << "the relay had served for long";
+}
+
+TEST(TailSink, ReturnsLessOftenToARelayThatKeepsFailing) {
+  const std::vector<NodeId> relay = {NodeId(60), NodeId(2)};
+  AwayFixture f(relay);
+  for (const Micros expected : {15, 30, 60, 120, 240, 240}) {
+    ASSERT_EQ(f.SecondsUntilConnect(), expected);
+    f.Do(Sink::State{f.out.connect[0].link, f.StateOf(relay)});
+    ASSERT_EQ(f.sink.upstream_address(), "first");
+    f.Lose(f.sink.upstream());
+  }
+}
+
+TEST(TailSink, DoesNotLeaveOneVoterForAConfiguredOne) {
+  AwayFixture f({NodeId(1)});
+  EXPECT_EQ(f.SecondsUntilConnect(), -1);
+}
+
 TEST(TailSink, BehindTakesTheGapFromAVoterAndReturns) {
   SinkFixture f;
   const auto link = f.Subscribed({Configured("relay"), {"voter", NodeId(2), true, false}},
