@@ -17,5 +17,6 @@ coppice_test(proxy_watch_test
     watch/watch_mux_flow_test.cc
     watch/watch_mux_random_test.cc
     watch/watch_mux_test.cc
+    watch/watch_replay_test.cc
     watch/watch_stream_test.cc
-  DEPS proxy_core proxy_watch watch api_watch mvcc)
+  DEPS proxy_core proxy_watch watch api_watch mvcc_testing)

@@ -20,12 +20,14 @@ class Gatherer {
   Gatherer(std::size_t rows_max, std::vector<std::shared_ptr<EventBatch>>& out)
       : rows_max_(rows_max), out_(out) {}
 
+  bool StopsBefore(Revision revision) {
+    const bool full = rows_ >= rows_max_ || bytes_ >= kStepBytesMax;
+    if (full && out_.back()->revision != revision) stopped_at_ = revision;
+    return stopped_at_ != 0;
+  }
   bool Add(RecordPtr record) {
+    if (StopsBefore(record->mod_revision())) return false;
     if (out_.empty() || out_.back()->revision != record->mod_revision()) {
-      if (rows_ >= rows_max_ || bytes_ >= kStepBytesMax) {
-        stopped_at_ = record->mod_revision();
-        return false;
-      }
       out_.push_back(std::make_shared<EventBatch>());
       out_.back()->revision = record->mod_revision();
       out_.back()->bytes = sizeof(EventBatch);
@@ -113,7 +115,111 @@ std::shared_ptr<EventBatch> WithPredecessors(const ReadState& state, const Event
   return whole;
 }
 
+// OldestRows collects the oldest versions of some keys in [from, limit), in whole revisions. It
+// lowers the limit whenever it has more than `rows_max` of them.
+class OldestRows {
+ public:
+  OldestRows(Revision from, Revision limit, std::size_t rows_max)
+      : from_(from), limit_(limit), rows_max_(rows_max), trim_at_(2 * rows_max) {}
+
+  void AddKey(const Slot& slot) {
+    if (slot.record->mod_revision() < from_) return;
+    const RowId newest = slot.record->id();
+    if (slot.older != nullptr) {
+      const auto items = slot.older->items();
+      auto it = std::partition_point(items.begin(), items.end(), [this](const Superseded& version) {
+        return version.id().main < from_;
+      });
+      // The writer may have appended versions that this view does not have.
+      for (; it != items.end() && it->id() < newest && it->id().main < limit_; ++it) {
+        Add({.id = it->id()});
+      }
+    }
+    if (newest.main < limit_) Add({.record = slot.record, .id = newest});
+  }
+  const std::vector<Version>& Sorted() {
+    std::sort(rows_.begin(), rows_.end(), Earlier);
+    return rows_;
+  }
+  Revision limit() const { return limit_; }
+
+ private:
+  static bool Earlier(const Version& a, const Version& b) { return a.id < b.id; }
+  void Add(const Version& version) {
+    rows_.push_back(version);
+    if (rows_.size() < trim_at_) return;
+    const auto last = rows_.begin() + static_cast<std::ptrdiff_t>(rows_max_ - 1);
+    std::nth_element(rows_.begin(), last, rows_.end(), Earlier);
+    limit_ = last->id.main + 1;
+    std::erase_if(rows_, [this](const Version& row) { return row.id.main >= limit_; });
+    trim_at_ = 2 * rows_.size();
+  }
+
+  const Revision from_;
+  Revision limit_;
+  const std::size_t rows_max_;
+  std::size_t trim_at_;
+  std::vector<Version> rows_;
+};
+
+// Adds the keys of the range that may have changed. False if there are so many that a scan of
+// `revisions` is cheaper, or that the walk would keep other readers of history waiting.
+bool AddChangedKeys(const Inner& root, const RangeHistoryOp& op, Revision revisions,
+                    OldestRows& rows, std::size_t& keys) {
+  const auto keys_max =
+      static_cast<std::size_t>(std::clamp<Revision>(8 * revisions, 16 << 10, 128 << 10));
+  if (op.range.SingleKey()) {
+    if (const Slot* const slot = Find(root, op.range.begin)) rows.AddKey(*slot);
+    keys = 1;
+    return true;
+  }
+  Iterator it = Iterator::ChangedAfter(root, op.from - 1);
+  for (it.Seek(op.range.begin); it.valid() && !Beyond(op.range, it.key()); it.Next()) {
+    if (++keys > keys_max) return false;
+    rows.AddKey(it.slot());
+  }
+  return true;
+}
+
 }  // namespace
+
+Error StoreImpl::LookUpHistory(const RangeHistoryOp& op, Revision to, std::size_t rows_max,
+                               RangeHistory& out) const {
+  const ViewTable::Guest guest = Visit();
+  const ReadState state = StateOf(guest.view());
+  out = {.next = op.from};
+  if (op.from < state.compact_revision) return Error::kCompacted;
+  to = std::min(to, state.revision);
+  if (op.from > to) return Error::kNone;
+  rows_max = std::max<std::size_t>(rows_max, 1);
+  OldestRows found(op.from, to + 1, rows_max);
+  if (!AddChangedKeys(*state.root, op, to + 1 - op.from, found, out.keys)) {
+    out.scan_instead = true;
+    out.scan_rows = static_cast<std::uint64_t>(to + 1 - op.from);
+    return Error::kNone;
+  }
+
+  std::vector<std::shared_ptr<EventBatch>> batches;
+  Gatherer gatherer(rows_max, batches);
+  const ReadFailure reads;
+  std::uint64_t revision_rows = 0;  // a row lies in the middle of its revision, on average
+  for (const Version& version : found.Sorted()) {
+    if (gatherer.StopsBefore(version.id.main)) break;
+    const bool in_memory = version.record != nullptr && version.record->has_value();
+    RecordPtr record = in_memory ? RecordPtr::Share(version.record) : state.rows.Get(version.id);
+    if (!reads.status().ok()) return reads.Or(Error::kNone);
+    gatherer.Add(std::move(record));
+    ++out.rows;
+    revision_rows += 2 * std::uint64_t{version.id.sub} + 1;
+  }
+  out.next = gatherer.stopped_at() != 0 ? gatherer.stopped_at() : found.limit();
+  if (op.with_prev) out.next = std::min(out.next, AddPredecessors(state, batches));
+  if (!reads.status().ok()) return reads.Or(Error::kNone);
+  out.scan_rows = static_cast<std::uint64_t>(out.next - op.from) *
+                  (out.rows == 0 ? 1 : revision_rows / out.rows);
+  for (auto& batch : batches) out.batches.push_back(discarded_.Share(std::move(batch)));
+  return Error::kNone;
+}
 
 Error StoreImpl::ScanHistory(Revision from, Revision to, std::size_t rows_max, bool with_prev,
                              std::vector<EventBatchPtr>& out, Revision& next) const {

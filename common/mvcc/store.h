@@ -37,6 +37,21 @@ struct EventBatch {
 };
 using EventBatchPtr = std::shared_ptr<const EventBatch>;
 
+// The question and the answer of Store::LookUpHistory.
+struct RangeHistoryOp {
+  KeyRange range{};
+  Revision from = 0;
+  bool with_prev = false;
+};
+struct RangeHistory {
+  Revision next = 0;                     // `batches` has the range's events in [from, next)
+  std::vector<EventBatchPtr> batches{};  // each with only those events
+  bool scan_instead = false;             // nothing was read: too many keys changed
+  std::size_t keys = 0;                  // visited in the index
+  std::size_t rows = 0;                  // read
+  std::uint64_t scan_rows = 0;           // an estimate of what ScanHistory would have read instead
+};
+
 class KvEngine;
 
 // What a read is admitted by and served from: one consistent state. Immutable. Valid on a loop
@@ -361,6 +376,10 @@ class Store {
   // kCompacted if `from` is compacted. May read the disk.
   virtual Error ScanHistory(Revision from, Revision to, std::size_t rows_max, bool with_prev,
                             std::vector<EventBatchPtr>& out, Revision& next) const = 0;
+  // ScanHistory for one key range. It finds the rows through the index, so its cost follows the
+  // range's own changes and not the length of the history. Any thread.
+  virtual Error LookUpHistory(const RangeHistoryOp& op, Revision to, std::size_t rows_max,
+                              RangeHistory& out) const = 0;
 
   // Reads the values of predecessors that batches of the ring lack. Those that a compaction has
   // released are left out, as etcd leaves them out. Drops batches from the end if they are too much

@@ -75,6 +75,8 @@ class StoreImpl final : public Store {
   }
   Error ScanHistory(Revision from, Revision to, std::size_t rows_max, bool with_prev,
                     std::vector<EventBatchPtr>& out, Revision& next) const override;
+  Error LookUpHistory(const RangeHistoryOp& op, Revision to, std::size_t rows_max,
+                      RangeHistory& out) const override;
   Error LoadPredecessors(std::vector<EventBatchPtr>& batches) const override;
   Error HashKv(const HashOp& op, Effort* effort, HistoryHash& out) const override;
   bool HasUnhashedCompactions() const override { return hashes_.HasPending(); }

@@ -79,6 +79,7 @@ coppice_library(watch_wire
 
 coppice_library(watch
   SOURCES
+    watch/history_planner.cc
     watch/shared_events.cc
     watch/watch_connection.cc
     watch/watch_history.cc
@@ -95,5 +96,6 @@ coppice_test(watch_test
     watch/watch_hub_random_test.cc
     watch/watch_hub_test.cc
     watch/watch_index_test.cc
+    watch/watch_lookup_test.cc
     watch/watch_wire_test.cc
   DEPS watch mvcc_testing)

@@ -15,6 +15,7 @@
 
 #include "common/base/rng.h"
 #include "common/mvcc/testing/watch_model.h"
+#include "common/replica/testing/model_history.h"
 #include "common/replica/watch/watch_connection.h"
 #include "common/replica/watch/watch_hub.h"
 #include "proxy/watch/watch_mux.h"
@@ -31,7 +32,11 @@ struct OwnedFrame {
 
 // A learner: its own applied revision, one hub.
 struct Backend {
-  replica::WatchHub hub{{.rows_max = 3, .cohort_revisions = 20}, 1, 0};
+  explicit Backend(const replica::WatchHubOptions& options = {.rows_max = 3,
+                                                              .cohort_revisions = 20})
+      : hub(options, 1, 0) {}
+
+  replica::WatchHub hub;
   std::optional<replica::NeedHistory> need{};
 };
 
@@ -117,6 +122,8 @@ class World final : public WatchBackends {
     replica::History history;
     if (need.from < backend.hub.compact_revision()) {
       history.error = mvcc::Error::kCompacted;
+    } else if (!need.lookups.empty() && scatter % 4 != 0) {
+      history = replica::LookUpInModel(model, need, max);
     } else {
       for (const auto& batch : model.From(need.from, max)) {
         if (batch->revision <= need.to) history.batches.push_back(batch);

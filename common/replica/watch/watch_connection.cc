@@ -5,6 +5,11 @@
 #include <utility>
 
 namespace coppice::replica {
+namespace {
+
+constexpr std::size_t kNamedPerPause = 1000;  // lagging streams
+
+}  // namespace
 
 // One subscription: a sink of its own, because each has its own credit.
 struct WatchConnection::Stream final : mvcc::WatchSink {
@@ -183,14 +188,19 @@ void WatchConnection::OnTurn(Time now, std::uint64_t auth_revision) {
 }
 
 bool WatchConnection::WatermarkDue() const {
-  if (streams_.empty()) return false;
-  return sent_events_ || now_ >= NextDeadline();
+  return now_ >= NextDeadline();
 }
 
 Time WatchConnection::NextDeadline() const {
   if (streams_.empty()) return kNever;
-  return watermark_at_ +
-         (hub_.revision() > watermark_ ? options_.watermark_busy : options_.watermark_idle);
+  // A proxy ends a catch-up, and starts the next, only when a watermark no longer names it.
+  const bool caught_up = !lagging_.empty() && hub_.caught_up() != caught_up_;
+  Micros interval = options_.watermark_idle;
+  if (hub_.revision() > watermark_ || caught_up) interval = options_.watermark_busy;
+  if (sent_events_) interval = 0;
+  // A watermark names every lagging stream, so long ones are sent less often.
+  const auto pause = static_cast<Micros>(named_ / kNamedPerPause) * options_.watermark_busy;
+  return watermark_at_ + std::max(interval, std::min(pause, options_.watermark_idle));
 }
 
 void WatchConnection::SendWatermark(std::uint64_t auth_revision) {
@@ -210,6 +220,8 @@ void WatchConnection::SendWatermark(std::uint64_t auth_revision) {
   });
   Send(io::FrameType::kWatermark, {}, EncodeWatermark(frame));
   sent_events_ = false;
+  named_ = frame.lagging.size();
+  caught_up_ = hub_.caught_up();
   watermark_ = frame.complete;
   watermark_at_ = now_;
 }

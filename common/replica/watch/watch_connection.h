@@ -91,6 +91,8 @@ class WatchConnection {
   bool closed_ = false;
   Revision watermark_ = 0;  // the last one sent
   Time watermark_at_ = 0;
+  std::size_t named_ = 0;        // lagging streams in it
+  std::uint64_t caught_up_ = 0;  // WatchHub::caught_up then
 };
 
 }  // namespace coppice::replica

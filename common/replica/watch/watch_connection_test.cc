@@ -111,6 +111,25 @@ TEST_F(WatchConnectionTest, StreamWithoutCreditIsNamedAsLagging) {
   EXPECT_THAT(LastWatermark().lagging, IsEmpty());
 }
 
+TEST_F(WatchConnectionTest, WatermarksThatNameManyStreamsAreSentLessOften) {
+  Put("b", "1");
+  for (std::uint32_t slot = 1; slot <= 2000; ++slot) {
+    Create({slot, 1}, {.range = range_, .start = 2, .credit = 1000});
+  }
+  Create({2001, 1}, {.range = range_, .credit = 1000});
+  Put("a", "1");
+  Turn();
+  ASSERT_EQ(LastWatermark().lagging.size(), 2000U);
+  out_.frames.clear();
+  Put("a", "2");
+  Turn();
+  EXPECT_THAT(out_.Types(), ElementsAre(FrameType::kWatchEvents)) << "the live one does not wait";
+  EXPECT_EQ(connection_.NextDeadline(), now_ + 10 * kMillisecond);
+  now_ = connection_.NextDeadline();
+  Turn();
+  EXPECT_EQ(LastWatermark().complete, 4);
+}
+
 TEST_F(WatchConnectionTest, LargeRevisionGoesInPartsThatBelongTogether) {
   Create({1, 1}, {.range = mvcc::KeyRange::FromWire("a", "z"), .credit = 100'000});
   out_.frames.clear();

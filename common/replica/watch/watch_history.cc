@@ -1,6 +1,7 @@
 #include "common/replica/watch/watch_history.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace coppice::replica {
 namespace {
@@ -14,10 +15,46 @@ bool TakeFromRing(const mvcc::Store& store, const NeedHistory& need, History& ou
   return !out.batches.empty();
 }
 
+// Matching a few events from the ring costs less than handing lookups to a worker thread.
+bool TakeShortRest(const mvcc::Store& store, const NeedHistory& need, History& out) {
+  const std::size_t rows_max = std::min(need.rows_max, 128 + 4 * need.lookups.size());
+  const auto revisions = static_cast<std::size_t>(need.to + 1 - need.from);
+  if (revisions > rows_max || !TakeFromRing(store, need, out)) return false;
+  std::size_t rows = 0;
+  for (const mvcc::EventBatchPtr& batch : out.batches) rows += batch->events.size();
+  return rows <= rows_max;
+}
+
+// Stops after about the work of one scan. A lookup that fails is left for the next step, where it
+// is the first.
+History LookUp(const mvcc::Store& store, const NeedHistory& need) {
+  constexpr std::size_t kBytesMax = 4U << 20;
+  History out;
+  std::size_t rows = 0;
+  std::size_t bytes = 0;
+  for (const mvcc::RangeHistoryOp& op : need.lookups) {
+    mvcc::RangeHistory found;
+    const mvcc::Error error = store.LookUpHistory(op, need.to, need.rows_max, found);
+    if (error == mvcc::Error::kCompacted) {
+      found.scan_instead = true;  // the ring may still have what the index has released
+    } else if (error != mvcc::Error::kNone) {
+      if (out.lookups.empty()) out.error = error;
+      break;
+    }
+    rows += found.rows + found.keys / HistoryPlanner::kKeysPerRow;
+    for (const mvcc::EventBatchPtr& batch : found.batches) bytes += batch->bytes;
+    out.lookups.push_back(std::move(found));
+    if (rows >= need.rows_max || bytes >= kBytesMax) break;
+  }
+  return out;
+}
+
 }  // namespace
 
 bool ReadRing(const mvcc::Store& store, const NeedHistory& need, History& out) {
-  if (!TakeFromRing(store, need, out)) return false;
+  const bool taken =
+      need.lookups.empty() ? TakeFromRing(store, need, out) : TakeShortRest(store, need, out);
+  if (!taken) return false;
   out.next = out.batches.back()->revision + 1;
   return !need.with_prev ||
          std::none_of(out.batches.begin(), out.batches.end(),
@@ -25,6 +62,7 @@ bool ReadRing(const mvcc::Store& store, const NeedHistory& need, History& out) {
 }
 
 History ReadHistory(const mvcc::Store& store, const NeedHistory& need) {
+  if (!need.lookups.empty()) return LookUp(store, need);
   History out;
   if (TakeFromRing(store, need, out)) {
     if (need.with_prev) out.error = store.LoadPredecessors(out.batches);

@@ -119,6 +119,24 @@ TEST_F(WatchHistoryTest, CompactionWhileBehindCancels) {
   EXPECT_EQ(sink.compact_revision, 50);
 }
 
+class WatchLargeRingTest : public WatchHistoryTest {
+ protected:
+  WatchLargeRingTest() : WatchHistoryTest({.ring_bytes = 1U << 20}) {}
+};
+
+TEST_F(WatchLargeRingTest, ACompactionWhileBehindDoesNotCancelWhatTheRingHas) {
+  for (int i = 0; i < 100; ++i) store_.Put("k", std::to_string(i));
+  SyncView();
+  Sink sink;
+  Open(sink, 2);
+  ASSERT_EQ(store_.Compact(50), mvcc::Error::kNone);
+  store_.CollectAll();
+  SyncView();
+  Answer();
+  EXPECT_EQ(sink.compact_revision, 0);
+  EXPECT_EQ(sink.events.size(), 100U);
+}
+
 // No value stays in memory: what a change replaced is read from the disk, for those that want it.
 class WatchWithoutValuesTest : public WatchHistoryTest {
  protected:

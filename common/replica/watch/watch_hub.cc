@@ -17,35 +17,6 @@ HubWatcher& Of(mvcc::Watcher& watcher) {
   return static_cast<HubWatcher&>(watcher);
 }
 
-// Takes out list[at] by moving the last one there; returns whom it moved, or null.
-HubWatcher* SwapRemove(std::vector<HubWatcher*>& list, std::uint32_t at) {
-  HubWatcher* const last = list.back();
-  list.pop_back();
-  if (at == list.size()) return nullptr;
-  list[at] = last;
-  return last;
-}
-
-void AddAll(std::vector<HubWatcher*>& list, HubWatcher& watcher) {
-  watcher.all_position = static_cast<std::uint32_t>(list.size());
-  list.push_back(&watcher);
-}
-
-void RemoveAll(std::vector<HubWatcher*>& list, const HubWatcher& watcher) {
-  HubWatcher* const moved = SwapRemove(list, watcher.all_position);
-  if (moved != nullptr) moved->all_position = watcher.all_position;
-}
-
-void AddToGroup(std::vector<HubWatcher*>& list, HubWatcher& watcher) {
-  watcher.position = static_cast<std::uint32_t>(list.size());
-  list.push_back(&watcher);
-}
-
-void RemoveFromGroup(std::vector<HubWatcher*>& list, const HubWatcher& watcher) {
-  HubWatcher* const moved = SwapRemove(list, watcher.position);
-  if (moved != nullptr) moved->position = watcher.position;
-}
-
 }  // namespace
 
 WatchHub::WatchHub(const WatchHubOptions& options, Revision revision, Revision compact_revision)
@@ -72,7 +43,7 @@ void WatchHub::OnBatch(const mvcc::EventBatchPtr& batch, bool more) {
 
 void WatchHub::OnView(Revision revision, Revision compact_revision) {
   compact_ = std::max(compact_, compact_revision);
-  may_scan_ = !behind_.empty() || waiting_.ready();
+  may_scan_ = planner_.size() != 0 || waiting_.ready();
   const Revision known = fresh_.batches.empty() ? revision_ : fresh_.batches.back()->revision;
   if (revision <= known) return;
   Skip(revision);
@@ -88,8 +59,8 @@ void WatchHub::Skip(Revision last) {
 
 bool WatchHub::Continue() {
   step_left_ = options_.step_bytes;
-  if (Match(fresh_) && past_next_ != 0) MatchHistory();
-  return !fresh_.batches.empty() || past_next_ != 0;
+  if (Match(fresh_) && answered_) MatchHistory();
+  return !fresh_.batches.empty() || answered_;
 }
 
 void WatchHub::WakePrepared() {
@@ -122,6 +93,7 @@ bool WatchHub::Match(Matching& matching, bool more) {
     }
     matching.event = 0;
     matching.batches.pop_front();
+    if (!matching.targets.empty()) matching.targets.pop_front();
     if (!matching.history) revision_ = batch->revision;
     more_follows_ = more || !matching.batches.empty();
     DeliverTouched(matching);
@@ -190,13 +162,18 @@ std::size_t WatchHub::AddToGroups(const mvcc::Event& event, Revision revision, M
   // prev_kv is the key at the revision before, which etcd cannot read once that is compacted.
   const bool with_prev = revision > compact_ && !forget;
   getting_.clear();
-  index_.ForEachMatch(event.record->key(), [&](WatchGroup& group) {
+  const auto add = [&](WatchGroup& group) {
     if (is_delete ? group.filters.no_delete : group.filters.no_put) return;
     if ((matching.history ? group.behind : group.live).empty()) return;
     SharedEvents::Ptr& building = group.building[matching.history ? 1 : 0];
     if (building == nullptr) matching.touched.push_back(&group);
     getting_.push_back({&building, group.prev_kv && with_prev});
-  });
+  };
+  if (matching.targets.empty()) {
+    index_.ForEachMatch(event.record->key(), add);
+  } else {
+    add(*matching.targets.front());
+  }
   return (getting_.size() + 1) * kEventWork + matching.encoded.Add(event, revision, getting_);
 }
 
@@ -228,50 +205,26 @@ void WatchHub::DeliverHistory(WatchGroup& group, const mvcc::EncodedEventsPtr& e
 
 std::optional<NeedHistory> WatchHub::PollHistory() {
   if (scan_out_ || !may_scan_ || scan_failed_) return std::nullopt;
-  ParkFull();
   ResumeDrained();
-  const std::optional<Revision> from = NextScan();
-  may_scan_ = from.has_value();
-  if (!may_scan_) return std::nullopt;
-  NeedHistory need{.from = *from, .to = revision_, .rows_max = options_.rows_max};
-  for (HubWatcher* watcher : behind_) {
-    const bool within =
-        watcher->next >= *from && watcher->next <= *from + options_.cohort_revisions;
-    if (!within) continue;
-    watcher->scanning = true;
-    need.with_prev = need.with_prev || watcher->group->prev_kv;
-  }
-  scan_out_ = true;
+  std::optional<NeedHistory> need = planner_.Plan(revision_);
+  may_scan_ = scan_out_ = need.has_value();
   return need;
 }
 
-// The oldest cohort and the newest take turns: one that is far behind does not hold up those that
-// are nearly there, and they not it.
-std::optional<Revision> WatchHub::NextScan() {
-  Revision oldest = INT64_MAX;
-  Revision newest = 0;
-  for (const HubWatcher* watcher : behind_) {
-    oldest = std::min(oldest, watcher->next);
-    newest = std::max(newest, watcher->next);
-  }
-  if (oldest == INT64_MAX) return std::nullopt;
-  newest_next_ = !newest_next_;
-  if (newest_next_ || newest <= oldest + options_.cohort_revisions) return oldest;
-  Revision from = newest;
-  for (const HubWatcher* watcher : behind_) {
-    const bool near = watcher->next + options_.cohort_revisions >= newest;
-    if (near) from = std::min(from, watcher->next);
-  }
-  return from;
-}
-
 void WatchHub::OnHistory(const History& history) {
-  COPPICE_CHECK(scan_out_ && past_next_ == 0, "history comes only when it was asked for");
+  COPPICE_CHECK(scan_out_ && !answered_, "history comes only when it was asked for");
   if (history.error != mvcc::Error::kNone) return ScanFailed(history.error);
+  planner_.OnAnswer(history);
   for (const mvcc::EventBatchPtr& batch : history.batches) {
     if (batch->revision < history.next) past_.batches.push_back(batch);
   }
-  past_next_ = history.next;
+  for (std::size_t i = 0; i < history.lookups.size(); ++i) {
+    for (const mvcc::EventBatchPtr& batch : history.lookups[i].batches) {
+      past_.batches.push_back(batch);
+      past_.targets.push_back(&planner_.group(i));
+    }
+  }
+  answered_ = true;
   MatchHistory();
 }
 
@@ -281,12 +234,12 @@ void WatchHub::ScanFailed(mvcc::Error error) {
   scan_out_ = false;
   may_scan_ = false;  // until OnView says what changed: asking at once would spin
   scan_failed_ = error == mvcc::Error::kUnreadable;
-  const bool prev_kv = std::any_of(behind_.begin(), behind_.end(), [](const HubWatcher* watcher) {
-    return watcher->scanning && watcher->group->prev_kv;
+  const std::vector<HubWatcher*> readers = planner_.Fail();
+  const bool prev_kv = std::any_of(readers.begin(), readers.end(), [](const HubWatcher* watcher) {
+    return watcher->group->prev_kv;
   });
-  for (std::size_t i = behind_.size(); i-- > 0;) {
-    HubWatcher& watcher = *behind_[i];
-    if (!std::exchange(watcher.scanning, false)) continue;
+  for (HubWatcher* reader : readers) {
+    HubWatcher& watcher = *reader;
     if (error == mvcc::Error::kCompacted) {
       if (watcher.next < compact_) Cancel(watcher, compact_, kWatchCompacted);
     } else if (error == mvcc::Error::kDamaged && watcher.group->prev_kv == prev_kv) {
@@ -298,25 +251,22 @@ void WatchHub::ScanFailed(mvcc::Error error) {
 // Not while a new revision is under way: whoever went live in the middle of it would miss a part.
 void WatchHub::MatchHistory() {
   if (!fresh_.batches.empty() || !Match(past_)) return;
-  scan_out_ = false;
-  FinishScan(std::exchange(past_next_, 0));
+  scan_out_ = answered_ = false;
+  FinishScan();
 }
 
-void WatchHub::FinishScan(Revision next) {
-  for (std::size_t i = behind_.size(); i-- > 0;) {
-    HubWatcher& watcher = *behind_[i];
-    if (!std::exchange(watcher.scanning, false)) continue;
-    watcher.next = std::max(watcher.next, next);
-    if (watcher.next <= revision_) continue;
-    Unlist(watcher);
+void WatchHub::FinishScan() {
+  for (HubWatcher* watcher : planner_.Finish(revision_)) {
+    Unlist(*watcher);
     // Complete() takes `next` for the start, and this one has started.
-    GoLive(watcher, std::min(watcher.next, revision_));
+    GoLive(*watcher, revision_);
+    ++caught_up_;
   }
 }
 
 void WatchHub::Tick(Time now, Revision ring_first) {
   scan_failed_ = false;
-  if (!scan_out_) ParkFull();
+  if (!scan_out_) planner_.ParkFull();
   for (mvcc::Watcher* base : waiting_.BlockedSince(now - options_.stall_max)) {
     HubWatcher& watcher = Of(*base);
     if (watcher.next >= ring_first) continue;
@@ -365,7 +315,7 @@ void WatchHub::Close(mvcc::Watcher& watcher) {
 
 void WatchHub::Drained(mvcc::WatchSink& sink) {
   waiting_.OnDrained(sink);
-  may_scan_ = may_scan_ || !behind_.empty() || waiting_.ready();
+  may_scan_ = may_scan_ || planner_.size() != 0 || waiting_.ready();
 }
 
 Revision WatchHub::Complete(const mvcc::Watcher& base) const {
@@ -384,7 +334,10 @@ void WatchHub::GoLive(HubWatcher& watcher, Revision next) {
 }
 
 void WatchHub::GoBehind(HubWatcher& watcher, Revision next) {
-  if (watcher.state == State::kLive) Unlist(watcher);
+  if (watcher.state == State::kLive) {
+    Unlist(watcher);
+    watcher.scans_left = HistoryPlanner::kScansNearHead;
+  }
   watcher.next = next;
   ListBehind(watcher);
   watcher.sink->OnBehind(watcher);
@@ -399,19 +352,13 @@ void WatchHub::ListBehind(HubWatcher& watcher) {
     return;
   }
   watcher.state = State::kBehind;
-  AddToGroup(watcher.group->behind, watcher);
-  AddAll(behind_, watcher);
+  planner_.Add(watcher);
   may_scan_ = true;
 }
 
-// Not while a scan is out: those that take part in it are known by their place.
-void WatchHub::ParkFull() {
-  for (std::size_t i = behind_.size(); i-- > 0;) {
-    HubWatcher& watcher = *behind_[i];
-    if (watcher.sink->writable) continue;
-    Unlist(watcher);
-    ListBehind(watcher);
-  }
+void WatchHub::Park(HubWatcher& watcher) {
+  Unlist(watcher);
+  ListBehind(watcher);
 }
 
 void WatchHub::ResumeDrained() {
@@ -435,8 +382,7 @@ void WatchHub::Unlist(HubWatcher& watcher) {
       RemoveFromGroup(watcher.group->live, watcher);
       break;
     case State::kBehind:
-      RemoveFromGroup(watcher.group->behind, watcher);
-      RemoveAll(behind_, watcher);
+      planner_.Remove(watcher);
       --watcher.sink->behind;
       break;
     case State::kWaiting:

@@ -12,6 +12,8 @@
 #include "common/mvcc/store.h"
 #include "common/mvcc/types/waiting_watchers.h"
 #include "common/mvcc/types/watch_source.h"
+#include "common/replica/watch/history_planner.h"
+#include "common/replica/watch/hub_watcher.h"
 #include "common/replica/watch/watch_index.h"
 
 namespace coppice::replica {
@@ -27,39 +29,6 @@ struct WatchHubOptions {
   std::size_t revision_bytes_max = 512U << 20;
 };
 
-// An effect: the driver reads history and gives it to OnHistory, now or later. At most one is out.
-struct NeedHistory {
-  Revision from = 0;
-  Revision to = 0;
-  std::size_t rows_max = 0;
-  bool with_prev = false;
-};
-
-// Its answer: every revision of [from, next) that changed anything, whole.
-struct History {
-  mvcc::Error error = mvcc::Error::kNone;  // kCompacted, or one to try again after
-  Revision next = 0;
-  std::vector<mvcc::EventBatchPtr> batches{};
-};
-
-// One watcher of a hub: 56 bytes, and 8 in its group's list.
-class HubWatcher final : public mvcc::Watcher {
- public:
-  enum class State : std::uint8_t { kPrepared, kLive, kBehind, kWaiting };
-  HubWatcher(WatchGroup* the_group, mvcc::WatchSink& the_sink)
-      : Watcher(the_sink), group(the_group) {}
-
-  State state = State::kPrepared;
-  bool scanning = false;           // takes part in the read that is out
-  bool refused = false;            // prepared, and could not open when it was tried
-  std::uint32_t all_position = 0;  // in the hub's list of those prepared or behind
-  WatchGroup* const group;
-  // kPrepared: the start asked for. kBehind, kWaiting (its sink is full): what it needs next.
-  // kLive: it gets nothing below this; no longer touched once it has started, so that delivery
-  // writes nothing here.
-  Revision next = 0;
-};
-
 // The watch hub of one loop of a voter or learner: gives the applied revisions to the watchers
 // whose range they touch, and brings those that are behind up from history.
 //
@@ -68,8 +37,7 @@ class HubWatcher final : public mvcc::Watcher {
 // A watcher is live (it has been given everything up to revision()), or behind: it needs history
 // from `next` on, because it started in the past, its sink was full, or the hub skipped revisions.
 // Slow watchers are cursors, not queues: nothing is kept for them, and nothing looks at them while
-// their sinks are full. Each step of history is for a cohort of the others, the oldest and the
-// newest by turns.
+// their sinks are full. HistoryPlanner decides what is read for the others.
 //
 // A revision may have hundreds of thousands of events: they are matched and encoded a step at a
 // time, and delivered at once. Until then revision() is the one before, and later ones wait.
@@ -113,7 +81,9 @@ class WatchHub final : public mvcc::WatchSource {
 
   Revision compact_revision() const { return compact_; }
   std::size_t watchers() const { return watchers_; }
-  std::size_t behind() const { return behind_.size() + waiting_.size(); }
+  std::size_t behind() const { return planner_.size() + waiting_.size(); }
+  // Watchers that have become live again so far.
+  std::uint64_t caught_up() const { return caught_up_; }
   std::size_t ranges() const { return index_.ranges(); }
   // Events encoded so far: each once for all who get the same ones of its revision.
   std::uint64_t encoded() const { return fresh_.encoded.encoded() + past_.encoded.encoded(); }
@@ -123,12 +93,12 @@ class WatchHub final : public mvcc::WatchSource {
   struct Matching {
     bool history = false;  // to those behind
     std::deque<mvcc::EventBatchPtr> batches{};
+    std::deque<WatchGroup*> targets{};   // the only group that each batch is for; none: any group
     std::size_t event = 0;               // of the first batch: the next to be matched
     std::vector<WatchGroup*> touched{};  // by the first batch
     SharedEvents encoded;
   };
 
-  std::optional<Revision> NextScan();
   bool Match(Matching& matching, bool more = false);
   void ScanFailed(mvcc::Error error);
   void MatchHistory();
@@ -140,14 +110,14 @@ class WatchHub final : public mvcc::WatchSource {
   std::size_t AddToGroups(const mvcc::Event& event, Revision revision, Matching& matching);
   void DeliverLive(WatchGroup& group, const mvcc::EncodedEventsPtr& events);
   void DeliverHistory(WatchGroup& group, const mvcc::EncodedEventsPtr& events);
-  void FinishScan(Revision next);
+  void FinishScan();
   void PutBehind(Revision limit);
   void WakePrepared();
   bool Refuse(HubWatcher& watcher);
   void GoLive(HubWatcher& watcher, Revision next);
   void GoBehind(HubWatcher& watcher, Revision next);
   void ListBehind(HubWatcher& watcher);
-  void ParkFull();
+  void Park(HubWatcher& watcher);
   void ResumeDrained();
   void Unlist(HubWatcher& watcher);
   void Cancel(HubWatcher& watcher, Revision compact, std::string_view reason);
@@ -157,19 +127,21 @@ class WatchHub final : public mvcc::WatchSource {
   Revision revision_;
   Revision compact_;
   WatchIndex index_;
-  std::vector<HubWatcher*> behind_;  // whose sinks take events, or did when last looked at
+  // Holds those behind whose sinks take events, or did when last looked at.
+  HistoryPlanner planner_{index_, options_.rows_max, options_.cohort_revisions,
+                          [this](HubWatcher& watcher) { Park(watcher); }};
   mvcc::WaitingWatchers waiting_;
   std::vector<HubWatcher*> prepared_;
   std::vector<HubWatcher*> refused_;  // of those: to be told when it is worth another try
   Matching fresh_{.encoded = SharedEvents(options_.revision_bytes_max)};  // above revision_
   Matching past_{.history = true, .encoded = SharedEvents(options_.revision_bytes_max)};
-  Revision past_next_ = 0;                    // History::next of what is in past_
+  bool answered_ = false;                     // past_ has the answer to the read that is out
   std::size_t step_left_;                     // bytes
   std::vector<SharedEvents::Place> getting_;  // in AddToGroups
   std::size_t watchers_ = 0;
+  std::uint64_t caught_up_ = 0;
   bool more_follows_ = false;
   bool scan_out_ = false;     // until its answer is delivered
-  bool newest_next_ = false;  // which cohort the next scan is for
   bool may_scan_ = false;     // something changed since PollHistory found nothing to read
   bool scan_failed_ = false;  // since the last Tick: the disk cannot be read
 };

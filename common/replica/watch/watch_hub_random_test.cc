@@ -10,6 +10,7 @@
 
 #include "common/base/rng.h"
 #include "common/mvcc/testing/watch_model.h"
+#include "common/replica/testing/model_history.h"
 #include "common/replica/testing/test_sink.h"
 #include "common/replica/watch/watch_hub.h"
 
@@ -144,6 +145,8 @@ class RandomHub {
     if (need_->from < compact_ && rng_.Chance(0.5)) {  // else the ring had it
       hub_.OnView(model_.revision(), compact_);
       history.error = mvcc::Error::kCompacted;
+    } else if (!need_->lookups.empty() && rng_.Chance(0.8)) {
+      history = LookUpInModel(model_, *need_, 1 + rng_.Below(8));
     } else {
       history.batches = model_.From(need_->from, 1 + rng_.Below(8));
       history.next = history.batches.empty() ? need_->to + 1 : history.batches.back()->revision + 1;

@@ -27,6 +27,8 @@ struct WatchGroup {
   std::vector<HubWatcher*> live{};
   std::vector<HubWatcher*> behind{};
   std::uint32_t prepared = 0;  // watchers in neither list: not open yet, or waiting for their sinks
+  bool newest_next = false;    // which cohort of `behind` the next lookup is for
+  std::uint64_t lookup_turn = 0;  // its place in HistoryPlanner's queue; 0: none
   // Of the batch being matched: for those live, for those behind (WatchHub::Matching).
   std::array<SharedEvents::Ptr, 2> building{};
 
