@@ -119,6 +119,29 @@ TEST_F(WatchHistoryTest, CompactionWhileBehindCancels) {
   EXPECT_EQ(sink.compact_revision, 50);
 }
 
+TEST_F(WatchHistoryTest, ARangeWithTooManyChangedKeysForALookupIsScanned) {
+  constexpr std::size_t kKeys = 17'000;
+  std::vector<mvcc::Command> puts;
+  for (std::size_t i = 0; i < kKeys; ++i) {
+    puts.push_back(mvcc::testing::MakePut(std::to_string(i), "v"));
+  }
+  store_.Apply(std::move(puts));
+  store_.Delete(mvcc::testing::All());
+  const Revision start = store_.View().revision;
+  mvcc::RangeHistory found;
+  ASSERT_EQ(
+      store_.store().LookUpHistory({.range = mvcc::testing::All(), .from = start}, start, 7, found),
+      mvcc::Error::kNone);
+  EXPECT_TRUE(found.scan_instead);
+  EXPECT_LT(found.keys, kKeys);
+  SyncView();
+  Sink sink;
+  ASSERT_TRUE(hub_.TryOpen(*hub_.Prepare({.range = mvcc::testing::All(), .start = start}, sink)));
+  Answer();
+  EXPECT_EQ(sink.events.size(), kKeys);
+  EXPECT_EQ(hub_.behind(), 0U);
+}
+
 class WatchLargeRingTest : public WatchHistoryTest {
  protected:
   WatchLargeRingTest() : WatchHistoryTest({.ring_bytes = 1U << 20}) {}
