@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(coppice VERSION 0.5.0 LANGUAGES CXX)
+project(coppice VERSION 0.6.0 LANGUAGES CXX)
 
 list(APPEND CMAKE_MODULE_PATH "${PROJECT_SOURCE_DIR}/cmake")
 include(CoppiceOptions)

@@ -25,7 +25,7 @@ MinorVersion VersionFor(const replica::Membership& membership) {
   return needed;
 }
 
-// Releases 0.1 and 0.2 share format 1, and 0.4 and 0.5 share format 3.
+// Releases 0.1 and 0.2 share format 1, and 0.4 to 0.6 share format 3.
 std::string StoreFormatOf(MinorVersion version) {
   static_assert(mvcc::kFormatVersionMax == kReadLeasesVersion - 1);
   return std::to_string(version - 1);

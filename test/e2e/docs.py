@@ -218,9 +218,9 @@ def start_all_tiers(block, shell):
 def maintain_and_restore(block, shell):
     voters = start_all_tiers(block, shell)
     shell.run_all(block("monitoring", "readyz"))
-    eventually(lambda: '"cluster_version":"0.5"' in shell.run_all(block("upgrades", "cluster")), 30)
-    assert '"0.4"' in shell.run_all(block("upgrades", "ENABLE")), "the downgrade lowers the cluster version"
-    assert '"0.5"' in shell.run_all(block("upgrades", "CANCEL")), "canceling raises it again"
+    eventually(lambda: '"cluster_version":"0.6"' in shell.run_all(block("upgrades", "cluster")), 30)
+    assert '"0.5"' in shell.run_all(block("upgrades", "ENABLE")), "the downgrade lowers the cluster version"
+    assert '"0.6"' in shell.run_all(block("upgrades", "CANCEL")), "canceling raises it again"
     for text in ("hashkv", "compaction", "defrag"):
         shell.run_all(block("maintenance", text))
     shell.run_all(block("backup-and-restore", "snapshot save"))

@@ -11,6 +11,7 @@ Run it with the programs of the release in question. test/e2e/old_data.py opens 
     59a3ce5              --leases --auth --members --restore
     format-3             --leases --auth --restore --read-leases
     d170639              --leases --auth --members --restore --read-leases
+    b9f1f51              --leases --auth --members --restore --read-leases
 """
 
 import argparse
