@@ -21,6 +21,7 @@
 #include "rocksdb/table.h"
 #include "rocksdb/utilities/checkpoint.h"
 #include "rocksdb/utilities/table_properties_collectors.h"
+#include "rocksdb/version.h"
 #include "rocksdb/write_batch.h"
 
 namespace coppice::mvcc {
@@ -81,6 +82,10 @@ rocksdb::DBOptions DbOptions(const RocksDbOptions& options, rocksdb::Env& env) {
   db.info_log_level = rocksdb::WARN_LEVEL;
   db.avoid_flush_during_shutdown = true;  // a clean end must not do more than a crash
   db.bytes_per_sync = 1U << 20;
+  // RocksDB 9 turns these two on. Nothing reads the OPTIONS file or the database's ID.
+  db.fail_if_options_file_error = false;
+  db.write_dbid_to_manifest = false;
+  // compaction_readahead_size keeps each version's default: 0 reads ahead only in RocksDB 7.
   if (options.no_background_work) db.max_background_jobs = 1;
   return db;
 }
@@ -91,6 +96,8 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const RocksDbOptions& options,
   family.arena_block_size = 128U << 10;
   family.compression = ToRocksDb(options.compression);
   family.disable_auto_compactions = options.no_background_work;
+  // Levels fill from level 1 down, as MergeSmallTables assumes. RocksDB 9 would start at the last.
+  family.level_compaction_dynamic_level_bytes = false;
   // Writes go on or are refused, they are never slowed down: RocksDB books what it refuses as if it
   // had been let in after a delay, so that a batch which is tried again and again may never be let
   // in (docs/internals/adr/0012-store-stalls.md).
@@ -99,7 +106,7 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const RocksDbOptions& options,
   rocksdb::BlockBasedTableOptions table;
   table.block_cache = cache;
   table.block_size = 16U << 10;
-  table.format_version = 5;
+  table.format_version = 5;  // RocksDB 7 cannot read 6, the default of RocksDB 9
   family.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
   return family;
 }
@@ -116,7 +123,9 @@ rocksdb::ColumnFamilyOptions RevOptions(const RocksDbOptions& options,
   // the next level has to be merged with it. Nor are tables cut where those of the next level end,
   // which would undo the merges of small ones.
   rev.compaction_pri = rocksdb::kOldestSmallestSeqFirst;
+#if ROCKSDB_MAJOR < 9  // later versions always cut there
   rev.level_compaction_dynamic_file_size = false;
+#endif
   // Tables with erasures overlap all that has what they erase, which is then written anew: for more
   // flushes at a time it costs less.
   rev.level0_file_num_compaction_trigger = 8;

@@ -13,8 +13,11 @@
 #include <vector>
 
 #include "common/mvcc/testing/harness.h"
+#include "rocksdb/convenience.h"
 #include "rocksdb/db.h"
 #include "rocksdb/env.h"
+#include "rocksdb/table.h"
+#include "rocksdb/utilities/options_util.h"
 
 namespace coppice::mvcc {
 namespace {
@@ -244,6 +247,22 @@ TEST_F(FilesTest, WithoutADescriptorOnlyTheReadsFailThatNeedOne) {
     EXPECT_TRUE(engine->Get(KvEngine::Family::kRev, Row(i), value).ok());
   }
   EXPECT_TRUE(engine->Apply({{{KvEngine::Family::kRev, Row(kRows), "value"}}}).ok());
+}
+
+// A data directory moves between builds with RocksDB 7 and 9, whose defaults differ.
+TEST_F(FilesTest, TheirFormatAndLevelsDoNotDependOnTheRocksDbVersion) {
+  ASSERT_TRUE(OpenRocksDb(Store()).ok());
+  rocksdb::DBOptions db;
+  std::vector<rocksdb::ColumnFamilyDescriptor> families;
+  ASSERT_TRUE(rocksdb::LoadLatestOptions(rocksdb::ConfigOptions(), Store(), &db, &families).ok());
+  EXPECT_FALSE(db.write_dbid_to_manifest);
+  EXPECT_FALSE(db.fail_if_options_file_error);
+  ASSERT_EQ(families.size(), 3U);
+  for (const auto& family : families) {
+    EXPECT_FALSE(family.options.level_compaction_dynamic_level_bytes) << family.name;
+    const auto* table = family.options.table_factory->GetOptions<rocksdb::BlockBasedTableOptions>();
+    EXPECT_EQ(table->format_version, 5U) << family.name;
+  }
 }
 
 // Releases before this one merged no tables, and kept large values in files beside them.
