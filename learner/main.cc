@@ -8,6 +8,7 @@
 #include "common/process/listen_check.h"
 #include "common/process/logging.h"
 #include "common/process/posix_host.h"
+#include "common/process/signals.h"
 #include "common/process/startup_probes.h"
 #include "common/process/upstream_check.h"
 #include "learner/flags.h"
@@ -15,6 +16,7 @@
 
 int main(int argc, char** argv) {
   using namespace coppice;
+  process::ExitOnStopSignals();
   process::UseHugePages();
   learner::LearnerOptions options;
   if (const auto code = learner::ParseFlags(argc, argv, options)) return *code;

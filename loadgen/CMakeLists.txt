@@ -11,7 +11,7 @@ coppice_library(loadgen
 
 coppice_binary(coppice-loadgen
   SOURCES main.cc
-  DEPS loadgen check_log)
+  DEPS loadgen check_log process_signals)
 
 coppice_test(loadgen_test
   SOURCES histogram_test.cc login_test.cc

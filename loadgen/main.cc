@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "common/process/signals.h"
 #include "loadgen/login.h"
 #include "loadgen/options.h"
 #include "loadgen/report.h"
@@ -132,6 +133,7 @@ int Check(const std::vector<std::string>& args) {
 
 int main(int argc, char** argv) {
   using namespace coppice::loadgen;
+  coppice::process::ExitOnStopSignals();
   const std::vector<std::string> args(argv + 1, argv + argc);
   if (!args.empty() && args[0] == "--help") {
     fmt::print("{}", kUsage);

@@ -27,6 +27,7 @@ import itertools
 import json
 import os
 import shlex
+import signal
 import statistics
 import subprocess
 import sys
@@ -333,6 +334,7 @@ def publish(report, folder):
 
 
 def main():
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # unwinding stops the clusters
     args = parse_args(sys.argv[1:])
     home = os.getcwd() if INSTALLED else ROOT
     if not os.access(home, os.W_OK):

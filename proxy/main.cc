@@ -3,12 +3,14 @@
 #include "common/process/listen_check.h"
 #include "common/process/logging.h"
 #include "common/process/posix_host.h"
+#include "common/process/signals.h"
 #include "common/process/upstream_check.h"
 #include "proxy/flags.h"
 #include "proxy/proxy.h"
 
 int main(int argc, char** argv) {
   using namespace coppice;
+  process::ExitOnStopSignals();
   process::UseHugePages();
   proxy::ProxyOptions options;
   if (const auto code = proxy::ParseFlags(argc, argv, options)) return *code;

@@ -7,6 +7,7 @@
 #include "common/process/listen_check.h"
 #include "common/process/logging.h"
 #include "common/process/posix_host.h"
+#include "common/process/signals.h"
 #include "common/process/startup_probes.h"
 #include "voter/bootstrap/first_start.h"
 #include "voter/bootstrap/restored_state.h"
@@ -16,6 +17,7 @@
 
 int main(int argc, char** argv) {
   using namespace coppice;
+  process::ExitOnStopSignals();
   process::UseHugePages();
   voter::VoterOptions options;
   if (const auto code = voter::ParseFlags(argc, argv, options)) return *code;

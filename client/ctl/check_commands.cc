@@ -10,6 +10,7 @@
 #include "client/ctl/server_memory.h"
 #include "client/ctl/text.h"
 #include "client/ctl/write_load.h"
+#include "common/process/signals.h"
 
 namespace coppice::ctl {
 namespace {
@@ -34,7 +35,7 @@ std::atomic<bool> g_check_interrupted{false};
 // The first signal stops the load and cleans up. A second one ends the process.
 void InterruptCheck(int number) {
   g_check_interrupted = true;
-  std::signal(number, SIG_DFL);
+  std::signal(number, process::ExitBySignal);
 }
 
 // CheckCommand has the steps that both checks share: the prefix must be unused, and is emptied

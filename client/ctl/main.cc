@@ -13,6 +13,7 @@
 #include "client/ctl/passwords.h"
 #include "client/ctl/text.h"
 #include "client/ctl/unused_flags.h"
+#include "common/process/signals.h"
 
 // coppicectl: etcdctl's verbs and output, the consistency levels, and the cluster at a glance.
 
@@ -144,5 +145,6 @@ int Main(const std::vector<std::string>& words) {
 }  // namespace coppice::ctl
 
 int main(int argc, char** argv) {
+  coppice::process::ExitOnStopSignals();
   return coppice::ctl::Main({argv + 1, argv + argc});
 }

@@ -10,6 +10,8 @@
 #include <cstdio>
 #include <system_error>
 
+#include "common/process/signals.h"
+
 namespace coppice::ctl {
 namespace {
 
@@ -24,8 +26,7 @@ termios& SavedTerminal() {
 
 void RestoreEchoAndExit(int number) {
   tcsetattr(STDIN_FILENO, TCSANOW, &SavedTerminal());
-  std::signal(number, SIG_DFL);
-  std::raise(number);
+  process::ExitBySignal(number);
 }
 
 // EchoOff hides terminal input while it exists. A fatal signal also turns the echo back on.

@@ -1,15 +1,13 @@
 #include "common/process/runtime.h"
 
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <boost/asio/signal_set.hpp>
 #include <csignal>
 #include <utility>
 
 #include "common/base/check.h"
-#include "common/base/log.h"
+#include "common/process/signals.h"
 
 namespace coppice::process {
 
@@ -32,17 +30,7 @@ Runtime::~Runtime() {
 
 void Runtime::Run(std::function<void()> on_signal) {
   std::signal(SIGPIPE, SIG_IGN);
-  boost::asio::signal_set signals(core().context(), SIGTERM, SIGINT);
-  bool stopping = false;
-  std::function<void(const boost::system::error_code&, int)> heard =
-      [&](const boost::system::error_code& error, int number) {
-        if (error) return;
-        if (std::exchange(stopping, true)) _exit(128 + number);
-        COPPICE_LOG(kInfo, "signal {}: stopping", number);
-        on_signal();
-        signals.async_wait(heard);
-      };
-  signals.async_wait(heard);
+  const StopSignals signals(core(), std::move(on_signal));
   for (std::size_t i = 1; i < loops_.size(); ++i) {
     threads_.emplace_back([loop = loops_[i].get()] { loop->Run(); });
   }
