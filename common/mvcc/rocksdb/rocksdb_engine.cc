@@ -24,6 +24,10 @@
 #include "rocksdb/version.h"
 #include "rocksdb/write_batch.h"
 
+#if ROCKSDB_MAJOR >= 8
+#include "rocksdb/advanced_cache.h"
+#endif
+
 namespace coppice::mvcc {
 namespace {
 
