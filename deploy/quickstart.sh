@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# From a bare Debian 12 to a running Coppice on loopback, 5 voters, 5 learners and 2 proxies, and a
+# From a bare Debian 12 or 13 to a running Coppice on loopback, 5 voters, 5 learners and 2 proxies, and a
 # short demonstration of what it does that others do not. Under 15 minutes on two cores, nearly all
 # of it the build; a second run takes seconds.
 #

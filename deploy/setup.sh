@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs what Coppice is built, tested and shown with, on Debian 12. As root or through sudo; safe
-# to run again: when everything is there it asks dpkg only and touches nothing.
+# Installs what Coppice is built, tested and shown with, on Debian 12 or 13. As root or through sudo;
+# safe to run again: when everything is there it asks dpkg only and touches nothing.
 #
 #   deploy/setup.sh --build    what the release build and deploy/quickstart.sh need
 #   deploy/setup.sh --package  that, and what deploy/package.py needs
@@ -8,6 +8,7 @@
 #   deploy/setup.sh --ci       that, and what `deploy/test.sh --ci` and the sanitizer presets need
 #   deploy/setup.sh --all      that, and what `deploy/test.sh --all` and the benchmarks need
 #
+# --ci and --all need Debian 12, because Debian 13 has no LLVM 14.
 # With --check it installs nothing, and exits with 1 if a package is missing.
 set -euo pipefail
 
@@ -96,6 +97,13 @@ for option in "$@"; do
 done
 
 command -v dpkg-query >/dev/null || die "this is not Debian (no dpkg-query); see the list in $0"
+# Other versions of LLVM format and warn differently, so they cannot stand in for version 14.
+if grep -qsx 'VERSION_CODENAME=trixie' /etc/os-release; then
+  case " ${PACKAGES[*]} " in
+    *" clang-14 "*) die "--ci and --all need LLVM 14, which Debian 13 lacks; use Debian 12 for them" ;;
+  esac
+  mapfile -t PACKAGES < <(printf '%s\n' "${PACKAGES[@]}" | grep -vx clang-format-14)
+fi
 mapfile -t wanted < <(missing)
 [ "${#wanted[@]}" -gt 0 ] || exit 0
 if "$check"; then die "missing: ${wanted[*]}"; fi

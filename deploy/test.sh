@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the packages that the chosen tests need on Debian 12, then runs them. `--help` lists the
-# options and steps.
+# options and steps. Debian 13 runs only the form without options.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 case " $* " in

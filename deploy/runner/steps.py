@@ -9,6 +9,7 @@ import enum
 import os
 import random
 import re
+import shutil
 import sys
 from collections.abc import Callable
 
@@ -63,6 +64,9 @@ def compare_traces(step: Step, seeds: str) -> None:
 
 def format_check(step: Step) -> None:
     """clang-format"""
+    if step.options.short and not shutil.which("clang-format-14"):  # Debian 13
+        print("skipped without clang-format-14: ", end="")
+        return
     files = step.must("git", "ls-files", "*.h", "*.cc", quiet=True).splitlines()
     step.check("clang-format-14", "--dry-run", "-Werror", *files)
 
