@@ -93,9 +93,8 @@ def printed(text, starting):
 def loading(first, role, *words):
     """Restarts a node whose store never finishes opening."""
     words += (f"--listen-peer-urls={network.url()}",)
-    with printed("ready to serve", server(False, role, *words)):
-        pass
-    current = next(Path("data").glob("**/CURRENT"))
+    with server(False, role, *words):
+        current = harness.eventually(lambda: [*Path("data").glob("**/CURRENT")], every_s=0.01)[0]
     current.unlink()
     with blocked_on(current, server(first, role, *words)) as program:
         yield program
