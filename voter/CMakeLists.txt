@@ -33,6 +33,7 @@ coppice_library(voter
     membership/forced_file.cc
     membership/member_changes.cc
     membership/member_rules.cc
+    membership/silence.cc
   DEPS node state raft wal disk mvcc_rocksdb replica api io base)
 
 coppice_test(voter_test
@@ -53,6 +54,7 @@ coppice_test(voter_test
     membership/cluster_test.cc
     membership/directories_test.cc
     membership/member_rules_test.cc
+    membership/silence_test.cc
   DEPS voter)
 
 coppice_test(peer_metrics_test

@@ -27,7 +27,10 @@ struct VoterOptions {
   std::string discovery_srv;  // the domain whose SRV records replace initial_cluster
   std::string discovery_srv_name;
   std::string cluster_token = "etcd-cluster";
-  bool joins = false;  // --initial-cluster-state existing: it was added to a running cluster
+  bool joins = false;   // --initial-cluster-state existing: it was added to a running cluster
+  bool rejoin = false;  // with an empty directory, it asks the cluster to replace its member
+  // How long a member must be silent before this voter, as leader, agrees to replace it.
+  Micros replace_after = 60 * kSecond;
   bool force_new_cluster = false;  // its cluster has lost its quorum for good (NewCluster)
   Micros heartbeat_interval = 100 * kMillisecond;
   Micros election_timeout = 1000 * kMillisecond;

@@ -46,7 +46,8 @@ RaftLog::RaftLog(const Environment& environment, Options options, Rng rng,
       leader_link_(env_.turns, env_.transport, Rng(rng.Next())),
       driver_(env_.turns, env_.host, peers_, options_.driver, std::move(core), std::move(wal)),
       commands_({env_.turns, env_.host, env_.transport, env_.disk, env_.store}, options_.commands,
-                Rng(rng.Next())) {
+                Rng(rng.Next())),
+      silence_(options_.election_timeout) {
   // Of what is applied: a removal that is in the log alone may never come to be.
   const StatusOr<std::string> applied = env_.store.GetMeta(state::kConfigurationKey);
   replica::Membership members;
@@ -58,6 +59,7 @@ RaftLog::RaftLog(const Environment& environment, Options options, Rng rng,
 void RaftLog::AddMetrics(metrics::Registry& registry) {
   proposals_.AddMetrics(registry);
   peers_.AddMetrics(registry);
+  changes_.AddMetrics(registry);
   registry.AddGauge("coppice_log_bytes", "Size of the Raft log on disk", {},
                     [this] { return static_cast<double>(log_bytes_.load()); });
   registry.AddGauge("coppice_log_entries", "Entries in the Raft log", {},
@@ -101,8 +103,10 @@ void RaftLog::Step(Time now, Input input, Output& output) {
   if (now >= sample_at_) SampleMetrics(now);
   const bool keep_log = input.keep_log;
   TakeInput(now, std::move(input));
+  std::vector<raft::Input> from_peers = peers_.TakeArrived();
+  NoteSenders(now, from_peers);
   ChangeMembers(now);
-  for (raft::Input& arrived : peers_.TakeArrived()) driver_.Input(std::move(arrived));
+  for (raft::Input& arrived : from_peers) driver_.Input(std::move(arrived));
   if (!keep_log) DropOldEntries();
   done_.Clear();
   driver_.Step(now, done_);
@@ -167,6 +171,16 @@ void RaftLog::TakeInput(Time now, Input input) {
   }
 }
 
+void RaftLog::NoteSenders(Time now, const std::vector<raft::Input>& arrived) {
+  silence_.Step(now, leads() ? driver_.status().term : Term());
+  for (const raft::Input& input : arrived) {
+    const auto* const received = std::get_if<raft::Received>(&input);
+    if (received != nullptr && cluster_.members.Find(received->from) != nullptr) {
+      silence_.Heard(received->from);
+    }
+  }
+}
+
 // Whoever is to be removed while it leads hands over first: so nobody waits for an election.
 void RaftLog::ChangeMembers(Time now) {
   if (!leads()) return changes_.LostLead();
@@ -175,12 +189,15 @@ void RaftLog::ChangeMembers(Time now) {
   if (!changes_.IsDue(now)) return;
   // What is in the log alone may be lost again: nothing is said, or built, on it.
   if (driver_.core().configuration_index() > driver_.status().commit) return changes_.Wait(now);
-  const MemberHealth health{cluster_.self, [this](NodeId id) { return peers_.Connected(id); },
+  const MemberHealth health{cluster_.self,
+                            [this](NodeId id) { return peers_.Connected(id); },
                             [this, last](NodeId id) {
                               return static_cast<double>(driver_.core().MatchOf(id).value()) /
                                      static_cast<double>(last);
                             },
-                            options_.learners_max};
+                            options_.learners_max,
+                            &silence_,
+                            options_.replace_after};
   auto change = changes_.Next(cluster_.members, health);
   if (!change) return;
   if (cluster_.voters.size() > 1 && !raft::IsVoter(change->configuration, cluster_.self)) {
@@ -225,6 +242,11 @@ bool RaftLog::TakeMembers() {
   if (next.members == cluster_.members) return false;
   std::swap(cluster_, next);
   peers_.SetMembers(cluster_.Others());
+  // The silence of a member that has just started counts from now.
+  for (const replica::Member& member : cluster_.members.members) {
+    const replica::Member* const was = next.members.Find(member.id);
+    if (was == nullptr || was->directory != member.directory) silence_.Heard(member.id);
+  }
   const PeerAddress* const leader = cluster_.Find(leader_);
   const PeerAddress* const before = next.Find(leader_);
   const bool same = leader != nullptr && before != nullptr && *leader == *before;
@@ -368,8 +390,9 @@ void RaftLog::EndRemoved() {
   if (file.ok()) (void)env_.disk.SyncDirectory(mark.substr(0, mark.rfind('/')));
   COPPICE_LOG(
       kInfo,
-      "this voter was removed from the cluster, and exits. To rejoin, remove its data directory, "
-      "add it as a new member, and start it with --initial-cluster-state existing");
+      "this voter was removed from the cluster, and exits. If --rejoin has replaced it, use the "
+      "new data directory. Otherwise, to rejoin, remove its data directory, add it as a new "
+      "member, and start it with --initial-cluster-state existing");
   End(EX_OK);
 }
 

@@ -16,6 +16,7 @@
 #include "voter/membership/cluster.h"
 #include "voter/membership/directories.h"
 #include "voter/membership/member_changes.h"
+#include "voter/membership/silence.h"
 #include "voter/peers.h"
 #include "voter/proposals.h"
 #include "voter/raft_driver.h"
@@ -35,6 +36,8 @@ class RaftLog final : public node::Log {
     std::uint64_t entries_kept = 100'000;
     std::uint64_t bytes_kept = 256U << 20;
     int learners_max = 1;  // Raft learners
+    Micros election_timeout = kSecond;
+    Micros replace_after = 60 * kSecond;  // MemberHealth::replace_after
   };
   // What it works with; all of it outlives the log.
   struct Environment {
@@ -85,6 +88,7 @@ class RaftLog final : public node::Log {
   void TakeInput(Time now, Input input);
   void Propose(Input::Writes writes, bool busy);
   void ProposeOwnCommands(Time now);
+  void NoteSenders(Time now, const std::vector<raft::Input>& arrived);
   void ChangeMembers(Time now);
   void LetVote(Time now);
   void FollowMembers(Time now, Output& output);
@@ -111,6 +115,7 @@ class RaftLog final : public node::Log {
   RaftDriver driver_;
   OwnCommands commands_;
   MemberChanges changes_;
+  Silence silence_;
   Time look_at_joining_ = 0;
   std::size_t removed_members_ = 0;
   bool removed_ = false;     // this voter, from the cluster

@@ -202,9 +202,11 @@ Status Voter::CheckNotRemoved(const raft::Configuration& configuration) const {
   if (!known && !told) return OkStatus();
   return MakeStatus(
       StatusCode::kFailedPrecondition,
-      fmt::format("this voter was removed from the cluster. To rejoin, remove {}, add it as "
-                  "a new member, and start it with --initial-cluster-state existing",
-                  options_.data_dir));
+      fmt::format(
+          "this voter was removed from the cluster. If --rejoin has replaced it, use the new "
+          "data directory. Otherwise, to rejoin, remove {}, add it as a new member, and "
+          "start it with --initial-cluster-state existing",
+          options_.data_dir));
 }
 
 Status Voter::Init() {
@@ -287,6 +289,8 @@ RaftLog::Options Voter::LogOptions() const {
   options.commands.auto_compaction = options_.auto_compaction;
   options.commands.corrupt_check_interval = options_.corrupt_check_interval;
   options.learners_max = options_.learners_max;
+  options.election_timeout = options_.election_timeout;
+  options.replace_after = options_.replace_after;
   options.entries_kept = options_.log_entries_kept;
   options.bytes_kept = options_.log_bytes_kept;
   options.commands.space.self = cluster_.self;

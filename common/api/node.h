@@ -34,7 +34,8 @@ enum class Method : std::uint16_t {
   kMemberRemove = 18,
   kMemberUpdate = 19,
   kMemberPromote = 20,
-  kMemberStart = 21,  // between nodes alone: a voter that was added starts (node::ClusterService)
+  kMemberStart = 21,    // between nodes alone: a voter that was added starts (node::ClusterService)
+  kMemberReplace = 22,  // between nodes alone: a voter that lost its data asks for a new member
   kAlarm = 32,
   kStatus = 33,
   kDefragment = 34,

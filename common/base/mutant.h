@@ -90,6 +90,8 @@ enum class Mutant : std::uint8_t {
   kNoRecallAtExpiry,      // an expiring key lease deletes its keys without recalling read leases
   kAcceptLateGrant,       // a grant for an earlier request is taken for the newest one's
   kReleaseBeforeChildren,  // a relay releases a read lease that its children still use
+  kRejoinUnderOldId,       // a voter that lost its volume gets its old member back
+  kReplaceAtOnce,          // a member is replaced before it has been silent for long enough
   kEnd,
 };
 

@@ -24,6 +24,7 @@ constexpr MinorVersion kLeasesVersion = 2;     // leases, member changes, snapsh
 constexpr MinorVersion kUnixPeersVersion = 3;  // unix:// peer URLs in the member list
 constexpr MinorVersion kAuthVersion = 3;       // users and roles
 constexpr MinorVersion kReadLeasesVersion = 4;
+constexpr MinorVersion kRejoinVersion = 6;  // a voter asks for its member to be replaced
 constexpr MinorVersion kOwnVersion = 6;
 
 // Returns "0.N", or "unknown".

@@ -29,7 +29,7 @@ IoNode::IoNode(io::Loop& loop, const Options& options, mvcc::Store& store, CoreP
     : state_(loop, StateOptions(options, *this), store, core, forwarder),
       kv_(state_, core),
       leases_(loop, {options.index, options.seed, this}, state_, core),
-      cluster_(loop, options.index, options.seed + 1, state_, core),
+      cluster_(loop, {options.index, options.seed + 1, options.authenticates_peers}, state_, core),
       maintenance_(loop, state_, core),
       admin_(loop, state_, options.requests_per_second),
       passwords_(loop, options.host),

@@ -33,6 +33,7 @@ class IoNode final : public api::Node, public IoPort {
   struct Options : StateAccess::Options {         // its `node` is this one
     std::function<double()> requests_per_second;  // AdminService
     std::uint64_t seed = 0;                       // LeaseService
+    bool authenticates_peers = false;             // ClusterService
   };
 
   IoNode(io::Loop& loop, const Options& options, mvcc::Store& store, CorePort& core,

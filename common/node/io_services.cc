@@ -36,6 +36,7 @@ IoNode::Options NodeOptions(int index, const IoSettings& settings,
   options.memory = settings.memory;
   options.tuning = settings.tuning;
   options.auth = settings.auth;
+  options.authenticates_peers = settings.authenticates_peers;
   options.tracing = settings.tracing;
   options.requests_per_second = std::move(requests_per_second);
   options.seed = settings.host->RandomId();

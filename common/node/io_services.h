@@ -52,6 +52,7 @@ struct IoSettings {
   Micros election_timeout = kSecond;
   Micros watch_progress_interval = 600 * kSecond;
   auth::Settings auth;
+  bool authenticates_peers = false;  // process::AuthenticatesPeers
   NodeTracing* tracing = nullptr;
 };
 

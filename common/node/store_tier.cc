@@ -112,6 +112,7 @@ IoSettings StoreTier::Settings() {
   settings.election_timeout = options_.core.gate.election_timeout;
   settings.tuning = options_.tuning;
   settings.auth = options_.flags.auth;
+  settings.authenticates_peers = process::AuthenticatesPeers(options_.flags);
   settings.tracing = tracing();
   settings.watch_progress_interval = options_.flags.watch_progress_interval;
   settings.http_access = options_.flags.http_access;

@@ -27,7 +27,7 @@ struct HelpSection {
   std::string_view words;  // A flag belongs to the first section that has a word of its name.
 };
 constexpr HelpSection kHelpSections[] = {
-    {"Cluster", "cluster discovery election heartbeat learners upstream zone"},
+    {"Cluster", "cluster discovery election heartbeat learners rejoin upstream zone"},
     {"Storage", "backend cache compaction corrupt gates snapshot store wal"},
     {"Client connections", "cors grpc http socket streams whitelist"},
     {"Resources and limits", "budget bytes threads txn watch"},

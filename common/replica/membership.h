@@ -72,8 +72,13 @@ struct MemberStart {
   std::string name;
   std::uint64_t directory = 0;
 };
-using MemberChange =
-    std::variant<MemberAdd, MemberRemove, MemberUpdate, MemberPromote, MemberVotes, MemberStart>;
+// A voter whose member has started with another data directory asks to take its place.
+struct MemberReplace {
+  MemberStart start;
+  NodeId id;  // of the new member, drawn by the leader
+};
+using MemberChange = std::variant<MemberAdd, MemberRemove, MemberUpdate, MemberPromote, MemberVotes,
+                                  MemberStart, MemberReplace>;
 
 std::string EncodeMemberStart(const MemberStart& start);
 bool DecodeMemberStart(std::string_view bytes, MemberStart& out);

@@ -60,7 +60,10 @@ class Admission::Asking final : public io::ConnectionHandler {
     if (status.code() == StatusCode::kFailedPrecondition && refusal_ != MessageOf(status)) {
       refusal_ = MessageOf(status);
       COPPICE_LOG(kWarn, "cannot form a cluster with voter {}: {}", peer_.name, refusal_);
+      admission_.met_stranger_ = true;
+      admission_.ReportStranger();
     }
+    if (admission_.expects_replacements_) knows_ = false;
     last_ = MessageOf(status);
     if (stopped_ || knows_) return;
     io::Loop& loop = admission_.loop_;
@@ -85,10 +88,10 @@ class Admission::Answering final : public io::ConnectionHandler {
  public:
   explicit Answering(Admission& admission) : admission_(admission) {}
   void OnOpen(io::Connection& connection) override {
-    // One that was refused is about to end: it remembers nobody any more.
+    // One that was refused is about to exit or rejoin: it remembers nobody any more.
     if (admission_.refused_) {
       return connection.Close(
-          MakeStatus(StatusCode::kUnavailable, "this voter was refused and is exiting"));
+          MakeStatus(StatusCode::kUnavailable, "this voter's first start was refused"));
     }
     Greet(admission_.directories_, connection);
     if (!admission_.directories_.in_doubt()) return;
@@ -128,8 +131,7 @@ Admission::Admission(io::Loop& loop, io::Transport& transport, Directories& dire
 }
 
 Admission::~Admission() {
-  if (timer_ != 0) loop_.Cancel(timer_);
-  for (const auto& asking : asking_) asking->Stop();
+  Stop();
 }
 
 void Admission::Start(Done done) {
@@ -163,9 +165,27 @@ void Admission::Knows(const PeerAddress& peer, std::uint64_t known_as) {
 void Admission::End(const Status& status) {
   if (std::exchange(over_, true)) return;
   refused_ = !status.ok();
+  Stop();
+  done_(status);
+}
+
+void Admission::Abandon() {
+  over_ = refused_ = true;
+  Stop();
+}
+
+void Admission::Stop() {
   for (const auto& asking : asking_) asking->Stop();
   if (timer_ != 0) loop_.Cancel(std::exchange(timer_, 0));
-  done_(status);
+}
+
+void Admission::ExpectReplacements(std::function<void()> on_stranger) {
+  expects_replacements_ = true;
+  on_stranger_ = std::move(on_stranger);
+}
+
+void Admission::ReportStranger() {
+  if (met_stranger_ && overdue_ && !over_ && on_stranger_) std::exchange(on_stranger_, nullptr)();
 }
 
 void Admission::SayWhoIsMissing() {
@@ -183,6 +203,8 @@ void Admission::SayWhoIsMissing() {
               "this voter's first start waits until {} more of the other voters have answered: {}",
               wanted_ - count, names);
   timer_ = loop_.RunAt(loop_.now() + kSayAgain, [this] { SayWhoIsMissing(); });
+  overdue_ = true;
+  ReportStranger();
 }
 
 }  // namespace coppice::voter

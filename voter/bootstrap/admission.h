@@ -31,6 +31,12 @@ class Admission {
   // another directory, or Internal if the disk failed. Nothing is dialed any more then, and after a
   // refusal nothing is written.
   void Start(Done done);
+  // For --rejoin; call it before Start. `on_stranger` runs at most once, from within a turn, if the
+  // wait drags on and another voter's address has another member or cluster. An answer then also
+  // counts only while its connection is open: the voter that gave it may be replaced at any time.
+  void ExpectReplacements(std::function<void()> on_stranger);
+  // Ends it as a refusal does, but `done` does not run.
+  void Abandon();
   // For the transport's accept: connections of all classes. Those that are not for Raft stay open,
   // and get no answer, until this voter takes part.
   io::ConnectionHandler* Accept(const io::Hello& peer);
@@ -42,6 +48,8 @@ class Admission {
 
   void Knows(const PeerAddress& peer, std::uint64_t known_as);
   void End(const Status& status);
+  void Stop();
+  void ReportStranger();
   void SayWhoIsMissing();
 
   io::Loop& loop_;
@@ -50,6 +58,10 @@ class Admission {
   Rng rng_;
   std::size_t wanted_ = 0;
   Done done_;
+  std::function<void()> on_stranger_;  // null once it has run
+  bool expects_replacements_ = false;
+  bool met_stranger_ = false;
+  bool overdue_ = false;  // it has said whom it waits for
   bool over_ = false;
   bool refused_ = false;
   std::vector<std::unique_ptr<Asking>> asking_;

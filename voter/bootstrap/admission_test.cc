@@ -65,6 +65,7 @@ class AdmissionTest : public testing::Test {
                                                   voter.cluster, Rng(1));
     network_.Listen(*voter.transport, fmt::format("v{}", number), 2380,
                     [&voter](const io::Hello& peer) { return voter.admission->Accept(peer); });
+    if (rejoin_) voter.admission->ExpectReplacements([] {});
     voter.admission->Start([&voter](const Status& status) { voter.result = status; });
   }
   void Stop(int number) {
@@ -95,6 +96,7 @@ class AdmissionTest : public testing::Test {
   io::Loop loop_{"test", clock_};
   io::MemoryNetwork network_;
   std::uint64_t last_id_ = 100;
+  bool rejoin_ = false;
   std::vector<Voter> voters_;
 };
 
@@ -200,6 +202,21 @@ TEST_F(AdmissionTest, ConnectionsOfLearnersAndProxiesStayOpenAndStrangersAreRefu
   EXPECT_EQ(At(1).admission->Accept(peer), nullptr);
   peer.node_id = 2;
   EXPECT_NE(At(1).admission->Accept(peer), nullptr);
+}
+
+TEST_F(AdmissionTest, WithRejoinAnswersOfVotersThatHaveGoneDoNotAddUp) {
+  rejoin_ = true;
+  Create(5);
+  Start(1);
+  for (int i = 2; i <= 4; ++i) {
+    Start(i);
+    Run();
+    Stop(i);
+  }
+  EXPECT_TRUE(Waits(1));
+  for (int i = 2; i <= 4; ++i) Start(i);
+  Run();
+  EXPECT_TRUE(Admitted(1));
 }
 
 }  // namespace

@@ -31,6 +31,14 @@ std::vector<std::string> Missing(io::Disk& disk, std::string path) {
   return missing;
 }
 
+std::vector<api::Url> OtherVoterUrls(const VoterOptions& options) {
+  std::vector<api::Url> others;
+  for (const auto& [name, url] : options.initial_cluster) {
+    if (name != options.flags.name) others.push_back(url);
+  }
+  return others;
+}
+
 }  // namespace
 
 StatusOr<bool> FirstStart::IsDue(const VoterOptions& options, io::Disk& disk) {
@@ -58,15 +66,44 @@ FirstStart::~FirstStart() = default;
 
 void FirstStart::Start(Admission::Done done) {
   done_ = std::move(done);
+  if (options_.rejoin) {
+    const auto restored = process::Restored::Load(disk_, folder_);
+    if (!restored.ok()) return Finish(restored.status());
+    may_rejoin_ = !restored->awaits_start() && !OtherVoterUrls(options_).empty();
+  }
   const StatusOr<bool> joins = HasToJoin(options_, disk_);
   if (!joins.ok() || *joins) {
     const Status status = joins.ok() ? Join() : joins.status();
     return status.ok() ? void() : Finish(status);
   }
   if (const Status status = Open(); !status.ok()) return Finish(status);
-  admission_->Start([this](const Status& status) {
-    Finish(status.ok() ? directories_->SetStage(Directories::Stage::kAdmitted) : status);
-  });
+  founding_ = true;
+  // Nobody refuses this voter if the cluster was restored, or if all others have been replaced.
+  if (may_rejoin_) admission_->ExpectReplacements([this] { AskCluster(directories_->own()); });
+  admission_->Start([this](const Status& status) { Admitted(status); });
+}
+
+void FirstStart::Admitted(const Status& status) {
+  asked_before_ = joining_ != nullptr;
+  joining_.reset();
+  if (may_rejoin_ && status.code() == StatusCode::kFailedPrecondition) {
+    const Status left = LeaveAdmission();
+    return left.ok() ? AskCluster(directories_->own()) : Finish(left);
+  }
+  Finish(status.ok() ? directories_->SetStage(Directories::Stage::kAdmitted) : status);
+}
+
+// Records that the cluster exists. From here on, also after a restart, this directory neither
+// founds a cluster nor helps another voter to do so.
+Status FirstStart::LeaveAdmission() {
+  if (!std::exchange(founding_, false)) return OkStatus();
+  admission_->Abandon();
+  listener_->Close();
+  COPPICE_LOG(kWarn, "the cluster has started without data directory {}: asking to rejoin it",
+              options_.data_dir);
+  process::Joined pending;
+  pending.directory = directories_->own();
+  return process::SaveJoined(disk_, folder_, pending);
 }
 
 Status FirstStart::Open() {
@@ -104,11 +141,7 @@ Status FirstStart::Open() {
 
 // The directory's id is on disk before the cluster hears it: it takes no other for this member.
 Status FirstStart::Join() {
-  std::vector<api::Url> others;
-  for (const auto& [name, url] : options_.initial_cluster) {
-    if (name != options_.flags.name) others.push_back(url);
-  }
-  if (others.empty()) {
+  if (OtherVoterUrls(options_).empty()) {
     return MakeStatus(StatusCode::kInvalidArgument,
                       "--initial-cluster names no other voter, and --initial-cluster-state is "
                       "existing: add the members of the running cluster to it");
@@ -124,21 +157,41 @@ Status FirstStart::Join() {
     known.emplace().directory = host_.RandomId();
     COPPICE_RETURN_IF_ERROR(process::SaveJoined(disk_, folder_, *known));
   }
+  AskCluster(known->directory);
+  return OkStatus();
+}
+
+void FirstStart::AskCluster(std::uint64_t directory) {
   replica::MemberStart start;
   start.name = options_.flags.name;
-  start.directory = known->directory;
+  start.directory = directory;
   for (const api::Url& url : options_.advertise_peer_urls) {
     start.peer_urls.push_back(url.ToString());
   }
   io::Hello hello;
-  hello.node_id = hello.directory_id = known->directory;
+  hello.node_id = hello.directory_id = directory;
   hello.boot_nonce = host_.RandomId();
   hello.role = NodeRole::kVoter;
-  transport_ = host_.MakeTransport(loop_, process::PeerTransport(options_.flags, hello), nullptr);
-  joining_ = std::make_unique<Joining>(loop_, *transport_, std::move(others), std::move(start),
-                                       Rng(host_.RandomId()));
-  joining_->Start([this](const StatusOr<process::Joined>& joined) { Finish(Take(joined)); });
-  return OkStatus();
+  if (join_transport_ == nullptr) {
+    join_transport_ =
+        host_.MakeTransport(loop_, process::PeerTransport(options_.flags, hello), nullptr);
+  }
+  joining_ = std::make_unique<Joining>(loop_, *join_transport_, OtherVoterUrls(options_),
+                                       std::move(start), Rng(host_.RandomId()));
+  Joining::BeforeReplace before_replace;
+  if (may_rejoin_) before_replace = [this] { return LeaveAdmission(); };
+  joining_->Start([this](const StatusOr<process::Joined>& joined) { ClusterAnswered(joined); },
+                  std::move(before_replace));
+}
+
+void FirstStart::ClusterAnswered(const StatusOr<process::Joined>& joined) {
+  // The cluster at those addresses is not this voter's, so this may still be a first start.
+  if (founding_ && joined.status().code() == StatusCode::kNotFound) {
+    COPPICE_LOG(kWarn, "cannot rejoin the running cluster: {}", MessageOf(joined.status()));
+    return;
+  }
+  const Status left = LeaveAdmission();
+  Finish(left.ok() ? Take(joined) : left);
 }
 
 Status FirstStart::Take(const StatusOr<process::Joined>& joined) {

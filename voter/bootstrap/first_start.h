@@ -21,7 +21,8 @@ namespace coppice::voter {
 // What precedes Voter::Open where a data directory has never taken part (Directories): makes it,
 // listens on the peer addresses, and finds out from the other voters whether this voter has taken
 // part with another one. Then what this start made on disk is removed. A voter that was added to a
-// running cluster asks that one instead (Joining). Thread: the loop's.
+// running cluster asks that one instead (Joining). So does a voter with --rejoin, once it finds
+// that its cluster has started without this directory. Thread: the loop's.
 class FirstStart {
  public:
   // False: the directory was admitted, or the voter is alone, and Voter::Open may follow. A
@@ -37,7 +38,11 @@ class FirstStart {
 
  private:
   Status Open();
+  void Admitted(const Status& status);
+  Status LeaveAdmission();
   Status Join();
+  void AskCluster(std::uint64_t directory);
+  void ClusterAnswered(const StatusOr<process::Joined>& joined);
   Status Take(const StatusOr<process::Joined>& joined);
   void Finish(const Status& status);
   void RemoveWhatItMade();
@@ -52,8 +57,11 @@ class FirstStart {
   std::optional<Directories> directories_;
   std::unique_ptr<io::Transport> transport_;
   std::unique_ptr<Admission> admission_;
+  bool founding_ = false;    // admission_ is still asking
+  bool may_rejoin_ = false;  // --rejoin, unless the directory holds a restored backup
+  std::unique_ptr<io::Transport> join_transport_;  // names no cluster
   std::unique_ptr<Joining> joining_;
-  bool asked_before_ = false;  // an earlier start may have asked to join with this directory
+  bool asked_before_ = false;  // an earlier Joining may have asked with this directory
   std::unique_ptr<io::Listener> listener_;
   Admission::Done done_;
 };

@@ -1,15 +1,20 @@
 #include "voter/bootstrap/joining.h"
 
+#include <fmt/format.h>
+
 #include <utility>
 
 #include "common/base/coding.h"
 #include "common/base/log.h"
+#include "common/base/version.h"
 
 namespace coppice::voter {
 namespace {
 
 constexpr Micros kPause = 200 * kMillisecond;  // between two that are asked
 constexpr Micros kJoinPatience = 5 * kSecond;  // with one
+constexpr Micros kReplacePause = kSecond;
+constexpr Micros kRepeatReason = 30 * kSecond;
 
 bool DecodeAnswer(std::string_view response, process::Joined& out) {
   WireReader in(response);
@@ -35,12 +40,13 @@ Joining::~Joining() {
   if (timer_ != 0) loop_.Cancel(timer_);
 }
 
-void Joining::Start(Done done) {
+void Joining::Start(Done done, BeforeReplace before_replace) {
   done_ = std::move(done);
-  Ask();
+  before_replace_ = std::move(before_replace);
+  Ask(api::Method::kMemberStart);
 }
 
-void Joining::Ask() {
+void Joining::Ask(api::Method method) {
   const api::Url& url = others_[asked_ % others_.size()];
   PeerAddress other{NodeId(), "", url.host, url.port};
   // Any member will do, so the dial races them all and a silent one costs only its head start.
@@ -49,31 +55,58 @@ void Joining::Ask() {
   }
   asking_ = std::make_unique<PeerRequest>(
       loop_, transport_, other,
-      PeerRequest::What{api::Method::kMemberStart, replica::EncodeMemberStart(start_),
-                        kJoinPatience},
-      Rng(rng_.Next()),
-      [this](const Status& status, const std::string& response) { Answered(status, response); });
+      PeerRequest::What{method, replica::EncodeMemberStart(start_), kJoinPatience},
+      Rng(rng_.Next()), [this, method](const Status& status, const std::string& response) {
+        Answered(method, status, response);
+      });
 }
 
-void Joining::Answered(const Status& status, const std::string& response) {
+void Joining::Answered(api::Method method, const Status& status, const std::string& response) {
   process::Joined joined;
   joined.directory = start_.directory;
   if (status.ok() && DecodeAnswer(response, joined)) return done_(joined);
-  const bool refused =
-      status.code() == StatusCode::kNotFound || status.code() == StatusCode::kFailedPrecondition;
-  if (refused) return done_(status);
-  TryAnother(status.ok() ? MakeStatus(StatusCode::kDataLoss, "a malformed answer") : status);
+  if (status.code() == StatusCode::kNotFound) return done_(status);
+  if (status.code() == StatusCode::kFailedPrecondition && method == api::Method::kMemberStart) {
+    const Status may_replace = before_replace_ ? before_replace_() : status;
+    return may_replace.ok() ? Ask(api::Method::kMemberReplace) : done_(may_replace);
+  }
+  TryAnother(method,
+             status.ok() ? MakeStatus(StatusCode::kDataLoss, "a malformed answer") : status);
 }
 
-void Joining::TryAnother(const Status& reason) {
-  const api::Url& url = others_[asked_++ % others_.size()];
-  if (last_ != MessageOf(reason)) {
-    last_ = MessageOf(reason);
-    COPPICE_LOG(kWarn, "waiting to join the cluster: {}:{}: {}", url.host, url.port, last_);
+std::string Joining::WhyWaiting(api::Method method, const Status& reason) const {
+  const api::Url& url = others_[asked_ % others_.size()];
+  const std::string failure = fmt::format("{}:{}: {}", url.host, url.port, MessageOf(reason));
+  if (!before_replace_) return "waiting to join the cluster: " + failure;
+  if (reason.code() == StatusCode::kFailedPrecondition) {
+    return fmt::format("waiting to rejoin the cluster: {}", MessageOf(reason));
   }
-  timer_ = loop_.RunAt(loop_.now() + kPause, [this] {
+  if (reason.code() == StatusCode::kUnimplemented && method == api::Method::kMemberReplace) {
+    return fmt::format(
+        "waiting to rejoin the cluster: a voter runs a release before {}. Upgrade it, or replace "
+        "this member by hand (docs/operating/members.md)",
+        VersionName(kRejoinVersion));
+  }
+  return fmt::format(
+      "waiting for a quorum of the other voters: {}. If half or more of the voters are lost, see "
+      "docs/operating/disaster-recovery.md",
+      failure);
+}
+
+// Each attempt begins with kMemberStart, which every release understands. It succeeds if an
+// operator has replaced the member meanwhile, or if the reply to a replacement was lost.
+void Joining::TryAnother(api::Method method, const Status& reason) {
+  if (loop_.now() >= forget_at_) {
+    forget_at_ = loop_.now() + kRepeatReason;
+    logged_.clear();
+  }
+  const std::string why = WhyWaiting(method, reason);
+  if (logged_.insert(why).second) COPPICE_LOG(kWarn, "{}", why);
+  ++asked_;
+  const Micros pause = method == api::Method::kMemberReplace ? kReplacePause : kPause;
+  timer_ = loop_.RunAt(loop_.now() + pause, [this] {
     timer_ = 0;
-    Ask();
+    Ask(api::Method::kMemberStart);
   });
 }
 

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -19,24 +20,30 @@ namespace coppice::voter {
 // (--initial-cluster-state existing). It tells the leader, through whichever other member answers,
 // with which data directory it will take part, and learns its id. That is in the log before it has
 // a vote: one that comes with another directory later has lost its disk, and is refused
-// (docs/internals/adr/0025-members.md). Asks for as long as it takes. Thread: the loop's.
+// (docs/internals/adr/0025-members.md). With --rejoin, such a voter asks the leader to replace its
+// member instead (docs/internals/adr/0041-rejoin.md). Asks for as long as it takes.
+// Thread: the loop's.
 class Joining {
  public:
   using Done = std::function<void(StatusOr<process::Joined>)>;
+  // Runs before each request for a replacement. An error is passed to Done instead.
+  using BeforeReplace = std::function<Status()>;
 
   // `others`: peer addresses to ask. The transport outlives it.
   Joining(io::Loop& loop, io::Transport& transport, std::vector<api::Url> others,
           replica::MemberStart start, Rng rng);
   ~Joining();
-  // `done` runs once, from within a turn. An error: the cluster does not take this voter.
-  void Start(Done done);
+  // `done` runs once, from within a turn. An error: the cluster does not take this voter. Without
+  // `before_replace`, it never asks for a replacement.
+  void Start(Done done, BeforeReplace before_replace);
   // Whether a request has ended without a yes or a no. The cluster may still act on such a one.
   bool in_doubt() const { return asked_ > 0; }
 
  private:
-  void Ask();
-  void Answered(const Status& status, const std::string& response);
-  void TryAnother(const Status& reason);
+  void Ask(api::Method method);
+  void Answered(api::Method method, const Status& status, const std::string& response);
+  std::string WhyWaiting(api::Method method, const Status& reason) const;
+  void TryAnother(api::Method method, const Status& reason);
 
   io::Loop& loop_;
   io::Transport& transport_;
@@ -44,9 +51,11 @@ class Joining {
   const replica::MemberStart start_;
   Rng rng_;
   Done done_;
+  BeforeReplace before_replace_;
   std::size_t asked_ = 0;  // of the others
   std::unique_ptr<PeerRequest> asking_;
-  std::string last_;  // why there was no answer
+  std::set<std::string> logged_;  // reasons for waiting, which are repeated after forget_at_
+  Time forget_at_ = 0;
   io::Loop::TimerId timer_ = 0;
 };
 

@@ -10,6 +10,7 @@
 #include "common/base/duration.h"
 #include "common/io/disk/posix_disk.h"
 #include "common/process/flags.h"
+#include "common/process/peer_trust.h"
 #include "voter/bootstrap/initial_flags.h"
 #include "voter/bootstrap/srv_discovery.h"
 #include "voter/config/etcd_flags.h"
@@ -68,6 +69,8 @@ void AddFlags(process::CommandLine& line, VoterOptions& options, Raw& raw) {
   line.Text("--initial-cluster", raw.initial_cluster, "NAME=URL of every voter, with commas");
   line.Choice("--initial-cluster-state", raw.cluster_state, {"new", "existing"},
               "new, or existing for a voter that was added to a running cluster");
+  line.Switch("--rejoin", options.rejoin,
+              "After losing its data directory, ask the cluster to replace this voter's member");
   line.Switch(
       "--force-new-cluster", options.force_new_cluster,
       "Start a one-member cluster from this voter's data, after a permanent loss of quorum");
@@ -126,6 +129,17 @@ std::vector<api::Url> PeerUrls(const VoterOptions& options) {
   return urls;
 }
 
+// An optional secret or optional TLS is accepted, because it is temporary.
+Status CheckRejoin(const VoterOptions& options) {
+  const process::CommonFlags& flags = options.flags;
+  if (!options.rejoin || !flags.peer_secret.empty() || process::VerifiesPeerCertificates(flags)) {
+    return OkStatus();
+  }
+  return MakeStatus(StatusCode::kInvalidArgument,
+                    "--rejoin needs authenticated peers: give all nodes --peer-secret-file, or "
+                    "peer certificates with --peer-trusted-ca-file");
+}
+
 }  // namespace
 
 std::optional<int> ParseFlags(int argc, const char* const* argv, VoterOptions& options) {
@@ -139,6 +153,7 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, VoterOptions& o
   Status status = Check(options, raw);
   if (status.ok()) status = options.flags.tracing.Check();
   if (status.ok()) status = process::OpenTls(options.flags, PeerUrls(options));
+  if (status.ok()) status = CheckRejoin(options);
   if (!status.ok()) return process::FlagError(status);
   return std::nullopt;
 }

@@ -195,5 +195,11 @@ TEST(VoterFlags, AConfigurationFileTakesThePlaceOfAllElse) {
   EXPECT_NE(Parsed({flag.c_str()}).error.find(path), std::string::npos);
 }
 
+TEST(VoterFlags, RejoinNeedsAuthenticatedPeers) {
+  const Parsed parsed({"--rejoin"});
+  EXPECT_EQ(parsed.code, 2);
+  EXPECT_THAT(parsed.error, HasSubstr("--rejoin needs authenticated peers"));
+}
+
 }  // namespace
 }  // namespace coppice::voter

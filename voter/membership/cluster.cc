@@ -170,11 +170,12 @@ Status RecordIdentity(io::Disk& disk, const std::string& folder, const Cluster& 
 
 StatusOr<bool> HasToJoin(const VoterOptions& options, io::Disk& disk) {
   const std::string folder = options.data_dir + "/member";
-  if (!options.joins || HasLog(disk, folder)) return false;
+  if ((!options.joins && !options.rejoin) || HasLog(disk, folder)) return false;
   // A running cluster's log must not be applied on top of a backup's keys.
   COPPICE_ASSIGN_OR_RETURN(const auto restored, process::Restored::Load(disk, folder));
   if (restored.awaits_start()) return false;
   COPPICE_ASSIGN_OR_RETURN(const auto joined, process::LoadJoined(disk, folder));
+  if (!options.joins) return joined && joined->cluster_id == 0;
   if (!joined || joined->cluster_id == 0) return true;
   if (!joined->founder()) return false;
   // A founder that was never admitted may have been replaced with `member add` meanwhile.

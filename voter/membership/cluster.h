@@ -54,7 +54,8 @@ StatusOr<Cluster> ClusterOf(const VoterOptions& options, io::Disk& disk);
 // the identity is already recorded.
 Status RecordIdentity(io::Disk& disk, const std::string& folder, const Cluster& cluster);
 
-// Whether this voter was added to a running cluster and has yet to learn its ID from it.
+// Whether this voter was added to a running cluster, or has begun to rejoin one, and has yet to
+// learn its ID from it.
 StatusOr<bool> HasToJoin(const VoterOptions& options, io::Disk& disk);
 // Whether the data directory, and not the --initial-* flags, says who this voter is.
 bool HasIdentity(const VoterOptions& options, io::Disk& disk);

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "common/api/errors.h"
+#include "common/base/log.h"
 
 namespace coppice::voter {
 namespace {
@@ -13,6 +14,11 @@ constexpr int kNobody = -1;
 constexpr Micros kRetry = 10 * kMillisecond;
 
 }  // namespace
+
+void MemberChanges::AddMetrics(metrics::Registry& registry) {
+  replacements_ = &registry.AddCounter("coppice_member_replacements_total",
+                                       "Members that this voter, as leader, replaced for --rejoin");
+}
 
 void MemberChanges::Ask(node::MemberQuestion question) {
   asked_.push_back(std::move(question));
@@ -85,6 +91,7 @@ void MemberChanges::Applied(std::span<const EntryPtr> entries) {
   if (!under_way_ || under_way_->index == Index()) return;
   for (const EntryPtr& entry : entries) {
     if (entry->index() != under_way_->index) continue;
+    if (entry->term() == under_way_->term) Report(under_way_->changed);
     node::MemberAnswer& answer = Answer();
     const UnderWay done = *std::exchange(under_way_, std::nullopt);
     if (entry->term() != done.term) {
@@ -94,6 +101,19 @@ void MemberChanges::Applied(std::span<const EntryPtr> entries) {
       answer.members = done.changed.members;
     }
     return;
+  }
+}
+
+// Logs the change that is first in asked_, if no client has asked for it.
+void MemberChanges::Report(const ChangedMembers& changed) {
+  const replica::Member* const member = changed.members.Find(changed.member);
+  if (changed.replaced != NodeId()) {
+    if (replacements_ != nullptr) replacements_->Add();
+    COPPICE_LOG(kWarn, "voter {} lost its data directory: replaced member {:x} with {:x}",
+                member->name, changed.replaced.value(), member->id.value());
+  } else if (std::holds_alternative<replica::MemberVotes>(asked_.front().change)) {
+    COPPICE_LOG(kInfo, "voter {} has caught up and votes as member {:x}", member->name,
+                member->id.value());
   }
 }
 

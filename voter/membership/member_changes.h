@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/base/entry.h"
+#include "common/base/metrics.h"
 #include "common/base/time.h"
 #include "common/node/ports.h"
 #include "common/raft/core.h"
@@ -20,6 +21,9 @@ class MemberChanges {
  public:
   // A token for raft::ChangeConfig that no other proposal has.
   static constexpr std::uint64_t kToken = UINT64_MAX - 1;
+
+  // Has `registry` count replacements, for as long as this lives.
+  void AddMetrics(metrics::Registry& registry);
 
   void Ask(node::MemberQuestion question);
   // Of the leader's own: nobody is told.
@@ -52,11 +56,13 @@ class MemberChanges {
     Index index;  // 0: not known yet
   };
   node::MemberAnswer& Answer();
+  void Report(const ChangedMembers& changed);
 
   std::deque<node::MemberQuestion> asked_;
   std::optional<UnderWay> under_way_;
   Time retry_at_ = 0;
   std::vector<node::MemberAnswer> answers_;
+  metrics::Counter* replacements_ = nullptr;  // after AddMetrics
 };
 
 }  // namespace coppice::voter

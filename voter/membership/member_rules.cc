@@ -1,5 +1,7 @@
 #include "voter/membership/member_rules.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 #include <utility>
@@ -52,6 +54,14 @@ std::ptrdiff_t QuorumOf(std::ptrdiff_t voters) {
   return voters / 2 + 1;
 }
 
+// A new member has no vote until it has caught up.
+void Insert(Member member, Membership& into) {
+  member.joining = !member.learner && !COPPICE_MUTANT(kVoteBeforeJoining);
+  into.members.push_back(std::move(member));
+  std::sort(into.members.begin(), into.members.end(),
+            [](const Member& a, const Member& b) { return a.id < b.id; });
+}
+
 class Rules {
  public:
   Rules(const Membership& now, const MemberHealth& health) : now_(now), health_(health) {}
@@ -70,11 +80,7 @@ class Rules {
       return Error(EtcdError::kTooManyLearners);
     }
     ChangedMembers changed{now_, add.member.id};
-    changed.members.members.push_back(add.member);
-    changed.members.members.back().joining =
-        !add.member.learner && !COPPICE_MUTANT(kVoteBeforeJoining);
-    std::sort(changed.members.members.begin(), changed.members.members.end(),
-              [](const Member& a, const Member& b) { return a.id < b.id; });
+    Insert(add.member, changed.members);
     return changed;
   }
 
@@ -132,10 +138,8 @@ class Rules {
   }
 
   StatusOr<ChangedMembers> operator()(const replica::MemberStart& start) const {
-    const auto member = std::find_if(
-        now_.members.begin(), now_.members.end(),
-        [&](const Member& each) { return SameAddresses(each.peer_urls, start.peer_urls); });
-    if (member == now_.members.end()) {
+    const Member* const member = MemberAt(start.peer_urls);
+    if (member == nullptr) {
       return MakeStatus(StatusCode::kNotFound,
                         "no member has this voter's peer addresses: add it first (etcdctl member "
                         "add NAME --peer-urls=...), with those of --initial-advertise-peer-urls");
@@ -152,7 +156,61 @@ class Rules {
     return changed;
   }
 
+  // One entry removes the old member and adds the new one, so no crash can separate the two. The
+  // voters differ by at most one, because the new member has no vote.
+  StatusOr<ChangedMembers> operator()(const replica::MemberReplace& replace) const {
+    const replica::MemberStart& start = replace.start;
+    const Member* const old = MemberAt(start.peer_urls);
+    if (old == nullptr || old->directory == 0 || old->directory == start.directory) {
+      return (*this)(start);  // There is nothing to replace, or this request was granted before.
+    }
+    if (const std::string why = WhyNotReplace(*old, start.name); !why.empty()) {
+      return MakeStatus(StatusCode::kFailedPrecondition, why);
+    }
+    Member member = *old;
+    member.directory = start.directory;
+    if (!COPPICE_MUTANT(kRejoinUnderOldId)) member.id = replace.id;
+    ChangedMembers changed{now_, member.id, old->id};
+    std::erase(changed.members.members, *old);
+    if (member.id != old->id) changed.members.removed.push_back(old->id);
+    Insert(std::move(member), changed.members);
+    return changed;
+  }
+
  private:
+  const Member* MemberAt(const std::vector<std::string>& urls) const {
+    for (const Member& member : now_.members) {
+      if (SameAddresses(member.peer_urls, urls)) return &member;
+    }
+    return nullptr;
+  }
+
+  // Returns an empty string if `old` may be replaced now by a voter called `name`.
+  std::string WhyNotReplace(const Member& old, const std::string& name) const {
+    if (old.name != name) {
+      return fmt::format("the member at these peer URLs is named {}: correct --name", old.name);
+    }
+    if (old.id == health_.self) return "the member is running, and is the leader";
+    const Silence& silence = *health_.silence;
+    if (silence.Of(old.id) < health_.replace_after && !COPPICE_MUTANT(kReplaceAtOnce)) {
+      return fmt::format("the leader has not yet seen member {:x} silent for {} s", old.id.value(),
+                         health_.replace_after / kSecond);
+    }
+    // A member without a vote does not wait for another, or two of them would wait forever.
+    for (const Member& other : now_.members) {
+      if (!HasVote(old) || !other.joining || other.directory == 0) continue;
+      return fmt::format("voter {} is still catching up, and voters are replaced one at a time",
+                         other.name);
+    }
+    const std::ptrdiff_t quorum = QuorumOf(Count(now_, HasVote));
+    const std::ptrdiff_t live = Count(now_, [&](const Member& each) {
+      return HasVote(each) && each.id != old.id &&
+             (each.id == health_.self || silence.IsLive(each.id));
+    });
+    if (live >= quorum) return {};
+    return fmt::format("only {} of the other voters are live, and a quorum is {}", live, quorum);
+  }
+
   static Status Error(EtcdError error) { return api::ToStatus(error); }
   static Member& MemberIn(ChangedMembers& changed) {
     return *std::find_if(changed.members.members.begin(), changed.members.members.end(),

@@ -6,6 +6,7 @@
 #include "common/base/status.h"
 #include "common/raft/types.h"
 #include "common/replica/membership.h"
+#include "voter/membership/silence.h"
 
 namespace coppice::voter {
 
@@ -20,13 +21,18 @@ struct MemberHealth {
   // How much of the leader's log a member has, from 0 to 1.
   std::function<double(NodeId)> caught_up;
   int learners_max = 1;  // Raft learners (--max-learners)
+  // Only for a MemberReplace, whose member must have been silent for `replace_after`.
+  const Silence* silence = nullptr;
+  Micros replace_after = 0;
 };
 
 struct ChangedMembers {
   replica::Membership members;
-  NodeId member;  // that the change was about
+  NodeId member;      // that the change was about
+  NodeId replaced{};  // the member whose place it has taken, if any
 };
-// etcd's error if it may not be; the same members again if they are so already.
+// etcd's error if it may not be; the same members again if they are so already. A MemberReplace
+// that has to wait gets FailedPrecondition, with the reason (docs/internals/adr/0041-rejoin.md).
 StatusOr<ChangedMembers> ChangeMembers(const replica::Membership& now,
                                        const replica::MemberChange& change,
                                        const MemberHealth& health);

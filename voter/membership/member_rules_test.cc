@@ -126,5 +126,97 @@ TEST_F(MemberRules, AnAddressBelongsToOne) {
   EXPECT_EQ(moved->members.Find(NodeId(1))->peer_urls.front(), UrlOf(9));
 }
 
+// The leader is member 1.
+class Replacement : public testing::Test {
+ protected:
+  // Leads for `seconds`, in which it hears the members `live`.
+  void Lead(int seconds, std::initializer_list<std::uint64_t> live) {
+    silence_.Step(now_, Term(1));
+    for (int i = 0; i < seconds; ++i) {
+      silence_.Step(now_ += kSecond, Term(1));
+      for (const std::uint64_t id : live) silence_.Heard(NodeId(id));
+    }
+  }
+  Status Apply(const replica::MemberChange& change) {
+    const MemberHealth health{NodeId(1), nullptr, nullptr, 1, &silence_, 60 * kSecond};
+    COPPICE_ASSIGN_OR_RETURN(changed_, ChangeMembers(members_, change, health));
+    members_ = changed_.members;
+    return OkStatus();
+  }
+  // The voter at the address of founder `host` asks with `directory`, and would get `id`.
+  Status Replace(std::uint64_t host, std::uint64_t directory, std::uint64_t id) {
+    return Apply(
+        replica::MemberReplace{{{UrlOf(host)}, "v" + std::to_string(host), directory}, NodeId(id)});
+  }
+  static void ExpectWaits(const Status& status, const std::string& reason) {
+    EXPECT_EQ(status.code(), StatusCode::kFailedPrecondition);
+    EXPECT_NE(MessageOf(status).find(reason), std::string::npos) << status;
+  }
+
+  Membership members_ = Started({1, 2, 3});
+  ChangedMembers changed_;
+  Silence silence_{kSecond};
+  Time now_ = 0;
+};
+
+TEST_F(Replacement, AfterAMinuteOneEntrySwapsTheVoterForARaftLearner) {
+  Lead(59, {2});
+  ExpectWaits(Replace(3, 7, 30), "silent for 60 s");
+  Lead(1, {2});
+  ASSERT_TRUE(Replace(3, 7, 30).ok());
+  EXPECT_EQ(changed_.member, NodeId(30));
+  EXPECT_EQ(changed_.replaced, NodeId(3));
+  EXPECT_TRUE(members_.HasRemoved(NodeId(3)));
+  EXPECT_EQ(members_.Find(NodeId(30))->directory, 7U);
+  EXPECT_EQ(ConfigurationOf(members_).voters, (std::vector{NodeId(1), NodeId(2)}));
+  EXPECT_EQ(ConfigurationOf(members_).learners, std::vector{NodeId(30)});
+}
+
+TEST_F(Replacement, ARepeatedRequestGetsTheSameMember) {
+  Lead(60, {2});
+  ASSERT_TRUE(Replace(3, 7, 30).ok());
+  const Membership once = members_;
+  ASSERT_TRUE(Replace(3, 7, 31).ok());
+  EXPECT_EQ(changed_.member, NodeId(30));
+  EXPECT_EQ(members_, once);
+}
+
+TEST_F(Replacement, TheOthersMustBeALiveQuorum) {
+  members_ = Started({1, 2, 3, 4});
+  Lead(60, {2});
+  ExpectWaits(Replace(3, 7, 30), "only 2 of the other voters are live, and a quorum is 3");
+  Lead(1, {2, 4});
+  EXPECT_TRUE(Replace(3, 7, 30).ok());
+}
+
+TEST_F(Replacement, TwoOfFiveAreReplacedOneAfterTheOther) {
+  members_ = Started({1, 2, 3, 4, 5});
+  Lead(60, {2, 3});
+  ASSERT_TRUE(Replace(4, 7, 40).ok());
+  ExpectWaits(Replace(5, 8, 50), "one at a time");
+  Lead(1, {2, 3, 40});
+  ExpectWaits(Replace(4, 9, 41), "silent for 60 s");
+  Lead(60, {2, 3});
+  ASSERT_TRUE(Replace(4, 9, 41).ok()) << "its second volume was lost too";
+  ASSERT_TRUE(Apply(replica::MemberVotes{NodeId(41)}).ok());
+  EXPECT_TRUE(Replace(5, 8, 50).ok());
+}
+
+TEST_F(Replacement, ARaftLearnerStaysOne) {
+  members_.members.back().learner = true;
+  Lead(60, {2});
+  ASSERT_TRUE(Replace(3, 7, 30).ok());
+  EXPECT_TRUE(members_.Find(NodeId(30))->learner);
+  EXPECT_FALSE(members_.Find(NodeId(30))->joining);
+}
+
+TEST_F(Replacement, NeedsTheNameAndAddressOfAnotherMember) {
+  Lead(60, {2});
+  ExpectWaits(Apply(replica::MemberReplace{{{UrlOf(3)}, "v2", 7}, NodeId(30)}), "is named v3");
+  EXPECT_EQ(Replace(4, 7, 40).code(), StatusCode::kNotFound);
+  ExpectWaits(Replace(1, 7, 10), "is the leader");
+  EXPECT_EQ(members_, Started({1, 2, 3}));
+}
+
 }  // namespace
 }  // namespace coppice::voter

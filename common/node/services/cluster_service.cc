@@ -1,6 +1,7 @@
 #include "common/node/services/cluster_service.h"
 
 #include <absl/strings/ascii.h>
+#include <fmt/format.h>
 
 #include <string>
 #include <utility>
@@ -84,6 +85,19 @@ MinorVersion VersionForChange(const replica::MemberChange& change) {
   return update == nullptr ? kLeasesVersion : replica::VersionForPeerUrls(update->peer_urls);
 }
 
+// Only the remaining voters decide on a replacement or forward the request, so only they count. A
+// member that has never reported its version does not: it may be waiting for a replacement itself.
+std::string WhyTooOldToReplace(const Facts& facts, const std::string& name) {
+  Members voters;
+  for (const replica::Registration& node : *facts.members) {
+    if (node.role == NodeRole::kVoter && node.name != name &&
+        facts.version->Of(node.id) != kUnknownVersion) {
+      voters.push_back(node);
+    }
+  }
+  return facts.version->WhyUnavailable(kRejoinVersion, voters);
+}
+
 // What a voter that starts has to know: its cluster and id, and who the members are.
 void AnswerStart(const Facts& facts, const MemberAnswer& answer, api::Replier& replier) {
   std::string bytes;
@@ -107,6 +121,7 @@ void ClusterService::Register(MethodTable& table) {
   table.Add<&ClusterService::MemberUpdate>(api::Method::kMemberUpdate, *this);
   table.Add<&ClusterService::MemberPromote>(api::Method::kMemberPromote, *this);
   table.Add<&ClusterService::MemberStart>(api::Method::kMemberStart, *this);
+  table.Add<&ClusterService::MemberReplace>(api::Method::kMemberReplace, *this);
 }
 
 void ClusterService::MemberList(const api::Request& request,
@@ -190,6 +205,32 @@ void ClusterService::MemberStart(const api::Request& request,
   Change(request, std::move(start), std::move(replier));
 }
 
+// Every node on the way checks its own peers, so the leader can trust a forwarded request.
+void ClusterService::MemberReplace(const api::Request& request,
+                                   std::unique_ptr<api::Replier> replier) {
+  const Facts& facts = *state_.facts();
+  if (!options_.authenticates_peers) {
+    return replier->Fail(MakeStatus(
+        StatusCode::kFailedPrecondition,
+        fmt::format("node {:x} accepts unauthenticated peers: start it with --peer-secret-file or "
+                    "--peer-trusted-ca-file, and without --peer-secret-optional and "
+                    "--peer-tls-optional",
+                    facts.node.value())));
+  }
+  if (!facts.is_leader) return state_.Forward(request, std::move(replier));
+  replica::MemberReplace replace{{}, NodeId(rng_.Next() | 1)};
+  if (!replica::DecodeMemberStart(request.bytes, replace.start)) {
+    return replier->FailNotProposed(
+        MakeStatus(StatusCode::kInvalidArgument, "malformed request to replace a member"));
+  }
+  if (const std::string why = WhyTooOldToReplace(facts, replace.start.name); !why.empty()) {
+    return replier->Fail(
+        MakeStatus(StatusCode::kFailedPrecondition,
+                   "this needs cluster version " + VersionName(kRejoinVersion) + ": " + why));
+  }
+  Change(request, std::move(replace), std::move(replier));
+}
+
 void ClusterService::Change(const api::Request& request, replica::MemberChange change,
                             std::unique_ptr<api::Replier> replier) {
   if (pending_.size() >= kPendingMax) {
@@ -199,7 +240,7 @@ void ClusterService::Change(const api::Request& request, replica::MemberChange c
   const NodeId leaving = remove == nullptr ? NodeId() : remove->id;
   if (!state_.CheckVersion(VersionForChange(change), request, replier, leaving)) return;
   MemberQuestion question;
-  question.loop = index_;
+  question.loop = options_.index;
   question.token = pending_.Add({std::move(replier), request});
   question.change = std::move(change);
   core_.ChangeMembers(std::move(question));

@@ -17,9 +17,14 @@ namespace coppice::node {
 // io loop. Only the leader changes them: others forward what asks for it. Thread: its loop's.
 class ClusterService {
  public:
-  // `index`: of the loop, as the core knows it.
-  ClusterService(io::Loop& loop, int index, std::uint64_t seed, StateAccess& state, CorePort& core)
-      : loop_(loop), index_(index), rng_(seed), state_(state), core_(core) {}
+  struct Options {
+    int index = 0;  // of the loop, as the core knows it
+    std::uint64_t seed = 0;
+    bool authenticates_peers = false;  // every peer must prove that it belongs to the cluster
+  };
+
+  ClusterService(io::Loop& loop, const Options& options, StateAccess& state, CorePort& core)
+      : loop_(loop), options_(options), rng_(options.seed), state_(state), core_(core) {}
   ~ClusterService();
   void Register(MethodTable& table);
   bool idle() const { return pending_.size() == 0; }
@@ -39,6 +44,7 @@ class ClusterService {
   void MemberUpdate(const api::Request& request, std::unique_ptr<api::Replier> replier);
   void MemberPromote(const api::Request& request, std::unique_ptr<api::Replier> replier);
   void MemberStart(const api::Request& request, std::unique_ptr<api::Replier> replier);
+  void MemberReplace(const api::Request& request, std::unique_ptr<api::Replier> replier);
 
   // Reads the request into `parsed`; false: it was answered or sent on.
   template <typename Message>
@@ -48,7 +54,7 @@ class ClusterService {
   void ArmTimer();
 
   io::Loop& loop_;
-  const int index_;
+  const Options options_;
   Rng rng_;
   StateAccess& state_;
   CorePort& core_;
