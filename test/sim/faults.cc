@@ -160,6 +160,7 @@ bool Faults::Wipe(Machine& machine, Rng& rng) {
     return true;
   }
   if (machine.voter() == nullptr || machine.damaged) return false;
+  if (world_.plan().Has(FaultKind::kVolumeLoss)) return false;  // left to VolumeLoss
   // One that began alone knows nobody to ask, and begins anew until the others find it.
   const bool began_alone = world_.plan().voters == 1 && !machine.joins;
   if (began_alone || !MayLose(world_, machine)) return false;

@@ -88,6 +88,8 @@ process::CommonFlags Machine::Flags() const {
   flags.value_cache = plan_.value_cache;
   flags.auth.bcrypt_cost = kBcryptCost;
   flags.auth.token_ttl = plan_.auth.token_ttl;
+  // The simulated transport skips the proof.
+  if (plan_.Has(FaultKind::kVolumeLoss)) flags.peer_secret = "secret";
   return flags;
 }
 
@@ -176,6 +178,8 @@ voter::VoterOptions Machine::OptionsOfVoter() const {
     options.initial_cluster.emplace_back(name, PeerUrl(name));
   }
   options.joins = joins;
+  options.rejoin = plan_.Has(FaultKind::kVolumeLoss);
+  options.replace_after = plan_.replace_after;
   options.heartbeat_interval = plan_.heartbeat;
   options.election_timeout = plan_.election_timeout;
   options.tuning = plan_.tuning;

@@ -94,6 +94,8 @@ class Machine {
   bool joins = false;
   // A voter in the place of one whose disk was lost, until it has its vote.
   bool replaces = false;
+  // A voter with --rejoin that has lost its volume, until it has a vote again.
+  bool rejoining = false;
   // Which member it is, or was last.
   NodeId member;
   // It is to run, and to be like the others in the end.

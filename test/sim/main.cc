@@ -45,6 +45,7 @@ std::string Replay(const RunOptions& run, std::uint64_t seed) {
   add("--regions", run.regions);
   add("--slow-nodes", run.slow_nodes);
   add("--read-leases", run.read_leases);
+  add("--rejoin", run.rejoin);
   if (run.operations_max != UINT64_MAX)
     command += fmt::format(" --operations {}", run.operations_max);
   return command;
@@ -222,6 +223,8 @@ void AddFlags(process::CommandLine& line, Flags& flags) {
               "1: nodes stutter and answer slowly in every seed; 0: in none");
   line.Number("--read-leases", flags.run.read_leases,
               "1: every seed is a short run that is focused on read leases; 0: none uses them");
+  line.Number("--rejoin", flags.run.rejoin,
+              "1: voters lose their volumes and rejoin in every seed; 0: in none");
   line.Number("--operations", flags.run.operations_max, "Begin no more than so many");
 }
 

@@ -158,7 +158,7 @@ bool MayLose(World& world, const Machine& machine) {
   for (const Machine* const other : Voters(world)) {
     const replica::Member* const member = members.Find(other->member);
     const bool votes = member != nullptr && !member->learner && !member->joining;
-    if (votes && other->expected() && other != &machine) ++well;
+    if (votes && other->expected() && !other->rejoining && other != &machine) ++well;
   }
   return well >= members.members.size() / 2 + 1;
 }

@@ -197,6 +197,12 @@ inline void ManyMembers(Plan& plan) {
   plan.spare_voters = 2;
 }
 
+// Voters that lose their volumes, and no other fault.
+inline void LostVolumes(Plan& plan) {
+  Only(plan, {}, 0);
+  AddVolumeLoss(plan);
+}
+
 // Voters that learn of other members by a snapshot.
 inline void MembersBySnapshot(Plan& plan) {
   ManySnapshots(plan);

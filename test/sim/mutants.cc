@@ -365,6 +365,16 @@ constexpr Planted kPlanted[] = {
      .known = 1,
      .bias = LostRecallsBelowRelays,
      .read_leases = true},
+    {.mutant = Mutant::kRejoinUnderOldId,
+     .name = "rejoin: give a voter its old member ID",
+     .by = "Amnesia",
+     .known = 1,
+     .bias = LostVolumes},
+    {.mutant = Mutant::kReplaceAtOnce,
+     .name = "rejoin: replace a member without waiting for its silence",
+     .by = "Rejoin",
+     .known = 1,
+     .bias = LostVolumes},
 };
 static_assert(std::size(kPlanted) == static_cast<std::size_t>(Mutant::kEnd));
 

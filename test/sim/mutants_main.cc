@@ -54,6 +54,7 @@ RunResult RunPacked(std::uint64_t number) {
   options.regions = 1;
   options.slow_nodes = 0;
   options.read_leases = planted.read_leases ? 1 : 0;
+  options.rejoin = 0;  // unless the bias asks for it
   t_bias = planted.bias;
   options.bias = Plain;
   return RunSeed(options);

@@ -10,10 +10,11 @@ namespace coppice::sim {
 namespace {
 
 constexpr std::string_view kNames[kFaultKinds] = {
-    "kill",        "power-loss", "pause",     "partition",   "one-way",     "isolate",
-    "slow-link",   "loss",       "reset",     "clock-jump",  "clock-rate",  "disk-full",
-    "disk-error",  "bit-flip",   "slow-disk", "die-in-disk", "stop",        "wipe",
-    "store-stall", "stutter",    "slow-node", "late-grants", "lost-recall", "depose",
+    "kill",        "power-loss",  "pause",       "partition",   "one-way",
+    "isolate",     "slow-link",   "loss",        "reset",       "clock-jump",
+    "clock-rate",  "disk-full",   "disk-error",  "bit-flip",    "slow-disk",
+    "die-in-disk", "stop",        "wipe",        "store-stall", "stutter",
+    "slow-node",   "late-grants", "lost-recall", "depose",      "volume-loss",
 };
 
 constexpr int kDepthMax = 3;
@@ -49,6 +50,8 @@ enum Stream : std::uint64_t {
   kReadLeases,
   kConstantSkew,
   kFocus,
+  kVolumeLoss,
+  kRejoinTimes,
 };
 
 void DrawTree(Plan& plan, double share_at_voters) {
@@ -240,7 +243,30 @@ void FocusOnReadLeases(Plan& plan) {
   plan.healed_for = Rng(plan.seed, kFocus).Below(20) == 0 ? 20 * kSecond : kSecond;
 }
 
+// Voters lose their volumes in a third of the seeds that have a voter to spare, other faults and
+// no operator who changes the members.
+void DrawVolumeLoss(Plan& plan, const PlanChanges& changes) {
+  const bool other_faults =
+      std::any_of(plan.faults.begin(), plan.faults.begin() + static_cast<int>(FaultKind::kStutter),
+                  [](bool on) { return on; });
+  const bool fits =
+      plan.voters >= 3 && plan.spare_voters == 0 && other_faults && changes.read_leases <= 0;
+  const bool drawn = fits && Rng(plan.seed, kVolumeLoss).Below(3) == 0;
+  if (changes.rejoin < 0 ? drawn : changes.rejoin != 0) AddVolumeLoss(plan);
+}
+
 }  // namespace
+
+void AddVolumeLoss(Plan& plan) {
+  Rng rng(plan.seed, kRejoinTimes);
+  plan.voters = std::max(plan.voters, 3);
+  plan.spare_voters = 0;
+  // A damaged log stays until an operator removes it, and would hold up other replacements.
+  plan.faults[static_cast<std::size_t>(FaultKind::kBitFlip)] = false;
+  plan.faults[static_cast<std::size_t>(FaultKind::kVolumeLoss)] = true;
+  plan.intervals[static_cast<std::size_t>(FaultKind::kVolumeLoss)] = rng.Between(2, 8) * kSecond;
+  plan.replace_after = rng.Between(2, 4) * kSecond;
+}
 
 std::string_view FaultName(FaultKind kind) {
   return kNames[static_cast<std::size_t>(kind)];
@@ -354,6 +380,7 @@ Plan MakePlan(std::uint64_t seed, const PlanChanges& changes) {
   DrawReadLeases(plan, changes.read_leases);
   if (focused) FocusOnReadLeases(plan);
   if (changes.spares >= 0) plan.spare_voters = changes.spares;
+  DrawVolumeLoss(plan, changes);
   for (int kind = 0; kind < kFaultKinds; ++kind) {
     if ((changes.fault_kinds_off >> kind & 1U) != 0) {
       plan.faults[static_cast<std::size_t>(kind)] = false;

@@ -41,7 +41,8 @@ enum class FaultKind : std::uint8_t {
   kLateGrants = 21,  // what other stores send to a holder takes a good part of the lease duration
   kLostRecall = 22,  // a holder is cut off just as a recall is sent to it
   kDepose = 23,      // the leader hands over, is cut off with some holders, or both
-  kCount = 24,
+  kVolumeLoss = 24,  // a voter loses its data directory and rejoins by itself (volume_loss.h)
+  kCount = 25,
 };
 constexpr int kFaultKinds = static_cast<int>(FaultKind::kCount);
 std::string_view FaultName(FaultKind kind);
@@ -93,6 +94,7 @@ struct Plan {
   int lease_holders = 2;  // of the clients
   int stream_probes = 2;  // long-lived streams of each kind (streams.h)
   int spare_voters = 0;   // machines that are added to the cluster, where others are removed
+  Micros replace_after = 60 * kSecond;  // the silence after which a leader replaces a member
   AuthOptions auth;
   ReadLeaseOptions read_leases;
 
@@ -119,7 +121,10 @@ struct PlanChanges {
   int regions = -1;      // 1 to Regions::kCountMax
   int slow_nodes = -1;   // 0 or 1: both kStutter and kSlowNode
   int read_leases = -1;  // 0, or 1: a small, short run that has little but that scenario
+  int rejoin = -1;       // 0 or 1: kVolumeLoss
 };
+// Adds kVolumeLoss to a plan, and drops the faults that need an operator.
+void AddVolumeLoss(Plan& plan);
 Plan MakePlan(std::uint64_t seed, const PlanChanges& changes);
 
 }  // namespace coppice::sim

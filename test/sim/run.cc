@@ -17,6 +17,7 @@ RunResult RunSeed(const RunOptions& options) {
   changes.regions = options.regions;
   changes.slow_nodes = options.slow_nodes;
   changes.read_leases = options.read_leases;
+  changes.rejoin = options.rejoin;
   Plan plan = MakePlan(options.seed, changes);
   if (options.bias != nullptr) options.bias(plan);
   return World(plan, options).Run();

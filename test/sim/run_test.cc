@@ -117,8 +117,18 @@ TEST(Run, TheSameSeedDoesTheSameWithReadLeases) {
   EXPECT_GT(first.coverage.Get("leased-reads-served-by-a-lease"), 0U);
 }
 
+TEST(Run, VotersThatLoseTheirVolumesRejoin) {
+  RunOptions options;
+  options.seed = 1;
+  options.rejoin = 1;
+  const RunResult result = RunSeed(options);
+  for (const Violation& violation : result.violations) ADD_FAILURE() << violation.what;
+  EXPECT_GT(result.coverage.Get("voters-rejoined"), 0U);
+  EXPECT_EQ(result.coverage.Get("quorums-lost-with-their-volumes"), 1U);
+}
+
 // Each line of kept_seeds.txt: a seed, its options, then its cause. A seed runs in one region and
-// without slow nodes or read leases unless its options say otherwise.
+// without slow nodes, read leases or volume loss unless its options say otherwise.
 TEST(Run, TheSeedsThatOnceFailedPass) {
   std::ifstream file("test/sim/kept_seeds.txt");
   ASSERT_TRUE(file.good());
@@ -129,6 +139,7 @@ TEST(Run, TheSeedsThatOnceFailedPass) {
     options.regions = 1;
     options.slow_nodes = 0;
     options.read_leases = 0;
+    options.rejoin = 0;
     words >> options.seed;
     for (std::string next; words >> next && next.starts_with("--");) {
       if (next == "--spares") words >> options.spares;
@@ -136,6 +147,7 @@ TEST(Run, TheSeedsThatOnceFailedPass) {
       if (next == "--regions") words >> options.regions;
       if (next == "--slow-nodes") words >> options.slow_nodes;
       if (next == "--read-leases") words >> options.read_leases;
+      if (next == "--rejoin") words >> options.rejoin;
     }
     const RunResult result = RunSeed(options);
     for (const Violation& violation : result.violations) {

@@ -38,7 +38,8 @@ class Shrinker {
   void DropFaults() {
     const Plan plan = MakePlan(best_.seed, {.fault_kinds_off = best_.fault_kinds_off,
                                             .slow_nodes = best_.slow_nodes,
-                                            .read_leases = best_.read_leases});
+                                            .read_leases = best_.read_leases,
+                                            .rejoin = best_.rejoin});
     for (int kind = 0; kind < kFaultKinds; ++kind) {
       if (!plan.faults[static_cast<std::size_t>(kind)]) continue;
       RunOptions smaller = best_;

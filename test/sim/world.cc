@@ -38,13 +38,15 @@ World::World(const Plan& plan, const RunOptions& options)
       durability_(violations_),
       elections_(plan_, violations_),
       log_(coverage_),
-      snapshots_(*this) {
+      snapshots_(*this),
+      volume_loss_(*this) {
   fabric_.raft_sent = [this](const std::string& from, NodeId to, std::string_view message) {
     durability_.Sent(from, to, message);
     elections_.Sent(message);
   };
   fabric_.raft_taken = [this](Process& to, NodeId from, std::string_view message) {
     elections_.Took(to, from, message);
+    volume_loss_.Took(to.name(), from);
   };
   OpenTrace();
 }
@@ -162,6 +164,7 @@ RunResult World::Run() {
   lease_faults_->Start();
   snapshots_.SetFaults(true);
   members_->Start();
+  volume_loss_.Start();
   RunUntil(start + plan_.warm_up + plan_.faults_for);
   Heal();
   workload_->OnPhase(Phase::kHealed);
@@ -187,6 +190,7 @@ void World::Heal() {
   lease_faults_->Stop();
   snapshots_.SetFaults(false);
   members_->Stop();
+  volume_loss_.Stop();
   network_.Heal();
   for (const auto& machine : machines_) {
     machine->disk().memory().ClearFaults();
@@ -253,6 +257,12 @@ void World::Renew(Machine& machine) {
   machine.absent = machine.joins = true;
 }
 
+void World::LoseVolume(Machine& machine) {
+  durability_.Replaced(machine.name());
+  applied_at_end_.erase(machine.name());
+  machine.Wipe();
+}
+
 void World::NoteMember(Machine& machine, NodeId id) {
   if (id != NodeId()) machine.member = id;
   const replica::Member* const member = machine.replaces ? log_.members().Find(id) : nullptr;
@@ -274,6 +284,7 @@ void World::AfterTurn(Machine& machine) {
     }
     safety_.Observe(machine.name(), *voter);
     log_.Take(*voter, scheduler_.now());
+    volume_loss_.Turned(machine);
     NoteMember(machine, voter->tier().facts().node);
     durability_.Turned(machine.name(), *voter);
     elections_.Turned(*machine.process(), *voter);
@@ -413,6 +424,7 @@ void World::Finish(RunResult& result) {
       violations_.push_back(std::move(violation));
     }
   }
+  if (!failed()) volume_loss_.LoseQuorum();
   workload_->Count(coverage_);
   result.succeeded = workload_->Succeeded();
   trace_.Add(0xd19e57, workload_->Digest(), scheduler_.events());

@@ -22,6 +22,7 @@
 #include "test/sim/safety.h"
 #include "test/sim/snapshots.h"
 #include "test/sim/streams.h"
+#include "test/sim/volume_loss.h"
 
 namespace coppice::sim {
 
@@ -47,6 +48,9 @@ class World {
   void Violated(std::string property, std::string what);
   // A voter that was removed, or lost its disk, gets an empty one, to be added as another member.
   void Renew(Machine& machine);
+  // Empties the disk of a voter that is down.
+  void LoseVolume(Machine& machine);
+  void RunUntil(Time until);
 
  private:
   static constexpr Micros kLook = 100 * kMillisecond;  // between checks for the end of a phase
@@ -55,7 +59,6 @@ class World {
   void Build();
   void AddMachine(NodeRole role, const std::string& name, Machine::Names names);
   void AddClients();
-  void RunUntil(Time until);
   void AwaitReadLeases();
   bool Settle();
   bool Converged(std::string* why);
@@ -82,6 +85,7 @@ class World {
   Elections elections_;
   CommittedLog log_;
   Snapshots snapshots_;
+  VolumeLoss volume_loss_;
   std::vector<std::unique_ptr<Machine>> machines_;  // voters, learners, proxies
   std::vector<Endpoint> endpoints_;
   std::vector<std::unique_ptr<SimClient>> clients_;  // the last one is the operator's

@@ -57,6 +57,10 @@ bool World::Converged(std::string* why) {
       return false;
     }
     node::StoreTier* const tier = machine->tier_of_store();
+    if (machine->rejoining) {
+      if (why != nullptr) *why = machine->name() + " has not rejoined";
+      return false;
+    }
     if (tier != nullptr && !tier->facts().ready) {
       if (why != nullptr) *why = machine->name() + " is not ready";
       return false;
