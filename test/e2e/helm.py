@@ -280,11 +280,13 @@ def a_bad_setting_is_repaired_with_an_override_for_one_upgrade(operator):
 
 
 def a_voter_that_lost_its_volume_is_replaced(operator):
-    operator.run("kubectl delete pvc data-coppice-voter-2 --wait=false; kubectl delete pod coppice-voter-2")
-    log = operator.folder / "coppice-voter-2.log"
-    eventually(lambda: "another data directory" in log.read_text(), PATIENCE_S)
+    before = set(operator.ctl("member list").splitlines())
     operator.follow("name=coppice-voter-2")
     assert_members(operator, 3)
+    gone, = before - set(operator.ctl("member list").splitlines())
+    assert ", coppice-voter-2," in gone, gone
+    log = (operator.folder / "coppice-voter-2.log").read_text()
+    assert log.count("asking to rejoin it") == 1 and "cannot start" not in log, log[-2000:]
 
 
 def assert_members(operator, count):
@@ -341,7 +343,7 @@ def the_first_voter_of_a_restored_cluster_is_replaced_without_restarts(operator)
     operator.run("kubectl delete pvc data-coppice-voter-0 --wait=false; kubectl delete pod coppice-voter-0")
     await_ready_voters(operator, 2)
     assert "2 of 3 are ready" in operator.run(f"{UPGRADE} --set voters.flags.threads=3", fails=True)
-    operator.follow("name=coppice-voter-2", instead="name=coppice-voter-0")
+    await_ready_voters(operator, 3)
     assert_members(operator, 3)
     eventually(lambda: "world" in operator.ctl("get hello --consistency=serializable"), PATIENCE_S, 1)
     assert_none(f"{pod.name} was restarted" for pod in others if pod.deleted.is_set())

@@ -88,6 +88,12 @@ def changing_voters_leaves_the_pod_template_alone(helm):
     assert restored[1] != voters("voters.flags.threads=3")[1]
 
 
+def voters_rejoin_unless_that_is_turned_off(helm):
+    assert render(helm).stdout.count('{name: COPPICE_REJOIN, value: "true"}') == 1
+    done = render(helm, "--set", "voters.rejoin=false")
+    assert done.returncode == 0 and "REJOIN" not in done.stdout, done.stderr
+
+
 def spreading_keeps_the_users_affinity(helm):
     own = "voters.affinity.podAntiAffinity.preferredDuringSchedulingIgnoredDuringExecution[0]"
     done = render(helm, "-s", "templates/voters.yaml", "--set",
@@ -140,4 +146,5 @@ def versions_match_the_project(_helm):
 
 CASES = [lint_finds_nothing, bad_values_are_named, flags_reach_their_tiers, the_reference_lists_every_value,
          changing_voters_leaves_the_pod_template_alone, versions_match_the_project,
+         voters_rejoin_unless_that_is_turned_off,
          spreading_keeps_the_users_affinity, generated_keys_are_pkcs8, no_upgrade_in_the_manual_can_time_out]

@@ -61,7 +61,7 @@ values over to later ones. */}}
 {{- end }}
 
 {{- define "coppice.checkFlags" -}}
-{{- $owned := "^(name|data-dir|config-file|upstream|shutdown-delay|peer-secret-file|client-cert-auth|initial-(cluster.*|advertise-peer-urls)|(listen|advertise)-(client|peer|metrics)-urls|(peer-)?(cert|key|trusted-ca)-file)$" }}
+{{- $owned := "^(name|data-dir|config-file|upstream|rejoin|shutdown-delay|peer-secret-file|client-cert-auth|initial-(cluster.*|advertise-peer-urls)|(listen|advertise)-(client|peer|metrics)-urls|(peer-)?(cert|key|trusted-ca)-file)$" }}
 {{- range $path, $flags := dict "flags" .Values.flags "voters.flags" .Values.voters.flags "learners.flags" .Values.learners.flags "proxies.flags" .Values.proxies.flags }}
 {{- range $flag, $_ := $flags }}
 {{- if regexMatch $owned $flag }}

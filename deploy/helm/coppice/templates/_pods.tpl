@@ -121,6 +121,10 @@ topologySpreadConstraints:
   valueFrom: {configMapKeyRef: {name: {{ $name }}-members, key: {{ . }}}}
 {{- end }}
 {{- if eq $component "voter" }}
+{{- /* An image from before 0.6 ignores the variable, but would refuse the flag. */}}
+{{- if $.Values.voters.rejoin }}
+- {name: COPPICE_REJOIN, value: "true"}
+{{- end }}
 - name: COPPICECTL_ENDPOINTS
   value: {{ include "coppice.clientScheme" $ }}://$(POD_NAME).{{ $name }}-voter.{{ include "coppice.domain" $ }}:2379
 {{- include "coppice.ctlEnv" $ }}
