@@ -99,7 +99,7 @@ Status FirstStart::LeaveAdmission() {
   if (!std::exchange(founding_, false)) return OkStatus();
   admission_->Abandon();
   listener_->Close();
-  COPPICE_LOG(kWarn, "the cluster has started without data directory {}: asking to rejoin it",
+  COPPICE_LOG(kWarn, "{} is empty, but the cluster already exists: asking to rejoin it",
               options_.data_dir);
   process::Joined pending;
   pending.directory = directories_->own();
