@@ -4,8 +4,10 @@
 #include <cstdint>
 #include <utility>
 
+#include "common/io/cgroup.h"
 #include "common/process/flags.h"
 #include "common/process/listeners.h"
+#include "common/process/memory_flags.h"
 
 namespace coppice::learner {
 
@@ -53,6 +55,10 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, LearnerOptions&
   if (options.listen_peer_urls.empty()) options.listen_peer_urls = {{"localhost", 2380}};
   std::vector<api::Url> peers = options.upstream;
   peers.insert(peers.end(), options.listen_peer_urls.begin(), options.listen_peer_urls.end());
+  const Status memory =
+      process::ResolveMemory(options.flags, NodeRole::kLearner, io::UsableMemory());
+  if (!memory.ok()) return process::FlagError(memory);
+  options.tuning.Follow(options.flags.memory);
   if (const Status tracing = options.flags.tracing.Check(); !tracing.ok()) {
     return process::FlagError(tracing);
   }

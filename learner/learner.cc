@@ -17,7 +17,7 @@ Learner::Learner(const LearnerOptions& options, process::Host& host, process::St
     : options_(options),
       storage_(std::move(storage)),
       runtime_(host, {host.ThreadsFor(options.flags.threads), /*has_core=*/true,
-                      host.MemoryFor(options.flags.memory_budget)}),
+                      options.flags.memory.client_bytes}),
       floor_(std::make_unique<process::RulesFloor>(*storage_.disk, options.data_dir)) {}
 
 Learner::~Learner() = default;
@@ -67,8 +67,10 @@ StatusOr<std::unique_ptr<mvcc::Store>> Learner::OpenStore() {
   COPPICE_RETURN_IF_ERROR(process::RemoveOtherStores(storage_, place_));
   COPPICE_ASSIGN_OR_RETURN(auto engine, storage_.open_engine(place_.path()));
   floor_->AfterOpen();
-  return mvcc::Store::Open(
-      std::move(engine), node::StoreTier::StoreOptions(runtime_, options_.flags, options_.tuning));
+  mvcc::StoreOptions options =
+      node::StoreTier::StoreOptions(runtime_, options_.flags, options_.tuning);
+  options.stops_at_memory_limit = true;
+  return mvcc::Store::Open(std::move(engine), options);
 }
 
 void Learner::Wire(std::unique_ptr<mvcc::Store> store) {
@@ -113,6 +115,8 @@ LogTail::Options Learner::TailOptions() const {
   LogTail::Options options;
   options.sink.cluster_id = identity_.cluster_id;
   options.sink.self = identity_.id;
+  options.sink.buffer_bytes_max =
+      std::min(options.sink.buffer_bytes_max, options_.flags.memory.buffer_bytes);
   options.upstreams = options_.upstream;
   options.data_dir = options_.data_dir;
   options.own.id = identity_.id;

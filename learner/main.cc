@@ -4,6 +4,7 @@
 #include "common/io/disk/posix_disk.h"
 #include "common/mvcc/rocksdb/rocksdb_engine.h"
 #include "common/process/allocator.h"
+#include "common/process/before_start.h"
 #include "common/process/data_dir.h"
 #include "common/process/listen_check.h"
 #include "common/process/logging.h"
@@ -14,12 +15,30 @@
 #include "learner/flags.h"
 #include "learner/learner.h"
 
+namespace coppice {
+namespace {
+
+// An exit would only lead to a restart with the same limit.
+void WaitForMoreMemory(const process::CommonFlags& flags, const Status& shortage) {
+  COPPICE_LOG(kError, "cannot load the store, so this learner is not ready: {}",
+              MessageOf(shortage));
+  process::ReturnFreePages();
+  const process::StartupProbes probes(flags, std::string(MessageOf(shortage)));
+  io::Loop loop("waiting");
+  (void)process::RunBeforeStart(loop, "stopped", [](const auto& /*done*/) {});
+}
+
+}  // namespace
+}  // namespace coppice
+
 int main(int argc, char** argv) {
   using namespace coppice;
   process::ExitOnStopSignals();
   process::UseHugePages();
   learner::LearnerOptions options;
   if (const auto code = learner::ParseFlags(argc, argv, options)) return *code;
+  process::KeepResidentBelow(options.flags.memory.flags.limit);
+  options.tuning.fragmented_bytes = process::FragmentedBytes;
   process::BeginLog(options.flags);
   process::ChooseIpStacks(options.flags, options.listen_peer_urls);
   if (const Status free = process::CheckListening(options.flags, options.listen_peer_urls);
@@ -31,8 +50,7 @@ int main(int argc, char** argv) {
   process::PosixHost host(options.flags.hang_timeout);
   const process::UpstreamCheck upstream_check(options.flags, NodeRole::kLearner, options.upstream);
   io::PosixDisk disk;
-  mvcc::RocksDbOptions store;
-  store.compression = mvcc::CompressionNamed(options.store_compression);
+  const auto store = mvcc::ServerOptions(options.store_compression, options.flags.memory);
   const process::Storage storage{
       &disk, [store](const std::string& path) { return mvcc::OpenRocksDb(path, store); },
       mvcc::RemoveRocksDb};
@@ -41,6 +59,10 @@ int main(int argc, char** argv) {
     auto learner = learner::Learner::Open(options, host, storage);
     if (learner.status().code() == StatusCode::kCancelled) return 0;  // told to stop: it said so
     probes.Stop();
+    if (learner.status().code() == mvcc::kIndexTooLarge) {
+      WaitForMoreMemory(options.flags, learner.status());
+      return 0;
+    }
     const Status started = learner.ok() ? (*learner)->ListenForClients() : learner.status();
     if (!started.ok()) {
       COPPICE_LOG(kError, "cannot start: {}", MessageOf(started));
@@ -50,7 +72,9 @@ int main(int argc, char** argv) {
       COPPICE_LOG(kError, "stopped with an error: {}", MessageOf(status));
       return 1;
     }
-    again = (*learner)->replaced();
+    again = (*learner)->replaced() || (*learner)->tier().reopens();
+    learner->reset();
+    process::ReturnFreePages();
   }
   return 0;
 }

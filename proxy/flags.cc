@@ -1,9 +1,35 @@
 #include "proxy/flags.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstdint>
 
+#include "common/io/cgroup.h"
+#include "common/process/memory_flags.h"
+
 namespace coppice::proxy {
+namespace {
+
+constexpr std::size_t kWatchBufferUnset = SIZE_MAX;
+
+Status ResolveProxyMemory(ProxyOptions& options) {
+  process::CommonFlags& flags = options.flags;
+  COPPICE_RETURN_IF_ERROR(process::ResolveMemory(flags, NodeRole::kProxy, io::UsableMemory()));
+  const MemoryPlan& plan = flags.memory;
+  std::size_t& watch_bytes = options.watch_buffer_bytes;
+  if (watch_bytes == kWatchBufferUnset) watch_bytes = plan.watch_bytes;
+  const std::uint64_t room = plan.flags.limit / 4 * 3;
+  if (watch_bytes > room || plan.client_bytes > room - watch_bytes) {
+    flags.warnings.push_back(fmt::format(
+        "--memory-budget and --watch-buffer-bytes do not fit in the memory limit of {}: "
+        "together they should be at most {}",
+        FormatMiB(plan.flags.limit), FormatMiB(room)));
+  }
+  return OkStatus();
+}
+
+}  // namespace
 
 std::optional<int> ParseFlags(int argc, const char* const* argv, ProxyOptions& options) {
   process::CommandLine line(
@@ -15,7 +41,9 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, ProxyOptions& o
             "Peer addresses of voters or learners; the others are found through these",
             /*required=*/true);
   line.Bytes("--watch-buffer-bytes", options.watch_buffer_bytes,
-             "Memory for recent watch events; older events are fetched from a learner");
+             "Memory for recent watch events; older events are fetched from a learner (default: "
+             "25% of --memory-limit, at most 256 MiB)");
+  options.watch_buffer_bytes = kWatchBufferUnset;
   std::int64_t election_ms = options.election_timeout / kMillisecond;
   line.NumberIn<std::int64_t>("--election-timeout", election_ms, 5, 600'000,
                               "The voters' election timeout in milliseconds; streams that require "
@@ -30,6 +58,9 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, ProxyOptions& o
           StatusCode::kInvalidArgument,
           "--upstream: \"" + url.ToString() + "\": not an address that can be connected to"));
     }
+  }
+  if (const Status memory = ResolveProxyMemory(options); !memory.ok()) {
+    return process::FlagError(memory);
   }
   if (const Status tracing = options.flags.tracing.Check(); !tracing.ok()) {
     return process::FlagError(tracing);

@@ -14,6 +14,7 @@ int main(int argc, char** argv) {
   process::UseHugePages();
   proxy::ProxyOptions options;
   if (const auto code = proxy::ParseFlags(argc, argv, options)) return *code;
+  process::KeepResidentBelow(options.flags.memory.flags.limit);
   process::BeginLog(options.flags);
   process::ChooseIpStacks(options.flags, {});
   process::PosixHost host(options.flags.hang_timeout);

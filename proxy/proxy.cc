@@ -152,7 +152,7 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host)
       id_(host.RandomId()),
       boot_(host.clock().UnixMicros()),
       runtime_(host, {host.ThreadsFor(options.flags.threads), /*has_core=*/false,
-                      host.MemoryFor(options.flags.memory_budget)}),
+                      options.flags.memory.client_bytes}),
       tracing_(options.flags, NodeRole::kProxy, id_, host, metrics_) {
   ProxyLoop::Settings settings;
   settings.host = &host;
@@ -188,7 +188,7 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host)
     loops_.push_back(std::make_unique<ProxyLoop>(runtime_.io(i), settings));
   }
   status_page_ = std::make_unique<StatusPage>(*this, NodeId(id_));
-  process::AddProcessMetrics(runtime_, metrics_);
+  process::AddProcessMetrics(runtime_, options_.flags.memory, metrics_);
   process::AddBuildMetrics(NodeRole::kProxy, metrics_);
 }
 

@@ -1,4 +1,6 @@
 #include <cstdio>
+#include <memory>
+#include <utility>
 
 #include "common/base/log.h"
 #include "common/io/disk/posix_disk.h"
@@ -15,12 +17,35 @@
 #include "voter/config/flags.h"
 #include "voter/voter.h"
 
+namespace coppice {
+namespace {
+
+// Runs the voter, and opens it again each time that it stops to load a snapshot.
+Status RunAndReopen(std::unique_ptr<voter::Voter> voter, const voter::VoterOptions& options,
+                    process::Host& host, const process::Storage& storage) {
+  while (true) {
+    COPPICE_RETURN_IF_ERROR(voter->Run());
+    if (!voter->tier().reopens()) return OkStatus();
+    voter.reset();
+    process::ReturnFreePages();
+    process::StartupProbes probes(options.flags);
+    COPPICE_ASSIGN_OR_RETURN(voter, voter::Voter::Open(options, host, storage));
+    probes.Stop();
+    COPPICE_RETURN_IF_ERROR(voter->ListenForClients());
+  }
+}
+
+}  // namespace
+}  // namespace coppice
+
 int main(int argc, char** argv) {
   using namespace coppice;
   process::ExitOnStopSignals();
   process::UseHugePages();
   voter::VoterOptions options;
   if (const auto code = voter::ParseFlags(argc, argv, options)) return *code;
+  process::KeepResidentBelow(options.flags.memory.flags.limit);
+  options.tuning.fragmented_bytes = process::FragmentedBytes;
   process::BeginLog(options.flags);
   process::ChooseIpStacks(options.flags, options.listen_peer_urls);
   if (const Status free = process::CheckListening(options.flags, options.listen_peer_urls);
@@ -30,8 +55,7 @@ int main(int argc, char** argv) {
   }
   process::PosixHost host(options.flags.hang_timeout);
   io::PosixDisk disk;
-  mvcc::RocksDbOptions store;
-  store.compression = mvcc::CompressionNamed(options.store_compression);
+  const auto store = mvcc::ServerOptions(options.store_compression, options.flags.memory);
   const process::Storage storage{
       &disk, [store](const std::string& path) { return mvcc::OpenRocksDb(path, store); },
       mvcc::RemoveRocksDb};
@@ -50,7 +74,7 @@ int main(int argc, char** argv) {
     COPPICE_LOG(kError, "cannot start: {}", MessageOf(started));
     return 1;
   }
-  if (const Status status = (*voter)->Run(); !status.ok()) {
+  if (const Status status = RunAndReopen(*std::move(voter), options, host, storage); !status.ok()) {
     COPPICE_LOG(kError, "stopped with an error: {}", MessageOf(status));
     return 1;
   }

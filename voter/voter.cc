@@ -39,7 +39,7 @@ Voter::Voter(const VoterOptions& options, process::Host& host, process::Storage 
     : options_(options),
       storage_(std::move(storage)),
       runtime_(host, {host.ThreadsFor(options.flags.threads), /*has_core=*/true,
-                      host.MemoryFor(options.flags.memory_budget)}),
+                      options.flags.memory.client_bytes}),
       floor_(std::make_unique<process::RulesFloor>(*storage_.disk, options.data_dir + "/member")) {}
 
 Voter::~Voter() = default;
@@ -295,6 +295,7 @@ RaftLog::Options Voter::LogOptions() const {
   options.bytes_kept = options_.log_bytes_kept;
   options.commands.space.self = cluster_.self;
   options.commands.space.data_dir = options_.data_dir;
+  options.commands.space.memory = options_.flags.memory;
   if (options_.quota_bytes != 0) options.commands.space.quota_bytes = options_.quota_bytes;
   for (const replica::Registration& member : StaticMembers()) {
     if (member.id == cluster_.self) options.own = member;

@@ -129,7 +129,21 @@ class HealthCommand final : public EndpointCommand {
     std::string names;
     for (const auto& alarm : reply.alarms())
       names += etcdserverpb::AlarmType_Name(alarm.alarm()) + " ";
-    return names.empty() ? "" : "Active Alarm(s): " + names;
+    return names.empty() ? "" : "Active Alarm(s): " + names + DescribeMemory(context, endpoint);
+  }
+
+  // Empty unless the node's status says that it lacks memory.
+  static std::string DescribeMemory(Context& context, const std::string& endpoint) {
+    etcdserverpb::StatusResponse reply;
+    const Status status = context.session.CallAt(
+        endpoint, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+          return stubs.maintenance->Status(&call, {}, &out);
+        });
+    if (!status.ok()) return "";
+    for (const std::string& error : reply.errors()) {
+      if (error.starts_with("out of memory")) return "(" + error + ")";
+    }
+    return "";
   }
 
   static constexpr std::size_t kParallelChecks = 16;

@@ -11,12 +11,14 @@ coppice_library(mvcc
     discarded.cc
     erasure_queue.cc
     etcd_row.cc
+    footprint.cc
     generation.cc
     hash.cc
     hash_memory.cc
     history.cc
     lease_index.cc
     memory_engine.cc
+    memory_use.cc
     meta.cc
     range.cc
     reader.cc
@@ -80,6 +82,7 @@ coppice_test(mvcc_test
     cost_test.cc
     hash_test.cc
     long_read_test.cc
+    memory_use_test.cc
     read_failure_test.cc
     store_test.cc
     values_test.cc

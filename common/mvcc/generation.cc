@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/auth/rows.h"
+#include "common/mvcc/leases.h"
 #include "common/mvcc/meta.h"
 #include "common/mvcc/rows.h"
 
@@ -15,9 +16,14 @@ using Family = KvEngine::Family;
 
 constexpr std::size_t kLoadGroup = 32;
 constexpr std::size_t kLoadBatch = 4096;
-constexpr std::size_t kLoadBytes = 16U << 20;  // of one
+constexpr std::size_t kLoadBytes = 2U << 20;  // of one
 // What a row costs in the engine's memory besides its key and value.
 constexpr std::size_t kWriteOverhead = 32;
+// RocksDB keeps an index entry of up to 32 bytes in memory for each block of 16 KiB. It has no
+// filters.
+constexpr std::uint64_t kRowBytesPerIndexByte = 512;
+// Of a lease in the leader's lessor: its record, a map node and its places in two queues.
+constexpr std::uint64_t kLessorBytes = 224;
 
 Status Damaged(std::string_view what) {
   return MakeStatus(StatusCode::kDataLoss, "store: " + std::string(what));
@@ -84,19 +90,9 @@ Status LoadMeta(GenerationImpl& generation) {
         Lease lease;
         good = good && ParseLeaseKey(key, lease.id) && DecodeLease(value, lease);
         if (good) generation.leases.Put(lease);
+        generation.leases.Settle();
       }));
   return good ? OkStatus() : Damaged("bad lease");
-}
-
-// Which keys belong to a lease follows from their newest records.
-void AttachKeys(GenerationImpl& generation) {
-  std::size_t attached = 0;
-  Iterator at(*generation.tree.root());
-  for (at.Seek(""); at.valid(); at.Next()) {
-    if (at.slot().record->lease() == 0) continue;
-    generation.leases.KeyChanged(nullptr, *at.slot().record);
-    if (++attached % kLoadBatch == 0) generation.leases.Settle();
-  }
 }
 
 // Rows come in the order of their revisions, so their keys are all over the index. The walks to a
@@ -112,41 +108,98 @@ void PutGroup(std::vector<RecordPtr>& group, Tree& tree) {
   tree.Settle();  // what was replaced is still in the cache, and its memory serves the next group
 }
 
-// Makes the index.
-Status LoadRows(GenerationImpl& generation, const ValueBudget& values) {
-  Tree& tree = generation.tree;
-  Status damage = OkStatus();
-  std::size_t rows = 0;  // since values last left the memory, and their bytes
-  std::size_t bytes = 0;
-  bool any_leases = false;
-  std::vector<RecordPtr> group;
-  const auto visit = [&](std::string_view key, std::string_view value) {
+// RowLoader builds the index from the engine's rows. If the index outgrows the memory limit and the
+// options say to stop there, the loader only verifies and counts the remaining rows.
+class RowLoader {
+ public:
+  RowLoader(GenerationImpl& generation, const StoreOptions& options)
+      : generation_(generation), tree_(generation.tree), options_(options) {}
+
+  Status Run() {
+    COPPICE_RETURN_IF_ERROR(generation_.engine->Scan(
+        Family::kRev, "", "", [this](auto key, auto value) { return TakeRow(key, value); }));
+    COPPICE_RETURN_IF_ERROR(damage_);
+    if (!too_large_) EndBatch();
+    if (!too_large_ && leased_rows_ > 0) AttachKeys();
+    if (too_large_) {
+      return MakeStatus(kIndexTooLarge, DescribeLearnerShortage(options_.memory, Extrapolate()));
+    }
+    Garbage garbage;
+    tree_.Commit(garbage);
+    generation_.leases.Commit(garbage);
+    tree_.Free(garbage);
+    return OkStatus();
+  }
+
+ private:
+  bool TakeRow(std::string_view key, std::string_view value) {
     RowId id;
     RecordPtr record;
     if (ParseRowKey(key, id)) record = ParseRow(id, value);
-    if (record == nullptr || id.main > generation.state.revision) {
-      damage = Damaged("bad row at revision " + std::to_string(id.main));
+    if (record == nullptr || id.main > generation_.state.revision) {
+      damage_ = Damaged("bad row at revision " + std::to_string(id.main));
       return false;
     }
-    any_leases = any_leases || record->lease() != 0;
-    group.push_back(std::move(record));
-    if (group.size() == kLoadGroup) PutGroup(group, tree);
-    bytes += value.size();
-    if (++rows < kLoadBatch && bytes < kLoadBytes) return true;
-    rows = bytes = 0;
-    PutGroup(group, tree);
-    if (generation.hand.Advance(tree, values, SIZE_MAX)) tree.Settle();
+    ++rows_;
+    if (too_large_) return true;
+    indexed_rows_ = rows_;
+    if (record->lease() != 0) ++leased_rows_;
+    group_.push_back(std::move(record));
+    if (group_.size() == kLoadGroup) PutGroup(group_, tree_);
+    batch_bytes_ += value.size();
+    if (rows_ % kLoadBatch == 0 || batch_bytes_ >= kLoadBytes) EndBatch();
     return true;
-  };
-  COPPICE_RETURN_IF_ERROR(generation.engine->Scan(Family::kRev, "", "", visit));
-  PutGroup(group, tree);
-  if (any_leases) AttachKeys(generation);
-  Garbage garbage;
-  tree.Commit(garbage);
-  generation.leases.Commit(garbage);
-  tree.Free(garbage);
-  return damage;
-}
+  }
+
+  void EndBatch() {
+    batch_bytes_ = 0;
+    PutGroup(group_, tree_);
+    MemoryUse use = generation_.Memory();
+    CheckSize(use);
+    // Values leave room for AttachKeys, which takes about as much again for a key with a lease.
+    if (leased_rows_ > 0) use.index += use.index / rows_ * leased_rows_;
+    const ValueBudget budget = generation_.BudgetOfValues(options_, use);
+    if (generation_.hand.Advance(tree_, budget, SIZE_MAX)) tree_.Settle();
+  }
+
+  // Which keys belong to a lease follows from their newest records.
+  void AttachKeys() {
+    std::size_t attached = 0;
+    Iterator at(*tree_.root());
+    for (at.Seek(""); at.valid() && !too_large_; at.Next()) {
+      if (at.slot().record->lease() == 0) continue;
+      generation_.leases.KeyChanged(nullptr, *at.slot().record);
+      if (++attached % kLoadBatch != 0) continue;
+      generation_.leases.Settle();
+      CheckSize(generation_.Memory());
+    }
+  }
+
+  void CheckSize(const MemoryUse& use) {
+    too_large_ = options_.stops_at_memory_limit && !MayLoad(options_.memory, use);
+  }
+
+  // Assumes that the rows which were left out are like the others.
+  MemoryUse Extrapolate() const {
+    MemoryUse use = generation_.Memory();
+    if (indexed_rows_ == 0) return use;
+    const double factor = static_cast<double>(rows_) / static_cast<double>(indexed_rows_);
+    use.index = static_cast<std::uint64_t>(factor * static_cast<double>(use.index));
+    use.keys = static_cast<std::uint64_t>(factor * static_cast<double>(use.keys));
+    return use;
+  }
+
+  GenerationImpl& generation_;
+  Tree& tree_;
+  const StoreOptions& options_;
+  std::vector<RecordPtr> group_;
+  std::uint64_t rows_ = 0;
+  std::uint64_t indexed_rows_ = 0;
+  std::uint64_t leased_rows_ = 0;  // of those that are indexed
+  std::size_t batch_bytes_ = 0;
+  bool too_large_ = false;
+  Status damage_;
+};
 
 }  // namespace
 
@@ -159,9 +212,37 @@ StatusOr<std::unique_ptr<GenerationImpl>> GenerationImpl::Load(std::unique_ptr<K
                            auth::LoadRules([&](auto prefix, const auto& visit) {
                              return loaded->ScanMeta(prefix, visit);
                            }));
-  COPPICE_RETURN_IF_ERROR(LoadRows(*loaded, options.values));
+  COPPICE_RETURN_IF_ERROR(RowLoader(*loaded, options).Run());
   loaded->ring.Reset(loaded->state.revision + 1);
   return loaded;
+}
+
+MemoryUse GenerationImpl::Memory() const {
+  const Footprint& of_keys = tree.footprint();
+  const Footprint& of_leases = leases.footprint();
+  const Rank total = Total(*tree.root());
+  ReadView view;
+  view.leases = leases.root();
+  MemoryUse use;
+  use.keys = static_cast<std::uint64_t>(total.live);
+  use.index = of_keys.index + total.bytes / kRowBytesPerIndexByte + of_leases.index +
+              of_leases.values + kLessorBytes * static_cast<std::uint64_t>(LeaseCount(view));
+  use.values = of_keys.values;
+  if (use.keys > 0) use.key_delete_cost = of_keys.deletion / use.keys;
+  return use;
+}
+
+ValueBudget GenerationImpl::BudgetOfValues(const StoreOptions& options,
+                                           const MemoryUse& use) const {
+  const std::uint64_t room = RoomForValues(
+      options.memory, use, options.fragmented_bytes == nullptr ? 0 : options.fragmented_bytes());
+  ValueBudget budget = options.values;
+  if (use.values <= room) return budget;
+  // The budget counts the values' own bytes, without the allocator's rounding.
+  const double kept = static_cast<double>(room) / static_cast<double>(use.values);
+  budget.bytes = std::min(
+      budget.bytes, static_cast<std::uint64_t>(kept * static_cast<double>(tree.held().bytes)));
+  return budget;
 }
 
 Status GenerationImpl::Write(const std::vector<KvEngine::Write>& writes) {

@@ -37,11 +37,15 @@ struct Sweep {
 // Thread: `ring`, Flush and the atomics by any, `engine` as KvEngine says. The rest is for the
 // store's writer, and before Install for whoever prepares the generation.
 struct GenerationImpl final : Generation {
-  // Reads all rows. Of the values it keeps as many as their budget allows.
+  // Reads all rows. Of the values it keeps as many as their budget allows. Errors: Store::Open's.
   static StatusOr<std::unique_ptr<GenerationImpl>> Load(std::unique_ptr<KvEngine> from,
                                                         const StoreOptions& options);
   GenerationImpl(std::unique_ptr<KvEngine> from, const StoreOptions& options)
       : engine(std::move(from)), tree(nodes, options.values.value_min), ring(options.ring_bytes) {}
+
+  MemoryUse Memory() const;  // as of the trees' last Commit or Settle
+  // The configured budget, or less if `use` leaves less.
+  ValueBudget BudgetOfValues(const StoreOptions& options, const MemoryUse& use) const;
 
   Status Write(const std::vector<KvEngine::Write>& writes);
   // `applied` is written. Marks it flushed.

@@ -24,6 +24,7 @@ class LeaseIndex {
   explicit LeaseIndex(std::shared_ptr<NodePool> nodes) : tree_(std::move(nodes)) {}
 
   const Inner* root() const { return tree_.root(); }
+  const Footprint& footprint() const { return tree_.footprint(); }
 
   void Put(const Lease& lease);  // a new one, or in place of the one with its id
   void Erase(std::int64_t id);   // the lease alone; it must exist

@@ -94,6 +94,8 @@ StoreImpl::StoreImpl(std::unique_ptr<GenerationImpl> first, const StoreOptions& 
 
 void StoreImpl::Use(std::shared_ptr<GenerationImpl> generation) {
   generation_ = std::move(generation);
+  memory_ = generation_->Memory();
+  out_of_memory_ = false;
   PublishAlarms();
   Publish({});
 }
@@ -112,6 +114,8 @@ void StoreImpl::Publish(Garbage garbage) {
   view->rows = generation_->engine.get();
   view->all_values = generation_->tree.held().heads == 0;
   view->value_bytes = generation_->tree.held().bytes;
+  if (garbage.size() > 0) memory_ = generation_->Memory();
+  view->memory = memory_;
   view->generation = generation_;
   views_.Publish(std::move(view), std::move(garbage));
 }
@@ -119,6 +123,17 @@ void StoreImpl::Publish(Garbage garbage) {
 void StoreImpl::PublishFresh(Time fresh_as_of) {
   fresh_as_of_ = fresh_as_of;
   Publish({});
+}
+
+// A short command walks over few keys, so it cannot delete many.
+bool StoreImpl::HasMemoryFor(const Command& command, const BatchWriter& batch,
+                             bool is_short) const {
+  if (!options_.stops_at_memory_limit) return true;
+  // Under an alarm, the command will be refused.
+  const bool grows = NeedsSpace(command) && batch.after().alarms.empty();
+  if (grows && !MayGrow(options_.memory, memory_)) return false;
+  if (is_short || DeleteFits(options_.memory, memory_, memory_.keys)) return true;
+  return DeleteFits(options_.memory, memory_, batch.KeysOf(command, false, memory_.keys));
 }
 
 // Executes commands until all are done or a bound is reached. Returns how many entries were passed.
@@ -142,6 +157,10 @@ StatusOr<std::size_t> StoreImpl::Execute(const ApplyInput& input, BatchWriter& b
         keys_left -= keys;
       }
       if (!input.may_wait && batch.MustWait(proposed.command, wanted)) break;
+      const bool fits = HasMemoryFor(proposed.command, batch, keys_left != UINT64_MAX);
+      out_of_memory_.store(!fits, std::memory_order_relaxed);
+      if (!fits && passed > 0) break;
+      if (!fits) return MakeStatus(StatusCode::kResourceExhausted, MemoryShortage());
       CommandResult ignored;
       batch.Execute(
           proposed, wanted,
@@ -217,13 +236,14 @@ bool StoreImpl::TrimValues() {
   rows_written_ -= rows;
   const std::size_t steps = kSteps + kStepsOfRow * rows;
   bool changed = TakeBack(current.tree, recalls_.Take());
-  changed = current.hand.Advance(current.tree, options_.values, steps) || changed;
+  const ValueBudget budget = current.BudgetOfValues(options_, memory_);
+  changed = current.hand.Advance(current.tree, budget, steps) || changed;
   if (changed) {
     Garbage garbage;
     current.tree.Commit(garbage);
     Publish(std::move(garbage));
   }
-  return current.tree.held().bytes > options_.values.bytes;
+  return current.tree.held().bytes > budget.bytes;
 }
 
 Status StoreImpl::Flush() {
@@ -254,6 +274,10 @@ StatusOr<std::unique_ptr<Generation>> StoreImpl::Prepare(std::unique_ptr<KvEngin
   StoreOptions options = options_;
   const std::uint64_t budget = options.values.bytes;
   options.values.bytes = std::max(budget / 4, budget - std::min(budget, Values().bytes));
+  const MemoryUse held = Memory();
+  std::uint64_t& room = options.memory.store_bytes;
+  room -= std::min(room, held.index + held.values);
+  options.stops_at_memory_limit = true;
   COPPICE_ASSIGN_OR_RETURN(std::unique_ptr<GenerationImpl> loaded,
                            GenerationImpl::Load(std::move(engine), options));
   return std::unique_ptr<Generation>(std::move(loaded));
@@ -300,6 +324,15 @@ std::uint64_t StoreImpl::ValueBytes() const {
          kLeaseBytes * static_cast<std::uint64_t>(Total(*leases).live);
 }
 
+std::string StoreImpl::MemoryShortage() const {
+  const MemoryPlan& plan = options_.memory;
+  if (options_.stops_at_memory_limit) {
+    return out_of_memory_ ? DescribeLearnerShortage(plan, Memory()) : std::string();
+  }
+  const MemoryUse use = Memory();
+  return plan.Fits(use.demand()) ? std::string() : DescribeVoterShortage(plan, use);
+}
+
 std::vector<std::pair<NodeId, AlarmType>> StoreImpl::Alarms() const {
   const ReaderLock lock(alarms_mutex_);
   return alarms_;
@@ -315,6 +348,15 @@ ReadState StoreImpl::StateOf(const ReadView& view, Effort* effort) const {
           effort,
           /*leases=*/nullptr,
           &recalls_};
+}
+
+CommandCost StoreImpl::CostOf(const ReadView& view, const Command& command) const {
+  CommandCost cost = mvcc::CostOf(*static_cast<const Inner*>(view.root), command, view.all_values);
+  if (cost.keys <= kDeleteKeysReserved) return cost;
+  const MemoryUse use = Memory();
+  cost.too_much_memory =
+      use.keys > kDeleteKeysReserved && !DeleteFits(options_.memory, use, cost.keys);
+  return cost;
 }
 
 ViewPtr StoreImpl::Keep(const PublishedView& view) {

@@ -14,6 +14,7 @@
 #include "common/base/status.h"
 #include "common/base/time.h"
 #include "common/mvcc/effort.h"
+#include "common/mvcc/memory_use.h"
 #include "common/mvcc/record.h"
 #include "common/mvcc/types/ops.h"
 
@@ -168,6 +169,7 @@ struct CommandCost {
   std::uint64_t bytes = 0;  // that it returns, or writes anew because of ignore_value
   // It walks over more than kCommandKeysMax, not counting one pass over the index to delete.
   bool too_many_keys = false;
+  bool too_much_memory = false;  // it deletes more than kDeleteKeysReserved keys, and does not fit
 };
 // About 50 ms of work, for which all writes that follow wait.
 constexpr std::uint64_t kCommandKeysMax = 500'000;
@@ -191,6 +193,10 @@ struct StoreOptions {
   ValueBudget values{};
   // How many compactions' hashes are remembered. If any, the owner must call HashCompactions.
   std::size_t compaction_hashes = 0;
+  MemoryPlan memory{};  // values get what the index leaves of it, up to their budget
+  // For learners: Open and Apply fail rather than exceed `memory`.
+  bool stops_at_memory_limit = false;
+  std::uint64_t (*fragmented_bytes)() = nullptr;  // of the allocator; called by any thread
 };
 
 class KvSnapshot;
@@ -271,6 +277,7 @@ class Generation {
 // that is kept, keep all that later batches replace.
 class Store {
  public:
+  // Errors as for Prepare; kIndexTooLarge only with `stops_at_memory_limit`.
   static StatusOr<std::unique_ptr<Store>> Open(std::unique_ptr<KvEngine> engine,
                                                const StoreOptions& options);
   virtual ~Store() = default;
@@ -310,7 +317,8 @@ class Store {
   // --- A snapshot in place of what the store holds, for a node that is too far behind its log.
   // Reads all of `engine`, of which everything is on disk, and makes the index: about a second for
   // a million keys. Any thread. Errors: the engine's; DataLoss if it is damaged;
-  // FailedPrecondition if it is in a format that this release does not know.
+  // FailedPrecondition if it is in a format that this release does not know; kIndexTooLarge if
+  // its index does not fit in memory beside the current one.
   virtual StatusOr<std::unique_ptr<Generation>> Prepare(std::unique_ptr<KvEngine> engine) const = 0;
   // Replaces all that the store holds by what a Prepare of this store made, and publishes a view of
   // it, within microseconds. `next` must be a state of the same log, at the applied index of this
@@ -400,6 +408,10 @@ class Store {
   // Of the newest values and the leases, uncompressed, wherever each replica has them.
   virtual std::uint64_t ValueBytes() const = 0;
   virtual ValueFigures Values() const = 0;
+  virtual MemoryUse Memory() const = 0;  // any thread
+  // Empty unless the data is too large for the memory limit, so that a voter must raise NOSPACE or
+  // a learner has stopped applying. Then it says what is needed. Any thread.
+  virtual std::string MemoryShortage() const = 0;
   // For what only a kind of engine can do: checkpoints. Keeps it open; an Install replaces it.
   virtual std::shared_ptr<KvEngine> engine() = 0;
 };

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <string>
 #include <utility>
@@ -66,9 +67,7 @@ class StoreImpl final : public Store {
   RangeCost Estimate(const ReadView& view, const RangeOp& op) const override;
   Error ReadTxn(const ReadView& view, const TxnOp& txn, TxnResult& out,
                 Effort* effort) const override;
-  CommandCost CostOf(const ReadView& view, const Command& command) const override {
-    return mvcc::CostOf(*static_cast<const Inner*>(view.root), command, view.all_values);
-  }
+  CommandCost CostOf(const ReadView& view, const Command& command) const override;
   Revision RingFirst() const override { return Visit().view().generation->ring.First(); }
   bool EventsFrom(Revision from, std::size_t max, std::vector<EventBatchPtr>& out) const override {
     return Visit().view().generation->ring.From(from, max, out);
@@ -88,6 +87,8 @@ class StoreImpl final : public Store {
   }
   std::uint64_t ValueBytes() const override;
   ValueFigures Values() const override { return {Visit().view().value_bytes, recalls_.count()}; }
+  MemoryUse Memory() const override { return Visit().view().memory; }
+  std::string MemoryShortage() const override;
   std::shared_ptr<KvEngine> engine() override {
     const std::shared_ptr<GenerationImpl> newest = Newest();
     return {newest, newest->engine.get()};
@@ -107,6 +108,7 @@ class StoreImpl final : public Store {
   void Publish(Garbage garbage);
   StatusOr<std::size_t> Execute(const ApplyInput& input, BatchWriter& batch,
                                 ApplyOutput& out) const;
+  bool HasMemoryFor(const Command& command, const BatchWriter& batch, bool is_short) const;
   void PublishAlarms();
   void NoteCompactions(std::span<const Revision> revisions, Revision previous);
   Error HashCompaction(const HashMemory::Compaction& compaction, Effort* effort) const;
@@ -120,6 +122,8 @@ class StoreImpl final : public Store {
   mutable HashMemory hashes_{options_.compaction_hashes};
   std::size_t rows_written_ = 0;  // since the last TrimValues
   Time fresh_as_of_ = 0;
+  MemoryUse memory_;                                // of the newest view
+  mutable std::atomic<bool> out_of_memory_{false};  // the next entry does not fit
 
   mutable Mutex alarms_mutex_;
   std::vector<std::pair<NodeId, AlarmType>> alarms_ ABSL_GUARDED_BY(alarms_mutex_);  // the newest

@@ -18,6 +18,7 @@ struct PublishedView : ReadView {
 
   std::uint64_t sequence = 0;
   std::uint64_t value_bytes = 0;               // ValueFigures::bytes
+  MemoryUse memory;                            // of its generation
   mutable std::atomic<int> pins{0};            // see ViewTable::Pin
   std::shared_ptr<GenerationImpl> generation;  // whose state it is
   Garbage garbage;                             // reachable from this view and older ones only

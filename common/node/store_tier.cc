@@ -20,7 +20,8 @@ constexpr Micros kDrainGrace = 2 * kSecond;
 constexpr Micros kReadLeasesCheck = 10 * kMillisecond;
 
 ReplicaCore::Options CoreOptions(const process::Runtime& runtime, const StoreTier::Options& options,
-                                 std::shared_ptr<io::PeerGate> gate, NodeTracing* tracing) {
+                                 std::shared_ptr<io::PeerGate> gate, NodeTracing* tracing,
+                                 std::function<void()> reopen) {
   const Tuning& tuning = options.tuning;
   ReplicaCore::Options core = options.core;
   core.cluster_id = options.hello.cluster_id;
@@ -39,6 +40,7 @@ ReplicaCore::Options CoreOptions(const process::Runtime& runtime, const StoreTie
   core.peers = {std::move(gate),
                 process::IsPeerPortUnprotected(options.flags, options.listen_peer_urls)};
   core.tracing = core.apply.tracing = tracing;
+  core.reopen = std::move(reopen);
   return core;
 }
 
@@ -51,7 +53,10 @@ mvcc::StoreOptions StoreTier::StoreOptions(process::Runtime& runtime,
   options.loops = runtime.io_count();
   options.compaction_hashes = CompactionHasher::kRemembered;
   options.ring_bytes = tuning.event_ring_bytes;
-  options.values = {runtime.host().ValueMemoryFor(flags.value_cache), tuning.value_min};
+  options.values = {flags.value_cache != 0 ? flags.value_cache : flags.memory.value_bytes,
+                    tuning.value_min};
+  options.memory = flags.memory;
+  options.fragmented_bytes = tuning.fragmented_bytes;
   return options;
 }
 
@@ -66,7 +71,8 @@ StoreTier::StoreTier(process::Runtime& runtime, std::unique_ptr<mvcc::Store> sto
                         : std::make_unique<NodeTracing>(*tracing_.tracer())),
       peer_gate_(std::make_shared<io::PeerGate>(options_.flags.allow_unverified_peers ||
                                                 process::AuthenticatesPeers(options_.flags))),
-      core_(runtime, *store_, CoreOptions(runtime, options_, peer_gate_, tracing())),
+      core_(runtime, *store_,
+            CoreOptions(runtime, options_, peer_gate_, tracing(), [this] { Reopen(); })),
       core_transport_(
           runtime.host().MakeTransport(runtime.core(), PeerTransport(),
                                        [this](const io::Hello& hello) -> io::ConnectionHandler* {
@@ -91,7 +97,7 @@ StoreTier::StoreTier(process::Runtime& runtime, std::unique_ptr<mvcc::Store> sto
   AddGauges();
   AddIoGauges();
   process::AddBuildMetrics(options_.hello.role, metrics_);
-  process::AddProcessMetrics(runtime_, metrics_);
+  process::AddProcessMetrics(runtime_, options_.flags.memory, metrics_);
 }
 
 StoreTier::~StoreTier() = default;
@@ -124,6 +130,10 @@ IoSettings StoreTier::Settings() {
   sources.condition = [this] {
     api::Condition condition = core_.board().condition();
     condition.hang = runtime_.host().hang();
+    condition.memory = store_->MemoryShortage();
+    if (options_.hello.role == NodeRole::kLearner && !condition.memory.empty()) {
+      condition.not_serving = condition.memory;
+    }
     // Whoever sees that it is ready finds its gauges, which another loop writes.
     if (condition.not_serving.empty() && condition.no_quorum.empty() &&
         !ios_.front()->figures().ready.load(std::memory_order_acquire)) {
@@ -159,6 +169,12 @@ void StoreTier::AddGauges() {
   metrics_.AddCounterFunction(
       "coppice_values_read_from_disk_total", "Newest values that were not in memory when needed",
       {}, [&store = *store_] { return static_cast<double>(store.Values().reads); });
+  add("coppice_index_bytes", "Memory of the key index, with its history and the leases",
+      [&store = *store_] { return static_cast<double>(store.Memory().index); });
+  add("coppice_memory_needed_bytes", "The lowest --memory-limit at which this node's data fits",
+      [this] {
+        return static_cast<double>(options_.flags.memory.LimitFor(store_->Memory().demand()));
+      });
   add("coppice_cluster_version", "N of the release 0.N whose features the cluster may use",
       [&board] { return static_cast<double>(board.cluster_version()); });
   add("coppice_raft_term", "The highest raft term seen",
@@ -245,6 +261,31 @@ void StoreTier::Start() {
 }
 
 void StoreTier::Shutdown() {
+  reopens_ = false;
+  if (!std::exchange(stopping_, true)) EndClientsAfterDelay();
+}
+
+void StoreTier::Reopen() {
+  if (std::exchange(stopping_, true)) return;
+  reopens_ = true;
+  COPPICE_LOG(kInfo,
+              "the snapshot's index does not fit in memory beside the current one: this node "
+              "closes its connections, frees the old index and loads the snapshot");
+  runtime_.core().Post([this] { EndClientsAfterDelay(); });
+}
+
+Status StoreTier::Close() {
+  COPPICE_RETURN_IF_ERROR(core_.Stop());
+  if (!reopens_) return OkStatus();
+  // The next start opens whichever directory is recorded, and fetches again if that is the old one.
+  if (const Status moved = core_.MoveToSnapshot(); !moved.ok()) {
+    EndProcessIfInDoubt(runtime_.host(), moved);
+    COPPICE_LOG(kError, "cannot install the snapshot: {}; trying again", MessageOf(moved));
+  }
+  return OkStatus();
+}
+
+void StoreTier::EndClientsAfterDelay() {
   core_.Drain();
   const Micros delay = options_.flags.shutdown_delay;
   if (delay == 0) return EndClients();
@@ -252,11 +293,13 @@ void StoreTier::Shutdown() {
 }
 
 void StoreTier::ShutdownReplaced() {
+  reopens_ = false;
+  const bool was_stopping = std::exchange(stopping_, true);
   core_.Drain();
   for (auto& services : ios_) {
     services->loop().Post([&services = *services] { services.ClusterReplaced(); });
   }
-  EndClients();
+  if (!was_stopping) EndClients();
 }
 
 void StoreTier::EndClients() {

@@ -58,7 +58,10 @@ class StoreTier {
   // end with an error that says so, after which no client resumes them.
   void ShutdownReplaced();
   // After Run: flushes the store.
-  Status Close() { return core_.Stop(); }
+  Status Close();
+  // Whether the node has stopped by itself, to free its index before it loads a snapshot. Its owner
+  // is to destroy it and open another.
+  bool reopens() const { return reopens_; }
 
   ReplicaCore& core() { return core_; }
   const Facts& facts() const { return core_.board().facts(); }
@@ -80,6 +83,8 @@ class StoreTier {
   io::Transport* ChooseLoop(const io::Hello& hello);
   void AddGauges();
   void AddIoGauges();
+  void Reopen();
+  void EndClientsAfterDelay();
   void EndClients();
   void AwaitReadLeases(Time until, const std::function<void()>& done);
 
@@ -101,6 +106,8 @@ class StoreTier {
   std::unique_ptr<rpc::Server> metrics_server_;
   std::unique_ptr<rpc::Acceptor> metrics_acceptor_;
   int next_io_ = 0;
+  bool stopping_ = false;
+  bool reopens_ = false;
 };
 
 }  // namespace coppice::node

@@ -13,13 +13,13 @@ coppice_library(process
           process_metrics.cc restored.cc runtime.cc store_place.cc tls_flags.cc
           config_file.cc flag_values.cc help_sections.cc http_flags.cc initial_cluster.cc joined_file.cc wal_link.cc
           listen_flags.cc listeners.cc startup_probes.cc auth_flags.cc peer_trust.cc
-          tracing.cc tracing_flags.cc page_logins.cc upstream_check.cc rules_floor.cc
+          tracing.cc tracing_flags.cc page_logins.cc upstream_check.cc rules_floor.cc memory_flags.cc
   DEPS process_signals auth_tokens replica api rpc tls trace io base CLI11::CLI11 OpenSSL::Crypto yaml-cpp)
 
 coppice_test(process_test
   SOURCES data_dir_test.cc flags_test.cc identity_test.cc listen_check_test.cc posix_host_test.cc store_place_test.cc
           command_line_test.cc flag_values_test.cc initial_cluster_test.cc auth_flags_test.cc
-          page_logins_test.cc peer_trust_test.cc signals_test.cc
+          page_logins_test.cc peer_trust_test.cc signals_test.cc memory_flags_test.cc
   DEPS process disk)
 
 # Programs that link this allocate with jemalloc, from its static archive: no library more to load.

@@ -5,9 +5,11 @@
 #include <sys/prctl.h>
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <csignal>
 #include <cstdint>
+#include <string>
 #include <thread>
 
 #include "common/process/huge_page_policy.h"
@@ -24,6 +26,11 @@ namespace coppice::process {
 namespace {
 
 bool g_parent_allows_huge_pages = false;  // written before there are threads
+std::atomic<std::uint64_t> g_resident_limit{UINT64_MAX};
+std::atomic<std::uint64_t> g_fragmented{0};
+
+constexpr std::uint64_t kHugePagesLimitMin = 1U << 30;
+constexpr std::uint64_t kGrowthPerMillisecond = 1U << 20;  // of a heap that grows at full speed
 
 void AllowHugePages(bool allow) {
   (void)prctl(PR_SET_THP_DISABLE, allow ? 0UL : 1UL, 0UL, 0UL, 0UL);
@@ -49,13 +56,24 @@ void* FollowHeapSize(void* /*unused*/) {
   HugePagePolicy policy;
   bool enabled = false;
   // The first samples are close together, so that a store is loaded into huge pages.
-  for (milliseconds pause(10);; pause = std::min(pause * 5 / 4, milliseconds(1000))) {
+  milliseconds pause(10);
+  while (true) {
     std::this_thread::sleep_for(pause);
     std::uint64_t epoch = 1;  // writing it refreshes the statistics
     (void)mallctl("epoch", nullptr, nullptr, &epoch, sizeof(epoch));
-    const bool wanted = policy.Sample(Read("stats.active"));
+    const std::uint64_t active = Read("stats.active");
+    const std::uint64_t resident = Read("stats.resident");
+    const std::uint64_t limit = g_resident_limit;
+    g_fragmented = active - std::min(active, Read("stats.allocated"));
+    if (resident > limit / 3 * 2) ReturnFreePages();
+    // A huge page is resident as a whole, however little of it jemalloc counts.
+    const bool has_room = limit >= kHugePagesLimitMin && resident <= limit / 3 * 2;
+    const bool wanted = policy.Sample(active) && has_room && g_parent_allows_huge_pages;
     if (wanted != enabled) AllowHugePages(wanted);
     enabled = wanted;
+    const std::uint64_t until_full_ms = (limit - std::min(limit, resident)) / kGrowthPerMillisecond;
+    pause =
+        std::min(pause * 5 / 4, milliseconds(std::clamp<std::uint64_t>(until_full_ms, 20, 1000)));
   }
 }
 
@@ -63,7 +81,6 @@ void* FollowHeapSize(void* /*unused*/) {
 
 // The thread runs until the process exits, and takes no signals.
 void UseHugePages() {
-  if (!g_parent_allows_huge_pages) return;
   sigset_t all;
   sigset_t before;
   sigfillset(&all);
@@ -73,6 +90,19 @@ void UseHugePages() {
     pthread_detach(thread);
   }
   pthread_sigmask(SIG_SETMASK, &before, nullptr);
+}
+
+void KeepResidentBelow(std::uint64_t limit_bytes) {
+  g_resident_limit = limit_bytes;
+}
+
+std::uint64_t FragmentedBytes() {
+  return g_fragmented.load(std::memory_order_relaxed);
+}
+
+void ReturnFreePages() {
+  const std::string name = "arena." + std::to_string(MALLCTL_ARENAS_ALL) + ".purge";
+  (void)mallctl(name.c_str(), nullptr, nullptr, nullptr, 0);
 }
 
 std::size_t AllocatedByThread() {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 
 // The allocator of the programs that hold or carry data: jemalloc, and huge pages for what is large
 // (docs/internals/adr/0011-allocator.md). Built for a sanitizer, which brings its own, all of this
@@ -8,9 +9,20 @@
 namespace coppice::process {
 
 // Starts a thread that lets the kernel back the heap with huge pages while HugePagePolicy wants
-// them. A program that links this library has none until then. Nothing changes if the machine
+// them. A program that links this library has none until then. They stay off if the machine
 // (transparent_hugepage) or the parent process has disabled them. Thread: main.
 void UseHugePages();
+
+// From now on that thread returns free pages to the system, and suspends huge pages, whenever the
+// resident memory is near `limit_bytes`. Any thread.
+void KeepResidentBelow(std::uint64_t limit_bytes);
+
+// Bytes in partly used pages that no allocation occupies, as of that thread's last sample. Any
+// thread.
+std::uint64_t FragmentedBytes();
+
+// Returns all free pages to the system now.
+void ReturnFreePages();
 
 // Bytes that the calling thread has allocated so far, less those that it has freed; 0 with a
 // sanitizer. For benchmarks.

@@ -4,6 +4,14 @@ namespace coppice::process {
 
 void UseHugePages() {}
 
+void KeepResidentBelow(std::uint64_t /*limit_bytes*/) {}
+
+std::uint64_t FragmentedBytes() {
+  return 0;
+}
+
+void ReturnFreePages() {}
+
 std::size_t AllocatedByThread() {
   return 0;
 }

@@ -185,9 +185,11 @@ void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
             "Addresses of /metrics, /health, /livez, /readyz and /version");
   line.NumberIn("--threads", flags.threads, 1, kThreadsMax,
                 "Threads; by default one on two CPUs or fewer, else one for each CPU, up to 64");
+  line.BytesIn(
+      "--memory-limit", flags.memory_limit, std::uint64_t{0}, std::uint64_t{1} << 50,
+      "Memory for the whole process (default: the cgroup's limit, or the machine's memory)");
   line.BytesIn("--memory-budget", flags.memory_budget, std::size_t{1} << 20, SIZE_MAX / 2,
-               "Most bytes held for client requests and replies (default: 25% of the machine's or "
-               "cgroup's memory)");
+               "Most bytes held for client requests and replies (default: 25% of --memory-limit)");
   AddRequestLimit(line, "--max-request-bytes", flags.limits.request_bytes_max, 32U << 20,
                   "Largest write request, up to 32 MiB; use the same value on all nodes");
   AddRequestLimit(line, "--max-txn-ops", flags.limits.txn_ops_max, 1'000'000,
@@ -220,7 +222,7 @@ void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
 void AddStoreFlags(CommandLine& line, CommonFlags& flags) {
   line.Parsed(
       "--value-cache-bytes", "SIZE|all",
-      "Memory for caching current values (default: 40% of the machine's or cgroup's memory)",
+      "Memory for caching current values (default: up to 40% of --memory-limit)",
       [&flags](const std::string& text) { return ParseValueCache(text, flags.value_cache); });
   line.BytesIn("--snapshot-rate-bytes", flags.snapshot_rate, std::uint64_t{1} << 20,
                std::uint64_t{1} << 40,

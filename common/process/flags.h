@@ -7,6 +7,7 @@
 #include "common/api/limits.h"
 #include "common/api/urls.h"
 #include "common/auth/settings.h"
+#include "common/base/memory_plan.h"
 #include "common/base/time.h"
 #include "common/io/transport/transport.h"
 #include "common/process/command_line.h"
@@ -30,8 +31,10 @@ struct CommonFlags {
   std::vector<api::Url> listen_metrics_urls;
   api::Limits limits;              // of clients' requests
   int threads = 0;                 // 0: by the CPUs this process may use
-  std::size_t memory_budget = 0;   // bytes; 0: by the memory this process may use
-  std::uint64_t value_cache = 0;   // bytes; 0: by the memory this process may use (AddStoreFlags)
+  std::uint64_t memory_limit = 0;  // bytes; 0: the cgroup's limit, or the machine's memory
+  std::size_t memory_budget = 0;   // bytes; 0: by the memory limit
+  std::uint64_t value_cache = 0;   // bytes; 0: by the memory limit (AddStoreFlags)
+  MemoryPlan memory;               // follows from these three (ResolveMemory)
   Micros shutdown_delay = 0;       // from the signal to the end of listening; not ready meanwhile
   std::string peer_secret;         // the contents of --peer-secret-file, without the last newline
   std::string second_peer_secret;  // the same of --peer-second-secret-file

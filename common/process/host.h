@@ -39,12 +39,6 @@ class Host {
     return bytes;
   }
   virtual int ThreadsFor(int threads) = 0;  // of a process that was told `threads` (0: choose)
-  // What clients may make a process hold that was told `bytes` (0: choose).
-  virtual std::size_t MemoryFor(std::size_t bytes) { return bytes > 0 ? bytes : SIZE_MAX; }
-  // What the newest values may take in memory, of a process that was told `bytes` (0: choose).
-  virtual std::uint64_t ValueMemoryFor(std::uint64_t bytes) {
-    return bytes > 0 ? bytes : UINT64_MAX;
-  }
   // How many clients may be connected. The rest of the process's descriptors are for its files, if
   // it has a store, and for other processes.
   virtual std::size_t ClientsMax(bool /*has_store*/) { return SIZE_MAX; }

@@ -22,18 +22,12 @@
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
-#include "common/io/cgroup.h"
 #include "common/io/cpus.h"
 #include "common/io/transport/asio_transport.h"
 #include "common/process/logging.h"
 
 namespace coppice::process {
 namespace {
-
-// The store's index, RocksDB's caches and the log's recent entries take the most. A quarter leaves
-// them room, and lets a voter, a learner and a proxy share a machine.
-constexpr std::size_t kMemoryPart = 4;
-constexpr std::size_t kMemoryMin = std::size_t{64} << 20;
 
 constexpr int kNice = 10;  // a tenth of what a loop gets, where both want a processor
 
@@ -131,14 +125,6 @@ PosixHost::PosixHost(Micros hang_timeout)
     COPPICE_LOG(kWarn, "cannot raise the limit of open files from {} to the hard one, {}", before,
                 files.rlim_max);
   }
-}
-
-std::size_t PosixHost::MemoryFor(std::size_t bytes) {
-  return bytes > 0 ? bytes : std::max(kMemoryMin, io::UsableMemory() / kMemoryPart);
-}
-
-std::uint64_t PosixHost::ValueMemoryFor(std::uint64_t bytes) {
-  return bytes > 0 ? bytes : std::max<std::uint64_t>(kMemoryMin, io::UsableMemory() / 5 * 2);
 }
 
 std::size_t PosixHost::ClientsMax(bool has_store) {

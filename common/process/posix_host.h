@@ -20,8 +20,6 @@ class PosixHost : public Host {
   const Clock& clock() override { return clock_; }
   std::uint64_t RandomId() override;
   int ThreadsFor(int threads) override;
-  std::size_t MemoryFor(std::size_t bytes) override;
-  std::uint64_t ValueMemoryFor(std::uint64_t bytes) override;
   std::size_t ClientsMax(bool has_store) override;
   std::unique_ptr<io::Loop> MakeLoop(const std::string& name) override;
   std::unique_ptr<io::Transport> MakeTransport(io::Loop& loop, const io::TransportOptions& options,

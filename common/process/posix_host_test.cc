@@ -50,15 +50,5 @@ TEST(PosixHost, SystemdIsToldThatItIsReady) {
   unlink(path.c_str());
 }
 
-TEST(PosixHost, TheMemoryBudgetIsAPartOfWhatTheProcessMayUse) {
-  PosixHost host;
-  EXPECT_EQ(host.MemoryFor(12'345), 12'345U);
-  EXPECT_GE(host.MemoryFor(0), std::size_t{64} << 20);
-  EXPECT_LT(host.MemoryFor(0), std::size_t{1} << 50);  // no "unlimited" was taken for a size
-  EXPECT_EQ(host.ValueMemoryFor(12'345), 12'345U);
-  EXPECT_GE(host.ValueMemoryFor(0), std::uint64_t{64} << 20);
-  EXPECT_LT(host.ValueMemoryFor(0), std::uint64_t{1} << 50);
-}
-
 }  // namespace
 }  // namespace coppice::process

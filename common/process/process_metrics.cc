@@ -52,7 +52,7 @@ double CpuSeconds() {
 
 }  // namespace
 
-void AddProcessMetrics(Runtime& runtime, metrics::Registry& metrics) {
+void AddProcessMetrics(Runtime& runtime, const MemoryPlan& plan, metrics::Registry& metrics) {
   for (const auto& [kind, label] : {std::pair(io::Stall::kBusy, R"(kind="busy")"),
                                     std::pair(io::Stall::kBlocked, R"(kind="blocked")")}) {
     metrics.AddCounterFunction(
@@ -67,6 +67,8 @@ void AddProcessMetrics(Runtime& runtime, metrics::Registry& metrics) {
                    [started] { return started; });
   metrics.AddGauge("process_open_fds", "Open files and connections", "", OpenFiles);
   metrics.AddGauge("process_max_fds", "Files and connections that may be open", "", OpenFilesMax);
+  metrics.AddGauge("coppice_memory_limit_bytes", "The value of --memory-limit", "",
+                   [limit = plan.flags.limit] { return static_cast<double>(limit); });
   metrics.AddGauge("coppice_memory_budget_used_bytes", "What clients make this process hold", "",
                    [&memory = runtime.memory()] { return static_cast<double>(memory.used()); });
   metrics.AddGauge("coppice_memory_budget_bytes", "What clients may make this process hold", "",

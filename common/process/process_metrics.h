@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/memory_plan.h"
 #include "common/base/metrics.h"
 #include "common/base/node_role.h"
 #include "common/process/runtime.h"
@@ -14,7 +15,7 @@ namespace coppice::process {
 // Registers what every process counts of itself, whatever its tier: turns of its loops that took
 // too long, and how full its budgets are. `runtime` outlives `metrics`' last rendering.
 // Thread: main's.
-void AddProcessMetrics(Runtime& runtime, metrics::Registry& metrics);
+void AddProcessMetrics(Runtime& runtime, const MemoryPlan& plan, metrics::Registry& metrics);
 
 // The same of clients' connections, of which there may be `clients_max`. The servers outlive
 // `metrics`' last rendering.

@@ -63,10 +63,10 @@ class ProbesOnly final : public io::StreamFilter {
   bool refused_ = false;
 };
 
-rpc::HttpHandler StartupPages() {
+rpc::HttpHandler StartupPages(const std::string& why) {
   api::HttpSources sources;
-  sources.condition = [] {
-    return api::Condition{.has_leader = false, .no_quorum = "no leader", .not_serving = "starting"};
+  sources.condition = [why] {
+    return api::Condition{.has_leader = false, .no_quorum = "no leader", .not_serving = why};
   };
   return [pages = api::MakeHttpHandler(std::move(sources))](
              std::string_view path, std::string_view query) -> rpc::HttpResponse {
@@ -80,8 +80,8 @@ rpc::HttpHandler StartupPages() {
 
 // Client and metrics addresses each have one, so that clients cannot crowd out monitoring.
 struct ProbeServer {
-  explicit ProbeServer(io::Loop& loop)
-      : server(loop, rpc::ServerOptions(), {}, StartupPages()),
+  ProbeServer(io::Loop& loop, const std::string& why)
+      : server(loop, rpc::ServerOptions(), {}, StartupPages(why)),
         acceptor(loop, {{&loop, &server}}, kProbeConnectionsMax) {}
 
   Status Listen(const std::vector<Binding>& bindings, const io::ListenOptions& sockets,
@@ -104,7 +104,8 @@ struct ProbeServer {
 
 class StartupProbes::Impl {
  public:
-  explicit Impl(CommonFlags flags) : flags_(std::move(flags)), thread_([this] { Run(); }) {}
+  Impl(CommonFlags flags, std::string why)
+      : flags_(std::move(flags)), why_(std::move(why)), thread_([this] { Run(); }) {}
   ~Impl() {
     loop_.Stop();
     thread_.join();
@@ -112,8 +113,8 @@ class StartupProbes::Impl {
 
  private:
   void Run() {
-    ProbeServer metrics(loop_);
-    ProbeServer clients(loop_);
+    ProbeServer metrics(loop_, why_);
+    ProbeServer clients(loop_, why_);
     loop_.RunAt(loop_.Refresh() + kProbesAfter, [&] {
       const Status status = Listen(metrics, clients);
       if (!status.ok()) COPPICE_LOG(kWarn, "no /livez during the start: {}", MessageOf(status));
@@ -133,11 +134,13 @@ class StartupProbes::Impl {
   }
 
   const CommonFlags flags_;
+  const std::string why_;
   io::Loop loop_{"probes"};
   std::thread thread_;
 };
 
-StartupProbes::StartupProbes(const CommonFlags& flags) : impl_(std::make_unique<Impl>(flags)) {}
+StartupProbes::StartupProbes(const CommonFlags& flags, std::string why)
+    : impl_(std::make_unique<Impl>(flags, std::move(why))) {}
 
 StartupProbes::~StartupProbes() = default;
 

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <memory>
+#include <string>
 
 #include "common/process/flags.h"
 
@@ -15,7 +16,8 @@ namespace coppice::process {
 // connect, and their balancers keep to the nodes that serve. Thread: main's.
 class StartupProbes {
  public:
-  explicit StartupProbes(const CommonFlags& flags);
+  // `why` is the reason that /readyz gives.
+  explicit StartupProbes(const CommonFlags& flags, std::string why = "starting");
   ~StartupProbes();
 
   // Releases the addresses, so that the node can listen on them.

@@ -87,6 +87,13 @@ groups:
         annotations:
           summary: Voter {{ $labels.instance }} reports the {{ $labels.type }} alarm.
           description: Remove the cause, then run etcdctl alarm disarm.
+      - alert: CoppiceMemoryNearlyFull
+        expr: coppice_memory_needed_bytes / coppice_memory_limit_bytes > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The data of {{ $labels.instance }} needs over 80% of its memory limit.
+          description: Raise the limit, or delete keys and compact. At 100% a voter raises NOSPACE.
       - alert: CoppiceQuotaNearlyFull
         expr: coppice_quota_used_bytes / etcd_server_quota_backend_bytes > 0.8
         for: 10m

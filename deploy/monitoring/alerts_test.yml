@@ -90,6 +90,23 @@ tests:
               summary: a has nearly used up its memory budget for clients.
               description: Look for clients that read slowly or send many large requests.
 
+  - name: data above 80% of the memory limit
+    interval: 1m
+    input_series:
+      - {series: 'coppice_memory_needed_bytes{job="coppice", instance="a"}', values: '85x20'}
+      - {series: 'coppice_memory_needed_bytes{job="coppice", instance="b"}', values: '75x20'}
+      - {series: 'coppice_memory_limit_bytes{job="coppice", instance="a"}', values: '100x20'}
+      - {series: 'coppice_memory_limit_bytes{job="coppice", instance="b"}', values: '100x20'}
+    alert_rule_test:
+      - {alertname: CoppiceMemoryNearlyFull, eval_time: 4m}
+      - alertname: CoppiceMemoryNearlyFull
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {job: coppice, instance: a, severity: warning}
+            exp_annotations:
+              summary: The data of a needs over 80% of its memory limit.
+              description: Raise the limit, or delete keys and compact. At 100% a voter raises NOSPACE.
+
   - name: a voter without a leader, but not a learner or etcd
     interval: 1m
     input_series:

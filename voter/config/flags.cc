@@ -8,8 +8,10 @@
 #include <vector>
 
 #include "common/base/duration.h"
+#include "common/io/cgroup.h"
 #include "common/io/disk/posix_disk.h"
 #include "common/process/flags.h"
+#include "common/process/memory_flags.h"
 #include "common/process/peer_trust.h"
 #include "voter/bootstrap/initial_flags.h"
 #include "voter/bootstrap/srv_discovery.h"
@@ -106,6 +108,10 @@ Status Check(VoterOptions& options, const Raw& raw) {
                     raw.election_ms, raw.heartbeat_ms));
   }
   COPPICE_RETURN_IF_ERROR(SetAutoCompaction(options, raw));
+  COPPICE_RETURN_IF_ERROR(
+      process::ResolveMemory(options.flags, NodeRole::kVoter, io::UsableMemory()));
+  options.tuning.Follow(options.flags.memory);
+  options.raft_window_bytes = options.flags.memory.buffer_bytes;
   options.initial_corrupt_check = raw.gates.initial_corrupt_check();
   options.joins = raw.cluster_state == "existing";
   options.heartbeat_interval = raw.heartbeat_ms * kMillisecond;

@@ -39,26 +39,41 @@ bool SpaceWatch::IsRaised() const {
 }
 
 std::optional<mvcc::AlarmOp> SpaceWatch::Step(Time now, bool has_leader) {
-  if (now < next_) return std::nullopt;
-  next_ = now + kSecond;
+  // A second of writes could fill the memory, so a shortage does not wait for the timer.
+  const bool lacks_memory = !options_.memory.Fits(store_.Memory().demand());
+  const bool due = now >= next_;
+  if (!due && !lacks_memory) return std::nullopt;
+  if (due) next_ = now + kSecond;
   if (!has_leader) return std::nullopt;
   if (IsRaised()) {
     pause_ = kSecond;
+    requested_ = false;
     return std::nullopt;
   }
-  const std::uint64_t free_bytes = FreeBytes();
-  const std::uint64_t used = mvcc::QuotaUsedBytes(store_, store_.DiskBytes());
-  if (free_bytes >= kDiskReserve && used <= options_.quota_bytes) return std::nullopt;
-  COPPICE_LOG(kWarn,
-              "raising the NOSPACE alarm: the store uses {} of its quota of {} bytes, and the "
-              "fullest of the data and WAL disks has {} bytes free. Delete keys, compact or free "
-              "disk space, then run `alarm disarm`",
-              used, options_.quota_bytes, free_bytes);
+  if (!due && requested_) return std::nullopt;
+  if (lacks_memory) {
+    COPPICE_LOG(kWarn, "raising the NOSPACE alarm: {}", store_.MemoryShortage());
+  }
+  requested_ = lacks_memory || LacksDisk();
+  if (!requested_) return std::nullopt;
   // A store that is stuck, as its disk is full, never learns that the alarm is there.
   next_ = now + pause_;
   pause_ = std::min(2 * pause_, kSaidAgainMax);
   return mvcc::AlarmOp{
       .activate = true, .member = options_.self, .type = mvcc::AlarmType::kNoSpace};
+}
+
+// Logs the figures if so.
+bool SpaceWatch::LacksDisk() const {
+  const std::uint64_t free_bytes = FreeBytes();
+  const std::uint64_t used = mvcc::QuotaUsedBytes(store_, store_.DiskBytes());
+  if (free_bytes >= kDiskReserve && used <= options_.quota_bytes) return false;
+  COPPICE_LOG(kWarn,
+              "raising the NOSPACE alarm: the store uses {} of its quota of {} bytes, and the "
+              "fullest of the data and WAL disks has {} bytes free. Delete keys, compact or free "
+              "disk space, then run `alarm disarm`",
+              used, options_.quota_bytes, free_bytes);
+  return true;
 }
 
 }  // namespace coppice::voter

@@ -11,8 +11,8 @@
 namespace coppice::voter {
 
 // SpaceWatch says when this voter is to raise the replicated NOSPACE alarm for itself: before its
-// disk is full, or once its store has passed the quota. The alarm stays until an operator clears
-// it, as in etcd, and comes back within a second if its cause is still there.
+// disk or its memory is full, or once its store has passed the quota. The alarm stays until an
+// operator clears it, as in etcd, and comes back within a second if its cause is still there.
 // Thread: the core loop's.
 class SpaceWatch {
  public:
@@ -20,23 +20,26 @@ class SpaceWatch {
     NodeId self;
     std::string data_dir;
     std::uint64_t quota_bytes = 2ULL << 30;
+    MemoryPlan memory{};  // the store's
   };
   SpaceWatch(const Options& options, io::Disk& disk, const mvcc::Store& store)
       : options_(options), disk_(disk), store_(store) {}
 
-  // Looks once a second while there is a leader. The alarm, if it is to be raised; said again until
-  // the store has it, less and less often.
+  // While there is a leader, checks the memory in every step and the disk once a second. Returns
+  // the alarm if it is to be raised, and repeats it less and less often until the store has it.
   std::optional<mvcc::AlarmOp> Step(Time now, bool has_leader);
   Time NextDeadline() const { return next_; }
 
  private:
   std::uint64_t FreeBytes() const;
+  bool LacksDisk() const;
   bool IsRaised() const;
 
   const Options options_;
   io::Disk& disk_;
   const mvcc::Store& store_;
   Time next_ = 0;
+  bool requested_ = false;  // the alarm was returned, and the store does not have it yet
   Micros pause_ = kSecond;  // after the alarm was said
 };
 

@@ -35,6 +35,30 @@ TEST(SpaceWatch, TheQuotaCountsValuesAsTheyAreInMemory) {
   EXPECT_TRUE(watch.Step(3 * kSecond, true));
 }
 
+TEST(SpaceWatch, AMemoryShortageDoesNotWaitForTheTimer) {
+  mvcc::StoreOptions options;
+  options.memory.store_bytes = 100'000;
+  const auto store = *mvcc::Store::Open(std::make_unique<mvcc::MemoryEngine>(), options);
+  io::MemoryDisk disk;
+  SpaceWatch watch({.self = NodeId(1), .data_dir = "d", .memory = options.memory}, disk, *store);
+  Index index;
+  const auto apply = [&](const mvcc::Command& command) {
+    const std::vector<EntryPtr> entries{
+        Entry::Make(Term(1), ++index, RecordKind::kCommand, mvcc::EncodeCommand(command))};
+    mvcc::ApplyOutput out;
+    ASSERT_TRUE(store->Apply({.entries = entries}, out).ok());
+  };
+  EXPECT_FALSE(watch.Step(kSecond, true));
+  apply(mvcc::PutOp{.key = std::string(100'000, 'k')});
+  const auto alarm = watch.Step(kSecond + 1, true);
+  ASSERT_TRUE(alarm);
+  EXPECT_FALSE(watch.Step(kSecond + 2, true)) << "the first request is on its way";
+  apply(*alarm);
+  EXPECT_FALSE(watch.Step(kSecond + 3, true));
+  apply(mvcc::AlarmOp{false, NodeId(1), mvcc::AlarmType::kNoSpace});
+  EXPECT_TRUE(watch.Step(kSecond + 4, true)) << "it was disarmed too early";
+}
+
 // Each voter for itself; again after it was cleared, and rarely while the store takes nothing.
 TEST(SpaceWatch, IsAboutThisVoterUntilItsStoreHasTheAlarm) {
   const auto store = *mvcc::Store::Open(std::make_unique<mvcc::MemoryEngine>(), {});

@@ -50,7 +50,9 @@ std::string WhyUnhealthy(const Condition& condition, std::string_view query) {
   if (!condition.hang.empty()) return condition.hang;
   for (const auto& [type, name] : kAlarms) {
     const bool raised = (condition.alarms & BitOf(type)) != 0;
-    if (raised && !Has(query, "exclude", name)) return fmt::format("ALARM {}", name);
+    if (!raised || Has(query, "exclude", name)) continue;
+    const bool by_memory = type == AlarmType::kNoSpace && !condition.memory.empty();
+    return fmt::format("ALARM {}{}", name, by_memory ? ": " + condition.memory : "");
   }
   if (Has(query, "serializable", "true")) return "";
   return condition.has_leader ? condition.no_quorum : "RAFT NO LEADER";

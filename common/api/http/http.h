@@ -24,6 +24,7 @@ struct Condition {
   std::string no_quorum = {};    // why linearizable reads would not be answered
   std::string not_serving = {};  // why clients should go elsewhere, the quorum apart
   std::string hang = {};         // which thread is hung; fails every endpoint
+  std::string memory = {};       // what this node lacks, if the data is too large for its limit
 };
 
 // Where the answers come from; called on the loop that serves the request.

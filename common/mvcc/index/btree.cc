@@ -353,6 +353,7 @@ void Tree::Collapse() {
 }
 
 void Tree::Commit(Garbage& out) {
+  footprint_.Update(made_, retired_, value_min_);
   made_ = Garbage();
   out = std::move(retired_);
   retired_ = Garbage();
@@ -370,6 +371,7 @@ void Tree::Rollback() {
 }
 
 void Tree::Settle() {
+  footprint_.Update(made_, retired_, value_min_);
   made_ = Garbage();
   Free(retired_);
   committed_ = root_;

@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "common/mvcc/footprint.h"
 #include "common/mvcc/index/btree_node.h"
 #include "common/mvcc/types/key_range.h"
 
@@ -62,6 +63,8 @@ class Tree {
 
   const Inner* root() const { return root_; }       // with the running batch's changes
   const HeldValues& held() const { return held_; }  // likewise
+
+  const Footprint& footprint() const { return footprint_; }  // as of the last Commit or Settle
 
   // Makes `record` the newest of its key; the one before it, if any, joins the superseded ones.
   // Returns that one, or null; it stays valid until the batch ends.
@@ -120,6 +123,7 @@ class Tree {
   Inner* committed_;
   HeldValues held_;
   HeldValues committed_held_;
+  Footprint footprint_;
 };
 
 // --- Reading a root.

@@ -36,6 +36,7 @@ class Older {
     return {data(), size_.load(std::memory_order_acquire)};
   }
   bool full() const { return size_.load(std::memory_order_relaxed) == capacity_; }
+  std::size_t footprint() const { return sizeof(Older) + capacity_ * sizeof(Superseded); }
   // Ignored unless it is newer than the last element: a batch that the engine refused may have
   // appended it before, and the same entries will be applied again.
   void Append(const Superseded& version);

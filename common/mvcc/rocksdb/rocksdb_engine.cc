@@ -1,5 +1,6 @@
 #include "common/mvcc/rocksdb/rocksdb_engine.h"
 
+#include <algorithm>
 #include <atomic>
 #include <cstdlib>
 #include <filesystem>
@@ -30,6 +31,8 @@
 
 namespace coppice::mvcc {
 namespace {
+
+constexpr std::size_t kKeptBatchBytes = 4U << 20;  // a larger write batch frees its buffer
 
 rocksdb::Slice ToSlice(std::string_view s) {
   return {s.data(), s.size()};
@@ -232,6 +235,7 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
       if (!status.ok()) return ToStatus(status);
     }
     const rocksdb::Status status = db_->Write(write_, &batch_);
+    if (batch_.GetDataSize() > kKeptBatchBytes) batch_ = rocksdb::WriteBatch();
     if (erased > 0 && status.ok()) disk_.activity->RowsErased(erased);
     if (!status.IsIncomplete()) return ToStatus(status);
     // Flushes and compactions that have to come first may themselves wait for space or descriptors.
@@ -372,11 +376,19 @@ Compression CompressionNamed(std::string_view name) {
   return name == "lz4" ? Compression::kLz4 : Compression::kZstd;
 }
 
+RocksDbOptions ServerOptions(std::string_view compression, const MemoryPlan& memory) {
+  RocksDbOptions options;
+  options.compression = CompressionNamed(compression);
+  options.write_buffer_bytes = memory.buffer_bytes;
+  options.block_cache_bytes = memory.block_cache_bytes;
+  return options;
+}
+
 StatusOr<std::unique_ptr<KvEngine>> OpenRocksDb(const std::string& path,
                                                 const RocksDbOptions& options) {
   const auto cache = rocksdb::NewLRUCache(options.block_cache_bytes, 2);
   rocksdb::ColumnFamilyOptions small = FamilyOptions(options, cache);
-  small.write_buffer_size = 16U << 20;
+  small.write_buffer_size = std::max<std::size_t>(options.write_buffer_bytes / 4, 1U << 20);
   const std::vector<rocksdb::ColumnFamilyDescriptor> families = {
       {rocksdb::kDefaultColumnFamilyName, small},
       {"rev", RevOptions(options, cache)},

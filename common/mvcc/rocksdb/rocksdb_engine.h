@@ -5,6 +5,7 @@
 #include <string>
 #include <string_view>
 
+#include "common/base/memory_plan.h"
 #include "common/base/status.h"
 #include "common/mvcc/store.h"
 
@@ -22,6 +23,9 @@ struct RocksDbOptions {
   // Flush and compact only in calls, on the caller's thread: a simulation must be repeatable.
   bool no_background_work = false;
 };
+
+// The options of a server, with the buffers of its memory plan.
+RocksDbOptions ServerOptions(std::string_view compression, const MemoryPlan& memory);
 
 // Opens or creates the database in the directory `path`, whose parent exists. Its own log is off:
 // what was applied since the last Flush is lost in a crash, all families alike.

@@ -209,13 +209,23 @@ void ReplicaCore::StepCatchUp(Time now) {
         registry().nodes(), log_->Own(), log_->standing().leader, log_->Neighbors());
     catch_up_->Want(now, sources, std::max(*needed, applier_.given() + 1));
   }
-  if (const StateFetcher::Fetched* const fetched = catch_up_->fetched(); fetched != nullptr) {
-    const Log::Takes takes = fetched->applied > applier_.given()
-                                 ? log_->TakesState(fetched->applied, fetched->term)
-                                 : Log::Takes::kNever;
-    if (takes == Log::Takes::kNever) catch_up_->Drop();
-    if (takes == Log::Takes::kNow && !applier_.lent()) TakeState(now);
-  }
+  if (catch_up_->fetched() == nullptr) return;
+  const Log::Takes takes = TakesFetched();
+  if (takes == Log::Takes::kNever) catch_up_->Drop();
+  if (takes != Log::Takes::kNow || applier_.lent()) return;
+  if (catch_up_->fetched()->state == nullptr) return options_.reopen();
+  TakeState(now);
+}
+
+Log::Takes ReplicaCore::TakesFetched() const {
+  const StateFetcher::Fetched* const fetched = catch_up_->fetched();
+  if (fetched == nullptr || fetched->applied <= applier_.given()) return Log::Takes::kNever;
+  return log_->TakesState(fetched->applied, fetched->term);
+}
+
+// The next start sees what a crash in TakeState leaves. The log must not move on after this.
+Status ReplicaCore::MoveToSnapshot() {
+  return TakesFetched() == Log::Takes::kNow ? catch_up_->Move().status() : OkStatus();
 }
 
 // Puts what was fetched in the place of this node's state, under its readers. A crash on the way is

@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -53,6 +54,9 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
     StoreUpkeep::Options upkeep;
     PeerAdmission::Options peers{};
     NodeTracing* tracing = nullptr;
+    // Called in each turn while a fetched snapshot waits that does not fit in memory beside the
+    // store. The owner is to stop the node, call MoveToSnapshot, and open it again.
+    std::function<void()> reopen{};
   };
 
   ReplicaCore(process::Runtime& runtime, mvcc::Store& store, const Options& options);
@@ -68,6 +72,8 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void Drain();
   // Stops background work; flushes what is applied.
   Status Stop();
+  // After Stop: the next start opens the fetched snapshot, if the log still takes it.
+  Status MoveToSnapshot();
 
   // CorePort.
   void ReadsWait(int loop, int slot) override;
@@ -107,6 +113,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void OnTurn(Time now) override;
   void TakeArrived(Time now);
   void StepCatchUp(Time now);
+  Log::Takes TakesFetched() const;
   void TakeState(Time now);
   bool HasWork() const;
   void StepLog(Time now);

@@ -44,6 +44,12 @@ Status CheckCost(const mvcc::CommandCost& cost) {
                           std::to_string(cost.bytes >> 20) +
                           ": read with Range requests, or ask for less with prev_kv");
   }
+  if (cost.too_much_memory) {
+    return MakeStatus(StatusCode::kInvalidArgument,
+                      "coppice: deleting this many keys at once would exceed --memory-limit: "
+                      "delete at most " +
+                          std::to_string(mvcc::kDeleteKeysReserved) + " keys in one request");
+  }
   if (!cost.too_many_keys) return OkStatus();
   return MakeStatus(StatusCode::kInvalidArgument,
                     "etcdserver: the compares, ranges and deletes of a transaction that writes may "

@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "common/base/memory_plan.h"
 #include "common/base/time.h"
 #include "common/node/requests/read_grant.h"
 
@@ -20,10 +21,15 @@ struct Tuning {
   std::size_t watch_response_bytes = 2U << 20;  // beyond this `fragment` splits
   Micros reads_per_turn = 1 * kMillisecond;     // of an io loop; the rest wait for the next turn
   std::int64_t read_steps = 4000;  // of a read on its loop (mvcc::Effort); longer ones leave it
-  std::size_t read_part_bytes = 64U << 10;  // larger answers leave in parts
-  Micros view_kept = 1 * kSecond;           // by an answer that its client takes slowly
-  std::size_t state_part_bytes = 1U << 20;  // of a node's whole state, for one that lags
-  ReadGrant::Options read_grant{};          // of each io loop
+  std::size_t read_part_bytes = 64U << 10;        // larger answers leave in parts
+  Micros view_kept = 1 * kSecond;                 // by an answer that its client takes slowly
+  std::size_t state_part_bytes = 1U << 20;        // of a node's whole state, for one that lags
+  ReadGrant::Options read_grant{};                // of each io loop
+  std::uint64_t (*fragmented_bytes)() = nullptr;  // as in mvcc::StoreOptions
+
+  void Follow(const MemoryPlan& plan) {
+    flush_bytes = unapplied_bytes = tail_window_bytes = event_ring_bytes = plan.buffer_bytes;
+  }
 };
 
 }  // namespace coppice::node

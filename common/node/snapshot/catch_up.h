@@ -43,7 +43,7 @@ class CatchUp {
   const StateFetcher::Fetched* fetched() const { return fetched_ ? &*fetched_ : nullptr; }
   // Its directory is the store's from now on, also after a crash: to be installed at once. An
   // error: all is as it was, and what was fetched is gone. Internal: the process must end, as it is
-  // not known which directory is the store's after a crash.
+  // not known which directory is the store's after a crash. Null as in StateFetcher::Fetched.
   StatusOr<std::unique_ptr<mvcc::Generation>> Move();
   // It is of no use any more.
   void Drop();

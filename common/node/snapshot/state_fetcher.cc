@@ -181,8 +181,9 @@ void StateFetcher::Write(StatePart part) {
         if (!COPPICE_MUTANT(kUnflushedState)) target->status = target->engine->Flush();
         if (!target->status.ok()) return;
         auto state = store_.Prepare(std::move(target->engine));
-        target->status = state.status();
+        if (state.status().code() != mvcc::kIndexTooLarge) target->status = state.status();
         if (state.ok()) target->state = *std::move(state);
+        target->complete = target->status.ok();
       },
       [this, target = target_] {
         if (target == target_) Written();
@@ -208,7 +209,7 @@ void StateFetcher::Written() {
     if (target_->status.code() == StatusCode::kResourceExhausted) ++counts_.disks_full;
     return End(target_->status);
   }
-  if (target_->state == nullptr) return;
+  if (!target_->complete) return;
   End(Fetched{std::move(target_->state), head_.applied, head_.term, bytes_});
 }
 

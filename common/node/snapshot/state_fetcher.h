@@ -30,6 +30,7 @@ class StateFetcher {
   // Makes an empty engine. Called on the worker's thread, after the engine before is closed.
   using OpenEngine = std::function<StatusOr<std::unique_ptr<mvcc::KvEngine>>()>;
   struct Fetched {
+    // Null if its index does not fit beside the store's. Its engine is then verified and closed.
     std::unique_ptr<mvcc::Generation> state;
     Index applied;  // the state is that after this entry,
     Term term;      // which has this term
@@ -67,6 +68,7 @@ class StateFetcher {
   struct Target {
     std::unique_ptr<mvcc::KvEngine> engine;
     std::unique_ptr<mvcc::Generation> state;
+    bool complete = false;
     Status status;
   };
 

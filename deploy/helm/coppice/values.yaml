@@ -45,7 +45,7 @@ voters:
     size: 8Gi
     # Empty selects the default storage class.
     className: ""
-  # Caches are sized from the memory limit.
+  # The memory limit sizes the caches and bounds the keys: about a million small ones per GiB.
   resources:
     requests: {cpu: 250m, memory: 1Gi}
     limits: {memory: 2Gi}

@@ -1,0 +1,203 @@
+#!/usr/bin/env python3
+"""Nodes stay within --memory-limit while they are filled with small keys or large values, restarted, and sent a
+snapshot. Voters raise NOSPACE in time, and a learner that is too small says what it needs.
+
+The optional argument is the smallest node's limit in MiB."""
+
+import base64
+import contextlib
+import http.client
+import itertools
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+
+import catch_up
+import harness
+import join
+import releases
+from exposition import Scrape
+
+MIB = 1 << 20
+LIMIT_MIB = int(sys.argv[1]) if len(sys.argv) > 1 else 128
+PATIENCE_S = 120
+SEEDS = itertools.count(1)  # each run of the load generator writes other keys
+NEEDS = re.compile(r"out of memory: .* a --memory-limit of (?:at least )?(\d+)MiB")
+
+
+def start(cluster, name, limit_mib):
+    cluster.config["extra"][cluster.node(name).role] = [f"--memory-limit={limit_mib}MiB"] + (
+        ["--snapshot-count=100"] if name.startswith("v") else [])
+    cluster.start(name)
+
+
+def metric(cluster, name, series):
+    return Scrape(cluster.node(name).metrics).sum(series)
+
+
+def log_of(cluster, name):
+    with open(cluster.log_path(name), encoding="utf-8") as log:
+        return log.read()
+
+
+def check_peak(cluster, name, limit_mib=LIMIT_MIB):
+    with open(f"/proc/{cluster.require_pid(name)}/status", encoding="utf-8") as status:
+        peak_mib = int(re.search(r"VmHWM:\s*(\d+)", status.read()).group(1)) / 1024
+    print(f"     {name}: peak {peak_mib:.0f} of {limit_mib} MiB", flush=True)
+    assert peak_mib <= limit_mib, f"{name} exceeded its limit"
+
+
+def put(cluster, prefix, count, value_size, keys=99_999_999, streams=32):
+    """Writes at full speed. Refusals are left for the caller to find."""
+    done = subprocess.run([join.LOADGEN, "run", "put", "--target", cluster.node("v1").client, "--prefix", prefix,
+                           "--keys", str(keys), "--value-size", str(value_size), "--operations", str(count),
+                           "--streams", str(streams), "--seed", str(next(SEEDS)), "--quiet"],
+                          capture_output=True, timeout=PATIENCE_S, check=False)
+    assert done.stdout, done.stderr
+
+
+def put_long_keys(cluster, transactions):
+    """Each has 100 keys of 8 KiB, which fill the index quickly."""
+    with contextlib.closing(http.client.HTTPConnection(cluster.node("v1").client, timeout=PATIENCE_S)) as connection:
+        for _ in range(transactions):
+            puts = [{"request_put": {"key": base64.b64encode(os.urandom(8192)).decode()}} for _ in range(100)]
+            connection.request("POST", "/v3/kv/txn", json.dumps({"success": puts}))
+            assert json.load(connection.getresponse()).get("succeeded")
+
+
+def alarms(cluster):
+    return releases.ctl(cluster, "v1", "alarm", "list").get("alarms", [])
+
+
+def count(cluster, name):
+    """Of all keys, by a linearizable read."""
+    return releases.ctl(cluster, name, "get", "", "--prefix", "--limit=1", "--command-timeout=60s").get("count", 0)
+
+
+def small_keys_raise_the_alarm_at_the_smallest_voter(cluster):
+    for _ in range(100):
+        put(cluster, "/registry/pods/default/", LIMIT_MIB * 200, 64)
+        if alarms(cluster):
+            break
+    status = releases.ctl(cluster, "v3", "endpoint", "status")[0]["Status"]
+    assert [alarm["memberID"] for alarm in alarms(cluster)] == [status["header"]["member_id"]]
+    refused = releases.try_ctl(cluster, "v1", "put", "k", "v")
+    assert "Error: etcdserver: mvcc: database space exceeded\n" in refused.stderr, refused
+    assert count(cluster, "v3") > LIMIT_MIB * 400
+    health = releases.try_ctl(cluster, "v3", "endpoint", "health", program=releases.COPPICECTL)
+    for text in (log_of(cluster, "v3"), " ".join(status["errors"]), health.stdout + health.stderr,
+                 harness.http_get(cluster.node("v3").metrics, "/health")[1]):
+        assert int(NEEDS.search(text).group(1)) > LIMIT_MIB, text
+    assert metric(cluster, "v3", "coppice_memory_needed_bytes") > metric(cluster, "v3", "coppice_memory_limit_bytes")
+    check_peak(cluster, "v3")
+
+
+def restart_fits(cluster):
+    cluster.kill("v3")
+    start(cluster, "v3", LIMIT_MIB)
+    cluster.wait_ready(["v3"], PATIENCE_S)
+    assert count(cluster, "v3") == count(cluster, "v1")
+    check_peak(cluster, "v3")
+
+
+def deleting_all_keys_fits_and_ends_the_alarm(cluster):
+    deleted = releases.ctl(cluster, "v1", "del", "", "--prefix", "--command-timeout=60s")
+    releases.ctl(cluster, "v1", "compact", str(deleted["header"]["revision"]))
+    assert count(cluster, "v3") == 0
+    releases.ctl(cluster, "v1", "alarm", "disarm")
+    revision = releases.ctl(cluster, "v1", "put", "k", "v")["header"]["revision"]
+    releases.ctl(cluster, "v1", "compact", str(revision))
+    harness.eventually(lambda: metric(cluster, "v3", "coppice_index_bytes") < MIB, PATIENCE_S)
+    assert not alarms(cluster)
+    check_peak(cluster, "v3")
+
+
+def large_values_fit(cluster):
+    put(cluster, "large/", LIMIT_MIB * 20, 64 << 10, streams=8)
+    assert count(cluster, "v3") == count(cluster, "v1") > LIMIT_MIB * 16
+    assert not alarms(cluster)
+    check_peak(cluster, "v3")
+    check_peak(cluster, "v1", 2 * LIMIT_MIB)
+
+
+def snapshot_fits(cluster):
+    """The paused nodes have full value caches, and the snapshot has nearly as many keys as their limit allows."""
+    start(cluster, "l1", LIMIT_MIB)
+    cluster.wait_ready(["l1"], PATIENCE_S)
+    paused = ["v3", "l1"]
+    segment = max(os.listdir(os.path.join(cluster.folder, "v3", "member", "wal")), key=lambda f: (".wal" in f, f))
+    for name in paused:
+        cluster.signal(name, signal.SIGSTOP)
+    while metric(cluster, "v1", "coppice_memory_needed_bytes") < LIMIT_MIB * MIB * 0.93:
+        put(cluster, "small/", LIMIT_MIB * 30, 120)
+    for _ in range(100):
+        if min(catch_up.oldest_file(cluster, name) for name in ("v1", "v2")) > int(segment.split("-")[0], 16) + 1:
+            break
+        put(cluster, "again/", 1000, 64 << 10, keys=10, streams=8)
+        revision = releases.ctl(cluster, "v1", "get", "k")["header"]["revision"]
+        releases.ctl(cluster, "v1", "compact", str(revision))
+    for name in paused:
+        cluster.signal(name, signal.SIGCONT)
+    for name in paused:
+        harness.eventually(lambda name=name: "frees the old index" in log_of(cluster, name), PATIENCE_S)
+        harness.eventually(lambda name=name: "installed a snapshot" in log_of(cluster, name).split("frees the old")[-1],
+                           PATIENCE_S)
+    cluster.wait_ready(paused, PATIENCE_S)
+    for name in paused:
+        assert count(cluster, name) == count(cluster, "v1")
+        check_peak(cluster, name)
+    harness.eventually(lambda: len(catch_up.hashes(cluster, ["v1", *paused])) == 1)
+
+
+def small_learner_says_what_it_needs():
+    with harness.coppice(1, 1, 1, {"learner": [f"--memory-limit={LIMIT_MIB}MiB"]}) as cluster:
+        def needed_mib():
+            found = NEEDS.search(harness.http_get(cluster.node("l1").metrics, "/readyz")[1])
+            return found and int(found.group(1))
+
+        put_long_keys(cluster, LIMIT_MIB * 5 // 8)
+        assert harness.eventually(needed_mib) > LIMIT_MIB
+        assert NEEDS.search(log_of(cluster, "l1"))
+        check_peak(cluster, "l1")
+        assert not alarms(cluster)
+        assert all(count(cluster, "p1") == count(cluster, "v1") for _ in range(3))
+
+        # With all the data on its disk, it cannot even load the store.
+        cluster.stop(["l1"])
+        start(cluster, "l1", 8 * LIMIT_MIB)
+        cluster.wait_ready(["l1"], PATIENCE_S)
+        assert count(cluster, "l1") == count(cluster, "v1")
+        cluster.stop(["l1"])
+        start(cluster, "l1", LIMIT_MIB)
+        enough_mib = harness.eventually(needed_mib, PATIENCE_S)
+        assert harness.http_get(cluster.node("l1").metrics, "/livez")[0] == 200
+        check_peak(cluster, "l1")
+        assert not cluster.stop(["l1"]), "it did not exit on SIGTERM"
+        start(cluster, "l1", enough_mib)
+        cluster.wait_ready(["l1"], PATIENCE_S)
+
+
+def main():
+    results = harness.Results()
+    # v3 has half the memory of the others. It follows, as they elect a leader while it is down.
+    flags = [f"--memory-limit={2 * LIMIT_MIB}MiB", "--snapshot-count=100"]
+    with harness.coppice(3, 1, 0, {"voter": flags}, started=["v1", "v2", "v3"]) as cluster:
+        cluster.stop(["v3"])
+        cluster.wait_ready(["v1", "v2"])
+        start(cluster, "v3", LIMIT_MIB)
+        cluster.wait_ready(["v3"])
+        results.case("small keys raise the alarm", small_keys_raise_the_alarm_at_the_smallest_voter, cluster)
+        results.case("a restart with small keys fits", restart_fits, cluster)
+        results.case("deleting all keys fits, and writes resume", deleting_all_keys_fits_and_ends_the_alarm, cluster)
+        results.case("large values fit", large_values_fit, cluster)
+        results.case("a restart with large values fits", restart_fits, cluster)
+        results.case("a snapshot fits", snapshot_fits, cluster)
+    results.case("a learner that is too small says what it needs", small_learner_says_what_it_needs)
+    return results.close()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
