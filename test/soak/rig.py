@@ -1,0 +1,140 @@
+"""The soak test's cluster and its Go client."""
+
+import contextlib
+import json
+import os
+import random
+import select
+import shutil
+import signal
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import harness
+from cluster import Cluster, ClusterError, Node
+from exposition import Scrape
+
+CLIENT_SOURCE = Path(__file__).resolve().parent / "client"
+VOTERS, RELAY, LEARNER, PROXIES = ["v1", "v2", "v3"], "l1", "l2", ["p1", "p2"]
+STORES = [*VOTERS, RELAY, LEARNER]
+NODES = STORES + PROXIES
+TOKEN_TTL_S = 5
+PATIENCE_S = 180  # for a condition that must come true; only a failing run waits this long
+COMMAND_LIMIT_S = 900
+USER, PASSWORD = "kube", "soak"
+
+
+def go(*words: str) -> None:
+    """Runs the Go tool on the client's source."""
+    assert shutil.which("go"), "the soak test needs Go 1.19 or later; deploy/setup.sh --ci installs it"
+    environment = dict(os.environ, CGO_ENABLED="0", GOFLAGS="-buildvcs=false")
+    done = subprocess.run(["go", *words], cwd=CLIENT_SOURCE, env=environment,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+    assert done.returncode == 0, f"go {' '.join(words)}:\n{done.stdout[-3000:]}"
+
+
+class SoakCluster(Cluster):
+    """SoakCluster runs three voters, a relay, a learner below it and two proxies, with TLS and authentication.
+
+    Each role starts with both one and four threads, and a node changes its count at each restart.
+    """
+
+    def __init__(self, folder: str, keys: int, rng: random.Random) -> None:
+        super().__init__(folder, harness.BIN_DIR)
+        self.quota_bytes = (128 << 20) + 300 * keys
+        self.threads = {"v3": rng.choice([1, 4])}
+        for pair in (VOTERS[:2], [RELAY, LEARNER], PROXIES):
+            self.threads.update(zip(pair, rng.sample([1, 4], 2)))
+        self.create(3, 2, 2, harness.free_base_port(), {"voter": [f"--quota-backend-bytes={self.quota_bytes}"]},
+                    tls=True, auth=True)
+
+    def command(self, node: Node) -> list[str]:
+        words = super().command(node)
+        if node.name == LEARNER:
+            words[words.index("--upstream") + 1] = f"https://{self.node(RELAY).peer}"
+        return [*words, f"--threads={self.threads[node.name]}", f"--auth-token-ttl={TOKEN_TTL_S}"]
+
+    def launch(self, _node: Node) -> tuple[list[str], dict[str, str]]:
+        return [], harness.server_environment()
+
+    def set_up(self) -> None:
+        for name in NODES:
+            self.start(name)
+        self.wait_ready(NODES, PATIENCE_S)
+        self.enable_auth(PATIENCE_S)
+        for words in (["role", "add", USER], ["role", "grant-permission", USER, "readwrite", "/", "--prefix"],
+                      ["user", "add", f"{USER}:{PASSWORD}"], ["user", "grant-role", USER, USER],
+                      ["read-lease", "add", "/config/"]):
+            self.ctl(VOTERS, *words)
+
+    def ctl(self, names: list[str], *words: str) -> str:
+        """Runs coppicectl as root until it succeeds, as an election may interrupt it. Returns its output."""
+        endpoints = ",".join(f"https://{self.node(name).client}" for name in names)
+        for _ in range(5):
+            done = subprocess.run([os.path.join(self.bin_dir, "coppicectl"), f"--endpoints={endpoints}",
+                                   "--dial-timeout=30s", "--command-timeout=120s", *self.client_flags(), *words],
+                                  env=self.client_environment(), capture_output=True, text=True, check=False)
+            if done.returncode == 0 or "already exists" in done.stderr:
+                return done.stdout
+        raise ClusterError(f"coppicectl {' '.join(words)}: {done.stderr.strip()}")
+
+    def metric(self, name: str, metric: str, **labels: str) -> float:
+        for _ in range(3):  # a scrape can time out on a busy machine
+            with contextlib.suppress(AssertionError):
+                return Scrape(self.node(name).metrics).sum(metric, **labels)
+        self.require_running()
+        return Scrape(self.node(name).metrics).sum(metric, **labels)
+
+    def terminate(self, name: str) -> None:
+        """Stops a node with SIGTERM, and requires a clean exit."""
+        self.signal(name, signal.SIGTERM)
+        code = self._children.pop(name).wait(PATIENCE_S)
+        assert code == 0, f"{name} exited with {code} after SIGTERM\n{self.last_lines(name)}"
+
+    def restart(self, name: str) -> None:
+        self.threads[name] = {1: 4, 4: 1}[self.threads[name]]
+        self.start(name)
+
+    def require_running(self) -> None:
+        """Fails if a process has exited without being told to."""
+        for name, process in self._children.items():
+            assert process.poll() is None, f"{name} exited with {process.returncode}\n{self.last_lines(name, 15)}"
+
+
+class Client:
+    """Client runs the Go program, whose commands are in client/commands.go."""
+
+    def __init__(self, program: str, cluster: SoakCluster, keys: int, seed: int) -> None:
+        self.cluster = cluster
+        self.checked: dict[str, int] = {}  # how many observations of each kind the history checker has seen
+        self.revision = 0
+        self.process = subprocess.Popen([program], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
+                                        start_new_session=True)
+        cert, key = cluster.authority.certify("client")
+        self._send(nodes=[{"name": node.name, "endpoint": f"https://{node.client}"} for node in cluster.nodes()],
+                   ca=cluster.authority.path("ca.pem"), cert=cert, key=key, user=USER, password=PASSWORD,
+                   rootPassword=cluster.root_password(), keys=keys, seed=seed, tokenTTLSeconds=TOKEN_TTL_S)
+
+    def _send(self, **fields: Any) -> None:
+        print(json.dumps(fields), file=self.process.stdin, flush=True)
+
+    def do(self, command: str, **arguments: Any) -> None:
+        """Fails if the command does, if the history has a violation so far, or if a server has crashed."""
+        self._send(do=command, **arguments)
+        for _ in range(COMMAND_LIMIT_S):
+            answered = select.select([self.process.stdout], [], [], 1)[0]
+            self.cluster.require_running()
+            if answered:
+                break
+        assert answered, f"the client did not finish `{command}` within {COMMAND_LIMIT_S} s"
+        line = self.process.stdout.readline()
+        assert line, f"the client exited with {self.process.wait()}"
+        reply = json.loads(line)
+        self.checked, self.revision = reply["checked"], reply["revision"]
+        assert not reply["violations"], "the history is wrong:\n    " + "\n    ".join(reply["violations"])
+        assert not reply["error"], f"{command}: {reply['error']}"
+
+    def close(self) -> None:
+        self.process.kill()
+        self.process.wait()

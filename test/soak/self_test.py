@@ -1,0 +1,56 @@
+#!/usr/bin/python3
+"""Checks the soak test itself: lints the Go client, and plants faults for the history checker and the growth check."""
+
+import subprocess
+import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
+
+import harness  # noqa: E402  (needs the path above, and adds deploy/ to it)
+from rig import CLIENT_SOURCE, go  # noqa: E402
+from samples import Sample, levels  # noqa: E402
+
+ROUNDS = 18
+FLAT = Sample(0, "v1", pid=1, at_rest=1, memory_mib=400, descriptors=60, threads=12, disk_mib=600, requests_per_s=0)
+
+
+def growing(change) -> list[str]:
+    """Returns the resources that fail, if change(round) gives the fields in which a sample differs from FLAT."""
+    found = levels([FLAT._replace(seconds=i, **change(i)) for i in range(ROUNDS)])
+    assert found
+    return [level.resource for level in found if level.grows()]
+
+
+def a_leak_of_each_resource_is_found() -> None:
+    for resource, per_round in (("memory_mib", 10), ("descriptors", 3), ("threads", 1), ("disk_mib", 20)):
+        assert growing(lambda i: {resource: getattr(FLAT, resource) + per_round * i}) == [resource], resource
+
+
+def warming_up_a_spike_and_a_sawtooth_are_no_leaks() -> None:
+    assert not growing(lambda i: {"memory_mib": min(100 * i, 500)})
+    assert not growing(lambda i: {"memory_mib": 900 if i == ROUNDS - 1 else 400})
+    assert not growing(lambda i: {"disk_mib": 600 + i % 7 * 10})
+
+
+def restarts_do_not_hide_a_growing_disk() -> None:
+    assert growing(lambda i: {"pid": i, "disk_mib": 600 + 20 * i}) == ["disk_mib"]
+
+
+def the_client_is_formatted() -> None:
+    done = subprocess.run(["gofmt", "-l", CLIENT_SOURCE], capture_output=True, text=True, check=True)
+    assert not done.stdout, f"run gofmt -w on {done.stdout}"
+
+
+def main() -> int:
+    results = harness.Results()
+    for case in (a_leak_of_each_resource_is_found, warming_up_a_spike_and_a_sawtooth_are_no_leaks,
+                 restarts_do_not_hide_a_growing_disk, the_client_is_formatted):
+        results.case(case.__name__.replace("_", " "), case)
+    results.case("go vet", go, "vet", ".")
+    results.case("the history checker finds planted faults", go, "test", "-vet=off", ".")
+    return results.close()
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,120 @@
+#!/usr/bin/python3
+"""Runs the release programs with their default flags under a checked load, while nodes are paused, killed and
+restarted. docs/internals/chaos.md says what must hold. COPPICE_BIN_DIR selects the programs, and TMPDIR the place
+for their data.
+"""
+
+import argparse
+import contextlib
+import os
+import random
+import shutil
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
+
+import harness  # noqa: E402  (needs the path above, and adds deploy/ to it)
+import samples  # noqa: E402
+from rig import NODES, Client, SoakCluster, go  # noqa: E402
+from rounds import PATHS, RECOVERY_S, Rounds  # noqa: E402
+
+ROUND_S = 180
+FREE_BYTES_MIN, FREE_BYTES_PER_KEY = 3 << 30, 2000
+
+
+def parse_args() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--minutes", type=float, default=60, help="default 60; a round that has begun is finished")
+    parser.add_argument("--keys", type=int, default=1_000_000, help="default 1000000")
+    parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="repeats choices, but not timing")
+    parser.add_argument("--out", type=Path, default=Path(harness.ROOT) / "build" / "soak",
+                        help="the folder for the report, samples, plot and logs; default build/soak")
+    args = parser.parse_args()
+    if args.keys < 1000 or args.minutes <= 0:
+        parser.error("--keys must be at least 1000, and --minutes positive")
+    needed = FREE_BYTES_MIN + FREE_BYTES_PER_KEY * args.keys
+    if shutil.disk_usage(tempfile.gettempdir()).free < needed:
+        parser.error(f"{tempfile.gettempdir()} needs {needed / 2**30:.1f} GiB of free space; set TMPDIR")
+    return args
+
+
+def run_rounds(rounds: Rounds, minutes: float) -> None:
+    """Rounds share the time equally. If they overrun, there are fewer, but enough to judge growth if planned."""
+    planned = max(1, int(minutes * 60 // ROUND_S))
+    end = time.monotonic() + minutes * 60
+    rounds.client.do("start")
+    while rounds.done < min(planned, samples.ROUNDS_MIN) or rounds.done < planned and time.monotonic() < end:
+        rounds.recorder.say(f"round {rounds.done + 1} of {planned}")
+        rounds.run(time.monotonic() + (end - time.monotonic()) / (planned - rounds.done))
+    rounds.finish()
+
+
+def require_level(levels: list[samples.Level]) -> None:
+    growing = [level for level in levels if level.grows()]
+    assert not growing, f"still growing: {growing}"
+
+
+def report(title: str, passed: bool, rounds: Rounds, levels: list[samples.Level]) -> str:
+    slowest, fault = max(rounds.recoveries, default=(0, "none"))
+    times = os.times()
+    lines = [f"# {title}", "",
+             f"{'Passed' if passed else '**Failed**'} after {rounds.recorder.now() / 60:.1f} minutes, "
+             f"{rounds.done} rounds and {rounds.client.revision:,} revisions. "
+             f"Servers, clients and checker used {sum(times[:4]):.0f} s of CPU time.", "",
+             f"After each of {len(rounds.recoveries)} faults, every node served a linearizable read within "
+             f"{slowest:.1f} s (after: {fault}). The limit is {RECOVERY_S} s.", "",
+             "| Rare path | Times proven |", "|---|---|",
+             *(f"| {path} | {rounds.proven[path]} |" for path in PATHS), "",
+             "| History | Count |", "|---|---|",
+             *(f"| {kind} | {count:,} |" for kind, count in sorted(rounds.client.checked.items())), ""]
+    if levels:
+        lines += ["| Node | Median (memory: at rest) | Middle third | Last third |", "|---|---|---|---|",
+                  *(f"| {node} | {samples.TITLES[resource]} | {earlier:g} | {later:g} |"
+                    for node, resource, earlier, later in levels)]
+    else:
+        lines.append(f"Growth was not judged: that takes {samples.ROUNDS_MIN} rounds, or "
+                     f"{samples.ROUNDS_MIN * ROUND_S // 60} minutes.")
+    return "\n".join(lines) + "\n"
+
+
+def tear_down(cluster: SoakCluster, out: Path) -> None:
+    cluster.stop(NODES)
+    for log in Path(cluster.folder).glob("*.log"):
+        shutil.copy(log, out)
+
+
+def main() -> int:
+    args, results = parse_args(), harness.Results()
+    title = f"Soak test: {args.minutes:g} minutes, {args.keys:,} keys, seed {args.seed}"
+    print(f"{title}; results go to {args.out}", flush=True)
+    args.out.mkdir(parents=True, exist_ok=True)
+    rng = random.Random(args.seed)
+    with contextlib.ExitStack() as stack:
+        folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="coppice-soak-"))
+        program = os.path.join(folder, "client")
+        if not results.case("the client builds", go, "build", "-o", program, "."):
+            return results.close()
+        cluster = SoakCluster(folder, args.keys, rng)
+        stack.callback(tear_down, cluster, args.out)
+        if not results.case("the cluster starts", cluster.set_up):
+            return results.close()
+        client = stack.enter_context(contextlib.closing(Client(program, cluster, args.keys, args.seed)))
+        recorder = stack.enter_context(samples.Recorder(cluster, args.out))
+        rounds = Rounds(cluster, client, recorder, rng)
+        results.case("every rare path happens, nodes recover, and the history is correct",
+                     run_rounds, rounds, args.minutes)
+    if levels := samples.levels(recorder.samples):
+        results.case("memory, descriptors, threads and disk level off", require_level, levels)
+    text = report(title, not results.failed, rounds, levels)
+    (args.out / "report.md").write_text(text, encoding="utf-8")
+    print(text)
+    if not samples.plot(recorder.samples, recorder.marks, title, args.out / "soak.png"):
+        print("no plot: matplotlib is missing")
+    return results.close()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
