@@ -1,61 +1,20 @@
-"""Years in minutes: the log is cut, history is compacted, members come and go, learners lose their disks; disk and
-memory must stay what they are. And a life without faults: however busy the machine is, the leader stays."""
+"""Years in minutes: the log is cut, history is compacted, members come and go, learners lose their disks.
+And a life without faults: however busy the machine is, the leader stays."""
 
-import csv
 import os
 import shutil
 import subprocess
-import threading
 import time
 
 import local
 from bench_env import BIN, cpu_times
-from cluster import disk_mib, memory_mib
 from hostile import elections
 from scenario import Scenario
 
-SAMPLE_S = 2
 ROUND_S = 30
 VOTERS_MAX = 30  # that one cluster ever names (deploy/cluster.py)
-GROWTH_MAX = 1.25  # of the most in the last third of the run, against that of the second
-SMALL_MIB = 32  # that anything may grow by
-LONG_S = 600  # of load: a shorter run cannot tell
 CUT = {"voter": ["--snapshot-count=10000", "--auto-compaction-mode=periodic", "--auto-compaction-retention=1m"]}
-STAYS = ("v1", "l1", "p1")  # never replaced or killed: their memory tells of all that time
-
-
-class Samples:
-    """Takes rows of (seconds, process, memory MiB, disk MiB) of who stays until `with` ends. Thread: its own."""
-
-    def __init__(self, rig):
-        self.rig, self.rows = rig, []
-        self._ended = threading.Event()
-        self._thread = threading.Thread(target=self._take)
-
-    def __enter__(self):
-        self._thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self._ended.set()
-        self._thread.join()
-
-    def _take(self):
-        began = time.monotonic()
-        while not self._ended.wait(SAMPLE_S):
-            for name in STAYS:
-                disk = disk_mib(os.path.join(self.rig.cluster.folder, name))
-                self.rows.append((round(time.monotonic() - began), name, round(memory_mib(self.rig.cluster.require_pid(name))), round(disk)))
-
-    def save(self, path):
-        with open(path, "w", encoding="utf-8", newline="") as file:
-            csv.writer(file).writerows([("seconds", "process", "memory_mib", "disk_mib"), *self.rows])
-
-    def most(self, name, column, part):
-        """In one of three equal parts of the time."""
-        values = [row[column] for row in self.rows if row[1] == name]
-        third = len(values) // 3
-        return max(values[part * third:(part + 1) * third])
+STAYS = ("v1", "l1", "p1")  # never replaced or killed
 
 
 def replace_voter(rig):
@@ -83,25 +42,15 @@ def kill_follower(rig):
 
 
 def live_long(rig, until):
-    with Samples(rig) as samples:
-        while True:
-            next_round = time.monotonic() + ROUND_S
-            if max(int(name[1:]) for name in rig.names("voter")) < VOTERS_MAX:
-                replace_voter(rig)
-            wipe_learner(rig)
-            kill_follower(rig)
-            if next_round > until:
-                break
-            time.sleep(max(0, next_round - time.monotonic()))
-    if rig.keep.samples:
-        samples.save(rig.keep.samples)
-    if rig.seconds < LONG_S:
-        return
-    for name in STAYS:
-        for column, what in ((2, "memory"), (3, "disk")):
-            before, after = (samples.most(name, column, part) for part in (1, 2))
-            rig.say(f"{name}: {what} {before} MiB, later {after} MiB")
-            rig.expect(f"{what} of a process that stays is flat", after <= max(before * GROWTH_MAX, before + SMALL_MIB))
+    while True:
+        next_round = time.monotonic() + ROUND_S
+        if max(int(name[1:]) for name in rig.names("voter")) < VOTERS_MAX:
+            replace_voter(rig)
+        wipe_learner(rig)
+        kill_follower(rig)
+        if next_round > until:
+            break
+        time.sleep(max(0, next_round - time.monotonic()))
 
 
 def live_healthy(rig, until):

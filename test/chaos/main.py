@@ -65,7 +65,6 @@ def parse_args(words=None):
                         help="proxy: no namespaces, even where they are permitted")
     parser.add_argument("--keep-history", metavar="FILE", help="of the last scenario")
     parser.add_argument("--keep-log", metavar="DIR", help="that it was compared with; a new directory")
-    parser.add_argument("--keep-samples", metavar="FILE", help="of long-life: memory and disk over time")
     args = parser.parse_args(words)
     args.only += args.names
     for name in set(args.only) - {s.name for s in SCENARIOS}:
@@ -138,7 +137,7 @@ def run_one(scenario, seconds, args, repeats=2):
     began = time.monotonic()
     try:
         rig = rig_module.run(scenario, seconds, args.seed, make_network(scenario),
-                             rig_module.Keep(args.keep_history, args.keep_log, args.keep_samples))
+                             rig_module.Keep(args.keep_history, args.keep_log))
     except Exception as error:  # one scenario's trouble is no reason not to run the others
         print(f"FAIL {scenario.name}: {error}", flush=True)
         return {"name": scenario.name, "seconds": seconds, "faults": {}, "checked": {},

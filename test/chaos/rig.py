@@ -103,7 +103,6 @@ class Keep:
 
     history: str = None
     log: str = None
-    samples: str = None
 
     def copy(self, history, log):
         if self.history:
