@@ -85,6 +85,13 @@ class RunTest(unittest.TestCase):
         suites.run(self.step, [["missing"], ["silent"], ["crashes"], ["good"]], self.folder)
         self.assertEqual(self.counts(), (5, 3))
 
+    def test_the_extra_lane_runs_at_the_same_time_and_counts(self):
+        os.mkfifo(self.folder / "pipe")
+        self.script("writes", f"echo '2 passed, 1 failed' > {self.folder}/pipe; echo '1 passed, 0 failed'")
+        self.script("reads", f"cat {self.folder}/pipe")
+        suites.run(self.step, [["writes"]], self.folder, beside=[["reads"]])
+        self.assertEqual(self.counts(), (3, 1))
+
     def test_a_suites_data_is_removed(self):
         self.script("untidy", f"mktemp > {self.folder}/made && echo '1 passed, 0 failed'")
         suites.run(self.step, [["untidy"]], self.folder)

@@ -33,6 +33,8 @@ CI_ONLY=(
   # The end-to-end suites.
   etcd-server haproxy nginx libnginx-mod-stream curl ca-certificates procps iproute2 mount
   python3-etcd3 python3-grpcio python3-protobuf python3-websocket python3-yaml
+  # The soak test's client.
+  golang-go
 )
 EXTRA=(patroni postgresql python3-matplotlib nghttp2-client python3-venv prometheus chromium spin)
 EXTRA+=("${PACKAGING[@]}" buildah lintian mmdebstrap systemd-container)

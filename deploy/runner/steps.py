@@ -131,10 +131,12 @@ def scripts(step: Step) -> None:
 
 
 def end_to_end(step: Step) -> None:
-    """end-to-end suites"""
+    """end-to-end suites, and beside them three minutes of the soak test"""
     compile_programs(step)
-    chosen = [["first.py"]] if step.options.short else suites.for_ci()
-    suites.run(step, chosen)
+    if step.options.short:
+        suites.run(step, [["first.py"]])
+    else:
+        suites.run(step, suites.for_ci(), beside=suites.SOAK_FOR_CI)
 
 
 def consumers(step: Step) -> None:
@@ -164,6 +166,12 @@ def chaos(step: Step) -> None:
     """every fault scenario, with a new seed"""
     compile_programs(step)
     step.suite("deploy/chaos.sh", "--faults", "--minutes", "5")
+
+
+def soak(step: Step) -> None:
+    """nine minutes of the soak test, with a new seed"""
+    compile_programs(step)
+    suites.run(step, suites.SOAK_LONG)
 
 
 def upgrade(step: Step) -> None:
@@ -260,6 +268,7 @@ STEPS = [
     Definition("clone", clone, Level.EXTRA),
     Definition("hostile", hostile, Level.EXTRA, waits=True),
     Definition("chaos", chaos, Level.EXTRA, 60, waits=True),
+    Definition("soak", soak, Level.EXTRA, waits=True),
     Definition("upgrade", upgrade, Level.EXTRA, 60),
     Definition("clang-tidy", clang_tidy, Level.CI),
     Definition("mutants", mutants, Level.EXTRA),

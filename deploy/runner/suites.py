@@ -1,6 +1,7 @@
 """Finds the end-to-end suites and runs several at a time."""
 
 import concurrent.futures
+import itertools
 import os
 import tempfile
 from collections.abc import Sequence
@@ -28,6 +29,9 @@ CI_ARGUMENTS = {"clients.py": ["python"]}
 LONGEST = {"auth_table.py", "chaos.py", "conformance.py", "docs.py", "haproxy.py", "members.py", "new_cluster.py"}
 # Chaos expects elections and should see real syncs. Consumers run programs from their folders, as does packages.py.
 ON_DISK = {"chaos.py", "clients.py", "packages.py", "patroni.py"}
+# The soak test mostly waits, so CI gives it a lane of its own.
+SOAK_FOR_CI = [["../soak/soak.py", "--minutes", "3", "--keys", "20000", "--seed", "1"], ["../soak/self_test.py"]]
+SOAK_LONG = [["../soak/soak.py", "--minutes", "9", "--keys", "200000"]]
 TMPFS = "/dev/shm"
 TMPFS_FREE_BYTES_MIN = 8 << 30
 
@@ -50,16 +54,19 @@ def scratch_parent(suite: str) -> str | None:
     return TMPFS if space.f_bavail * space.f_frsize >= TMPFS_FREE_BYTES_MIN else None
 
 
-def run(step: Step, suites: Sequence[Sequence[str]], folder: Path = FOLDER) -> None:
+def run(step: Step, suites: Sequence[Sequence[str]], folder: Path = FOLDER,
+        beside: Sequence[Sequence[str]] = ()) -> None:
+    """Runs `suites` several at a time, and meanwhile those in `beside` one after another."""
     def run_one(suite: Sequence[str]) -> None:
         name, *arguments = suite
         with tempfile.TemporaryDirectory(prefix="e2e-", dir=scratch_parent(name), ignore_cleanup_errors=True) as data:
             os.chmod(data, 0o755)  # some servers run as another user
             step.suite(folder / name, *arguments, env={"TMPDIR": data}, limit_s=SUITE_LIMIT_S)
 
-    with concurrent.futures.ThreadPoolExecutor(min(step.options.jobs, PARALLEL_MAX)) as pool:
+    with concurrent.futures.ThreadPoolExecutor(min(step.options.jobs, PARALLEL_MAX)) as pool, \
+            concurrent.futures.ThreadPoolExecutor(1) as lane:
         try:
-            list(pool.map(run_one, suites))
+            list(itertools.chain(lane.map(run_one, beside), pool.map(run_one, suites)))
         except BaseException:
             step.cancel()
             raise
