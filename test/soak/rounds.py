@@ -19,6 +19,7 @@ from samples import Recorder
 RECOVERY_S = 30
 SURVIVORS = ["v1", "p1"]  # are paused but never restarted; the learner is restarted only in the first round
 LOG_ENTRIES_KEPT, LARGE_BYTES = 100_000, 64 << 10
+PEER_TIMEOUT_S = 5
 TRIM_LIMIT_S = 60
 TRIMMED_MIB_MIN = 48  # the trim shrinks two caches of 64 MiB
 PATHS = ["leader change", "snapshot into a running voter", "snapshot into a running learner", "log truncation",
@@ -117,16 +118,17 @@ class Rounds:
         self.restart(name, crash_odds=1)
 
     def return_to_relay(self) -> None:
-        """A learner stays with a voter that stood in for its relay, until that voter stalls."""
-        def upstream() -> str:
-            time.sleep(1)  # for the learner's next heartbeat
+        """A learner stays with a voter that stood in for its relay, and prefers the relay only when it reconnects."""
+        def follows_relay() -> bool:
             rows = [line.split() for line in self.cluster.ctl([LEARNER], "cluster").splitlines()]
-            name = next((row[-1] for row in rows if row[0] == LEARNER), "")
-            if name in VOTERS:
-                self.pause(name)
-            return name
+            if any(row[0] == LEARNER and row[-1] == RELAY for row in rows):
+                return True
+            with self.fault("pause", f"{LEARNER}, until it is disconnected"), self.paused(LEARNER):
+                time.sleep(PEER_TIMEOUT_S + 2)
+            time.sleep(2)  # for its next heartbeat
+            return False
 
-        self.wait("the learner to follow the relay", lambda: upstream() == RELAY)
+        self.wait("the learner to follow the relay", follows_relay)
         self.prove("relaying", f"{LEARNER} follows {RELAY}")
 
     def served_certificate(self, name: str) -> bytes:
