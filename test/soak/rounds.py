@@ -51,6 +51,7 @@ class Rounds:
         self.pause(self.rng.choice([LEARNER, "p1"]))
         self.rotate_certificates()
         self.exhaust_quota()
+        self.compare_hashes()  # before snapshots replace two of the stores
         self.outrun_log()
         self.rest()
         while time.monotonic() < until - 15:
@@ -264,19 +265,26 @@ class Rounds:
     def leased_reads(self) -> float:
         return sum(self.cluster.metric(name, "coppice_read_lease_reads_total", served="leased") for name in STORES)
 
-    def hashes(self) -> set[tuple[int, int]]:
-        output = self.cluster.ctl(STORES, "endpoint", "hashkv", f"--rev={self.client.revision}", "-w", "json")
-        answers = [each["HashKV"] for each in json.loads(output)]
-        assert len(answers) == len(STORES), output
-        return {(answer["compact_revision"], answer["hash"]) for answer in answers}
+    def compare_hashes(self) -> None:
+        def comparable() -> set[int] | None:
+            revision = self.client.revision
+            self.client.do("probe", seconds=RECOVERY_S)  # now every node has applied it
+            output = self.cluster.ctl(STORES, "endpoint", "hashkv", f"--rev={revision}", "-w", "json")
+            answers = [each["HashKV"] for each in json.loads(output)]
+            assert len(answers) == len(STORES), output
+            same_compaction = len({answer["compact_revision"] for answer in answers}) == 1
+            return {answer["hash"] for answer in answers} if same_compaction else None
+
+        self.client.do("quiet", on=True)  # or the revision could be compacted meanwhile
+        self.client.do("settle")
+        hashes = self.wait("one compaction revision", comparable)
+        assert len(hashes) == 1, f"the stores' hashes differ: {hashes}"
+        self.client.do("quiet", on=False)
 
     def finish(self) -> None:
         """Compares all data with the history, and the nodes with each other."""
         self.client.do("quiet", on=True)
         self.client.do("list")
-        self.client.do("settle")
-        self.client.do("probe", seconds=RECOVERY_S)
-        hashes = self.wait("one compaction revision", lambda: len(dict(found := self.hashes())) == 1 and found)
-        assert len(hashes) == 1, f"the hashes at revision {self.client.revision} differ: {hashes}"
+        self.compare_hashes()
         missing = [path for path in PATHS if not self.proven[path]]
         assert not missing, f"never happened: {', '.join(missing)}"
