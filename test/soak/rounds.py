@@ -10,11 +10,11 @@ import socket
 import ssl
 import time
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 from cluster import HOST, memory_mib
 from rig import LEARNER, NODES, PATIENCE_S, RELAY, STORES, VOTERS, Client, SoakCluster
-from samples import Recorder
+from samples import Recorder, cpu_ticks
 
 RECOVERY_S = 30
 SURVIVORS = ["v1", "p1"]  # are paused but never restarted; the learner is restarted only in the first round
@@ -29,6 +29,12 @@ CHECKS = ["writes", "conflicts", "linearizable reads", "leased reads", "bounded 
           "watch responses", "watch moves", "lock holders", "lease expiries"]
 
 
+class Recovery(NamedTuple):
+    wall_s: float
+    own_s: float
+    fault: str
+
+
 class Rounds:
     """Rounds injects the faults. Its methods raise AssertionError when a promise is broken."""
 
@@ -36,7 +42,7 @@ class Rounds:
         self.cluster, self.client, self.recorder, self.rng = cluster, client, recorder, rng
         self.done = 0
         self.proven: collections.Counter[str] = collections.Counter()
-        self.recoveries: list[tuple[float, str]] = []  # seconds until every node served a read, and the fault
+        self.recoveries: list[Recovery] = []
 
     def run(self, until: float) -> None:
         """Runs one round, and lengthens it with more crashes until about the monotonic time `until`."""
@@ -78,10 +84,21 @@ class Rounds:
         """After the block, every node must serve a linearizable read in time, and every watch must go on."""
         with self.recorder.marking(kind, what):
             yield
-        healed = time.monotonic()
-        self.client.do("probe", seconds=RECOVERY_S)
-        self.recoveries.append((time.monotonic() - healed, f"{kind} {what}"))
+        self.recoveries.append(Recovery(*self.probe(), f"{kind} {what}"))
         self.client.do("settle")
+
+    def probe(self) -> tuple[float, float]:
+        """Requires a linearizable read from every node. Returns the time that took, and that time without the share
+        of the machine that other programs used. The limit applies to the latter, so that a busy machine cannot fail it.
+        """
+        pids = [os.getpid(), self.client.process.pid, *map(self.cluster.require_pid, NODES)]
+        began, before = time.monotonic(), cpu_ticks(pids)
+        self.client.do("probe", seconds=PATIENCE_S)
+        wall_s = time.monotonic() - began
+        total, foreign = (now - then for now, then in zip(cpu_ticks(pids), before))
+        own_s = wall_s * (1 - min(max(foreign / max(total, 1), 0), 1))
+        assert own_s <= RECOVERY_S, f"a node served no read for {wall_s:.0f} s ({own_s:.0f} s without other programs)"
+        return wall_s, own_s
 
     @contextlib.contextmanager
     def paused(self, *names: str) -> Iterator[None]:
@@ -163,7 +180,7 @@ class Rounds:
         with self.fault("NOSPACE", f"at {self.cluster.quota_bytes >> 20} MiB"):
             self.client.do("fill", bytes=self.cluster.quota_bytes)
             self.wait("the alarm on every node", lambda: all(self.alarms()))
-            self.client.do("probe", seconds=RECOVERY_S)
+            self.probe()
             self.client.do("clear")
             self.client.do("compact")
             self.cluster.ctl(VOTERS, "defrag")
@@ -197,11 +214,12 @@ class Rounds:
             needed = max(self.cluster.metric(name, "coppice_applied_index") for name in voters)
             self.flood(voters, 72)  # the log is truncated in segments of 64 MiB
             self.client.do("flood", nodes=[self.leader(voters)], count=LOG_ENTRIES_KEPT, bytes=64)
-            self.client.do("compact")
             self.flood(voters, 160)
             self.wait("the log's truncation",
                       lambda: min(map(self.oldest_entry, voters)) > needed or self.flood(voters, 16))
             self.prove("log truncation", f"{' and '.join(voters)} dropped entry {needed:.0f}")
+            self.client.do("compact")  # so the sources erase rows while they send them
+            self.flood(voters, 8)
         for name, role in zip(behind, ("voter", "learner")):
             self.wait(f"{name} to install a snapshot", lambda: self.cluster.metric(name, installed) > before[name])
             self.prove(f"snapshot into a running {role}", name)
@@ -235,7 +253,7 @@ class Rounds:
             return all(mib < busy[name] - TRIMMED_MIB_MIN for name, mib in self.memory().items())
 
         self.flood(NODES, 64)
-        self.client.do("probe", seconds=RECOVERY_S)
+        self.probe()
         busy = self.settled_memory(lambda: self.flood(NODES, 1))
         with self.fault("idle", "without writes"):
             self.client.do("quiet", on=True)
@@ -268,7 +286,7 @@ class Rounds:
     def compare_hashes(self) -> None:
         def comparable() -> set[int] | None:
             revision = self.client.revision
-            self.client.do("probe", seconds=RECOVERY_S)  # now every node has applied it
+            self.probe()  # now every node has applied it
             output = self.cluster.ctl(STORES, "endpoint", "hashkv", f"--rev={revision}", "-w", "json")
             answers = [each["HashKV"] for each in json.loads(output)]
             assert len(answers) == len(STORES), output

@@ -74,6 +74,15 @@ def levels(samples: Sequence[Sample]) -> list[Level]:
     return result
 
 
+def cpu_ticks(pids: Sequence[int]) -> tuple[int, int]:
+    """Returns the clock ticks of all CPUs since boot, and a counter of those used by other processes than `pids`."""
+    ticks = [int(field) for field in Path("/proc/stat").read_text().split()[1:9]]
+    idle, waiting_for_disk = ticks[3:5]
+    own = sum(int(field) for pid in pids
+              for field in Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13])
+    return sum(ticks), sum(ticks) - idle - waiting_for_disk - own
+
+
 class Recorder:
     """Recorder samples every node on a thread of its own while it is entered, and then writes its files."""
 

@@ -19,9 +19,9 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
 import harness  # noqa: E402  (needs the path above, and adds deploy/ to it)
 import samples  # noqa: E402
 from rig import NODES, Client, SoakCluster, go  # noqa: E402
-from rounds import PATHS, RECOVERY_S, Rounds  # noqa: E402
+from rounds import PATHS, RECOVERY_S, Recovery, Rounds  # noqa: E402
 
-ROUND_S = 180
+ROUND_S, ROUND_S_PER_KEY = 180, 120e-6  # which keeps the average load well below one core
 FREE_BYTES_MIN, FREE_BYTES_PER_KEY = 3 << 30, 2000
 
 
@@ -41,9 +41,9 @@ def parse_args() -> argparse.Namespace:
     return args
 
 
-def run_rounds(rounds: Rounds, minutes: float) -> None:
+def run_rounds(rounds: Rounds, minutes: float, keys: int) -> None:
     """Rounds share the time equally. If they overrun, there are fewer, but enough to judge growth if planned."""
-    planned = max(1, int(minutes * 60 // ROUND_S))
+    planned = max(1, round(minutes * 60 / (ROUND_S + ROUND_S_PER_KEY * keys)))
     end = time.monotonic() + minutes * 60
     rounds.client.do("start")
     while rounds.done < min(planned, samples.ROUNDS_MIN) or rounds.done < planned and time.monotonic() < end:
@@ -58,14 +58,16 @@ def require_level(levels: list[samples.Level]) -> None:
 
 
 def report(title: str, passed: bool, rounds: Rounds, levels: list[samples.Level]) -> str:
-    slowest, fault = max(rounds.recoveries, default=(0, "none"))
+    slowest = max(rounds.recoveries, default=Recovery(0, 0, "none"))
+    own_s = max((recovery.own_s for recovery in rounds.recoveries), default=0)
     times = os.times()
     lines = [f"# {title}", "",
              f"{'Passed' if passed else '**Failed**'} after {rounds.recorder.now() / 60:.1f} minutes, "
              f"{rounds.done} rounds and {rounds.client.revision:,} revisions. "
              f"Servers, clients and checker used {sum(times[:4]):.0f} s of CPU time.", "",
              f"After each of {len(rounds.recoveries)} faults, every node served a linearizable read within "
-             f"{slowest:.1f} s (after: {fault}). The limit is {RECOVERY_S} s.", "",
+             f"{slowest.wall_s:.1f} s (slowest: {slowest.fault}). Without other programs' share of the CPUs, "
+             f"that is at most {own_s:.1f} s; the limit is {RECOVERY_S} s.", "",
              "| Rare path | Times proven |", "|---|---|",
              *(f"| {path} | {rounds.proven[path]} |" for path in PATHS), "",
              "| History | Count |", "|---|---|",
@@ -75,8 +77,7 @@ def report(title: str, passed: bool, rounds: Rounds, levels: list[samples.Level]
                   *(f"| {node} | {samples.TITLES[resource]} | {earlier:g} | {later:g} |"
                     for node, resource, earlier, later in levels)]
     else:
-        lines.append(f"Growth was not judged: that takes {samples.ROUNDS_MIN} rounds, or "
-                     f"{samples.ROUNDS_MIN * ROUND_S // 60} minutes.")
+        lines.append(f"Growth was not judged: that takes {samples.ROUNDS_MIN} rounds.")
     return "\n".join(lines) + "\n"
 
 
@@ -105,7 +106,7 @@ def main() -> int:
         recorder = stack.enter_context(samples.Recorder(cluster, args.out))
         rounds = Rounds(cluster, client, recorder, rng)
         results.case("every rare path happens, nodes recover, and the history is correct",
-                     run_rounds, rounds, args.minutes)
+                     run_rounds, rounds, args.minutes, args.keys)
     if levels := samples.levels(recorder.samples):
         results.case("memory, descriptors, threads and disk level off", require_level, levels)
     text = report(title, not results.failed, rounds, levels)
