@@ -16,10 +16,10 @@ from exposition import Scrape
 SAMPLE_S = 2
 ROUNDS_MIN = 3  # to judge growth
 GROWTH_MAX = 0.1
-# Growth up to these amounts is noise. The log, for example, is truncated in segments of 64 MiB.
-NOISE = {"memory_mib": 24, "descriptors": 12, "threads": 2, "disk_mib": 96}
+# Growth up to these amounts is noise: some threads start on first use, and the log has segments of 64 MiB.
+NOISE = {"memory_mib": 24, "descriptors": 12, "threads": 3, "store_mib": 48, "log_mib": 96}
 TITLES = {"memory_mib": "resident memory, MiB", "descriptors": "descriptors", "threads": "threads",
-          "disk_mib": "disk, MiB", "requests_per_s": "client requests/s"}
+          "store_mib": "disk without log, MiB", "log_mib": "log on disk, MiB", "requests_per_s": "client requests/s"}
 COLOURS = {"pause": "gold", "kill": "red", "restart": "darkorange", "snapshot": "royalblue", "NOSPACE": "purple",
            "certificates": "black", "idle": "green"}
 
@@ -32,7 +32,8 @@ class Sample(NamedTuple):
     memory_mib: int
     descriptors: int
     threads: int
-    disk_mib: int
+    store_mib: int
+    log_mib: int
     requests_per_s: int
 
 
@@ -57,9 +58,10 @@ def levels(samples: Sequence[Sample]) -> list[Level]:
     """Compares each resource's median in the last third of the rounds with that in the middle third.
 
     The first third is for warming up. Memory is compared at rest, when caches hide no leak. A restart resets all but
-    the disk, so the other resources are judged only for a process that lived through both thirds.
+    the disk, so the other resources are judged only for a process that lived through both thirds. A snapshot empties
+    a voter's log, so of the logs, the largest at rest is compared.
     """
-    result = []
+    result, logs = [], []
     for node in sorted({sample.node for sample in samples}):
         own = sorted(sample for sample in samples if sample.node == node)
         ends = [sample.seconds for sample in own if sample.at_rest]
@@ -67,11 +69,13 @@ def levels(samples: Sequence[Sample]) -> list[Level]:
         if not third:
             continue
         parts = [[s for s in own if ends[last - third] < s.seconds <= ends[last]] for last in (-1 - third, -1)]
-        for resource in NOISE if parts[0][0].pid == parts[1][-1].pid else ["disk_mib"]:
+        logs.append([max(s.log_mib for s in part if s.at_rest) for part in parts])
+        survived = parts[0][0].pid == parts[1][-1].pid
+        for resource in ["store_mib", *(["memory_mib", "descriptors", "threads"] if survived else [])]:
             medians = (statistics.median(getattr(s, resource) for s in part if s.at_rest or resource != "memory_mib")
                        for part in parts)
             result.append(Level(node, resource, *medians))
-    return result
+    return result + [Level("any", "log_mib", *map(max, zip(*logs)))] if logs else []
 
 
 def cpu_ticks(pids: Sequence[int]) -> tuple[int, int]:
@@ -133,9 +137,11 @@ class Recorder:
 
     def _sample(self, name: str, at_rest: int) -> Sample:
         pid = self.cluster.require_pid(name)
+        data = os.path.join(self.cluster.folder, name)
+        log = disk_mib(os.path.join(data, "member", "wal"))
+        rest = max(disk_mib(data) - log, 0)
         return Sample(self.now(), name, pid, at_rest, round(memory_mib(pid)), len(os.listdir(f"/proc/{pid}/fd")),
-                      len(os.listdir(f"/proc/{pid}/task")), round(disk_mib(os.path.join(self.cluster.folder, name))),
-                      self._rate(name, pid))
+                      len(os.listdir(f"/proc/{pid}/task")), round(rest), round(log), self._rate(name, pid))
 
     def _rate(self, name: str, pid: int) -> int:
         if is_paused(pid):
@@ -157,7 +163,7 @@ def plot(samples: Sequence[Sample], marks: Sequence[Mark], title: str, path: Pat
         from matplotlib.patches import Patch
     except ImportError:
         return False
-    figure = Figure(figsize=(13, 12), layout="constrained")
+    figure = Figure(figsize=(13, 13), layout="constrained")
     axes = figure.subplots(len(TITLES) + 1, sharex=True, height_ratios=[1] + [4] * len(TITLES))
     for axis, (column, label) in zip(axes[1:], TITLES.items()):
         for node in sorted({sample.node for sample in samples}):

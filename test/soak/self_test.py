@@ -12,7 +12,8 @@ from rig import CLIENT_SOURCE, go  # noqa: E402
 from samples import Sample, levels  # noqa: E402
 
 ROUNDS = 18
-FLAT = Sample(0, "v1", pid=1, at_rest=1, memory_mib=400, descriptors=60, threads=12, disk_mib=600, requests_per_s=0)
+FLAT = Sample(0, "v1", pid=1, at_rest=1, memory_mib=400, descriptors=60, threads=12, store_mib=600, log_mib=300,
+              requests_per_s=0)
 
 
 def growing(change) -> list[str]:
@@ -23,18 +24,19 @@ def growing(change) -> list[str]:
 
 
 def a_leak_of_each_resource_is_found() -> None:
-    for resource, per_round in (("memory_mib", 10), ("descriptors", 3), ("threads", 1), ("disk_mib", 20)):
+    for resource, per_round in (("memory_mib", 10), ("descriptors", 3), ("threads", 1), ("store_mib", 20),
+                                ("log_mib", 20)):
         assert growing(lambda i: {resource: getattr(FLAT, resource) + per_round * i}) == [resource], resource
 
 
 def warming_up_a_spike_and_a_sawtooth_are_no_leaks() -> None:
     assert not growing(lambda i: {"memory_mib": min(100 * i, 500)})
     assert not growing(lambda i: {"memory_mib": 900 if i == ROUNDS - 1 else 400})
-    assert not growing(lambda i: {"disk_mib": 600 + i % 7 * 10})
+    assert not growing(lambda i: {"log_mib": 300 + i % 7 * 10})
 
 
 def restarts_do_not_hide_a_growing_disk() -> None:
-    assert growing(lambda i: {"pid": i, "disk_mib": 600 + 20 * i}) == ["disk_mib"]
+    assert growing(lambda i: {"pid": i, "store_mib": 600 + 20 * i}) == ["store_mib"]
 
 
 def the_client_is_formatted() -> None:

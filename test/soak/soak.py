@@ -73,7 +73,7 @@ def report(title: str, passed: bool, rounds: Rounds, levels: list[samples.Level]
              "| History | Count |", "|---|---|",
              *(f"| {kind} | {count:,} |" for kind, count in sorted(rounds.client.checked.items())), ""]
     if levels:
-        lines += ["| Node | Median (memory: at rest) | Middle third | Last third |", "|---|---|---|---|",
+        lines += ["| Node | Resource | Middle third | Last third |", "|---|---|---|---|",
                   *(f"| {node} | {samples.TITLES[resource]} | {earlier:g} | {later:g} |"
                     for node, resource, earlier, later in levels)]
     else:
