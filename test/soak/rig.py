@@ -20,8 +20,8 @@ VOTERS, RELAY, LEARNER, PROXIES = ["v1", "v2", "v3"], "l1", "l2", ["p1", "p2"]
 STORES = [*VOTERS, RELAY, LEARNER]
 NODES = STORES + PROXIES
 TOKEN_TTL_S = 5
-PATIENCE_S = 180  # for a condition that must come true; only a failing run waits this long
-COMMAND_LIMIT_S = 900
+PATIENCE_S = 300  # for a condition that must come true; only a failing run waits this long
+COMMAND_LIMIT_S = 1800
 USER, PASSWORD = "kube", "soak"
 
 

@@ -137,21 +137,22 @@ func (w *workload) flood(nodes []*node, count, size int) error {
 // fill adds large keys until a write is refused for lack of space. Voters check their quota only
 // once a second, so it slows down when the ballast alone would exceed that.
 func (w *workload) fill(nodes []*node, quotaBytes int) error {
-	keys := 0
-	return retry(patience, func() error {
-		for {
+	for keys, full := 0, false; !full; keys++ {
+		err := retry(patience, func() error {
 			err := pick(w.seeds, nodes).put(fmt.Sprint(ballastPrefix, keys), w.value(w.seeds, ballastBytes))
-			if is(err, rpctypes.ErrNoSpace) {
+			if full = is(err, rpctypes.ErrNoSpace); full {
 				return nil
 			}
-			if err != nil {
-				return err
-			}
-			if keys++; keys*ballastBytes > quotaBytes {
+			if err == nil && keys*ballastBytes > quotaBytes {
 				return errors.New("writes beyond the quota are accepted")
 			}
+			return err
+		})
+		if err != nil {
+			return err
 		}
-	})
+	}
+	return nil
 }
 
 // settle writes a watched key, and waits until every informer has it and all responses that

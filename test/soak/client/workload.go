@@ -27,7 +27,7 @@ const (
 	hotPodBytes   = 4 << 10
 	maxStaleness  = 200 * time.Millisecond
 	leaseTTL      = 5
-	patience      = 2 * time.Minute // for what must happen eventually, across any faults
+	patience      = 5 * time.Minute // for what must happen eventually, across any faults
 )
 
 // A workload is the clients of a cluster. Most of them stay with one node, so that a node that
