@@ -136,7 +136,7 @@ def end_to_end(step: Step) -> None:
     if step.options.short:
         suites.run(step, [["first.py"]])
     else:
-        suites.run(step, suites.for_ci(), beside=suites.SOAK_FOR_CI)
+        suites.run(step, suites.for_ci(), beside=suites.WAITING)
 
 
 def consumers(step: Step) -> None:

@@ -29,17 +29,18 @@ CI_ARGUMENTS = {"clients.py": ["python"]}
 LONGEST = {"auth_table.py", "chaos.py", "conformance.py", "docs.py", "haproxy.py", "members.py", "new_cluster.py"}
 # Chaos expects elections and should see real syncs. Consumers run programs from their folders, as does packages.py.
 ON_DISK = {"chaos.py", "clients.py", "packages.py", "patroni.py"}
-# The soak test mostly waits, so CI gives it a lane of its own.
-SOAK_FOR_CI = [["../soak/soak.py", "--minutes", "3", "--keys", "20000", "--seed", "1"], ["../soak/self_test.py"]]
+# These mostly wait, so CI gives them a lane of their own.
+WAITING = [["../soak/soak.py", "--minutes", "3", "--keys", "20000", "--seed", "1"], ["../soak/self_test.py"],
+           ["rejoin.py"]]
 SOAK_LONG = [["../soak/soak.py", "--minutes", "9", "--keys", "200000"]]
 TMPFS = "/dev/shm"
 TMPFS_FREE_BYTES_MIN = 8 << 30
 
 
 def for_ci(folder: Path = FOLDER) -> list[list[str]]:
-    """Returns the name and arguments of each suite that CI runs. Every executable in the folder is a suite."""
+    """Returns the name and arguments of each suite that CI runs beside WAITING. Every executable is a suite."""
     names = [path.name for path in folder.iterdir()
-             if path.is_file() and os.access(path, os.X_OK) and [path.name] not in CONSUMERS + DEPLOYMENT]
+             if path.is_file() and os.access(path, os.X_OK) and [path.name] not in CONSUMERS + DEPLOYMENT + WAITING]
     return [[name, *CI_ARGUMENTS.get(name, [])] for name in sorted(names, key=lambda n: (n not in LONGEST, n))]
 
 

@@ -136,7 +136,7 @@ class Rounds:
         self.restart(name, crash_odds=1)
 
     def return_to_relay(self) -> None:
-        """A learner stays with a voter that stood in for its relay, and prefers the relay only when it reconnects."""
+        """After many faults a learner waits minutes before it tries its relay again, but it does when it reconnects."""
         def follows_relay() -> bool:
             rows = [line.split() for line in self.cluster.ctl([LEARNER], "cluster").splitlines()]
             if any(row[0] == LEARNER and row[-1] == RELAY for row in rows):
