@@ -28,8 +28,8 @@ SEEDS = itertools.count(1)  # each run of the load generator writes other keys
 NEEDS = re.compile(r"out of memory: .* a --memory-limit of (?:at least )?(\d+)MiB")
 
 
-def start(cluster, name, limit_mib):
-    cluster.config["extra"][cluster.node(name).role] = [f"--memory-limit={limit_mib}MiB"] + (
+def start(cluster, name, limit_mib, *flags):
+    cluster.config["extra"][cluster.node(name).role] = [f"--memory-limit={limit_mib}MiB", *flags] + (
         ["--snapshot-count=100"] if name.startswith("v") else [])
     cluster.start(name)
 
@@ -124,10 +124,12 @@ def large_values_fit(cluster):
 
 
 def snapshot_fits(cluster):
-    """The paused nodes have full value caches, and the snapshot has nearly as many keys as their limit allows."""
-    start(cluster, "l1", LIMIT_MIB)
-    cluster.wait_ready(["l1"], PATIENCE_S)
+    """Values fill all that the paused nodes have left, so a second index cannot fit beside the first."""
     paused = ["v3", "l1"]
+    cluster.stop(["v3"])
+    for name in paused:
+        start(cluster, name, LIMIT_MIB, "--memory-budget=8MiB", "--value-cache-bytes=all")
+    cluster.wait_ready(paused, PATIENCE_S)
     segment = max(os.listdir(os.path.join(cluster.folder, "v3", "member", "wal")), key=lambda f: (".wal" in f, f))
     for name in paused:
         cluster.signal(name, signal.SIGSTOP)
