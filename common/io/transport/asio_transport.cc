@@ -170,6 +170,7 @@ void PeerListener::Close() {
 
 void PeerListener::AcceptNext(std::size_t index) {
   tcp::acceptor& acceptor = acceptors_[index]->acceptor();
+  if (!acceptor.is_open()) return;  // Close came while an accepted connection was being delivered
   acceptor.async_accept([this, index](const error_code& error, tcp::socket socket) {
     if (error == boost::asio::error::operation_aborted) return;
     if (error) {
