@@ -358,7 +358,7 @@ void RaftLog::TellSubscribers(Output& output) {
   changed.leader = leads();
   for (const PeerAddress& voter : cluster_.Others()) {
     if (!peers_.Connected(voter.id)) continue;
-    changed.followers.push_back(api::Url{voter.host, voter.port}.ToString());
+    changed.followers.push_back(cluster_.members.Find(voter.id)->peer_urls.front());
   }
   output.tail.emplace_back(std::move(changed));
 }
