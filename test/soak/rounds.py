@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import itertools
 import json
 import os
 import random
@@ -17,7 +18,7 @@ from rig import LEARNER, NODES, PATIENCE_S, RELAY, STORES, VOTERS, Client, SoakC
 from samples import Recorder, cpu_ticks
 
 RECOVERY_S = 30
-SURVIVORS = ["v1", "p1"]  # are paused but never restarted; the learner is restarted only in the first round
+SURVIVORS = ["v1", "p1"]  # are paused but never restarted
 LOG_ENTRIES_KEPT, LARGE_BYTES = 100_000, 64 << 10
 PEER_TIMEOUT_S = 5
 TRIM_LIMIT_S = 60
@@ -135,14 +136,19 @@ class Rounds:
             self.pause_leader()
         self.restart(name, crash_odds=1)
 
+    def disconnect(self, name: str) -> None:
+        with self.fault("pause", f"{name}, until it is disconnected"), self.paused(name):
+            time.sleep(PEER_TIMEOUT_S + 2)
+
     def return_to_relay(self) -> None:
-        """After many faults a learner waits minutes before it tries its relay again, but it does when it reconnects."""
+        """After many faults, a learner waits minutes before it tries its relay again. A reconnection is quicker."""
+        remedies = itertools.cycle([self.disconnect, self.restart])
+
         def follows_relay() -> bool:
             rows = [line.split() for line in self.cluster.ctl([LEARNER], "cluster").splitlines()]
             if any(row[0] == LEARNER and row[-1] == RELAY for row in rows):
                 return True
-            with self.fault("pause", f"{LEARNER}, until it is disconnected"), self.paused(LEARNER):
-                time.sleep(PEER_TIMEOUT_S + 2)
+            next(remedies)(LEARNER)
             time.sleep(2)  # for its next heartbeat
             return False
 
