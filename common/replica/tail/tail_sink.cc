@@ -374,6 +374,9 @@ void TailSink::Leave(Time now, const std::string& why, bool failed, Output& out)
       peer->not_before = now + config_.backoff_min;
     }
   }
+  if (round_done_at_ > current_.since) {  // what relays said before this upstream is out of date
+    for (Peer& peer : peers_) peer.unrooted = false;
+  }
   current_ = {};
   probe_pause_until_ = now;
   SetPath({{config_.self}, false}, out);

@@ -340,6 +340,22 @@ TEST(TailSink, ReturnsLessOftenToARelayThatKeepsFailing) {
   }
 }
 
+TEST(TailSink, AsksARelayAgainThatHadNoVoterAboveItEarlier) {
+  SinkFixture f;
+  f.Do(Sink::Candidates{
+      {Configured("relay"), {"a", NodeId(2), true, false}, {"b", NodeId(3), true, false}}});
+  TailState unrooted = f.StateOf({NodeId(60)});
+  unrooted.rooted = false;
+  f.Do(Sink::State{f.NextConnect(), unrooted});
+  const auto voter = f.NextConnect();
+  f.Do(Sink::State{voter, f.StateOf({NodeId(2)})});
+  f.now += 200 * kMillisecond;
+  f.Do(Sink::RoundCompleted{f.now});
+  f.Do(Sink::ConnectionLost{voter});
+  f.NextConnect();
+  EXPECT_EQ(f.address, "relay");
+}
+
 TEST(TailSink, DoesNotLeaveOneVoterForAConfiguredOne) {
   AwayFixture f({NodeId(1)});
   EXPECT_EQ(f.SecondsUntilConnect(), -1);
