@@ -28,7 +28,7 @@ nav:
       - operating/clustering.md
       - operating/members.md
       - operating/learners.md
-      - operating/nginx.md
+      - operating/load-balancers.md
       - operating/zones.md
       - operating/sizing.md
       - operating/security.md

@@ -7,7 +7,7 @@ deploy/local.sh makes 5 voters and 2 proxies, and adds the learners. Each voter 
 of a core, a new one once it is ready and has saved its keys. One load runs all the time: 32,000 linearizable reads
 in flight, as in `coppice-loadgen run read-scale-out`. Each number of learners has a slot, at whose beginning one is
 added and of which the last seconds count. A round does this twice: with clients at the proxies, and behind HAProxy as
-docs/operating/learners.md sets it up. Takes 17 minutes, on a machine that has to be quiet.
+docs/operating/load-balancers.md sets it up. Takes 17 minutes, on a machine that has to be quiet.
 """
 
 import argparse
@@ -36,7 +36,6 @@ IN_FLIGHT = ("--connections", "32", "--streams", "1000")
 COUNTED_S = 6
 DIRECT = "at the proxies"
 WAYS = (DIRECT, "behind HAProxy")
-
 
 class Local:
     """What deploy/local.sh does, with a cluster that `with` makes and removes."""
@@ -68,7 +67,6 @@ class Local:
 
     def nodes(self, role):
         return Cluster(self.folder, BIN).nodes(role)
-
 
 class Load:
     """One load for `seconds`; `rates` has (when, requests/s) of each second."""
@@ -106,11 +104,9 @@ class Load:
         with open(self.result, encoding="utf-8") as f:
             return json.load(f)
 
-
 def preload(target):
     subprocess.run([os.path.join(BIN, "coppice-loadgen"), "run", "put", "--target", target, "--preload", "--quiet",
                     "--keys", str(KEYS), "--duration", "0.5s", "--warmup", "0s"], stdout=subprocess.DEVNULL, check=True)
-
 
 @contextlib.contextmanager
 def entrance(local, way):
@@ -123,13 +119,11 @@ def entrance(local, way):
     with haproxy.HaProxy(haproxy.with_addresses(recipe, local.nodes("proxy"), port), port) as front:
         yield front.endpoint
 
-
 def cap(local, caps, nodes):
     pids = [local("pid", node.name) for node in nodes]
     bench_env.flush(nodes)
     caps.put(pids)
     caps.set(True)
-
 
 def count(load, end):
     """What it did in the seconds before `end`."""
@@ -142,7 +136,6 @@ def count(load, end):
     busy_after, total_after = bench_env.cpu_times()
     return {"reads_per_s": statistics.mean(load.since(begin)),
             "machine_idle": 1 - (busy_after - busy) / (total_after - total)}
-
 
 def measure(args, way):
     """One cluster, from no learner to all."""
@@ -162,10 +155,8 @@ def measure(args, way):
     print(f"{way}: {rates(slots)} reads/s, {reads['errors']} errors", flush=True)
     return {"way": way, "slots": slots, "reads": reads, "each_second": " ".join(map(str, load.since(0)))}
 
-
 def rates(slots):
     return ", ".join(f"{slot['reads_per_s'] / 1000:.0f}" for slot in slots) + " k"
-
 
 def section(way, runs):
     by_learners = [[slot["reads_per_s"] for slot in slots] for slots in zip(*(run["slots"] for run in runs))]
@@ -187,7 +178,6 @@ In the median, reads rise each time: {verdict}. The machine was {idle:.0%} idle 
 {total["ok"]:,} answers, {total["errors"]:,} errors, {total["wrong"]:,} wrong answers and {total["missing"]:,} keys that were not found.
 """
 
-
 def page(found):
     machine = found["machine"]
     sections = "\n".join(section(way, [run for run in found["runs"] if run["way"] == way]) for way in WAYS)
@@ -201,10 +191,9 @@ voter and learner is capped to {CAP:.1%} of a core. `deploy/local.sh add-learner
 one learner adds, so the tables show medians of several runs (lowest to highest).
 
 {sections}
-HAProxy runs [the TCP recipe](../../docs/operating/learners.md) in front of the proxies, with `/readyz` as its check.
+HAProxy runs [the TCP recipe](../../docs/operating/load-balancers.md) in front of the proxies, with `/readyz` as its check.
 [run.json](run.json) has the rate of every second.
 """
-
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__,
@@ -218,7 +207,6 @@ def main():
              "commit": bench_env.commit(), "machine": bench_env.machine(), "slot": args.slot}
     found["runs"] = [measure(args, way) for _ in range(args.rounds) for way in WAYS]
     bench_env.write_results(args.out, found, page(found))
-
 
 if __name__ == "__main__":
     main()

@@ -18,7 +18,7 @@ from cluster import HOST
 
 env: Any = bench_env  # it has no type annotations
 
-PAGE = Path(env.ROOT) / "docs" / "operating" / "learners.md"
+PAGE = Path(env.ROOT) / "docs" / "operating" / "load-balancers.md"
 START_LIMIT_S = 20
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs clients through Debian's nginx, with the configurations of docs/operating/nginx.md.
+"""Runs clients through Debian's nginx, with the configurations of docs/operating/load-balancers.md.
 
   test/e2e/nginx.py          the quick cases; for idle streams, nginx's default timeouts are shortened
   test/e2e/nginx.py long     planned stops, and streams that are idle for longer than the real default of a minute
@@ -309,7 +309,7 @@ def main():
         sys.exit("nginx is missing; deploy/setup.sh --ci installs it")
     results = harness.Results()
     with harness.coppice(1, 0, 3) as cluster:
-        for mode, recipe in zip(("TCP", "gRPC"), Page("docs/operating/nginx.md").code("nginx"), strict=True):
+        for mode, recipe in zip(("TCP", "gRPC"), Page("docs/operating/load-balancers.md").code("nginx"), strict=True):
             (long_cases if sys.argv[1:] else quick_cases)(results, cluster, mode, recipe)
     return results.close()
 
