@@ -52,7 +52,6 @@ nav:
       - reference/errors.md
       - reference/chart.md
       - reference/coppicectl.md
-      - reference/coppicectl-and-etcdctl.md
       - reference/load-generator.md
       - reference/costs.md
   - benchmarks.md
@@ -62,4 +61,6 @@ nav:
       - internals/simulator.md
       - internals/chaos.md
       - internals/fuzzing.md
+      - internals/integration-tests.md
+      - internals/benchmark-scripts.md
       - internals/adr/README.md

@@ -162,7 +162,7 @@ CHECKS = [f"check {name} --load=s --prefix={name}/ --auto-compact --auto-defrag"
 OWN_TEXT = ["version", "options", "help", "help get", "get --help", "get -h", "alarm",
             *(f"completion {shell}" for shell in ("bash", "zsh", "fish", "powershell"))]
 
-# The exit status of etcdctl and of coppicectl where docs/reference/coppicectl-and-etcdctl.md lists a difference.
+# The exit status of etcdctl and of coppicectl where docs/reference/coppicectl.md lists a difference.
 DIFFERENCES = {
     "--version": (1, 0), "endpoint wrong": (0, 1), "help wrong": (0, 1), "put a b c": (0, 128),
     "--endpoints={dead} --command-timeout=200ms get a": (1, 2), "get a --count-only -w json": (128, 0),
