@@ -26,6 +26,7 @@ nav:
       - operating/helm-voters.md
       - operating/helm-backups.md
       - operating/clustering.md
+      - operating/checklist.md
       - operating/members.md
       - operating/learners.md
       - operating/load-balancers.md
@@ -45,6 +46,7 @@ nav:
       - operating/kubernetes-store.md
       - operating/troubleshooting.md
   - Reference:
+      - reference/glossary.md
       - reference/flags.md
       - reference/http.md
       - reference/metrics.md
