@@ -62,6 +62,7 @@ nav:
       - internals/formats.md
       - internals/simulator.md
       - internals/chaos.md
+      - internals/history-checker.md
       - internals/fuzzing.md
       - internals/integration-tests.md
       - internals/benchmark-scripts.md
