@@ -37,6 +37,7 @@ COUNTED_S = 6
 DIRECT = "at the proxies"
 WAYS = (DIRECT, "behind HAProxy")
 
+
 class Local:
     """What deploy/local.sh does, with a cluster that `with` makes and removes."""
 
@@ -67,6 +68,7 @@ class Local:
 
     def nodes(self, role):
         return Cluster(self.folder, BIN).nodes(role)
+
 
 class Load:
     """One load for `seconds`; `rates` has (when, requests/s) of each second."""
@@ -104,9 +106,11 @@ class Load:
         with open(self.result, encoding="utf-8") as f:
             return json.load(f)
 
+
 def preload(target):
     subprocess.run([os.path.join(BIN, "coppice-loadgen"), "run", "put", "--target", target, "--preload", "--quiet",
                     "--keys", str(KEYS), "--duration", "0.5s", "--warmup", "0s"], stdout=subprocess.DEVNULL, check=True)
+
 
 @contextlib.contextmanager
 def entrance(local, way):
@@ -119,11 +123,13 @@ def entrance(local, way):
     with haproxy.HaProxy(haproxy.with_addresses(recipe, local.nodes("proxy"), port), port) as front:
         yield front.endpoint
 
+
 def cap(local, caps, nodes):
     pids = [local("pid", node.name) for node in nodes]
     bench_env.flush(nodes)
     caps.put(pids)
     caps.set(True)
+
 
 def count(load, end):
     """What it did in the seconds before `end`."""
@@ -136,6 +142,7 @@ def count(load, end):
     busy_after, total_after = bench_env.cpu_times()
     return {"reads_per_s": statistics.mean(load.since(begin)),
             "machine_idle": 1 - (busy_after - busy) / (total_after - total)}
+
 
 def measure(args, way):
     """One cluster, from no learner to all."""
@@ -155,8 +162,10 @@ def measure(args, way):
     print(f"{way}: {rates(slots)} reads/s, {reads['errors']} errors", flush=True)
     return {"way": way, "slots": slots, "reads": reads, "each_second": " ".join(map(str, load.since(0)))}
 
+
 def rates(slots):
     return ", ".join(f"{slot['reads_per_s'] / 1000:.0f}" for slot in slots) + " k"
+
 
 def section(way, runs):
     by_learners = [[slot["reads_per_s"] for slot in slots] for slots in zip(*(run["slots"] for run in runs))]
@@ -178,6 +187,7 @@ In the median, reads rise each time: {verdict}. The machine was {idle:.0%} idle 
 {total["ok"]:,} answers, {total["errors"]:,} errors, {total["wrong"]:,} wrong answers and {total["missing"]:,} keys that were not found.
 """
 
+
 def page(found):
     machine = found["machine"]
     sections = "\n".join(section(way, [run for run in found["runs"] if run["way"] == way]) for way in WAYS)
@@ -195,6 +205,7 @@ HAProxy runs [the TCP recipe](../../docs/operating/load-balancers.md) in front o
 [run.json](run.json) has the rate of every second.
 """
 
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -207,6 +218,7 @@ def main():
              "commit": bench_env.commit(), "machine": bench_env.machine(), "slot": args.slot}
     found["runs"] = [measure(args, way) for _ in range(args.rounds) for way in WAYS]
     bench_env.write_results(args.out, found, page(found))
+
 
 if __name__ == "__main__":
     main()

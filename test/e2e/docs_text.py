@@ -23,15 +23,18 @@ NOT_A_MESSAGE = re.compile(
 PAGE_WORDS_MAX = 1200
 LOOKUP_PAGES = ("docs/internals/", "docs/reference/", "docs/operating/upgrades.md")  # these may be longer
 
+
 @functools.cache
 def sources(directories):
     return {path: path.read_text(encoding="utf-8") for directory in directories
             for path in (ROOT / directory).rglob("*") if path.suffix in SUFFIXES and not path.name.startswith("docs")}
 
+
 @functools.cache
 def source_words():
     text = "\n".join(sources(SOURCE).values())
     return set(re.findall(r"\w+", text)) | {word.lstrip("-") for word in re.findall(r"[\w-]+", text)}
+
 
 @functools.cache
 def product_strings():
@@ -44,6 +47,7 @@ def product_strings():
                       if match["strings"]]
     return "\n".join(lines).replace('\\"', '"')
 
+
 def broken_links(page):
     for path, anchor in page.links():
         if not path.exists():
@@ -51,11 +55,13 @@ def broken_links(page):
         elif anchor and anchor not in Page(path).anchors():
             yield f"no heading #{anchor} in {path.name}"
 
+
 def unknown_messages(page):
     for span in page.spans():
         if " " in span and not NOT_A_MESSAGE.match(span):
             if not re.search(".*".join(map(re.escape, span.split("..."))), product_strings()):
                 yield f"no program prints `{span}`"
+
 
 def unknown_paths(page):
     names = {path.name for path in sources(SOURCE)}
@@ -66,6 +72,7 @@ def unknown_paths(page):
         elif re.fullmatch(r"\w+\.(cc|h|py)", word) and word not in names:
             yield f"no file {word}"
 
+
 def unknown_names(page):
     """Flags, metrics and C++ names that appear nowhere in the sources."""
     for span in page.spans():
@@ -73,6 +80,7 @@ def unknown_names(page):
         if re.fullmatch(r"\w+(::\w+)+", span):
             names += span.split("::")
         yield from (f"no {name} in the sources" for name in names if name not in source_words())
+
 
 def bad_structure(page):
     if not page.name.startswith(LOOKUP_PAGES) and len(page.text.split()) > PAGE_WORDS_MAX:
@@ -90,13 +98,16 @@ def bad_structure(page):
     if page.path not in dict(index.links()):
         yield f"not linked from {index.name}"
 
+
 def check_pages(check, pages):
     assert_none(f"{page.name}: {problem}" for page in pages for problem in check(page))
+
 
 def sources_name_existing_pages():
     assert_none(f"{path.relative_to(ROOT)}: no page {name}" for path, text in sources(SOURCE).items()
                 if not path.name.endswith("_test.py")
                 for name in re.findall(r"(?<![\w/])docs/[\w/-]+\.md", text) if not (ROOT / name).exists())
+
 
 def planted_mistakes_are_found():
     for check, text in [(broken_links, "[a](absent.md)"), (broken_links, "[a](README.md#absent)"),
@@ -104,6 +115,7 @@ def planted_mistakes_are_found():
                         (unknown_paths, "`absent_test.cc`"), (unknown_names, "`--absent-flag=1`"),
                         (unknown_names, "`node::AbsentClass`"), (bad_structure, "word " * (PAGE_WORDS_MAX + 1))]:
         assert list(check(Page("planted.md", text))), f"{check.__name__} accepts {text[:40]}"
+
 
 def main():
     results = Results()
@@ -117,6 +129,7 @@ def main():
     results.case("sources name existing pages", sources_name_existing_pages)
     results.case("planted mistakes are found", planted_mistakes_are_found)
     return results.close()
+
 
 if __name__ == "__main__":
     sys.exit(main())

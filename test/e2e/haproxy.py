@@ -26,11 +26,13 @@ PAGE = os.path.join(harness.ROOT, "docs", "operating", "load-balancers.md")
 NODES = 3  # servers in each configuration
 WRITERS = 2
 
+
 def recipes():
     """(the configurations, in order; the --shutdown-delay) of the page."""
     with open(PAGE, encoding="utf-8") as f:
         text = f.read()
     return re.findall(r"^```haproxy\n(.*?)^```$", text, re.M | re.S), re.search(r"--shutdown-delay=\w+", text).group()
+
 
 def with_addresses(recipe, nodes, port):
     """The recipe for these nodes, listening on `port`."""
@@ -44,6 +46,7 @@ def with_addresses(recipe, nodes, port):
     for i, node in enumerate(nodes, 1):
         text = replace(rf"\bp{i} 10\.0\.2\.{i}:2379\b(.*)", rf"{node.name} {node.client}\1 port {node.metrics.split(':')[1]}", text, 1)
     return text
+
 
 class HaProxy:
     """HAProxy with a configuration until the `with` block ends."""
@@ -81,6 +84,7 @@ class HaProxy:
         before = self.says(name, state)
         act()
         harness.eventually(lambda: self.says(name, state) > before, BACK_S)
+
 
 class Clients:
     """Puts, gets and a watch of all that is put, until the `with` block ends. An error that etcdctl shows has
@@ -145,6 +149,7 @@ class Clients:
         self.watcher.wait()
         self.out.close()
 
+
 def goes_and_comes(cluster, balancer, names, number, failed_puts_max, puts_twice=False):
     """Each of these nodes gets the signal in turn, and is started again."""
     port = balancer.endpoint.split(":")[1]  # keys of its own: the watch begins with the first revision
@@ -158,10 +163,12 @@ def goes_and_comes(cluster, balancer, names, number, failed_puts_max, puts_twice
                 balancer.after(name, "UP", lambda name=name: cluster.start(name))
         clients.check(failed_puts_max, puts_twice)
 
+
 def requests(cluster, name):
     """Answered by this node since it started."""
     body = harness.http_get(cluster.node(name).metrics, "/metrics")[1]
     return sum(map(float, re.findall(r"^coppice_requests_total\S* (\S+)$", body, re.M)))
+
 
 def only_ready_nodes(cluster, balancer):
     """A proxy that reaches no voter or learner takes connections, and gets none."""
@@ -186,6 +193,7 @@ def only_ready_nodes(cluster, balancer):
     harness.eventually(lambda: ctl(balancer.endpoint, "get", "any").returncode == 0
                        and requests(cluster, "p3") > 0)
 
+
 def says_that_it_stops(cluster, name):
     """A node that is told to stop is not ready at once, and serves until --shutdown-delay is over."""
     node = cluster.node(name)
@@ -196,6 +204,7 @@ def says_that_it_stops(cluster, name):
     harness.eventually(lambda: cluster.pid(name) is None, BACK_S)
     cluster.start(name)
     cluster.wait_ready([name])
+
 
 def grows(recipe):
     """HAProxy knows of learners that are not there yet. Each gets clients once it is added, and nobody an error."""
@@ -210,6 +219,7 @@ def grows(recipe):
                         cluster.config["names"].append(join.local(cluster, "add-learner"))
                         harness.eventually(lambda node=node: requests(cluster, node.name) > 2, BACK_S)
                 clients.check(0)
+
 
 def main():
     results = harness.Results()
@@ -233,6 +243,7 @@ def main():
                              names, signal.SIGKILL, WRITERS * len(names), what.startswith("HTTP/2"))
     results.case("learners are added behind it", grows, tcp)
     return results.close()
+
 
 if __name__ == "__main__":
     sys.exit(main())
