@@ -136,14 +136,18 @@ std::vector<api::Url> PeerUrls(const VoterOptions& options) {
 }
 
 // An optional secret or optional TLS is accepted, because it is temporary.
-Status CheckRejoin(const VoterOptions& options) {
+Status CheckRejoin(const VoterOptions& options, const Raw& raw) {
   const process::CommonFlags& flags = options.flags;
-  if (!options.rejoin || !flags.peer_secret.empty() || process::VerifiesPeerCertificates(flags)) {
-    return OkStatus();
+  if (!options.rejoin) return OkStatus();
+  if (flags.peer_secret.empty() && !process::VerifiesPeerCertificates(flags)) {
+    return MakeStatus(StatusCode::kInvalidArgument,
+                      "--rejoin needs authenticated peers: give all nodes --peer-secret-file, or "
+                      "peer certificates with --peer-trusted-ca-file");
   }
+  if (!raw.initial_cluster.empty() || !options.discovery_srv.empty()) return OkStatus();
   return MakeStatus(StatusCode::kInvalidArgument,
-                    "--rejoin needs authenticated peers: give all nodes --peer-secret-file, or "
-                    "peer certificates with --peer-trusted-ca-file");
+                    "--rejoin needs --initial-cluster: without it, a voter that has lost its data "
+                    "directory would start a new cluster of its own");
 }
 
 }  // namespace
@@ -159,7 +163,7 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, VoterOptions& o
   Status status = Check(options, raw);
   if (status.ok()) status = options.flags.tracing.Check();
   if (status.ok()) status = process::OpenTls(options.flags, PeerUrls(options));
-  if (status.ok()) status = CheckRejoin(options);
+  if (status.ok()) status = CheckRejoin(options, raw);
   if (!status.ok()) return process::FlagError(status);
   return std::nullopt;
 }

@@ -2,6 +2,7 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <unistd.h>
 
 #include <cstdlib>
 #include <fstream>
@@ -199,6 +200,17 @@ TEST(VoterFlags, RejoinNeedsAuthenticatedPeers) {
   const Parsed parsed({"--rejoin"});
   EXPECT_EQ(parsed.code, 2);
   EXPECT_THAT(parsed.error, HasSubstr("--rejoin needs authenticated peers"));
+}
+
+TEST(VoterFlags, RejoinNeedsTheInitialCluster) {
+  const std::string secret = testing::TempDir() + "rejoin-secret-" + std::to_string(getpid());
+  std::ofstream(secret) << std::string(32, 's');
+  const Parsed without({"--rejoin", "--peer-secret-file", secret.c_str()});
+  const Parsed alone({"--rejoin", "--peer-secret-file", secret.c_str(),
+                      "--initial-cluster=default=http://localhost:2380"});
+  unlink(secret.c_str());
+  EXPECT_THAT(without.error, HasSubstr("--rejoin needs --initial-cluster"));
+  EXPECT_EQ(alone.code, std::nullopt) << alone.error;
 }
 
 }  // namespace
