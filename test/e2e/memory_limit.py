@@ -115,6 +115,21 @@ def deleting_all_keys_fits_and_ends_the_alarm(cluster):
     check_peak(cluster, "v3")
 
 
+def a_backlog_raises_no_alarm_for_deleted_keys(cluster):
+    cluster.stop(["v3"])
+    cluster.wait_ready(["v1", "v2"])
+    while metric(cluster, "v1", "coppice_memory_needed_bytes") < LIMIT_MIB * MIB * 1.05:
+        put(cluster, "gone/", LIMIT_MIB * 50, 64)
+    deleted = releases.ctl(cluster, "v1", "del", "gone/", "--prefix")
+    releases.ctl(cluster, "v1", "compact", str(deleted["header"]["revision"]))
+    releases.ctl(cluster, "v1", "compact", str(releases.ctl(cluster, "v1", "put", "k", "v")["header"]["revision"]))
+    start(cluster, "v3", LIMIT_MIB)
+    cluster.wait_ready(["v3"], PATIENCE_S)
+    assert count(cluster, "v3") == 1
+    harness.eventually(lambda: metric(cluster, "v3", "coppice_index_bytes") < MIB, PATIENCE_S)
+    assert not alarms(cluster)
+
+
 def large_values_fit(cluster):
     put(cluster, "large/", LIMIT_MIB * 20, 64 << 10, streams=8)
     assert count(cluster, "v3") == count(cluster, "v1") > LIMIT_MIB * 16
@@ -197,6 +212,8 @@ def main():
         results.case("large values fit", large_values_fit, cluster)
         results.case("a restart with large values fits", restart_fits, cluster)
         results.case("a snapshot fits", snapshot_fits, cluster)
+    with harness.coppice(3, extra={"voter": flags}) as cluster:
+        results.case("a backlog raises no alarm", a_backlog_raises_no_alarm_for_deleted_keys, cluster)
     results.case("a learner that is too small says what it needs", small_learner_says_what_it_needs)
     return results.close()
 

@@ -40,7 +40,7 @@ bool SpaceWatch::IsRaised() const {
 
 std::optional<mvcc::AlarmOp> SpaceWatch::Step(Time now, bool has_leader) {
   // A second of writes could fill the memory, so a shortage does not wait for the timer.
-  const bool lacks_memory = !options_.memory.Fits(store_.Memory().demand());
+  const bool lacks_memory = LacksMemory(now);
   const bool due = now >= next_;
   if (!due && !lacks_memory) return std::nullopt;
   if (due) next_ = now + kSecond;
@@ -48,6 +48,7 @@ std::optional<mvcc::AlarmOp> SpaceWatch::Step(Time now, bool has_leader) {
   if (IsRaised()) {
     pause_ = kSecond;
     requested_ = false;
+    short_since_ = kNever;
     return std::nullopt;
   }
   if (!due && requested_) return std::nullopt;
@@ -61,6 +62,23 @@ std::optional<mvcc::AlarmOp> SpaceWatch::Step(Time now, bool has_leader) {
   pause_ = std::min(2 * pause_, kSaidAgainMax);
   return mvcc::AlarmOp{
       .activate = true, .member = options_.self, .type = mvcc::AlarmType::kNoSpace};
+}
+
+// A voter that works through a backlog passes states that the cluster has left, perhaps by deleting
+// keys and clearing this very alarm. Such a shortage counts only if it outlasts the backlog.
+bool SpaceWatch::LacksMemory(Time now) {
+  constexpr Micros kRecent = 5 * kSecond;
+  constexpr Micros kSweepTime = 3 * kSecond;  // for the compactions at the end of a backlog
+  if (options_.memory.Fits(store_.Memory().demand())) {
+    short_since_ = kNever;
+    return false;
+  }
+  short_since_ = std::min(short_since_, now);
+  Time fresh_as_of = 0;
+  store_.Visit([&](const mvcc::ReadView& view) { fresh_as_of = view.fresh_as_of; });
+  const bool behind = fresh_as_of == 0 || fresh_as_of < std::min(short_since_, now - kRecent);
+  if (behind) memory_counts_from_ = now + kSweepTime;
+  return now >= memory_counts_from_;
 }
 
 // Logs the figures if so.

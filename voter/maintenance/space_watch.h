@@ -32,6 +32,7 @@ class SpaceWatch {
 
  private:
   std::uint64_t FreeBytes() const;
+  bool LacksMemory(Time now);
   bool LacksDisk() const;
   bool IsRaised() const;
 
@@ -39,6 +40,8 @@ class SpaceWatch {
   io::Disk& disk_;
   const mvcc::Store& store_;
   Time next_ = 0;
+  Time short_since_ = kNever;  // of memory, without an alarm
+  Time memory_counts_from_ = 0;
   bool requested_ = false;  // the alarm was returned, and the store does not have it yet
   Micros pause_ = kSecond;  // after the alarm was said
 };

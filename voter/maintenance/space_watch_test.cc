@@ -48,6 +48,7 @@ TEST(SpaceWatch, AMemoryShortageDoesNotWaitForTheTimer) {
     mvcc::ApplyOutput out;
     ASSERT_TRUE(store->Apply({.entries = entries}, out).ok());
   };
+  store->PublishFresh(kSecond);
   EXPECT_FALSE(watch.Step(kSecond, true));
   apply(mvcc::PutOp{.key = std::string(100'000, 'k')});
   const auto alarm = watch.Step(kSecond + 1, true);
@@ -57,6 +58,24 @@ TEST(SpaceWatch, AMemoryShortageDoesNotWaitForTheTimer) {
   EXPECT_FALSE(watch.Step(kSecond + 3, true));
   apply(mvcc::AlarmOp{false, NodeId(1), mvcc::AlarmType::kNoSpace});
   EXPECT_TRUE(watch.Step(kSecond + 4, true)) << "it was disarmed too early";
+}
+
+TEST(SpaceWatch, AShortageInABacklogCountsOnlyIfItOutlastsTheBacklog) {
+  mvcc::StoreOptions options;
+  options.memory.store_bytes = 100'000;
+  const auto store = *mvcc::Store::Open(std::make_unique<mvcc::MemoryEngine>(), options);
+  io::MemoryDisk disk;
+  SpaceWatch watch({.self = NodeId(1), .data_dir = "d", .memory = options.memory}, disk, *store);
+  const std::string put = mvcc::EncodeCommand(mvcc::PutOp{.key = std::string(100'000, 'k')});
+  const std::vector<EntryPtr> entries{Entry::Make(Term(1), Index(1), RecordKind::kCommand, put)};
+  mvcc::ApplyOutput out;
+  ASSERT_TRUE(store->Apply({.entries = entries}, out).ok());
+  EXPECT_FALSE(watch.Step(100 * kSecond, true)) << "no round has completed";
+  store->PublishFresh(90 * kSecond);
+  EXPECT_FALSE(watch.Step(110 * kSecond, true)) << "the state may be older than the shortage";
+  store->PublishFresh(100 * kSecond);
+  EXPECT_FALSE(watch.Step(112 * kSecond, true)) << "a compaction may still be freeing memory";
+  EXPECT_TRUE(watch.Step(113 * kSecond, true)) << "though it is still behind";
 }
 
 // Each voter for itself; again after it was cleared, and rarely while the store takes nothing.

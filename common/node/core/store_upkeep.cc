@@ -62,10 +62,12 @@ void StoreUpkeep::Stop() {
 
 void StoreUpkeep::Step(Time now, Index applied, bool lent) {
   lent_ = lent;
-  hasher_.Step(now, erasing_awaited_ || defragment_);
+  const bool urgent =
+      defragment_ || (!lent && !store_.Erased() && !store_.MemoryShortage().empty());
+  hasher_.Step(now, erasing_awaited_ || urgent);
   if (!lent) {
     if (store_.TrimValues()) turns_.Now();
-    if (defragment_ && store_.CollectGarbage()) turns_.Now();  // without ErasePace's pauses
+    if (urgent && store_.CollectGarbage()) turns_.Now();  // without ErasePace's pauses
     EraseRows(now);
   }
   const bool defragment =
