@@ -5,7 +5,7 @@
 
 lists, compaction and watches compare one voter with one etcd member, and take about three minutes a round. large fills
 one voter with 10 million keys and 16 GiB of values under a 6 GiB memory limit, restarts it and adds a learner. It needs
-45 GiB of disk and ten minutes. Parts that are not chosen keep their results.
+54 GiB of disk and ten minutes. Parts that are not chosen keep their results.
 """
 
 import argparse
@@ -36,7 +36,7 @@ FLUSH_INTERVAL_S = 30
 LARGE_KEYS = 10_000_000
 LARGE_VALUE_BYTES = 1718  # 16 GiB in all
 LARGE_MEMORY_BYTES = 6 * GIB
-LARGE_DISK_BYTES = 45 * GIB  # two stores, a log, and room for RocksDB to merge files
+LARGE_DISK_BYTES = 54 * GIB  # two stores, a log that still has every write, and room for RocksDB to merge files
 
 
 def job(scenario: str, system: Any, *options: object, times: int = 1) -> Sample:
