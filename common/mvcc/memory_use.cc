@@ -20,11 +20,18 @@ std::uint64_t RoomForValues(const MemoryPlan& plan, const MemoryUse& use,
   return std::max(spare - std::min(spare, excess), plan.margin_bytes / 4);
 }
 
-bool DeleteFits(const MemoryPlan& plan, const MemoryUse& use, std::uint64_t keys) {
-  const std::uint64_t deleted = std::min(keys, use.keys);
+std::uint64_t DeletableKeys(const MemoryPlan& plan, const MemoryUse& use) {
+  if (use.key_delete_cost == 0) return UINT64_MAX;
+  const auto keys_beside = [&](std::uint64_t held) {
+    // The margin is granted on top, in case the writes before the alarm have used it all, and so
+    // that a store which is far too large can still shrink.
+    const std::uint64_t room = plan.store_bytes - std::min(plan.store_bytes, held);
+    return room / use.key_delete_cost + plan.margin_bytes / use.key_delete_cost + 1;
+  };
   // Values have yielded to the reserve, but not to more.
-  const std::uint64_t values = deleted > kDeleteKeysReserved ? use.values : 0;
-  return use.index + values + deleted * use.key_delete_cost <= plan.store_bytes;
+  const std::uint64_t keys = std::max(std::min(keys_beside(use.index), kDeleteKeysReserved),
+                                      keys_beside(use.index + use.values));
+  return keys >= use.keys ? UINT64_MAX : keys;
 }
 
 bool MayGrow(const MemoryPlan& plan, const MemoryUse& use) {
@@ -45,7 +52,7 @@ std::string DescribeVoterShortage(const MemoryPlan& plan, const MemoryUse& use) 
 std::string DescribeLearnerShortage(const MemoryPlan& plan, const MemoryUse& use) {
   return fmt::format(
       "out of memory: this learner needs a --memory-limit of at least {}, and has {}. Restart it "
-      "with as much memory as the voters, or delete keys, compact and remove its data directory",
+      "with that limit, or the voters' if that is higher",
       FormatMiB(plan.LimitFor(use.demand())), FormatMiB(plan.flags.limit));
 }
 

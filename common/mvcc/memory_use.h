@@ -26,8 +26,8 @@ struct MemoryUse {
 // The memory that evictable values may take. `fragmented_bytes` is what the allocator wastes now.
 std::uint64_t RoomForValues(const MemoryPlan& plan, const MemoryUse& use,
                             std::uint64_t fragmented_bytes);
-// Whether one command can delete `keys` keys.
-bool DeleteFits(const MemoryPlan& plan, const MemoryUse& use, std::uint64_t keys);
+// How many keys one command can delete: at least one, and UINT64_MAX if it can delete all.
+std::uint64_t DeletableKeys(const MemoryPlan& plan, const MemoryUse& use);
 // Whether a learner may apply a command that adds data. With equal limits, the voters raise
 // NOSPACE first.
 bool MayGrow(const MemoryPlan& plan, const MemoryUse& use);

@@ -129,9 +129,18 @@ TEST(MemoryUse, ADeleteBeyondTheReserveNeedsFreeMemory) {
   const MemoryUse use{
       .index = 2'500'000'000, .values = 1'000'000'000, .keys = 10'000'000, .key_delete_cost = 600};
   EXPECT_TRUE(plan.Fits(use.demand()));
-  EXPECT_TRUE(DeleteFits(plan, use, kDeleteKeysReserved));
-  EXPECT_FALSE(DeleteFits(plan, use, use.keys));
-  EXPECT_TRUE(DeleteFits(PlanMemory({.limit = 16ULL << 30}), use, use.keys));
+  EXPECT_GE(DeletableKeys(plan, use), kDeleteKeysReserved);
+  EXPECT_LT(DeletableKeys(plan, use), use.keys);
+  EXPECT_EQ(DeletableKeys(PlanMemory({.limit = 16ULL << 30}), use), UINT64_MAX);
+}
+
+TEST(MemoryUse, AStoreThatIsTooLargeIsDeletedInParts) {
+  const MemoryPlan plan = PlanMemory({.limit = 128U << 20});
+  for (const std::uint64_t index : {60U << 20, 600U << 20}) {
+    const MemoryUse use{.index = index, .keys = 400'000, .key_delete_cost = 500};
+    EXPECT_GT(DeletableKeys(plan, use), 5'000U);
+    EXPECT_LT(DeletableKeys(plan, use), 30'000U);
+  }
 }
 
 }  // namespace

@@ -132,8 +132,9 @@ bool StoreImpl::HasMemoryFor(const Command& command, const BatchWriter& batch,
   // Under an alarm, the command will be refused.
   const bool grows = NeedsSpace(command) && batch.after().alarms.empty();
   if (grows && !MayGrow(options_.memory, memory_)) return false;
-  if (is_short || DeleteFits(options_.memory, memory_, memory_.keys)) return true;
-  return DeleteFits(options_.memory, memory_, batch.KeysOf(command, false, memory_.keys));
+  if (is_short) return true;
+  const std::uint64_t deletable = DeletableKeys(options_.memory, memory_);
+  return deletable == UINT64_MAX || batch.KeysOf(command, false, deletable) <= deletable;
 }
 
 // Executes commands until all are done or a bound is reached. Returns how many entries were passed.
@@ -352,10 +353,8 @@ ReadState StoreImpl::StateOf(const ReadView& view, Effort* effort) const {
 
 CommandCost StoreImpl::CostOf(const ReadView& view, const Command& command) const {
   CommandCost cost = mvcc::CostOf(*static_cast<const Inner*>(view.root), command, view.all_values);
-  if (cost.keys <= kDeleteKeysReserved) return cost;
-  const MemoryUse use = Memory();
-  cost.too_much_memory =
-      use.keys > kDeleteKeysReserved && !DeleteFits(options_.memory, use, cost.keys);
+  constexpr std::uint64_t kFewKeys = 16;  // most commands, which are spared the check
+  if (cost.keys > kFewKeys) cost.keys_that_fit = DeletableKeys(options_.memory, Memory());
   return cost;
 }
 

@@ -169,7 +169,7 @@ struct CommandCost {
   std::uint64_t bytes = 0;  // that it returns, or writes anew because of ignore_value
   // It walks over more than kCommandKeysMax, not counting one pass over the index to delete.
   bool too_many_keys = false;
-  bool too_much_memory = false;  // it deletes more than kDeleteKeysReserved keys, and does not fit
+  std::uint64_t keys_that_fit = UINT64_MAX;  // in memory, if it deletes them
 };
 // About 50 ms of work, for which all writes that follow wait.
 constexpr std::uint64_t kCommandKeysMax = 500'000;

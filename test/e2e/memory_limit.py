@@ -130,6 +130,24 @@ def a_backlog_raises_no_alarm_for_deleted_keys(cluster):
     assert not alarms(cluster)
 
 
+def a_store_over_the_limit_is_deleted_in_parts():
+    with harness.coppice(1) as cluster:
+        put(cluster, "k/", LIMIT_MIB * 1500, 64)
+        cluster.stop(["v1"])
+        start(cluster, "v1", LIMIT_MIB)
+        cluster.wait_ready(["v1"], PATIENCE_S)
+        harness.eventually(lambda: alarms(cluster), PATIENCE_S)
+        refusal = releases.try_ctl(cluster, "v1", "del", "k/", "--prefix").stderr
+        assert re.search(r"would exceed --memory-limit: delete at most \d{5,} keys", refusal), refusal
+        for digit in range(10):
+            deleted = releases.ctl(cluster, "v1", "del", f"k/{digit}", "--prefix")
+            releases.ctl(cluster, "v1", "compact", "--physical", str(deleted["header"]["revision"]))
+        releases.ctl(cluster, "v1", "alarm", "disarm")
+        releases.ctl(cluster, "v1", "put", "k", "v")
+        assert count(cluster, "v1") == 1 and not alarms(cluster)
+        check_peak(cluster, "v1")
+
+
 def large_values_fit(cluster):
     put(cluster, "large/", LIMIT_MIB * 20, 64 << 10, streams=8)
     assert count(cluster, "v3") == count(cluster, "v1") > LIMIT_MIB * 16
@@ -214,6 +232,7 @@ def main():
         results.case("a snapshot fits", snapshot_fits, cluster)
     with harness.coppice(3, extra={"voter": flags}) as cluster:
         results.case("a backlog raises no alarm", a_backlog_raises_no_alarm_for_deleted_keys, cluster)
+    results.case("a store over the limit is deleted in parts", a_store_over_the_limit_is_deleted_in_parts)
     results.case("a learner that is too small says what it needs", small_learner_says_what_it_needs)
     return results.close()
 

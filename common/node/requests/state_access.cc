@@ -44,11 +44,12 @@ Status CheckCost(const mvcc::CommandCost& cost) {
                           std::to_string(cost.bytes >> 20) +
                           ": read with Range requests, or ask for less with prev_kv");
   }
-  if (cost.too_much_memory) {
+  if (cost.keys > cost.keys_that_fit) {
     return MakeStatus(StatusCode::kInvalidArgument,
                       "coppice: deleting this many keys at once would exceed --memory-limit: "
                       "delete at most " +
-                          std::to_string(mvcc::kDeleteKeysReserved) + " keys in one request");
+                          std::to_string(cost.keys_that_fit) +
+                          " keys in one request, and compact before the next");
   }
   if (!cost.too_many_keys) return OkStatus();
   return MakeStatus(StatusCode::kInvalidArgument,
