@@ -48,6 +48,8 @@ RaftLog::RaftLog(const Environment& environment, Options options, Rng rng,
       commands_({env_.turns, env_.host, env_.transport, env_.disk, env_.store}, options_.commands,
                 Rng(rng.Next())),
       silence_(options_.election_timeout) {
+  const wal::Wal& log = driver_.wal();
+  has_unreported_snapshot_ = log.last_index() != Index(0) && log.first_index() > log.last_index();
   // Of what is applied: a removal that is in the log alone may never come to be.
   const StatusOr<std::string> applied = env_.store.GetMeta(state::kConfigurationKey);
   replica::Membership members;
@@ -132,7 +134,9 @@ void RaftLog::Step(Time now, Input input, Output& output) {
   }
   output.read_leases = leader_link_.TakeReadLeases();
   for (node::MemberAnswer& answer : changes_.Take()) output.members.push_back(std::move(answer));
-  if (done_.fetch_snapshot) output.needs_state = done_.fetch_snapshot->index;
+  if (done_.fetch_snapshot && !std::exchange(has_unreported_snapshot_, false)) {
+    output.needs_state = done_.fetch_snapshot->index;
+  }
   if (done_.status_changed) FollowLeader(output);
   if (done_.status_changed || told_changes_ != peers_.changes()) TellSubscribers(output);
 }

@@ -116,6 +116,9 @@ class RaftLog final : public node::Log {
   OwnCommands commands_;
   MemberChanges changes_;
   Silence silence_;
+  // The voter started from a snapshot that the leader may not know of. The leader's next request to
+  // fetch one is then out of date; it asks again if this voter's heartbeat reply is not enough.
+  bool has_unreported_snapshot_ = false;
   Time look_at_joining_ = 0;
   std::size_t removed_members_ = 0;
   bool removed_ = false;     // this voter, from the cluster

@@ -26,7 +26,8 @@ DEPLOYMENT: list[list[str]] = [
 ]
 CI_ARGUMENTS = {"clients.py": ["python"]}
 # These start first, so that the step does not end with one long suite running alone.
-LONGEST = {"auth_table.py", "chaos.py", "conformance.py", "docs.py", "haproxy.py", "members.py", "new_cluster.py"}
+LONGEST = {"auth_table.py", "chaos.py", "conformance.py", "docs.py", "haproxy.py", "members.py",
+           "memory_limit.py", "new_cluster.py"}
 # Chaos expects elections and should see real syncs. Consumers run programs from their folders, as does packages.py.
 ON_DISK = {"chaos.py", "clients.py", "packages.py", "patroni.py"}
 # These mostly wait, so CI gives them a lane of their own.

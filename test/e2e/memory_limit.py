@@ -117,7 +117,6 @@ def deleting_all_keys_fits_and_ends_the_alarm(cluster):
 
 def a_backlog_raises_no_alarm_for_deleted_keys(cluster):
     cluster.stop(["v3"])
-    cluster.wait_ready(["v1", "v2"])
     while metric(cluster, "v1", "coppice_memory_needed_bytes") < LIMIT_MIB * MIB * 1.05:
         put(cluster, "gone/", LIMIT_MIB * 50, 64)
     deleted = releases.ctl(cluster, "v1", "del", "gone/", "--prefix")
@@ -174,13 +173,15 @@ def snapshot_fits(cluster):
         put(cluster, "again/", 1000, 64 << 10, keys=10, streams=8)
         revision = releases.ctl(cluster, "v1", "get", "k")["header"]["revision"]
         releases.ctl(cluster, "v1", "compact", str(revision))
+    logged = {name: len(log_of(cluster, name)) for name in paused}
     for name in paused:
         cluster.signal(name, signal.SIGCONT)
     for name in paused:
-        harness.eventually(lambda name=name: "frees the old index" in log_of(cluster, name), PATIENCE_S)
-        harness.eventually(lambda name=name: "installed a snapshot" in log_of(cluster, name).split("frees the old")[-1],
-                           PATIENCE_S)
+        harness.eventually(lambda name=name: "installed a snapshot" in log_of(cluster, name)[logged[name]:], PATIENCE_S)
     cluster.wait_ready(paused, PATIENCE_S)
+    # Fragmentation can leave one of them with so few values that both indexes fit.
+    assert any("frees the old index" in log_of(cluster, name) for name in paused)
+    assert "fetching a snapshot" not in log_of(cluster, "v3").split("installed a snapshot")[-1]
     for name in paused:
         assert count(cluster, name) == count(cluster, "v1")
         check_peak(cluster, name)
@@ -215,23 +216,29 @@ def small_learner_says_what_it_needs():
         cluster.wait_ready(["l1"], PATIENCE_S)
 
 
-def main():
-    results = harness.Results()
-    # v3 has half the memory of the others. It follows, as they elect a leader while it is down.
+@contextlib.contextmanager
+def cluster_with_a_small_follower():
+    """v3 has half the memory of the others. It follows, as they elect a leader while it is down."""
     flags = [f"--memory-limit={2 * LIMIT_MIB}MiB", "--snapshot-count=100"]
     with harness.coppice(3, 1, 0, {"voter": flags}, started=["v1", "v2", "v3"]) as cluster:
         cluster.stop(["v3"])
         cluster.wait_ready(["v1", "v2"])
         start(cluster, "v3", LIMIT_MIB)
         cluster.wait_ready(["v3"])
+        yield cluster
+
+
+def main():
+    results = harness.Results()
+    with cluster_with_a_small_follower() as cluster:
         results.case("small keys raise the alarm", small_keys_raise_the_alarm_at_the_smallest_voter, cluster)
         results.case("a restart with small keys fits", restart_fits, cluster)
         results.case("deleting all keys fits, and writes resume", deleting_all_keys_fits_and_ends_the_alarm, cluster)
+        results.case("a backlog raises no alarm", a_backlog_raises_no_alarm_for_deleted_keys, cluster)
+    with cluster_with_a_small_follower() as cluster:
         results.case("large values fit", large_values_fit, cluster)
         results.case("a restart with large values fits", restart_fits, cluster)
         results.case("a snapshot fits", snapshot_fits, cluster)
-    with harness.coppice(3, extra={"voter": flags}) as cluster:
-        results.case("a backlog raises no alarm", a_backlog_raises_no_alarm_for_deleted_keys, cluster)
     results.case("a store over the limit is deleted in parts", a_store_over_the_limit_is_deleted_in_parts)
     results.case("a learner that is too small says what it needs", small_learner_says_what_it_needs)
     return results.close()
