@@ -47,7 +47,7 @@ class SelectionTest(unittest.TestCase):
 
     def test_every_suite_runs_in_some_step(self):
         executables = {path.name for path in suites.FOLDER.glob("*.py") if os.access(path, os.X_OK)}
-        registered = suites.for_ci() + suites.CONSUMERS + suites.DEPLOYMENT
+        registered = suites.for_ci() + suites.WAITING + suites.CONSUMERS + suites.DEPLOYMENT
         self.assertLessEqual(executables, {suite[0] for suite in registered})
         self.assertIn(["clients.py", "python"], suites.for_ci())
         self.assertNotIn(["patroni.py"], suites.for_ci())

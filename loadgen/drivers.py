@@ -73,8 +73,8 @@ def options_for(system: Any, options: Sequence[object]) -> list[str]:
 
 
 def run_go(scenario: str, system: Any, *options: object, seconds: float, warmup: float) -> Json:
-    """Runs a scenario of loadgen/go against all of the system's client addresses. With --operations, `seconds` is only a
-    time limit."""
+    """Runs a scenario of loadgen/go against all of the system's client addresses. With --operations, `seconds` is
+    only a time limit."""
     tiers = ",".join(f"{name}={pid}" for name, pids in system.tiers().items() for pid in pids)
     command = [go_driver(), scenario, "--target", system.target(), "--cpu-of", tiers, "--duration", f"{seconds}s",
                "--warmup", f"{warmup}s", *options_for(system, options)]
