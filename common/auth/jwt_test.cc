@@ -62,9 +62,9 @@ TestKey NewEcKey(const char* curve) {
   return TestKey(EVP_PKEY_Q_keygen(nullptr, nullptr, "EC", curve));
 }
 
-const TestKey& KeyFor(const std::string& method) {
+const TestKey& KeyFor(std::string_view method) {
   static const TestKey rsa = NewRsaKey(2048);
-  static const std::map<std::string, TestKey> others = {
+  static const std::map<std::string_view, TestKey> others = {
       {"ES256", NewEcKey("P-256")},
       {"ES384", NewEcKey("P-384")},
       {"ES512", NewEcKey("P-521")},

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "common/replica/testing/leased_prefixes.h"
@@ -113,9 +114,10 @@ TEST(LeasedPrefixes, TheEncodingIsPinned) {
 
 TEST(LeasedPrefixes, AStoredListThatBreaksARuleIsMalformed) {
   // Truncated, a duration of 1 us, an empty prefix, overlapping prefixes.
-  for (const char* hex : {"1a0261", "1001", "1a00", "1a01611a026162"}) {
+  using namespace std::string_view_literals;
+  for (const auto bytes : {"\x1a\x02x"sv, "\x10\x01"sv, "\x1a\x00"sv, "\x1a\x01x\x1a\x02xy"sv}) {
     LeasedPrefixes read;
-    EXPECT_FALSE(DecodeLeasedPrefixes(absl::HexStringToBytes(hex), read)) << hex;
+    EXPECT_FALSE(DecodeLeasedPrefixes(bytes, read)) << absl::CHexEscape(std::string(bytes));
   }
 }
 
