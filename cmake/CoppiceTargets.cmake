@@ -57,6 +57,10 @@ add_library(coppice_flags INTERFACE)
 target_include_directories(coppice_flags INTERFACE "${PROJECT_SOURCE_DIR}")
 target_compile_options(coppice_flags INTERFACE -Wall -Wextra $<$<BOOL:${COPPICE_WERROR}>:-Werror>
                                                -fno-omit-frame-pointer)
+# CI does not build with a newer g++, so a warning that only it gives must not stop the quickstart.
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13)
+  target_compile_options(coppice_flags INTERFACE -Wno-error)
+endif()
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   target_compile_options(coppice_flags INTERFACE -msse4.2)
 endif()
