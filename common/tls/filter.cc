@@ -26,7 +26,7 @@ constexpr std::string_view kNotTls =
 // What the peer said, without the release that brought that alert. Empty: `reason` is our own.
 std::string AlertOf(std::string_view reason) {
   for (const std::string_view release :
-       {"sslv3 alert ", "tlsv1 alert ", "tlsv13 alert ", "tlsv1 "}) {
+       {"ssl/tls alert ", "sslv3 alert ", "tlsv1 alert ", "tlsv13 alert ", "tlsv1 "}) {
     if (reason.starts_with(release)) return std::string(reason.substr(release.size()));
   }
   return {};
