@@ -202,7 +202,7 @@ TEST_P(Install, AnEarlierStateIsRefusedAndNothingChanges) {
 }
 
 TEST_P(Install, GarbageCollectionBeginsAnew) {
-  for (int i = 0; i < 300; ++i) ahead_.Put("many", std::to_string(i));
+  for (int i = 0; i < 600; ++i) ahead_.Put("many", std::to_string(i));
   ASSERT_EQ(ahead_.Compact(ahead_.View().revision), Error::kNone);
   store_.Follow(ahead_);
   ASSERT_TRUE(store_.store().CollectGarbage()) << "one slice is not enough";

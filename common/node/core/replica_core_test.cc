@@ -99,7 +99,7 @@ TEST_F(ReplicaCoreTest, RowsAreErasedAfterACompactionWithoutWaitingForOtherWork)
   EXPECT_GT(Rows(), kPuts / 2);
   Pass(50 * kMillisecond);
   EXPECT_EQ(Rows(), 1);
-  EXPECT_LE(largest_write_, 256U) << "slices, though all were versions of one key";
+  EXPECT_LE(largest_write_, 512U) << "slices, though all were versions of one key";
 }
 
 TEST_F(ReplicaCoreTest, WhoWaitsForACompactionsRowsHearsWhenTheyAreGone) {
