@@ -13,6 +13,7 @@ namespace coppice::voter {
 // SpaceWatch says when this voter is to raise the replicated NOSPACE alarm for itself: before its
 // disk or its memory is full, or once its store has passed the quota. The alarm stays until an
 // operator clears it, as in etcd, and comes back within a second if its cause is still there.
+// A memory shortage in a backlog of entries counts only if it outlasts the backlog.
 // Thread: the core loop's.
 class SpaceWatch {
  public:
