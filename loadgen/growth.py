@@ -5,7 +5,7 @@
 
 lists, compaction and watches compare one voter with one etcd member, and take about three minutes a round. large fills
 one voter with 10 million keys and 16 GiB of values under a 6 GiB memory limit, restarts it and adds a learner. It needs
-54 GiB of disk and ten minutes. Parts that are not chosen keep their results.
+54 GiB of disk and up to half an hour. Parts that are not chosen keep their results.
 """
 
 import argparse
