@@ -11,8 +11,8 @@
 #include "common/base/coding.h"
 #include "common/io/transport/envelope.h"
 #include "common/replica/replica_wire.h"
-#include "proxy/coalescer.h"
-#include "proxy/proxy_node.h"
+#include "proxy/requests/coalescer.h"
+#include "proxy/requests/proxy_node.h"
 
 namespace coppice::proxy {
 namespace {

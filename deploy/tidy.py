@@ -54,7 +54,7 @@ PURE = re.compile(
     r"common/raft/|common/replica/|common/auth/|"
     r"client/(core|credentials|types|endpoints|keep_alive|key_ledger|retry|session_revision|watch_resume)[._]|"
     r"common/api/watch/watch_session[._]|"
-    r"proxy/(router|connection_plan|distance|hedge_policy|outlier)[._]|proxy/watch/")
+    r"proxy/routing/(router|distance|hedge_policy|outlier)[._]|proxy/pool/connection_plan[._]|proxy/watch/")
 IMPURE = re.compile(
     r"(thread|mutex|shared_mutex|condition_variable|future|chrono|ctime|time\.h|random|fstream|"
     r"filesystem|unistd\.h|fcntl\.h|poll\.h|pthread\.h|sys/.*|netinet/.*|arpa/.*|"

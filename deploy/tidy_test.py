@@ -27,7 +27,7 @@ CLEAN = {
     "common/mvcc/rocksdb_engine.cc": "#include <rocksdb/db.h>\n",
     "common/io/loop.h": "#pragma once\n#include <mutex>\n",
     "client/client.cc": "#include <grpcpp/grpcpp.h>\n",
-    "proxy/router.h": '#pragma once\n#include "common/mvcc/types/ops.h"\n',
+    "proxy/routing/router.h": '#pragma once\n#include "common/mvcc/types/ops.h"\n',
     "voter/main.cc": '#include "common/io/loop.h"\n#include "common/raft/core.h"\n',
     "deploy/run.sh": "#!/bin/sh\necho build/bin/x\n",
 }
@@ -75,7 +75,7 @@ class TidyTest(unittest.TestCase):
         self.assert_finds("arrows", "learner/l_test.cc")
 
     def test_common_including_a_tier(self):
-        self.plant("common/io/x.cc", '#include "proxy/router.h"\n')
+        self.plant("common/io/x.cc", '#include "proxy/routing/router.h"\n')
         self.assert_finds("arrows", "common/io/x.cc")
 
     def test_proxy_getting_raft_through_another_header(self):
@@ -95,12 +95,12 @@ class TidyTest(unittest.TestCase):
         for header in ("<thread>", "<mutex>", "<chrono>", "<boost/asio/ip/tcp.hpp>",
                        "<sys/socket.h>", "<unistd.h>", "<fcntl.h>"):
             with self.subTest(header):
-                self.plant("proxy/router.h", f"#include {header}\n")
-                self.assert_finds("pure", "proxy/router.h")
+                self.plant("proxy/routing/router.h", f"#include {header}\n")
+                self.assert_finds("pure", "proxy/routing/router.h")
 
     def test_impurity_through_another_header(self):
         self.plant("common/base/ids.h", "#include <chrono>\n")
-        self.plant("proxy/router.h", "")
+        self.plant("proxy/routing/router.h", "")
         found = tidy.run(self.root)
         self.assertEqual({f[3] for f in found}, {"pure"})
         self.assertTrue(any("through common/base/ids.h" in f[2] for f in found))

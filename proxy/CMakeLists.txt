@@ -1,15 +1,17 @@
 # Routing and read coalescing: pure.
 coppice_library(proxy_core
-  SOURCES coalescer.cc connection_plan.cc hedge_policy.cc outlier.cc router.cc
+  SOURCES requests/coalescer.cc pool/connection_plan.cc routing/hedge_policy.cc routing/outlier.cc
+          routing/router.cc
   DEPS api mvcc_types replica trace base)
 
 include(watch.cmake)
 
 # The loops of a proxy, and what is around them.
 coppice_library(proxy
-  SOURCES cluster_guard.cc dialer.cc discovery.cc flags.cc member_calls.cc member_list.cc pool.cc
-          proxy.cc proxy_node.cc proxy_node_auth.cc proxy_node_hedging.cc registrar.cc
-          status_page.cc term_floor.cc watch_placement.cc watches.cc
+  SOURCES pool/cluster_guard.cc pool/dialer.cc pool/discovery.cc flags.cc requests/member_calls.cc
+          requests/member_list.cc pool/pool.cc proxy.cc requests/proxy_node.cc requests/proxy_node_auth.cc
+          requests/proxy_node_hedging.cc pool/registrar.cc status_page.cc requests/term_floor.cc
+          pool/watch_placement.cc watches.cc
   DEPS ui proxy_core proxy_watch api_gateway api_lock api_watch_edge links process rpc api replica io base)
 
 coppice_binary(coppice-proxy
@@ -17,11 +19,11 @@ coppice_binary(coppice-proxy
   DEPS proxy allocator)
 
 coppice_test(proxy_core_test
-  SOURCES coalescer_test.cc connection_plan_test.cc hedge_policy_test.cc outlier_test.cc
-          pacer_test.cc router_test.cc
+  SOURCES requests/coalescer_test.cc pool/connection_plan_test.cc routing/hedge_policy_test.cc
+          routing/outlier_test.cc requests/pacer_test.cc routing/router_test.cc
   DEPS proxy_core)
 
 coppice_test(proxy_test
-  SOURCES hedging_test.cc member_calls_test.cc pool_test.cc proxy_node_test.cc regions_test.cc
-          term_floor_test.cc
+  SOURCES requests/hedging_test.cc requests/member_calls_test.cc pool/pool_test.cc requests/proxy_node_test.cc
+          requests/regions_test.cc requests/term_floor_test.cc
   DEPS proxy)

@@ -6,7 +6,7 @@
 
 #include "common/api/urls.h"
 #include "common/process/flags.h"
-#include "proxy/connection_plan.h"
+#include "proxy/pool/connection_plan.h"
 
 namespace coppice::proxy {
 

@@ -24,8 +24,8 @@
 #include "common/process/tracing.h"
 #include "common/rpc/server.h"
 #include "proxy/flags.h"
-#include "proxy/proxy_node.h"
-#include "proxy/registrar.h"
+#include "proxy/pool/registrar.h"
+#include "proxy/requests/proxy_node.h"
 #include "proxy/watches.h"
 
 namespace coppice::proxy {

@@ -11,7 +11,7 @@
 #include "common/io/loop.h"
 #include "common/io/turns.h"
 #include "common/rpc/server.h"
-#include "proxy/proxy_node.h"
+#include "proxy/requests/proxy_node.h"
 #include "proxy/watch/watch_mux.h"
 
 namespace coppice::proxy {

@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include "proxy/proxy_node.h"
+#include "proxy/requests/proxy_node.h"
 #include "proxy/testing/fake_cluster.h"
 
 namespace coppice::proxy {

@@ -15,7 +15,7 @@
 #include "common/links/registry_sender.h"
 #include "common/links/request_server.h"
 #include "common/mvcc/store.h"
-#include "proxy/proxy_node.h"
+#include "proxy/requests/proxy_node.h"
 #include "proxy/testing/proxy_node_fixture.h"
 #include "proxy/testing/timed_network.h"
 

@@ -12,7 +12,7 @@
 #include "common/mvcc/testing/watch_model.h"
 #include "common/replica/watch/watch_connection.h"
 #include "common/replica/watch/watch_hub.h"
-#include "proxy/router.h"
+#include "proxy/routing/router.h"
 #include "proxy/testing/watch_test_sink.h"
 #include "proxy/watch/watch_mux.h"
 

@@ -80,12 +80,12 @@ if(NOT COPPICE_SANITIZE)
     common/wal/recovery.cc
     common/wal/segment.cc
     common/wal/wal.cc
-    proxy/coalescer.cc
+    proxy/requests/coalescer.cc
     proxy/watch/inner_ranges.cc
-    proxy/pool.cc
-    proxy/proxy_node.cc
-    proxy/proxy_node_auth.cc
-    proxy/router.cc
+    proxy/pool/pool.cc
+    proxy/requests/proxy_node.cc
+    proxy/requests/proxy_node_auth.cc
+    proxy/routing/router.cc
     proxy/watch/watch_mux.cc
     proxy/watch/watch_mux_moves.cc
     proxy/watch/watch_subscription.cc

@@ -8,7 +8,7 @@
 
 #include "common/base/time.h"
 #include "common/node/requests/tuning.h"
-#include "proxy/connection_plan.h"
+#include "proxy/pool/connection_plan.h"
 #include "test/sim/ports.h"
 #include "test/sim/regions.h"
 

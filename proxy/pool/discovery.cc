@@ -1,0 +1,63 @@
+#include "proxy/pool/discovery.h"
+
+#include <string>
+
+#include "common/api/urls.h"
+#include "common/replica/replica_wire.h"
+
+namespace coppice::proxy {
+
+bool Discovery::OnFrame(Time now, std::uint64_t connection, const io::Frame& frame) {
+  const bool more = (frame.flags & io::kFlagMore) != 0;
+  if (!follower_.OnFrame(now, connection, frame.payload, more)) return false;
+  voters_.clear();
+  for (const auto& [id, node] : registry().nodes()) {
+    if (node.registration.role == NodeRole::kVoter) AddAddresses(id, voters_);
+  }
+  return true;
+}
+
+void Discovery::Poll(Time now, const Dialer& dialer) {
+  std::vector<replica::RegistryFollower::Ask> asks;
+  follower_.Poll(now, asks);
+  for (const auto& ask : asks) {
+    const auto backend = dialer.FindConnection(ask.connection);
+    io::Connection* const connection = backend ? dialer.ConnectionOf(*backend) : nullptr;
+    if (connection == nullptr) continue;
+    const std::string payload = replica::EncodeRegistryFollow(ask.follow);
+    io::Frame frame;
+    frame.type = io::FrameType::kRegistryFollow;
+    frame.payload = payload;
+    connection->Send(frame);
+  }
+}
+
+std::vector<NodeId> Discovery::Learners() const {
+  std::vector<NodeId> learners;
+  for (const auto& [id, node] : registry().nodes()) {
+    if (node.registration.role == NodeRole::kLearner) learners.push_back(id);
+  }
+  return learners;
+}
+
+std::vector<NodeId> Discovery::LearnersOfOwnZone() const {
+  std::vector<NodeId> learners = Learners();
+  std::erase_if(learners, [this](NodeId id) { return !InOwnZone(id); });
+  return learners;
+}
+
+bool Discovery::InOwnZone(NodeId node) const {
+  const replica::Registry::Node* const found = zone_.empty() ? nullptr : registry().Find(node);
+  return found != nullptr && found->registration.zone == zone_;
+}
+
+void Discovery::AddAddresses(NodeId node, Addresses& out) const {
+  const replica::Registry::Node* const found = registry().Find(node);
+  if (found == nullptr) return;
+  for (const std::string& text : found->registration.peer_urls) {
+    const auto url = api::ParseUrl("registry", text);
+    if (url.ok()) out[{url->host, url->port}] = node;
+  }
+}
+
+}  // namespace coppice::proxy

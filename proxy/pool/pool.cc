@@ -1,0 +1,377 @@
+#include "proxy/pool/pool.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/log.h"
+#include "common/base/mutant.h"
+#include "common/io/transport/figure_frames.h"
+#include "common/replica/replica_wire.h"
+
+namespace coppice::proxy {
+namespace {
+
+constexpr Micros kTick = 100 * kMillisecond;
+constexpr Micros kTickLate = 500 * kMillisecond;
+
+}  // namespace
+
+Pool::Pool(io::Loop& loop, io::Transport& transport, const Options& options, Rng rng, Owner& owner)
+    : loop_(loop),
+      owner_(owner),
+      router_(options.router),
+      guard_(options.cluster, options.replaced_after),
+      discovery_(options.zone, Rng(rng.Next())),
+      plan_(options.connections),
+      dialer_(loop, transport, router_, *this, rng),
+      placement_(dialer_, router_, plan_, owner) {
+  for (const api::Url& url : options.upstreams)
+    upstreams_.emplace(Address{url.host, url.port}, NodeId());
+  if (options.metrics == nullptr) return;
+  watch_dials_ = &options.metrics->AddCounter(
+      "coppice_proxy_watch_dials_total", "Learners connected to because a range is watched there");
+  let_go_ = &options.metrics->AddCounter("coppice_proxy_let_go_total",
+                                         "Connections to learners closed as they were not used");
+}
+
+Pool::~Pool() {
+  if (timer_ != 0) loop_.Cancel(timer_);
+}
+
+void Pool::Start() {
+  router_.BeginTurn(loop_.Refresh());
+  guard_.OwnClusterSeen(loop_.now());
+  Reconcile();
+  TickAt(loop_.now() + kTick);
+}
+
+std::size_t Pool::BeginTurn(Time now) {
+  router_.BeginTurn(now);
+  std::size_t total = 0;
+  for (const auto& [address, entry] : dialer_.entries()) {
+    router_.SetOutstanding(entry.id, entry.backend->outstanding(),
+                           entry.backend->reads_outstanding());
+    total += entry.backend->outstanding();
+  }
+  return total;
+}
+
+void Pool::Send(BackendId id, const api::Request& request, std::unique_ptr<api::Replier> replier) {
+  if (COPPICE_MUTANT(kSpillWithoutRound) && request.counts_as_read &&
+      request.consistency.mode == ReadMode::kLinearizable &&
+      router_.StateOf(id)->role == NodeRole::kVoter) {
+    api::Request unconfirmed = request;
+    unconfirmed.consistency.mode = ReadMode::kSerializable;
+    return Send(id, unconfirmed, std::move(replier));
+  }
+  Entry& entry = dialer_.At(id);
+  entry.read = entry.read || request.counts_as_read;
+  entry.backend->Send(request, std::move(replier), links::Backend::Keep::kNo);
+  router_.Sent(id, request.counts_as_read);
+}
+
+void Pool::Withdraw(BackendId id, const std::function<bool(const api::Replier&)>& which) {
+  auto left = dialer_.At(id).backend->Withdraw(which);
+  if (!left.empty()) owner_.OnLost(std::move(left));
+}
+
+bool Pool::Expire(Time now) {
+  bool more = false;
+  for (auto& [address, entry] : dialer_.entries()) more = entry.backend->Expire(now) || more;
+  return more;
+}
+
+std::optional<BackendId> Pool::FindBackend(std::uint64_t connection) const {
+  return dialer_.FindConnection(connection);
+}
+
+io::Connection* Pool::FindConnection(std::uint64_t connection) const {
+  const auto id = FindBackend(connection);
+  return id ? ConnectionOf(*id) : nullptr;
+}
+
+bool Pool::HasLeader() const {
+  for (const auto& [address, entry] : dialer_.entries()) {
+    const replica::NodeState* state = router_.StateOf(entry.id);
+    if (state == nullptr || state->leader == NodeId()) continue;
+    const bool voter = state->role == NodeRole::kVoter;
+    if (router_.Fresh(entry.id) || (voter && router_.SpokeLately(entry.id))) return true;
+  }
+  return false;
+}
+
+std::uint32_t Pool::alarms() const {
+  const replica::NodeState* newest = nullptr;
+  for (const auto& [address, entry] : dialer_.entries()) {
+    const replica::NodeState* state = router_.StateOf(entry.id);
+    if (state == nullptr) continue;
+    if (newest == nullptr || state->applied > newest->applied) newest = state;
+  }
+  return newest == nullptr ? 0 : newest->alarms;
+}
+
+std::size_t Pool::up() const {
+  std::size_t count = 0;
+  for (const auto& [address, entry] : dialer_.entries()) count += entry.backend->up() ? 1 : 0;
+  return count;
+}
+
+Addresses Pool::Wanted() const {
+  Addresses wanted = upstreams_;
+  wanted.insert(discovery_.voters().begin(), discovery_.voters().end());
+  for (const NodeId learner : plan_.wanted()) discovery_.AddAddresses(learner, wanted);
+  return wanted;
+}
+
+void Pool::Reconcile() {
+  const Addresses wanted = Wanted();
+  Dial(wanted);
+  for (auto it = dialer_.entries().begin(); it != dialer_.entries().end();) {
+    auto& [address, entry] = *it++;
+    if (wanted.contains(address)) continue;
+    if (!entry.backend->up()) {
+      dialer_.Retire(address);
+    } else if (MayLetGo(entry)) {
+      LetGo(address, entry);
+    }
+  }
+}
+
+void Pool::Dial(const Addresses& addresses) {
+  for (const auto& [address, node] : addresses) {
+    if (guard_.MayDial(loop_.now(), address)) dialer_.Dial(address, node);
+  }
+}
+
+// What it still has to answer, and what is watched there, keeps it.
+bool Pool::MayLetGo(const Entry& entry) {
+  if (!plan_.LetsGo(entry.node)) return false;
+  if (entry.backend->outstanding() == 0 && !owner_.HasWatches(entry.connection)) return true;
+  plan_.Keep(loop_.now(), entry.node);
+  return false;
+}
+
+void Pool::LetGo(const Address& address, Entry& entry) {
+  COPPICE_LOG(kInfo, "closing the connection to learner {:x} at {}:{}: it is not used",
+              entry.node.value(), address.first, address.second);
+  if (let_go_ != nullptr) let_go_->Add();
+  const std::uint64_t connection = entry.connection;
+  Disconnected(entry);
+  dialer_.Retire(address);
+  owner_.OnConnectionLost(connection);
+}
+
+void Pool::OnUp(links::Backend& backend) {
+  Entry* const entry = dialer_.Find(backend);
+  if (entry == nullptr) return;
+  const io::Hello& peer = backend.connection()->peer();
+  const Address address{backend.host(), backend.port()};
+  if (!guard_.Admit(loop_.now(), address, {peer.cluster_id, peer.replaced_cluster})) {
+    backend.connection()->Close(
+        MakeStatus(StatusCode::kFailedPrecondition, "belongs to another cluster"));
+    return dialer_.Retire(address);
+  }
+  if (const auto it = upstreams_.find(address); it != upstreams_.end()) {
+    it->second = NodeId(peer.node_id);
+  }
+  if (!dialer_.Connected(*entry)) return dialer_.Retire(address);
+  router_.SetRoundTrip(entry->id, backend.connection()->round_trip());
+  COPPICE_LOG(kInfo, "connected to {} {:x} at {}:{}", NameOf(peer.role), peer.node_id,
+              address.first, address.second);
+}
+
+bool Pool::ReachesVoter() const {
+  return std::any_of(dialer_.entries().begin(), dialer_.entries().end(), [](const auto& each) {
+    const Entry& entry = each.second;
+    return entry.connection != 0 && entry.backend->connection() != nullptr &&
+           entry.backend->connection()->peer().role == NodeRole::kVoter;
+  });
+}
+
+void Pool::LookForReplacement() {
+  // One that is not ready may be a learner that was left behind: it will never be.
+  if (router_.usable() > 0 || cluster_id() == 0) guard_.OwnClusterSeen(loop_.now());
+  if (!guard_.has_refused()) return;
+  // A voter of its own that is there may lead again, though nobody leads now.
+  if (ReachesVoter()) guard_.OwnClusterSeen(loop_.now());
+  reconcile_ = true;  // to look at the refused addresses again
+  const std::uint64_t other = guard_.TakeReplacement(loop_.now(), upstreams_);
+  if (other != 0) owner_.OnReplaced(other);
+}
+
+void Pool::OnDown(links::Backend& backend, const Status& reason,
+                  std::vector<links::Unanswered> left) {
+  Entry* const found = dialer_.Find(backend);
+  if (found == nullptr) return;
+  Entry& entry = *found;
+  const std::uint64_t connection = entry.connection;
+  reconcile_ = true;
+  if (connection == 0) {  // a dial that failed; one line, as it is repeated for ever
+    if (!std::exchange(entry.said_down, true)) {
+      COPPICE_LOG(kWarn, "cannot use {}:{} yet: {}", backend.host(), backend.port(),
+                  MessageOf(reason));
+    }
+    return;
+  }
+  Disconnected(entry);
+  COPPICE_LOG(kInfo, "lost the connection to {:x} at {}:{}: {}", entry.node.value(), backend.host(),
+              backend.port(), MessageOf(reason));
+  owner_.OnConnectionLost(connection);
+  owner_.OnLost(std::move(left));
+  owner_.OnChange();
+}
+
+void Pool::Disconnected(Entry& entry) {
+  discovery_.Lost(entry.connection);
+  placement_.Lost(entry.connection);
+  plan_.Lost(loop_.now(), entry.node);
+  dialer_.Disconnected(entry);
+}
+
+void Pool::OnNotProposed(links::Backend& backend, links::Unanswered request) {
+  if (dialer_.Find(backend) != nullptr) owner_.OnNotProposed(std::move(request));
+}
+
+void Pool::OnFrame(links::Backend& backend, const io::Frame& frame) {
+  Entry* const found = dialer_.Find(backend);
+  if (found == nullptr) return;
+  Entry& entry = *found;
+  if (frame.type == io::kFiguresRequestFrame) {
+    if (on_figures_request_) on_figures_request_(entry.connection);
+    return;
+  }
+  switch (frame.type) {
+    case io::FrameType::kNodeState: {
+      replica::NodeState state;
+      if (replica::DecodeNodeState(frame.payload, state)) OnNodeState(entry, state);
+      return;
+    }
+    case io::FrameType::kRegistry:
+      if (!discovery_.OnFrame(loop_.now(), entry.connection, frame)) return;
+      plan_.SetLearners(discovery_.Learners());
+      plan_.SetOwnZone(discovery_.LearnersOfOwnZone());
+      plan_.Update(loop_.now());
+      Reconcile();
+      return owner_.OnRegistry();
+    case io::FrameType::kGoAway:
+      router_.GoingAway(entry.id);
+      return UpdateStatus(entry);
+    default:
+      return owner_.OnWatchFrame(entry.connection, frame);
+  }
+}
+
+void Pool::OnNodeState(Entry& entry, const replica::NodeState& state) {
+  router_.Heard(entry.id, state, loop_.wake_time());
+  discovery_.Heard(loop_.now(), entry.connection, state.registry_version);
+  term_ = std::max(term_, state.term);
+  const Micros age = state.role == NodeRole::kVoter ? 0 : state.staleness;
+  if (state.leader != NodeId() && age >= 0) {
+    leader_seen_at_ = std::max(leader_seen_at_, loop_.now() - age);
+  }
+  UpdateStatus(entry);
+  if (state.leader == entry.node) HeardLeader(state.term);
+  owner_.OnChange();
+}
+
+void Pool::UpdatePlan() {
+  const Time now = loop_.now();
+  for (auto& [address, entry] : dialer_.entries()) {
+    if (std::exchange(entry.read, false) || entry.backend->reads_outstanding() > 0) {
+      plan_.Read(now, entry.node);
+    }
+  }
+  plan_.SetNearest(router_.Nearest());
+  if (router_.TakeLackOfRoom()) plan_.LackRoom(now);
+  if (plan_.Update(now)) reconcile_ = true;
+}
+
+Pool::WatchHome Pool::FindWatchHome(std::uint64_t range, std::optional<BackendId> avoid,
+                                    bool served) {
+  const WatchHome home = placement_.Find(loop_.now(), range, avoid, served);
+  if (home.dial == NodeId()) return home;
+  if (watch_dials_ != nullptr) watch_dials_->Add();
+  Addresses addresses;
+  discovery_.AddAddresses(home.dial, addresses);
+  Dial(addresses);
+  return home;
+}
+
+void Pool::UpdateStatus(const Entry& entry) {
+  if (entry.connection == 0) return;
+  router_.SetOtherZone(entry.id, !discovery_.InOwnZone(entry.node));
+  const replica::NodeState* const state = router_.StateOf(entry.id);
+  if (state != nullptr && state->role == NodeRole::kLearner) {
+    const bool serves = router_.Serves(entry.id) && !router_.Ejected(entry.id);
+    plan_.Heard(entry.node, serves, state->overloaded);
+    plan_.Measured(loop_.now(), entry.node, router_.RoundTrip(entry.id));
+  }
+  placement_.Update(entry);
+}
+
+// One that does not speak although its connection stands (stopped, or cut off without a reset)
+// keeps no read that another, which is ready, could answer.
+void Pool::GiveUpHung() {
+  bool another = false;
+  for (const auto& [address, entry] : dialer_.entries()) {
+    another = another || (router_.Usable(entry.id) && !router_.Silent(entry.id));
+  }
+  if (!another) return;
+  for (const auto& [address, entry] : dialer_.entries()) {
+    if (!router_.Silent(entry.id) || entry.backend->outstanding() == 0) continue;
+    Withdraw(entry.id, [this](const api::Replier& replier) { return owner_.MayRepeat(replier); });
+  }
+}
+
+// The tick that ends the writes at a deposed leader comes at once when a new one speaks.
+void Pool::HeardLeader(Term term) {
+  if (term <= leader_term_) return;
+  const bool first = std::exchange(leader_term_, term) == Term(0);
+  if (first || tick_at_ <= loop_.now()) return;
+  loop_.Cancel(timer_);
+  TickAt(loop_.now());
+}
+
+// A leader that hangs answers no write, and another one leads by now. What it was sent ends here:
+// its outcome is unknown. One that only lost the leadership speaks, and answers by itself.
+void Pool::GiveUpDeposed() {
+  for (const auto& [address, entry] : dialer_.entries()) {
+    if (entry.backend->outstanding() == 0 || !router_.LeftBehind(entry.id)) continue;
+    auto left = entry.backend->Withdraw([](const api::Replier&) { return true; });
+    for (links::Unanswered& request : left) {
+      if (COPPICE_MUTANT(kRepeatAtNewLeader)) request.certainly_not_done = true;
+    }
+    if (!left.empty()) owner_.OnLost(std::move(left));
+  }
+}
+
+void Pool::TickAt(Time at) {
+  tick_at_ = at;
+  timer_ = loop_.RunAt(at, [this] { Tick(); });
+}
+
+void Pool::Tick() {
+  const Micros lateness = loop_.now() - tick_at_;
+  TickAt(loop_.now() + kTick);
+  dialer_.DestroyRetired();
+  router_.BeginTurn(loop_.now());
+  for (auto& [address, entry] : dialer_.entries()) {
+    if (io::Connection* connection = entry.backend->connection()) {
+      router_.SetRoundTrip(entry.id, connection->round_trip());
+    }
+  }
+  discovery_.Poll(loop_.now(), dialer_);
+  UpdatePlan();
+  if (std::exchange(reconcile_, false)) Reconcile();
+  for (auto& [address, entry] : dialer_.entries()) UpdateStatus(entry);
+  placement_.Tick();
+  GiveUpHung();
+  // After a pause of this process, what others said meanwhile may be unread.
+  if (lateness < kTick) GiveUpDeposed();
+  LookForReplacement();
+  owner_.OnTick();
+  // Silence changes something too.
+  if (lateness <= kTickLate) owner_.OnChange();
+}
+
+}  // namespace coppice::proxy

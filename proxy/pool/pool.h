@@ -1,0 +1,166 @@
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "common/api/urls.h"
+#include "common/base/metrics.h"
+#include "common/base/rng.h"
+#include "common/io/loop.h"
+#include "common/io/transport/transport.h"
+#include "common/links/backend.h"
+#include "common/replica/registry/registry.h"
+#include "proxy/pool/cluster_guard.h"
+#include "proxy/pool/connection_plan.h"
+#include "proxy/pool/dialer.h"
+#include "proxy/pool/discovery.h"
+#include "proxy/pool/watch_placement.h"
+#include "proxy/routing/router.h"
+
+namespace coppice::proxy {
+
+// Pool keeps a proxy loop connected to the nodes of --upstream, to all registered voters and to the
+// learners that the ConnectionPlan wants, and sends requests to them. It passes what each
+// connection reports on to its parts:
+//
+// - Dialer owns the connections.
+// - ClusterGuard refuses nodes of other clusters and detects a replacement.
+// - Discovery follows the registry.
+// - Router chooses a backend for a request, and WatchPlacement for a watched range.
+//
+// Thread: its loop's.
+class Pool final : public links::Backend::Observer {
+ public:
+  // Who uses the connections. It may call the pool from within.
+  class Owner : public WatchPlacement::Listener {
+   public:
+    // A backend came, went, or reports something else: what could not be routed may go now.
+    virtual void OnChange() = 0;
+    // A request was answered: there is room for another.
+    virtual void OnRoom() = 0;
+    virtual void OnTick() = 0;  // every 100 ms
+    virtual void OnLost(std::vector<links::Unanswered> left) = 0;
+    virtual void OnNotProposed(links::Unanswered request) = 0;
+    // Of a request that was sent: whether another backend may get it too.
+    virtual bool MayRepeat(const api::Replier& replier) const = 0;
+    virtual void OnRegistry() {}
+    // At the upstreams' addresses is another cluster now. The pool stays with its own.
+    virtual void OnReplaced(std::uint64_t /*cluster_id*/) {}
+    // Watches. `connection` is io::Connection::id().
+    virtual void OnWatchFrame(std::uint64_t connection, const io::Frame& frame) = 0;
+    virtual void OnConnectionLost(std::uint64_t connection) = 0;
+    virtual bool HasWatches(std::uint64_t connection) const = 0;
+  };
+
+  using WatchHome = proxy::WatchHome;
+
+  struct Options {
+    std::vector<api::Url> upstreams;
+    // Without a ready node of its own cluster for so long, it may have been replaced. Nodes of
+    // another one are looked at ten times as often.
+    Micros replaced_after = 10 * kSecond;
+    // The cluster of the proxy's pools, 0 before the first of them has reached it: they agree.
+    // Null: this pool is the only one.
+    std::atomic<std::uint64_t>* cluster = nullptr;
+    ConnectionPlanOptions connections;
+    std::string zone{};  // --zone; empty: none
+    RouterOptions router{};
+    metrics::Registry* metrics = nullptr;  // null: nothing is counted
+  };
+
+  Pool(io::Loop& loop, io::Transport& transport, const Options& options, Rng rng, Owner& owner);
+  ~Pool() override;
+
+  void Start();
+  // Called when a backend asks for the status page's figures, with io::Connection::id().
+  void SetOnFiguresRequest(std::function<void(std::uint64_t connection)> call) {
+    on_figures_request_ = std::move(call);
+  }
+
+  Router& router() { return router_; }
+  const Router& router() const { return router_; }
+  // Before a turn's choices; returns the number of requests outstanding.
+  std::size_t BeginTurn(Time now);
+  void Send(BackendId id, const api::Request& request, std::unique_ptr<api::Replier> replier);
+  // Cancels the backend's unanswered requests that `which` selects, and gives them to OnLost.
+  void Withdraw(BackendId id, const std::function<bool(const api::Replier&)>& which);
+  // Ends what is past its deadline; true if there is more than was ended at once.
+  bool Expire(Time now);
+
+  // WatchPlacement::Find; the learner is dialed if need be.
+  WatchHome FindWatchHome(std::uint64_t range, std::optional<BackendId> avoid, bool served);
+
+  // Null if that one is not up.
+  io::Connection* ConnectionOf(BackendId id) const { return dialer_.ConnectionOf(id); }
+  io::Connection* FindConnection(std::uint64_t connection) const;
+  std::optional<BackendId> FindBackend(std::uint64_t connection) const;
+
+  const replica::Registry& registry() const { return discovery_.registry(); }
+  // Some backend hears of a leader and said so within 3 election timeouts; if it is a learner, one
+  // of its read rounds was confirmed within them.
+  bool HasLeader() const;
+  // When a backend last had evidence of a leader; 0: never.
+  Time leader_seen_at() const { return leader_seen_at_; }
+  // Those raised by any member, a bit for each mvcc::AlarmType, as the node that has applied most
+  // reports.
+  std::uint32_t alarms() const;
+  std::uint64_t cluster_id() const { return guard_.cluster_id(); }  // 0 before the first connection
+  Term term() const { return term_; }                               // the highest reported
+  std::size_t up() const;
+  std::size_t known() const { return dialer_.entries().size(); }
+
+ private:
+  using Entry = Dialer::Entry;
+
+  void OnUp(links::Backend& backend) override;
+  void OnDown(links::Backend& backend, const Status& reason,
+              std::vector<links::Unanswered> left) override;
+  void OnNotProposed(links::Backend& backend, links::Unanswered request) override;
+  void OnAnswered(links::Backend& /*backend*/, Micros /*latency*/) override { owner_.OnRoom(); }
+  void OnFrame(links::Backend& backend, const io::Frame& frame) override;
+
+  void TickAt(Time at);
+  void Tick();
+  // Dials what is wanted and not there; lets go of what is not wanted and down, or not used.
+  void Reconcile();
+  Addresses Wanted() const;
+  void Dial(const Addresses& addresses);
+  bool MayLetGo(const Entry& entry);
+  void LetGo(const Address& address, Entry& entry);
+  void Disconnected(Entry& entry);
+  void OnNodeState(Entry& entry, const replica::NodeState& state);
+  void UpdatePlan();
+  void UpdateStatus(const Entry& entry);
+  void GiveUpHung();
+  void HeardLeader(Term term);
+  void GiveUpDeposed();
+  void LookForReplacement();
+  bool ReachesVoter() const;  // one of its own cluster, ready or not
+
+  io::Loop& loop_;
+  Owner& owner_;
+  Addresses upstreams_;
+  Router router_;
+  ClusterGuard guard_;
+  Discovery discovery_;
+  ConnectionPlan plan_;
+  Dialer dialer_;
+  WatchPlacement placement_;
+  std::function<void(std::uint64_t connection)> on_figures_request_;
+  metrics::Counter* watch_dials_ = nullptr;
+  metrics::Counter* let_go_ = nullptr;
+  Term term_;
+  Time leader_seen_at_ = 0;
+  Term leader_term_;  // the highest in which a voter has said that it leads
+  io::Loop::TimerId timer_ = 0;
+  Time tick_at_ = 0;
+  bool reconcile_ = false;
+};
+
+}  // namespace coppice::proxy

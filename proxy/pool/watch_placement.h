@@ -1,0 +1,58 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <unordered_set>
+
+#include "proxy/pool/connection_plan.h"
+#include "proxy/pool/dialer.h"
+#include "proxy/routing/router.h"
+
+namespace coppice::proxy {
+
+// Where a range is to be watched.
+struct WatchHome {
+  std::optional<BackendId> backend;  // none: it does not take the watch now
+  bool chosen = false;               // there is one, connected or being dialed
+  bool wait = false;                 // it was dialed just now: a new watch better waits for it
+  NodeId dial{};                     // a learner that the plan did not want before; 0: none
+};
+
+// WatchPlacement finds the learner that should serve a watched range, and tells a proxy loop's
+// watches when a connection stops or starts being fit to serve them. Thread: its loop's.
+class WatchPlacement {
+ public:
+  // `connection` is io::Connection::id().
+  class Listener {
+   public:
+    virtual ~Listener() = default;
+    // At once, and every 100 ms while it is so.
+    virtual void OnConnectionStale(std::uint64_t connection) = 0;
+    virtual void OnConnectionFresh(std::uint64_t connection) = 0;
+    // Some ranges are now better watched elsewhere.
+    virtual void OnWatchHomesMoved() = 0;
+  };
+
+  WatchPlacement(const Dialer& dialer, Router& router, ConnectionPlan& plan, Listener& listener)
+      : dialer_(dialer), router_(router), plan_(plan), listener_(listener) {}
+
+  // The learner that all proxies choose for the range, by its hash. None while there are few
+  // learners: then the router chooses among the connected ones. `served`: the watch is open, and
+  // only moves to where it is to stay.
+  WatchHome Find(Time now, std::uint64_t range, std::optional<BackendId> avoid, bool served);
+
+  // Call it when a connected backend's status may have changed.
+  void Update(const Dialer::Entry& entry);
+  void Lost(std::uint64_t connection) { fresh_.erase(connection); }
+  // Call it every 100 ms, after the plan's update.
+  void Tick();
+
+ private:
+  const Dialer& dialer_;
+  Router& router_;
+  ConnectionPlan& plan_;
+  Listener& listener_;
+  std::unordered_set<std::uint64_t> fresh_;  // connections, as told to the listener
+};
+
+}  // namespace coppice::proxy

@@ -1,0 +1,365 @@
+#include "proxy/requests/coalescer.h"
+
+#include <absl/hash/hash.h>
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "common/base/check.h"
+#include "common/base/free_memory.h"
+#include "common/base/mutant.h"
+#include "common/base/rng.h"
+#include "common/trace/active_span.h"
+
+namespace coppice::proxy {
+namespace {
+
+constexpr std::size_t kFirstTableSize = 256;
+// Of a group's buffers between requests; those that only a burst uses keep nothing.
+constexpr std::size_t kKeptBytesMax = 4096;
+constexpr std::uint32_t kKeepingGroups = 1024;
+constexpr std::size_t kLookedAtOnceMax = 4096;
+
+bool ReadsKeys(const api::Request& request) {
+  return request.method == api::Method::kRange || request.method == api::Method::kTxn;
+}
+
+// An upstream read belongs to the trace of its first traced client. Later ones link to that.
+void ShareSpan(const trace::SpanRef& joining, trace::SpanRef& of_group) {
+  if (of_group) return joining->SetLink(of_group->context());
+  of_group = joining;
+}
+
+}  // namespace
+
+Coalescer::Coalescer(const Options& options) : options_(options), table_(kFirstTableSize, kNone) {}
+
+Coalescer::~Coalescer() {
+  for (Waiter& waiter : waiters_) {
+    if (waiter.replier) {
+      waiter.replier->Fail(MakeStatus(StatusCode::kUnavailable, "etcdserver: server stopped"));
+    }
+  }
+}
+
+std::uint64_t Coalescer::HashOf(const api::Request& request) {
+  const absl::Hash<std::string_view> hash;  // its seed is the process's own: no client knows it
+  std::uint64_t h = hash(request.bytes);
+  h ^= Mix64(static_cast<std::uint64_t>(request.method) << 32 |
+             static_cast<std::uint64_t>(request.consistency.mode));
+  if (!ReadsKeys(request)) h = Mix64(h ^ hash(request.principal.token));
+  return h;
+}
+
+bool Coalescer::Same(const Group& group, const api::Request& request) {
+  return group.request.method == request.method &&
+         group.request.consistency == request.consistency && group.request.bytes == request.bytes &&
+         (ReadsKeys(request) || (group.request.principal == request.principal &&
+                                 group.request.listener_default == request.listener_default));
+}
+
+bool Coalescer::Alive(GroupId id) const {
+  return id.slot < groups_.size() && groups_[id.slot].generation == id.generation &&
+         groups_[id.slot].state != Group::State::kFree;
+}
+
+GroupId Coalescer::Add(Time now, const api::Request& request, std::unique_ptr<api::Replier> replier,
+                       bool shareable) {
+  if (!shareable) return AddAlone(now, request, std::move(replier));
+  const std::uint64_t hash = HashOf(request);
+  const std::uint32_t found = Lookup(hash, request);
+  const bool written = found != kNone && groups_[found].state == Group::State::kWritten;
+  if (found != kNone && (!written || COPPICE_MUTANT(kJoinSentRead)) &&
+      groups_[found].sharers < kSharersMax) {
+    Group& group = groups_[found];
+    group.request.deadline = std::max(group.request.deadline, request.deadline);
+    group.request.hops = std::max(group.request.hops, request.hops);
+    if (group.paced) pacer_.Arrived(now, request.origin);
+    if (request.span) ShareSpan(request.span, group.request.span);
+    AddWaiter(found, request, std::move(replier));
+    return {found, group.generation};
+  }
+  const bool paced = ReadsKeys(request) && request.consistency.mode == ReadMode::kLinearizable;
+  if (paced) pacer_.Arrived(now, request.origin);
+  const std::uint32_t slot = NewGroup(now, request, paced);
+  Group& group = groups_[slot];
+  group.hash = hash;
+  if (found != kNone) {
+    if (written) group.behind = {found, groups_[found].generation};
+    Leave(found);
+  }
+  Enter(slot);
+  AddWaiter(slot, request, std::move(replier));
+  return {slot, group.generation};
+}
+
+void Coalescer::Take(Time now, std::size_t outstanding, std::vector<GroupId>& out) {
+  if (!paced_.empty() && now >= pacer_.Due()) {
+    pacer_.Sent(now);
+    for (const std::uint32_t slot : paced_) groups_[slot].paced = false;
+    gathering_.insert(gathering_.end(), paced_.begin(), paced_.end());
+    paced_.clear();
+  }
+  std::size_t kept = 0;
+  for (const std::uint32_t slot : gathering_) {
+    Group& group = groups_[slot];
+    if (group.state != Group::State::kGathering) continue;  // its waiters gave up
+    if (outstanding > options_.share_above && Alive(group.behind) &&
+        now < group.began + options_.gather_max) {
+      gathering_[kept++] = slot;
+      continue;
+    }
+    group.state = Group::State::kWritten;
+    out.push_back({slot, group.generation});
+  }
+  gathering_.resize(kept);
+}
+
+void Coalescer::Hold(GroupId id) {
+  if (Alive(id)) groups_[id.slot].state = Group::State::kHeld;
+}
+
+void Coalescer::Sent(GroupId id) {
+  if (Alive(id)) groups_[id.slot].state = Group::State::kWritten;
+}
+
+Time Coalescer::NextDeadline() const {
+  Time next = paced_.empty() ? kNever : pacer_.Due();
+  for (const std::uint32_t slot : gathering_) {
+    next = std::min(next, groups_[slot].began + options_.gather_max);
+  }
+  return next;
+}
+
+const api::Request* Coalescer::Find(GroupId id) const {
+  return Alive(id) ? &groups_[id.slot].request : nullptr;
+}
+
+std::size_t Coalescer::waiters(GroupId id) const {
+  std::size_t count = 0;
+  if (!Alive(id)) return count;
+  for (std::uint32_t i = groups_[id.slot].first; i != kNone; i = waiters_[i].next) ++count;
+  return count;
+}
+
+bool Coalescer::IsAwaited(GroupId id) const {
+  if (!Alive(id)) return false;
+  for (std::uint32_t i = groups_[id.slot].first; i != kNone; i = waiters_[i].next) {
+    if (waiters_[i].replier->IsAwaited()) return true;
+  }
+  return false;
+}
+
+void Coalescer::OnHeld(GroupId id) {
+  if (!Alive(id) || groups_[id.slot].first == kNone) return;
+  waiters_[groups_[id.slot].first].replier->OnHeld();
+}
+
+void Coalescer::Ok(GroupId id, std::span<const std::string_view> pieces,
+                   const api::Served& served) {
+  std::uint32_t next = TakeWaiters(id);
+  while (next != kNone) FreeWaiter(next, next)->Ok(pieces, served);
+}
+
+std::vector<GroupId> Coalescer::Scatter(Time now, GroupId id, std::uint64_t bytes) {
+  std::vector<GroupId> scattered;
+  if (waiters(id) < 2) return scattered;
+  Group& group = groups_[id.slot];
+  std::uint32_t next = std::exchange(waiters_[group.first].next, kNone);
+  group.last = group.first;
+  while (next != kNone) {
+    const api::Request request = RequestOf(next);
+    auto replier = FreeWaiter(next, next);
+    if (!replier->Postpone(bytes)) scattered.push_back(AddAlone(now, request, std::move(replier)));
+  }
+  return scattered;
+}
+
+std::vector<GroupId> Coalescer::Detach(Time now, GroupId id,
+                                       absl::FunctionRef<bool(const api::Principal&)> stays) {
+  std::vector<GroupId> detached;
+  if (!Alive(id)) return detached;
+  const Group& group = groups_[id.slot];
+  for (std::uint32_t next = group.first; next != kNone;) {
+    const std::uint32_t index = std::exchange(next, waiters_[next].next);
+    const api::Principal& principal = waiters_[index].principal;
+    if (principal == group.request.principal || stays(principal)) continue;
+    const api::Request request = RequestOf(index);
+    detached.push_back(AddAlone(now, request, LeaveGroup(index)));
+  }
+  if (group.first == kNone) TakeWaiters(id);
+  return detached;
+}
+
+api::Request Coalescer::RequestOf(std::uint32_t waiter) const {
+  api::Request request = groups_[waiters_[waiter].group].request;
+  request.principal = waiters_[waiter].principal;
+  request.origin = waiters_[waiter].origin;
+  request.deadline = waiters_[waiter].deadline;
+  request.span = {};  // the group's may be another client's
+  return request;
+}
+
+GroupId Coalescer::AddAlone(Time now, const api::Request& request,
+                            std::unique_ptr<api::Replier> replier) {
+  const std::uint32_t slot = NewGroup(now, request, /*paced=*/false);
+  AddWaiter(slot, request, std::move(replier));
+  return {slot, groups_[slot].generation};
+}
+
+void Coalescer::Parts(GroupId id, std::uint64_t total, std::unique_ptr<api::PartSource> source) {
+  std::uint32_t next = TakeWaiters(id);
+  if (next == kNone) return;
+  COPPICE_CHECK(waiters_[next].next == kNone, "parts are taken once");
+  FreeWaiter(next, next)->Parts(total, std::move(source));
+}
+
+void Coalescer::Fail(GroupId id, const Status& status, bool not_proposed) {
+  std::uint32_t next = TakeWaiters(id);
+  while (next != kNone) {
+    const auto replier = FreeWaiter(next, next);
+    not_proposed ? replier->FailNotProposed(status) : replier->Fail(status);
+  }
+}
+
+std::uint32_t Coalescer::NewGroup(Time now, const api::Request& request, bool paced) {
+  std::uint32_t slot = 0;
+  if (free_groups_.empty()) {
+    slot = static_cast<std::uint32_t>(groups_.size());
+    groups_.emplace_back();
+  } else {
+    slot = free_groups_.back();
+    free_groups_.pop_back();
+  }
+  Group& group = groups_[slot];
+  group.state = Group::State::kGathering;
+  group.behind = {};
+  group.began = now;
+  group.sharers = 0;
+  group.request = request;
+  group.request.CopyTo(group.kept);
+  group.paced = paced;
+  (paced ? paced_ : gathering_).push_back(slot);
+  return slot;
+}
+
+void Coalescer::AddWaiter(std::uint32_t slot, const api::Request& request,
+                          std::unique_ptr<api::Replier> replier) {
+  Group& group = groups_[slot];
+  std::uint32_t index = 0;
+  if (free_waiters_.empty()) {
+    index = static_cast<std::uint32_t>(waiters_.size());
+    waiters_.emplace_back();
+  } else {
+    index = free_waiters_.back();
+    free_waiters_.pop_back();
+  }
+  waiters_[index] = {std::move(replier),
+                     request.principal,
+                     request.origin,
+                     request.deadline,
+                     slot,
+                     group.last,
+                     kNone};
+  due_.Add(index, request.deadline);
+  ++group.sharers;
+  (group.last == kNone ? group.first : waiters_[group.last].next) = index;
+  group.last = index;
+}
+
+// Repliers may call back into Add, so the group is over before the first of them is called.
+std::uint32_t Coalescer::TakeWaiters(GroupId id) {
+  if (!Alive(id)) return kNone;
+  Group& group = groups_[id.slot];
+  if (group.in_table) Leave(id.slot);
+  if (group.state == Group::State::kGathering)
+    std::erase(group.paced ? paced_ : gathering_, id.slot);
+  const std::uint32_t first = group.first;
+  group.first = group.last = kNone;
+  group.state = Group::State::kFree;
+  ++group.generation;
+  if (group.kept.capacity() > kKeptBytesMax || id.slot >= kKeepingGroups) FreeMemory(group.kept);
+  free_groups_.push_back(id.slot);
+  return first;
+}
+
+std::unique_ptr<api::Replier> Coalescer::FreeWaiter(std::uint32_t index, std::uint32_t& next) {
+  next = waiters_[index].next;
+  due_.Remove(index);
+  free_waiters_.push_back(index);
+  return std::move(waiters_[index].replier);
+}
+
+// Of one waiter alone: the others go on.
+std::unique_ptr<api::Replier> Coalescer::LeaveGroup(std::uint32_t index) {
+  Group& group = groups_[waiters_[index].group];
+  const std::uint32_t previous = waiters_[index].previous;
+  std::uint32_t next = kNone;
+  auto replier = FreeWaiter(index, next);
+  (previous == kNone ? group.first : waiters_[previous].next) = next;
+  (next == kNone ? group.last : waiters_[next].previous) = previous;
+  return replier;
+}
+
+// Some of them each time, so that it does not take long.
+void Coalescer::DropUnawaited() {
+  for (std::size_t i = std::min(waiters_.size(), kLookedAtOnceMax); i > 0; --i) {
+    if (looked_ >= waiters_.size()) looked_ = 0;
+    const std::uint32_t index = looked_++;
+    const Waiter& waiter = waiters_[index];
+    if (waiter.replier == nullptr || waiter.replier->IsAwaited()) continue;
+    const GroupId id{waiter.group, groups_[waiter.group].generation};
+    LeaveGroup(index);
+    if (Alive(id) && groups_[id.slot].first == kNone) TakeWaiters(id);
+  }
+}
+
+std::uint32_t Coalescer::Lookup(std::uint64_t hash, const api::Request& request) const {
+  const std::size_t mask = table_.size() - 1;
+  for (std::size_t at = hash & mask; table_[at] != kNone; at = (at + 1) & mask) {
+    const Group& group = groups_[table_[at]];
+    if (group.hash == hash && Same(group, request)) return table_[at];
+  }
+  return kNone;
+}
+
+void Coalescer::Place(std::uint32_t slot) {
+  const std::size_t mask = table_.size() - 1;
+  std::size_t at = groups_[slot].hash & mask;
+  while (table_[at] != kNone) at = (at + 1) & mask;
+  table_[at] = slot;
+}
+
+void Coalescer::Enter(std::uint32_t slot) {
+  if (2 * ++entered_ > table_.size()) Grow();
+  groups_[slot].in_table = true;
+  Place(slot);
+}
+
+void Coalescer::Grow() {
+  std::vector<std::uint32_t> old(table_.size() * 2, kNone);
+  old.swap(table_);
+  for (const std::uint32_t slot : old) {
+    if (slot != kNone) Place(slot);
+  }
+}
+
+// Removal by shifting back (Knuth, The Art of Computer Programming, 6.4, algorithm R): a gap would
+// cut the probes of those behind it.
+void Coalescer::Leave(std::uint32_t slot) {
+  const std::size_t mask = table_.size() - 1;
+  std::size_t gap = groups_[slot].hash & mask;
+  while (table_[gap] != slot) gap = (gap + 1) & mask;
+  groups_[slot].in_table = false;
+  --entered_;
+  for (std::size_t at = (gap + 1) & mask; table_[at] != kNone; at = (at + 1) & mask) {
+    const std::size_t home = groups_[table_[at]].hash & mask;
+    if (((at - home) & mask) < ((at - gap) & mask)) continue;
+    table_[gap] = table_[at];
+    gap = at;
+  }
+  table_[gap] = kNone;
+}
+
+}  // namespace coppice::proxy

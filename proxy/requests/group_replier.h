@@ -1,0 +1,69 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <span>
+#include <string_view>
+#include <utility>
+
+#include "common/base/recycled.h"
+#include "proxy/requests/proxy_node.h"
+
+namespace coppice::proxy {
+
+// GroupReplier takes one backend's answer to a group's request. An attempt has one, or two if it is
+// hedged. The first answer ends the attempt, and whatever else comes of it is dropped: by then the
+// group may be waiting for a retry, with clients that joined after this copy was sent.
+class ProxyNode::GroupReplier final : public api::Replier, public Recycled<GroupReplier> {
+ public:
+  GroupReplier(ProxyNode& node, GroupId id, std::uint32_t attempt, BackendId backend, bool hedge)
+      : node_(node), id_(id), attempt_(attempt), backend_(backend), hedge_(hedge) {}
+
+  bool IsAwaited() const override {
+    return node_.TripOf(id_).attempt == attempt_ && node_.coalescer_.Find(id_) != nullptr;
+  }
+  void OnHeld() override { node_.coalescer_.OnHeld(id_); }
+
+  void Ok(std::span<const std::string_view> pieces, const api::Served& served) override {
+    if (TakeAnswer(served.mode == ReadMode::kLeased)) node_.Answered(id_, pieces, served);
+  }
+  void Parts(std::uint64_t total, std::unique_ptr<api::PartSource> source) override {
+    if (TakeAnswer(/*by_lease=*/false)) node_.AnsweredInParts(id_, total, std::move(source));
+  }
+  void Fail(const Status& status) override {
+    if (TakeFailure()) node_.Refused(id_, status, false);
+  }
+  void FailNotProposed(const Status& status) override {
+    if (TakeFailure()) node_.Refused(id_, status, true);
+  }
+
+  // This copy has failed. True if that ends the attempt. A hedge's failure does not: the first
+  // backend may still answer.
+  bool TakeFailure() {
+    if (!IsAwaited()) return false;
+    if (hedge_) {
+      node_.TripOf(id_).hedged_at = 0;
+    } else {
+      node_.EndAttempt(id_);
+    }
+    return !hedge_;
+  }
+
+  GroupId id() const { return id_; }
+
+ private:
+  bool TakeAnswer(bool by_lease) {
+    if (!IsAwaited()) return false;
+    node_.EndAttempt(id_);
+    node_.NoteAnswer(id_, hedge_, by_lease);
+    return node_.PassesNewestRules(id_, backend_);
+  }
+
+  ProxyNode& node_;
+  const GroupId id_;
+  const std::uint32_t attempt_;
+  const BackendId backend_;
+  const bool hedge_;
+};
+
+}  // namespace coppice::proxy

@@ -1,0 +1,484 @@
+#include "proxy/requests/proxy_node.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/api/errors.h"
+#include "common/api/methods.h"
+#include "common/api/wire/parse.h"
+#include "common/base/coding.h"
+#include "common/base/crc32c.h"
+#include "common/base/log.h"
+#include "common/base/mutant.h"
+#include "proxy/requests/group_replier.h"
+#include "proxy/requests/member_list.h"
+
+namespace coppice::proxy {
+namespace {
+
+constexpr Micros kExpireInterval = 50 * kMillisecond;
+// After a refusal that another backend could not mend: news of a leader takes about as long.
+constexpr Micros kRefusedPause = 20 * kMillisecond;
+constexpr Micros kStrandedRetry = 100 * kMillisecond;
+constexpr std::size_t kRoutedAtOnceMax = 1000;  // of those that waited: some milliseconds of work
+constexpr Micros kHurriedWait = 3 * kSecond;    // 3 election timeouts without a leader
+constexpr Micros kVoterWait = 600 * kMillisecond;  // for one voter: the pool redials within this
+constexpr std::size_t kRequestsMax = 1U << 18;
+constexpr int kHurriedTries = 2;
+// What a large answer may take for all the clients that share it; beyond it each asks by itself.
+constexpr std::uint64_t kSharedBytesMax = 16U << 20;
+// Of all answers that are gathered at a time to be shared.
+constexpr std::uint64_t kGatheredBytesMax = 64U << 20;
+
+bool IsRead(const api::Request& request) {
+  if (request.method == api::Method::kRange || request.method == api::Method::kMemberList ||
+      request.method == api::Method::kSnapshot) {
+    return true;
+  }
+  api::TxnRouting routing;
+  return request.method == api::Method::kTxn && api::ScanTxnRouting(request.bytes, routing) &&
+         routing.read_only;
+}
+
+Micros HurriedWait(const Want& want) {
+  return want.node == NodeId() ? kHurriedWait : kVoterWait;
+}
+
+Status NoBackendFor(const Want& want) {
+  if (want.node != NodeId())
+    return MakeStatus(StatusCode::kUnavailable, "unreachable from this proxy");
+  if (!want.backup) return api::ToStatus(api::EtcdError::kNoLeader);
+  // Not Unavailable: etcdctl would retry for minutes.
+  return MakeStatus(
+      StatusCode::kFailedPrecondition,
+      "coppice-proxy: no node with the cluster's data is reachable; start a voter, or "
+      "take the backup at a voter's or learner's own client URL");
+}
+
+// What kRewriteHeader does to an answer: a header that comes twice is merged, so its revision
+// becomes what the leader last said.
+bool ShowLeadersRevision(std::span<const std::string_view> pieces, const Router& router,
+                         std::string& out) {
+  const std::optional<BackendId> leader = router.Leader();
+  if (!leader || router.StateOf(*leader) == nullptr) return false;
+  for (const std::string_view piece : pieces) out += piece;
+  std::string header;
+  PutIntField(header, 3, static_cast<std::uint64_t>(router.StateOf(*leader)->revision));
+  PutBytesField(out, 1, header);
+  return true;
+}
+
+}  // namespace
+
+ProxyNode::ProxyNode(io::Loop& loop, io::Transport& transport, const Options& options)
+    : loop_(loop),
+      term_floor_(options.term_floor != nullptr ? *options.term_floor : own_term_floor_),
+      authenticator_(
+          loop, {options.auth, [this] { return rules_.get(); },
+                 [this] { return pool_.cluster_id(); }, options.clock, this, options.jwt_worker}),
+      coalescer_(options.coalescer),
+      hedging_(options.hedging),
+      turns_(loop, *this),
+      pool_(loop, transport, options.pool, Rng(options.seed), *this) {
+  if (options.metrics == nullptr) return;
+  counters_.coalesced = &options.metrics->AddCounter(
+      "coppice_proxy_coalesced_total", "Reads that shared the upstream read of an identical one");
+  counters_.retried = &options.metrics->AddCounter(
+      "coppice_proxy_retried_total", "Requests sent to another backend after one did not do them");
+  counters_.unknown = &options.metrics->AddCounter(
+      "coppice_proxy_outcome_unknown_total", "Mutations whose backend was lost before it answered");
+  counters_.spilled = &options.metrics->AddCounter(
+      "coppice_proxy_spilled_total",
+      "Times that reads went to another node because the first in order had no room");
+  counters_.came_back = &options.metrics->AddCounter(
+      "coppice_proxy_came_back_total",
+      "Times that the first node in order had room again after reads had spilled");
+  counters_.held = &options.metrics->AddCounter("coppice_proxy_held_total",
+                                                "Reads that waited here because no node had room");
+  AddHedgingMetrics(*options.metrics);
+}
+
+ProxyNode::~ProxyNode() {
+  closing_ = true;
+}
+
+void ProxyNode::Count(metrics::Counter* counter) {
+  if (counter != nullptr) counter->Add();
+}
+
+void ProxyNode::Serve(const api::Request& request, std::unique_ptr<api::Replier> replier) {
+  if (authenticator_.Intercept(request, replier)) return;
+  if (request.method == api::Method::kSessionsUsed)
+    return Send(NodeId(), request, std::move(replier));
+  const api::MethodInfo* info = api::FindMethod(request.method);
+  if (info == nullptr) {
+    return replier->Fail(MakeStatus(StatusCode::kUnimplemented, "unknown method"));
+  }
+  if (coalescer_.requests() >= kRequestsMax) {
+    return replier->FailNotProposed(api::ToStatus(api::EtcdError::kRequestTooManyRequests));
+  }
+  const bool read = IsRead(request);
+  const std::size_t groups = coalescer_.groups();
+  GroupId id;
+  api::Request asked = request;
+  if (asked.deadline == kNever && info->timeout > 0) {
+    asked.deadline = loop_.now() + info->timeout;
+  }
+  if (IsMemberCall(request.method)) return ServeMemberCall(*this, asked, std::move(replier));
+  asked.counts_as_read = read;
+  // The refusal of a caller without a login would send all who share its read back to the start.
+  const bool shares =
+      read &&
+      authenticator_.AccessOf(rules_.get(), request.principal).CheckUser() == mvcc::Error::kNone;
+  id = coalescer_.Add(loop_.now(), asked, std::move(replier), shares);
+  turns_.Now();  // also for one that joins a group: it may complete a batch
+  if (coalescer_.groups() == groups) return Count(counters_.coalesced);
+  BeginTrip(id, request, read, info->retry_safe);
+}
+
+void ProxyNode::Send(NodeId voter, const api::Request& request,
+                     std::unique_ptr<api::Replier> replier) {
+  const GroupId id = coalescer_.Add(loop_.now(), request, std::move(replier), /*shareable=*/false);
+  BeginTrip(id, request, /*read=*/false, /*retry_safe=*/true);
+  Trip& trip = TripOf(id);
+  trip.want.node = voter;
+  trip.hurried = trip.hurried || voter != NodeId();
+  turns_.Now();
+}
+
+std::vector<const replica::Registration*> ProxyNode::Unreachable() const {
+  std::vector<const replica::Registration*> voters;
+  for (const auto& [id, node] : pool_.registry().nodes()) {
+    if (node.registration.role == NodeRole::kVoter && !pool_.router().Find(id)) {
+      voters.push_back(&node.registration);
+    }
+  }
+  return voters;
+}
+
+void ProxyNode::BeginTrip(GroupId id, const api::Request& request, bool read, bool retry_safe) {
+  if (id.slot >= trips_.size()) trips_.resize(id.slot + 1);
+  LeaveParked(id.slot);  // as the slot's last group did, if it ended there
+  Trip& trip = trips_[id.slot];
+  trip = {};
+  trip.generation = id.generation;
+  trip.may_repeat = read || retry_safe;
+  trip.may_hedge =
+      read && (request.method == api::Method::kRange || request.method == api::Method::kTxn);
+  trip.want.backup = request.method == api::Method::kSnapshot;
+  // A backup has no default deadline, and would wait for ever.
+  trip.hurried = request.consistency.require_leader || trip.want.backup;
+  // Voters know each other even before they have registered.
+  const bool members = request.method == api::Method::kMemberList &&
+                       request.consistency.mode == ReadMode::kLinearizable;
+  trip.want.leader = !read || members;
+  trip.want.mode = WithoutLease(request.consistency.mode);  // it may need a ReadIndex round
+  trip.want.max_staleness = request.consistency.max_staleness.value_or(-1);
+  trip.want.min_revision = request.consistency.min_revision;
+  if (request.method == api::Method::kAuthenticate) {
+    // Logins are spread as watches are. A repeated one finds the node that remembers it.
+    trip.want = {.watch = Mix64(Crc32c(0, request.bytes))};
+  }
+}
+
+void ProxyNode::OnTurn(Time now) {
+  const std::size_t outstanding = pool_.BeginTurn(now);
+  const std::uint64_t spilled = pool_.router().spilled();
+  const std::uint64_t came_back = pool_.router().came_back();
+  RouteParked(now);
+  RouteHeld(now);
+  to_send_.clear();
+  coalescer_.pacer().SetLatency(hedging_.Usual(ReadMode::kLinearizable));
+  coalescer_.Take(now, outstanding, to_send_);
+  for (const GroupId id : to_send_) Route(id, now);
+  HedgeLate(now);
+  if (counters_.spilled != nullptr) {
+    counters_.spilled->Add(pool_.router().spilled() - spilled);
+    counters_.came_back->Add(pool_.router().came_back() - came_back);
+  }
+  if (now >= expire_at_) Expire(now);
+  turns_.At(NextTurn(now));
+}
+
+ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
+  const api::Request* request = coalescer_.Find(id);
+  if (request == nullptr) return Routed::kDone;
+  if (!coalescer_.IsAwaited(id)) {
+    coalescer_.Fail(id, MakeStatus(StatusCode::kCancelled, "canceled by its client"));
+    return Routed::kDone;
+  }
+  Trip& trip = TripOf(id);
+  std::optional<BackendId> backend = pool_.router().Choose(trip.want, trip.avoid);
+  if (!backend) {
+    if (trip.parked_at == 0) trip.parked_at = now;
+    if (trip.hurried && now - trip.parked_at >= HurriedWait(trip.want)) {
+      coalescer_.Fail(id, NoBackendFor(trip.want), true);
+    } else {
+      Strand(id, now);
+    }
+    return Routed::kDone;
+  }
+  trip.parked_at = 0;
+  if (!trip.want.leader && !pool_.router().HasRoom(*backend)) {
+    backend = pool_.router().ChooseFar(trip.want, trip.place == 0 ? 0 : now - trip.held_at);
+  }
+  if (!backend) {
+    Hold(id);
+    return Routed::kHeld;
+  }
+  if (std::exchange(trip.place, 0) != 0) coalescer_.Sent(id);
+  trip.sent_to = *backend;
+  trip.sent_at = now;
+  trip.hedged_at = 0;
+  if (++trip.tries > 1) Count(counters_.retried);
+  if (trip.may_hedge) late_.Add(id.slot, now + hedging_.Sent(now, trip.want.mode));
+  pool_.Send(*backend, *request,
+             std::make_unique<GroupReplier>(*this, id, trip.attempt, *backend, /*hedge=*/false));
+  return Routed::kDone;
+}
+
+void ProxyNode::EndAttempt(GroupId id) {
+  ++TripOf(id).attempt;
+  late_.Remove(id.slot);
+}
+
+void ProxyNode::Pause(GroupId id, Time until) {
+  LeaveParked(id.slot);
+  pausing_.Add(id.slot, until);
+}
+
+// Until there are news, which come each 100 ms at the latest.
+void ProxyNode::Strand(GroupId id, Time now) {
+  const Trip& trip = TripOf(id);
+  LeaveParked(id.slot);
+  stranded_.Add(id.slot,
+                trip.hurried ? std::max(trip.parked_at + HurriedWait(trip.want), now) : kNever);
+}
+
+// Each client's in the order in which they came; identical ones that come meanwhile join it.
+void ProxyNode::Hold(GroupId id) {
+  Trip& trip = TripOf(id);
+  if (trip.place == 0) {
+    trip.place = fair_.Place(coalescer_.Find(id)->origin, 1);
+    trip.held_at = loop_.now();
+    Count(counters_.held);
+  }
+  LeaveParked(id.slot);
+  held_.Add(id.slot, trip.place);
+  coalescer_.Hold(id);
+}
+
+void ProxyNode::LeaveParked(std::uint32_t slot) {
+  pausing_.Remove(slot);
+  stranded_.Remove(slot);
+  held_.Remove(slot);
+  late_.Remove(slot);
+}
+
+ProxyNode::Routed ProxyNode::RouteSlot(std::uint32_t slot, Time now) {
+  return Route({slot, trips_[slot].generation}, now);
+}
+
+// As many as there is room for. If they are many, the next turn goes on.
+void ProxyNode::RouteHeld(Time now) {
+  std::size_t left = kRoutedAtOnceMax;
+  auto routed = Routed::kDone;
+  for (; left > 0 && held_.size() > 0 && routed == Routed::kDone; --left) {
+    const std::uint32_t slot = *held_.TakeDue(kNever);
+    fair_.Took(trips_[slot].place);
+    if (!COPPICE_MUTANT(kDropHeldRead)) routed = RouteSlot(slot, now);
+  }
+  more_room_ = left == 0 && routed == Routed::kDone;
+}
+
+// News end the wait for a backend, not the pause after a refusal.
+void ProxyNode::RouteParked(Time now) {
+  if (changed_ && (stranded_.size() <= kRoutedAtOnceMax || now >= retry_at_)) {
+    changed_ = false;
+    retry_at_ = now + kStrandedRetry;
+    retrying_ = stranded_.size();
+  }
+  std::size_t left = kRoutedAtOnceMax;
+  for (; left > 0 && pausing_.next() <= now; --left) RouteSlot(*pausing_.TakeDue(now), now);
+  for (; left > 0 && retrying_ > 0; --left, --retrying_) {
+    if (const auto slot = stranded_.TakeDue(kNever)) RouteSlot(*slot, now);
+  }
+  for (; left > 0 && stranded_.next() <= now; --left) RouteSlot(*stranded_.TakeDue(now), now);
+}
+
+void ProxyNode::Answered(GroupId id, std::span<const std::string_view> pieces,
+                         const api::Served& served) {
+  DetachUnauthorized(id);
+  const api::Request* request = coalescer_.Find(id);
+  if (request == nullptr) return;
+  std::string corrected;
+  std::string_view whole;
+  if (term_floor_.Correct(request->method, pieces, corrected)) {
+    whole = corrected;
+    pieces = {&whole, 1};
+  }
+  std::string shown;
+  if ((request->method == api::Method::kMemberList &&
+       ShowProxies(*request, pieces, pool_.registry(), shown)) ||
+      (COPPICE_MUTANT(kRewriteHeader) && ShowLeadersRevision(pieces, pool_.router(), shown))) {
+    const std::string_view piece = shown;
+    return coalescer_.Ok(id, {&piece, 1}, served);
+  }
+  coalescer_.Ok(id, pieces, served);
+  if (coalescer_.gathering()) turns_.Now();
+}
+
+// An answer that is too large for one frame passes through at its client's pace. One that is shared
+// is gathered first: the slowest client must not hold back the others.
+void ProxyNode::AnsweredInParts(GroupId id, std::uint64_t total,
+                                std::unique_ptr<api::PartSource> source) {
+  DetachUnauthorized(id);
+  const api::Request* request = coalescer_.Find(id);
+  if (request == nullptr) return;
+  const std::size_t waiters = coalescer_.waiters(id);
+  std::uint64_t gathered = total;
+  for (const Gathering& other : gathering_) gathered += other.total;
+  const bool shared =
+      waiters > 1 && total <= kSharedBytesMax / waiters && gathered <= kGatheredBytesMax;
+  if (shared || request->method == api::Method::kMemberList) {
+    gathering_.push_back({id, total, std::move(source), {}});
+    const auto it = std::prev(gathering_.end());
+    it->source->SetReady([this, it] { Gather(it); });
+    return Gather(it);
+  }
+  term_floor_.Correct(request->method, total, source);
+  ContinueTrip(TripOf(id), coalescer_.Scatter(loop_.now(), id, total));
+  coalescer_.Parts(id, total, std::move(source));
+}
+
+void ProxyNode::ContinueTrip(Trip from, const std::vector<GroupId>& groups) {
+  from.tries = 0;
+  for (const GroupId other : groups) {
+    if (other.slot >= trips_.size()) trips_.resize(other.slot + 1);
+    LeaveParked(other.slot);
+    from.generation = other.generation;
+    TripOf(other) = from;
+  }
+  if (!groups.empty()) turns_.Now();
+}
+
+void ProxyNode::Gather(std::list<Gathering>::iterator it) {
+  using Next = api::PartSource::Next;
+  auto next = Next::kMore;
+  while (next == Next::kMore) next = it->source->Take(it->bytes);
+  if (next == Next::kWait) return;
+  std::list<Gathering> done;  // its source goes last: this is called from it
+  done.splice(done.end(), gathering_, it);
+  if (next == Next::kLost) return Refused(it->id, it->source->status(), false);
+  const std::string_view piece = it->bytes;
+  Answered(it->id, {&piece, 1}, it->source->served());
+}
+
+// What another backend, or the same a little later, might still do.
+bool ProxyNode::TryElsewhere(GroupId id, Trip& trip, const Status& status) {
+  if (closing_ || status.code() != StatusCode::kUnavailable) return false;
+  if (trip.hurried && trip.tries >= kHurriedTries) return false;
+  const Time now = loop_.now();
+  if (coalescer_.Find(id)->deadline <= now) return false;
+  trip.avoid = trip.sent_to;
+  Pause(id, trip.tries > 1 ? now + kRefusedPause : now);
+  turns_.Now();
+  return true;
+}
+
+void ProxyNode::Refused(GroupId id, const Status& status, bool not_proposed) {
+  if (coalescer_.Find(id) == nullptr) return;
+  if (api::IsAuthRefusal(status)) {
+    ContinueTrip(TripOf(id), coalescer_.Detach(loop_.now(), id, [](const auto&) { return false; }));
+  }
+  Trip& trip = TripOf(id);
+  if ((trip.may_repeat || not_proposed) && TryElsewhere(id, trip, status)) return;
+  coalescer_.Fail(id, status, not_proposed);
+}
+
+void ProxyNode::OnNotProposed(links::Unanswered request) {
+  request.replier->FailNotProposed(request.reason);
+}
+
+void ProxyNode::OnLost(std::vector<links::Unanswered> left) {
+  for (links::Unanswered& request : left) {
+    auto& replier = static_cast<GroupReplier&>(*request.replier);
+    if (!replier.TakeFailure()) continue;
+    const GroupId group = replier.id();
+    Trip& trip = TripOf(group);
+    trip.avoid = trip.sent_to;
+    if (trip.may_repeat || request.certainly_not_done || COPPICE_MUTANT(kSendTwice)) {
+      Pause(group, 0);
+    } else {
+      Count(counters_.unknown);
+      coalescer_.Fail(group, api::ToStatus(api::EtcdError::kTimeoutDueToConnectionLost));
+    }
+  }
+  turns_.Now();
+}
+
+bool ProxyNode::MayRepeat(const api::Replier& replier) const {
+  const GroupId group = static_cast<const GroupReplier&>(replier).id();
+  return coalescer_.Find(group) != nullptr && TripOf(group).may_repeat;
+}
+
+void ProxyNode::OnReplaced(std::uint64_t cluster_id) {
+  if (on_replaced_) on_replaced_(cluster_id);
+}
+
+void ProxyNode::OnRoom() {
+  if (held_.size() > 0) turns_.Now();
+}
+
+void ProxyNode::OnChange() {
+  term_floor_.Raise(pool_.term().value());
+  if (on_change_) on_change_();
+  OnRoom();
+  if (stranded_.size() == 0) return;
+  changed_ = true;
+  turns_.Now();
+}
+
+void ProxyNode::OnWatchFrame(std::uint64_t connection, const io::Frame& frame) {
+  if (frame.type == io::FrameType::kAuthRules) return TakeRules(connection, frame.payload);
+  if (watches_ != nullptr) watches_->OnWatchFrame(connection, frame);
+}
+void ProxyNode::OnConnectionLost(std::uint64_t connection) {
+  backend_rules_.erase(connection);
+  if (watches_ != nullptr) watches_->OnConnectionLost(connection);
+}
+void ProxyNode::OnConnectionStale(std::uint64_t connection) {
+  if (watches_ != nullptr) watches_->OnConnectionStale(connection);
+}
+void ProxyNode::OnConnectionFresh(std::uint64_t connection) {
+  if (watches_ != nullptr) watches_->OnConnectionFresh(connection);
+}
+void ProxyNode::OnWatchHomesMoved() {
+  if (watches_ != nullptr) watches_->OnWatchHomesMoved();
+}
+bool ProxyNode::HasWatches(std::uint64_t connection) const {
+  return watches_ != nullptr && watches_->HasWatches(connection);
+}
+
+void ProxyNode::Expire(Time now) {
+  // The backends first: theirs is the deadline of the last waiter.
+  const bool more = pool_.Expire(now);
+  const std::size_t groups = coalescer_.groups();
+  const bool more_waiters = coalescer_.Expire(now, [this](GroupId id) {
+    const Trip& trip = TripOf(id);
+    const bool no_leader = trip.parked_at != 0 && !pool_.HasLeader();
+    return api::ToStatus(no_leader ? api::EtcdError::kNoLeader : api::EtcdError::kTimeout);
+  });
+  expire_at_ = more || more_waiters ? now : now + kExpireInterval;
+  if (coalescer_.groups() < groups) pool_.Expire(now);  // cancels what they had sent
+}
+
+Time ProxyNode::NextTurn(Time now) const {
+  Time next = coalescer_.NextDeadline();
+  if (coalescer_.requests() > 0) next = std::min(next, std::max(expire_at_, now));
+  next = std::min(next, std::max(std::min({pausing_.next(), stranded_.next(), late_.next()}), now));
+  if (changed_ && stranded_.size() > 0) next = std::min(next, retry_at_);
+  return retrying_ > 0 || more_room_ ? now : next;
+}
+
+}  // namespace coppice::proxy
