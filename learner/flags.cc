@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "common/io/cgroup.h"
-#include "common/process/flags.h"
+#include "common/process/flags/flags.h"
+#include "common/process/flags/memory_flags.h"
 #include "common/process/listeners.h"
-#include "common/process/memory_flags.h"
 
 namespace coppice::learner {
 

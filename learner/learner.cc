@@ -7,7 +7,7 @@
 
 #include "common/base/log.h"
 #include "common/links/member_urls.h"
-#include "common/process/data_dir.h"
+#include "common/process/data_dir/data_dir.h"
 #include "learner/alternates.h"
 #include "learner/find_cluster.h"
 

@@ -6,7 +6,7 @@
 
 #include "common/api/urls.h"
 #include "common/base/log.h"
-#include "common/process/flags.h"
+#include "common/process/flags/flags.h"
 #include "learner/alternates.h"
 
 namespace coppice::learner {

@@ -5,7 +5,7 @@
 #include "common/mvcc/rocksdb/rocksdb_engine.h"
 #include "common/process/allocator.h"
 #include "common/process/before_start.h"
-#include "common/process/data_dir.h"
+#include "common/process/data_dir/data_dir.h"
 #include "common/process/listen_check.h"
 #include "common/process/logging.h"
 #include "common/process/posix_host.h"

@@ -6,7 +6,7 @@
 #include <cstdint>
 
 #include "common/io/cgroup.h"
-#include "common/process/memory_flags.h"
+#include "common/process/flags/memory_flags.h"
 
 namespace coppice::proxy {
 namespace {

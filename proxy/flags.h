@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "common/api/urls.h"
-#include "common/process/flags.h"
+#include "common/process/flags/flags.h"
 #include "proxy/pool/connection_plan.h"
 
 namespace coppice::proxy {

@@ -4,7 +4,7 @@
 #include <functional>
 #include <memory>
 
-#include "common/process/flags.h"
+#include "common/process/flags/flags.h"
 #include "common/replica/registry/registration.h"
 #include "common/rpc/server.h"
 #include "common/ui/page_server.h"

@@ -9,7 +9,7 @@
 #include "common/api/urls.h"
 #include "common/base/time.h"
 #include "common/node/requests/tuning.h"
-#include "common/process/flags.h"
+#include "common/process/flags/flags.h"
 #include "voter/maintenance/auto_compactor.h"
 
 namespace coppice::voter {

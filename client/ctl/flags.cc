@@ -8,7 +8,7 @@
 
 #include "client/ctl/text.h"
 #include "common/base/duration.h"
-#include "common/process/flag_values.h"
+#include "common/process/flags/flag_values.h"
 
 namespace coppice::ctl {
 namespace {

@@ -4,10 +4,10 @@
 
 #include <memory>
 
-#include "common/process/data_dir.h"
-#include "common/process/restored.h"
-#include "common/process/store_place.h"
-#include "common/process/wal_link.h"
+#include "common/process/data_dir/data_dir.h"
+#include "common/process/data_dir/restored.h"
+#include "common/process/data_dir/store_place.h"
+#include "common/process/data_dir/wal_link.h"
 
 namespace coppice::ctl {
 namespace {

@@ -5,8 +5,8 @@
 
 #include "common/backup/etcd_reader.h"
 #include "common/base/status.h"
+#include "common/process/data_dir/joined_file.h"
 #include "common/process/host.h"
-#include "common/process/joined_file.h"
 
 namespace coppice::ctl {
 

@@ -15,7 +15,7 @@
 #include "common/backup/sha256.h"
 #include "common/io/disk/posix_disk.h"
 #include "common/mvcc/rocksdb/rocksdb_engine.h"
-#include "common/process/initial_cluster.h"
+#include "common/process/data_dir/initial_cluster.h"
 
 namespace coppice::ctl {
 namespace {

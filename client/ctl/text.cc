@@ -7,7 +7,7 @@
 #include <cmath>
 #include <limits>
 
-#include "common/process/flag_values.h"
+#include "common/process/flags/flag_values.h"
 
 namespace coppice::ctl {
 namespace {

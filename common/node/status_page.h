@@ -4,7 +4,7 @@
 #include <memory>
 
 #include "common/base/status.h"
-#include "common/process/flags.h"
+#include "common/process/flags/flags.h"
 #include "common/rpc/server.h"
 #include "common/ui/page_server.h"
 #include "common/ui/responder.h"

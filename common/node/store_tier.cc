@@ -9,8 +9,8 @@
 #include "common/io/loop.h"
 #include "common/node/status_page.h"
 #include "common/node/tracing/node_tracing.h"
+#include "common/process/flags/peer_trust.h"
 #include "common/process/listeners.h"
-#include "common/process/peer_trust.h"
 #include "common/process/process_metrics.h"
 
 namespace coppice::node {

@@ -14,9 +14,9 @@
 #include "common/node/io_services.h"
 #include "common/node/requests/tuning.h"
 #include "common/node/store_metrics.h"
-#include "common/process/flags.h"
+#include "common/process/data_dir/store_place.h"
+#include "common/process/flags/flags.h"
 #include "common/process/runtime.h"
-#include "common/process/store_place.h"
 #include "common/process/tracing.h"
 #include "common/rpc/server.h"
 

@@ -9,17 +9,20 @@ endif()
 coppice_library(process_signals SOURCES signals.cc DEPS io base)
 
 coppice_library(process
-  SOURCES before_start.cc command_line.cc data_dir.cc flags.cc identity.cc listen_check.cc logging.cc posix_host.cc
-          process_metrics.cc restored.cc runtime.cc store_place.cc tls_flags.cc
-          config_file.cc flag_values.cc help_sections.cc http_flags.cc initial_cluster.cc joined_file.cc wal_link.cc
-          listen_flags.cc listeners.cc startup_probes.cc auth_flags.cc peer_trust.cc
-          tracing.cc tracing_flags.cc page_logins.cc upstream_check.cc rules_floor.cc memory_flags.cc
+  SOURCES before_start.cc flags/command_line.cc data_dir/data_dir.cc flags/flags.cc data_dir/identity.cc
+          listen_check.cc logging.cc posix_host.cc process_metrics.cc data_dir/restored.cc runtime.cc
+          data_dir/store_place.cc flags/tls_flags.cc flags/config_file.cc flags/flag_values.cc
+          flags/help_sections.cc flags/http_flags.cc data_dir/initial_cluster.cc data_dir/joined_file.cc
+          data_dir/wal_link.cc flags/listen_flags.cc listeners.cc startup_probes.cc flags/auth_flags.cc
+          flags/peer_trust.cc tracing.cc flags/tracing_flags.cc page_logins.cc upstream_check.cc
+          data_dir/rules_floor.cc flags/memory_flags.cc
   DEPS process_signals auth_tokens replica api rpc tls trace io base CLI11::CLI11 OpenSSL::Crypto yaml-cpp)
 
 coppice_test(process_test
-  SOURCES data_dir_test.cc flags_test.cc identity_test.cc listen_check_test.cc posix_host_test.cc store_place_test.cc
-          command_line_test.cc flag_values_test.cc initial_cluster_test.cc auth_flags_test.cc
-          page_logins_test.cc peer_trust_test.cc signals_test.cc memory_flags_test.cc
+  SOURCES data_dir/data_dir_test.cc flags/flags_test.cc data_dir/identity_test.cc listen_check_test.cc
+          posix_host_test.cc data_dir/store_place_test.cc flags/command_line_test.cc flags/flag_values_test.cc
+          data_dir/initial_cluster_test.cc flags/auth_flags_test.cc page_logins_test.cc
+          flags/peer_trust_test.cc signals_test.cc flags/memory_flags_test.cc
   DEPS process disk)
 
 # Programs that link this allocate with jemalloc, from its static archive: no library more to load.

@@ -4,7 +4,7 @@
 
 #include "common/api/urls.h"
 #include "common/base/status.h"
-#include "common/process/flags.h"
+#include "common/process/flags/flags.h"
 
 namespace coppice::process {
 

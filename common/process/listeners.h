@@ -5,7 +5,7 @@
 
 #include "common/api/urls.h"
 #include "common/base/status.h"
-#include "common/process/flags.h"
+#include "common/process/flags/flags.h"
 #include "common/rpc/server.h"
 
 // Turns the URLs of the --listen-* flags into sockets, in the same way on every tier.

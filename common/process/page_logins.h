@@ -3,7 +3,7 @@
 #include <vector>
 
 #include "common/base/status.h"
-#include "common/process/flags.h"
+#include "common/process/flags/flags.h"
 
 namespace coppice::process {
 

@@ -3,7 +3,7 @@
 #include <memory>
 #include <string>
 
-#include "common/process/flags.h"
+#include "common/process/flags/flags.h"
 
 namespace coppice::process {
 

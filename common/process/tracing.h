@@ -5,7 +5,7 @@
 
 #include "common/base/metrics.h"
 #include "common/base/node_role.h"
-#include "common/process/flags.h"
+#include "common/process/flags/flags.h"
 #include "common/process/host.h"
 #include "common/trace/tracer.h"
 

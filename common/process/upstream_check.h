@@ -5,7 +5,7 @@
 
 #include "common/api/urls.h"
 #include "common/base/node_role.h"
-#include "common/process/flags.h"
+#include "common/process/flags/flags.h"
 
 namespace coppice::process {
 

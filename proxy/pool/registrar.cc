@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "common/base/log.h"
-#include "common/process/flags.h"
+#include "common/process/flags/flags.h"
 #include "common/replica/replica_wire.h"
 
 namespace coppice::proxy {

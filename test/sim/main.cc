@@ -8,7 +8,7 @@
 #include <string>
 
 #include "common/base/rng.h"
-#include "common/process/command_line.h"
+#include "common/process/flags/command_line.h"
 #include "test/sim/jobs.h"
 #include "test/sim/plan.h"
 #include "test/sim/shrink.h"

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "common/base/mutant.h"
-#include "common/process/command_line.h"
+#include "common/process/flags/command_line.h"
 #include "common/raft/testing/sim_nemesis.h"
 #include "test/sim/hunt.h"
 #include "test/sim/jobs.h"

@@ -8,8 +8,8 @@
 #include "common/base/log.h"
 #include "common/base/rng.h"
 #include "common/process/before_start.h"
-#include "common/process/data_dir.h"
-#include "common/process/restored.h"
+#include "common/process/data_dir/data_dir.h"
+#include "common/process/data_dir/restored.h"
 #include "voter/bootstrap/prepare_directories.h"
 #include "voter/bootstrap/restored_state.h"
 

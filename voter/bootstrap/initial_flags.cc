@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "common/process/initial_cluster.h"
+#include "common/process/data_dir/initial_cluster.h"
 #include "voter/membership/cluster.h"
 
 namespace coppice::voter {

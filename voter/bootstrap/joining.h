@@ -11,7 +11,7 @@
 #include "common/base/rng.h"
 #include "common/io/loop.h"
 #include "common/io/transport/transport.h"
-#include "common/process/joined_file.h"
+#include "common/process/data_dir/joined_file.h"
 #include "voter/peer_request.h"
 
 namespace coppice::voter {

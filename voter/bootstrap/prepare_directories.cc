@@ -5,8 +5,8 @@
 #include <string>
 
 #include "common/base/log.h"
-#include "common/process/data_dir.h"
-#include "common/process/wal_link.h"
+#include "common/process/data_dir/data_dir.h"
+#include "common/process/data_dir/wal_link.h"
 #include "common/wal/recovery.h"
 #include "voter/membership/directories.h"
 

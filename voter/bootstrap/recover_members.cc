@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <variant>
 
-#include "common/process/identity.h"
+#include "common/process/data_dir/identity.h"
 
 namespace coppice::voter {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "common/process/initial_cluster.h"
+#include "common/process/data_dir/initial_cluster.h"
 #include "voter/bootstrap/new_cluster.h"
 #include "voter/membership/member_rules.h"
 

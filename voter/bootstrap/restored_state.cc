@@ -11,9 +11,9 @@
 #include "common/io/disk/replace_file.h"
 #include "common/mvcc/meta.h"
 #include "common/mvcc/store.h"
-#include "common/process/data_dir.h"
-#include "common/process/restored.h"
-#include "common/process/store_place.h"
+#include "common/process/data_dir/data_dir.h"
+#include "common/process/data_dir/restored.h"
+#include "common/process/data_dir/store_place.h"
 
 namespace coppice::voter {
 namespace {

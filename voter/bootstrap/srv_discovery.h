@@ -7,7 +7,7 @@
 #include "common/base/status.h"
 #include "common/io/net/resolver.h"
 #include "common/io/net/srv.h"
-#include "common/process/command_line.h"
+#include "common/process/flags/command_line.h"
 #include "voter/options.h"
 
 // --discovery-srv: a new voter takes its initial cluster from DNS SRV records. Thread: main's.

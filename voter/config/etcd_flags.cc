@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <string_view>
 
-#include "common/process/flag_values.h"
+#include "common/process/flags/flag_values.h"
 
 namespace coppice::voter {
 namespace {

@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "common/process/command_line.h"
+#include "common/process/flags/command_line.h"
 
 namespace coppice::voter {
 

@@ -7,11 +7,11 @@
 #include <utility>
 
 #include "common/base/log.h"
-#include "common/process/data_dir.h"
-#include "common/process/identity.h"
-#include "common/process/initial_cluster.h"
-#include "common/process/joined_file.h"
-#include "common/process/restored.h"
+#include "common/process/data_dir/data_dir.h"
+#include "common/process/data_dir/identity.h"
+#include "common/process/data_dir/initial_cluster.h"
+#include "common/process/data_dir/joined_file.h"
+#include "common/process/data_dir/restored.h"
 #include "common/wal/recovery.h"
 #include "voter/membership/directories.h"
 #include "voter/membership/forced_file.h"

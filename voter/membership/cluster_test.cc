@@ -3,8 +3,8 @@
 #include <gtest/gtest.h>
 
 #include "common/io/testing/memory_disk.h"
-#include "common/process/joined_file.h"
-#include "common/process/restored.h"
+#include "common/process/data_dir/joined_file.h"
+#include "common/process/data_dir/restored.h"
 #include "common/wal/wal.h"
 #include "voter/bootstrap/initial_flags.h"
 #include "voter/membership/directories.h"

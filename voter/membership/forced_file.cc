@@ -5,7 +5,7 @@
 #include "common/base/coding.h"
 #include "common/base/crc32c.h"
 #include "common/io/disk/replace_file.h"
-#include "common/process/data_dir.h"
+#include "common/process/data_dir/data_dir.h"
 
 namespace coppice::voter {
 namespace {

@@ -11,8 +11,8 @@
 #include "common/base/entry.h"
 #include "common/io/turns.h"
 #include "common/node/core/log.h"
+#include "common/process/data_dir/rules_floor.h"
 #include "common/process/host.h"
-#include "common/process/rules_floor.h"
 #include "common/state/machine.h"
 
 namespace coppice::node {

@@ -3,8 +3,8 @@
 #include "common/io/disk/replace_file.h"
 #include "common/io/testing/memory_disk.h"
 #include "common/node/testing/replica_core_fixture.h"
-#include "common/process/rules_floor.h"
-#include "common/process/store_place.h"
+#include "common/process/data_dir/rules_floor.h"
+#include "common/process/data_dir/store_place.h"
 
 namespace coppice::node {
 namespace {

@@ -8,8 +8,8 @@
 #include "common/io/turns.h"
 #include "common/mvcc/store.h"
 #include "common/node/snapshot/state_fetcher.h"
+#include "common/process/data_dir/store_place.h"
 #include "common/process/host.h"
-#include "common/process/store_place.h"
 
 namespace coppice::node {
 

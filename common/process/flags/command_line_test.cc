@@ -1,0 +1,189 @@
+#include "common/process/flags/command_line.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <unistd.h>
+
+#include <cstdio>
+#include <cstdlib>
+#include <fstream>
+
+#include "common/process/flags/flags.h"
+
+namespace coppice::process {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+
+// TestProgram has the flags that all servers share. Its methods return the error output.
+struct TestProgram {
+  TestProgram() {
+    AddCommonFlags(line, flags);
+    line.UseEnvironment({"LINETEST"});
+  }
+  ~TestProgram() { std::remove(path.c_str()); }
+
+  std::string Parse(std::vector<const char*> words) {
+    words.insert(words.begin(), "test");
+    testing::internal::CaptureStderr();
+    const std::optional<int> code = line.Parse(static_cast<int>(words.size()), words.data());
+    std::string error = testing::internal::GetCapturedStderr();
+    EXPECT_EQ(code, error.empty() ? std::nullopt : std::optional(2));
+    return error;
+  }
+  std::string ParseFile(const std::string& yaml, std::vector<const char*> words = {}) {
+    std::ofstream(path) << yaml;
+    words.insert(words.end(), {"--config-file", path.c_str()});
+    return Parse(words);
+  }
+
+  const std::string path = testing::TempDir() + "coppice-line-" + std::to_string(getpid());
+  CommonFlags flags;
+  CommandLine line{"test", "test"};
+};
+
+TEST(CommandLine, EmptyValueDoesNotConsumeTheNextArgument) {
+  for (const char* empty : {"--peer-trusted-ca-file=", "-name=", "--threads=", "--client-crl-file=",
+                            "--listen-metrics-urls=", "--shutdown-delay=", "--config-file="}) {
+    TestProgram program;
+    EXPECT_EQ(program.Parse({empty, "--trusted-ca-file=ca.crt", empty}), "");
+    EXPECT_EQ(program.flags.tls.client.trusted_ca_file, "ca.crt") << empty;
+    EXPECT_EQ(program.flags.tls.client.crl_file, "");
+  }
+}
+
+TEST(CommandLine, EmptyValueOverridesAnEarlierOne) {
+  TestProgram program;
+  ASSERT_EQ(program.Parse({"--name=a", "--name=", "--threads=3", "--threads", "", "--key-file=k="}),
+            "");
+  EXPECT_EQ(program.flags.name, "");
+  EXPECT_EQ(program.flags.threads, 0);
+  EXPECT_EQ(program.flags.tls.client.key_file, "k=");
+}
+
+TEST(CommandLine, EmptyBooleanIsRefused) {
+  EXPECT_THAT(TestProgram().Parse({"--client-cert-auth="}), HasSubstr("true or false"));
+}
+
+TEST(CommandLine, FlagReadAsAValueProducesAWarning) {
+  TestProgram program;
+  ASSERT_EQ(program.Parse({"--name", "-debug", "--key-file", "--trusted-ca-file=ca"}), "");
+  EXPECT_EQ(program.flags.name, "-debug");
+  EXPECT_THAT(program.line.warnings(), ElementsAre(HasSubstr("--trusted-ca-file has no effect")));
+}
+
+TEST(CommandLine, RegisteredFlagOverridesAFallbackInEitherOrder) {
+  TestProgram program;
+  bool later = false;
+  for (const char* flag : {"--name", "--socket-later"}) {
+    program.line.Fallback(flag, [](const std::string&) { return "refused"; });
+  }
+  program.line.Switch("--socket-later", later, "");
+  ASSERT_EQ(program.ParseFile("name: a\nsocket-options: {later: yes}\n"), "");
+  EXPECT_EQ(program.flags.name, "a");
+  EXPECT_TRUE(later);
+}
+
+TEST(CommandLine, UnusedVariablesProduceWarnings) {
+  TestProgram program;
+  program.line.Alias("--old", "--threads");
+  setenv("LINETEST_OLD", "invalid", 1);
+  setenv("LINETEST_VERSION", "3.5.0", 1);
+  EXPECT_EQ(program.Parse({"--threads=2"}), "");
+  unsetenv("LINETEST_OLD");
+  unsetenv("LINETEST_VERSION");
+  EXPECT_EQ(program.flags.threads, 2);
+  EXPECT_THAT(program.line.warnings(),
+              ElementsAre(HasSubstr("LINETEST_VERSION"), HasSubstr("LINETEST_OLD")));
+}
+
+TEST(CommandLine, ByteOrderMarkInASecretIsKeptAndReported) {
+  TestProgram program;
+  std::ofstream(program.path) << "\xef\xbb\xbfquiet\r\n";
+  ASSERT_EQ(program.Parse({"--peer-secret-file", program.path.c_str()}), "");
+  EXPECT_EQ(program.flags.peer_secret, "\xef\xbb\xbfquiet");
+  EXPECT_THAT(program.line.warnings(), ElementsAre(HasSubstr("byte order mark")));
+}
+
+TEST(ConfigFile, ReplacesOtherFlagsAndSuppliesRequiredOnes) {
+  TestProgram program;
+  std::vector<api::Url> upstream;
+  program.line.Urls("--upstream", upstream, "", /*required=*/true);
+  ASSERT_EQ(program.ParseFile("upstream: ['http://a:1', 'http://b:1']", {"--threads=many"}), "");
+  EXPECT_EQ(upstream.size(), 2U);
+  EXPECT_THAT(program.line.warnings(), ElementsAre(HasSubstr("--threads")));
+}
+
+TEST(ConfigFile, OwnKeysOverrideMergedOnes) {
+  TestProgram program;
+  ASSERT_EQ(program.ParseFile(R"(
+client-transport-security: &tls
+  cert-file: a.crt
+  key-file: a.key
+  trusted-ca-file: ca.crt
+  allowed-cn: [one, two]
+peer-transport-security:
+  cert-file: b.crt
+  <<: [*tls, {key-file: c.key, crl-file: c.crl}]
+  trusted-ca-file:
+)"),
+            "");
+  const TlsFlags& tls = program.flags.tls;
+  EXPECT_THAT(tls.client.allowed_names, ElementsAre("one", "two"));
+  EXPECT_THAT(tls.peer.allowed_names, ElementsAre("one", "two"));
+  EXPECT_EQ(tls.peer.cert_file, "b.crt");
+  EXPECT_EQ(tls.peer.key_file, "a.key");
+  EXPECT_EQ(tls.peer.crl_file, "c.crl");
+  EXPECT_EQ(tls.peer.trusted_ca_file, "");
+  EXPECT_THAT(program.line.warnings(), ElementsAre());
+}
+
+TEST(ConfigFile, AcceptsCommonSpellings) {
+  for (const char* yaml :
+       {"\xef\xbb\xbfname: a\r\nshutdown-delay: 2s\r\n", "name: a\rshutdown-delay: 2s\r",
+        "---\nName: a\nshutdown-delay: 2e+09\n---\n",
+        R"({"name": "a", "shutdown-delay": 2000000000},)"}) {
+    TestProgram program;
+    EXPECT_EQ(program.ParseFile(yaml), "");
+    EXPECT_EQ(program.flags.name, "a") << yaml;
+    EXPECT_EQ(program.flags.shutdown_delay, 2 * kSecond) << yaml;
+    EXPECT_THAT(program.line.warnings(), ElementsAre()) << yaml;
+  }
+}
+
+TEST(ConfigFile, IgnoredContentProducesAWarning) {
+  const std::pair<const char*, const char*> cases[] = {
+      {"# name: a\n", "is empty"},
+      {"extra: {a: [b]}\n", "extra"},
+      {"version: 3\n", "version"},
+      {"peer-transport-security: {ca-file: x}\n", "peer-transport-security.ca-file"},
+      {"name: a\nname: b\n", "overrides"},
+      {"name: a\n---\nthreads: 1\n", "from line 3"},
+      {" name: a\nthreads: 1\n", "from line 2"}};
+  for (const auto& [yaml, warning] : cases) {
+    TestProgram program;
+    EXPECT_EQ(program.ParseFile(yaml), "");
+    EXPECT_THAT(program.line.warnings(), ElementsAre(HasSubstr(warning)));
+  }
+}
+
+TEST(ConfigFile, ErrorsNameTheCause) {
+  const std::pair<const char*, const char*> cases[] = {
+      {"name: a\nthreads: many\n", ":2): \"many\""},
+      {"shutdown-delay: 5\n", "add a unit"},
+      {"name: {a: b}\n", "expected a value"},
+      {"ETCD_NAME=a\n", "key: value"},
+      {"name: a\nclient-cert-auth:true\n", ":2: invalid YAML"},
+      {"name: a\nclient-cert-auth true\n", ":2: invalid YAML"},
+      {"client-transport-security: true\n", "key: value"},
+      {"\u00a0trusted-ca-file: x\n", "invalid key"},
+      {"name: 'a\nclient-cert-auth: true\n", "invalid YAML"},
+      {"&a {<<: [*a, *a]}", "circular"}};
+  for (const auto& [yaml, error] : cases) {
+    EXPECT_THAT(TestProgram().ParseFile(yaml), HasSubstr(error)) << yaml;
+  }
+}
+
+}  // namespace
+}  // namespace coppice::process

@@ -1,0 +1,205 @@
+#include "common/process/flags/config_file.h"
+
+#include <fmt/format.h>
+#include <yaml-cpp/eventhandler.h>
+#include <yaml-cpp/yaml.h>
+
+#include <algorithm>
+#include <optional>
+#include <set>
+#include <span>
+#include <sstream>
+#include <string_view>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
+#include "common/io/settings_file.h"
+
+namespace coppice::process {
+namespace {
+
+using YamlName = std::pair<std::string_view, std::string_view>;
+
+// Each section, and the prefix that turns its keys into flags.
+constexpr YamlName kYamlSections[] = {
+    {"client-transport-security", "--"},
+    {"peer-transport-security", "--peer-"},
+    {"socket-options", "--socket-"},
+    {"discovery-config", "--discovery-"},
+    {"discovery-config.client", "--discovery-"},
+    {"discovery-config.client.auth", "--discovery-"},
+    {"discovery-config.client.secure", "--discovery-"},
+};
+
+// Keys whose flag does not follow from the prefix.
+constexpr YamlName kIrregularYamlKeys[] = {
+    {"client-transport-security.allowed-cn", "--client-cert-allowed-cn"},
+    {"client-transport-security.allowed-hostname", "--client-cert-allowed-hostname"},
+    {"client-transport-security.crl-file", "--client-crl-file"},
+    {"peer-transport-security.allowed-cn", "--peer-cert-allowed-cn"},
+    {"peer-transport-security.allowed-hostname", "--peer-cert-allowed-hostname"},
+    {"discovery-config.client.auth.username", "--discovery-user"},
+};
+
+std::optional<std::string> FindYamlName(std::span<const YamlName> table, std::string_view key) {
+  for (const auto& [name, value] : table) {
+    if (name == key) return std::string(value);
+  }
+  return std::nullopt;
+}
+
+// ConfigReader flattens a YAML mapping into settings.
+class ConfigReader {
+ public:
+  explicit ConfigReader(std::string path) : path_(std::move(path)) {}
+
+  StatusOr<std::vector<Setting>> Read(const YAML::Node& root) && {
+    Section top{"", "--", {}};
+    COPPICE_RETURN_IF_ERROR(AddMapping(root, top));
+    return std::move(settings_);
+  }
+
+ private:
+  static constexpr int kMappingsMax = 100;  // An anchor can be merged into itself.
+
+  struct Section {
+    std::string key_prefix;
+    std::string flag_prefix;
+    std::set<std::string> seen;
+  };
+
+  Status ErrorAt(const YAML::Node& node, std::string_view what) const {
+    return MakeStatus(StatusCode::kInvalidArgument,
+                      fmt::format("{}:{}: {}", path_, node.Mark().line + 1, what));
+  }
+
+  // yaml-cpp does not implement merge keys (https://yaml.org/type/merge.html). A mapping's own
+  // keys override merged ones, and earlier merges override later ones.
+  Status AddMapping(const YAML::Node& mapping, Section& section) {
+    if (mapping.IsNull()) return OkStatus();
+    if (!mapping.IsMap()) return ErrorAt(mapping, "expected YAML of the form \"key: value\"");
+    if (++mappings_ > kMappingsMax) return ErrorAt(mapping, "circular or too many merge keys (<<)");
+    const std::set<std::string> overridden = section.seen;
+    std::vector<YAML::Node> merges;
+    for (const auto& item : mapping) {
+      // Go matches keys without regard to case.
+      const std::string key = absl::CHexEscape(absl::AsciiStrToLower(item.first.Scalar()));
+      if (key == "<<" && item.second.IsSequence()) {
+        for (const auto& each : item.second) merges.push_back(each);
+      } else if (key == "<<") {
+        merges.push_back(item.second);
+      } else if (!overridden.contains(key)) {
+        section.seen.insert(key);
+        COPPICE_RETURN_IF_ERROR(AddKey(key, item.first, item.second, section));
+      }
+    }
+    for (const YAML::Node& each : merges) COPPICE_RETURN_IF_ERROR(AddMapping(each, section));
+    return OkStatus();
+  }
+
+  Status AddKey(const std::string& key, const YAML::Node& place, const YAML::Node& value,
+                const Section& section) {
+    const std::string name = section.key_prefix + key;
+    // Such a key is a damaged line, not a newer setting. Skipping it could turn off a TLS check.
+    if (key.find_first_of("\\:= ") != std::string::npos) {
+      return ErrorAt(place, fmt::format("invalid key \"{}\"; write \"key: value\", with plain "
+                                        "ASCII spaces and hyphens",
+                                        key));
+    }
+    // An empty string selects the default, except that an empty auth-token turns logins off.
+    const bool empty = value.IsScalar() && value.Scalar().empty();
+    const bool keep_empty = empty && name == "auth-token";
+    if (value.IsNull() || (empty && !keep_empty)) return OkStatus();
+    if (const auto prefix = FindYamlName(kYamlSections, name)) {
+      Section inner{name + ".", *prefix, {}};
+      return AddMapping(value, inner);
+    }
+    Setting setting{FindYamlName(kIrregularYamlKeys, name).value_or(section.flag_prefix + key),
+                    value.Scalar(), fmt::format("{} ({}:{})", name, path_, place.Mark().line + 1),
+                    value.IsMap()};
+    if (value.IsSequence()) {
+      for (const auto& each : value) {
+        setting.nested |= each.IsMap() || each.IsSequence();
+        if (!setting.value.empty()) setting.value += ',';
+        setting.value += each.Scalar();
+      }
+    }
+    if (setting.nested || keep_empty || !setting.value.empty()) {
+      settings_.push_back(std::move(setting));
+    }
+    return OkStatus();
+  }
+
+  const std::string path_;
+  std::vector<Setting> settings_;
+  int mappings_ = 0;
+};
+
+// FirstScalar records the line of the first scalar that a parser reports.
+struct FirstScalar final : YAML::EventHandler {
+  using Style = YAML::EmitterStyle::value;
+  void OnScalar(const YAML::Mark& mark, const std::string&, YAML::anchor_t,
+                const std::string&) override {
+    if (line == 0) line = mark.line + 1;
+  }
+  void OnDocumentStart(const YAML::Mark&) override {}
+  void OnDocumentEnd() override {}
+  void OnNull(const YAML::Mark&, YAML::anchor_t) override {}
+  void OnAlias(const YAML::Mark&, YAML::anchor_t) override {}
+  void OnSequenceStart(const YAML::Mark&, const std::string&, YAML::anchor_t, Style) override {}
+  void OnSequenceEnd() override {}
+  void OnMapStart(const YAML::Mark&, const std::string&, YAML::anchor_t, Style) override {}
+  void OnMapEnd() override {}
+
+  int line = 0;
+};
+
+// Returns the line at which a second document starts, or 0. YAML::LoadAll cannot be used for this:
+// it loops forever on a stray comma.
+int SecondDocumentLine(const std::string& text) {
+  std::istringstream stream(text);
+  YAML::Parser parser(stream);
+  FirstScalar first;
+  FirstScalar second;
+  try {
+    parser.HandleNextDocument(first);
+    parser.HandleNextDocument(second);
+  } catch (const YAML::Exception& error) {
+    if (second.line == 0) return error.mark.line + 1;
+  }
+  return second.line;
+}
+
+}  // namespace
+
+StatusOr<std::vector<Setting>> ReadConfigFile(const std::string& path,
+                                              std::vector<std::string>& warnings) {
+  COPPICE_ASSIGN_OR_RETURN(std::string text, io::ReadSettingsFile(path));
+  if (text.find('\n') == std::string::npos) std::replace(text.begin(), text.end(), '\r', '\n');
+  // yaml-cpp lets an unclosed quote swallow the rest of a file that ends with a newline.
+  const bool utf8 = text.find('\0') == std::string::npos;
+  const std::size_t last = text.find_last_not_of(" \t");
+  if (utf8 && last != std::string::npos && text[last] == '\n') {
+    text.resize(last + 1);
+    text += '#';
+  }
+  try {
+    const YAML::Node root = YAML::Load(text);
+    if (root.IsNull()) warnings.push_back(path + " is empty; all settings have their defaults");
+    if (const int line = SecondDocumentLine(text); line != 0) {
+      warnings.push_back(
+          fmt::format("{} is ignored from line {} on: only the first YAML document is read; check "
+                      "for \"---\" or an indented first key",
+                      path, line));
+    }
+    return ConfigReader(path).Read(root);
+  } catch (const YAML::Exception& error) {
+    return MakeStatus(StatusCode::kInvalidArgument,
+                      fmt::format("{}:{}: invalid YAML ({}); check quotes and brackets, and use "
+                                  "plain spaces after colons and for indentation",
+                                  path, error.mark.line + 1, error.msg));
+  }
+}
+
+}  // namespace coppice::process

@@ -1,0 +1,272 @@
+#include "common/process/flags/flags.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/log.h"
+#include "common/base/version.h"
+#include "common/io/settings_file.h"
+#include "common/io/transport/figure_frames.h"
+#include "common/process/flags/auth_flags.h"
+#include "common/process/flags/flag_values.h"
+#include "common/process/flags/help_sections.h"
+#include "common/process/flags/http_flags.h"
+#include "common/process/flags/peer_trust.h"
+#include "common/process/host.h"
+#include "common/replica/registry/registration.h"
+
+namespace coppice::process {
+namespace {
+
+std::string ReadSecret(std::string_view flag, const std::string& path, std::string& out,
+                       std::vector<std::string>& warnings) {
+  StatusOr<std::string> contents = io::ReadSettingsFile(path);
+  if (!contents.ok()) return std::string(MessageOf(contents.status()));
+  out = *std::move(contents);
+  while (out.ends_with('\n') || out.ends_with('\r')) out.pop_back();
+  // These bytes are not stripped: every release must derive the same secret from the same file.
+  if (out.starts_with("\xef\xbb\xbf") || out.starts_with("\xff\xfe") ||
+      out.starts_with("\xfe\xff") || TrimValue(out) != out) {
+    warnings.push_back(
+        fmt::format("{}: {} has a byte order mark or surrounding whitespace, which "
+                    "counts as part of the secret; use an identical file on every node",
+                    flag, path));
+  }
+  return out.empty() ? path + " is empty; it must hold the secret that all processes share" : "";
+}
+
+std::string Join(const std::vector<std::string>& parts) {
+  std::string out;
+  for (const std::string& part : parts) out += (out.empty() ? "" : ",") + part;
+  return out;
+}
+
+// As in etcd: 0 is the default, and nothing is shorter than 100 ms. Its configuration files
+// have a number of nanoseconds.
+std::string ParseProgressInterval(const std::string& text, Micros& out) {
+  const std::optional<Micros> interval = ParseDurationOrNanos(text);
+  if (!interval) return InvalidValue(text, "a duration such as 5s");
+  out = *interval == 0 ? CommonFlags().watch_progress_interval
+                       : std::max(*interval, 100 * kMillisecond);
+  return {};
+}
+
+std::string ParseHangTimeout(const std::string& text, Micros& out) {
+  const std::optional<Micros> timeout = ParseDurationOrNanos(text);
+  // Health checks fail after half of it, and an idle loop turns only once a second.
+  if (!timeout || (*timeout != 0 && *timeout < 4 * kSecond)) {
+    return InvalidValue(text, "0 or a duration of at least 4s");
+  }
+  out = *timeout;
+  return {};
+}
+
+std::string ParseValueCache(const std::string& text, std::uint64_t& out) {
+  if (text == "all") {
+    out = UINT64_MAX;
+    return {};
+  }
+  const std::uint64_t bytes = ParseSizeValue<std::uint64_t>(text).value_or(0);
+  if (bytes == 0) return InvalidValue(text, "a positive size such as 8GiB, or \"all\"");
+  out = bytes;
+  return {};
+}
+
+std::string ParseZone(const std::string& text, std::string& out) {
+  const std::string_view zone = TrimValue(text);
+  if (!zone.empty() && !replica::IsZoneName(zone)) {
+    return InvalidValue(text, fmt::format("a name of at most {} letters, digits, '-', '_' and '.'",
+                                          replica::kZoneNameMax));
+  }
+  out = zone;
+  return {};
+}
+
+// etcd has no upper bound on its request limits, so a value above ours is lowered, not refused.
+template <typename T>
+void AddRequestLimit(CommandLine& line, std::string_view flag, T& out, std::uint64_t max,
+                     std::string_view help) {
+  const bool is_size = flag.ends_with("-bytes");
+  const auto parse = [&line, flag, &out, max, is_size](const std::string& text) -> std::string {
+    const std::optional<std::uint64_t> given =
+        is_size ? ParseSizeValue<std::uint64_t>(text) : ParseNumberValue<std::uint64_t>(text);
+    const std::uint64_t value = given.value_or(0);
+    if (value == 0) {
+      return InvalidValue(text, is_size ? "a positive size such as 2MiB" : "a positive integer");
+    }
+    if (value > max) {
+      line.warnings().push_back(
+          fmt::format("{}={} is above the maximum; using {}", flag, value, max));
+    }
+    out = static_cast<T>(std::min(value, max));
+    return {};
+  };
+  line.Parsed(flag, is_size ? "SIZE" : "NUMBER", help, parse, std::to_string(out));
+}
+
+void AddPeerSecretFlags(CommandLine& line, CommonFlags& flags) {
+  line.Parsed("--peer-secret-file", "FILE",
+              "File with the shared secret that nodes use to authenticate each other",
+              [&flags, &line](const std::string& path) {
+                return ReadSecret("--peer-secret-file", path, flags.peer_secret, line.warnings());
+              });
+  line.Parsed("--peer-second-secret-file", "FILE",
+              "File with another secret that is also accepted, while rotating the peer secret",
+              [&flags, &line](const std::string& path) {
+                return ReadSecret("--peer-second-secret-file", path, flags.second_peer_secret,
+                                  line.warnings());
+              });
+  line.Switch("--peer-secret-optional", flags.peer_secret_optional,
+              "Also connect with nodes that have no peer secret, while turning it on or off");
+}
+
+void AddLogFlags(CommandLine& line, CommonFlags& flags) {
+  line.Parsed(
+      "--log-level", "LEVEL", "debug, info, warn or error",
+      [&flags](const std::string& text) -> std::string {
+        if (ParseLogLevel(TrimValue(text), flags.log_level)) return {};
+        return "\"" + text + "\" is not one of debug, info, warn, error";
+      },
+      "info");
+  line.Parsed(
+      "--log-format", "FORMAT", "json or text",
+      [&flags](const std::string& text) -> std::string {
+        if (ParseLogFormat(TrimValue(text), flags.log_format)) return {};
+        return "\"" + text + "\" is not one of json, text";
+      },
+      "json");
+  line.Parsed(
+      "--log-outputs", "OUTPUT[,OUTPUT]", "stderr, stdout, or files to append the log to",
+      [&flags](const std::string& text) {
+        flags.log_outputs = SplitListValue(text);
+        return std::string();
+      },
+      "stderr");
+  line.Hidden("--debug", BoolParser([&flags](bool debug) {
+                if (debug) flags.log_level = LogLevel::kDebug;
+              }));
+}
+
+}  // namespace
+
+void BeginLog(const CommonFlags& flags) {
+  SetUpLogging(flags.log_level, flags.log_format);
+  SetLogOutputs(flags.log_outputs);
+  for (const std::string& warning : flags.warnings) COPPICE_LOG(kWarn, "{}", warning);
+}
+
+void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
+  line.Version(BuildVersion());
+  line.GroupHelp(ServerHelpPlace);
+  line.Text("--name", flags.name, "Name of this node, unique in its cluster");
+  line.ParsedText(
+      "--zone", "NAME", "Zone or region of this node; nodes prefer peers in their own zone",
+      [&flags](const std::string& text) { return ParseZone(text, flags.zone); }, "");
+  line.UseConfigFile();
+  std::vector<std::string> defaults;
+  for (const auto& listener : flags.listen_client_urls) {
+    defaults.push_back(listener.url.ToString());
+  }
+  line.Parsed(
+      "--listen-client-urls", "URL[?consistency=..&max-staleness=..][,URL]",
+      "URLs to serve clients on; each may set a default read consistency",
+      [&flags](const std::string& text) -> std::string {
+        auto urls = api::ParseListenUrls("--listen-client-urls", text);
+        if (!urls.ok()) return WithoutFlag(urls.status(), "--listen-client-urls");
+        flags.listen_client_urls = *std::move(urls);
+        return {};
+      },
+      Join(defaults));
+  line.Urls("--advertise-client-urls", flags.advertise_client_urls,
+            "Client URLs to publish in the member list (default: --listen-client-urls)");
+  line.Urls("--listen-metrics-urls", flags.listen_metrics_urls,
+            "Addresses of /metrics, /health, /livez, /readyz and /version");
+  line.NumberIn("--threads", flags.threads, 1, kThreadsMax,
+                "Threads; by default one on two CPUs or fewer, else one for each CPU, up to 64");
+  line.BytesIn(
+      "--memory-limit", flags.memory_limit, std::uint64_t{0}, std::uint64_t{1} << 50,
+      "Memory for the whole process (default: the cgroup's limit, or the machine's memory)");
+  line.BytesIn("--memory-budget", flags.memory_budget, std::size_t{1} << 20, SIZE_MAX / 2,
+               "Most bytes held for client requests and replies (default: 25% of --memory-limit)");
+  AddRequestLimit(line, "--max-request-bytes", flags.limits.request_bytes_max, 32U << 20,
+                  "Largest write request, up to 32 MiB; use the same value on all nodes");
+  AddRequestLimit(line, "--max-txn-ops", flags.limits.txn_ops_max, 1'000'000,
+                  "Most operations in a transaction; use the same value on all nodes");
+  line.Duration("--shutdown-delay", flags.shutdown_delay,
+                "How long to keep serving after SIGTERM while /readyz fails, so that load "
+                "balancers can move clients away");
+  line.Parsed(
+      "--hang-timeout", "DURATION",
+      "Exit when a thread has work but makes no progress for this long; 0 never exits",
+      [&flags](const std::string& text) { return ParseHangTimeout(text, flags.hang_timeout); },
+      "2m");
+  line.Parsed(
+      "--watch-progress-notify-interval", "DURATION",
+      "Interval between progress notifications on idle watches that request them",
+      [&flags](const std::string& text) {
+        return ParseProgressInterval(text, flags.watch_progress_interval);
+      },
+      "10m");
+  AddPeerSecretFlags(line, flags);
+  flags.tls.Add(line);
+  AddAuthFlags(line, flags.auth);
+  AddHttpFlags(line, flags.http_access);
+  AddConnectionFlags(line, flags.client_connection);
+  flags.listen.Add(line);
+  flags.tracing.Add(line);
+  AddLogFlags(line, flags);
+}
+
+void AddStoreFlags(CommandLine& line, CommonFlags& flags) {
+  line.Parsed(
+      "--value-cache-bytes", "SIZE|all",
+      "Memory for caching current values (default: up to 40% of --memory-limit)",
+      [&flags](const std::string& text) { return ParseValueCache(text, flags.value_cache); });
+  line.BytesIn("--snapshot-rate-bytes", flags.snapshot_rate, std::uint64_t{1} << 20,
+               std::uint64_t{1} << 40,
+               "Rate limit for fetching a snapshot from another node, in bytes per second");
+  line.Switch("--auth-allow-unverified-peers", flags.allow_unverified_peers,
+              "With authentication enabled, admit learners and proxies that have no peer secret or "
+              "certificate; they get full access");
+}
+
+Status OpenTls(CommonFlags& flags, const std::vector<api::Url>& peers) {
+  std::vector<api::Url> clients = flags.listen_metrics_urls;
+  for (const api::ListenUrl& listen : flags.listen_client_urls) clients.push_back(listen.url);
+  for (const api::Url& url : flags.listen.client_http_urls) clients.push_back(url);
+  COPPICE_RETURN_IF_ERROR(flags.tls.Open(clients, peers, flags.warnings));
+  WarnOfSharedCa(flags, flags.warnings);
+  return CheckSecretTransition(flags, flags.warnings);
+}
+
+io::TransportOptions PeerTransport(const CommonFlags& flags, const io::Hello& hello) {
+  io::TransportOptions options;
+  options.hello = hello;
+  options.hello.features |= io::kFeatureFigures;
+  options.peer_secret = flags.peer_secret;
+  options.second_peer_secret = flags.second_peer_secret;
+  options.peer_secret_optional = flags.peer_secret_optional;
+  options.listen = flags.listen.sockets;
+  options.filter = flags.tls.peer_filter;
+  options.accepts_plain = flags.tls.peer_is_optional;
+  options.dials_plain = flags.tls.peer_urls_are_plain;
+  options.peers_are_certified = VerifiesPeerCertificates(flags);
+  return options;
+}
+
+std::vector<std::string> AdvertisedUrls(const std::vector<api::Url>& advertised,
+                                        const std::vector<api::Url>& listening,
+                                        std::string_view local_host) {
+  std::vector<std::string> out;
+  for (api::Url url : advertised.empty() ? listening : advertised) {
+    if (url.Wildcard() && !local_host.empty()) {
+      url.host = io::SocketPathOf(local_host).empty() ? local_host : "localhost";
+    }
+    out.push_back(url.ToString());
+  }
+  return out;
+}
+
+}  // namespace coppice::process
