@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "common/mvcc/types/ops.h"
-#include "loadgen/key_space.h"
+#include "loadgen/generator/key_space.h"
 #include "test/check/check_script.h"
 
 namespace coppice::loadgen {

@@ -4,7 +4,7 @@
 #include <iterator>
 #include <utility>
 
-#include "loadgen/key_space.h"
+#include "loadgen/generator/key_space.h"
 #include "test/check/oracle.h"
 
 namespace coppice::loadgen {

@@ -7,11 +7,11 @@
 #include <vector>
 
 #include "common/io/loop.h"
-#include "loadgen/channel.h"
-#include "loadgen/key_space.h"
-#include "loadgen/options.h"
-#include "loadgen/report.h"
-#include "loadgen/wire.h"
+#include "loadgen/generator/channel.h"
+#include "loadgen/generator/key_space.h"
+#include "loadgen/generator/options.h"
+#include "loadgen/generator/report.h"
+#include "loadgen/generator/wire.h"
 
 namespace coppice::loadgen {
 

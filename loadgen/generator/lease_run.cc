@@ -1,4 +1,4 @@
-#include "loadgen/lease_run.h"
+#include "loadgen/generator/lease_run.h"
 
 #include <fmt/format.h>
 
@@ -11,8 +11,8 @@
 #include "common/base/rng.h"
 #include "common/io/loop.h"
 #include "common/rpc/client.h"
-#include "loadgen/cpu.h"
-#include "loadgen/login.h"
+#include "loadgen/generator/cpu.h"
+#include "loadgen/generator/login.h"
 
 namespace coppice::loadgen {
 namespace {

@@ -1,10 +1,10 @@
-#include "loadgen/engine.h"
+#include "loadgen/generator/engine.h"
 
 #include <algorithm>
 #include <cmath>
 #include <utility>
 
-#include "loadgen/wire.h"
+#include "loadgen/generator/wire.h"
 
 namespace coppice::loadgen {
 namespace {

@@ -1,4 +1,4 @@
-#include "loadgen/report.h"
+#include "loadgen/generator/report.h"
 
 #include <fmt/format.h>
 

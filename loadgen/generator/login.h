@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "common/rpc/client.h"
-#include "loadgen/options.h"
+#include "loadgen/generator/options.h"
 
 namespace coppice::loadgen {
 

@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "loadgen/engine.h"
+#include "loadgen/generator/engine.h"
 
 namespace coppice::loadgen {
 

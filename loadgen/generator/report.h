@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "common/base/status.h"
-#include "loadgen/cpu.h"
-#include "loadgen/histogram.h"
-#include "loadgen/options.h"
+#include "loadgen/generator/cpu.h"
+#include "loadgen/generator/histogram.h"
+#include "loadgen/generator/options.h"
 
 namespace coppice::loadgen {
 

@@ -1,4 +1,4 @@
-#include "loadgen/cpu.h"
+#include "loadgen/generator/cpu.h"
 
 #include <time.h>
 #include <unistd.h>

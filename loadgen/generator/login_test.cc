@@ -1,4 +1,4 @@
-#include "loadgen/login.h"
+#include "loadgen/generator/login.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "loadgen/watchers.h"
+#include "loadgen/generator/watchers.h"
 
 #include <algorithm>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "loadgen/workload.h"
+#include "loadgen/generator/workload.h"
 
 namespace coppice::loadgen {
 namespace {

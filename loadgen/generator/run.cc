@@ -1,4 +1,4 @@
-#include "loadgen/run.h"
+#include "loadgen/generator/run.h"
 
 #include <fmt/format.h>
 #include <unistd.h>
@@ -11,12 +11,12 @@
 #include <utility>
 
 #include "common/io/loop.h"
-#include "loadgen/cpu.h"
-#include "loadgen/engine.h"
-#include "loadgen/kube_run.h"
-#include "loadgen/lease_run.h"
-#include "loadgen/watchers.h"
-#include "loadgen/workload.h"
+#include "loadgen/generator/cpu.h"
+#include "loadgen/generator/engine.h"
+#include "loadgen/generator/kube_run.h"
+#include "loadgen/generator/lease_run.h"
+#include "loadgen/generator/watchers.h"
+#include "loadgen/generator/workload.h"
 #include "test/check/history.h"
 
 namespace coppice::loadgen {

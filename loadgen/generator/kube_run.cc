@@ -1,4 +1,4 @@
-#include "loadgen/kube_run.h"
+#include "loadgen/generator/kube_run.h"
 
 #include <fmt/format.h>
 
@@ -12,8 +12,8 @@
 #include "common/io/loop.h"
 #include "common/rpc/client.h"
 #include "etcd/rpc.pb.h"
-#include "loadgen/cpu.h"
-#include "loadgen/login.h"
+#include "loadgen/generator/cpu.h"
+#include "loadgen/generator/login.h"
 
 namespace coppice::loadgen {
 namespace {

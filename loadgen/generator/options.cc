@@ -1,4 +1,4 @@
-#include "loadgen/options.h"
+#include "loadgen/generator/options.h"
 
 #include <fmt/format.h>
 

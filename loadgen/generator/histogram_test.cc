@@ -1,4 +1,4 @@
-#include "loadgen/histogram.h"
+#include "loadgen/generator/histogram.h"
 
 #include <gtest/gtest.h>
 

@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "common/base/rng.h"
-#include "loadgen/options.h"
+#include "loadgen/generator/options.h"
 
 namespace coppice::loadgen {
 

@@ -1,4 +1,4 @@
-#include "loadgen/wire.h"
+#include "loadgen/generator/wire.h"
 
 #include "common/base/coding.h"
 

@@ -8,10 +8,10 @@
 #include <vector>
 
 #include "common/process/signals.h"
-#include "loadgen/login.h"
-#include "loadgen/options.h"
-#include "loadgen/report.h"
-#include "loadgen/run.h"
+#include "loadgen/generator/login.h"
+#include "loadgen/generator/options.h"
+#include "loadgen/generator/report.h"
+#include "loadgen/generator/run.h"
 #include "test/check/check.h"
 #include "test/check/check_log.h"
 #include "test/check/surviving_log.h"

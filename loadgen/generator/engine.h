@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "common/io/loop.h"
-#include "loadgen/channel.h"
-#include "loadgen/key_space.h"
-#include "loadgen/options.h"
+#include "loadgen/generator/channel.h"
+#include "loadgen/generator/key_space.h"
+#include "loadgen/generator/options.h"
 
 namespace coppice::loadgen {
 

@@ -8,8 +8,8 @@
 
 #include "common/io/loop.h"
 #include "common/rpc/client.h"
-#include "loadgen/login.h"
-#include "loadgen/options.h"
+#include "loadgen/generator/login.h"
+#include "loadgen/generator/options.h"
 
 namespace coppice::loadgen {
 

@@ -1,8 +1,8 @@
 #pragma once
 
 #include "common/base/status.h"
-#include "loadgen/options.h"
-#include "loadgen/report.h"
+#include "loadgen/generator/options.h"
+#include "loadgen/generator/report.h"
 
 namespace coppice::loadgen {
 

@@ -1,4 +1,4 @@
-#include "loadgen/key_space.h"
+#include "loadgen/generator/key_space.h"
 
 #include <fmt/format.h>
 

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "common/base/time.h"
-#include "loadgen/options.h"
+#include "loadgen/generator/options.h"
 
 namespace coppice::loadgen {
 

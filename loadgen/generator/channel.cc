@@ -1,4 +1,4 @@
-#include "loadgen/channel.h"
+#include "loadgen/generator/channel.h"
 
 #include <fmt/format.h>
 
@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "client/credentials.h"
-#include "loadgen/wire.h"
+#include "loadgen/generator/wire.h"
 
 namespace coppice::loadgen {
 namespace {

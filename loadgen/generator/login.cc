@@ -1,4 +1,4 @@
-#include "loadgen/login.h"
+#include "loadgen/generator/login.h"
 
 #include <algorithm>
 #include <deque>
