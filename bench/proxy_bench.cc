@@ -62,7 +62,6 @@ class MemoryBackend final : public io::Connection, public io::Transport {
             OnFailure) override {
     handler_ = &handler;
   }
-  void SetClusterId(std::uint64_t) override {}
   const io::Hello& peer() const override { return hello_; }
   std::string& BeginFrame(const io::Frame& frame, std::size_t size) override {
     io::PutFrameHeader(out_, frame, size);

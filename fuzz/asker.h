@@ -82,7 +82,6 @@ class Asker final : public io::ConnectionHandler, public links::Backend::Observe
       handler = &of;
       on_failure = std::move(failure);
     }
-    void SetClusterId(std::uint64_t /*cluster_id*/) override {}
     io::ConnectionHandler* handler = nullptr;
     OnFailure on_failure;
   };

@@ -95,7 +95,6 @@ class RaftDriver {
   const wal::Wal& wal() const { return *wal_; }
   // Of the core's term and vote, what the syncs that have ended cover.
   const raft::HardState& saved() const { return saved_; }
-  std::size_t queued_proposals() const { return proposals_.proposals.size(); }
 
  private:
   struct Synced {  // how a sync ended, and how long it took

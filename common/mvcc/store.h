@@ -70,9 +70,6 @@ struct ReadView {
   bool all_values = true;          // its newest ones are in memory
 };
 
-// Reads of a plain latest range larger than this go through a RangeCursor.
-constexpr std::size_t kRangeStepBytes = 64U << 10;
-
 // A kept view keeps all that later batches replace: hold it for a moment. Any thread may drop it.
 using ViewPtr = std::shared_ptr<const ReadView>;
 

@@ -70,7 +70,6 @@ class ServerSession {
   std::uint32_t stream_window() const { return stream_window_; }
   bool encrypted() const { return host_.encrypted(); }
   std::string_view common_name() const { return common_name_; }
-  bool has_calls() const { return calls_ != nullptr; }
   void WakeFlush() { host_.WakeFlush(); }
   void AddDrained(CallId id) { drained_.push_back(id); }
   // Since when it has had no call; kNever while it has one.

@@ -18,7 +18,6 @@ class Context {
 
   SSL_CTX& server() const { return *server_; }  // only where there is something to show
   SSL_CTX& client() const { return *client_; }
-  bool has_server() const { return server_ != nullptr; }
   bool reports_peer_name() const { return options_.reports_peer_name; }
 
  private:

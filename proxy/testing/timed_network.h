@@ -75,7 +75,6 @@ class TimedNetwork final : public Clock, public io::Transport {
       acceptor.handler.OnOpen(acceptor);
     });
   }
-  void SetClusterId(std::uint64_t /*cluster_id*/) override {}
 
  private:
   struct End final : io::Connection {

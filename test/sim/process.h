@@ -105,7 +105,6 @@ class Process final : public process::Host {
   void Stutter(Micros period, Micros paused, Time until);
   // Until `until`, a loop that gets input or work turns `lag` later.
   void SlowDown(Micros lag, Time until);
-  Time paused_until() const { return paused_until_; }
   // What the process did took the time that its clock says: it turns again after that.
   void EndOfTurn();
   // The clock jumped or runs differently: timers come at other times.

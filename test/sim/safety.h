@@ -25,7 +25,6 @@ class RaftSafety {
   // Its process is another one from now on: memory is gone.
   void Restarted(const std::string& name);
   Index highest_commit() const { return highest_commit_; }
-  Term highest_term() const { return highest_term_; }
   std::string leader() const { return leader_; }  // of the highest term; empty: none yet
 
  private:

@@ -21,7 +21,6 @@ class SimTransport final : public io::Transport {
 
   void Dial(const std::string& host, std::uint16_t port, io::ConnectionClass connection_class,
             io::ConnectionHandler& handler, OnFailure on_failure) override;
-  void SetClusterId(std::uint64_t cluster_id) override { options_.hello.cluster_id = cluster_id; }
 
   LoopSlot& slot() { return slot_; }
 

@@ -112,7 +112,6 @@ class MemoryNetwork::Process final : public Transport {
     network_.ends_.emplace(near->id(), std::move(near));
     network_.ends_.emplace(far->id(), std::move(far));
   }
-  void SetClusterId(std::uint64_t cluster_id) override { options_.hello.cluster_id = cluster_id; }
 
  private:
   friend class MemoryNetwork;

@@ -25,7 +25,6 @@ class AsioTransport final : public Transport {
             ConnectionHandler& handler, OnFailure on_failure) override;
   void DialAny(const Destination& destination, ConnectionClass connection_class,
                ConnectionHandler& handler, OnFailure on_failure) override;
-  void SetClusterId(std::uint64_t cluster_id) override { options_.hello.cluster_id = cluster_id; }
   // A connection whose Hellos were exchanged on another loop (PeerListener).
   void Adopt(Stream stream, const Hello& peer);
   void CloseAll(const Status& reason);
@@ -55,7 +54,6 @@ class PeerListener final : public Listener {
   PeerListener(Loop& loop, TransportOptions options, Choose choose);
   ~PeerListener() override;
   StatusOr<std::uint16_t> Listen(const std::string& host, std::uint16_t port) override;
-  void SetClusterId(std::uint64_t cluster_id) { options_.hello.cluster_id = cluster_id; }
   void Close() override;
 
  private:

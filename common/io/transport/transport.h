@@ -92,8 +92,6 @@ class Transport {
     const HostPort& first = destination.addresses.front();
     Dial(first.host, first.port, connection_class, handler, std::move(on_failure));
   }
-  // Learned after the start (a learner's first connection).
-  virtual void SetClusterId(std::uint64_t cluster_id) = 0;
 };
 
 // A process's peer addresses: accepts, and gives each connection to one of the process's

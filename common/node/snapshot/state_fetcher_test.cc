@@ -30,7 +30,6 @@ class HoledTransport final : public io::Transport {
       return real_->Dial(host, port, connection_class, handler, std::move(on_failure));
     held_.push_back(std::move(on_failure));
   }
-  void SetClusterId(std::uint64_t /*cluster_id*/) override {}
   void FailHeld() {
     for (const auto& fail : std::exchange(held_, {}))
       fail({MakeStatus(StatusCode::kUnavailable, "timed out")});
