@@ -9,9 +9,9 @@
 #include "common/auth/settings.h"
 #include "common/base/memory_plan.h"
 #include "common/base/time.h"
+#include "common/io/net/address.h"
 #include "common/io/transport/transport.h"
 #include "common/process/flags/command_line.h"
-#include "common/process/flags/listen_flags.h"
 #include "common/process/flags/tls_flags.h"
 #include "common/process/flags/tracing_flags.h"
 #include "common/process/logging.h"
@@ -21,6 +21,14 @@
 // The flags that coppice-voter, coppice-learner and coppice-proxy have in common
 // (docs/reference/flags.md). Thread: main's.
 namespace coppice::process {
+
+// ListenFlags holds the HTTP-only listeners and the socket options of a process.
+struct ListenFlags {
+  std::vector<api::Url> client_http_urls;
+  io::ListenOptions sockets;
+  bool reuse_address = false;  // SO_REUSEADDR is set either way, as it is in etcd on Linux
+  bool ui_allow_anonymous = false;
+};
 
 struct CommonFlags {
   std::string name;
