@@ -64,17 +64,11 @@ void Reflection::OnMessage(rpc::Call& call, std::string_view message) {
   WireReader reader(message);
   std::uint32_t asked = 0;
   std::string_view what;
-  while (!reader.done()) {
-    std::uint32_t field = 0;
-    WireType type{};
-    if (!reader.Tag(field, type)) break;
-    const bool known = field >= kFileByName && field <= kListServices && type == WireType::kBytes;
-    if (!known) {
-      if (!reader.Skip(type)) break;
-      continue;
-    }
-    asked = field;
-    if (!reader.Bytes(what)) break;
+  for (WireField field; reader.Next(field);) {
+    const bool known = field.number >= kFileByName && field.number <= kListServices;
+    if (!known || field.type != WireType::kBytes) continue;
+    asked = field.number;
+    what = field.bytes;
   }
   if (reader.failed()) {
     return call.Finish(MakeStatus(StatusCode::kInternal, "grpc: malformed reflection request"));

@@ -5,8 +5,8 @@
 
 #include "absl/strings/escaping.h"
 #include "common/auth/change.h"
-#include "common/auth/fields.h"
 #include "common/auth/rows.h"
+#include "common/base/coding.h"
 #include "common/base/status.h"
 
 namespace coppice::auth {

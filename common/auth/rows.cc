@@ -4,7 +4,7 @@
 #include <map>
 #include <utility>
 
-#include "common/auth/fields.h"
+#include "common/base/coding.h"
 
 namespace coppice::auth {
 namespace {

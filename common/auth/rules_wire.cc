@@ -5,8 +5,8 @@
 #include <optional>
 #include <utility>
 
-#include "common/auth/fields.h"
 #include "common/auth/rows.h"
+#include "common/base/coding.h"
 
 namespace coppice::auth {
 namespace {

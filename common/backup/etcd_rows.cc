@@ -10,30 +10,17 @@ namespace {
 
 constexpr std::size_t kRevisionBytes = 8 + 1 + 8;
 
-bool ReadInt(WireReader& in, WireType type, std::int64_t& value) {
-  std::uint64_t bits = 0;
-  if (type != WireType::kVarint || !in.Varint(bits)) return false;
-  value = static_cast<std::int64_t>(bits);
-  return true;
-}
-
-bool ReadField(WireReader& in, std::uint32_t field, WireType type, mvcc::Record::Fields& fields) {
-  switch (field) {
-    case 1:
-      return type == WireType::kBytes && in.Bytes(fields.key);
-    case 2:
-      return ReadInt(in, type, fields.create);
-    case 3:
-      return ReadInt(in, type, fields.id.main);
-    case 4:
-      return ReadInt(in, type, fields.version);
-    case 5:
-      return type == WireType::kBytes && in.Bytes(fields.value);
-    case 6:
-      return ReadInt(in, type, fields.lease);
-    default:
-      return in.Skip(type);
-  }
+// Returns false if a field of an mvccpb.KeyValue has the wrong type.
+bool ReadField(const WireField& field, mvcc::Record::Fields& fields) {
+  const auto number = static_cast<std::int64_t>(field.varint);
+  if (field.number == 1) fields.key = field.bytes;
+  if (field.number == 2) fields.create = number;
+  if (field.number == 3) fields.id.main = number;
+  if (field.number == 4) fields.version = number;
+  if (field.number == 5) fields.value = field.bytes;
+  if (field.number == 6) fields.lease = number;
+  const bool bytes = field.number == 1 || field.number == 5;
+  return field.number > 6 || field.type == (bytes ? WireType::kBytes : WireType::kVarint);
 }
 
 }  // namespace
@@ -51,10 +38,8 @@ bool ParseEtcdKey(std::string_view key, mvcc::RowId& id, bool& tombstone) {
 mvcc::RecordPtr ParseEtcdValue(std::string_view value, mvcc::RowId id, bool tombstone) {
   mvcc::Record::Fields fields;
   WireReader in(value);
-  while (!in.done()) {
-    std::uint32_t field = 0;
-    WireType type{};
-    if (!in.Tag(field, type) || !ReadField(in, field, type, fields)) return nullptr;
+  for (WireField field; in.Next(field);) {
+    if (!ReadField(field, fields)) return nullptr;
   }
   if (in.failed() || fields.key.empty()) return nullptr;
   if (tombstone) return mvcc::Record::MakeTombstone(fields.key, id);
@@ -80,16 +65,11 @@ std::string EtcdLease(const mvcc::Lease& lease) {
 
 bool ParseEtcdLease(std::string_view bytes, mvcc::Lease& lease) {
   WireReader in(bytes);
-  while (!in.done()) {
-    std::uint32_t field = 0;
-    WireType type{};
-    if (!in.Tag(field, type)) return false;
-    std::int64_t skipped = 0;
-    std::int64_t& value = field == 1   ? lease.id
-                          : field == 2 ? lease.ttl
-                          : field == 3 ? lease.remaining
-                                       : skipped;
-    if (!(field <= 3 ? ReadInt(in, type, value) : in.Skip(type))) return false;
+  for (WireField field; in.Next(field);) {
+    if (field.number > 3) continue;
+    if (field.type != WireType::kVarint) return false;
+    std::int64_t* const values[] = {&lease.id, &lease.ttl, &lease.remaining};
+    *values[field.number - 1] = static_cast<std::int64_t>(field.varint);
   }
   return !in.failed() && lease.id != 0 && lease.ttl > 0;
 }

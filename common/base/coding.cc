@@ -23,7 +23,10 @@ void PutIntField(std::string& out, std::uint32_t field, std::uint64_t value) {
 }
 
 void PutBytesField(std::string& out, std::uint32_t field, std::string_view value) {
-  if (value.empty()) return;
+  if (!value.empty()) PutMessageField(out, field, value);
+}
+
+void PutMessageField(std::string& out, std::uint32_t field, std::string_view value) {
   PutVarint(out, WireTag(field, WireType::kBytes));
   PutVarint(out, value.size());
   out.append(value);
@@ -78,6 +81,22 @@ bool WireReader::Skip(WireType type) {
       return Raw(4, bytes);
   }
   return Fail();
+}
+
+std::string_view BytesFieldOf(std::string_view message, std::uint32_t number) {
+  WireReader reader(message);
+  for (WireField field; reader.Next(field);) {
+    if (field.number == number && field.type == WireType::kBytes) return field.bytes;
+  }
+  return {};
+}
+
+std::uint64_t VarintFieldOf(std::string_view message, std::uint32_t number) {
+  WireReader reader(message);
+  for (WireField field; reader.Next(field);) {
+    if (field.number == number && field.type == WireType::kVarint) return field.varint;
+  }
+  return 0;
 }
 
 }  // namespace coppice

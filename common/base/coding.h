@@ -61,6 +61,16 @@ constexpr std::uint32_t WireTag(std::uint32_t field, WireType type) {
 // Fields whose value is the default are left out, as proto3 does.
 void PutIntField(std::string& out, std::uint32_t field, std::uint64_t value);
 void PutBytesField(std::string& out, std::uint32_t field, std::string_view value);
+// As PutBytesField, but also writes an empty value.
+void PutMessageField(std::string& out, std::uint32_t field, std::string_view value);
+
+// WireField is one field of a message. The member that its type does not use is zero or empty.
+struct WireField {
+  std::uint32_t number = 0;
+  WireType type{};
+  std::uint64_t varint = 0;
+  std::string_view bytes{};
+};
 
 // Reads one message's bytes front to back. Every method returns false at malformed input, and the
 // reader stays failed. The views point into the input.
@@ -72,6 +82,13 @@ class WireReader {
   [[nodiscard]] bool failed() const { return failed_; }
   [[nodiscard]] std::size_t left() const { return static_cast<std::size_t>(end_ - p_); }
 
+  // Reads a whole field, except for the value of a fixed-width one. Also false at the end.
+  bool Next(WireField& field) {
+    field = {};
+    if (done() || !Tag(field.number, field.type)) return false;
+    if (field.type == WireType::kVarint) return Varint(field.varint);
+    return field.type == WireType::kBytes ? Bytes(field.bytes) : Skip(field.type);
+  }
   bool Tag(std::uint32_t& field, WireType& type);
   bool Varint(std::uint64_t& value);
   bool Bytes(std::string_view& value);  // varint length, then that many bytes
@@ -96,5 +113,39 @@ class WireReader {
   const char* end_;
   bool failed_ = false;
 };
+
+// Return the first field of `message` with that number and type, or its default value.
+std::string_view BytesFieldOf(std::string_view message, std::uint32_t number);
+std::uint64_t VarintFieldOf(std::string_view message, std::uint32_t number);
+
+// The next three return false if the message is malformed or a callback returns false.
+
+// Calls `visit(field number, varint, bytes)` for each field. Rejects fixed-width fields.
+template <typename Visit>
+bool VisitFields(std::string_view message, Visit&& visit) {
+  WireReader reader(message);
+  for (WireField field; reader.Next(field);) {
+    if (field.type != WireType::kVarint && field.type != WireType::kBytes) return false;
+    if (!visit(field.number, field.varint, field.bytes)) return false;
+  }
+  return !reader.failed();
+}
+
+// Calls `number(field number, varint)` or `bytes(field number, bytes)`. Skips fixed-width fields.
+template <typename NumberFn, typename BytesFn>
+bool ForEachField(std::string_view message, NumberFn&& number, BytesFn&& bytes) {
+  WireReader reader(message);
+  for (WireField field; reader.Next(field);) {
+    if (field.type == WireType::kVarint && !number(field.number, field.varint)) return false;
+    if (field.type == WireType::kBytes && !bytes(field.number, field.bytes)) return false;
+  }
+  return !reader.failed();
+}
+
+// Skips all fields but varints.
+template <typename NumberFn>
+bool ForEachNumber(std::string_view message, NumberFn&& number) {
+  return ForEachField(message, number, [](std::uint32_t, std::string_view) { return true; });
+}
 
 }  // namespace coppice

@@ -59,5 +59,21 @@ TEST(WireReader, RefusesVarintsLongerThanTenBytes) {
   EXPECT_FALSE(reader.Varint(value));
 }
 
+TEST(WireReader, FixedWidthFieldsAreSkippedOrRejected) {
+  std::string bytes;
+  PutVarint(bytes, WireTag(1, WireType::kFixed32));
+  PutLe<std::uint32_t>(bytes, 5);
+  PutIntField(bytes, 1, 7);
+  PutBytesField(bytes, 1, "text");
+  EXPECT_EQ(VarintFieldOf(bytes, 1), 7U);
+  EXPECT_EQ(BytesFieldOf(bytes, 1), "text");
+  const auto is_seven = [](std::uint32_t, std::uint64_t value) { return value == 7; };
+  EXPECT_TRUE(ForEachNumber(bytes, is_seven));
+  EXPECT_FALSE(ForEachNumber(bytes.substr(0, bytes.size() - 1), is_seven));
+  const auto any = [](std::uint32_t, std::uint64_t, std::string_view) { return true; };
+  EXPECT_FALSE(VisitFields(bytes, any));
+  EXPECT_TRUE(VisitFields(bytes.substr(5), any));
+}
+
 }  // namespace
 }  // namespace coppice

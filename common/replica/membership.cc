@@ -31,29 +31,19 @@ std::string EncodeMember(const Member& member) {
   return out;
 }
 
-bool ReadMemberField(WireReader& in, std::uint32_t field, WireType type, Member& out) {
-  std::string_view bytes;
-  std::uint64_t number = 0;
-  if (type == WireType::kBytes) {
-    if (!in.Bytes(bytes)) return false;
-    if (field == kName) out.name = bytes;
-    if (field == kPeerUrl) out.peer_urls.emplace_back(bytes);
-    return true;
-  }
-  if (type != WireType::kVarint || !in.Varint(number)) return false;
-  if (field == kId) out.id = NodeId(number);
-  if (field == kLearner) out.learner = number != 0;
-  if (field == kDirectory) out.directory = number;
-  if (field == kJoining) out.joining = number != 0;
-  return true;
-}
-
 bool DecodeMember(std::string_view bytes, Member& out) {
   WireReader in(bytes);
-  while (!in.done()) {
-    std::uint32_t field = 0;
-    WireType type{};
-    if (!in.Tag(field, type) || !ReadMemberField(in, field, type, out)) return false;
+  for (WireField field; in.Next(field);) {
+    if (field.type == WireType::kBytes) {
+      if (field.number == kName) out.name = field.bytes;
+      if (field.number == kPeerUrl) out.peer_urls.emplace_back(field.bytes);
+      continue;
+    }
+    if (field.type != WireType::kVarint) return false;
+    if (field.number == kId) out.id = NodeId(field.varint);
+    if (field.number == kLearner) out.learner = field.varint != 0;
+    if (field.number == kDirectory) out.directory = field.varint;
+    if (field.number == kJoining) out.joining = field.varint != 0;
   }
   return !in.failed();
 }
@@ -81,23 +71,15 @@ std::string EncodeMembership(const Membership& membership) {
 
 bool DecodeMembership(std::string_view bytes, Membership& out) {
   out = {};
-  WireReader in(bytes);
-  while (!in.done()) {
-    std::uint32_t field = 0;
-    WireType type{};
-    if (!in.Tag(field, type)) return false;
-    if (field == kMember && type == WireType::kBytes) {
-      std::string_view member;
-      if (!in.Bytes(member) || !DecodeMember(member, out.members.emplace_back())) return false;
-    } else if (field == kRemoved && type == WireType::kVarint) {
-      std::uint64_t id = 0;
-      if (!in.Varint(id)) return false;
-      out.removed.emplace_back(id);
-    } else if (!in.Skip(type)) {
-      return false;
-    }
-  }
-  return !in.failed();
+  return ForEachField(
+      bytes,
+      [&out](std::uint32_t field, std::uint64_t id) {
+        if (field == kRemoved) out.removed.emplace_back(id);
+        return true;
+      },
+      [&out](std::uint32_t field, std::string_view member) {
+        return field != kMember || DecodeMember(member, out.members.emplace_back());
+      });
 }
 
 bool MembershipIn(std::string_view payload, Membership& out) {

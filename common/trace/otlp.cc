@@ -109,31 +109,6 @@ std::string EncodeSpan(const Span& span, Micros unix_offset) {
   return out;
 }
 
-// Moves `reader` to the value of the first field with that tag.
-bool SeekField(WireReader& reader, std::uint32_t wanted, WireType wanted_type) {
-  std::uint32_t field = 0;
-  WireType type{};
-  while (!reader.done() && reader.Tag(field, type)) {
-    if (field == wanted && type == wanted_type) return true;
-    if (!reader.Skip(type)) return false;
-  }
-  return false;
-}
-
-// These return the first field with that number, or its default value.
-std::string_view BytesFieldOf(std::string_view message, std::uint32_t field) {
-  WireReader reader(message);
-  std::string_view bytes;
-  return SeekField(reader, field, WireType::kBytes) && reader.Bytes(bytes) ? bytes
-                                                                           : std::string_view();
-}
-
-std::uint64_t VarintFieldOf(std::string_view message, std::uint32_t field) {
-  WireReader reader(message);
-  std::uint64_t value = 0;
-  return SeekField(reader, field, WireType::kVarint) && reader.Varint(value) ? value : 0;
-}
-
 constexpr Micros kRetryTimeMax = 60 * kSecond;
 
 // Reads a google.protobuf.Duration.
@@ -175,10 +150,9 @@ std::optional<Micros> RetryDelayOf(std::string_view trailer) {
   std::string status;
   if (!absl::Base64Unescape(ToAbsl(trailer), &status)) return std::nullopt;
   WireReader reader(status);
-  std::string_view detail;
-  while (SeekField(reader, 3, WireType::kBytes) && reader.Bytes(detail)) {
-    if (BytesFieldOf(detail, 1).ends_with("/google.rpc.RetryInfo")) {
-      return ClampedDelay(BytesFieldOf(BytesFieldOf(detail, 2), 1));
+  for (WireField detail; reader.Next(detail);) {
+    if (detail.number == 3 && BytesFieldOf(detail.bytes, 1).ends_with("/google.rpc.RetryInfo")) {
+      return ClampedDelay(BytesFieldOf(BytesFieldOf(detail.bytes, 2), 1));
     }
   }
   return std::nullopt;

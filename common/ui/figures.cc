@@ -1,7 +1,6 @@
 #include "common/ui/figures.h"
 
 #include "common/base/coding.h"
-#include "common/replica/wire_fields.h"
 
 namespace coppice::ui {
 namespace {
@@ -75,7 +74,7 @@ bool DecodeFigures(std::string_view bytes, Figures& out) {
     }
     return DecodeBuckets(value, out.latency[number - kFirstLatencyField]);
   };
-  return replica::ForEachField(bytes, on_number, on_bytes);
+  return ForEachField(bytes, on_number, on_bytes);
 }
 
 }  // namespace
@@ -95,7 +94,7 @@ std::string EncodeSample(const Sample& sample) {
 
 bool DecodeSample(std::string_view bytes, Sample& out) {
   out = {};
-  return replica::ForEachField(
+  return ForEachField(
       bytes, [](std::uint32_t, std::uint64_t) { return true; },
       [&out](std::uint32_t number, std::string_view value) {
         if (number == 1) return DecodeFigures(value, out.own);
@@ -112,7 +111,7 @@ std::string EncodeFiguresRequest(bool with_proxies) {
 
 bool AsksForProxies(std::string_view request) {
   bool asks = false;
-  replica::ForEachNumber(request, [&asks](std::uint32_t number, std::uint64_t value) {
+  ForEachNumber(request, [&asks](std::uint32_t number, std::uint64_t value) {
     if (number == 1) asks = value != 0;
     return true;
   });

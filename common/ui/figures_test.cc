@@ -6,7 +6,6 @@
 
 #include "common/api/request_latency.h"
 #include "common/base/coding.h"
-#include "common/replica/wire_fields.h"
 
 namespace coppice::ui {
 namespace {
@@ -59,10 +58,9 @@ std::map<std::uint32_t, std::uint64_t> CallsByField(const api::RequestLatency& l
     }
     return true;
   };
-  EXPECT_TRUE(
-      replica::ForEachField(EncodeSample(sample), skip, [&](std::uint32_t, std::string_view own) {
-        return replica::ForEachField(own, skip, add_buckets);
-      }));
+  EXPECT_TRUE(ForEachField(EncodeSample(sample), skip, [&](std::uint32_t, std::string_view own) {
+    return ForEachField(own, skip, add_buckets);
+  }));
   return calls;
 }
 

@@ -26,19 +26,12 @@ constexpr Micros kTick = kMillisecond;
 
 // The ID and TTL of a reply, which both kinds have as fields 2 and 3. False: it has none.
 bool ScanLease(std::string_view message, std::uint64_t& id) {
-  WireReader reader(message);
   std::uint64_t ttl = 0;
-  while (!reader.done()) {
-    std::uint32_t field = 0;
-    WireType type{};
-    if (!reader.Tag(field, type)) return false;
-    if (type == WireType::kVarint && (field == 2 || field == 3)) {
-      if (!reader.Varint(field == 2 ? id : ttl)) return false;
-    } else if (!reader.Skip(type)) {
-      return false;
-    }
-  }
-  return id != 0 && ttl != 0;
+  const bool valid = ForEachNumber(message, [&](std::uint32_t field, std::uint64_t value) {
+    if (field == 2 || field == 3) (field == 2 ? id : ttl) = value;
+    return true;
+  });
+  return valid && id != 0 && ttl != 0;
 }
 
 // The leases are granted first; then each place has one renewal in flight, on a stream of its own.

@@ -11,20 +11,8 @@ constexpr std::uint32_t kKvsField = 2;
 template <typename Field>
 bool ForEach(std::string_view message, Field&& field) {
   WireReader reader(message);
-  while (!reader.done()) {
-    std::uint32_t number = 0;
-    WireType type{};
-    std::uint64_t varint = 0;
-    std::string_view bytes;
-    if (!reader.Tag(number, type)) return false;
-    if (type == WireType::kVarint) {
-      if (!reader.Varint(varint)) return false;
-    } else if (type == WireType::kBytes) {
-      if (!reader.Bytes(bytes)) return false;
-    } else if (!reader.Skip(type)) {
-      return false;
-    }
-    if (!field(number, varint, bytes)) return false;
+  for (WireField next; reader.Next(next);) {
+    if (!field(next.number, next.varint, next.bytes)) return false;
   }
   return !reader.failed();
 }
@@ -126,24 +114,17 @@ bool ScanWatchReply(std::string_view message, WatchReply& reply) {
 
 bool NextEvent(std::string_view& rest, EventView& event) {
   WireReader reader(rest);
-  while (!reader.done()) {
-    std::uint32_t number = 0;
-    WireType type{};
-    std::string_view bytes;
-    if (!reader.Tag(number, type)) return false;
-    if (number != 11 || type != WireType::kBytes) {
-      if (!reader.Skip(type)) return false;
-      continue;
-    }
-    if (!reader.Bytes(bytes)) return false;
+  for (WireField next; reader.Next(next);) {
+    if (next.number != 11 || next.type != WireType::kBytes) continue;
     rest.remove_prefix(rest.size() - reader.left());
     event = EventView();
-    return ForEach(bytes, [&](std::uint32_t field, std::uint64_t varint, std::string_view value) {
-      if (field == 1) event.is_delete = varint == 1;
-      return field != 2 || ScanKeyValue(value, event.kv);
-    });
+    return ForEach(next.bytes,
+                   [&](std::uint32_t field, std::uint64_t varint, std::string_view value) {
+                     if (field == 1) event.is_delete = varint == 1;
+                     return field != 2 || ScanKeyValue(value, event.kv);
+                   });
   }
-  rest = {};
+  if (!reader.failed()) rest = {};
   return false;
 }
 

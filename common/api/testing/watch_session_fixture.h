@@ -36,33 +36,14 @@ struct Response {
   }
 };
 
-inline std::uint64_t IntAt(std::string_view message, std::uint32_t wanted) {
-  WireReader in(message);
-  std::uint32_t field = 0;
-  WireType type{};
-  while (!in.done() && in.Tag(field, type)) {
-    std::uint64_t value = 0;
-    if (field == wanted && in.Varint(value)) return value;
-    in.Skip(type);
-  }
-  return 0;
-}
-
 inline Response Decode(std::string_view message) {
   Response out;
-  WireReader in(message);
-  std::uint32_t field = 0;
-  WireType type{};
-  while (!in.done()) {
-    std::uint64_t value = 0;
-    std::string_view bytes;
-    EXPECT_TRUE(in.Tag(field, type));
-    EXPECT_TRUE(type == WireType::kVarint ? in.Varint(value) : in.Bytes(bytes));
+  const auto visit = [&out](std::uint32_t field, std::uint64_t value, std::string_view bytes) {
     if (field == 1) {
-      out.header = static_cast<Revision>(IntAt(bytes, 3));
-      EXPECT_EQ(IntAt(bytes, 1), 7U);
-      EXPECT_EQ(IntAt(bytes, 2), 8U);
-      EXPECT_EQ(IntAt(bytes, 4), 9U);
+      out.header = static_cast<Revision>(VarintFieldOf(bytes, 3));
+      EXPECT_EQ(VarintFieldOf(bytes, 1), 7U);
+      EXPECT_EQ(VarintFieldOf(bytes, 2), 8U);
+      EXPECT_EQ(VarintFieldOf(bytes, 4), 9U);
     }
     if (field == 2) out.id = static_cast<std::int64_t>(value);
     if (field == 3) out.created = value != 0;
@@ -71,7 +52,9 @@ inline Response Decode(std::string_view message) {
     if (field == 6) out.reason = bytes;
     if (field == 7) out.fragment = value != 0;
     if (field == 11) ++out.events;
-  }
+    return true;
+  };
+  EXPECT_TRUE(VisitFields(message, visit));
   return out;
 }
 

@@ -116,32 +116,20 @@ class WatchModel {
 };
 
 inline void DecodeKeyValue(std::string_view bytes, ModelEvent& out) {
-  WireReader in(bytes);
-  while (!in.done()) {
-    std::uint32_t field = 0;
-    WireType type{};
-    std::uint64_t number = 0;
-    std::string_view view;
-    COPPICE_CHECK(in.Tag(field, type));
-    COPPICE_CHECK(type == WireType::kVarint ? in.Varint(number) : in.Bytes(view));
+  const auto visit = [&out](std::uint32_t field, std::uint64_t number, std::string_view view) {
     if (field == 1) out.key = view;
     if (field == 2) out.create_revision = static_cast<Revision>(number);
     if (field == 3) out.revision = static_cast<Revision>(number);
     if (field == 5) out.value = view;
-  }
+    return true;
+  };
+  COPPICE_CHECK(VisitFields(bytes, visit));
 }
 
 // One mvccpb.Event.
 inline ModelEvent DecodeEvent(std::string_view bytes) {
   ModelEvent out;
-  WireReader in(bytes);
-  while (!in.done()) {
-    std::uint32_t field = 0;
-    WireType type{};
-    std::uint64_t number = 0;
-    std::string_view view;
-    COPPICE_CHECK(in.Tag(field, type));
-    COPPICE_CHECK(type == WireType::kVarint ? in.Varint(number) : in.Bytes(view));
+  const auto visit = [&out](std::uint32_t field, std::uint64_t number, std::string_view view) {
     if (field == 1) out.is_delete = number == 1;
     if (field == 2) DecodeKeyValue(view, out);
     if (field == 3) {
@@ -149,7 +137,9 @@ inline ModelEvent DecodeEvent(std::string_view bytes) {
       DecodeKeyValue(view, prev);
       out.prev_value = prev.value;
     }
-  }
+    return true;
+  };
+  COPPICE_CHECK(VisitFields(bytes, visit));
   return out;
 }
 

@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "common/base/coding.h"
-#include "common/replica/wire_fields.h"
 
 namespace coppice::replica {
 namespace {

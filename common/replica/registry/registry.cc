@@ -9,7 +9,6 @@
 #include "common/base/check.h"
 #include "common/base/coding.h"
 #include "common/mvcc/store.h"
-#include "common/replica/wire_fields.h"
 
 namespace coppice::replica {
 namespace {

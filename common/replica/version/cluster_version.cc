@@ -7,7 +7,6 @@
 
 #include "common/base/coding.h"
 #include "common/replica/registry/registry.h"
-#include "common/replica/wire_fields.h"
 
 namespace coppice::replica {
 namespace {

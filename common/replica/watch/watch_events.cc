@@ -28,24 +28,11 @@ void PutField(std::string& out, char tag, std::string_view bytes) {
   out.append(bytes);
 }
 
-// The first field `wanted` of a message, which is bytes; empty if there is none.
-std::string_view BytesField(std::string_view message, std::uint32_t wanted) {
-  WireReader in(message);
-  std::uint32_t field = 0;
-  WireType type{};
-  while (!in.done() && in.Tag(field, type)) {
-    std::string_view value;
-    if (field == wanted && type == WireType::kBytes) return in.Bytes(value) ? value : "";
-    if (!in.Skip(type)) break;
-  }
-  return {};
-}
-
 std::string_view KvOfEvent(const mvcc::EncodedEvents& events, std::size_t i) {
   const std::string_view bytes(events.bytes);
   const std::string_view event =
-      BytesField(bytes.substr(events.begin(i), events.end(i) - events.begin(i)), kEventsField);
-  return BytesField(event, kKvField);
+      BytesFieldOf(bytes.substr(events.begin(i), events.end(i) - events.begin(i)), kEventsField);
+  return BytesFieldOf(event, kKvField);
 }
 
 // The events for whose index `wanted` is true.
@@ -105,7 +92,7 @@ mvcc::EncodedEventsPtr WithoutPrevKv(const mvcc::EncodedEvents& events) {
 }
 
 std::string_view KeyOf(const mvcc::EncodedEvents& events, std::size_t i) {
-  return BytesField(KvOfEvent(events, i), kKeyField);
+  return BytesFieldOf(KvOfEvent(events, i), kKeyField);
 }
 
 void CopyEvents(const mvcc::EncodedEvents& from, std::size_t first, std::size_t last,
