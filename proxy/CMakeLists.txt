@@ -12,7 +12,7 @@ coppice_library(proxy
           requests/member_list.cc pool/pool.cc proxy.cc requests/proxy_node.cc requests/proxy_node_auth.cc
           requests/proxy_node_hedging.cc pool/registrar.cc status_page.cc requests/term_floor.cc
           pool/watch_placement.cc watches.cc
-  DEPS ui proxy_core proxy_watch api_gateway api_lock api_watch_edge links process rpc api replica io base)
+  DEPS ui proxy_core proxy_watch api_frontend api_watch_edge links process rpc api replica io base)
 
 coppice_binary(coppice-proxy
   SOURCES main.cc

@@ -6,7 +6,6 @@
 #include "common/base/log.h"
 #include "common/links/member_urls.h"
 #include "common/process/jwt_worker.h"
-#include "common/process/listeners.h"
 #include "common/process/process_metrics.h"
 #include "proxy/status_page.h"
 
@@ -16,28 +15,9 @@ namespace {
 constexpr Micros kDrainGrace = 5 * kSecond;
 
 ProxyNode::Options NodeOptions(io::Loop& loop, const ProxyLoop::Settings& settings) {
-  ProxyNode::Options options;
-  options.pool.upstreams = settings.upstreams;
-  options.pool.cluster = settings.cluster;
-  options.pool.connections = settings.connections;
-  options.pool.zone = settings.zone;
-  options.pool.metrics = settings.metrics;
-  options.auth = settings.auth;
-  options.term_floor = settings.term_floor;
-  options.jwt_worker = process::MakeJwtWorker(settings.host, loop, settings.auth);
-  options.clock = &settings.host->clock();
+  ProxyNode::Options options = settings.node;
+  options.jwt_worker = process::MakeJwtWorker(settings.host, loop, options.auth);
   options.seed = settings.host->RandomId();
-  options.metrics = settings.metrics;
-  return options;
-}
-
-api::EdgeOptions EdgeOptions(const ProxyLoop::Settings& settings, api::EdgeObserver& observer) {
-  api::EdgeOptions options;
-  options.listener_defaults = settings.listener_defaults;
-  options.limits = settings.limits;
-  options.observer = &observer;
-  options.tracer = settings.tracer;
-  options.election_timeout = settings.election_timeout;
   return options;
 }
 
@@ -46,44 +26,22 @@ api::EdgeOptions EdgeOptions(const ProxyLoop::Settings& settings, api::EdgeObser
 ProxyLoop::ProxyLoop(io::Loop& loop, Settings settings)
     : loop_(loop),
       settings_(std::move(settings)),
-      metrics_(*settings_.metrics),
+      metrics_(*settings_.node.metrics),
       transport_(settings_.host->MakeTransport(loop, settings_.transport,
                                                [](const io::Hello&) { return nullptr; })),
       node_(loop, *transport_, NodeOptions(loop, settings_)),
-      watches_(loop, node_,
-               {settings_.transport.hello.node_id, settings_.listener_defaults,
-                settings_.watch_buffer_bytes, settings_.memory, settings_.watch_progress_interval}),
-      locks_({loop, node_, watches_.source(), [this] { watches_.Wake(); }}),
-      range_stream_(loop, node_, settings_.listener_defaults),
-      snapshot_stream_(node_),
-      edge_(node_, loop, EdgeOptions(settings_, metrics_)),
-      health_([this] { return ready() && settings_.host->hang().empty(); }),
-      methods_(reflection_.AddTo(edge_.Methods({{api::Method::kWatch, &watches_},
-                                                {api::Method::kRangeStream, &range_stream_},
-                                                {api::Method::kSnapshot, &snapshot_stream_},
-                                                {api::Method::kHealthCheck, &health_.check()},
-                                                {api::Method::kHealthWatch, &health_.watch()}},
-                                               locks_.methods()))),
-      translator_(settings_.host->MakeWorker(loop, "json", process::Host::Urgency::kOneWaits)),
-      gateway_([this](std::function<void()> work, std::function<void()> done) {
-        translator_->Run(std::move(work), std::move(done));
-      }) {
-  edge_.leader().Update(false);
+      watches_(loop, node_, settings_.watches),
+      frontend_(settings_.frontend,
+                {{loop, node_, watches_.source(), [this] { watches_.Wake(); }},
+                 watches_,
+                 metrics_,
+                 [this] { return ready() && settings_.host->hang().empty(); },
+                 settings_.host->MakeOffload(loop, "json")},
+                *settings_.node.metrics) {
+  frontend_.leader().Update(false);
   node_.SetOnChange([this] { OnChange(); });
   node_.SetOnReplaced(settings_.on_replaced);
-  AddGauges(*settings_.metrics);
-}
-
-rpc::Server& ProxyLoop::OpenServer() {
-  rpc::ServerOptions options;
-  options.message_bytes_max = settings_.limits.request_bytes_max + rpc::kMessageSlack;
-  options.memory = settings_.memory;
-  options.transcoder = &gateway_;
-  options.http_access = settings_.http_access;
-  options.connection = settings_.client_connection;
-  options.auth_enabled = [this] { return auth::IsEnabled(node_.authenticator()->rules()); };
-  server_ = std::make_unique<rpc::Server>(loop_, options, grpc_metrics_.Observe(methods_), Http());
-  return *server_;
+  AddGauges(*settings_.node.metrics);
 }
 
 void ProxyLoop::AddGauges(metrics::Registry& registry) {
@@ -119,7 +77,7 @@ rpc::HttpHandler ProxyLoop::Http() {
     }
     return condition;
   };
-  sources.metrics = settings_.metrics;
+  sources.metrics = settings_.node.metrics;
   return api::MakeHttpHandler(std::move(sources));
 }
 
@@ -131,20 +89,20 @@ void ProxyLoop::OnChange() {
   fed_subscriptions_.store(watches_.nesting().fed(), std::memory_order_relaxed);
   watch_buffer_.store(watches_.buffer_bytes(), std::memory_order_relaxed);
   watches_.OnChange();
-  edge_.leader().Update(pool().HasLeader(), pool().leader_seen_at());
-  health_.Update();
+  frontend_.leader().Update(pool().HasLeader(), pool().leader_seen_at());
+  frontend_.health().Update();
   settings_.on_change(*this);
 }
 
 void ProxyLoop::AnnounceEnd(bool replaced) {
   draining_ = true;
   if (replaced) watches_.ClusterReplaced();
-  health_.Update();
+  frontend_.health().Update();
 }
 
 void ProxyLoop::Drain(Micros grace, std::function<void()> done) {
-  if (server_ == nullptr) return done();
-  server_->Drain(grace, std::move(done));
+  if (frontend_.server() == nullptr) return done();
+  frontend_.server()->Drain(grace, std::move(done));
 }
 
 Proxy::Proxy(const ProxyOptions& options, process::Host& host)
@@ -156,34 +114,29 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host)
       tracing_(options.flags, NodeRole::kProxy, id_, host, metrics_) {
   ProxyLoop::Settings settings;
   settings.host = &host;
-  settings.memory = &runtime_.memory();
   io::Hello hello;
   hello.node_id = id_;
   hello.boot_nonce = host.RandomId();
   hello.role = NodeRole::kProxy;
   settings.transport = process::PeerTransport(options_.flags, hello);
-  settings.upstreams = options_.upstreams;
-  settings.zone = options_.flags.zone;
-  settings.cluster = &cluster_;
-  settings.term_floor = &term_floor_;
-  settings.connections = options_.connections;
-  settings.watch_progress_interval = options_.flags.watch_progress_interval;
-  settings.election_timeout = options_.election_timeout;
-  settings.http_access = options_.flags.http_access;
-  settings.client_connection = options_.flags.client_connection;
-  settings.watch_buffer_bytes =
-      options_.watch_buffer_bytes / static_cast<std::size_t>(runtime_.io_count());
-  settings.limits = options_.flags.limits;
-  settings.auth = options_.flags.auth;
-  settings.metrics = &metrics_;
-  settings.tracer = tracing_.tracer();
+  settings.node.pool.upstreams = options_.upstreams;
+  settings.node.pool.zone = options_.flags.zone;
+  settings.node.pool.cluster = &cluster_;
+  settings.node.pool.connections = options_.connections;
+  settings.node.pool.metrics = settings.node.metrics = &metrics_;
+  settings.node.term_floor = &term_floor_;
+  settings.node.auth = options_.flags.auth;
+  settings.node.clock = &host.clock();
+  settings.frontend = process::FrontendOptions(options_.flags, runtime_);
+  settings.frontend.edge.election_timeout = options_.election_timeout;
+  settings.frontend.edge.tracer = tracing_.tracer();
+  settings.watches = {id_, settings.frontend.edge.listener_defaults,
+                      options_.watch_buffer_bytes / static_cast<std::size_t>(runtime_.io_count()),
+                      &runtime_.memory(), options_.flags.watch_progress_interval};
   settings.on_change = [this](ProxyLoop& loop) { OnChange(loop); };
   settings.on_replaced = [this](std::uint64_t cluster_id) {
     runtime_.core().Post([this, cluster_id] { OnReplaced(cluster_id); });
   };
-  for (const api::ListenUrl& listen : options_.flags.listen_client_urls) {
-    settings.listener_defaults.push_back(listen.default_consistency);
-  }
   for (int i = 0; i < runtime_.io_count(); ++i) {
     loops_.push_back(std::make_unique<ProxyLoop>(runtime_.io(i), settings));
   }
@@ -195,42 +148,32 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host)
 Proxy::~Proxy() = default;
 
 Status Proxy::ListenForClients() {
-  std::vector<std::pair<io::Loop*, rpc::Server*>> servers;
-  for (auto& loop : loops_) servers.emplace_back(&loop->loop(), &loop->OpenServer());
-  const std::size_t clients_max = runtime_.host().ClientsMax(/*has_store=*/false);
-  process::AddConnectionMetrics(servers, clients_max, metrics_);
-  acceptor_ = std::make_unique<rpc::Acceptor>(runtime_.core(), std::move(servers), clients_max);
-  const process::CommonFlags& flags = options_.flags;
-  COPPICE_ASSIGN_OR_RETURN(listening_,
-                           process::Bind(*acceptor_, process::ClientBindings(flags), flags));
-  for (const api::Url& bound : listening_) {
+  std::vector<rpc::Server*> servers;
+  servers.reserve(loops_.size());
+  for (auto& loop : loops_) servers.push_back(&loop->frontend().OpenServer(loop->Http()));
+  COPPICE_RETURN_IF_ERROR(listeners_.ListenForClients(servers, /*has_store=*/false, metrics_));
+  for (const api::Url& bound : listeners_.client_urls()) {
     COPPICE_LOG(kInfo, "listening for clients on {}", bound.ToString());
   }
-  metrics_server_ = status_page_->MakeServer([this] { return RegistrarOptions().self; }, flags);
-  metrics_acceptor_ = std::make_unique<rpc::Acceptor>(
-      runtime_.core(),
-      std::vector<std::pair<io::Loop*, rpc::Server*>>{{&runtime_.core(), metrics_server_.get()}},
-      process::kMetricsClientsMax);
-  COPPICE_ASSIGN_OR_RETURN(
-      listening_metrics_,
-      process::Bind(*metrics_acceptor_, process::MetricsBindings(flags), flags));
-  return OkStatus();
+  return listeners_.ListenForMetrics(
+      status_page_->MakeServer([this] { return RegistrarOptions().self; }, options_.flags));
 }
 
 Registrar::Options Proxy::RegistrarOptions() const {
+  const std::vector<api::Url>& listening = listeners_.client_urls();
   Registrar::Options options;
   options.self.id = NodeId(id_);
   options.self.name =
-      options_.flags.name.empty() ? process::DefaultName(listening_.front()) : options_.flags.name;
+      options_.flags.name.empty() ? process::DefaultName(listening.front()) : options_.flags.name;
   options.self.role = NodeRole::kProxy;
   options.self.zone = options_.flags.zone;
   options.self.boot = boot_;
   options.advertised = options_.flags.advertise_client_urls;
-  options.listening = listening_;
+  options.listening = listening;
   options.self.read_defaults =
-      links::ReadDefaultsOf(options.advertised.empty() ? listening_ : options.advertised,
+      links::ReadDefaultsOf(options.advertised.empty() ? listening : options.advertised,
                             options_.flags.listen_client_urls);
-  options.metrics = listening_metrics_;
+  options.metrics = listeners_.metrics_urls();
   return options;
 }
 
@@ -277,22 +220,10 @@ void Proxy::Shutdown() {
     loop->loop().Post([replaced, &proxy_loop = *loop] { proxy_loop.AnnounceEnd(replaced); });
   }
   // Clients of a cluster that is gone have nothing to wait for.
-  const Micros delay = end_ == End::kReplaced ? 0 : options_.flags.shutdown_delay;
-  if (delay == 0) return EndClients();
-  runtime_.core().RunAt(runtime_.core().now() + delay, [this] { EndClients(); });
-}
-
-// The metrics port listens on, so that /readyz says to the end that this proxy stops.
-void Proxy::EndClients() {
-  if (acceptor_ != nullptr) acceptor_->Close();
-  auto left = std::make_shared<std::atomic<int>>(runtime_.io_count());
-  for (auto& loop : loops_) {
-    loop->loop().Post([this, left, &proxy_loop = *loop] {
-      proxy_loop.Drain(kDrainGrace, [this, left] {
-        if (--*left == 0) runtime_.Stop();
-      });
-    });
-  }
+  listeners_.Drain(replaced ? 0 : options_.flags.shutdown_delay,
+                   [this](int index, process::ClientListeners::Done done) {
+                     loop(index).Drain(kDrainGrace, std::move(done));
+                   });
 }
 
 }  // namespace coppice::proxy

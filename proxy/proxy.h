@@ -8,21 +8,14 @@
 #include <utility>
 #include <vector>
 
-#include "common/api/edge.h"
 #include "common/api/edge_metrics.h"
-#include "common/api/grpc_metrics.h"
-#include "common/api/health.h"
-#include "common/api/http/gateway.h"
-#include "common/api/lock/lock_service.h"
-#include "common/api/range_stream.h"
-#include "common/api/reflection.h"
-#include "common/api/snapshot_stream.h"
+#include "common/api/frontend.h"
 #include "common/base/metrics.h"
 #include "common/io/transport/transport.h"
 #include "common/process/host.h"
+#include "common/process/listeners.h"
 #include "common/process/runtime.h"
 #include "common/process/tracing.h"
-#include "common/rpc/server.h"
 #include "proxy/flags.h"
 #include "proxy/pool/registrar.h"
 #include "proxy/requests/proxy_node.h"
@@ -38,23 +31,10 @@ class ProxyLoop {
  public:
   struct Settings {
     process::Host* host = nullptr;
-    Budget* memory = nullptr;  // of all that clients make the process hold
     io::TransportOptions transport;
-    std::vector<api::Url> upstreams;
-    std::string zone;
-    std::atomic<std::uint64_t>* cluster = nullptr;  // Pool::Options::cluster
-    TermFloor* term_floor = nullptr;
-    std::vector<Consistency> listener_defaults;
-    ConnectionPlanOptions connections;
-    std::size_t watch_buffer_bytes = 0;
-    Micros watch_progress_interval = 600 * kSecond;
-    Micros election_timeout = kSecond;
-    api::Limits limits;
-    rpc::HttpAccess http_access;
-    rpc::ConnectionOptions client_connection;
-    auth::Settings auth;
-    metrics::Registry* metrics = nullptr;
-    trace::Tracer* tracer = nullptr;
+    ProxyNode::Options node;  // each loop adds its own seed and JWT worker
+    Watches::Options watches;
+    api::Frontend::Options frontend;
     std::function<void(ProxyLoop&)> on_change;
     std::function<void(std::uint64_t cluster_id)> on_replaced;  // ProxyNode::SetOnReplaced
   };
@@ -62,10 +42,7 @@ class ProxyLoop {
 
   void Start() { node_.Start(); }
   io::Loop& loop() { return loop_; }
-  // Every gRPC method there is; their handlers live as long as this.
-  const std::vector<rpc::MethodSpec>& methods() const { return methods_; }
-  // Serves clients' connections that an Acceptor brings. Called once, or never.
-  rpc::Server& OpenServer();
+  api::Frontend& frontend() { return frontend_; }
   const ProxyNode& node() const { return node_; }
   ProxyNode& node() { return node_; }
   io::Transport& transport() { return *transport_; }
@@ -93,17 +70,7 @@ class ProxyLoop {
   const std::unique_ptr<io::Transport> transport_;
   ProxyNode node_;
   Watches watches_;
-  api::LockService locks_;
-  api::RangeStream range_stream_;
-  api::SnapshotStream snapshot_stream_;
-  api::Edge edge_;
-  api::Health health_;
-  api::Reflection reflection_;
-  const std::vector<rpc::MethodSpec> methods_;
-  const std::unique_ptr<process::Host::Worker> translator_;
-  api::Gateway gateway_;
-  api::GrpcMetrics grpc_metrics_{*settings_.metrics};
-  std::unique_ptr<rpc::Server> server_;  // null where no client is listened for
+  api::Frontend frontend_;
   // For metrics, which any thread reads.
   std::atomic<std::uint64_t> backends_{0};
   std::atomic<std::uint64_t> waiting_{0};
@@ -138,7 +105,6 @@ class Proxy {
  private:
   void OnChange(ProxyLoop& loop);
   void OnReplaced(std::uint64_t cluster_id);
-  void EndClients();
   Registrar::Options RegistrarOptions() const;
 
   const ProxyOptions options_;
@@ -150,13 +116,9 @@ class Proxy {
   std::atomic<std::uint64_t> cluster_{0};  // Pool::Options::cluster
   TermFloor term_floor_;
   std::vector<std::unique_ptr<ProxyLoop>> loops_;
-  std::vector<api::Url> listening_;  // with the ports bound
-  std::vector<api::Url> listening_metrics_;
   std::unique_ptr<Registrar> registrar_;
   std::unique_ptr<StatusPage> status_page_;
-  std::unique_ptr<rpc::Acceptor> acceptor_;
-  std::unique_ptr<rpc::Server> metrics_server_;
-  std::unique_ptr<rpc::Acceptor> metrics_acceptor_;
+  process::ClientListeners listeners_{runtime_, options_.flags};
   std::atomic<int> ready_loops_{0};
   bool stopping_ = false;
   End end_ = End::kToldTo;

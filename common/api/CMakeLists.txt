@@ -88,6 +88,8 @@ coppice_library(api_lock
     lock/withdrawal.cc
   DEPS api)
 
+coppice_library(api_frontend SOURCES frontend.cc DEPS api_gateway api_lock)
+
 coppice_test(range_stream_test
   SOURCES range_stream_test.cc
   DEPS api_lock)

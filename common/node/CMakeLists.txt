@@ -52,7 +52,7 @@ coppice_library(node
     status_page.cc
     tracing/round_tracer.cc
     tracing/write_timeline.cc
-  DEPS ui backup links process api state replica read_lease lessor watch api_gateway api_lock api_watch_edge mvcc trace io base)
+  DEPS ui backup links process api state replica read_lease lessor watch api_frontend api_watch_edge mvcc trace io base)
 
 coppice_test(node_test
   SOURCES

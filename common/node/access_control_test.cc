@@ -68,7 +68,7 @@ class AccessControlTest : public testing::Test {
   }
   void FinishRound() {
     store->PublishFresh(clock.now);
-    node->ServeAsked(0);
+    node->state().ServeAsked(0);
     Turn();
   }
 

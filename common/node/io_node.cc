@@ -69,11 +69,6 @@ void IoNode::Serve(const api::Request& request, std::unique_ptr<api::Replier> re
   methods_.Handle(request, std::move(replier));
 }
 
-void IoNode::ViewPublished(Revision /*revision*/,
-                           const std::vector<mvcc::EventBatchPtr>& /*events*/) {
-  state_.ViewPublished();
-}
-
 void IoNode::FactsChanged(const FactsPtr& facts) {
   const bool moved = state_.facts()->leader != facts->leader;
   state_.FactsChanged(facts);

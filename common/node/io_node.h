@@ -2,7 +2,6 @@
 
 #include <functional>
 #include <memory>
-#include <vector>
 
 #include "common/api/node.h"
 #include "common/io/loop.h"
@@ -28,7 +27,7 @@ namespace coppice::node {
 
 // IoNode has the unary services of one io loop of a voter or learner, and gives each request to the
 // one that handles its method. Thread: its io loop's.
-class IoNode final : public api::Node, public IoPort {
+class IoNode final : public api::Node {
  public:
   struct Options : StateAccess::Options {         // its `node` is this one
     std::function<double()> requests_per_second;  // AdminService
@@ -43,20 +42,14 @@ class IoNode final : public api::Node, public IoPort {
   bool Serves(api::Method method) const override { return methods_.Has(method); }
   api::Authenticator* authenticator() override { return &state_.authenticator(); }
 
-  void ServeAsked(int slot) override { state_.ServeAsked(slot); }
-  void ViewPublished(Revision revision, const std::vector<mvcc::EventBatchPtr>& events) override;
-  void WritesDone(std::vector<WriteOutcome> outcomes) override {
-    state_.WritesDone(std::move(outcomes));
-  }
-  void LeasesAnswered(const std::vector<replica::Lessor::Answer>& answers) override {
-    leases_.Answered(answers);
-  }
-  void MembersChanged(const MemberAnswer& answer) override { cluster_.MembersChanged(answer); }
-  void Defragmented(const Status& status) override { maintenance_.Defragmented(status); }
-  void Erased() override { kv_.Erased(); }
-  void FactsChanged(const FactsPtr& facts) override;
+  void FactsChanged(const FactsPtr& facts);
 
-  StateAccess& state() { return state_; }  // for services that are streams
+  // For services that are streams, and for the core's answers.
+  StateAccess& state() { return state_; }
+  KvService& kv() { return kv_; }
+  LeaseService& leases() { return leases_; }
+  ClusterService& cluster() { return cluster_; }
+  MaintenanceService& maintenance() { return maintenance_; }
   const StateSender& sender() const { return sender_; }
   bool idle() const {
     return state_.idle() && kv_.idle() && leases_.idle() && maintenance_.idle() &&

@@ -16,24 +16,14 @@ constexpr int kUnusedEvery = 5;  // intervals: who does not use this node hears 
 // Long enough for all proxies to hear of it, and for what they open elsewhere to stay there.
 constexpr Micros kOverloadedFor = 10 * kSecond;
 
-api::EdgeOptions EdgeOptionsOf(const IoSettings& settings, api::EdgeObserver& observer) {
-  api::EdgeOptions options;
-  options.limits = settings.limits;
-  options.listener_defaults = settings.listener_defaults;
-  options.observer = &observer;
-  if (settings.tracing != nullptr) options.tracer = &settings.tracing->tracer;
-  options.election_timeout = settings.election_timeout;
-  return options;
-}
-
 IoNode::Options NodeOptions(int index, const IoSettings& settings,
                             std::function<double()> requests_per_second) {
   IoNode::Options options;
   options.index = index;
-  options.limits = settings.limits;
+  options.limits = settings.frontend.edge.limits;
   options.cluster_id = settings.cluster_id;
   options.host = settings.host;
-  options.memory = settings.memory;
+  options.memory = settings.frontend.server.memory;
   options.tuning = settings.tuning;
   options.auth = settings.auth;
   options.authenticates_peers = settings.authenticates_peers;
@@ -48,9 +38,9 @@ WatchService::Options WatchOptions(int index, const IoSettings& settings,
   return {index,
           settings.cluster_id,
           settings.transport.hello.node_id,
-          settings.listener_defaults,
+          settings.frontend.edge.listener_defaults,
           settings.tuning,
-          settings.memory,
+          settings.frontend.server.memory,
           settings.host,
           settings.watch_progress_interval,
           &rules};
@@ -80,7 +70,7 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
       rules_([this, none = std::make_shared<const auth::Rules>()]() -> const auth::RulesPtr& {
         return facts_->rules_in_doubt() ? none : store_.View(index_).rules;
       }),
-      requests_(loop, node_, &watches_, settings.memory),
+      requests_(loop, node_, &watches_, settings.frontend.server.memory),
       transport_(settings.host->MakeTransport(loop, settings.transport,
                                               [this](const io::Hello&) { return &requests_; })),
       forwarder_(loop, *transport_, Rng(settings.host->RandomId()),
@@ -88,29 +78,15 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
       node_(loop, NodeOptions(index, settings, [this] { return per_second_; }), store, core,
             forwarder_),
       watches_(loop, WatchOptions(index, settings, rules_), store, core, node_.state()),
-      locks_({loop, node_, watches_.source(), [this] { watches_.Wake(); }}),
-      range_stream_(loop, node_, settings.listener_defaults),
-      snapshot_stream_(node_),
-      edge_(node_, loop, EdgeOptionsOf(settings, metrics_)),
-      health_([this, host = settings.host] {
-        return facts_->ready && !facts_->draining && host->hang().empty();
-      }),
-      methods_(reflection_.AddTo(edge_.Methods({{api::Method::kWatch, &watches_.edge()},
-                                                {api::Method::kRangeStream, &range_stream_},
-                                                {api::Method::kSnapshot, &snapshot_stream_},
-                                                {api::Method::kHealthCheck, &health_.check()},
-                                                {api::Method::kHealthWatch, &health_.watch()}},
-                                               locks_.methods()))),
-      translator_(settings.host->MakeWorker(loop, "json", process::Host::Urgency::kOneWaits)),
-      gateway_([this](std::function<void()> work, std::function<void()> done) {
-        translator_->Run(std::move(work), std::move(done));
-      }),
-      message_bytes_max_(settings.limits.request_bytes_max + rpc::kMessageSlack),
-      http_access_(settings.http_access),
-      client_connection_(settings.client_connection),
-      memory_(settings.memory),
-      http_(settings.http),
-      grpc_metrics_(metrics),
+      frontend_(settings.frontend,
+                {{loop, node_, watches_.source(), [this] { watches_.Wake(); }},
+                 watches_.edge(),
+                 metrics_,
+                 [this, host = settings.host] {
+                   return facts_->ready && !facts_->draining && host->hang().empty();
+                 },
+                 settings.host->MakeOffload(loop, "json")},
+                metrics),
       grant_(settings.tuning.read_grant) {
   requests_.SetRegistry(&registry_);
   requests_.SetRules(&rules_);
@@ -130,18 +106,6 @@ IoServices::~IoServices() {
   requests_.Forget();
 }
 
-rpc::Server& IoServices::OpenServer() {
-  rpc::ServerOptions options;
-  options.message_bytes_max = message_bytes_max_;
-  options.memory = memory_;
-  options.transcoder = &gateway_;
-  options.http_access = http_access_;
-  options.connection = client_connection_;
-  options.auth_enabled = [this] { return auth::IsEnabled(node_.authenticator()->rules()); };
-  server_ = std::make_unique<rpc::Server>(loop_, options, grpc_metrics_.Observe(methods_), http_);
-  return *server_;
-}
-
 void IoServices::Start() {
   counted_at_ = granted_at_ = loop_.now();
   idle_before_ = loop_.idle_time();
@@ -150,8 +114,8 @@ void IoServices::Start() {
 
 void IoServices::Drain(Micros grace, std::function<void()> done) {
   const Time until = loop_.now() + grace;
-  if (server_ == nullptr) return WaitIdle(until, std::move(done));
-  server_->Drain(grace, [this, until, done = std::move(done)]() mutable {
+  if (frontend_.server() == nullptr) return WaitIdle(until, std::move(done));
+  frontend_.server()->Drain(grace, [this, until, done = std::move(done)]() mutable {
     if (requests_.connections() == 0) return WaitIdle(until, std::move(done));
     loop_.RunAt(loop_.now() + kDrainCheck,
                 [this, until, done = std::move(done)]() mutable { WaitIdle(until, done); });
@@ -165,7 +129,7 @@ void IoServices::WaitIdle(Time until, std::function<void()> done) {
 }
 
 void IoServices::ViewPublished(Revision revision, const std::vector<mvcc::EventBatchPtr>& events) {
-  node_.ViewPublished(revision, events);
+  node_.state().ViewPublished();
   watches_.OnEvents(revision, events);
 }
 
@@ -175,8 +139,8 @@ void IoServices::FactsChanged(const FactsPtr& facts) {
   node_.FactsChanged(facts);
   watches_.SetFacts(facts);
   // A learner reports the loss only after three election timeouts without a ReadIndex round.
-  edge_.leader().Update(facts->confirmed, facts->learner ? 0 : kNever);
-  health_.Update();
+  frontend_.leader().Update(facts->confirmed, facts->learner ? 0 : kNever);
+  frontend_.health().Update();
   UpdateFigures();  // whoever sees that it is ready finds them
   if (!news || requests_.connections() == 0) return;
   requests_.Broadcast(io::FrameType::kNodeState, StateBytes());
@@ -197,7 +161,7 @@ void IoServices::UpdateFigures() {
 void IoServices::Tick() {
   timer_ = loop_.RunAt(loop_.now() + kStateInterval, [this] { Tick(); });
   UpdateGrant();
-  health_.Update();
+  frontend_.health().Update();
   if (requests_.connections() > 0) {
     const bool all = ++ticks_ % kUnusedEvery == 0;
     requests_.Broadcast(io::FrameType::kNodeState, StateBytes(),

@@ -6,18 +6,8 @@
 #include <optional>
 #include <vector>
 
-#include "common/api/edge.h"
 #include "common/api/edge_metrics.h"
-#include "common/api/grpc_metrics.h"
-#include "common/api/health.h"
-#include "common/api/http/gateway.h"
-#include "common/api/http/http.h"
-#include "common/api/limits.h"
-#include "common/api/lock/lock_service.h"
-#include "common/api/range_stream.h"
-#include "common/api/reflection.h"
-#include "common/api/snapshot_stream.h"
-#include "common/base/budget.h"
+#include "common/api/frontend.h"
 #include "common/base/metrics.h"
 #include "common/io/loop.h"
 #include "common/io/thread_cpu.h"
@@ -33,23 +23,16 @@
 #include "common/node/requests/tuning.h"
 #include "common/node/services/watch_service.h"
 #include "common/process/host.h"
-#include "common/rpc/server.h"
 
 namespace coppice::node {
 
 // What all io loops of a store-holding process are made from.
 struct IoSettings {
   process::Host* host = nullptr;
-  Budget* memory = nullptr;  // of all that clients make the process hold; null: no limit
   std::uint64_t cluster_id = 0;
   io::TransportOptions transport;
-  api::Limits limits;
-  std::vector<Consistency> listener_defaults;
-  rpc::HttpHandler http;
-  rpc::HttpAccess http_access;
-  rpc::ConnectionOptions client_connection;
+  api::Frontend::Options frontend;
   Tuning tuning;
-  Micros election_timeout = kSecond;
   Micros watch_progress_interval = 600 * kSecond;
   auth::Settings auth;
   bool authenticates_peers = false;  // process::AuthenticatesPeers
@@ -78,10 +61,6 @@ class IoServices final : public IoPort {
              CorePort& core, metrics::Registry& metrics);
   ~IoServices() override;
 
-  // Every gRPC method there is; their handlers live as long as this.
-  const std::vector<rpc::MethodSpec>& methods() const { return methods_; }
-  // Serves clients' connections (gRPC and HTTP) that an Acceptor brings. Called once, or never.
-  rpc::Server& OpenServer();
   void Start();
   // Ends the clients' connections in order (GOAWAY), then waits for what proxies and other nodes
   // were told to take elsewhere; `done` comes after `grace` and a moment at the latest.
@@ -90,6 +69,7 @@ class IoServices final : public IoPort {
   void ClusterReplaced() { watches_.ClusterReplaced(); }
   io::Loop& loop() { return loop_; }
   io::Transport& transport() { return *transport_; }
+  api::Frontend& frontend() { return frontend_; }
   IoNode& node() { return node_; }
   LeaderForwarder& forwarder() { return forwarder_; }
   const ViewFigures& figures() const { return figures_; }
@@ -98,17 +78,19 @@ class IoServices final : public IoPort {
   const WatchService& watches() const { return watches_; }
   std::string StateBytes();  // an encoded replica::NodeState
 
-  void ServeAsked(int slot) override { node_.ServeAsked(slot); }
+  void ServeAsked(int slot) override { node_.state().ServeAsked(slot); }
   void ViewPublished(Revision revision, const std::vector<mvcc::EventBatchPtr>& events) override;
   void WritesDone(std::vector<WriteOutcome> outcomes) override {
-    node_.WritesDone(std::move(outcomes));
+    node_.state().WritesDone(std::move(outcomes));
   }
   void LeasesAnswered(const std::vector<replica::Lessor::Answer>& answers) override {
-    node_.LeasesAnswered(answers);
+    node_.leases().Answered(answers);
   }
-  void MembersChanged(const MemberAnswer& answer) override { node_.MembersChanged(answer); }
-  void Defragmented(const Status& status) override { node_.Defragmented(status); }
-  void Erased() override { node_.Erased(); }
+  void MembersChanged(const MemberAnswer& answer) override {
+    node_.cluster().MembersChanged(answer);
+  }
+  void Defragmented(const Status& status) override { node_.maintenance().Defragmented(status); }
+  void Erased() override { node_.kv().Erased(); }
   void FactsChanged(const FactsPtr& facts) override;
   void RegistryChanged(const replica::RegistryChangesPtr& changes) override {
     registry_.Changed(changes);
@@ -135,22 +117,7 @@ class IoServices final : public IoPort {
   LeaderForwarder forwarder_;
   IoNode node_;
   WatchService watches_;
-  api::LockService locks_;
-  api::RangeStream range_stream_;
-  api::SnapshotStream snapshot_stream_;
-  api::Edge edge_;
-  api::Health health_;
-  api::Reflection reflection_;
-  const std::vector<rpc::MethodSpec> methods_;
-  const std::unique_ptr<process::Host::Worker> translator_;
-  api::Gateway gateway_;
-  const std::size_t message_bytes_max_;
-  const rpc::HttpAccess http_access_;
-  const rpc::ConnectionOptions client_connection_;
-  Budget* const memory_;
-  const rpc::HttpHandler http_;
-  api::GrpcMetrics grpc_metrics_;
-  std::unique_ptr<rpc::Server> server_;  // null where no client is listened for
+  api::Frontend frontend_;
   ReadGrant grant_;
   Time granted_at_ = 0;
   Micros idle_before_ = 0;                    // the loop's idle time as of then

@@ -10,7 +10,6 @@
 #include "common/node/status_page.h"
 #include "common/node/tracing/node_tracing.h"
 #include "common/process/flags/peer_trust.h"
-#include "common/process/listeners.h"
 #include "common/process/process_metrics.h"
 
 namespace coppice::node {
@@ -111,21 +110,21 @@ io::TransportOptions StoreTier::PeerTransport() const {
 IoSettings StoreTier::Settings() {
   IoSettings settings;
   settings.host = &runtime_.host();
-  settings.memory = &runtime_.memory();
   settings.cluster_id = options_.hello.cluster_id;
   settings.transport = PeerTransport();
-  settings.limits = options_.limits;
-  settings.election_timeout = options_.core.gate.election_timeout;
+  settings.frontend = process::FrontendOptions(options_.flags, runtime_);
+  settings.frontend.edge.limits = options_.limits;
+  settings.frontend.edge.election_timeout = options_.core.gate.election_timeout;
+  settings.frontend.edge.tracer = tracing_.tracer();
   settings.tuning = options_.tuning;
   settings.auth = options_.flags.auth;
   settings.authenticates_peers = process::AuthenticatesPeers(options_.flags);
   settings.tracing = tracing();
   settings.watch_progress_interval = options_.flags.watch_progress_interval;
-  settings.http_access = options_.flags.http_access;
-  settings.client_connection = options_.flags.client_connection;
-  for (const api::ListenUrl& url : options_.flags.listen_client_urls) {
-    settings.listener_defaults.push_back(url.default_consistency);
-  }
+  return settings;
+}
+
+rpc::HttpHandler StoreTier::Http() {
   api::HttpSources sources;
   sources.condition = [this] {
     api::Condition condition = core_.board().condition();
@@ -142,8 +141,7 @@ IoSettings StoreTier::Settings() {
     return condition;
   };
   sources.metrics = &metrics_;
-  settings.http = api::MakeHttpHandler(std::move(sources));
-  return settings;
+  return api::MakeHttpHandler(std::move(sources));
 }
 
 void StoreTier::AddGauges() {
@@ -235,21 +233,13 @@ Status StoreTier::ListenForPeers() {
 
 Status StoreTier::ListenForClients() {
   store_metrics_ = std::make_unique<StoreMetrics>(runtime_.host(), core_, catch_up_, metrics_);
-  std::vector<std::pair<io::Loop*, rpc::Server*>> servers;
-  for (auto& services : ios_) servers.emplace_back(&services->loop(), &services->OpenServer());
-  const std::size_t clients_max = runtime_.host().ClientsMax(/*has_store=*/true);
-  process::AddConnectionMetrics(servers, clients_max, metrics_);
-  acceptor_ = std::make_unique<rpc::Acceptor>(runtime_.core(), std::move(servers), clients_max);
-  const process::CommonFlags& flags = options_.flags;
-  COPPICE_RETURN_IF_ERROR(
-      process::Bind(*acceptor_, process::ClientBindings(flags), flags).status());
+  const rpc::HttpHandler http = Http();
+  std::vector<rpc::Server*> servers;
+  servers.reserve(ios_.size());
+  for (auto& services : ios_) servers.push_back(&services->frontend().OpenServer(http));
+  COPPICE_RETURN_IF_ERROR(listeners_.ListenForClients(servers, /*has_store=*/true, metrics_));
   if (options_.flags.listen_metrics_urls.empty()) return OkStatus();
-  metrics_server_ = status_page_->MakeServer(Settings().http);
-  metrics_acceptor_ = std::make_unique<rpc::Acceptor>(
-      runtime_.core(),
-      std::vector<std::pair<io::Loop*, rpc::Server*>>{{&runtime_.core(), metrics_server_.get()}},
-      process::kMetricsClientsMax);
-  return process::Bind(*metrics_acceptor_, process::MetricsBindings(flags), flags).status();
+  return listeners_.ListenForMetrics(status_page_->MakeServer(Http()));
 }
 
 void StoreTier::Start() {
@@ -287,9 +277,7 @@ Status StoreTier::Close() {
 
 void StoreTier::EndClientsAfterDelay() {
   core_.Drain();
-  const Micros delay = options_.flags.shutdown_delay;
-  if (delay == 0) return EndClients();
-  runtime_.core().RunAt(runtime_.core().now() + delay, [this] { EndClients(); });
+  EndClients(options_.flags.shutdown_delay);
 }
 
 void StoreTier::ShutdownReplaced() {
@@ -299,19 +287,17 @@ void StoreTier::ShutdownReplaced() {
   for (auto& services : ios_) {
     services->loop().Post([&services = *services] { services.ClusterReplaced(); });
   }
-  if (!was_stopping) EndClients();
+  if (!was_stopping) EndClients(/*delay=*/0);
 }
 
-void StoreTier::EndClients() {
-  if (acceptor_ != nullptr) acceptor_->Close();
-  peer_listener_->Close();
-  const auto done = [this, left = std::make_shared<std::atomic<int>>(io_count() + 1)] {
-    if (--*left == 0) runtime_.Stop();
-  };
-  AwaitReadLeases(runtime_.core().now() + kDrainGrace, done);
-  for (auto& services : ios_) {
-    services->loop().Post([done, &services = *services] { services.Drain(kDrainGrace, done); });
-  }
+void StoreTier::EndClients(Micros delay) {
+  using Done = process::ClientListeners::Done;
+  listeners_.Drain(
+      delay, [this](int index, Done done) { io(index).Drain(kDrainGrace, std::move(done)); },
+      [this](const Done& done) {
+        peer_listener_->Close();
+        AwaitReadLeases(runtime_.core().now() + kDrainGrace, done);
+      });
 }
 
 // A lease that a child has not returned by `until` is left to expire.

@@ -16,9 +16,9 @@
 #include "common/node/store_metrics.h"
 #include "common/process/data_dir/store_place.h"
 #include "common/process/flags/flags.h"
+#include "common/process/listeners.h"
 #include "common/process/runtime.h"
 #include "common/process/tracing.h"
-#include "common/rpc/server.h"
 
 namespace coppice::node {
 
@@ -80,12 +80,13 @@ class StoreTier {
  private:
   io::TransportOptions PeerTransport() const;
   IoSettings Settings();
+  rpc::HttpHandler Http();
   io::Transport* ChooseLoop(const io::Hello& hello);
   void AddGauges();
   void AddIoGauges();
   void Reopen();
   void EndClientsAfterDelay();
-  void EndClients();
+  void EndClients(Micros delay);
   void AwaitReadLeases(Time until, const std::function<void()>& done);
 
   process::Runtime& runtime_;
@@ -102,9 +103,7 @@ class StoreTier {
   CatchUp catch_up_;
   std::unique_ptr<StoreMetrics> store_metrics_;  // null where nothing can scrape them
   std::unique_ptr<StatusPage> status_page_;
-  std::unique_ptr<rpc::Acceptor> acceptor_;
-  std::unique_ptr<rpc::Server> metrics_server_;
-  std::unique_ptr<rpc::Acceptor> metrics_acceptor_;
+  process::ClientListeners listeners_{runtime_, options_.flags};
   int next_io_ = 0;
   bool stopping_ = false;
   bool reopens_ = false;

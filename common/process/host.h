@@ -4,6 +4,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "common/base/clock.h"
 #include "common/base/coding.h"
@@ -71,6 +72,13 @@ class Host {
   // Dies after `loop` has stopped, or on its thread.
   virtual std::unique_ptr<Worker> MakeWorker(io::Loop& loop, const std::string& name,
                                              Urgency urgency) = 0;
+  // Returns Run of a new worker for single clients' work. The worker ends with the last copy.
+  auto MakeOffload(io::Loop& loop, const std::string& name) {
+    const std::shared_ptr<Worker> worker = MakeWorker(loop, name, Urgency::kOneWaits);
+    return [worker](std::function<void()> work, std::function<void()> done) {
+      worker->Run(std::move(work), std::move(done));
+    };
+  }
   // The process serves clients from now on: tells whoever started it.
   virtual void SayReady() {}
   // Ends the process at once, as a crash: no destructor runs, nothing that is queued leaves. In a

@@ -1,9 +1,5 @@
 #pragma once
 
-#include <functional>
-#include <memory>
-#include <utility>
-
 #include "common/api/jwt_verifier.h"
 #include "common/auth/jwt.h"
 #include "common/auth/settings.h"
@@ -18,11 +14,7 @@ inline api::JwtVerifier::Offload MakeJwtWorker(Host* host, io::Loop& loop,
                                                const auth::Settings& settings) {
   const auto is_slow = [](const auto& key) { return key != nullptr && key->uses_public_key(); };
   if (host == nullptr || !(is_slow(settings.jwt) || is_slow(settings.accepted_jwt))) return nullptr;
-  const std::shared_ptr<Host::Worker> worker =
-      host->MakeWorker(loop, "jwt", Host::Urgency::kOneWaits);
-  return [worker](std::function<void()> work, std::function<void()> done) {
-    worker->Run(std::move(work), std::move(done));
-  };
+  return host->MakeOffload(loop, "jwt");
 }
 
 }  // namespace coppice::process

@@ -4,9 +4,16 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
+#include <utility>
 
 namespace coppice::process {
 namespace {
+
+using LoopServers = std::vector<std::pair<io::Loop*, rpc::Server*>>;
+
+// Monitoring has few connections, which clients cannot take away from it.
+constexpr std::size_t kMetricsClientsMax = 32;
 
 void AddBinding(std::vector<Binding>& bindings, const api::Url& url, int listener) {
   const auto twin = std::find_if(bindings.begin(), bindings.end(), [&](const Binding& other) {
@@ -16,6 +23,27 @@ void AddBinding(std::vector<Binding>& bindings, const api::Url& url, int listene
   if (twin == bindings.end()) return bindings.push_back({url, listener});
   twin->url.tls = true;
   twin->plain_too = true;
+}
+
+StatusOr<std::vector<api::Url>> Bind(rpc::Acceptor& acceptor, const std::vector<Binding>& bindings,
+                                     const CommonFlags& flags) {
+  std::vector<api::Url> bound;
+  for (const Binding& binding : bindings) {
+    api::Url url = binding.url;
+    rpc::Acceptor::Options options;
+    options.listener = binding.listener;
+    options.sockets = flags.listen.sockets;
+    if (binding.plain_too) {
+      options.filter_if_tls = flags.tls.FilterFor(url);
+    } else {
+      options.filter = flags.tls.FilterFor(url);
+    }
+    COPPICE_ASSIGN_OR_RETURN(url.port, acceptor.Listen(url.Address(), options));
+    if (binding.listener == rpc::kHttpOnlyListener) continue;
+    bound.push_back(url);
+    if (binding.plain_too) bound.push_back({url.host, url.port, /*tls=*/false});
+  }
+  return bound;
 }
 
 }  // namespace
@@ -50,25 +78,61 @@ std::string DefaultName(const api::Url& listening) {
   return fmt::format("{}:{}", host, listening.port);
 }
 
-StatusOr<std::vector<api::Url>> Bind(rpc::Acceptor& acceptor, const std::vector<Binding>& bindings,
-                                     const CommonFlags& flags) {
-  std::vector<api::Url> bound;
-  for (const Binding& binding : bindings) {
-    api::Url url = binding.url;
-    rpc::Acceptor::Options options;
-    options.listener = binding.listener;
-    options.sockets = flags.listen.sockets;
-    if (binding.plain_too) {
-      options.filter_if_tls = flags.tls.FilterFor(url);
-    } else {
-      options.filter = flags.tls.FilterFor(url);
-    }
-    COPPICE_ASSIGN_OR_RETURN(url.port, acceptor.Listen(url.Address(), options));
-    if (binding.listener == rpc::kHttpOnlyListener) continue;
-    bound.push_back(url);
-    if (binding.plain_too) bound.push_back({url.host, url.port, /*tls=*/false});
+api::Frontend::Options FrontendOptions(const CommonFlags& flags, Runtime& runtime) {
+  api::Frontend::Options options;
+  options.edge.limits = flags.limits;
+  for (const api::ListenUrl& url : flags.listen_client_urls) {
+    options.edge.listener_defaults.push_back(url.default_consistency);
   }
-  return bound;
+  options.server.memory = &runtime.memory();
+  options.server.http_access = flags.http_access;
+  options.server.connection = flags.client_connection;
+  return options;
+}
+
+Status ClientListeners::ListenForClients(const std::vector<rpc::Server*>& servers, bool has_store,
+                                         metrics::Registry& metrics) {
+  LoopServers loops;
+  for (rpc::Server* server : servers) {
+    loops.emplace_back(&runtime_.io(static_cast<int>(loops.size())), server);
+    metrics.AddGauge("coppice_client_connections", "Connections of clients", "",
+                     [server] { return static_cast<double>(server->connections()); });
+  }
+  const std::size_t clients_max = runtime_.host().ClientsMax(has_store);
+  metrics.AddGauge("coppice_client_connections_max",
+                   "Connections that clients may have; the other descriptors are for files and for "
+                   "other processes",
+                   "", [clients_max] { return static_cast<double>(clients_max); });
+  acceptor_ = std::make_unique<rpc::Acceptor>(runtime_.core(), std::move(loops), clients_max);
+  COPPICE_ASSIGN_OR_RETURN(client_urls_, Bind(*acceptor_, ClientBindings(flags_), flags_));
+  return OkStatus();
+}
+
+Status ClientListeners::ListenForMetrics(std::unique_ptr<rpc::Server> server) {
+  metrics_server_ = std::move(server);
+  metrics_acceptor_ = std::make_unique<rpc::Acceptor>(
+      runtime_.core(), LoopServers{{&runtime_.core(), metrics_server_.get()}}, kMetricsClientsMax);
+  COPPICE_ASSIGN_OR_RETURN(metrics_urls_,
+                           Bind(*metrics_acceptor_, MetricsBindings(flags_), flags_));
+  return OkStatus();
+}
+
+void ClientListeners::Drain(Micros delay, const std::function<void(int loop, Done)>& drain_io,
+                            const std::function<void(Done)>& drain_core) {
+  if (delay != 0) {
+    runtime_.core().RunAt(runtime_.core().now() + delay,
+                          [this, drain_io, drain_core] { Drain(0, drain_io, drain_core); });
+    return;
+  }
+  if (acceptor_ != nullptr) acceptor_->Close();
+  const auto left = std::make_shared<std::atomic<int>>(runtime_.io_count() + (drain_core ? 1 : 0));
+  const auto done = [this, left] {
+    if (--*left == 0) runtime_.Stop();
+  };
+  if (drain_core) drain_core(done);
+  for (int i = 0; i < runtime_.io_count(); ++i) {
+    runtime_.io(i).Post([drain_io, i, done] { drain_io(i, done); });
+  }
 }
 
 }  // namespace coppice::process

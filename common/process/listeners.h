@@ -1,15 +1,18 @@
 #pragma once
 
+#include <functional>
+#include <memory>
 #include <string>
 #include <vector>
 
+#include "common/api/frontend.h"
 #include "common/api/urls.h"
 #include "common/base/status.h"
 #include "common/process/flags/flags.h"
+#include "common/process/runtime.h"
 #include "common/rpc/server.h"
 
 // Turns the URLs of the --listen-* flags into sockets, in the same way on every tier.
-// Thread: the acceptor's.
 namespace coppice::process {
 
 // One socket. A flag that lists an address with and without TLS gets a single socket for both.
@@ -23,10 +26,40 @@ struct Binding {
 std::vector<Binding> ClientBindings(const CommonFlags& flags);
 std::vector<Binding> MetricsBindings(const CommonFlags& flags);
 
-// Has `acceptor` listen. Returns the URLs with the ports bound, except those of
-// --listen-client-http-urls, which are never advertised.
-StatusOr<std::vector<api::Url>> Bind(rpc::Acceptor& acceptor, const std::vector<Binding>& bindings,
-                                     const CommonFlags& flags);
+// Returns what the flags say about every loop's frontend.
+api::Frontend::Options FrontendOptions(const CommonFlags& flags, Runtime& runtime);
+
+// ClientListeners owns a server's client and metrics ports, and drains the clients at shutdown.
+// An error names the address that could not be bound. Thread: main's, then the core loop's.
+class ClientListeners {
+ public:
+  using Done = std::function<void()>;
+
+  ClientListeners(Runtime& runtime, const CommonFlags& flags) : runtime_(runtime), flags_(flags) {}
+
+  // `servers`: one for each I/O loop. They outlive this.
+  Status ListenForClients(const std::vector<rpc::Server*>& servers, bool has_store,
+                          metrics::Registry& metrics);
+  Status ListenForMetrics(std::unique_ptr<rpc::Server> server);  // of the core loop
+  // With the ports bound, and without --listen-client-http-urls, which are never advertised.
+  const std::vector<api::Url>& client_urls() const { return client_urls_; }
+  const std::vector<api::Url>& metrics_urls() const { return metrics_urls_; }
+
+  // After `delay`, closes the client ports, calls `drain_core` if there is one, and `drain_io` on
+  // each I/O loop. Stops the runtime when all are done. The metrics ports stay open, so that
+  // /readyz reports the shutdown to the end.
+  void Drain(Micros delay, const std::function<void(int loop, Done)>& drain_io,
+             const std::function<void(Done)>& drain_core = nullptr);
+
+ private:
+  Runtime& runtime_;
+  const CommonFlags& flags_;
+  std::vector<api::Url> client_urls_;
+  std::vector<api::Url> metrics_urls_;
+  std::unique_ptr<rpc::Acceptor> acceptor_;
+  std::unique_ptr<rpc::Server> metrics_server_;
+  std::unique_ptr<rpc::Acceptor> metrics_acceptor_;
+};
 
 // Returns the name of a learner or proxy without --name: the host's, and its first client port.
 std::string DefaultName(const api::Url& listening);

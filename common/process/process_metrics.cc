@@ -75,18 +75,6 @@ void AddProcessMetrics(Runtime& runtime, const MemoryPlan& plan, metrics::Regist
                    [&memory = runtime.memory()] { return static_cast<double>(memory.limit()); });
 }
 
-void AddConnectionMetrics(const std::vector<std::pair<io::Loop*, rpc::Server*>>& servers,
-                          std::size_t clients_max, metrics::Registry& metrics) {
-  for (const auto& [loop, server] : servers) {
-    metrics.AddGauge("coppice_client_connections", "Connections of clients", "",
-                     [server = server] { return static_cast<double>(server->connections()); });
-  }
-  metrics.AddGauge("coppice_client_connections_max",
-                   "Connections that clients may have; the other descriptors are for files and for "
-                   "other processes",
-                   "", [clients_max] { return static_cast<double>(clients_max); });
-}
-
 void AddBuildMetrics(NodeRole role, metrics::Registry& metrics) {
   metrics.AddGauge("coppice_build_info", "Always 1; the labels name the tier and the release",
                    fmt::format(R"(role="{}",version="{}")", NameOf(role), BuildVersion()),

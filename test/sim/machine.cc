@@ -300,12 +300,12 @@ void Machine::OpenPort() {
   std::vector<GrpcPort::Target> targets;
   if (node::StoreTier* const tier = tier_of_store()) {
     for (int i = 0; i < tier->io_count(); ++i) {
-      targets.push_back({&process_->SlotOf(tier->io(i).loop()), &tier->io(i).methods()});
+      targets.push_back({&process_->SlotOf(tier->io(i).loop()), &tier->io(i).frontend().methods()});
     }
   } else {
     for (int i = 0; i < proxy_->runtime().io_count(); ++i) {
       proxy::ProxyLoop& loop = proxy_->loop(i);
-      targets.push_back({&process_->SlotOf(loop.loop()), &loop.methods()});
+      targets.push_back({&process_->SlotOf(loop.loop()), &loop.frontend().methods()});
     }
   }
   port_ = std::make_unique<GrpcPort>(*process_, kClientPort, std::move(targets));

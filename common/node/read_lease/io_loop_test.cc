@@ -55,7 +55,7 @@ class ReadLeaseLoopTest : public testing::Test {
     std::vector<WriteOutcome> notices(1);
     notices[0].token = core_.proposed.back().token;
     notices[0].kind = WriteOutcome::Kind::kHeld;
-    node_->WritesDone(std::move(notices));
+    node_->state().WritesDone(std::move(notices));
     Turn();
     return core_.proposed.back().token;
   }

@@ -64,7 +64,7 @@ TEST_F(MaintenanceTest, OnlySoManyWaitForWhatEndsInOneTurn) {
   move.set_targetid(kFollower.value());
   EXPECT_EQ(Refused(api::Method::kMoveLeader, move.SerializeAsString(), 1500), 500U);
   EXPECT_EQ(Refused(api::Method::kDefragment, "", 1500), 500U);
-  node.Defragmented(OkStatus());
+  node.maintenance().Defragmented(OkStatus());
   EXPECT_EQ(Refused(api::Method::kDefragment, "", 1), 0U);
 }
 

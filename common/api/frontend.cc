@@ -1,0 +1,46 @@
+#include "common/api/frontend.h"
+
+#include <utility>
+
+#include "common/api/authenticator.h"
+
+namespace coppice::api {
+namespace {
+
+EdgeOptions WithObserver(EdgeOptions options, EdgeObserver& observer) {
+  options.observer = &observer;
+  return options;
+}
+
+}  // namespace
+
+Frontend::Frontend(const Options& options, Tier tier, metrics::Registry& metrics)
+    : loop_(tier.arena.loop),
+      server_options_(options.server),
+      locks_(tier.arena),
+      range_stream_(loop_, tier.arena.node, options.edge.listener_defaults),
+      snapshot_stream_(tier.arena.node),
+      edge_(tier.arena.node, loop_, WithObserver(options.edge, tier.observer)),
+      health_(std::move(tier.serving)),
+      methods_(reflection_.AddTo(edge_.Methods({{Method::kWatch, &tier.watch},
+                                                {Method::kRangeStream, &range_stream_},
+                                                {Method::kSnapshot, &snapshot_stream_},
+                                                {Method::kHealthCheck, &health_.check()},
+                                                {Method::kHealthWatch, &health_.watch()}},
+                                               locks_.methods()))),
+      gateway_(std::move(tier.json_worker)),
+      grpc_metrics_(metrics) {
+  server_options_.message_bytes_max = options.edge.limits.request_bytes_max + rpc::kMessageSlack;
+  server_options_.transcoder = &gateway_;
+  server_options_.auth_enabled = [&node = tier.arena.node] {
+    return auth::IsEnabled(node.authenticator()->rules());
+  };
+}
+
+rpc::Server& Frontend::OpenServer(rpc::HttpHandler http) {
+  server_ = std::make_unique<rpc::Server>(loop_, server_options_, grpc_metrics_.Observe(methods_),
+                                          std::move(http));
+  return *server_;
+}
+
+}  // namespace coppice::api
