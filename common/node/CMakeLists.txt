@@ -13,8 +13,8 @@ coppice_library(node
     core/idle_trim.cc
     core/peer_admission.cc
     core/replica_core.cc
-    core/replica_core_facts.cc
     core/snapshot_sources.cc
+    core/status_publisher.cc
     core/store_upkeep.cc
     core/tail_server.cc
     read_lease/board.cc

@@ -42,7 +42,17 @@ ReplicaCore::ReplicaCore(process::Runtime& runtime, mvcc::Store& store, const Op
       lessor_(store, options.gate.election_timeout),
       sessions_({options.cluster_id, options.token_ttl,
                  [&runtime] { return runtime.host().RandomBytes(auth::kTokenKeyBytes); }}),
-      board_(machine_.registry()) {}
+      board_(machine_.registry()),
+      status_(options_, {machine_, applier_, gate_, enrollment_, read_leases_}, board_,
+              runtime.host()) {}
+
+template <typename F>
+void ReplicaCore::OnIo(int loop, F&& act) {
+  IoPort& port = *ios_[static_cast<std::size_t>(loop)];
+  io::Loop& target = runtime_.io(loop);
+  if (&target == &turns_.loop()) return act(port);
+  target.Post([&port, act = std::forward<F>(act)]() mutable { act(port); });
+}
 
 void ReplicaCore::Start() {
   COPPICE_CHECK(static_cast<int>(ios_.size()) == runtime_.io_count() && log_ != nullptr);
@@ -50,7 +60,7 @@ void ReplicaCore::Start() {
     COPPICE_LOG(kError, "the store cannot be read, so this process exits: {}", MessageOf(status));
     runtime_.host().EndProcess(EX_IOERR);
   }
-  if (start_floor_ == process::RulesFloor::kUnknown) {
+  if (applier_.floor() == process::RulesFloor::kUnknown) {
     COPPICE_LOG(kInfo,
                 "the data directory may have been last written by an older release: this node "
                 "serves clients once it has reached a leader");
@@ -62,6 +72,14 @@ void ReplicaCore::Start() {
   to_gate_.emplace_back(ReadGate::Applied{applied()});
   enrollment_.WayChanged(turns_.loop().now(), *log_);
   to_log_.registry_changed = true;
+  turns_.Now();
+}
+
+void ReplicaCore::Drain() {
+  Facts next = board_.facts();
+  next.draining = true;
+  if (board_.Set(std::move(next))) SendFacts();
+  read_leases_.Drain();
   turns_.Now();
 }
 
@@ -128,8 +146,7 @@ void ReplicaCore::ReadLeaseWanted() {
 
 void ReplicaCore::ForwardingDown(int loop, Time since) {
   turns_.loop().Post([this, loop, since] {
-    forwarding_down_.erase(loop);
-    if (since != kNever) forwarding_down_.emplace(loop, since);
+    status_.ForwardingDown(loop, since);
     turns_.Now();
   });
 }
@@ -185,7 +202,7 @@ void ReplicaCore::OnTurn(Time now) {
   Reply();
   TellFacts(now);
   TrimIfIdle(now);
-  if (had_round_) applier_.LowerFloor();
+  if (status_.had_round()) applier_.LowerFloor();
   upkeep_.FlushThrough(applier_.floor());
   upkeep_.Step(now, applied(), applier_.lent());
   turns_.At(NextDeadline());
@@ -248,13 +265,13 @@ void ReplicaCore::TakeState(Time now) {
   board_.SetMembership(machine_.membership());
   admission_.Applied(index, machine_.rules().get());
   read_leases_.FollowList();
-  caught_up_once_ = true;
   applier_.Restart(index, term);
   log_->StateTaken(index, term);
   tail_.Add(TailSource::Restarted{index, term});
   to_gate_.emplace_back(ReadGate::Applied{index});
   TellRegistry(std::make_shared<const replica::RegistryChanges>(registry().Contents()));
-  to_log_.registry_changed = state_changed_ = true;
+  to_log_.registry_changed = true;
+  status_.SnapshotInstalled();
   TellFacts(now);  // before the view, as some reads are answered from both
   store().Visit([this](const mvcc::ReadView& view) { published_ = view.revision; });
   for (int loop = 0; loop < static_cast<int>(ios_.size()); ++loop) TellView(loop, {});
@@ -281,7 +298,7 @@ void ReplicaCore::StepLog(Time now) {
   read_leases_.AfterLog(now, *log_, from_log_);
   if (std::exchange(from_log_.way_changed, false)) {
     enrollment_.WayChanged(now, *log_);
-    state_changed_ = true;
+    status_.StateChanged();
   }
   std::move(from_log_.rounds.begin(), from_log_.rounds.end(), std::back_inserter(to_gate_));
   from_log_.rounds.clear();
@@ -340,7 +357,7 @@ void ReplicaCore::Publish(Time now, Applier::Applied& batch) {
       board_.facts().version != machine_.version() ||
       board_.facts().read_leases != read_leases_.board()) {
     enrollment_.StateChanged();
-    state_changed_ = true;
+    status_.StateChanged();
     TellFacts(now);  // before the view, as some reads are answered from both
   }
   const std::vector<mvcc::EventBatchPtr>& events = batch.out.events;
@@ -382,8 +399,8 @@ void ReplicaCore::StepGate(Time now) {
     to_log_.round_confirmed = *out.publish_fresh;
     tail_.Add(TailSource::RoundConfirmed{*out.publish_fresh});
   }
-  if (!had_round_ && (gate_.fresh_as_of() != 0 || !out.serve.empty())) {
-    had_round_ = state_changed_ = true;
+  if (!status_.had_round() && (gate_.fresh_as_of() != 0 || !out.serve.empty())) {
+    status_.FirstRoundCompleted();
     TellFacts(now);  // before the reads, so that proxies get the rules ahead of the data
   }
   for (const ReadGate::ServeLoop& serve : out.serve) {
@@ -406,6 +423,16 @@ void ReplicaCore::TrimIfIdle(Time now) {
 void ReplicaCore::TellRegistry(const replica::RegistryChangesPtr& changes) {
   for (int loop = 0; loop < static_cast<int>(ios_.size()); ++loop) {
     OnIo(loop, [changes](IoPort& io) { io.RegistryChanged(changes); });
+  }
+}
+
+void ReplicaCore::TellFacts(Time now) {
+  if (status_.Update(now, *log_, catch_up_ != nullptr && catch_up_->needed())) SendFacts();
+}
+
+void ReplicaCore::SendFacts() {
+  for (int loop = 0; loop < static_cast<int>(ios_.size()); ++loop) {
+    OnIo(loop, [facts = board_.pointer()](IoPort& io) { io.FactsChanged(facts); });
   }
 }
 
@@ -444,7 +471,8 @@ Time ReplicaCore::NextDeadline() const {
                         tail_.NextDeadline(), enrollment_.NextDeadline(published_term_),
                         lessor_.NextDeadline(), sessions_.NextDeadline(), upkeep_.NextDeadline()});
   if (catch_up_ != nullptr) next = std::min(next, catch_up_->NextDeadline());
-  return std::min({next, FactsDue(), idle_.NextDeadline(), read_leases_.NextDeadline()});
+  return std::min(
+      {next, status_.NextDeadline(*log_), idle_.NextDeadline(), read_leases_.NextDeadline()});
 }
 
 }  // namespace coppice::node

@@ -3,9 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <optional>
-#include <string>
 #include <utility>
 #include <vector>
 
@@ -17,6 +15,7 @@
 #include "common/node/core/idle_trim.h"
 #include "common/node/core/log.h"
 #include "common/node/core/peer_admission.h"
+#include "common/node/core/status_publisher.h"
 #include "common/node/core/store_upkeep.h"
 #include "common/node/core/tail_server.h"
 #include "common/node/core/view_audience.h"
@@ -37,18 +36,8 @@ namespace coppice::node {
 // Invariant: writes reach the log only through ReadLeases::BeforeLog, which may hold them back.
 class ReplicaCore final : public CorePort, private io::TurnTask {
  public:
-  struct Options {
-    std::uint64_t cluster_id = 0;
-    NodeId self;
-    bool learner = false;
-    bool from_snapshot = false;     // the store was restored, or fetched from another node
-    std::uint64_t quota_bytes = 0;  // for Facts
-    // A learner is ready while it is at most so stale.
-    Micros ready_max_staleness = 5 * kSecond;
+  struct Options : StatusPublisher::Options {
     Micros token_ttl = 300 * kSecond;
-    replica::ReadGateConfig gate;
-    // A voter without learners that follow it keeps itself this fresh; 0: as any.
-    Micros refresh_alone = 0;
     replica::TailSourceConfig tail;
     Applier::Options apply;
     StoreUpkeep::Options upkeep;
@@ -104,12 +93,6 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   const Applier& applier() const { return applier_; }
 
  private:
-  // When a voter counts as cut off from the leader, unless it reaches it before.
-  struct CutOff {
-    Time at = kNever;
-    const char* why = nullptr;
-  };
-
   void OnTurn(Time now) override;
   void TakeArrived(Time now);
   void StepCatchUp(Time now);
@@ -128,13 +111,8 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void TellRegistry(const replica::RegistryChangesPtr& changes);
   void Reply();
   void TellFacts(Time now);
-  CutOff NextCutOff() const;
-  bool IsReady(Time now) const;
-  bool RulesInDoubt() const { return !had_round_ && applied() < start_floor_; }
-  void CheckRefusal();
-  void Tell(Facts next);
+  void SendFacts();
   Time NextDeadline() const;
-  Time FactsDue() const;
   template <typename F>
   void OnCore(int loop, F&& act);  // a call if that loop is the core's, else in its next turn
   template <typename F>
@@ -158,6 +136,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   replica::Lessor lessor_;
   auth::SessionKeeper sessions_;
   FactsBoard board_;
+  StatusPublisher status_;
   PeerAdmission admission_{options_.peers};
   IdleTrim idle_{turns_.loop().now(), options_.tail.window_bytes};
 
@@ -168,24 +147,8 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   std::vector<replica::ReadGate::Input> to_gate_;
   replica::Lessor::Output from_lessor_;
   std::optional<Time> fresh_as_of_;  // confirmed, and not in a view yet
-  bool state_changed_ = true;        // the registry or the alarms, since facts were last told
-  std::string refusal_;              // why the registry refuses this learner, if it does
-  bool had_round_ = false;           // a ReadIndex round has completed since the start
-  const Index start_floor_ = applier_.floor();
-  Term published_term_;  // of the last entry that the facts reflect
-  Time told_at_ = 0;
-  bool said_ready_ = false;
-  bool caught_up_once_ = options_.from_snapshot;
-  std::map<int, Time> forwarding_down_;  // since when, by io loop
-  Micros refresh_ = 0;                   // as the read gate was told last
+  Term published_term_;              // of the last entry that the facts reflect
+  Micros refresh_ = 0;               // as the read gate was told last
 };
-
-template <typename F>
-void ReplicaCore::OnIo(int loop, F&& act) {
-  IoPort& port = *ios_[static_cast<std::size_t>(loop)];
-  io::Loop& target = runtime_.io(loop);
-  if (&target == &turns_.loop()) return act(port);
-  target.Post([&port, act = std::forward<F>(act)]() mutable { act(port); });
-}
 
 }  // namespace coppice::node

@@ -1,9 +1,9 @@
-// The part of ReplicaCore that publishes the node's status to its I/O loops.
+#include "common/node/core/status_publisher.h"
+
 #include <algorithm>
 #include <utility>
 
 #include "common/base/log.h"
-#include "common/node/core/replica_core.h"
 
 namespace coppice::node {
 namespace {
@@ -14,18 +14,23 @@ constexpr Micros kCutOffMin = 2 * kSecond;  // leaves time to repeat a lost Read
 
 }  // namespace
 
+void StatusPublisher::ForwardingDown(int loop, Time since) {
+  forwarding_down_.erase(loop);
+  if (since != kNever) forwarding_down_.emplace(loop, since);
+}
+
 // A voter may hear the leader and yet be unable to connect to it. The ReadIndex rounds that an idle
 // voter sends anyway show this, and so do the connections for forwarded writes, once they are used.
-ReplicaCore::CutOff ReplicaCore::NextCutOff() const {
+StatusPublisher::CutOff StatusPublisher::NextCutOff(const Log& log) const {
   if (options_.learner) return {};
   const Micros patience =
       options_.refresh_alone +
       std::max(kCutOffElectionTimeouts * options_.gate.election_timeout, kCutOffMin);
-  const Time confirmed_at = gate_.last_confirmed();
+  const Time confirmed_at = from_.gate.last_confirmed();
   CutOff next{confirmed_at == 0 ? 0 : confirmed_at + patience,
-              log_->HasWay() ? "the leader has not confirmed a recent ReadIndex round"
-                             : "cannot connect to the leader's peer port"};
-  if (log_->standing().leads) return next;
+              log.HasWay() ? "the leader has not confirmed a recent ReadIndex round"
+                           : "cannot connect to the leader's peer port"};
+  if (log.standing().leads) return next;
   for (const auto& [loop, since] : forwarding_down_) {
     if (since + patience >= next.at) continue;
     next = {since + patience, "cannot connect to the leader's peer port to forward writes"};
@@ -36,98 +41,81 @@ ReplicaCore::CutOff ReplicaCore::NextCutOff() const {
 // A voter is ready once it has completed a ReadIndex round, what was committed before is applied,
 // and the cluster knows its addresses: a client that then asks any node for the members finds it.
 // Later a large command may be applied for a while, and it stays ready.
-bool ReplicaCore::IsReady(Time now) const {
-  if (applier_.stuck() || applier_.behind() || RulesInDoubt()) return false;
-  if (catch_up_ != nullptr && catch_up_->needed()) return false;
-  if (registry().Find(options_.self) == nullptr) return false;
+bool StatusPublisher::IsReady(Time now, NodeId leader) const {
+  if (from_.applier.stuck() || from_.applier.behind() || RulesInDoubt()) return false;
+  if (!IsRegistered()) return false;
   if (!options_.learner) {
     if (!had_round_ || board_.cut_off()) return false;
-    return log_->standing().leader != NodeId() && (board_.facts().ready || applier_.caught_up());
+    return leader != NodeId() && (board_.facts().ready || from_.applier.caught_up());
   }
-  const Time fresh_as_of = gate_.fresh_as_of();
+  const Time fresh_as_of = from_.gate.fresh_as_of();
   return fresh_as_of != 0 && now - fresh_as_of <= options_.ready_max_staleness && refusal_.empty();
 }
 
-// When the status changes though nothing happens.
-Time ReplicaCore::FactsDue() const {
-  if (!options_.learner) return board_.cut_off() ? kNever : NextCutOff().at;
+Time StatusPublisher::NextDeadline(const Log& log) const {
+  if (!options_.learner) return board_.cut_off() ? kNever : NextCutOff(log).at;
   const Facts& told = board_.facts();
   const Time commit_due =
-      log_->standing().commit == told.known_commit ? kNever : told_at_ + kTellCommit;
-  const Time stale_at = gate_.fresh_as_of() + options_.ready_max_staleness + 1;
+      log.standing().commit == told.known_commit ? kNever : told_at_ + kTellCommit;
+  const Time stale_at = from_.gate.fresh_as_of() + options_.ready_max_staleness + 1;
   return told.ready ? std::min(commit_due, stale_at) : commit_due;
 }
 
 // Before its first round a learner replays old registries, which say nothing about its name now.
-void ReplicaCore::CheckRefusal() {
+void StatusPublisher::CheckRefusal() {
   if (!options_.learner || !had_round_) return;
-  std::string refusal = enrollment_.Refused();
+  std::string refusal = from_.enrollment.Refused();
   if (!refusal.empty() && refusal != refusal_) {
     COPPICE_LOG(kWarn, "this learner is not in the registry, and not ready: {}", refusal);
   }
   refusal_ = std::move(refusal);
 }
 
-void ReplicaCore::TellFacts(Time now) {
+bool StatusPublisher::Update(Time now, const Log& log, bool needs_snapshot) {
   if (state_changed_) CheckRefusal();
-  board_.SetStuck(applier_.stuck());
-  const CutOff cut_off = NextCutOff();
+  board_.SetStuck(from_.applier.stuck());
+  const CutOff cut_off = NextCutOff(log);
   board_.SetCutOff(now >= cut_off.at ? cut_off.why : nullptr);
-  const Log::Standing log = log_->standing();
-  board_.SetCommit(std::max(log.commit, applied()));
+  const Log::Standing standing = log.standing();
+  board_.SetCommit(std::max(standing.commit, from_.applier.applied()));
   const Facts& told = board_.facts();
-  const Term term = std::max(log.term, applied_term());
-  const bool confirmed = options_.learner ? gate_.confirmed() : log.leader != NodeId();
-  const bool ready = IsReady(now);
+  const Term term = std::max(standing.term, from_.applier.applied_term());
+  const bool confirmed = options_.learner ? from_.gate.confirmed() : standing.leader != NodeId();
+  const bool ready = !needs_snapshot && IsReady(now, standing.leader);
   // Its own registration shows, even after a restart without a quorum, that it has caught up once.
-  caught_up_once_ = caught_up_once_ || had_round_ || registry().Find(options_.self) != nullptr;
+  caught_up_once_ = caught_up_once_ || had_round_ || IsRegistered();
   const bool has_state = caught_up_once_ && !RulesInDoubt();
   const bool joining = !caught_up_once_ && !RulesInDoubt();
-  if (!state_changed_ && now < FactsDue() && told.leader == log.leader &&
-      told.is_leader == log.leads && told.term == term && told.confirmed == confirmed &&
+  if (!state_changed_ && now < NextDeadline(log) && told.leader == standing.leader &&
+      told.is_leader == standing.leads && told.term == term && told.confirmed == confirmed &&
       told.ready == ready && told.has_state == has_state && told.joining == joining &&
-      told.read_leases == read_leases_.board()) {
-    return;  // most often only the commit index has moved
+      told.read_leases == from_.read_leases.board()) {
+    return false;  // most often only the commit index has moved
   }
   Facts next = told;
   next.cluster_id = options_.cluster_id;
   next.node = options_.self;
   next.learner = options_.learner;
-  next.leader = log.leader;
-  next.is_leader = log.leads;
+  next.leader = standing.leader;
+  next.is_leader = standing.leads;
   next.term = term;
   next.confirmed = confirmed;
   next.ready = ready;
   next.has_state = has_state;
   next.joining = joining;
   next.quota_bytes = options_.quota_bytes;
-  next.version = machine_.version();
-  next.read_leases = read_leases_.board();
-  next.parent = log.parent;
-  next.commit = next.known_commit = log.commit;
-  if (state_changed_) next.alarms = store().Alarms();
+  next.version = from_.machine.version();
+  next.read_leases = from_.read_leases.board();
+  next.parent = standing.parent;
+  next.commit = next.known_commit = standing.commit;
+  if (state_changed_) next.alarms = from_.machine.store().Alarms();
   if (ready && !told.ready && !std::exchange(said_ready_, true)) {
     COPPICE_LOG(kInfo, "ready to serve client requests");
-    runtime_.host().SayReady();
+    host_.SayReady();
   }
   state_changed_ = false;
   told_at_ = now;
-  Tell(std::move(next));
-}
-
-void ReplicaCore::Tell(Facts next) {
-  if (!board_.Set(std::move(next))) return;
-  for (int loop = 0; loop < static_cast<int>(ios_.size()); ++loop) {
-    OnIo(loop, [facts = board_.pointer()](IoPort& io) { io.FactsChanged(facts); });
-  }
-}
-
-void ReplicaCore::Drain() {
-  Facts next = board_.facts();
-  next.draining = true;
-  Tell(std::move(next));
-  read_leases_.Drain();
-  turns_.Now();
+  return board_.Set(std::move(next));
 }
 
 }  // namespace coppice::node

@@ -1,0 +1,86 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+
+#include "common/node/core/applier.h"
+#include "common/node/core/enrollment.h"
+#include "common/node/core/facts_board.h"
+#include "common/node/core/log.h"
+#include "common/node/read_lease/read_leases.h"
+#include "common/process/host.h"
+#include "common/replica/read/read_gate.h"
+#include "common/state/machine.h"
+
+namespace coppice::node {
+
+// StatusPublisher derives the node's status, such as its leader and whether it is ready, from the
+// other parts of the ReplicaCore, and puts it on the FactsBoard. Thread: the core loop's.
+class StatusPublisher {
+ public:
+  struct Options {
+    std::uint64_t cluster_id = 0;
+    NodeId self;
+    bool learner = false;
+    bool from_snapshot = false;     // the store was restored, or fetched from another node
+    std::uint64_t quota_bytes = 0;  // for Facts
+    // A learner is ready while it is at most so stale.
+    Micros ready_max_staleness = 5 * kSecond;
+    replica::ReadGateConfig gate;
+    // A voter without learners that follow it keeps itself this fresh; 0: as any.
+    Micros refresh_alone = 0;
+  };
+  struct Sources {
+    const state::Machine& machine;
+    const Applier& applier;
+    const replica::ReadGate& gate;
+    const Enrollment& enrollment;
+    const ReadLeases& read_leases;
+  };
+
+  // All arguments outlive this.
+  StatusPublisher(const Options& options, const Sources& sources, FactsBoard& board,
+                  process::Host& host)
+      : options_(options), from_(sources), board_(board), host_(host) {}
+
+  // The registry, the alarms or something else has changed that Update does not compare.
+  void StateChanged() { state_changed_ = true; }
+  void SnapshotInstalled() { caught_up_once_ = state_changed_ = true; }
+  void FirstRoundCompleted() { had_round_ = state_changed_ = true; }
+  bool had_round() const { return had_round_; }
+  void ForwardingDown(int loop, Time since);  // as in CorePort
+
+  // Returns true if the board has a new status, which the I/O loops must be told.
+  bool Update(Time now, const Log& log, bool needs_snapshot);
+  // When the status changes without any event.
+  Time NextDeadline(const Log& log) const;
+
+ private:
+  // When a voter counts as cut off from the leader, unless it reaches it before.
+  struct CutOff {
+    Time at = kNever;
+    const char* why = nullptr;
+  };
+
+  CutOff NextCutOff(const Log& log) const;
+  bool IsReady(Time now, NodeId leader) const;
+  bool IsRegistered() const { return from_.machine.registry().Find(options_.self) != nullptr; }
+  bool RulesInDoubt() const { return !had_round_ && from_.applier.applied() < start_floor_; }
+  void CheckRefusal();
+
+  const Options& options_;
+  const Sources from_;
+  FactsBoard& board_;
+  process::Host& host_;
+  const Index start_floor_ = from_.applier.floor();
+  bool state_changed_ = true;  // since the last status
+  bool had_round_ = false;     // a ReadIndex round has completed since the start
+  bool said_ready_ = false;
+  bool caught_up_once_ = options_.from_snapshot;
+  std::string refusal_;  // why the registry refuses this learner, if it does
+  Time told_at_ = 0;
+  std::map<int, Time> forwarding_down_;  // since when, by I/O loop
+};
+
+}  // namespace coppice::node
