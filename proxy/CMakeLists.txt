@@ -9,8 +9,8 @@ include(watch.cmake)
 # The loops of a proxy, and what is around them.
 coppice_library(proxy
   SOURCES pool/cluster_guard.cc pool/dialer.cc pool/discovery.cc flags.cc requests/member_calls.cc
-          requests/member_list.cc pool/pool.cc proxy.cc requests/proxy_node.cc requests/proxy_node_auth.cc
-          requests/proxy_node_hedging.cc pool/registrar.cc status_page.cc requests/term_floor.cc
+          requests/member_list.cc pool/pool.cc proxy.cc requests/proxy_node.cc requests/shared_read.cc
+          requests/hedger.cc pool/registrar.cc status_page.cc requests/term_floor.cc
           pool/watch_placement.cc watches.cc
   DEPS ui proxy_core proxy_watch api_frontend api_watch_edge links process rpc api replica io base)
 
@@ -20,7 +20,7 @@ coppice_binary(coppice-proxy
 
 coppice_test(proxy_core_test
   SOURCES requests/coalescer_test.cc pool/connection_plan_test.cc routing/hedge_policy_test.cc
-          routing/outlier_test.cc requests/pacer_test.cc routing/router_test.cc
+          routing/outlier_test.cc requests/pacer_test.cc routing/router_test.cc requests/waiting_groups_test.cc
   DEPS proxy_core)
 
 coppice_test(proxy_test

@@ -40,7 +40,6 @@ ProxyLoop::ProxyLoop(io::Loop& loop, Settings settings)
                 *settings_.node.metrics) {
   frontend_.leader().Update(false);
   node_.SetOnChange([this] { OnChange(); });
-  node_.SetOnReplaced(settings_.on_replaced);
   AddGauges(*settings_.node.metrics);
 }
 
@@ -134,7 +133,7 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host)
                       options_.watch_buffer_bytes / static_cast<std::size_t>(runtime_.io_count()),
                       &runtime_.memory(), options_.flags.watch_progress_interval};
   settings.on_change = [this](ProxyLoop& loop) { OnChange(loop); };
-  settings.on_replaced = [this](std::uint64_t cluster_id) {
+  settings.node.pool.on_replaced = [this](std::uint64_t cluster_id) {
     runtime_.core().Post([this, cluster_id] { OnReplaced(cluster_id); });
   };
   for (int i = 0; i < runtime_.io_count(); ++i) {

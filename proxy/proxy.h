@@ -36,7 +36,6 @@ class ProxyLoop {
     Watches::Options watches;
     api::Frontend::Options frontend;
     std::function<void(ProxyLoop&)> on_change;
-    std::function<void(std::uint64_t cluster_id)> on_replaced;  // ProxyNode::SetOnReplaced
   };
   ProxyLoop(io::Loop& loop, Settings settings);
 

@@ -74,11 +74,11 @@ Watches::Watches(io::Loop& loop, ProxyNode& node, Options options)
       options_(std::move(options)),
       mux_({.rings_bytes = options_.buffer_bytes}, *this),
       turns_(loop, *this) {
-  node_.SetWatches(this);
+  node_.pool().SetWatches(this);
 }
 
 Watches::~Watches() {
-  node_.SetWatches(nullptr);
+  node_.pool().SetWatches(nullptr);
 }
 
 void Watches::OnChange() {

@@ -19,12 +19,13 @@ constexpr Micros kTickLate = 500 * kMillisecond;
 Pool::Pool(io::Loop& loop, io::Transport& transport, const Options& options, Rng rng, Owner& owner)
     : loop_(loop),
       owner_(owner),
+      on_replaced_(options.on_replaced),
       router_(options.router),
       guard_(options.cluster, options.replaced_after),
       discovery_(options.zone, Rng(rng.Next())),
       plan_(options.connections),
       dialer_(loop, transport, router_, *this, rng),
-      placement_(dialer_, router_, plan_, owner) {
+      placement_(dialer_, router_, plan_) {
   for (const api::Url& url : options.upstreams)
     upstreams_.emplace(Address{url.host, url.port}, NodeId());
   if (options.metrics == nullptr) return;
@@ -146,7 +147,7 @@ void Pool::Dial(const Addresses& addresses) {
 // What it still has to answer, and what is watched there, keeps it.
 bool Pool::MayLetGo(const Entry& entry) {
   if (!plan_.LetsGo(entry.node)) return false;
-  if (entry.backend->outstanding() == 0 && !owner_.HasWatches(entry.connection)) return true;
+  if (entry.backend->outstanding() == 0 && !watches_->HasWatches(entry.connection)) return true;
   plan_.Keep(loop_.now(), entry.node);
   return false;
 }
@@ -159,6 +160,7 @@ void Pool::LetGo(const Address& address, Entry& entry) {
   Disconnected(entry);
   dialer_.Retire(address);
   owner_.OnConnectionLost(connection);
+  watches_->OnConnectionLost(connection);
 }
 
 void Pool::OnUp(links::Backend& backend) {
@@ -196,7 +198,7 @@ void Pool::LookForReplacement() {
   if (ReachesVoter()) guard_.OwnClusterSeen(loop_.now());
   reconcile_ = true;  // to look at the refused addresses again
   const std::uint64_t other = guard_.TakeReplacement(loop_.now(), upstreams_);
-  if (other != 0) owner_.OnReplaced(other);
+  if (other != 0 && on_replaced_) on_replaced_(other);
 }
 
 void Pool::OnDown(links::Backend& backend, const Status& reason,
@@ -217,6 +219,7 @@ void Pool::OnDown(links::Backend& backend, const Status& reason,
   COPPICE_LOG(kInfo, "lost the connection to {:x} at {}:{}: {}", entry.node.value(), backend.host(),
               backend.port(), MessageOf(reason));
   owner_.OnConnectionLost(connection);
+  watches_->OnConnectionLost(connection);
   owner_.OnLost(std::move(left));
   owner_.OnChange();
 }
@@ -229,7 +232,7 @@ void Pool::Disconnected(Entry& entry) {
 }
 
 void Pool::OnNotProposed(links::Backend& backend, links::Unanswered request) {
-  if (dialer_.Find(backend) != nullptr) owner_.OnNotProposed(std::move(request));
+  if (dialer_.Find(backend) != nullptr) request.replier->FailNotProposed(request.reason);
 }
 
 void Pool::OnFrame(links::Backend& backend, const io::Frame& frame) {
@@ -252,12 +255,14 @@ void Pool::OnFrame(links::Backend& backend, const io::Frame& frame) {
       plan_.SetOwnZone(discovery_.LearnersOfOwnZone());
       plan_.Update(loop_.now());
       Reconcile();
-      return owner_.OnRegistry();
+      return owner_.OnChange();
     case io::FrameType::kGoAway:
       router_.GoingAway(entry.id);
       return UpdateStatus(entry);
+    case io::FrameType::kAuthRules:
+      return owner_.OnRules(entry.connection, frame.payload);
     default:
-      return owner_.OnWatchFrame(entry.connection, frame);
+      return watches_->OnWatchFrame(entry.connection, frame);
   }
 }
 
@@ -306,7 +311,7 @@ void Pool::UpdateStatus(const Entry& entry) {
     plan_.Heard(entry.node, serves, state->overloaded);
     plan_.Measured(loop_.now(), entry.node, router_.RoundTrip(entry.id));
   }
-  placement_.Update(entry);
+  placement_.Update(entry, *watches_);
 }
 
 // One that does not speak although its connection stands (stopped, or cut off without a reset)
@@ -364,7 +369,7 @@ void Pool::Tick() {
   UpdatePlan();
   if (std::exchange(reconcile_, false)) Reconcile();
   for (auto& [address, entry] : dialer_.entries()) UpdateStatus(entry);
-  placement_.Tick();
+  placement_.Tick(*watches_);
   GiveUpHung();
   // After a pause of this process, what others said meanwhile may be unread.
   if (lateness < kTick) GiveUpDeposed();

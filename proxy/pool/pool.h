@@ -38,24 +38,20 @@ namespace coppice::proxy {
 class Pool final : public links::Backend::Observer {
  public:
   // Who uses the connections. It may call the pool from within.
-  class Owner : public WatchPlacement::Listener {
+  class Owner {
    public:
+    virtual ~Owner() = default;
     // A backend came, went, or reports something else: what could not be routed may go now.
     virtual void OnChange() = 0;
     // A request was answered: there is room for another.
     virtual void OnRoom() = 0;
     virtual void OnTick() = 0;  // every 100 ms
     virtual void OnLost(std::vector<links::Unanswered> left) = 0;
-    virtual void OnNotProposed(links::Unanswered request) = 0;
     // Of a request that was sent: whether another backend may get it too.
     virtual bool MayRepeat(const api::Replier& replier) const = 0;
-    virtual void OnRegistry() {}
-    // At the upstreams' addresses is another cluster now. The pool stays with its own.
-    virtual void OnReplaced(std::uint64_t /*cluster_id*/) {}
-    // Watches. `connection` is io::Connection::id().
-    virtual void OnWatchFrame(std::uint64_t connection, const io::Frame& frame) = 0;
+    // An update of the users and roles. `connection` is io::Connection::id().
+    virtual void OnRules(std::uint64_t connection, std::string_view update) = 0;
     virtual void OnConnectionLost(std::uint64_t connection) = 0;
-    virtual bool HasWatches(std::uint64_t connection) const = 0;
   };
 
   using WatchHome = proxy::WatchHome;
@@ -72,12 +68,15 @@ class Pool final : public links::Backend::Observer {
     std::string zone{};  // --zone; empty: none
     RouterOptions router{};
     metrics::Registry* metrics = nullptr;  // null: nothing is counted
+    // Called when another cluster is at the upstreams' addresses. The pool stays with its own.
+    std::function<void(std::uint64_t cluster_id)> on_replaced{};
   };
 
   Pool(io::Loop& loop, io::Transport& transport, const Options& options, Rng rng, Owner& owner);
   ~Pool() override;
 
   void Start();
+  void SetWatches(WatchEvents* watches) { watches_ = watches != nullptr ? watches : &no_watches_; }
   // Called when a backend asks for the status page's figures, with io::Connection::id().
   void SetOnFiguresRequest(std::function<void(std::uint64_t connection)> call) {
     on_figures_request_ = std::move(call);
@@ -145,6 +144,9 @@ class Pool final : public links::Backend::Observer {
 
   io::Loop& loop_;
   Owner& owner_;
+  WatchEvents no_watches_;
+  WatchEvents* watches_ = &no_watches_;
+  const std::function<void(std::uint64_t cluster_id)> on_replaced_;
   Addresses upstreams_;
   Router router_;
   ClusterGuard guard_;

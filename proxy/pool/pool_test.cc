@@ -88,7 +88,7 @@ TEST_F(PoolTest, AnotherLearnerServesReadsWhileTheFirstHasNoRoom) {
 TEST_F(PoolTest, ALearnerIsDialedForAWatchAndKeptWhileItHasWatches) {
   Start({&leader});
   NotedEvents events;
-  proxy->SetWatches(&events);
+  proxy->pool().SetWatches(&events);
   Register({&learner, &other_learner});
   Until([&] { return proxy->pool().router().usable() == 2; });
   std::uint64_t range = 1;
@@ -107,7 +107,7 @@ TEST_F(PoolTest, ALearnerIsDialedForAWatchAndKeptWhileItHasWatches) {
   EXPECT_EQ(other_learner.server().connections(), 1U);
   events.watched.clear();
   Until([&] { return other_learner.server().connections() == 0; });
-  proxy->SetWatches(nullptr);
+  proxy->pool().SetWatches(nullptr);
 }
 
 }  // namespace

@@ -19,21 +19,21 @@ WatchHome WatchPlacement::Find(Time now, std::uint64_t range, std::optional<Back
   return home;
 }
 
-void WatchPlacement::Update(const Dialer::Entry& entry) {
+void WatchPlacement::Update(const Dialer::Entry& entry, WatchEvents& watches) {
   if (router_.Serves(entry.id)) {
-    if (fresh_.insert(entry.connection).second) listener_.OnConnectionFresh(entry.connection);
+    if (fresh_.insert(entry.connection).second) watches.OnConnectionFresh(entry.connection);
   } else if (fresh_.erase(entry.connection) > 0) {
-    listener_.OnConnectionStale(entry.connection);
+    watches.OnConnectionStale(entry.connection);
   }
 }
 
-void WatchPlacement::Tick() {
+void WatchPlacement::Tick(WatchEvents& watches) {
   const bool reordered = router_.TakeOrderChanged();
-  if (plan_.TakeWatchesMoved() || reordered) listener_.OnWatchHomesMoved();
+  if (plan_.TakeWatchesMoved() || reordered) watches.OnWatchHomesMoved();
   // Stale connections are reported again, because a fresher one may have appeared.
   for (const auto& [address, entry] : dialer_.entries()) {
     if (entry.connection == 0 || fresh_.contains(entry.connection)) continue;
-    listener_.OnConnectionStale(entry.connection);
+    watches.OnConnectionStale(entry.connection);
   }
 }
 

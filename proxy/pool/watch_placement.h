@@ -18,23 +18,26 @@ struct WatchHome {
   NodeId dial{};                     // a learner that the plan did not want before; 0: none
 };
 
+// WatchEvents is what a Pool tells its loop's watches. `connection` is io::Connection::id().
+class WatchEvents {
+ public:
+  virtual ~WatchEvents() = default;
+  virtual void OnWatchFrame(std::uint64_t /*connection*/, const io::Frame& /*frame*/) {}
+  virtual void OnConnectionLost(std::uint64_t /*connection*/) {}
+  // At once, and every 100 ms while it is so.
+  virtual void OnConnectionStale(std::uint64_t /*connection*/) {}
+  virtual void OnConnectionFresh(std::uint64_t /*connection*/) {}
+  // Some ranges are now better watched elsewhere.
+  virtual void OnWatchHomesMoved() {}
+  virtual bool HasWatches(std::uint64_t /*connection*/) const { return false; }
+};
+
 // WatchPlacement finds the learner that should serve a watched range, and tells a proxy loop's
 // watches when a connection stops or starts being fit to serve them. Thread: its loop's.
 class WatchPlacement {
  public:
-  // `connection` is io::Connection::id().
-  class Listener {
-   public:
-    virtual ~Listener() = default;
-    // At once, and every 100 ms while it is so.
-    virtual void OnConnectionStale(std::uint64_t connection) = 0;
-    virtual void OnConnectionFresh(std::uint64_t connection) = 0;
-    // Some ranges are now better watched elsewhere.
-    virtual void OnWatchHomesMoved() = 0;
-  };
-
-  WatchPlacement(const Dialer& dialer, Router& router, ConnectionPlan& plan, Listener& listener)
-      : dialer_(dialer), router_(router), plan_(plan), listener_(listener) {}
+  WatchPlacement(const Dialer& dialer, Router& router, ConnectionPlan& plan)
+      : dialer_(dialer), router_(router), plan_(plan) {}
 
   // The learner that all proxies choose for the range, by its hash. None while there are few
   // learners: then the router chooses among the connected ones. `served`: the watch is open, and
@@ -42,17 +45,16 @@ class WatchPlacement {
   WatchHome Find(Time now, std::uint64_t range, std::optional<BackendId> avoid, bool served);
 
   // Call it when a connected backend's status may have changed.
-  void Update(const Dialer::Entry& entry);
+  void Update(const Dialer::Entry& entry, WatchEvents& watches);
   void Lost(std::uint64_t connection) { fresh_.erase(connection); }
   // Call it every 100 ms, after the plan's update.
-  void Tick();
+  void Tick(WatchEvents& watches);
 
  private:
   const Dialer& dialer_;
   Router& router_;
   ConnectionPlan& plan_;
-  Listener& listener_;
-  std::unordered_set<std::uint64_t> fresh_;  // connections, as told to the listener
+  std::unordered_set<std::uint64_t> fresh_;  // connections, as told to the watches
 };
 
 }  // namespace coppice::proxy

@@ -42,7 +42,7 @@ class ProxyNode::GroupReplier final : public api::Replier, public Recycled<Group
   bool TakeFailure() {
     if (!IsAwaited()) return false;
     if (hedge_) {
-      node_.TripOf(id_).hedged_at = 0;
+      node_.TripOf(id_).sent.hedged_at = 0;
     } else {
       node_.EndAttempt(id_);
     }

@@ -19,9 +19,8 @@ namespace {
 constexpr Micros kExpireInterval = 50 * kMillisecond;
 // After a refusal that another backend could not mend: news of a leader takes about as long.
 constexpr Micros kRefusedPause = 20 * kMillisecond;
-constexpr Micros kStrandedRetry = 100 * kMillisecond;
-constexpr std::size_t kRoutedAtOnceMax = 1000;  // of those that waited: some milliseconds of work
-constexpr Micros kHurriedWait = 3 * kSecond;    // 3 election timeouts without a leader
+constexpr std::size_t kHedgedAtOnceMax = 1000;     // late reads that one turn looks at
+constexpr Micros kHurriedWait = 3 * kSecond;       // 3 election timeouts without a leader
 constexpr Micros kVoterWait = 600 * kMillisecond;  // for one voter: the pool redials within this
 constexpr std::size_t kRequestsMax = 1U << 18;
 constexpr int kHurriedTries = 2;
@@ -73,11 +72,12 @@ bool ShowLeadersRevision(std::span<const std::string_view> pieces, const Router&
 ProxyNode::ProxyNode(io::Loop& loop, io::Transport& transport, const Options& options)
     : loop_(loop),
       term_floor_(options.term_floor != nullptr ? *options.term_floor : own_term_floor_),
+      check_(authenticator_),
       authenticator_(
-          loop, {options.auth, [this] { return rules_.get(); },
+          loop, {options.auth, [this] { return check_.rules(); },
                  [this] { return pool_.cluster_id(); }, options.clock, this, options.jwt_worker}),
       coalescer_(options.coalescer),
-      hedging_(options.hedging),
+      hedger_(options.hedging, pool_),
       turns_(loop, *this),
       pool_(loop, transport, options.pool, Rng(options.seed), *this) {
   if (options.metrics == nullptr) return;
@@ -95,7 +95,7 @@ ProxyNode::ProxyNode(io::Loop& loop, io::Transport& transport, const Options& op
       "Times that the first node in order had room again after reads had spilled");
   counters_.held = &options.metrics->AddCounter("coppice_proxy_held_total",
                                                 "Reads that waited here because no node had room");
-  AddHedgingMetrics(*options.metrics);
+  hedger_.AddMetrics(*options.metrics);
 }
 
 ProxyNode::~ProxyNode() {
@@ -129,7 +129,7 @@ void ProxyNode::Serve(const api::Request& request, std::unique_ptr<api::Replier>
   // The refusal of a caller without a login would send all who share its read back to the start.
   const bool shares =
       read &&
-      authenticator_.AccessOf(rules_.get(), request.principal).CheckUser() == mvcc::Error::kNone;
+      authenticator_.AccessOf(check_.rules(), request.principal).CheckUser() == mvcc::Error::kNone;
   id = coalescer_.Add(loop_.now(), asked, std::move(replier), shares);
   turns_.Now();  // also for one that joins a group: it may complete a batch
   if (coalescer_.groups() == groups) return Count(counters_.coalesced);
@@ -157,9 +157,7 @@ std::vector<const replica::Registration*> ProxyNode::Unreachable() const {
 }
 
 void ProxyNode::BeginTrip(GroupId id, const api::Request& request, bool read, bool retry_safe) {
-  if (id.slot >= trips_.size()) trips_.resize(id.slot + 1);
-  LeaveParked(id.slot);  // as the slot's last group did, if it ended there
-  Trip& trip = trips_[id.slot];
+  Trip& trip = ClaimSlot(id.slot);
   trip = {};
   trip.generation = id.generation;
   trip.may_repeat = read || retry_safe;
@@ -185,10 +183,12 @@ void ProxyNode::OnTurn(Time now) {
   const std::size_t outstanding = pool_.BeginTurn(now);
   const std::uint64_t spilled = pool_.router().spilled();
   const std::uint64_t came_back = pool_.router().came_back();
-  RouteParked(now);
-  RouteHeld(now);
+  waiting_.RouteDue(now, [this, now](std::uint32_t slot) { RouteSlot(slot, now); });
+  waiting_.RouteHeld([this, now](std::uint32_t slot) {
+    return COPPICE_MUTANT(kDropHeldRead) || RouteSlot(slot, now) == Routed::kDone;
+  });
   to_send_.clear();
-  coalescer_.pacer().SetLatency(hedging_.Usual(ReadMode::kLinearizable));
+  coalescer_.pacer().SetLatency(hedger_.UsualLatency(ReadMode::kLinearizable));
   coalescer_.Take(now, outstanding, to_send_);
   for (const GroupId id : to_send_) Route(id, now);
   HedgeLate(now);
@@ -211,10 +211,11 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
   std::optional<BackendId> backend = pool_.router().Choose(trip.want, trip.avoid);
   if (!backend) {
     if (trip.parked_at == 0) trip.parked_at = now;
-    if (trip.hurried && now - trip.parked_at >= HurriedWait(trip.want)) {
+    const Time give_up_at = trip.hurried ? trip.parked_at + HurriedWait(trip.want) : kNever;
+    if (now >= give_up_at) {
       coalescer_.Fail(id, NoBackendFor(trip.want), true);
     } else {
-      Strand(id, now);
+      waiting_.Strand(id.slot, give_up_at);
     }
     return Routed::kDone;
   }
@@ -227,11 +228,9 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
     return Routed::kHeld;
   }
   if (std::exchange(trip.place, 0) != 0) coalescer_.Sent(id);
-  trip.sent_to = *backend;
-  trip.sent_at = now;
-  trip.hedged_at = 0;
+  trip.sent = {.backend = *backend, .sent_at = now};
   if (++trip.tries > 1) Count(counters_.retried);
-  if (trip.may_hedge) late_.Add(id.slot, now + hedging_.Sent(now, trip.want.mode));
+  if (trip.may_hedge) hedger_.Sent(now, id.slot, trip.want.mode);
   pool_.Send(*backend, *request,
              std::make_unique<GroupReplier>(*this, id, trip.attempt, *backend, /*hedge=*/false));
   return Routed::kDone;
@@ -239,71 +238,74 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
 
 void ProxyNode::EndAttempt(GroupId id) {
   ++TripOf(id).attempt;
-  late_.Remove(id.slot);
-}
-
-void ProxyNode::Pause(GroupId id, Time until) {
-  LeaveParked(id.slot);
-  pausing_.Add(id.slot, until);
-}
-
-// Until there are news, which come each 100 ms at the latest.
-void ProxyNode::Strand(GroupId id, Time now) {
-  const Trip& trip = TripOf(id);
-  LeaveParked(id.slot);
-  stranded_.Add(id.slot,
-                trip.hurried ? std::max(trip.parked_at + HurriedWait(trip.want), now) : kNever);
+  hedger_.Remove(id.slot);
 }
 
 // Each client's in the order in which they came; identical ones that come meanwhile join it.
 void ProxyNode::Hold(GroupId id) {
   Trip& trip = TripOf(id);
   if (trip.place == 0) {
-    trip.place = fair_.Place(coalescer_.Find(id)->origin, 1);
+    trip.place = waiting_.NewPlace(coalescer_.Find(id)->origin);
     trip.held_at = loop_.now();
     Count(counters_.held);
   }
-  LeaveParked(id.slot);
-  held_.Add(id.slot, trip.place);
+  waiting_.Hold(id.slot, trip.place);
   coalescer_.Hold(id);
 }
 
-void ProxyNode::LeaveParked(std::uint32_t slot) {
-  pausing_.Remove(slot);
-  stranded_.Remove(slot);
-  held_.Remove(slot);
-  late_.Remove(slot);
+// The slot's last group may have ended while it was waiting or in flight.
+ProxyNode::Trip& ProxyNode::ClaimSlot(std::uint32_t slot) {
+  if (slot >= trips_.size()) trips_.resize(slot + 1);
+  waiting_.Remove(slot);
+  hedger_.Remove(slot);
+  return trips_[slot];
 }
 
 ProxyNode::Routed ProxyNode::RouteSlot(std::uint32_t slot, Time now) {
   return Route({slot, trips_[slot].generation}, now);
 }
 
-// As many as there is room for. If they are many, the next turn goes on.
-void ProxyNode::RouteHeld(Time now) {
-  std::size_t left = kRoutedAtOnceMax;
-  auto routed = Routed::kDone;
-  for (; left > 0 && held_.size() > 0 && routed == Routed::kDone; --left) {
-    const std::uint32_t slot = *held_.TakeDue(kNever);
-    fair_.Took(trips_[slot].place);
-    if (!COPPICE_MUTANT(kDropHeldRead)) routed = RouteSlot(slot, now);
+// A hedged group stays written, so no client joins it, and both copies are sent after all of its
+// clients arrived. Either answer therefore has the consistency that they asked for.
+void ProxyNode::HedgeLate(Time now) {
+  for (std::size_t left = kHedgedAtOnceMax; left > 0 && hedger_.NextDeadline() <= now; --left) {
+    const std::uint32_t slot = *hedger_.TakeLate(now);
+    Trip& trip = trips_[slot];
+    const GroupId id{slot, trip.generation};
+    const api::Request* const request = coalescer_.Find(id);
+    if (request == nullptr) continue;
+    if (const auto second = hedger_.Hedge(now, slot, trip.want, trip.sent)) {
+      pool_.Send(*second, *request,
+                 std::make_unique<GroupReplier>(*this, id, trip.attempt, *second, /*hedge=*/true));
+    }
   }
-  more_room_ = left == 0 && routed == Routed::kDone;
 }
 
-// News end the wait for a backend, not the pause after a refusal.
-void ProxyNode::RouteParked(Time now) {
-  if (changed_ && (stranded_.size() <= kRoutedAtOnceMax || now >= retry_at_)) {
-    changed_ = false;
-    retry_at_ = now + kStrandedRetry;
-    retrying_ = stranded_.size();
-  }
-  std::size_t left = kRoutedAtOnceMax;
-  for (; left > 0 && pausing_.next() <= now; --left) RouteSlot(*pausing_.TakeDue(now), now);
-  for (; left > 0 && retrying_ > 0; --left, --retrying_) {
-    if (const auto slot = stranded_.TakeDue(kNever)) RouteSlot(*slot, now);
-  }
-  for (; left > 0 && stranded_.next() <= now; --left) RouteSlot(*stranded_.TakeDue(now), now);
+// The reads of an ejected backend move instead of waiting for the hedge budget. Each moves once
+// only, so that a long one is not started again and again.
+void ProxyNode::NoteAnswer(GroupId id, bool hedge, bool by_lease) {
+  const Trip& trip = TripOf(id);
+  if (!trip.may_hedge) return;
+  if (!hedger_.Answered(loop_.now(), trip.want.mode, trip.sent, hedge, by_lease)) return;
+  pool_.Withdraw(trip.sent.backend, [this](const api::Replier& replier) {
+    const auto& other = static_cast<const GroupReplier&>(replier);
+    if (!other.IsAwaited()) return true;
+    const Trip& its = TripOf(other.id());
+    return its.may_hedge && its.tries == 1 && its.sent.hedged_at == 0;
+  });
+}
+
+// A backend that was cut off or down must not give a client what this proxy has refused it before.
+bool ProxyNode::PassesNewestRules(GroupId id, BackendId backend) {
+  if (!check_.enabled() || check_.HasNewestRules(pool_.ConnectionOf(backend))) return true;
+  const Status status = check_.Recheck(*coalescer_.Find(id), /*reads_keys=*/TripOf(id).may_hedge);
+  if (!status.ok()) Refused(id, status, /*not_proposed=*/false);
+  return status.ok();
+}
+
+void ProxyNode::DetachUnauthorized(GroupId id) {
+  if (!check_.enabled() || COPPICE_MUTANT(kShareUnchecked)) return;
+  ContinueTrip(TripOf(id), check_.DetachUnauthorized(loop_.now(), coalescer_, id));
 }
 
 void ProxyNode::Answered(GroupId id, std::span<const std::string_view> pieces,
@@ -354,10 +356,8 @@ void ProxyNode::AnsweredInParts(GroupId id, std::uint64_t total,
 void ProxyNode::ContinueTrip(Trip from, const std::vector<GroupId>& groups) {
   from.tries = 0;
   for (const GroupId other : groups) {
-    if (other.slot >= trips_.size()) trips_.resize(other.slot + 1);
-    LeaveParked(other.slot);
     from.generation = other.generation;
-    TripOf(other) = from;
+    ClaimSlot(other.slot) = from;
   }
   if (!groups.empty()) turns_.Now();
 }
@@ -380,8 +380,8 @@ bool ProxyNode::TryElsewhere(GroupId id, Trip& trip, const Status& status) {
   if (trip.hurried && trip.tries >= kHurriedTries) return false;
   const Time now = loop_.now();
   if (coalescer_.Find(id)->deadline <= now) return false;
-  trip.avoid = trip.sent_to;
-  Pause(id, trip.tries > 1 ? now + kRefusedPause : now);
+  trip.avoid = trip.sent.backend;
+  waiting_.Pause(id.slot, trip.tries > 1 ? now + kRefusedPause : now);
   turns_.Now();
   return true;
 }
@@ -396,19 +396,15 @@ void ProxyNode::Refused(GroupId id, const Status& status, bool not_proposed) {
   coalescer_.Fail(id, status, not_proposed);
 }
 
-void ProxyNode::OnNotProposed(links::Unanswered request) {
-  request.replier->FailNotProposed(request.reason);
-}
-
 void ProxyNode::OnLost(std::vector<links::Unanswered> left) {
   for (links::Unanswered& request : left) {
     auto& replier = static_cast<GroupReplier&>(*request.replier);
     if (!replier.TakeFailure()) continue;
     const GroupId group = replier.id();
     Trip& trip = TripOf(group);
-    trip.avoid = trip.sent_to;
+    trip.avoid = trip.sent.backend;
     if (trip.may_repeat || request.certainly_not_done || COPPICE_MUTANT(kSendTwice)) {
-      Pause(group, 0);
+      waiting_.Pause(group.slot, 0);
     } else {
       Count(counters_.unknown);
       coalescer_.Fail(group, api::ToStatus(api::EtcdError::kTimeoutDueToConnectionLost));
@@ -422,42 +418,23 @@ bool ProxyNode::MayRepeat(const api::Replier& replier) const {
   return coalescer_.Find(group) != nullptr && TripOf(group).may_repeat;
 }
 
-void ProxyNode::OnReplaced(std::uint64_t cluster_id) {
-  if (on_replaced_) on_replaced_(cluster_id);
-}
-
 void ProxyNode::OnRoom() {
-  if (held_.size() > 0) turns_.Now();
+  if (waiting_.has_held()) turns_.Now();
 }
 
 void ProxyNode::OnChange() {
   term_floor_.Raise(pool_.term().value());
   if (on_change_) on_change_();
   OnRoom();
-  if (stranded_.size() == 0) return;
-  changed_ = true;
-  turns_.Now();
+  if (waiting_.BackendsChanged()) turns_.Now();
 }
 
-void ProxyNode::OnWatchFrame(std::uint64_t connection, const io::Frame& frame) {
-  if (frame.type == io::FrameType::kAuthRules) return TakeRules(connection, frame.payload);
-  if (watches_ != nullptr) watches_->OnWatchFrame(connection, frame);
-}
-void ProxyNode::OnConnectionLost(std::uint64_t connection) {
-  backend_rules_.erase(connection);
-  if (watches_ != nullptr) watches_->OnConnectionLost(connection);
-}
-void ProxyNode::OnConnectionStale(std::uint64_t connection) {
-  if (watches_ != nullptr) watches_->OnConnectionStale(connection);
-}
-void ProxyNode::OnConnectionFresh(std::uint64_t connection) {
-  if (watches_ != nullptr) watches_->OnConnectionFresh(connection);
-}
-void ProxyNode::OnWatchHomesMoved() {
-  if (watches_ != nullptr) watches_->OnWatchHomesMoved();
-}
-bool ProxyNode::HasWatches(std::uint64_t connection) const {
-  return watches_ != nullptr && watches_->HasWatches(connection);
+void ProxyNode::OnRules(std::uint64_t connection, std::string_view update) {
+  if (check_.TakeRules(connection, update)) return;
+  COPPICE_LOG(kError, "a malformed update of users and roles: closing the connection");
+  if (io::Connection* const link = pool_.FindConnection(connection)) {
+    link->Close(MakeStatus(StatusCode::kDataLoss, "malformed update of users and roles"));
+  }
 }
 
 void ProxyNode::Expire(Time now) {
@@ -474,11 +451,10 @@ void ProxyNode::Expire(Time now) {
 }
 
 Time ProxyNode::NextTurn(Time now) const {
+  if (waiting_.has_more()) return now;
   Time next = coalescer_.NextDeadline();
   if (coalescer_.requests() > 0) next = std::min(next, std::max(expire_at_, now));
-  next = std::min(next, std::max(std::min({pausing_.next(), stranded_.next(), late_.next()}), now));
-  if (changed_ && stranded_.size() > 0) next = std::min(next, retry_at_);
-  return retrying_ > 0 || more_room_ ? now : next;
+  return std::min({next, waiting_.NextDeadline(now), std::max(hedger_.NextDeadline(), now)});
 }
 
 }  // namespace coppice::proxy

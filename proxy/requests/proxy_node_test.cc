@@ -216,7 +216,7 @@ TEST_F(ProxyNodeTest, ADrainingLearnerGetsNothingNewAndFinishesWhatItHas) {
 TEST_F(ProxyNodeTest, WatchesAreRemindedOfABackendThatIsNotFreshUntilItIs) {
   Start({&learner, &other_learner});
   NotedEvents events;
-  proxy->SetWatches(&events);
+  proxy->pool().SetWatches(&events);
   learner.state.staleness = 4 * kSecond;
   loop.Post([&] { learner.Say(); });
   Until([&] { return !events.stale.empty(); });
@@ -230,7 +230,7 @@ TEST_F(ProxyNodeTest, WatchesAreRemindedOfABackendThatIsNotFreshUntilItIs) {
   const int before = stale.second;
   Run([] { return false; }, 150 * kMillisecond);
   EXPECT_EQ(stale.second, before);
-  proxy->SetWatches(nullptr);
+  proxy->pool().SetWatches(nullptr);
 }
 
 TEST_F(ProxyNodeTest, MemberListShowsProxiesWhereTheVotersAre) {

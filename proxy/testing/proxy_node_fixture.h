@@ -58,11 +58,8 @@ class NotingReplier final : public api::Replier {
 
 // What watches are told of connections.
 struct NotedEvents final : WatchEvents {
-  void OnWatchFrame(std::uint64_t /*connection*/, const io::Frame& /*frame*/) override {}
-  void OnConnectionLost(std::uint64_t /*connection*/) override {}
   void OnConnectionStale(std::uint64_t connection) override { ++stale[connection]; }
   void OnConnectionFresh(std::uint64_t connection) override { fresh.push_back(connection); }
-  void OnWatchHomesMoved() override {}
   bool HasWatches(std::uint64_t connection) const override { return watched.contains(connection); }
   std::map<std::uint64_t, int> stale;
   std::vector<std::uint64_t> fresh;
@@ -99,12 +96,12 @@ class ProxyNodeTest : public testing::Test {
     options.pool.replaced_after = 300 * kMillisecond;
     options.pool.connections = connections;
     options.pool.router.silence_max = silence_max;
+    options.pool.on_replaced = [this](std::uint64_t cluster_id) { replaced_by = cluster_id; };
     options.hedging.burst = 0;  // on the real clock any read may be late
     for (FakeBackend* backend : upstreams) {
       options.pool.upstreams.push_back({"127.0.0.1", backend->port});
     }
     proxy = std::make_unique<ProxyNode>(loop, *transport, options);
-    proxy->SetOnReplaced([this](std::uint64_t cluster_id) { replaced_by = cluster_id; });
     loop.Post([this] { proxy->Start(); });
     Until([&] { return proxy->pool().router().usable() == upstreams.size(); });
   }

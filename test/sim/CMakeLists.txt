@@ -84,7 +84,6 @@ if(NOT COPPICE_SANITIZE)
     proxy/watch/inner_ranges.cc
     proxy/pool/pool.cc
     proxy/requests/proxy_node.cc
-    proxy/requests/proxy_node_auth.cc
     proxy/routing/router.cc
     proxy/watch/watch_mux.cc
     proxy/watch/watch_mux_moves.cc

@@ -1,14 +1,11 @@
-// The part of ProxyNode that follows the rules and checks the clients of shared reads.
-#include <cstdint>
+#include "proxy/requests/shared_read.h"
+
 #include <optional>
 #include <utility>
 
 #include "common/api/methods.h"
 #include "common/api/wire/parse.h"
 #include "common/auth/rules_wire.h"
-#include "common/base/log.h"
-#include "common/base/mutant.h"
-#include "proxy/requests/proxy_node.h"
 
 namespace coppice::proxy {
 namespace {
@@ -45,52 +42,43 @@ class SharedRead {
 
 }  // namespace
 
-void ProxyNode::DetachUnauthorized(GroupId id) {
-  if (!auth::IsEnabled(rules_.get()) || COPPICE_MUTANT(kShareUnchecked)) return;
-  const api::Request* const request = coalescer_.Find(id);
-  if (request == nullptr) return;
-  SharedRead read(*request);
-  const auto allowed = [&](const api::Principal& principal) {
-    return read.Check(authenticator_.AccessOf(rules_.get(), principal)) == mvcc::Error::kNone;
-  };
-  ContinueTrip(TripOf(id), coalescer_.Detach(loop_.now(), id, allowed));
+bool SharedReadCheck::TakeRules(std::uint64_t connection, std::string_view update) {
+  return auth::ApplyRulesUpdate(update, rules_, &sent_rules_[connection]);
 }
 
-// A backend that was cut off or down must not give a client what this proxy has refused it before.
-bool ProxyNode::PassesNewestRules(GroupId id, BackendId backend) {
-  if (!auth::IsEnabled(rules_.get())) return true;
-  const io::Connection* const link = pool_.ConnectionOf(backend);
-  const auto sent = link == nullptr ? backend_rules_.end() : backend_rules_.find(link->id());
-  if ((sent == backend_rules_.end() ? Index() : sent->second) >= rules_->index) return true;
+std::vector<GroupId> SharedReadCheck::DetachUnauthorized(Time now, Coalescer& coalescer,
+                                                         GroupId id) {
+  const api::Request* const request = coalescer.Find(id);
+  if (request == nullptr) return {};
+  SharedRead read(*request);
+  return coalescer.Detach(now, id, [&](const api::Principal& principal) {
+    return read.Check(authenticator_.AccessOf(rules_.get(), principal)) == mvcc::Error::kNone;
+  });
+}
 
-  const api::Request& request = *coalescer_.Find(id);
+bool SharedReadCheck::HasNewestRules(const io::Connection* backend) const {
+  const auto sent = backend == nullptr ? sent_rules_.end() : sent_rules_.find(backend->id());
+  return (sent == sent_rules_.end() ? Index() : sent->second) >= rules_->index;
+}
+
+Status SharedReadCheck::Recheck(const api::Request& request, bool reads_keys) {
   const api::MethodInfo* const info = api::FindMethod(request.method);
   const api::Clearance clearance = api::ClearanceOf(request.method);
   const auth::Access& access = authenticator_.AccessOf(rules_.get(), request.principal);
   mvcc::Error error = mvcc::Error::kNone;
-  if (TripOf(id).may_hedge) {  // a Range, or a Txn that only reads
+  if (reads_keys) {
     error = SharedRead(request).Check(access);
   } else if (info != nullptr && !info->writes &&
              (clearance == api::Clearance::kUser || clearance == api::Clearance::kRoot)) {
     error = api::CheckClearance(access, clearance);
   }
-  if (error == mvcc::Error::kNone) return true;
+  if (error == mvcc::Error::kNone) return OkStatus();
   // This proxy may lack the token's key, so a backend with current rules has to decide.
-  const Status status =
-      error == mvcc::Error::kInvalidToken
-          ? MakeStatus(StatusCode::kUnavailable,
-                       "coppice-proxy: no reachable node has the newest users and roles")
-          : authenticator_.Refuse(error, request.principal, api::ActivityOf(request));
-  Refused(id, status, /*not_proposed=*/false);
-  return false;
-}
-
-void ProxyNode::TakeRules(std::uint64_t connection, std::string_view update) {
-  if (auth::ApplyRulesUpdate(update, rules_, &backend_rules_[connection])) return;
-  COPPICE_LOG(kError, "a malformed update of users and roles: closing the connection");
-  if (io::Connection* const link = pool_.FindConnection(connection)) {
-    link->Close(MakeStatus(StatusCode::kDataLoss, "malformed update of users and roles"));
+  if (error == mvcc::Error::kInvalidToken) {
+    return MakeStatus(StatusCode::kUnavailable,
+                      "coppice-proxy: no reachable node has the newest users and roles");
   }
+  return authenticator_.Refuse(error, request.principal, api::ActivityOf(request));
 }
 
 }  // namespace coppice::proxy

@@ -1,0 +1,125 @@
+#include "proxy/requests/hedger.h"
+
+#include <algorithm>
+#include <memory>
+#include <string>
+
+#include "common/base/coding.h"
+#include "common/base/log.h"
+
+namespace coppice::proxy {
+namespace {
+
+constexpr Micros kLateRoundTrips = 3;  // a read at a far backend is not late sooner
+
+// A RangeRequest that counts the first possible key.
+std::string ProbeBytes() {
+  std::string bytes;
+  PutBytesField(bytes, 1, std::string_view("\0", 1));
+  PutIntField(bytes, 9, 1);  // count_only
+  return bytes;
+}
+
+}  // namespace
+
+// Reports a probe's success. The router takes a probe without a result for a late one.
+class Hedger::ProbeReplier final : public api::Replier {
+ public:
+  ProbeReplier(Hedger& hedger, const Voters& nodes, NodeId backend, Time timely_until)
+      : hedger_(hedger), nodes_(nodes), backend_(backend), timely_until_(timely_until) {}
+
+  void Ok(std::span<const std::string_view> /*pieces*/, const api::Served& /*served*/) override {
+    hedger_.Probed(nodes_.Now(), backend_, nodes_.Now() <= timely_until_);
+  }
+  void Fail(const Status& /*status*/) override {}
+  void FailNotProposed(const Status& /*status*/) override {}
+  void Parts(std::uint64_t /*total*/, std::unique_ptr<api::PartSource> /*source*/) override {}
+
+ private:
+  Hedger& hedger_;
+  const Voters& nodes_;
+  const NodeId backend_;
+  const Time timely_until_;
+};
+
+void Hedger::AddMetrics(metrics::Registry& registry) {
+  hedged_ = &registry.AddCounter("coppice_proxy_hedged_total",
+                                 "Late reads that were also sent to a second backend");
+  hedges_won_ = &registry.AddCounter("coppice_proxy_hedges_won_total",
+                                     "Hedged reads that the second backend answered");
+  ejected_ = &registry.AddCounter("coppice_proxy_ejections_total",
+                                  "Times that a backend was ejected for slow reads");
+  readmitted_ = &registry.AddCounter("coppice_proxy_readmissions_total",
+                                     "Times that an ejected backend passed its probes");
+}
+
+std::optional<BackendId> Hedger::Hedge(Time now, std::uint32_t slot, const Want& want,
+                                       Attempt& attempt) {
+  const auto postpone = [this, slot](Time until) {
+    late_.Add(slot, until);
+    return std::nullopt;
+  };
+  const Router& router = pool_.router();
+  // The backend keeps up and this read is expensive. It would be as expensive anywhere.
+  if (router.AnsweredLater(attempt.backend, want.mode, attempt.sent_at)) return std::nullopt;
+  const Time expected = attempt.sent_at + kLateRoundTrips * router.RoundTrip(attempt.backend);
+  if (now < expected) return postpone(expected);
+  const Micros delay = policy_.Delay(want.mode);
+  const Time later = now + std::max(delay, now - attempt.sent_at) / 2;
+  if (!policy_.HasBudget()) return postpone(later);
+  // Load is no reason to hedge: a backend that still answers may be busy, and so may the others.
+  const bool answers = router.AnsweredSince(attempt.backend, now - delay);
+  if (answers && router.Saturated(attempt.backend)) return postpone(later);
+  const std::optional<BackendId> second = router.ChooseForHedge(want, attempt.backend);
+  if (!second || (answers && !router.HasRoom(*second))) return postpone(later);
+  // A distant backend is worth asking only once the read has waited longer than the trip there.
+  const Time worthwhile = attempt.sent_at + router.RoundTrip(*second) * 3 / 2;
+  if (now < worthwhile) return postpone(worthwhile);
+  policy_.Spend();
+  if (hedged_ != nullptr) hedged_->Add();
+  attempt.hedged_to = *second;
+  attempt.hedged_at = now;
+  return second;
+}
+
+bool Hedger::Answered(Time now, ReadMode mode, const Attempt& attempt, bool hedge, bool by_lease) {
+  Router& router = pool_.router();
+  const Time sent_at = hedge ? attempt.hedged_at : attempt.sent_at;
+  // A read that a lease served says nothing about the latency of ReadIndex rounds.
+  const ReadMode served = by_lease ? ReadMode::kSerializable : mode;
+  policy_.Answered(now, served, now - sent_at);
+  router.Answered(hedge ? attempt.hedged_to : attempt.backend, served, sent_at, now);
+  if (!hedge) return false;
+  if (hedges_won_ != nullptr) hedges_won_->Add();
+  const bool twice_as_fast = 2 * (now - attempt.hedged_at) <= now - attempt.sent_at;
+  if (!twice_as_fast || !router.LostRace(attempt.backend, mode, now)) return false;
+  if (ejected_ != nullptr) ejected_->Add();
+  COPPICE_LOG(kInfo, "ejecting backend {:x}: other nodes answer its reads faster",
+              router.StateOf(attempt.backend)->id.value());
+  return true;
+}
+
+void Hedger::Probe(Voters& nodes) {
+  const Time now = nodes.Now();
+  for (const Router::Probe& probe : pool_.router().TakeProbes(now)) {
+    const std::string bytes = ProbeBytes();
+    api::Request request;
+    request.method = api::Method::kRange;
+    request.bytes = bytes;
+    request.principal = api::kClusterPrincipal;
+    request.consistency.mode = probe.mode;
+    request.deadline = now + Outlier::kProbeTimeout;
+    const Micros timely = std::max(policy_.Delay(probe.mode), kLateRoundTrips * probe.round_trip);
+    nodes.Send(probe.node, request,
+               std::make_unique<ProbeReplier>(*this, nodes, probe.node, now + timely));
+  }
+}
+
+void Hedger::Probed(Time now, NodeId node, bool timely) {
+  const std::optional<BackendId> backend = pool_.router().Find(node);
+  if (!backend || !pool_.router().Probed(*backend, timely, now)) return;
+  if (readmitted_ != nullptr) readmitted_->Add();
+  COPPICE_LOG(kInfo, "readmitting backend {:x}: it answers probes in time", node.value());
+}
+
+}  // namespace coppice::proxy

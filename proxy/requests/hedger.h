@@ -1,0 +1,64 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "common/base/due_queue.h"
+#include "common/base/metrics.h"
+#include "proxy/pool/pool.h"
+#include "proxy/requests/member_calls.h"
+#include "proxy/routing/hedge_policy.h"
+
+namespace coppice::proxy {
+
+// Hedger decides which of a proxy loop's late reads are also sent to a second backend. It ejects
+// a backend that keeps losing such races, and probes it until it is fast again (ADR 0033). Reads
+// are named by their groups' slots. Thread: its loop's.
+class Hedger {
+ public:
+  // One attempt at a read. The caller keeps it with the read's group.
+  struct Attempt {
+    BackendId backend = 0;
+    BackendId hedged_to = 0;
+    Time sent_at = 0;
+    Time hedged_at = 0;  // 0: no hedge is in flight
+  };
+
+  // `pool` need not be constructed yet.
+  Hedger(const HedgeOptions& options, Pool& pool) : policy_(options), pool_(pool) {}
+  void AddMetrics(metrics::Registry& registry);
+
+  // A read that may be hedged was sent; its attempt has ended.
+  void Sent(Time now, std::uint32_t slot, ReadMode mode) {
+    late_.Add(slot, now + policy_.Sent(now, mode));
+  }
+  void Remove(std::uint32_t slot) { late_.Remove(slot); }
+
+  // Takes out a read that is late, for Hedge.
+  std::optional<std::uint32_t> TakeLate(Time now) { return late_.TakeDue(now); }
+  Time NextDeadline() const { return late_.next(); }
+  // Returns the backend to which the caller must send the hedge. If there is none, the read may
+  // become late again.
+  std::optional<BackendId> Hedge(Time now, std::uint32_t slot, const Want& want, Attempt& attempt);
+  // Returns true if the hedge's answer has ejected `attempt.backend`.
+  bool Answered(Time now, ReadMode mode, const Attempt& attempt, bool hedge, bool by_lease);
+  // Sends the probes that are due. `nodes` and this outlive their answers.
+  void Probe(Voters& nodes);
+
+  Micros UsualLatency(ReadMode mode) const { return policy_.Usual(mode); }
+
+ private:
+  class ProbeReplier;
+
+  void Probed(Time now, NodeId node, bool timely);
+
+  HedgePolicy policy_;
+  Pool& pool_;
+  DueQueue late_;  // reads that are with one backend, by when they are late
+  metrics::Counter* hedged_ = nullptr;
+  metrics::Counter* hedges_won_ = nullptr;
+  metrics::Counter* ejected_ = nullptr;
+  metrics::Counter* readmitted_ = nullptr;
+};
+
+}  // namespace coppice::proxy
