@@ -16,16 +16,8 @@ using ::testing::ElementsAre;
 std::vector<std::string> Values(std::string_view message, std::uint32_t wanted) {
   std::vector<std::string> values;
   WireReader reader(message);
-  while (!reader.done()) {
-    std::uint32_t field = 0;
-    WireType type{};
-    std::string_view value;
-    if (!reader.Tag(field, type)) break;
-    if (field != wanted) {
-      reader.Skip(type);
-    } else if (reader.Bytes(value)) {
-      values.emplace_back(value);
-    }
+  for (WireField field; reader.Next(field);) {
+    if (field.number == wanted) values.emplace_back(field.bytes);
   }
   return values;
 }
