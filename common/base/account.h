@@ -83,7 +83,6 @@ class Account {
 
   std::size_t held() const { return held_; }
   std::size_t max() const { return share_->client_max(); }
-  Share& share() { return *share_; }
 
  private:
   const std::shared_ptr<Share> share_;

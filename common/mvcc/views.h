@@ -51,7 +51,6 @@ class ViewTable {
   void Publish(std::unique_ptr<PublishedView> view, Garbage garbage);
   // Frees up to `parts_max` parts of what no reader can reach any more; true if there are more.
   bool Reclaim(std::size_t parts_max);
-  const PublishedView& newest() const { return *views_.back(); }
   // The oldest view that a reader may still hold.
   const PublishedView& oldest() const { return *views_.front(); }
 

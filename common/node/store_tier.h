@@ -73,10 +73,6 @@ class StoreTier {
   metrics::Registry& metrics() { return metrics_; }
   NodeTracing* tracing() { return node_tracing_.get(); }  // null while tracing is off
 
-  const std::vector<api::ListenUrl>& client_urls() const {
-    return options_.flags.listen_client_urls;
-  }
-
  private:
   io::TransportOptions PeerTransport() const;
   IoSettings Settings();

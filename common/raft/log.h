@@ -19,7 +19,6 @@ class Log {
   explicit Log(const BootState& boot);
 
   Index snapshot_index() const { return snapshot_index_; }  // the WAL begins after it
-  Term snapshot_term() const { return snapshot_term_; }
   Index last_index() const { return last_index_; }
   Term last_term() const { return runs_.empty() ? snapshot_term_ : runs_.back().term; }
   Index first_in_window() const { return last_index_ - window_.size() + 1; }

@@ -25,7 +25,6 @@ class ReadRounds {
   std::uint64_t round() const { return round_; }
   bool waiting() const { return !waiting_.empty(); }
   bool holding() const { return !held_.empty(); }
-  std::uint64_t oldest() const { return waiting_.front().round; }  // requires waiting()
 
   // Until the leader has committed an entry of its own term it does not know what is committed
   // (thesis section 6.4, step 1): the read waits for Release.

@@ -29,8 +29,6 @@ class Exporter final : private rpc::ClientConnection::Observer {
   Exporter(const Exporter&) = delete;
   Exporter& operator=(const Exporter&) = delete;
 
-  Tracer& tracer() { return *tracer_; }
-
  private:
   enum class State : std::uint8_t { kIdle, kSending, kFinishing };
 

@@ -89,7 +89,6 @@ Status Oracle::Apply(const Entry& entry) {
   mutation.after = model_.revision();
   if (!mutation.denied) NoteLease(command, mutation);
   if (const auto* compact = std::get_if<mvcc::CompactOp>(&command)) {
-    mutation.is_compaction = true;
     if (mutation.result.error == mvcc::Error::kNone) {
       compactions_.push_back({entry.index(), compact->revision});
     }

@@ -44,7 +44,6 @@ class Oracle {
     Revision before = 0;  // the store's revision before it and after it
     Revision after = 0;
     mvcc::CommandResult result;
-    bool is_compaction = false;
     bool denied = false;         // result.error refuses its actor
     std::size_t auth_state = 0;  // the place in auth_states() of the state that judged it
     bool changed() const { return after > before; }

@@ -40,7 +40,6 @@ class MachineClock final : public Clock {
     Rebase();
     rate_ = rate_ppm;
   }
-  std::int64_t rate_ppm() const { return rate_; }
 
   // The running turn has taken so much true time already.
   void Spend(Micros time) { spent_ += time; }

@@ -81,7 +81,6 @@ class Network {
 
   // Faults. Ends the connections that `matches` says, both ends hear of it; returns how many.
   int Reset(const std::function<bool(HostId, HostId, std::uint64_t flow)>& matches);
-  std::size_t flows() const { return flows_.size(); }
   // Ways that lie still because of a fault that is over go on.
   void Heal();
 

@@ -113,7 +113,6 @@ class Process final : public process::Host {
   Time Depart() const { return fabric_.scheduler.now() + clock_.spent(); }
 
   LoopSlot& SlotOf(const io::Loop& loop);
-  std::size_t slots() const { return slots_.size(); }
   LoopSlot& slot(std::size_t index) { return *slots_[index]; }
   // Sees to it that loops with work turn: after something outside of a turn gave them some.
   void Kick();

@@ -139,11 +139,6 @@ void AsioTransport::Adopt(Stream stream, const Hello& peer) {
   connection->Start(*handler);
 }
 
-void AsioTransport::CloseAll(const Status& reason) {
-  const auto connections = connections_;
-  for (const auto& [id, connection] : connections) connection->Close(reason);
-}
-
 PeerListener::PeerListener(Loop& loop, TransportOptions options, Choose choose)
     : loop_(loop), options_(std::move(options)), choose_(std::move(choose)) {}
 

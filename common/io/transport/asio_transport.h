@@ -27,7 +27,6 @@ class AsioTransport final : public Transport {
                ConnectionHandler& handler, OnFailure on_failure) override;
   // A connection whose Hellos were exchanged on another loop (PeerListener).
   void Adopt(Stream stream, const Hello& peer);
-  void CloseAll(const Status& reason);
   Loop& loop() { return loop_; }
 
  private:

@@ -31,7 +31,6 @@ class LeaderForwarder final : public Forwarder, public links::Backend::Observer 
   // Peer addresses to send to while the leader's is not known (a learner's upstreams: they
   // forward).
   void SetFallback(std::vector<api::Url> addresses) { fallback_ = std::move(addresses); }
-  bool idle() const { return waiting_.size() == 0 && (!backend_ || backend_->outstanding() == 0); }
 
   void OnUp(links::Backend& backend) override;
   void OnDown(links::Backend& backend, const Status& reason,

@@ -261,7 +261,6 @@ void Reads::Serve(PendingPtr read) {
     ++steps_;
     return;
   }
-  ++served_;
   io_loop_.Doing(read->activity);
   const mvcc::ReadView& view = store_.View(options_.loop);
   if (!Allows(read, view)) return;

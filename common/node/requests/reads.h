@@ -75,7 +75,6 @@ class Reads {
   void ViewPublished(Time now);
   Time NextDeadline() const { return queue_.NextDeadline(); }
   bool idle() const;
-  std::uint64_t served() const { return served_; }
   // Those that are done beside the loop.
   std::size_t beside() const { return side_.jobs() + long_side_.jobs(); }
   // How long the shortest read round took that ended since the last call; 0: none did.
@@ -128,7 +127,6 @@ class Reads {
   std::vector<std::string_view> warm_;  // keys of reads about to be served
   mvcc::RangeResult result_;            // reused, so that a steady read allocates nothing
   mvcc::Effort effort_{0};              // of reads on this loop
-  std::uint64_t served_ = 0;
   // What reads took of the turn that began at turn_: steps since the last look at the clock.
   Time turn_ = -1;
   Time turn_ends_ = 0;

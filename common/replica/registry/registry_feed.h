@@ -44,7 +44,6 @@ class RegistryFeed {
 
   const Registry& registry() const { return registry_; }
   std::uint64_t version() const { return registry_.version(); }
-  std::size_t followers() const { return followers_.size(); }
 
  private:
   void Bring(std::uint64_t connection, std::uint64_t& version, std::vector<Message>& out);

@@ -136,7 +136,6 @@ class TailSink {
   Index last_index() const { return last_index_; }         // received, perhaps not applied
   Index commit() const { return commit_; }                 // the newest that an upstream told of
   std::size_t buffered_bytes() const { return buffered_; }
-  std::uint64_t cluster_id() const { return cluster_id_; }
   std::uint64_t upstream() const { return current_.id; }  // link; 0 = none
   std::string upstream_address() const { return current_.address; }
   NodeId leader() const { return leader_; }  // as the upstream says; 0 = unknown

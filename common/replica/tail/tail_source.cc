@@ -309,9 +309,4 @@ Time TailSource::NextDeadline() const {
   return next;
 }
 
-std::size_t TailSource::subscribers() const {
-  return static_cast<std::size_t>(std::count_if(
-      links_.begin(), links_.end(), [](const auto& link) { return link.second.subscribed; }));
-}
-
 }  // namespace coppice::replica

@@ -133,7 +133,6 @@ class TailSource {
   Index last_index() const { return base_index_ + window_.size(); }
   Term last_term() const { return window_.empty() ? base_term_ : window_.back().entry->term(); }
   std::size_t window_bytes() const { return static_cast<std::size_t>(end_ - begin_); }
-  std::size_t subscribers() const;
 
  private:
   struct Slot {

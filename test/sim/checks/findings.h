@@ -29,7 +29,6 @@ class Findings {
   // `at`: true time, for the trace around it; 0: none.
   void Add(std::string_view property, Time at, std::string what);
   std::vector<Violation> Take() { return std::move(found_); }
-  const std::vector<Violation>& found() const { return found_; }
 
  private:
   std::string Around(Time at) const;
