@@ -103,8 +103,7 @@ if(COPPICE_PCH)
   set(pch_headers <utility> <algorithm> <array> <atomic> <deque> <functional> <map> <memory>
       <mutex> <optional> <set> <span> <string> <string_view> <unordered_map> <variant> <vector>
       <absl/status/statusor.h> <absl/functional/any_invocable.h> <fmt/format.h>
-      <boost/asio/executor_work_guard.hpp> <boost/asio/io_context.hpp> <boost/asio/ip/tcp.hpp>
-      <boost/asio/steady_timer.hpp>)
+      <boost/asio/ip/tcp.hpp>)
   file(CONFIGURE OUTPUT "${CMAKE_BINARY_DIR}/pch.cc" CONTENT "")
   set(pch_targets coppice_pch coppice_pch_stubs)
   if(COPPICE_BUILD_TESTS)

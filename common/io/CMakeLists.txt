@@ -11,6 +11,7 @@ coppice_library(io
     hang_finder.cc
     listen.cc
     loop.cc
+    poller.cc
     settings_file.cc
     stream.cc
     thread_cpu.cc
@@ -47,6 +48,7 @@ coppice_test(io_test
     hang_finder_test.cc
     listen_test.cc
     loop_test.cc
+    poller_test.cc
     stream_test.cc
     thread_cpu_test.cc
     watchdog_test.cc

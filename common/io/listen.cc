@@ -6,7 +6,10 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/local/stream_protocol.hpp>
+#include <cerrno>
+#include <cstring>
 #include <utility>
 
 #include "common/io/net/resolver.h"
@@ -15,9 +18,9 @@ namespace coppice::io {
 namespace {
 
 using boost::asio::ip::tcp;
-using boost::system::error_code;
 using UnixProtocol = boost::asio::local::stream_protocol;
 
+constexpr int kSocketType = SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC;
 constexpr int kListenBacklog = 4096;
 // Often enough for the idle timeouts of NAT gateways and load balancers; etcd's period too.
 constexpr int kKeepAliveSeconds = 30;
@@ -27,8 +30,8 @@ Status CannotListen(const HostPort& address, std::string_view why) {
                     fmt::format("cannot listen on {}: {}", address.ToString(), why));
 }
 
-std::string_view TcpAdvice(const error_code& error) {
-  switch (error.value()) {
+std::string_view TcpAdvice(int error) {
+  switch (error) {
     case EADDRINUSE:
       return ": another process listens there; stop it or choose another port";
     case EACCES:
@@ -40,8 +43,8 @@ std::string_view TcpAdvice(const error_code& error) {
   }
 }
 
-std::string_view UnixAdvice(const error_code& error) {
-  return error.value() == EADDRINUSE
+std::string_view UnixAdvice(int error) {
+  return error == EADDRINUSE
              ? ": another process listens there, or the file is not a socket; choose another path"
              : ": the directory must exist and be writable";
 }
@@ -54,7 +57,7 @@ std::uint64_t SocketInode(const std::string& path) {
 
 bool IsStaleSocket(const UnixProtocol::endpoint& endpoint) {
   if (SocketInode(endpoint.path()) == 0) return false;
-  const int probe = ::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  const int probe = ::socket(AF_UNIX, kSocketType, 0);
   if (probe < 0) return false;
   const auto size = static_cast<socklen_t>(endpoint.size());
   const bool refused = ::connect(probe, endpoint.data(), size) != 0 && errno == ECONNREFUSED;
@@ -64,14 +67,14 @@ bool IsStaleSocket(const UnixProtocol::endpoint& endpoint) {
 
 }  // namespace
 
-StatusOr<std::unique_ptr<ListenSocket>> ListenSocket::Open(boost::asio::io_context& context,
-                                                           const HostPort& address,
+StatusOr<std::unique_ptr<ListenSocket>> ListenSocket::Open(const HostPort& address,
                                                            const ListenOptions& options) {
-  std::unique_ptr<ListenSocket> socket(new ListenSocket(context));
+  std::unique_ptr<ListenSocket> socket(new ListenSocket());
   if (const std::string path(SocketPathOf(address.host)); !path.empty()) {
     if (path.size() > kSocketPathBytesMax) return CannotListen(address, "the path is too long");
-    const error_code error = socket->ListenUnix(path);
-    if (error) return CannotListen(address, error.message().append(UnixAdvice(error)));
+    const int error = socket->ListenUnix(path);
+    if (error != 0)
+      return CannotListen(address, std::string(std::strerror(error)).append(UnixAdvice(error)));
     return socket;
   }
   const Resolved ips = ResolveBlocking(address.host);
@@ -82,60 +85,71 @@ StatusOr<std::unique_ptr<ListenSocket>> ListenSocket::Open(boost::asio::io_conte
   tcp::endpoint endpoint(v4 != ips->end() ? *v4 : ips->front(), address.port);
   const auto& single = options.single_stack_ports;
   const bool dual_stack = std::find(single.begin(), single.end(), address.port) == single.end();
+  const auto listen_on = [&](const tcp::endpoint& local) {
+    return socket->ListenTcp(local.data(), static_cast<socklen_t>(local.size()), dual_stack,
+                             options.reuse_port);
+  };
   if (dual_stack && endpoint.address().is_unspecified()) {
-    const error_code error = socket->ListenTcp({tcp::v6(), address.port}, true, options.reuse_port);
-    if (!error) return socket;
+    const int error = listen_on({tcp::v6(), address.port});
+    if (error == 0) return socket;
     // 0.0.0.0 also works if the kernel lacks IPv6, or another process has the port's IPv6 side.
-    if (error.value() == EAFNOSUPPORT) endpoint = {tcp::v4(), address.port};
+    if (error == EAFNOSUPPORT) endpoint = {tcp::v4(), address.port};
     socket->Close();
   }
-  const error_code error = socket->ListenTcp(endpoint, dual_stack, options.reuse_port);
-  if (error) return CannotListen(address, error.message().append(TcpAdvice(error)));
+  const int error = listen_on(endpoint);
+  if (error != 0)
+    return CannotListen(address, std::string(std::strerror(error)).append(TcpAdvice(error)));
   return socket;
 }
 
-error_code ListenSocket::ListenTcp(const tcp::endpoint& endpoint, bool dual_stack,
-                                   bool reuse_port) {
-  error_code error;
-  const auto set = [&](int level, int option, int value) {
-    if (error) return;
-    if (::setsockopt(acceptor_.native_handle(), level, option, &value, sizeof value) == 0) return;
-    error.assign(errno, boost::system::system_category());
+int ListenSocket::ListenTcp(const sockaddr* address, socklen_t size, bool dual_stack,
+                            bool reuse_port) {
+  const auto set = [this](int level, int option, int value) {
+    return ::setsockopt(descriptor_, level, option, &value, sizeof value) == 0;
   };
-  acceptor_.open(endpoint.protocol(), error);
-  set(SOL_SOCKET, SO_REUSEADDR, 1);
-  if (reuse_port) set(SOL_SOCKET, SO_REUSEPORT, 1);
-  if (endpoint.address().is_v6()) set(IPPROTO_IPV6, IPV6_V6ONLY, dual_stack ? 0 : 1);
-  set(SOL_SOCKET, SO_KEEPALIVE, 1);
-  set(IPPROTO_TCP, TCP_KEEPIDLE, kKeepAliveSeconds);
-  set(IPPROTO_TCP, TCP_KEEPINTVL, kKeepAliveSeconds);
-  if (!error) acceptor_.bind(endpoint, error);
-  if (!error) acceptor_.listen(kListenBacklog, error);
-  if (!error) port_ = acceptor_.local_endpoint(error).port();
-  return error;
+  descriptor_ = ::socket(address->sa_family, kSocketType, 0);
+  tcp::endpoint bound;
+  auto bound_size = static_cast<socklen_t>(bound.capacity());
+  const bool listens =
+      is_open() && set(SOL_SOCKET, SO_REUSEADDR, 1) &&
+      (!reuse_port || set(SOL_SOCKET, SO_REUSEPORT, 1)) &&
+      (address->sa_family != AF_INET6 || set(IPPROTO_IPV6, IPV6_V6ONLY, dual_stack ? 0 : 1)) &&
+      set(SOL_SOCKET, SO_KEEPALIVE, 1) && set(IPPROTO_TCP, TCP_KEEPIDLE, kKeepAliveSeconds) &&
+      set(IPPROTO_TCP, TCP_KEEPINTVL, kKeepAliveSeconds) &&
+      ::bind(descriptor_, address, size) == 0 && ::listen(descriptor_, kListenBacklog) == 0 &&
+      ::getsockname(descriptor_, bound.data(), &bound_size) == 0;
+  if (!listens) return errno;
+  port_ = bound.port();
+  return 0;
 }
 
-error_code ListenSocket::ListenUnix(const std::string& path) {
+int ListenSocket::ListenUnix(const std::string& path) {
   const UnixProtocol::endpoint endpoint(path);
   if (IsStaleSocket(endpoint)) ::unlink(path.c_str());
-  error_code error;
-  UnixProtocol::acceptor local(acceptor_.get_executor());
-  local.open(endpoint.protocol(), error);
-  if (!error) local.bind(endpoint, error);
-  if (error) return error;
+  descriptor_ = ::socket(AF_UNIX, kSocketType, 0);
+  const auto size = static_cast<socklen_t>(endpoint.size());
+  if (!is_open() || ::bind(descriptor_, endpoint.data(), size) != 0) return errno;
   path_ = path;
   inode_ = SocketInode(path);
-  local.listen(kListenBacklog, error);
-  if (!error) acceptor_.assign(tcp::v4(), local.release(error), error);
-  return error;
+  return ::listen(descriptor_, kListenBacklog) == 0 ? 0 : errno;
+}
+
+int ListenSocket::Accept() const {
+  return ::accept4(descriptor_, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
+}
+
+void ListenSocket::AwaitConnection(Poller& poller, Poller::Task task) {
+  if (!is_open()) return;
+  if (waits_ == nullptr) waits_ = std::make_unique<DescriptorWaits>(poller, descriptor_);
+  waits_->AwaitReadable(std::move(task));
 }
 
 void ListenSocket::Close() {
   // The file may have been replaced by another process's since.
   if (!path_.empty() && SocketInode(path_) == inode_) ::unlink(path_.c_str());
   path_.clear();
-  error_code ignored;
-  acceptor_.close(ignored);
+  waits_.reset();
+  if (is_open()) ::close(std::exchange(descriptor_, -1));
 }
 
 }  // namespace coppice::io

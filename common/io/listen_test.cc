@@ -3,6 +3,8 @@
 #include <gtest/gtest.h>
 #include <netinet/tcp.h>
 
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/local/stream_protocol.hpp>
 #include <filesystem>
 #include <fstream>
@@ -19,10 +21,10 @@ struct Listening : ::testing::Test {
 };
 
 TEST_F(Listening, AcceptedConnectionsHaveKeepAlive) {
-  const auto server = ListenSocket::Open(context, {"127.0.0.1", 0}).value();
+  const auto server = ListenSocket::Open({"127.0.0.1", 0}).value();
   boost::asio::ip::tcp::socket client(context);
-  client.connect(server->acceptor().local_endpoint());
-  auto accepted = server->acceptor().accept();
+  client.connect({boost::asio::ip::address_v4::loopback(), server->port()});
+  boost::asio::ip::tcp::socket accepted(context, boost::asio::ip::tcp::v4(), server->Accept());
   const auto option = [&accepted](int level, int name) {
     int value = 0;
     socklen_t size = sizeof value;
@@ -35,24 +37,24 @@ TEST_F(Listening, AcceptedConnectionsHaveKeepAlive) {
 }
 
 TEST_F(Listening, APortIsSharedOnlyOnRequest) {
-  const auto first = ListenSocket::Open(context, {"127.0.0.1", 0}, {.reuse_port = true}).value();
-  EXPECT_FALSE(ListenSocket::Open(context, {"127.0.0.1", first->port()}).ok());
-  EXPECT_TRUE(ListenSocket::Open(context, {"127.0.0.1", first->port()}, {.reuse_port = true}).ok());
+  const auto first = ListenSocket::Open({"127.0.0.1", 0}, {.reuse_port = true}).value();
+  EXPECT_FALSE(ListenSocket::Open({"127.0.0.1", first->port()}).ok());
+  EXPECT_TRUE(ListenSocket::Open({"127.0.0.1", first->port()}, {.reuse_port = true}).ok());
 }
 
 TEST_F(Listening, ASocketFileIsReplacedOnlyOnceItsProcessIsGone) {
   using Local = boost::asio::local::stream_protocol;
   Local::acceptor other(context, Local::endpoint(path));
-  EXPECT_FALSE(ListenSocket::Open(context, file).ok());
+  EXPECT_FALSE(ListenSocket::Open(file).ok());
   other.close();
   ASSERT_TRUE(std::filesystem::is_socket(path));
-  EXPECT_TRUE(ListenSocket::Open(context, file).ok());
+  EXPECT_TRUE(ListenSocket::Open(file).ok());
   EXPECT_FALSE(std::filesystem::exists(path));
 }
 
 TEST_F(Listening, ARegularFileIsNeverReplaced) {
   std::ofstream(path) << "data";
-  EXPECT_FALSE(ListenSocket::Open(context, file).ok());
+  EXPECT_FALSE(ListenSocket::Open(file).ok());
   EXPECT_EQ(std::filesystem::file_size(path), 4U);
 }
 

@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <boost/asio/post.hpp>
 #include <map>
 
 #include "common/base/check.h"
@@ -16,6 +15,8 @@ namespace {
 
 constexpr int kEventsPerTurnMax = 256;
 constexpr Micros kTurnMax = 200;
+// More input is likely to arrive while this many events are handled.
+constexpr std::size_t kCollectAgainFrom = 4;
 // One event may bring thousands of requests (a socket's 256 KiB): after so long no more are taken.
 constexpr Micros kLongTurn = 5 * kMillisecond;
 constexpr Micros kTimerGrid = 10 * kMillisecond;
@@ -46,7 +47,10 @@ struct Loop::Timers {
 };
 
 Loop::Loop(std::string name) : name_(std::move(name)), timers_(std::make_unique<Timers>()) {
-  machine_.emplace();
+  poller_.emplace([this] {
+    timers_->armed_for = kNever;
+    if (failpoint::Armed()) failpoint::Pass("loop." + name_);
+  });
   wake_time_ = Refresh();
 }
 
@@ -56,7 +60,7 @@ Loop::Loop(std::string name, const Clock& clock)
 }
 
 Loop::~Loop() {
-  // Connections that only pending operations hold die with the context, after these lists.
+  // Connections that only pending operations hold die with the poller, after these lists.
   for (auto* list : {&cores_, &flushers_, &running_}) {
     for (TurnTask* task : *list) {
       if (task != nullptr) task->queued_ = false;
@@ -85,8 +89,14 @@ void Loop::Run() {
 }
 
 void Loop::Stop() {
-  stop_.store(true, std::memory_order_release);
-  if (machine_) boost::asio::post(machine_->context, [] {});
+  stop_.store(true);
+  Interrupt();
+}
+
+// The caller has set a flag that AwaitEvents reads after it sets may_block_. All four operations
+// are sequentially consistent, so one of the two threads sees the other's flag.
+void Loop::Interrupt() {
+  if (may_block_.load()) poller_->Interrupt();
 }
 
 void Loop::Post(Task task) {
@@ -99,7 +109,7 @@ void Loop::Post(Task task) {
     posted_.push_back(std::move(task));
   }
   // One wake for all that is posted until the loop has taken it.
-  if (!has_posted_.exchange(true) && machine_) boost::asio::post(machine_->context, [] {});
+  if (!has_posted_.exchange(true)) Interrupt();
 }
 
 void Loop::Wake(TurnTask& task, Phase phase) {
@@ -117,25 +127,37 @@ void Loop::Forget(TurnTask& task) {
 }
 
 void Loop::Turn() {
-  boost::asio::io_context& context = machine_->context;
-  const bool ready = !own_posted_.empty() || !cores_.empty() || !flushers_.empty();
-  if (context.poll_one() == 0 && !ready) {
-    if (quiesce_) quiesce_(true);
-    blocked_at_ = clock_.Now();
-    context.run_one();
-  }
+  const std::size_t collected = AwaitEvents();
   watch_->Begin();
   Woke();
-  int events = 1;
-  while (events < kEventsPerTurnMax && context.poll_one() != 0) {
-    ++events;
-    if ((events & 1) != 0) continue;
-    if (clock_.Now() - wake_time_ > ((events & 15) == 0 ? kTurnMax : kLongTurn)) break;
-  }
+  HandleEvents(collected);
   FinishTurn();
   ArmTimer();
   if (quiesce_) quiesce_(false);
   watch_->End();
+}
+
+std::size_t Loop::AwaitEvents() {
+  may_block_.store(true);
+  const bool block = !HasWork() && !stop_.load();
+  if (block) {
+    if (quiesce_) quiesce_(true);
+    blocked_at_ = clock_.Now();
+  }
+  const std::size_t collected = poller_->Collect(block);
+  may_block_.store(false, std::memory_order_relaxed);
+  return collected;
+}
+
+void Loop::HandleEvents(std::size_t collected) {
+  for (int events = 1; events <= kEventsPerTurnMax; ++events) {
+    if (!poller_->DispatchOne()) {
+      if (collected < kCollectAgainFrom) return;
+      collected = poller_->Collect(/*block=*/false);
+    }
+    if ((events & 1) != 0) continue;
+    if (clock_.Now() - wake_time_ > ((events & 15) == 0 ? kTurnMax : kLongTurn)) return;
+  }
 }
 
 void Loop::Woke() {
@@ -204,7 +226,7 @@ Loop::TimerId Loop::RunAt(Time when, Task task) {
   const TimerId id = ++timers_->last_id;
   timers_->by_time.emplace(std::pair(when, id), std::move(task));
   timers_->when.emplace(id, when);
-  if (machine_ && when < timers_->armed_for && OnThisThread()) ArmTimer();
+  if (poller_ && when < timers_->armed_for && OnThisThread()) ArmTimer();
   return id;
 }
 
@@ -239,13 +261,7 @@ void Loop::ArmTimer() {
   if (timers_->armed_for != kNever && next > timers_->armed_for && timers_->armed_for > now_)
     return;
   timers_->armed_for = next;
-  boost::asio::steady_timer& timer = machine_->timer;
-  timer.expires_after(std::chrono::microseconds(std::max<Micros>(next - now_, 0)));
-  timer.async_wait([this](const boost::system::error_code& error) {
-    if (error) return;
-    timers_->armed_for = kNever;
-    if (failpoint::Armed()) failpoint::Pass("loop." + name_);
-  });
+  poller_->SetTimer(std::max<Micros>(next - now_, 0));
 }
 
 }  // namespace coppice::io

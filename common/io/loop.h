@@ -1,9 +1,6 @@
 #pragma once
 
 #include <atomic>
-#include <boost/asio/executor_work_guard.hpp>
-#include <boost/asio/io_context.hpp>
-#include <boost/asio/steady_timer.hpp>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -17,6 +14,7 @@
 #include "common/base/clock.h"
 #include "common/base/time.h"
 #include "common/io/activity.h"
+#include "common/io/poller.h"
 
 namespace coppice::io {
 
@@ -40,12 +38,12 @@ class TurnTask {
   bool queued_ = false;
 };
 
-// One thread's event loop. A turn: wait for an event, poll until dry (at most 256 events or 200
-// us), run what was posted, then the woken cores, then the woken flushers; cores may wake flushers
-// and cores, and the turn ends when none is left. Thread: everything but Post and Stop is called on
-// the loop's own thread (or before Run).
+// One thread's event loop. A turn: wait for events and handle them (at most 256 events or 200 us),
+// run what was posted, then the woken cores, then the woken flushers; cores may wake flushers and
+// cores, and the turn ends when none is left. Thread: everything but Post and Stop is called on the
+// loop's own thread (or before Run).
 //
-// A driven loop has no thread, descriptors or asio context of its own: its time comes from a given
+// A driven loop has no thread, descriptors or poller of its own: its time comes from a given
 // clock, and its owner turns it (DriveWake, DriveTurn). The simulator's loops are such.
 class Loop {
  public:
@@ -60,7 +58,7 @@ class Loop {
   Loop(const Loop&) = delete;
   Loop& operator=(const Loop&) = delete;
 
-  boost::asio::io_context& context() { return machine_->context; }  // not of a driven loop
+  Poller& poller() { return *poller_; }  // not of a driven loop
   const std::string& name() const { return name_; }
 
   void Run();   // until Stop; may run again after it
@@ -102,15 +100,12 @@ class Loop {
 
  private:
   struct Timers;
-  struct Machine {  // what a loop with a thread of its own waits on
-    Machine() : context(1), work(context.get_executor()), timer(context) {}
-    boost::asio::io_context context;
-    boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work;
-    boost::asio::steady_timer timer;
-  };
 
   Time ReadClock() const { return driver_ == nullptr ? clock_.Now() : driver_->Now(); }
   void Turn();
+  std::size_t AwaitEvents();
+  void HandleEvents(std::size_t collected);
+  void Interrupt();
   void Woke();
   void FinishTurn();
   bool RunPosted();  // whether there was anything
@@ -121,8 +116,8 @@ class Loop {
   const std::string name_;
   const std::shared_ptr<LoopWatch> watch_ = std::make_shared<LoopWatch>();
   const SystemClock clock_{};
-  const Clock* const driver_ = nullptr;  // of a driven loop; otherwise there is machine_
-  std::optional<Machine> machine_;
+  const Clock* const driver_ = nullptr;  // of a driven loop; otherwise there is poller_
+  std::optional<Poller> poller_;
   std::atomic<bool> stop_{false};
   Time wake_time_ = 0;
   Time now_ = 0;
@@ -139,6 +134,7 @@ class Loop {
   std::mutex mutex_;  // protects posted_
   std::vector<Task> posted_;
   std::atomic<bool> has_posted_{false};
+  std::atomic<bool> may_block_{false};  // other threads must interrupt the poller to be heard
 };
 
 }  // namespace coppice::io

@@ -17,7 +17,6 @@ namespace coppice::io {
 namespace {
 
 using boost::asio::ip::tcp;
-using boost::system::error_code;
 using State = StreamFilter::State;
 
 // After an outage TCP sends again only once its interval, which doubles each time, is over: about
@@ -70,10 +69,6 @@ Stream::Stream() = default;
 
 Stream::Stream(int descriptor) : descriptor_(descriptor) {}
 
-Stream::Stream(Socket connected) : descriptor_(connected.native_handle()) {
-  socket_.emplace(std::move(connected));
-}
-
 Stream::~Stream() {
   Close();
 }
@@ -81,10 +76,10 @@ Stream::~Stream() {
 Stream::Stream(Stream&& other) noexcept
     : descriptor_(std::exchange(other.descriptor_, -1)),
       error_(other.error_),
-      socket_(std::move(other.socket_)),
+      waits_(std::move(other.waits_)),
       filtered_(std::move(other.filtered_)),
       unread_(std::move(other.unread_)) {
-  COPPICE_CHECK(!is_open() || (!other.read_wait_.out && !other.write_wait_.out));
+  COPPICE_CHECK(waits_ == nullptr || (!waits_->awaits_readable() && !waits_->awaits_writable()));
 }
 
 void Stream::SetFilter(std::unique_ptr<StreamFilter> filter) {
@@ -104,28 +99,14 @@ bool Stream::refuses() const {
   return filtered_ != nullptr && filtered_->state == State::kFailed;
 }
 
-void Stream::Attach(boost::asio::io_context& context) {
-  if (!is_open()) return;
-  error_code error;
-  if (!socket_) {
-    socket_.emplace(context);
-    // Asio wants to know the family only to open, accept or connect.
-    socket_->assign(tcp::v4(), descriptor_, error);
-    if (error) {
-      socket_.reset();
-      error_ = error.value();
-      return Close();
-    }
-  }
-  socket_->non_blocking(true, error);
-  socket_->set_option(tcp::no_delay(true), error);
+void Stream::Attach(Poller& poller) {
+  if (!is_open() || waits_ != nullptr) return;
+  waits_ = std::make_unique<DescriptorWaits>(poller, descriptor_);
+  SetOption(descriptor_, IPPROTO_TCP, TCP_NODELAY, 1);
 }
 
 Stream Stream::Detach() {
-  if (socket_ && is_open()) {
-    error_code ignored;
-    socket_->release(ignored);
-  }
+  waits_.reset();
   Stream detached(std::exchange(descriptor_, -1));
   detached.filtered_ = std::move(filtered_);
   detached.unread_ = std::move(unread_);
@@ -271,13 +252,8 @@ void Stream::Close() {
     Send(wire);
   }
   filtered_.reset();
-  if (socket_) {
-    error_code ignored;
-    socket_->close(ignored);
-  } else {
-    ::close(descriptor_);
-  }
-  descriptor_ = -1;
+  waits_.reset();
+  ::close(std::exchange(descriptor_, -1));
   FreeMemory(unread_);
 }
 

@@ -2,9 +2,7 @@
 
 #include <utility>
 // Boost.Asio 1.74 needs <utility> before it.
-#include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
-#include <boost/asio/post.hpp>
 #include <cstddef>
 #include <memory>
 #include <optional>
@@ -13,8 +11,8 @@
 #include <string_view>
 
 #include "common/base/time.h"
+#include "common/io/poller.h"
 #include "common/io/stream_filter.h"
-#include "common/io/stream_wait.h"
 
 namespace coppice::io {
 
@@ -23,7 +21,6 @@ namespace coppice::io {
 // by a shared_ptr, which waits hold, and does not move while one is out. Thread: its loop's.
 class Stream {
  public:
-  using Socket = boost::asio::ip::tcp::socket;
   static constexpr std::size_t kReadBytes = 64U << 10;  // that one Read takes off the wire
   // Of a filter's bytes that the kernel has refused. No write adds to them; a peer that goes on to
   // ask for answers without taking them is given up.
@@ -39,9 +36,8 @@ class Stream {
     bool refused = false;  // it ended because our filter refuses the peer, who is still there
   };
 
-  Stream();                           // closed
-  explicit Stream(int descriptor);    // of no loop yet
-  explicit Stream(Socket connected);  // of the socket's loop
+  Stream();                         // closed
+  explicit Stream(int descriptor);  // of no loop yet
   ~Stream();
   Stream(Stream&& other) noexcept;
   Stream& operator=(Stream&&) = delete;
@@ -51,7 +47,7 @@ class Stream {
   const StreamFilter* filter() const;
   bool refuses() const;  // the filter has ended the connection: end_reason() says what the peer did
 
-  void Attach(boost::asio::io_context& context);  // unless it has a loop
+  void Attach(Poller& poller);  // unless it has a loop
   // Leaves the loop and this object, which is closed then. Waits that are out end without a word.
   Stream Detach();
   // Gives back bytes that were read and not used: the next Read brings them.
@@ -80,25 +76,17 @@ class Stream {
   // Calls `next(*owner)` once there may be something to read. One that is out already stays.
   template <typename Owner, typename Next>
   void AwaitReadable(std::shared_ptr<Owner> owner, Next next) {
-    if (read_wait_.out || !is_open()) return;
-    read_wait_.out = true;
-    StreamWaitHandler<Owner, Next> handler{std::move(owner), &read_wait_, next};
-    if (unread_.empty()) return socket_->async_wait(Socket::wait_read, std::move(handler));
-    // The kernel does not know of them.
-    boost::asio::post(socket_->get_executor(), [this, handler]() mutable {
-      handler(is_open() ? boost::system::error_code() : boost::asio::error::operation_aborted);
-    });
+    if (!is_open() || waits_->awaits_readable()) return;
+    waits_->AwaitReadable(Continuation<Owner, Next>{std::move(owner), next}, !unread_.empty());
   }
   // The same once the kernel has room. During a handshake it is not what writing waits for: there
   // is no call then, unless the filter has something to send.
   template <typename Owner, typename Next>
   void AwaitWritable(std::shared_ptr<Owner> owner, Next next) {
-    if (write_wait_.out || !is_open() || (!ready() && !HoldsBytes())) return;
-    write_wait_.out = true;
-    socket_->async_wait(Socket::wait_write,
-                        StreamWaitHandler<Owner, Next>{std::move(owner), &write_wait_, next});
+    if (!is_open() || awaits_writable() || (!ready() && !HoldsBytes())) return;
+    waits_->AwaitWritable(Continuation<Owner, Next>{std::move(owner), next});
   }
-  bool awaits_writable() const { return write_wait_.out; }
+  bool awaits_writable() const { return waits_ != nullptr && waits_->awaits_writable(); }
 
   // The network may lose packets for long: gives the connection up after 5 s without an
   // acknowledgement, instead of TCP's quarter of an hour.
@@ -111,6 +99,13 @@ class Stream {
 
  private:
   struct Filtered;
+  // With a `next` that captures nothing, this fits into a task without an allocation.
+  template <typename Owner, typename Next>
+  struct Continuation {
+    void operator()() { next(*owner); }
+    std::shared_ptr<Owner> owner;
+    [[no_unique_address]] Next next;
+  };
 
   bool FilterIsOpen() const;
   bool HoldsBytes() const;
@@ -121,13 +116,11 @@ class Stream {
   void Transmit(std::string_view wire);
   std::optional<std::size_t> Send(std::string_view wire);
 
-  int descriptor_ = -1;           // owned by socket_, if there is one
-  int error_ = 0;                 // errno of what ended it
-  std::optional<Socket> socket_;  // while it belongs to a loop
+  int descriptor_ = -1;
+  int error_ = 0;                           // errno of what ended it
+  std::unique_ptr<DescriptorWaits> waits_;  // while it belongs to a loop
   std::unique_ptr<Filtered> filtered_;
   std::string unread_;
-  StreamWait read_wait_;
-  StreamWait write_wait_;
 };
 
 }  // namespace coppice::io

@@ -43,7 +43,6 @@ struct StreamPair : ::testing::TestWithParam<bool> {
     for (const auto& end : {dialer, acceptor}) {
       if (end != nullptr) end->stream.Close();
     }
-    loop.context().poll();
   }
   // Until `done`, which is asked whenever something came.
   void RunUntil(const std::function<bool()>& done) { RunLoopUntil(loop, {dialer, acceptor}, done); }
@@ -124,7 +123,6 @@ TEST_P(StreamPair, MovesToAnotherLoopWithAllThatItHolds) {
   thread.join();
   EXPECT_EQ(dialer->in, second);
   there->stream.Close();
-  other.context().poll();
 }
 
 // One stream with a filter; the test holds the other end of the wire.

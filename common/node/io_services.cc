@@ -179,7 +179,7 @@ void IoServices::Tick() {
 }
 
 // Of the last `length`. The loop cannot tell a wait for work from a wait for a processor once the
-// work is there, nor from the first event's handler: under a CPU quota that is half of its time.
+// work is there: under a CPU quota that is half of its time.
 Micros IoServices::TakeIdle(Micros length) {
   const Micros waited = loop_.idle_time() - idle_before_;
   idle_before_ += waited;

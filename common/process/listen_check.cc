@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <boost/asio/io_context.hpp>
 #include <memory>
 
 #include "common/io/listen.h"
@@ -37,7 +36,6 @@ void ChooseIpStacks(CommonFlags& flags, const std::vector<api::Url>& peer_urls) 
 
 Status CheckListening(const CommonFlags& flags, const std::vector<api::Url>& peer_urls) {
   const std::vector<api::Url> urls = SocketUrls(flags, peer_urls);
-  boost::asio::io_context context;
   std::vector<std::unique_ptr<io::ListenSocket>> bound;
   for (const api::Url& url : urls) {
     const auto same = [&url](const api::Url& other) { return other.SameSocket(url); };
@@ -48,7 +46,7 @@ Status CheckListening(const CommonFlags& flags, const std::vector<api::Url>& pee
                                     url.ToString()));
     }
     COPPICE_ASSIGN_OR_RETURN(auto socket,
-                             io::ListenSocket::Open(context, url.Address(), flags.listen.sockets));
+                             io::ListenSocket::Open(url.Address(), flags.listen.sockets));
     bound.push_back(std::move(socket));
   }
   return OkStatus();

@@ -2,7 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include <boost/asio/io_context.hpp>
 #include <string>
 
 #include "common/io/listen.h"
@@ -12,8 +11,7 @@ namespace {
 
 // A port of this machine that somebody listens on for as long as this lives.
 struct Taken {
-  boost::asio::io_context context;
-  std::unique_ptr<io::ListenSocket> socket = *io::ListenSocket::Open(context, {"127.0.0.1", 0});
+  std::unique_ptr<io::ListenSocket> socket = *io::ListenSocket::Open({"127.0.0.1", 0});
   api::Url url{"127.0.0.1", socket->port()};
 };
 

@@ -30,9 +30,8 @@ class StopSignals {
   StopSignals& operator=(const StopSignals&) = delete;
 
  private:
-  struct Waiter;
-
-  std::shared_ptr<Waiter> waiter_;
+  io::DescriptorWaits waits_;
+  bool delivered_ = false;
   struct sigaction earlier_term_ {};
   struct sigaction earlier_int_ {};
 };

@@ -13,8 +13,6 @@
 namespace coppice::rpc {
 namespace {
 
-using boost::asio::ip::tcp;
-
 constexpr int kAcceptsPerTurnMax = 64;
 constexpr Micros kRetryAfter = 100 * kMillisecond;
 constexpr Micros kSayEvery = 10 * kSecond;
@@ -35,10 +33,7 @@ class Acceptor::Impl {
   ~Impl() { Close(); }
 
   StatusOr<std::uint16_t> Listen(const io::HostPort& address, const Options& options) {
-    COPPICE_ASSIGN_OR_RETURN(auto socket,
-                             io::ListenSocket::Open(loop_.context(), address, options.sockets));
-    boost::system::error_code error;
-    socket->acceptor().non_blocking(true, error);
+    COPPICE_ASSIGN_OR_RETURN(auto socket, io::ListenSocket::Open(address, options.sockets));
     const std::uint16_t bound = socket->port();
     doors_.push_back(std::make_shared<Door>(Door{std::move(socket), options}));
     Wait(doors_.back());
@@ -68,19 +63,14 @@ class Acceptor::Impl {
   };
 
   void Wait(const std::shared_ptr<Door>& door) {
-    door->socket->acceptor().async_wait(
-        tcp::acceptor::wait_read,
-        [this, open = open_, door](const boost::system::error_code& error) {
-          if (*open && !error) AcceptSome(door);
-        });
+    door->socket->AwaitConnection(loop_.poller(), [this, door] { AcceptSome(door); });
   }
 
   void AcceptSome(const std::shared_ptr<Door>& door) {
-    if (!door->socket->acceptor().is_open()) return;
+    if (!door->socket->is_open()) return;
     loop_.Refresh();  // timeouts count from now, and the loop may have slept for long
     for (int i = 0; i < kAcceptsPerTurnMax; ++i) {
-      const int fd = ::accept4(door->socket->acceptor().native_handle(), nullptr, nullptr,
-                               SOCK_NONBLOCK | SOCK_CLOEXEC);
+      const int fd = door->socket->Accept();
       if (fd >= 0) {
         Admit(fd, door);
         continue;
@@ -106,7 +96,7 @@ class Acceptor::Impl {
     if (!HasRoom()) return;
     const Options& options = door->options;
     if (!options.filter_if_tls) return Assign(std::move(stream), options.listener, options.filter);
-    stream.Attach(loop_.context());
+    stream.Attach(loop_.poller());
     const std::uint64_t id = ++last_sniffing_;
     const auto timer = loop_.RunAt(loop_.now() + kSniffTimeout, [this, id] { EndSniffing(id); });
     sniffing_[id] =

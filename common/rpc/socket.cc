@@ -33,7 +33,7 @@ std::string& ThreadOut() {
 
 Socket::Socket(io::Loop& loop, io::Stream stream, User& user, Side side)
     : loop_(loop), side_(side), stream_(std::move(stream)), user_(&user) {
-  stream_.Attach(loop.context());
+  stream_.Attach(loop.poller());
 }
 
 Socket::~Socket() = default;

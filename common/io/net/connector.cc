@@ -1,8 +1,12 @@
 #include "common/io/net/connector.h"
 
+#include <sys/socket.h>
+
 #include <algorithm>
 #include <boost/asio/generic/stream_protocol.hpp>
 #include <boost/asio/local/stream_protocol.hpp>
+#include <cerrno>
+#include <cstring>
 #include <deque>
 #include <utility>
 
@@ -19,6 +23,12 @@ constexpr Micros kHeadStartMin = 10 * kMillisecond;
 // for long. This leaves time for one retransmitted SYN.
 constexpr Micros kWaitAfterRefusal = 2 * kSecond;
 constexpr std::size_t kAddressesPerHostMax = 64;
+
+int PendingErrorOf(int socket) {
+  int error = 0;
+  socklen_t size = sizeof error;
+  return ::getsockopt(socket, SOL_SOCKET, SO_ERROR, &error, &size) == 0 ? error : errno;
+}
 
 }  // namespace
 
@@ -53,10 +63,15 @@ class Connector::Race : public std::enable_shared_from_this<Race> {
     std::unique_ptr<Resolver::Request> lookup = nullptr;
     std::string cause = "the handshake failed";
   };
+  struct Connecting {
+    Connecting(Poller& poller, int descriptor) : stream(descriptor), waits(poller, descriptor) {}
+    Stream stream;
+    DescriptorWaits waits;
+  };
   struct Attempt {
     Host* host;
     AnyProtocol::endpoint endpoint;
-    std::unique_ptr<AnyProtocol::socket> socket = nullptr;  // while it connects
+    std::unique_ptr<Connecting> socket = nullptr;  // while it connects
   };
 
   void AddHost(Resolver& resolver, const HostPort& address) {
@@ -113,25 +128,32 @@ class Connector::Race : public std::enable_shared_from_this<Race> {
 
   void Begin(Attempt& attempt) {
     const auto self = shared_from_this();
-    attempt.socket = std::make_unique<AnyProtocol::socket>(loop_.context());
-    attempt.socket->async_connect(attempt.endpoint,
-                                  [self, &attempt](const boost::system::error_code& error) {
-                                    if (!self->stopped_) self->OnConnect(attempt, error);
-                                  });
+    const sockaddr* const address = attempt.endpoint.data();
+    const int socket = ::socket(address->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    const auto size = static_cast<socklen_t>(attempt.endpoint.size());
+    const int error = socket >= 0 && ::connect(socket, address, size) == 0 ? 0 : errno;
+    attempt.socket = std::make_unique<Connecting>(loop_.poller(), socket);
+    auto finish = [self, &attempt, socket, error] {
+      self->OnConnect(attempt, error == EINPROGRESS ? PendingErrorOf(socket) : error);
+    };
+    if (error == EINPROGRESS) {
+      attempt.socket->waits.AwaitWritable(std::move(finish));
+    } else {
+      attempt.socket->waits.AwaitReadable(std::move(finish), /*ready=*/true);
+    }
     head_start_timer_ = loop_.RunAt(loop_.Refresh() + head_start_, [self] { self->Advance(); });
     head_start_ = std::max(head_start_ / 2, kHeadStartMin);
   }
 
-  void OnConnect(Attempt& attempt, boost::system::error_code error) {
-    const int descriptor = error ? -1 : attempt.socket->release(error);
+  void OnConnect(Attempt& attempt, int error) {
+    Stream stream = std::move(attempt.socket->stream);
     attempt.socket.reset();
-    if (!error) {
+    if (error == 0) {
       ++handshakes_;
-      return events_.on_connected(Stream(descriptor), attempt.host->address);
+      return events_.on_connected(std::move(stream), attempt.host->address);
     }
-    attempt.host->cause = error.message();
-    if (error == boost::asio::error::connection_refused ||
-        error == boost::system::errc::no_such_file_or_directory) {
+    attempt.host->cause = std::strerror(error);
+    if (error == ECONNREFUSED || error == ENOENT) {
       refused_ = true;
       ExpireWithin(kWaitAfterRefusal);
     }

@@ -59,7 +59,7 @@ struct Connecting : ::testing::Test {
     return result;
   }
   std::unique_ptr<ListenSocket> Listen(const HostPort& address) {
-    return ListenSocket::Open(loop.context(), address).value();
+    return ListenSocket::Open(address).value();
   }
 
   std::promise<void> test_over;  // destroyed last: look-ups outlive the resolver and the loop
@@ -83,8 +83,9 @@ TEST_F(Connecting, AStuckNameBlocksNeitherLiteralsNorOtherNames) {
 
 TEST_F(Connecting, AnAddressThatDropsPacketsIsOvertaken) {
   const auto full = Listen({"127.0.0.2", port});
-  full->acceptor().listen(0);
-  Stream::Socket filler(loop.context());
+  ASSERT_EQ(::listen(full->descriptor(), 0), 0);
+  boost::asio::io_context context;
+  boost::asio::ip::tcp::socket filler(context);
   filler.connect({make_address("127.0.0.2"), port});
   Connect({{"good", port}});
   EXPECT_THAT(reached, ::testing::ElementsAre("127.0.0.1"));

@@ -30,7 +30,7 @@ inline std::array<int, 2> NarrowPair() {
 class TestStream final : public std::enable_shared_from_this<TestStream> {
  public:
   TestStream(Loop& loop, Stream connected) : stream(std::move(connected)) {
-    stream.Attach(loop.context());
+    stream.Attach(loop.poller());
   }
 
   void Start() {

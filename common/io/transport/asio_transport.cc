@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cerrno>
+#include <cstring>
 #include <optional>
 #include <utility>
 
@@ -11,9 +13,6 @@
 
 namespace coppice::io {
 namespace {
-
-using boost::asio::ip::tcp;
-using boost::system::error_code;
 
 constexpr Micros kDialTimeout = 5 * kSecond;
 constexpr Micros kHelloTimeout = 5 * kSecond;
@@ -147,8 +146,7 @@ PeerListener::~PeerListener() {
 }
 
 StatusOr<std::uint16_t> PeerListener::Listen(const std::string& host, std::uint16_t port) {
-  COPPICE_ASSIGN_OR_RETURN(auto acceptor,
-                           ListenSocket::Open(loop_.context(), {host, port}, options_.listen));
+  COPPICE_ASSIGN_OR_RETURN(auto acceptor, ListenSocket::Open({host, port}, options_.listen));
   const std::uint16_t bound = acceptor->port();
   acceptors_.push_back(std::move(acceptor));
   AcceptNext(acceptors_.size() - 1);
@@ -164,16 +162,16 @@ void PeerListener::Close() {
 }
 
 void PeerListener::AcceptNext(std::size_t index) {
-  tcp::acceptor& acceptor = acceptors_[index]->acceptor();
-  if (!acceptor.is_open()) return;  // Close came while an accepted connection was being delivered
-  acceptor.async_accept([this, index](const error_code& error, tcp::socket socket) {
-    if (error == boost::asio::error::operation_aborted) return;
-    if (error) {
+  acceptors_[index]->AwaitConnection(loop_.poller(), [this, index] {
+    Stream stream(acceptors_[index]->Accept());
+    if (!stream.is_open()) {
+      const int error = errno;
+      if (error == EAGAIN || error == ECONNABORTED || error == EPROTO) return AcceptNext(index);
       // Out of descriptors, most likely: leave the backlog for a moment instead of spinning on it.
       if (loop_.now() >= say_at_) {
         say_at_ = loop_.now() + kSayEvery;
         COPPICE_LOG(kError, "cannot accept a peer connection: {}; tried again every 100 ms",
-                    error.message());
+                    std::strerror(error));
       }
       loop_.RunAt(loop_.now() + 100 * kMillisecond, [this, index] { AcceptNext(index); });
       return;
@@ -183,7 +181,6 @@ void PeerListener::AcceptNext(std::size_t index) {
     events.on_end = [this](AsioConnection& connection, const Status&, bool) {
       greeting_.erase(connection.id());
     };
-    Stream stream(std::move(socket));
     if (options_.filter && !options_.accepts_plain) stream.SetFilter(options_.filter({}));
     auto connection =
         std::make_shared<AsioConnection>(loop_, std::move(stream), options_, std::move(events));

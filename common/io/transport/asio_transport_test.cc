@@ -98,16 +98,17 @@ struct Pair : ::testing::Test {
     listener = std::make_unique<PeerListener>(loop, Options(2, 7, ""),
                                               [this](const Hello&) { return server.get(); });
     port = *listener->Listen("127.0.0.1", 0);
-    boost::asio::ip::tcp::socket raw(loop.context());
+    boost::asio::io_context context;
+    boost::asio::ip::tcp::socket raw(context);
     raw.connect({boost::asio::ip::make_address("127.0.0.1"), port});
     boost::asio::write(raw, boost::asio::buffer(bytes));
     char byte = 0;
     boost::system::error_code error;
-    raw.async_read_some(boost::asio::buffer(&byte, 1),
-                        [&](const boost::system::error_code& e, std::size_t) {
-                          error = e;
-                          loop.Stop();
-                        });
+    DescriptorWaits waits(loop.poller(), raw.native_handle());
+    waits.AwaitReadable([&] {
+      raw.read_some(boost::asio::buffer(&byte, 1), error);
+      loop.Stop();
+    });
     Spin();
     return error;
   }
@@ -262,7 +263,8 @@ TEST_F(Pair, AConnectionThatEndsRightBehindItsHelloIsDropped) {
   port = *listener->Listen("127.0.0.1", 0);
   const std::string bytes = HelloPacket(options.hello);
   {
-    boost::asio::ip::tcp::socket socket(loop.context());
+    boost::asio::io_context context;
+    boost::asio::ip::tcp::socket socket(context);
     socket.connect({boost::asio::ip::address_v4::loopback(), port});
     boost::asio::write(socket, boost::asio::buffer(bytes));
   }
@@ -308,9 +310,10 @@ void HandOverWithARequest(Pair& test, const MakeStreamFilter& filter) {
   options.filter = filter;
   AsioTransport target(other, options, [&](const Hello&) { return &there; });
   PeerListener door(test.loop, options, [&](const Hello&) { return &target; });
-  boost::asio::ip::tcp::socket socket(test.loop.context());
+  boost::asio::io_context context;
+  boost::asio::ip::tcp::socket socket(context);
   socket.connect({boost::asio::ip::address_v4::loopback(), *door.Listen("127.0.0.1", 0)});
-  Stream stream(std::move(socket));
+  Stream stream(socket.release());
   if (filter) stream.SetFilter(filter("localhost"));
   const auto dialer = std::make_shared<TestStream>(test.loop, std::move(stream));
   dialer->on_input = [&] {
