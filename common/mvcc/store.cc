@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "common/auth/change.h"
@@ -41,6 +42,40 @@ Status DecodeStoreEntry(const Entry& entry, Proposed& out) {
   return MakeStatus(StatusCode::kFailedPrecondition,
                     "store: entry " + std::to_string(entry.index().value()) +
                         " holds a command this release cannot read");
+}
+
+constexpr std::size_t kDecodedGroupMax = 16;
+constexpr std::size_t kDecodedAheadBytesMax = 16U << 10;
+
+// Decodes the first entry and the small ones that follow it. Only the first can fail.
+Status DecodeGroup(std::span<const EntryPtr> entries, std::vector<Proposed>& group) {
+  entries = entries.first(std::min(entries.size(), kDecodedGroupMax));
+  group.clear();
+  group.reserve(entries.size());
+  COPPICE_RETURN_IF_ERROR(DecodeStoreEntry(*entries.front(), group.emplace_back()));
+  for (const EntryPtr& entry : entries.subspan(1)) {
+    if (entry->payload().size() > kDecodedAheadBytesMax) break;
+    if (DecodeStoreEntry(*entry, group.emplace_back()).ok()) continue;
+    group.pop_back();
+    break;
+  }
+  return OkStatus();
+}
+
+// Prefetches the index paths of the group's puts, so that their cache misses overlap. A
+// transaction usually compares the key that it puts.
+void WarmForPuts(const Inner& root, const std::vector<Proposed>& group) {
+  std::array<std::string_view, kDecodedGroupMax> keys;
+  std::size_t count = 0;
+  for (const Proposed& proposed : group) {
+    const PutOp* put = std::get_if<PutOp>(&proposed.command);
+    if (const auto* txn = std::get_if<TxnOp>(&proposed.command);
+        txn != nullptr && !txn->success.empty()) {
+      put = std::get_if<PutOp>(&txn->success.front());
+    }
+    if (put != nullptr && !put->key.empty()) keys[count++] = put->key;
+  }
+  WarmForPut(root, std::span(keys).first(count));
 }
 
 // What a command needs and the engine cannot read leaves the disk's state in no doubt: the same is
@@ -143,12 +178,18 @@ StatusOr<std::size_t> StoreImpl::Execute(const ApplyInput& input, BatchWriter& b
                                          ApplyOutput& out) const {
   std::uint64_t keys_left = input.keys_max;
   std::size_t passed = 0;
+  std::vector<Proposed> group;
+  std::size_t next = 0;  // in `group`
   for (const EntryPtr& entry : input.entries) {
     if (batch.rows() >= input.rows_max || passed >= input.rows_max) break;
     COPPICE_CHECK(entry->index() == batch.after().applied + 1,
                   "entries are applied in order and once");
-    Proposed proposed;
-    COPPICE_RETURN_IF_ERROR(DecodeStoreEntry(*entry, proposed));
+    if (next == group.size()) {
+      next = 0;
+      COPPICE_RETURN_IF_ERROR(DecodeGroup(input.entries.subspan(passed), group));
+      WarmForPuts(*generation_->tree.root(), group);
+    }
+    Proposed& proposed = group[next++];
     if (entry->kind() == RecordKind::kCommand) {
       const bool wanted =
           entry->index() >= input.wanted_first && entry->index() <= input.wanted_last;

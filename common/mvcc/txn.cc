@@ -106,6 +106,21 @@ Error TxnRun::Prepare() {
   return Check(txn_);
 }
 
+namespace {
+
+// Prefetches the keys that the branch reads one by one, so that their cache misses overlap.
+void WarmForGets(const Inner& root, const std::vector<Op>& branch) {
+  std::vector<std::string_view> keys;
+  keys.reserve(branch.size());
+  for (const Op& op : branch) {
+    const auto* range = std::get_if<RangeOp>(&op);
+    if (range != nullptr && range->range.SingleKey()) keys.push_back(range->range.begin);
+  }
+  Warm(root, keys);
+}
+
+}  // namespace
+
 void TxnRun::Execute(TxnWriter* writer, TxnResult& out) {
   next_ = 0;
   Run(txn_, writer, out);
@@ -149,6 +164,7 @@ Error TxnRun::Check(const TxnOp& txn) {
 void TxnRun::Run(const TxnOp& txn, TxnWriter* writer, TxnResult& out) {
   const std::vector<Op>& branch = NextBranch(txn, out.succeeded);
   out.responses.reserve(branch.size());
+  if (writer == nullptr && branch.size() > 1) WarmForGets(*before_.root, branch);
   for (const Op& op : branch) out.responses.push_back(RunOp(op, writer));
 }
 
