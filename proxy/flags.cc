@@ -48,6 +48,9 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, ProxyOptions& o
   line.NumberIn<std::int64_t>("--election-timeout", election_ms, 5, 600'000,
                               "The voters' election timeout in milliseconds; streams that require "
                               "a leader end after three of them without one");
+  line.NumberIn<std::size_t>(
+      "--connections-per-thread", options.connections_per_thread, 1, 1'000'000,
+      "Client connections that a thread gets before the next one is used; 1 spreads them evenly");
   line.UseEnvironment({"COPPICE"});
   if (const auto code = line.Parse(argc, argv)) return code;
   options.flags.warnings = std::move(line.warnings());

@@ -15,7 +15,8 @@ struct ProxyOptions {
   std::vector<api::Url> upstreams;                          // peer addresses of voters or learners
   std::size_t watch_buffer_bytes = std::size_t{256} << 20;  // of all loops together
   Micros election_timeout = kSecond;                        // the voters'
-  ConnectionPlanOptions connections;                        // no flag sets them
+  std::size_t connections_per_thread = 64;
+  ConnectionPlanOptions connections;  // no flag sets them
 };
 
 // coppice-proxy's command line. Empty: go on; otherwise the program's exit code.

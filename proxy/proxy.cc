@@ -150,7 +150,8 @@ Status Proxy::ListenForClients() {
   std::vector<rpc::Server*> servers;
   servers.reserve(loops_.size());
   for (auto& loop : loops_) servers.push_back(&loop->frontend().OpenServer(loop->Http()));
-  COPPICE_RETURN_IF_ERROR(listeners_.ListenForClients(servers, /*has_store=*/false, metrics_));
+  COPPICE_RETURN_IF_ERROR(listeners_.ListenForClients(servers, /*has_store=*/false, metrics_,
+                                                      options_.connections_per_thread));
   for (const api::Url& bound : listeners_.client_urls()) {
     COPPICE_LOG(kInfo, "listening for clients on {}", bound.ToString());
   }

@@ -5,6 +5,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstring>
@@ -25,6 +26,7 @@ constexpr int kUnacknowledgedMaxMs = 5000;
 constexpr int kIdleProbeSeconds = 2;
 // That a filter changes for one Write: it takes up to a millisecond for them.
 constexpr std::size_t kWriteMax = 16 * Stream::kHeldMax;
+constexpr std::size_t kPiecesMax = 256;  // of one sendmsg
 
 // Shared by the streams of a thread: they hold bytes only for the length of a call, and what was
 // read until the next one.
@@ -166,6 +168,21 @@ Stream::Input Stream::Decode(std::string_view wire) {
 
 std::optional<std::size_t> Stream::Write(std::string_view bytes) {
   return filtered_ == nullptr ? Send(bytes) : Encode(bytes);
+}
+
+std::optional<std::size_t> Stream::WritePieces(std::span<const std::string_view> pieces) {
+  COPPICE_CHECK(filtered_ == nullptr);
+  std::array<iovec, kPiecesMax> vectors;
+  msghdr message{};
+  message.msg_iov = vectors.data();
+  for (const std::string_view piece : pieces.first(std::min(pieces.size(), kPiecesMax))) {
+    vectors[message.msg_iovlen++] = {const_cast<char*>(piece.data()), piece.size()};
+  }
+  const ssize_t sent = ::sendmsg(descriptor_, &message, MSG_NOSIGNAL | MSG_DONTWAIT);
+  if (sent >= 0) return static_cast<std::size_t>(sent);
+  if (errno == EAGAIN || errno == EINTR) return 0;
+  error_ = errno;
+  return std::nullopt;
 }
 
 std::optional<std::size_t> Stream::Encode(std::string_view bytes) {

@@ -65,6 +65,8 @@ class Stream {
   // Sends some of `bytes`, and says how many; the rest is to be written again once that may help
   // (AwaitWritable, Input::opened). None: the connection has failed.
   std::optional<std::size_t> Write(std::string_view bytes);
+  // The same for several pieces with one system call. Only for a stream without a filter.
+  std::optional<std::size_t> WritePieces(std::span<const std::string_view> pieces);
   // Sends what the filter still has for the wire. False: some is left, or the handshake goes on.
   bool Flush() { return filtered_ == nullptr || FlushFilter(); }
   // Ends our direction in order: the filter's last words, then a FIN. False: the words wait for

@@ -91,7 +91,7 @@ api::Frontend::Options FrontendOptions(const CommonFlags& flags, Runtime& runtim
 }
 
 Status ClientListeners::ListenForClients(const std::vector<rpc::Server*>& servers, bool has_store,
-                                         metrics::Registry& metrics) {
+                                         metrics::Registry& metrics, std::size_t fill) {
   LoopServers loops;
   for (rpc::Server* server : servers) {
     loops.emplace_back(&runtime_.io(static_cast<int>(loops.size())), server);
@@ -104,6 +104,7 @@ Status ClientListeners::ListenForClients(const std::vector<rpc::Server*>& server
                    "other processes",
                    "", [clients_max] { return static_cast<double>(clients_max); });
   acceptor_ = std::make_unique<rpc::Acceptor>(runtime_.core(), std::move(loops), clients_max);
+  acceptor_->FillLoops(fill);
   COPPICE_ASSIGN_OR_RETURN(client_urls_, Bind(*acceptor_, ClientBindings(flags_), flags_));
   return OkStatus();
 }

@@ -37,9 +37,9 @@ class ClientListeners {
 
   ClientListeners(Runtime& runtime, const CommonFlags& flags) : runtime_(runtime), flags_(flags) {}
 
-  // `servers`: one for each I/O loop. They outlive this.
+  // `servers`: one for each I/O loop. They outlive this. `fill`: see rpc::Acceptor::FillLoops.
   Status ListenForClients(const std::vector<rpc::Server*>& servers, bool has_store,
-                          metrics::Registry& metrics);
+                          metrics::Registry& metrics, std::size_t fill = 1);
   Status ListenForMetrics(std::unique_ptr<rpc::Server> server);  // of the core loop
   // With the ports bound, and without --listen-client-http-urls, which are never advertised.
   const std::vector<api::Url>& client_urls() const { return client_urls_; }

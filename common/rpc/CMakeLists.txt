@@ -51,6 +51,7 @@ coppice_test(rpc_test
     deadlines_test.cc
     filter_test.cc
     framing_test.cc
+    loop_choice_test.cc
     probe_ack_test.cc
     reply_queue_test.cc
     room_test.cc

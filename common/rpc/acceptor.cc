@@ -20,6 +20,8 @@ constexpr Micros kSayEvery = 10 * kSecond;
 constexpr std::size_t kFreePart = 16;
 constexpr char kTlsRecordHandshake = 0x16;
 constexpr Micros kSniffTimeout = 20 * kSecond;
+// Long enough for a whole load sample to follow the last change.
+constexpr Micros kShedEvery = 2500 * kMillisecond;
 
 }  // namespace
 
@@ -38,6 +40,13 @@ class Acceptor::Impl {
     doors_.push_back(std::make_shared<Door>(Door{std::move(socket), options}));
     Wait(doors_.back());
     return bound;
+  }
+
+  void FillLoops(std::size_t connections) {
+    if (servers_.size() == 1 || connections <= 1) return;
+    fill_ = connections;
+    for (const auto& [loop, server] : servers_) server->MeasureLoad();
+    ShedRegularly();
   }
 
   void Close() {
@@ -174,12 +183,27 @@ class Acceptor::Impl {
     log();
   }
 
+  std::vector<LoopLoad> Loads() const {
+    std::vector<LoopLoad> loads;
+    loads.reserve(servers_.size());
+    for (const auto& [loop, server] : servers_) loads.push_back(server->load());
+    return loads;
+  }
+
+  // Connections cannot move between loops, but gRPC clients follow a GOAWAY without an error.
+  void ShedRegularly() {
+    const std::vector<LoopLoad> loads = Loads();
+    for (std::size_t i = 0; i < loads.size(); ++i) {
+      if (ShouldShed(loads, i, fill_))
+        servers_[i].first->Post([server = servers_[i].second] { server->Shed(); });
+    }
+    loop_.RunAt(loop_.now() + kShedEvery, [this, open = open_] {
+      if (*open) ShedRegularly();
+    });
+  }
+
   void Assign(io::Stream stream, int listener, const io::MakeStreamFilter& filter) {
-    const auto least =
-        std::min_element(servers_.begin(), servers_.end(), [](const auto& a, const auto& b) {
-          return a.second->connections() < b.second->connections();
-        });
-    auto [loop, server] = *least;
+    auto [loop, server] = servers_[ChooseLoop(Loads(), fill_)];
     server->Expect();
     auto adopt = [server = server, stream = std::move(stream), listener, filter]() mutable {
       if (filter) stream.SetFilter(filter({}));
@@ -195,6 +219,7 @@ class Acceptor::Impl {
   io::Loop& loop_;
   const std::vector<std::pair<io::Loop*, Server*>> servers_;
   const std::size_t connections_max_;
+  std::size_t fill_ = 1;
   // When each may be said again.
   Time say_no_accept_ = 0;
   Time say_nearly_full_ = 0;
@@ -219,6 +244,10 @@ StatusOr<std::uint16_t> Acceptor::Listen(const std::string& host, std::uint16_t 
 
 StatusOr<std::uint16_t> Acceptor::Listen(const io::HostPort& address, const Options& options) {
   return impl_->Listen(address, options);
+}
+
+void Acceptor::FillLoops(std::size_t connections) {
+  impl_->FillLoops(connections);
 }
 
 void Acceptor::Close() {

@@ -58,7 +58,7 @@ class ServerCall final : public Call,
   // nghttp2 asks for up to `size` bytes of the reply (nghttp2_data_source_read_callback).
   ssize_t Read(std::size_t size, std::uint32_t& flags);
   // Moves `size` bytes, promised by Read, into a frame.
-  void TakeInto(std::string& frame, std::size_t size);
+  void TakeInto(std::string& frame, std::size_t size, Insertions* insertions);
   void Drained();   // tells the handler
   void Shutdown();  // as above: the server drains
   void Expire();    // the deadline has passed

@@ -58,7 +58,9 @@ class ClientConnection::Impl final : public Socket::User, public ClientSession::
   }
 
   bool OnBytes(std::string_view bytes) override { return session.Receive(bytes); }
-  void Produce(std::string& out, std::size_t size_max) override { session.Produce(out, size_max); }
+  void Produce(std::string& out, std::size_t size_max, Insertions* /*insertions*/) override {
+    session.Produce(out, size_max);
+  }
   bool Finished() override { return session.finished(); }
   void WakeFlush() override {
     if (socket_ != nullptr) socket_->WakeFlush();

@@ -96,9 +96,9 @@ bool ServerConnection::ChooseProtocol() {
   return true;
 }
 
-void ServerConnection::Produce(std::string& out, std::size_t size_max) {
+void ServerConnection::Produce(std::string& out, std::size_t size_max, Insertions* insertions) {
   if (session_ != nullptr) {
-    session_->Produce(out, size_max);
+    session_->Produce(out, size_max, insertions);
   } else if (http1_ != nullptr) {
     out.append(http1_out_);
     FreeMemory(http1_out_);

@@ -31,6 +31,12 @@ class ServerConnection final : public Socket::User,
   void Start() { socket_->Start(); }
   void Drain();
   void End();  // in order (GOAWAY), for one that has no call
+  // Whether it is an HTTP/2 connection that has had input since then, and was not sent a GOAWAY.
+  bool ActiveSince(Time time) const {
+    return session_ != nullptr && !session_->announced_goaway() &&
+           session_->last_received() >= time;
+  }
+  void AskToReconnect() { session_->AskToReconnect(); }  // only if it is active
   // After OnGone, as ServerSession::EndCalls.
   bool EndCalls(int& calls_left) { return session_ == nullptr || session_->EndCalls(calls_left); }
   // Since when it has had no call, or has said nothing; kNever while it has one.
@@ -41,7 +47,7 @@ class ServerConnection final : public Socket::User,
   // HTTP/1.x limits the number of responses to each piece.
   bool TakesPieces() const override { return http1_ == nullptr || http1_->upgraded(); }
   bool WantsBytes() const override { return http1_ == nullptr || http1_->wants_bytes(); }
-  void Produce(std::string& out, std::size_t size_max) override;
+  void Produce(std::string& out, std::size_t size_max, Insertions* insertions) override;
   bool Finished() override;
   void OnClosed(std::string_view reason) override;
   void WakeFlush() override { socket_->WakeFlush(); }

@@ -263,8 +263,8 @@ ssize_t ServerCall::Read(std::size_t size, std::uint32_t& flags) {
   return static_cast<ssize_t>(take);
 }
 
-void ServerCall::TakeInto(std::string& frame, std::size_t size) {
-  out_.MoveTo(frame, size, session_->core().buffers);
+void ServerCall::TakeInto(std::string& frame, std::size_t size, Insertions* insertions) {
+  out_.MoveTo(frame, size, session_->core().buffers, insertions);
   promised_ = 0;
   Count();
   if (above_low_ && out_.size() < kLowWater) {

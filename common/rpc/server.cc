@@ -27,6 +27,7 @@ class Server::Impl final : public ServerConnection::Owner {
 
   ~Impl() override {
     core_.loop.Cancel(tick_);
+    core_.loop.Cancel(load_timer_);
     core_.loop.Cancel(drain_round_);
     core_.loop.Cancel(drain_grace_);
     *alive_ = false;
@@ -45,10 +46,23 @@ class Server::Impl final : public ServerConnection::Owner {
     connections_.push_back(std::move(connection));
     connections_.back()->Start();
     if (!ticking_) ScheduleTick();
+    if (measures_load_ && load_timer_ == 0) ScheduleLoadSample();
   }
 
   ServerCore& core() { return core_; }
   std::size_t connections() const { return count_.load(std::memory_order_relaxed); }
+
+  void MeasureLoad() { measures_load_ = true; }
+  LoopLoad load() const { return {connections(), busy_percent_.load(std::memory_order_relaxed)}; }
+
+  void Shed() {
+    bool keep = false;
+    for (const auto& connection : connections_) {
+      if (!connection->ActiveSince(core_.loop.now() - kSecond)) continue;
+      keep = !keep;
+      if (!keep) connection->AskToReconnect();
+    }
+  }
 
   void CloseIdle(std::size_t count) {
     std::vector<ServerConnection*> idle;
@@ -116,6 +130,18 @@ class Server::Impl final : public ServerConnection::Owner {
     for (const auto& connection : connections_) connection->Drain();
   }
 
+  void ScheduleLoadSample() {
+    io::Loop& loop = core_.loop;
+    load_timer_ = loop.RunAt(loop.now() + kSecond, [this, &loop, from = loop.now(),
+                                                    idle = loop.idle_time()] {
+      load_timer_ = 0;
+      const auto idle_percent =
+          static_cast<int>(100 * (loop.idle_time() - idle) / (loop.now() - from));
+      busy_percent_.store(connections_.empty() ? 0 : 100 - idle_percent, std::memory_order_relaxed);
+      if (!connections_.empty()) ScheduleLoadSample();
+    });
+  }
+
   void ScheduleTick() {
     ticking_ = true;
     const ConnectionOptions& options = core_.options.connection;
@@ -141,6 +167,9 @@ class Server::Impl final : public ServerConnection::Owner {
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   bool ticking_ = false;
   io::Loop::TimerId tick_ = 0;
+  std::atomic<bool> measures_load_{false};
+  std::atomic<int> busy_percent_{0};
+  io::Loop::TimerId load_timer_ = 0;
   bool draining_ = false;
   std::function<void()> drained_;
   io::Loop::TimerId drain_round_ = 0;
@@ -164,6 +193,18 @@ void Server::Expect() {
 
 void Server::AdoptExpected(io::Stream stream, int listener) {
   impl_->AdoptExpected(std::move(stream), listener);
+}
+
+void Server::MeasureLoad() {
+  impl_->MeasureLoad();
+}
+
+LoopLoad Server::load() const {
+  return impl_->load();
+}
+
+void Server::Shed() {
+  impl_->Shed();
 }
 
 Call* Server::Find(CallId id) {

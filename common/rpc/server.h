@@ -19,6 +19,7 @@
 #include "common/io/stream.h"
 #include "common/rpc/connection_options.h"
 #include "common/rpc/http/access.h"
+#include "common/rpc/loop_choice.h"
 
 namespace coppice::rpc {
 
@@ -194,6 +195,11 @@ class Server {
   // Counts a connection that is on its way here, so that the next one goes elsewhere. Any thread.
   void Expect();
   void AdoptExpected(io::Stream stream, int listener);
+  // From now on, measures once a second how busy the loop is. Any thread.
+  void MeasureLoad();
+  LoopLoad load() const;  // any thread
+  // Asks every second active connection to reconnect, if there are at least two.
+  void Shed();
 
   class Impl;
   std::unique_ptr<Impl> impl_;
@@ -202,9 +208,10 @@ class Server {
 // The listener index of addresses that serve plain HTTP requests but no gRPC calls.
 constexpr int kHttpOnlyListener = -1;
 
-// Listens and gives each connection to the loop with the fewest connections, for life. Of at most
-// `connections_max`: when nearly all are taken, idle ones are ended to make room; when all are in
-// use, a new one is closed at once, so that its client tries another address. Both are logged.
+// Listens and gives each connection to the loop with the fewest connections, or fills the loops. Of
+// at most `connections_max`: when nearly all are taken, idle ones are ended to make room; when all
+// are in use, a new one is closed at once, so that its client tries another address. Both are
+// logged.
 class Acceptor {
  public:
   struct Options {
@@ -224,6 +231,9 @@ class Acceptor {
   StatusOr<std::uint16_t> Listen(const std::string& host, std::uint16_t port, int listener,
                                  io::MakeStreamFilter filter = nullptr);
   StatusOr<std::uint16_t> Listen(const io::HostPort& address, const Options& options);
+  // Fills the loops in turn with up to `connections` each, and sheds connections from a saturated
+  // loop (loop_choice.h). Called once, before Listen.
+  void FillLoops(std::size_t connections);
   void Close();
 
  private:

@@ -65,10 +65,10 @@ struct ServerSession::Callbacks {
   static int SendData(nghttp2_session*, nghttp2_frame* frame, const std::uint8_t* header,
                       std::size_t size, nghttp2_data_source* source, void* user) {
     ServerSession& self = Self(user);
-    if (self.frames_->size() >= self.frames_max_) return NGHTTP2_ERR_WOULDBLOCK;
+    if (self.FramesAreFull()) return NGHTTP2_ERR_WOULDBLOCK;
     COPPICE_DCHECK(frame->data.padlen == 0);
     self.frames_->append(reinterpret_cast<const char*>(header), kDataHeaderSize);
-    static_cast<ServerCall*>(source->ptr)->TakeInto(*self.frames_, size);
+    static_cast<ServerCall*>(source->ptr)->TakeInto(*self.frames_, size, self.insertions_);
     self.bytes_moved_ += size;
     (void)frame;
     return 0;
@@ -160,11 +160,16 @@ bool ServerSession::Receive(std::string_view bytes) {
   return !broken_;
 }
 
-void ServerSession::Produce(std::string& out, std::size_t size_max) {
+bool ServerSession::FramesAreFull() const {
+  return frames_->size() + (insertions_ == nullptr ? 0 : insertions_->bytes()) >= frames_max_;
+}
+
+void ServerSession::Produce(std::string& out, std::size_t size_max, Insertions* insertions) {
+  insertions_ = insertions;
   frames_ = &out;
   frames_max_ = size_max;
   if (probe_ack_.IsDue(bytes_moved_, unsent_)) ReleaseProbeAck();
-  while (out.size() < size_max) {
+  while (!FramesAreFull()) {
     const std::uint8_t* data = nullptr;
     const ssize_t size = nghttp2_session_mem_send(session_, &data);
     if (size < 0) {
@@ -268,7 +273,7 @@ void ServerSession::OnFrame(const nghttp2_frame& frame) {
       if (frame.headers.cat == NGHTTP2_HCAT_REQUEST) {
         if (head_call_ == nullptr) return;
         head_call_->Start(head_);
-        if (draining_ != Draining::kNo) head_call_->Shutdown();
+        if (calls_shut_down_) head_call_->Shutdown();
         head_call_ = nullptr;
       }
       [[fallthrough]];
@@ -293,7 +298,7 @@ void ServerSession::OnFrame(const nghttp2_frame& frame) {
 void ServerSession::OnPing(const nghttp2_frame& frame) {
   if ((frame.hd.flags & NGHTTP2_FLAG_ACK) != 0) {
     ping_sent_ = kNever;
-    if (draining_ == Draining::kAnnounced) Drain();
+    if (draining_ == Draining::kAnnounced) AskToReconnect();
     return;
   }
   const bool withheld = ProbeAck::IsProbe(frame.ping.opaque_data) && !broken_ &&
@@ -408,11 +413,16 @@ void ServerSession::OnFrameSent(const nghttp2_frame& frame) {
 }
 
 void ServerSession::Drain() {
+  AskToReconnect();
+  if (std::exchange(calls_shut_down_, true)) return;
+  for (ServerCall* call = calls_; call != nullptr; call = call->session_next) call->Shutdown();
+}
+
+void ServerSession::AskToReconnect() {
   if (draining_ == Draining::kNo) {
     draining_ = Draining::kAnnounced;
     nghttp2_submit_shutdown_notice(session_);
     nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, nullptr);
-    for (ServerCall* call = calls_; call != nullptr; call = call->session_next) call->Shutdown();
   } else if (draining_ == Draining::kAnnounced) {
     draining_ = Draining::kFinal;
     GoAway(NGHTTP2_NO_ERROR, "");

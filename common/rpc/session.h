@@ -51,13 +51,19 @@ class ServerSession {
   // then it is closed.
   bool Receive(std::string_view bytes);
   // Appends frames to `out` until it has `size_max` bytes or nothing is left to send.
-  void Produce(std::string& out, std::size_t size_max);
+  // Large pieces go to `insertions`, unless that is null, and count towards `size_max`.
+  void Produce(std::string& out, std::size_t size_max, Insertions* insertions = nullptr);
   // Nothing is left to read or to write.
   bool finished() const;
 
   // GOAWAY that still admits what the client has under way, and a PING; its answer, or the second
   // call, brings the final GOAWAY. The session is finished once its calls are.
   void Drain();
+  // Like Drain, but the calls are not told and may last. The client makes new calls on a new
+  // connection.
+  void AskToReconnect();
+  bool announced_goaway() const { return draining_ != Draining::kNo; }
+  Time last_received() const { return last_received_; }
   // Keep-alive; to be called now and then. False: the client is gone.
   bool Tick(Time now);
   // Counts as input for the keep-alive: the client was taking our output at that time.
@@ -140,6 +146,7 @@ class ServerSession {
   void OnFrameSent(const nghttp2_frame& frame);
   ServerCall* CallOf(std::int32_t stream_id);
   void Unlink(ServerCall& call);
+  bool FramesAreFull() const;
   void GoAway(std::uint32_t error, std::string_view reason);
   void GiveTurns();
 
@@ -151,7 +158,8 @@ class ServerSession {
   RequestHead head_;
   ServerCall* head_call_ = nullptr;  // whose header block is arriving
   ServerCall* calls_ = nullptr;
-  std::string* frames_ = nullptr;  // during Produce
+  std::string* frames_ = nullptr;     // during Produce
+  Insertions* insertions_ = nullptr;  // likewise
   std::size_t frames_max_ = 0;
   std::vector<CallId> drained_;
 
@@ -176,6 +184,7 @@ class ServerSession {
 
   enum class Draining { kNo, kAnnounced, kFinal };
   Draining draining_ = Draining::kNo;
+  bool calls_shut_down_ = false;
   bool broken_ = false;
   int ticks_broken_ = 0;
   Time last_received_;

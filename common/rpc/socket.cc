@@ -1,6 +1,9 @@
 #include "common/rpc/socket.h"
 
+#include <algorithm>
+#include <span>
 #include <utility>
+#include <vector>
 
 #include "common/base/free_memory.h"
 
@@ -153,6 +156,29 @@ bool Socket::SendPending() {
   return true;
 }
 
+// Keeps what the kernel refuses. Returns false if the connection has failed.
+bool Socket::Send(std::string_view out, const Insertions& insertions) {
+  std::vector<std::string_view> merged;
+  std::span<const std::string_view> pieces(&out, 1);
+  if (!insertions.empty()) pieces = merged = insertions.Merge(out);
+  const auto sent = insertions.empty() ? stream_.Write(out) : stream_.WritePieces(pieces);
+  if (!sent.has_value()) {
+    Fail(stream_.end_reason());
+    return false;
+  }
+  const std::size_t refused = out.size() + insertions.bytes() - *sent;
+  if (refused == 0) return true;
+  pending_.reserve(refused);
+  std::size_t skipped = *sent;
+  for (const std::string_view piece : pieces) {
+    if (skipped < piece.size()) pending_.append(piece.substr(skipped));
+    skipped -= std::min(skipped, piece.size());
+  }
+  refused_since_ = loop_.now();
+  WaitWritable();
+  return true;
+}
+
 bool Socket::Flush() {
   if (!pending_.empty() && !stream_.awaits_writable() && !SendPending()) return false;
   std::string& out = ThreadOut();
@@ -167,19 +193,11 @@ bool Socket::Flush() {
       return true;
     }
     out.clear();
-    user_->Produce(out, kSendSize);
+    Insertions insertions;
+    user_->Produce(out, kSendSize, stream_.filter() == nullptr ? &insertions : nullptr);
     if (user_ == nullptr) return false;
     if (out.empty()) break;
-    const auto sent = stream_.Write(out);
-    if (!sent.has_value()) {
-      Fail(stream_.end_reason());
-      return false;
-    }
-    if (*sent < out.size()) {
-      pending_.assign(out, *sent);
-      refused_since_ = loop_.now();
-      WaitWritable();
-    }
+    if (!Send(out, insertions)) return false;
   }
   if (!pending_.empty()) {
     if (pending_sent_ > kSendSize) {
@@ -187,7 +205,7 @@ bool Socket::Flush() {
       pending_sent_ = 0;
     }
     // Replies go on being framed, so that what the kernel refused is what is counted.
-    user_->Produce(pending_, pending_sent_ + kPendingMax);
+    user_->Produce(pending_, pending_sent_ + kPendingMax, nullptr);
     return user_ != nullptr;
   }
   if (stopping_ || user_->Finished()) FinishGracefully("finished");

@@ -6,6 +6,7 @@
 
 #include "common/io/loop.h"
 #include "common/io/stream.h"
+#include "common/rpc/insertions.h"
 
 namespace coppice::rpc {
 
@@ -26,8 +27,9 @@ class Socket final : public io::TurnTask, public std::enable_shared_from_this<So
     virtual bool TakesPieces() const { return true; }
     // False: the socket is not read until the user calls ReadOn. One read may be under way.
     virtual bool WantsBytes() const { return true; }
-    // Appends what is to be sent, up to about `size_max` bytes of `out`.
-    virtual void Produce(std::string& out, std::size_t size_max) = 0;
+    // Appends what is to be sent, up to about `size_max` bytes of `out`. Large pieces may go to
+    // `insertions` instead, unless that is null.
+    virtual void Produce(std::string& out, std::size_t size_max, Insertions* insertions) = 0;
     // Nothing is left to read or write: the connection can be closed. Asked after each flush.
     virtual bool Finished() = 0;
     // The peer has closed, the connection failed, or it was finished. The user may be deleted by
@@ -66,6 +68,7 @@ class Socket final : public io::TurnTask, public std::enable_shared_from_this<So
   void ReadInNextTurn();
   void OnWritable();
   bool Flush();  // false: closed
+  bool Send(std::string_view out, const Insertions& insertions);
   bool SendPending();
   void Fail(std::string_view reason);
   void FinishGracefully(std::string_view reason);

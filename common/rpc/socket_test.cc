@@ -24,7 +24,8 @@ struct SlowUser final : Socket::User {
     turns_with_input.insert(turn);
     return true;
   }
-  void Produce(std::string& /*out*/, std::size_t /*size_max*/) override {}
+  void Produce(std::string& /*out*/, std::size_t /*size_max*/,
+               Insertions* /*insertions*/) override {}
   bool Finished() override { return false; }
   void OnClosed(std::string_view /*reason*/) override { loop.Stop(); }
 
