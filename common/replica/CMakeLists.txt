@@ -20,6 +20,7 @@ coppice_test(replica_test
   SOURCES
     membership_test.cc
     replica_wire_test.cc
+    read/pacer_test.cc
     read/read_gate_test.cc
     read/read_queue_test.cc
     registry/registry_feed_test.cc

@@ -25,6 +25,10 @@ bool ReadsKeys(const api::Request& request) {
   return request.method == api::Method::kRange || request.method == api::Method::kTxn;
 }
 
+std::uint64_t ConnectionOf(const api::Request& request) {
+  return request.origin.high ^ request.origin.low ^ request.origin.port;
+}
+
 // An upstream read belongs to the trace of its first traced client. Later ones link to that.
 void ShareSpan(const trace::SpanRef& joining, trace::SpanRef& of_group) {
   if (of_group) return joining->SetLink(of_group->context());
@@ -75,13 +79,13 @@ GroupId Coalescer::Add(Time now, const api::Request& request, std::unique_ptr<ap
     Group& group = groups_[found];
     group.request.deadline = std::max(group.request.deadline, request.deadline);
     group.request.hops = std::max(group.request.hops, request.hops);
-    if (group.paced) pacer_.Arrived(now, request.origin);
+    if (group.paced) pacer_.Arrived(now, ConnectionOf(request));
     if (request.span) ShareSpan(request.span, group.request.span);
     AddWaiter(found, request, std::move(replier));
     return {found, group.generation};
   }
   const bool paced = ReadsKeys(request) && request.consistency.mode == ReadMode::kLinearizable;
-  if (paced) pacer_.Arrived(now, request.origin);
+  if (paced) pacer_.Arrived(now, ConnectionOf(request));
   const std::uint32_t slot = NewGroup(now, request, paced);
   Group& group = groups_[slot];
   group.hash = hash;

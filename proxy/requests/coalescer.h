@@ -12,7 +12,7 @@
 #include "common/api/node.h"
 #include "common/base/due_queue.h"
 #include "common/base/time.h"
-#include "proxy/requests/pacer.h"
+#include "common/replica/read/pacer.h"
 
 namespace coppice::proxy {
 
@@ -91,7 +91,7 @@ class Coalescer {
   bool Expire(Time now, Why why);
 
   bool gathering() const { return !gathering_.empty() || !paced_.empty(); }  // some are unwritten
-  Pacer& pacer() { return pacer_; }
+  replica::Pacer& pacer() { return pacer_; }
   std::size_t groups() const { return groups_.size() - free_groups_.size(); }
   std::size_t requests() const { return waiters_.size() - free_waiters_.size(); }
 
@@ -154,7 +154,7 @@ class Coalescer {
   std::vector<std::uint32_t> free_waiters_;
   DueQueue due_;              // the waiters' deadlines
   std::uint32_t looked_ = 0;  // DropUnawaited goes on at this waiter
-  Pacer pacer_;
+  replica::Pacer pacer_;
   std::vector<std::uint32_t> paced_;  // groups that join gathering_ when the pacer says so
   std::vector<std::uint32_t> gathering_;
   std::vector<std::uint32_t> table_;  // slots of groups; kNone = empty

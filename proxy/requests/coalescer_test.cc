@@ -364,7 +364,7 @@ TEST_F(CoalescerTest, OnlyLinearizableReadsWaitForThePacer) {
   api::Request read = Range("key");
   for (read.origin.port = 1; read.origin.port <= 50; ++read.origin.port) Add(read);
   Take(0);
-  now += Pacer::kWindow;
+  now += replica::Pacer::kWindow;
   Add(read);
   ASSERT_EQ(Take(0).size(), 1U);
 

@@ -3,12 +3,12 @@
 #include <algorithm>
 #include <bitset>
 #include <cstddef>
+#include <cstdint>
 
 #include "common/base/rng.h"
 #include "common/base/time.h"
-#include "common/io/activity.h"
 
-namespace coppice::proxy {
+namespace coppice::replica {
 
 // Pacer decides when a batch of linearizable reads leaves for the backends. A ReadIndex round costs
 // the cluster about the same for one read as for hundreds, and reads from many connections arrive
@@ -28,13 +28,13 @@ class Pacer {
   void SetLatency(Micros latency) { pause_ = std::min(2 * latency, kPauseMax); }
 
   // A read joins the batch.
-  void Arrived(Time now, const io::Origin& client) {
+  void Arrived(Time now, std::uint64_t connection) {
     if (now - window_from_ >= kWindow) {
       connections_ = now - window_from_ < 2 * kWindow ? seen_.count() : 0;
       seen_.reset();
       window_from_ = now;
     }
-    seen_.set(Mix64(client.high ^ Mix64(client.low) ^ client.port) % seen_.size());
+    seen_.set(Mix64(connection) % seen_.size());
     ++batch_;
   }
   // When the batch is to leave.
@@ -55,4 +55,4 @@ class Pacer {
   Micros pause_ = 0;
 };
 
-}  // namespace coppice::proxy
+}  // namespace coppice::replica

@@ -1,10 +1,10 @@
-#include "proxy/requests/pacer.h"
+#include "common/replica/read/pacer.h"
 
 #include <gtest/gtest.h>
 
 #include <cstdint>
 
-namespace coppice::proxy {
+namespace coppice::replica {
 namespace {
 
 class PacerTest : public testing::Test {
@@ -13,7 +13,7 @@ class PacerTest : public testing::Test {
 
   void Arrive(int connections) {
     for (int i = 0; i < connections; ++i) {
-      pacer.Arrived(now, {.port = static_cast<std::uint16_t>(i)});
+      pacer.Arrived(now, static_cast<std::uint64_t>(i));
     }
   }
   // So many connections read for a window, and a batch has just left.
@@ -76,4 +76,4 @@ TEST_F(PacerTest, ConnectionsThatStopReadingAreForgotten) {
 }
 
 }  // namespace
-}  // namespace coppice::proxy
+}  // namespace coppice::replica
