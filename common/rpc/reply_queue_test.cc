@@ -24,9 +24,18 @@ TEST(ReplyQueue, BehavesLikeOneString) {
     } else if (action < 19) {
       const std::size_t count = std::min(size, model.size());
       std::string out = "header";
-      queue.MoveTo(out, count, pool);
-      ASSERT_TRUE(out == "header" + model.substr(0, count)) << "step " << step;
+      Insertions insertions;
+      queue.MoveTo(out, count, pool, action % 2 == 0 ? &insertions : nullptr);
+      const std::string expected = "header" + model.substr(0, count);
       model.erase(0, count);
+      if (action == 18) {  // the call ends before its frames are sent
+        queue.Clear(pool);
+        model.clear();
+      }
+      ASSERT_EQ(out.size() + insertions.bytes(), expected.size());
+      std::string sent;
+      for (const std::string_view piece : insertions.Merge(out)) sent += piece;
+      ASSERT_TRUE(sent == expected) << "step " << step;
     } else {
       queue.Truncate(size);
       model.resize(std::min(size, model.size()));
