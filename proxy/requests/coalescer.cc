@@ -79,13 +79,11 @@ GroupId Coalescer::Add(Time now, const api::Request& request, std::unique_ptr<ap
     Group& group = groups_[found];
     group.request.deadline = std::max(group.request.deadline, request.deadline);
     group.request.hops = std::max(group.request.hops, request.hops);
-    if (group.paced) pacer_.Arrived(now, ConnectionOf(request));
     if (request.span) ShareSpan(request.span, group.request.span);
-    AddWaiter(found, request, std::move(replier));
+    AddWaiter(now, found, request, std::move(replier));
     return {found, group.generation};
   }
   const bool paced = ReadsKeys(request) && request.consistency.mode == ReadMode::kLinearizable;
-  if (paced) pacer_.Arrived(now, ConnectionOf(request));
   const std::uint32_t slot = NewGroup(now, request, paced);
   Group& group = groups_[slot];
   group.hash = hash;
@@ -94,7 +92,7 @@ GroupId Coalescer::Add(Time now, const api::Request& request, std::unique_ptr<ap
     Leave(found);
   }
   Enter(slot);
-  AddWaiter(slot, request, std::move(replier));
+  AddWaiter(now, slot, request, std::move(replier));
   return {slot, group.generation};
 }
 
@@ -208,7 +206,7 @@ api::Request Coalescer::RequestOf(std::uint32_t waiter) const {
 GroupId Coalescer::AddAlone(Time now, const api::Request& request,
                             std::unique_ptr<api::Replier> replier) {
   const std::uint32_t slot = NewGroup(now, request, /*paced=*/false);
-  AddWaiter(slot, request, std::move(replier));
+  AddWaiter(now, slot, request, std::move(replier));
   return {slot, groups_[slot].generation};
 }
 
@@ -248,7 +246,7 @@ std::uint32_t Coalescer::NewGroup(Time now, const api::Request& request, bool pa
   return slot;
 }
 
-void Coalescer::AddWaiter(std::uint32_t slot, const api::Request& request,
+void Coalescer::AddWaiter(Time now, std::uint32_t slot, const api::Request& request,
                           std::unique_ptr<api::Replier> replier) {
   Group& group = groups_[slot];
   std::uint32_t index = 0;
@@ -265,7 +263,9 @@ void Coalescer::AddWaiter(std::uint32_t slot, const api::Request& request,
                      request.deadline,
                      slot,
                      group.last,
-                     kNone};
+                     kNone,
+                     group.paced};
+  if (group.paced) pacer_.Arrived(now, ConnectionOf(request));
   due_.Add(index, request.deadline);
   ++group.sharers;
   (group.last == kNone ? group.first : waiters_[group.last].next) = index;
@@ -291,6 +291,7 @@ std::uint32_t Coalescer::TakeWaiters(GroupId id) {
 std::unique_ptr<api::Replier> Coalescer::FreeWaiter(std::uint32_t index, std::uint32_t& next) {
   next = waiters_[index].next;
   due_.Remove(index);
+  if (waiters_[index].paced) pacer_.Ended();
   free_waiters_.push_back(index);
   return std::move(waiters_[index].replier);
 }

@@ -110,6 +110,7 @@ class Coalescer {
     std::uint32_t group = kNone;
     std::uint32_t previous = kNone;
     std::uint32_t next = kNone;
+    bool paced = false;  // the pacer counts it
   };
   struct Group {
     enum class State : std::uint8_t { kFree, kGathering, kHeld, kWritten };
@@ -130,7 +131,7 @@ class Coalescer {
   static std::uint64_t HashOf(const api::Request& request);
   static bool Same(const Group& group, const api::Request& request);
   std::uint32_t NewGroup(Time now, const api::Request& request, bool paced);
-  void AddWaiter(std::uint32_t slot, const api::Request& request,
+  void AddWaiter(Time now, std::uint32_t slot, const api::Request& request,
                  std::unique_ptr<api::Replier> replier);
   api::Request RequestOf(std::uint32_t waiter) const;
   GroupId AddAlone(Time now, const api::Request& request, std::unique_ptr<api::Replier> replier);

@@ -19,6 +19,7 @@ struct Reads::Pending : replica::ReadNode, Recycled<Pending> {
   api::Method method = api::Method::kUnknown;
   io::Activity activity;
   Time admitted = 0;
+  bool paced = false;  // the pacer counts it
   trace::SpanRef span;
 };
 

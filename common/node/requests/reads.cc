@@ -128,7 +128,10 @@ void Reads::OnTurn(Time now) {
       const replica::ReadVerdict verdict = queue_.Admit(now, facts, pending);
       if (verdict != replica::ReadVerdict::kQueued) {
         Answer(pending, verdict);
-      } else if (pending.span) {
+        continue;
+      }
+      Pace(now, pending);
+      if (pending.span) {
         pending.span->BeginPhase("read_index_wait");
         traced_waits_ = true;
       }
@@ -156,9 +159,26 @@ bool Reads::HoldsLeasesFor(Time now, const Pending& read) {
   return admission.held;
 }
 
+// A proxy has paced the reads that it forwards. They have no port.
+void Reads::Pace(Time now, Pending& read) {
+  const io::Origin& client = read.activity.origin;
+  read.paced = client.port != 0 && read.consistency.mode == ReadMode::kLinearizable &&
+               !std::holds_alternative<Question>(read.body);
+  if (read.paced) pacer_.Arrived(now, client.high ^ client.low ^ client.port);
+  urgent_ = urgent_ || !read.paced;
+}
+
+Time Reads::NextDeadline() const {
+  return std::min(queue_.NextDeadline(), paced_until_);
+}
+
 void Reads::AskForRound(Time now) {
-  const int slot = queue_.Close();
+  const bool held = queue_.waiting() && !urgent_ && now < pacer_.Due();
+  paced_until_ = held ? pacer_.Due() : kNever;
+  const int slot = held ? -1 : queue_.Close();
   if (slot < 0) return;
+  pacer_.Sent(now);
+  urgent_ = false;
   asked_at_[static_cast<std::size_t>(slot)] = now;
   if (std::exchange(traced_waits_, false)) TraceRound(slot);
   core_.ReadsWait(options_.loop, slot);
@@ -176,6 +196,8 @@ void Reads::TraceRound(int slot) {
 void Reads::ServeAsked(Time now, int slot) {
   const Micros round = std::max<Micros>(now - asked_at_[static_cast<std::size_t>(slot)], 1);
   shortest_round_ = shortest_round_ == 0 ? round : std::min(shortest_round_, round);
+  usual_round_ += (std::min(round, replica::Pacer::kPauseMax) - usual_round_) / 8;
+  pacer_.SetLatency(usual_round_);
   const mvcc::ReadView& view = store_.View(options_.loop);
   queue_.ForEachAsked(
       slot, [&](const replica::ReadNode& node) { Note(static_cast<const Pending&>(node)); });
@@ -205,6 +227,7 @@ void Reads::ViewPublished(Time now) {
 
 void Reads::Answer(replica::ReadNode& node, replica::ReadVerdict verdict) {
   PendingPtr read(static_cast<Pending*>(&node));
+  if (std::exchange(read->paced, false)) pacer_.Ended();
   if (read->span) read->span->EndPhase();
   if (verdict != replica::ReadVerdict::kServe) return read->replier->Fail(StatusOf(verdict));
   if (ready_.empty() && !TurnIsOver()) return Serve(std::move(read));

@@ -23,6 +23,7 @@
 #include "common/node/requests/side_work.h"
 #include "common/node/requests/tuning.h"
 #include "common/process/host.h"
+#include "common/replica/read/pacer.h"
 #include "common/replica/read/read_queue.h"
 
 namespace coppice::node {
@@ -41,6 +42,7 @@ using ReadBody = std::variant<mvcc::RangeOp, mvcc::TxnOp, Question, Survey>;
 // after the leader has said how far it must be (a read round: replica/read_queue.h). They are
 // admitted at the end of the turn in which they arrived, by a clock that is read after their bytes.
 // A leased read is served at once if the ReadLeaseBoard covers it, and otherwise as linearizable.
+// The linearizable reads of clients that are connected here wait for the replica::Pacer.
 //
 // No read holds up the loop (docs/internals/adr/0016-long-reads.md): a turn serves reads for 1 ms,
 // and the next one goes on. A read that would take long, or needs the disk, is done beside the
@@ -73,7 +75,7 @@ class Reads {
   void OnTurn(Time now);
   void ServeAsked(Time now, int slot);
   void ViewPublished(Time now);
-  Time NextDeadline() const { return queue_.NextDeadline(); }
+  Time NextDeadline() const;
   bool idle() const;
   // Those that are done beside the loop.
   std::size_t beside() const { return side_.jobs() + long_side_.jobs(); }
@@ -89,6 +91,7 @@ class Reads {
   static PendingPtr MakePending(const api::Request& request, ReadBody&& body,
                                 std::unique_ptr<api::Replier> replier);
   bool HoldsLeasesFor(Time now, const Pending& read);
+  void Pace(Time now, Pending& read);
   void AskForRound(Time now);
   void TraceRound(int slot);
   void Note(const Pending& read);
@@ -121,6 +124,10 @@ class Reads {
   replica::ReadQueue queue_;
   std::array<Time, replica::ReadQueue::kSlots> asked_at_{};
   Micros shortest_round_ = 0;
+  replica::Pacer pacer_;
+  Micros usual_round_ = 0;     // a moving average
+  bool urgent_ = false;        // a waiting read is not paced
+  Time paced_until_ = kNever;  // kNever: the pacer holds nothing back
   std::vector<PendingPtr> arrived_;
   std::vector<PendingPtr> admitting_;   // of which OnTurn admits one after the other
   std::deque<PendingPtr> ready_;        // admitted, for a later turn

@@ -104,6 +104,49 @@ TEST_F(ReadsTest, ALargeValueIsNotCopiedForAClientWithoutRoom) {
   EXPECT_TRUE(reads->idle());
 }
 
+class PacedReadsTest : public ReadsTest {
+ protected:
+  // Leaves 40 connections active, and a round just begun. Rounds have taken 1 ms.
+  PacedReadsTest() {
+    Make();
+    const Time until = clock.now + 2 * replica::Pacer::kWindow;
+    while (clock.now < until) {
+      for (std::uint16_t port = 1; port <= 40; ++port) AskFrom(port);
+      Turn();
+      clock.now += kMillisecond;
+      reads->ServeAsked(clock.now, 0);
+      while (!reads->idle()) Turn();
+    }
+    for (std::uint16_t port = 1; port <= 40; ++port) AskFrom(port);
+    Turn();
+    core.rounds = 0;
+  }
+  void AskFrom(std::uint16_t port) {
+    api::Request request;
+    request.method = api::Method::kRange;
+    request.origin.port = port;
+    reads->Add(request, 0, Get("k7"), std::make_unique<TestReplier>(clients.emplace_back()));
+  }
+};
+
+TEST_F(PacedReadsTest, AFewReadsOfManyConnectionsWaitForTheDeadline) {
+  AskFrom(1);
+  Turn();
+  EXPECT_EQ(core.rounds, 0);
+  EXPECT_NEAR(reads->NextDeadline() - clock.now, 2 * kMillisecond, 100);
+  clock.now = reads->NextDeadline();
+  Turn();
+  EXPECT_EQ(core.rounds, 1);
+  EXPECT_EQ(reads->NextDeadline(), kNever);
+}
+
+TEST_F(PacedReadsTest, AForwardedReadIsNotPacedAgain) {
+  AskFrom(1);
+  AskFrom(0);
+  Turn();
+  EXPECT_EQ(core.rounds, 1);
+}
+
 // As a watch's client does that has many to open.
 TEST_F(ReadsTest, AReadThatAnAnswerBringsIsServedInTheNextTurn) {
   Make();

@@ -4,42 +4,49 @@
 #include <bitset>
 #include <cstddef>
 #include <cstdint>
+#include <utility>
 
 #include "common/base/rng.h"
 #include "common/base/time.h"
 
 namespace coppice::replica {
 
-// Pacer decides when a batch of linearizable reads leaves for the backends. A ReadIndex round costs
-// the cluster about the same for one read as for hundreds, and reads from many connections arrive
-// one by one. So while many connections are active, a read waits briefly for others (ADR 0036).
+// Pacer decides when a batch of linearizable reads leaves: for the backends in a proxy, and for a
+// ReadIndex round in a voter or learner. A round costs the cluster about the same for one read as
+// for hundreds, and reads from many connections arrive one by one. So while many connections are
+// active, a read waits briefly for others (ADR 0036).
 //
-// A batch leaves when it has a read for every second active connection, so clients that wait for
-// their answers are not slowed down by the timer. Otherwise it leaves a pause after the previous
-// batch. The pause follows the backends' latency, which is short while they have time to spare.
-// Pure. Thread: its loop's.
+// A batch leaves when it has a read for every second client, so clients that wait for their
+// answers are not slowed down by the timer. Connections may carry many clients each, so their
+// number is estimated from the most reads that were unanswered at once. Otherwise a batch leaves a
+// pause after the previous one. The pause follows the latency of the reads, which is short while
+// the cluster has time to spare. Pure. Thread: its loop's.
 class Pacer {
  public:
   static constexpr std::size_t kConnectionsMin = 16;
   static constexpr Micros kWindow = 100 * kMillisecond;  // in which a connection counts as active
   static constexpr Micros kPauseMax = 5 * kMillisecond;
 
-  // How long backends usually take for a linearizable read.
+  // How long a batch usually takes to be answered.
   void SetLatency(Micros latency) { pause_ = std::min(2 * latency, kPauseMax); }
 
   // A read joins the batch.
   void Arrived(Time now, std::uint64_t connection) {
     if (now - window_from_ >= kWindow) {
       connections_ = now - window_from_ < 2 * kWindow ? seen_.count() : 0;
+      clients_ = std::max(connections_, std::exchange(unanswered_max_, 0));
       seen_.reset();
       window_from_ = now;
     }
     seen_.set(Mix64(connection) % seen_.size());
     ++batch_;
+    unanswered_max_ = std::max(unanswered_max_, ++unanswered_);
   }
+  // A read that has arrived is answered or given up.
+  void Ended() { --unanswered_; }
   // When the batch is to leave.
   Time Due() const {
-    return connections_ < kConnectionsMin || 2 * batch_ >= connections_ ? 0 : sent_at_ + pause_;
+    return connections_ < kConnectionsMin || 2 * batch_ >= clients_ ? 0 : sent_at_ + pause_;
   }
   void Sent(Time now) {
     sent_at_ = now;
@@ -49,6 +56,9 @@ class Pacer {
  private:
   std::bitset<1024> seen_;       // hashes of the connections in this window
   std::size_t connections_ = 0;  // in the previous window; collisions lower it
+  std::size_t clients_ = 0;      // likewise
+  std::size_t unanswered_ = 0;
+  std::size_t unanswered_max_ = 0;  // in this window
   std::size_t batch_ = 0;
   Time window_from_ = 0;
   Time sent_at_ = 0;

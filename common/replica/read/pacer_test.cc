@@ -66,6 +66,26 @@ TEST_F(PacerTest, ReadsOfHalfTheConnectionsLeaveAtOnce) {
   EXPECT_FALSE(Waits());
 }
 
+TEST_F(PacerTest, ConnectionsWithManyClientsEachMakeLargerBatches) {
+  for (int i = 0; i < 4; ++i) Arrive(20);
+  Activate(20);
+  Arrive(20);
+  Arrive(20);
+  EXPECT_TRUE(Waits());
+  Arrive(10);
+  EXPECT_FALSE(Waits());
+}
+
+TEST_F(PacerTest, AnsweredReadsDoNotCountAsMoreClients) {
+  for (int i = 0; i < 4; ++i) {
+    Arrive(20);
+    for (int read = 0; read < 20; ++read) pacer.Ended();
+  }
+  Activate(20);
+  Arrive(10);
+  EXPECT_FALSE(Waits());
+}
+
 TEST_F(PacerTest, ConnectionsThatStopReadingAreForgotten) {
   Activate(100);
   now += Pacer::kWindow;
