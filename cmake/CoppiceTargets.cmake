@@ -22,6 +22,17 @@ set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY "${PROJECT_BINARY_DIR}/bin")
 
 set(COPPICE_SANITIZE "" CACHE STRING "Sanitizers to build with, as -fsanitize takes them")
+set(COPPICE_PROFILE "" CACHE STRING "Stage of deploy/optimized_build.py: generate or use")
+
+# These apply to all targets, including the generated Protobuf code.
+if(COPPICE_PROFILE STREQUAL "generate")
+  add_compile_options(-fprofile-generate)
+  add_link_options(-fprofile-generate)
+elseif(COPPICE_PROFILE STREQUAL "use")
+  # Threads race for the counters, hence the correction.
+  add_compile_options(-fprofile-use -fprofile-partial-training -fprofile-correction -Wno-missing-profile)
+  set(CMAKE_INTERPROCEDURAL_OPTIMIZATION ON)
+endif()
 
 if(PROJECT_IS_TOP_LEVEL)
   set(CMAKE_EXPORT_COMPILE_COMMANDS ON)

@@ -19,7 +19,9 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
+import optimized_build
 import package_sbom
+from cluster import ClusterError
 from package_sbom import Library, Linkage, PackageError, output_of, sha256
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -49,7 +51,9 @@ def last_commit(placeholders: str) -> str:
     return output_of("git", "-C", ROOT, "log", "-1", f"--format={placeholders}").strip()
 
 
-def build_programs() -> Path:
+def build_programs(optimize: bool) -> Path:
+    if optimize and shutil.which("cmake"):
+        return optimized_build.build()
     for command in (["cmake", "--preset", "release"], ["cmake", "--build", "build", "--target", "product"]):
         if not shutil.which("cmake") or subprocess.call(command, cwd=ROOT) != 0:
             raise PackageError(f"`{' '.join(command)}` failed; `deploy/setup.sh --package` installs what it needs")
@@ -173,7 +177,7 @@ def package(args: argparse.Namespace) -> list[Path]:
     maintainer = args.maintainer or last_commit("%an <%ae>")
     if args.only != "tarball" and not re.fullmatch(r"[^<>\n]+ <\S+@\S+>", maintainer):
         raise PackageError("the .deb needs --maintainer 'NAME <ADDRESS>'")
-    bin_dir = Path(args.bin_dir).resolve() if args.bin_dir else build_programs()
+    bin_dir = Path(args.bin_dir).resolve() if args.bin_dir else build_programs(not args.quick)
     release = describe(bin_dir)
     out = args.out.resolve()
     out.mkdir(parents=True, exist_ok=True)
@@ -192,7 +196,9 @@ def package(args: argparse.Namespace) -> list[Path]:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--bin-dir", default=os.environ.get("COPPICE_BIN_DIR"),
-                        help="package these programs; default: $COPPICE_BIN_DIR, or build the release preset")
+                        help="package these programs; default: $COPPICE_BIN_DIR, or build them")
+    parser.add_argument("--quick", action="store_true",
+                        help="build the release preset, without link-time and profile-guided optimization")
     parser.add_argument("--out", type=Path, default=ROOT / "build" / "packages",
                         help="where to write; default: build/packages")
     parser.add_argument("--only", choices=("tarball", "deb"))
@@ -202,7 +208,7 @@ def main() -> None:
     os.umask(0o022)
     try:
         print(*package(args), sep="\n")
-    except (PackageError, OSError, subprocess.CalledProcessError) as error:
+    except (PackageError, ClusterError, OSError, subprocess.CalledProcessError) as error:
         sys.exit(f"package.py: {error}")
 
 
