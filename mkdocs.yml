@@ -23,7 +23,6 @@ nav:
       - operating/install.md
       - operating/containers.md
       - operating/helm.md
-      - operating/helm-voters.md
       - operating/helm-backups.md
       - operating/clustering.md
       - operating/checklist.md

@@ -41,7 +41,6 @@ OTHER_SUITES = {
     "docs/operating/containers.md": "containers.py",
     "docs/operating/helm.md": "helm.py",
     "docs/operating/helm-backups.md": "helm.py",
-    "docs/operating/helm-voters.md": "helm.py",
     "docs/operating/install.md": "packages.py and from_source.py",
     "docs/operating/kubernetes-store.md": "kube_manual.py",
 }
@@ -161,7 +160,6 @@ def check_watch(shell, watch, key):
 
 
 def one_voter(block, shell):
-    shell.run_all(block("getting-started", "export PATH"))
     shell.serve(*block("getting-started", "coppice-voter"))
     *commands, watch = block("getting-started", "etcdctl put")
     assert "world" in shell.run_all(commands), "the value is read back"
@@ -197,7 +195,7 @@ def read_leases(block, shell):
 
 
 def local_cluster(block, shell):
-    assert "green" in shell.run_all(block("getting-started", "local.sh up")), "the value is read back"
+    assert "green" in shell.run_all(block("getting-started", "coppice-local up")), "the value is read back"
     *commands, _down = block("getting-started", "add-learner")
     shell.run_all(commands + block("README", "local.sh down"))
     shell.run_all(block("security", "--tls"))
@@ -219,8 +217,8 @@ def maintain_and_restore(block, shell):
     voters = start_all_tiers(block, shell)
     shell.run_all(block("monitoring", "readyz"))
     eventually(lambda: '"cluster_version":"0.6"' in shell.run_all(block("upgrades", "cluster")), 30)
-    assert '"0.5"' in shell.run_all(block("upgrades", "ENABLE")), "the downgrade lowers the cluster version"
-    assert '"0.6"' in shell.run_all(block("upgrades", "CANCEL")), "canceling raises it again"
+    assert "version 0.5" in shell.run_all(block("upgrades", "enable")), "the downgrade lowers the cluster version"
+    assert "version 0.6" in shell.run_all(block("upgrades", "cancel")), "canceling raises it again"
     for text in ("hashkv", "compaction", "defrag"):
         shell.run_all(block("maintenance", text))
     shell.run_all(block("backup-and-restore", "snapshot save"))
@@ -300,6 +298,8 @@ def simulator(block, shell):
 def in_a_shell(case, examples):
     with contextlib.closing(Shell()) as shell:
         shell.run('etcdctl_at() { ETCDCTL_ENDPOINTS=$1:2379 etcdctl "${@:2}"; }')
+        shell.run("install -D -t usr/bin deploy/packaging/coppice-local && PATH=$PWD/usr/bin:$PATH && "
+                  "mkdir -p usr/share/coppice && ln -s $PWD/deploy usr/share/coppice/")
         case(examples.block, shell)
 
 

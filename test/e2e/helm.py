@@ -34,7 +34,7 @@ from kubelet import CORE, DNS_CACHE_S, DOMAIN, ZONES, Kubelet
 
 PATIENCE_S = 400
 MAX_FAILED_WRITES = 3  # The writer has one request in flight, and a rollout stops a leader at most three times.
-PAGES = ("helm", "helm-voters", "helm-backups")
+PAGES = ("helm", "helm-backups")
 CONTROLLERS = ["statefulset", "deployment", "replicaset", "job", "disruption", "endpointslice", "garbagecollector",
                "persistentvolume-binder", "pvc-protection"]
 

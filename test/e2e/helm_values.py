@@ -119,7 +119,7 @@ def generated_keys_are_pkcs8(helm):
 
 def no_upgrade_in_the_manual_can_time_out(_helm):
     """Helm forgets the values of an upgrade that timed out, so the next one would undo it."""
-    assert_none(command for page in ("helm", "helm-voters", "helm-backups")
+    assert_none(command for page in ("helm", "helm-backups")
                 for block in Page(f"docs/operating/{page}.md").code("sh")
                 for command in block.replace("\\\n", "").splitlines()
                 if command.startswith("helm upgrade") and "--wait" in command)

@@ -85,7 +85,8 @@ def files_are_complete():
 
 
 def rule_tests_pass(shell):
-    output = shell.run_all(block("promtool test rules"))
+    shell.run("cp -r deploy/monitoring .")
+    output = shell.run_all([*block("promtool check"), "promtool test rules monitoring/alerts_test.yml"])
     assert "rules found" in output and "FAILED" not in output, output
 
 

@@ -1,4 +1,4 @@
-# docs/operating/helm.md explains the chart, and docs/reference/chart.md lists these values.
+# docs/operating/helm.md explains the chart, and docs/reference/chart.md has details on these values.
 
 image:
   # Build the image from deploy/container/Dockerfile, and put it where your nodes can get it.
@@ -31,7 +31,7 @@ spread:
   nodes: preferred
 
 voters:
-  # Add or remove the members first; see docs/operating/helm-voters.md.
+  # Add or remove the members first; see docs/operating/helm.md.
   replicas: 3
   # An upgrade that changes `replicas` must repeat the new number here, to confirm that the members were changed.
   confirmReplicas: 0

@@ -82,7 +82,7 @@ values over to later ones. */}}
 {{- fail "tls.peer.enabled cannot change, because voters with and without TLS cannot talk during a rolling restart: uninstall, which keeps the voters' volumes, and install again" }}
 {{- end }}
 {{- if and (ne $before $after) (or (ne $.Values.voters.bootstrap "join") (ne (int $.Values.voters.confirmReplicas) $after)) }}
-{{- fail (printf "voters.replicas would change from %d to %d: first add or remove the members with coppicectl, then also set voters.bootstrap=join,voters.confirmReplicas=%d (docs/operating/helm-voters.md)" $before $after $after) }}
+{{- fail (printf "voters.replicas would change from %d to %d: first add or remove the members with coppicectl, then also set voters.bootstrap=join,voters.confirmReplicas=%d (docs/operating/helm.md)" $before $after $after) }}
 {{- end }}
 {{- if and (gt $before 2) (le (mul 2 $after) $before) }}
 {{- fail (printf "voters.replicas would fall from %d to %d, which is not a quorum: remove fewer voters at a time" $before $after) }}
