@@ -6,6 +6,7 @@
 
 #include "common/api/errors.h"
 #include "common/api/methods.h"
+#include "common/api/relayed.h"
 #include "common/base/coding.h"
 #include "common/base/log.h"
 #include "common/base/mutant.h"
@@ -23,28 +24,11 @@ std::string RoundBytes() {
   return bytes;
 }
 
-// header.revision of any response: field 3 of the message in field 1.
-Revision HeaderRevision(std::string_view response) {
-  WireReader message(response);
-  std::uint32_t field = 0;
-  WireType type{};
-  std::string_view header;
-  if (!message.Tag(field, type) || field != 1 || !message.Bytes(header)) return 0;
-  WireReader fields(header);
-  std::uint64_t value = 0;
-  while (!fields.done() && fields.Tag(field, type)) {
-    if (type == WireType::kVarint ? !fields.Varint(value) : !fields.Skip(type)) return 0;
-    if (field == 3) return static_cast<Revision>(value);
-  }
-  return 0;
-}
-
 // Answers an admission; owns what its request's views point to.
 class AdmitReplier final : public api::Replier {
  public:
-  // `compact_revision`: of the view that admits it.
   using Done =
-      std::function<void(const Status& status, Revision revision, Revision compact_revision)>;
+      std::function<void(const Status& status, Revision revision, const api::Served& served)>;
   explicit AdmitReplier(Done done) : done_(std::move(done)) {}
   ~AdmitReplier() override {
     if (done_) Fail(api::ToStatus(api::EtcdError::kStopped));
@@ -52,9 +36,11 @@ class AdmitReplier final : public api::Replier {
   void Ok(std::span<const std::string_view> pieces, const api::Served& served) override {
     std::string all;
     for (const std::string_view piece : pieces) all += piece;
-    std::exchange(done_, nullptr)(OkStatus(), HeaderRevision(all), served.compact_revision);
+    api::ResponseHeader header;
+    api::ReadResponseHeader(api::Method::kRange, all, header);
+    std::exchange(done_, nullptr)(OkStatus(), header.revision, served);
   }
-  void Fail(const Status& status) override { std::exchange(done_, nullptr)(status, 0, 0); }
+  void Fail(const Status& status) override { std::exchange(done_, nullptr)(status, 0, {}); }
   void FailNotProposed(const Status& status) override { Fail(status); }
   void Parts(std::uint64_t /*total*/, std::unique_ptr<api::PartSource> /*source*/) override {
     Fail(MakeStatus(StatusCode::kInternal, "a count was answered in parts"));
@@ -91,6 +77,7 @@ void Watches::OnChange() {
     options.memory = options_.memory;
     options.progress_interval = options_.progress_interval;
     options.authenticator = node_.authenticator();
+    options.marks = &node_.marks();
     options.wake_source = [this] { Step(); };
     edge_ = std::make_unique<api::WatchEdge>(loop_, mux_, *this, std::move(options));
     edge_->FollowTerm(node_.term_floor().term());
@@ -172,12 +159,40 @@ void Watches::Send(ConnectionId connection, const io::Frame& frame) {
   if (io::Connection* link = node_.pool().FindConnection(connection)) link->Send(frame);
 }
 
+// Until a backend has answered an admission, this loop may lack the rules and the revision.
+bool Watches::AdmitsAtOnce(const Consistency& consistency) {
+  if (!admitted_ || consistency.min_revision > node_.marks().revision.get()) return false;
+  if (consistency.session_cluster != 0 && consistency.session_cluster != cluster_id_) return false;
+  if (consistency.max_staleness.has_value() &&
+      (!fresh_as_of_.has_value() || loop_.Refresh() - *fresh_as_of_ > *consistency.max_staleness)) {
+    return false;
+  }
+  LearnFromMarks();
+  return true;
+}
+
+void Watches::LearnFromMarks() {
+  const api::HighWaterMarks& marks = node_.marks();
+  mux_.Learn(COPPICE_MUTANT(kForgetReturned) ? 0 : marks.revision.get(),
+             COPPICE_MUTANT(kForgetCompaction) ? 0 : marks.compaction.get());
+}
+
+// The backend has sent its rules before the answer. It also knows of a compaction up to 100 ms
+// before its next watermark tells.
+void Watches::OnAdmission(const api::Served& served) {
+  admitted_ = true;
+  if (served.staleness >= 0) {
+    const Time fresh_as_of = served.at - served.staleness;
+    fresh_as_of_ = std::max(fresh_as_of_.value_or(fresh_as_of), fresh_as_of);
+  }
+  node_.marks().compaction.Raise(served.compact_revision);
+  LearnFromMarks();
+}
+
 void Watches::Admit(const mvcc::KeyRange& /*range*/, const Consistency& consistency, Done done) {
-  // A compaction that was done before the watch was asked for is known to who admits it, 100 ms
-  // before the next watermark may tell.
   auto answer = [this, done = std::move(done)](const Status& status, Revision revision,
-                                               Revision compact_revision) {
-    if (status.ok() && !COPPICE_MUTANT(kForgetCompaction)) mux_.LearnCompaction(compact_revision);
+                                               const api::Served& served) {
+    if (status.ok()) OnAdmission(served);
     done(status, revision);
   };
   auto replier = std::make_unique<AdmitReplier>(std::move(answer));

@@ -18,9 +18,9 @@ namespace coppice::proxy {
 
 // The watches of one loop of a proxy: clients' streams over a mux, whose subscriptions run over the
 // same connections as requests. What a watch's consistency asks for is asked by a read, which the
-// watches of a turn share. The cluster's id is in every response header, so streams
-// are refused as Unavailable until a first backend has told it. Thread: its loop's. Outlives the
-// server; the node outlives it.
+// watches of a turn share; one with a start revision usually needs none. The cluster's id is in
+// every response header, so streams are refused as Unavailable until a first backend has told it.
+// Thread: its loop's. Outlives the server; the node outlives it.
 class Watches final : public api::StreamHandler,
                       public WatchEvents,
                       private WatchBackends,
@@ -72,6 +72,9 @@ class Watches final : public api::StreamHandler,
   ConnectionId ChooseFresher(const mvcc::KeyRange& range, ConnectionId than) override;
   void Send(ConnectionId connection, const io::Frame& frame) override;
   void Admit(const mvcc::KeyRange& range, const Consistency& consistency, Done done) override;
+  bool AdmitsAtOnce(const Consistency& consistency) override;
+  void OnAdmission(const api::Served& served);
+  void LearnFromMarks();
   void OnTurn(Time now) override;
   ConnectionId ConnectionOf(std::optional<BackendId> backend) const;
   void Step();
@@ -81,6 +84,8 @@ class Watches final : public api::StreamHandler,
   const Options options_;
   WatchMux mux_;
   std::uint64_t cluster_id_ = 0;
+  bool admitted_ = false;            // a backend has answered an admission
+  std::optional<Time> fresh_as_of_;  // this loop's rules have every change committed before then
   std::unique_ptr<api::WatchEdge> edge_;  // once the cluster's id is known
   io::Turns turns_;
 };

@@ -20,6 +20,7 @@ coppice_library(api
     methods.cc
     node.cc
     own_request.cc
+    relayed.cc
     request_stream.cc
     traced_request.cc
     urls.cc
@@ -40,6 +41,7 @@ coppice_test(api_test
     leader_monitor_test.cc
     metadata_test.cc
     methods_test.cc
+    relayed_test.cc
     request_stream_test.cc
     urls_test.cc
     write_window_test.cc
@@ -110,7 +112,7 @@ coppice_test(api_watch_test
   DEPS api_watch)
 
 coppice_test(api_watch_edge_test
-  SOURCES watch/watch_edge_test.cc
+  SOURCES watch/watch_edge_start_test.cc watch/watch_edge_test.cc
   DEPS api_watch_edge coppice_proto)
 
 # grpc++ is not built with sanitizers.

@@ -92,6 +92,7 @@ enum class Mutant : std::uint8_t {
   kReleaseBeforeChildren,  // a relay releases a read lease that its children still use
   kRejoinUnderOldId,       // a voter that lost its volume gets its old member back
   kReplaceAtOnce,          // a member is replaced before it has been silent for long enough
+  kForgetReturned,         // `created` ignores the revisions that its process has returned
   kEnd,
 };
 

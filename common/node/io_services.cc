@@ -28,6 +28,7 @@ IoNode::Options NodeOptions(int index, const IoSettings& settings,
   options.auth = settings.auth;
   options.authenticates_peers = settings.authenticates_peers;
   options.tracing = settings.tracing;
+  options.marks = settings.marks;
   options.requests_per_second = std::move(requests_per_second);
   options.seed = settings.host->RandomId();
   return options;

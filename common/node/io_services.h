@@ -37,6 +37,7 @@ struct IoSettings {
   auth::Settings auth;
   bool authenticates_peers = false;  // process::AuthenticatesPeers
   NodeTracing* tracing = nullptr;
+  api::HighWaterMarks* marks = nullptr;
 };
 
 // Of the view that this loop answers from, and of what proxies and other nodes asked of it, as of

@@ -120,6 +120,7 @@ IoSettings StoreTier::Settings() {
   settings.auth = options_.flags.auth;
   settings.authenticates_peers = process::AuthenticatesPeers(options_.flags);
   settings.tracing = tracing();
+  settings.marks = &marks_;
   settings.watch_progress_interval = options_.flags.watch_progress_interval;
   return settings;
 }

@@ -89,6 +89,7 @@ class StoreTier {
   std::unique_ptr<mvcc::Store> store_;
   Options options_;
   metrics::Registry metrics_;
+  api::HighWaterMarks marks_;
   const process::Tracing tracing_;
   const std::unique_ptr<NodeTracing> node_tracing_;
   const std::shared_ptr<io::PeerGate> peer_gate_;

@@ -5,6 +5,7 @@
 
 #include "common/api/errors.h"
 #include "common/api/methods.h"
+#include "common/api/relayed.h"
 #include "common/api/wire/parse.h"
 #include "common/base/coding.h"
 #include "common/base/crc32c.h"
@@ -313,6 +314,7 @@ void ProxyNode::Answered(GroupId id, std::span<const std::string_view> pieces,
   DetachUnauthorized(id);
   const api::Request* request = coalescer_.Find(id);
   if (request == nullptr) return;
+  api::MarkSuccess(request->method, request->bytes, loop_, marks());
   std::string corrected;
   std::string_view whole;
   if (term_floor_.Correct(request->method, pieces, corrected)) {

@@ -62,6 +62,7 @@ class ProxyNode final : public api::Node,
   void SetOnChange(std::function<void()> on_change) { on_change_ = std::move(on_change); }
 
   const TermFloor& term_floor() const { return term_floor_; }
+  api::HighWaterMarks& marks() { return term_floor_.marks(); }
   Pool& pool() { return pool_; }
   const Pool& pool() const { return pool_; }
   bool ready() const { return pool_.router().usable() > 0; }

@@ -3,37 +3,11 @@
 #include <functional>
 #include <utility>
 
+#include "common/api/relayed.h"
 #include "common/api/wire/encode.h"
-#include "common/base/coding.h"
 
 namespace coppice::proxy {
 namespace {
-
-// A backup is raw bytes, and coppice.Admin's responses have no header.
-bool HasResponseHeader(api::Method method) {
-  return method != api::Method::kSnapshot && method < api::Method::kClusterStatus;
-}
-
-// Returns the size of the header field at the start of `response`; 0 if there is none.
-std::size_t ReadResponseHeader(std::string_view response, api::ResponseHeader& out) {
-  WireReader message(response);
-  std::uint32_t field = 0;
-  WireType type{};
-  std::string_view header;
-  if (!message.Tag(field, type) || field != 1 || type != WireType::kBytes ||
-      !message.Bytes(header)) {
-    return 0;
-  }
-  for (WireReader fields(header); !fields.done();) {
-    std::uint64_t value = 0;
-    if (!fields.Tag(field, type) || type != WireType::kVarint || !fields.Varint(value)) return 0;
-    if (field == 1) out.cluster_id = value;
-    if (field == 2) out.member_id = NodeId(value);
-    if (field == 3) out.revision = static_cast<Revision>(value);
-    if (field == 4) out.raft_term = Term(value);
-  }
-  return response.size() - message.left();
-}
 
 // NewHeaderParts replaces the first `replaced` bytes of a source, which its first Take returns.
 class NewHeaderParts final : public api::PartSource {
@@ -72,10 +46,10 @@ std::uint64_t TermFloor::Raise(std::uint64_t term) {
 
 std::size_t TermFloor::CorrectHeader(api::Method method, std::string_view response,
                                      std::string& header) {
-  if (!HasResponseHeader(method)) return 0;
   api::ResponseHeader fields;
-  const std::size_t size = ReadResponseHeader(response, fields);
+  const std::size_t size = api::ReadResponseHeader(method, response, fields);
   if (size == 0 || fields.cluster_id == 0) return 0;  // etcd leaves some headers empty
+  marks_.revision.Raise(fields.revision);
   const Term floor(Raise(fields.raft_term.value()));
   if (floor == fields.raft_term) return 0;
   fields.raft_term = floor;

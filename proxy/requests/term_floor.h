@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "common/api/high_water_marks.h"
 #include "common/api/node.h"
 
 namespace coppice::proxy {
@@ -17,12 +18,13 @@ namespace coppice::proxy {
 //
 // It lives as long as the proxy follows one cluster, so a cluster that replaces this one starts
 // from its own term (ADR 0027). A response with the current term costs one scan of its header and
-// one load. Thread: any.
+// one load. The same scan raises the revision in the proxy's HighWaterMarks. Thread: any.
 class TermFloor {
  public:
   // Raises the floor to `term`, and returns the floor.
   std::uint64_t Raise(std::uint64_t term);
   const std::atomic<std::uint64_t>& term() const { return term_; }
+  api::HighWaterMarks& marks() { return marks_; }
 
   // If the response's term is below the floor, writes the corrected response to `out` and returns
   // true. Otherwise raises the floor to that term. The header must be within the first piece.
@@ -35,6 +37,7 @@ class TermFloor {
   std::size_t CorrectHeader(api::Method method, std::string_view response, std::string& header);
 
   std::atomic<std::uint64_t> term_{0};
+  api::HighWaterMarks marks_;
 };
 
 }  // namespace coppice::proxy

@@ -44,6 +44,18 @@ TEST_F(TermFloorTest, AResponseInPartsGrowsWithItsTerm) {
   outcome.source.reset();
 }
 
+TEST_F(TermFloorTest, ResponsesRaiseTheMarksOfTheProxy) {
+  Start({&leader});
+  leader.reply = RangeInTerm(3, 3U << 20);
+  AskAndWait(api::Method::kRange, "").source.reset();
+  EXPECT_EQ(proxy->marks().revision.get(), 10);
+  leader.reply = RangeInTerm(3);
+  etcdserverpb::CompactionRequest compact;
+  compact.set_revision(7);
+  AskAndWait(api::Method::kCompact, compact.SerializeAsString());
+  EXPECT_EQ(proxy->marks().compaction.get(), 7);
+}
+
 TEST_F(TermFloorTest, StatusHasTheSameTermAsItsHeader) {
   leader.state.term = Term(9);
   Start({&leader});

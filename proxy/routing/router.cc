@@ -214,7 +214,7 @@ bool Router::MayServe(BackendId id, const Want& want) const {
   const Micros staleness = Believed(backend);
   if (backend.state.revision < want.min_revision) return false;
   if (staleness < 0) {
-    return backend.state.has_state && want.mode == ReadMode::kSerializable && !want.watch;
+    return backend.state.has_state && (want.watch || want.mode == ReadMode::kSerializable);
   }
   if (want.watch) return !want.fresher_than;
   return want.mode != ReadMode::kLinearizable &&

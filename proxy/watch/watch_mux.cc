@@ -110,21 +110,21 @@ bool WatchMux::OnCreated(Subscription& s, Upstream& u, std::string_view payload)
   if (connection.round_trip == 0 || took < connection.round_trip) connection.round_trip = took;
   const bool first = IsMain(s, u) && !s.created();
   if (IsMain(s, u)) {
-    s.OnCreated(created.at);
+    s.OnCreated(u.start == 0 ? created.at : u.start - 1);
     AdoptInner(s);
   }
-  if (first) {
+  if (first && (u.start == 0 || u.start > created.at)) {
     u.failures = 0;
     // A watermark would say no less: there is nothing else on this connection.
     Revision& complete = connection.mark.complete;
     if (connection.upstreams == 1) complete = std::max(complete, created.at);
     s.Follow(&connection.mark);
-    s.NotifyPrepared();
   } else {
     // It starts in the past: the watermarks so far do not speak for it.
     u.lagging = true;
     connection.lagging.push_back(u.stream);
   }
+  if (first) s.NotifyPrepared();
   return true;
 }
 
@@ -261,6 +261,7 @@ void WatchMux::OpenAt(ConnectionId connection, Subscription& s, Upstream& u, Rev
   u.state = Upstream::State::kOpening;
   u.stream = {.slot = last_slot_ | kSlotBit, .generation = ++generation_};
   u.connection = connection;
+  u.start = start;
   u.window = ReceiveWindow(options_.credit);
   u.opened_at = now_;
   u.lagging = false;
@@ -279,8 +280,14 @@ void WatchMux::OpenAt(ConnectionId connection, Subscription& s, Upstream& u, Rev
 }
 
 // The main upstream of one that has none.
-Revision WatchMux::ResumesAt(const Subscription& s) {
-  if (!s.created()) return 0;
+Revision WatchMux::ResumesAt(const Subscription& s) const {
+  if (!s.created()) {
+    // complete() becomes start - 1, which must be a revision that exists.
+    const Revision start = s.FirstStart();
+    const Revision lowest =
+        std::max({Revision{2}, shared_.compact_revision, revision_ + 1 - options_.near_revisions});
+    return start >= lowest && start <= revision_ + 1 ? start : 0;
+  }
   const Revision next = s.complete() + 1;
   if (COPPICE_MUTANT(kResumeWatchLate)) return next + 1;
   return COPPICE_MUTANT(kResumeWatchEarly) ? next - 1 : next;

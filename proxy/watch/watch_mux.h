@@ -49,7 +49,10 @@ struct WatchMuxOptions {
   std::size_t rings_bytes = 256U << 20;  // of all subscriptions together
   std::uint32_t credit = 256U << 10;     // per upstream, until its window grows
   Revision cohort_revisions = 10'000;    // watchers this close together share a catch-up
-  Micros stall_max = 60 * kSecond;       // blocked for so long and off the ring: canceled
+  // A new subscription begins at its first watcher's start if that is at most so far back, which
+  // saves a catch-up. Further back, the history would delay the watchers that join it.
+  Revision near_revisions = 256;
+  Micros stall_max = 60 * kSecond;  // blocked for so long and off the ring: canceled
   Micros retry_min = 10 * kMillisecond;
   Micros retry_max = kSecond;
   std::size_t catch_ups_max = 256;      // at once
@@ -96,8 +99,8 @@ class WatchMux final : public mvcc::WatchSource {
   // A backend became eligible, or Choose chooses others than before: subscriptions move there a
   // little later.
   void OnBackendUp(Time now);
-  // A backend told of it besides by its frames: it is known to every watcher opened from now on.
-  void LearnCompaction(Revision compact_revision) { Learn(0, compact_revision); }
+  // A revision and a compaction that are committed. Watchers that open from now on know of them.
+  void Learn(Revision revision, Revision compact_revision);
   // At the end of each turn with any input, sessions' calls included, and at NextDeadline.
   void Poll(Time now);
   Time NextDeadline() const;
@@ -147,7 +150,6 @@ class WatchMux final : public mvcc::WatchSource {
   bool OnCanceled(Subscription& s, Upstream& u, std::string_view payload);
   bool OnWatermark(ConnectionId connection, std::string_view payload);
   void CaughtUp(Subscription& s, Upstream& u, const Connection& connection);
-  void Learn(Revision revision, Revision compact_revision);
   void TrimRings();
 
   void GrantCredit(const Subscription& s, Upstream& u, std::size_t bytes);
@@ -158,7 +160,7 @@ class WatchMux final : public mvcc::WatchSource {
 
   bool Open(Subscription& s, Upstream& u, Revision start);
   void OpenAt(ConnectionId connection, Subscription& s, Upstream& u, Revision start);
-  static Revision ResumesAt(const Subscription& s);
+  Revision ResumesAt(const Subscription& s) const;
   void Drop(Subscription& s, Upstream& u, bool tell);
   void Fail(Upstream& u, ConnectionId avoid);
   void RetryAt(Subscription& s, Time at);

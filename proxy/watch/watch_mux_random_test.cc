@@ -120,6 +120,7 @@ class RandomMux {
     if (rng_.Chance(0.2)) sink->spec.min_revision = world_.model.revision();
     if (rng_.Chance(0.2)) sink->floor = world_.model.revision();
     if (rng_.Chance(0.3)) sink->room = 1 + rng_.Below(5);
+    if (rng_.Chance(0.5)) world_.mux.Learn(world_.model.revision(), 0);
     sink->watcher = world_.mux.Prepare(sink->spec, *sink);
     sink->ready = true;
     sinks_.push_back(std::move(sink));

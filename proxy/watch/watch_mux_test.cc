@@ -57,6 +57,43 @@ TEST_F(WatchMuxTest, WatchersOfOneRangeShareOneUpstreamAndItsEncoding) {
   EXPECT_EQ(world_.backends[0]->hub.watchers(), 0U);
 }
 
+TEST_F(WatchMuxTest, ANewSubscriptionBeginsAtANearStartAndNeedsNoCatchUp) {
+  for (int i = 2; i <= 300; ++i) Put(i % 2 == 0 ? "a" : "b", std::to_string(i));
+  world_.mux.Learn(298, 0);
+  TestSink near;
+  Open(near, Key("a", 298));
+  EXPECT_THAT(near.Values(), ElementsAre("298", "300"));
+  EXPECT_THAT(world_.chosen_for, ElementsAre(Opening::kFirst));
+  EXPECT_EQ(world_.mux.Complete(*near.watcher), 300);
+  TestSink far;
+  Open(far, Key("b", 3));
+  EXPECT_EQ(far.events.size(), 149U);
+  EXPECT_THAT(world_.chosen_for, ElementsAre(Opening::kFirst, Opening::kFirst, Opening::kResumed));
+}
+
+TEST_F(WatchMuxTest, ANewSubscriptionIsNotCompleteBeyondTheRevisionsThatExist) {
+  Put("a", "2");
+  world_.mux.Learn(2, 0);
+  TestSink future;
+  Open(future, Key("a", 4));
+  EXPECT_EQ(future.opened_at, 2);
+  EXPECT_EQ(world_.mux.CompleteAll(future), 2);
+}
+
+TEST_F(WatchMuxTest, ANearStartThatOnlyTheBackendKnowsToBeCompactedCancelsOnlyItsWatcher) {
+  for (int i = 2; i <= 6; ++i) Put("a", std::to_string(i));
+  world_.compact = 5;
+  world_.Settle();
+  world_.mux.Learn(6, 0);
+  TestSink compacted;
+  TestSink kept;
+  Prepare(compacted, Key("a", 3));
+  Open(kept, Key("a", 5));
+  ASSERT_TRUE(world_.mux.TryOpen(*compacted.watcher));
+  EXPECT_EQ(compacted.compact_revision, 5);
+  EXPECT_THAT(kept.Values(), ElementsAre("5", "6"));
+}
+
 TEST_F(WatchMuxTest, ANewSubscriptionWaitsForItsConnectionAndOneWithEventsDoesNot) {
   world_.waits = 2;
   TestSink sink;
@@ -85,7 +122,7 @@ TEST_F(WatchMuxTest, NeitherRingNorCatchUpGivesPrevKvAtTheCompactionRevision) {
   world_.Settle();
   EXPECT_EQ(live.events.at(0).prev_value, "3");
   for (const Revision compacted : {3, 4}) {
-    world_.mux.LearnCompaction(compacted);  // the backends still send prev_kv
+    world_.mux.Learn(0, compacted);  // the backends still send prev_kv
     spec.start = compacted;
     TestSink late;
     Open(late, spec);
@@ -201,7 +238,7 @@ TEST_F(WatchMuxTest, ACompactionKnownToTheAdmissionCancelsBeforeAnyWatermarkTell
   world_.Settle();
   TestSink sink;
   Prepare(sink, Key("a", 3));
-  world_.mux.LearnCompaction(4);
+  world_.mux.Learn(0, 4);
   ASSERT_TRUE(world_.mux.TryOpen(*sink.watcher));
   EXPECT_TRUE(sink.canceled);
   EXPECT_EQ(sink.compact_revision, 4);

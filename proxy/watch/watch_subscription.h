@@ -63,6 +63,7 @@ struct Upstream {
   std::shared_ptr<mvcc::EncodedEvents> partial;  // a revision of which parts are missing
   std::size_t partial_bytes = 0;                 // of its frames
   ReceiveWindow window;
+  Revision start = 0;  // that was asked for
   Time opened_at = 0;
   std::list<Queued> queued;     // of a catch-up whose watchers' sinks are all full...
   Time pause_until = kNever;    // ...and how long it waits for them
@@ -157,6 +158,8 @@ class Subscription final : public replica::RangeEntry {
   // It waits for too long already: ends it if it needs more than the ring has.
   void CancelStalled(MuxWatcher& watcher, Revision compact_revision);
   void NotifyPrepared();
+  // The start of a watcher that waits to open; 0 if it has none, or if none waits.
+  Revision FirstStart() const { return prepared_.empty() ? 0 : prepared_.front()->next; }
   std::size_t watchers() const { return watchers_; }
   std::size_t behind() const { return behind_.size(); }  // whose sinks take events
   std::size_t ring_bytes() const { return ring_bytes_; }

@@ -103,6 +103,40 @@ def only_serializable_reads(cluster):
     start_alone(cluster, "v1")
     cluster.start("p1")
     expect(cluster.client("p1").get(KEY, serializable=True), b"kept", "through a proxy")
+    for name in ("v1", "p1"):
+        expect(cluster.client(name).watch(key=KEY, start_revision=1).next_values(), [b"kept"], name)
+
+
+def watches_open_without_a_quorum(cluster):
+    def start(name, header, value, **create):
+        client = auth_cluster.Client(cluster.channel(name), value, header)
+        return client.stream("Watch", create_request={"key": KEY, **create})
+
+    follower = cluster.tiers()["follower"]
+    old, new = (cluster.client("p1").put(KEY, value) for value in (b"old", b"new"))
+    cluster.client("p1").call("Compact", revision=new)
+    for name in (follower, "l1"):
+        cluster.client(name).get(KEY)
+    for node in cluster.nodes("voter"):
+        if node.name != follower:
+            cluster.kill(node.name)
+    for name in (follower, "l1", "p1"):
+        waiting = [start(name, "coppice-consistency", "linearizable", start_revision=new),
+                   start(name, "coppice-min-revision", str(new + 1), start_revision=new),
+                   start(name, "coppice-min-revision", "0")]
+        watch = start(name, "coppice-min-revision", str(new), start_revision=new)
+        expect((watch.next() or {}).get("header", {}).get("revision"), str(new), name)
+        expect(watch.next_values(), [b"new"], name)
+        watch.send(create_request={"key": b"other", "start_revision": new + 1})
+        assert watch.next()["created"], name
+        watch.send(progress_request={})
+        expect(watch.next()["header"]["revision"], str(new), name)
+        expect(cluster.client(name).watch(key=KEY, start_revision=old).next().get("compact_revision"), str(new), name)
+        assert all(stream._responses.empty() for stream in waiting), f"{name} skipped a round that a watch needs"
+    eventually(lambda: cluster.metric(follower, "etcd_server_has_leader") == 0)
+    refused = start(follower, "hasleader", "true", start_revision=new)
+    assert refused.next() is None
+    expect(refused.status()[1], "etcdserver: no leader")
 
 
 def rollback_waits_for_a_round(cluster):
@@ -205,6 +239,7 @@ CASES = [
     case("a crash keeps the rules that were enforced", crash_keeps_the_rules, "--auth-token-ttl=4800", ours=True),
     case("a proxy keeps its rules when only an older learner is left", a_proxy_keeps_its_rules, ours=True),
     case("without a quorum a restarted node serves only serializable reads", only_serializable_reads, ours=True),
+    case("watches with a start revision open without a quorum", watches_open_without_a_quorum, "--threads=3", ours=True),
     case("after a rollback a node waits for one round", rollback_waits_for_a_round, ours=True),
     case("rules from a snapshot survive a crash", rules_from_a_snapshot, "--auth-token-ttl=4800", ours=True, voters=1),
     case("voters that were restored differently stay apart", different_restores_stay_apart, ours=True),

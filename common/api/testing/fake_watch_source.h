@@ -32,7 +32,8 @@ class FakeSource final : public mvcc::WatchSource {
   }
   bool TryOpen(mvcc::Watcher& watcher) override {
     Entry& entry = Find(watcher);
-    if (hold || revision_ < std::max(watcher.floor, watcher.sink->floor)) return false;
+    const Revision told = entry.spec.start == 0 ? watcher.sink->floor : 0;
+    if (hold || revision_ < std::max(watcher.floor, told)) return false;
     entry.open = true;
     watcher.sink->OnOpened(watcher, revision_);
     return true;

@@ -14,9 +14,17 @@ namespace {
 
 constexpr Micros kTickInterval = 100 * kMillisecond;
 constexpr std::size_t kClosedAtOnce = 2000;     // watchers: about 1 ms
+constexpr std::size_t kAdmittedAtOnce = 1000;   // of one stream; the rest wait for the admitter
 constexpr std::size_t kRecheckedAtOnce = 4000;  // streams and watchers, in one tick
 // What a stream's watches hold is counted in steps, and so much is always let in.
 constexpr std::size_t kHeldStep = 64U << 10;
+constexpr Micros kRulesAgeMax = kSecond;
+
+// Whether the client itself asks for freshness. A listener's default does not count.
+bool AsksForFreshness(const rpc::Metadata& metadata, const Consistency& resolved) {
+  return resolved.mode != ReadMode::kSerializable &&
+         (!metadata.consistency.empty() || !metadata.max_staleness.empty());
+}
 
 }  // namespace
 
@@ -27,6 +35,8 @@ class WatchEdge::Stream final : public WatchOut,
  public:
   Stream(WatchEdge& edge, rpc::Call& call, std::uint64_t number, Consistency consistency)
       : number(number),
+        asks_for_freshness(AsksForFreshness(call.metadata(), consistency)),
+        has_token(!PrincipalOf(call).token.empty()),
         consistency_(std::move(consistency)),
         edge_(edge),
         call_(call),
@@ -86,6 +96,8 @@ class WatchEdge::Stream final : public WatchOut,
   void Abandon() { finished_ = true; }
 
   const std::uint64_t number;
+  const bool asks_for_freshness;
+  const bool has_token;
   bool queued = false;     // in to_poll_
   bool driving = false;    // its effects are being taken
   Time deadline = kNever;  // in deadlines_
@@ -111,7 +123,7 @@ WatchEdge::WatchEdge(io::Loop& loop, mvcc::WatchSource& source, WatchAdmitter& a
       source_(source),
       admitter_(admitter),
       options_(std::move(options)),
-      header_(options_.cluster_id, options_.member_id) {}
+      header_(options_.cluster_id, options_.member_id, options_.marks) {}
 
 WatchEdge::~WatchEdge() {
   if (armed_) loop_.Cancel(timer_);
@@ -198,10 +210,13 @@ void WatchEdge::CloseSome() {
 void WatchEdge::Drive(Stream& stream) {
   if (std::exchange(stream.driving, true)) return;
   const std::shared_ptr<Stream> keep = stream.shared_from_this();
+  std::size_t count = 0;
   for (auto admissions = stream.session().TakeAdmissions(); !admissions.empty();
        admissions = stream.session().TakeAdmissions()) {
     for (WatchSession::Admission& admission : admissions) {
-      Admit(stream, std::move(admission), stream.consistency());
+      if (++count <= kAdmittedAtOnce && AdmitAtOnce(stream, admission)) continue;
+      const Consistency consistency = Relaxed(stream, admission).value_or(stream.consistency());
+      Admit(stream, std::move(admission), consistency);
       if (stream.finished()) return;
     }
   }
@@ -212,25 +227,76 @@ void WatchEdge::Drive(Stream& stream) {
   Schedule(stream);
 }
 
+// Returns how long ago the last round may have begun for the rules to admit a watch; kNever if they
+// do not matter. Rules that say that authentication is off may just be old: a token suggests that,
+// and so does an AuthEnable that this process has relayed.
+Micros WatchEdge::RulesAgeMax(const Stream& stream) {
+  if (options_.authenticator == nullptr) return kNever;
+  const auto age = [this](Time at) {
+    return at == 0 ? kNever : std::max<Micros>(loop_.now() - at, 0);
+  };
+  const HighWaterMarks& marks = header_.marks();
+  if (!stream.has_token && !auth::IsEnabled(options_.authenticator->rules())) {
+    return age(marks.auth_enabled_at.get());
+  }
+  return std::min(kRulesAgeMax, age(marks.rules_changed_at.get()));
+}
+
+// Returns what the admission needs instead of its stream's consistency, if less will do.
+std::optional<Consistency> WatchEdge::Relaxed(const Stream& stream,
+                                              const WatchSession::Admission& admission) {
+  if (!admission.has_start || stream.asks_for_freshness) return std::nullopt;
+  Consistency relaxed = stream.consistency();
+  const Micros age_max = RulesAgeMax(stream);
+  if (age_max == kNever) {
+    relaxed.mode = ReadMode::kSerializable;
+    relaxed.max_staleness.reset();
+    return relaxed;
+  }
+  if (relaxed.mode != ReadMode::kLinearizable) return std::nullopt;
+  relaxed.mode = ReadMode::kBounded;
+  relaxed.max_staleness = age_max;
+  return relaxed;
+}
+
+bool WatchEdge::AdmitAtOnce(Stream& stream, const WatchSession::Admission& admission) {
+  const std::optional<Consistency> relaxed = Relaxed(stream, admission);
+  if (!relaxed.has_value() || !stream.identity().screened() || !admitter_.AdmitsAtOnce(*relaxed) ||
+      stream.Check(admission.range) != mvcc::Error::kNone) {
+    return false;
+  }
+  stream.session().OnAdmitted(loop_.now(), admission.ticket, OkStatus(), 0);
+  return true;
+}
+
+void WatchEdge::OnAdmitted(Stream& stream, const WatchSession::Admission& admission, ReadMode mode,
+                           Status status, Revision revision) {
+  const mvcc::Error refusal = stream.Check(admission.range);
+  if (status.ok() && refusal != mvcc::Error::kNone && mode != ReadMode::kLinearizable) {
+    return Admit(stream, admission, Consistency());  // stale rules may lack the token or the grant
+  }
+  if (status.ok() && mode == ReadMode::kSerializable) {
+    // The answer may have brought the news that authentication is on.
+    const Consistency needed = Relaxed(stream, admission).value_or(stream.consistency());
+    if (needed.mode != mode) return Admit(stream, admission, needed);
+  }
+  // If the round after a refusal fails, the session refuses this one watch, and the stream goes on.
+  const bool second = mode == ReadMode::kLinearizable && mode != stream.consistency().mode;
+  if (second && refusal != mvcc::Error::kInvalidToken) status = OkStatus();
+  stream.session().OnAdmitted(loop_.now(), admission.ticket, StreamStatusOf(status), revision);
+  Drive(stream);
+  WakeSource();
+}
+
 void WatchEdge::Admit(Stream& stream, WatchSession::Admission admission,
                       const Consistency& consistency) {
   const mvcc::KeyRange range = admission.range;
   const ReadMode mode = consistency.mode;
   auto done = [this, weak = stream.weak_from_this(), admission = std::move(admission), mode](
-                  Status status, Revision revision) {
+                  const Status& status, Revision revision) {
     const std::shared_ptr<Stream> found = weak.lock();
     if (found == nullptr || found->finished()) return;
-    const mvcc::Error refusal = found->Check(admission.range);
-    if (status.ok() && refusal != mvcc::Error::kNone && mode != ReadMode::kLinearizable) {
-      return Admit(*found, admission,
-                   Consistency());  // stale rules may lack the token or the grant
-    }
-    // If that round fails, the session refuses this one watch, and the stream goes on.
-    const bool second = mode != found->consistency().mode;
-    if (second && refusal != mvcc::Error::kInvalidToken) status = OkStatus();
-    found->session().OnAdmitted(loop_.now(), admission.ticket, StreamStatusOf(status), revision);
-    Drive(*found);
-    WakeSource();
+    OnAdmitted(*found, admission, mode, status, revision);
   };
   if (stream.identity().screened()) return admitter_.Admit(range, consistency, std::move(done));
   stream.identity().AfterScreening([this, range, consistency, done](const Status& status) {

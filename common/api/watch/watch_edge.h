@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string_view>
 #include <utility>
@@ -38,6 +39,9 @@ class WatchAdmitter {
   // FailedPrecondition) refuse this one watch with the message as cancel_reason.
   // The rules are then at least as new as that revision; the edge checks the caller against them.
   virtual void Admit(const mvcc::KeyRange& range, const Consistency& consistency, Done done) = 0;
+  // Whether this loop already meets `consistency`, so that a watch with a start revision needs no
+  // call of Admit. If so, the source now knows the compaction in the process's marks.
+  virtual bool AdmitsAtOnce(const Consistency& /*consistency*/) { return false; }
 };
 
 struct WatchEdgeOptions {
@@ -51,10 +55,15 @@ struct WatchEdgeOptions {
   std::function<void()> wake_source{};
   std::function<void()> refresh_source{};  // called before each request is read
   Authenticator* authenticator = nullptr;  // outlives the edge; null: no checks
+  HighWaterMarks* marks = nullptr;         // of the process; null: of this edge alone
 };
 
 // etcdserverpb.Watch/Watch on one loop: joins each call to a WatchSession. Outlives the server;
 // the source and the admitter outlive it. Thread: the loop's.
+//
+// The events of a watch with a start revision do not depend on when it opens. Unless its stream
+// asks for a consistency, it is admitted as a serializable read, or with authentication as a
+// bounded one, so that the rules are fresh (ADR 0036).
 //
 // The driver, each turn in which the source stepped: edge.Poll(now), and then the source's effects
 // once more (mux.Poll, hub.PollHistory), as watchers may have opened. A timer of its own covers
@@ -89,7 +98,13 @@ class WatchEdge final : public StreamHandler {
   class Stream;
 
   void Drive(Stream& stream);
+  bool AdmitAtOnce(Stream& stream, const WatchSession::Admission& admission);
   void Admit(Stream& stream, WatchSession::Admission admission, const Consistency& consistency);
+  void OnAdmitted(Stream& stream, const WatchSession::Admission& admission, ReadMode mode,
+                  Status status, Revision revision);
+  std::optional<Consistency> Relaxed(const Stream& stream,
+                                     const WatchSession::Admission& admission);
+  Micros RulesAgeMax(const Stream& stream);
   void RecheckSome();
   void Schedule(Stream& stream);
   void CloseSome();

@@ -12,6 +12,7 @@ std::string_view WatchHeader::Encode(Revision revision) {
   if (followed_ != nullptr) SetTerm(followed_->load());
   if (revision == revision_) return bytes_;
   revision_ = revision;
+  marks_.revision.Raise(revision);
   std::string header;
   PutIntField(header, 1, cluster_id_);
   PutIntField(header, 2, member_id_);

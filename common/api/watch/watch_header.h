@@ -6,17 +6,22 @@
 #include <string>
 #include <string_view>
 
+#include "common/api/high_water_marks.h"
 #include "common/base/coding.h"
 #include "common/base/ids.h"
 
 namespace coppice::api {
 
 // The ResponseHeader of watch responses, encoded once for all streams of a loop while revision and
-// term stay the same.
+// term stay the same. Each revision that it encodes raises the process's marks.
 class WatchHeader {
  public:
-  WatchHeader(std::uint64_t cluster_id, std::uint64_t member_id)
-      : cluster_id_(cluster_id), member_id_(member_id) {}
+  // `marks` outlives this; null: it keeps its own.
+  WatchHeader(std::uint64_t cluster_id, std::uint64_t member_id, HighWaterMarks* marks = nullptr)
+      : cluster_id_(cluster_id),
+        member_id_(member_id),
+        marks_(marks != nullptr ? *marks : own_marks_) {}
+  HighWaterMarks& marks() { return marks_; }
   void SetTerm(std::uint64_t term);
   // From now on each header has the current value of `term`, which outlives this.
   void FollowTerm(const std::atomic<std::uint64_t>& term) { followed_ = &term; }
@@ -26,6 +31,8 @@ class WatchHeader {
  private:
   const std::uint64_t cluster_id_;
   const std::uint64_t member_id_;
+  HighWaterMarks own_marks_;
+  HighWaterMarks& marks_;
   const std::atomic<std::uint64_t>* followed_ = nullptr;
   std::uint64_t term_ = 0;
   Revision revision_ = -1;

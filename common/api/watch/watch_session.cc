@@ -87,6 +87,7 @@ void WatchSession::OnCanceled(mvcc::Watcher& watcher, Revision compact_revision,
   const Revision told = std::min(watcher.floor, floor);
   Forget(watcher);
   if (closed_) return;
+  header_.marks().compaction.Raise(compact_revision);
   Send(told, {.watch_id = watcher.id,
               .canceled = true,
               .compact_revision = compact_revision,
@@ -108,6 +109,12 @@ void WatchSession::Forget(mvcc::Watcher& watcher) {
 std::string_view WatchSession::HeaderOf(Revision revision) {
   floor = std::max(floor, revision);
   return header_.Encode(COPPICE_MUTANT(kHeaderOfStream) ? floor : revision);
+}
+
+// For headers that promise nothing about events.
+Revision WatchSession::NewestKnown() const {
+  const Revision returned = COPPICE_MUTANT(kForgetReturned) ? 0 : header_.marks().revision.get();
+  return std::max({floor, source_.revision(), returned});
 }
 
 void WatchSession::Send(Revision revision, const Response& response) {
@@ -266,11 +273,12 @@ void WatchSession::Poll(Time now) {
 
 Time WatchSession::NextDeadline() const {
   if (sweep_from_.has_value()) return now_;
-  return notified_ == 0 ? kNever : progress_at_;
+  return std::min(writable ? open_by_ : kNever, notified_ == 0 ? kNever : progress_at_);
 }
 
-// Answered once every watcher has been given everything up to one revision, and none starts later;
-// until then it waits, and requests that come meanwhile are answered with it.
+// Answered once every watcher has been given everything up to one revision, and none starts beyond
+// the next one; until then it waits, and requests that come meanwhile are answered with it. A watch
+// from the next revision is in `future_` if it opened while the source lagged.
 void WatchSession::TryStreamProgress() {
   if (!progress_asked_) return;
   if (pending_.empty() && watchers_.empty()) {
@@ -279,7 +287,7 @@ void WatchSession::TryStreamProgress() {
   }
   const bool ahead = COPPICE_MUTANT(kProgressAhead);
   const Revision least = ahead ? source_.revision() : source_.CompleteAll(*this);
-  const bool begun = future_.empty() || future_.rbegin()->first <= least;
+  const bool begun = future_.empty() || future_.rbegin()->first - 1 <= least;
   if (!pending_.empty() || !writable || least == 0 || least < floor || !begun) {
     out_.WantPoll();
     return;

@@ -56,6 +56,7 @@ struct WatchSessionOptions {
   std::size_t held_bytes_max = 256U << 20;   // of requests that wait and watchers, as estimated
   std::size_t notified_max = 2000;           // watchers looked at in one Poll, for progress_notify
   Micros progress_interval = 600 * kSecond;  // of progress_notify; up to a tenth is added
+  Micros open_timeout = 7 * kSecond;         // for the source to open an admitted watch
   Revision min_revision = 0;                 // coppice-min-revision
   std::uint64_t seed = 0;                    // of the jitter
   WatchRights* rights = nullptr;             // outlives the session; null: no checks
@@ -66,8 +67,8 @@ struct WatchSessionOptions {
 //
 // Pure. Thread: its loop. The source must outlive it.
 //
-// Each create is admitted first (an effect: the driver does the read round that the stream's
-// consistency asks for); admissions run side by side, while answers go out in the order of the
+// Each create is admitted first (an effect: the driver does the ReadIndex round, if the watch needs
+// one); admissions run side by side, while answers go out in the order of the
 // requests, as clients match `created` to their requests by order. To a client that does not read
 // nothing is answered: its requests wait, up to a bound. The source gets
 // to know the watcher at once, so that it is ready when the watch is admitted.
@@ -81,7 +82,8 @@ struct WatchSessionOptions {
 // its watch has been sent completely, however far the stream's other watches are: the response with
 // events has the last one's revision, a fragment that others follow the one before,
 // `canceled` the last that its watch was told, and a progress response for all (id -1) the least of
-// all. Only `created` of an explicit start tells how far the source is, as in etcd.
+// all. Only `created` of an explicit start tells how far the process is, as in etcd: it is not
+// below the process's HighWaterMarks, though the source may be.
 //
 // A watcher is checked against its own range when it opens. After the rules change, each delivery
 // is checked until a sweep has been over all watchers. One that has lost its right is canceled, and
@@ -96,6 +98,7 @@ class WatchSession final : public mvcc::WatchSink {
   struct Admission {
     std::uint64_t ticket = 0;
     mvcc::KeyRange range{};
+    bool has_start = false;  // its events do not depend on the revision at which it opens
   };
 
   WatchSession(const WatchSessionOptions& options, mvcc::WatchSource& source, WatchHeader& header,
@@ -206,6 +209,7 @@ class WatchSession final : public mvcc::WatchSink {
   void Block();
   void Started(mvcc::Watcher& watcher);
   std::string_view HeaderOf(Revision revision);
+  Revision NewestKnown() const;
 
   // watch_session_rights.cc
   std::string RightsRefusal(const mvcc::KeyRange& range);  // empty if it may be watched
@@ -223,6 +227,7 @@ class WatchSession final : public mvcc::WatchSink {
   absl::btree_map<std::int64_t, mvcc::Watcher*> watchers_;
   std::deque<Pending> pending_;
   const Pending* opening_ = nullptr;  // what TryOpen is called for
+  Time open_by_ = kNever;             // of the first pending create, once TryOpen has failed
   std::vector<Admission> admissions_;
   std::optional<Status> finish_;
   std::uint64_t tickets_ = 0;

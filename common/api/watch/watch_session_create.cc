@@ -13,6 +13,7 @@ constexpr std::string_view kCompacted = "etcdserver: mvcc: required revision has
 constexpr std::string_view kEmptyRange = "mvcc: watcher range is empty";
 constexpr std::string_view kTooMany =
     "etcdserver: too many watches on one stream: use another, or fewer over ranges";
+constexpr std::string_view kOpenTimedOut = "etcdserver: request timed out";
 constexpr std::string_view kDuplicateId = "mvcc: duplicate watch ID provided on the WatchStream";
 
 constexpr std::size_t kShortRange = 128;  // counted as part of kWatcherBytes
@@ -81,7 +82,7 @@ void WatchSession::AskAdmissions() {
                                         .start = create.start,
                                         .min_revision = options_.min_revision},
                                        *this);
-    admissions_.push_back({pending.ticket, create.range});
+    admissions_.push_back({pending.ticket, create.range, create.start != 0});
     pending.asked = true;
     ++admitting_;
   }
@@ -117,6 +118,7 @@ void WatchSession::Pump() {
     held_bytes_ -= pending_.front().bytes;
     admitting_ -= pending_.front().asked ? 1 : 0;
     pending_.pop_front();
+    open_by_ = kNever;
   }
   AskAdmissions();
 }
@@ -149,14 +151,19 @@ bool WatchSession::Open(Pending& pending) {
   opening_ = &pending;
   const bool open = source_.TryOpen(watcher);  // after true it may be gone already
   opening_ = nullptr;
-  if (!open) return false;
+  if (!open) {
+    // A proxy that reaches no backend must let its client try another endpoint.
+    open_by_ = std::min(open_by_, now_ + options_.open_timeout);
+    if (now_ >= open_by_) finish_ = MakeStatus(StatusCode::kUnavailable, kOpenTimedOut);
+    return false;
+  }
   if (create.watch_id == 0) ++next_id_;
   return true;
 }
 
 void WatchSession::Refuse(std::string_view reason) {
-  // No watch has begun: its header promises nothing, and tells where the source is, as in etcd.
-  Send(std::max(floor, source_.revision()),
+  // No watch has begun: its header promises nothing, and tells where the process is, as in etcd.
+  Send(NewestKnown(),
        {.watch_id = kNoWatchId, .created = true, .canceled = true, .cancel_reason = reason});
 }
 
@@ -178,7 +185,7 @@ void WatchSession::OnOpened(mvcc::Watcher& watcher, Revision at) {
   held_bytes_ += kWatcherBytes;
   const std::size_t range = create.range.begin.size() + create.range.end.size();
   if (range > kShortRange) held_bytes_ += long_ranges_[watcher.id] = range;
-  Send(at, {.watch_id = watcher.id, .created = true});
+  Send(start == 0 ? at : std::max(at, NewestKnown()), {.watch_id = watcher.id, .created = true});
 }
 
 }  // namespace coppice::api

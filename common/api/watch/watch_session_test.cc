@@ -325,7 +325,7 @@ TEST_F(WatchSessionTest, AClientThatAsksAndDoesNotReadIsEnded) {
 TEST_F(WatchSessionTest, StreamProgressWaitsForAStartInTheFuture) {
   Start();
   Create({});
-  Create({.start = 13});
+  Create({.start = 14});
   out_.Take();
   Send(kProgressMessage);
   source_.revision_ = 12;

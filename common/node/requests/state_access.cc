@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/api/errors.h"
+#include "common/api/relayed.h"
 #include "common/base/crc32c.h"
 #include "common/base/entry.h"
 #include "common/base/mutant.h"
@@ -154,7 +155,7 @@ void StateAccess::Forward(const api::Request& request, std::unique_ptr<api::Repl
   if (facts_->leader == NodeId() || facts_->leader == facts_->node) {
     return Park(request, std::move(replier));
   }
-  forwarder_.ToLeader(request, std::move(replier));
+  forwarder_.ToLeader(request, api::MarkResponse(request, loop_, marks(), std::move(replier)));
 }
 
 bool StateAccess::CheckVersion(MinorVersion needed, const api::Request& request,

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "common/api/high_water_marks.h"
 #include "common/api/limits.h"
 #include "common/api/node.h"
 #include "common/api/wire/encode.h"
@@ -46,6 +47,7 @@ class StateAccess final : private io::TurnTask {
     // Serves from the beginning what has waited for a leader.
     api::Node* node = nullptr;
     NodeTracing* tracing = nullptr;
+    api::HighWaterMarks* marks = nullptr;  // shared by the process's loops; null for a single loop
   };
   StateAccess(io::Loop& loop, const Options& options, mvcc::Store& store, CorePort& core,
               Forwarder& forwarder);
@@ -77,6 +79,8 @@ class StateAccess final : private io::TurnTask {
   void Refuse(mvcc::Error error, const api::Request& request, api::Replier& replier);
   api::Authenticator& authenticator() { return authenticator_; }
 
+  // Of responses that came from the leader. Local ones are not ahead of the newest view.
+  api::HighWaterMarks& marks() { return options_.marks != nullptr ? *options_.marks : own_marks_; }
   const FactsPtr& facts() const { return facts_; }
   // The newest view; good until the turn ends.
   const mvcc::ReadView& view() const { return store_.View(options_.index); }
@@ -114,6 +118,7 @@ class StateAccess final : private io::TurnTask {
   mvcc::Store& store_;
   CorePort& core_;
   Forwarder& forwarder_;
+  api::HighWaterMarks own_marks_;
   FactsPtr facts_ = std::make_shared<const Facts>();
   api::Authenticator authenticator_;
   Reads reads_;

@@ -26,6 +26,7 @@ api::WatchEdgeOptions EdgeOptions(const WatchService::Options& options, StateAcc
   out.memory = options.memory;
   out.response_bytes_max = options.tuning.watch_response_bytes;
   out.authenticator = &state.authenticator();
+  out.marks = &state.marks();
   out.wake_source = std::move(wake);
   out.refresh_source = std::move(refresh);
   return out;
@@ -107,9 +108,10 @@ void WatchService::Admit(const mvcc::KeyRange& /*range*/, const Consistency& con
   round.deadline = loop_.now() + api::kDefaultTimeout;
   Question answer = [this, done](const mvcc::ReadView& view, std::unique_ptr<api::Replier>,
                                  const api::Served&) {
-    // A compaction that was done before the watch was asked for is known to it.
+    // The watch knows of the view's compaction, and of a later one that the leader has confirmed
+    // to a client of this process.
     FollowView();
-    hub_.OnView(published_, view.compact_revision);
+    hub_.OnView(published_, std::max(view.compact_revision, state_.marks().compaction.get()));
     done(OkStatus(), view.revision);
   };
   state_.Read(round, std::move(answer), std::make_unique<AdmissionReplier>(std::move(done)));

@@ -290,8 +290,9 @@ bool WatchHub::TryOpen(mvcc::Watcher& base) {
   HubWatcher& watcher = Of(base);
   // While a revision is under way it would miss what is matched already.
   const bool settled = fresh_.batches.empty();
-  if (!settled || revision_ < std::max(watcher.floor, watcher.sink->floor)) return Refuse(watcher);
   const Revision start = watcher.next;
+  const Revision floor = std::max(watcher.floor, start == 0 ? watcher.sink->floor : 0);
+  if (!settled || revision_ < floor) return Refuse(watcher);
   Unlist(watcher);
   if (start == 0 || start > revision_) {
     GoLive(watcher, start == 0 ? revision_ : start);

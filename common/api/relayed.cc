@@ -1,0 +1,100 @@
+#include "common/api/relayed.h"
+
+#include <span>
+#include <string>
+#include <utility>
+
+#include "common/api/methods.h"
+#include "common/api/wire/parse.h"
+#include "common/base/coding.h"
+#include "common/base/recycled.h"
+
+namespace coppice::api {
+namespace {
+
+// A backup is raw bytes. Responses of coppice.Admin and those between nodes have no header.
+bool HasResponseHeader(Method method) {
+  return method != Method::kSnapshot && method < Method::kClusterStatus &&
+         method != Method::kState && method != Method::kSessionsUsed &&
+         method != Method::kMemberStart && method != Method::kMemberReplace;
+}
+
+class MarkingReplier final : public Replier, public Recycled<MarkingReplier> {
+ public:
+  MarkingReplier(const Request& request, io::Loop& loop, HighWaterMarks& marks,
+                 std::unique_ptr<Replier> replier)
+      : method_(request.method),
+        compact_request_(method_ == Method::kCompact ? request.bytes : std::string_view()),
+        loop_(loop),
+        marks_(marks),
+        replier_(std::move(replier)) {}
+
+  bool IsAwaited() const override { return replier_->IsAwaited(); }
+  bool Postpone(std::uint64_t bytes) override { return replier_->Postpone(bytes); }
+  void OnHeld() override { replier_->OnHeld(); }
+  void Ok(std::span<const std::string_view> pieces, const Served& served) override {
+    Mark(pieces.empty() ? std::string_view() : pieces.front());
+    replier_->Ok(pieces, served);
+  }
+  void Parts(std::uint64_t total, std::unique_ptr<PartSource> source) override {
+    Mark(source->Peek());
+    replier_->Parts(total, std::move(source));
+  }
+  void Fail(const Status& status) override { replier_->Fail(status); }
+  void FailNotProposed(const Status& status) override { replier_->FailNotProposed(status); }
+
+ private:
+  void Mark(std::string_view response) {
+    ResponseHeader header;
+    if (ReadResponseHeader(method_, response, header) != 0) marks_.revision.Raise(header.revision);
+    MarkSuccess(method_, compact_request_, loop_, marks_);
+  }
+
+  const Method method_;
+  const std::string compact_request_;
+  io::Loop& loop_;
+  HighWaterMarks& marks_;
+  const std::unique_ptr<Replier> replier_;
+};
+
+}  // namespace
+
+std::size_t ReadResponseHeader(Method method, std::string_view response, ResponseHeader& out) {
+  if (!HasResponseHeader(method)) return 0;
+  WireReader message(response);
+  std::uint32_t field = 0;
+  WireType type{};
+  std::string_view header;
+  if (!message.Tag(field, type) || field != 1 || type != WireType::kBytes ||
+      !message.Bytes(header)) {
+    return 0;
+  }
+  for (WireReader fields(header); !fields.done();) {
+    std::uint64_t value = 0;
+    if (!fields.Tag(field, type) || type != WireType::kVarint || !fields.Varint(value)) return 0;
+    if (field == 1) out.cluster_id = value;
+    if (field == 2) out.member_id = NodeId(value);
+    if (field == 3) out.revision = static_cast<Revision>(value);
+    if (field == 4) out.raft_term = Term(value);
+  }
+  return response.size() - message.left();
+}
+
+void MarkSuccess(Method method, std::string_view request, io::Loop& loop, HighWaterMarks& marks) {
+  if (method == Method::kCompact) {
+    ParsedCompact compact;
+    if (ParseCompact(request, compact).ok()) marks.compaction.Raise(compact.op.revision);
+  } else if (method >= Method::kAuthEnable && method <= Method::kRoleRevokePermission &&
+             FindMethod(method)->writes) {
+    const Time now = loop.Refresh();  // the turn's time may be from before the commit
+    marks.rules_changed_at.Raise(now);
+    if (method == Method::kAuthEnable) marks.auth_enabled_at.Raise(now);
+  }
+}
+
+std::unique_ptr<Replier> MarkResponse(const Request& request, io::Loop& loop, HighWaterMarks& marks,
+                                      std::unique_ptr<Replier> replier) {
+  return std::make_unique<MarkingReplier>(request, loop, marks, std::move(replier));
+}
+
+}  // namespace coppice::api
