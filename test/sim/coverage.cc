@@ -112,6 +112,8 @@ constexpr CoverageLine kLines[] = {
     {"refused-future", "a read of a revision that is not there yet was refused"},
     {"refused-compacted", "a read of a compacted revision was refused"},
     {"watches-resumed", "a watch went on over another stream"},
+    {"watches-without-a-round",
+     "a watch with a start revision opened with the default consistency"},
     {"watches-compacted", "a watch was canceled because of a compaction"},
     {"watch-events", "events that watches saw"},
     {"watch-progress", "progress responses"},

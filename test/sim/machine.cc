@@ -139,6 +139,7 @@ void Machine::Start() {
   COPPICE_CHECK(process_ == nullptr);
   if (!std::exchange(powered_, true)) fabric_.network.StartHost(host_);
   ++starts_;
+  started_at_.push_back(fabric_.scheduler.now());
   refused = false;
   Process::Options options;
   options.name = name_;

@@ -79,6 +79,7 @@ class Machine {
   learner::Learner* learner() { return learner_.get(); }
   proxy::Proxy* proxy() { return proxy_.get(); }
   node::StoreTier* tier_of_store();  // null: a proxy, or not started
+  std::uint64_t starts() const { return starts_; }
   // Its log or identity was damaged on purpose: it may refuse to start.
   bool damaged = false;
   // A voter that has taken part, and lost its disk: it must not take part again.
@@ -130,6 +131,7 @@ class Machine {
   std::string rocksdb_;  // a real directory, if this seed runs the real RocksDB
   Status store_failure_;
   std::uint64_t starts_ = 0;
+  std::vector<Time> started_at_;
   bool powered_ = true;
 
   std::unique_ptr<Process> process_;

@@ -375,6 +375,11 @@ constexpr Planted kPlanted[] = {
      .by = "Rejoin",
      .known = 1,
      .bias = LostVolumes},
+    {.mutant = Mutant::kForgetReturned,
+     .name = "confirm a watch below a revision that its process has returned",
+     .by = "watch-created",
+     .known = 1,
+     .bias = OneLateLearner},
 };
 static_assert(std::size(kPlanted) == static_cast<std::size_t>(Mutant::kEnd));
 

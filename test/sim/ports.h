@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
@@ -166,6 +167,7 @@ struct Aftermath {
   std::vector<Time> committed_at;  // of each entry of logs[0]: when its leader knew
   Micros token_ttl = 0;            // 0: tokens never expire
   bool faultless = false;          // no fault or membership change was planned
+  std::map<std::string, std::vector<Time>> starts;  // of each endpoint's processes, ascending
 };
 
 struct Violation {

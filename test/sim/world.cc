@@ -372,6 +372,7 @@ Aftermath World::Gather() {
     const double skew = static_cast<double>(plan_.rate_skew) / 1e6;
     out.clock_rate_min = std::min(out.clock_rate_min, drifts ? 1 - skew : rate);
     out.clock_rate_max = std::max(out.clock_rate_max, drifts ? 1 + skew : rate);
+    out.starts[machine->name()] = machine->started_at();
     node::StoreTier* const tier = machine->tier_of_store();
     if (tier == nullptr || machine->removed) continue;
     const mvcc::Store& store = tier->core().store();

@@ -298,8 +298,11 @@ void AuthChecker::CheckStream(const StreamRecord& stream) {
 void AuthChecker::CheckCreation(const StreamRecord& stream, const WatchCreated& spec,
                                 const WatchReply& reply, Watches& watches) {
   const Needs needs{.read = {spec.range}};
-  const Window window =
-      During(spec.sent, reply.at, stream.consistency.mode == ReadMode::kLinearizable);
+  Window window = During(spec.sent, reply.at, stream.consistency.mode == ReadMode::kLinearizable);
+  if (SkipsRound(stream, spec)) {
+    // The rules may be a second old. Without a token, a node may not know that there are any.
+    window = During(spec.sent - evidence_.TrueMax(kSecond), reply.at, stream.login != nullptr);
+  }
   if (reply.canceled) {
     const Verdict refusal = RefusalIn(reply.reason);
     if (refusal == Verdict::kNone) return;

@@ -155,6 +155,23 @@ TEST_F(AuthCheck, NoEventFollowsARevocation) {
   EXPECT_EQ(run_.Broken(), Names{"auth-watch"});
 }
 
+TEST_F(AuthCheck, AWatchWithoutARoundMayMissARecentRevocation) {
+  Revoke();
+  StreamRecord& stream = Watch("a", "");
+  stream.by_default = true;
+  stream.creates[0].start = 4;
+  EXPECT_EQ(run_.Broken(), Names{});
+}
+
+TEST_F(AuthCheck, AWatchWithoutARoundKnowsOfARevocationAfterASecond) {
+  Revoke();
+  run_.Wait(kSecond);
+  StreamRecord& stream = Watch("a", "");
+  stream.by_default = true;
+  stream.creates[0].start = 4;
+  EXPECT_EQ(run_.Broken(), Names{"auth-watch"});
+}
+
 TEST_F(AuthCheck, ARevokedWatchMayBeCanceled) {
   StreamRecord& stream = Watch("a", "");
   Revoke();

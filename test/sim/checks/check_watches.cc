@@ -189,16 +189,24 @@ void StreamChecker::OnCreated(const WatchReply& reply) {
 
 void StreamChecker::CheckCreation(const WatchCreated& spec, const WatchReply& reply) {
   const Consistency& wanted = stream_.consistency;
-  const auto seen_since = [&](Time time, std::string_view property) {
-    const auto before = evidence_.acks.Before(time);
+  const auto seen_since = [&](const Acks& acks, Time time, std::string_view property) {
+    const auto before = acks.Before(time);
     if (reply.header >= before.revision) return;
     Fail(property, reply,
          fmt::format("created at {}; revision {} had been seen before, by {}", spec.sent,
                      before.revision, Describe(before.source)));
   };
-  if (wanted.mode == ReadMode::kLinearizable) seen_since(spec.sent, "L1");
+  if (spec.start != 0) {
+    seen_since(evidence_.returned.By(stream_.endpoint, reply.at).revisions, spec.sent,
+               "watch-created");
+  }
+  if (SkipsRound(stream_, spec)) {
+    coverage_.Add("watches-without-a-round");
+  } else if (wanted.mode == ReadMode::kLinearizable) {
+    seen_since(evidence_.acks, spec.sent, "L1");
+  }
   if (wanted.mode == ReadMode::kBounded && wanted.max_staleness) {
-    seen_since(spec.sent - evidence_.TrueMax(*wanted.max_staleness), "B1");
+    seen_since(evidence_.acks, spec.sent - evidence_.TrueMax(*wanted.max_staleness), "B1");
   }
   if (spec.start == 0 && reply.header < header_) {
     Fail("watch-header", reply, fmt::format("its stream was told of {} before", header_));
@@ -283,18 +291,22 @@ void StreamChecker::OnEvents(const WatchReply& reply) {
   CheckHeaderOf(watcher, reply);
 }
 
-// Whoever serves a watch knows of every compaction that was acknowledged before it was asked for,
-// or by its bound before that.
+// A watch knows of every compaction that its process had confirmed when it was asked for, and of
+// those acknowledged elsewhere as far as its consistency demands.
 void StreamChecker::CheckCompacted(Watcher& watcher, const WatchReply& reply) {
   if (watcher.given_up) return;
   const Consistency& wanted = stream_.consistency;
-  Time known = watcher.spec->sent;
+  const Time sent = watcher.spec->sent;
+  Time known = 0;
   if (wanted.mode == ReadMode::kBounded && wanted.max_staleness) {
-    known -= evidence_.TrueMax(*wanted.max_staleness);
-  } else if (wanted.mode != ReadMode::kLinearizable) {
-    return;
+    known = sent - evidence_.TrueMax(*wanted.max_staleness);
+  } else if (wanted.mode == ReadMode::kLinearizable && !SkipsRound(stream_, *watcher.spec)) {
+    known = sent;
   }
-  const auto compacted = evidence_.compactions.Before(known);
+  const auto anywhere = evidence_.compactions.Before(known);
+  const auto here = evidence_.returned.By(stream_.endpoint, reply.at).compactions.Before(sent);
+  const bool from_here = watcher.spec->start != 0 && here.revision > anywhere.revision;
+  const auto& compacted = from_here ? here : anywhere;
   if (watcher.start >= compacted.revision) {
     for (const WatchEvent& event : reply.events) {
       if (!event.prev || event.kv.mod > compacted.revision) continue;

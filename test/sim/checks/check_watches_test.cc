@@ -304,6 +304,24 @@ TEST(CheckWatches, FindsAStaleCreationWithAStartRevision) {
   EXPECT_THAT(script.Broken(), Contains("L1"));
 }
 
+TEST(CheckWatches, AWatchWithoutARoundKnowsWhatItsOwnProcessReturned) {
+  using Names = std::set<std::string>;
+  const auto broken = [](const std::string& endpoint, bool restarted) {
+    RunScript script;
+    Fill(script);  // at v1
+    script.Compact(4);
+    if (restarted) script.aftermath().starts["v1"] = {0, script.now()};
+    StreamRecord& stream = Watched(script, {2});
+    stream.endpoint = endpoint;
+    stream.by_default = true;
+    stream.replies.front().header = 3;
+    return script.Broken();
+  };
+  EXPECT_EQ(broken("v1", false), (Names{"W9", "watch-created"}));
+  EXPECT_EQ(broken("v1", true), Names{});
+  EXPECT_EQ(broken("p1", false), Names{});
+}
+
 TEST(CheckWatches, FindsACreationBelowTheSession) {
   RunScript script;
   Fill(script);

@@ -1,6 +1,10 @@
 #pragma once
 
+#include <cstddef>
+#include <map>
 #include <span>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include "test/check/oracle.h"
@@ -20,12 +24,34 @@ constexpr Micros kHealthyAfter = 15 * kSecond;
 std::vector<Violation> CheckRun(const RunHistory& history, const Aftermath& aftermath,
                                 Coverage& coverage);
 
+// Returned holds the revisions and compactions in the responses of each process, from its start to
+// its end.
+class Returned {
+ public:
+  struct Marks {
+    Acks revisions;
+    Acks compactions;
+  };
+  Returned(const RunHistory& history, const Aftermath& aftermath);
+  // Of the process that was last started at this endpoint by `time`.
+  const Marks& By(const std::string& endpoint, Time time) const;
+
+ private:
+  using Process = std::pair<std::string, std::ptrdiff_t>;
+  Process ProcessAt(const std::string& endpoint, Time time) const;
+
+  const Aftermath& aftermath_;
+  std::map<Process, Marks> marks_;
+  Marks none_;
+};
+
 // What the checkers of operations and watches look at.
 struct Evidence {
   const RunHistory& history;
   const loadgen::Oracle& oracle;
   const Acks& acks;         // revisions in any response
   const Acks& compactions;  // acknowledged ones
+  const Returned& returned;
   // The longest that a process may have taken for a duration D, in true time, is D * this.
   double slowest = 1;
   // How long events may take to a client that reads, in quiet times; 0: not judged.
@@ -48,7 +74,7 @@ struct Evidence {
 
 // U1 U2 U5 once, L1 L2, B1 B2 B3, S1 S2, sessions, live, patience; U4 of HashKV.
 void CheckOps(const Evidence& evidence, Findings& findings);
-// W1 to W13, and what creation promises: L1, B1, B2, sessions.
+// W1 to W13, and what creation promises: L1, B1, B2, sessions, watch-created.
 void CheckWatches(const Evidence& evidence, Findings& findings, Coverage& coverage);
 // Each key as a register, by a search that ignores revisions.
 void CheckRegisters(const Evidence& evidence, Findings& findings);

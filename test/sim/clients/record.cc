@@ -49,8 +49,9 @@ std::string Describe(const OpRecord& op) {
 }
 
 std::string Describe(const StreamRecord& stream) {
-  return fmt::format("[{}..] watch stream {} client {} at {}: {}", stream.opened, stream.number,
-                     stream.client, stream.endpoint, Describe(stream.consistency));
+  return fmt::format("[{}..] watch stream {} client {} at {}: {}{}", stream.opened, stream.number,
+                     stream.client, stream.endpoint, Describe(stream.consistency),
+                     stream.by_default ? " by default" : "");
 }
 
 mvcc::Error RefusalIn(std::string_view message) {

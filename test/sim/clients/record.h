@@ -142,6 +142,7 @@ struct StreamRecord {
   std::string endpoint;
   NodeRole role = NodeRole::kVoter;
   Consistency consistency;
+  bool by_default = false;  // it sent no coppice-consistency
   bool in_session = false;
   const LoginRecord* login = nullptr;  // as in OpRecord
   Status status;                       // if the call ended with one
@@ -152,6 +153,11 @@ struct StreamRecord {
   std::vector<WatchReply> replies;
   std::vector<Unread> unread;  // one after the other
 };
+
+// Whether the watch may open without a ReadIndex round on a stream that is otherwise linearizable.
+inline bool SkipsRound(const StreamRecord& stream, const WatchCreated& watch) {
+  return stream.by_default && watch.start != 0;
+}
 
 // What one client did with one lease, and was told of it.
 struct LeaseCall {

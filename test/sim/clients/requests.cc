@@ -420,6 +420,9 @@ void RequestDraw::DrawStream(const Known& known, CallOptions& options, StreamRec
   bool other_cluster = false;
   record.consistency = {};
   Bounds(known, options, record.consistency, record.in_session, other_cluster);
+  // Most real clients send no metadata, and their watches take another path.
+  if (options.consistency == "linearizable" && rng_.Chance(0.5)) options.consistency.clear();
+  record.by_default = options.consistency.empty();
   if (other_cluster) {
     options.min_revision = std::to_string(record.consistency.min_revision);
     record.consistency.session_cluster = 0;
