@@ -70,7 +70,7 @@ void Watchdog::Run() {
 
 void Watchdog::Look(Watched& watched) {
   const std::shared_ptr<const LoopWatch> loop = watched.loop.lock();
-  if (loop == nullptr) return;
+  if (loop == nullptr || loop->turn() % 2 == 0) return;  // between two turns
   const pid_t thread = loop->thread();
   const std::optional<Micros> cpu = CpuOfThread(thread);
   if (!cpu) return;
