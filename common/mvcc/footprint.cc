@@ -23,6 +23,8 @@ std::uint64_t DeletionOf(std::uint64_t head_size) {
 
 Footprint FootprintOf(const Garbage& parts, std::size_t value_min) {
   Footprint sum;
+  // The write to the engine has pushed a large batch's records out of the cache.
+  for (const Record* record : parts.records) __builtin_prefetch(record);
   for (const Node* node : parts.nodes) {
     sum.index += AllocatedSize(node->leaf ? sizeof(Leaf) : sizeof(Inner));
   }

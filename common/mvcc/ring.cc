@@ -7,6 +7,7 @@
 namespace coppice::mvcc {
 
 void EventRing::Push(const std::vector<EventBatchPtr>& batches) {
+  constexpr std::size_t kPrefetchAhead = 8;
   std::vector<EventBatchPtr> dropped;  // declared first: freed once the lock is gone
   const MutexLock lock(mutex_);
   for (const EventBatchPtr& batch : batches) {
@@ -19,6 +20,14 @@ void EventRing::Push(const std::vector<EventBatchPtr>& batches) {
     bytes_ -= batches_.front()->bytes;
     dropped.push_back(std::move(batches_.front()));
     batches_.pop_front();
+    if (batches_.size() > kPrefetchAhead) __builtin_prefetch(batches_[kPrefetchAhead].get());
+    __builtin_prefetch(dropped.back()->events.data());
+  }
+  // The oldest events are not in the cache, and freeing them would wait for one after the other.
+  for (const EventBatchPtr& batch : dropped) {
+    if (batch->events.empty()) continue;
+    __builtin_prefetch(batch->events.front().record.get());
+    __builtin_prefetch(batch->events.front().prev.get());
   }
 }
 

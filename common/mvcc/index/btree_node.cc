@@ -114,6 +114,11 @@ NodeType* Take(std::vector<NodeType*>& pool, const NodeType& like) {
   if (pool.empty()) return new NodeType(like);
   NodeType* node = pool.back();
   pool.pop_back();
+  if (!pool.empty()) {  // the next one to be overwritten is not in the cache
+    const auto* next = reinterpret_cast<const char*>(pool.back());
+    for (std::size_t line = 0; line < sizeof(NodeType); line += 64)
+      __builtin_prefetch(next + line, 1);
+  }
   *node = like;
   return node;
 }
