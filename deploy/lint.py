@@ -13,7 +13,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 PYTHON = "/usr/bin/python3"  # it has Debian's linters, which the python3 on PATH may lack
-IMPORT_FOLDERS = ["deploy", "loadgen", "loadgen/peers", "test/e2e", "test/chaos"]  # scripts add these to sys.path
+IMPORT_FOLDERS = ["deploy", "loadgen", "test/e2e", "test/chaos"]  # scripts add these to sys.path
 
 
 def exempt_files(root: Path) -> set[str]:

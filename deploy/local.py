@@ -36,7 +36,7 @@ import subprocess
 import sys
 
 from cluster import Cluster, ClusterError, http_get, is_paused
-from layout import BIN_DIR, LOCAL_COMMAND
+from cluster.layout import BIN_DIR, LOCAL_COMMAND
 
 DEFAULT_PORT = 24000
 

@@ -18,11 +18,10 @@ import urllib.request
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.append(os.path.join(ROOT, "deploy"))
-sys.path.insert(0, os.path.join(ROOT, "loadgen", "peers"))  # before Debian's python3-etcd
 
-from certificates import Authority  # pylint: disable=wrong-import-position
+from cluster.certificates import Authority  # pylint: disable=wrong-import-position
 from cluster import Cluster, PORT_SPAN, http_get  # pylint: disable=wrong-import-position
-from layout import BIN_DIR, INSTALLED  # pylint: disable=wrong-import-position
+from cluster.layout import BIN_DIR, INSTALLED  # pylint: disable=wrong-import-position
 
 BIN = os.environ.get("COPPICE_BIN_DIR", BIN_DIR)
 CAP_PERIOD_US = 12500
@@ -142,7 +141,7 @@ class EtcdPeer:
     """The peer in the same shape."""
 
     def __init__(self, voters, tls=False, relay=None):
-        import etcd  # pylint: disable=import-outside-toplevel
+        from cluster import etcd  # pylint: disable=import-outside-toplevel
         self.folder = tempfile.mkdtemp(prefix="coppice-peer-")
         self.authority = Authority(os.path.join(self.folder, "tls")) if tls else None
         try:

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 import bench_env
-import etcd
+from cluster import etcd
 
 Json = dict[str, Any]
 env: Any = bench_env  # these have no type annotations

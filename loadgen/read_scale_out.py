@@ -36,8 +36,8 @@ import time
 import bench_env
 from bench_env import Caps, Coppice, EtcdPeer, ROOT, run_load
 from cluster import ClusterError
-from etcd import PeerError
-from layout import INSTALLED
+from cluster.etcd import PeerError
+from cluster.layout import INSTALLED
 from load_balancer import learners_behind_haproxy
 from scale_out_samples import MIXES, MODES, PARTS, problems
 

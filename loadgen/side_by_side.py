@@ -12,7 +12,7 @@ from typing import Any
 
 import bench_env
 from cluster import ClusterError
-from etcd import PeerError
+from cluster.etcd import PeerError
 
 Json = dict[str, Any]
 Sample = dict[str, float]  # the values of one measurement, by name

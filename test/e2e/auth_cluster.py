@@ -16,7 +16,7 @@ import grpc
 
 import harness
 from auth_client import PASSWORD_SUFFIX, Client, password_of
-from certificates import Authority
+from cluster.certificates import Authority
 from cluster import Cluster
 
 CONTROL = os.environ.get("COPPICE_ETCD")

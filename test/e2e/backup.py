@@ -15,9 +15,8 @@ import join
 import network
 import releases
 
-sys.path.insert(0, os.path.join(harness.ROOT, "loadgen", "peers"))  # before Debian's python3-etcd
 
-import etcd as peer  # noqa: E402  (needs the path above)
+from cluster import etcd as peer
 
 KEYS = 30_000  # more than one level of the file's tree
 LARGE = b"0123456789abcdef" * (1 << 16)  # 1 MiB

@@ -17,7 +17,7 @@ import time
 import harness
 import join
 import releases
-from exposition import Scrape
+from cluster.metrics import Scrape
 
 # The log keeps 256 MiB, in files of 64 MiB. It is written until the first ones are gone.
 VALUE_BYTES, KEYS = 64 << 10, 200

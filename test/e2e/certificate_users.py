@@ -8,7 +8,7 @@ import sys
 
 import harness
 import network
-from certificates import Authority
+from cluster.certificates import Authority
 from network import url
 from peer_access import add_root, etcdctl, log_of, ok
 

@@ -18,7 +18,7 @@ from typing import Any
 
 import conda
 import harness
-from certificates import Authority
+from cluster.certificates import Authority
 
 START_S = 180  # kube-apiserver needs about 10 CPU seconds to start
 REQUEST_S = 70  # longer than kube-apiserver's own limit, so that its error is the one reported

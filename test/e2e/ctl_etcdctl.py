@@ -18,8 +18,7 @@ import network
 from ctl_etcdctl_cases import Await, Until
 from ctl_tool import COPPICECTL, Tool, await_cluster_version, environment, post, raise_alarm
 
-sys.path.insert(0, os.path.join(harness.ROOT, "loadgen", "peers"))
-import etcd as peer  # noqa: E402  (needs the path above)
+from cluster import etcd as peer
 
 # What differs between two runs of one program.
 MASKS = [

@@ -7,7 +7,7 @@ import sys
 
 import harness
 import network
-from certificates import Authority
+from cluster.certificates import Authority
 from ctl_tool import Tool
 
 

@@ -19,7 +19,7 @@ import catch_up
 import harness
 import join
 import releases
-from exposition import Scrape
+from cluster.metrics import Scrape
 
 MIB = 1 << 20
 LIMIT_MIB = int(sys.argv[1]) if len(sys.argv) > 1 else 128

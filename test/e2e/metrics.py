@@ -18,7 +18,7 @@ import grpc
 
 import harness
 import stubs
-from exposition import Scrape
+from cluster.metrics import Scrape
 from harness import eventually
 
 CALL = {"grpc_method", "grpc_service", "grpc_type"}

@@ -13,7 +13,7 @@ import sys
 
 import harness
 import network
-from certificates import Authority
+from cluster.certificates import Authority
 from network import PATIENCE_S, request, url
 
 REMOTE = "192.0.2.1"

@@ -19,7 +19,7 @@ import urllib.request
 
 import harness
 import network
-from certificates import Authority
+from cluster.certificates import Authority
 from peer_access import REMOTE, ROOT, add_root, await_log, await_members, etcdctl, log_of, ok
 
 ROLES = {"v1": "voter", "v2": "voter", "v3": "voter", "l": "learner", "p": "proxy"}

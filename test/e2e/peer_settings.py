@@ -11,7 +11,7 @@ import sys
 
 import harness
 import network
-from certificates import Authority
+from cluster.certificates import Authority
 from network import url
 from peer_access import await_log, log_of
 

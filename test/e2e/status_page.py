@@ -16,7 +16,7 @@ import time
 import unittest.mock
 
 import harness
-from certificates import Authority
+from cluster.certificates import Authority
 from harness import eventually
 
 HOSTILE = "<img src=x onerror=\"window.hacked=1\"></script>\\'&amp;\u202e"

@@ -8,7 +8,7 @@ import sys
 import tempfile
 
 import harness
-from certificates import Authority
+from cluster.certificates import Authority
 
 TIERS = ("v1", "l1", "p1")
 ENV = dict(os.environ, ETCDCTL_API="3")

@@ -13,7 +13,7 @@ from typing import Any
 
 import harness
 from cluster import Cluster, ClusterError, Node
-from exposition import Scrape
+from cluster.metrics import Scrape
 
 CLIENT_SOURCE = Path(__file__).resolve().parent / "client"
 VOTERS, RELAY, LEARNER, PROXIES = ["v1", "v2", "v3"], "l1", "l2", ["p1", "p2"]

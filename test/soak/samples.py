@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cluster import Cluster, ClusterError, disk_mib, is_paused, memory_mib
-from exposition import Scrape
+from cluster.metrics import Scrape
 
 SAMPLE_S = 2
 ROUNDS_MIN = 3  # to judge growth

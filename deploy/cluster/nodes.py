@@ -23,8 +23,8 @@ import time
 import urllib.error
 import urllib.request
 
-from certificates import Authority
-from layout import INSTALLED, LOCAL_COMMAND
+from .certificates import Authority
+from .layout import INSTALLED, LOCAL_COMMAND
 
 HOST = "127.0.0.1"
 ROLES = {"v": "voter", "l": "learner", "p": "proxy"}

@@ -2,7 +2,7 @@
 
 import os
 
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 # An installation has bin/coppice-local in place of this script.
 INSTALLED = not os.path.exists(os.path.join(ROOT, "deploy", "local.sh"))
 BIN_DIR = os.path.normpath(os.path.join(ROOT, "../../bin" if INSTALLED else "build/bin"))
