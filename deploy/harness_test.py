@@ -13,17 +13,19 @@ from unittest import mock
 sys.path.append(str(Path(__file__).resolve().parents[1] / "test" / "e2e"))
 
 import harness  # noqa: E402
+from cluster import ports  # noqa: E402
 
 
 class PortTest(unittest.TestCase):
     def test_another_process_does_not_get_a_port_that_is_reserved_but_unused(self):
-        code = f"import harness; harness.SINGLE_PORTS = [{harness.free_port()}]; harness.free_port()"
-        done = subprocess.run([sys.executable, "-c", code], cwd=harness.HERE, capture_output=True, text=True)
+        code = f"from cluster import ports; ports.SINGLE_PORTS = [{ports.free_port()}]; ports.free_port()"
+        done = subprocess.run([sys.executable, "-c", code], cwd=Path(harness.ROOT, "deploy"), capture_output=True,
+                              text=True)
         self.assertIn("no free port", done.stderr)
 
     def test_a_port_in_use_is_not_given_out(self):
         with socket.create_server((harness.HOST, 0)) as taken, \
-                mock.patch.object(harness, "SINGLE_PORTS", [taken.getsockname()[1]]):
+                mock.patch.object(ports, "SINGLE_PORTS", [taken.getsockname()[1]]):
             self.assertRaisesRegex(RuntimeError, "no free port", harness.free_port)
 
 

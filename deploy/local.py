@@ -142,10 +142,7 @@ def members(cluster, *words):
     """coppicectl member WORDS, at any voter that runs."""
     scheme = "https" if cluster.authority else "http"
     endpoints = ",".join(f"{scheme}://{v.client}" for v in cluster.nodes("voter") if cluster.pid(v.name))
-    done = subprocess.run(
-        [os.path.join(cluster.bin_dir, "coppicectl"), "--endpoints", endpoints, *cluster.client_flags(),
-         "member", *words],
-        capture_output=True, text=True, timeout=30, check=False, env=cluster.client_environment())
+    done = cluster.coppicectl().run(endpoints, "member", *words, timeout_s=30)
     if done.returncode != 0:
         raise ClusterError(f"coppicectl member {' '.join(words)}: {done.stderr.strip()}")
     return done.stdout

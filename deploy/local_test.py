@@ -42,7 +42,7 @@ log = os.path.join(os.path.dirname(__file__), "calls")
 first = not os.path.exists(log)
 with open(log, "a") as f:
     text = sys.stdin.read() if "--interactive=false" in sys.argv else ""
-    print(json.dumps([sys.argv[3:], text, os.environ.get("ETCDCTL_USER")]), file=f)
+    print(json.dumps([sys.argv[2:], text, os.environ.get("ETCDCTL_USER")]), file=f)
 sys.exit("Error: not yet" if first else 0)
 '''
 

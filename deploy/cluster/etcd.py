@@ -1,31 +1,33 @@
-#!/usr/bin/env python3
-"""The peer to measure against: an etcd cluster on loopback, its data on disk.
+"""An etcd cluster on loopback, to compare and measure against. From the folder `deploy`:
 
-  loadgen/peers/etcd.py build             etcd and etcdutl 3.7 from their Go modules (3 minutes cold); prints etcd's path
-  loadgen/peers/etcd.py up [--voters N] [--dir D]   starts it; prints endpoints and pids
-  loadgen/peers/etcd.py down [--dir D]    stops it and removes D
+  python3 -m cluster.etcd build             etcd and etcdutl 3.7 from their Go modules (3 minutes cold); prints etcd's path
+  python3 -m cluster.etcd up [--voters N] [--dir D]   starts it; prints endpoints and pids
+  python3 -m cluster.etcd down [--dir D]    stops it and removes D
 
 The binary is kept in ${XDG_CACHE_HOME:-~/.cache}/coppice. Without a Go new enough, Debian's etcd is
 taken, and its version says so.
 """
 
 import argparse
-import contextlib
+import dataclasses
 import json
 import os
-import random
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import sys
-import time
-import urllib.request
+import weakref
+
+from .ctl import Tool
+from .gateway import http_get
+from .metrics import Scrape
+from .ports import HOST, free_port, give_back
+from .wait import becomes_true
 
 VERSION = "v3.7.1"
-HOST = "127.0.0.1"
 READY_TIMEOUT_S = 60
+BENCHMARK_FLAGS = ("--log-level=warn", f"--quota-backend-bytes={8 << 30}")
 
 MAIN_GO = """package main
 
@@ -95,9 +97,9 @@ def find(binary=None):
     return binary
 
 
-def find_etcdutl():
+def find_etcdutl(binary=None):
     """The etcdutl beside the etcd in use, else that of VERSION; None if it cannot be built."""
-    beside = os.path.join(os.path.dirname(find()), "etcdutl")
+    beside = os.path.join(os.path.dirname(find(binary)), "etcdutl")
     return beside if os.access(beside, os.X_OK) else build("etcdutl")
 
 
@@ -106,37 +108,65 @@ def version_of(binary):
     return re.search(r"etcd Version: (\S+)", text).group(1)
 
 
-def free_ports(count):
-    """Ports that are free now, below the range from which the kernel gives one to any connection
-    that is made before etcd listens."""
-    ports = []
-    for port in random.sample(range(32000, 32768), 768):
-        with contextlib.suppress(OSError), socket.socket() as one:
-            one.bind((HOST, port))
-            ports.append(port)
-        if len(ports) == count:
-            return ports
-    raise PeerError(f"no {count} free ports between 32000 and 32767")
+@dataclasses.dataclass(frozen=True)
+class Member:
+    """Member builds the commands of one etcd process. `client` and `peer` are URLs, and `metrics` is HOST:PORT."""
+
+    program: str
+    name: str
+    data_dir: str
+    client: str
+    peer: str
+    metrics: str
+    cluster: dict[str, str]  # the advertised peer URL of every member, by name
+
+    def _identity(self) -> list[str]:
+        return [f"--name={self.name}", f"--data-dir={self.data_dir}",
+                f"--initial-advertise-peer-urls={self.cluster[self.name]}",
+                "--initial-cluster=" + ",".join(f"{name}={url}" for name, url in self.cluster.items())]
+
+    def command(self) -> list[str]:
+        return [self.program, *self._identity(), f"--listen-peer-urls={self.peer}",
+                f"--listen-client-urls={self.client}", f"--advertise-client-urls={self.client}",
+                f"--listen-metrics-urls=http://{self.metrics}"]
+
+    def restore(self, backup: str) -> None:
+        """Replaces the data directory, using the tool that goes with this etcd's version."""
+        tool = "etcdctl" if version_of(self.program).startswith("3.4.") else find_etcdutl(self.program)
+        if tool is None:
+            raise PeerError("no etcdutl: install Go 1.26")
+        shutil.rmtree(self.data_dir, ignore_errors=True)
+        Tool(tool, wait_s=None)(None, "snapshot", "restore", backup, *self._identity(), timeout_s=3600)
+
+    def healthy(self) -> bool:
+        return http_get(self.metrics, "/health")[0] == 200
 
 
 class Etcd:
     """A running cluster. Ends with stop(); what it wrote to `folder` is the caller's."""
 
-    def __init__(self, folder, voters, binary=None, authority=None, relay=None):
-        """`authority` (deploy/certificates.py): clients and peers have certificates of it. `relay` maps a member's
-        peer port to the port that it advertises instead."""
+    def __init__(self, folder, voters, binary=None, authority=None, relay=None, *, names=None, backup=None,
+                 flags=BENCHMARK_FLAGS):
+        """`authority` (certificates.py): clients and peers have certificates of it. `relay` maps a member's
+        peer port to the port that it advertises instead. `backup`: a file that the members are restored from."""
         self.binary = find(binary)
         self.version = version_of(self.binary)
         self.folder = os.path.abspath(folder)
-        self.authority = authority
-        ports = free_ports(3 * voters)
-        self.clients, self._peers, self._metrics = (ports[i * voters:(i + 1) * voters] for i in range(3))
-        self._advertised = list(map(relay, self._peers)) if relay else self._peers
+        self.authority, self._flags = authority, flags
+        ports = [free_port() for _ in range(3 * voters)]
+        weakref.finalize(self, give_back, *ports)
+        self.clients, peers, metrics = (ports[i * voters:(i + 1) * voters] for i in range(3))
+        url = f"{'https' if authority else 'http'}://{HOST}:"
+        cluster = {name: f"{url}{relay(port) if relay else port}"
+                   for name, port in zip(names or (f"e{i}" for i in range(voters)), peers)}
+        self.members = [Member(self.binary, name, os.path.join(self.folder, name), f"{url}{self.clients[i]}",
+                               f"{url}{peers[i]}", f"{HOST}:{metrics[i]}", cluster) for i, name in enumerate(cluster)]
         os.makedirs(self.folder, exist_ok=True)
-        self._processes = [self._start(i) for i in range(voters)]
-        self.pids = [p.pid for p in self._processes]
+        if backup:
+            self.restore(backup)
+        self.start_again()
         try:
-            self._wait_ready()
+            self.wait_ready()
         except BaseException:
             self.stop()
             raise
@@ -154,59 +184,32 @@ class Etcd:
                 for flag in (f"cert-file={certificate}", f"key-file={key}", "client-cert-auth",
                              f"trusted-ca-file={self.authority.path('ca.pem')}")]
 
-    def _start(self, i):
-        scheme = "https" if self.authority else "http"
-        client = f"{scheme}://{HOST}:{self.clients[i]}"
-        peer = f"{scheme}://{HOST}:{self._peers[i]}"
-        members = ",".join(f"e{j}={scheme}://{HOST}:{port}" for j, port in enumerate(self._advertised))
-        with open(os.path.join(self.folder, f"e{i}.log"), "wb") as log:
-            return subprocess.Popen(
-                [self.binary, "--name", f"e{i}", "--data-dir", os.path.join(self.folder, f"e{i}"),
-                 "--listen-client-urls", client, "--advertise-client-urls", client,
-                 "--listen-peer-urls", peer,
-                 "--initial-advertise-peer-urls", f"{scheme}://{HOST}:{self._advertised[i]}",
-                 "--initial-cluster", members, "--log-level", "warn",
-                 "--listen-metrics-urls", f"http://{HOST}:{self._metrics[i]}",
-                 "--quota-backend-bytes", str(8 << 30)] + self._tls_flags(f"e{i}"),
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
+    def _start(self, member):
+        with open(member.data_dir + ".log", "wb") as log:
+            return subprocess.Popen([*member.command(), *self._flags, *self._tls_flags(member.name)],
+                                    stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
 
-    def _healthy(self, port):
-        try:
-            with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
-                    f"http://{HOST}:{port}/health", timeout=1) as reply:
-                return json.load(reply).get("health") == "true"
-        except (OSError, ValueError):
-            return False
-
-    def _wait_ready(self):
-        deadline = time.monotonic() + READY_TIMEOUT_S
-        while not all(self._healthy(port) for port in self._metrics):
-            if time.monotonic() > deadline:
-                raise PeerError(f"etcd is not ready after {READY_TIMEOUT_S} s; see {self.folder}")
-            time.sleep(0.1)
+    def wait_ready(self) -> None:
+        for member, process in zip(self.members, self._processes):
+            if not becomes_true(lambda: process.poll() is not None or member.healthy(),
+                                READY_TIMEOUT_S) or process.poll() is not None:
+                with open(member.data_dir + ".log", encoding="utf-8", errors="replace") as log:
+                    raise PeerError(f"etcd member {member.name} is not ready:\n{log.read()[-2000:]}")
 
     def leader_pid(self) -> int:
-        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        for pid, port in zip(self.pids, self._metrics):
-            with direct.open(f"http://{HOST}:{port}/metrics", timeout=10) as reply:
-                if b"\netcd_server_is_leader 1\n" in reply.read():
-                    return pid
+        for pid, member in zip(self.pids, self.members):
+            if Scrape(member.metrics).count("etcd_server_is_leader"):
+                return pid
         raise PeerError("etcd has no leader")
 
     def restore(self, backup):
-        """After stop(), of one voter without TLS: its data becomes that of the file."""
-        tool, data = find_etcdutl(), os.path.join(self.folder, "e0")
-        if tool is None:
-            raise PeerError("no etcdutl: install Go 1.26")
-        shutil.rmtree(data)
-        peer = f"http://{HOST}:{self._advertised[0]}"
-        subprocess.run([tool, "snapshot", "restore", backup, "--name=e0", f"--data-dir={data}",
-                        f"--initial-cluster=e0={peer}", f"--initial-advertise-peer-urls={peer}"],
-                       capture_output=True, check=True)
+        """After stop(): its data becomes that of the file."""
+        for member in self.members:
+            member.restore(backup)
 
     def start_again(self):
         """After stop(). Does not wait until they are ready."""
-        self._processes = [self._start(i) for i in range(len(self._processes))]
+        self._processes = [self._start(member) for member in self.members]
         self.pids = [p.pid for p in self._processes]
 
     def stop(self):

@@ -20,17 +20,17 @@ import shutil
 import signal
 import subprocess
 import time
-import urllib.error
-import urllib.request
 
 from .certificates import Authority
+from .ctl import Tool
+from .gateway import http_get
 from .layout import INSTALLED, LOCAL_COMMAND
+from .metrics import Scrape
+from .ports import HOST, PORT_SPAN
 
-HOST = "127.0.0.1"
 ROLES = {"v": "voter", "l": "learner", "p": "proxy"}
 FIRST_PORT = {"v": 0, "l": 100, "p": 400}
 COUNT_MAX = {"v": 33, "l": 99, "p": 33}
-PORT_SPAN = 500
 STOP_TIMEOUT_S = 10
 READY_TIMEOUT_S = 60
 CREDENTIAL_VARIABLES = [f"{tool}_{name}" for tool in ("ETCDCTL", "COPPICECTL")
@@ -107,18 +107,6 @@ def start_time(pid):
 def is_paused(pid):
     with open(f"/proc/{pid}/stat", encoding="utf-8", errors="replace") as f:
         return f.read().rpartition(")")[2].split()[0] in "Tt"
-
-
-def http_get(address, path, timeout_s=2.0):
-    """(HTTP code, body), or (0, why not)."""
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    try:
-        with opener.open(f"http://{address}{path}", timeout=timeout_s) as reply:
-            return reply.status, reply.read().decode(errors="replace")
-    except urllib.error.HTTPError as error:
-        return error.code, error.read().decode(errors="replace")
-    except (OSError, ValueError) as error:
-        return 0, str(getattr(error, "reason", error))
 
 
 class Cluster:
@@ -223,6 +211,10 @@ class Cluster:
         environment = {name: value for name, value in os.environ.items() if name not in CREDENTIAL_VARIABLES}
         return dict(environment, ETCDCTL_USER=f"root:{self.root_password()}")
 
+    def coppicectl(self, wait_s: int | None = None) -> Tool:
+        """Returns this cluster's coppicectl, with its client certificate and as root."""
+        return Tool(os.path.join(self.bin_dir, "coppicectl"), self.client_flags(), wait_s, self.client_environment())
+
     def enable_auth(self, timeout_s: float = READY_TIMEOUT_S) -> None:
         """Adds the user root and enables authentication, unless an earlier call has done so."""
         if self.config.get("auth_enabled"):
@@ -240,13 +232,11 @@ class Cluster:
 
     def _run_as_root(self, words: list[str], text: str) -> str:
         """Runs coppicectl with `text` as its input. Returns its error, or an empty string."""
-        tool = os.path.join(self.bin_dir, "coppicectl")
+        tool = self.coppicectl()
         try:
-            done = subprocess.run([tool, "--endpoints", self.endpoints("voter"), *self.client_flags(), *words],
-                                  input=text, capture_output=True, text=True, timeout=30, check=False,
-                                  env=self.client_environment())
+            done = tool.run(self.endpoints("voter"), *words, stdin=text, timeout_s=30)
         except (OSError, subprocess.TimeoutExpired) as error:
-            raise ClusterError(f"cannot run {tool}: {error}") from error
+            raise ClusterError(f"cannot run {tool.program}: {error}") from error
         return (done.stderr.strip() or f"exit status {done.returncode}") if done.returncode else ""
 
     # --- Processes.
@@ -311,6 +301,10 @@ class Cluster:
     def launch(self, _node):
         """(words before the command, environment or None for ours); the fault tests have their own."""
         return [], None
+
+    def restore(self, name: str, backup: str) -> None:
+        """Creates the data directory of a voter from a backup."""
+        self.coppicectl()(None, "snapshot", "restore", backup, "--data-dir", os.path.join(self.folder, name))
 
     def start(self, name):
         """Starts the process unless it runs; it outlives us. Ready is another matter: wait_ready."""
@@ -417,31 +411,28 @@ class Cluster:
         self._save()
         shutil.rmtree(os.path.join(self.folder, name), ignore_errors=True)
 
+    def scrape(self, name: str, required: bool = True) -> Scrape:
+        return Scrape(self.node(name).metrics, required)
+
     def leader(self):
         """The name of the voter that leads, as a reachable voter with the highest term says."""
         best = (-1, None)
         voters = self.nodes("voter")
         for node in voters:
-            code, body = http_get(node.metrics, "/metrics")
-            is_leader = re.search(r"^etcd_server_is_leader(?:\{[^}]*\})? ([\d.e+]+)$", body, re.M)
-            term = re.search(r"^coppice_raft_term(?:\{[^}]*\})? ([\d.e+]+)$", body, re.M)
-            if code == 200 and is_leader and float(is_leader.group(1)) == 1:
-                best = max(best, (float(term.group(1)) if term else 0, node.name))
+            scrape = Scrape(node.metrics, required=False, timeout_s=2)
+            if scrape.count("etcd_server_is_leader"):
+                best = max(best, (scrape.count("coppice_raft_term"), node.name))
         return best[1] or self._leader_by_status(voters)
 
     def _leader_by_status(self, voters):
-        tool = os.path.join(self.bin_dir, "coppicectl")
-        tool = tool if os.access(tool, os.X_OK) else "etcdctl"
+        tool = self.coppicectl(wait_s=1)
+        tool = tool if os.access(tool.program, os.X_OK) else dataclasses.replace(tool, program="etcdctl")
         best = (-1, None)
         for node in voters:
             if self.pid(node.name) is None:
                 continue
             try:
-                done = subprocess.run(
-                    [tool, f"--endpoints={node.client}", "--command-timeout=1s",
-                     "--dial-timeout=1s", *self.client_flags(), "endpoint", "status", "-w", "json"],
-                    capture_output=True, text=True, timeout=4, check=False,
-                    env=dict(self.client_environment(), ETCDCTL_API="3"))
+                done = tool.run(node.client, "endpoint", "status", "-w", "json", timeout_s=4)
                 status = json.loads(done.stdout)[0]["Status"]
             except (OSError, ValueError, LookupError, TypeError, subprocess.TimeoutExpired):
                 continue

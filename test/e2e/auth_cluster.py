@@ -221,7 +221,7 @@ def systems():
     """The kinds of cluster that the command line and the environment select."""
     named = [system for system in (Coppice, Etcd) if system.__name__.lower() in sys.argv[1:]]
     if Etcd in named and not CONTROL:
-        sys.exit("set COPPICE_ETCD to an etcd 3.7 program; `loadgen/peers/etcd.py build` makes one")
+        sys.exit("set COPPICE_ETCD to an etcd 3.7 program; `cd deploy; python3 -m cluster.etcd build` makes one")
     return named or ([Coppice, Etcd] if CONTROL else [Coppice])
 
 

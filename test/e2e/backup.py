@@ -300,7 +300,7 @@ def main():
         if all(os.path.exists(peer.path_of(program)) for program in peer.PACKAGES):
             results.case(f"the same with etcd and etcdutl {peer.VERSION}", moves_with_etcdutl, os.path.join(folder, "new"))
         else:
-            print(f"skip the same with etcd {peer.VERSION}: `loadgen/peers/etcd.py build` makes it", flush=True)
+            print(f"skip the same with etcd {peer.VERSION}: `cd deploy; python3 -m cluster.etcd build` makes it", flush=True)
         results.case("a restore refuses what is damaged, and directories in use", refuses, folder)
         results.case("a revision that jumps ahead", jumps, folder)
     return results.close()

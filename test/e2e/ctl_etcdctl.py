@@ -2,7 +2,7 @@
 """Compares coppicectl with etcdctl 3.7 on one cluster: standard output, the use of standard error, and the exit status.
 
 It also walks etcdctl's help, and fails on a command or flag that coppicectl lacks or that no case uses. etcdctl is the
-one beside COPPICE_ETCD, or else the one that loadgen/peers/etcd.py builds. Arguments select cases by name.
+one beside COPPICE_ETCD, or else the one that deploy/cluster/etcd.py builds. Arguments select cases by name.
 """
 
 import os
