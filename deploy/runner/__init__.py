@@ -1,1 +1,0 @@
-"""The parts of deploy/run_tests.py."""
