@@ -32,7 +32,6 @@ import os
 import shlex
 import shutil
 import signal
-import subprocess
 import sys
 
 from cluster import Cluster, ClusterError, http_get, is_paused

@@ -9,4 +9,4 @@ case " $* " in
   *" --all "* | *" --extra "* | *" --only"*) "$here/setup.sh" --all ;;
   *) "$here/setup.sh" ;;
 esac
-exec python3 "$here/run_tests.py" "$@"
+exec python3 "$here/../test/runner/run_tests.py" "$@"

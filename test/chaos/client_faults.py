@@ -9,12 +9,12 @@ import struct
 import subprocess
 import time
 
-import http2
+from harness import BIN_DIR
+from cluster import memory_mib
 from process_faults import rounds
-from rig import BIN, eventually
+from rig import eventually
 from scenario import Scenario
-
-from cluster import memory_mib  # on the path that rig has set
+from support import http2
 
 RANGE, WATCH, PUT, TXN = (b"/etcdserverpb." + m for m in (b"KV/Range", b"Watch/Watch", b"KV/Put",
                                                           b"KV/Txn"))
@@ -73,7 +73,7 @@ def stop_reading(rig, until):
 def reconnect_watchers(rig, until):
     left = max(until - time.monotonic() - 2, 4)
     watch = subprocess.Popen(
-        [os.path.join(BIN, "coppice-loadgen"), "run", "watch", "--target",
+        [os.path.join(BIN_DIR, "coppice-loadgen"), "run", "watch", "--target",
          rig.cluster.node("p1").client, "--watchers", "10000", "--watch-streams", "10000",
          "--watch-connections", "50", "--keys", "1000", "--prefix", "many/", "--rate", "100",
          "--connections", "2", "--streams", "8", "--duration", f"{left:.0f}s", "--warmup", "0s",

@@ -3,6 +3,7 @@
 import contextlib
 
 import client_faults
+import harness  # noqa: F401  (extends sys.path)
 from cluster import memory_mib
 from rig import eventually
 

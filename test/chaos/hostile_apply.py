@@ -6,11 +6,12 @@ import subprocess
 import threading
 import time
 
+from harness import BIN_DIR
 from client_faults import PUT, TXN
 from hostile import unharmed
-from http2 import call_all, field
-from rig import BIN, eventually
+from rig import eventually
 from scenario import Scenario
+from support.http2 import call_all, field
 
 DELETE = b"/etcdserverpb.KV/DeleteRange"
 PUTS = 128  # in a transaction, as many as it may have
@@ -74,7 +75,7 @@ def watchers(rig, prefix):
         for name in names:
             out = stack.enter_context(open(os.path.join(rig.folder, f"watch-{name}"), "wb"))
             watch = subprocess.Popen(
-                [os.path.join(BIN, "coppicectl"), f"--endpoints={rig.cluster.node(name).client}",
+                [os.path.join(BIN_DIR, "coppicectl"), f"--endpoints={rig.cluster.node(name).client}",
                  "watch", prefix, "--prefix", "--prev-kv"], stdout=out)
             stack.callback(watch.wait)
             stack.callback(watch.kill)
@@ -99,7 +100,7 @@ def transactions(rig, _until):
             longest_wait(rig, leader):
         call_all(address, TXN, [30 * everything + put] * 20)
         call_all(address, TXN, [40 * nested + put] * 5)
-        told = subprocess.run([os.path.join(BIN, "coppicectl"), f"--endpoints={address}", "txn"],
+        told = subprocess.run([os.path.join(BIN_DIR, "coppicectl"), f"--endpoints={address}", "txn"],
                               input="\nget large/ --prefix\nput large/put v\n\n\n", text=True,
                               capture_output=True, timeout=20, check=False)
     rig.expect("the client is told what to do instead", "read with Range" in told.stderr)

@@ -7,12 +7,13 @@ import struct
 import time
 
 import client_faults
-import http2
+import harness  # noqa: F401  (extends sys.path)
 from client_faults import PUT, RANGE, WATCH
 from cluster import memory_mib
 from hostile import unharmed
 from rig import eventually
 from scenario import Scenario
+from support import http2
 
 DEFRAGMENT = b"/etcdserverpb.Maintenance/Defragment"
 LARGE = 1_400_000  # bytes of a value; a request may have 1.5 MiB

@@ -5,12 +5,13 @@ import signal
 import time
 
 import client_faults
+import harness  # noqa: F401  (extends sys.path)
 import hostile
-import http2
 from cluster import http_get
 from process_faults import rounds
 from rig import eventually
 from scenario import Scenario
+from support import http2
 
 WRITES, CONNECTIONS = 60_000, 8
 MINE = http2.field(1, http2.field(3, b"chaos/lock"))  # a transaction: is the lock's version 0?

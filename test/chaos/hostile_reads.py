@@ -5,12 +5,13 @@ import struct
 import threading
 import time
 
-import http2
+import harness  # noqa: F401  (extends sys.path)
 from client_faults import RANGE, TXN
 from hostile import unharmed
 from process_faults import rounds
 from rig import eventually
 from scenario import Scenario
+from support import http2
 
 CANCEL = struct.pack(">I", 8)
 TXN_OPS = 128  # the most that one transaction may have

@@ -2,9 +2,10 @@
 
 import time
 
-import http2
+import harness  # noqa: F401  (extends sys.path)
 from hostile import unharmed
 from scenario import Scenario
+from support import http2
 
 WATCH = b"/etcdserverpb.Watch/Watch"
 WATCHERS = 100_000

@@ -6,13 +6,13 @@ import shutil
 import subprocess
 import time
 
-import local
-from bench_env import BIN, cpu_times
+from harness import BIN_DIR
 from hostile import elections
+from local import dismiss_voter, join_voter
 from scenario import Scenario
 
 ROUND_S = 30
-VOTERS_MAX = 30  # that one cluster ever names (deploy/cluster.py)
+VOTERS_MAX = 30  # that one cluster ever names (deploy/cluster/nodes.py)
 CUT = {"voter": ["--snapshot-count=10000", "--auto-compaction-mode=periodic", "--auto-compaction-retention=1m"]}
 STAYS = ("v1", "l1", "p1")  # never replaced or killed
 
@@ -20,8 +20,8 @@ STAYS = ("v1", "l1", "p1")  # never replaced or killed
 def replace_voter(rig):
     """By a new one, as after a broken machine."""
     old = rig.rng.choice([name for name in rig.names("voter") if name not in STAYS])
-    new = local.join_voter(rig.cluster)
-    local.dismiss_voter(rig.cluster, old)
+    new = join_voter(rig.cluster)
+    dismiss_voter(rig.cluster, old)
     rig.did("voter replaced", f"{old} by {new}")
 
 
@@ -53,11 +53,18 @@ def live_long(rig, until):
         time.sleep(max(0, next_round - time.monotonic()))
 
 
+def cpu_times():
+    """The machine's busy and total clock ticks."""
+    with open("/proc/stat", encoding="utf-8") as f:
+        fields = [int(n) for n in f.readline().split()[1:9]]
+    return sum(fields) - fields[3] - fields[4], sum(fields)
+
+
 def live_healthy(rig, until):
     """A load that takes all that the processors have, beside the recorded one."""
     targets = ",".join(rig.cluster.node(name).client for name in rig.names("proxy"))
     term, leader, (busy, total) = elections(rig), rig.leader(), cpu_times()
-    subprocess.run([os.path.join(BIN, "coppice-loadgen"), "run", "mixed", "--target", targets, "--prefix", "busy/",
+    subprocess.run([os.path.join(BIN_DIR, "coppice-loadgen"), "run", "mixed", "--target", targets, "--prefix", "busy/",
                     "--keys", "20000", "--duration", f"{max(until - time.monotonic(), 1):.0f}s", "--warmup", "0s",
                     "--quiet"], stdout=subprocess.DEVNULL, check=True)
     busy_after, total_after = cpu_times()

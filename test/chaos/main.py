@@ -26,6 +26,7 @@ import time
 
 import client_faults
 import disk_faults
+import harness  # noqa: F401  (extends sys.path)
 import hostile_apply
 import hostile_edge
 import hostile_misc
@@ -38,8 +39,8 @@ import network_faults
 import process_faults
 import read_lease_faults
 import rig as rig_module
-from fault_proxy import FaultProxy
 from namespaces import Namespaces
+from support.fault_proxy import FaultProxy
 
 INSIDE = "COPPICE_CHAOS_INSIDE"  # set once we are in namespaces of our own: "yes", or why not
 HOSTILE = (hostile_apply.SCENARIOS + hostile_edge.SCENARIOS + hostile_misc.SCENARIOS

@@ -2,6 +2,7 @@
 
 import time
 
+import harness  # noqa: F401  (extends sys.path)
 from cluster import ClusterError
 from process_faults import rounds
 from rig import eventually

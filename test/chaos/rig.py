@@ -10,22 +10,14 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-ROOT = os.path.dirname(os.path.dirname(HERE))
-sys.path += [p for p in (os.path.join(ROOT, "loadgen"), os.path.join(ROOT, "deploy"), os.path.join(ROOT, "test", "e2e"))
-             if p not in sys.path]
-
-from bench_env import BIN  # noqa: E402  (needs the path above)
-from cluster import HOST, Cluster, ClusterError, Node, http_get, is_paused  # noqa: E402
-from harness import free_base_port, give_back  # noqa: E402
+from harness import BIN_DIR, free_base_port, give_back
+from cluster import HOST, Cluster, ClusterError, Node, http_get, is_paused
 
 ELECTION_TIMEOUT_S = 1.0
 BACK_S = 60  # for everything to be ready again once the faults have ended
-PEER_OFFSET = 200  # behind a fault proxy a process listens so far above the port that it tells
 
 
 class ChaosCluster(Cluster):
@@ -35,7 +27,7 @@ class ChaosCluster(Cluster):
     def __init__(self, folder, network=None):
         self.network = network  # fault_proxy.FaultProxy, namespaces.Namespaces or None
         self.before = {}  # by name: words before its command, such as prlimit's
-        super().__init__(folder, BIN)
+        super().__init__(folder, BIN_DIR)
 
     def make_node(self, name):
         host = self.network.host(name) if self.network else HOST
@@ -246,7 +238,7 @@ class Rig:
         targets = ",".join(self.cluster.node(n).client for n in self.names()
                            if n[0] in scenario.targets)
         self._load = subprocess.Popen(
-            [os.path.join(BIN, "coppice-loadgen"), "run", "mixed", "--target", targets,
+            [os.path.join(BIN_DIR, "coppice-loadgen"), "run", "mixed", "--target", targets,
              "--consistency", ",".join(scenario.modes), "--sessions", "0.5", "--read-ratio", "0.8",
              "--keys", "500", "--prefix", "chaos/", "--rate", str(scenario.rate),
              "--connections", "8", "--streams", "8", "--timeout", "3s",
@@ -285,7 +277,7 @@ class Rig:
         self.expect("a voter stops on SIGTERM", not self.cluster.stop([voter]))
         self.keep.copy(self.history, os.path.join(data, "member", "wal"))
         compared = [] if self.scenario.cuts_log else ["--log", data]
-        done = subprocess.run([os.path.join(BIN, "coppice-loadgen"), "check", self.history, *compared],
+        done = subprocess.run([os.path.join(BIN_DIR, "coppice-loadgen"), "check", self.history, *compared],
                               capture_output=True, text=True, timeout=600, check=False)
         if done.returncode != 0:
             print(done.stdout + done.stderr, flush=True)
@@ -337,7 +329,7 @@ class Rig:
         return good
 
     def hash_kv(self, name, revision):
-        done = subprocess.run([os.path.join(BIN, "coppicectl"),
+        done = subprocess.run([os.path.join(BIN_DIR, "coppicectl"),
                                f"--endpoints={self.cluster.node(name).client}", "endpoint", "hashkv",
                                f"--rev={revision}", "-w", "json"],
                               capture_output=True, text=True, timeout=30, check=False)
@@ -358,7 +350,7 @@ class Rig:
         return done
 
     def ctl(self, endpoint, *words, timeout_s=15):
-        return subprocess.run([os.path.join(BIN, "coppicectl"), f"--endpoints={endpoint}", *words],
+        return subprocess.run([os.path.join(BIN_DIR, "coppicectl"), f"--endpoints={endpoint}", *words],
                               capture_output=True, text=True, timeout=timeout_s, check=False)
 
 

@@ -9,7 +9,7 @@ import sys
 import grpc
 
 import harness
-import stubs
+from support import stubs
 
 BAD_URLS = ("INVALID_ARGUMENT", "etcdserver: given member URLs are invalid")
 URL_EXISTS = ("FAILED_PRECONDITION", "etcdserver: Peer URLs already exists")

@@ -8,10 +8,10 @@ import shutil
 import sys
 import tempfile
 
-import auth_cluster
 import harness
-from auth_client import BAD_TOKEN, DENIED, LOGIN_FAILED, NO_USER, OK, expect, password_of, prefix
-from auth_cluster import Coppice, Etcd, running
+from support import auth_cluster
+from support.auth_client import BAD_TOKEN, DENIED, LOGIN_FAILED, NO_USER, OK, expect, password_of, prefix
+from support.auth_cluster import Coppice, Etcd, running
 
 
 def save(root, path):

@@ -17,10 +17,11 @@ import time
 import urllib.error
 import urllib.request
 
-import auth_cluster
 import harness
-from auth_client import BAD_TOKEN, DENIED, OK, OLD_REVISION, Gateway, cancel_reason, expect, password_of, status_of
-from auth_cluster import case, read
+from support import auth_cluster
+from support.auth_client import (BAD_TOKEN, DENIED, OK, OLD_REVISION, Gateway, cancel_reason, expect, password_of,
+                                 status_of)
+from support.auth_cluster import case, read
 
 KEY = b"a/k"
 KEY_OPTIONS = {"RS": ["RSA"], "PS": ["RSA"], "ES": ["EC", "-pkeyopt", "ec_paramgen_curve:P-256"], "Ed": ["ED25519"]}

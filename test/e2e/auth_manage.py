@@ -5,12 +5,12 @@ import json
 import ssl
 import sys
 
-import auth_cluster
 import harness
-from auth_client import (BAD_TOKEN, DENIED, HASHES, LOGIN_FAILED, NO_USER, NOT_ENABLED, OK, UNKNOWN, USER_NOT_FOUND,
-                         Client, Gateway, cancel_reason, expect, password_of, prefix, to_json)
-from auth_cluster import case
-from stubs import b64
+from support import auth_cluster
+from support.auth_client import (BAD_TOKEN, DENIED, HASHES, LOGIN_FAILED, NOT_ENABLED, NO_USER, OK, UNKNOWN,
+                                 USER_NOT_FOUND, Client, Gateway, cancel_reason, expect, password_of, prefix, to_json)
+from support.auth_cluster import case
+from support.stubs import b64
 
 INVALID = (3, "etcdserver: invalid auth management")
 ROLE_NOT_FOUND = (9, "etcdserver: role name not found")

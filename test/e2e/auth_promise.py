@@ -10,12 +10,12 @@ import functools
 import signal
 import sys
 
-import auth_cluster
 import harness
-from auth_client import (BAD_TOKEN, DENIED, NO_USER, OK, UNAVAILABLE, UNKNOWN, cancel_reason, expect, password_of,
-                         prefix, status_of)
-from auth_cluster import case
 from cluster import is_paused
+from support import auth_cluster
+from support.auth_client import (BAD_TOKEN, DENIED, NO_USER, OK, UNAVAILABLE, UNKNOWN, cancel_reason, expect,
+                                 password_of, prefix, status_of)
+from support.auth_cluster import case
 
 ONE_LOOP = "--threads=1"  # a proxy shares reads and subscriptions within one event loop
 USERS = 100

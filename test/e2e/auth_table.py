@@ -7,9 +7,10 @@ import dataclasses
 import itertools
 import sys
 
-import auth_cluster
-from auth_client import (BAD_TOKEN, DENIED, LOGIN_FAILED, METHODS, NO_USER, OK, UNKNOWN, USER_NOT_FOUND, Client,
-                         cancel_reason, password_of, prefix)
+import harness  # noqa: F401  (extends sys.path)
+from support import auth_cluster
+from support.auth_client import (BAD_TOKEN, DENIED, LOGIN_FAILED, METHODS, NO_USER, OK, UNKNOWN, USER_NOT_FOUND, Client,
+                                 cancel_reason, password_of, prefix)
 
 # The reader, writer and editor may read, write, and do both under t/. The editor's certificate has the CN editor; the
 # stranger's CN is no user. A token takes precedence over the certificate of its connection.

@@ -4,10 +4,10 @@
 import sys
 import time
 
-import auth_cluster
 import harness
-from auth_client import BAD_TOKEN, DENIED, LOGIN_FAILED, OK, expect, password_of, status_of
-from auth_cluster import case
+from support import auth_cluster
+from support.auth_client import BAD_TOKEN, DENIED, LOGIN_FAILED, OK, expect, password_of, status_of
+from support.auth_cluster import case
 
 TTL_S = 2
 PROBE_EVERY_S = 0.25

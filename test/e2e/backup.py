@@ -11,12 +11,9 @@ import tempfile
 import time
 
 import harness
-import join
-import network
-import releases
-
-
 from cluster import etcd as peer
+from support import network, releases
+from support.load import LOADGEN
 
 KEYS = 30_000  # more than one level of the file's tree
 LARGE = b"0123456789abcdef" * (1 << 16)  # 1 MiB
@@ -39,7 +36,7 @@ def coppicectl(*words, fails=False):
 
 def fill(endpoint):
     """Returns the key's lease."""
-    done = subprocess.run([join.LOADGEN, "run", "put", "--target", endpoint, "--keys", str(KEYS), "--preload",
+    done = subprocess.run([LOADGEN, "run", "put", "--target", endpoint, "--keys", str(KEYS), "--preload",
                            "--value-size", "64", "--warmup", "0s", "--duration", "0.5s", "--quiet"],
                           capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 0, done
@@ -285,7 +282,6 @@ def jumps(folder):
 
 
 def main():
-    harness.BIN_DIR = os.path.abspath(harness.BIN_DIR)
     results = harness.Results()
     with tempfile.TemporaryDirectory(prefix="coppice-backup-") as folder:
         with harness.coppice(1, 1, 1) as cluster:

@@ -12,9 +12,9 @@ import sys
 import tempfile
 
 import harness
-import stubs
 from admin_answers import call
 from backup import coppicectl, etcdctl, revision
+from support import stubs
 
 # Each value takes a leaf page, and a branch page holds 123 children.
 VALUE_BYTES = 2100

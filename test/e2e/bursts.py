@@ -3,7 +3,6 @@
 
 import collections
 import contextlib
-import os
 import signal
 import sys
 import threading
@@ -12,11 +11,7 @@ import time
 import grpc
 
 import harness
-import stubs
-
-sys.path.insert(0, os.path.join(harness.ROOT, "test", "chaos"))
-
-import http2  # noqa: E402  (needs the path above)
+from support import http2, stubs
 
 KEEP_ALIVES = 10_000  # more than the stream's flow-control window holds
 TIMEOUT_S = 120

@@ -15,9 +15,10 @@ import sys
 import time
 
 import harness
-import join
-import releases
 from cluster.metrics import Scrape
+from support import releases
+from support.load import LOADGEN
+from support.operations import local
 
 # The log keeps 256 MiB, in files of 64 MiB. It is written until the first ones are gone.
 VALUE_BYTES, KEYS = 64 << 10, 200
@@ -35,7 +36,7 @@ def oldest_file(cluster, name):
 def write_until_cut(cluster, names):
     for _ in range(120):
         done = subprocess.run(
-            [join.LOADGEN, "run", "put", "--target", cluster.node(names[0]).client, "--keys", str(KEYS),
+            [LOADGEN, "run", "put", "--target", cluster.node(names[0]).client, "--keys", str(KEYS),
              "--value-size", str(VALUE_BYTES), "--warmup", "0s", "--duration", "1s", "--quiet"],
             capture_output=True, text=True, timeout=60, check=False)
         assert done.returncode == 0, done
@@ -93,7 +94,7 @@ def starts_again(cluster):
 
 def joins(cluster):
     began = time.monotonic()
-    name = join.local(cluster, "add-learner")
+    name = local(cluster, "add-learner")
     cluster.config["names"].append(name)
     took_s = time.monotonic() - began
     size = int(harness.eventually(lambda: took_state(cluster, name)).group(1))

@@ -2,15 +2,14 @@
 """Users that a client certificate names, and tokens and HTTP statuses at the JSON gateway, on every tier."""
 
 import json
-import os
 import subprocess
 import sys
 
 import harness
-import network
 from cluster.certificates import Authority
-from network import url
 from peer_access import add_root, etcdctl, log_of, ok
+from support import network
+from support.network import url
 
 RANGE = '{"key": "aw=="}'
 
@@ -94,7 +93,6 @@ def one_ca_for_clients_and_peers_is_warned_of(nodes):
 
 
 def main():
-    harness.BIN_DIR = os.path.abspath(harness.BIN_DIR)
     results = harness.Results()
     for case in (the_common_name_is_the_user, not_without_client_cert_auth, the_gateway_passes_tokens,
                  one_ca_for_clients_and_peers_is_warned_of):

@@ -15,9 +15,9 @@ import subprocess
 import sys
 import tempfile
 
-import auth_cluster
 import harness
-from auth_client import password_of
+from support import auth_cluster
+from support.auth_client import password_of
 
 CLIENTS = os.path.join(harness.ROOT, "test", "clients")
 BUILD_S = 600

@@ -14,9 +14,9 @@ import json
 import re
 import sys
 
-import commands
-import faults
 import harness
+from support import commands
+from support.operations import relay
 
 # How many voters, learners and proxies there are, and which of them is asked.
 TIERS = {"voter": ((1, 1, 1), "v1"), "learner": ((1, 1, 1), "l1"), "proxy": ((1, 1, 1), "p1"),
@@ -68,7 +68,7 @@ def compare(steps, theirs, tier, extra):
 
 def compare_on(cluster, steps, theirs, tier):
     if tier == "learner below a learner":
-        faults.relay(cluster)
+        relay(cluster)
     node = harness.follower(cluster) if tier == "follower" else TIERS[tier][1]
     names = {each.client: "CLIENT" for each in cluster.nodes()}
     names[cluster.node("v1").peer] = "PEER"

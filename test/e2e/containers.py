@@ -12,13 +12,11 @@ import sys
 import tempfile
 from pathlib import Path
 
-import conda
 import harness
-import image
-import sandbox
-from docs_pages import ROOT, Page
 from harness import eventually
-from image import run
+from support import conda, image, sandbox
+from support.docs_pages import ROOT, Page
+from support.image import run
 
 PATIENCE_S = 120
 

@@ -13,9 +13,9 @@ import sys
 import time
 
 import harness
-from auth_client import password_of
-from auth_cluster import CONTROL, Coppice, Etcd, running
 from cpp_client_tools import Scene, server_side_lock
+from support.auth_client import password_of
+from support.auth_cluster import CONTROL, Coppice, Etcd, running
 
 NO_LEASE = "NOT_FOUND: etcdserver: requested lease not found"
 NOT_RENEWED = "ABORTED: session lost: the lease was not renewed in time"

@@ -12,8 +12,8 @@ import threading
 import grpc
 
 import harness
-import stubs
-from auth_cluster import CHANNEL_OPTIONS, CONTROL
+from support import stubs
+from support.auth_cluster import CHANNEL_OPTIONS, CONTROL
 
 ETCDCTL = os.path.join(os.path.dirname(CONTROL), "etcdctl") if CONTROL else "etcdctl"
 ENV = dict(os.environ, ETCDCTL_API="3")

@@ -6,8 +6,8 @@ import re
 import subprocess
 import sys
 
-import commands
 import harness
+from support import commands
 
 TOOL = os.path.join(harness.BIN_DIR, "coppicectl")
 # etcdctl drops this flag silently.

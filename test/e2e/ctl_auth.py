@@ -16,7 +16,7 @@ import termios
 import urllib.request
 
 import harness
-import passwords
+from support import passwords
 
 CTL = os.path.join(harness.BIN_DIR, "coppicectl")
 LOADGEN = os.path.join(harness.BIN_DIR, "coppice-loadgen")

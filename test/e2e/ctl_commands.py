@@ -11,9 +11,8 @@ import tempfile
 import threading
 
 import harness
-import network
-import passwords
-from ctl_tool import Tool, await_cluster_version, raise_alarm
+from support import network, passwords
+from support.ctl_tool import Tool, await_cluster_version, raise_alarm
 
 
 def revision_filters_and_streams(ctl, _cluster):

@@ -11,7 +11,7 @@ import sys
 import tempfile
 
 import harness
-from ctl_tool import COPPICECTL, environment
+from support.ctl_tool import COPPICECTL, environment
 
 # What is typed, and the word that its last word becomes.
 COMPLETIONS = {"mov": "move-leader", "--endpoints=a:1 alarm d": "disarm", "get key --min-m": "--min-mod-rev",

@@ -14,11 +14,10 @@ import tempfile
 
 import ctl_etcdctl_cases as cases
 import harness
-import network
-from ctl_etcdctl_cases import Await, Until
-from ctl_tool import COPPICECTL, Tool, await_cluster_version, environment, post, raise_alarm
-
 from cluster import etcd as peer
+from ctl_etcdctl_cases import Await, Until
+from support import network
+from support.ctl_tool import COPPICECTL, Tool, await_cluster_version, environment, post, raise_alarm
 
 # What differs between two runs of one program.
 MASKS = [

@@ -1,14 +1,13 @@
 #!/usr/bin/env python3
 """coppicectl names the cause of a TLS failure."""
 
-import os
 import subprocess
 import sys
 
 import harness
-import network
 from cluster.certificates import Authority
-from ctl_tool import Tool
+from support import network
+from support.ctl_tool import Tool
 
 
 def expired(authority, name):
@@ -67,7 +66,6 @@ def help_groups_the_tls_flags():
 
 
 def main():
-    harness.BIN_DIR = os.path.abspath(harness.BIN_DIR)  # network.run changes the directory
     results = harness.Results()
     results.case("each TLS mistake has its message", network.run, each_mistake_has_its_message)
     results.case("--help groups the TLS flags", help_groups_the_tls_flags)

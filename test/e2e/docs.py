@@ -16,8 +16,8 @@ import sys
 import tempfile
 
 import docs_reference
-from docs_pages import Page, assert_none, manual
 from harness import BIN_DIR, ROOT, Results, etcd, eventually
+from support.docs_pages import Page, assert_none, manual
 
 # Command prefixes, and why they are not run here.
 NOT_RUN = {

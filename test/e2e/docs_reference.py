@@ -4,8 +4,8 @@ import os
 import re
 import subprocess
 
-from docs_pages import Page, assert_none
 from harness import BIN_DIR, coppice, http_get
+from support.docs_pages import Page, assert_none
 
 FLAG_SECTIONS = {"voter": ("All servers", "TLS", "Authentication", "Voters and learners", "Voters"),
                  "learner": ("All servers", "TLS", "Authentication", "Voters and learners", "Learners"),

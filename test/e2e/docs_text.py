@@ -5,8 +5,8 @@ import functools
 import re
 import sys
 
-from docs_pages import ROOT, Page, assert_none, manual, pages_in
 from harness import Results
+from support.docs_pages import ROOT, Page, assert_none, manual, pages_in
 
 PRODUCT = ("client", "common", "learner", "loadgen", "proxy", "voter")
 SOURCE = (*PRODUCT, "bench", "cmake", "deploy", "fuzz", "proto", "test")

@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 """What a client sees at one address: the URLs to sync to, the consistency it asks for, the term and the members."""
 
-import os
 import re
 import signal
 import sys
@@ -9,10 +8,9 @@ import sys
 import grpc
 
 import harness
-import network
-import stubs
 from admin_answers import call
-from ctl_tool import Tool
+from support import network, stubs
+from support.ctl_tool import Tool
 
 QUERIES = {"strict": "", "bounded": "?consistency=bounded&max-staleness=30s",
            "older": "?consistency=bounded&max-staleness=1m"}
@@ -127,7 +125,6 @@ def a_voter_without_a_client_url_fails_the_check(nodes):
 
 
 def main():
-    harness.BIN_DIR = os.path.abspath(harness.BIN_DIR)  # network.run changes the directory
     results = harness.Results()
     for case in (syncing_keeps_the_tier_and_the_default, the_consistency_that_is_asked_for_is_sent,
                  a_voter_without_a_client_url_fails_the_check):

@@ -15,6 +15,7 @@ import threading
 import time
 
 import harness
+from support.operations import relay
 
 ENV = dict(os.environ, ETCDCTL_API="3")
 BACK_S = 60
@@ -71,22 +72,6 @@ class Load:
         assert not lost, f"lost {sorted(lost)[:5]} of {len(self.acknowledged)} acknowledged"
         assert set(versions) <= {"1"}, "a put was done twice"
         assert not self.stale, f"stale reads: {self.stale[:3]}"
-
-
-def relay(cluster):
-    """Starts l2 anew below l1."""
-    cluster.stop(["l2"])
-    command = cluster.command
-
-    def below_l1(node):
-        words = command(node)
-        if node.name == "l2":
-            words[words.index("--upstream") + 1] = f"http://{cluster.node('l1').peer}"
-        return words
-
-    cluster.command = below_l1
-    cluster.start("l2")
-    cluster.wait_ready(["l2"])
 
 
 def kill_and_restart(cluster, choose, number):

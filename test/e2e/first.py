@@ -5,9 +5,9 @@ faults.py, which have far more."""
 
 import sys
 
-import commands
 import faults
 import harness
+from support import commands
 
 
 def serves(endpoint, name):

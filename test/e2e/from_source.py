@@ -10,10 +10,10 @@ import shutil
 import sys
 from pathlib import Path
 
-import minimal_root
 from harness import BIN_DIR, ROOT, Results, coppice
-from install_support import PROGRAMS, build_consumer, example, run
-from minimal_root import TIERED_CLUSTER, USER, MinimalRoot
+from support import minimal_root
+from support.install_support import PROGRAMS, build_consumer, example, run
+from support.minimal_root import TIERED_CLUSTER, USER, MinimalRoot
 
 # The path is fixed so that ccache speeds up the next run.
 FOLDER = Path(ROOT, "build", "from-source")

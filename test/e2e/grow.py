@@ -11,7 +11,8 @@ import threading
 import time
 
 import harness
-import join
+from support.load import Load, forwarded
+from support.operations import local
 
 ADDED = 3
 MANY_READS = ("--connections", 8, "--streams", 256, "--timeout", "30s")
@@ -32,7 +33,7 @@ class Clients:
 
     def _run(self):
         while not self._stopping.is_set() and not self.errors:
-            with contextlib.closing(join.Load(self.endpoint, 2, *MANY_READS)) as load:
+            with contextlib.closing(Load(self.endpoint, 2, *MANY_READS)) as load:
                 try:
                     self.answered.update(load.check())
                 except (AssertionError, subprocess.TimeoutExpired) as error:
@@ -66,19 +67,19 @@ class Failpoints:
 
 def grows(cluster):
     endpoint = cluster.node("p1").client
-    with contextlib.closing(join.Load(endpoint, 1)) as first:  # as in join.py, so that all keys are there
+    with contextlib.closing(Load(endpoint, 1)) as first:  # as in join.py, so that all keys are there
         first.wait()
     held = Failpoints(cluster, "l1")
-    join.local(cluster, "stop", "l1")
-    join.local(cluster, "start", "l1")
+    local(cluster, "stop", "l1")
+    local(cluster, "start", "l1")
     with Clients(endpoint) as clients:
         for number in range(ADDED):
             held.arm()
             held = Failpoints(cluster, f"added-{number}")
-            name = join.local(cluster, "add-learner")
+            name = local(cluster, "add-learner")
             began = time.monotonic()
             cluster.config["names"].append(name)
-            harness.eventually(lambda name=name: clients.errors or join.forwarded(cluster, name) > SERVED, 60)
+            harness.eventually(lambda name=name: clients.errors or forwarded(cluster, name) > SERVED, 60)
             print(f"     {name} has served {SERVED} reads {time.monotonic() - began:.1f} s after it was ready",
                   flush=True)
         harness.eventually(lambda: clients.errors or min(clients.answered.values(), default=0) > 0, 60)

@@ -10,7 +10,7 @@ import tempfile
 import time
 
 import harness
-import stubs
+from support import stubs
 
 FOR_EVER = "delay=3600000"
 TIMEOUT_S = 6

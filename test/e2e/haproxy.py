@@ -16,11 +16,11 @@ import tempfile
 import threading
 from collections import Counter
 
-import commands
 import first
 import harness
-import join
 from faults import BACK_S, ENV, ctl
+from support import commands
+from support.operations import local
 
 PAGE = os.path.join(harness.ROOT, "docs", "operating", "load-balancers.md")
 NODES = 3  # servers in each configuration
@@ -216,7 +216,7 @@ def grows(recipe):
             with contextlib.closing(Clients(balancer.endpoint, "grows/")) as clients:
                 with clients:
                     for node in nodes[1:]:
-                        cluster.config["names"].append(join.local(cluster, "add-learner"))
+                        cluster.config["names"].append(local(cluster, "add-learner"))
                         harness.eventually(lambda node=node: requests(cluster, node.name) > 2, BACK_S)
                 clients.check(0)
 

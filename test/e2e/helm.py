@@ -19,18 +19,15 @@ import threading
 import time
 from pathlib import Path
 
-import conda
-import control_plane
 import harness
 import helm_backups
 import helm_defaults
 import helm_values
-import image
-import sandbox
-from docs_pages import ROOT, Page, assert_none
 from harness import eventually
 from helm_defaults import UPGRADE
-from kubelet import CORE, DNS_CACHE_S, DOMAIN, ZONES, Kubelet
+from support import conda, control_plane, image, sandbox
+from support.docs_pages import ROOT, Page, assert_none
+from support.kubelet import CORE, DNS_CACHE_S, DOMAIN, ZONES, Kubelet
 
 PATIENCE_S = 400
 MAX_FAILED_WRITES = 3  # The writer has one request in flight, and a rollout stops a leader at most three times.

@@ -5,9 +5,9 @@ import json
 import yaml
 
 import helm_values
-from docs_pages import ROOT
 from harness import eventually
-from kubelet import ZONE_LABEL
+from support.docs_pages import ROOT
+from support.kubelet import ZONE_LABEL
 
 CHART = "deploy/helm/coppice"
 UPGRADE = f"helm upgrade coppice {CHART} --reset-then-reuse-values"

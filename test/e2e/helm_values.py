@@ -8,7 +8,8 @@ import tempfile
 
 import yaml
 
-from docs_pages import ROOT, Page, assert_none
+import harness  # noqa: F401  (extends sys.path)
+from support.docs_pages import ROOT, Page, assert_none
 
 CHART = ROOT / "deploy" / "helm" / "coppice"
 APART = "voters.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0]"

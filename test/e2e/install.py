@@ -7,10 +7,10 @@ import sys
 import tempfile
 from pathlib import Path
 
-from docs_pages import assert_none
-from harness import BIN_DIR, HERE, ROOT, Results, free_base_port
-from install_support import (PAGE, PROGRAMS, assert_support_files, build_consumer, configure, example, run,
-                             without_checkout)
+from harness import BIN_DIR, ROOT, Results, free_base_port
+from support.docs_pages import assert_none
+from support.install_support import (PAGE, PROGRAMS, assert_support_files, build_consumer, configure, example, run,
+                                     without_checkout)
 
 BUILD = Path(BIN_DIR).parent
 
@@ -58,7 +58,7 @@ def configures_without_tests(prefix):
 
 
 def every_example_is_run():
-    suites = "".join(Path(HERE, name).read_text() for name in ("packages.py", "from_source.py"))
+    suites = "".join(Path(ROOT, "test", "e2e", name).read_text() for name in ("packages.py", "from_source.py"))
     taken = [example(text) for text in re.findall(r'example\("(.*?)"\)', suites)]
     assert_none(f"no suite runs `{block[0]}`" for block in PAGE.shell_blocks() if block not in taken)
 

@@ -13,11 +13,10 @@ from pathlib import Path
 
 import yaml
 
-import control_plane
 import harness
-import network
 from docs import Shell, for_voters, start_voters
-from docs_pages import Page
+from support import control_plane, network
+from support.docs_pages import Page
 
 PAGE = Page("docs/operating/kubernetes-store.md")
 SECURITY = Page("docs/operating/security.md")

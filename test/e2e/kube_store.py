@@ -14,11 +14,11 @@ import subprocess
 import sys
 import tempfile
 
-import control_plane
 import harness
-from control_plane import ApiError
 from faults import ENV, ctl
-from kube_workload import CONFIG_MAPS, PODS, WEB, Workload, version
+from support import control_plane
+from support.control_plane import ApiError
+from support.kube_workload import CONFIG_MAPS, PODS, WEB, Workload, version
 
 MAPS_PER_STEP = 120
 REPLICAS = 24

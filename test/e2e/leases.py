@@ -5,7 +5,7 @@ import contextlib
 import sys
 
 import harness
-import stubs
+from support import stubs
 
 KEYS, A_TXN = 10_000, 100
 ALL = {"key": stubs.b64("l/"), "range_end": stubs.b64("l0")}

@@ -9,7 +9,7 @@ import threading
 import time
 
 import harness
-import stubs
+from support import stubs
 
 KEYS = 10
 VALUE = stubs.b64("v" * 8000)  # together they make a response that is sent in parts

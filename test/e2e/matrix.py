@@ -10,9 +10,9 @@ import sys
 import grpc
 
 import harness
-import stubs
-from faults import relay
 from matrix_steps import NEWER, STEPS
+from support import stubs
+from support.operations import relay
 
 TIERS = {"the leader": "leader", "a follower": "follower", "a learner": "l1",
          "a learner below a learner": "l2", "a proxy": "p1"}

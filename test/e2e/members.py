@@ -11,7 +11,8 @@ import sys
 import time
 
 import harness
-import join
+from support.load import checked_load
+from support.operations import local
 
 
 def etcdctl(endpoint, *words, fails=False):
@@ -40,12 +41,12 @@ def replaces_all(cluster):
     """By what the cluster's own tool does: member add, start, member remove."""
     proxy = cluster.node("p1").client
     voters, added = [node.name for node in cluster.nodes("voter")], set()
-    with join.checked_load(proxy):
+    with checked_load(proxy):
         began = time.monotonic()
         for old in voters:
-            new = join.local(cluster, "add-voter")
+            new = local(cluster, "add-voter")
             added.add(new)
-            join.local(cluster, "remove-voter", old)
+            local(cluster, "remove-voter", old)
             print(f"     {new} in the place of {old} after {time.monotonic() - began:.1f} s", flush=True)
             with open(os.path.join(cluster.folder, "cluster.json"), encoding="utf-8") as file:
                 cluster.config = json.load(file)
@@ -157,7 +158,7 @@ def one_grows(cluster):
     """A cluster of one, with what it has, into three."""
     etcdctl(cluster.node("v1").client, "put", "kept", "1")
     for name in ("v2", "v3"):
-        assert join.local(cluster, "add-voter") == name
+        assert local(cluster, "add-voter") == name
         cluster.config["names"].append(name)
     cluster.kill("v1")
     harness.eventually(lambda: "1" in subprocess.run(

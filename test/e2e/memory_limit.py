@@ -17,9 +17,9 @@ import sys
 
 import catch_up
 import harness
-import join
-import releases
 from cluster.metrics import Scrape
+from support import releases
+from support.load import LOADGEN
 
 MIB = 1 << 20
 LIMIT_MIB = int(sys.argv[1]) if len(sys.argv) > 1 else 128
@@ -52,7 +52,7 @@ def check_peak(cluster, name, limit_mib=LIMIT_MIB):
 
 def put(cluster, prefix, count, value_size, keys=99_999_999, streams=32):
     """Writes at full speed. Refusals are left for the caller to find."""
-    done = subprocess.run([join.LOADGEN, "run", "put", "--target", cluster.node("v1").client, "--prefix", prefix,
+    done = subprocess.run([LOADGEN, "run", "put", "--target", cluster.node("v1").client, "--prefix", prefix,
                            "--keys", str(keys), "--value-size", str(value_size), "--operations", str(count),
                            "--streams", str(streams), "--seed", str(next(SEEDS)), "--quiet"],
                           capture_output=True, timeout=PATIENCE_S, check=False)

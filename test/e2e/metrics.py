@@ -17,9 +17,9 @@ import urllib.request
 import grpc
 
 import harness
-import stubs
-from cluster.metrics import Scrape
 from harness import eventually
+from cluster.metrics import Scrape
+from support import stubs
 
 CALL = {"grpc_method", "grpc_service", "grpc_type"}
 # What the alerts and panels of etcd's monitoring mixin select, and the labels that they filter or group by.

@@ -18,10 +18,10 @@ import tempfile
 import urllib.parse
 
 import harness
+from harness import eventually
 from cluster import Cluster
 from docs import Shell
-from docs_pages import ROOT, Page, assert_none
-from harness import eventually
+from support.docs_pages import ROOT, Page, assert_none
 
 FOLDER = ROOT / "deploy" / "monitoring"
 PAGE = Page("docs/operating/monitoring.md")

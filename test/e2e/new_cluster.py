@@ -12,9 +12,9 @@ import sys
 import tempfile
 
 import harness
-import join
 import members
-import releases
+from support import releases
+from support.operations import local
 
 FOLLOW_S = 60  # it takes them about 15
 
@@ -114,7 +114,7 @@ def the_left_behind_are_told(cluster):
     cluster.forget("v3")
     cluster.start("v2")
     cluster.wait_ready(["v2"])
-    cluster.config["names"].append(join.local(cluster, "add-voter"))
+    cluster.config["names"].append(local(cluster, "add-voter"))
 
 
 def flag_stays_on(cluster):

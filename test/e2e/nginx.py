@@ -24,13 +24,12 @@ from pathlib import Path
 
 import grpc
 
-import commands
 import first
 import harness
-import stubs
-from docs_pages import Page
 from faults import BACK_S, ENV, ctl
 from haproxy import WRITERS, Clients, requests
+from support import commands, stubs
+from support.docs_pages import Page
 
 NGINX = shutil.which("nginx", path=os.environ["PATH"] + ":/usr/sbin")
 # The timeouts that cut a silent stream by default, by the block in which they can be given another default.

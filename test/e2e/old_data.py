@@ -9,7 +9,8 @@ import tempfile
 from unittest import mock
 
 from harness import BIN_DIR, Cluster, Results, coppice, eventually
-from releases import FIXTURES, NO_READ_LEASES, ctl, enter_private_network, history, identity, read_lease_list, try_ctl
+from support.releases import (FIXTURES, NO_READ_LEASES, ctl, enter_private_network, history, identity, read_lease_list,
+                              try_ctl)
 
 
 def check_cluster(cluster, expected):

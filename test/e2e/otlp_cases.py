@@ -15,11 +15,11 @@ import grpc
 from opentelemetry.proto.trace.v1 import trace_pb2
 
 import harness
-from docs_pages import Page
 from harness import eventually
-from otlp_collector import collecting
-from traced_calls import (PUT, RANGE, ROLES, caller, free_address, message, new_trace, span_count, traceparent,
-                          tracing_flags)
+from support.docs_pages import Page
+from support.otlp_collector import collecting
+from support.traced_calls import (PUT, RANGE, ROLES, caller, free_address, message, new_trace, span_count, traceparent,
+                                  tracing_flags)
 
 DELAY_MS = 80
 

@@ -13,10 +13,10 @@ import sys
 import tempfile
 from pathlib import Path
 
-import minimal_root
 from harness import BIN_DIR, ROOT, Results
-from install_support import PROGRAMS, assert_support_files, example, run
-from minimal_root import TIERED_CLUSTER, USER, MinimalRoot, NoBoot
+from support import minimal_root
+from support.install_support import PROGRAMS, assert_support_files, example, run
+from support.minimal_root import TIERED_CLUSTER, USER, MinimalRoot, NoBoot
 
 UNITS = ["coppice-voter", "coppice-learner", "coppice-proxy"]
 TEST_ONLY_LIBRARIES = {"libgtest-dev", "libgmock-dev", "libbenchmark-dev"}

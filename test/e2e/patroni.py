@@ -19,9 +19,9 @@ import tempfile
 import time
 import urllib.request
 
-import auth_cluster
 import harness
-from auth_client import password_of
+from support import auth_cluster
+from support.auth_client import password_of
 
 LEASE_S = 15
 TOKEN_TTL_S = 5

@@ -12,9 +12,9 @@ import subprocess
 import sys
 
 import harness
-import network
 from cluster.certificates import Authority
-from network import PATIENCE_S, request, url
+from support import network
+from support.network import PATIENCE_S, request, url
 
 REMOTE = "192.0.2.1"
 WAIVER = "--auth-allow-unverified-peers"
@@ -188,7 +188,6 @@ def a_self_signed_certificate_is_not(nodes):
 
 
 def main():
-    harness.BIN_DIR = os.path.abspath(harness.BIN_DIR)
     if not network.isolate():
         print("skip all cases: namespaces are not permitted here")
         return 0

@@ -9,7 +9,6 @@ import base64
 import contextlib
 import itertools
 import json
-import os
 import pathlib
 import subprocess
 import sys
@@ -18,9 +17,9 @@ import urllib.error
 import urllib.request
 
 import harness
-import network
 from cluster.certificates import Authority
 from peer_access import REMOTE, ROOT, add_root, await_log, await_members, etcdctl, log_of, ok
+from support import network
 
 ROLES = {"v1": "voter", "v2": "voter", "v3": "voter", "l": "learner", "p": "proxy"}
 TRANSITION = "is in transition"
@@ -186,7 +185,6 @@ def a_transition_admits_only_verified_nodes_under_authentication(nodes, host):
 
 
 def main():
-    harness.BIN_DIR = os.path.abspath(harness.BIN_DIR)
     cases, host = [the_secret_is_turned_on_rotated_and_turned_off, tls_is_turned_on], harness.HOST
     if network.isolate():
         subprocess.run(["ip", "address", "add", f"{REMOTE}/32", "dev", "lo"], check=True)

@@ -10,10 +10,10 @@ import subprocess
 import sys
 
 import harness
-import network
 from cluster.certificates import Authority
-from network import url
 from peer_access import await_log, log_of
+from support import network
+from support.network import url
 
 CLIENT_PORT = "is a client port, or another port"
 SHIPPED = pathlib.Path(harness.ROOT, "deploy", "packaging", "config")
@@ -82,7 +82,6 @@ def shipped_peer_files_are_not_the_clients():
 
 
 def main():
-    harness.BIN_DIR = os.path.abspath(harness.BIN_DIR)
     results = harness.Results()
     for case in (a_client_port_is_named_once, shipped_names_are_the_hosts):
         results.case(case.__name__.replace("_", " "), network.run, case)

@@ -9,8 +9,8 @@ import threading
 import grpc
 
 import harness
-import stubs
-from faults import relay
+from support import stubs
+from support.operations import relay
 
 KEYS, VALUE_BYTES = 400, 20_000  # far more than what a connection holds for a client that does not read
 ALL = {"key": stubs.b64("s/"), "range_end": stubs.b64("s0")}

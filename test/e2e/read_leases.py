@@ -7,10 +7,10 @@ import json
 import sys
 
 import harness
-import read_leases_cluster
-from auth_client import DENIED, NO_USER, Refused, expect, prefix, to_json
-from ctl_tool import Tool
-from read_leases_cluster import KEY, PREFIX, answer_of, on_cluster, values
+from support import read_leases_cluster
+from support.auth_client import DENIED, NO_USER, Refused, expect, prefix, to_json
+from support.ctl_tool import Tool
+from support.read_leases_cluster import KEY, PREFIX, answer_of, on_cluster, values
 
 OTHER_PREFIX, OUTSIDE = b"/routes/", b"/other/key"
 INSIDE = {"request_range": {"key": KEY}}

@@ -6,10 +6,10 @@ import re
 import sys
 
 import harness
-import read_leases_cluster
-from auth_client import METHODS, OK, expect, password_of
-from ctl_tool import Tool
-from read_leases_cluster import KEY, PREFIX, on_cluster
+from support import read_leases_cluster
+from support.auth_client import METHODS, OK, expect, password_of
+from support.ctl_tool import Tool
+from support.read_leases_cluster import KEY, PREFIX, on_cluster
 
 INVALID, NOT_FOUND, PRECONDITION = 3, 5, 9
 RANGE = "must be between 500ms and 4s"

@@ -16,10 +16,10 @@ import threading
 import time
 
 import harness
-import read_leases_cluster
-from auth_client import Refused, expect, prefix
 from cluster import is_paused
-from read_leases_cluster import KEY, PREFIX, answer_of, is_transient, running, values
+from support import read_leases_cluster
+from support.auth_client import Refused, expect, prefix
+from support.read_leases_cluster import KEY, PREFIX, answer_of, is_transient, running, values
 
 OUTSIDE = b"/other/key"
 QUEUED_READS = 20

@@ -13,10 +13,10 @@ import time
 import grpc
 
 import harness
-import network
-from network import PATIENCE_S, await_ok, request, url
 from peer_access import await_log, log_of
 from peer_changes import certificate_flags
+from support import network
+from support.network import PATIENCE_S, await_ok, request, url
 
 NAMES = ("v1", "v2", "v3")
 SERVING, NOT_SERVING = b"\x08\x01", b"\x08\x02"
@@ -135,7 +135,6 @@ def a_voter_that_cannot_forward_writes_is_not_ready(nodes):
 
 
 def main():
-    harness.BIN_DIR = os.path.abspath(harness.BIN_DIR)
     results = harness.Results()
     for case in (a_voter_that_dials_with_tls_too_early_is_not_ready, a_voter_that_cannot_forward_writes_is_not_ready):
         results.case(case.__name__.replace("_", " "), network.run, case)

@@ -10,11 +10,8 @@ import sys
 import grpc
 
 import harness
-import stubs
-
-sys.path.insert(0, os.path.join(harness.ROOT, "test", "chaos"))
-
-from fault_proxy import FaultProxy  # noqa: E402  (needs the path above)
+from support import stubs
+from support.fault_proxy import FaultProxy
 
 TIMEOUT_S = 120
 WAITERS = 6400

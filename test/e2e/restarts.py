@@ -9,11 +9,11 @@ import socket
 import subprocess
 import sys
 
-import auth_cluster
 import harness
-from auth_client import DENIED, NO_USER, OK, expect
-from auth_cluster import case
 from harness import eventually
+from support import auth_cluster
+from support.auth_client import DENIED, NO_USER, OK, expect
+from support.auth_cluster import case
 
 KEY = b"a/k"
 READ = {"key": KEY, "serializable": True}

@@ -18,7 +18,7 @@ import websocket
 
 import harness
 from harness import eventually
-from traced_calls import PUT, RANGE, ROLES, caller, free_address, message
+from support.traced_calls import PUT, RANGE, ROLES, caller, free_address, message
 
 DATA, HEADERS, SETTINGS, PING, GOAWAY, WINDOW_UPDATE = 0, 1, 4, 6, 7, 8
 END_STREAM = ACK = 1

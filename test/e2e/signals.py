@@ -17,9 +17,9 @@ import termios
 from pathlib import Path
 
 import harness
-import network
-from commands import written_to
-from ctl_tool import Tool, environment
+from support import network
+from support.commands import written_to
+from support.ctl_tool import Tool, environment
 
 AS_PROCESS_1 = ["unshare", *(["--map-root-user"] if os.geteuid() else []), "--pid", "--kill-child"]
 KILLED = None  # in place of an exit status: the signal's default action
@@ -158,7 +158,6 @@ def ends(case, status):
 
 
 def main():
-    harness.BIN_DIR = os.path.abspath(harness.BIN_DIR)
     if subprocess.run([*AS_PROCESS_1, "true"], capture_output=True, check=False).returncode != 0:
         print("skipped: PID namespaces are not permitted here\n0 passed, 0 failed")
         return 0

@@ -8,7 +8,7 @@ import sys
 import time
 
 import harness
-import stubs
+from support import stubs
 
 TIMEOUT = ["--election-timeout", "10000"]
 OUTAGE_S = 5  # more than three default election timeouts

@@ -6,10 +6,10 @@ import os
 import subprocess
 import sys
 
-import browser
 import harness
 import status_mock
 from status_page import HOSTILE, auth_flags, enable_auth
+from support import browser
 
 ROWS = """(() => {
   const labels = [...document.querySelectorAll('#nodes th')].map((cell) => cell.textContent);
@@ -53,7 +53,7 @@ def reads(cluster):
 
 def computations_are_right(page):
     with status_mock.serve(lambda: status_mock.made_up_report(1)) as url, \
-            open(os.path.join(harness.HERE, "status_model_test.js"), encoding="utf-8") as test:
+            open(os.path.join(harness.ROOT, "test", "e2e", "status_model_test.js"), encoding="utf-8") as test:
         page.open(url)
         eventually(lambda: rows(page))
         failures = page.evaluate(f"({test.read()})()")

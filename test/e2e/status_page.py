@@ -16,8 +16,8 @@ import time
 import unittest.mock
 
 import harness
-from cluster.certificates import Authority
 from harness import eventually
+from cluster.certificates import Authority
 
 HOSTILE = "<img src=x onerror=\"window.hacked=1\"></script>\\'&amp;\u202e"
 ROOT = {"name": "root", "password": "secret"}

@@ -11,8 +11,8 @@ import subprocess
 import sys
 import time
 
-import commands
 import harness
+from support import commands
 
 CTL = os.path.join(harness.BIN_DIR, "coppicectl")
 LOADGEN = os.path.join(harness.BIN_DIR, "coppice-loadgen")

@@ -14,8 +14,8 @@ import grpc
 
 import harness
 from harness import eventually
-from traced_calls import (CALLER_SPAN, PUT, RANGE, ROLES, caller, free_address, message, new_trace, serving,
-                          span_count, traceparent, tracing_flags)
+from support.traced_calls import (CALLER_SPAN, PUT, RANGE, ROLES, caller, free_address, message, new_trace, serving,
+                                  span_count, traceparent, tracing_flags)
 
 ALWAYS = "--distributed-tracing-sampling-rate=1000000"
 

@@ -27,7 +27,7 @@ def main():
                 print("0 passed, 0 failed")
                 return
         open(COMPLETE, "w", encoding="utf-8").close()
-    os.execv(PYTHON, [PYTHON, os.path.join(harness.HERE, "otlp_cases.py")])
+    os.execv(PYTHON, [PYTHON, os.path.join(harness.ROOT, "test", "e2e", "otlp_cases.py")])
 
 
 if __name__ == "__main__":

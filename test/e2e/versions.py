@@ -1,34 +1,13 @@
 #!/usr/bin/env python3
 """The cluster version and Downgrade, with nodes of this release. test/upgrade/rolling.py mixes releases."""
 
-import http.client
-import json
 import sys
 
 from harness import Results, coppice, eventually, leader
-from releases import NO_READ_LEASES, ctl, grant, overview, read_lease, read_lease_list, try_ctl, try_read_lease
+from support.releases import (NO_READ_LEASES, add_unix_member, ctl, downgrade, grant, overview, post, read_lease,
+                              read_lease_list, try_ctl, try_read_lease)
 
 IN_PROGRESS = "etcdserver: cluster has a downgrade job in progress"
-
-
-def post(cluster, path, **request):
-    connection = http.client.HTTPConnection(cluster.node("p1").client, timeout=30)
-    try:
-        connection.request("POST", "/v3/maintenance/" + path, json.dumps(request))
-        return json.load(connection.getresponse())
-    finally:
-        connection.close()
-
-
-def downgrade(cluster, action, version=""):
-    """The cluster version, or the error message."""
-    reply = post(cluster, "downgrade", action=action, version=version)
-    return reply.get("version") or reply["message"]
-
-
-def add_unix_member(cluster):
-    """Uses a feature of release 0.3. The socket path is relative to the cluster's folder."""
-    return try_ctl(cluster, "p1", "member", "add", "spare", "--learner", "--peer-urls=unix://spare:1")
 
 
 def every_node_reports(cluster):

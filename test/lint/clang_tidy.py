@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 """clang-tidy over the production sources, fast enough for every test run.
 
-    deploy/clang_tidy.py [--build build] [--jobs N] [FILE...]
+    test/lint/clang_tidy.py [--build build] [--jobs N] [FILE...]
 
 A file that was clean is not looked at again until it, a header of ours that it includes (through
 others too), its compile command or .clang-tidy changes: what was clean is kept by content hash
 under BUILD/clang-tidy/. Tests, fuzz targets and benchmarks are left out: google-benchmark names its
-functions otherwise. So are the files that deploy/lint_exempt.txt lists.
+functions otherwise. So are the files that test/lint/lint_exempt.txt lists.
 Exit 1 if any file has a finding.
 
 Most of the time goes into the headers that sources include. So many sources are looked at together, as
@@ -238,7 +238,7 @@ def check(args, tree, tool):
 
 
 def main():
-    root = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+    root = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("--build", default=os.path.join(root, "build"))
     parser.add_argument("--jobs", type=int, default=os.cpu_count())

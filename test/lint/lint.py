@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Runs flake8, mypy and shellcheck on every script that deploy/lint_exempt.txt does not list.
+"""Runs flake8, mypy and shellcheck on every script that test/lint/lint_exempt.txt does not list.
 
-Tests (test/ and *_test.py) need no type annotations. The last line is `N passed, N failed`.
+Tests (*_test.py, and test/ except the runner and the linters) need no type annotations.
+The last line is `N passed, N failed`.
 """
 
 import argparse
@@ -11,13 +12,14 @@ import subprocess
 import sys
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 PYTHON = "/usr/bin/python3"  # it has Debian's linters, which the python3 on PATH may lack
-IMPORT_FOLDERS = ["deploy", "loadgen", "test/e2e", "test/chaos"]  # scripts add these to sys.path
+IMPORT_FOLDERS = ["deploy", "loadgen", "test"]  # scripts add these to sys.path
+TYPED_TEST_FOLDERS = ("test/lint/", "test/runner/")
 
 
 def exempt_files(root: Path) -> set[str]:
-    lines = (root / "deploy" / "lint_exempt.txt").read_text(encoding="utf-8").splitlines()
+    lines = (root / "test" / "lint" / "lint_exempt.txt").read_text(encoding="utf-8").splitlines()
     return {line for line in lines if line and not line.startswith("#")}
 
 
@@ -43,7 +45,8 @@ def commands(root: Path) -> dict[str, list[str]]:
             runs.setdefault("shellcheck", ["/usr/bin/shellcheck", "--format=gcc"]).append(name)
         if kind == ".py":
             runs.setdefault("flake8", [PYTHON, "-m", "flake8", "--isolated", "--max-line-length=120"]).append(name)
-        if kind == ".py" and not name.startswith("test/") and not name.endswith("_test.py"):
+        is_test = name.endswith("_test.py") or (name.startswith("test/") and not name.startswith(TYPED_TEST_FOLDERS))
+        if kind == ".py" and not is_test:
             # One run for each folder, because mypy refuses two modules with the same name.
             runs.setdefault(f"mypy {Path(name).parent}", [
                 PYTHON, "-m", "mypy", "--strict", "--follow-imports=silent", "--ignore-missing-imports",

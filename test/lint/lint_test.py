@@ -21,7 +21,7 @@ class LintTest(unittest.TestCase):
         """Files with `old` in their name are exempt."""
         root = Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
         exempt = "\n".join(name for name in files if "old" in name)
-        for name, text in {**files, "deploy/lint_exempt.txt": exempt, ".gitignore": "/build/"}.items():
+        for name, text in {**files, "test/lint/lint_exempt.txt": exempt, ".gitignore": "/build/"}.items():
             (root / name).parent.mkdir(parents=True, exist_ok=True)
             (root / name).write_text(text)
         subprocess.run(["git", "init", "-q", root], check=True)

@@ -218,7 +218,7 @@ def check_file_size(tree):
             continue
         lines = tree.text(path).count("\n")
         if lines > LINES_MAX and path not in LONG_FILES:
-            yield path, lines, f"{lines} lines; over {LINES_MAX} needs a reason in deploy/tidy.py", \
+            yield path, lines, f"{lines} lines; over {LINES_MAX} needs a reason in LONG_FILES", \
                 "file-size"
         elif lines > LINES_NEVER and not path.endswith(".proto"):
             yield path, lines, f"{lines} lines; over {LINES_NEVER} has no excuse", "file-size"
@@ -281,7 +281,8 @@ def run(root):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--root", default=os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+    parser.add_argument("--root",
+                        default=os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
     args = parser.parse_args()
     findings = run(args.root)
     for path, line, what, rule in findings:

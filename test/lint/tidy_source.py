@@ -1,4 +1,4 @@
-"""Reads the sources for deploy/tidy.py and deploy/clang_tidy.py: files, includes, functions.
+"""Reads the sources for deploy/tidy.py and test/lint/clang_tidy.py: files, includes, functions.
 
 No compiler is needed: C++ is read as text with its comments and literals blanked out.
 """

@@ -6,12 +6,12 @@ import re
 from collections.abc import Collection
 from xml.etree import ElementTree
 
-from runner.step import ROOT, Failure, Step
+from step import ROOT, Failure, Step
 
 SANITIZER_ENV = {
     "ASAN_OPTIONS": "detect_stack_use_after_return=0:check_initialization_order=1",
     "UBSAN_OPTIONS": "print_stacktrace=1",
-    "TSAN_OPTIONS": f"halt_on_error=1:second_deadlock_stack=1:suppressions={ROOT}/deploy/tsan_suppressions.txt",
+    "TSAN_OPTIONS": f"halt_on_error=1:second_deadlock_stack=1:suppressions={ROOT}/test/runner/tsan_suppressions.txt",
 }
 SIM_TOO_MANY_INVALID = 3  # coppice-sim's exit code if 5% of the seeds did too little work
 UNIT_TEST_VARIABLES = {"COPPICE_REWRITE", "COPPICE_SEEDS"}

@@ -20,7 +20,7 @@ import shutil
 import subprocess
 import sys
 
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BUILD = os.path.join(ROOT, "build-asan")
 INPUT_MAX = {"edge": 16384, "transport": 8192, "wal": 4096, "registry": 4096, "keys": 1024,
              "requests": 8192, "tls": 4096, "tokens": 8448}

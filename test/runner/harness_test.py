@@ -10,10 +10,8 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "test" / "e2e"))
-
-import harness  # noqa: E402
-from cluster import ports  # noqa: E402
+import harness
+from cluster import ports
 
 
 class PortTest(unittest.TestCase):

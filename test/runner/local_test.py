@@ -7,15 +7,12 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import unittest
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(os.path.dirname(HERE), "test", "e2e"))
+from harness import ROOT, free_base_port
+from cluster import start_time
 
-from harness import free_base_port  # noqa: E402  (needs the path above)
-from cluster import start_time  # noqa: E402
 STAND_IN = '''#!/usr/bin/env python3
 import http.server, os, signal, sys
 flags = dict(zip(sys.argv[1::2], sys.argv[2::2]))
@@ -63,7 +60,7 @@ class LocalTest(unittest.TestCase):
         self.addCleanup(self.local, "down")
 
     def local(self, *words):
-        return subprocess.run([os.path.join(HERE, "local.sh"), "--dir", self.dir,
+        return subprocess.run([os.path.join(ROOT, "deploy", "local.sh"), "--dir", self.dir,
                                "--bin-dir", self.bin, *words], check=False,
                               capture_output=True, text=True, timeout=60)
 

@@ -16,8 +16,8 @@ import sys
 import time
 from collections.abc import Sequence
 
-from runner.step import ROOT, Failure, Options, Step, in_idle_time
-from runner.steps import STEPS, Definition, Level
+from step import ROOT, Failure, Options, Step, in_idle_time
+from steps import STEPS, Definition, Level
 
 LEVELS = {None: {Level.DEFAULT}, "ci": {Level.DEFAULT, Level.CI}, "extra": {Level.EXTRA}, "all": set(Level)}
 CI_LIMIT_S = 85 * 60  # CI is cut off after 90 minutes, and a run that hangs should still print its logs

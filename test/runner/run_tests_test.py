@@ -4,21 +4,19 @@
 import contextlib
 import io
 import os
-import sys
 import tempfile
 import unittest
 from pathlib import Path
 from unittest import mock
 
+import builds
 import run_tests
+import steps
+import suites
+from harness import eventually
 from cluster import start_time
-from runner import builds, steps, suites
-from runner.step import ROOT, Failure, Options, Step
-from runner.steps import Definition, Level
-
-sys.path.append(str(ROOT / "test" / "e2e"))
-
-from harness import eventually  # noqa: E402
+from step import Failure, Options, Step
+from steps import Definition, Level
 
 
 def selected(*words):
@@ -101,7 +99,7 @@ class RunTest(unittest.TestCase):
     def test_the_time_limit_stops_children_and_keeps_the_output(self):
         pid = self.folder / "pid"
         hangs = self.script("hangs", f"echo started; sleep 600 & echo $! > {pid}.new; mv {pid}.new {pid}; wait")
-        with mock.patch("runner.step.time") as clock, self.assertRaisesRegex(Failure, "time limit"):
+        with mock.patch("step.time") as clock, self.assertRaisesRegex(Failure, "time limit"):
             clock.monotonic = lambda: 10 if pid.exists() else 0
             self.step.run(hangs, limit_s=5)
         self.assertIn("started", self.step.log_path.read_text())

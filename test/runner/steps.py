@@ -13,9 +13,9 @@ import shutil
 import sys
 from collections.abc import Callable
 
-from runner import suites
-from runner.builds import ASAN, RELEASE, TSAN
-from runner.step import ROOT, Failure, Step
+import suites
+from builds import ASAN, RELEASE, TSAN
+from step import ROOT, Failure, Step
 
 SERVERS = {"coppice-voter", "coppice-learner", "coppice-proxy"}
 TOOLS = {"coppicectl", "coppice-loadgen"}
@@ -78,7 +78,7 @@ def tidy(step: Step) -> None:
 
 def lint(step: Step) -> None:
     """flake8, mypy and shellcheck"""
-    step.suite("deploy/lint.py")
+    step.suite("test/lint/lint.py")
 
 
 def docs(step: Step) -> None:
@@ -123,8 +123,8 @@ def model(step: Step) -> None:
 
 
 def scripts(step: Step) -> None:
-    """unit tests of the scripts in deploy/"""
-    for path in sorted((ROOT / "deploy").glob("*_test.py")):
+    """unit tests of the runner, the linters and deploy/local.py"""
+    for path in sorted([*ROOT.glob("test/lint/*_test.py"), *ROOT.glob("test/runner/*_test.py")]):
         code, output = step.run(sys.executable, path, "-v")
         step.count(len(re.findall(r"\.\.\. ok$", output, re.M)),
                    len(re.findall(r"\.\.\. (?:FAIL|ERROR)$", output, re.M)), code)
@@ -183,7 +183,7 @@ def upgrade(step: Step) -> None:
 def clang_tidy(step: Step) -> None:
     """clang-tidy"""
     RELEASE.compile(step, ["coppice_proto_grpc", "coppice_proto"])  # for the generated headers
-    step.check(sys.executable, "deploy/clang_tidy.py", "--jobs", str(step.options.jobs))
+    step.check(sys.executable, "test/lint/clang_tidy.py", "--jobs", str(step.options.jobs))
 
 
 def mutants(step: Step) -> None:

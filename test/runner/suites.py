@@ -7,7 +7,7 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
-from runner.step import ROOT, Step
+from step import ROOT, Step
 
 FOLDER = ROOT / "test" / "e2e"
 SUITE_LIMIT_S = 1200

@@ -19,18 +19,16 @@ import sys
 import tempfile
 import time
 
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path.insert(0, os.path.join(ROOT, "test", "e2e"))
-
-import faults  # noqa: E402  (needs the path above)
-import harness  # noqa: E402
-from cluster import http_get  # noqa: E402
+import harness
+from harness import ROOT
+from cluster import http_get
+from support.operations import relay
 
 READY_S = 60
 LOAD_S = 12
 LARGE_VALUES = 12  # of 1 MiB
 RACE_EXIT = 66
-SUPPRESSIONS = os.path.join(ROOT, "deploy", "tsan_suppressions.txt")
+SUPPRESSIONS = os.path.join(ROOT, "test", "runner", "tsan_suppressions.txt")
 END_S = 30
 
 
@@ -194,15 +192,14 @@ def main():
     parser.add_argument("--clients", default=os.path.join(ROOT, "build", "bin"))
     parser.add_argument("--threads", type=int, default=4, help="of each process")
     args = parser.parse_args()
-    harness.BIN_DIR = os.path.abspath(args.servers)
     clients = os.path.abspath(args.clients)
     extra = {role: [f"--threads={args.threads}"] for role in ("learner", "proxy")}
     # A slow machine is no reason for an election here.
     extra["voter"] = [f"--threads={args.threads}", "--heartbeat-interval=200", "--election-timeout=3000"]
     results = harness.Results()
     with tempfile.TemporaryDirectory(prefix="coppice-tsan-") as folder:
-        with tsan_options(folder), harness.coppice(3, 2, 1, extra, READY_S) as cluster:
-            faults.relay(cluster)
+        with tsan_options(folder), harness.coppice(3, 2, 1, extra, READY_S, bin_dir=args.servers) as cluster:
+            relay(cluster)
             for name, case in (("loads while a learner is killed", served),
                                ("large answers, maintenance, another leader", beside_a_load),
                                ("the proxy killed", proxy_killed),

@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
+import harness  # noqa: F401  (extends sys.path)
 from cluster import HOST, memory_mib
 from rig import LEARNER, NODES, PATIENCE_S, RELAY, STORES, VOTERS, Client, SoakCluster
 from samples import Recorder, cpu_ticks

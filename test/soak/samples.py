@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+import harness  # noqa: F401  (extends sys.path)
 from cluster import Cluster, ClusterError, disk_mib, is_paused, memory_mib
 from cluster.metrics import Scrape
 

@@ -3,13 +3,10 @@
 
 import subprocess
 import sys
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
-
-import harness  # noqa: E402  (needs the path above, and adds deploy/ to it)
-from rig import CLIENT_SOURCE, go  # noqa: E402
-from samples import Sample, levels  # noqa: E402
+import harness
+from rig import CLIENT_SOURCE, go
+from samples import Sample, levels
 
 ROUNDS = 18
 FLAT = Sample(0, "v1", pid=1, at_rest=1, memory_mib=400, descriptors=60, threads=12, store_mib=600, log_mib=300,

@@ -14,12 +14,10 @@ import tempfile
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
-
-import harness  # noqa: E402  (needs the path above, and adds deploy/ to it)
-import samples  # noqa: E402
-from rig import NODES, Client, SoakCluster, go  # noqa: E402
-from rounds import PATHS, RECOVERY_S, Recovery, Rounds  # noqa: E402
+import harness
+import samples
+from rig import NODES, Client, SoakCluster, go
+from rounds import PATHS, RECOVERY_S, Recovery, Rounds
 
 ROUND_S, ROUND_S_PER_KEY = 180, 120e-6  # which keeps the average load well below one core
 FREE_BYTES_MIN, FREE_BYTES_PER_KEY = 3 << 30, 2000

@@ -13,8 +13,7 @@ import threading
 import grpc
 from google.protobuf import json_format
 
-import harness
-import stubs
+from support import harness, stubs
 
 UNKNOWN, INVALID_ARGUMENT, RESOURCE_EXHAUSTED, UNAVAILABLE = 2, 3, 8, 14
 OK = (0, "")

@@ -14,10 +14,10 @@ import tempfile
 
 import grpc
 
-import harness
-from auth_client import PASSWORD_SUFFIX, Client, password_of
-from cluster.certificates import Authority
 from cluster import Cluster
+from cluster.certificates import Authority
+from support import harness
+from support.auth_client import PASSWORD_SUFFIX, Client, password_of
 
 CONTROL = os.environ.get("COPPICE_ETCD")
 CHANNEL_OPTIONS = [("grpc.use_local_subchannel_pool", 1), ("grpc.enable_http_proxy", 0),

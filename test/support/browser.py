@@ -10,7 +10,7 @@ import signal
 import subprocess
 import tempfile
 
-import harness
+from support import harness
 
 PROGRAM = shutil.which("chromium")
 FLAGS = ["--headless", "--remote-debugging-pipe", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",

@@ -13,8 +13,8 @@ import subprocess
 import tempfile
 import time
 
-import harness
-from watch_tap import WatchTap
+from support import harness
+from support.watch_tap import WatchTap
 
 SURPLUS_S = 0.3  # for a live watch to show more than it should
 

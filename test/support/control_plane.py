@@ -16,9 +16,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-import conda
-import harness
 from cluster.certificates import Authority
+from support import conda, harness
 
 START_S = 180  # kube-apiserver needs about 10 CPU seconds to start
 REQUEST_S = 70  # longer than kube-apiserver's own limit, so that its error is the one reported

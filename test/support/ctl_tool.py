@@ -8,9 +8,8 @@ import shlex
 import subprocess
 import tempfile
 
-import harness
-import network
-from commands import written_to
+from support import harness, network
+from support.commands import written_to
 
 COPPICECTL = os.path.abspath(os.path.join(harness.BIN_DIR, "coppicectl"))
 LIMIT_S = 240

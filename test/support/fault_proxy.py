@@ -12,8 +12,9 @@ import struct
 import threading
 import time
 
-from rig import HOST, PEER_OFFSET
+from cluster import HOST
 
+PEER_OFFSET = 200  # behind a fault proxy a process listens so far above the port that it tells
 CHUNK = 64 << 10
 LINGER_RESET = struct.pack("ii", 1, 0)  # close() sends RST
 

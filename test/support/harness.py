@@ -1,6 +1,6 @@
 """What the end-to-end tests share: free ports, an etcd to compare with, a Coppice cluster, cases.
 
-A suite is an executable in this folder that calls `main` with its cases; a case is a function
+A suite is an executable in test/e2e that reports its cases to `Results`; a case is a function
 that raises (an assertion will do) when it fails.
 """
 
@@ -13,17 +13,14 @@ import tempfile
 import time
 import traceback
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-ROOT = os.path.dirname(os.path.dirname(HERE))
-sys.path.insert(0, os.path.join(ROOT, "deploy"))
+from cluster import HOST, READY_TIMEOUT_S, Cluster  # noqa: F401
+from cluster import http_get as _http_get
+from cluster.etcd import Etcd
+from cluster.layout import ROOT
+from cluster.ports import free_base_port, free_port, give_back  # noqa: F401  (for the suites)
+from cluster.wait import WAIT_S, eventually  # noqa: F401
 
-from cluster import HOST, READY_TIMEOUT_S, Cluster  # noqa: E402  (needs the path above)
-from cluster import http_get as _http_get  # noqa: E402
-from cluster.etcd import Etcd  # noqa: E402
-from cluster.ports import free_base_port, free_port, give_back  # noqa: E402
-from cluster.wait import WAIT_S, eventually  # noqa: E402
-
-BIN_DIR = os.environ.get("COPPICE_BIN_DIR", os.path.join(ROOT, "build", "bin"))
+BIN_DIR = os.path.abspath(os.environ.get("COPPICE_BIN_DIR", os.path.join(ROOT, "build", "bin")))  # suites chdir
 SEED = int(os.environ.get("COPPICE_E2E_SEED", "1"))
 ELECTION_ATTEMPTS = 3
 
@@ -39,11 +36,11 @@ def server_environment():
 
 @contextlib.contextmanager
 def coppice(voters=1, learners=0, proxies=0, extra=None, timeout_s=READY_TIMEOUT_S, *, started=None, ready=True,
-            tls=False, backup=None):
+            tls=False, backup=None, bin_dir=BIN_DIR):
     """A Cluster, ready; stopped and removed afterwards. On failure its logs' ends are printed.
     `started`: the names of those that are started; all. `backup`: a file that its voters are restored from."""
     folder = tempfile.mkdtemp(prefix="coppice-e2e-")
-    cluster = Cluster(folder, BIN_DIR)
+    cluster = Cluster(folder, bin_dir)
     base_port = free_base_port()
     try:
         cluster.create(voters, learners, proxies, base_port, extra, tls)

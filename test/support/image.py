@@ -14,8 +14,8 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from docs_pages import ROOT, Page
-from harness import BIN_DIR
+from support.docs_pages import ROOT, Page
+from support.harness import BIN_DIR
 
 FOLDER = ROOT / "build" / "image"
 DOCKERFILE = ROOT / "deploy" / "container" / "Dockerfile"

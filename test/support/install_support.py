@@ -5,8 +5,8 @@ import os
 import subprocess
 from pathlib import Path
 
-from docs_pages import Page
-from harness import ROOT
+from support.docs_pages import Page
+from support.harness import ROOT
 
 PAGE = Page("docs/operating/install.md")
 PROGRAMS = ["coppice-voter", "coppice-learner", "coppice-proxy", "coppicectl", "coppice-loadgen"]

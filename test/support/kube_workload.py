@@ -13,8 +13,8 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-import harness
-from control_plane import Api, ApiError, ControlPlane
+from support import harness
+from support.control_plane import Api, ApiError, ControlPlane
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 PODS = "/api/v1/namespaces/default/pods"

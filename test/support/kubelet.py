@@ -16,10 +16,8 @@ import time
 import traceback
 from pathlib import Path
 
-import control_plane
-import harness
-import sandbox
-from image import run
+from support import control_plane, harness, sandbox
+from support.image import run
 
 CORE = "/api/v1/namespaces/default"
 DOMAIN = "default.svc.cluster.local"

@@ -10,8 +10,8 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from harness import ROOT, eventually
-from install_support import run
+from support.harness import ROOT, eventually
+from support.install_support import run
 
 ARCHIVE = Path(ROOT, "build", "minimal-root.tar")
 USER = "tester"

@@ -6,7 +6,7 @@ import threading
 
 from opentelemetry.proto.collector.trace.v1 import trace_service_pb2, trace_service_pb2_grpc
 
-from traced_calls import CALLER_SPAN, free_address, serving
+from support.traced_calls import CALLER_SPAN, free_address, serving
 
 CLOCK_ERROR_NS = 200_000  # between two processes, each of which converts its own clock to Unix time
 

@@ -7,7 +7,7 @@ import http.client
 import json
 import secrets
 
-import harness
+from support import harness
 
 
 def _post(address, path, request, headers):

@@ -8,11 +8,9 @@ import sys
 import grpc
 from google.protobuf import json_format
 
-import auth_cluster
-import harness
-import stubs
-from auth_client import METHODS, Client, Refused, status_of, to_json
-from ctl_tool import Tool
+from support import auth_cluster, harness, stubs
+from support.auth_client import METHODS, Client, Refused, status_of, to_json
+from support.ctl_tool import Tool
 
 PREFIX, KEY = b"/config/", b"/config/key"
 ZONES = {"voter": ["--zone=home"], "learner": ["--zone=far"]}  # so one learner relays for the other

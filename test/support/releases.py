@@ -8,7 +8,7 @@ import subprocess
 import sys
 import time
 
-from harness import BIN_DIR, ROOT, eventually
+from support.harness import BIN_DIR, ROOT, eventually
 
 FIXTURES = os.path.join(ROOT, "test", "upgrade", "fixtures")
 COPPICECTL = os.path.abspath(os.path.join(BIN_DIR, "coppicectl"))
@@ -98,3 +98,23 @@ def identity(cluster, name):
     listed = ctl(cluster, name, "member", "list")
     members = sorted([member["ID"], member["peerURLs"]] for member in listed["members"] if not member.get("isLearner"))
     return [listed["header"]["cluster_id"], members]
+
+
+def post(cluster, path, **request):
+    connection = http.client.HTTPConnection(cluster.node("p1").client, timeout=30)
+    try:
+        connection.request("POST", "/v3/maintenance/" + path, json.dumps(request))
+        return json.load(connection.getresponse())
+    finally:
+        connection.close()
+
+
+def downgrade(cluster, action, version=""):
+    """The cluster version, or the error message."""
+    reply = post(cluster, "downgrade", action=action, version=version)
+    return reply.get("version") or reply["message"]
+
+
+def add_unix_member(cluster):
+    """Uses a feature of release 0.3. The socket path is relative to the cluster's folder."""
+    return try_ctl(cluster, "p1", "member", "add", "spare", "--learner", "--peer-urls=unix://spare:1")

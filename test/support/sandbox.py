@@ -17,8 +17,8 @@ import tempfile
 import threading
 from pathlib import Path
 
-from harness import eventually
-from image import run
+from support.harness import eventually
+from support.image import run
 
 GATEWAY = "10.244.0.1"
 

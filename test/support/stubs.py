@@ -9,7 +9,7 @@ import subprocess
 import grpc
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
 
-import harness
+from support import harness
 
 PROTO = os.path.join(harness.ROOT, "proto")
 

@@ -10,7 +10,7 @@ import secrets
 
 import grpc
 
-import harness
+from support import harness
 
 CALLER_SPAN = "00f0e0d0c0b0a090"
 RANGE = "etcdserverpb.KV/Range"

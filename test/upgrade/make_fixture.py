@@ -19,15 +19,12 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 import tarfile
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
-
-from harness import Cluster, eventually  # noqa: E402
-from releases import (COPPICECTL, FIXTURES, ctl, enter_private_network, grant, history, identity,  # noqa: E402
-                      read_lease, read_lease_list, try_ctl)
+from harness import Cluster, eventually
+from support.releases import (COPPICECTL, FIXTURES, ctl, enter_private_network, grant, history, identity, read_lease,
+                              read_lease_list, try_ctl)
 
 CENTURY_S = 100 * 365 * 86400
 

@@ -14,12 +14,10 @@ import sys
 import tempfile
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
-
-from harness import BIN_DIR, ROOT, Results, coppice, eventually, leader  # noqa: E402
-from join import LOADGEN, forwarded  # noqa: E402
-from releases import ctl, grant, leased_read, overview, read_lease, try_ctl, try_read_lease  # noqa: E402
-from versions import add_unix_member, downgrade, post  # noqa: E402
+from harness import BIN_DIR, ROOT, Results, coppice, eventually, leader
+from support.load import LOADGEN, forwarded
+from support.releases import (add_unix_member, ctl, downgrade, grant, leased_read, overview, post, read_lease, try_ctl,
+                              try_read_lease)
 
 ORDER = ["v1", "v2", "v3", "l1", "p1", "p2"]
 
