@@ -1,4 +1,4 @@
-"""Makes HTTP requests and calls the JSON gateway. An address is HOST:PORT, and no HTTP proxy is used."""
+"""Makes HTTP requests and calls the JSON gateway. An address is [http://]HOST:PORT, and no HTTP proxy is used."""
 
 import base64
 import http.client
@@ -41,6 +41,7 @@ def stream(address: str, path: str, body: object = None, headers: dict[str, str]
            method: str = "POST", tls: ssl.SSLContext | None = None,
            timeout_s: float = WAIT_S) -> http.client.HTTPResponse:
     """Sends a request on a new connection, which closes with the response. A dict is sent as JSON."""
+    address = address.removeprefix("http://")
     connection = (http.client.HTTPSConnection(address, timeout=timeout_s, context=tls) if tls
                   else http.client.HTTPConnection(address, timeout=timeout_s))
     try:

@@ -20,6 +20,7 @@ import shutil
 import signal
 import subprocess
 import time
+from pathlib import Path
 
 from .certificates import Authority
 from .ctl import Tool
@@ -244,6 +245,9 @@ class Cluster:
     def log_path(self, name):
         return os.path.join(self.folder, name + ".log")
 
+    def log_text(self, *names: str) -> str:
+        return "".join(Path(self.log_path(name)).read_text(encoding="utf-8", errors="replace") for name in names)
+
     def _pid_path(self, name):
         return os.path.join(self.folder, name + ".pid")
 
@@ -383,8 +387,7 @@ class Cluster:
 
     def last_lines(self, name, count=5):
         try:
-            with open(self.log_path(name), encoding="utf-8", errors="replace") as f:
-                lines = f.read().splitlines()[-count:]
+            lines = self.log_text(name).splitlines()[-count:]
         except OSError:
             lines = []
         return "\n".join(f"    {name}.log: {line}" for line in lines) or f"    {name}.log is empty"

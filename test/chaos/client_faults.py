@@ -2,17 +2,16 @@
 memory."""
 
 import contextlib
-import os
 import random
 import socket
 import struct
 import subprocess
 import time
 
-from harness import BIN_DIR
+from harness import LOADGEN
 from cluster import memory_mib
 from process_faults import rounds
-from rig import eventually
+from rig import becomes_true
 from scenario import Scenario
 from support import http2
 
@@ -41,7 +40,7 @@ def survives(rig, name, what):
         grown = memory_mib(pid) - before
         rig.say(f"{name} grew by {grown:.0f} MiB")
         rig.expect(f"{what}: it grew by less than {GROWTH_MAX_MIB} MiB", grown < GROWTH_MAX_MIB)
-        rig.expect(f"{what}: it serves others", eventually(lambda: still_serves(rig, name)))
+        rig.expect(f"{what}: it serves others", becomes_true(lambda: still_serves(rig, name)))
 
 
 def one_of_each(rig, number):
@@ -73,12 +72,12 @@ def stop_reading(rig, until):
 def reconnect_watchers(rig, until):
     left = max(until - time.monotonic() - 2, 4)
     watch = subprocess.Popen(
-        [os.path.join(BIN_DIR, "coppice-loadgen"), "run", "watch", "--target",
+        [LOADGEN, "run", "watch", "--target",
          rig.cluster.node("p1").client, "--watchers", "10000", "--watch-streams", "10000",
          "--watch-connections", "50", "--keys", "1000", "--prefix", "many/", "--rate", "100",
          "--connections", "2", "--streams", "8", "--duration", f"{left:.0f}s", "--warmup", "0s",
          "--quiet"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    all_there = eventually(lambda: (rig.cluster.metric("p1", "coppice_proxy_watchers") or 0) >= 10000,
+    all_there = becomes_true(lambda: (rig.cluster.metric("p1", "coppice_proxy_watchers") or 0) >= 10000,
                            30)
     rig.expect("10,000 watchers are there", all_there)
     for _ in rounds(rig, until - 8):
@@ -86,7 +85,7 @@ def reconnect_watchers(rig, until):
         rig.did("10,000 watchers reconnect" if name == "p1" else "their learner killed", name)
         rig.kill(name, rig.rng.uniform(0.1, 1))
         rig.back()
-        back = eventually(
+        back = becomes_true(
             lambda: (rig.cluster.metric("p1", "coppice_proxy_watchers") or 0) >= 10000, 30)
         rig.expect("all watchers are back", back)
     try:

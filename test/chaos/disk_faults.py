@@ -6,8 +6,9 @@ import shutil
 import subprocess
 import time
 
+from harness import etcdctl
 from process_faults import rounds
-from rig import BACK_S, eventually
+from rig import BACK_S, becomes_true
 from scenario import Scenario
 
 SMALL_MIB = 96  # the alarm comes at 64 MiB free, so that 32 MiB fill it
@@ -62,9 +63,7 @@ def accepts_puts(rig):
 
 
 def disarm(rig):
-    subprocess.run(["etcdctl", f"--endpoints={rig.cluster.node('p1').client}", "alarm", "disarm"],
-                   capture_output=True, timeout=15, check=False,
-                   env=dict(os.environ, ETCDCTL_API="3"))
+    etcdctl.run(rig.cluster.node("p1").client, "--command-timeout=5s", "alarm", "disarm")
 
 
 def expect_reads_go_on(rig):
@@ -83,7 +82,7 @@ def expect_recovers(rig):
         disarm(rig)
         return False
     rig.expect("puts are accepted once there is space and the alarm is cleared",
-               eventually(recovered, BACK_S, 0.5))
+               becomes_true(recovered, BACK_S, 0.5))
 
 
 def nospace_by_quantity(rig, part):
@@ -139,7 +138,7 @@ def exit_code_under_writes(rig, name):
         if not rig.is_loaded():
             accepts_puts(rig)
         return rig.cluster.pid(name) is None
-    eventually(exited)
+    becomes_true(exited)
     return rig.exit_code(name, 5)
 
 
@@ -170,7 +169,7 @@ def refuse_to_start(rig, name):
     rig.cluster.arm(name, point)
     rig.cluster.start(name)
     if point.startswith("store.read"):
-        eventually(lambda: rig.cluster.not_ready(name) in (None, "it ended"))
+        becomes_true(lambda: rig.cluster.not_ready(name) in (None, "it ended"))
         code = rig.exit_code(name, 4)
     else:
         code = exit_code_under_writes(rig, name)
@@ -228,7 +227,7 @@ def judge_damage(rig, name, kind, where):
     rig.did(f"bit flipped in {kind}", f"{name}: {where}")
     before = len(rig.cluster.log_text(name))
     rig.cluster.start(name)
-    eventually(lambda: rig.cluster.not_ready(name) in (None, "it ended"), 15)
+    becomes_true(lambda: rig.cluster.not_ready(name) in (None, "it ended"), 15)
     if rig.cluster.pid(name) is None:
         said = rig.cluster.log_text(name)[before:]
         named = "cannot start" in said and ("damaged" in said or "orruption" in said)
@@ -251,7 +250,7 @@ def flushed_once(rig):
     rig.put_large()
     for name in names:
         rig.cluster.arm(name, "flush.due on times=2")
-    eventually(lambda: all(files_of(rig, n, "SST") for n in names), 10)
+    becomes_true(lambda: all(files_of(rig, n, "SST") for n in names), 10)
     for name in names:
         rig.cluster.arm(name)
 

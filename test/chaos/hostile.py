@@ -5,7 +5,7 @@ import contextlib
 import client_faults
 import harness  # noqa: F401  (extends sys.path)
 from cluster import memory_mib
-from rig import eventually
+from rig import becomes_true
 
 GROWTH_MAX_MIB = 300  # of a process, beyond what it had; a scenario may allow less
 
@@ -56,4 +56,4 @@ def measured(rig, what, names, growth_max_mib):
     rig.expect(f"{what}: no election", elections(rig) == term)
     for name in alive:
         rig.expect(f"{what}: others are served",
-                   eventually(lambda n=name: client_faults.still_serves(rig, n), 10))
+                   becomes_true(lambda n=name: client_faults.still_serves(rig, n), 10))

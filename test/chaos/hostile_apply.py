@@ -2,14 +2,13 @@
 
 import contextlib
 import os
-import subprocess
 import threading
 import time
 
-from harness import BIN_DIR
+from harness import coppicectl
 from client_faults import PUT, TXN
 from hostile import unharmed
-from rig import eventually
+from rig import becomes_true
 from scenario import Scenario
 from support.http2 import call_all, field
 
@@ -74,9 +73,7 @@ def watchers(rig, prefix):
     with contextlib.ExitStack() as stack:
         for name in names:
             out = stack.enter_context(open(os.path.join(rig.folder, f"watch-{name}"), "wb"))
-            watch = subprocess.Popen(
-                [os.path.join(BIN_DIR, "coppicectl"), f"--endpoints={rig.cluster.node(name).client}",
-                 "watch", prefix, "--prefix", "--prev-kv"], stdout=out)
+            watch = coppicectl.start(rig.cluster.node(name).client, "watch", prefix, "--prefix", "--prev-kv", stdout=out)
             stack.callback(watch.wait)
             stack.callback(watch.kill)
         time.sleep(1)
@@ -100,9 +97,7 @@ def transactions(rig, _until):
             longest_wait(rig, leader):
         call_all(address, TXN, [30 * everything + put] * 20)
         call_all(address, TXN, [40 * nested + put] * 5)
-        told = subprocess.run([os.path.join(BIN_DIR, "coppicectl"), f"--endpoints={address}", "txn"],
-                              input="\nget large/ --prefix\nput large/put v\n\n\n", text=True,
-                              capture_output=True, timeout=20, check=False)
+        told = rig.ctl(address, "txn", stdin="\nget large/ --prefix\nput large/put v\n\n\n", timeout_s=20)
     rig.expect("the client is told what to do instead", "read with Range" in told.stderr)
     rig.expect("nothing was written", count_of(rig, leader, "large/put") == 0)
 
@@ -116,7 +111,7 @@ def put_keys(rig):
     leader = rig.leader()
     fill(rig.cluster.node(leader).client, b"large/", KEYS)
     rig.expect("the keys are there", count_of(rig, leader, "large/") == KEYS)
-    same = eventually(lambda: all(count_of(rig, n, "large/") == KEYS for n in rig.names()), 30)
+    same = becomes_true(lambda: all(count_of(rig, n, "large/") == KEYS for n in rig.names()), 30)
     rig.expect("on every node", same)
 
 
@@ -127,8 +122,8 @@ def delete(rig, _until):
     with unharmed(rig, f"{KEYS} keys deleted at once"), longest_wait(rig, leader), \
             watchers(rig, "large/") as seen:
         call_all(address, DELETE, [prefix_range(b"large/")])
-        told = eventually(lambda: set(seen()) == {KEYS}, 20, every_s=1)
-        gone = eventually(lambda: all(count_of(rig, n, "large/") == 0 for n in rig.names()), 30)
+        told = becomes_true(lambda: set(seen()) == {KEYS}, 20, every_s=1)
+        gone = becomes_true(lambda: all(count_of(rig, n, "large/") == 0 for n in rig.names()), 30)
     rig.expect("the keys are gone, on every node", gone)
     rig.expect("watchers saw each of them go", told)
 

@@ -11,7 +11,7 @@ import harness  # noqa: F401  (extends sys.path)
 from client_faults import PUT, RANGE, WATCH
 from cluster import memory_mib
 from hostile import unharmed
-from rig import eventually
+from rig import becomes_true
 from scenario import Scenario
 from support import http2
 
@@ -120,7 +120,7 @@ def idle_connections(rig, _until):
         for name in rig.names("voter") + rig.names("learner"):
             # A client whose connection is refused tries again, while idle ones are ended.
             client = rig.cluster.node(name).client
-            rig.expect("stores have the files that they need", eventually(
+            rig.expect("stores have the files that they need", becomes_true(
                 lambda c=client: http2.call_all(c, DEFRAGMENT, [b""], timeout_s=5) == 1, 10))
 
 

@@ -9,7 +9,7 @@ import harness  # noqa: F401  (extends sys.path)
 import hostile
 from cluster import http_get
 from process_faults import rounds
-from rig import eventually
+from rig import becomes_true
 from scenario import Scenario
 from support import http2
 
@@ -62,7 +62,7 @@ def compares(rig, until):
         name = rig.rng.choice(rig.names("voter"))
         rig.did("a transaction of compares without a quorum", name)
         with alone(rig, name):
-            rig.expect("a voter alone has no leader", eventually(
+            rig.expect("a voter alone has no leader", becomes_true(
                 lambda n=name: rig.cluster.metric(n, "etcd_server_has_leader") == 0, 10))
             connection = http2.Connection(rig.cluster.node(name).client)
             connection.send(request(1, client_faults.TXN, MINE, b"1S"))

@@ -9,7 +9,7 @@ import harness  # noqa: F401  (extends sys.path)
 from client_faults import RANGE, TXN
 from hostile import unharmed
 from process_faults import rounds
-from rig import eventually
+from rig import becomes_true
 from scenario import Scenario
 from support import http2
 
@@ -36,7 +36,7 @@ def put_many(rig, keys, value, at_once=64):
         for key in keys[begin:begin + TXN_OPS]) for begin in range(0, len(keys), TXN_OPS))
     http2.call_all(rig.cluster.node(leader).client, TXN, bodies, at_once)
     done = lambda: rig.cluster.metric(leader, "coppice_revision") - before >= len(keys) / TXN_OPS
-    return eventually(done, 5)
+    return becomes_true(done, 5)
 
 
 def fill(rig):

@@ -6,7 +6,7 @@ import resource
 import time
 
 from hostile import unharmed
-from rig import eventually
+from rig import becomes_true
 from scenario import Scenario
 
 SPARE = 3  # descriptors that each process may have beyond those it has
@@ -49,7 +49,7 @@ def flush_without_descriptors(rig, until):
         text = rig.cluster.log_text(name)[said[name]:]
         return text.count("the store has resumed") >= text.count("the store waits for a file descriptor")
     rig.expect("stores that waited for a descriptor go on",
-               eventually(lambda: all(goes_on(n) for n in names), 10))
+               becomes_true(lambda: all(goes_on(n) for n in names), 10))
 
 
 SCENARIOS = [

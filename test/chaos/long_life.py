@@ -6,7 +6,7 @@ import shutil
 import subprocess
 import time
 
-from harness import BIN_DIR
+from harness import LOADGEN
 from hostile import elections
 from local import dismiss_voter, join_voter
 from scenario import Scenario
@@ -64,7 +64,7 @@ def live_healthy(rig, until):
     """A load that takes all that the processors have, beside the recorded one."""
     targets = ",".join(rig.cluster.node(name).client for name in rig.names("proxy"))
     term, leader, (busy, total) = elections(rig), rig.leader(), cpu_times()
-    subprocess.run([os.path.join(BIN_DIR, "coppice-loadgen"), "run", "mixed", "--target", targets, "--prefix", "busy/",
+    subprocess.run([LOADGEN, "run", "mixed", "--target", targets, "--prefix", "busy/",
                     "--keys", "20000", "--duration", f"{max(until - time.monotonic(), 1):.0f}s", "--warmup", "0s",
                     "--quiet"], stdout=subprocess.DEVNULL, check=True)
     busy_after, total_after = cpu_times()

@@ -41,6 +41,7 @@ import read_lease_faults
 import rig as rig_module
 from namespaces import Namespaces
 from support.fault_proxy import FaultProxy
+from support.namespaces import unshare
 
 INSIDE = "COPPICE_CHAOS_INSIDE"  # set once we are in namespaces of our own: "yes", or why not
 HOSTILE = (hostile_apply.SCENARIOS + hostile_edge.SCENARIOS + hostile_misc.SCENARIOS
@@ -82,7 +83,7 @@ def chosen(args):
         wanted = HOSTILE if args.hostile else [s for s in group if s.short or not args.short]
     for scenario in wanted:
         if scenario.needs_mounts and not inside():
-            print(f"left out: {scenario.name}, which needs mounts: {os.environ[INSIDE]}")
+            print(f"skip {scenario.name}: it needs mounts: {os.environ[INSIDE]}")
     return [s for s in wanted if inside() or not s.needs_mounts]
 
 
@@ -90,14 +91,13 @@ def enter_namespaces():
     """Runs this program again in namespaces of its own, if that is permitted; else returns."""
     if INSIDE in os.environ:
         return
-    unshare = ["unshare", "--net", "--mount"] + (["--map-root-user"] if os.geteuid() else [])
     probe = ("set -e; mount -t tmpfs chaos /run; ip link set lo up; ip netns add chaos; "
              "ip netns exec chaos true; echo 1 > /proc/sys/net/ipv4/ip_forward; "
              "ip link add chaos0 type veth peer name eth0 netns chaos; "
              "ip rule add from 10.77.1.2 to 10.77.2.2 blackhole pref 10; "
              "tc qdisc replace dev chaos0 root tbf rate 1mbit burst 16kb latency 100ms")
     try:
-        done = subprocess.run(unshare + ["sh", "-c", probe], capture_output=True, text=True,
+        done = subprocess.run([*unshare("--net", "--mount"), "sh", "-c", probe], capture_output=True, text=True,
                               timeout=20, check=False)
         why = done.stderr.strip().replace("\n", "; ") if done.returncode else ""
     except (OSError, subprocess.TimeoutExpired) as error:
@@ -106,8 +106,7 @@ def enter_namespaces():
     if not why:
         # /run is `ip netns`'s, and of our own, so that nothing stays behind.
         prepare = "mount -t tmpfs chaos /run && ip link set lo up && exec \"$@\""
-        os.execvp(unshare[0], unshare + ["sh", "-c", prepare, "sh",
-                                         sys.executable, os.path.abspath(__file__)] + sys.argv[1:])
+        os.execvp("unshare", [*unshare("--net", "--mount"), "sh", "-c", prepare, "sh", sys.executable, *sys.argv])
 
 
 def inside():

@@ -4,7 +4,7 @@ import itertools
 import signal
 import time
 
-from rig import ELECTION_TIMEOUT_S, eventually
+from rig import ELECTION_TIMEOUT_S, becomes_true
 from scenario import Scenario
 
 STOPS_S = [f * ELECTION_TIMEOUT_S for f in (0.5, 1, 3)]
@@ -76,7 +76,7 @@ def kill_random(rig, until):
             rig.cluster.signal(name, signal.SIGKILL)
         time.sleep(rig.rng.uniform(0, 1.5))
         for name in victims:
-            eventually(lambda name=name: rig.cluster.pid(name) is None)
+            becomes_true(lambda name=name: rig.cluster.pid(name) is None)
             rig.cluster.start(name)
         if rig.rng.random() < 0.7:
             rig.back()
@@ -99,7 +99,7 @@ def die_at(rig, name, point, skip):
     if point in FLUSHES:
         lines.append("flush.due on")
     rig.cluster.arm(name, *lines)
-    died = eventually(lambda: rig.cluster.pid(name) is None, 8)
+    died = becomes_true(lambda: rig.cluster.pid(name) is None, 8)
     rig.cluster.arm(name)
     if died:
         rig.did(f"killed at {point}", f"{name}, passage {skip + 1}")
@@ -125,7 +125,7 @@ def stop_at(*points):
             point = points[number % len(points)]
             leader = rig.leader()
             rig.cluster.arm(leader, f"{point} stop skip={rig.rng.randint(0, 100)}")
-            stopped = eventually(lambda: rig.cluster.is_paused(leader), 8)
+            stopped = becomes_true(lambda: rig.cluster.is_paused(leader), 8)
             rig.cluster.arm(leader)
             if stopped:
                 rig.did(f"leader stopped at {point} for {seconds:g} s", leader)

@@ -5,7 +5,7 @@ import time
 import harness  # noqa: F401  (extends sys.path)
 from cluster import ClusterError
 from process_faults import rounds
-from rig import eventually
+from rig import becomes_true
 from scenario import Scenario
 
 DURATION_S = 1
@@ -25,7 +25,7 @@ def configure(rig, *words):
         tries.append(rig.ctl(rig.cluster.endpoints("voter"), "read-lease", *words))
         return tries[-1].returncode == 0
 
-    if not eventually(accepted, every_s=0.2):
+    if not becomes_true(accepted, every_s=0.2):
         raise ClusterError(f"read-lease {' '.join(words)}: {tries[-1].stderr.strip()}")
 
 

@@ -13,8 +13,9 @@ import subprocess
 import tempfile
 import time
 
-from harness import BIN_DIR, free_base_port, give_back
-from cluster import HOST, Cluster, ClusterError, Node, http_get, is_paused
+from harness import BIN_DIR, LOADGEN, free_base_port, give_back
+from cluster import HOST, Cluster, ClusterError, Node, is_paused, wait
+from cluster.metrics import Scrape
 
 ELECTION_TIMEOUT_S = 1.0
 BACK_S = 60  # for everything to be ready again once the faults have ended
@@ -60,33 +61,24 @@ class ChaosCluster(Cluster):
         """Replaces what is armed in a process; no lines: nothing is."""
         self._write(os.path.join(self.folder, name + ".failpoints"), "".join(l + "\n" for l in lines))
 
+    def scrape(self, name):
+        """A process that is dead or paused has no samples."""
+        return Scrape(self.node(name).metrics, required=False, timeout_s=2)
+
     def metric(self, name, metric, default=None):
-        body = http_get(self.node(name).metrics, "/metrics")[1]
-        found = re.search(rf"^{metric}(?:\{{[^}}]*\}})? ([-\d.e+]+)$", body, re.M)
-        return float(found.group(1)) if found else default
+        return self.scrape(name).get(metric, default)
 
     def total(self, name, metric):
         """The sum over all its labels."""
-        body = http_get(self.node(name).metrics, "/metrics")[1]
-        return sum(map(float, re.findall(rf"^{metric}(?:\{{[^}}]*\}})? ([-\d.e+]+)$", body, re.M)))
-
-    def log_text(self, name):
-        with open(self.log_path(name), encoding="utf-8", errors="replace") as f:
-            return f.read()
+        return self.scrape(name).count(metric)
 
     def is_paused(self, name):
         pid = self.pid(name)
         return pid is not None and is_paused(pid)
 
 
-def eventually(predicate, timeout_s=BACK_S, every_s=0.05):
-    """Whether it becomes true in time."""
-    deadline = time.monotonic() + timeout_s
-    while not predicate():
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(every_s)
-    return True
+def becomes_true(predicate, timeout_s=BACK_S, every_s=0.05):
+    return wait.becomes_true(predicate, timeout_s, every_s)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -170,7 +162,7 @@ class Rig:
     def leader(self):
         """The leader's name, once there is one."""
         found = []
-        if not eventually(lambda: found.append(self.cluster.leader()) or found[-1]):
+        if not becomes_true(lambda: found.append(self.cluster.leader()) or found[-1]):
             raise ClusterError(f"no voter leads within {BACK_S} s")
         return found[-1]
 
@@ -238,7 +230,7 @@ class Rig:
         targets = ",".join(self.cluster.node(n).client for n in self.names()
                            if n[0] in scenario.targets)
         self._load = subprocess.Popen(
-            [os.path.join(BIN_DIR, "coppice-loadgen"), "run", "mixed", "--target", targets,
+            [LOADGEN, "run", "mixed", "--target", targets,
              "--consistency", ",".join(scenario.modes), "--sessions", "0.5", "--read-ratio", "0.8",
              "--keys", "500", "--prefix", "chaos/", "--rate", str(scenario.rate),
              "--connections", "8", "--streams", "8", "--timeout", "3s",
@@ -277,7 +269,7 @@ class Rig:
         self.expect("a voter stops on SIGTERM", not self.cluster.stop([voter]))
         self.keep.copy(self.history, os.path.join(data, "member", "wal"))
         compared = [] if self.scenario.cuts_log else ["--log", data]
-        done = subprocess.run([os.path.join(BIN_DIR, "coppice-loadgen"), "check", self.history, *compared],
+        done = subprocess.run([LOADGEN, "check", self.history, *compared],
                               capture_output=True, text=True, timeout=600, check=False)
         if done.returncode != 0:
             print(done.stdout + done.stderr, flush=True)
@@ -313,10 +305,10 @@ class Rig:
 
     def check_hashes(self):
         """Every voter and learner has the same history up to one revision."""
-        same = eventually(lambda: len(set(self.revisions().values())) == 1)
+        same = becomes_true(lambda: len(set(self.revisions().values())) == 1)
         # A compaction, which makes no revision, may reach a node a moment later.
         self.expect("every node has the same hash at one revision",
-                    same and (self.same_hashes() or eventually(self.same_hashes, 30, 1)))
+                    same and (self.same_hashes() or becomes_true(self.same_hashes, 30, 1)))
 
     def same_hashes(self):
         """Whether all have one hash at the lowest of their revisions; says what they have if not."""
@@ -329,10 +321,8 @@ class Rig:
         return good
 
     def hash_kv(self, name, revision):
-        done = subprocess.run([os.path.join(BIN_DIR, "coppicectl"),
-                               f"--endpoints={self.cluster.node(name).client}", "endpoint", "hashkv",
-                               f"--rev={revision}", "-w", "json"],
-                              capture_output=True, text=True, timeout=30, check=False)
+        done = self.ctl(self.cluster.node(name).client, "endpoint", "hashkv", f"--rev={revision}", "-w", "json",
+                        timeout_s=30)
         try:
             return json.loads(done.stdout)[0]["HashKV"]["hash"]
         except (ValueError, LookupError, TypeError):
@@ -349,9 +339,8 @@ class Rig:
                              value).returncode == 0
         return done
 
-    def ctl(self, endpoint, *words, timeout_s=15):
-        return subprocess.run([os.path.join(BIN_DIR, "coppicectl"), f"--endpoints={endpoint}", *words],
-                              capture_output=True, text=True, timeout=timeout_s, check=False)
+    def ctl(self, endpoint, *words, timeout_s=15, **options):
+        return self.cluster.coppicectl().run(endpoint, *words, timeout_s=timeout_s, **options)
 
 
 def run(scenario, seconds, seed, network, keep=Keep()):

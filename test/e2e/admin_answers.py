@@ -6,35 +6,19 @@ With --etcd the same expectations are checked against the `etcd` on PATH, which 
 
 import sys
 
-import grpc
-
 import harness
-from support import stubs
+from cluster.gateway import b64
+from support.stubs import AT_LEARNER, URL_EXISTS, call
 
 BAD_URLS = ("INVALID_ARGUMENT", "etcdserver: given member URLs are invalid")
-URL_EXISTS = ("FAILED_PRECONDITION", "etcdserver: Peer URLs already exists")
 NOT_FOUND = ("NOT_FOUND", "etcdserver: member not found")
 NOT_LEARNER = ("FAILED_PRECONDITION", "etcdserver: can only promote a learner member")
 NOT_IN_SYNC = (NOT_LEARNER[0], NOT_LEARNER[1] + " which is in sync with leader")
 TOO_MANY = ("FAILED_PRECONDITION", "etcdserver: too many learner members in cluster")
 NOT_STARTED = ("UNKNOWN", "etcdserver: re-configuration failed due to not enough started members")
 BAD_TARGET = ("FAILED_PRECONDITION", "etcdserver: bad leader transferee")
-AT_LEARNER = ("FAILED_PRECONDITION", "etcdserver: rpc not supported for learner")
 FUTURE = ("OUT_OF_RANGE", "etcdserver: mvcc: required revision is a future revision")
 COMPACTED = ("OUT_OF_RANGE", "etcdserver: mvcc: required revision has been compacted")
-SERVICES = {rpc: service for service, rpc in stubs.METHODS if service != "Health"}
-
-
-def call(endpoint, rpc, request=None, timeout_s=20):
-    """The (first) response as JSON without its header, or (code, message)."""
-    with stubs.channel(endpoint) as channel:
-        try:
-            response = stubs.ask(channel, SERVICES[rpc], rpc, request or {}, timeout_s)
-            answer = stubs.as_json(next(response) if stubs.streams(SERVICES[rpc], rpc) else response)
-        except grpc.RpcError as error:
-            return error.code().name, error.details()
-    answer.pop("header", None)
-    return answer
 
 
 def check(endpoint, table):
@@ -96,9 +80,9 @@ def status(endpoint):
 
 def make_history(endpoint):
     check(endpoint, [
-        *[("Put", {"key": stubs.b64(k), "value": stubs.b64(v)}, {}) for k, v in ("a1", "b1", "a2", "c1", "a3")],
-        ("DeleteRange", {"key": stubs.b64("b")}, {"deleted": "1"}),
-        ("DeleteRange", {"key": stubs.b64("a"), "range_end": stubs.b64("z")}, {"deleted": "2"}),
+        *[("Put", {"key": b64(k), "value": b64(v)}, {}) for k, v in ("a1", "b1", "a2", "c1", "a3")],
+        ("DeleteRange", {"key": b64("b")}, {"deleted": "1"}),
+        ("DeleteRange", {"key": b64("a"), "range_end": b64("z")}, {"deleted": "2"}),
         *[("Compact", {"revision": revision, "physical": True}, {}) for revision in (4, 7)],
         ("HashKV", {"revision": 8}, {"hash": 3481983196, "compact_revision": "7", "hash_revision": "8"}),
         ("Compact", {"revision": 8, "physical": True}, {}),
@@ -110,7 +94,7 @@ def hashes(endpoint):
     emptied = 2995024033 if "--etcd" in sys.argv else 3481983196
     known = ((4, 3086679940, -1), (7, 2818802596, 4), (8, emptied, 7), (0, 1084519789, 8), (-1, 1084519789, 8))
     check(endpoint, [
-        ("Range", {"key": stubs.b64("a")}, {}),  # a learner catches up
+        ("Range", {"key": b64("a")}, {}),  # a learner catches up
         ("HashKV", {"revision": 5}, COMPACTED),
         ("HashKV", {"revision": 9}, FUTURE),
         *[("HashKV", {"revision": at}, {"hash": value, "compact_revision": str(before), "hash_revision": str(at or 8)})

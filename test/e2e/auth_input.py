@@ -5,12 +5,12 @@ and changes. Every authentication case also checks that no secret is logged; see
 import sys
 
 import harness
+from cluster.gateway import b64
 from support import auth_cluster
 from support.auth_client import (BAD_TOKEN, DENIED, HASHES, INVALID_ARGUMENT, LOGIN_FAILED, NO_USER, OK,
                                  PASSWORD_SUFFIX, RESOURCE_EXHAUSTED, UNAVAILABLE, UNKNOWN, expect, password_of, prefix,
                                  status_of)
 from support.auth_cluster import case
-from support.stubs import b64
 
 LOGINS = 100
 REFUSALS = 500

@@ -14,10 +14,9 @@ import sys
 import tempfile
 import threading
 import time
-import urllib.error
-import urllib.request
 
 import harness
+from cluster import gateway
 from support import auth_cluster
 from support.auth_client import (BAD_TOKEN, DENIED, OK, OLD_REVISION, Gateway, cancel_reason, expect, password_of,
                                  status_of)
@@ -203,13 +202,7 @@ def verified_where_the_client_connects(cluster):
 
 
 def page_status(node, token):
-    request = urllib.request.Request(f"http://{node.metrics}/ui/data", b"", {"Authorization": token})
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    try:
-        with opener.open(request, timeout=harness.WAIT_S) as reply:
-            return reply.status
-    except urllib.error.HTTPError as error:
-        return error.code
+    return gateway.request(node.metrics, "/ui/data", "", {"Authorization": token}).status
 
 
 def every_call_waits_for_the_signature(key, cluster):

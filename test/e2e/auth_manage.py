@@ -6,11 +6,11 @@ import ssl
 import sys
 
 import harness
+from cluster.gateway import b64
 from support import auth_cluster
 from support.auth_client import (BAD_TOKEN, DENIED, HASHES, LOGIN_FAILED, NOT_ENABLED, NO_USER, OK, UNKNOWN,
                                  USER_NOT_FOUND, Client, Gateway, cancel_reason, expect, password_of, prefix, to_json)
 from support.auth_cluster import case
-from support.stubs import b64
 
 INVALID = (3, "etcdserver: invalid auth management")
 ROLE_NOT_FOUND = (9, "etcdserver: role name not found")

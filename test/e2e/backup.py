@@ -11,27 +11,13 @@ import tempfile
 import time
 
 import harness
+from harness import LOADGEN, coppicectl, etcdctl
 from cluster import etcd as peer
 from support import network, releases
-from support.load import LOADGEN
+from support.operations import revision
 
 KEYS = 30_000  # more than one level of the file's tree
 LARGE = b"0123456789abcdef" * (1 << 16)  # 1 MiB
-
-
-def etcdctl(endpoint, *words, **options):
-    done = subprocess.run(["etcdctl", f"--endpoints={endpoint}", "--command-timeout=60s", *words],
-                          capture_output=True, timeout=90, check=False, env=dict(os.environ, ETCDCTL_API="3"),
-                          **options)
-    assert done.returncode == 0, (words, done.stderr[-500:])
-    return done.stdout.decode()
-
-
-def coppicectl(*words, fails=False):
-    done = subprocess.run([os.path.join(harness.BIN_DIR, "coppicectl"), *words], capture_output=True, text=True,
-                          timeout=90, check=False)
-    assert (done.returncode != 0) == fails, (words, done)
-    return done.stderr if fails else done.stdout
 
 
 def fill(endpoint):
@@ -48,24 +34,20 @@ def fill(endpoint):
     etcdctl(endpoint, "compaction", str(revision(endpoint)))
     etcdctl(endpoint, "put", "a/changed", "again")
     etcdctl(endpoint, "del", "a/deleted")
-    etcdctl(endpoint, "put", "a/large", input=LARGE)
+    etcdctl(endpoint, "put", "a/large", stdin=LARGE)
     etcdctl(endpoint, "put", "a/empty", "")
     return lease
 
 
-def revision(endpoint):
-    return json.loads(etcdctl(endpoint, "get", "none", "-w", "json"))["header"]["revision"]
-
-
 def contents(endpoint, *words):
-    return json.loads(etcdctl(endpoint, "get", "", "--prefix", "-w", "json", *words))["kvs"]
+    return etcdctl.json(endpoint, "get", "", "--prefix", *words)["kvs"]
 
 
 def saves(cluster, folder, tier):
     endpoint = cluster.node(tier).client
     path = os.path.join(folder, tier)
     etcdctl(endpoint, "snapshot", "save", path)
-    status = json.loads(etcdctl(endpoint, "snapshot", "status", path, "-w", "json"))
+    status = etcdctl.json(endpoint, "snapshot", "status", path)
     assert status["revision"] == revision(endpoint), status
     assert status["totalSize"] > KEYS * 64 + len(LARGE), status
 
@@ -95,7 +77,7 @@ def restores(cluster, folder, lease):
 
 
 def hash_of(endpoint):
-    return json.loads(etcdctl(endpoint, "endpoint", "hashkv", "-w", "json"))[0]["HashKV"]["hash"]
+    return etcdctl.json(endpoint, "endpoint", "hashkv")[0]["HashKV"]["hash"]
 
 
 def add_user(endpoint):
@@ -119,13 +101,13 @@ def moves_in_and_out(folder):
         lease = fill(first["client"])
         add_user(first["client"])
         etcdctl(first["client"], "snapshot", "save", there)
-        said = json.loads(coppicectl("snapshot", "status", there, "-w", "json"))
-        theirs = json.loads(etcdctl(first["client"], "snapshot", "status", there, "-w", "json"))
+        said = coppicectl.json(None, "snapshot", "status", there)
+        theirs = etcdctl.json(first["client"], "snapshot", "status", there)
         assert (said["hash"], said["revision"]) == (theirs["hash"], theirs["revision"]), (said, theirs)
         with harness.coppice(3, 1, 1, backup=there) as cluster:
             for name in ("p1", "l1", "v3"):
                 agree(first["client"], cluster.node(name).client, lease)
-            coppicectl("--endpoints", cluster.node("p1").client, "snapshot", "save", back)
+            coppicectl(cluster.node("p1").client, "snapshot", "save", back)
             with harness.etcd("second", backup=back) as second:
                 agree(first["client"], second["client"], lease)
                 assert hash_of(second["client"]) == hash_of(first["client"])
@@ -143,9 +125,7 @@ def enforces(endpoint):
     assert "again" in etcdctl(endpoint, "--user=ann:secret", "get", "a/changed")
     for words, reason in ((["get", "a/changed"], "user name is empty"),
                           (["--user=ann:secret", "put", "a/changed", "x"], "permission denied")):
-        done = subprocess.run(["etcdctl", f"--endpoints={endpoint}", *words], capture_output=True, text=True, timeout=90,
-                              env=dict(os.environ, ETCDCTL_API="3"))
-        assert reason in done.stderr, done
+        assert reason in etcdctl.fails(endpoint, *words)
 
 
 def moves_with_auth(folder):
@@ -163,12 +143,12 @@ def moves_with_auth(folder):
     with harness.etcd("second", backup=back) as second:
         enforces(second["client"])
     network.run(survives_a_forced_cluster, back)
-    coppicectl("snapshot", "restore", back, "--data-dir", off, "--without-auth")
+    coppicectl(None, "snapshot", "restore", back, "--data-dir", off, "--without-auth")
     network.run(serves_without_auth, off)
 
 
 def survives_a_forced_cluster(nodes, backup):
-    coppicectl("snapshot", "restore", backup, "--data-dir", "data")
+    coppicectl(None, "snapshot", "restore", backup, "--data-dir", "data")
     for force in ("false", "true"):
         address = nodes.start("voter", "v", data_dir="data", force_new_cluster=force)
         network.await_ok(address, "/readyz")
@@ -208,7 +188,7 @@ def forgets_an_emptied_list(folder):
     path = os.path.join(folder, "emptied")
     with harness.coppice(1) as cluster:
         releases.read_lease(cluster, "v1", "add", "config/")
-        coppicectl("--endpoints", cluster.node("v1").client, "--command-timeout=60s", "read-lease", "remove", "config/")
+        coppicectl(cluster.node("v1").client, "--command-timeout=60s", "read-lease", "remove", "config/")
         etcdctl(cluster.node("v1").client, "snapshot", "save", path)
     with harness.coppice(1, backup=path) as cluster:
         assert releases.read_lease_list(cluster, "v1") == releases.NO_READ_LEASES
@@ -258,18 +238,18 @@ def refuses(folder):
                             (b"", "cannot read it"), (bytes(32 + 4096), "SHA-256 mismatch")):
         with open(bad, "wb") as file:
             file.write(changed)
-        said = coppicectl("snapshot", "restore", bad, "--data-dir", target, fails=True)
+        said = coppicectl.fails(None, "snapshot", "restore", bad, "--data-dir", target)
         assert bad in said and reason in said, said
         assert not os.path.exists(target)
     os.makedirs(os.path.join(target, "of another"))
-    assert "is not empty" in coppicectl("snapshot", "restore", good, "--data-dir", target, fails=True)
+    assert "is not empty" in coppicectl.fails(None, "snapshot", "restore", good, "--data-dir", target)
     assert os.listdir(target) == ["of another"]
 
 
 def jumps(folder):
     """What clients saw of the cluster that was lost is never ahead of them."""
     target = os.path.join(folder, "jumped")
-    coppicectl("snapshot", "restore", os.path.join(folder, "v1"), "--data-dir", target, "--bump-revision", "1000000",
+    coppicectl(None, "snapshot", "restore", os.path.join(folder, "v1"), "--data-dir", target, "--bump-revision", "1000000",
                "--mark-compacted")
     with harness.coppice(1) as cluster:
         before = revision(cluster.node("v1").client)
@@ -296,7 +276,7 @@ def main():
         if all(os.path.exists(peer.path_of(program)) for program in peer.PACKAGES):
             results.case(f"the same with etcd and etcdutl {peer.VERSION}", moves_with_etcdutl, os.path.join(folder, "new"))
         else:
-            print(f"skip the same with etcd {peer.VERSION}: `cd deploy; python3 -m cluster.etcd build` makes it", flush=True)
+            results.skip(f"the same with etcd {peer.VERSION}", "`cd deploy; python3 -m cluster.etcd build` makes it")
         results.case("a restore refuses what is damaged, and directories in use", refuses, folder)
         results.case("a revision that jumps ahead", jumps, folder)
     return results.close()

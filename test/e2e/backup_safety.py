@@ -4,69 +4,64 @@
 import base64
 import concurrent.futures
 import contextlib
-import json
 import os
-import shutil
-import subprocess
 import sys
 import tempfile
+from pathlib import Path
 
 import harness
-from admin_answers import call
-from backup import coppicectl, etcdctl, revision
+from harness import coppicectl, etcdctl
+from cluster.etcd import Etcd
+from cluster.gateway import b64
 from support import stubs
+from support.operations import revision
+from support.stubs import call
 
 # Each value takes a leaf page, and a branch page holds 123 children.
 VALUE_BYTES = 2100
 SIZES = (0, 1, 123, 124, 246, 247)
-ALL = {"key": stubs.b64("k"), "range_end": stubs.b64("l")}
+ALL = {"key": b64("k"), "range_end": b64("l")}
 
 
 def put(endpoint, numbers, size=VALUE_BYTES):
     with stubs.channel(endpoint) as channel:
         for number in numbers:
             value = base64.b64encode(os.urandom(size)).decode()
-            stubs.ask(channel, "KV", "Put", {"key": stubs.b64(f"k{number:04}"), "value": value})
+            stubs.ask(channel, "KV", "Put", {"key": b64(f"k{number:04}"), "value": value})
 
 
 def keys_in_backup(endpoint, path):
     etcdctl(endpoint, "snapshot", "save", path)
-    return json.loads(coppicectl("snapshot", "status", path, "-w", "json"))["totalKey"]
+    return coppicectl.json(None, "snapshot", "status", path)["totalKey"]
 
 
 @contextlib.contextmanager
-def running_etcd(flags, peer):
-    client = f"{harness.HOST}:{harness.free_port()}"
-    with tempfile.TemporaryFile("w+") as log, subprocess.Popen(
-            ["etcd", *flags, f"--listen-peer-urls={peer}", f"--listen-client-urls=http://{client}",
-             f"--advertise-client-urls=http://{client}", "--heartbeat-interval=10", "--election-timeout=100"],
-            stdout=log, stderr=log) as process:
-        try:
-            harness.eventually(lambda: harness.http_get(client, "/health")[0] == 200, 20)
-            yield client
-        except AssertionError:
-            log.seek(0)
-            print(*[line for line in log if "panic" in line])
-            raise
-        finally:
-            process.kill()
+def running_etcd(server):
+    """Yields the address of an Etcd that is stopped afterwards."""
+    try:
+        server.wait_ready()
+        yield server.endpoints
+    except AssertionError:
+        print(*[line for line in Path(server.members[0].data_dir + ".log").read_text().splitlines() if "panic" in line])
+        raise
+    finally:
+        server.stop()
 
 
 def etcd_runs_on(source, folder, size):
     put(source, range(revision(source) - 1, size))
-    path, peer = os.path.join(folder, f"{size}.db"), f"http://{harness.HOST}:{harness.free_port()}"
+    path = os.path.join(folder, f"{size}.db")
     assert keys_in_backup(source, path) == size
-    flags = [f"--data-dir={path}.etcd", f"--initial-cluster=default={peer}", f"--initial-advertise-peer-urls={peer}"]
-    subprocess.run([shutil.which("etcdutl") or "etcdctl", "snapshot", "restore", path, *flags], capture_output=True,
-                   timeout=60, check=True, env=dict(os.environ, ETCDCTL_API="3"))
-    with running_etcd(flags, peer) as etcd:
+    server = Etcd(f"{path}.etcd", 1, "etcd", backup=path, flags=["--heartbeat-interval=10", "--election-timeout=100"])
+    with running_etcd(server) as etcd:
         assert call(etcd, "Range", ALL) == call(source, "Range", ALL)
         # Erasing the last leaf's row makes bbolt rebalance below the last branch page.
         put(etcd, [max(size - 1, 0)], 1)
         etcdctl(etcd, "compaction", "--physical", str(revision(etcd)))
         put(etcd, range(0, size + 1, 20))
         before = call(etcd, "Range", ALL)["kvs"]
-    with running_etcd(flags, peer) as etcd:
+    server.start_again()
+    with running_etcd(server) as etcd:
         assert call(etcd, "Range", ALL)["kvs"] == before
         etcdctl(etcd, "del", "k", "--prefix")
         etcdctl(etcd, "compaction", "--physical", str(revision(etcd)))

@@ -11,6 +11,7 @@ import sys
 import tempfile
 
 import harness
+from harness import COPPICECTL, etcdctl
 
 ROLES = ("voter", "learner", "proxy")
 USAGE, REFUSED = 2, 1
@@ -142,7 +143,7 @@ def data_directories():
         for name in ("v1", "l1"):
             cluster.start(name)
         cluster.wait_ready(["v1", "l1"])
-        assert ctl(cluster.node("l1").client, "get", "a").stdout == "a\n1\n"
+        assert etcdctl.run(cluster.node("l1").client, "get", "a").stdout == "a\n1\n"
 
 
 def log_taken_away(cluster, voter):
@@ -231,14 +232,8 @@ def unreachable_upstream(role):
 
 # --- Requests.
 
-def ctl(endpoint, *words):
-    return subprocess.run(["etcdctl", f"--endpoints={endpoint}", *words], capture_output=True,
-                          text=True, timeout=15, check=False, env=dict(os.environ, ETCDCTL_API="3"))
-
-
 def put(endpoint):
-    done = ctl(endpoint, "put", "a", "1")
-    assert done.returncode == 0, done
+    etcdctl(endpoint, "put", "a", "1")
 
 
 def field(number, value):
@@ -311,24 +306,20 @@ def member_list(endpoint):
 
 
 def too_large(endpoint):
-    done = subprocess.run(["etcdctl", f"--endpoints={endpoint}", "put", "a"], input=b"v" * 1600000,
-                          capture_output=True, timeout=15, check=False,
-                          env=dict(os.environ, ETCDCTL_API="3"))
-    assert done.returncode != 0 and b"etcdserver: request is too large" in done.stderr, done
+    assert "etcdserver: request is too large" in etcdctl.fails(endpoint, "put", "a", stdin="v" * 1600000)
 
 
 def what_coppicectl_cannot_obey():
     """A user is ignored while authentication is off; TLS that does not fit is no plain text."""
     with harness.coppice(1) as cluster:
         client = cluster.node("v1").client
-        ctl_binary = os.path.join(harness.BIN_DIR, "coppicectl")
         for endpoint, setting, code, words in (
                 (f"https://{client}", {}, 2, ["does not use TLS"]),
                 (client, {"ETCDCTL_CACERT": "/nowhere"}, 128, ["--cacert /nowhere"]),
                 (client, {"ETCDCTL_USER": "root:x", "ETCDCTL_WRITE_OUT": "json"}, 0, []),
                 (client, {"ETCDCTL_COMMAND_TIMEOUT": "soon"}, 1, ["ETCDCTL_COMMAND_TIMEOUT"]),
                 (f"http://{client}", {"ETCDCTL_WRITE_OUT": "json"}, 0, [])):
-            done = subprocess.run([ctl_binary, f"--endpoints={endpoint}", "put", "a", "1"], text=True,
+            done = subprocess.run([COPPICECTL, f"--endpoints={endpoint}", "put", "a", "1"], text=True,
                                   capture_output=True, timeout=15, check=False,
                                   env=dict(os.environ, **setting))
             assert done.returncode == code and all(w in done.stderr for w in words), done

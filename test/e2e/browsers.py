@@ -14,14 +14,11 @@ import sys
 import websocket
 
 import harness
+from cluster.gateway import b64
 
 LISTED = "https://ui.test"
 FLAGS = [f"--cors={LISTED}:443", f"--host-whitelist=db.test,{harness.HOST}"]
 VERSIONS = ("--http1.0", "--http1.1", "--http2-prior-knowledge")
-
-
-def b64(text):
-    return base64.b64encode(text.encode()).decode()
 
 
 def curl(url, *options, body=None):

@@ -2,11 +2,7 @@
 """The log loses its oldest part, and who needs that gets the state of another node: a voter and a learner that
 were away, and a new learner. A running follower and learner do so too, with a store of real size."""
 
-import base64
-import contextlib
 import glob
-import http.client
-import json
 import os
 import re
 import signal
@@ -15,22 +11,18 @@ import sys
 import time
 
 import harness
+from harness import LOADGEN
+from cluster import gateway
+from cluster.gateway import b64
 from cluster.metrics import Scrape
 from support import releases
-from support.load import LOADGEN
-from support.operations import local
+from support.operations import hashes, local, oldest_file
 
 # The log keeps 256 MiB, in files of 64 MiB. It is written until the first ones are gone.
 VALUE_BYTES, KEYS = 64 << 10, 200
 TAKEN = re.compile(r"installed a snapshot at entry \d+, (\d+) bytes")
 RATE = 64 << 20  # of learners, bytes a second
 LARGE_STORE_KEYS = 50_000
-
-
-def oldest_file(cluster, name):
-    """Its number: 1 while the log is whole."""
-    files = os.listdir(os.path.join(cluster.folder, name, "member", "wal"))
-    return min(int(file.split("-")[0], 16) for file in files if file.endswith(".wal"))
 
 
 def write_until_cut(cluster, names):
@@ -43,15 +35,6 @@ def write_until_cut(cluster, names):
         if all(oldest_file(cluster, name) > 1 for name in names):
             return
     raise AssertionError(f"the logs are whole: {[oldest_file(cluster, name) for name in names]}")
-
-
-def hashes(cluster, names):
-    """{(revision, hash)} of the nodes."""
-    endpoints = ",".join(cluster.node(name).client for name in names)
-    done = subprocess.run(["etcdctl", f"--endpoints={endpoints}", "endpoint", "hashkv", "-w", "json"],
-                          capture_output=True, text=True, timeout=30, check=True,
-                          env=dict(os.environ, ETCDCTL_API="3"))
-    return {(each["HashKV"]["header"]["revision"], each["HashKV"]["hash"]) for each in json.loads(done.stdout)}
 
 
 def took_state(cluster, name):
@@ -105,17 +88,11 @@ def joins(cluster):
 
 def write_large_store(cluster):
     def put(number):
-        return {"request_put": {"key": base64.b64encode(b"large/%06d" % number).decode(),
-                                "value": base64.b64encode(os.urandom(1024)).decode()}}
+        return {"request_put": {"key": b64(f"large/{number:06}"), "value": b64(os.urandom(1024))}}
 
-    with contextlib.closing(http.client.HTTPConnection(cluster.node("v1").client, timeout=30)) as connection:
-        def commits(body):
-            connection.request("POST", "/v3/kv/txn", body)
-            return json.load(connection.getresponse()).get("succeeded")
-
-        for first in range(0, LARGE_STORE_KEYS, 100):
-            txn = json.dumps({"success": [put(number) for number in range(first, first + 100)]})
-            harness.eventually(lambda txn=txn: commits(txn))
+    for first in range(0, LARGE_STORE_KEYS, 100):
+        txn = {"success": [put(number) for number in range(first, first + 100)]}
+        harness.eventually(lambda: gateway.request(cluster.node("v1").client, "/v3/kv/txn", txn).status == 200)
 
 
 def large_store_keys(cluster, name):

@@ -6,10 +6,10 @@ import subprocess
 import sys
 
 import harness
+from harness import etcdctl
 from cluster.certificates import Authority
-from peer_access import add_root, etcdctl, log_of, ok
 from support import network
-from support.network import url
+from support.network import add_root, log_of, url
 
 RANGE = '{"key": "aw=="}'
 
@@ -41,7 +41,7 @@ def start_tiers(nodes, authority, **flags):
     for words in (["role", "add", "reader"], ["role", "grant-permission", "reader", "read", "k"],
                   ["user", "add", "ann:pw"], ["user", "add", "bob:pw"], ["user", "grant-role", "ann", "reader"],
                   ["auth", "enable"]):
-        ok(voter, *words)
+        etcdctl(voter, *words)
     for plain, _ in tiers:
         harness.eventually(lambda: curl(plain, "/v3/kv/range", RANGE)[0] == 400)
     return tiers
@@ -51,10 +51,10 @@ def the_common_name_is_the_user(nodes):
     authority = Authority("tls")
     ann = authority.client_flags("ann")
     for _, address in start_tiers(nodes, authority, client_cert_auth="true"):
-        assert ok(address, *ann, "get", "k") == "k\nv\n"
+        assert etcdctl(address, *ann, "get", "k") == "k\nv\n"
         for words in ([*ann, "put", "k", "w"], [*authority.client_flags("nobody"), "get", "k"],
                       [*ann, "--user=bob:pw", "get", "k"]):
-            assert "permission denied" in etcdctl(address, *words).stderr, (address, words)
+            assert "permission denied" in etcdctl.run(address, *words).stderr, (address, words)
         for version in ("--http1.1", "--http2"):
             status, body = curl(address, "/v3/kv/range", RANGE, version, *curl_flags(authority, "ann"))
             assert status == 400 and "CommonName of client" in body, (address, status, body)
@@ -63,7 +63,7 @@ def the_common_name_is_the_user(nodes):
 def not_without_client_cert_auth(nodes):
     authority = Authority("tls")
     for _, address in start_tiers(nodes, authority):
-        assert "user name is empty" in etcdctl(address, *authority.client_flags("ann"), "get", "k").stderr
+        assert "user name is empty" in etcdctl.run(address, *authority.client_flags("ann"), "get", "k").stderr
         assert curl(address, "/v3/auth/authenticate", '{"name": "ann", "password": "pw"}',
                     *curl_flags(authority, "ann"))[0] == 200
 
@@ -94,9 +94,8 @@ def one_ca_for_clients_and_peers_is_warned_of(nodes):
 
 def main():
     results = harness.Results()
-    for case in (the_common_name_is_the_user, not_without_client_cert_auth, the_gateway_passes_tokens,
-                 one_ca_for_clients_and_peers_is_warned_of):
-        results.case(case.__name__.replace("_", " "), network.run, case)
+    results.each((the_common_name_is_the_user, not_without_client_cert_auth, the_gateway_passes_tokens,
+                  one_ca_for_clients_and_peers_is_warned_of), through=network.run)
     return results.close()
 
 

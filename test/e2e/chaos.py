@@ -11,6 +11,7 @@ import sys
 import tempfile
 
 import harness
+from harness import LOADGEN
 
 
 def holds(what, well):
@@ -51,7 +52,7 @@ def finds_planted(folder, plant, rule, *more):
     planted = os.path.join(folder, "planted.jsonl")
     with open(planted, "w", encoding="utf-8") as f:
         f.writelines(json.dumps(record) + "\n" for record in records)
-    done = subprocess.run([os.path.join(harness.BIN_DIR, "coppice-loadgen"), "check", planted, *more],
+    done = subprocess.run([LOADGEN, "check", planted, *more],
                           capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 1, done
     assert f"VIOLATION {rule}:" in done.stdout, done

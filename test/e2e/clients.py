@@ -111,7 +111,7 @@ def commands(results, folder):
         try:
             found[name] = make(source)
         except LeftOut as why:
-            print(f"left out: {name}: {why}", flush=True)
+            results.skip(name, why)
         except AssertionError as error:
             results.case(f"{name} builds", fail, error)
     return found

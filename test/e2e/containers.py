@@ -180,8 +180,7 @@ def data_and_logins_survive_down_and_up(compose):
 def main():
     program = conda.program("docker-compose", "docker-compose")
     if reason := image.obstacle() or not program and "Docker Compose is not available":
-        print(f"skip containers: {reason}\n0 passed, 0 failed")
-        return 0
+        return harness.skip_suite(reason)
     image.build()
     sandbox.isolate()
     results = harness.Results()

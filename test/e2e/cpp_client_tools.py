@@ -12,17 +12,18 @@ import threading
 import grpc
 
 import harness
+from cluster.ctl import Tool, environment
+from cluster.gateway import b64
 from support import stubs
 from support.auth_cluster import CHANNEL_OPTIONS, CONTROL
 
 ETCDCTL = os.path.join(os.path.dirname(CONTROL), "etcdctl") if CONTROL else "etcdctl"
-ENV = dict(os.environ, ETCDCTL_API="3")
 
 
 class Process:
     def __init__(self, *command):
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                        stderr=subprocess.STDOUT, text=True, env=ENV)
+                                        stderr=subprocess.STDOUT, text=True, env=environment())
         self.lines = queue.Queue()
         threading.Thread(target=self._read, daemon=True).start()
 
@@ -107,10 +108,7 @@ class Scene:
         return self._own(Relay(self.front))
 
     def etcdctl(self, *arguments):
-        done = subprocess.run([ETCDCTL, f"--endpoints={self.front}", f"--command-timeout={harness.WAIT_S}s",
-                               *arguments], capture_output=True, text=True, timeout=60, env=ENV, check=False)
-        assert done.returncode == 0, done
-        return done.stdout
+        return Tool(ETCDCTL)(self.front, *arguments)
 
     def keys(self, prefix):
         """Returns the keys with this prefix, oldest first."""
@@ -173,4 +171,4 @@ class Relay(grpc.GenericRpcHandler):
 def server_side_lock(endpoint, name, lease):
     """Takes a lock through the server's Lock service, and returns its key."""
     with grpc.insecure_channel(endpoint, CHANNEL_OPTIONS) as channel:
-        return stubs.ask(channel, "Lock", "Lock", {"name": stubs.b64(name), "lease": lease}).key.decode()
+        return stubs.ask(channel, "Lock", "Lock", {"name": b64(name), "lease": lease}).key.decode()

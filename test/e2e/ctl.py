@@ -1,15 +1,14 @@
 #!/usr/bin/env python3
 """coppicectl says what etcdctl says: each runs the same command lines against an etcd of its own."""
 
-import os
 import re
 import subprocess
 import sys
 
 import harness
+from harness import COPPICECTL
 from support import commands
 
-TOOL = os.path.join(harness.BIN_DIR, "coppicectl")
 # etcdctl drops this flag silently.
 UNUSED_FLAG = "Warning: --print-value-only has no effect inside a transaction"
 
@@ -39,14 +38,14 @@ def first_error(text):
 
 def compare(steps, name):
     answers = {}
-    for tool in ("etcdctl", TOOL):
+    for tool in ("etcdctl", COPPICECTL):
         with harness.etcd("v1") as etcd:
             names = {etcd["client"]: "CLIENT", etcd["peer"]: "PEER"}
             answers[tool] = [
                 (a.line, a.code, commands.normalized(as_in_3_7(a.out) if tool == "etcdctl" else a.out, a.line, names),
                  spoken(commands.normalized(a.err, a.line, names)))
                 for a in commands.Runner(tool, etcd["client"]).run(steps)]
-    for theirs, ours in zip(answers["etcdctl"], answers[TOOL]):
+    for theirs, ours in zip(answers["etcdctl"], answers[COPPICECTL]):
         if name == "wrong-words":
             assert (theirs[1], first_error(theirs[3])) == (ours[1], first_error(ours[3])), \
                 f"`{theirs[0]}`\n  etcdctl    {theirs}\n  coppicectl {ours}"
@@ -58,16 +57,16 @@ def fails_over():
     """A dead endpoint in front of a live one costs nothing but a refused connection."""
     with harness.etcd() as etcd:
         dead = f"127.0.0.1:{harness.free_port()}"
-        runner = commands.Runner(TOOL, f"{dead},{etcd['client']}")
+        runner = commands.Runner(COPPICECTL, f"{dead},{etcd['client']}")
         answers = runner.run([commands.Step("put a 1"), commands.Step("get a")])
         assert [a.out for a in answers] == ["OK\n", "a\n1\n"], answers
-        alone = commands.Runner(TOOL, dead).run([commands.Step("get a")])[0]
+        alone = commands.Runner(COPPICECTL, dead).run([commands.Step("get a")])[0]
         assert alone.code == 2 and "cannot connect to any of" in alone.err, alone
 
 
 def shows_an_etcd_as_a_cluster():
     with harness.etcd("v1") as etcd:
-        answer = commands.Runner(TOOL, etcd["client"]).run([commands.Step("cluster")])[0]
+        answer = commands.Runner(COPPICECTL, etcd["client"]).run([commands.Step("cluster")])[0]
         rows = [line.split() for line in answer.out.splitlines()]
         assert rows[0][:2] == ["NAME", "ROLE"] and rows[1][:2] == ["v1", "leader"], answer
 
@@ -76,13 +75,13 @@ def mirrors():
     """Under other names, within one etcd: as it was, then as it changes."""
     with harness.etcd("v1") as etcd:
         def run(*arguments):
-            return subprocess.run([TOOL, "--endpoints=" + etcd["client"], *arguments], capture_output=True, text=True,
+            return subprocess.run([COPPICECTL, "--endpoints=" + etcd["client"], *arguments], capture_output=True, text=True,
                                   timeout=10, check=True).stdout
 
         for i in range(3):
             run("put", f"a/{i}", str(i))
         for flags, there in ((["--dest-prefix=b/"], "b/"), (["--no-dest-prefix"], ""), (["--rev=4", "--dest-prefix=c/"], "c/")):
-            mirror = subprocess.Popen([TOOL, "--endpoints=" + etcd["client"], "make-mirror", "--prefix=a/", *flags,
+            mirror = subprocess.Popen([COPPICECTL, "--endpoints=" + etcd["client"], "make-mirror", "--prefix=a/", *flags,
                                        etcd["client"]])
             try:
                 harness.eventually(lambda: run("get", there + "2"))
@@ -96,7 +95,7 @@ def mirrors():
                 mirror.wait()
     for arguments, said in (([], "one destination"), (["x", "--dest-prefix=b", "--no-dest-prefix"], "choose one"),
                             (["127.0.0.1:1"], "cannot connect")):
-        done = subprocess.run([TOOL, "--endpoints=127.0.0.1:1", "make-mirror", *arguments], capture_output=True, text=True,
+        done = subprocess.run([COPPICECTL, "--endpoints=127.0.0.1:1", "make-mirror", *arguments], capture_output=True, text=True,
                               timeout=20, check=False)
         assert done.returncode != 0 and said in done.stderr, done
 

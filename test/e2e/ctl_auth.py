@@ -13,18 +13,16 @@ import subprocess
 import sys
 import tempfile
 import termios
-import urllib.request
 
 import harness
-from support import passwords
+from harness import COPPICECTL, LOADGEN, coppicectl
+from cluster import gateway
+from support import ctl_tool, passwords
 
-CTL = os.path.join(harness.BIN_DIR, "coppicectl")
-LOADGEN = os.path.join(harness.BIN_DIR, "coppice-loadgen")
 ROOT = "--user=root:rootpw"
 ANN = "--user=ann:annpw"
 DENIED = "etcdserver: permission denied"
 WRONG_PASSWORD = "etcdserver: authentication failed, invalid user ID or password"
-PATIENT = ["--dial-timeout=20s", "--command-timeout=20s"]
 
 # Command lines that etcdctl 3.4 has too, in order. What follows " < " is the input.
 COMPARED = [
@@ -60,26 +58,12 @@ COMPARED = [
 ]
 
 
-class Ctl:
+class Ctl(ctl_tool.Tool):
     """Runs coppicectl, or etcdctl, against one endpoint."""
 
-    def __init__(self, endpoint, tool=CTL):
-        self.endpoint = endpoint
-        self.words = [tool, f"--endpoints={endpoint}", *PATIENT]
-
-    def run(self, line, **environment):
-        line, _, text = line.partition(" < ")
-        return subprocess.run(self.words + shlex.split(line), input=text, capture_output=True, text=True, timeout=90,
-                              check=False, env=dict(os.environ, ETCDCTL_API="3", **environment))
-
-    def ok(self, line, **environment):
-        done = self.run(line, **environment)
-        assert done.returncode == 0, done
-        return done.stdout
-
-    def fails(self, line, status, message):
-        done = self.run(line)
-        assert done.returncode == status and message in done.stderr, done
+    @property
+    def words(self):
+        return coppicectl.command(self.endpoints)
 
     @contextlib.contextmanager
     def background(self, line):
@@ -100,7 +84,7 @@ class Ctl:
                 process.wait()
 
     def end_tokens(self, user, password):
-        passwords.end_tokens(self.endpoint, "rootpw", user, password)
+        passwords.end_tokens(self.endpoints, "rootpw", user, password)
 
 
 @contextlib.contextmanager
@@ -110,7 +94,7 @@ def open_cluster():
         ctl = Ctl(cluster.node("p1").client)
         harness.eventually(lambda: ctl.run("role add probe").returncode == 0)
         ctl.ok("role delete probe")
-        yield ctl.endpoint
+        yield ctl.endpoints
 
 
 def secure(ctl):
@@ -128,7 +112,7 @@ def comparable(done):
 
 def same_as_etcdctl():
     answers = []
-    for tool in ("etcdctl", CTL):
+    for tool in ("etcdctl", COPPICECTL):
         with open_cluster() as endpoint:
             answers.append([comparable(Ctl(endpoint, tool).run(line)) for line in COMPARED])
     differences = [f"{line!r}\n  etcdctl    {theirs}\n  coppicectl {ours}"
@@ -148,13 +132,11 @@ def enable_and_status(ctl):
 
 
 def environment_and_tokens(ctl):
-    ctl.ok("put app/env 1", ETCDCTL_USER="ann:annpw")
-    ctl.ok("put app/env 2", COPPICECTL_USER="ann", COPPICECTL_PASSWORD="annpw")
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(f"http://{ctl.endpoint}/v3/auth/authenticate", b'{"name":"ann","password":"annpw"}', 30) as reply:
-        token = json.load(reply)["token"]
+    ctl.ok("ETCDCTL_USER=ann:annpw put app/env 1")
+    ctl.ok("COPPICECTL_USER=ann COPPICECTL_PASSWORD=annpw put app/env 2")
+    token = gateway.call(ctl.endpoints, "auth/authenticate", {"name": "ann", "password": "annpw"})["token"]
     assert ctl.ok(f"--auth-jwt-token={token} get app/env") == "app/env\n2\n"
-    ctl.ok("get app/env", ETCDCTL_AUTH_JWT_TOKEN=token)
+    ctl.ok(f"ETCDCTL_AUTH_JWT_TOKEN={token} get app/env")
     ctl.fails("--auth-jwt-token=nonsense get app/env", 1, "etcdserver: invalid auth token")
     ctl.fails("'--auth-jwt-token=a\nb' get app/env", 128, "not printable")
     ctl.fails("--user=ann get app/env < " + "x" * 5000, 128, "the password is longer than")
@@ -203,7 +185,7 @@ def endpoints_and_snapshots(ctl):
         ctl.fails(f"--user=root:wrong snapshot save {folder}/db", 2, WRONG_PASSWORD)
         assert not os.listdir(folder)
         ctl.ok(f"{ROOT} snapshot save {folder}/db")
-        assert "Password" not in ctl.ok(f"snapshot status {folder}/db", ETCDCTL_USER="root")
+        assert "Password" not in ctl.ok(f"ETCDCTL_USER=root snapshot status {folder}/db")
 
 
 def watch_outlives_its_token(ctl):
@@ -246,11 +228,11 @@ def locks_and_elections(ctl):
 
 def mirror(ctl):
     """Within one cluster: root reads keys that ann cannot, and ann writes the copies."""
-    line = f"{ROOT} make-mirror {ctl.endpoint} --prefix=source/ --dest-prefix=app/copy/"
+    line = f"{ROOT} make-mirror {ctl.endpoints} --prefix=source/ --dest-prefix=app/copy/"
     ctl.fails(f"{line} --dest-user=ann:wrong", 2, WRONG_PASSWORD)
     ctl.ok(f"{ROOT} put source/a 1")
     ctl.fails(line, 1, "etcdserver: user name is empty")
-    ctl.fails(f"{ANN} make-mirror {ctl.endpoint} --prefix=source/ --rev=1", 1, DENIED)
+    ctl.fails(f"{ANN} make-mirror {ctl.endpoints} --prefix=source/ --rev=1", 1, DENIED)
     with ctl.background(f"{line} --dest-user=ann --dest-password=annpw"):
         harness.eventually(lambda: ctl.ok(f"{ANN} get app/copy/a"))
         ctl.end_tokens("ann", "annpw")
@@ -261,7 +243,7 @@ def mirror(ctl):
 
 def load_generator(ctl):
     def run(line):
-        words = [LOADGEN, "run", *line.split(), f"--target={ctl.endpoint}", "--keys=5", "--streams=2", "--rate=100",
+        words = [LOADGEN, "run", *line.split(), f"--target={ctl.endpoints}", "--keys=5", "--streams=2", "--rate=100",
                  "--warmup=0s", "--duration=1s", "--quiet"]
         return subprocess.run(words, capture_output=True, text=True, timeout=90, check=False)
 
@@ -286,7 +268,7 @@ def load_generator_logs_in_again(ctl):
     def version():
         return sum(kv["version"] for kv in json.loads(ctl.ok(f"{ROOT} get app/load/ --prefix -w json")).get("kvs", []))
 
-    process = subprocess.Popen([LOADGEN, "run", "put", f"--target={ctl.endpoint}", ANN, "--prefix=app/load/",
+    process = subprocess.Popen([LOADGEN, "run", "put", f"--target={ctl.endpoints}", ANN, "--prefix=app/load/",
                                 "--keys=1", "--connections=2", "--streams=2", "--rate=100", "--duration=5m", "--quiet"])
     try:
         harness.eventually(version)

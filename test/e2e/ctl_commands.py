@@ -225,15 +225,14 @@ def main():
     # A long election timeout keeps a busy machine from causing elections.
     with harness.coppice(2, 0, 1, extra={"voter": ["--election-timeout=3000"]}) as cluster:
         ctl = Tool(cluster.node("v1").client)
-        for case in (revision_filters_and_streams, range_deletion_warns_first, formats,
-                     health_counts_every_endpoint_and_alarms, downgrade, interactive_watch,
-                     watches_leave_a_frozen_server,
-                     snapshots_show_progress_on_a_terminal, check_perf, interactive_watch_logs_in_again, move_leader):
-            results.case(case.__name__.replace("_", " "), case, ctl, cluster)
+        results.each((revision_filters_and_streams, range_deletion_warns_first, formats,
+                      health_counts_every_endpoint_and_alarms, downgrade, interactive_watch,
+                      watches_leave_a_frozen_server, snapshots_show_progress_on_a_terminal, check_perf,
+                      interactive_watch_logs_in_again, move_leader), ctl, cluster)
         if names:
             results.case("discovery by SRV records", discovery, Tool(cluster.node("p1").client), names)
         else:
-            print("skip discovery by SRV records: namespaces are not permitted here")
+            results.skip("discovery by SRV records", "namespaces are not permitted here")
     results.case("check datascale with TLS", check_datascale_with_tls)
     return results.close()
 

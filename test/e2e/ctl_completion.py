@@ -11,7 +11,8 @@ import sys
 import tempfile
 
 import harness
-from support.ctl_tool import COPPICECTL, environment
+from harness import COPPICECTL
+from cluster.ctl import environment
 
 # What is typed, and the word that its last word becomes.
 COMPLETIONS = {"mov": "move-leader", "--endpoints=a:1 alarm d": "disarm", "get key --min-m": "--min-mod-rev",
@@ -96,7 +97,7 @@ def main():
             if shutil.which(case.__name__):
                 results.case(f"completion in {case.__name__}", case)
             else:
-                print(f"skip completion in {case.__name__}: it is not installed")
+                results.skip(f"completion in {case.__name__}", "it is not installed")
     return results.close()
 
 

@@ -14,10 +14,13 @@ import tempfile
 
 import ctl_etcdctl_cases as cases
 import harness
+from harness import COPPICECTL
 from cluster import etcd as peer
+from cluster.ctl import environment
 from ctl_etcdctl_cases import Await, Until
 from support import network
-from support.ctl_tool import COPPICECTL, Tool, await_cluster_version, environment, post, raise_alarm
+from support.ctl_tool import Tool, await_cluster_version, raise_alarm
+from support.releases import post
 
 # What differs between two runs of one program.
 MASKS = [
@@ -243,9 +246,7 @@ def tls(etcdctl, folder):
 def main():
     etcdctl = find_etcdctl()
     if not etcdctl:
-        print("skip the comparison with etcdctl 3.7: put it beside COPPICE_ETCD, or install Go 1.26 to build it")
-        print("0 passed, 0 failed")
-        return 0
+        return harness.skip_suite("put etcdctl 3.7 beside COPPICE_ETCD, or install Go 1.26 to build it")
     names = network.isolate()
     results = harness.Results()
 
@@ -266,7 +267,7 @@ def main():
         if names:
             case("discovery", comparison.discovery, names)
         else:
-            print("skip discovery: namespaces are not permitted here")
+            results.skip("discovery", "namespaces are not permitted here")
         case("differences", comparison.differences)
         case("checks", comparison.checks)
         case("tls", tls, etcdctl, folder)

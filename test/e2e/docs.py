@@ -9,15 +9,14 @@ import contextlib
 import os
 import re
 import shlex
-import shutil
-import signal
 import subprocess
 import sys
-import tempfile
 
 import docs_reference
-from harness import BIN_DIR, ROOT, Results, etcd, eventually
+from harness import Results, etcd, eventually, skip_suite
 from support.docs_pages import Page, assert_none, manual
+from support.network import namespaces
+from support.shell import Shell, for_voters, start_voters
 
 # Command prefixes, and why they are not run here.
 NOT_RUN = {
@@ -45,7 +44,6 @@ OTHER_SUITES = {
     "docs/operating/kubernetes-store.md": "kube_manual.py",
 }
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.1.1", "10.0.2.1"]
-READY = "ready to serve client requests"
 
 
 class Examples:
@@ -67,91 +65,6 @@ class Examples:
     def check_all_taken(self):
         assert_none(f"{name}: no case runs `{block[0]}`" for number, (name, block) in enumerate(self.blocks)
                     if block and number not in self.taken)
-
-
-class Shell:
-    """A reader's shell, in a folder that looks like the repository's."""
-
-    def __init__(self):
-        self.folder = tempfile.mkdtemp(prefix="coppice-docs-")
-        os.mkdir(os.path.join(self.folder, "build"))
-        os.symlink(os.path.abspath(BIN_DIR), os.path.join(self.folder, "build", "bin"))
-        os.symlink(os.path.join(ROOT, "deploy"), os.path.join(self.folder, "deploy"))
-        env = dict(os.environ, PATH=BIN_DIR + ":" + os.environ["PATH"], ETCDCTL_API="3",
-                   COPPICE_LOCAL_DIR=os.path.join(self.folder, "local"))
-        self.bash = subprocess.Popen(["bash"], stdin=subprocess.PIPE, cwd=self.folder, env=env, text=True,
-                                     start_new_session=True)
-        self.count = 0
-
-    def close(self):
-        local = os.path.join(self.folder, "local")
-        if os.path.exists(local):  # Its processes are not in the shell's process group.
-            subprocess.run([os.path.join(ROOT, "deploy", "local.sh"), "down"], capture_output=True, check=False,
-                           env=dict(os.environ, COPPICE_LOCAL_DIR=local))
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(self.bash.pid, signal.SIGKILL)
-        self.bash.wait()
-        eventually(lambda: not subprocess.check_output(["ss", "-Hltn"]), 30)  # The next case uses the same ports.
-        shutil.rmtree(self.folder, ignore_errors=True)
-
-    def read(self, name):
-        with contextlib.suppress(FileNotFoundError), \
-                open(os.path.join(self.folder, name), encoding="utf-8", errors="replace") as f:
-            return f.read()
-        return ""
-
-    def run(self, command, timeout_s=60):
-        """Its output. Variables that it sets are there for the next."""
-        self.count += 1
-        out, code = f"{self.count}.out", f"{self.count}.code"
-        self.bash.stdin.write(f"{{ {command}\n}} > {out} 2>&1 < /dev/null; echo $? > {code}\n")
-        self.bash.stdin.flush()
-        eventually(lambda: self.read(code).endswith("\n"), timeout_s)
-        assert self.read(code) == "0\n", f"`{command}` ended with {self.read(code)}{self.read(out)[-1500:]}"
-        return self.read(out)
-
-    def run_all(self, commands):
-        return "".join(self.run(command) for command in commands)
-
-    def retry(self, command):
-        """Repeats a command until it succeeds, as a reader would while the cluster settles."""
-        return self.run(f"(for _ in $(seq 150); do {command} && exit; sleep 0.2; done; exit 1)")
-
-    def start(self, command):
-        """Starts a command in the background and returns the name of its log."""
-        self.count += 1
-        log = f"{self.count}.log"
-        self.bash.stdin.write(f"{command} > {log} 2>&1 < /dev/null & echo $! > {log}.pid\n")
-        self.bash.stdin.flush()
-        return log
-
-    def stop(self, *logs):
-        pids = " ".join(f"$(cat {log}.pid)" for log in logs)
-        self.run(f"kill {pids} && {{ wait {pids} || true; }}")
-
-    def await_text(self, log, text, timeout_s=30):
-        try:
-            eventually(lambda: text in self.read(log), timeout_s)
-        except AssertionError as error:
-            raise AssertionError(f"no `{text}` within {timeout_s} s: {self.read(log)[-1500:]}") from error
-
-    def serve(self, *commands):
-        """Starts servers and returns their logs' names once all are ready."""
-        logs = [self.start(command) for command in commands]
-        for log in logs:
-            self.await_text(log, READY)
-        return logs
-
-
-def for_voters(command):
-    """Adapts a command that is written for v1 to each voter."""
-    return [command.replace("v1", f"v{i}").replace("10.0.0.1", f"10.0.0.{i}") for i in (1, 2, 3)]
-
-
-def start_voters(shell, block):
-    variable, voter = block
-    shell.run(variable)
-    return shell.serve(*for_voters(voter))
 
 
 def check_watch(shell, watch, key):
@@ -304,18 +217,14 @@ def in_a_shell(case, examples):
 
 
 def main():
-    if os.environ.get("COPPICE_DOCS_NETWORK") != "own":
-        os.environ["COPPICE_DOCS_NETWORK"] = "own"
-        user = [] if os.getuid() == 0 else ["--map-root-user"]
-        os.execvp("unshare", ["unshare", *user, "--net", sys.executable, os.path.abspath(__file__)])
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    if not namespaces.enter():
+        return skip_suite("namespaces are not permitted here")
     for address in ADDRESSES:
         subprocess.run(["ip", "address", "add", address + "/32", "dev", "lo"], check=True)
     examples = Examples()
     results = Results()
-    for case in (one_voter, read_leases, local_cluster, maintain_and_restore, replace_and_recover, turn_on_tls,
-                 add_users, migrate, simulator):
-        results.case(case.__name__.replace("_", " "), in_a_shell, case, examples)
+    results.each((one_voter, read_leases, local_cluster, maintain_and_restore, replace_and_recover, turn_on_tls,
+                  add_users, migrate, simulator), examples, through=in_a_shell)
     results.case("every example is run", examples.check_all_taken)
     results.case("the servers' flags match the reference", docs_reference.server_flags)
     results.case("the tools' commands and flags match the reference", docs_reference.tool_flags)

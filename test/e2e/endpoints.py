@@ -8,9 +8,10 @@ import sys
 import grpc
 
 import harness
-from admin_answers import call
+from cluster.gateway import b64
 from support import network, stubs
 from support.ctl_tool import Tool
+from support.stubs import call
 
 QUERIES = {"strict": "", "bounded": "?consistency=bounded&max-staleness=30s",
            "older": "?consistency=bounded&max-staleness=1m"}
@@ -91,7 +92,7 @@ def the_term_never_falls(cluster):
     assert seen > before
     for channel in channels:
         for key in ("none", "large"):
-            request = {"key": stubs.b64(key), "serializable": True}
+            request = {"key": b64(key), "serializable": True}
             served = harness.eventually(lambda: term(channel, "KV", "Range", request))
             assert served >= seen, f"term {served} after {seen}, for the key {key}"
     cluster.start("v1")
@@ -126,9 +127,8 @@ def a_voter_without_a_client_url_fails_the_check(nodes):
 
 def main():
     results = harness.Results()
-    for case in (syncing_keeps_the_tier_and_the_default, the_consistency_that_is_asked_for_is_sent,
-                 a_voter_without_a_client_url_fails_the_check):
-        results.case(case.__name__.replace("_", " "), network.run, case)
+    results.each((syncing_keeps_the_tier_and_the_default, the_consistency_that_is_asked_for_is_sent,
+                  a_voter_without_a_client_url_fails_the_check), through=network.run)
     for case, voters in ((the_term_never_falls, 1), (cluster_commands_reach_the_voters, 3)):
         with harness.coppice(voters, 1, 1, {"proxy": ["--threads=2"]}) as cluster:
             results.case(case.__name__.replace("_", " "), case, cluster)

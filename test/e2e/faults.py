@@ -5,101 +5,23 @@ Whatever is killed and started again, what was acknowledged is there, nothing wa
 the cluster comes back by itself; a watch through the proxy has every event once, in order. Without
 a quorum what may be stale is served. And SIGTERM ends each process in order, with open watches too."""
 
-import json
 import os
-import re
 import signal
 import subprocess
 import sys
-import threading
 import time
 
 import harness
+from harness import coppicectl, etcdctl
+from support.etcdctl_load import BACK_S, IMPATIENT, kill_and_restart
 from support.operations import relay
-
-ENV = dict(os.environ, ETCDCTL_API="3")
-BACK_S = 60
-IMPATIENT = "--command-timeout=3s"  # for requests that may fail
-
-
-def ctl(endpoint, *words, timeout_s=30):
-    return subprocess.run(["etcdctl", f"--endpoints={endpoint}", "--command-timeout=20s", *words],
-                          capture_output=True, text=True, timeout=timeout_s, check=False, env=ENV)
-
-
-class Load:
-    """Puts and linearizable reads through the proxy, until the `with` block ends."""
-
-    def __init__(self, endpoint, prefix, writers=2):
-        self.endpoint, self.prefix = endpoint, prefix
-        self.acknowledged, self.stale = [], []
-        self.stopping = threading.Event()
-        self.threads = [threading.Thread(target=self._write, args=(w,)) for w in range(writers)]
-
-    def _write(self, writer):
-        number = 0
-        while not self.stopping.is_set():
-            key = f"{self.prefix}/{writer}/{number:05}"
-            number += 1
-            if ctl(self.endpoint, IMPATIENT, "put", key, str(number)).returncode != 0:
-                continue
-            self.acknowledged.append(key)
-            read = ctl(self.endpoint, IMPATIENT, "get", key, "--print-value-only")
-            if read.returncode == 0 and read.stdout.strip() != str(number):
-                self.stale.append((key, read.stdout))
-
-    def __enter__(self):
-        for thread in self.threads:
-            thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self.stopping.set()
-        for thread in self.threads:
-            thread.join()
-
-    def progressed(self, count=4):
-        """Waits until `count` more puts are acknowledged."""
-        goal = len(self.acknowledged) + count
-        harness.eventually(lambda: len(self.acknowledged) >= goal, BACK_S)
-
-    def check(self, endpoint):
-        done = ctl(endpoint, "get", self.prefix + "/", "--prefix", "-w", "fields")
-        assert done.returncode == 0, done
-        keys = re.findall(r'^"Key" : "(.*)"$', done.stdout, re.M)
-        versions = re.findall(r'^"Version" : (\d+)$', done.stdout, re.M)
-        lost = set(self.acknowledged) - set(keys)
-        assert not lost, f"lost {sorted(lost)[:5]} of {len(self.acknowledged)} acknowledged"
-        assert set(versions) <= {"1"}, "a put was done twice"
-        assert not self.stale, f"stale reads: {self.stale[:3]}"
-
-
-def kill_and_restart(cluster, choose, number):
-    proxy = cluster.node("p1").client
-    with Load(proxy, f"load{number}") as load:
-        load.progressed()
-        names = choose()
-        for name in names:
-            os.kill(cluster.require_pid(name), signal.SIGKILL)
-        for name in names:
-            cluster._gone(name, time.monotonic() + BACK_S)
-        if len(names) == 1 and names != ["p1"]:
-            load.progressed()  # the others go on
-        for name in names:
-            cluster.start(name)
-        cluster.wait_ready(cluster.config["names"], BACK_S)
-        load.progressed()
-    for name in cluster.config["names"]:
-        load.check(cluster.node(name).client)
 
 
 def watch_survives(cluster):
     """Learners die in turn below a watch through the proxy."""
     proxy = cluster.node("p1").client
     with open(os.path.join(cluster.folder, "watch"), "w+", encoding="utf-8") as out:
-        watcher = subprocess.Popen(
-            ["etcdctl", f"--endpoints={proxy}", "watch", "w/", "--prefix", "--rev=1"],
-            stdout=out, stderr=out, stdin=subprocess.DEVNULL, env=ENV)
+        watcher = etcdctl.start(proxy, "watch", "w/", "--prefix", "--rev=1", stdout=out, stderr=out)
         try:
             sent = []
             for round_ in range(3):
@@ -127,17 +49,16 @@ def watch_survives(cluster):
 def put_some(endpoint, tag, count=4):
     values = [f"{tag}-{i}" for i in range(count)]
     for value in values:
-        done = ctl(endpoint, "put", "w/key", value)
+        done = etcdctl.run(endpoint, "put", "w/key", value)
         assert done.returncode == 0, done
     return values
 
 
 def terminates(cluster):
     """SIGTERM with a watch open at each: exit code 0, although the watch never ends."""
-    assert ctl(cluster.node("p1").client, "put", "x", "1").returncode == 0
-    watchers = [subprocess.Popen(["etcdctl", f"--endpoints={n.client}", "watch", "x", "--rev=1"],
-                                 stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
-                                 stdin=subprocess.DEVNULL, env=ENV) for n in cluster.nodes()]
+    etcdctl(cluster.node("p1").client, "put", "x", "1")
+    watchers = [etcdctl.start(n.client, "watch", "x", "--rev=1", stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+                for n in cluster.nodes()]
     try:
         for watcher in watchers:
             assert watcher.stdout.readline() == b"PUT\n", "the watch did not open"
@@ -158,10 +79,7 @@ def terminates(cluster):
 def shows_relays(cluster):
     """`coppicectl cluster` names whom each learner follows: a voter, or another learner."""
     def upstreams():
-        done = subprocess.run([os.path.join(harness.BIN_DIR, "coppicectl"),
-                               f"--endpoints={cluster.node('v1').client}", "cluster"],
-                              capture_output=True, text=True, timeout=15, check=True)
-        heads, *rows = [line.split() for line in done.stdout.splitlines()]
+        heads, *rows = [line.split() for line in coppicectl(cluster.node("v1").client, "cluster").splitlines()]
         assert heads[-1] == "UPSTREAM", heads
         return {row[0]: row[-1] for row in rows}
 
@@ -176,11 +94,8 @@ def shows_relays(cluster):
 def shows_all(cluster):
     """`coppicectl cluster` has each process's own row; a dead one is unreachable."""
     def health():
-        done = subprocess.run([os.path.join(harness.BIN_DIR, "coppicectl"),
-                               f"--endpoints={cluster.node('v1').client}", "cluster", "-w", "json"],
-                              capture_output=True, text=True, timeout=15, check=False)
-        assert done.returncode == 0, done
-        return {n["name"]: n.get("healthy", False) for n in json.loads(done.stdout)["nodes"]}
+        nodes = coppicectl.json(cluster.node("v1").client, "cluster")["nodes"]
+        return {n["name"]: n.get("healthy", False) for n in nodes}
     everyone = {n.name: True for n in cluster.nodes()}
     harness.eventually(lambda: health() == everyone)
     cluster.kill("l1")
@@ -192,10 +107,6 @@ def shows_all(cluster):
 def stays_fresh(cluster):
     """Each node's staleness stands for something although nobody reads: it comes down again, on a
     voter that no learner hangs on as well."""
-    def staleness(node):
-        body = harness.http_get(node.metrics, "/metrics")[1]
-        return float(re.search(r"^coppice_staleness_seconds (\S+)$", body, re.M).group(1))
-
     for node in cluster.nodes():
         if node.role == "proxy":
             continue
@@ -203,7 +114,7 @@ def stays_fresh(cluster):
 
         def came_down(node=node):
             nonlocal highest
-            now = staleness(node)
+            now = cluster.scrape(node.name).sum("coppice_staleness_seconds")
             if 0 <= now < highest:
                 return True
             highest = max(highest, now)
@@ -216,20 +127,20 @@ def stays_fresh(cluster):
 def without_a_quorum(cluster):
     """Serializable reads go on through the proxy when nobody is ready any more; others fail."""
     proxy = cluster.node("p1").client
-    assert ctl(proxy, "put", "q/key", "there").returncode == 0
+    etcdctl(proxy, "put", "q/key", "there")
     for name in ("v3", "l1", "l2"):  # a linearizable read waits until the node has the put
-        assert ctl(cluster.node(name).client, "get", "q/key").returncode == 0
+        etcdctl(cluster.node(name).client, "get", "q/key")
     for name in ("v1", "v2"):
         cluster.kill(name)
     harness.eventually(lambda: all(cluster.not_ready(n) for n in ("v3", "l1", "l2")), BACK_S)
     for _ in range(3):
-        read = ctl(proxy, "get", "q/key", "--print-value-only", "--consistency=s")
+        read = etcdctl.run(proxy, "get", "q/key", "--print-value-only", "--consistency=s")
         assert (read.returncode, read.stdout.strip()) == (0, "there"), read
-    assert ctl(proxy, IMPATIENT, "get", "q/key").returncode != 0, "a linearizable read without a quorum"
+    assert etcdctl.run(proxy, IMPATIENT, "get", "q/key").returncode != 0, "a linearizable read without a quorum"
     for name in ("v1", "v2"):
         cluster.start(name)
     cluster.wait_ready(cluster.config["names"], BACK_S)
-    assert ctl(proxy, "get", "q/key", "--print-value-only").stdout.strip() == "there"
+    assert etcdctl.run(proxy, "get", "q/key", "--print-value-only").stdout.strip() == "there"
 
 
 def main():

@@ -5,19 +5,9 @@ faults.py, which have far more."""
 
 import sys
 
-import faults
 import harness
 from support import commands
-
-
-def serves(endpoint, name):
-    answers = commands.Runner("etcdctl", endpoint).run([
-        commands.Step(f"put {name}/a 1"), commands.Step(f"get {name}/a"),
-        commands.txn([f'value("{name}/a") = "1"'], [f"put {name}/b 2"], [f"put {name}/b 3"]),
-        commands.Watch(f"watch {name}/b --rev=1", (commands.Step(f"del {name}/b"),), until="DELETE\n.*\n\n")])
-    assert [a.out for a in answers] == [
-        "OK\n", f"{name}/a\n1\n", "SUCCESS\n\nOK\n", "1\n",
-        f"PUT\n{name}/b\n2\nDELETE\n{name}/b\n\n"], answers
+from support.etcdctl_load import kill_and_restart
 
 
 def keeps_its_name(cluster, node):
@@ -30,13 +20,13 @@ def main():
     results = harness.Results()
     with harness.coppice(3, 1, 1) as cluster:
         for name in ("v1", "l1", "p1"):
-            results.case(f"{cluster.node(name).role}: put, get, txn, watch", serves,
+            results.case(f"{cluster.node(name).role}: put, get, txn, watch", commands.serves,
                          cluster.node(name).client, name)
             results.case(f"{cluster.node(name).role}: ps shows the program's name", keeps_its_name,
                          cluster, cluster.node(name))
         for number, (what, choose) in enumerate((("the leader", lambda: [harness.leader(cluster)]),
                                                  ("the learner", lambda: ["l1"]))):
-            results.case(f"SIGKILL of {what} under load", faults.kill_and_restart, cluster, choose,
+            results.case(f"SIGKILL of {what} under load", kill_and_restart, cluster, choose,
                          number)
     return results.close()
 

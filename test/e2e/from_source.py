@@ -10,7 +10,7 @@ import shutil
 import sys
 from pathlib import Path
 
-from harness import BIN_DIR, ROOT, Results, coppice
+from harness import BIN_DIR, ROOT, Results, Skip, coppice
 from support import minimal_root
 from support.install_support import PROGRAMS, build_consumer, example, run
 from support.minimal_root import TIERED_CLUSTER, USER, MinimalRoot
@@ -63,8 +63,7 @@ def clone(url):
 
 def runs_in_a_minimal_root(prefix):
     if reason := minimal_root.unavailable():
-        print(f"skip running it in a minimal root: {reason}")
-        return
+        raise Skip(reason)
     root = MinimalRoot(FOLDER / "root")
     shutil.copytree(prefix, root.path / "opt" / "coppice")
     names = set(re.findall(r"=> \S+/(\S+)", run("ldd", *(prefix / "bin" / name for name in PROGRAMS))))

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """etcd's JSON gateway beyond single answers, which matrix.py compares: streams, headers, odd bodies."""
 
-import base64
 import http.client
 import json
 import subprocess
@@ -9,12 +8,9 @@ import sys
 import time
 
 import harness
+from cluster.gateway import b64
 
 TIERS = ("v1", "l1", "p1")
-
-
-def b64(text):
-    return base64.b64encode(text.encode()).decode()
 
 
 KEY = {"key": b64("g/a")}

@@ -10,6 +10,7 @@ import tempfile
 import time
 
 import harness
+from cluster.gateway import b64
 from support import stubs
 
 FOR_EVER = "delay=3600000"
@@ -22,10 +23,6 @@ def arm(cluster, name, *failpoints):
     new = pathlib.Path(cluster.folder, "failpoints.new")
     new.write_text("\n".join(failpoints) + "\n", encoding="utf-8")
     new.replace(pathlib.Path(cluster.folder, name + ".failpoints"))
-
-
-def log_of(cluster, name):
-    return pathlib.Path(cluster.log_path(name)).read_text(encoding="utf-8", errors="replace")
 
 
 def ask(cluster, service, rpc, request):
@@ -69,7 +66,7 @@ def health_checks_fail(backup):
         assert [next(watch).status for watch in watches] == [SERVING] * 3
         channel = stack.enter_context(stubs.channel(cluster.node("v1").client))
         for batch in range(12):
-            puts = [{"request_put": {"key": stubs.b64(f"k{batch}-{i}")}} for i in range(100)]
+            puts = [{"request_put": {"key": b64(f"k{batch}-{i}")}} for i in range(100)]
             stubs.ask(channel, "KV", "Txn", {"success": puts})
         backup.write_bytes(b"".join(part.blob for part in ask(cluster, "Maintenance", "Snapshot", {})))
         for name in ("l1", "p1"):
@@ -93,8 +90,8 @@ def only_hung_nodes_exit(backup):
         arm(cluster, "p1", f"loop.io0 {FOR_EVER}")
         arm(cluster, "l4", f"worker.state {FOR_EVER}")
         cluster.start("l4")
-        ask(cluster, "KV", "Put", {"key": stubs.b64("k")})
-        harness.eventually(lambda: "failpoint store.write" in log_of(cluster, "l3"))
+        ask(cluster, "KV", "Put", {"key": b64("k")})
+        harness.eventually(lambda: "failpoint store.write" in cluster.log_text("l3"))
         disk_full_at = time.monotonic()
         assert_exits(cluster, "l1", "loop io0", "applying entries")
         assert_exits(cluster, "p1", "loop io0")
@@ -109,7 +106,7 @@ def only_hung_nodes_exit(backup):
 
 def assert_exits(cluster, name, thread, *texts):
     assert cluster._children[name].wait(2 * harness.WAIT_S) == EXIT_HUNG, name
-    log = log_of(cluster, name)
+    log = cluster.log_text(name)
     for text in (f"health checks fail: {thread}", f"this process is hung and exits: {thread}", *texts):
         assert text in log, (text, log[-2000:])
 

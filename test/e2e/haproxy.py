@@ -2,10 +2,8 @@
 """The HAProxy configurations of docs/operating/load-balancers.md, unchanged but for addresses: etcdctl puts, gets
 and watches through HAProxy while nodes are drained and killed, and a node that is not ready gets nothing."""
 
-import base64
 import contextlib
 import dataclasses
-import json
 import os
 import re
 import shutil
@@ -13,18 +11,15 @@ import signal
 import subprocess
 import sys
 import tempfile
-import threading
-from collections import Counter
 
-import first
 import harness
-from faults import BACK_S, ENV, ctl
+from harness import etcdctl
 from support import commands
+from support.etcdctl_load import BACK_S, WRITERS, Clients, requests
 from support.operations import local
 
 PAGE = os.path.join(harness.ROOT, "docs", "operating", "load-balancers.md")
 NODES = 3  # servers in each configuration
-WRITERS = 2
 
 
 def recipes():
@@ -66,7 +61,7 @@ class HaProxy:
             self.process = subprocess.Popen([program, "-db", "-f", config], stdout=log, stderr=log)
 
     def __enter__(self):
-        harness.eventually(lambda: ctl(self.endpoint, "get", "any").returncode == 0)
+        harness.eventually(lambda: etcdctl.run(self.endpoint, "get", "any").returncode == 0)
         return self
 
     def __exit__(self, *_):
@@ -86,70 +81,6 @@ class HaProxy:
         harness.eventually(lambda: self.says(name, state) > before, BACK_S)
 
 
-class Clients:
-    """Puts, gets and a watch of all that is put, until the `with` block ends. An error that etcdctl shows has
-    outlived what the gRPC client tries again by itself."""
-
-    def __init__(self, endpoint, prefix):
-        self.endpoint, self.prefix = endpoint, prefix
-        self.put, self.failed_puts, self.failed_gets = [], [], []
-        self.stopping = threading.Event()
-        self.threads = [threading.Thread(target=self._write, args=(w,)) for w in range(WRITERS)]
-        self.out = tempfile.TemporaryFile("w+")
-        self.watcher = subprocess.Popen(
-            ["etcdctl", f"--endpoints={endpoint}", "watch", prefix, "--prefix", "--rev=1"], stdout=self.out,
-            stderr=self.out, stdin=subprocess.DEVNULL, env=ENV)
-
-    def _write(self, writer):
-        number = 0
-        while not self.stopping.is_set():
-            key = f"{self.prefix}{writer}/{number:05}"
-            number += 1
-            done = ctl(self.endpoint, "put", key, "x")
-            (self.failed_puts if done.returncode else self.put).append((key, done.stderr))
-            read = ctl(self.endpoint, "get", key, "--print-value-only")
-            if read.returncode != 0 or (done.returncode == 0 and read.stdout != "x\n"):
-                self.failed_gets.append((key, read))
-
-    def progressed(self, count=6):
-        """Waits until `count` more puts are acknowledged."""
-        goal = len(self.put) + count
-        harness.eventually(lambda: len(self.put) >= goal, BACK_S)
-
-    def watched(self):
-        return re.findall(rf"^PUT\n({self.prefix}\S+)$", commands.written_to(self.out), re.M)
-
-    def versions(self):
-        """How often each key was put."""
-        answer = json.loads(ctl(self.endpoint, "get", self.prefix, "--prefix", "-w", "json").stdout)
-        return {base64.b64decode(kv["key"]).decode(): kv["version"] for kv in answer["kvs"]}
-
-    def check(self, failed_puts_max, puts_twice=False):
-        """Of what was put, the watch has each once. `puts_twice`: HAProxy may have had one sent again that was done."""
-        assert not self.failed_gets, self.failed_gets[:3]
-        assert len(self.failed_puts) <= failed_puts_max, self.failed_puts
-        versions = self.versions()
-        assert {key for key, _ in self.put} <= set(versions), "a put is lost"
-        assert puts_twice or set(versions.values()) == {1}, "a put was done twice"
-        harness.eventually(lambda: Counter(self.watched()) == versions or self.watcher.poll() is not None, BACK_S)
-        assert self.watcher.poll() is None, "the watch ended"
-
-    def __enter__(self):
-        for thread in self.threads:
-            thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self.stopping.set()
-        for thread in self.threads:
-            thread.join()
-
-    def close(self):
-        self.watcher.kill()
-        self.watcher.wait()
-        self.out.close()
-
-
 def goes_and_comes(cluster, balancer, names, number, failed_puts_max, puts_twice=False):
     """Each of these nodes gets the signal in turn, and is started again."""
     port = balancer.endpoint.split(":")[1]  # keys of its own: the watch begins with the first revision
@@ -162,12 +93,6 @@ def goes_and_comes(cluster, balancer, names, number, failed_puts_max, puts_twice
                 harness.eventually(lambda name=name: cluster.pid(name) is None, BACK_S)
                 balancer.after(name, "UP", lambda name=name: cluster.start(name))
         clients.check(failed_puts_max, puts_twice)
-
-
-def requests(cluster, name):
-    """Answered by this node since it started."""
-    body = harness.http_get(cluster.node(name).metrics, "/metrics")[1]
-    return sum(map(float, re.findall(r"^coppice_requests_total\S* (\S+)$", body, re.M)))
 
 
 def only_ready_nodes(cluster, balancer):
@@ -186,11 +111,11 @@ def only_ready_nodes(cluster, balancer):
     cluster.command = command
     harness.eventually(lambda: harness.http_get(cluster.node("p3").metrics, "/readyz")[0] == 503)
     for _ in range(3 * NODES):
-        assert ctl(balancer.endpoint, "get", "any").returncode == 0
+        etcdctl(balancer.endpoint, "get", "any")
     assert requests(cluster, "p3") == 0
     cluster.stop(["p3"])
     balancer.after("p3", "UP", lambda: cluster.start("p3"))
-    harness.eventually(lambda: ctl(balancer.endpoint, "get", "any").returncode == 0
+    harness.eventually(lambda: etcdctl.run(balancer.endpoint, "get", "any").returncode == 0
                        and requests(cluster, "p3") > 0)
 
 
@@ -200,7 +125,7 @@ def says_that_it_stops(cluster, name):
     assert cluster.not_ready(name) is None
     cluster.signal(name, signal.SIGTERM)
     harness.eventually(lambda: "stopping" in harness.http_get(node.metrics, "/readyz")[1], every_s=0.001)
-    assert ctl(node.client, "get", "any").returncode == 0
+    etcdctl(node.client, "get", "any")
     harness.eventually(lambda: cluster.pid(name) is None, BACK_S)
     cluster.start(name)
     cluster.wait_ready([name])
@@ -233,7 +158,7 @@ def main():
             names = [n.name for n in nodes]
             port = harness.free_port()
             with HaProxy(with_addresses(recipe, nodes, port), port) as balancer:
-                results.case(f"{what}: put, get, txn, watch", first.serves, balancer.endpoint,
+                results.case(f"{what}: put, get, txn, watch", commands.serves, balancer.endpoint,
                              f"{role}{port}")
                 if what == "TCP, proxies":
                     results.case("only ready nodes get requests", only_ready_nodes, cluster, balancer)

@@ -24,6 +24,8 @@ import helm_backups
 import helm_defaults
 import helm_values
 from harness import eventually
+from cluster import gateway
+from cluster.gateway import b64
 from helm_defaults import UPGRADE
 from support import conda, control_plane, image, sandbox
 from support.docs_pages import ROOT, Page, assert_none
@@ -96,10 +98,9 @@ class Operator:
 
 def put(context, key, service="coppice"):
     """Returns whether a write through a Service was acknowledged."""
-    with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(
-            http.client.HTTPSConnection(f"{service}.{DOMAIN}", 2379, timeout=10, context=context)) as connection:
-        connection.request("POST", "/v3/kv/put", json.dumps({"key": base64.b64encode(key.encode()).decode()}))
-        return connection.getresponse().status == 200
+    with contextlib.suppress(OSError, http.client.HTTPException):
+        return gateway.request(f"{service}.{DOMAIN}:2379", "/v3/kv/put", {"key": b64(key)}, tls=context,
+                               timeout_s=10).status == 200
     return False
 
 
@@ -315,10 +316,8 @@ def backups_are_rotated_with_authentication_on(operator):
 
 def the_status_page_takes_logins_on_its_tls_port(operator):
     operator.ctl("user add viewer:password")
-    with contextlib.closing(http.client.HTTPSConnection(f"coppice-voter-0.coppice-voter.{DOMAIN}", 2382, timeout=60,
-                                                        context=operator.tls())) as connection:
-        connection.request("POST", "/ui/login", json.dumps({"name": "viewer", "password": "password"}))
-        assert connection.getresponse().status == 200
+    assert gateway.request(f"coppice-voter-0.coppice-voter.{DOMAIN}:2382", "/ui/login",
+                           {"name": "viewer", "password": "password"}, tls=operator.tls(), timeout_s=60).status == 200
 
 
 def a_backup_is_restored(operator):
@@ -418,21 +417,19 @@ def main():
         sys.exit(f"unknown parts: {', '.join(unknown)}\n{__doc__}")
     helm = conda.program("kubernetes-helm", "helm")
     if not helm:
-        print("skip helm: Helm is not available\n0 passed, 0 failed")
-        return 0
+        return harness.skip_suite("Helm is not available")
+    results = harness.Results()
     cases = cases_of(parts)
     programs = ("kubectl", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
     if cases and (reason := image.obstacle() or not all(map(control_plane.program, programs)) and "no Kubernetes"):
-        print(f"skip the cases with a cluster: {reason}")
+        results.skip("the cases with a cluster", reason)
         parts, cases = ["values"], []
     if cases:
         image.build()
         sandbox.isolate()
-    results = harness.Results()
-    for case in helm_values.CASES if "values" in parts else []:
-        results.case(case.__name__.replace("_", " "), case, helm)
-    for case in helm_backups.CASES if "values" in parts else []:
-        results.case(case.__name__.replace("_", " "), case)
+    if "values" in parts:
+        results.each(helm_values.CASES, helm)
+        results.each(helm_backups.CASES)
     if cases:
         run_on_cluster(results, helm, cases)
     return results.close()

@@ -9,9 +9,11 @@ import time
 from pathlib import Path
 
 import harness
+from harness import Skip
 from helm_values import CHART
+from support.network import namespaces
 
-OWN_MOUNTS = ["unshare", "--map-root-user", "--mount"]
+OWN_MOUNTS = namespaces.unshare("--mount")
 
 
 def run(folder, cluster, *command, keep=2, text="", fails=False):
@@ -49,9 +51,8 @@ def an_empty_cluster_does_not_rotate_older_backups_away():
 
 
 def a_full_volume_rotates_but_keeps_the_last_good_backup():
-    if subprocess.run([*OWN_MOUNTS, "true"], check=False).returncode != 0:
-        print("skip the full volume: namespaces are not permitted here")
-        return
+    if not namespaces.permitted(OWN_MOUNTS):
+        raise Skip("namespaces are not permitted here")
     with tempfile.TemporaryDirectory() as name:
         subprocess.run([*OWN_MOUNTS, sys.executable, __file__, name], check=True)
 

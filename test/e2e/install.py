@@ -70,7 +70,7 @@ def main():
         prefix = Path(folder, "a prefix")
         results.case("without a preset: optimized, no tests, no -Werror", configures_without_tests, prefix)
         if not (BUILD / "cmake_install.cmake").exists():
-            print(f"skip the installation: {BUILD} is not a build folder")
+            results.skip("the installation", f"{BUILD} is not a build folder")
         elif results.case("cmake --install", installs, prefix):
             results.case("completions and monitoring files", assert_support_files, prefix / "share")
             results.case("a find_package consumer reads from coppice-local's cluster", serves_a_consumer, prefix)

@@ -14,9 +14,9 @@ from pathlib import Path
 import yaml
 
 import harness
-from docs import Shell, for_voters, start_voters
 from support import control_plane, network
 from support.docs_pages import Page
+from support.shell import Shell, for_voters, start_voters
 
 PAGE = Page("docs/operating/kubernetes-store.md")
 SECURITY = Page("docs/operating/security.md")
@@ -122,8 +122,7 @@ def k3s_and_kind_agree_with_kubeadm():
 def main():
     programs = [control_plane.program(name) for name in ("kubeadm", "kube-apiserver", "kubectl")]
     if not all(programs) or not network.isolate():
-        print("skip all cases: they need Kubernetes, and permission to create namespaces\n0 passed, 0 failed")
-        return 0
+        return harness.skip_suite("they need Kubernetes, and permission to create namespaces")
     private_system_folders()
     results = harness.Results()
     with contextlib.closing(Shell()) as shell:

@@ -10,12 +10,11 @@ import json
 import os
 import re
 import signal
-import subprocess
 import sys
 import tempfile
 
 import harness
-from faults import ENV, ctl
+from harness import etcdctl
 from support import control_plane
 from support.control_plane import ApiError
 from support.kube_workload import CONFIG_MAPS, PODS, WEB, Workload, version
@@ -30,7 +29,7 @@ FLAGS = {"voter": PATIENT, "learner": PATIENT, "proxy": [*PATIENT, "--watch-prog
 
 def stored(cluster, name, resource):
     """Returns the revision of each object, as this node has it, without Kubernetes' cache in between."""
-    done = ctl("https://" + cluster.node(name).client, *cluster.client_flags(), "get", f"/registry/{resource}/default/",
+    done = etcdctl.run("https://" + cluster.node(name).client, *cluster.client_flags(), "get", f"/registry/{resource}/default/",
                "--prefix", "--keys-only", "-w", "json")
     assert done.returncode == 0, done.stderr
     return {base64.b64decode(kv["key"]).decode().rpartition("/")[2]: kv["mod_revision"]
@@ -93,7 +92,7 @@ def caches_never_listed_again(plane):
 def needs_a_certificate(cluster):
     authority, *_ = cluster.client_flags()
     for node in cluster.nodes("proxy"):
-        refused = ctl("https://" + node.client, authority, "--command-timeout=1s", "get", "/registry/", "--prefix")
+        refused = etcdctl.run("https://" + node.client, authority, "--command-timeout=1s", "get", "/registry/", "--prefix")
         assert refused.returncode != 0 and not refused.stdout, refused
 
 
@@ -152,8 +151,7 @@ def moves_from_etcd():
                 workload.start_deployment()
                 workload.create_config_maps(20)
                 before = [plane.api.call("GET", path)["items"] for path in (CONFIG_MAPS, PODS)]
-            subprocess.run(["etcdctl", f"--endpoints={etcd['client']}", "snapshot", "save", backup], env=ENV,
-                           capture_output=True, timeout=60, check=True)
+            etcdctl(etcd["client"], "snapshot", "save", backup)
         with harness.coppice(1, 0, 1, tls=True, backup=backup) as cluster, \
                 control_plane.running(cluster.endpoints("proxy"), cluster.authority) as plane:
             assert [plane.api.call("GET", path)["items"] for path in (CONFIG_MAPS, PODS)] == before
@@ -163,8 +161,7 @@ def moves_from_etcd():
 def main():
     results = harness.Results()
     if not all(map(control_plane.program, ("kube-apiserver", "kube-controller-manager"))):
-        print("skip all cases: they need Kubernetes\n0 passed, 0 failed")
-        return 0
+        return harness.skip_suite("they need Kubernetes")
     faults(results)
     results.case("conflicts, compaction and the expiry of events", compaction_and_leases)
     results.case("a cluster moves from etcd with a backup", moves_from_etcd)

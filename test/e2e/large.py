@@ -4,15 +4,14 @@ memory of the processes between."""
 
 import contextlib
 import hashlib
-import os
 import re
 import signal
 import subprocess
 import sys
 
 import harness
+from harness import COPPICECTL, etcdctl
 
-ENV = dict(os.environ, ETCDCTL_API="3")
 VALUES = 64
 VALUE = b"0123456789abcdef" * (1 << 16)  # 1 MiB
 GROWTH_MAX = 24 << 20
@@ -20,9 +19,8 @@ BETWEEN = ("p1",)
 
 
 def get(endpoint, *words, stdout=subprocess.PIPE):
-    return subprocess.Popen(
-        ["etcdctl", f"--endpoints={endpoint}", "--command-timeout=60s", "get", "large/", "--prefix",
-         *words], stdout=stdout, stderr=subprocess.STDOUT, env=ENV)
+    return etcdctl.start(endpoint, "--command-timeout=60s", "get", "large/", "--prefix", *words, stdout=stdout,
+                         stderr=subprocess.STDOUT)
 
 
 def peak_bytes(cluster, name):
@@ -41,9 +39,7 @@ def await_first_mib(process):
 
 def fill(cluster):
     for i in range(VALUES):
-        done = subprocess.run(
-            ["etcdctl", f"--endpoints={cluster.node('v1').client}", "put", f"large/{i:03}"],
-            input=VALUE, capture_output=True, env=ENV, timeout=15, check=False)
+        done = etcdctl.run(cluster.node("v1").client, "put", f"large/{i:03}", stdin=VALUE)
         assert done.returncode == 0, done
     expected = hashlib.sha256()
     for i in range(VALUES):
@@ -113,7 +109,6 @@ def raised_limits():
     """--max-request-bytes and --max-txn-ops hold on every tier, above what gRPC's defaults allow."""
     flags = ["--max-request-bytes=8388608", "--max-txn-ops=300"]
     txn = "\n" + "".join(f"put large/{i} {i}\n" for i in range(300)) + "\n\n"
-    coppicectl = os.path.join(harness.BIN_DIR, "coppicectl")
     with harness.coppice(1, 1, 1, dict.fromkeys(("voter", "learner", "proxy"), flags)) as cluster:
         for name in ("v1", "l1", "p1"):
             for words, stdin, error in ((["put", "large/a"], "v" * (7 << 20), ""),
@@ -121,7 +116,7 @@ def raised_limits():
                                         (["put", "large/a"], "v" * 8388600, "request is too large"),
                                         (["txn"], txn, ""),
                                         (["txn"], "\nput b c\n" + txn[1:], "too many operations")):
-                done = subprocess.run([coppicectl, f"--endpoints={cluster.node(name).client}", *words],
+                done = subprocess.run([COPPICECTL, f"--endpoints={cluster.node(name).client}", *words],
                                       input=stdin, capture_output=True, text=True, timeout=30,
                                       check=False)
                 good = error in done.stderr if error else done.returncode == 0

@@ -5,17 +5,18 @@ import contextlib
 import sys
 
 import harness
+from cluster.gateway import b64
 from support import stubs
 
 KEYS, A_TXN = 10_000, 100
-ALL = {"key": stubs.b64("l/"), "range_end": stubs.b64("l0")}
+ALL = {"key": b64("l/"), "range_end": b64("l0")}
 TTL_S = 5
 
 
 def grant_with_keys(channel, ttl):
     lease = stubs.ask(channel, "Lease", "LeaseGrant", {"TTL": ttl}).ID
     for first in range(0, KEYS, A_TXN):
-        puts = [{"request_put": {"key": stubs.b64(f"l/{i:05}"), "lease": lease}} for i in range(first, first + A_TXN)]
+        puts = [{"request_put": {"key": b64(f"l/{i:05}"), "lease": lease}} for i in range(first, first + A_TXN)]
         done = stubs.ask(channel, "KV", "Txn", {"success": puts})
         assert next(stubs.ask(channel, "Lease", "LeaseKeepAlive", {"ID": lease})).TTL == ttl
     assert len(stubs.ask(channel, "Lease", "LeaseTimeToLive", {"ID": lease, "keys": True}).keys) == KEYS

@@ -9,16 +9,17 @@ import threading
 import time
 
 import harness
+from cluster.gateway import b64
 from support import stubs
 
 KEYS = 10
-VALUE = stubs.b64("v" * 8000)  # together they make a response that is sent in parts
-PREFIX = {"key": stubs.b64("list/"), "range_end": stubs.b64("list0")}
+VALUE = b64("v" * 8000)  # together they make a response that is sent in parts
+PREFIX = {"key": b64("list/"), "range_end": b64("list0")}
 RACE_S = 3
 
 
 def put(channel, key):
-    stubs.ask(channel, "KV", "Put", {"key": stubs.b64(key), "value": VALUE})
+    stubs.ask(channel, "KV", "Put", {"key": b64(key), "value": VALUE})
 
 
 @contextlib.contextmanager

@@ -15,23 +15,15 @@ import threading
 import time
 
 import harness
+from harness import COPPICECTL, coppicectl, etcdctl
 
-ENV = dict(os.environ, ETCDCTL_API="3")
-CTL = os.path.join(harness.BIN_DIR, "coppicectl")
 # Leaves a mark if another one is inside; says by which key it got in, and when that was created.
 SECTION = ("mkdir {0}/inside || touch {0}/two; echo $ETCD_LOCK_KEY $ETCD_LOCK_REV >> {0}/entered; "
            "sleep 0.05; rmdir {0}/inside")
 
 
-def run(tool, endpoint, *words, timeout_s=60):
-    return subprocess.run([tool, f"--endpoints={endpoint}", *words], capture_output=True, text=True,
-                          timeout=timeout_s, check=False, env=ENV)
-
-
 def keys(endpoint, prefix):
-    found = run(CTL, endpoint, "get", prefix, "--prefix", "--keys-only", "--command-timeout=20s")
-    assert found.returncode == 0, found
-    return [line for line in found.stdout.splitlines() if line]
+    return coppicectl(endpoint, "get", prefix, "--prefix", "--keys-only").split()
 
 
 def lock_excludes(cluster):
@@ -41,7 +33,7 @@ def lock_excludes(cluster):
 
     def work(tool):
         while not ending.is_set():
-            answer = run(tool, proxy, "lock", "mutex", "--", "sh", "-c",
+            answer = tool.run(proxy, "lock", "mutex", "--", "sh", "-c",
                          SECTION.format(cluster.folder))
             (done if answer.returncode == 0 else failed).append((tool, answer.returncode, answer.stderr))
 
@@ -49,7 +41,7 @@ def lock_excludes(cluster):
         goal = len(done) + count
         harness.eventually(lambda: len(done) >= goal, 60)
 
-    workers = [threading.Thread(target=work, args=(tool,)) for tool in ("etcdctl", "etcdctl", CTL, CTL)]
+    workers = [threading.Thread(target=work, args=(tool,)) for tool in (etcdctl, etcdctl, coppicectl, coppicectl)]
     for worker in workers:
         worker.start()
     try:
@@ -76,9 +68,9 @@ def lock_excludes(cluster):
 def holders_are_fenced(cluster):
     """Each one's key was created after that of the holder before."""
     proxy, path = cluster.node("p1").client, os.path.join(cluster.folder, "fences")
-    section = f"{CTL} --endpoints={proxy} get $ETCD_LOCK_KEY -w json >> {path}"
+    section = f"{COPPICECTL} --endpoints={proxy} get $ETCD_LOCK_KEY -w json >> {path}"
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
-        list(pool.map(lambda tool: run(tool, proxy, "lock", "fenced", "--", "sh", "-c", section), ["etcdctl", CTL] * 6))
+        list(pool.map(lambda tool: tool.run(proxy, "lock", "fenced", "--", "sh", "-c", section), [etcdctl, coppicectl] * 6))
     with open(path, encoding="utf-8") as f:
         fences = [json.loads(line)["kvs"][0]["create_revision"] for line in f]
     assert len(fences) == 12 and fences == sorted(set(fences)), fences
@@ -86,12 +78,11 @@ def holders_are_fenced(cluster):
 
 def waiter_leaves_nothing(cluster):
     proxy = cluster.node("p1").client
-    holder = subprocess.Popen([CTL, f"--endpoints={proxy}", "lock", "left"], stdout=subprocess.DEVNULL)
+    holder = coppicectl.start(proxy, "lock", "left", stdout=subprocess.DEVNULL)
     waiter = None
     try:
         harness.eventually(lambda: len(keys(proxy, "left/")) == 1)
-        waiter = subprocess.Popen([CTL, f"--endpoints={proxy}", "lock", "left", "--ttl", "600"],
-                                  stdout=subprocess.DEVNULL)
+        waiter = coppicectl.start(proxy, "lock", "left", "--ttl", "600", stdout=subprocess.DEVNULL)
         harness.eventually(lambda: len(keys(proxy, "left/")) == 2)
         waiter.kill()  # its lease would keep the key for ten minutes
         harness.eventually(lambda: len(keys(proxy, "left/")) == 1)
@@ -105,19 +96,18 @@ def waiter_leaves_nothing(cluster):
 def elections_are_observed(cluster):
     proxy = cluster.node("p1").client
     with open(os.path.join(cluster.folder, "observed"), "w+", encoding="utf-8") as out:
-        observer = subprocess.Popen([CTL, f"--endpoints={proxy}", "elect", "-l", "e"], stdout=out)
+        observer = coppicectl.start(proxy, "elect", "-l", "e", stdout=out)
         try:
-            for name, tool in (("first", CTL), ("second", CTL), ("third", "etcdctl")):
-                leader = subprocess.Popen([tool, f"--endpoints={proxy}", "elect", "e", name],
-                                          stdout=subprocess.PIPE, env=ENV)
+            for name, tool in (("first", coppicectl), ("second", coppicectl), ("third", etcdctl)):
+                leader = tool.start(proxy, "elect", "e", name, stdout=subprocess.PIPE)
                 leader.stdout.readline()  # from now on it knows that it leads; others may have known before
                 harness.eventually(lambda name=name: open(out.name, encoding="utf-8").read()
                                    .splitlines()[1::2][-1:] == [name])
                 if name == "first":
                     cluster.kill(harness.leader(cluster))  # of the voters: the election goes on
                     # Resigning is a write, whose outcome is unknown if it goes to the dead voter.
-                    harness.eventually(lambda: run(CTL, proxy, "put", "probe", "1").returncode == 0)
-                leader.send_signal(signal.SIGTERM if tool == CTL else signal.SIGINT)
+                    harness.eventually(lambda: coppicectl.run(proxy, "--command-timeout=5s", "put", "probe", "1").returncode == 0)
+                leader.send_signal(signal.SIGTERM if tool == coppicectl else signal.SIGINT)
                 assert leader.wait(harness.WAIT_S) == 0, "it gives up its lead in order"
         finally:
             observer.kill()
@@ -131,12 +121,11 @@ def elections_are_observed(cluster):
 def lease_lives_while_renewed(cluster):
     """Through three changes of leader; and it ends once nobody renews it."""
     proxy = cluster.node("p1").client
-    granted = run("etcdctl", proxy, "lease", "grant", "3")
+    granted = etcdctl.run(proxy, "lease", "grant", "3")
     lease = re.search(r"lease (\w+) granted", granted.stdout)[1]
-    keeper = subprocess.Popen([CTL, f"--endpoints={proxy}", "lease", "keep-alive", lease],
-                              stdout=subprocess.DEVNULL)
+    keeper = coppicectl.start(proxy, "lease", "keep-alive", lease, stdout=subprocess.DEVNULL)
     try:
-        assert run("etcdctl", proxy, "put", "leased", "1", f"--lease={lease}").returncode == 0
+        etcdctl(proxy, "put", "leased", "1", f"--lease={lease}")
         for _ in range(3):
             leader = harness.leader(cluster)
             cluster.kill(leader)

@@ -3,7 +3,6 @@
 goes over to a cluster that takes the place of its own."""
 
 import contextlib
-import json
 import os
 import shutil
 import subprocess
@@ -11,16 +10,9 @@ import sys
 import tempfile
 
 import harness
+from harness import etcdctl
 
 SAYS_SO = ("cannot start: ", "knows this voter by another data directory", "docs/operating/members.md")
-ENV = dict(os.environ, ETCDCTL_API="3")
-
-
-def ctl(endpoint, *words, timeout_s=30):
-    done = subprocess.run(["etcdctl", f"--endpoints={endpoint}", "--command-timeout=20s", *words],
-                          capture_output=True, text=True, timeout=timeout_s, check=False, env=ENV)
-    assert done.returncode == 0, done
-    return done.stdout
 
 
 @contextlib.contextmanager
@@ -56,13 +48,13 @@ def refused(cluster, name):
 
 def lost_and_found(cluster):
     """Refused while the others run, whoever leads; its own directory is as good as ever."""
-    ctl(cluster.node("v1").client, "put", "a", "1")
+    etcdctl(cluster.node("v1").client, "put", "a", "1")
     for name in (harness.leader(cluster), "v1"):
         cluster.kill(name)
         refused(cluster, name)
         cluster.start(name)
         cluster.wait_ready([name])
-    assert ctl(cluster.node("v1").client, "get", "a") == "a\n1\n"
+    assert etcdctl(cluster.node("v1").client, "get", "a") == "a\n1\n"
 
 
 def nobody_to_ask(cluster):
@@ -83,7 +75,7 @@ def nobody_to_ask(cluster):
     for name in ("v1", "v3"):
         cluster.start(name)
     cluster.wait_ready(["v1", "v2", "v3"])
-    assert ctl(cluster.node("v1").client, "get", "a") == "a\n1\n"
+    assert etcdctl(cluster.node("v1").client, "get", "a") == "a\n1\n"
 
 
 def parts_taken_away(cluster):
@@ -109,21 +101,21 @@ def late_first_start():
         assert cluster.not_ready("v1") is not None
         cluster.start("v4")
         cluster.wait_ready(["v1", "v2", "v3", "v4"])
-        ctl(cluster.node("v1").client, "put", "a", "1")
+        etcdctl(cluster.node("v1").client, "put", "a", "1")
         cluster.start("v5")
         cluster.wait_ready(["v5"])
-        assert ctl(cluster.node("v5").client, "get", "a") == "a\n1\n"
+        assert etcdctl(cluster.node("v5").client, "get", "a") == "a\n1\n"
 
 
 def cluster_id(endpoint):
-    return json.loads(ctl(endpoint, "get", "a", "-w", "json"))["header"]["cluster_id"]
+    return etcdctl.json(endpoint, "get", "a")["header"]["cluster_id"]
 
 
 def replaced_cluster():
     """The proxy's process goes on, watches end, and what it answers is the new cluster's."""
     with harness.coppice(1, 0, 1) as cluster:
         proxy, voter = cluster.node("p1").client, cluster.node("v1")
-        ctl(proxy, "put", "a", "old")
+        etcdctl(proxy, "put", "a", "old")
         before, pid = cluster_id(proxy), cluster.require_pid("p1")
         cluster.stop(["v1"])
         shutil.rmtree(os.path.join(cluster.folder, "v1"))
@@ -132,10 +124,10 @@ def replaced_cluster():
         with running(command, cluster.folder):
             harness.eventually(lambda: "follows the new cluster" in cluster.last_lines("p1", 50), 60)
             harness.eventually(lambda: cluster.not_ready("p1") is None)
-            assert ctl(proxy, "get", "a") == "", "the old cluster's data"
-            ctl(proxy, "put", "a", "new")
+            assert etcdctl(proxy, "get", "a") == "", "the old cluster's data"
+            etcdctl(proxy, "put", "a", "new")
             assert cluster_id(proxy) != before and cluster.require_pid("p1") == pid
-            assert ctl(voter.client, "get", "a") == "a\nnew\n"
+            assert etcdctl(voter.client, "get", "a") == "a\nnew\n"
 
 
 def main():

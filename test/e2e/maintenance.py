@@ -4,26 +4,19 @@
 import json
 import os
 import re
-import subprocess
 import sys
 
 import harness
-
-ENV = dict(os.environ, ETCDCTL_API="3")
-
-
-def ctl(endpoints, *words):
-    return subprocess.run(["etcdctl", f"--endpoints={endpoints}", "--command-timeout=20s", *words],
-                          capture_output=True, text=True, timeout=30, check=False, env=ENV)
+from harness import etcdctl
 
 
 def ids(cluster):
-    rows = ctl(cluster.node("v1").client, "member", "list").stdout.splitlines()
+    rows = etcdctl.run(cluster.node("v1").client, "member", "list").stdout.splitlines()
     return {row.split(", ")[2]: row.split(", ")[0] for row in rows}
 
 
 def known_leaders(cluster):
-    done = ctl(cluster.endpoints("voter") + "," + cluster.node("p1").client, "endpoint", "status", "-w", "json")
+    done = etcdctl.run(cluster.endpoints("voter") + "," + cluster.node("p1").client, "endpoint", "status", "-w", "json")
     return {each["Status"].get("leader") for each in json.loads(done.stdout)}
 
 
@@ -32,27 +25,27 @@ def moves(cluster):
     targets = ids(cluster)
     for where in (cluster.endpoints("voter"), cluster.node("p1").client):
         for name in ("v1", "v2", "v3", "v3"):
-            done = ctl(where, "move-leader", targets[name])
+            done = etcdctl.run(where, "move-leader", targets[name])
             assert done.returncode == 0, done
             # etcdctl finds the leader by asking its endpoints, so all of them must know.
             harness.eventually(lambda name=name: known_leaders(cluster) == {int(targets[name], 16)})
             harness.eventually(lambda name=name: cluster.leader() == name)
-            assert ctl(where, "put", "moved", name).returncode == 0
+            etcdctl(where, "put", "moved", name)
 
 
 def refuses(cluster):
     # A learner is no member.
-    learner = ctl(cluster.node("l1").client, "endpoint", "status").stdout.split(", ")[1]
+    learner = etcdctl.run(cluster.node("l1").client, "endpoint", "status").stdout.split(", ")[1]
     for target in ("1234", learner):
-        done = ctl(cluster.endpoints("voter"), "move-leader", target)
+        done = etcdctl.run(cluster.endpoints("voter"), "move-leader", target)
         assert done.returncode != 0 and "etcdserver: bad leader transferee" in done.stderr, done
 
 
 def as_etcd(cluster):
     """The error texts, against a real etcd's."""
     with harness.etcd() as etcd:
-        theirs = ctl(etcd["client"], "move-leader", "1234")
-        ours = ctl(cluster.endpoints("voter"), "move-leader", "1234")
+        theirs = etcdctl.run(etcd["client"], "move-leader", "1234")
+        ours = etcdctl.run(cluster.endpoints("voter"), "move-leader", "1234")
 
         def error(done):
             return re.search(r"Error: (.*)", done.stderr).group(1)
@@ -63,46 +56,45 @@ def defragments(cluster):
     for name in ("v1", "l1", "p1"):
         client = cluster.node(name).client
         for i in range(20):
-            assert ctl(client, "put", "often", str(i)).returncode == 0
-        done = ctl(client, "defrag")
+            etcdctl(client, "put", "often", str(i))
+        done = etcdctl.run(client, "defrag")
         said = done.stdout + done.stderr
         assert done.returncode == 0 and "Finished defragmenting etcd member" in said, done
-        assert ctl(client, "get", "often", "--print-value-only").stdout == "19\n"
+        assert etcdctl.run(client, "get", "often", "--print-value-only").stdout == "19\n"
 
 
 def compacts(cluster):
     for name in ("v1", "v2", "l1", "p1"):
         client = cluster.node(name).client
         for i in range(20):
-            assert ctl(client, "put", "often", str(i)).returncode == 0
-        revision = re.search(r'"revision":(\d+)', ctl(client, "get", "often", "-w", "json").stdout)[1]
-        done = ctl(client, "compaction", "--physical", revision)
+            etcdctl(client, "put", "often", str(i))
+        revision = re.search(r'"revision":(\d+)', etcdctl.run(client, "get", "often", "-w", "json").stdout)[1]
+        done = etcdctl.run(client, "compaction", "--physical", revision)
         assert done.stdout == f"compacted revision {revision}\n", done
-        assert "compacted" in ctl(client, "get", "often", f"--rev={int(revision) - 1}").stderr
+        assert "compacted" in etcdctl.run(client, "get", "often", f"--rev={int(revision) - 1}").stderr
 
 
 def has_room(cluster):
     """10,000 keys by 50 clients; reads each endpoint's memory from its /metrics."""
     for name in ("v1", "l1", "p1"):
-        done = subprocess.run(["etcdctl", f"--endpoints={cluster.node(name).client}", "check", "datascale", "--load=s"],
-                              capture_output=True, text=True, timeout=180, check=False, env=ENV)
-        assert done.returncode == 0 and "PASS: Approximate system memory used" in done.stdout, done
+        said = etcdctl(cluster.node(name).client, "check", "datascale", "--load=s")
+        assert "PASS: Approximate system memory used" in said, said
 
 
 def no_space():
     """What NOSPACE refuses is not in the log either, whose room is for what frees space."""
     with harness.coppice(1, 0, 1) as cluster:
         client = cluster.node("p1").client
-        assert ctl(client, "put", "a", "1").returncode == 0
+        etcdctl(client, "put", "a", "1")
         cluster.stop(["v1"])  # with the quota from the start, the put would race the alarm
         cluster.config["extra"]["voter"] = ["--quota-backend-bytes=1"]
         cluster.start("v1")
-        harness.eventually(lambda: "NOSPACE" in ctl(client, "alarm", "list").stdout)
+        harness.eventually(lambda: "NOSPACE" in etcdctl.run(client, "alarm", "list").stdout)
         for value in ("refused" * 10000, "refused" * 10001):
-            done = ctl(client, "put", "a", value)
+            done = etcdctl.run(client, "put", "a", value)
             assert done.returncode != 0 and "database space exceeded" in done.stderr, done
-        assert ctl(client, "del", "a").stdout == "1\n"
-        disarmed = ctl(client, "alarm", "disarm").stdout  # what it was answered, as from etcd
+        assert etcdctl.run(client, "del", "a").stdout == "1\n"
+        disarmed = etcdctl.run(client, "alarm", "disarm").stdout  # what it was answered, as from etcd
         assert re.fullmatch(r"memberID:\d+ alarm:NOSPACE \n", disarmed), disarmed
         log = os.path.join(cluster.folder, "v1", "member", "wal")
         for name in os.listdir(log):

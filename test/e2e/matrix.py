@@ -2,7 +2,6 @@
 """Each RPC at each tier, by gRPC and by the JSON gateway: what a real etcd answers to the same, in the same
 order (matrix_steps.py). What differs on purpose is in EXCEPTIONS, with its reason."""
 
-import http.client
 import json
 import re
 import sys
@@ -10,6 +9,7 @@ import sys
 import grpc
 
 import harness
+from cluster import gateway
 from matrix_steps import NEWER, STEPS
 from support import stubs
 from support.operations import relay
@@ -67,11 +67,8 @@ def by_grpc(channel, service, rpc, request):
 
 
 def by_gateway(client, service, rpc, path, request):
-    connection = http.client.HTTPConnection(client, timeout=harness.WAIT_S)
-    connection.request("POST", f"/v3/{path}", json.dumps(request))
-    response = connection.getresponse()
-    text = response.readline() if stubs.streams(service, rpc) else response.read()
-    connection.close()
+    with gateway.stream(client, f"/v3/{path}", request) as response:
+        text = response.readline() if stubs.streams(service, rpc) else response.read()
     if response.status == 404 and not text.startswith(b"{"):
         return NO_PATH
     answer = json.loads(text)

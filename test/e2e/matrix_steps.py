@@ -1,7 +1,7 @@
 """What matrix.py asks of etcd and of each tier: every RPC, well and badly, in an order that makes sense."""
 
 import harness  # noqa: F401  (extends sys.path)
-from support.stubs import b64
+from cluster.gateway import b64
 
 A, B = b64("m/a"), b64("m/b")
 ALL = {"key": b64("m/"), "range_end": b64("m0")}

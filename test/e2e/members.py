@@ -4,33 +4,14 @@ follow, and who was removed, or has lost its disk, is not let in again."""
 
 import json
 import os
-import re
 import shutil
-import subprocess
 import sys
 import time
 
 import harness
+from harness import etcdctl
 from support.load import checked_load
-from support.operations import local
-
-
-def etcdctl(endpoint, *words, fails=False):
-    done = subprocess.run(["etcdctl", f"--endpoints={endpoint}", "--command-timeout=20s", *words], capture_output=True,
-                          text=True, timeout=30, check=False, env=dict(os.environ, ETCDCTL_API="3"))
-    assert (done.returncode != 0) == fails, (words, done)
-    return done.stderr if fails else done.stdout
-
-
-def members(endpoint):
-    """{peer address: member}"""
-    listed = json.loads(etcdctl(endpoint, "member", "list", "-w", "json"))["members"]
-    return {member["peerURLs"][0].split("//")[1]: member for member in listed}
-
-
-def log_of(cluster, name):
-    with open(cluster.log_path(name), encoding="utf-8") as log:
-        return log.read()
+from support.operations import add_by_hand, local, members
 
 
 def ends(cluster, name):
@@ -69,29 +50,14 @@ def count_as_etcd(cluster):
     leader = harness.leader(cluster)
     etcdctl(cluster.node(leader).client, "put", "counted", "1")
 
-    def settled():
-        body = harness.http_get(cluster.node(leader).metrics, "/metrics")[1]
-        found = {name: float(value) for name, value in re.findall(r"^(\w\S*) (\S+)$", body, re.M)}
-        return found["etcd_server_proposals_pending"] == 0 and found  # nodes propose their registrations too
-    values = harness.eventually(settled)
-    put = 'grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"'
-    for name in (f"grpc_server_started_total{{{put}}}", f'grpc_server_handled_total{{grpc_code="OK",{put}}}',
-                 f"grpc_server_handling_seconds_count{{{put}}}"):
-        assert values[name] > 0, name
-    for name in ("etcd_network_peer_sent_bytes_total", "etcd_network_peer_received_bytes_total"):
-        assert sum(value for series, value in values.items() if series.startswith(name + "{")) > 0, name
-    assert values["etcd_server_proposals_failed_total"] == 0
-
-
-def add_by_hand(cluster, *flags):
-    """Through the learner, which passes it on. Returns the new voter's name and id."""
-    name = cluster.add("v")
-    peer = cluster.node(name).peer
-    said = etcdctl(cluster.node("l1").client, "member", "add", name, f"--peer-urls=http://{peer}", *flags)
-    assert re.search(r'ETCD_INITIAL_CLUSTER_STATE="existing"', said), said
-    listed = harness.eventually(lambda: members(cluster.node("p1").client).get(peer))
-    assert not listed.get("name"), listed
-    return name, f"{listed['ID']:x}"
+    # Nodes propose their registrations too.
+    scrape = harness.eventually(lambda: (now := cluster.scrape(leader)).sum("etcd_server_proposals_pending") == 0 and now)
+    put = {"grpc_method": "Put", "grpc_service": "etcdserverpb.KV", "grpc_type": "unary"}
+    for name, labels in (("grpc_server_started_total", put), ("grpc_server_handled_total", {"grpc_code": "OK", **put}),
+                         ("grpc_server_handling_seconds_count", put), ("etcd_network_peer_sent_bytes_total", {}),
+                         ("etcd_network_peer_received_bytes_total", {})):
+        assert scrape.sum(name, **labels) > 0, name
+    assert scrape.sum("etcd_server_proposals_failed_total") == 0
 
 
 def loses_its_disk(cluster):
@@ -102,7 +68,7 @@ def loses_its_disk(cluster):
     shutil.rmtree(os.path.join(cluster.folder, name))
     cluster.start(name)
     ends(cluster, name)
-    assert "another data directory" in log_of(cluster, name)
+    assert "another data directory" in cluster.log_text(name)
     etcdctl(cluster.node("v7").client, "member", "remove", member)
     cluster.forget(name)
 
@@ -116,22 +82,20 @@ def is_removed_while_away(cluster):
     for _ in range(2):
         cluster.start(name)
         ends(cluster, name)
-    assert "was removed from the cluster" in log_of(cluster, name)
+    assert "was removed from the cluster" in cluster.log_text(name)
     cluster.forget(name)
 
 
 def learner_is_promoted(cluster):
     endpoint = cluster.node("p1").client
     name, member = add_by_hand(cluster, "--learner")
-    assert "in sync with leader" in etcdctl(endpoint, "member", "promote", member, fails=True)
-    assert "too many learner" in etcdctl(endpoint, "member", "add", "x", "--learner", "--peer-urls=http://127.0.0.1:9",
-                                         fails=True)
+    assert "in sync with leader" in etcdctl.fails(endpoint, "member", "promote", member)
+    assert "too many learner" in etcdctl.fails(endpoint, "member", "add", "x", "--learner", "--peer-urls=http://127.0.0.1:9")
     cluster.start(name)
     cluster.wait_ready([name])
-    harness.eventually(lambda: "promoted" in subprocess.run(
-        ["etcdctl", f"--endpoints={endpoint}", "member", "promote", member], capture_output=True, text=True,
-        timeout=20, check=False, env=dict(os.environ, ETCDCTL_API="3")).stdout)
-    assert "can only promote a learner" in etcdctl(endpoint, "member", "promote", member, fails=True)
+    harness.eventually(lambda: "promoted" in etcdctl.run(endpoint, "--command-timeout=5s", "member", "promote",
+                                                         member).stdout)
+    assert "can only promote a learner" in etcdctl.fails(endpoint, "member", "promote", member)
     etcdctl(endpoint, "member", "remove", member)
     ends(cluster, name)
     cluster.forget(name)
@@ -143,7 +107,7 @@ def refuses(cluster):
                           (["add", "x", "--peer-urls=nonsense"], "URL"),
                           (["remove", "abcdef"], "member not found"),
                           (["promote", "abcdef"], "member not found")):
-        assert reason in etcdctl(endpoint, "member", *words, fails=True), words
+        assert reason in etcdctl.fails(endpoint, "member", *words), words
     harness.eventually(lambda: len(members(endpoint)) == 5)
 
 
@@ -161,9 +125,7 @@ def one_grows(cluster):
         assert local(cluster, "add-voter") == name
         cluster.config["names"].append(name)
     cluster.kill("v1")
-    harness.eventually(lambda: "1" in subprocess.run(
-        ["etcdctl", f"--endpoints={cluster.node('v3').client}", "get", "kept"], capture_output=True, text=True,
-        timeout=20, check=False, env=dict(os.environ, ETCDCTL_API="3")).stdout)
+    harness.eventually(lambda: "1" in etcdctl.run(cluster.node("v3").client, "--command-timeout=5s", "get", "kept").stdout)
 
 
 def main():

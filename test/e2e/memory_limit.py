@@ -4,22 +4,21 @@ snapshot. Voters raise NOSPACE in time, and a learner that is too small says wha
 
 The optional argument is the smallest node's limit in MiB."""
 
-import base64
 import contextlib
-import http.client
 import itertools
-import json
 import os
 import re
 import signal
 import subprocess
 import sys
 
-import catch_up
 import harness
+from harness import COPPICECTL, LOADGEN
+from cluster import gateway
+from cluster.gateway import b64
 from cluster.metrics import Scrape
 from support import releases
-from support.load import LOADGEN
+from support.operations import hashes, oldest_file
 
 MIB = 1 << 20
 LIMIT_MIB = int(sys.argv[1]) if len(sys.argv) > 1 else 128
@@ -36,11 +35,6 @@ def start(cluster, name, limit_mib, *flags):
 
 def metric(cluster, name, series):
     return Scrape(cluster.node(name).metrics).sum(series)
-
-
-def log_of(cluster, name):
-    with open(cluster.log_path(name), encoding="utf-8") as log:
-        return log.read()
 
 
 def check_peak(cluster, name, limit_mib=LIMIT_MIB):
@@ -61,11 +55,9 @@ def put(cluster, prefix, count, value_size, keys=99_999_999, streams=32):
 
 def put_long_keys(cluster, transactions):
     """Each has 100 keys of 8 KiB, which fill the index quickly."""
-    with contextlib.closing(http.client.HTTPConnection(cluster.node("v1").client, timeout=PATIENCE_S)) as connection:
-        for _ in range(transactions):
-            puts = [{"request_put": {"key": base64.b64encode(os.urandom(8192)).decode()}} for _ in range(100)]
-            connection.request("POST", "/v3/kv/txn", json.dumps({"success": puts}))
-            assert json.load(connection.getresponse()).get("succeeded")
+    for _ in range(transactions):
+        puts = [{"request_put": {"key": b64(os.urandom(8192))}} for _ in range(100)]
+        assert gateway.call(cluster.node("v1").client, "kv/txn", {"success": puts}, timeout_s=PATIENCE_S)["succeeded"]
 
 
 def alarms(cluster):
@@ -87,8 +79,8 @@ def small_keys_raise_the_alarm_at_the_smallest_voter(cluster):
     refused = releases.try_ctl(cluster, "v1", "put", "k", "v")
     assert "Error: etcdserver: mvcc: database space exceeded\n" in refused.stderr, refused
     assert count(cluster, "v3") > LIMIT_MIB * 400
-    health = releases.try_ctl(cluster, "v3", "endpoint", "health", program=releases.COPPICECTL)
-    for text in (log_of(cluster, "v3"), " ".join(status["errors"]), health.stdout + health.stderr,
+    health = releases.try_ctl(cluster, "v3", "endpoint", "health", program=COPPICECTL)
+    for text in (cluster.log_text("v3"), " ".join(status["errors"]), health.stdout + health.stderr,
                  harness.http_get(cluster.node("v3").metrics, "/health")[1]):
         assert int(NEEDS.search(text).group(1)) > LIMIT_MIB, text
     assert metric(cluster, "v3", "coppice_memory_needed_bytes") > metric(cluster, "v3", "coppice_memory_limit_bytes")
@@ -168,24 +160,24 @@ def snapshot_fits(cluster):
     while metric(cluster, "v1", "coppice_memory_needed_bytes") < LIMIT_MIB * MIB * 0.93:
         put(cluster, "small/", LIMIT_MIB * 30, 120)
     for _ in range(100):
-        if min(catch_up.oldest_file(cluster, name) for name in ("v1", "v2")) > int(segment.split("-")[0], 16) + 1:
+        if min(oldest_file(cluster, name) for name in ("v1", "v2")) > int(segment.split("-")[0], 16) + 1:
             break
         put(cluster, "again/", 1000, 64 << 10, keys=10, streams=8)
         revision = releases.ctl(cluster, "v1", "get", "k")["header"]["revision"]
         releases.ctl(cluster, "v1", "compact", str(revision))
-    logged = {name: len(log_of(cluster, name)) for name in paused}
+    logged = {name: len(cluster.log_text(name)) for name in paused}
     for name in paused:
         cluster.signal(name, signal.SIGCONT)
     for name in paused:
-        harness.eventually(lambda name=name: "installed a snapshot" in log_of(cluster, name)[logged[name]:], PATIENCE_S)
+        harness.eventually(lambda name=name: "installed a snapshot" in cluster.log_text(name)[logged[name]:], PATIENCE_S)
     cluster.wait_ready(paused, PATIENCE_S)
     # Fragmentation can leave one of them with so few values that both indexes fit.
-    assert any("frees the old index" in log_of(cluster, name) for name in paused)
-    assert "fetching a snapshot" not in log_of(cluster, "v3").split("installed a snapshot")[-1]
+    assert any("frees the old index" in cluster.log_text(name) for name in paused)
+    assert "fetching a snapshot" not in cluster.log_text("v3").split("installed a snapshot")[-1]
     for name in paused:
         assert count(cluster, name) == count(cluster, "v1")
         check_peak(cluster, name)
-    harness.eventually(lambda: len(catch_up.hashes(cluster, ["v1", *paused])) == 1)
+    harness.eventually(lambda: len(hashes(cluster, ["v1", *paused])) == 1)
 
 
 def small_learner_says_what_it_needs():
@@ -196,7 +188,7 @@ def small_learner_says_what_it_needs():
 
         put_long_keys(cluster, LIMIT_MIB * 5 // 8)
         assert harness.eventually(needed_mib) > LIMIT_MIB
-        assert NEEDS.search(log_of(cluster, "l1"))
+        assert NEEDS.search(cluster.log_text("l1"))
         check_peak(cluster, "l1")
         assert not alarms(cluster)
         assert all(count(cluster, "p1") == count(cluster, "v1") for _ in range(3))

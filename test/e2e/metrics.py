@@ -12,12 +12,13 @@ import queue
 import signal
 import subprocess
 import sys
-import urllib.request
 
 import grpc
 
 import harness
 from harness import eventually
+from cluster import gateway
+from cluster.gateway import b64
 from cluster.metrics import Scrape
 from support import stubs
 
@@ -55,7 +56,7 @@ def call(address, service, rpc, request):
 
 
 def put(address, key, value="v"):
-    return call(address, "KV", "Put", {"key": stubs.b64(key), "value": stubs.b64(value)}).header.revision
+    return call(address, "KV", "Put", {"key": b64(key), "value": b64(value)}).header.revision
 
 
 def value(address, name, **labels):
@@ -113,15 +114,12 @@ def calls_are_counted(address):
     before = Scrape(address)
     put(address, "traffic", "x" * 100_000)
     for _ in range(3):
-        call(address, "KV", "Range", {"key": stubs.b64("traffic")})
+        call(address, "KV", "Range", {"key": b64("traffic")})
     with contextlib.suppress(grpc.RpcError):
-        call(address, "KV", "Range", {"key": stubs.b64("traffic"), "revision": 1 << 40})
+        call(address, "KV", "Range", {"key": b64("traffic"), "revision": 1 << 40})
     with stubs.channel(address) as channel:
         backup_bytes = sum(len(part.blob) for part in stubs.ask(channel, "Maintenance", "Snapshot", {}))
-    body = json.dumps({"key": stubs.b64("traffic")}).encode()
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(f"http://{address}/v3/kv/range", body, timeout=harness.WAIT_S) as response:
-        response.read()
+    gateway.call(address, "kv/range", {"key": b64("traffic")})
     after = Scrape(address)
 
     def grown(name, **labels):
@@ -170,7 +168,7 @@ def history_and_leases(cluster):
 def rocksdb(cluster):
     node = cluster.node("l1").client
     put(node, "flushed", os.urandom(50_000).hex())
-    call(node, "KV", "Range", {"key": stubs.b64("flushed")})  # The learner has applied it now.
+    call(node, "KV", "Range", {"key": b64("flushed")})  # The learner has applied it now.
     call(node, "Maintenance", "Defragment", {})
     eventually(lambda: value(node, "coppice_rocksdb_compacted_bytes_total") > 50_000)
     scrape = Scrape(node)
@@ -187,14 +185,14 @@ def database_size(cluster):
     node, size = cluster.node("l1").client, 8_000_000
     for number in range(8):
         put(node, f"compressible/{number}", "x" * (size // 8))
-    call(node, "KV", "Range", {"key": stubs.b64("flushed")})  # The learner has applied them now.
+    call(node, "KV", "Range", {"key": b64("flushed")})  # The learner has applied them now.
     call(node, "Maintenance", "Defragment", {})
     eventually(lambda: value(node, "coppice_store_disk_bytes") < size / 2)
     scrape, status = Scrape(node), call(node, "Maintenance", "Status", {})
     assert status.dbSize == status.dbSizeInUse > size, status
     for name in ("etcd_mvcc_db_total_size_in_bytes", "etcd_mvcc_db_total_size_in_use_in_bytes"):
         assert scrape.sum(name) == scrape.sum("coppice_quota_used_bytes") > size, name
-    call(node, "KV", "DeleteRange", {"key": stubs.b64("compressible/"), "range_end": stubs.b64("compressible0")})
+    call(node, "KV", "DeleteRange", {"key": b64("compressible/"), "range_end": b64("compressible0")})
 
 
 def alarms(cluster):
@@ -290,8 +288,7 @@ def main():
         etcd_cases(results, "voter", cluster.node("v1").client, MEMBER_SERIES)
         etcd_cases(results, "learner", cluster.node("l1").client, CLIENT_SERIES)
         etcd_cases(results, "proxy", cluster.node("p1").client, CLIENT_SERIES)
-        for case in (history_and_leases, rocksdb, database_size, alarms, versions, peers, expired_calls):
-            results.case(case.__name__.replace("_", " "), case, cluster)
+        results.each((history_and_leases, rocksdb, database_size, alarms, versions, peers, expired_calls), cluster)
     return results.close()
 
 

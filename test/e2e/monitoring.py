@@ -9,7 +9,6 @@ for alerts, and skips without Debian's package `prometheus`.
 import contextlib
 import json
 import math
-import os
 import re
 import shutil
 import subprocess
@@ -20,8 +19,10 @@ import urllib.parse
 import harness
 from harness import eventually
 from cluster import Cluster
-from docs import Shell
+from cluster.wait import becomes_true
 from support.docs_pages import ROOT, Page, assert_none
+from support.network import namespaces
+from support.shell import Shell
 
 FOLDER = ROOT / "deploy" / "monitoring"
 PAGE = Page("docs/operating/monitoring.md")
@@ -114,8 +115,7 @@ def start_load(shell, cluster):
 
 
 def eventually_none(find_problems):
-    with contextlib.suppress(AssertionError):
-        eventually(lambda: not list(find_problems()), 60, every_s=2)
+    becomes_true(lambda: not list(find_problems()), 60, every_s=2)
     assert_none(find_problems())
 
 
@@ -151,7 +151,7 @@ def every_alert_has_series():
 
 def exposition_is_valid(cluster):
     for name in ("v1", "l1", "p1"):
-        text = harness.http_get(cluster.node(name).metrics, "/metrics")[1]
+        text = cluster.scrape(name).text
         done = subprocess.run(["promtool", "check", "metrics"], input=text, stdout=subprocess.PIPE,
                               stderr=subprocess.STDOUT, text=True, timeout=60, check=False)
         assert_none(f"{name}: {line}" for line in done.stdout.splitlines() if line and not ETCD_GAUGES.match(line))
@@ -208,17 +208,14 @@ def with_prometheus(results):
 
 
 def main():
-    if os.environ.get("COPPICE_DOCS_NETWORK") != "own":
-        os.environ["COPPICE_DOCS_NETWORK"] = "own"
-        user = [] if os.getuid() == 0 else ["--map-root-user"]
-        os.execvp("unshare", ["unshare", *user, "--net", sys.executable, os.path.abspath(__file__)])
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    if not namespaces.enter():
+        return harness.skip_suite("namespaces are not permitted here")
     results = harness.Results()
     results.case("the rules, their tests, the manual and the dashboard are consistent", files_are_complete)
     if shutil.which("prometheus") and shutil.which("promtool"):
         with_prometheus(results)
     else:
-        print("skip the cases that need Prometheus: it is not installed; deploy/setup.sh --all installs it")
+        results.skip("the cases that need Prometheus", "it is not installed; deploy/setup.sh --all installs it")
     return results.close()
 
 

@@ -13,14 +13,14 @@ import subprocess
 import sys
 
 import harness
+from harness import etcdctl
 from support.network import PATIENCE_S, await_ok, isolate, request, run, serves, url
 
 
 def etcdctl_get(endpoints):
     # etcdctl 3.4 ignores the second flag without the first.
     tls = ["--insecure-transport=false", "--insecure-skip-tls-verify"] if endpoints.startswith("https") else []
-    return subprocess.run(["etcdctl", f"--endpoints={endpoints}", *tls, "get", "k"],
-                          capture_output=True, text=True, timeout=PATIENCE_S, check=False)
+    return etcdctl.run(endpoints, "--command-timeout=5s", *tls, "get", "k")
 
 
 def probes_answer_while_nodes_wait(nodes):
@@ -139,16 +139,15 @@ def srv_records_count_at_the_first_start_only(nodes, names):
 def main():
     names = isolate()
     results = harness.Results()
-    for case in (probes_answer_while_nodes_wait, all_tiers_use_unix_sockets,
-                 one_port_has_both_schemes_and_another_only_http, all_tiers_get_past_a_hung_first_url):
-        results.case(case.__name__.replace("_", " "), run, case)
+    results.each((probes_answer_while_nodes_wait, all_tiers_use_unix_sockets,
+                  one_port_has_both_schemes_and_another_only_http, all_tiers_get_past_a_hung_first_url), through=run)
     for case in (wildcards_take_both_ip_versions, a_silent_name_delays_neither_dials_nor_exits,
                  a_silent_collector_name_delays_neither_requests_nor_exits,
                  srv_records_count_at_the_first_start_only):
         if names:
             results.case(case.__name__.replace("_", " "), run, case, names)
         else:
-            print(f"skip {case.__name__}: namespaces are not permitted here")
+            results.skip(case.__name__.replace("_", " "), "namespaces are not permitted here")
     return results.close()
 
 

@@ -3,26 +3,25 @@
 its own, or a backup is restored. Learners and proxies follow in the same processes, with the directories that they
 have, and nobody is shown the old cluster's data, or its watches, as the new one's."""
 
-import http.client
 import json
 import os
 import shutil
-import subprocess
 import sys
 import tempfile
 
 import harness
-import members
+from harness import coppicectl, etcdctl
+from cluster import gateway
+from cluster.gateway import b64
 from support import releases
-from support.operations import local
+from support.operations import local, members
 
 FOLLOW_S = 60  # it takes them about 15
 
 
 def ask(endpoint, *words):
     """What etcdctl says, or None: clusters are away for a while here."""
-    done = subprocess.run(["etcdctl", f"--endpoints={endpoint}", "--command-timeout=3s", *words], capture_output=True,
-                          text=True, timeout=20, check=False, env=dict(os.environ, ETCDCTL_API="3"))
+    done = etcdctl.run(endpoint, "--command-timeout=3s", *words)
     return done.stdout if done.returncode == 0 else None
 
 
@@ -37,9 +36,7 @@ def is_followed(cluster, name, cluster_id):
 
 def watch(endpoint):
     """Of a key that nobody writes, by a client that waits for as long as it takes (etcdctl asks for a leader)."""
-    connection = http.client.HTTPConnection(endpoint, timeout=FOLLOW_S)
-    connection.request("POST", "/v3/watch", json.dumps({"create_request": {"key": "bm9ib2R5"}}))
-    response = connection.getresponse()
+    response = gateway.stream(endpoint, "/v3/watch", {"create_request": {"key": b64("nobody")}}, timeout_s=FOLLOW_S)
     assert json.loads(response.readline())["result"]["created"]
     return response
 
@@ -67,25 +64,23 @@ class Followers:
         self.cluster.wait_ready(list(self.pids))
         for response in self.watches:
             ended(response)
-        members.etcdctl(self.cluster.node("p1").client, "put", "after", "yes")
-        assert "yes" in members.etcdctl(self.cluster.node("l1").client, "get", "after")
+        etcdctl(self.cluster.node("p1").client, "put", "after", "yes")
+        assert "yes" in etcdctl(self.cluster.node("l1").client, "get", "after")
         self.refuse_old_sessions()
 
     def refuse_old_sessions(self):
         session = f"{self.old['cluster_id']:x}/{self.old['revision']}"
         for name in self.pids:
-            done = subprocess.run([os.path.join(harness.BIN_DIR, "coppicectl"), "--endpoints",
-                                   self.cluster.node(name).client, "get", "kept", "--min-revision", session],
-                                  capture_output=True, text=True, timeout=20, check=False)
-            assert done.returncode != 0 and "another cluster" in done.stderr, done
+            said = coppicectl.fails(self.cluster.node(name).client, "get", "kept", "--min-revision", session)
+            assert "another cluster" in said, said
 
 
 def survivor_goes_on(cluster):
     releases.read_lease(cluster, "p1", "add", "config/")
     releases.read_lease(cluster, "p1", "duration", "1500ms")
-    members.etcdctl(cluster.node("p1").client, "put", "config/colour", "blue")
+    etcdctl(cluster.node("p1").client, "put", "config/colour", "blue")
     for i in range(50):
-        members.etcdctl(cluster.node("p1").client, "put", "kept", str(i))
+        etcdctl(cluster.node("p1").client, "put", "kept", str(i))
     followers = Followers(cluster)
     for name in ("v2", "v3"):
         cluster.kill(name)
@@ -94,8 +89,8 @@ def survivor_goes_on(cluster):
     cluster.start("v1")
     cluster.wait_ready(["v1"])
     endpoint = cluster.node("v1").client
-    assert "49" in members.etcdctl(endpoint, "get", "kept")
-    assert [m["name"] for m in members.members(endpoint).values()] == ["v1"]
+    assert "49" in etcdctl(endpoint, "get", "kept")
+    assert [m["name"] for m in members(endpoint).values()] == ["v1"]
     followers.follow()
     assert releases.read_lease_list(cluster, "p1") == {"duration_ms": 1500, "prefixes": ["config/"]}
     harness.eventually(lambda: releases.leased_read(cluster, "l1", "config/colour") == ("leased", "blue"), FOLLOW_S)
@@ -105,11 +100,11 @@ def the_left_behind_are_told(cluster):
     """One of the two others is back: it is let in with an empty directory only."""
     cluster.config["extra"] = {}
     cluster.start("v2")
-    harness.eventually(lambda: "has left our cluster" in members.log_of(cluster, "v2"))
+    harness.eventually(lambda: "has left our cluster" in cluster.log_text("v2"))
     assert cluster.not_ready("v2"), "a cluster of one of three"
     cluster.stop(["v2"])
     shutil.rmtree(os.path.join(cluster.folder, "v2"))
-    members.etcdctl(cluster.node("p1").client, "member", "add", "v2", f"--peer-urls=http://{cluster.node('v2').peer}")
+    etcdctl(cluster.node("p1").client, "member", "add", "v2", f"--peer-urls=http://{cluster.node('v2').peer}")
     cluster.config["first_voters"] = ["v1"]
     cluster.forget("v3")
     cluster.start("v2")
@@ -123,8 +118,8 @@ def flag_stays_on(cluster):
     cluster.stop(["v1"])
     cluster.start("v1")
     cluster.wait_ready(["v1"])
-    assert "--force-new-cluster has no effect" in members.log_of(cluster, "v1")
-    assert len(members.members(cluster.node("p1").client)) == 3
+    assert "--force-new-cluster has no effect" in cluster.log_text("v1")
+    assert len(members(cluster.node("p1").client)) == 3
     assert harness.eventually(lambda: header(cluster.node("v1").client))["cluster_id"] == before
 
 
@@ -135,31 +130,30 @@ def restore(cluster, backup):
     for name in voters:
         directory = os.path.join(cluster.folder, name)
         shutil.rmtree(directory)
-        subprocess.run([os.path.join(harness.BIN_DIR, "coppicectl"), "snapshot", "restore", backup, "--data-dir",
-                        directory], capture_output=True, timeout=60, check=True)
+        coppicectl(None, "snapshot", "restore", backup, "--data-dir", directory)
         cluster.start(name)
     cluster.wait_ready(voters)
 
 
 def backup_takes_its_place(cluster, backup):
     endpoint = cluster.node("p1").client
-    members.etcdctl(endpoint, "put", "kept", "1")
-    members.etcdctl(endpoint, "snapshot", "save", backup)
+    etcdctl(endpoint, "put", "kept", "1")
+    etcdctl(endpoint, "snapshot", "save", backup)
     for i in range(50):
-        members.etcdctl(endpoint, "put", "lost", str(i))
+        etcdctl(endpoint, "put", "lost", str(i))
     followers = Followers(cluster)
     restore(cluster, backup)
     followers.follow()
     for name in ("l1", "p1"):
         client = cluster.node(name).client
-        assert not members.etcdctl(client, "get", "lost") and "1" in members.etcdctl(client, "get", "kept")
+        assert not etcdctl(client, "get", "lost") and "1" in etcdctl(client, "get", "kept")
 
 
 def same_backup_again(cluster, backup):
     """The cluster's id is the one that it had. The learner is ahead of it, and never serves what it has."""
     client, pid = cluster.node("l1").client, cluster.pid("l1")
     for i in range(50):
-        members.etcdctl(client, "put", "lost", str(i))
+        etcdctl(client, "put", "lost", str(i))
     restore(cluster, backup)
     answers = []
 
@@ -171,8 +165,8 @@ def same_backup_again(cluster, backup):
     assert "kvs" not in answers[0], answers
     cluster.wait_ready(["l1"])
     assert cluster.pid("l1") == pid
-    members.etcdctl(cluster.node("v1").client, "put", "again", "yes")
-    assert "yes" in members.etcdctl(client, "get", "again")
+    etcdctl(cluster.node("v1").client, "put", "again", "yes")
+    assert "yes" in etcdctl(client, "get", "again")
 
 
 def main():

@@ -24,12 +24,11 @@ from pathlib import Path
 
 import grpc
 
-import first
 import harness
-from faults import BACK_S, ENV, ctl
-from haproxy import WRITERS, Clients, requests
+from harness import etcdctl
 from support import commands, stubs
 from support.docs_pages import Page
+from support.etcdctl_load import BACK_S, WRITERS, Clients, requests
 
 NGINX = shutil.which("nginx", path=os.environ["PATH"] + ":/usr/sbin")
 # The timeouts that cut a silent stream by default, by the block in which they can be given another default.
@@ -219,7 +218,7 @@ def write_is_not_repeated(recipe, backends):
     trap = Trap(key.encode())
 
     def versions():
-        return [kv["version"] for kv in json.loads(ctl(backends[0], "get", key, "-w", "json").stdout).get("kvs", [])]
+        return [kv["version"] for kv in json.loads(etcdctl.run(backends[0], "get", key, "-w", "json").stdout).get("kvs", [])]
 
     def spring_when_applied():
         harness.eventually(versions)
@@ -228,7 +227,7 @@ def write_is_not_repeated(recipe, backends):
     with contextlib.ExitStack() as stack:
         front = stack.enter_context(Nginx(recipe, [stack.enter_context(trap.before(one)) for one in backends]))
         threading.Thread(target=spring_when_applied).start()
-        put = ctl(front.endpoint, "put", key, "x")
+        put = etcdctl.run(front.endpoint, "put", key, "x")
         assert versions() == [1], f"the key's versions are {versions()}"
         assert put.returncode != 0 and "Unavailable" in put.stderr, put
 
@@ -236,10 +235,9 @@ def write_is_not_repeated(recipe, backends):
 @contextlib.contextmanager
 def lease_stays_alive(endpoint):
     """Yields a lease's ID while etcdctl renews it. At the end, the same process must renew it once more."""
-    lease = ctl(endpoint, "lease", "grant", str(LEASE_S)).stdout.split()[1]
-    with tempfile.TemporaryFile("w+") as out, subprocess.Popen(
-            ["etcdctl", f"--endpoints={endpoint}", "lease", "keep-alive", lease], stdout=out, stderr=out,
-            env=ENV) as process:
+    lease = etcdctl.run(endpoint, "lease", "grant", str(LEASE_S)).stdout.split()[1]
+    with tempfile.TemporaryFile("w+") as out, \
+            etcdctl.start(endpoint, "lease", "keep-alive", lease, stdout=out, stderr=out) as process:
         def renewals():
             assert process.poll() is None, f"the keep-alive ended: {commands.written_to(out)}"
             return commands.written_to(out).count(f"TTL({LEASE_S})")
@@ -286,7 +284,7 @@ def quick_cases(results, cluster, mode, recipe):
     results.case(f"{mode}: idle streams survive", idle_streams_with_short_defaults, recipe, backends)
     results.case(f"{mode}: an unanswered write is not repeated", write_is_not_repeated, recipe, backends)
     with Nginx(recipe, backends) as front:
-        results.case(f"{mode}: put, get, txn, watch", first.serves, front.endpoint, mode)
+        results.case(f"{mode}: put, get, txn, watch", commands.serves, front.endpoint, mode)
         results.case(f"{mode}: large messages", large_messages, front)
         results.case(f"{mode}: metadata, trailers and errors", metadata, front)
         results.case(f"{mode}: killed, only puts in flight fail", nodes_stop_in_turn, cluster, front, killed,

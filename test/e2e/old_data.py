@@ -8,9 +8,9 @@ import sys
 import tempfile
 from unittest import mock
 
-from harness import BIN_DIR, Cluster, Results, coppice, eventually
-from support.releases import (FIXTURES, NO_READ_LEASES, ctl, enter_private_network, history, identity, read_lease_list,
-                              try_ctl)
+from harness import BIN_DIR, Cluster, Results, coppice, eventually, skip_suite
+from support.network import namespaces
+from support.releases import FIXTURES, NO_READ_LEASES, ctl, history, identity, read_lease_list, try_ctl
 
 
 def check_cluster(cluster, expected):
@@ -61,7 +61,8 @@ def opens(fixture):
 
 
 def main():
-    enter_private_network()
+    if not namespaces.enter():  # where the ports stored in a fixture are free
+        return skip_suite("namespaces are not permitted here")
     results = Results()
     for fixture in sorted(os.listdir(FIXTURES)):
         results.case(f"{fixture} opens with its history, members, leases and read lease list", opens, fixture)

@@ -243,15 +243,14 @@ def the_rate_starts_traces_and_the_caller_overrides_it(program):
 def main():
     results = harness.Results()
     whole_cluster(results)
-    for case in (injected_delays_show_where_they_happen, a_timeout_is_an_error, exiting_sends_the_queued_spans):
-        results.case(case.__name__.replace("_", " "), case)
+    results.each((injected_delays_show_where_they_happen, a_timeout_is_an_error, exiting_sends_the_queued_spans))
     programs = {"coppice": os.path.join(harness.BIN_DIR, "coppice-voter"), "etcd": os.environ.get("COPPICE_ETCD")}
     for name, program in programs.items():
         if program:
             results.case(f"{name}: the rate starts traces and the caller overrides it",
                          the_rate_starts_traces_and_the_caller_overrides_it, program)
         else:
-            print("skip the comparison with etcd 3.7: COPPICE_ETCD is not set")
+            results.skip("the comparison with etcd 3.7", "COPPICE_ETCD is not set")
     return results.close()
 
 

@@ -168,7 +168,7 @@ def with_the_deb(results, root):
             results.case("remove and purge stop them and keep the data", removal_keeps_the_data, root)
             results.case("the tarball's units serve that data", tarball_takes_over, root)
     except NoBoot as reason:
-        print(f"skip running the units: {reason}")
+        results.skip("running the units", reason)
         results.case("remove and purge keep the data", removal_keeps_the_data, root)
 
 
@@ -180,12 +180,11 @@ def main():
         if not results.case("one command builds the packages and their checksums", builds, out):
             return results.close()
         if "files" in parts:
-            for case in (contents_are_complete, tarball_needs_only_glibc, sboms_list_every_library,
-                         lintian_finds_no_errors):
-                results.case(case.__name__.replace("_", " "), case, out)
+            results.each((contents_are_complete, tarball_needs_only_glibc, sboms_list_every_library,
+                          lintian_finds_no_errors), out)
         for part, cases in (("tarball", with_the_tarball), ("deb", with_the_deb)):
             if part in parts and (reason := minimal_root.unavailable()):
-                print(f"skip the {part} in a minimal root: {reason}")
+                results.skip(f"the {part} in a minimal root", reason)
             elif part in parts:
                 root = MinimalRoot(Path(folder, part))
                 root.receive(only(out, "*.deb"))

@@ -17,9 +17,9 @@ import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
 
 import harness
+from cluster import gateway
 from support import auth_cluster
 from support.auth_client import password_of
 
@@ -34,14 +34,11 @@ CONFIG = {
 }
 
 
-def http(url, body=None, timeout_s=10.0):
+def http(port, path, body=None, timeout_s=10.0):
     """The status, or 0."""
-    data = None if body is None else json.dumps(body).encode()
     try:
-        with urllib.request.urlopen(urllib.request.Request(url, data=data), timeout=timeout_s) as reply:
-            return reply.status
-    except urllib.error.HTTPError as error:
-        return error.code
+        return gateway.request(f"{harness.HOST}:{port}", path, body, method="POST" if body else "GET",
+                               timeout_s=timeout_s).status
     except OSError:
         return 0
 
@@ -78,7 +75,7 @@ class Server:
                                         start_new_session=True)
 
     def is_a(self, role):
-        return http(f"http://{harness.HOST}:{self.rest}/{role}") == 200
+        return http(self.rest, f"/{role}") == 200
 
     def query(self, sql):
         done = subprocess.run([os.path.join(self.programs, "psql"), f"--host={harness.HOST}",
@@ -112,7 +109,7 @@ def elects(one, other):
 
 
 def switches_over(one, other):
-    http(f"http://{harness.HOST}:{one.rest}/switchover", {"leader": one.name, "candidate": other.name}, 60)
+    http(one.rest, "/switchover", {"leader": one.name, "candidate": other.name}, 60)
     harness.eventually(lambda: other.is_a("primary"), 40)
     harness.eventually(lambda: one.is_a("replica"), 40)
     assert other.query("insert into t values (2)") is not None

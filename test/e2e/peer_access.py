@@ -5,61 +5,25 @@ The suite runs in its own network namespace, where it adds an address that is no
 also comes from it, so it looks like one from another host. Where namespaces are not permitted, the suite is skipped.
 """
 
-import json
 import os
 import pathlib
 import subprocess
 import sys
 
 import harness
+from harness import coppicectl, etcdctl
 from cluster.certificates import Authority
 from support import network
-from support.network import PATIENCE_S, request, url
+from support.network import AS_ROOT, PATIENCE_S, REMOTE, add_root, await_log, await_members, log_of, request, url
 
-REMOTE = "192.0.2.1"
 WAIVER = "--auth-allow-unverified-peers"
-ROOT = "--user=root:pw"
-
-
-def etcdctl(address, *words):
-    return subprocess.run(["etcdctl", f"--endpoints={address}", "--command-timeout=20s", "--dial-timeout=20s", *words],
-                          env=dict(os.environ, ETCDCTL_API="3"), capture_output=True, text=True, timeout=90)
-
-
-def ok(address, *words):
-    done = etcdctl(address, *words)
-    assert done.returncode == 0, (words, done.stderr)
-    return done.stdout
-
-
-def add_root(address):
-    network.serves(address)
-    # The first change waits until every node has reported its release.
-    harness.eventually(lambda: etcdctl(address, "role", "add", "root").returncode == 0, PATIENCE_S)
-    ok(address, "user", "add", "root:pw")
-    ok(address, "user", "grant-role", "root", "root")
-
-
-def log_of(name):
-    return pathlib.Path(f"{name}.log").read_text()
-
-
-def await_log(name, *texts):
-    harness.eventually(lambda: any(all(text in line for text in texts) for line in log_of(name).splitlines()),
-                       PATIENCE_S)
-
-
-def await_members(address, count):
-    harness.eventually(lambda: json.loads(subprocess.run(
-        [os.path.join(harness.BIN_DIR, "coppicectl"), f"--endpoints={address}", "-w", "json", "cluster"],
-        capture_output=True, timeout=PATIENCE_S).stdout or "{}").get("nodes", [])[count - 1:], PATIENCE_S)
 
 
 def serves_root(*addresses):
     for address in addresses:
         network.await_ok(address, "/readyz")
-        ok(address, ROOT, "put", "k", address)
-        assert ok(address, ROOT, "get", "k", "--print-value-only") == address + "\n"
+        etcdctl(address, AS_ROOT, "put", "k", address)
+        assert etcdctl(address, AS_ROOT, "get", "k", "--print-value-only") == address + "\n"
 
 
 def start_voter(nodes, peer, **flags):
@@ -74,13 +38,13 @@ def enable_names_the_nodes_that_it_would_cut_off(nodes):
                    nodes.start("proxy", "p", upstream=peer))
     await_members(voter, 3)
     add_root(voter)
-    refusal = etcdctl(voter, "auth", "enable").stderr
+    refusal = etcdctl.run(voter, "auth", "enable").stderr
     for text in ("FailedPrecondition", "would cut off", "learner l", "proxy p", "--peer-secret-file", WAIVER):
         assert text in refusal, refusal
-    ok(voter, "get", "k")
+    etcdctl(voter, "get", "k")
     nodes.stop("l")
     nodes.stop("p")
-    harness.eventually(lambda: etcdctl(voter, "auth", "enable").returncode == 0, PATIENCE_S)
+    harness.eventually(lambda: etcdctl.run(voter, "auth", "enable").returncode == 0, PATIENCE_S)
     await_log("v", "the peer port is unprotected")
 
 
@@ -88,7 +52,7 @@ def unverified_nodes_wait_until_auth_is_disabled(nodes):
     peer = url(REMOTE)
     voter = start_voter(nodes, peer)
     add_root(voter)
-    ok(voter, "auth", "enable")
+    etcdctl(voter, "auth", "enable")
     nodes.restart("v")
     serves_root(voter)
     refused = [nodes.start("learner", "l", upstream=peer), nodes.start("proxy", "p", upstream=peer)]
@@ -97,7 +61,7 @@ def unverified_nodes_wait_until_auth_is_disabled(nodes):
     await_log("v", "audit: refused", REMOTE, "earlier refusals were not logged")
     for address in refused:
         assert request(address, "/readyz")[0] == 503
-    ok(voter, ROOT, "auth", "disable")
+    etcdctl(voter, AS_ROOT, "auth", "disable")
     network.serves(*refused)
 
 
@@ -105,10 +69,9 @@ def a_relay_refuses_too_after_a_snapshot(nodes):
     """The log of a restored cluster has no AuthEnable, so the relay learns of it from the snapshot."""
     first = nodes.start("voter", "first", bcrypt_cost=4)
     add_root(first)
-    ok(first, "auth", "enable")
-    ok(first, ROOT, "snapshot", "save", "backup.db")
-    subprocess.run([os.path.join(harness.BIN_DIR, "coppicectl"), "snapshot", "restore", "backup.db",
-                    "--data-dir=restored"], check=True, capture_output=True, timeout=PATIENCE_S)
+    etcdctl(first, "auth", "enable")
+    etcdctl(first, AS_ROOT, "snapshot", "save", "backup.db")
+    coppicectl(None, "snapshot", "restore", "backup.db", "--data-dir=restored")
     peer, relay = url(), url(REMOTE)
     start_voter(nodes, peer, data_dir="restored")
     serves_root(nodes.start("learner", "relay", upstream=peer, listen_peer_urls=relay))
@@ -130,13 +93,13 @@ def an_open_connection_gets_no_entry_after_enable(nodes):
     learner = nodes.start("learner", "l", upstream=peer)
     await_log("l", "is in use by node")
     add_root(voter)
-    ok(voter, "put", "k", "before")
-    harness.eventually(lambda: etcdctl(learner, "get", "k", "--consistency=s").stdout == "k\nbefore\n", PATIENCE_S)
-    harness.eventually(lambda: etcdctl(voter, "auth", "enable").returncode == 0, PATIENCE_S)
-    ok(voter, ROOT, "put", "k", "after")
+    etcdctl(voter, "put", "k", "before")
+    harness.eventually(lambda: etcdctl.run(learner, "get", "k", "--consistency=s").stdout == "k\nbefore\n", PATIENCE_S)
+    harness.eventually(lambda: etcdctl.run(voter, "auth", "enable").returncode == 0, PATIENCE_S)
+    etcdctl(voter, AS_ROOT, "put", "k", "after")
     await_log("l", "refuses this node")
     await_log("v", "audit: refused learner")
-    assert ok(learner, "get", "k", "--consistency=s") == "k\nbefore\n"
+    assert etcdctl(learner, "get", "k", "--consistency=s") == "k\nbefore\n"
     assert "enabled authentication" not in log_of("l"), "it got the entry with the token key"
 
 
@@ -149,7 +112,7 @@ def admits(nodes, peers, **flags):
     network.serves(*joined)
     await_members(voter, 3)
     add_root(voter)
-    ok(voter, "auth", "enable")
+    etcdctl(voter, "auth", "enable")
     joined += [nodes.start("learner", "l2", upstream=peers[1], listen_peer_urls=peers[2], **flags, **waiver),
                nodes.start("proxy", "p2", upstream=peers[0], **flags)]
     serves_root(*joined)
@@ -182,22 +145,20 @@ def a_self_signed_certificate_is_not(nodes):
     peer = url(REMOTE, "https")
     voter = start_voter(nodes, peer, peer_auto_tls="true")
     add_root(voter)
-    ok(voter, "auth", "enable")
+    etcdctl(voter, "auth", "enable")
     nodes.start("proxy", "p", upstream=peer, peer_auto_tls="true")
     await_log("p", "refuses this node")
 
 
 def main():
     if not network.isolate():
-        print("skip all cases: namespaces are not permitted here")
-        return 0
+        return harness.skip_suite("namespaces are not permitted here")
     subprocess.run(["ip", "address", "add", f"{REMOTE}/32", "dev", "lo"], check=True)
     results = harness.Results()
-    for case in (enable_names_the_nodes_that_it_would_cut_off, unverified_nodes_wait_until_auth_is_disabled,
-                 a_relay_refuses_too_after_a_snapshot, an_open_connection_gets_no_entry_after_enable,
-                 loopback_and_unix_sockets_are_enough, the_secret_is_enough, a_certificate_is_enough,
-                 the_waiver_is_enough, a_self_signed_certificate_is_not):
-        results.case(case.__name__.replace("_", " "), network.run, case)
+    results.each((enable_names_the_nodes_that_it_would_cut_off, unverified_nodes_wait_until_auth_is_disabled,
+                  a_relay_refuses_too_after_a_snapshot, an_open_connection_gets_no_entry_after_enable,
+                  loopback_and_unix_sockets_are_enough, the_secret_is_enough, a_certificate_is_enough,
+                  the_waiver_is_enough, a_self_signed_certificate_is_not), through=network.run)
     return results.close()
 
 

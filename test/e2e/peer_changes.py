@@ -8,31 +8,19 @@ Where namespaces are permitted, the nodes use an address that is not loopback, s
 import base64
 import contextlib
 import itertools
-import json
 import pathlib
 import subprocess
 import sys
 import threading
-import urllib.error
-import urllib.request
 
 import harness
-from cluster.certificates import Authority
-from peer_access import REMOTE, ROOT, add_root, await_log, await_members, etcdctl, log_of, ok
+from harness import etcdctl
+from cluster import gateway
 from support import network
+from support.network import AS_ROOT, REMOTE, add_root, await_log, await_members, certificate_flags, log_of
 
 ROLES = {"v1": "voter", "v2": "voter", "v3": "voter", "l": "learner", "p": "proxy"}
 TRANSITION = "is in transition"
-DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-
-
-def post(address, path, body, token=""):
-    request = urllib.request.Request(address + path, json.dumps(body).encode(), {"Authorization": token})
-    try:
-        with DIRECT.open(request, timeout=network.PATIENCE_S) as answer:
-            return json.load(answer)
-    except urllib.error.HTTPError as error:
-        raise AssertionError(f"{path}: {error.read().decode()}") from None
 
 
 class Client(threading.Thread):
@@ -52,8 +40,8 @@ class Client(threading.Thread):
             value = base64.b64encode(str(number).encode()).decode()
             with self.drained:
                 try:
-                    post(self.address, "/v3/kv/put", {"key": key, "value": value}, self.token)
-                    assert post(self.address, "/v3/kv/range", {"key": key}, self.token)["kvs"][0]["value"] == value
+                    gateway.call(self.address, "kv/put", {"key": key, "value": value}, {"Authorization": self.token})
+                    assert gateway.call(self.address, "kv/range", {"key": key}, {"Authorization": self.token})["kvs"][0]["value"] == value
                 except Exception as error:
                     self.failures.append(f"{self.name}: {error!r}")
                 self.rounds += 1
@@ -89,8 +77,8 @@ class Fleet:
         network.serves(*self.addresses.values())
         await_members(first, len(ROLES))
         add_root(first)
-        harness.eventually(lambda: etcdctl(first, "auth", "enable").returncode == 0)
-        token = post(first, "/v3/auth/authenticate", {"name": "root", "password": "pw"})["token"]
+        harness.eventually(lambda: etcdctl.run(first, "auth", "enable").returncode == 0)
+        token = gateway.call(first, "auth/authenticate", {"name": "root", "password": "pw"})["token"]
         self.clients = {name: Client(name, address, token) for name, address in self.addresses.items()}
         for client in self.clients.values():
             client.start()
@@ -144,24 +132,18 @@ def the_secret_is_turned_on_rotated_and_turned_off(nodes, host):
         fleet.roll(False, waiver=True)
 
 
-def certificate_flags(host):
-    authority = Authority("tls")
-    certificate, key = authority.certify("peer", address=host)
-    return dict(peer_cert_file=certificate, peer_key_file=key, peer_trusted_ca_file=authority.path("ca.pem"))
-
-
 def tls_is_turned_on(nodes, host):
     files = certificate_flags(host)
     fleet = Fleet(nodes, host)
 
     def members():
-        return json.loads(ok(fleet.addresses["v1"], ROOT, "member", "list", "-w", "json"))["members"]
+        return etcdctl.json(fleet.addresses["v1"], AS_ROOT, "member", "list")["members"]
 
     with fleet.under_load():
         fleet.roll(True, waiver=True, peer_tls_optional="true", **files)
         fleet.roll(True, scheme="https", waiver=True, peer_tls_optional="true", **files)
         for member in members():
-            ok(fleet.addresses["v1"], ROOT, "member", "update", f"{member['ID']:x}",
+            etcdctl(fleet.addresses["v1"], AS_ROOT, "member", "update", f"{member['ID']:x}",
                f"--peer-urls=https://{fleet.peers[member['name']]}")
         fleet.roll(False, scheme="https", **files)
         assert [member["peerURLs"][0][:6] for member in members()] == ["https:"] * 3
@@ -176,7 +158,7 @@ def a_transition_admits_only_verified_nodes_under_authentication(nodes, host):
     voter = nodes.start("voter", "v", listen_peer_urls=peer, bcrypt_cost=4, peer_secret_file="secret",
                         peer_secret_optional="true", peer_tls_optional="true", **files)
     add_root(voter)
-    ok(voter, "auth", "enable")
+    etcdctl(voter, "auth", "enable")
     await_log("v", "the peer port is unprotected")
     network.await_ok(nodes.start("proxy", "secret", upstream=peer, peer_secret_file="secret"), "/readyz")
     network.await_ok(nodes.start("proxy", "tls", upstream=peer.replace("http", "https"), **files), "/readyz")
@@ -185,15 +167,14 @@ def a_transition_admits_only_verified_nodes_under_authentication(nodes, host):
 
 
 def main():
+    results = harness.Results()
     cases, host = [the_secret_is_turned_on_rotated_and_turned_off, tls_is_turned_on], harness.HOST
     if network.isolate():
         subprocess.run(["ip", "address", "add", f"{REMOTE}/32", "dev", "lo"], check=True)
         cases, host = [*cases, a_transition_admits_only_verified_nodes_under_authentication], REMOTE
     else:
-        print("skip the check of unverified nodes: namespaces are not permitted here")
-    results = harness.Results()
-    for case in cases:
-        results.case(case.__name__.replace("_", " "), network.run, case, host)
+        results.skip("the check of unverified nodes", "namespaces are not permitted here")
+    results.each(cases, host, through=network.run)
     return results.close()
 
 

@@ -1,19 +1,16 @@
 #!/usr/bin/env python3
 """A client port given as --upstream, and the names and CAs in the shipped settings."""
 
-import json
 import os
 import pathlib
 import re
 import socket
-import subprocess
 import sys
 
 import harness
 from cluster.certificates import Authority
-from peer_access import await_log, log_of
 from support import network
-from support.network import url
+from support.network import await_log, log_of, url
 
 CLIENT_PORT = "is a client port, or another port"
 SHIPPED = pathlib.Path(harness.ROOT, "deploy", "packaging", "config")
@@ -68,9 +65,7 @@ def shipped_names_are_the_hosts(nodes):
         nodes.launch(role, [os.path.join(harness.BIN_DIR, f"coppice-{role}"), f"--config-file={role}.yml"])
 
     def names():
-        done = subprocess.run([os.path.join(harness.BIN_DIR, "coppicectl"), f"--endpoints=127.0.0.1:{ports['2379']}",
-                               "-w", "json", "cluster"], capture_output=True, timeout=network.PATIENCE_S)
-        return {node["name"] for node in json.loads(done.stdout or "{}").get("nodes", [])}
+        return set(network.node_names(f"127.0.0.1:{ports['2379']}"))
 
     harness.eventually(lambda: len(names()) == 3)
     assert names() == {"v1", *(f"{socket.gethostname()}:{ports[port]}" for port in ("2479", "2579"))}, names()
@@ -83,8 +78,7 @@ def shipped_peer_files_are_not_the_clients():
 
 def main():
     results = harness.Results()
-    for case in (a_client_port_is_named_once, shipped_names_are_the_hosts):
-        results.case(case.__name__.replace("_", " "), network.run, case)
+    results.each((a_client_port_is_named_once, shipped_names_are_the_hosts), through=network.run)
     results.case("shipped peer files are not the clients'", shipped_peer_files_are_not_the_clients)
     return results.close()
 

@@ -2,23 +2,15 @@
 """Maintenance through a proxy reaches every voter, or says which one it did not reach."""
 
 import os
-import subprocess
 import sys
 
-import corruption
 import harness
-from admin_answers import AT_LEARNER, URL_EXISTS, call
-from backup import etcdctl, revision
+from harness import etcdctl
+from support.operations import corrupt, revision
+from support.stubs import AT_LEARNER, URL_EXISTS, call
 
 MIB = 1 << 20
 QUOTA = 8 * MIB
-
-
-def refused(endpoint, *words):
-    done = subprocess.run(["etcdctl", f"--endpoints={endpoint}", "--command-timeout=20s", *words], capture_output=True,
-                          text=True, timeout=90, check=False, env=dict(os.environ, ETCDCTL_API="3"))
-    assert done.returncode != 0, done
-    return done.stderr
 
 
 def listed_endpoints(proxy):
@@ -30,7 +22,7 @@ def no_space_runbook(cluster, proxy):
     """compact, defrag and alarm disarm, with no pause between them."""
     def fill():
         try:
-            etcdctl(proxy, "put", "k", input=os.urandom(MIB))
+            etcdctl(proxy, "put", "k", stdin=os.urandom(MIB))
         except AssertionError as error:
             assert "database space exceeded" in str(error), error
             return True
@@ -79,7 +71,7 @@ def raft_learner(cluster, proxy):
 def voter_down(cluster, proxy):
     name = harness.follower(cluster)
     cluster.kill(name)
-    said = refused(proxy, "defrag")
+    said = etcdctl.fails(proxy, "defrag")
     assert f"defragmented 2 of 3 voters; {name} (" in said and "unreachable" in said, said
     assert f"member {name} (" in call(proxy, "Status")["errors"][0]
     assert "hash" in call(proxy, "HashKV")
@@ -90,10 +82,10 @@ def voter_down(cluster, proxy):
 def corrupt_follower(cluster, proxy):
     """With the store compacted at its newest revision, where remembered hashes could hide it."""
     name = harness.follower(cluster)
-    corruption.corrupt(cluster, name)
+    corrupt(cluster, name)
     etcdctl(proxy, "compaction", str(revision(proxy)))
     harness.eventually(lambda: "errors" not in call(proxy, "Status"))
-    said = refused(listed_endpoints(proxy), "endpoint", "hashkv")
+    said = etcdctl.fails(listed_endpoints(proxy), "endpoint", "hashkv")
     assert "hashes differ" in said and f"{name} (" in said, said
     cluster.stop([name])
     cluster.config["extra"]["voter"] = ["--feature-gates=InitialCorruptCheck=true"]

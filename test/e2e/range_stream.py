@@ -9,11 +9,12 @@ import threading
 import grpc
 
 import harness
+from cluster.gateway import b64
 from support import stubs
 from support.operations import relay
 
 KEYS, VALUE_BYTES = 400, 20_000  # far more than what a connection holds for a client that does not read
-ALL = {"key": stubs.b64("s/"), "range_end": stubs.b64("s0")}
+ALL = {"key": b64("s/"), "range_end": b64("s0")}
 COMPACTED = "etcdserver: mvcc: required revision has been compacted"
 MESSAGE_MAX = 4 << 20  # as much as a client takes unless told otherwise
 
@@ -48,7 +49,7 @@ class Writer:
 
 def put(channel, number, rng):
     value = rng.randbytes(VALUE_BYTES // 2).hex()
-    return stubs.ask(channel, "KV", "Put", {"key": stubs.b64(f"s/{number:04}"), "value": stubs.b64(value)})
+    return stubs.ask(channel, "KV", "Put", {"key": b64(f"s/{number:04}"), "value": b64(value)})
 
 
 def stream(channel, after_first, **request):

@@ -2,11 +2,10 @@
 """Leased reads on a healthy cluster: which reads a lease serves, and that they see every write and revoked right.
 read_leases_faults.py pauses and kills nodes, and read_leases_admin.py tests the list of prefixes."""
 
-import http.client
-import json
 import sys
 
 import harness
+from cluster import gateway
 from support import read_leases_cluster
 from support.auth_client import DENIED, NO_USER, Refused, expect, prefix, to_json
 from support.ctl_tool import Tool
@@ -123,15 +122,9 @@ def sessions_apply(cluster):
 
 def post_range(address, key, headers):
     """Returns the consistency that served the read, and its values."""
-    connection = http.client.HTTPConnection(address, timeout=harness.WAIT_S)
-    try:
-        connection.request("POST", "/v3/kv/range", json.dumps(to_json({"key": key})), headers)
-        response = connection.getresponse()
-        body = response.read()
-    finally:
-        connection.close()
-    assert response.status == 200, body
-    return response.getheader("coppice-served-consistency"), values(json.loads(body))
+    reply = gateway.request(address, "/v3/kv/range", to_json({"key": key}), headers)
+    assert reply.status == 200, reply
+    return reply.headers["coppice-served-consistency"], values(reply.json())
 
 
 def gateway_has_the_header(cluster):

@@ -13,10 +13,8 @@ import time
 import grpc
 
 import harness
-from peer_access import await_log, log_of
-from peer_changes import certificate_flags
 from support import network
-from support.network import PATIENCE_S, await_ok, request, url
+from support.network import PATIENCE_S, await_log, await_ok, certificate_flags, log_of, request, url
 
 NAMES = ("v1", "v2", "v3")
 SERVING, NOT_SERVING = b"\x08\x01", b"\x08\x02"
@@ -136,8 +134,8 @@ def a_voter_that_cannot_forward_writes_is_not_ready(nodes):
 
 def main():
     results = harness.Results()
-    for case in (a_voter_that_dials_with_tls_too_early_is_not_ready, a_voter_that_cannot_forward_writes_is_not_ready):
-        results.case(case.__name__.replace("_", " "), network.run, case)
+    results.each((a_voter_that_dials_with_tls_too_early_is_not_ready, a_voter_that_cannot_forward_writes_is_not_ready),
+                  through=network.run)
     return results.close()
 
 

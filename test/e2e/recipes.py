@@ -2,14 +2,13 @@
 """The requests of etcd's recipes succeed in a crowd, and at a node that lags."""
 
 import collections
-import os
 import queue
-import subprocess
 import sys
 
 import grpc
 
 import harness
+from harness import coppicectl
 from support import stubs
 from support.fault_proxy import FaultProxy
 
@@ -128,9 +127,7 @@ def lagging_learner(results):
             cluster.wait_ready(cluster.config["names"])
             with stubs.channel(voter.client) as channel:
                 start(channel, "Put", key=b"k").result()
-            mark = [os.path.join(harness.BIN_DIR, "coppicectl"), f"--endpoints={voter.client}",
-                    "read-lease", "add", "k"]
-            harness.eventually(lambda: subprocess.run(mark, check=False, capture_output=True).returncode == 0)
+            harness.eventually(lambda: coppicectl.run(voter.client, "read-lease", "add", "k").returncode == 0)
             network.delay("v1", "l1", 0.15)
             network.block("v1", "p1")
             for node, mode in ((learner, "bounded"), (learner, "leased"), (proxy, "bounded"), (proxy, "serializable")):

@@ -8,9 +8,7 @@ import contextlib
 import itertools
 import json
 import os
-import re
 import shutil
-import subprocess
 import sys
 import tempfile
 import threading
@@ -18,7 +16,7 @@ import time
 from pathlib import Path
 
 import harness
-from harness import eventually
+from harness import etcdctl, eventually
 
 SILENCE_S = 60
 PATIENCE_S = 300  # An election restarts the minute.
@@ -26,9 +24,7 @@ PATIENCE_S = 300  # An election restarts the minute.
 
 def try_ctl(cluster, names, *words):
     endpoints = ",".join(cluster.node(name).client for name in names)
-    return subprocess.run(["etcdctl", f"--endpoints={endpoints}", "--user=root:pw", "--dial-timeout=10s",
-                           "--command-timeout=20s", *words], env=dict(os.environ, ETCDCTL_API="3"),
-                          capture_output=True, text=True, timeout=90, check=False)
+    return etcdctl.run(endpoints, "--user=root:pw", "--dial-timeout=10s", *words)
 
 
 def ctl(cluster, names, *words):
@@ -42,12 +38,8 @@ def member_ids(cluster, name):
     return {member["name"]: member["ID"] for member in members}
 
 
-def log_of(cluster, *names):
-    return "".join(Path(cluster.log_path(name)).read_text() for name in names)
-
-
 def await_log(cluster, name, text):
-    eventually(lambda: text in log_of(cluster, name), 60)
+    eventually(lambda: text in cluster.log_text(name), 60)
 
 
 def others(name):
@@ -95,12 +87,12 @@ def writing(cluster, names):
 
 def await_new_member(cluster, name, before):
     cluster.wait_ready([name], PATIENCE_S)
-    eventually(lambda: f"voter {name} has caught up and votes" in log_of(cluster, *others(name)))
+    eventually(lambda: f"voter {name} has caught up and votes" in cluster.log_text(*others(name)))
     after = member_ids(cluster, name)
     assert [each for each in before if before[each] != after[each]] == [name], (before, after)
-    assert f"replaced member {before[name]:x} with {after[name]:x}" in log_of(cluster, *others(name))
-    metrics = "".join(harness.http_get(node.metrics, "/metrics")[1] for node in cluster.nodes("voter"))
-    assert sum(map(float, re.findall(r"^coppice_member_replacements_total (\S+)", metrics, re.M))) == 1
+    assert f"replaced member {before[name]:x} with {after[name]:x}" in cluster.log_text(*others(name))
+    assert sum(cluster.scrape(node.name, required=False).count("coppice_member_replacements_total")
+               for node in cluster.nodes("voter")) == 1
 
 
 def rejoins(cluster, flags):
@@ -127,7 +119,7 @@ def rejoins(cluster, flags):
 
     swap_volume(cluster, lost, keep_as="new", use="old")
     eventually(lambda: cluster.pid(lost) is None)
-    assert "this voter was removed from the cluster" in log_of(cluster, lost)
+    assert "this voter was removed from the cluster" in cluster.log_text(lost)
     swap_volume(cluster, lost, use="new")
     cluster.wait_ready([lost])
     cluster.kill(others(lost)[0])
@@ -153,7 +145,7 @@ def nothing_happens_without_a_quorum(flags):
 def an_optional_secret_is_not_enough(flags):
     with harness.coppice(3, extra={"voter": flags["voter"] + ["--peer-secret-optional"]}) as cluster:
         swap_volume(cluster, harness.follower(cluster))
-        eventually(lambda: "accepts unauthenticated peers" in log_of(cluster, "v1", "v2", "v3"))
+        eventually(lambda: "accepts unauthenticated peers" in cluster.log_text("v1", "v2", "v3"))
 
 
 def main():

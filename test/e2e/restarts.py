@@ -11,6 +11,7 @@ import sys
 
 import harness
 from harness import eventually
+from cluster import gateway
 from support import auth_cluster
 from support.auth_client import DENIED, NO_USER, OK, expect
 from support.auth_cluster import case
@@ -20,12 +21,7 @@ READ = {"key": KEY, "serializable": True}
 
 
 def ctl(cluster, *words):
-    return subprocess.run([os.path.join(cluster.bin_dir, "coppicectl"), *words], capture_output=True, text=True,
-                          timeout=60, check=False, env=harness.server_environment())
-
-
-def log_of(cluster, name):
-    return pathlib.Path(cluster.log_path(name)).read_text(encoding="utf-8", errors="replace")
+    return cluster.coppicectl().run(None, *words, env=harness.server_environment())
 
 
 def crash_all(cluster):
@@ -48,9 +44,7 @@ def backup_status(client):
 
 
 def page_status(cluster, name):
-    return subprocess.run(["curl", "-s", "-o", os.devnull, "-w", "%{http_code}", "-d", "{}", "-H",
-                           "Content-Type: application/json", f"http://{cluster.node(name).metrics}/ui/data"],
-                          capture_output=True, text=True, timeout=60, check=True).stdout
+    return str(gateway.request(cluster.node(name).metrics, "/ui/data", {}, {"Content-Type": "application/json"}).status)
 
 
 def crash_keeps_the_rules(cluster):
@@ -190,7 +184,7 @@ def rules_from_a_snapshot(cluster):
     cluster.start_all()
     root = cluster.login("l1", "root")
     root.call("Defragment")  # flushes the token key, in case that came with a session tick
-    assert "installed a snapshot" in log_of(cluster, "l1")
+    assert "installed a snapshot" in cluster.log_text("l1")
     start_alone(cluster, "l1")
     expect(cluster.client("l1").status("Range", **READ), NO_USER)
     expect(root.status("Range", **READ), OK)
@@ -201,7 +195,7 @@ def different_restores_stay_apart(cluster):
     for name in ("v1", "v2", "v3"):
         cluster.start(name)
     for flag in ("--without-auth", "--bump-revision"):
-        eventually(lambda flag=flag: f"was restored with a different {flag}" in log_of(cluster, "v1"))
+        eventually(lambda flag=flag: f"was restored with a different {flag}" in cluster.log_text("v1"))
     assert all(cluster.not_ready(name) for name in ("v1", "v2", "v3"))
     for name in ("v2", "v3"):
         cluster.kill(name)
@@ -218,7 +212,7 @@ def a_name_stays_with_the_running_learner(cluster):
     second = cluster.add("l")
     cluster.flags.append("--name=l1")
     cluster.start(second)
-    eventually(lambda: "is in use by node" in log_of(cluster, second))
+    eventually(lambda: "is in use by node" in cluster.log_text(second))
     assert cluster.not_ready(second) and not cluster.not_ready("l1")
     cluster.kill("l1")
     cluster.wait_ready([second])

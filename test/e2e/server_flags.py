@@ -18,6 +18,7 @@ import websocket
 
 import harness
 from harness import eventually
+from cluster.metrics import Scrape
 from support.traced_calls import PUT, RANGE, ROLES, caller, free_address, message
 
 DATA, HEADERS, SETTINGS, PING, GOAWAY, WINDOW_UPDATE = 0, 1, 4, 6, 7, 8
@@ -131,7 +132,7 @@ def logs_go_to_every_output(cluster, path):
     kept, *lines = path.read_text(encoding="utf-8").splitlines()
     assert kept == "kept" and lines
     for node in cluster.nodes():
-        assert set(lines) & set(pathlib.Path(cluster.log_path(node.name)).read_text(encoding="utf-8").splitlines())
+        assert set(lines) & set(cluster.log_text(node.name).splitlines())
 
 
 def probes_are_not_too_many_pings(address):
@@ -214,9 +215,7 @@ def sizes_take_units_everywhere():
             try:
                 eventually(lambda: voter.poll() is not None or harness.http_get(client, "/health")[0] == 200)
                 assert voter.poll() is None, "the voter refused its file"
-                metrics = harness.http_get(client, "/metrics")[1]
-                quota = re.search(r"^etcd_server_quota_backend_bytes (.*)", metrics, re.M)
-                assert float(quota[1]) == 8 << 30, quota
+                assert Scrape(client).sum("etcd_server_quota_backend_bytes") == 8 << 30
                 put_large(client, 520_000)
                 try:
                     put_large(client, 530_000)

@@ -17,11 +17,13 @@ import termios
 from pathlib import Path
 
 import harness
+from cluster.ctl import environment
 from support import network
 from support.commands import written_to
-from support.ctl_tool import Tool, environment
+from support.ctl_tool import Tool
+from support.network import namespaces
 
-AS_PROCESS_1 = ["unshare", *(["--map-root-user"] if os.geteuid() else []), "--pid", "--kill-child"]
+AS_PROCESS_1 = namespaces.unshare("--pid", "--kill-child")
 KILLED = None  # in place of an exit status: the signal's default action
 
 
@@ -158,9 +160,8 @@ def ends(case, status):
 
 
 def main():
-    if subprocess.run([*AS_PROCESS_1, "true"], capture_output=True, check=False).returncode != 0:
-        print("skipped: PID namespaces are not permitted here\n0 passed, 0 failed")
-        return 0
+    if not namespaces.permitted(AS_PROCESS_1):
+        return harness.skip_suite("PID namespaces are not permitted here")
     results = harness.Results()
     with harness.coppice(1) as cluster:
         for cases in (server_cases, tool_cases):

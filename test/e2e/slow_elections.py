@@ -8,6 +8,7 @@ import sys
 import time
 
 import harness
+from cluster.gateway import b64
 from support import stubs
 
 TIMEOUT = ["--election-timeout", "10000"]
@@ -27,7 +28,7 @@ def watch_outlasts_outage(cluster, name):
         time.sleep(OUTAGE_S)
         cluster.signal("v1", signal.SIGCONT)
         with stubs.channel(cluster.node("v1").client) as voter:
-            stubs.ask(voter, "KV", "Put", {"key": stubs.b64("k"), "value": stubs.b64("after")})
+            stubs.ask(voter, "KV", "Put", {"key": b64("k"), "value": b64("after")})
         assert next(watch).events[0].kv.value == b"after"
 
 

@@ -8,8 +8,9 @@ import sys
 
 import harness
 import status_mock
-from status_page import HOSTILE, auth_flags, enable_auth
+from harness import LOADGEN
 from support import browser
+from support.status_setup import HOSTILE, auth_flags, enable_auth
 
 ROWS = """(() => {
   const labels = [...document.querySelectorAll('#nodes th')].map((cell) => cell.textContent);
@@ -42,7 +43,7 @@ def assert_clean(page, address):
 
 @contextlib.contextmanager
 def reads(cluster):
-    command = [os.path.join(harness.BIN_DIR, "coppice-loadgen"), "run", "mixed", "--target", cluster.endpoints("proxy"),
+    command = [LOADGEN, "run", "mixed", "--target", cluster.endpoints("proxy"),
                "--keys=100", "--preload", "--rate=300", "--duration=600s", "--quiet"]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL) as load:
         try:
@@ -166,9 +167,7 @@ def read_leases_show_while_prefixes_are_marked(page):
 
 def main():
     if browser.PROGRAM is None:
-        print("skipped: chromium is not installed; deploy/setup.sh --all installs it")
-        print("0 passed, 0 failed")
-        return 0
+        return harness.skip_suite("chromium is not installed; deploy/setup.sh --all installs it")
     results = harness.Results()
     with browser.chromium() as page:
         for case in (computations_are_right, a_hundred_learners_stay_usable, read_leases_show_while_prefixes_are_marked,

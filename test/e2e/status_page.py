@@ -4,32 +4,27 @@
 import base64
 import concurrent.futures
 import contextlib
-import http.client
 import json
 import os
 import signal
 import ssl
-import subprocess
 import sys
 import threading
 import time
 import unittest.mock
 
 import harness
-from harness import eventually
+from harness import coppicectl, eventually
+from cluster import gateway
 from cluster.certificates import Authority
+from support.status_setup import HOSTILE, auth_flags, enable_auth
 
-HOSTILE = "<img src=x onerror=\"window.hacked=1\"></script>\\'&amp;\u202e"
 ROOT = {"name": "root", "password": "secret"}
 PAGE = os.path.join(harness.ROOT, "common", "ui", "page")
 
 
 def request(address, method, path, body=None, headers=None, tls=None):
-    connection = (http.client.HTTPSConnection(address, timeout=harness.WAIT_S, context=tls) if tls
-                  else http.client.HTTPConnection(address, timeout=harness.WAIT_S))
-    with contextlib.closing(connection):
-        connection.request(method, path, body, headers or {})
-        reply = connection.getresponse()
+    with gateway.stream(address, path, body, headers, method=method, tls=tls) as reply:
         return reply.status, reply.read(), reply.headers
 
 
@@ -50,17 +45,6 @@ def complete(node, count):
         nodes = nodes_at(node)
         return nodes if sum(each["contact"] == "ok" for each in nodes.values()) == count else None
     return eventually(look, every_s=0.2)
-
-
-def ctl(cluster, *words):
-    return subprocess.run([os.path.join(harness.BIN_DIR, "coppicectl"), "--endpoints", cluster.endpoints("voter"),
-                           *words], capture_output=True, timeout=harness.WAIT_S, check=False)
-
-
-def enable_auth(cluster):
-    """With the users root and viewer, whose password is "secret". Viewer has no role."""
-    for words in (["user", "add", "root:secret"], ["user", "add", "viewer:secret"], ["auth", "enable"]):
-        eventually(lambda: ctl(cluster, *words).returncode == 0, every_s=0.2)
 
 
 def every_tier_serves_the_files(cluster):
@@ -104,9 +88,8 @@ def calls_are_counted_and_keys_stay_private(cluster):
             assert request(proxy.client, "POST", f"/v3/kv/{path}", json.dumps({"key": key, **body}), headers)[0] == 200
     with contextlib.ExitStack() as watches:
         for _ in range(5):
-            stream = watches.enter_context(contextlib.closing(http.client.HTTPConnection(proxy.client)))
-            stream.request("POST", "/v3/watch", json.dumps({"create_request": {"key": key}}))
-            watches.enter_context(stream.getresponse()).readline()
+            watch = gateway.stream(proxy.client, "/v3/watch", {"create_request": {"key": key}})
+            watches.enter_context(watch).readline()
         eventually(lambda: complete(cluster.node("v2"), 5)["p1"]["figures"]["watchers"] == 5, every_s=0.2)
         nodes = complete(cluster.node("v2"), 5)
     figures = nodes["p1"]["figures"]
@@ -125,7 +108,7 @@ def read_leases_are_reported_without_their_prefixes(cluster):
         return {name: node["figures"] for name, node in complete(viewer, 5).items()}
 
     def change_list(command, count):
-        ctl(cluster, "read-lease", command, prefix)
+        coppicectl.run(cluster.endpoints("voter"), "read-lease", command, prefix)
         return all(each["read_lease_prefixes"] == count for name, each in figures().items() if name != "p1")
 
     def served_by_lease():
@@ -194,7 +177,7 @@ def data_needs_a_login(cluster):
             assert log_in(node, malformed)[0] == 400, malformed
         token = log_in(node, {"name": "viewer", "password": "secret"})[1]["token"]
         eventually(lambda: sum("figures" in each for each in data(node, token)[1].get("nodes", [])) == 3, every_s=0.2)
-    assert ctl(cluster, "--user", "root:secret", "user", "delete", "viewer").returncode == 0
+    coppicectl(cluster.endpoints("voter"), "--user", "root:secret", "user", "delete", "viewer")
     eventually(lambda: data(node, token)[0] == 401)
 
 
@@ -269,11 +252,6 @@ def a_node_that_has_not_joined_serves_no_data():
         for node in map(cluster.node, ("l1", "p1")):
             status, answer = eventually(lambda: once_it_listens(node))
             assert status == 503 and "nodes" not in answer, (node.name, status, answer)
-
-
-def auth_flags():
-    return {role: ["--bcrypt-cost=4"] + ([] if role == "proxy" else ["--auth-allow-unverified-peers"])
-            for role in ("voter", "learner", "proxy")}
 
 
 def main():

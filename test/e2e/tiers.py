@@ -2,8 +2,6 @@
 """The three tiers together, with one thread and with four: put, get, txn and watch through the
 proxy, reads of each consistency at the learner, events of the past, and what an idle cluster costs."""
 
-import contextlib
-import http.client
 import json
 import os
 import re
@@ -12,37 +10,25 @@ import sys
 import time
 
 import harness
+from harness import LOADGEN, coppicectl, etcdctl
+from cluster import gateway
 from support import commands
 
-CTL = os.path.join(harness.BIN_DIR, "coppicectl")
-LOADGEN = os.path.join(harness.BIN_DIR, "coppice-loadgen")
 PAST = 3000  # events
 IDLE_S = 3
 
 
-def ctl(endpoint, *words):
-    done = subprocess.run([CTL, f"--endpoints={endpoint}", *words], capture_output=True, text=True,
-                          timeout=15, check=False)
-    assert done.returncode == 0, done
-    return done
-
-
 def smoke(cluster):
-    answers = commands.Runner("etcdctl", cluster.node("p1").client).run([
-        commands.Step("put s/a 1"), commands.Step("get s/a"),
-        commands.txn(['value("s/a") = "1"'], ["put s/b 2"], ["put s/b 3"]),
-        commands.Watch("watch s/b --rev=1", (commands.Step("del s/b"),), until="DELETE\n.*\n\n")])
-    assert [a.out for a in answers] == [
-        "OK\n", "s/a\n1\n", "SUCCESS\n\nOK\n", "1\n", "PUT\ns/b\n2\nDELETE\ns/b\n\n"], answers
+    commands.serves(cluster.node("p1").client, "s")
 
 
 def session_revision(cluster):
     """What was put through the proxy is read at the learner at once, however weak the read."""
     for i in range(20):
-        put = ctl(cluster.node("p1").client, "put", "session", str(i), "-w", "json").stdout
+        put = coppicectl(cluster.node("p1").client, "put", "session", str(i), "-w", "json")
         revision = re.search(r'"revision":(\d+)', put).group(1)
         for words in (["--consistency=serializable"], ["--consistency=bounded"], []):
-            read = ctl(cluster.node("l1").client, "get", "session", "--print-value-only",
+            read = coppicectl.run(cluster.node("l1").client, "get", "session", "--print-value-only",
                        f"--min-revision={revision}", *words)
             assert read.stdout == f"{i}\n", f"{words}: {read.stdout} after {i}"
 
@@ -52,7 +38,7 @@ def trailers(cluster):
         for words, consistency in ((["--consistency=linearizable"], "linearizable"),
                                    (["--consistency=bounded", "--max-staleness=2s"], "bounded"),
                                    (["--consistency=serializable"], "serializable")):
-            said = ctl(cluster.node(name).client, "--show-served", "get", "s/a", *words).stderr
+            said = coppicectl.run(cluster.node(name).client, "--show-served", "get", "s/a", *words).stderr
             assert consistency in said and re.search(r"\d(us|ms|s)\b", said), f"{name} {words}: {said}"
 
 
@@ -64,9 +50,7 @@ def put_past(address):
 
 def responses_of_the_past(address):
     """How many a watch needs for what put_past did, the one that says that it is created included."""
-    command = ["etcdctl", f"--endpoints={address}", "watch", "past/", "--prefix", "--rev=1", "-w", "json"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True,
-                          env=dict(os.environ, ETCDCTL_API="3")) as watch:
+    with etcdctl.start(address, "watch", "past/", "--prefix", "--rev=1", "-w", "json", stdout=subprocess.PIPE) as watch:
         events = responses = 0
         while events < PAST:
             events += len(json.loads(watch.stdout.readline())["Events"])
@@ -87,9 +71,7 @@ def progress(cluster):
     """An idle watch hears the revision as often as the flag says, not after ten minutes."""
     request = json.dumps({"create_request": {"key": "aWRsZQ==", "progress_notify": True}})
     for name in ("v1", "l1", "p1"):
-        with contextlib.closing(http.client.HTTPConnection(cluster.node(name).client, timeout=15)) as connection:
-            connection.request("POST", "/v3/watch", request)
-            reply = connection.getresponse()
+        with gateway.stream(cluster.node(name).client, "/v3/watch", request, timeout_s=15) as reply:
             created, notified = (json.loads(reply.readline())["result"] for _ in range(2))
         assert created["created"] and list(notified) == ["header"], (name, created, notified)
 
@@ -103,17 +85,13 @@ def like_kubernetes(cluster):
 
 
 def gauges(cluster):
-    def read(name):
-        body = harness.http_get(cluster.node(name).metrics, "/metrics")[1]
-        return dict(re.findall(r"^(\w+) ([-\d.e+]+)$", body, re.M))
-
     assert harness.leader(cluster) == "v1"
-    harness.eventually(lambda: 0 <= float(read("l1")["coppice_staleness_seconds"]) < 2)
+    harness.eventually(lambda: 0 <= cluster.scrape("l1").sum("coppice_staleness_seconds") < 2)
     for name in ("v1", "l1"):
-        values = read(name)
-        assert values["etcd_server_is_leader"] == str(int(name == "v1")), values
-        assert values["etcd_server_has_leader"] == "1" and float(values["coppice_raft_term"]) >= 1
-        assert float(values["coppice_revision"]) > 1 and float(values["coppice_applied_index"]) > 1
+        value = cluster.scrape(name).sum
+        assert value("etcd_server_is_leader") == (name == "v1"), name
+        assert value("etcd_server_has_leader") == 1 and value("coppice_raft_term") >= 1
+        assert value("coppice_revision") > 1 and value("coppice_applied_index") > 1
 
 
 def gauges_from_the_start(cluster):
@@ -123,9 +101,7 @@ def gauges_from_the_start(cluster):
             cluster.kill(name)
             cluster.start(name)
             harness.eventually(lambda: cluster.not_ready(name) is None, every_s=0.002)
-            body = harness.http_get(cluster.node(name).metrics, "/metrics")[1]
-            values = dict(re.findall(r"^(\w+) ([-\d.e+]+)$", body, re.M))
-            assert float(values["coppice_revision"]) > 1, f"{name}: {values}"
+            assert cluster.scrape(name).sum("coppice_revision") > 1, name
 
 
 def cpu_seconds(pid):

@@ -8,32 +8,19 @@ import sys
 import tempfile
 
 import harness
+from harness import coppicectl, etcdctl
 from cluster.certificates import Authority
 
 TIERS = ("v1", "l1", "p1")
-ENV = dict(os.environ, ETCDCTL_API="3")
 
 
-def run(command, env=None):
-    return subprocess.run(command, capture_output=True, text=True, timeout=40, check=False, env=env or ENV)
-
-
-def etcdctl(client, flags, *words):
-    return run(["etcdctl", f"--endpoints={client}", "--command-timeout=15s", "--dial-timeout=15s", *flags, *words])
+def run(command):
+    return subprocess.run(command, capture_output=True, text=True, timeout=40, check=False)
 
 
 def is_refused(client, flags):
     """etcdctl retries a refused connection until its timeout."""
-    return etcdctl(client, flags, "--command-timeout=2s", "--dial-timeout=1s", "get", "tls").returncode != 0
-
-
-def coppicectl(client, flags, *words):
-    return run([os.path.join(harness.BIN_DIR, "coppicectl"), f"--endpoints={client}", *flags, *words])
-
-
-def log_of(cluster, name):
-    with open(cluster.log_path(name), encoding="utf-8") as f:
-        return f.read()
+    return etcdctl.run(client, *flags, "--command-timeout=2s", "--dial-timeout=1s", "get", "tls").returncode != 0
 
 
 def serves(cluster):
@@ -41,18 +28,18 @@ def serves(cluster):
     flags = cluster.client_flags()
     for name in TIERS:
         client = "https://" + cluster.node(name).client
-        assert etcdctl(client, flags, "put", "tls", name).returncode == 0
-        assert etcdctl(client, flags, "get", "tls", "--print-value-only").stdout == f"{name}\n"
-        found = coppicectl(client, flags, "get", "tls", "--print-value-only")
+        etcdctl(client, *flags, "put", "tls", name)
+        assert etcdctl.run(client, *flags, "get", "tls", "--print-value-only").stdout == f"{name}\n"
+        found = coppicectl.run(client, *flags, "get", "tls", "--print-value-only")
         assert found.stdout == f"{name}\n", found
-        loose = coppicectl(client, ["--insecure-skip-tls-verify", *flags[1:]], "get", "tls")
+        loose = coppicectl.run(client, *["--insecure-skip-tls-verify", *flags[1:]], "get", "tls")
         assert loose.returncode == 0, loose
         files = [word for flag in flags for word in flag.split("=")]
         done = run(["curl", "-sS", *files, "-d", '{"key":"dGxz"}', f"{client}/v3/kv/range"])
         assert '"kvs"' in done.stdout, done
         assert run(["curl", "-sS", *files, f"{client}/health"]).stdout.startswith('{"health":"true"')
     proxy = "https://" + cluster.node("p1").client
-    harness.eventually(lambda: coppicectl(proxy, flags, "cluster").stdout.count(" ok ") == len(cluster.config["names"]))
+    harness.eventually(lambda: coppicectl.run(proxy, *flags, "cluster").stdout.count(" ok ") == len(cluster.config["names"]))
 
 
 def refuses(cluster):
@@ -64,8 +51,8 @@ def refuses(cluster):
             client = "https://" + cluster.node(name).client
             assert is_refused(client, stranger)
             assert is_refused(client, flags[:1])
-            harness.eventually(lambda name=name: "certificate" in log_of(cluster, name))
-            said = coppicectl(client, stranger, "get", "tls")
+            harness.eventually(lambda name=name: "certificate" in cluster.log_text(name))
+            said = coppicectl.run(client, *stranger, "--dial-timeout=2s", "--command-timeout=5s", "get", "tls")
             assert said.returncode != 0 and "certificate" in said.stderr, said
 
 
@@ -77,7 +64,7 @@ def plain_text(cluster):
     assert is_refused(f"http://{node.client}", [])
     done = run(["curl", "-sSk", f"https://{node.metrics}/health"])
     assert done.returncode != 0
-    harness.eventually(lambda: "speaks TLS to an address without it" in log_of(cluster, "p1"))
+    harness.eventually(lambda: "speaks TLS to an address without it" in cluster.log_text("p1"))
 
 
 def strangers_at_peer_ports():
@@ -96,7 +83,7 @@ def strangers_at_peer_ports():
                  f"--listen-peer-urls={urls[1].replace('http', scheme)}", *tls],
                 stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
             try:
-                harness.eventually(lambda why=why: why in log_of(cluster, "v1"))
+                harness.eventually(lambda why=why: why in cluster.log_text("v1"))
                 assert learner.poll() is None, "it goes on trying"
             finally:
                 learner.kill()
@@ -123,7 +110,7 @@ def changes_certificates(cluster):
     for new, old in zip(authority.certify("renewed"), authority.certify("v1")):
         os.replace(new, old)
     assert "renewed" in subject()
-    assert etcdctl("https://" + node.client, cluster.client_flags(), "get", "tls").returncode == 0
+    etcdctl("https://" + node.client, *cluster.client_flags(), "get", "tls")
 
 
 def made_at_the_start():
@@ -140,7 +127,7 @@ def made_at_the_start():
         voter = subprocess.Popen([*command, "--auto-tls", "--peer-auto-tls"], stderr=subprocess.DEVNULL,
                                  stdout=subprocess.DEVNULL)
         try:
-            harness.eventually(lambda: etcdctl(client, ["--insecure-skip-tls-verify",
+            harness.eventually(lambda: etcdctl.run(client, *["--insecure-skip-tls-verify",
                                                         "--insecure-transport=false"],
                                                "put", "a", "1").returncode == 0)
         finally:

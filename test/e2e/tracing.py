@@ -3,7 +3,6 @@
 
 import contextlib
 import os
-import pathlib
 import socket
 import subprocess
 import sys
@@ -33,10 +32,6 @@ def collector(address, answer=lambda context: b""):
                                                    {"Export": grpc.unary_unary_rpc_method_handler(export)})
     with serving(address, lambda server: server.add_generic_rpc_handlers([service])):
         yield received
-
-
-def log_of(cluster, name):
-    return pathlib.Path(cluster.log_path(name)).read_text(encoding="utf-8")
 
 
 def bad_flags_are_refused():
@@ -91,12 +86,12 @@ def a_dead_collector_loses_spans_until_it_is_back():
                 for future in [call(RANGE, message(b"k")) for _ in range(32)]:
                     future.result()
         assert span_count(node, "dropped") >= 9600 - 8704 and span_count(node, "exported") == 0
-        eventually(lambda: "cannot export traces" in log_of(cluster, "v1"))
+        eventually(lambda: "cannot export traces" in cluster.log_text("v1"))
         with collector(address):
             eventually(lambda: span_count(node, "exported") + span_count(node, "dropped") == 9600)
             assert span_count(node, "exported") >= 8192
-            assert log_of(cluster, "v1").count("cannot export traces") == 1
-            assert "trace export has resumed" in log_of(cluster, "v1")
+            assert cluster.log_text("v1").count("cannot export traces") == 1
+            assert "trace export has resumed" in cluster.log_text("v1")
 
 
 def a_silent_collector_delays_neither_requests_nor_exits():
@@ -112,7 +107,7 @@ def a_silent_collector_delays_neither_requests_nor_exits():
                 proxy(RANGE, message(b"k")).result()
             for name in ("p1", "l1", "v1"):
                 assert not cluster.stop([name])
-                assert "no answer within" not in log_of(cluster, name), f"{name} waited for its export"
+                assert "no answer within" not in cluster.log_text(name), f"{name} waited for its export"
 
 
 def refused_spans_count_as_dropped():
@@ -124,7 +119,7 @@ def refused_spans_count_as_dropped():
             with collector(address, lambda context: context.abort(grpc.StatusCode.INVALID_ARGUMENT, "no thanks")):
                 call(PUT, message(b"k")).result()
                 eventually(lambda: span_count(node, "dropped") == 4)
-                assert "no thanks" in log_of(cluster, "v1")
+                assert "no thanks" in cluster.log_text("v1")
             with collector(address, lambda context: rejects_one):
                 call("etcdserverpb.Maintenance/Status", b"").result()
                 eventually(lambda: span_count(node, "dropped") == 5)
@@ -165,10 +160,9 @@ def retryable_refusals_lose_no_spans():
 
 def main():
     results = harness.Results()
-    for case in (bad_flags_are_refused, nothing_is_traced_while_off, bad_headers_are_served_but_not_traced,
-                 a_dead_collector_loses_spans_until_it_is_back, a_silent_collector_delays_neither_requests_nor_exits,
-                 refused_spans_count_as_dropped, retryable_refusals_lose_no_spans):
-        results.case(case.__name__.replace("_", " "), case)
+    results.each((bad_flags_are_refused, nothing_is_traced_while_off, bad_headers_are_served_but_not_traced,
+                  a_dead_collector_loses_spans_until_it_is_back, a_silent_collector_delays_neither_requests_nor_exits,
+                  refused_spans_count_as_dropped, retryable_refusals_lose_no_spans))
     return results.close()
 
 

@@ -23,12 +23,10 @@ def main():
                         [PYTHON, "-m", "pip", "install", "--quiet", "--only-binary=:all:", *PACKAGES]):
             done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
             if done.returncode != 0:
-                print(f"skip: needs python3-venv and PyPI to install opentelemetry-proto: {done.stdout[-400:]}")
-                print("0 passed, 0 failed")
-                return
+                return harness.skip_suite(f"opentelemetry-proto needs python3-venv and PyPI: {done.stdout[-400:]}")
         open(COMPLETE, "w", encoding="utf-8").close()
     os.execv(PYTHON, [PYTHON, os.path.join(harness.ROOT, "test", "e2e", "otlp_cases.py")])
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

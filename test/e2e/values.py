@@ -2,12 +2,12 @@
 """Nodes that keep no value in memory (--value-cache-bytes 1) answer as the others do: reads, writes that return or
 compare values, watches that are told what was replaced, and after a restart."""
 
-import os
 import re
 import subprocess
 import sys
 
 import harness
+from harness import etcdctl
 
 FLAGS = ["--value-cache-bytes=1"]
 KEYS = 30
@@ -19,21 +19,13 @@ def value(i, version=1):
 
 
 def ctl(cluster, name, *words, stdin=""):
-    done = subprocess.run(["etcdctl", f"--endpoints={cluster.node(name).client}", *words], input=stdin, text=True,
-                          capture_output=True, timeout=20, check=False, env=dict(os.environ, ETCDCTL_API="3"))
-    assert done.returncode == 0, done
-    return done.stdout.splitlines()
-
-
-def metric(cluster, name, metric_name):
-    text = harness.http_get(cluster.node(name).metrics, "/metrics")[1]
-    return float(re.search(rf"^{metric_name} (\S+)$", text, re.M).group(1))
+    return etcdctl(cluster.node(name).client, *words, stdin=stdin).splitlines()
 
 
 def leave_memory(cluster):
     for name in ("v1", "v2", "v3", "l1"):
         ctl(cluster, name, "get", "none")  # waits until the node has applied every write
-        harness.eventually(lambda name=name: metric(cluster, name, "coppice_values_in_memory_bytes") == 0)
+        harness.eventually(lambda name=name: cluster.scrape(name).sum("coppice_values_in_memory_bytes") == 0)
 
 
 def fill(cluster):
@@ -49,7 +41,7 @@ def reads(cluster):
         last = ctl(cluster, name, "get", "k", "--prefix", "--sort-by=VALUE", "--order=DESCEND", "--limit=1")
         assert last == expected[-2:], last
         assert ctl(cluster, name, "get", "k007") == ["k007", value(7)]
-    assert metric(cluster, "l1", "coppice_values_read_from_disk_total") > KEYS
+    assert cluster.scrape("l1").sum("coppice_values_read_from_disk_total") > KEYS
 
 
 def writes(cluster):
@@ -70,9 +62,8 @@ def watches(cluster):
     """One at a voter, one at a learner, one through a proxy."""
     names = ("v2", "l1", "p1")
     begin = int(re.search(r'"revision":(\d+)', ctl(cluster, "v1", "get", "k", "-w", "json")[0]).group(1)) + 1
-    watchers = [subprocess.Popen(
-        ["etcdctl", f"--endpoints={cluster.node(name).client}", "watch", "k006", "--prev-kv", f"--rev={begin}"],
-        stdout=subprocess.PIPE, text=True, env=dict(os.environ, ETCDCTL_API="3")) for name in names]
+    watchers = [etcdctl.start(cluster.node(name).client, "watch", "k006", "--prev-kv", f"--rev={begin}",
+                              stdout=subprocess.PIPE, text=True) for name in names]
     try:
         for version in range(2, 6):
             leave_memory(cluster)

@@ -84,11 +84,10 @@ def read_leases_rule_out_a_downgrade_for_good(cluster):
 def main():
     results = Results()
     with coppice(3, 1, 1) as cluster:
-        for case in (every_node_reports, earlier_releases_from_the_second_on_are_targets,
-                     a_downgrade_holds_back_new_features, a_used_feature_rules_out_a_downgrade,
-                     a_member_that_never_started_holds_back_read_leases, a_downgrade_holds_back_read_leases,
-                     read_leases_rule_out_a_downgrade_for_good):
-            results.case(case.__name__.replace("_", " "), case, cluster)
+        results.each((every_node_reports, earlier_releases_from_the_second_on_are_targets,
+                      a_downgrade_holds_back_new_features, a_used_feature_rules_out_a_downgrade,
+                      a_member_that_never_started_holds_back_read_leases, a_downgrade_holds_back_read_leases,
+                      read_leases_rule_out_a_downgrade_for_good), cluster)
     return results.close()
 
 

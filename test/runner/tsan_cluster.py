@@ -20,7 +20,7 @@ import tempfile
 import time
 
 import harness
-from harness import ROOT
+from harness import ROOT, etcdctl
 from cluster import http_get
 from support.operations import relay
 
@@ -84,10 +84,8 @@ def served(cluster, clients, folder):
 
 
 def ctl(node, *words, **options):
-    return subprocess.Popen(
-        ["etcdctl", f"--endpoints={node.client}", "--command-timeout=30s", *words],
-        stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, env=dict(os.environ, ETCDCTL_API="3"),
-        **options)
+    return etcdctl.start(node.client, "--command-timeout=30s", *words, stdout=subprocess.DEVNULL,
+                         stderr=subprocess.PIPE, **options)
 
 
 def well(*processes):
@@ -116,9 +114,7 @@ def maintained(cluster):
 
 
 def another_leader(cluster):
-    listed = subprocess.run(["etcdctl", f"--endpoints={cluster.node('v1').client}", "member", "list"],
-                            capture_output=True, text=True, timeout=END_S, check=True,
-                            env=dict(os.environ, ETCDCTL_API="3")).stdout.splitlines()
+    listed = etcdctl(cluster.node("v1").client, "member", "list").splitlines()
     ids = {row.split(", ")[2]: row.split(", ")[0] for row in listed}
     leader = cluster.leader()
     chosen = next(node.name for node in cluster.nodes("voter") if node.name != leader)

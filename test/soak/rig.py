@@ -72,9 +72,7 @@ class SoakCluster(Cluster):
         """Runs coppicectl as root until it succeeds, as an election may interrupt it. Returns its output."""
         endpoints = ",".join(f"https://{self.node(name).client}" for name in names)
         for _ in range(5):
-            done = subprocess.run([os.path.join(self.bin_dir, "coppicectl"), f"--endpoints={endpoints}",
-                                   "--dial-timeout=30s", "--command-timeout=120s", *self.client_flags(), *words],
-                                  env=self.client_environment(), capture_output=True, text=True, check=False)
+            done = self.coppicectl(wait_s=30).run(endpoints, "--command-timeout=120s", *words, timeout_s=3600)
             if done.returncode == 0 or "already exists" in done.stderr:
                 return done.stdout
         raise ClusterError(f"coppicectl {' '.join(words)}: {done.stderr.strip()}")

@@ -43,9 +43,8 @@ def the_client_is_formatted() -> None:
 
 def main() -> int:
     results = harness.Results()
-    for case in (a_leak_of_each_resource_is_found, warming_up_a_spike_and_a_sawtooth_are_no_leaks,
-                 restarts_do_not_hide_a_growing_disk, the_client_is_formatted):
-        results.case(case.__name__.replace("_", " "), case)
+    results.each((a_leak_of_each_resource_is_found, warming_up_a_spike_and_a_sawtooth_are_no_leaks,
+                  restarts_do_not_hide_a_growing_disk, the_client_is_formatted))
     results.case("go vet", go, "vet", ".")
     results.case("the history checker finds planted faults", go, "test", "-vet=off", ".")
     return results.close()

@@ -4,7 +4,6 @@ Requests are keyword arguments, with bytes for bytes fields. Responses are dicti
 """
 
 import base64
-import http.client
 import json
 import queue
 import re
@@ -13,6 +12,7 @@ import threading
 import grpc
 from google.protobuf import json_format
 
+from cluster import gateway
 from support import harness, stubs
 
 UNKNOWN, INVALID_ARGUMENT, RESOURCE_EXHAUSTED, UNAVAILABLE = 2, 3, 8, 14
@@ -209,15 +209,10 @@ class Gateway(Caller):
 
     def post(self, rpc, **request):
         """Returns the HTTP status and the body; of a stream, only its first line."""
-        connection = (http.client.HTTPSConnection(self.address, timeout=harness.WAIT_S, context=self._tls)
-                      if self._tls else http.client.HTTPConnection(self.address, timeout=harness.WAIT_S))
-        try:
-            connection.request("POST", "/v3/" + GATEWAY_PATHS[rpc], json.dumps(to_json(request)),
-                               {} if self.token is None else {"Authorization": self.token})
-            response = connection.getresponse()
+        headers = {} if self.token is None else {"Authorization": self.token}
+        with gateway.stream(self.address, "/v3/" + GATEWAY_PATHS[rpc], to_json(request), headers,
+                            tls=self._tls) as response:
             return response.status, (response.readline() if rpc == "Watch" else response.read()).decode()
-        finally:
-            connection.close()
 
     def call(self, rpc, **request):
         status, text = self.post(rpc, **request)

@@ -8,7 +8,6 @@ import contextlib
 import functools
 import os
 import shutil
-import subprocess
 import sys
 import tempfile
 
@@ -16,6 +15,7 @@ import grpc
 
 from cluster import Cluster
 from cluster.certificates import Authority
+from cluster.etcd import Member
 from support import harness
 from support.auth_client import PASSWORD_SUFFIX, Client, password_of
 
@@ -65,7 +65,7 @@ class Coppice(Cluster):
         self._channels = {}
 
     def launch(self, _node):
-        return [], {name: value for name, value in os.environ.items() if not name.startswith("COPPICE_")}
+        return [], harness.server_environment()
 
     def tls_address(self, name):
         """A port of the cluster's block that only a 21st node of that role would use."""
@@ -89,10 +89,6 @@ class Coppice(Cluster):
                     file.write(os.urandom(32).hex())
             command.append(f"--peer-secret-file={secret}")
         return command
-
-    def restore(self, name, backup):
-        subprocess.run([os.path.join(self.bin_dir, "coppicectl"), "snapshot", "restore", backup, "--data-dir",
-                        os.path.join(self.folder, name)], capture_output=True, timeout=60, check=True)
 
     def start_all(self, backup=None):
         for node in self.nodes("voter") if backup else []:
@@ -149,12 +145,10 @@ class Coppice(Cluster):
         return self.login(leader, "root")
 
     def metric(self, name, metric):
-        lines = harness.http_get(self.node(name).metrics, "/metrics")[1].splitlines()
-        return next(float(line.split()[1]) for line in lines if line.startswith(metric + " "))
+        return self.scrape(name).sum(metric)
 
     def log_lines(self):
-        return [line for name in self.config["names"]
-                for line in read(self.log_path(name)).decode(errors="replace").splitlines()]
+        return self.log_text(*self.config["names"]).splitlines()
 
     def check_logs(self):
         text = "\n".join(self.log_lines())
@@ -171,27 +165,22 @@ class Etcd(Coppice):
     def create(self, voters, _learners, _proxies, base_port):
         super().create(voters, 0, 0, base_port)
 
-    def _member_flags(self, node):
-        members = ",".join(f"{voter.name}=http://{voter.peer}" for voter in self.nodes())
-        return [f"--name={node.name}", f"--data-dir={os.path.join(self.folder, node.name)}",
-                f"--initial-cluster={members}", f"--initial-advertise-peer-urls=http://{node.peer}"]
+    def _member(self, name):
+        node = self.node(name)
+        return Member(self.program, name, os.path.join(self.folder, name), f"http://{node.client}",
+                      f"http://{node.peer}", node.metrics, {each.name: f"http://{each.peer}" for each in self.nodes()})
 
     def command(self, node):
-        return [self.program, *self._member_flags(node), f"--listen-peer-urls=http://{node.peer}",
-                f"--listen-client-urls=http://{node.client}", f"--advertise-client-urls=http://{node.client}",
-                f"--listen-metrics-urls=http://{node.metrics}", *self.auth_flags(node),
-                "--strict-reconfig-check=false"]  # else etcd refuses MemberAdd during its first 5 s
+        # Without the last flag, etcd refuses MemberAdd during its first 5 s.
+        return [*self._member(node.name).command(), *self.auth_flags(node), "--strict-reconfig-check=false"]
 
     def not_ready(self, name):
         if self.pid(name) is None:
             return "it ended"
-        code, body = harness.http_get(self.node(name).metrics, "/health")
-        return None if code == 200 else f"/health says {code}: {body}"
+        return None if self._member(name).healthy() else "/health fails"
 
     def restore(self, name, backup):
-        tool = os.path.join(os.path.dirname(CONTROL), "etcdutl") if CONTROL else "etcdctl"
-        subprocess.run([tool, "snapshot", "restore", backup, *self._member_flags(self.node(name))],
-                       env=dict(os.environ, ETCDCTL_API="3"), capture_output=True, timeout=60, check=True)
+        self._member(name).restore(backup)
 
     def check_logs(self):
         """etcd's logs are not under test."""

@@ -13,6 +13,7 @@ import subprocess
 import tempfile
 import time
 
+from cluster.ctl import environment
 from support import harness
 from support.watch_tap import WatchTap
 
@@ -176,7 +177,7 @@ class Runner:
         self.words = [tool, f"--endpoints={endpoint}"]
         self.timeout_s = timeout_s
         self.lease = ""  # the id of the last one granted
-        self.env = dict(os.environ, ETCDCTL_API="3")
+        self.env = environment()
 
     def run(self, steps):
         """The answers to the steps, in order."""
@@ -299,3 +300,13 @@ def normalized(text, line, names):
             lines.append(", ".join(mask_row(cells)) if len(cells) > 1 and row[0] != "{"
                          and row[0] != "[" else row)
     return "\n".join(lines)
+
+
+def serves(endpoint, name):
+    answers = Runner("etcdctl", endpoint).run([
+        Step(f"put {name}/a 1"), Step(f"get {name}/a"),
+        txn([f'value("{name}/a") = "1"'], [f"put {name}/b 2"], [f"put {name}/b 3"]),
+        Watch(f"watch {name}/b --rev=1", (Step(f"del {name}/b"),), until="DELETE\n.*\n\n")])
+    assert [a.out for a in answers] == [
+        "OK\n", f"{name}/a\n1\n", "SUCCESS\n\nOK\n", "1\n",
+        f"PUT\n{name}/b\n2\nDELETE\n{name}/b\n\n"], answers

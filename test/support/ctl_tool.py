@@ -1,24 +1,16 @@
-"""Runs coppicectl or etcdctl for ctl_commands.py, ctl_etcdctl.py and ctl_completion.py."""
+"""Runs coppicectl or etcdctl with command lines that are written as in a shell."""
 
 import contextlib
 import json
-import os
 import re
 import shlex
 import subprocess
 import tempfile
 
-from support import harness, network
+from cluster import ctl, gateway
+from support import harness
 from support.commands import written_to
-
-COPPICECTL = os.path.abspath(os.path.join(harness.BIN_DIR, "coppicectl"))
-LIMIT_S = 240
-
-
-def environment(**variables):
-    """The environment without the user's settings for either program."""
-    return {name: value for name, value in os.environ.items()
-            if not name.startswith(("ETCDCTL_", "COPPICECTL_"))} | variables
+from support.harness import COPPICECTL
 
 
 class Tool:
@@ -27,27 +19,18 @@ class Tool:
     def __init__(self, endpoints, program=COPPICECTL):
         self.program, self.endpoints = program, endpoints
 
-    def _arguments(self, line):
+    def _parse(self, line):
         words, variables = shlex.split(line), {}
         while words and re.match(r"[A-Z_]+=", words[0]):
             name, value = words.pop(0).split("=", 1)
             variables[name] = value
-        if "ENDPOINTS=" not in line and "--endpoints" not in line:
-            words.insert(0, f"--endpoints={self.endpoints}")
-        if "--command-timeout" not in line:
-            words.insert(0, "--command-timeout=30s")
-        if "--dial-timeout" not in line:
-            words.insert(0, "--dial-timeout=30s")
-        return {"args": [self.program, *words], "env": environment(**variables)}
+        endpoints = None if "ENDPOINTS=" in line or "--endpoints" in line else self.endpoints
+        return ctl.Tool(self.program, env=ctl.environment(**variables)), [endpoints, *words]
 
-    def run(self, line, stderr=subprocess.PIPE):
-        """Output is decoded as UTF-8, and `encode(errors="surrogateescape")` gives its bytes back."""
+    def run(self, line, **options):
         line, _, text = line.partition(" < ")
-        done = subprocess.run(**self._arguments(line), input=text.encode(), stdout=subprocess.PIPE, stderr=stderr,
-                              timeout=LIMIT_S, check=False)
-        done.stdout, done.stderr = ((data or b"").decode(errors="surrogateescape")
-                                    for data in (done.stdout, done.stderr))
-        return done
+        tool, words = self._parse(line)
+        return tool.run(*words, stdin=text, **options)
 
     def ok(self, line):
         done = self.run(line)
@@ -73,9 +56,9 @@ class Tool:
     def background(self, line):
         """Yields a Running, whose standard input stays open."""
         line, _, text = line.partition(" < ")
+        tool, words = self._parse(line)
         with tempfile.TemporaryFile() as out, tempfile.TemporaryFile() as err, \
-                subprocess.Popen(**self._arguments(line), stdin=subprocess.PIPE, stdout=out, stderr=err,
-                                 bufsize=0) as child:
+                tool.start(*words, stdin=subprocess.PIPE, stdout=out, stderr=err, bufsize=0) as child:
             try:
                 running = Running(child, out, err)
                 running.send(text)
@@ -103,14 +86,9 @@ class Running:
             raise AssertionError(f"{self.process.args}: no {pattern!r} in {self.stdout!r}; {self.stderr!r}") from None
 
 
-def post(address, path, **body):
-    status, answer = network.request(f"http://{address}", path, json.dumps(body))
-    assert status == 200, (path, status, answer)
-    return json.loads(answer)
-
-
 def raise_alarm(address, member_id):
-    post(address, "/v3/maintenance/alarm", action="ACTIVATE", alarm="NOSPACE", memberID=str(int(member_id, 16)))
+    gateway.call(address, "maintenance/alarm",
+                 {"action": "ACTIVATE", "alarm": "NOSPACE", "memberID": str(int(member_id, 16))})
 
 
 def await_cluster_version(tool):

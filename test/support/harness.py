@@ -15,12 +15,15 @@ import traceback
 
 from cluster import HOST, READY_TIMEOUT_S, Cluster  # noqa: F401
 from cluster import http_get as _http_get
+from cluster.ctl import Tool
 from cluster.etcd import Etcd
 from cluster.layout import ROOT
 from cluster.ports import free_base_port, free_port, give_back  # noqa: F401  (for the suites)
 from cluster.wait import WAIT_S, eventually  # noqa: F401
 
 BIN_DIR = os.path.abspath(os.environ.get("COPPICE_BIN_DIR", os.path.join(ROOT, "build", "bin")))  # suites chdir
+COPPICECTL, LOADGEN = (os.path.join(BIN_DIR, name) for name in ("coppicectl", "coppice-loadgen"))
+etcdctl, coppicectl = Tool("etcdctl", wait_s=20), Tool(COPPICECTL, wait_s=20)
 SEED = int(os.environ.get("COPPICE_E2E_SEED", "1"))
 ELECTION_ATTEMPTS = 3
 
@@ -113,11 +116,15 @@ def with_stable_leader(make_cluster, case, *args):
                 print(f"     repeated after an unplanned election: {str(error)[:300]}", flush=True)
 
 
+class Skip(Exception):
+    """A case raises this, with the reason, if it cannot run on this machine."""
+
+
 class Results:
     """Counts cases and prints a line for each."""
 
     def __init__(self):
-        self.passed = self.failed = 0
+        self.passed = self.failed = self.skipped = 0
         # Servers have their own sessions, so they outlive a suite that is stopped without unwinding.
         signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped by SIGTERM"))
 
@@ -125,6 +132,9 @@ class Results:
         begun = time.monotonic()
         try:
             function(*args)
+        except Skip as reason:
+            self.skip(name, reason)
+            return False
         except Exception as error:  # a case may fail in any way; the others still run
             self.failed += 1
             print(f"FAIL {name}: {error}", flush=True)
@@ -135,7 +145,24 @@ class Results:
         print(f"ok   {name} ({time.monotonic() - begun:.1f} s)", flush=True)
         return True
 
+    def each(self, cases, *args, through=None):
+        """Runs case(*args), or through(case, *args), for each function, whose name becomes the case's name."""
+        for case in cases:
+            self.case(case.__name__.replace("_", " "), *([through] if through else []), case, *args)
+
+    def skip(self, name, reason):
+        """Reports cases that cannot run on this machine. The runner lists this line in its summary."""
+        self.skipped += 1
+        print(f"skip {name}: {' '.join(str(reason).split())}", flush=True)
+
     def close(self):
         """The closing line; returns the exit code."""
         print(f"{self.passed} passed, {self.failed} failed", flush=True)
-        return 1 if self.failed or not self.passed else 0
+        return 1 if self.failed or not (self.passed or self.skipped) else 0
+
+
+def skip_suite(reason):
+    """Reports that no case can run, and returns the exit code."""
+    results = Results()
+    results.skip("all cases", reason)
+    return results.close()

@@ -16,6 +16,7 @@ from pathlib import Path
 
 from support.docs_pages import ROOT, Page
 from support.harness import BIN_DIR
+from support.network import namespaces
 
 FOLDER = ROOT / "build" / "image"
 DOCKERFILE = ROOT / "deploy" / "container" / "Dockerfile"
@@ -36,7 +37,7 @@ def obstacle():
         return "switching to the image's user needs root"
     if missing := [name for name in ("buildah", "mmdebstrap", "patchelf", "ip") if not shutil.which(name)]:
         return f"{', '.join(missing)} missing; run deploy/setup.sh --all"
-    if subprocess.run(["unshare", "--mount", "--net", "--pid", "--fork", "true"], check=False).returncode != 0:
+    if not namespaces.permitted(namespaces.unshare("--mount", "--net", "--pid", "--fork")):
         return "namespaces are not permitted here"
     return None
 

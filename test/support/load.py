@@ -4,23 +4,19 @@ import collections
 import concurrent
 import contextlib
 import json
-import os
-import re
 import subprocess
 import tempfile
 import threading
 
-from support import harness
+from support.harness import LOADGEN
 
-LOADGEN = os.path.join(harness.BIN_DIR, "coppice-loadgen")
 CONNECTIONS, STREAMS = 4, 64
 REQUEST_TIMEOUT_S = 5
 
 
 def forwarded(cluster, name):
     """Requests that proxies have sent to this node since it started."""
-    body = harness.http_get(cluster.node(name).metrics, "/metrics")[1]
-    return float(re.search(r"^coppice_forwarded_requests_total ([\d.e+]+)$", body, re.M).group(1))
+    return cluster.scrape(name).sum("coppice_forwarded_requests_total")
 
 
 class Load:

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from support.harness import ROOT, eventually
 from support.install_support import run
+from support.network import namespaces
 
 ARCHIVE = Path(ROOT, "build", "minimal-root.tar")
 USER = "tester"
@@ -43,7 +44,7 @@ def unavailable():
         return "it needs root"
     if not shutil.which("mmdebstrap"):
         return "mmdebstrap is missing; deploy/setup.sh --all installs it"
-    if subprocess.run(["unshare", "--mount", "--net", "--pid", "--fork", "true"], check=False).returncode != 0:
+    if not namespaces.permitted(namespaces.unshare("--mount", "--net", "--pid", "--fork")):
         return "namespaces are not permitted here"
     return None
 

@@ -2,20 +2,23 @@
 
 import contextlib
 import http
+import json
 import os
 import pathlib
 import socket
 import ssl
 import struct
 import subprocess
-import sys
 import tempfile
 import threading
 
-from support import harness
+from cluster.certificates import Authority
+from support import harness, namespaces
+from support.harness import coppicectl, etcdctl
 
 PATIENCE_S = 40
-UNSHARE = ["unshare", "--mount", "--net", "--map-root-user"]
+REMOTE = "192.0.2.1"
+AS_ROOT = "--user=root:pw"
 
 
 def url(host=harness.HOST, scheme="http"):
@@ -128,22 +131,45 @@ def run(case, *args):
                 process.wait()
 
 
-def namespaces():
-    return [os.readlink(f"/proc/self/ns/{kind}") for kind in ("mnt", "net")]
-
-
 def isolate():
     """Restarts the suite in its own namespaces, and returns the name server there; None if that is not permitted."""
-    outer = os.environ.get("COPPICE_OUTER_NAMESPACES")
-    if not outer:
-        if subprocess.run([*UNSHARE, "true"], capture_output=True, check=False).returncode != 0:
-            return None
-        os.environ["COPPICE_OUTER_NAMESPACES"] = " ".join(namespaces())
-        os.execvp(UNSHARE[0], [*UNSHARE, sys.executable, *sys.argv])
-    assert not set(outer.split()) & set(namespaces())
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    if not namespaces.enter("--mount"):
+        return None
     with tempfile.NamedTemporaryFile("w") as config:
         # A silent name blocks for 150 s, which is longer than any case waits.
         print(f"nameserver {harness.HOST}\noptions timeout:30 attempts:5", file=config, flush=True)
         subprocess.run(["mount", "-n", "--bind", config.name, "/etc/resolv.conf"], check=True)
     return NameServer()
+
+
+def add_root(address):
+    serves(address)
+    # The first change waits until every node has reported its release.
+    harness.eventually(lambda: etcdctl.run(address, "role", "add", "root").returncode == 0, PATIENCE_S)
+    etcdctl(address, "user", "add", "root:pw")
+    etcdctl(address, "user", "grant-role", "root", "root")
+
+
+def log_of(name):
+    return pathlib.Path(f"{name}.log").read_text()
+
+
+def await_log(name, *texts):
+    harness.eventually(lambda: any(all(text in line for text in texts) for line in log_of(name).splitlines()),
+                       PATIENCE_S)
+
+
+def node_names(address):
+    """Lists the nodes that `coppicectl cluster` shows, or none if it fails."""
+    done = coppicectl.run(address, "--dial-timeout=2s", "--command-timeout=5s", "-w", "json", "cluster")
+    return [node.get("name") for node in json.loads(done.stdout or "{}").get("nodes", [])]
+
+
+def await_members(address, count):
+    harness.eventually(lambda: len(node_names(address)) >= count, PATIENCE_S)
+
+
+def certificate_flags(host):
+    authority = Authority("tls")
+    certificate, key = authority.certify("peer", address=host)
+    return dict(peer_cert_file=certificate, peer_key_file=key, peer_trusted_ca_file=authority.path("ca.pem"))

@@ -1,21 +1,10 @@
 """Ends a user's tokens, for suites that test how clients log in again. Needs no gRPC library."""
 
 import base64
-import contextlib
 import ctypes
-import http.client
-import json
 import secrets
 
-from support import harness
-
-
-def _post(address, path, request, headers):
-    with contextlib.closing(http.client.HTTPConnection(address, timeout=harness.WAIT_S)) as connection:
-        connection.request("POST", "/v3/auth/" + path, json.dumps(request), headers)
-        reply = connection.getresponse()
-        assert reply.status == 200, reply.read()
-        return json.load(reply)
+from cluster import gateway
 
 
 def end_tokens(address, root_password, user, password):
@@ -23,5 +12,5 @@ def end_tokens(address, root_password, user, password):
     crypt = ctypes.CDLL("libcrypt.so.1").crypt
     crypt.restype = ctypes.c_char_p
     hashed = base64.b64encode(crypt(password.encode(), f"$2a$04${secrets.token_hex(11)}".encode())).decode()
-    token = _post(address, "authenticate", {"name": "root", "password": root_password}, {})["token"]
-    _post(address, "user/changepw", {"name": user, "hashedPassword": hashed}, {"Authorization": token})
+    token = gateway.call(address, "auth/authenticate", {"name": "root", "password": root_password})["token"]
+    gateway.call(address, "auth/user/changepw", {"name": user, "hashedPassword": hashed}, {"Authorization": token})

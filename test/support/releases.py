@@ -1,33 +1,21 @@
-"""Shared by the tests of upgrades: etcdctl and coppicectl calls, a dump of a node's data, and the fixtures' network."""
+"""Shared by the tests of upgrades: etcdctl and coppicectl calls, and a dump of a node's data."""
 
 import base64
-import http.client
 import json
 import os
-import subprocess
-import sys
 import time
 
-from support.harness import BIN_DIR, ROOT, eventually
+from cluster import gateway
+from cluster.ctl import Tool
+from cluster.gateway import b64
+from support.harness import COPPICECTL, ROOT, eventually
 
 FIXTURES = os.path.join(ROOT, "test", "upgrade", "fixtures")
-COPPICECTL = os.path.abspath(os.path.join(BIN_DIR, "coppicectl"))
 NO_READ_LEASES = {"duration_ms": 2000, "prefixes": []}
 
 
-def enter_private_network():
-    """Re-executes this script in its own network namespace, where the ports stored in a fixture are free."""
-    if os.environ.get("COPPICE_PRIVATE_NETWORK") != "1":
-        os.environ["COPPICE_PRIVATE_NETWORK"] = "1"
-        user = [] if os.getuid() == 0 else ["--map-root-user"]
-        os.execvp("unshare", ["unshare", *user, "--net", sys.executable, *sys.argv])
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-
-
 def try_ctl(cluster, name, *words, program="etcdctl"):
-    return subprocess.run(
-        [program, f"--endpoints={cluster.node(name).client}", "--command-timeout=30s", "--dial-timeout=30s",
-         "-w", "json", *words], env=dict(os.environ, ETCDCTL_API="3"), capture_output=True, text=True, timeout=90)
+    return Tool(program).run(cluster.node(name).client, "-w", "json", *words)
 
 
 def ctl(cluster, name, *words, program="etcdctl"):
@@ -62,18 +50,12 @@ def read_lease_list(cluster, name):
 def leased_read(cluster, name, key):
     """The consistency that served a leased read of the key, and the key's value."""
     def attempt():
-        connection = http.client.HTTPConnection(cluster.node(name).client, timeout=30)
-        try:
-            connection.request("POST", "/v3/kv/range", json.dumps({"key": base64.b64encode(key.encode()).decode()}),
-                               {"coppice-consistency": "leased"})
-            response = connection.getresponse()
-            reply = json.load(response)
-        finally:
-            connection.close()
-        if response.status == 503:  # an election
+        reply = gateway.request(cluster.node(name).client, "/v3/kv/range", {"key": b64(key)},
+                                {"coppice-consistency": "leased"})
+        if reply.status == 503:  # an election
             return None
-        assert response.status == 200, reply
-        return response.getheader("coppice-served-consistency"), base64.b64decode(reply["kvs"][0]["value"]).decode()
+        assert reply.status == 200, reply
+        return reply.headers["coppice-served-consistency"], base64.b64decode(reply.json()["kvs"][0]["value"]).decode()
     return eventually(attempt, 60)
 
 
@@ -101,12 +83,7 @@ def identity(cluster, name):
 
 
 def post(cluster, path, **request):
-    connection = http.client.HTTPConnection(cluster.node("p1").client, timeout=30)
-    try:
-        connection.request("POST", "/v3/maintenance/" + path, json.dumps(request))
-        return json.load(connection.getresponse())
-    finally:
-        connection.close()
+    return gateway.request(cluster.node("p1").client, "/v3/maintenance/" + path, request).json()
 
 
 def downgrade(cluster, action, version=""):

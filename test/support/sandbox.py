@@ -12,23 +12,20 @@ import signal
 import socket
 import struct
 import subprocess
-import sys
 import tempfile
 import threading
 from pathlib import Path
 
 from support.harness import eventually
 from support.image import run
+from support.network import namespaces
 
 GATEWAY = "10.244.0.1"
 
 
 def isolate():
     """Restarts the suite in its own namespaces, with a bridge for Hosts and GATEWAY as the name server."""
-    if os.getpid() != 1 or not os.environ.pop("SANDBOX_ENTERED", None):
-        sys.stdout.flush()
-        os.environ["SANDBOX_ENTERED"] = "1"
-        os.execvp("unshare", ["unshare", "--net", "--pid", "--kill-child", "--mount-proc", sys.executable, *sys.argv])
+    assert namespaces.enter("--pid", "--kill-child", "--mount-proc"), "namespaces are not permitted here"
     for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
         del os.environ[name]
     run("ip", "-batch", "-", input=f"""link set lo up

@@ -1,7 +1,6 @@
 """gRPC stubs of every service in proto/, made when this module is loaded: Debian's python3-etcd3 has those of an old
 etcd. For /usr/bin/python3, which has Debian's python3-grpcio and python3-protobuf."""
 
-import base64
 import glob
 import os
 import subprocess
@@ -12,6 +11,8 @@ from google.protobuf import descriptor_pb2, descriptor_pool, json_format, messag
 from support import harness
 
 PROTO = os.path.join(harness.ROOT, "proto")
+URL_EXISTS = ("FAILED_PRECONDITION", "etcdserver: Peer URLs already exists")
+AT_LEARNER = ("FAILED_PRECONDITION", "etcdserver: rpc not supported for learner")
 
 
 def _methods(pattern):
@@ -39,10 +40,6 @@ METHODS = _methods("etcd/*.proto")
 ADMIN_METHODS = _methods("coppice.proto")  # which etcd does not have
 
 
-def b64(text):
-    return base64.b64encode(text.encode()).decode()
-
-
 def channel(client):
     """To "host:port", for answers of any size. Takes no more of a stream than 64 KiB before it is read.
     It has its own connection. Open a new one after the server restarts: an idle channel may not notice."""
@@ -66,3 +63,18 @@ def streams(service, rpc):
 
 def as_json(message):
     return json_format.MessageToDict(message, preserving_proto_field_name=True)
+
+
+SERVICES = {rpc: service for service, rpc in METHODS if service != "Health"}
+
+
+def call(endpoint, rpc, request=None, timeout_s=20):
+    """The (first) response as JSON without its header, or (code, message)."""
+    with channel(endpoint) as opened:
+        try:
+            response = ask(opened, SERVICES[rpc], rpc, request or {}, timeout_s)
+            answer = as_json(next(response) if streams(SERVICES[rpc], rpc) else response)
+        except grpc.RpcError as error:
+            return error.code().name, error.details()
+    answer.pop("header", None)
+    return answer

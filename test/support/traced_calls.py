@@ -5,11 +5,11 @@ Requests are encoded here, because tracing_otlp.py runs with another release of 
 
 import concurrent.futures
 import contextlib
-import re
 import secrets
 
 import grpc
 
+from cluster.metrics import Scrape
 from support import harness
 
 CALLER_SPAN = "00f0e0d0c0b0a090"
@@ -64,5 +64,4 @@ def serving(address, register):
 
 def span_count(node, outcome):
     """The node's count of `exported` or `dropped` spans."""
-    body = harness.http_get(node.metrics, "/metrics")[1]
-    return float(re.search(rf"^coppice_trace_spans_{outcome}_total (\S+)$", body, re.M)[1])
+    return Scrape(node.metrics).sum(f"coppice_trace_spans_{outcome}_total")

@@ -18,13 +18,13 @@ import argparse
 import json
 import os
 import shutil
-import subprocess
+import sys
 import tarfile
 import tempfile
 
-from harness import Cluster, eventually
-from support.releases import (COPPICECTL, FIXTURES, ctl, enter_private_network, grant, history, identity, read_lease,
-                              read_lease_list, try_ctl)
+from harness import COPPICECTL, Cluster, eventually
+from support.network import namespaces
+from support.releases import FIXTURES, ctl, grant, history, identity, read_lease, read_lease_list, try_ctl
 
 CENTURY_S = 100 * 365 * 86400
 
@@ -42,8 +42,7 @@ def restore(cluster, backup):
         data = os.path.join(cluster.folder, node.name)
         shutil.rmtree(data)
         if node.role == "voter":
-            subprocess.run([os.path.join(cluster.bin_dir, "coppicectl"), "snapshot", "restore", backup,
-                            "--data-dir", data], check=True)
+            cluster.restore(node.name, backup)
     start_all(cluster)
     eventually(lambda: try_ctl(cluster, "v1", "get", "kept").returncode == 0, 60)  # a login needs the new token key
 
@@ -117,7 +116,8 @@ def main():
     for option in ("--leases", "--members", "--restore", "--unix-peer", "--auth", "--read-leases"):
         parser.add_argument(option, action="store_true")
     args = parser.parse_args()
-    enter_private_network()
+    if not namespaces.enter():  # where the ports stored in a fixture are free
+        sys.exit("namespaces are not permitted here")
     with tempfile.TemporaryDirectory() as folder:
         cluster = Cluster(folder, args.bin_dir)
         cluster.create(2 if args.members else 3, 1, 0, 23790)

@@ -14,8 +14,8 @@ import sys
 import tempfile
 import threading
 
-from harness import BIN_DIR, ROOT, Results, coppice, eventually, leader
-from support.load import LOADGEN, forwarded
+from harness import BIN_DIR, LOADGEN, ROOT, Results, coppice, eventually, leader
+from support.load import forwarded
 from support.releases import (add_unix_member, ctl, downgrade, grant, leased_read, overview, post, read_lease, try_ctl,
                               try_read_lease)
 
@@ -117,11 +117,6 @@ def wait_for_version(cluster, version):
     eventually(lambda: all(overview(cluster, name)["cluster_version"] == version for name in ORDER[:4]), 60)
 
 
-def log_of(cluster, name):
-    with open(cluster.log_path(name), encoding="utf-8") as log:
-        return log.read()
-
-
 def check_auth_shuts_out_a_proxy_of(old, cluster):
     for words in (["role", "add", "root"], ["user", "add", "root:pw"], ["user", "grant-role", "root", "root"]):
         ctl(cluster, "p1", *words)
@@ -135,8 +130,8 @@ def check_auth_shuts_out_a_proxy_of(old, cluster):
     cluster.stop(["p2"])
     eventually(lambda: try_ctl(cluster, "p1", "auth", "enable").returncode == 0, 60)
     cluster.start("p2")
-    eventually(lambda: "upgrade the older one" in log_of(cluster, "p2"), 60)
-    eventually(lambda: any("audit: refused proxy" in log_of(cluster, name) for name in ORDER[:4]), 60)
+    eventually(lambda: "upgrade the older one" in cluster.log_text("p2"), 60)
+    eventually(lambda: any("audit: refused proxy" in cluster.log_text(name) for name in ORDER[:4]), 60)
     assert try_ctl(cluster, "p2", "get", "first", "--consistency=s", "--command-timeout=2s").returncode != 0
     assert ctl(cluster, "p1", "--user=root:pw", "get", "first")["count"] == 1
 
@@ -198,11 +193,9 @@ def roll_back_to_0_3(old, cluster):
 def check_backup_restores_with(old, backup):
     with coppice(1, ready=False) as cluster:
         cluster.kill("v1")
-        data = os.path.join(cluster.folder, "v1")
-        shutil.rmtree(data)
-        subprocess.run([os.path.join(old, "coppicectl"), "snapshot", "restore", backup, "--data-dir", data],
-                       capture_output=True, timeout=60, check=True)
+        shutil.rmtree(os.path.join(cluster.folder, "v1"))
         cluster.bin_dir = old
+        cluster.restore("v1", backup)
         cluster.start("v1")
         cluster.wait_ready(["v1"], 60)
         assert ctl(cluster, "v1", "get", "first")["count"] == 1
