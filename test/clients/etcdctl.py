@@ -30,7 +30,7 @@ def in_background(*words):
 def outlives_the_token(wait_s):
     assert "etcdserver: permission denied" in etcdctl("put", "forbidden", "1", fails=True)
     lease = etcdctl("lease", "grant", "5").split()[1]
-    revision = etcdctl.json("put", "ctl/held", "early", f"--lease={lease}")["header"]["revision"]
+    revision = json.loads(etcdctl("put", "ctl/held", "early", f"--lease={lease}", "-w", "json"))["header"]["revision"]
     with in_background("lease", "keep-alive", lease), in_background("watch", "ctl/held", f"--rev={revision}") as watch:
         assert [watch.stdout.readline() for _ in range(3)] == ["PUT\n", "ctl/held\n", "early\n"]
         time.sleep(wait_s)

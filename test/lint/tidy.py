@@ -12,6 +12,7 @@ import re
 import sys
 
 import tidy_source
+from python_imports import check_python_imports
 from tidy_source import Tree
 
 # Which part may include (and link) which. `loadgen`, `test`, `fuzz` and `bench` may use all.
@@ -49,12 +50,20 @@ ARROWS["voter"] = ARROWS["learner"] = COMMON
 ARROWS["proxy"] = COMMON - {"raft", "wal", "state", "mvcc", "mvcc_rocksdb", "backup", "node"}
 ANY = {"loadgen", "test", "bench", "fuzz"}
 
-# Pure parts: same inputs, same outputs. Matched against the path, tests left out.
-PURE = re.compile(
-    r"common/raft/|common/replica/|common/auth/|"
-    r"client/(core|credentials|types|endpoints|keep_alive|key_ledger|retry|session_revision|watch_resume)[._]|"
-    r"common/api/watch/watch_session[._]|"
-    r"proxy/routing/(router|distance|hedge_policy|outlier)[._]|proxy/pool/connection_plan[._]|proxy/watch/")
+# In the proxy, a folder includes only those after it.
+PROXY_LAYERS = ["proxy/requests", "proxy/pool", "proxy/routing"]
+
+# Pure parts: same inputs, same outputs. A folder, or a stem with its `stem_*` files; tests are left out.
+PURE = [
+    "common/raft/", "common/replica/", "common/auth/", "common/api/watch/watch_session",
+    *(f"client/{stem}" for stem in ("core", "credentials", "types", "endpoints", "keep_alive", "key_ledger", "retry",
+                                    "session_revision", "watch_resume")),
+    *(f"proxy/routing/{stem}" for stem in ("router", "distance", "hedge_policy", "outlier")),
+    "proxy/pool/connection_plan", "proxy/requests/coalescer", "proxy/requests/pacer", "proxy/watch/",
+]
+# These parts take only a data type (io::Origin, trace::SpanRef) from a header that also has impure classes.
+PURE_MAY_INCLUDE = {"proxy/requests/coalescer": ("common/io/activity.h", "common/trace/active_span.h"),
+                    "proxy/requests/pacer": ("common/io/activity.h",)}
 IMPURE = re.compile(
     r"(thread|mutex|shared_mutex|condition_variable|future|chrono|ctime|time\.h|random|fstream|"
     r"filesystem|unistd\.h|fcntl\.h|poll\.h|pthread\.h|sys/.*|netinet/.*|arpa/.*|"
@@ -130,14 +139,27 @@ def check_libraries(tree):
                     yield path, 1, f"the proxy gets {header} through {via}", "arrows"
 
 
-def check_pure(tree):
+def check_proxy_layers(tree):
     for path in tree.cpp():
-        if not PURE.search(path) or tree.is_test(path):
+        folder = os.path.dirname(path)
+        if folder not in PROXY_LAYERS or tree.is_test(path):
             continue
         for header, via in sorted(tree.closure(path).items()):
-            if IMPURE.match(header):
-                what = "" if via == path else f" through {via}"
-                yield path, 1, f"a pure part includes <{header}>{what}", "pure"
+            if os.path.dirname(header) in PROXY_LAYERS[:PROXY_LAYERS.index(folder)]:
+                yield path, 1, f"{folder} must not include {header} (through {via})", "arrows"
+
+
+def check_pure(tree):
+    for pattern in PURE:
+        starts = pattern if pattern.endswith("/") else (pattern + ".", pattern + "_")
+        paths = [path for path in tree.cpp() if path.startswith(starts) and not tree.is_test(path)]
+        if not paths:
+            yield "test/lint/tidy.py", 1, f"PURE's pattern {pattern} matches no file", "pure"
+        for path in paths:
+            for header, via in sorted(tree.closure(path, PURE_MAY_INCLUDE.get(pattern, ())).items()):
+                if IMPURE.match(header):
+                    what = "" if via == path else f" through {via}"
+                    yield path, 1, f"a pure part includes <{header}>{what}", "pure"
 
 
 def _part_of_target(folder, target):
@@ -271,7 +293,8 @@ def check_mutants(tree):
 
 
 CHECKS = [check_arrows, check_libraries, check_pure, check_links, check_registered, check_sleeps,
-          check_file_size, check_function_size, check_machine_paths, check_executable, check_mutants]
+          check_file_size, check_function_size, check_machine_paths, check_executable, check_mutants,
+          check_proxy_layers, check_python_imports]
 
 
 def run(root):

@@ -92,20 +92,20 @@ class Tree:
         """The file of this tree that `header` names, or None for a system or generated one."""
         return header if header in self._known else None
 
-    def closure(self, path):
-        """All that `path` pulls in: {header: the file through which it came}."""
-        if path not in self._closure:
+    def closure(self, path, ignored=()):
+        """All that `path` pulls in: {header: the file through which it came}. Headers in `ignored` are not followed."""
+        if (path, ignored) not in self._closure:
             seen, queue = {}, [path]
             while queue:
                 current = queue.pop()
                 for _, header in self.includes(current):
-                    if header in seen:
+                    if header in seen or header in ignored:
                         continue
                     seen[header] = current
                     if self.resolve(header):
                         queue.append(header)
-            self._closure[path] = seen
-        return self._closure[path]
+            self._closure[path, ignored] = seen
+        return self._closure[path, ignored]
 
 
 _TARGET = re.compile(r"\b(coppice_library|coppice_test|coppice_binary|target_link_libraries)\s*"

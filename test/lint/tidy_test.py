@@ -10,6 +10,7 @@ import tidy
 import tidy_source
 
 CLEAN = {
+    **{pattern + ("a.h" if pattern.endswith("/") else ".h"): "" for pattern in tidy.PURE},
     "common/base/ids.h": "#pragma once\n#include <cstdint>\n",
     "common/raft/core.h": '#pragma once\n#include "common/base/ids.h"\n',
     "common/raft/core.cc": '#include "common/raft/core.h"\nint Step() {\n  return 1;\n}\n',
@@ -113,6 +114,45 @@ class TidyTest(unittest.TestCase):
                 self.plant(path, "#include <thread>\n")
                 self.assert_finds("pure", path)
                 os.remove(os.path.join(self.root, path))
+
+    def test_a_pure_pattern_that_matches_only_a_test(self):
+        os.remove(os.path.join(self.root, "proxy/requests/pacer.h"))
+        self.plant("proxy/requests/pacer_test.h", "")
+        self.assert_finds("pure", "test/lint/tidy.py", "proxy/requests/pacer matches no file")
+
+    def test_a_header_that_one_pure_part_may_include_excuses_nothing_else(self):
+        self.plant("common/io/activity.h", "#include <mutex>\n")
+        self.plant("proxy/requests/pacer.h", '#include "common/io/activity.h"\n')
+        self.assertEqual(tidy.run(self.root), [])
+        self.plant("proxy/requests/pacer.h", '#include "common/io/activity.h"\n#include <mutex>\n')
+        self.assert_finds("pure", "proxy/requests/pacer.h", "<mutex>")
+
+    def test_the_proxys_includes_run_from_requests_to_pool_to_routing(self):
+        self.plant("proxy/requests/node.cc", '#include "proxy/pool/pool.h"\n')
+        self.plant("proxy/pool/pool.h", '#include "proxy/routing/router.h"\n')
+        self.assertEqual(tidy.run(self.root), [])
+        self.plant("proxy/routing/address.cc", '#include "proxy/pool/pool.h"\n')
+        self.assert_finds("arrows", "proxy/routing/address.cc", "must not include proxy/pool/pool.h")
+
+    def test_importing_a_suite(self):
+        for path in ("test/e2e/network.py", "test/support/__init__.py", "test/support/network.py", "test/e2e/cases.py"):
+            self.plant(path, "")
+        os.chmod(os.path.join(self.root, "test/e2e/network.py"), 0o755)
+        self.plant("test/e2e/tls.py", "import cases\nfrom support import network\n")
+        self.assertEqual(tidy.run(self.root), [])
+        for line in ("import network", "from network import url", "def f():\n    import network as other"):
+            self.plant("test/e2e/tls.py", line)
+            self.assert_finds("suite-import", "test/e2e/tls.py", "test/e2e/network.py")
+
+    def test_python_folders_in_a_circle(self):
+        self.plant("loadgen/driver.py", "from support import kube")
+        self.plant("test/support/__init__.py", "")
+        self.plant("test/support/kube.py", "from cluster.ctl import Tool")
+        self.plant("deploy/cluster/ctl.py", "")
+        self.assertEqual(tidy.run(self.root), [])
+        self.plant("deploy/cluster/ctl.py", "import driver")
+        self.assertEqual({(f[0], f[3]) for f in tidy.run(self.root)}, {
+            (path, "import-circle") for path in ("loadgen/driver.py", "test/support/kube.py", "deploy/cluster/ctl.py")})
 
     def test_a_forbidden_link(self):
         self.plant("common/base/CMakeLists.txt",
