@@ -74,8 +74,11 @@ class Build:
                            "-R", f"^({'|'.join(sorted(names))})$", env=SANITIZER_ENV)
         if not report.exists():
             raise Failure(f"ctest exited with {code} and wrote no report")
-        counts = [gtest_cases(case.findtext("system-out") or "", case.get("status") == "run")
-                  for case in ElementTree.parse(report).iter("testcase")]
+        outputs = [(case, case.findtext("system-out") or "") for case in ElementTree.parse(report).iter("testcase")]
+        counts = [gtest_cases(output, case.get("status") == "run") for case, output in outputs]
+        for case, output in outputs:
+            for name in re.findall(r"^\[  SKIPPED \] (\S+\.\S+).* \(\d+ ms\)$", output, re.M):
+                step.skip(f"{case.get('name')}: {name}")
         step.count(sum(passed for passed, _ in counts), sum(failed for _, failed in counts), code)
 
     def simulate(self, step: Step, *arguments: str, few: bool = False) -> str:

@@ -32,7 +32,7 @@ class StableLeaderTest(unittest.TestCase):
         """Returns whether the case passed, and how often it ran."""
         cluster = mock.Mock(nodes=lambda _: [mock.Mock()], pid=lambda _: pid)
         case = mock.Mock(side_effect=outcomes)
-        with mock.patch.object(harness, "raft_term", side_effect=terms), contextlib.redirect_stdout(io.StringIO()):
+        with mock.patch("support.harness.raft_term", side_effect=terms), contextlib.redirect_stdout(io.StringIO()):
             try:
                 harness.with_stable_leader(lambda: contextlib.nullcontext(cluster), case)
             except AssertionError:

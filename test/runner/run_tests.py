@@ -2,8 +2,8 @@
 """Runs the repository's tests. Without options: linters, the build, the quick unit tests, 200 simulator seeds and a
 small cluster that loses its leader.
 
-Prints a line for each step and ends with `N passed, N failed`. Exits with 0 only if nothing failed.
-The logs are in build/test-logs.
+Prints a line for each step, names what was skipped, and ends with `N passed, N failed`. Exits with 0 only if nothing
+failed. The logs are in build/test-logs.
 """
 
 import argparse
@@ -72,7 +72,8 @@ def run_step(definition: Definition, options: Options, deadline: float) -> Step:
     except Failure as error:
         step.fail(error)
     counts = f"{step.passed} passed" + (f", {step.failed} FAILED" if step.failed else "")
-    print(f"{counts if step.passed or step.failed else 'done':<28} {time.monotonic() - begun:6.0f} s", flush=True)
+    counts += f", {len(step.skips)} skipped" if step.skips else ""
+    print(f"{'done' if counts == '0 passed' else counts:<28} {time.monotonic() - begun:6.0f} s", flush=True)
     if step.failed:
         print_failure(step)
     return step
@@ -100,6 +101,12 @@ def run_steps(definitions: Sequence[Definition], options: Options, limit_s: floa
     return done
 
 
+def print_summary(done: Sequence[Step]) -> None:
+    if skips := [f"  {step.name}: {what}" for step in done for what in sorted(step.skips)]:
+        print(f"{len(skips)} skipped:", *skips, sep="\n")
+    print(f"{sum(step.passed for step in done)} passed, {sum(step.failed for step in done)} failed")
+
+
 def main() -> int:
     args = parse_args(sys.argv[1:])
     if args.list:
@@ -109,10 +116,9 @@ def main() -> int:
     os.environ.setdefault("CCACHE_DEPEND", "1")  # otherwise a cache miss preprocesses each source twice
     begun = time.monotonic()
     done = run_steps(args.steps, args.options, CI_LIMIT_S if args.mode == "ci" else float("inf"))
-    failed = sum(step.failed for step in done)
     print(f"took {(time.monotonic() - begun) / 60:.1f} minutes")
-    print(f"{sum(step.passed for step in done)} passed, {failed} failed")
-    return 1 if failed else 0
+    print_summary(done)
+    return 1 if any(step.failed for step in done) else 0
 
 
 if __name__ == "__main__":

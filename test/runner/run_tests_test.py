@@ -4,6 +4,7 @@
 import contextlib
 import io
 import os
+import sys
 import tempfile
 import unittest
 from pathlib import Path
@@ -80,8 +81,26 @@ class RunTest(unittest.TestCase):
         self.script("good", "echo '1 passed, 9 failed'; echo '3 passed, 0 failed'")
         self.script("silent", "true")
         self.script("crashes", "echo '2 passed, 0 failed'; exit 1")
-        suites.run(self.step, [["missing"], ["silent"], ["crashes"], ["good"]], self.folder)
-        self.assertEqual(self.counts(), (5, 3))
+        self.script("empty", "echo '0 passed, 0 failed'")
+        suites.run(self.step, [["missing"], ["silent"], ["crashes"], ["empty"], ["good"]], self.folder)
+        self.assertEqual(self.counts(), (5, 4))
+
+    def test_the_summary_counts_and_names_skipped_suites_and_cases(self):
+        def suite(name, code):
+            (self.folder / f"{name}.py").write_text(f"import sys\nfrom harness import *\n{code}\n")
+            self.script(name, f"PYTHONPATH={suites.FOLDER} exec {sys.executable} {self.folder}/{name}.py")
+
+        suite("whole", "sys.exit(skip_suite('no\\n browser'))")
+        suite("partly", "def needs_root(): raise Skip('not root')\nresults = Results()\n"
+                        "results.each([needs_root, int])\nresults.skip('fish', 'not installed')\n"
+                        "sys.exit(results.close())")
+        plan = [Definition("e2e", lambda step: suites.run(step, [["whole"], ["partly"]], self.folder), Level.CI)]
+        run_tests.print_summary(run_tests.run_steps(plan, self.options, 300))
+        step_line, *summary = self.printed.getvalue().splitlines()
+        self.assertIn("1 passed, 3 skipped", step_line)
+        self.assertEqual(summary, ["3 skipped:", "  e2e: partly: fish: not installed",
+                                   "  e2e: partly: needs root: not root", "  e2e: whole: all cases: no browser",
+                                   "1 passed, 0 failed"])
 
     def test_the_extra_lane_runs_at_the_same_time_and_counts(self):
         os.mkfifo(self.folder / "pipe")
@@ -143,14 +162,14 @@ class RunTest(unittest.TestCase):
             self.assertEqual(self.counts(), (20, 1))
 
     def test_a_sanitizer_report_after_the_last_case_is_a_failure(self):
-        self.script("good", "echo '[  PASSED  ] 3 tests.'")
+        self.script("good", "echo '[  SKIPPED ] Disk.Full (0 ms)'; echo '[  PASSED  ] 3 tests.'")
         self.script("leaks", "echo '[  PASSED  ] 2 tests.'; exit 1")
         (self.folder / "CTestTestfile.cmake").write_text(
             "".join(f"add_test({name} {self.folder / name})\n" for name in ("good", "leaks", "good_too")))
         build = builds.Build("fake", str(self.folder))
         with mock.patch.object(build, "compile"):
             build.run_tests(self.step, ["good", "leaks"])
-        self.assertEqual(self.counts(), (5, 1))
+        self.assertEqual((self.counts(), self.step.skips), ((5, 1), ["good: Disk.Full"]))
 
 
 if __name__ == "__main__":

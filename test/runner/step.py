@@ -45,6 +45,7 @@ class Step:
     def __init__(self, name: str, limit_s: float, options: Options) -> None:
         self.name, self.options = name, options
         self.passed = self.failed = 0
+        self.skips: list[str] = []  # what did not run on this machine, and why
         self.log_path = options.logs / f"{name}.log"
         self._deadline = time.monotonic() + limit_s
         self._lock = threading.Lock()
@@ -60,6 +61,10 @@ class Step:
         with self._lock:
             self.passed += passed
             self.failed += max(failed, int(exit_code != 0))
+
+    def skip(self, what: str) -> None:
+        with self._lock:
+            self.skips.append(what)
 
     def cancel(self) -> None:
         """Makes running and later commands raise Failure."""
@@ -107,13 +112,17 @@ class Step:
         self.count(int(code == 0), 0, code)
 
     def suite(self, *command: str | Path, env: Mapping[str, str] | None = None, limit_s: float = float("inf")) -> None:
-        """Runs a program that ends with the line `N passed, N failed`. It fails without that line."""
+        """Runs a program that prints `skip WHAT: WHY` for what it leaves out, and ends with `N passed, N failed`.
+        It fails without that last line, or if it neither ran nor skipped a case."""
         try:
             code, output = self.run(*command, env=env, limit_s=limit_s)
             totals = re.findall(r"^(\d+) passed, (\d+) failed$", output, re.M)
-            if not totals:
+            skips = re.findall(r"^skip (.*)$", output, re.M)
+            if not totals or (totals[-1] == ("0", "0") and not skips):
                 raise Failure(f"{command[0]} exited with {code} and did not report its cases")
             self.count(int(totals[-1][0]), int(totals[-1][1]), code)
+            for what in skips:
+                self.skip(f"{Path(command[0]).name}: {what}")
         except Failure as error:
             self.fail(error)
 

@@ -65,7 +65,7 @@ def compare_traces(step: Step, seeds: str) -> None:
 def format_check(step: Step) -> None:
     """clang-format"""
     if step.options.short and not shutil.which("clang-format-14"):  # Debian 13
-        print("skipped without clang-format-14: ", end="")
+        step.skip("clang-format-14 is not installed")
         return
     files = step.must("git", "ls-files", "*.h", "*.cc", quiet=True).splitlines()
     step.check("clang-format-14", "--dry-run", "-Werror", *files)
@@ -128,6 +128,8 @@ def scripts(step: Step) -> None:
         code, output = step.run(sys.executable, path, "-v")
         step.count(len(re.findall(r"\.\.\. ok$", output, re.M)),
                    len(re.findall(r"\.\.\. (?:FAIL|ERROR)$", output, re.M)), code)
+        for case, why in re.findall(r"^(\w+) .* \.\.\. skipped '(.*)'$", output, re.M):
+            step.skip(f"{path.name}: {case}: {why}")
 
 
 def end_to_end(step: Step) -> None:
