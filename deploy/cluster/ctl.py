@@ -35,7 +35,7 @@ class Tool:
 
     def start(self, endpoints: str | None, *words: str, **options: Any) -> "subprocess.Popen[Any]":
         """Starts a command without waiting for it. The options are Popen's."""
-        options.setdefault("env", self.env or environment())
+        options = {"env": self.env or environment(), "stdin": subprocess.DEVNULL, **options}
         return subprocess.Popen(self.command(endpoints, *words), **options)
 
     def run(self, endpoints: str | None, *words: str, stdin: str | bytes = "", timeout_s: float = 240,

@@ -1,6 +1,6 @@
 """An etcd cluster on loopback, to compare and measure against. From the folder `deploy`:
 
-  python3 -m cluster.etcd build             etcd and etcdutl 3.7 from their Go modules (3 minutes cold); prints etcd's path
+  python3 -m cluster.etcd build             etcd and etcdutl 3.7 from Go modules (3 minutes); prints etcd's path
   python3 -m cluster.etcd up [--voters N] [--dir D]   starts it; prints endpoints and pids
   python3 -m cluster.etcd down [--dir D]    stops it and removes D
 

@@ -77,8 +77,7 @@ def reconnect_watchers(rig, until):
          "--watch-connections", "50", "--keys", "1000", "--prefix", "many/", "--rate", "100",
          "--connections", "2", "--streams", "8", "--duration", f"{left:.0f}s", "--warmup", "0s",
          "--quiet"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    all_there = becomes_true(lambda: (rig.cluster.metric("p1", "coppice_proxy_watchers") or 0) >= 10000,
-                           30)
+    all_there = becomes_true(lambda: (rig.cluster.metric("p1", "coppice_proxy_watchers") or 0) >= 10000, 30)
     rig.expect("10,000 watchers are there", all_there)
     for _ in rounds(rig, until - 8):
         name = rig.rng.choice(["p1", "p1", rig.rng.choice(rig.names("learner"))])

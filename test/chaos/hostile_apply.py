@@ -73,7 +73,8 @@ def watchers(rig, prefix):
     with contextlib.ExitStack() as stack:
         for name in names:
             out = stack.enter_context(open(os.path.join(rig.folder, f"watch-{name}"), "wb"))
-            watch = coppicectl.start(rig.cluster.node(name).client, "watch", prefix, "--prefix", "--prev-kv", stdout=out)
+            watch = coppicectl.start(rig.cluster.node(name).client, "watch", prefix, "--prefix", "--prev-kv",
+                                     stdout=out)
             stack.callback(watch.wait)
             stack.callback(watch.kill)
         time.sleep(1)

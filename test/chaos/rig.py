@@ -61,9 +61,9 @@ class ChaosCluster(Cluster):
         """Replaces what is armed in a process; no lines: nothing is."""
         self._write(os.path.join(self.folder, name + ".failpoints"), "".join(l + "\n" for l in lines))
 
-    def scrape(self, name):
+    def scrape(self, name, required=False):
         """A process that is dead or paused has no samples."""
-        return Scrape(self.node(name).metrics, required=False, timeout_s=2)
+        return Scrape(self.node(name).metrics, required, timeout_s=2)
 
     def metric(self, name, metric, default=None):
         return self.scrape(name).get(metric, default)

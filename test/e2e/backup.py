@@ -11,21 +11,21 @@ import tempfile
 import time
 
 import harness
-from harness import LOADGEN, coppicectl, etcdctl
+from harness import coppicectl
 from cluster import etcd as peer
+from cluster.ctl import Tool
 from support import network, releases
+from support.load import generate
 from support.operations import revision
 
 KEYS = 30_000  # more than one level of the file's tree
 LARGE = b"0123456789abcdef" * (1 << 16)  # 1 MiB
+etcdctl = Tool("etcdctl", wait_s=60)
 
 
 def fill(endpoint):
     """Returns the key's lease."""
-    done = subprocess.run([LOADGEN, "run", "put", "--target", endpoint, "--keys", str(KEYS), "--preload",
-                           "--value-size", "64", "--warmup", "0s", "--duration", "0.5s", "--quiet"],
-                          capture_output=True, text=True, timeout=60, check=False)
-    assert done.returncode == 0, done
+    generate("put", endpoint, f"--keys={KEYS} --preload --value-size=64 --duration=0.5s")
     lease = etcdctl(endpoint, "lease", "grant", "5000").split()[1]
     etcdctl(endpoint, "put", "a/leased", "1", f"--lease={lease}")
     for value in range(5):
@@ -249,8 +249,8 @@ def refuses(folder):
 def jumps(folder):
     """What clients saw of the cluster that was lost is never ahead of them."""
     target = os.path.join(folder, "jumped")
-    coppicectl(None, "snapshot", "restore", os.path.join(folder, "v1"), "--data-dir", target, "--bump-revision", "1000000",
-               "--mark-compacted")
+    coppicectl(None, "snapshot", "restore", os.path.join(folder, "v1"), "--data-dir", target,
+               "--bump-revision", "1000000", "--mark-compacted")
     with harness.coppice(1) as cluster:
         before = revision(cluster.node("v1").client)
         cluster.stop(["v1"])

@@ -10,7 +10,8 @@ import tempfile
 from pathlib import Path
 
 import harness
-from harness import coppicectl, etcdctl
+from harness import coppicectl
+from cluster.ctl import Tool
 from cluster.etcd import Etcd
 from cluster.gateway import b64
 from support import stubs
@@ -21,6 +22,7 @@ from support.stubs import call
 VALUE_BYTES = 2100
 SIZES = (0, 1, 123, 124, 246, 247)
 ALL = {"key": b64("k"), "range_end": b64("l")}
+etcdctl = Tool("etcdctl", wait_s=60)
 
 
 def put(endpoint, numbers, size=VALUE_BYTES):

@@ -6,16 +6,15 @@ import glob
 import os
 import re
 import signal
-import subprocess
 import sys
 import time
 
 import harness
-from harness import LOADGEN
 from cluster import gateway
 from cluster.gateway import b64
 from cluster.metrics import Scrape
 from support import releases
+from support.load import generate
 from support.operations import hashes, local, oldest_file
 
 # The log keeps 256 MiB, in files of 64 MiB. It is written until the first ones are gone.
@@ -27,11 +26,7 @@ LARGE_STORE_KEYS = 50_000
 
 def write_until_cut(cluster, names):
     for _ in range(120):
-        done = subprocess.run(
-            [LOADGEN, "run", "put", "--target", cluster.node(names[0]).client, "--keys", str(KEYS),
-             "--value-size", str(VALUE_BYTES), "--warmup", "0s", "--duration", "1s", "--quiet"],
-            capture_output=True, text=True, timeout=60, check=False)
-        assert done.returncode == 0, done
+        generate("put", cluster.node(names[0]).client, f"--keys={KEYS} --value-size={VALUE_BYTES} --duration=1s")
         if all(oldest_file(cluster, name) > 1 for name in names):
             return
     raise AssertionError(f"the logs are whole: {[oldest_file(cluster, name) for name in names]}")

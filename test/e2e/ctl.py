@@ -2,11 +2,11 @@
 """coppicectl says what etcdctl says: each runs the same command lines against an etcd of its own."""
 
 import re
-import subprocess
 import sys
 
 import harness
-from harness import COPPICECTL
+from harness import COPPICECTL, coppicectl
+from cluster.ctl import Tool
 from support import commands
 
 # etcdctl drops this flag silently.
@@ -75,14 +75,13 @@ def mirrors():
     """Under other names, within one etcd: as it was, then as it changes."""
     with harness.etcd("v1") as etcd:
         def run(*arguments):
-            return subprocess.run([COPPICECTL, "--endpoints=" + etcd["client"], *arguments], capture_output=True, text=True,
-                                  timeout=10, check=True).stdout
+            return coppicectl(etcd["client"], *arguments)
 
         for i in range(3):
             run("put", f"a/{i}", str(i))
         for flags, there in ((["--dest-prefix=b/"], "b/"), (["--no-dest-prefix"], ""), (["--rev=4", "--dest-prefix=c/"], "c/")):
-            mirror = subprocess.Popen([COPPICECTL, "--endpoints=" + etcd["client"], "make-mirror", "--prefix=a/", *flags,
-                                       etcd["client"]])
+            mirror = coppicectl.start(etcd["client"], "make-mirror", "--prefix=a/", *flags,
+                                      etcd["client"])
             try:
                 harness.eventually(lambda: run("get", there + "2"))
                 assert bool(run("get", there + "0")) == ("--rev=4" not in flags), flags
@@ -95,8 +94,7 @@ def mirrors():
                 mirror.wait()
     for arguments, said in (([], "one destination"), (["x", "--dest-prefix=b", "--no-dest-prefix"], "choose one"),
                             (["127.0.0.1:1"], "cannot connect")):
-        done = subprocess.run([COPPICECTL, "--endpoints=127.0.0.1:1", "make-mirror", *arguments], capture_output=True, text=True,
-                              timeout=20, check=False)
+        done = Tool(COPPICECTL, wait_s=None).run("127.0.0.1:1", "make-mirror", *arguments, timeout_s=30)
         assert done.returncode != 0 and said in done.stderr, done
 
 

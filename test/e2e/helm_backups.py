@@ -13,7 +13,7 @@ from harness import Skip
 from helm_values import CHART
 from support.network import namespaces
 
-OWN_MOUNTS = namespaces.unshare("--mount")
+OWN_MOUNTS = namespaces.unshare("--mount", "--map-root-user")
 
 
 def run(folder, cluster, *command, keep=2, text="", fails=False):

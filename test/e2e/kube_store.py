@@ -29,8 +29,8 @@ FLAGS = {"voter": PATIENT, "learner": PATIENT, "proxy": [*PATIENT, "--watch-prog
 
 def stored(cluster, name, resource):
     """Returns the revision of each object, as this node has it, without Kubernetes' cache in between."""
-    done = etcdctl.run("https://" + cluster.node(name).client, *cluster.client_flags(), "get", f"/registry/{resource}/default/",
-               "--prefix", "--keys-only", "-w", "json")
+    done = etcdctl.run("https://" + cluster.node(name).client, *cluster.client_flags(), "get",
+                       f"/registry/{resource}/default/", "--prefix", "--keys-only", "-w", "json")
     assert done.returncode == 0, done.stderr
     return {base64.b64decode(kv["key"]).decode().rpartition("/")[2]: kv["mod_revision"]
             for kv in json.loads(done.stdout).get("kvs", [])}
@@ -92,7 +92,8 @@ def caches_never_listed_again(plane):
 def needs_a_certificate(cluster):
     authority, *_ = cluster.client_flags()
     for node in cluster.nodes("proxy"):
-        refused = etcdctl.run("https://" + node.client, authority, "--command-timeout=1s", "get", "/registry/", "--prefix")
+        refused = etcdctl.run("https://" + node.client, authority, "--command-timeout=1s", "get", "/registry/",
+                              "--prefix")
         assert refused.returncode != 0 and not refused.stdout, refused
 
 

@@ -33,8 +33,7 @@ def lock_excludes(cluster):
 
     def work(tool):
         while not ending.is_set():
-            answer = tool.run(proxy, "lock", "mutex", "--", "sh", "-c",
-                         SECTION.format(cluster.folder))
+            answer = tool.run(proxy, "lock", "mutex", "--", "sh", "-c", SECTION.format(cluster.folder))
             (done if answer.returncode == 0 else failed).append((tool, answer.returncode, answer.stderr))
 
     def progress(count=6):
@@ -70,7 +69,8 @@ def holders_are_fenced(cluster):
     proxy, path = cluster.node("p1").client, os.path.join(cluster.folder, "fences")
     section = f"{COPPICECTL} --endpoints={proxy} get $ETCD_LOCK_KEY -w json >> {path}"
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
-        list(pool.map(lambda tool: tool.run(proxy, "lock", "fenced", "--", "sh", "-c", section), [etcdctl, coppicectl] * 6))
+        list(pool.map(lambda tool: tool.run(proxy, "lock", "fenced", "--", "sh", "-c", section),
+                      [etcdctl, coppicectl] * 6))
     with open(path, encoding="utf-8") as f:
         fences = [json.loads(line)["kvs"][0]["create_revision"] for line in f]
     assert len(fences) == 12 and fences == sorted(set(fences)), fences
@@ -106,7 +106,8 @@ def elections_are_observed(cluster):
                 if name == "first":
                     cluster.kill(harness.leader(cluster))  # of the voters: the election goes on
                     # Resigning is a write, whose outcome is unknown if it goes to the dead voter.
-                    harness.eventually(lambda: coppicectl.run(proxy, "--command-timeout=5s", "put", "probe", "1").returncode == 0)
+                    harness.eventually(
+                        lambda: coppicectl.run(proxy, "--command-timeout=5s", "put", "probe", "1").returncode == 0)
                 leader.send_signal(signal.SIGTERM if tool == coppicectl else signal.SIGINT)
                 assert leader.wait(harness.WAIT_S) == 0, "it gives up its lead in order"
         finally:

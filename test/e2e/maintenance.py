@@ -11,7 +11,7 @@ from harness import etcdctl
 
 
 def ids(cluster):
-    rows = etcdctl.run(cluster.node("v1").client, "member", "list").stdout.splitlines()
+    rows = etcdctl(cluster.node("v1").client, "member", "list").splitlines()
     return {row.split(", ")[2]: row.split(", ")[0] for row in rows}
 
 

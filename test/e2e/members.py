@@ -51,7 +51,8 @@ def count_as_etcd(cluster):
     etcdctl(cluster.node(leader).client, "put", "counted", "1")
 
     # Nodes propose their registrations too.
-    scrape = harness.eventually(lambda: (now := cluster.scrape(leader)).sum("etcd_server_proposals_pending") == 0 and now)
+    scrape = harness.eventually(
+        lambda: (now := cluster.scrape(leader)).sum("etcd_server_proposals_pending") == 0 and now)
     put = {"grpc_method": "Put", "grpc_service": "etcdserverpb.KV", "grpc_type": "unary"}
     for name, labels in (("grpc_server_started_total", put), ("grpc_server_handled_total", {"grpc_code": "OK", **put}),
                          ("grpc_server_handling_seconds_count", put), ("etcd_network_peer_sent_bytes_total", {}),
@@ -90,7 +91,8 @@ def learner_is_promoted(cluster):
     endpoint = cluster.node("p1").client
     name, member = add_by_hand(cluster, "--learner")
     assert "in sync with leader" in etcdctl.fails(endpoint, "member", "promote", member)
-    assert "too many learner" in etcdctl.fails(endpoint, "member", "add", "x", "--learner", "--peer-urls=http://127.0.0.1:9")
+    assert "too many learner" in etcdctl.fails(endpoint, "member", "add", "x", "--learner",
+                                               "--peer-urls=http://127.0.0.1:9")
     cluster.start(name)
     cluster.wait_ready([name])
     harness.eventually(lambda: "promoted" in etcdctl.run(endpoint, "--command-timeout=5s", "member", "promote",
@@ -125,7 +127,8 @@ def one_grows(cluster):
         assert local(cluster, "add-voter") == name
         cluster.config["names"].append(name)
     cluster.kill("v1")
-    harness.eventually(lambda: "1" in etcdctl.run(cluster.node("v3").client, "--command-timeout=5s", "get", "kept").stdout)
+    harness.eventually(
+        lambda: "1" in etcdctl.run(cluster.node("v3").client, "--command-timeout=5s", "get", "kept").stdout)
 
 
 def main():

@@ -169,7 +169,8 @@ def snapshot_fits(cluster):
     for name in paused:
         cluster.signal(name, signal.SIGCONT)
     for name in paused:
-        harness.eventually(lambda name=name: "installed a snapshot" in cluster.log_text(name)[logged[name]:], PATIENCE_S)
+        harness.eventually(lambda name=name: "installed a snapshot" in cluster.log_text(name)[logged[name]:],
+                           PATIENCE_S)
     cluster.wait_ready(paused, PATIENCE_S)
     # Fragmentation can leave one of them with so few values that both indexes fit.
     assert any("frees the old index" in cluster.log_text(name) for name in paused)

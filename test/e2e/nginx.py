@@ -6,7 +6,6 @@
 """
 
 import contextlib
-import json
 import os
 import queue
 import re
@@ -218,7 +217,7 @@ def write_is_not_repeated(recipe, backends):
     trap = Trap(key.encode())
 
     def versions():
-        return [kv["version"] for kv in json.loads(etcdctl.run(backends[0], "get", key, "-w", "json").stdout).get("kvs", [])]
+        return [kv["version"] for kv in etcdctl.json(backends[0], "get", key).get("kvs", [])]
 
     def spring_when_applied():
         harness.eventually(versions)

@@ -5,7 +5,6 @@ Where namespaces are permitted, the nodes use an address that is not loopback, s
 (see peer_access.py).
 """
 
-import base64
 import contextlib
 import itertools
 import pathlib
@@ -16,6 +15,7 @@ import threading
 import harness
 from harness import etcdctl
 from cluster import gateway
+from cluster.gateway import b64
 from support import network
 from support.network import AS_ROOT, REMOTE, add_root, await_log, await_members, certificate_flags, log_of
 
@@ -33,15 +33,15 @@ class Client(threading.Thread):
         self.rounds, self.failures = 0, []
 
     def run(self):
-        key = base64.b64encode(self.name.encode()).decode()
+        key, headers = b64(self.name), {"Authorization": self.token}
         for number in itertools.count():
             if self.stopping.wait(0.005):
                 return
-            value = base64.b64encode(str(number).encode()).decode()
+            value = b64(str(number))
             with self.drained:
                 try:
-                    gateway.call(self.address, "kv/put", {"key": key, "value": value}, {"Authorization": self.token})
-                    assert gateway.call(self.address, "kv/range", {"key": key}, {"Authorization": self.token})["kvs"][0]["value"] == value
+                    gateway.call(self.address, "kv/put", {"key": key, "value": value}, headers)
+                    assert gateway.call(self.address, "kv/range", {"key": key}, headers)["kvs"][0]["value"] == value
                 except Exception as error:
                     self.failures.append(f"{self.name}: {error!r}")
                 self.rounds += 1
@@ -144,7 +144,7 @@ def tls_is_turned_on(nodes, host):
         fleet.roll(True, scheme="https", waiver=True, peer_tls_optional="true", **files)
         for member in members():
             etcdctl(fleet.addresses["v1"], AS_ROOT, "member", "update", f"{member['ID']:x}",
-               f"--peer-urls=https://{fleet.peers[member['name']]}")
+                    f"--peer-urls=https://{fleet.peers[member['name']]}")
         fleet.roll(False, scheme="https", **files)
         assert [member["peerURLs"][0][:6] for member in members()] == ["https:"] * 3
         fleet.refuses("whether it needs https://")

@@ -5,12 +5,13 @@ import os
 import sys
 
 import harness
-from harness import etcdctl
+from cluster.ctl import Tool
 from support.operations import corrupt, revision
 from support.stubs import AT_LEARNER, URL_EXISTS, call
 
 MIB = 1 << 20
 QUOTA = 8 * MIB
+etcdctl = Tool("etcdctl", wait_s=60)
 
 
 def listed_endpoints(proxy):

@@ -134,8 +134,8 @@ def a_voter_that_cannot_forward_writes_is_not_ready(nodes):
 
 def main():
     results = harness.Results()
-    results.each((a_voter_that_dials_with_tls_too_early_is_not_ready, a_voter_that_cannot_forward_writes_is_not_ready),
-                  through=network.run)
+    results.each((a_voter_that_dials_with_tls_too_early_is_not_ready,
+                  a_voter_that_cannot_forward_writes_is_not_ready), through=network.run)
     return results.close()
 
 

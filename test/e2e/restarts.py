@@ -44,7 +44,7 @@ def backup_status(client):
 
 
 def page_status(cluster, name):
-    return str(gateway.request(cluster.node(name).metrics, "/ui/data", {}, {"Content-Type": "application/json"}).status)
+    return gateway.request(cluster.node(name).metrics, "/ui/data", {}).status
 
 
 def crash_keeps_the_rules(cluster):
@@ -62,7 +62,7 @@ def crash_keeps_the_rules(cluster):
         expect(cluster.client(name, bob).status("Range", **READ), DENIED, name)
         expect(cluster.client(name).status("Range", **READ), NO_USER, name)
         expect(backup_status(cluster.client(name)), NO_USER, name)
-        expect(page_status(cluster, name), "401", name)
+        expect(page_status(cluster, name), 401, name)
 
 
 def a_proxy_keeps_its_rules(cluster):
@@ -146,7 +146,7 @@ def rollback_waits_for_a_round(cluster):
         floor.write_bytes(before)
         start_alone(cluster, name)
         assert "must reach a leader" in backup_status(cluster.client(name))[1], name
-        expect(page_status(cluster, name), "503", name)
+        expect(page_status(cluster, name), 503, name)
         for words in (["get", KEY.decode(), "--consistency=serializable"], ["endpoint", "status"]):
             done = ctl(cluster, f"--endpoints={cluster.node(name).client}", "--command-timeout=300ms", *words)
             assert done.returncode != 0, (name, words, done.stdout)

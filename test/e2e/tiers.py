@@ -10,9 +10,10 @@ import sys
 import time
 
 import harness
-from harness import LOADGEN, coppicectl, etcdctl
+from harness import coppicectl, etcdctl
 from cluster import gateway
 from support import commands
+from support.load import generate
 
 PAST = 3000  # events
 IDLE_S = 3
@@ -28,9 +29,9 @@ def session_revision(cluster):
         put = coppicectl(cluster.node("p1").client, "put", "session", str(i), "-w", "json")
         revision = re.search(r'"revision":(\d+)', put).group(1)
         for words in (["--consistency=serializable"], ["--consistency=bounded"], []):
-            read = coppicectl.run(cluster.node("l1").client, "get", "session", "--print-value-only",
-                       f"--min-revision={revision}", *words)
-            assert read.stdout == f"{i}\n", f"{words}: {read.stdout} after {i}"
+            read = coppicectl(cluster.node("l1").client, "get", "session", "--print-value-only",
+                              f"--min-revision={revision}", *words)
+            assert read == f"{i}\n", f"{words}: {read} after {i}"
 
 
 def trailers(cluster):
@@ -38,14 +39,13 @@ def trailers(cluster):
         for words, consistency in ((["--consistency=linearizable"], "linearizable"),
                                    (["--consistency=bounded", "--max-staleness=2s"], "bounded"),
                                    (["--consistency=serializable"], "serializable")):
-            said = coppicectl.run(cluster.node(name).client, "--show-served", "get", "s/a", *words).stderr
-            assert consistency in said and re.search(r"\d(us|ms|s)\b", said), f"{name} {words}: {said}"
+            done = coppicectl.run(cluster.node(name).client, "--show-served", "get", "s/a", *words)
+            said = done.stderr if done.returncode == 0 else ""
+            assert consistency in said and re.search(r"\d(us|ms|s)\b", said), done
 
 
 def put_past(address):
-    subprocess.run([LOADGEN, "run", "put", "--target", address, "--prefix", "past/", "--preload", "--keys", str(PAST),
-                    "--value-size", "64", "--rate", "10", "--duration", "0.2s", "--warmup", "0s", "--quiet"],
-                   stdout=subprocess.DEVNULL, timeout=30, check=True)
+    generate("put", address, f"--prefix=past/ --preload --keys={PAST} --value-size=64 --rate=10 --duration=0.2s")
 
 
 def responses_of_the_past(address):
@@ -78,10 +78,7 @@ def progress(cluster):
 
 def like_kubernetes(cluster):
     """The load generator checks lists, guarded updates and watches."""
-    done = subprocess.run([LOADGEN, "run", "kube", "--target", cluster.node("p1").client, "--keys", "1000", "--streams", "2",
-                           "--warmup", "0s", "--duration", "2s", "--quiet"],
-                          capture_output=True, text=True, timeout=90, check=False)
-    assert done.returncode == 0, done.stderr + done.stdout
+    generate("kube", cluster.node("p1").client, "--keys=1000 --streams=2 --duration=2s")
 
 
 def gauges(cluster):

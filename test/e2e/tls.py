@@ -32,14 +32,15 @@ def serves(cluster):
         assert etcdctl.run(client, *flags, "get", "tls", "--print-value-only").stdout == f"{name}\n"
         found = coppicectl.run(client, *flags, "get", "tls", "--print-value-only")
         assert found.stdout == f"{name}\n", found
-        loose = coppicectl.run(client, *["--insecure-skip-tls-verify", *flags[1:]], "get", "tls")
+        loose = coppicectl.run(client, "--insecure-skip-tls-verify", *flags[1:], "get", "tls")
         assert loose.returncode == 0, loose
         files = [word for flag in flags for word in flag.split("=")]
         done = run(["curl", "-sS", *files, "-d", '{"key":"dGxz"}', f"{client}/v3/kv/range"])
         assert '"kvs"' in done.stdout, done
         assert run(["curl", "-sS", *files, f"{client}/health"]).stdout.startswith('{"health":"true"')
     proxy = "https://" + cluster.node("p1").client
-    harness.eventually(lambda: coppicectl.run(proxy, *flags, "cluster").stdout.count(" ok ") == len(cluster.config["names"]))
+    harness.eventually(
+        lambda: coppicectl.run(proxy, *flags, "cluster").stdout.count(" ok ") == len(cluster.config["names"]))
 
 
 def refuses(cluster):
@@ -127,9 +128,8 @@ def made_at_the_start():
         voter = subprocess.Popen([*command, "--auto-tls", "--peer-auto-tls"], stderr=subprocess.DEVNULL,
                                  stdout=subprocess.DEVNULL)
         try:
-            harness.eventually(lambda: etcdctl.run(client, *["--insecure-skip-tls-verify",
-                                                        "--insecure-transport=false"],
-                                               "put", "a", "1").returncode == 0)
+            flags = ["--insecure-skip-tls-verify", "--insecure-transport=false"]
+            harness.eventually(lambda: etcdctl.run(client, *flags, "put", "a", "1").returncode == 0)
         finally:
             voter.terminate()
             voter.wait(harness.WAIT_S)

@@ -1,7 +1,6 @@
 """Loads from etcdctl that check what it was told while nodes fail."""
 
 import base64
-import json
 import os
 import re
 import signal
@@ -18,14 +17,34 @@ IMPATIENT = "--command-timeout=3s"  # for requests that may fail
 WRITERS = 2
 
 
-class Load:
+class Writers:
+    """Writers runs `_write(number)` on WRITERS threads until the `with` block ends."""
+
+    def __init__(self, endpoint, prefix):
+        self.endpoint, self.prefix = endpoint, prefix
+        self.stopping = threading.Event()
+        self.threads = [threading.Thread(target=self._write, args=(w,)) for w in range(WRITERS)]
+
+    def _write(self, writer):
+        raise NotImplementedError
+
+    def __enter__(self):
+        for thread in self.threads:
+            thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self.stopping.set()
+        for thread in self.threads:
+            thread.join()
+
+
+class Load(Writers):
     """Puts and linearizable reads through the proxy, until the `with` block ends."""
 
-    def __init__(self, endpoint, prefix, writers=2):
-        self.endpoint, self.prefix = endpoint, prefix
+    def __init__(self, endpoint, prefix):
+        super().__init__(endpoint, prefix)
         self.acknowledged, self.stale = [], []
-        self.stopping = threading.Event()
-        self.threads = [threading.Thread(target=self._write, args=(w,)) for w in range(writers)]
 
     def _write(self, writer):
         number = 0
@@ -38,16 +57,6 @@ class Load:
             read = etcdctl.run(self.endpoint, IMPATIENT, "get", key, "--print-value-only")
             if read.returncode == 0 and read.stdout.strip() != str(number):
                 self.stale.append((key, read.stdout))
-
-    def __enter__(self):
-        for thread in self.threads:
-            thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self.stopping.set()
-        for thread in self.threads:
-            thread.join()
 
     def progressed(self, count=4):
         """Waits until `count` more puts are acknowledged."""
@@ -84,15 +93,13 @@ def kill_and_restart(cluster, choose, number):
         load.check(cluster.node(name).client)
 
 
-class Clients:
+class Clients(Writers):
     """Puts, gets and a watch of all that is put, until the `with` block ends. An error that etcdctl shows has
     outlived what the gRPC client tries again by itself."""
 
     def __init__(self, endpoint, prefix):
-        self.endpoint, self.prefix = endpoint, prefix
+        super().__init__(endpoint, prefix)
         self.put, self.failed_puts, self.failed_gets = [], [], []
-        self.stopping = threading.Event()
-        self.threads = [threading.Thread(target=self._write, args=(w,)) for w in range(WRITERS)]
         self.out = tempfile.TemporaryFile("w+")
         self.watcher = etcdctl.start(endpoint, "watch", prefix, "--prefix", "--rev=1", stdout=self.out, stderr=self.out)
 
@@ -117,7 +124,7 @@ class Clients:
 
     def versions(self):
         """How often each key was put."""
-        answer = json.loads(etcdctl.run(self.endpoint, "get", self.prefix, "--prefix", "-w", "json").stdout)
+        answer = etcdctl.json(self.endpoint, "get", self.prefix, "--prefix")
         return {base64.b64decode(kv["key"]).decode(): kv["version"] for kv in answer["kvs"]}
 
     def check(self, failed_puts_max, puts_twice=False):
@@ -129,16 +136,6 @@ class Clients:
         assert puts_twice or set(versions.values()) == {1}, "a put was done twice"
         harness.eventually(lambda: Counter(self.watched()) == versions or self.watcher.poll() is not None, BACK_S)
         assert self.watcher.poll() is None, "the watch ended"
-
-    def __enter__(self):
-        for thread in self.threads:
-            thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self.stopping.set()
-        for thread in self.threads:
-            thread.join()
 
     def close(self):
         self.watcher.kill()

@@ -14,6 +14,13 @@ CONNECTIONS, STREAMS = 4, 64
 REQUEST_TIMEOUT_S = 5
 
 
+def generate(workload, target, options):
+    """Runs a load without a warm-up, which must succeed."""
+    done = subprocess.run([LOADGEN, "run", workload, f"--target={target}", "--warmup=0s", "--quiet", *options.split()],
+                          capture_output=True, text=True, timeout=90, check=False)
+    assert done.returncode == 0, done.stderr + done.stdout
+
+
 def forwarded(cluster, name):
     """Requests that proxies have sent to this node since it started."""
     return cluster.scrape(name).sum("coppice_forwarded_requests_total")

@@ -133,7 +133,7 @@ def run(case, *args):
 
 def isolate():
     """Restarts the suite in its own namespaces, and returns the name server there; None if that is not permitted."""
-    if not namespaces.enter("--mount"):
+    if not namespaces.enter("--mount", "--map-root-user"):
         return None
     with tempfile.NamedTemporaryFile("w") as config:
         # A silent name blocks for 150 s, which is longer than any case waits.
