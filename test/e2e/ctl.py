@@ -80,8 +80,7 @@ def mirrors():
         for i in range(3):
             run("put", f"a/{i}", str(i))
         for flags, there in ((["--dest-prefix=b/"], "b/"), (["--no-dest-prefix"], ""), (["--rev=4", "--dest-prefix=c/"], "c/")):
-            mirror = coppicectl.start(etcd["client"], "make-mirror", "--prefix=a/", *flags,
-                                      etcd["client"])
+            mirror = coppicectl.start(etcd["client"], "make-mirror", "--prefix=a/", *flags, etcd["client"])
             try:
                 harness.eventually(lambda: run("get", there + "2"))
                 assert bool(run("get", there + "0")) == ("--rev=4" not in flags), flags

@@ -115,8 +115,8 @@ def refuses(cluster):
 
 def takes_two_learners(cluster):
     for port in (7, 8, 9):
-        said = etcdctl(cluster.node("v1").client, "member", "add", "x", "--learner",
-                       f"--peer-urls=http://127.0.0.1:{port}", fails=port == 9)
+        run = etcdctl.fails if port == 9 else etcdctl
+        said = run(cluster.node("v1").client, "member", "add", "x", "--learner", f"--peer-urls=http://127.0.0.1:{port}")
     assert "too many learner" in said
 
 
