@@ -1,8 +1,8 @@
 // Command go-driver generates load with etcd's official Go client and checks every reply.
 //
 // It takes a subset of the options of `coppice-loadgen run` and prints a result in the same JSON
-// format. loadgen/drivers.py builds and runs it. The exit status is 0 after a run, even one with
-// errors, which the result counts; 1 if the run could not be done; 2 for wrong usage.
+// format. loadgen/measure/clients.py builds and runs it. The exit status is 0 after a run, even one
+// with errors, which the result counts; 1 if the run could not be done; 2 for wrong usage.
 package main
 
 import (
@@ -10,6 +10,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -19,18 +20,16 @@ import (
 
 const usage = `usage: go-driver SCENARIO --target ADDR[,ADDR] [options]
 scenarios
-  put | range | mixed   puts, reads of single keys, or both (--read-ratio)
-  list                  reads of all --keys in one range
-  watch-open            opens watches on one key, with a start revision, and keeps them open
-  fill                  transactions of 100 puts, which cover --keys in a scattered order
-  pages | stream        lists of all --keys, in pages of 500 or by RangeStream
-  count | keys          count-only or keys-only ranges over all --keys
-  resume                watches one key after another from --revision, until its first event
-Reads expect the keys that --preload or fill wrote, with the same --prefix and --value-size.
+  put | range   puts or reads of single keys
+  batch         transactions of 100 gets
+  list | pages  reads of all --keys, in one range or in pages of 500
+  fill          transactions of 100 puts, which cover --keys in a scattered order
+  watch-open    opens watches on --keys in turn, and keeps them open
+  fan-out       writes each of --keys, and waits until all --watchers have the event
+  keepalive     renews --keys leases, each time on a new stream
+Reads expect the keys that fill wrote, with the same --prefix and --value-size.
 options
 `
-
-var scenarios = []string{"put", "range", "mixed", "list", "watch-open", "fill", "pages", "stream", "count", "keys", "resume"}
 
 // A process is a server whose CPU time is counted under the name of its tier.
 type process struct {
@@ -39,25 +38,25 @@ type process struct {
 }
 
 type options struct {
-	scenario     string
-	targets      []string
-	connections  int
-	clients      int
-	keys         int
-	valueSize    int
-	prefix       string
-	readRatio    float64
-	consistency  string
-	maxStaleness time.Duration
-	preload      bool
-	duration     time.Duration
-	warmup       time.Duration
-	timeout      time.Duration
-	operations   int64
-	atRevision   int64
-	otherWrite   bool
-	writeRate    int
-	processes    []process
+	scenario    string
+	targets     []string
+	connections int
+	clients     int
+	keys        int
+	valueSize   int
+	prefix      string
+	consistency string
+	duration    time.Duration
+	warmup      time.Duration
+	timeout     time.Duration
+	operations  int64
+	rate        int
+	watchers    int
+	fromNow     bool
+	pause       int
+	saveReply   string
+	canned      bool
+	processes   []process
 }
 
 func (o *options) setProcesses(text string) error {
@@ -88,28 +87,28 @@ func (o *options) flags() *flag.FlagSet {
 	flags.IntVar(&o.keys, "keys", 100000, "number of keys, drawn uniformly")
 	flags.IntVar(&o.valueSize, "value-size", 256, "bytes in a value")
 	flags.StringVar(&o.prefix, "prefix", "go/", "prefix of each key")
-	flags.Float64Var(&o.readRatio, "read-ratio", 0.95, "share of reads in mixed")
-	flags.StringVar(&o.consistency, "consistency", "linearizable", "linearizable, bounded or serializable")
-	flags.DurationVar(&o.maxStaleness, "max-staleness", 500*time.Millisecond, "bound of a bounded read")
-	flags.BoolVar(&o.preload, "preload", false, "write every key first")
+	flags.StringVar(&o.consistency, "consistency", "linearizable", "linearizable, leased, bounded (500 ms) or serializable")
 	flags.DurationVar(&o.duration, "duration", 10*time.Second, "measured time")
 	flags.DurationVar(&o.warmup, "warmup", 2*time.Second, "time before the measurement")
 	flags.DurationVar(&o.timeout, "timeout", 30*time.Second, "deadline of a request")
 	flags.Int64Var(&o.operations, "operations", 0, "send this many requests, without warm-up or time limit")
-	flags.Int64Var(&o.atRevision, "revision", 0, "revision of pages, stream, count, keys and resume; 0 is the newest")
-	flags.BoolVar(&o.otherWrite, "other-write", false, "write an unrelated key after the first part of pages or stream")
-	flags.IntVar(&o.writeRate, "write-rate", 0, "puts per second to --keys beside the scenario")
+	flags.IntVar(&o.rate, "rate", 0, "requests per second in an open loop, instead of --clients")
+	flags.IntVar(&o.watchers, "watchers", 1000, "watches of fan-out")
+	flags.BoolVar(&o.fromNow, "from-now", false, "open watches without a start revision")
+	flags.IntVar(&o.pause, "pause", 0, "send SIGSTOP to this process after the warm-up; the caller resumes it")
+	flags.StringVar(&o.saveReply, "save-reply", "", "write the last reply to this file, for coppice-floor")
+	flags.BoolVar(&o.canned, "canned", false, "the target is coppice-floor: always send the request of --save-reply")
 	return flags
 }
 
 func (o *options) validate() error {
 	switch {
-	case !slices.Contains(scenarios, o.scenario):
-		return fmt.Errorf("the scenario must be one of %s", strings.Join(scenarios, ", "))
+	case requests[o.scenario] == nil:
+		return fmt.Errorf("the scenario must be one of %s", strings.Join(slices.Sorted(maps.Keys(requests)), ", "))
 	case len(o.targets) == 0 || slices.Contains(o.targets, ""):
 		return errors.New("--target ADDR[,ADDR] is required")
-	case !slices.Contains([]string{"linearizable", "bounded", "serializable"}, o.consistency):
-		return errors.New("--consistency must be linearizable, bounded or serializable")
+	case !slices.Contains([]string{"linearizable", "leased", "bounded", "serializable"}, o.consistency):
+		return errors.New("--consistency must be linearizable, leased, bounded or serializable")
 	case o.connections < 1 || o.connections > 10000:
 		return errors.New("--connections must be from 1 to 10000")
 	case o.clients < 1 || o.clients > 100000:
@@ -120,12 +119,12 @@ func (o *options) validate() error {
 		return fmt.Errorf("--value-size must be from 64 to %d", noiseBytes)
 	case o.prefix == "" || len(o.prefix) > 24:
 		return errors.New("--prefix must have 1 to 24 bytes")
-	case !(o.readRatio >= 0 && o.readRatio <= 1):
-		return errors.New("--read-ratio must be from 0 to 1")
+	case o.scenario == "fan-out" && (o.clients > 1 || o.rate > 0 || o.watchers < 1):
+		return errors.New("fan-out needs --watchers, one client and no --rate")
 	case o.duration <= 0 || o.timeout <= 0:
 		return errors.New("--duration and --timeout must be positive")
-	case o.warmup < 0 || o.operations < 0 || o.atRevision < 0 || o.writeRate < 0:
-		return errors.New("--warmup, --operations, --revision and --write-rate must not be negative")
+	case o.warmup < 0 || o.operations < 0 || o.rate < 0 || o.pause < 0:
+		return errors.New("--warmup, --operations, --rate and --pause must not be negative")
 	}
 	return nil
 }

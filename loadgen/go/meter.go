@@ -41,6 +41,7 @@ type errorCount struct {
 type result struct {
 	Seconds           float64      `json:"seconds"`
 	RequestsPerSecond float64      `json:"requests_per_s"`
+	LongestGapSeconds float64      `json:"longest_gap_s"` // without a successful request
 	Bad               int          `json:"bad"`
 	Series            []*series    `json:"series"`
 	Errors            []errorCount `json:"errors"`
@@ -55,6 +56,8 @@ type meter struct {
 	mutex         sync.Mutex // guards the rest
 	measuring     bool
 	began, ended  time.Time
+	lastSuccess   time.Time
+	longestGap    time.Duration
 	before, after []time.Duration
 	series        map[string]*series
 	errors        map[string]int
@@ -87,12 +90,19 @@ func (m *meter) begin() {
 	m.mutex.Lock()
 	defer m.mutex.Unlock()
 	m.measuring, m.began, m.before = true, time.Now(), m.cpuTimes()
+	m.lastSuccess = m.began
+}
+
+func (m *meter) closeGap() {
+	now := time.Now()
+	m.lastSuccess, m.longestGap = now, max(m.longestGap, now.Sub(m.lastSuccess))
 }
 
 func (m *meter) end() {
 	m.mutex.Lock()
 	defer m.mutex.Unlock()
 	m.measuring, m.ended, m.after = false, time.Now(), m.cpuTimes()
+	m.closeGap()
 }
 
 func (m *meter) add(name string, latency time.Duration, err error) {
@@ -109,6 +119,7 @@ func (m *meter) add(name string, latency time.Duration, err error) {
 	switch {
 	case err == nil:
 		s.OK++
+		m.closeGap()
 		s.latencies[latency.Microseconds()]++
 		return
 	case errors.Is(err, errWrong):
@@ -141,10 +152,11 @@ func (s *series) quantiles() map[string]int64 {
 func (m *meter) result() *result {
 	m.mutex.Lock()
 	defer m.mutex.Unlock()
-	r := &result{Seconds: m.ended.Sub(m.began).Seconds(), Errors: []errorCount{}}
+	r := &result{Seconds: m.ended.Sub(m.began).Seconds(), LongestGapSeconds: m.longestGap.Seconds(), Errors: []errorCount{}}
 	ok := 0
 	for _, name := range slices.Sorted(maps.Keys(m.series)) {
-		s := m.series[name]
+		s := new(series)
+		*s = *m.series[name] // late replies of an open loop still change the original
 		s.PerSecond, s.LatencyUs = float64(s.OK)/r.Seconds, s.quantiles()
 		ok += s.OK
 		r.Bad += s.Errors + s.Wrong

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"sync"
 	"sync/atomic"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/metadata"
 )
+
+const leaseSeconds = 3600 // no lease expires while something is measured
 
 // errWrong marks a reply that cannot be right, as opposed to a request that failed.
 var errWrong = errors.New("wrong reply")
@@ -24,11 +24,9 @@ type workload struct {
 	data *dataSet
 	// The highest revision in any reply. A request that starts later must not see a lower one.
 	revision atomic.Int64
-	// How many keys fill and resume have begun with.
-	filled, resumed atomic.Int64
-
-	mutex   sync.Mutex
-	watches []clientv3.WatchChan // guarded by mutex
+	filled   atomic.Int64       // how many keys fill has begun with
+	leases   []clientv3.LeaseID // constant during the load
+	watches  watches
 }
 
 func (w *workload) observe(revision int64) {
@@ -40,27 +38,29 @@ func (w *workload) observe(revision int64) {
 	}
 }
 
-// next sends one request and returns the name of the series that counts it.
-func (w *workload) next(client *clientv3.Client) (string, error) {
-	if request := bulkRequests[w.scenario]; request != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), w.timeout)
-		defer cancel()
-		return w.scenario, request(w, ctx, client)
-	}
-	switch {
-	case w.scenario == "watch-open":
-		return "watch open", w.openWatch(client)
-	case w.scenario == "list":
-		return "list", w.read(client, 0, w.keys)
-	case w.scenario == "put", w.scenario == "mixed" && rand.Float64() >= w.readRatio:
-		return "put", w.put(client, rand.IntN(w.keys))
-	}
-	return w.consistency, w.read(client, rand.IntN(w.keys), 1)
+// requests has, for each scenario, the function that sends one request and checks its reply.
+var requests = map[string]func(*workload, context.Context, *clientv3.Client) error{
+	"put": func(w *workload, ctx context.Context, client *clientv3.Client) error {
+		return w.put(ctx, client, rand.IntN(w.keys))
+	},
+	"range": func(w *workload, ctx context.Context, client *clientv3.Client) error {
+		return w.read(ctx, client, w.draw(0), 1)
+	},
+	"list": func(w *workload, ctx context.Context, client *clientv3.Client) error {
+		return w.read(ctx, client, 0, w.keys)
+	},
+	"batch": (*workload).batch, "fill": (*workload).fill, "pages": (*workload).pages,
+	"watch-open": (*workload).openWatch, "fan-out": (*workload).checkWatches, "keepalive": (*workload).keepAlive,
 }
 
-func (w *workload) put(client *clientv3.Client, number int) error {
+// send calls a request's function with the deadline of --timeout.
+func (w *workload) send(client *clientv3.Client, request func(*workload, context.Context, *clientv3.Client) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), w.timeout)
 	defer cancel()
+	return request(w, ctx, client)
+}
+
+func (w *workload) put(ctx context.Context, client *clientv3.Client, number int) error {
 	key, before := w.data.key(number), w.revision.Load()
 	reply, err := client.Put(ctx, key, w.data.value(key))
 	if err != nil {
@@ -73,18 +73,18 @@ func (w *workload) put(client *clientv3.Client, number int) error {
 	return nil
 }
 
-// withConsistency adds the metadata of a bounded read or watch. etcd ignores it.
+// withConsistency adds the metadata of a bounded or leased read. etcd ignores it.
 func (w *workload) withConsistency(ctx context.Context) context.Context {
-	if w.consistency != "bounded" {
-		return ctx
+	switch w.consistency {
+	case "bounded":
+		return metadata.AppendToOutgoingContext(ctx, "coppice-consistency", "bounded", "coppice-max-staleness", "500ms")
+	case "leased":
+		return metadata.AppendToOutgoingContext(ctx, "coppice-consistency", "leased")
 	}
-	return metadata.AppendToOutgoingContext(ctx, "coppice-consistency", "bounded",
-		"coppice-max-staleness", fmt.Sprintf("%dms", w.maxStaleness.Milliseconds()))
+	return ctx
 }
 
-func (w *workload) read(client *clientv3.Client, first, count int) error {
-	ctx, cancel := context.WithTimeout(context.Background(), w.timeout)
-	defer cancel()
+func (w *workload) read(ctx context.Context, client *clientv3.Client, first, count int) error {
 	var how []clientv3.OpOption
 	if count > 1 {
 		how = append(how, clientv3.WithRange(w.data.key(first+count)))
@@ -102,7 +102,7 @@ func (w *workload) read(client *clientv3.Client, first, count int) error {
 	}
 	w.observe(reply.Header.GetRevision())
 	if len(reply.Kvs) != count || reply.Count != int64(count) || reply.More {
-		return wrong("keys are missing or extra; was --preload given?")
+		return wrong("keys are missing or extra; did fill write them?")
 	}
 	for i, kv := range reply.Kvs {
 		if !w.data.holds(kv, w.data.key(first+i)) {
@@ -112,47 +112,11 @@ func (w *workload) read(client *clientv3.Client, first, count int) error {
 	return nil
 }
 
-// openWatch returns when the server has confirmed a watch that starts at the next revision.
-func (w *workload) openWatch(client *clientv3.Client) error {
-	ctx, cancel := context.WithCancel(context.Background())
-	defer time.AfterFunc(w.timeout, cancel).Stop()
-	watch := client.Watch(w.withConsistency(ctx), w.data.key(0), clientv3.WithRev(w.revision.Load()+1),
-		clientv3.WithCreatedNotify())
-	reply, open := <-watch
-	switch {
-	case !open:
-		return errors.New("a watch was not confirmed")
-	case reply.Err() != nil:
-		return reply.Err()
-	case !reply.Created || len(reply.Events) > 0:
-		return wrong("a watch did not begin with its confirmation")
+func (w *workload) keepAlive(ctx context.Context, client *clientv3.Client) error {
+	id := w.leases[rand.IntN(len(w.leases))]
+	reply, err := client.KeepAliveOnce(ctx, id)
+	if err == nil && (reply.ID != id || reply.TTL != leaseSeconds) {
+		return wrong("a keep-alive did not renew its lease")
 	}
-	w.mutex.Lock()
-	defer w.mutex.Unlock()
-	w.watches = append(w.watches, watch)
-	return nil
-}
-
-// checkWatches writes the watched key, and expects that write as the first event of every watch.
-// No request may be in flight.
-func (w *workload) checkWatches(client *clientv3.Client) error {
-	if len(w.watches) == 0 {
-		return nil
-	}
-	if err := w.put(client, 0); err != nil {
-		return err
-	}
-	deadline := time.After(w.timeout)
-	for _, watch := range w.watches {
-		select {
-		case reply := <-watch:
-			if len(reply.Events) != 1 || reply.Events[0].Kv.ModRevision != w.revision.Load() ||
-				!w.data.holds(reply.Events[0].Kv, w.data.key(0)) {
-				return wrong("a watch did not deliver the expected event")
-			}
-		case <-deadline:
-			return wrong("a watch delivered no event")
-		}
-	}
-	return nil
+	return err
 }

@@ -4,21 +4,32 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 )
 
-// inParallel runs work(0) to work(count-1) concurrently and returns the first of their errors.
+// inParallel runs work(0) to work(count-1), up to 64 at a time, and returns one of their errors.
 func inParallel(count int, work func(index int) error) error {
-	results := make(chan error, count)
-	for index := range count {
-		go func() { results <- work(index) }()
+	workers := min(count, 64)
+	results := make(chan error, workers)
+	for worker := range workers {
+		go func() {
+			var err error
+			for index := worker; index < count && err == nil; index += workers {
+				err = work(index)
+			}
+			results <- err
+		}()
 	}
 	var first error
-	for range count {
+	for range workers {
 		if err := <-results; first == nil {
 			first = err
 		}
@@ -36,45 +47,91 @@ func endpoints(o *options, index int) []string {
 	return found
 }
 
-// connect returns clients that have each completed a linearizable read.
+// saveReplies returns an interceptor that writes each reply to the file, so that the last one stays.
+func saveReplies(path string) grpc.UnaryClientInterceptor {
+	return func(ctx context.Context, method string, request, reply any, connection *grpc.ClientConn,
+		invoke grpc.UnaryInvoker, how ...grpc.CallOption) error {
+		if err := invoke(ctx, method, request, reply, connection, how...); err != nil {
+			return err
+		}
+		message, err := proto.Marshal(reply.(proto.Message))
+		if err != nil {
+			return err
+		}
+		return os.WriteFile(path, message, 0o600)
+	}
+}
+
+// firstRequest is a linearizable read. A server with a canned reply gets the scenario's request.
+func (w *workload) firstRequest(ctx context.Context, client *clientv3.Client) error {
+	if w.canned {
+		return requests[w.scenario](w, ctx, client)
+	}
+	reply, err := client.Get(ctx, w.prefix)
+	if err == nil {
+		w.observe(reply.Header.GetRevision())
+	}
+	return err
+}
+
+// connect returns clients that have each completed a request.
 func connect(w *workload) ([]*clientv3.Client, error) {
 	clients := make([]*clientv3.Client, w.connections)
-	dialers := min(w.connections, 32)
-	return clients, inParallel(dialers, func(dialer int) error {
-		for i := dialer; i < len(clients); i += dialers {
-			config := clientv3.Config{Endpoints: endpoints(w.options, i), DialTimeout: w.timeout}
-			client, err := clientv3.New(config)
-			if err != nil {
-				return fmt.Errorf("cannot connect to %v: %w", config.Endpoints, err)
-			}
-			ctx, cancel := context.WithTimeout(context.Background(), w.timeout)
-			reply, err := client.Get(ctx, w.prefix)
-			cancel()
-			if err != nil {
-				return fmt.Errorf("cannot read from %v: %w", config.Endpoints, err)
-			}
-			w.observe(reply.Header.GetRevision())
-			clients[i] = client
+	return clients, inParallel(len(clients), func(i int) (err error) {
+		config := clientv3.Config{Endpoints: endpoints(w.options, i), DialTimeout: w.timeout}
+		if w.saveReply != "" {
+			config.DialOptions = []grpc.DialOption{grpc.WithChainUnaryInterceptor(saveReplies(w.saveReply))}
+		}
+		if clients[i], err = clientv3.New(config); err == nil {
+			err = w.send(clients[i], (*workload).firstRequest)
+		}
+		if err != nil {
+			return fmt.Errorf("cannot read from %v: %w", config.Endpoints, err)
 		}
 		return nil
 	})
 }
 
-func preload(w *workload, clients []*clientv3.Client) error {
-	writers := min(w.keys, 256)
-	return inParallel(writers, func(writer int) error {
-		for key := writer; key < w.keys; key += writers {
-			if err := w.put(clients[writer%len(clients)], key); err != nil {
-				return fmt.Errorf("--preload: %w", err)
-			}
-		}
-		return nil
-	})
+// prepare opens the watches or grants the leases that the scenario needs.
+func prepare(w *workload, clients []*clientv3.Client) error {
+	switch w.scenario {
+	case "fan-out":
+		return inParallel(w.watchers, func(i int) error { return w.send(clients[i%len(clients)], (*workload).openWatch) })
+	case "keepalive":
+		w.leases = make([]clientv3.LeaseID, w.keys)
+		return inParallel(w.keys, func(i int) error {
+			return w.send(clients[0], func(_ *workload, ctx context.Context, client *clientv3.Client) error {
+				reply, err := client.Grant(ctx, leaseSeconds)
+				if err == nil {
+					w.leases[i] = reply.ID
+				}
+				return err
+			})
+		})
+	}
+	return nil
 }
 
-// load runs the closed loop until more returns false. Each goroutine takes its connections in turn
+// openLoop starts requests at --rate until more returns false, whatever became of earlier ones.
+// Latency counts from the scheduled start. It does not wait for the last replies.
+func openLoop(w *workload, clients []*clientv3.Client, m *meter, more func() bool) {
+	for turn, began := 0, time.Now(); more(); turn++ {
+		due := began.Add(time.Duration(turn) * time.Second / time.Duration(w.rate))
+		// time.Sleep would round up to a millisecond, and add that to the latency.
+		for wait := time.Until(due); wait > 0; wait = time.Until(due) {
+			pause := syscall.NsecToTimespec(int64(wait))
+			_ = syscall.Nanosleep(&pause, nil) // the loop resumes an interrupted sleep
+		}
+		go func() {
+			err := w.send(clients[turn%len(clients)], requests[w.scenario])
+			m.add(w.scenario, time.Since(due), err)
+		}()
+	}
+}
+
+// closedLoop sends requests until more returns false. Each goroutine takes its connections in turn
 // if there are more connections than goroutines.
-func load(w *workload, clients []*clientv3.Client, m *meter, more func() bool) {
+func closedLoop(w *workload, clients []*clientv3.Client, m *meter, more func() bool) {
 	var all sync.WaitGroup
 	for index := range w.clients {
 		all.Add(1)
@@ -86,8 +143,8 @@ func load(w *workload, clients []*clientv3.Client, m *meter, more func() bool) {
 					connection = turn
 				}
 				began := time.Now()
-				name, err := w.next(clients[connection%len(clients)])
-				m.add(name, time.Since(began), err)
+				err := w.send(clients[connection%len(clients)], requests[w.scenario])
+				m.add(w.scenario, time.Since(began), err)
 				if err != nil {
 					time.Sleep(10 * time.Millisecond)
 				}
@@ -99,38 +156,44 @@ func load(w *workload, clients []*clientv3.Client, m *meter, more func() bool) {
 
 func measure(w *workload, clients []*clientv3.Client) *result {
 	m := newMeter(w.processes)
-	var over atomic.Bool
-	defer over.Store(true)
-	go w.writeMeanwhile(clients[0], m, &over)
 	if w.operations > 0 {
 		var sent atomic.Int64
 		m.begin()
-		load(w, clients, m, func() bool { return sent.Add(1) <= w.operations })
+		closedLoop(w, clients, m, func() bool { return sent.Add(1) <= w.operations })
 		m.end()
 		return m.result()
 	}
+	var over atomic.Bool
 	go func() {
 		time.Sleep(w.warmup)
+		if w.pause > 0 {
+			exitOn(syscall.Kill(w.pause, syscall.SIGSTOP), 1)
+		}
 		m.begin()
 		time.Sleep(w.duration)
 		m.end()
 		over.Store(true)
 	}()
+	load := closedLoop
+	if w.rate > 0 {
+		load = openLoop
+	}
 	load(w, clients, m, func() bool { return !over.Load() })
 	return m.result()
 }
 
 func run(o *options) (*result, error) {
 	w := &workload{options: o, data: newDataSet(o)}
+	w.watches.byKey = map[int][]clientv3.WatchChan{}
 	clients, err := connect(w)
-	if err == nil && o.preload {
-		err = preload(w, clients)
+	if err == nil {
+		err = prepare(w, clients)
 	}
 	if err != nil {
 		return nil, err
 	}
 	found := measure(w, clients)
-	if err := w.checkWatches(clients[0]); err != nil {
+	if err := w.send(clients[0], (*workload).checkWatches); err != nil {
 		return nil, err
 	}
 	if len(found.Series) == 0 {
