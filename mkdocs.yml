@@ -54,7 +54,6 @@ nav:
       - reference/chart.md
       - reference/coppicectl.md
       - reference/load-generator.md
-      - reference/costs.md
   - benchmarks.md
   - Internals:
       - internals/architecture.md

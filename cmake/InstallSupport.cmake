@@ -12,12 +12,11 @@ file(INSTALL "${source}/deploy/packaging/coppice-local" DESTINATION "${prefix}/b
 file(INSTALL "${source}/LICENSE" DESTINATION "${prefix}/share/doc/coppice")
 
 # The local cluster and the read-scale-out benchmark. They keep the layout of the checkout.
-file(GLOB library RELATIVE "${source}" "${source}/deploy/cluster/*.py")
+file(GLOB library RELATIVE "${source}" "${source}/deploy/cluster/*.py"
+     "${source}/loadgen/measure/*.py" "${source}/loadgen/scale_out/*.py")
 foreach(script
     ${library} deploy/local.py
-    loadgen/bench_env.py loadgen/load_balancer.py loadgen/plots.py
-    loadgen/read_scale_out.py loadgen/results_page.py loadgen/scale_out_costs.py
-    loadgen/scale_out_samples.py loadgen/side_by_side.py)
+    loadgen/read_scale_out.py)
   get_filename_component(folder ${script} DIRECTORY)
   file(READ "${source}/${script}" start LIMIT 2)
   set(type FILE)

@@ -4,6 +4,7 @@
 #
 #   deploy/setup.sh --build    what the release build and deploy/quickstart.sh need
 #   deploy/setup.sh --package  that, and what deploy/package.py needs
+#   deploy/setup.sh --scale-out  as --build, and what the read scale-out benchmark needs
 #   deploy/setup.sh            as --build, and what `deploy/test.sh` needs
 #   deploy/setup.sh --ci       that, and what `deploy/test.sh --ci` and the sanitizer presets need
 #   deploy/setup.sh --all      that, and what `deploy/test.sh --all` and the benchmarks need
@@ -92,9 +93,10 @@ for option in "$@"; do
     --build) PACKAGES=("${BUILD[@]}") ;;
     --package) PACKAGES=("${BUILD[@]}" "${PACKAGING[@]}") ;;
     --ci) PACKAGES=("${BUILD[@]}" "${TEST[@]}" "${CI_ONLY[@]}") ;;
+    --scale-out) PACKAGES=("${BUILD[@]}" haproxy python3-matplotlib) ;;
     --all) PACKAGES=("${BUILD[@]}" "${TEST[@]}" "${CI_ONLY[@]}" "${EXTRA[@]}") ;;
     --check) check=true ;;
-    *) die "unknown option '$option'; the options are --build, --package, --ci, --all and --check" ;;
+    *) die "unknown option '$option'; the options are --build, --package, --scale-out, --ci, --all and --check" ;;
   esac
 done
 

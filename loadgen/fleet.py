@@ -21,11 +21,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-import bench_env
+from measure.systems import BIN
 
 Json = dict[str, Any]
 
-LOADGEN = os.path.join(bench_env.BIN, "coppice-loadgen")
+LOADGEN = os.path.join(BIN, "coppice-loadgen")
 QUANTILES = {"p50": 0.5, "p90": 0.9, "p99": 0.99, "p99_9": 0.999}
 COUNTS = ("ok", "errors", "wrong", "missing", "by_lease")
 

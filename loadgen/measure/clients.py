@@ -1,65 +1,126 @@
-"""Runs load with other people's clients: etcd's official Go client, and h2load.
+"""Runs the clients: etcd's Go client (loadgen/go) and coppice-loadgen. Also starts the floor server.
 
-Both return a result with the fields of `coppice-loadgen run --json` that apply to them, and raise RuntimeError if a
-request fails or a reply is wrong. A `system` is a bench_env.Coppice or a bench_env.EtcdPeer.
+Both clients return a result in the format of `coppice-loadgen run --json`.
 """
 
+import contextlib
 import functools
 import hashlib
 import json
 import os
-import re
+import resource
 import shutil
-import struct
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any
 
-import bench_env
-from cluster import etcd
+from cluster import HOST, etcd
 
-Json = dict[str, Any]
-env: Any = bench_env  # these have no type annotations
-peer: Any = etcd
+from .rounds import Json, Sample
+from .systems import BIN, Endpoint, System
 
-GO_SOURCE = Path(__file__).resolve().parent / "go"
-SETUP_LIMIT_S = 180  # for connecting and preloading
+SOURCES = Path(__file__).resolve().parents[1]
+SETUP_LIMIT_S = 180  # for connecting and preloading, or for all of a run with --operations
+
+
+def raise_file_limit() -> None:
+    """Lets this process and its children open 1,000 connections, which the usual soft limit does not."""
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+
+
+def output_of(command: Sequence[object], timeout_s: float = SETUP_LIMIT_S, cwd: str | None = None) -> str:
+    words = [str(word) for word in command]
+    done = subprocess.run(words, capture_output=True, text=True, errors="replace", timeout=timeout_s, cwd=cwd,
+                          check=False)
+    if done.returncode != 0:
+        raise RuntimeError(f"{os.path.basename(words[0])}: {(done.stderr or done.stdout).strip()[-600:]}")
+    return done.stdout
+
+
+def built(name: str, sources: Sequence[Path], command: Sequence[str]) -> str:
+    """Returns the program that the command writes to `out`. It is cached until its sources change."""
+    digest = hashlib.sha256(b"".join(path.read_bytes() for path in sources)).hexdigest()[:16]
+    program = Path(etcd.cache_dir()) / f"{name}-{digest}"
+    if not program.exists():
+        if shutil.which(command[0]) is None:
+            raise RuntimeError(f"cannot build {name}: install {command[0]}")
+        print(f"building {name}", file=sys.stderr, flush=True)
+        program.parent.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=program.parent) as folder:
+            for path in sources:
+                shutil.copy(path, folder)
+            output_of(command, 1800, folder)
+            os.replace(os.path.join(folder, "out"), program)
+    return str(program)
 
 
 @functools.cache
 def go_driver() -> str:
-    """Returns the path of the program in loadgen/go. Builds it into the user's cache if its sources have changed."""
-    sources = sorted(path for path in GO_SOURCE.iterdir() if path.suffix in (".go", ".mod"))
-    digest = hashlib.sha256(b"".join(path.read_bytes() for path in sources)).hexdigest()[:16]
-    binary = Path(peer.cache_dir()) / f"go-driver-{digest}"
-    if binary.exists():
-        return str(binary)
-    go = shutil.which("go")
-    if go is None:
-        raise RuntimeError("the Go client's driver cannot be built: install Go 1.26")
-    print("building the Go client's driver", file=sys.stderr, flush=True)
-    binary.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=binary.parent) as folder:
-        for path in sources:
-            shutil.copy(path, folder)
-        done = subprocess.run([go, "build", "-mod=mod", "-buildvcs=false", "-o", "driver", "."], cwd=folder,
-                              capture_output=True, text=True, check=False)
-        if done.returncode != 0:
-            raise RuntimeError(f"the Go client's driver cannot be built: {done.stderr.strip()[-1000:]}")
-        os.replace(os.path.join(folder, "driver"), binary)
-    return str(binary)
+    sources = sorted(path for path in (SOURCES / "go").iterdir() if path.suffix in (".go", ".mod"))
+    return built("go-driver", sources, ["go", "build", "-mod=mod", "-buildvcs=false", "-o", "out", "."])
+
+
+@functools.cache
+def floor_program() -> str:
+    """Returns the build's coppice-floor. Packages and the quickstart have none, so then it is compiled here."""
+    return shutil.which("coppice-floor", path=BIN) or built(
+        "floor", [SOURCES / "floor" / "floor.cc"], ["g++", "-std=c++20", "-O2", "floor.cc", "-o", "out"])
+
+
+@contextlib.contextmanager
+def floor_of(system: System, scenario: str, *options: object) -> Iterator[System]:
+    """Runs a server that repeats this system's reply to the scenario's request. Load it with --canned."""
+    with tempfile.NamedTemporaryFile() as reply:
+        checked(run_go(scenario, system, *options, "--clients=1", "--connections=1", "--operations=1",
+                       "--save-reply", reply.name))
+        with subprocess.Popen([floor_program(), reply.name], stdout=subprocess.PIPE, text=True) as server:
+            try:
+                assert server.stdout
+                yield Endpoint(f"{HOST}:{int(server.stdout.readline())}", {"floor": [server.pid]})
+            finally:
+                server.kill()
+
+
+def run_client(command: Sequence[object], system: System, options: Sequence[object], seconds: float,
+               warmup: float) -> Json:
+    """Without `seconds`, the options must have --operations. A --target among them replaces the system's."""
+    tiers = ",".join(f"{name}={pid}" for name, pids in system.tiers().items() for pid in pids)
+    target = [] if "--target" in options else ["--target", system.target()]
+    timed = ["--duration", f"{seconds}s", "--warmup", f"{warmup}s"] if seconds else []
+    return dict(json.loads(output_of([*command, *target, "--cpu-of", tiers, *timed, *options],
+                                     seconds + warmup + SETUP_LIMIT_S)))
+
+
+def run_go(scenario: str, system: System, *options: object, seconds: float = 0, warmup: float = 0) -> Json:
+    """etcd has no bounded reads, so it gets serializable ones."""
+    words = ["serializable" if word == "bounded" and system.is_etcd else word for word in options]
+    return run_client([go_driver(), scenario], system, words, seconds, warmup)
+
+
+def run_load(scenario: str, system: System, *options: object, seconds: float = 0, warmup: float = 0) -> Json:
+    """Runs coppice-loadgen, and adds `machine_idle`, the share of the machine that was idle meanwhile."""
+    command = [os.path.join(BIN, "coppice-loadgen"), "run", scenario, "--quiet", "--json", "-",
+               *system.client_flags(), *(["--etcd"] if system.is_etcd else [])]
+    idle, total = machine_ticks()
+    result = run_client(command, system, options, seconds, warmup)
+    idle_after, total_after = machine_ticks()
+    return result | {"machine_idle": (idle_after - idle) / max(total_after - total, 1)}
+
+
+def machine_ticks() -> tuple[int, int]:
+    """Returns the idle and the total time of all CPUs."""
+    with open("/proc/stat", encoding="utf-8") as file:
+        fields = [int(field) for field in file.readline().split()[1:9]]
+    return fields[3] + fields[4], sum(fields)
 
 
 def checked(result: Json) -> Json:
-    """Returns the result of a load, unless it had errors, missing keys or a server that exited."""
+    """Returns the result of a load, unless it had errors, wrong replies or a server that exited."""
     if result["bad"]:
         raise RuntimeError("; ".join(f"{error['count']} x {error['message']}" for error in result["errors"]))
-    if any(series["missing"] for series in result["series"]):
-        raise RuntimeError("keys were missing")
     if any(use["incomplete"] for use in result["cpu"]):
         raise RuntimeError("a server exited")
     if not result["requests_per_s"]:
@@ -67,65 +128,20 @@ def checked(result: Json) -> Json:
     return result
 
 
-def options_for(system: Any, options: Sequence[object]) -> list[str]:
-    """Returns the options as strings. etcd has no bounded reads, so it gets serializable ones."""
-    return ["serializable" if word == "bounded" and isinstance(system, env.EtcdPeer) else str(word) for word in options]
+def cores_of(result: Json, tier: str) -> float:
+    return float(sum(use["cores"] for use in result["cpu"] if use["name"] == tier))
 
 
-def run_go(scenario: str, system: Any, *options: object, seconds: float, warmup: float) -> Json:
-    """Runs a scenario of loadgen/go against all of the system's client addresses. With --operations, `seconds` is
-    only a time limit."""
-    tiers = ",".join(f"{name}={pid}" for name, pids in system.tiers().items() for pid in pids)
-    command = [go_driver(), scenario, "--target", system.target(), "--cpu-of", tiers, "--duration", f"{seconds}s",
-               "--warmup", f"{warmup}s", *options_for(system, options)]
-    done = subprocess.run(command, capture_output=True, text=True, check=False,
-                          timeout=seconds + warmup + SETUP_LIMIT_S)
-    if done.returncode != 0:
-        raise RuntimeError(done.stderr.strip()[-400:])
-    return checked(json.loads(done.stdout))
+def busiest(result: Json, tier: str) -> float:
+    """Returns the cores that the tier's busiest process used."""
+    return float(max((use["cores"] for use in result["cpu"] if use["name"] == tier), default=0))
 
 
-def cpu_us(system: Any) -> dict[str, float]:
-    """Returns the CPU time that each tier has used so far."""
-    return {name: sum(time.clock_gettime_ns((~pid << 3) | 2) for pid in pids) / 1000
-            for name, pids in system.tiers().items()}
-
-
-def h2load_replies(output: str, value_size: int) -> int:
-    """Returns the number of replies in h2load's report. h2load does not see a gRPC status, so this checks the bytes
-    instead: an error has no body, and a reply without the value is too short."""
-    counts = re.search(r"(\d+) succeeded, (\d+) failed, (\d+) errored", output)
-    data = re.search(r"\((\d+)\) data", output)
-    if not counts or not data:
-        raise RuntimeError(f"h2load printed no result: {output.strip()[-300:]}")
-    replies = int(counts[1])
-    if int(counts[2]) or int(counts[3]) or not replies or int(data[1]) < replies * value_size:
-        raise RuntimeError(f"h2load: {counts[0]}, with {data[1]} bytes of data")
-    return replies
-
-
-def run_h2load(system: Any, key: str, value_size: int, connections: int, streams: int, seconds: float) -> Json:
-    """Runs linearizable reads of one key. h2load takes one address, so each target gets its own process."""
-    if shutil.which("h2load") is None:
-        raise RuntimeError("there is no h2load: install Debian's package nghttp2-client")
-    targets = system.target().split(",")[:connections]
-    request = b"\x0a" + bytes([len(key)]) + key.encode()
-    with tempfile.NamedTemporaryFile() as body:
-        body.write(struct.pack(">BI", 0, len(request)) + request)
-        body.flush()
-        before = cpu_us(system)
-        loads = [subprocess.Popen(
-            ["h2load", f"--clients={len(range(i, connections, len(targets)))}", f"--max-concurrent-streams={streams}",
-             f"--duration={round(seconds * 1000)}ms", f"--data={body.name}", "--header=te: trailers",
-             "--header=content-type: application/grpc", f"http://{target}/etcdserverpb.KV/Range"],
-            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) for i, target in enumerate(targets)]
-        try:
-            outputs = [load.communicate(timeout=seconds + 60)[0] for load in loads]
-        finally:
-            for load in loads:
-                load.kill()
-                load.wait()
-        after = cpu_us(system)
-    replies = sum(h2load_replies(output, value_size) for output in outputs)
-    return {"seconds": seconds, "requests_per_s": replies / seconds, "series": [],
-            "cpu": [{"name": name, "us_per_request": (after[name] - before[name]) / replies} for name in after]}
+def sample_of(result: Json, units: int = 1) -> Sample:
+    """Reduces a correct result to its rate, its latency, and its server CPU in all and by tier. Rate and CPU are per
+    unit, of which a request has `units`."""
+    sample = {"per_s": checked(result)["requests_per_s"] * units, "cpu_us": 0.0}
+    for use in result["cpu"]:
+        for name in ("client_us",) if use["name"] == "loadgen" else ("cpu_us", f"{use['name']}_us"):
+            sample[name] = sample.get(name, 0) + use["us_per_request"] / units
+    return sample | {f"{name}_ms": result["series"][0]["latency_us"][name] / 1000 for name in ("p50", "p99")}

@@ -14,10 +14,9 @@ import socket
 import threading
 from typing import Any, cast
 
-import bench_env
-from cluster import HOST
+from cluster import HOST, Cluster
 
-env: Any = bench_env  # it has no type annotations
+from .systems import Coppice
 
 PEER_OFFSET = 200  # a Coppice node listens this far above the peer port that it advertises
 
@@ -153,12 +152,12 @@ class Relay:
                 self._abort(link)
 
 
-def relayed_coppice(relay: Relay, voters: int, learners: int) -> Any:
-    """Returns a bench_env.Coppice without proxies, whose peer traffic passes the relay."""
+def relayed_coppice(relay: Relay, voters: int, learners: int, bin_dir: str) -> Coppice:
+    """Returns a cluster without proxies, whose peer traffic passes the relay."""
 
-    class RelayedCluster(env.Cluster):  # type: ignore[misc]
-        def create(self, *arguments: object) -> None:
-            super().create(*arguments)
+    class RelayedCluster(Cluster):
+        def create(self, *arguments: Any, **options: Any) -> None:
+            super().create(*arguments, **options)
             for node in self.nodes():
                 relay.forward(node.client_port + 1 + PEER_OFFSET, node.client_port + 1)
 
@@ -167,4 +166,4 @@ def relayed_coppice(relay: Relay, voters: int, learners: int) -> Any:
             words[words.index("--listen-peer-urls") + 1] = f"http://{HOST}:{node.client_port + 1 + PEER_OFFSET}"
             return words
 
-    return env.Coppice(voters, learners, 0, make_cluster=RelayedCluster)
+    return Coppice(voters, learners, 0, bin_dir=bin_dir, make_cluster=RelayedCluster)

@@ -1,348 +1,209 @@
-"""What the measuring scripts share: clusters, the load generator, CPU caps, the machine."""
+"""The systems under test: Coppice, etcd, and other processes that answer clients."""
 
-import contextlib
-import glob
-import json
+import abc
 import os
-import platform
-import random
 import shutil
-import socket
-import re
-import statistics
-import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, TypeVar
 
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path.append(os.path.join(ROOT, "deploy"))
+from cluster import Cluster, etcd, gateway, layout, ports
+from cluster.certificates import Authority
+from cluster.metrics import Scrape
+from cluster.wait import eventually
 
-from cluster.certificates import Authority  # pylint: disable=wrong-import-position
-from cluster import Cluster, PORT_SPAN, http_get  # pylint: disable=wrong-import-position
-from cluster.layout import BIN_DIR, INSTALLED  # pylint: disable=wrong-import-position
+BIN = os.environ.get("COPPICE_BIN_DIR", layout.BIN_DIR)
+ROLES = ("voter", "learner", "proxy")
+IDLE_CORES = 0.1
+MAINTENANCE_LIMIT_S = 120
 
-BIN = os.environ.get("COPPICE_BIN_DIR", BIN_DIR)
-CAP_PERIOD_US = 12500
-QUOTA_MIN_US = 1000  # the kernel's
-
-
-def base_port():
-    """A base port whose span seems free, below those that the kernel gives to outgoing connections."""
-    bases = list(range(10000, 32000, PORT_SPAN))
-    random.shuffle(bases)
-    for base in bases:
-        if all(is_free(base + offset) for offset in (*range(0, 15), *range(100, 115), *range(400, 406))):
-            return base
-    raise RuntimeError("no free ports")
+StoreT = TypeVar("StoreT", bound="Store")
 
 
-def is_free(port):
-    with socket.socket() as one:
-        one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            one.bind(("127.0.0.1", port))
-        except OSError:
-            return False
-    return True
+class System(abc.ABC):
+    """System is what a client needs: where to send requests, and whose CPU time to count."""
+
+    is_etcd = False
+    authority: Any = None  # the CA of the client ports, if they use TLS
+
+    @abc.abstractmethod
+    def tiers(self) -> Mapping[str, Sequence[int]]:
+        """Returns the IDs of the running processes, by tier."""
+
+    @abc.abstractmethod
+    def target(self, tier: str | None = None) -> str:
+        """Returns comma-separated client addresses. A system that has no such tier returns its usual ones."""
+
+    def client_flags(self) -> list[str]:
+        return self.authority.client_flags() if self.authority else []
+
+    def pids(self) -> list[int]:
+        return [pid for pids in self.tiers().values() for pid in pids]
+
+    def cpu_s(self) -> float:
+        """Returns the CPU time so far, from the clocks of clock_getcpuclockid(3). /proc counts in steps of 10 ms."""
+        return sum(time.clock_gettime(~pid << 3 | 2) for pid in self.pids())
+
+    def await_idle(self, limit_s: float = 15, window_s: float = 0.25) -> None:
+        """Waits for background work to end, but gives up silently."""
+        for _ in range(round(limit_s / window_s)):
+            before = self.cpu_s()
+            time.sleep(window_s)
+            if self.cpu_s() - before < IDLE_CORES * window_s:
+                return
 
 
-class Coppice:
-    """A cluster of ours for one measurement; `with` stops it and removes its data."""
+@dataclass(frozen=True)
+class Endpoint(System):
+    """Endpoint is one address, served by processes that another owner stops."""
 
-    def __init__(self, voters, learners, proxies, extra=None, tls=False, bin_dir=BIN, make_cluster=Cluster):
+    address: str
+    processes: Mapping[str, Sequence[int]]
+
+    def tiers(self) -> Mapping[str, Sequence[int]]:
+        return self.processes
+
+    def target(self, tier: str | None = None) -> str:
+        return self.address
+
+
+class Store(System):
+    """Store is a ready cluster in a temporary folder. Leaving its `with` block kills it and removes the folder."""
+
+    program: str  # of a voter
+    far_pid = 0  # the node that a relay delays, if any
+
+    def __init__(self) -> None:
         self.folder = tempfile.mkdtemp(prefix="coppice-bench-")
-        self.cluster = make_cluster(self.folder, bin_dir)
-        self.cluster.create(voters, learners, proxies, base_port(), extra, tls)
-        self.stopped = set()  # names
-        names = self.cluster.config["names"]
+        self.loaded: set[object] = set()  # the data sets that have been written
+        self.disturbed = time.monotonic()  # when the leader last started or was paused
+
+    def __enter__(self: StoreT) -> StoreT:
+        return self
+
+    def __exit__(self, *_: object) -> None:
         try:
-            for name in names:
-                self.cluster.start(name)
-            self.cluster.wait_ready(names)
+            self.kill()
+        finally:
+            shutil.rmtree(self.folder, ignore_errors=True)
+
+    @abc.abstractmethod
+    def nodes(self) -> dict[int, str]:
+        """Returns the client address of each running process that has the data, by process ID."""
+
+    @abc.abstractmethod
+    def leader_pid(self) -> int: ...
+
+    @abc.abstractmethod
+    def kill(self) -> None: ...
+
+    @abc.abstractmethod
+    def start(self, empty: bool = False) -> None:
+        """Starts the killed processes, without their data if `empty`. Does not wait until they are ready."""
+
+    def call(self, method: str, body: object) -> Any:
+        return gateway.call(next(iter(self.nodes().values())), method, body, timeout_s=MAINTENANCE_LIMIT_S)
+
+    def defragment(self) -> None:
+        """Defragments every node. Coppice also flushes, which would otherwise disturb a later sample."""
+        for address in self.nodes().values():
+            gateway.call(address, "maintenance/defragment", {}, timeout_s=MAINTENANCE_LIMIT_S)
+
+
+class Coppice(Store):
+    def __init__(self, voters: int, learners: int, proxies: int, flags: Mapping[str, list[str]] | None = None, *,
+                 tls: bool = False, bin_dir: str = BIN, make_cluster: Callable[[str, str], Any] = Cluster) -> None:
+        super().__init__()
+        self.program = os.path.join(bin_dir, "coppice-voter")
+        self.base_port = ports.free_base_port()
+        self.cluster = make_cluster(self.folder, bin_dir)
+        self.stopped: set[str] = set()
+        try:
+            self.cluster.create(voters, learners, proxies, self.base_port, flags, tls)
+            self.authority = self.cluster.authority
+            self.start()
+            self.cluster.wait_ready(self.cluster.config["names"])
         except BaseException:
             self.__exit__()
             raise
 
-    def __enter__(self):
-        return self
+    def __exit__(self, *_: object) -> None:
+        super().__exit__()
+        ports.give_back(self.base_port)
 
-    def __exit__(self, *_):
-        for name in self.cluster.config["names"]:
-            if self.cluster.pid(name) is not None:
-                self.cluster.kill(name)
-            elif name not in self.stopped:
-                print(f"{name} had ended:\n{self.cluster.last_lines(name)}", file=sys.stderr)
-        shutil.rmtree(self.folder, ignore_errors=True)
+    def running(self, role: str | None = None) -> list[Any]:
+        return [node for node in self.cluster.nodes(role) if node.name not in self.stopped]
 
-    def add_learner(self, timeout_s=300):
-        name = self.cluster.add("l")
-        self.cluster.start(name)
-        self.cluster.wait_ready([name], timeout_s)
-        return name
+    def tiers(self) -> Mapping[str, Sequence[int]]:
+        return {role: [self.cluster.require_pid(node.name) for node in nodes]
+                for role in ROLES if (nodes := self.running(role))}
 
-    def kill_and_start(self):
-        """All at once; does not wait until they are ready."""
-        names = self.cluster.config["names"]
-        for name in names:
-            self.cluster.kill(name)
-        for name in names:
-            self.cluster.start(name)
+    def target(self, tier: str | None = None) -> str:
+        return str(self.cluster.endpoints(tier or "proxy") or self.cluster.endpoints("voter"))
 
-    def use_learners(self, count):
-        """The first `count` learners run from now on and the others do not. Returns once each proxy
-        reaches the voters and those learners, and nobody else."""
-        names = [n.name for n in self.cluster.nodes("learner")]
+    def nodes(self) -> dict[int, str]:
+        return {self.cluster.require_pid(node.name): node.client for node in self.running() if node.role != "proxy"}
+
+    def leader_pid(self) -> int:
+        return int(self.cluster.require_pid(eventually(self.cluster.leader)))
+
+    def kill(self) -> None:
+        for node in self.cluster.nodes() if self.cluster.config else ():
+            if self.cluster.pid(node.name) is not None:
+                self.cluster.kill(node.name)
+            elif node.name not in self.stopped:
+                print(f"{node.name} had exited:\n{self.cluster.last_lines(node.name)}", file=sys.stderr)
+
+    def start(self, empty: bool = False) -> None:
+        for node in self.running():
+            if empty:
+                shutil.rmtree(os.path.join(self.folder, node.name))
+            self.cluster.start(node.name)
+
+    def use_learners(self, count: int) -> None:
+        """Runs only the first `count` learners. Returns once each proxy reaches exactly those and the voters."""
+        names = [node.name for node in self.cluster.nodes("learner")]
         self.stopped = set(names[count:])
         self.cluster.stop(names[count:])
         for name in names[:count]:
             self.cluster.start(name)
         self.cluster.wait_ready(names[:count])
-        wanted = len(self.cluster.nodes("voter")) + count
-        deadline = time.monotonic() + 20
-        for proxy in self.cluster.nodes("proxy"):
-            while (found := gauge(proxy, "coppice_proxy_backends")) != wanted:
-                if time.monotonic() > deadline:
-                    raise RuntimeError(f"{proxy.name} reaches {found} nodes, not {wanted}")
-                time.sleep(0.05)
-
-    def running(self, role):
-        return [n for n in self.cluster.nodes(role) if n.name not in self.stopped]
-
-    def pids(self, role):
-        return [self.cluster.require_pid(n.name) for n in self.running(role)]
-
-    def tiers(self):
-        return {role: pids for role in ("voter", "learner", "proxy") if (pids := self.pids(role))}
-
-    def target(self):
-        return self.cluster.endpoints("proxy") or self.cluster.endpoints("voter")
-
-    def client_flags(self):
-        return self.cluster.client_flags()
+        for proxy in self.running("proxy"):
+            eventually(lambda: Scrape(proxy.metrics).get("coppice_proxy_backends") == len(self.nodes()))
 
 
-def flush(nodes):
-    """Has these voters or learners save what they hold. Call it before caps are set: what was written without a cap
-    takes most of one for 15 s."""
-    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    for node in nodes:
-        direct.open(f"http://{node.client}/v3/maintenance/defragment", b"{}", timeout=60).close()
+class Etcd(Store):
+    is_etcd = True
 
-
-def gauge(node, name):
-    """The value of a metric without labels; None while there is none."""
-    found = re.search(rf"^{name} (\S+)$", http_get(node.metrics, "/metrics")[1], re.M)
-    return float(found.group(1)) if found else None
-
-
-class EtcdPeer:
-    """The peer in the same shape."""
-
-    def __init__(self, voters, tls=False, relay=None):
-        from cluster import etcd  # pylint: disable=import-outside-toplevel
-        self.folder = tempfile.mkdtemp(prefix="coppice-peer-")
-        self.authority = Authority(os.path.join(self.folder, "tls")) if tls else None
+    def __init__(self, voters: int, tls: bool = False, relay: Callable[[int], int] | None = None) -> None:
+        super().__init__()
         try:
-            self.etcd = etcd.Etcd(self.folder, voters, authority=self.authority, relay=relay)
+            self.authority = Authority(os.path.join(self.folder, "tls")) if tls else None
+            self.cluster = etcd.Etcd(self.folder, voters, authority=self.authority, relay=relay)
         except BaseException:
             shutil.rmtree(self.folder, ignore_errors=True)
             raise
-        self.version = self.etcd.version
+        self.program = self.cluster.binary
 
-    def __enter__(self):
-        return self
+    def tiers(self) -> Mapping[str, Sequence[int]]:
+        return {"etcd": self.cluster.pids}
 
-    def __exit__(self, *_):
-        self.etcd.stop()
-        shutil.rmtree(self.folder, ignore_errors=True)
+    def target(self, tier: str | None = None) -> str:
+        return str(self.cluster.endpoints)
 
-    def kill_and_start(self):
-        self.etcd.stop()
-        self.etcd.start_again()
+    def nodes(self) -> dict[int, str]:
+        return dict(zip(self.cluster.pids, self.target().split(",")))
 
-    def tiers(self):
-        return {"etcd": self.etcd.pids}
+    def leader_pid(self) -> int:
+        return self.cluster.leader_pid()
 
-    def target(self):
-        return self.etcd.endpoints
+    def kill(self) -> None:
+        self.cluster.stop()
 
-    def client_flags(self):
-        return self.authority.client_flags() if self.authority else []
-
-
-def run_load(scenario, system, *options, seconds=2.0, warmup=0.5, target=None, preload_s=120):
-    """The result of `coppice-loadgen run` against a system, with `machine_idle` (share) added. Its
-    `cpu` has a row for each process, by the name of its tier. `target`: other clients' addresses.
-    `preload_s`: how long it may prepare."""
-    tiers = ",".join(f"{name}={pid}" for name, pids in system.tiers().items() for pid in pids)
-    timed = [] if "--operations" in options else ["--duration", f"{seconds}s", "--warmup", f"{warmup}s"]
-    with tempfile.NamedTemporaryFile(suffix=".json") as out:
-        command = [os.path.join(BIN, "coppice-loadgen"), "run", scenario,
-                   "--target", target or system.target(), "--quiet", "--json", out.name,
-                   *timed, "--cpu-of", tiers, *system.client_flags(), *map(str, options)]
-        if isinstance(system, EtcdPeer):
-            command.append("--etcd")
-        busy, total = cpu_times()
-        done = subprocess.run(command, capture_output=True, text=True, check=False,
-                              timeout=seconds + warmup + preload_s)
-        busy_after, total_after = cpu_times()
-        if done.returncode != 0:
-            raise RuntimeError(f"{' '.join(command)}: {done.stderr.strip() or done.stdout[-400:]}")
-        result = json.load(out)
-    result["machine_idle"] = 1 - (busy_after - busy) / max(total_after - total, 1)
-    return result
-
-
-def cpu_times():
-    with open("/proc/stat", encoding="utf-8") as f:
-        fields = [int(n) for n in f.readline().split()[1:9]]
-    return sum(fields) - fields[3] - fields[4], sum(fields)
-
-
-def cores_of(result, name):
-    return sum(c["cores"] for c in result["cpu"] if c["name"] == name)
-
-
-def busiest(result, name):
-    """Cores of the busiest process of that tier."""
-    return max((c["cores"] for c in result["cpu"] if c["name"] == name), default=0)
-
-
-def server_us(result):
-    """CPU per request of all tiers, the client excluded."""
-    return sum(c["us_per_request"] for c in result["cpu"] if c["name"] != "loadgen")
-
-
-def spread(values):
-    return {"median": statistics.median(values), "min": min(values), "max": max(values),
-            "n": len(values)}
-
-
-class Caps:
-    """CPU caps of single processes by control groups, v1 or v2. `with` removes them."""
-
-    def __init__(self, share):
-        self.period = max(CAP_PERIOD_US, int(QUOTA_MIN_US / share))
-        self.quota = max(QUOTA_MIN_US, round(self.period * share))
-        self.v1 = os.path.isdir("/sys/fs/cgroup/cpu")
-        base = "/sys/fs/cgroup/cpu" if self.v1 else "/sys/fs/cgroup"
-        self.root = os.path.join(base, f"coppice-{os.getpid()}")
-        os.mkdir(self.root)
-        if not self.v1:
-            for folder in (base, self.root):
-                self._write(os.path.join(folder, "cgroup.subtree_control"), "+cpu")
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        for folder in glob.glob(os.path.join(self.root, "*/")):
-            self._remove(folder)
-        self._remove(self.root)
-
-    def _remove(self, folder):
-        for _ in range(100):  # killed processes leave after a moment
-            try:
-                os.rmdir(folder)
-                return
-            except OSError:
-                time.sleep(0.02)
-
-    def _write(self, path, text):
-        with open(path, "w", encoding="utf-8") as f:
-            f.write(text)
-
-    def put(self, pids):
-        """Each of the processes into a group of its own, without a cap yet."""
-        for folder in glob.glob(os.path.join(self.root, "*/")):
-            with contextlib.suppress(OSError):  # one that has processes stays
-                os.rmdir(folder)
-        for pid in pids:
-            folder = os.path.join(self.root, str(pid))
-            if not os.path.isdir(folder):
-                os.mkdir(folder)
-                self._write(os.path.join(folder, "cgroup.procs"), str(pid))
-
-    @contextlib.contextmanager
-    def together(self):
-        """Meanwhile this process and all that it starts are one group. Priorities count only within one, and Linux
-        makes a group of each session otherwise (sched(7), autogroup)."""
-        self.put([os.getpid()])
-        try:
-            yield
-        finally:
-            self._write(os.path.join(os.path.dirname(self.root), "cgroup.procs"), str(os.getpid()))
-
-    def set(self, on):
-        for folder in glob.glob(os.path.join(self.root, "*/")):
-            if self.v1:
-                self._write(os.path.join(folder, "cpu.cfs_quota_us"), "-1")
-                self._write(os.path.join(folder, "cpu.cfs_period_us"), str(self.period))
-                if on:
-                    self._write(os.path.join(folder, "cpu.cfs_quota_us"), str(self.quota))
-            else:
-                self._write(os.path.join(folder, "cpu.max"),
-                            f"{self.quota if on else 'max'} {self.period}")
-
-
-def first_line(path, prefix):
-    try:
-        with open(path, encoding="utf-8") as f:
-            for line in f:
-                if line.startswith(prefix):
-                    return line.split(":", 1)[1].strip()
-    except OSError:
-        pass
-    return "unknown"
-
-
-def fdatasync_us(folder="/tmp", count=200):
-    """The median time to append 2 KiB and sync it."""
-    times = []
-    with tempfile.NamedTemporaryFile(dir=folder) as f:
-        for _ in range(count):
-            begin = time.perf_counter()
-            os.write(f.fileno(), b"x" * 2048)
-            os.fdatasync(f.fileno())
-            times.append((time.perf_counter() - begin) * 1e6)
-    return statistics.median(times)
-
-
-def machine():
-    return {"cpu": first_line("/proc/cpuinfo", "model name"), "cores": os.cpu_count(),
-            "memory": first_line("/proc/meminfo", "MemTotal"), "kernel": platform.release(),
-            "fdatasync_2k_us": round(fdatasync_us(), 1)}
-
-
-def commit():
-    if INSTALLED:
-        version = subprocess.check_output([os.path.join(BIN, "coppice-voter"), "--version"], text=True)
-        return version.strip().partition("+")[2] or "unknown"
-
-    def git(*args):
-        return subprocess.run(["git", "-C", ROOT, *args], capture_output=True, text=True,
-                              check=False).stdout.strip()
-    return git("rev-parse", "HEAD") + (" with changes" if git("status", "--porcelain", "-uno")
-                                       else "")
-
-
-def draw(script, folder):
-    """Runs a plotting script of loadgen/ with whichever Python has matplotlib."""
-    for python in (sys.executable, "/usr/bin/python3"):
-        has = subprocess.run([python, "-c", "import matplotlib"], capture_output=True, check=False)
-        if has.returncode == 0:
-            subprocess.run([python, os.path.join(ROOT, "loadgen", script), folder], check=True)
-            return
-    print(f"no plots: install python3-matplotlib, then: python3 {os.path.join(ROOT, 'loadgen', script)} {folder}",
-          file=sys.stderr)
-
-
-def write_results(folder, found, page):
-    """A figure's two files: run.json with all that was found, and the page that says what it means."""
-    os.makedirs(folder, exist_ok=True)
-    with open(os.path.join(folder, "run.json"), "w", encoding="utf-8") as f:
-        json.dump(found, f, indent=1)
-    with open(os.path.join(folder, "README.md"), "w", encoding="utf-8") as f:
-        f.write(page)
+    def start(self, empty: bool = False) -> None:
+        for member in self.cluster.members if empty else ():
+            shutil.rmtree(member.data_dir)
+        self.cluster.start_again()

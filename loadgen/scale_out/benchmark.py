@@ -1,23 +1,22 @@
-#!/usr/bin/env python3
 """What learners add to the reads of a busy cluster: `coppice-loadgen run read-scale-out`.
 
-5 voters and 2 proxies have 32,000 reads in flight, with N learners and without any in turns. Each voter
+5 voters and 2 proxies have 32,000 reads in flight, with each number of learners in turn. Each voter
 and learner is capped to the same small share of a core, so that they are the limit, as on machines of their
 own; proxies and the load generator are not capped. The parts:
 
-  reads   read-only, 1 to 5 learners; linearizable, bounded (500 ms) and serializable; 5 rounds
+  reads   read-only, 0 to 5 learners; linearizable, bounded (500 ms) and serializable; 5 rounds
   mixes   5 % and 20 % puts, 8,192 requests in flight; clusters with 0, 1 and 3 learners side by side;
           linearizable and bounded; 5 rounds
   puts    p99 of puts at a third of their peak rate, beside as many reads as are answered: with clients at the
           proxies, where voters help the learners, and at the learners, which then do all reads; 5 rounds
   haproxy read-only, with 1 to 5 learners directly behind HAProxy instead of the proxies; 5 rounds
-  etcd    read-only, etcd's voters under the same caps; 5 rounds; runs only if --only names it
+  etcd    read-only, etcd's voters under the same caps, with far fewer reads in flight; runs only if --only names it
 
 Writes results/NAME/ in the checkout, or in the current folder if installed: run.json (raw), plots, README.md. As it
-stands it takes 33 minutes, and the machine has to be quiet. The caps need root; --cap 1 runs without them, which
-shows scaling only on a machine with a core for each process. For development:
+stands it takes half an hour, and the machine has to be quiet. The caps need root; --cap 1 runs without them, which
+shows scaling only on a machine with a core for each process. The short form takes five minutes:
 
-  coppice-loadgen run read-scale-out --only linearizable --learners 0,1,3 --rounds 1
+  coppice-loadgen run read-scale-out --only linearizable
 """
 
 import argparse
@@ -32,14 +31,19 @@ import statistics
 import subprocess
 import sys
 import time
+from pathlib import Path
+from typing import Any
 
-import bench_env
-from bench_env import Caps, Coppice, EtcdPeer, ROOT, run_load
-from cluster import ClusterError
-from cluster.etcd import PeerError
-from cluster.layout import INSTALLED
-from load_balancer import learners_behind_haproxy
-from scale_out_samples import MIXES, MODES, PARTS, problems
+from cluster.layout import INSTALLED, ROOT
+from measure import results
+from measure.clients import run_load
+from measure.rounds import FAILURES, failure
+from measure.systems import Coppice, Etcd
+
+from .caps import Caps
+from .load_balancer import learners_behind_haproxy
+from .results_page import page
+from .samples import MIXES, MODES, PARTS, matching, problems
 
 MIXED_MODES = ("linearizable", "bounded")
 # A capped leader does one or two thousand puts/s: of more puts in flight a sample would not see the end.
@@ -52,7 +56,7 @@ IN_FLIGHT = {"reads": ("--connections", 32, "--streams", 1000), "mixes": ("--con
 IDLE_TRIM_S = 14  # nodes free their caches 10 s after the preload, which would take seconds under a cap
 CONNECTIONS_PER_LEARNER = 12  # behind HAProxy, of 128 streams each
 # The parts in the order in which they run, and their shares of --minutes: a slow machine does fewer rounds.
-SHARES = {"reads": 19.5, "puts": 3, "haproxy": 8, "etcd": 4.5, "mixes": 7.5}
+SHARES = {"reads": 14, "puts": 3, "haproxy": 8, "etcd": 4.5, "mixes": 7.5}
 # Saturation is seen by a process that has used a whole core, so each has one thread on any machine.
 ONE_THREAD = {role: ["--threads=1"] for role in ("voter", "learner", "proxy")}
 
@@ -72,8 +76,8 @@ def in_turns(modes, number):
 
 
 class Run:
-    """Collects samples: what is measured (`part`, `turn`, `learners`, `mode`, `mix`, `round`) and the load
-    generator's `result`. `turn` is the number of learners that takes turns with none."""
+    """Collects samples: what is measured (`part`, `learners`, `mode`, `mix`, `round`) and the load
+    generator's `result`."""
 
     def __init__(self, args, system, caps):
         self.args, self.system, self.caps = args, system, caps
@@ -85,7 +89,7 @@ class Run:
         """So many learners serve from now on. They start and catch up without caps."""
         self.caps.set(False)
         self.system.use_learners(learners)
-        self.caps.put(self.system.pids("voter") + self.system.pids("learner"))
+        self.caps.put(self.system.nodes())
         self.caps.set(True)
         self.settled = False
 
@@ -118,15 +122,13 @@ class Run:
             longest = max(longest, time.monotonic() - begun)
 
     def reads(self):
-        """Each number of learners takes turns with none."""
+        """A round goes down to no learners, and the next one up again."""
         for number in self.rounds("reads", self.args.rounds):
-            for turn in self.args.learners:
-                for learners in (turn, 0) if turn else (0,):
-                    self.switch(learners)
-                    for mode in in_turns(self.args.modes, number):
-                        result = self.load("range", "--consistency", mode, *IN_FLIGHT["reads"])
-                        self.add(result, part="reads", turn=turn, learners=learners, mode=mode, mix="read-only",
-                                 round=number)
+            for learners in in_turns(sorted({0, *self.args.learners}, reverse=True), number):
+                self.switch(learners)
+                for mode in in_turns(self.args.modes, number):
+                    result = self.load("range", "--consistency", mode, *IN_FLIGHT["reads"])
+                    self.add(result, part="reads", learners=learners, mode=mode, mix="read-only", round=number)
 
     def haproxy(self):
         """Only the learners serve: the voters answer their ReadIndex rounds, and the proxies are idle."""
@@ -137,12 +139,11 @@ class Run:
                     with learners_behind_haproxy(self.system) as front:
                         result = self.load("range", "--consistency", mode, "--streams", 128, "--connections",
                                            CONNECTIONS_PER_LEARNER * learners, system=front)
-                    self.add(result, part="haproxy", turn=learners, learners=learners, mode=mode, mix="read-only",
-                             round=number)
+                    self.add(result, part="haproxy", learners=learners, mode=mode, mix="read-only", round=number)
 
     def etcd(self):
         """Its samples are twice as long, because a garbage collection takes seconds under a cap."""
-        with EtcdPeer(self.args.voters) as peer:
+        with Etcd(self.args.voters) as peer:
             run_load("put", peer, "--preload", "--keys", self.args.keys, seconds=0.5)
             self.caps.put(peer.tiers()["etcd"])
             self.caps.set(True)
@@ -152,7 +153,7 @@ class Run:
                     for mode in in_turns([m for m in self.args.modes if m != "bounded"], number):
                         result = self.load("range", "--consistency", mode, *IN_FLIGHT["etcd"], system=peer,
                                            seconds=2 * self.args.seconds)
-                        self.add(result, part="etcd", turn=0, learners=0, mode=mode, mix="read-only", round=number)
+                        self.add(result, part="etcd", learners=0, mode=mode, mix="read-only", round=number)
             finally:
                 self.caps.set(False)
 
@@ -169,8 +170,7 @@ class Run:
                                                      warmup=self.args.warmup + self.args.settle)
                              for learners, system in systems.items()}
                     for learners, load in loads.items():
-                        self.add(load.result(), part="mixes", turn=learners, learners=learners, mode=mode, mix=mix,
-                                 round=number)
+                        self.add(load.result(), part="mixes", learners=learners, mode=mode, mix=mix, round=number)
 
     def puts(self):
         learners = self.args.put_learners
@@ -184,17 +184,17 @@ class Run:
                 result = self.puts_beside_reads(who, peak / 3)
                 if result is not None:
                     result["peak"] = peak
-                self.add(result, part="puts", turn=learners, learners=learners, mode="linearizable",
+                self.add(result, part="puts", learners=learners, mode="linearizable",
                          mix="puts", round=number, readers=who)
 
     def puts_beside_reads(self, who, rate):
         """The result of puts at this rate; `reads` in it is that of the reads beside them."""
         seconds = 2 * self.args.seconds
-        shape, target = IN_FLIGHT["reads"], None
+        shape = IN_FLIGHT["reads"]
         if who == "learners":
-            shape, target = IN_FLIGHT[who], ",".join(n.client for n in self.system.running("learner"))
+            shape = (*IN_FLIGHT[who], "--target", ",".join(n.client for n in self.system.running("learner")))
         with concurrent.futures.ThreadPoolExecutor(1) as beside:
-            reads = beside.submit(self.load, "range", *shape, target=target,
+            reads = beside.submit(self.load, "range", *shape,
                                   seconds=seconds + self.args.warmup + 1)  # to the end of the puts
             time.sleep(self.args.warmup)
             puts = self.load("put", "--rate", round(rate), *IN_FLIGHT["puts"], seconds=seconds)
@@ -209,9 +209,9 @@ def loaded_cluster(args, learners, caps):
     """With its keys on disk, and capped."""
     with Coppice(args.voters, learners, args.proxies, ONE_THREAD) as system:
         run_load("put", system, "--preload", "--keys", args.keys, seconds=0.5)
-        bench_env.flush(system.running("voter") + system.running("learner"))
-        time.sleep(IDLE_TRIM_S)
-        caps.put(system.pids("voter") + system.pids("learner"))
+        system.defragment()  # flushing what was written without a cap would take most of one for 15 s
+        time.sleep(IDLE_TRIM_S if args.cap < 1 else 0)
+        caps.put(system.nodes())
         caps.set(True)
         try:
             yield system
@@ -220,64 +220,35 @@ def loaded_cluster(args, learners, caps):
 
 
 @contextlib.contextmanager
-def optional(part):
+def optional(part, report):
     """If this part fails, the others are still worth a page."""
     try:
         yield
-    except (ClusterError, OSError, PeerError, RuntimeError, subprocess.TimeoutExpired) as error:
-        print(f"  {part} left out: {error}", file=sys.stderr)
-
-
-class NoCaps(contextlib.nullcontext):
-    """NoCaps replaces Caps for a whole core, which is about all that a node with one event loop can use."""
-
-    def __enter__(self) -> "NoCaps":
-        return self
-
-    def put(self, _pids: list[int]) -> None:
-        pass
-
-    def set(self, _on: bool) -> None:
-        pass
-
-
-def open_caps(share: float) -> Caps | NoCaps:
-    try:
-        return Caps(share) if share < 1 else NoCaps()
-    except OSError as error:
-        sys.exit(f"read-scale-out: cannot create a control group for the CPU caps: {error}\n"
-                 "Run it as root, or without caps: --cap 1")
+    except FAILURES as error:
+        report["failures"].append(failure(part, error))
 
 
 def measure(args, report):
     """Adds each sample to the report as it is taken."""
     began = time.monotonic()
     try:
-        with open_caps(args.cap) as caps:
+        with Caps(args.cap) as caps:
             with loaded_cluster(args, max(*args.learners, args.put_learners), caps) as system:
                 run = Run(args, system, caps)
                 report["samples"] = run.samples
                 for part in ("reads", "puts", "haproxy"):
                     if part in args.parts:
-                        with optional(part):
+                        with optional(part, report):
                             getattr(run, part)()
             if "etcd" in args.parts:
-                with optional("etcd"):
+                with optional("etcd", report):
                     run.etcd()
             if "mixes" in args.parts:
-                with optional("mixes"), contextlib.ExitStack() as stack:
+                with optional("mixes", report), contextlib.ExitStack() as stack:
                     run.mixes({learners: stack.enter_context(loaded_cluster(args, learners, caps))
                                for learners in sorted({0, *args.mix_learners})})
     finally:
         report["minutes"] = round((time.monotonic() - began) / 60, 1)
-
-
-def write(report, folder):
-    """A sample a line."""
-    head = json.dumps({k: v for k, v in report.items() if k != "samples"}, indent=1)
-    rows = ",\n  ".join(json.dumps(s) for s in report["samples"])
-    with open(os.path.join(folder, "run.json"), "w", encoding="utf-8") as f:
-        f.write(head.removesuffix("\n}") + f',\n "samples": [\n  {rows}\n ]\n}}\n')
 
 
 def numbers(text):
@@ -293,7 +264,7 @@ def parse_args(argv):
                         help=f"parts ({', '.join(PARTS)}) or consistencies ({', '.join(MODES)}: of reads, if no "
                              "part is named)")
     parser.add_argument("--learners", type=numbers, default=[1, 2, 3, 4, 5], metavar="N[,N]",
-                        help="each takes turns with none; default 1,2,3,4,5")
+                        help="a round has each of these, and none; default 1,2,3,4,5")
     parser.add_argument("--mix-learners", type=numbers, default=[1, 3], metavar="N[,N]",
                         help="of mixes: a cluster for each runs beside one without learners; default 1,3")
     parser.add_argument("--put-learners", type=int, default=3, help="of the part about puts; default 3")
@@ -322,29 +293,41 @@ def parse_args(argv):
 
 def new_report(args, argv):
     command = ("" if INSTALLED else "build/bin/") + "coppice-loadgen run read-scale-out " + shlex.join(argv)
-    return {"command": command.strip(), "commit": bench_env.commit(), "machine": bench_env.machine(),
-            "when": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()), "args": vars(args), "samples": []}
+    return {"command": command.strip(), **results.provenance(), "args": vars(args), "samples": [], "failures": []}
+
+
+def draw(report: dict[str, Any], part: str, path: Path) -> bool:
+    """Plots a part with whichever Python has matplotlib. Returns whether there is a plot."""
+    if not matching(report, part=part):
+        return False
+    path.parent.mkdir(parents=True, exist_ok=True)
+    for python in filter(os.path.exists, (sys.executable, "/usr/bin/python3")):
+        done = subprocess.run([python, "-m", "scale_out.plots", part, path.resolve()], input=json.dumps(report),
+                              cwd=Path(ROOT, "loadgen"), capture_output=True, text=True, check=False)
+        if done.returncode == 0:
+            return True
+    print(f"no {path.name}: plots need python3-matplotlib: {done.stderr.strip().splitlines()[-1]}", file=sys.stderr)
+    return False
 
 
 def publish(report, folder):
-    os.makedirs(folder, exist_ok=True)
-    write(report, folder)
-    bench_env.draw("plots.py", folder)
-    subprocess.run([sys.executable, os.path.join(ROOT, "loadgen", "results_page.py"), folder], check=True)
+    results.write(folder / "run.json", results.to_json(report))
+    plotted = [part for part in ("reads", "mixes", "haproxy") if draw(report, part, folder / f"{part}.png")]
+    results.write(folder / "README.md", page(report, plotted))
 
 
-def main():
+def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # unwinding stops the clusters
     args = parse_args(sys.argv[1:])
     home = os.getcwd() if INSTALLED else ROOT
     if not os.access(home, os.W_OK):
         sys.exit(f"read-scale-out: cannot write the results to {home}")
-    folder = os.path.join(home, "results", args.name)
-    report = new_report(args, sys.argv[1:])
-    measure(args, report)
+    folder = Path(home, "results", args.name)
+    try:
+        report = new_report(args, sys.argv[1:])
+        measure(args, report)
+    except FAILURES as error:
+        sys.exit(f"read-scale-out: {error}")
     publish(report, folder)
+    print(f"\n{(folder / 'README.md').read_text(encoding='utf-8')}")
     print(f"{report['minutes']} minutes; see {os.path.relpath(folder)}/README.md")
-
-
-if __name__ == "__main__":
-    main()

@@ -7,37 +7,16 @@ import shutil
 import socket
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import bench_env
-from cluster import HOST
+from cluster import HOST, ports
+from cluster.layout import ROOT
+from cluster.wait import becomes_true
+from measure.systems import Coppice, Endpoint
 
-env: Any = bench_env  # it has no type annotations
-
-PAGE = Path(env.ROOT) / "docs" / "operating" / "load-balancers.md"
-START_LIMIT_S = 20
-
-
-@dataclass(frozen=True)
-class Balanced:
-    """Balanced is a system for bench_env.run_load, in which HAProxy replaces the proxies."""
-
-    system: Any
-    port: int
-    pid: int
-
-    def tiers(self) -> dict[str, list[int]]:
-        return {"voter": self.system.pids("voter"), "learner": self.system.pids("learner"), "haproxy": [self.pid]}
-
-    def target(self) -> str:
-        return f"{HOST}:{self.port}"
-
-    def client_flags(self) -> list[str]:
-        return []
+PAGE = Path(ROOT) / "docs" / "operating" / "load-balancers.md"
 
 
 def configuration(learners: list[Any], port: int) -> str:
@@ -55,23 +34,22 @@ def listens(port: int) -> bool:
 
 
 @contextlib.contextmanager
-def learners_behind_haproxy(system: Any) -> Iterator[Balanced]:
-    """Runs HAProxy in front of the running learners of a bench_env.Coppice."""
+def learners_behind_haproxy(system: Coppice) -> Iterator[Endpoint]:
+    """Runs HAProxy in front of the running learners, in place of the proxies."""
     program = shutil.which("haproxy", path=os.environ["PATH"] + ":/usr/sbin")
     if program is None:
         raise RuntimeError("there is no haproxy: install Debian's package haproxy")
-    port = env.base_port()
+    port = ports.free_port()
     with tempfile.NamedTemporaryFile("w") as config, tempfile.TemporaryFile("w+") as log:
         config.write(configuration(system.running("learner"), port))
         config.flush()
         with subprocess.Popen([program, "-db", "-f", config.name], stdout=log, stderr=log) as process:
             try:
-                deadline = time.monotonic() + START_LIMIT_S
-                while not listens(port):
-                    if process.poll() is not None or time.monotonic() > deadline:
-                        log.seek(0)
-                        raise RuntimeError(f"HAProxy did not start: {log.read().strip()}")
-                    time.sleep(0.02)
-                yield Balanced(system, port, process.pid)
+                if not becomes_true(lambda: process.poll() is not None or listens(port)) or process.poll() is not None:
+                    log.seek(0)
+                    raise RuntimeError(f"HAProxy did not start: {log.read().strip()}")
+                nodes = {tier: pids for tier, pids in system.tiers().items() if tier != "proxy"}
+                yield Endpoint(f"{HOST}:{port}", {**nodes, "haproxy": [process.pid]})
             finally:
                 process.kill()
+                ports.give_back(port)

@@ -1,72 +1,64 @@
-#!/usr/bin/env python3
-"""The plots of a read-scale-out result: plots.py results/NAME. Needs matplotlib."""
+"""Plots one part of a read-scale-out report: python3 -m scale_out.plots PART FILE.png < run.json"""
 
 import json
-import os
 import statistics
 import sys
+from typing import Any
 
-import matplotlib
+from matplotlib import rcParams, ticker
+from matplotlib.figure import Figure
 
-matplotlib.use("Agg")
-import matplotlib.pyplot as plt  # pylint: disable=wrong-import-position
+from measure.rounds import Json
 
-from scale_out_samples import matching, rate, valid, wanted_ratio  # pylint: disable=wrong-import-position
+from .costs import mark, rate, usable
+from .samples import matching
 
-COLORS = {"linearizable": "tab:blue", "bounded": "tab:orange", "serializable": "tab:green"}
-
-
-def points(samples):
-    """[(learners, median, lowest, highest)] of requests/s."""
-    found = []
-    for learners in sorted({s["learners"] for s in samples}):
-        rates = [rate(r) for r in valid([s for s in samples if s["learners"] == learners])]
-        if rates:
-            found.append((learners, statistics.median(rates), min(rates), max(rates)))
-    return found
+TITLES = {"reads": "Reads per second as learners are added", "mixes": "Requests per second with writes",
+          "haproxy": "Reads per second of learners behind HAProxy"}
 
 
-def panel(axes, part, mode, samples):
-    found = points(samples)
-    if not found:
+def panel(axes: Any, report: Json, part: str, mix: str, mode: str) -> None:
+    wanted = {"part": part, "mix": mix, "mode": mode}
+    counts = sorted({sample["learners"] for sample in matching(report, **wanted)})
+    rates = {count: [rate(result) for result in found.values()]
+             for count in counts if (found := usable(report, learners=count, **wanted))}
+    if not rates:
         return
-    learners, middle, low, high = zip(*found)
-    errors = [[m - l for m, l in zip(middle, low)], [h - m for m, h in zip(middle, high)]]
-    axes.errorbar(learners, middle, yerr=errors, marker="o", capsize=4, color=COLORS[mode],
-                  label="median, lowest and highest")
-    if learners[0] == 0:
-        axes.plot(learners, [middle[0] * (wanted_ratio(part, n) if n else 1) for n in learners], "--",
-                  color="gray", label="goal")
-    axes.set_xticks(range(max(learners) + 1))
-    axes.set_xlabel("learners beside the voters")
-    axes.grid(alpha=0.3)
+    middle = {count: statistics.median(found) for count, found in rates.items()}
+    fewest, most = min(map(len, rates.values())), max(map(len, rates.values()))
+    rounds = f"{fewest} to {most}" if fewest < most else str(most)
+    axes.plot(list(middle), list(middle.values()), "o-", color="tab:green", linewidth=2.5, label="Coppice, median")
+    axes.fill_between(list(rates), list(map(min, rates.values())), list(map(max, rates.values())), color="tab:green",
+                      alpha=0.2, linewidth=0, label=f"Coppice, range of {rounds} round{'s' * (most > 1)}")
+    voters, first = 0 if part == "haproxy" else report["args"]["voters"], min(middle)  # behind HAProxy they serve none
+    axes.plot(list(middle), [middle[first] * (voters + count) / (voters + first) for count in middle], "--",
+              color="dimgray", label="Linear in the number of serving nodes")
+    axes.set_xticks(counts, [f"{count}{'*' * bool(mark(report, learners=count, **wanted))}" for count in counts])
+    saturated = any(mark(report, learners=count, **wanted) for count in counts)
+    axes.set_xlabel("Learners" + " (* a process or the machine was saturated)" * saturated)
+    axes.set_ylabel(f"{mode.capitalize()} reads/s" if mix == "read-only" else f"Requests/s, {mix}, {mode}")
+    axes.yaxis.set_major_formatter(ticker.StrMethodFormatter("{x:,.0f}"))
+    axes.set_ylim(0, 1.1 * axes.get_ylim()[1])
+    axes.spines[["top", "right"]].set_visible(False)
+    axes.grid(axis="y", alpha=0.3)
+    axes.legend(loc="lower right", frameon=False)
 
 
-def draw(report, part, path):
-    """A panel for each mix and consistency of this part."""
-    keys = list(dict.fromkeys((s["mix"], s["mode"]) for s in matching(report, part=part)))
-    if not keys:
-        return
-    figure, row = plt.subplots(1, len(keys), figsize=(1 + 3.2 * len(keys), 3.8), sharey=True, squeeze=False)
-    for axes, (mix, mode) in zip(row[0], keys):
-        panel(axes, part, mode, matching(report, part=part, mix=mix, mode=mode))
-        for _, middle, _, _ in points(matching(report, part="etcd", mix=mix, mode=mode)):
-            axes.axhline(middle, color="tab:red", linestyle=":", label="etcd, same voters and caps")
-        if axes.lines:
-            axes.legend(fontsize=7, loc="upper left")
-        axes.set_title(f"{mix}, {mode}", fontsize=10)
-    row[0][0].set(ylabel="requests/s", ylim=(0, None))
-    figure.tight_layout()
-    figure.savefig(path)
-    plt.close(figure)
-
-
-def main():
-    folder = sys.argv[1]
-    with open(os.path.join(folder, "run.json"), encoding="utf-8") as f:
-        report = json.load(f)
-    for part in ("reads", "mixes", "haproxy"):
-        draw(report, part, os.path.join(folder, part + ".png"))
+def main() -> None:
+    part, path = sys.argv[1:]
+    report = json.load(sys.stdin)
+    args = report["args"]
+    panels = list(dict.fromkeys((sample["mix"], sample["mode"]) for sample in matching(report, part=part)))
+    rcParams["font.size"] = 12
+    figure = Figure(figsize=(8.5, 1 + 4 * len(panels)), layout="constrained")
+    figure.suptitle(TITLES[part], fontsize=16, fontweight="bold")
+    column = figure.subplots(len(panels), squeeze=False)[:, 0]
+    front = "HAProxy" if part == "haproxy" else f"{args['proxies']} proxies"
+    caps = f"each voter and learner capped at {100 * args['cap']:g}% of a core" if args["cap"] < 1 else "no CPU caps"
+    column[0].set_title(f"{args['voters']} voters and {front}; {caps}", fontsize=12, color="dimgray")
+    for axes, (mix, mode) in zip(column, panels):
+        panel(axes, report, part, mix, mode)
+    figure.savefig(path, dpi=110)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Several load generators as one, and the benchmark scripts' arithmetic and failure handling. Nothing asserts a time.
+"""Several load generators as one, and the benchmarks' rounds. Nothing asserts a time.
 
 The suite runs itself in a network and mount namespace, and gives each generator a further one as its host. Where
 namespaces are not permitted, the cases that need them are reported as skipped.
@@ -8,7 +8,6 @@ namespaces are not permitted, the cases that need them are reported as skipped.
 import contextlib
 import json
 import os
-import signal
 import subprocess
 import sys
 import tempfile
@@ -21,11 +20,8 @@ from cluster import Cluster, Node
 LOADGEN = os.path.join(harness.ROOT, "loadgen")
 sys.path.append(LOADGEN)
 
-import capacity_model  # noqa: E402  (needs the path above)
-import drivers  # noqa: E402
-import fleet  # noqa: E402
-import headline  # noqa: E402
-import side_by_side  # noqa: E402
+import fleet  # noqa: E402  (needs the path above)
+from measure import rounds  # noqa: E402
 
 UNSHARE = ["unshare", "--mount", "--net", "--map-root-user"]
 SERVER = "10.78.0.1"
@@ -123,49 +119,18 @@ def percentiles_come_from_the_summed_histograms():
 def rounds_alternate_and_a_failed_one_is_left_out():
     order = []
 
-    def measure(system):
-        order.append(system)
+    def measure(cost):
+        order.append(cost)
         if len(order) == 6:
             raise RuntimeError("a wrong reply")
-        return {"cpu_us": system}
+        return {"cpu_us": cost}
 
-    found = side_by_side.alternate("row", (1, 4), side_by_side.Plan(rounds=3, seconds=1), measure)
+    sides = {"coppice": lambda: measure(1), "peer": lambda: measure(4)}
+    found = rounds.alternate("row", sides, 3)
     assert order == [1, 4, 4, 1, 1, 4], order
-    assert side_by_side.ratios(found["rounds"], "cpu_us") == [0.25, 0.25] and found["failures"] == ["a wrong reply"]
-    assert list(side_by_side.Plan(3, 1, deadline=time.monotonic() - 1).turns()) == [0], "a late row gets one round"
-
-
-def a_part_that_fails_or_overruns_keeps_its_rows_and_cleans_up():
-    def fail():
-        raise RuntimeError("no cluster")
-
-    for stop, message in ((fail, "no cluster"), (lambda: signal.raise_signal(signal.SIGALRM), "it was stopped")):
-        part, cleaned = {"rows": []}, []
-
-        def rows():
-            try:
-                yield {"name": "first"}
-                stop()
-                yield {"name": "second"}
-            finally:
-                cleaned.append(True)
-
-        headline.run_part(rows(), 600, part, save=lambda: None)
-        assert part["rows"] == [{"name": "first"}] and part["failure"].startswith(message) and cleaned, part
-
-
-def h2load_replies_without_values_are_refused():
-    report = "requests: 9 done, 9 succeeded, 0 failed, 0 errored\ntraffic: 1KB (999) total, 1KB ({}) data"
-    assert drivers.h2load_replies(report.format(9 * 300), 256) == 9
-    with contextlib.suppress(RuntimeError):
-        drivers.h2load_replies(report.format(0), 256)
-        raise AssertionError("gRPC errors have status 200 and no data")
-
-
-def the_model_multiplies_the_rate_by_the_cost():
-    row = {"rounds": [[{"voter_us": 1, "learner_us": 2, "proxy_us": 40}, {"etcd_us": 100}]]}
-    cells = capacity_model.derive(capacity_model.Target(cores=16, utilization=0.6), 600_000, row)
-    assert cells == ["3.00 + 40.0", "3 on 2 hosts", "40 on 3 hosts", "1.7", "100"], cells
+    assert rounds.ratios(found["rounds"], "cpu_us") == [0.25, 0.25], found
+    assert found["failures"] == ["row, round 3, peer: a wrong reply"], found
+    assert len(rounds.alternate("row", sides, 5, time.monotonic() - 1)["rounds"]) == 2, "a late row has both orders"
 
 
 def isolate():
@@ -186,9 +151,7 @@ def isolate():
 def main():
     isolated = isolate()
     results = harness.Results()
-    for case in (percentiles_come_from_the_summed_histograms, rounds_alternate_and_a_failed_one_is_left_out,
-                 a_part_that_fails_or_overruns_keeps_its_rows_and_cleans_up, h2load_replies_without_values_are_refused,
-                 the_model_multiplies_the_rate_by_the_cost):
+    for case in (percentiles_come_from_the_summed_histograms, rounds_alternate_and_a_failed_one_is_left_out):
         results.case(case.__name__.replace("_", " "), case)
     with one_voter() if isolated else contextlib.nullcontext() as cluster:
         for case in (generators_on_two_hosts_send_the_operations_asked_for, no_generator_starts_if_one_cannot_connect):

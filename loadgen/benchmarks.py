@@ -1,0 +1,220 @@
+#!/usr/bin/env python3
+"""Measures Coppice beside etcd, and regenerates the benchmarks page. It needs an idle machine for about 16 minutes.
+
+Without options it replaces docs/benchmarks.md, its plot, the README's table and results/benchmarks. So do --redo and
+--redraw. With any option that changes what is measured, it writes them to --out or to a new temporary folder.
+It saves after each row, goes on after a failure, and then exits with status 1.
+
+COPPICE_BIN_DIR names Coppice's programs, and COPPICE_ETCD etcd's. Needs Go, and root for the section scale-out.
+"""
+
+import argparse
+import contextlib
+import dataclasses
+import functools
+import itertools
+import json
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from measure import clients, results
+from measure.rounds import FAILURES, Json, alternate, failure, progress
+from measure.systems import BIN, Store
+from scale_out import benchmark, costs
+from scenarios import pages
+from scenarios.rows import ROWS, SCALE_OUT, SECTIONS, Row
+from scenarios.setups import Pair, Plan
+
+from cluster import etcd  # after `measure`, which puts it on the path
+from cluster.layout import ROOT
+
+QUICK = Plan(rounds=2, seconds=0.2, scale=0.01, low_rate=100, high_rate=500, cap=1)
+# What each word of --only stands for.
+GROUPS = {section.name: [row.name for row in section.rows] or [SCALE_OUT] for section in SECTIONS}
+ORDER = [name for names in GROUPS.values() for name in names]
+GROUPS |= {"all": ORDER, **{name: [name] for name in ROWS}}
+EXPECTED_S = {name: section.seconds / len(GROUPS[section.name])
+              for section in SECTIONS for name in GROUPS[section.name]}
+
+
+class Runner:
+    """Runner measures rows into a run, and saves it after each."""
+
+    def __init__(self, run: Json, root: Path, names: Sequence[str], minutes: float, profiles: Path | None) -> None:
+        self.run, self.root, self.names, self.profiles = run, root, list(names), profiles
+        self.plan = Plan(**run["plan"])
+        self.end = time.monotonic() + 60 * minutes
+
+    def save(self) -> None:
+        results.write(self.root / pages.RESULTS / "run.json", results.to_json(self.run))
+
+    def measure_all(self) -> None:
+        for setup, group in itertools.groupby(self.names, lambda name: ROWS[name].setup if name in ROWS else None):
+            if setup is None:
+                self.scale_out()
+                continue
+            left = list(group)
+            try:
+                with setup(self.plan) as pair:
+                    while left:
+                        self.measure_row(ROWS[left.pop(0)], pair)
+            except Exception as error:
+                message = failure("the clusters", error)
+                self.run["rows"] |= {name: {"rounds": [], "failures": [message]} for name in left}
+                self.save()
+
+    def measure_row(self, row: Row, pair: Pair) -> None:
+        plan, began = self.plan, time.monotonic()
+        sides = {"coppice": functools.partial(row.measure, pair[0], plan),
+                 "peer": functools.partial(row.measure, pair[1], plan),
+                 **{side: functools.partial(measure, pair[0], plan) for side, measure in row.beside.items()}}
+        # A late run shortens this row, so that the rows after it keep their time.
+        deadline = self.end - sum(EXPECTED_S[name] for name in self.names[self.names.index(row.name) + 1:])
+        try:
+            for store in pair:
+                if row.keys:
+                    row.keys.prepare(store, plan)
+            found = alternate(row.name, sides, min(plan.rounds, row.rounds_max or plan.rounds), deadline)
+        except Exception as error:
+            found = {"rounds": [], "failures": [failure(row.name, error)]}
+        self.run["rows"][row.name] = found | {"took_s": round(time.monotonic() - began, 1)}
+        self.save()
+        ours, theirs, ratio = pages.compared(self.run, row.name, row.value)
+        progress(f"{row.name}: {row.value} {ours} against {theirs}, ratio {ratio.strip('*')}")
+        if self.profiles:
+            try:
+                self.profile(row, pair[0], self.profiles / f"{row.name}.data")
+            except FAILURES as error:
+                failure(f"the profile of {row.name}", error)
+
+    def profile(self, row: Row, store: Store, path: Path) -> None:
+        """Runs the row once more, unmeasured, while perf records Coppice's processes."""
+        path.parent.mkdir(parents=True, exist_ok=True)
+        pids = ",".join(map(str, store.pids()))
+        with subprocess.Popen(["perf", "record", "--quiet", "-g", "--pid", pids, "--output", path]) as perf:
+            try:
+                row.measure(store, self.plan)
+            finally:
+                perf.send_signal(signal.SIGINT)
+        progress(f"see: perf report --no-children --sort comm,symbol --input {path}")
+
+    def scale_out(self) -> None:
+        """Runs the short form of that benchmark, which always has all its rounds."""
+        plan = self.plan
+        argv = ["--only=linearizable", f"--cap={plan.cap:g}", f"--rounds={max(5, plan.rounds)}"]
+        if plan.scale < 1:
+            argv += ["--rounds=1", f"--keys={plan.scaled(100_000)}", "--seconds=0.5", "--warmup=0.2", "--settle=0"]
+        scale_out: Any = benchmark  # it has no type annotations
+        args = scale_out.parse_args(argv)
+        report = self.run[SCALE_OUT] = scale_out.new_report(args, argv)
+        try:
+            with contextlib.redirect_stdout(sys.stderr):  # standard output is for the report
+                scale_out.measure(args, report)
+        except Exception as error:
+            report["failures"].append(failure(SCALE_OUT, error))
+        if lost := [sample for sample in report["samples"] if not sample["result"] or sample["result"]["bad"]]:
+            report["failures"].append(f"{len(lost)} samples failed")
+        if plan.cap < 1 and any(costs.mark(report, learners=sample["learners"]) for sample in report["samples"]):
+            report["failures"].append("a process or the machine was saturated; repeat with a lower --cap")
+            progress(f"FAILED: {SCALE_OUT}: {report['failures'][-1]}")
+        self.save()
+
+
+def names_of(text: str) -> list[str]:
+    words = text.split(",")
+    if unknown := [word for word in words if word not in GROUPS]:
+        raise argparse.ArgumentTypeError(f"there is no section or row '{unknown[0]}'; --help lists them")
+    return [name for name in ORDER if any(name in GROUPS[word] for word in words)]
+
+
+def parse() -> tuple[argparse.Namespace, Plan]:
+    listed = "".join(f"  {section.name:<12}{section.seconds:>4} s  {' '.join(row.name for row in section.rows)}\n"
+                     for section in SECTIONS)
+    parser = argparse.ArgumentParser(description=__doc__, epilog=f"sections, their duration and their rows:\n{listed}",
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    add, what = parser.add_argument, parser.add_mutually_exclusive_group().add_argument
+    what("--only", "--rows", type=names_of, metavar="NAME[,NAME]", help="measure only these sections or rows")
+    what("--redo", type=names_of, metavar="NAME[,NAME]", help="measure these again into the saved run, with its plan")
+    what("--redraw", action="store_true", help="write the pages from the saved run, without measuring")
+    add("--out", type=Path, metavar="DIR", help="write below this folder, in the checkout's layout")
+    add("--quick", action="store_true", help="tiny sizes, to test the setup")
+    add("--against", type=os.path.abspath, metavar="BIN_DIR", help="compare with these Coppice programs, not etcd")
+    add("--profile", type=Path, metavar="DIR", help="after each row, run it again under perf into DIR/ROW.data")
+    add("--minutes", type=float, default=17, help="a run that would take longer does fewer rounds; default 17")
+    for flag, kind, text in (("rounds", int, "of each row"), ("seconds", float, "measured in each sample"),
+                             ("low-rate", int, "reads/s of the latency rows"), ("high-rate", int, "their second rate"),
+                             ("cap", float, "of a core, for each node of scale-out")):
+        add(f"--{flag}", type=kind, help=f"{text}; default {getattr(Plan, flag.replace('-', '_'))}")
+    args = parser.parse_args()
+    given = {field.name: value for field in dataclasses.fields(Plan)
+             if (value := getattr(args, field.name, None)) is not None}
+    plan = dataclasses.replace(QUICK if args.quick else Plan(), **given)
+    if not (min(plan.rounds, plan.seconds, plan.low_rate, plan.high_rate, args.minutes) > 0 and 0 < plan.cap <= 1):
+        parser.error("numbers must be positive, and --cap at most 1")
+    if (args.redo or args.redraw) and (args.quick or set(given) - {"cap"}):
+        parser.error("--redo and --redraw keep the plan of the saved run")
+    if args.cap and (args.redraw or args.redo and SCALE_OUT not in args.redo):
+        parser.error("--cap needs the section scale-out")
+    for folder in () if args.redraw else filter(None, (BIN, plan.against)):
+        if not os.access(os.path.join(folder, "coppice-voter"), os.X_OK):
+            parser.error(f"there is no coppice-voter in {folder}")
+    return args, plan
+
+
+def peer_of(plan: Plan) -> str:
+    """Names the peer. It builds etcd if necessary."""
+    return f"Coppice {results.commit(plan.against)}" if plan.against else f"etcd {etcd.version_of(etcd.find())}"
+
+
+def open_run(args: argparse.Namespace, plan: Plan) -> tuple[Json, Path]:
+    """Returns a new or the saved run, and the folder below which its files go."""
+    if not (args.redo or args.redraw):
+        run = {**results.provenance(), "peer": peer_of(plan), "plan": dataclasses.asdict(plan), "rows": {}}
+        complete = plan == Plan() and not args.only
+        return run, args.out or Path(ROOT if complete else tempfile.mkdtemp(prefix="coppice-benchmarks-"))
+    root = args.out or Path(ROOT)
+    run = json.loads((root / pages.RESULTS / "run.json").read_text(encoding="utf-8"))
+    if args.redo:
+        saved = (run["commit"], run["peer"], run["machine"]["cpu"])
+        now = (results.commit(), peer_of(Plan(**run["plan"])), results.provenance()["machine"]["cpu"])
+        if saved != now:
+            raise RuntimeError(f"--redo: the saved run is of {', '.join(saved)}, not of {', '.join(now)}")
+        run["plan"]["cap"] = args.cap or run["plan"]["cap"]
+    return run, root
+
+
+def main() -> int:
+    args, plan = parse()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the clusters are stopped
+    clients.raise_file_limit()
+    names = [] if args.redraw else args.redo or args.only or ORDER
+    try:
+        run, root = open_run(args, plan)
+        if set(names) - {SCALE_OUT}:  # builds before the clock starts
+            clients.go_driver()
+            clients.floor_program()
+    except (*FAILURES, ValueError) as error:
+        sys.exit(f"benchmarks.py: {error}")
+    try:
+        Runner(run, root, names, args.minutes, args.profile).measure_all()
+    except KeyboardInterrupt:
+        missing = ",".join(pages.incomplete(run, names))
+        sys.exit(f"benchmarks.py: interrupted; continue with --out {root} --redo {missing}")
+    plotted = pages.publish(run, root)
+    print(pages.details(run), flush=True)
+    failed = pages.incomplete(run, names)
+    progress(f"see {root / pages.RESULTS / 'README.md'}")
+    if failed:
+        progress(f"incomplete; repeat with --out {root} --redo {','.join(failed)}")
+    return 0 if plotted and not failed else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,26 @@
+"""Formats figures as Markdown."""
+
+import math
+import statistics
+from collections.abc import Callable, Iterable, Sequence
+
+
+def number(value: float | None, digits: int = 3) -> str:
+    """Formats a value with that many significant digits."""
+    if value is None:
+        return "-"
+    decimals = digits - 1 - math.floor(math.log10(abs(value))) if value else 0
+    return f"{round(value, decimals):,.{max(decimals, 0)}f}"
+
+
+def spread(values: Sequence[float], form: Callable[[float], str] = number) -> str:
+    """Formats the median, and the range if there are several values."""
+    if not values:
+        return "-"
+    middle = form(statistics.median(values))
+    return f"{middle} ({form(min(values))} to {form(max(values))})" if len(values) > 1 else middle
+
+
+def table(head: Sequence[object], rows: Iterable[Sequence[object]]) -> str:
+    lines = ["| " + " | ".join(map(str, row)) + " |" for row in (head, *rows)]
+    return "\n".join([lines[0], "|---" * len(head) + "|", *lines[1:]])

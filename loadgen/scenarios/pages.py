@@ -1,0 +1,145 @@
+"""Turns a run into the manual's page, the README's table, the plot, and a report with every figure."""
+
+import re
+import string
+from collections.abc import Sequence
+from pathlib import Path
+
+from measure import results
+from measure.rounds import Json, Rounds, median, ratios, values
+from measure.tables import number, spread, table
+from scale_out import benchmark, costs, results_page
+
+from .rows import ROWS, SCALE_OUT, SECTIONS
+from .setups import ROUND_TRIP_MS
+
+RESULTS = Path("results", "benchmarks")
+README_PART = re.compile(r"(?<=<!-- loadgen/benchmarks.py writes from here -->\n).*?(?=<!-- to here -->)", re.S)
+FIGURES = {"cpu_us": "Server CPU, µs", "voter_us": "- voters", "learner_us": "- learners", "proxy_us": "- proxies",
+           "client_us": "Client CPU, µs", "per_s": "Per second", "p50_ms": "p50, ms", "p99_ms": "p99, ms",
+           "write_ms": "Write p50, ms", "cpu_ms": "Server CPU, ms", "seconds": "Seconds", "mib": "MiB"}
+SUMMARY = (("Server CPU per linearizable read, µs", "read-spread", "cpu_us"),
+           ("Linearizable reads/s", "read-spread", "per_s"),
+           ("Server CPU per put, µs", "put", "cpu_us"), ("Puts/s", "put", "per_s"),
+           *((ROWS[name].label, name, ROWS[name].value) for name in ("outage", "cold-start", "idle-memory")))
+
+
+def rounds_of(run: Json, name: str) -> Rounds:
+    return list(run["rows"].get(name, {}).get("rounds", []))
+
+
+def label(run: Json, name: str) -> str:
+    return ROWS[name].label.format(**run["plan"])
+
+
+def names_in(*sections: str) -> list[str]:
+    return [row.name for section in SECTIONS if section.name in sections for row in section.rows]
+
+
+def figure(run: Json, name: str, side: str, value: str) -> str:
+    return number(median(values(rounds_of(run, name), side, value)))
+
+
+def bold_if_worse(text: str, found: float | None, value: str) -> str:
+    return f"**{text}**" if found is not None and (found < 1 if value == "per_s" else found > 1) else text
+
+
+def ratio(run: Json, name: str, value: str) -> str:
+    found = median(ratios(rounds_of(run, name), value))
+    return bold_if_worse(number(found, 3 if found and 0.95 < found < 1.05 else 2), found, value)
+
+
+def both(run: Json, name: str, value: str, side: str = "coppice") -> list[str]:
+    """Returns the cells of a side and of the peer, for a table without ratios."""
+    found = median(ratios(rounds_of(run, name), value, side))
+    return [bold_if_worse(figure(run, name, side, value), found, value), figure(run, name, "peer", value)]
+
+
+def compared(run: Json, name: str, value: str) -> list[str]:
+    return [figure(run, name, "coppice", value), figure(run, name, "peer", value), ratio(run, name, value)]
+
+
+def scale_out_fields(run: Json) -> Json:
+    report = run.get(SCALE_OUT, {"samples": []})
+    counts = sorted({sample["learners"] for sample in report["samples"]})
+    gains = [number(median(costs.gains(report, count, part="reads"))) for count in counts]
+    fronts = [number(costs.median_of(report, costs.front_ratio, learners=count), 2) for count in counts]
+    return {"gain": gains[-1] if counts else "-", "front": fronts[-1] if counts else "-", "scale_out": table(
+        ["Learners", *(f"{count}{costs.mark(report, learners=count)}" for count in counts)],
+        [["Reads/s, relative to no learners", *gains], ["Proxy cores per core of voters and learners", *fronts],
+         ["Reads/s per core, proxies included",
+          *(number(costs.median_of(report, costs.rate_per_core, learners=count)) for count in counts)]])}
+
+
+def incomplete(run: Json, names: Sequence[str]) -> list[str]:
+    """Returns those of the rows, or SCALE_OUT, that are missing or had a failure."""
+    found = {**run["rows"], SCALE_OUT: run.get(SCALE_OUT)}
+    return [name for name in names if not found.get(name) or found[name]["failures"]]
+
+
+def warnings(run: Json) -> str:
+    text = "\n**This is a smoke run at reduced sizes. Its figures mean nothing.**\n" if run["plan"]["scale"] < 1 else ""
+    if missing := incomplete(run, [*ROWS, SCALE_OUT]):
+        text += f"\n**Measurements with failed or missing rounds: {len(missing)}.**\n"
+    return text
+
+
+def fields(run: Json) -> Json:
+    """Returns what the templates may name."""
+    counts = sorted({len(row["rounds"]) for name, row in run["rows"].items() if ROWS[name].value != "mib"} - {0}) or [0]
+    head = ["Coppice", "etcd", "Ratio"]
+    return {
+        "warnings": warnings(run), "provenance": results.describe(run), "peer": run["peer"],
+        "cores": run["machine"]["cores"], "seconds": f"{run['plan']['seconds']:g}", "round_trip": ROUND_TRIP_MS,
+        "rounds": " to ".join(map(str, sorted({counts[0], counts[-1]}))), "cap": f"{100 * run['plan']['cap']:g}%",
+        "loops": ratio(run, "read-loops", "cpu_us").strip("*"), **scale_out_fields(run),
+        "requests": table(["Server CPU per request, µs", *head, "Floor", "Ratio of rates"], [
+            [label(run, name), *compared(run, name, "cpu_us"),
+             figure(run, name, "floor", "cpu_us") if ROWS[name].beside else "", ratio(run, name, "per_s")]
+            for name in names_in("reads", "watches", "writes", "tls")]),
+        "latency": table(["Reads/s", "Coppice p50", "etcd p50", "Coppice p99", "etcd p99"], [
+            [label(run, name), *both(run, name, "p50_ms"), *both(run, name, "p99_ms")]
+            for name in names_in("latency")]),
+        "operation": table(["Measurement", *head], [[label(run, name), *compared(run, name, ROWS[name].value)]
+                                                    for name in names_in("failover", "footprint", "large")]),
+        "read_leases": table(["Latency, ms", "Leased", "Linearizable", "etcd"], [
+            [text, both(run, "far-reader", value, "leased")[0], *both(run, "far-reader", value)]
+            for text, value in (("Read, p50", "p50_ms"), ("Read, p99", "p99_ms"), ("Write, p50", "write_ms"))]),
+        "summary": table(["Measurement", "Coppice", run["peer"], "Ratio"],
+                         [[text, *compared(run, name, value)] for text, name, value in SUMMARY])}
+
+
+def details_of(run: Json, name: str) -> str:
+    rounds, beside = rounds_of(run, name), list(ROWS[name].beside)
+    lines = [[text, *(spread(values(rounds, side, value)) for side in ("coppice", "peer")),
+              spread(ratios(rounds, value)), *(spread(values(rounds, side, value)) for side in beside)]
+             for value, text in FIGURES.items() if values(rounds, "coppice", value) + values(rounds, "peer", value)]
+    head = [f"{len(rounds)} rounds", "Coppice", "One loop" if name == "read-loops" else run["peer"], "Ratio",
+            *map(str.capitalize, beside)]
+    return "\n\n".join([f"## {name}: {label(run, name)}", table(head, lines),
+                        *(f"**Failed:** {failure}" for failure in run["rows"][name]["failures"])])
+
+
+def details(run: Json) -> str:
+    parts = ["# Benchmarks in detail", f"{results.describe(run)} Figures are medians with their range over the rounds. "
+             "[run.json](run.json) has every sample.", *(details_of(run, name) for name in ROWS if name in run["rows"])]
+    if report := run.get(SCALE_OUT):
+        parts += [f"## {SCALE_OUT}", " ".join(results_page.validity(report)), costs.curve(report, "reads"),
+                  *(f"**Failed:** {failure}" for failure in report["failures"])]
+    return "\n\n".join(parts)
+
+
+def filled(template: str, found: Json) -> str:
+    return string.Template(Path(__file__).with_name(template).read_text(encoding="utf-8")).substitute(found)
+
+
+def publish(run: Json, root: Path) -> bool:
+    """Writes the files below `root`, in the checkout's layout. Returns False if the plot could not be drawn."""
+    results.write(root / RESULTS / "README.md", details(run))
+    if not run["plan"]["against"]:  # the manual is about etcd
+        found, readme = fields(run), root / "README.md"
+        results.write(root / "docs" / "benchmarks.md", filled("benchmarks.md.in", found))
+        if readme.exists():
+            results.write(readme, README_PART.sub(lambda _: f"\n{filled('README.md.in', found)}\n",
+                                                  readme.read_text(encoding="utf-8")))
+    return SCALE_OUT not in run or benchmark.draw(run[SCALE_OUT], "reads", root / "docs" / "scale-out.png")

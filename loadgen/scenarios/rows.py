@@ -1,0 +1,112 @@
+"""The rows of the benchmarks, in the order in which they run: the most important first."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+
+from measure.rounds import Sample
+from measure.systems import Store
+
+from . import samples
+from .samples import Keys, Load
+from .setups import Plan, Setup, many_loops, shaped, two_regions
+
+Measure = Callable[[Store, Plan], Sample]
+
+
+@dataclass(frozen=True)
+class Row:
+    name: str
+    label: str  # may name fields of Plan, in braces
+    setup: Setup
+    measure: Measure  # of Coppice and of its peer
+    keys: Keys | None = None  # written before the first round
+    beside: Mapping[str, Measure] = field(default_factory=dict)  # further sides, which are given Coppice
+    value: str = "cpu_us"  # the main figure of its samples
+    rounds_max: int | None = None
+
+
+@dataclass(frozen=True)
+class Section:
+    name: str
+    seconds: int  # about how long it takes by default on two cores
+    rows: tuple[Row, ...]
+
+
+TIERS, TRIO, SINGLE, LARGE = shaped(5, 5, 2), shaped(3, 1, 2), shaped(1, 0, 0), shaped(1, 0, 0)
+HOT, SPREAD, WATCHED = Keys("hot/", 1), Keys("spread/", 10_000), Keys("watched/", 1)
+# The first 250,000 puts of a process mostly measure page faults.
+WRITTEN = Keys("put/", 100_000, writes=250_000)
+SPREAD_READS = Load("range", SPREAD, 1000, 100)
+PAGES = Load("pages", Keys("pages/", 50_000, 1024), operations=1)
+
+
+def read(name: str, label: str, load: Load) -> Row:
+    return Row(name, label, TIERS, load.measure, load.keys, {"floor": load.floor})
+
+
+def latency(name: str, label: str, rate: str, tier: str | None = None) -> Row:
+    load = Load("range", SPREAD, connections=100, rate=rate, tier=tier)
+    return Row(name, label, TIERS, load.measure, SPREAD, value="p99_ms")
+
+
+def watch(name: str, label: str, keys: Keys, *flags: str) -> Row:
+    return Row(name, label, TIERS, Load("watch-open", keys, connections=10, operations=1500, flags=flags).measure)
+
+
+def paged_list(store: Store, plan: Plan) -> Sample:
+    return {"cpu_ms": PAGES.measure(store, plan)["cpu_us"] / 1000}
+
+
+SECTIONS = (
+    Section("reads", 215, (
+        read("read", "Read of one key", Load("range", HOT, 1000, 100)),
+        read("read-learners", "The same, directly at learners", Load("range", HOT, 1000, 100, tier="learner")),
+        read("read-connections", "The same, proxies, 1,000 connections", Load("range", HOT, 1000, 1000)),
+        read("read-one", "The same, one client", Load("range", HOT)),
+        read("read-spread", "Read of 10,000 keys", SPREAD_READS),
+        read("read-bounded", "The same, bounded (etcd: serializable)",
+             Load("range", SPREAD, 1000, 100, ("--consistency", "bounded"))),
+        read("read-batch", "Transaction of 100 gets, per key (32 clients)", Load("batch", SPREAD, 32, 16)),
+        read("list", "List of 5 MB (4 clients)", Load("list", Keys("large/", 500, 10_000), 4, 4)))),
+    Section("latency", 70, (
+        latency("latency-low", "{low_rate:,}, through proxies", "low_rate"),
+        latency("latency-high", "{high_rate:,}, through proxies", "high_rate"),
+        latency("latency-low-learners", "{low_rate:,}, at learners", "low_rate", "learner"),
+        latency("latency-high-learners", "{high_rate:,}, at learners", "high_rate", "learner"))),
+    Section("watches", 50, (
+        watch("watch", "Open watches in turn, one key", WATCHED),
+        watch("watch-keys", "The same, a key each", Keys("each/", 1500)),
+        watch("watch-now", "One key, no start revision", WATCHED, "--from-now"),
+        Row("fan-out", "Event, to each of 1,000 watchers", TIERS,
+            Load("fan-out", WATCHED, connections=100, watchers=1000).measure))),
+    # Writes are the last rows on these clusters, so that no other row pays for flushing them.
+    Section("writes", 105, (
+        Row("keepalive", "Lease keep-alive", TIERS, Load("keepalive", Keys("lease/", 500), 1000, 100).measure),
+        Row("put-one", "Put, one client", TIERS, Load("put", WRITTEN).measure, WRITTEN),
+        Row("put", "Put", TIERS, Load("put", WRITTEN, 1000, 100).measure, WRITTEN))),
+    Section("scale-out", 240, ()),  # runs scale_out/benchmark.py instead of rows
+    Section("failover", 65, (
+        Row("outage", "Write outage when the leader hangs, s", TRIO, samples.outage, value="seconds", rounds_max=3),)),
+    Section("footprint", 15, (
+        Row("cold-start", "Cold start to the first put, s", SINGLE, samples.cold_start, value="seconds"),
+        Row("idle-memory", "Idle memory, MiB", SINGLE, samples.idle_memory, value="mib", rounds_max=2),
+        Row("program-size", "Stripped program and its libraries, MiB", SINGLE, samples.program_size, value="mib",
+            rounds_max=1))),
+    Section("large", 110, (
+        Row("compaction", "Compact 300,000 versions and defragment, CPU ms", LARGE, samples.compaction,
+            value="cpu_ms", rounds_max=3),
+        Row("pages", "List 50,000 values of 1 KiB in pages of 500, CPU ms", LARGE, paged_list, PAGES.keys,
+            value="cpu_ms"),
+        Row("restart", "Restart with a million keys, to the first read, s", LARGE, samples.restart,
+            Keys("restart/", 1_000_000), value="seconds", rounds_max=3))),
+    Section("loops", 25, (
+        Row("read-loops", "Read with 32 event loops in each proxy, against one loop", many_loops,
+            SPREAD_READS.measure, SPREAD),)),
+    Section("tls", 15, (
+        Row("handshake", "Mutual TLS handshake (one voter, OpenSSL)", shaped(1, 0, 0, tls=True), samples.handshakes),)),
+    Section("read-leases", 45, (
+        Row("far-reader", "Far reader", two_regions, samples.far_reader, samples.LEASED,
+            {"leased": samples.leased_far_reader}, value="p50_ms", rounds_max=3),)),
+)
+ROWS = {row.name: row for section in SECTIONS for row in section.rows}
+SCALE_OUT = "scale-out"

@@ -1,0 +1,209 @@
+"""Takes single samples. Each function that measures takes a store and the plan."""
+
+import concurrent.futures
+import http.client
+import math
+import os
+import re
+import signal
+import subprocess
+import tempfile
+import time
+from dataclasses import dataclass
+
+from cluster import gateway, memory_mib
+from cluster.ctl import Tool
+from cluster.wait import eventually
+from measure.clients import checked, floor_of, output_of, run_go, sample_of
+from measure.rounds import Sample
+from measure.systems import BIN, Store, System
+
+from .setups import Plan
+
+TXN_KEYS = 100  # in each request of the Go driver's `fill` and `batch`
+DETECTOR_S = 13  # Coppice's failure detector needs 10 s to learn the leader's rhythm
+PAUSE_S = 6
+START_LIMIT_S = 120
+GLIBC = re.compile(r"/lib(c|m|dl|rt|resolv|pthread)\.so")
+
+
+@dataclass(frozen=True)
+class Keys:
+    """Keys is a data set."""
+
+    prefix: str
+    count: int
+    value_bytes: int = 256
+    writes: int = 0  # how many puts fill it, if more than one for each key
+
+    def options(self, plan: Plan) -> list[object]:
+        return ["--prefix", self.prefix, "--keys", plan.scaled(self.count), "--value-size", self.value_bytes]
+
+    def write(self, store: Store, plan: Plan) -> None:
+        requests = math.ceil(plan.scaled(self.writes or self.count) / TXN_KEYS)
+        options = [*self.options(plan), "--clients", 4, "--operations", requests]
+        if run_go("fill", store, *options)["bad"]:  # an election on the busy machine need not cost the row
+            checked(run_go("fill", store, *options))
+        if not store.is_etcd:
+            store.defragment()
+        store.await_idle()
+
+    def prepare(self, store: Store, plan: Plan) -> None:
+        if self not in store.loaded:
+            self.write(store, plan)
+            store.loaded.add(self)
+
+
+VERSIONS = Keys("versions/", 5000, 400, writes=300_000)
+LEASED = Keys("config/", 100)
+
+
+@dataclass(frozen=True)
+class Load:
+    """Load is a scenario of the Go driver."""
+
+    scenario: str
+    keys: Keys
+    clients: int = 1
+    connections: int = 1
+    flags: tuple[str, ...] = ()
+    tier: str | None = None  # where Coppice's clients connect, if not at the proxies
+    operations: int = 0  # a number of requests, instead of a time
+    rate: str | None = None  # the field of Plan with the rate of an open loop
+    watchers: int = 0
+
+    def options(self, plan: Plan) -> list[object]:
+        counts = {"clients": self.clients, "connections": self.connections, "operations": self.operations,
+                  "watchers": self.watchers}
+        return [*self.keys.options(plan), *self.flags, *(["--rate", getattr(plan, self.rate)] if self.rate else []),
+                *(f"--{name}={plan.scaled(count)}" for name, count in counts.items())]
+
+    def measure(self, system: System, plan: Plan, *more: str) -> Sample:
+        if self.operations:  # there is no warm-up, in which the last sample's watches would close
+            system.await_idle()
+        result = run_go(self.scenario, system, *self.options(plan), *more, "--target", system.target(self.tier),
+                        seconds=plan.seconds, warmup=plan.warmup)
+        return sample_of(result, TXN_KEYS if self.scenario == "batch" else plan.scaled(self.watchers) or 1)
+
+    def floor(self, store: Store, plan: Plan) -> Sample:
+        with floor_of(store, self.scenario, *self.options(plan)) as server:
+            return self.measure(server, Plan(seconds=plan.seconds / 2, scale=plan.scale), "--canned")
+
+
+def handshakes(store: Store, _plan: Plan) -> Sample:
+    """Two OpenSSL clients open connections with a client certificate, one after another."""
+    certificate, key = store.authority.certify("client")
+    command = ["openssl", "s_time", "-connect", store.target().removeprefix("https://"), "-new", "-time", "1",
+               "-cert", certificate, "-key", key]
+
+    def connect(_: int) -> int:
+        # Without the machine's configuration OpenSSL uses X25519, which etcd's clients offer too.
+        output = output_of(["env", f"OPENSSL_CONF={os.devnull}", *command])
+        return sum(map(int, re.findall(r"(\d+) connections in \d+ real", output)))
+
+    began, before = time.monotonic(), store.cpu_s()
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        count = sum(pool.map(connect, range(2)))
+    if not count:
+        raise RuntimeError("openssl s_time completed no handshake")
+    return {"cpu_us": 1e6 * (store.cpu_s() - before) / count, "per_s": count / (time.monotonic() - began)}
+
+
+def outage(store: Store, plan: Plan) -> Sample:
+    """Returns the longest time without an acknowledged put while the leader is stopped with SIGSTOP."""
+    quiet_s = 3 if store.is_etcd else max(3, DETECTOR_S * plan.scale)
+    time.sleep(max(0, store.disturbed + quiet_s - time.monotonic()))
+    leader = store.leader_pid()
+    followers = ",".join(address for pid, address in store.nodes().items() if pid != leader)
+    try:
+        result = run_go("put", store, "--target", followers if store.is_etcd else store.target(), "--keys=1000",
+                        "--connections=4", "--rate=200", "--timeout=1s", "--pause", leader, seconds=PAUSE_S, warmup=0.5)
+    finally:
+        os.kill(leader, signal.SIGCONT)
+        store.disturbed = time.monotonic()
+    if any(series["wrong"] for series in result["series"]):
+        raise RuntimeError(f"wrong replies: {result['errors']}")
+    if result["longest_gap_s"] > PAUSE_S - 0.1:
+        raise RuntimeError(f"writes did not resume within {PAUSE_S} s")
+    return {"seconds": result["longest_gap_s"]}
+
+
+def answers(store: Store, method: str, body: object) -> bool:
+    try:
+        return gateway.request(store.target(), f"/v3/{method}", body).status == 200
+    except (OSError, http.client.HTTPException):
+        return False
+
+
+def time_to_answer(store: Store, method: str, empty: bool) -> Sample:
+    store.kill()
+    began = time.monotonic()
+    store.start(empty)
+    eventually(lambda: answers(store, method, {"key": gateway.b64("started")}), START_LIMIT_S, 0.002 if empty else 0.02)
+    return {"seconds": time.monotonic() - began}
+
+
+def cold_start(store: Store, _plan: Plan) -> Sample:
+    return time_to_answer(store, "kv/put", empty=True)
+
+
+def restart(store: Store, _plan: Plan) -> Sample:
+    before = store.call("kv/range", {"key": "AA=="})["header"]["revision"]
+    sample = time_to_answer(store, "kv/range", empty=False)
+    if store.call("kv/range", {"key": "AA=="})["header"]["revision"] != before:
+        raise RuntimeError("the store restarted at another revision")
+    store.await_idle()
+    return sample
+
+
+def idle_memory(store: Store, plan: Plan) -> Sample:
+    time.sleep(plan.seconds)
+    return {"mib": memory_mib(store.pids()[0])}
+
+
+def program_size(store: Store, _plan: Plan) -> Sample:
+    """Returns the size of the stripped program and of its shared libraries, except glibc."""
+    linked = subprocess.run(["ldd", store.program], capture_output=True, text=True, check=False).stdout
+    libraries = [path for path in re.findall(r"=> (/\S+)", linked) if not GLIBC.search(path)]
+    with tempfile.TemporaryDirectory() as folder:
+        stripped = os.path.join(folder, "program")
+        output_of(["strip", "-o", stripped, store.program])
+        return {"mib": sum(map(os.path.getsize, [stripped, *libraries])) / (1 << 20)}
+
+
+def compaction(store: Store, plan: Plan) -> Sample:
+    """The defragmentation makes both systems finish now what they would do later."""
+    VERSIONS.write(store, plan)
+    revision = store.call("kv/range", {"key": "AA=="})["header"]["revision"]
+    before = store.cpu_s()
+    store.call("kv/compaction", {"revision": revision, "physical": True})
+    store.defragment()
+    store.await_idle()
+    return {"cpu_ms": 1000 * (store.cpu_s() - before)}
+
+
+def far_reader(store: Store, plan: Plan, consistency: str = "linearizable") -> Sample:
+    """A client of the far node reads the keys that a client of the leader writes, both in an open loop."""
+    nodes, leader = store.nodes(), store.leader_pid()
+    if leader == store.far_pid:
+        raise RuntimeError("the far node became the leader")
+
+    def run(scenario: str, pid: int, *options: str) -> Sample:
+        # The warm-up is half a period off the writes, so that the sample splits none.
+        return sample_of(run_go(scenario, store, *LEASED.options(plan), "--target", nodes[pid], *options,
+                                seconds=math.ceil(2 * plan.seconds), warmup=0.5))
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        writing = pool.submit(run, "put", leader, "--rate=1")
+        reads = run("range", store.far_pid, "--rate=200", f"--consistency={consistency}")
+        return {"p50_ms": reads["p50_ms"], "p99_ms": reads["p99_ms"], "write_ms": writing.result()["p50_ms"]}
+
+
+def leased_far_reader(store: Store, plan: Plan) -> Sample:
+    ctl = Tool(os.path.join(BIN, "coppicectl"))
+    # A new cluster refuses this until it has agreed on its version.
+    eventually(lambda: ctl.run(store.target(), "read-lease", "add", LEASED.prefix).returncode == 0, every_s=0.2)
+    try:
+        return far_reader(store, plan, "leased")
+    finally:
+        ctl(store.target(), "read-lease", "remove", LEASED.prefix)

@@ -1,0 +1,72 @@
+"""The clusters of the benchmarks. A setup starts Coppice and its peer, and consecutive rows share them."""
+
+import contextlib
+import math
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+
+from measure import regions
+from measure.systems import BIN, Coppice, Etcd, Store
+
+ROUND_TRIP_MS = 60
+
+
+@dataclass(frozen=True)
+class Plan:
+    """Plan says how much to measure, and against what."""
+
+    rounds: int = 4
+    seconds: float = 1.5  # measured in each sample
+    scale: float = 1  # multiplies the numbers of keys, clients and watches
+    low_rate: int = 1000  # reads per second in the latency rows
+    high_rate: int = 5000
+    cap: float = 0.025  # of a core, for each node of the scale-out section
+    against: str | None = None  # the folder of the Coppice programs that replace etcd
+
+    @property
+    def warmup(self) -> float:
+        return min(1.0, self.seconds / 3)
+
+    def scaled(self, count: int) -> int:
+        return math.ceil(count * self.scale)
+
+
+Pair = tuple[Store, Store]
+Setup = Callable[[Plan], contextlib.AbstractContextManager[Pair]]
+
+
+def shaped(voters: int, learners: int, proxies: int, tls: bool = False) -> Setup:
+    """Returns the setup in which Coppice has this shape, and etcd as many members as it has voters."""
+    def coppice(bin_dir: str) -> Coppice:
+        return Coppice(voters, learners, proxies, tls=tls, bin_dir=bin_dir)
+
+    @contextlib.contextmanager
+    def setup(plan: Plan) -> Iterator[Pair]:
+        with coppice(BIN) as ours, coppice(plan.against) if plan.against else Etcd(voters, tls) as peer:
+            yield ours, peer
+
+    return setup
+
+
+@contextlib.contextmanager
+def many_loops(_plan: Plan) -> Iterator[Pair]:
+    """The peer is the same build with one event loop in each proxy."""
+    with Coppice(5, 5, 2, {"proxy": ["--threads=32"]}) as many, Coppice(5, 5, 2, {"proxy": ["--threads=1"]}) as one:
+        yield many, one
+
+
+@contextlib.contextmanager
+def two_regions(plan: Plan) -> Iterator[Pair]:
+    """Coppice has three near voters and a far learner. etcd's learners serve no linearizable reads, so one of its
+    three voters is far."""
+    with contextlib.ExitStack() as stack:
+        def start(bin_dir: str | None) -> Store:
+            relay = stack.enter_context(regions.Relay(ROUND_TRIP_MS / 1000))
+            store: Store = regions.relayed_coppice(relay, 3, 1, bin_dir) if bin_dir else Etcd(3, relay=relay.forward)
+            stack.enter_context(store)
+            leader = store.leader_pid()
+            store.far_pid = [pid for pid in store.nodes() if pid != leader][-1]
+            relay.move_far(store.far_pid)
+            return store
+
+        yield start(BIN), start(plan.against)

@@ -1,0 +1,105 @@
+#!/usr/bin/env python3
+"""Runs each benchmark script at a tiny size. Nothing asserts a speed. load_generators.py runs fleet.py."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import harness
+
+ROOT = Path(harness.ROOT)
+LOADGEN = ROOT / "loadgen"
+GENERATED = ("README.md", "docs/benchmarks.md", "results/benchmarks/run.json")
+
+
+def run(script, *arguments, status=0, **variables):
+    done = subprocess.run([LOADGEN / script, *arguments], capture_output=True, text=True, timeout=900, check=False,
+                          env={**os.environ, "COPPICE_BIN_DIR": harness.BIN_DIR, **variables})
+    assert done.returncode == status and "Traceback" not in done.stderr, f"{done.returncode}: {done.stderr[-3000:]}"
+    return done
+
+
+def saved(out):
+    return json.loads((out / "results/benchmarks/run.json").read_text())
+
+
+def a_quick_run_fills_every_table(out):
+    shutil.copy(ROOT / "README.md", out)
+    run("benchmarks.py", "--quick", "--out", out)
+    for name in ("docs/benchmarks.md", "README.md"):
+        text = (out / name).read_text()
+        assert "| - |" not in text and "failed" not in text, text
+    assert (out / "README.md").read_text().count("| Puts/s |") == 1
+    assert len((out / "docs/benchmarks.md").read_text().split()) <= 1200
+    assert (out / "docs/scale-out.png").read_bytes().startswith(b"\x89PNG")
+
+
+def a_row_is_redone_only_into_a_run_of_the_same_commit(out):
+    run("benchmarks.py", "--quick", "--only", "cold-start,program-size", "--out", out)
+    before = saved(out)
+    run("benchmarks.py", "--redo", "cold-start", "--out", out)
+    after = saved(out)["rows"]
+    assert after["program-size"] == before["rows"]["program-size"] and after != before["rows"]
+    (out / "results/benchmarks/run.json").write_text(json.dumps({**before, "commit": "0000000"}))
+    assert "saved run is of 0000000" in run("benchmarks.py", "--redo", "cold-start", "--out", out, status=1).stderr
+
+
+def the_manual_is_what_the_saved_run_gives(out):
+    shutil.copytree(ROOT / "results/benchmarks", out / "results/benchmarks")
+    shutil.copy(ROOT / "README.md", out)
+    run("benchmarks.py", "--redraw", "--out", out)
+    for name in GENERATED:
+        assert (out / name).read_text() == (ROOT / name).read_text(), f"{name} was edited: change its template"
+
+
+def a_failed_setup_is_recorded_and_the_run_goes_on(out):
+    (out / "bin").mkdir()
+    (out / "bin/coppice-voter").symlink_to(Path(harness.BIN_DIR, "coppice-voter").resolve())
+    run("benchmarks.py", "--quick", "--only", "read,cold-start", "--against", out / "bin", "--out", out, status=1)
+    rows = saved(out)["rows"]
+    assert "coppice-learner" in rows["read"]["failures"][0], rows
+    assert [sorted(samples) for samples in rows["cold-start"]["rounds"]] == [["coppice", "peer"]] * 2, rows
+    assert not (out / "docs").exists(), "the page is only about etcd"
+
+
+def earlier_scripts_forward_and_leave_the_manual_alone(out):
+    before = [(ROOT / name).read_text() for name in GENERATED]
+    assert "## idle-memory" in run("memory_return.py", "--quick", TMPDIR=str(out)).stdout
+    assert before == [(ROOT / name).read_text() for name in GENERATED]
+    for script in LOADGEN.glob("*.py"):
+        if "replaced.forward" in script.read_text():
+            done = subprocess.run([script, "--help"], capture_output=True, text=True, check=False)
+            assert "usage: benchmarks.py" in done.stdout or " was removed: " in done.stderr, done.stderr
+    assert "short" in run("scale-out.sh", "--help").stdout
+
+
+def every_part_of_the_scale_out_benchmark_runs(out):
+    run("read_scale_out.py", f"--name={out}", "--only=reads,mixes,puts,haproxy,etcd,linearizable", "--cap=1",
+        "--voters=3", "--learners=1,2", "--mix-learners=1", "--put-learners=1", "--rounds=1", "--keys=1000",
+        "--seconds=0.3", "--mix-seconds=0.3", "--warmup=0.2", "--settle=0")
+    report = json.loads((out / "run.json").read_text())
+    assert {sample["part"] for sample in report["samples"] if sample["result"]} == set(report["args"]["parts"])
+    assert not report["failures"] and (out / "README.md").read_text().count("\n## ") == 5
+    assert sorted(path.stem for path in out.glob("*.png")) == ["haproxy", "mixes", "reads"]
+
+
+def main():
+    results = harness.Results()
+    for case in (a_quick_run_fills_every_table, a_row_is_redone_only_into_a_run_of_the_same_commit,
+                 the_manual_is_what_the_saved_run_gives, a_failed_setup_is_recorded_and_the_run_goes_on,
+                 earlier_scripts_forward_and_leave_the_manual_alone, every_part_of_the_scale_out_benchmark_runs):
+        name = case.__name__.replace("_", " ")
+        if not shutil.which("go"):
+            results.skip(name, "needs Go")
+        elif all(word in name for word in sys.argv[1:]):
+            with tempfile.TemporaryDirectory() as out:
+                results.case(name, case, Path(out))
+    return results.close()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
