@@ -17,5 +17,5 @@ endforeach()
 
 coppice_binary(coppice-bench SOURCES main.cc ${bench_sources} DEPS ${bench_deps} APART)
 
-# A store's months in minutes (results/store-life).
+# A store's months in minutes.
 coppice_binary(coppice-store-life SOURCES store_life.cc DEPS allocator mvcc_testing)

@@ -37,7 +37,7 @@ CI_ONLY=(
   # The soak test's client.
   golang-go
 )
-EXTRA=(patroni postgresql python3-matplotlib nghttp2-client python3-venv prometheus chromium spin)
+EXTRA=(patroni postgresql python3-matplotlib python3-venv prometheus chromium spin)
 EXTRA+=("${PACKAGING[@]}" buildah lintian mmdebstrap systemd-container)
 EXTRA+=(zsh fish)  # for coppicectl's completion scripts
 

@@ -108,7 +108,7 @@ class Runner:
     def scale_out(self) -> None:
         """Runs the short form of that benchmark, which always has all its rounds."""
         plan = self.plan
-        argv = ["--only=linearizable", f"--cap={plan.cap:g}", f"--rounds={max(5, plan.rounds)}"]
+        argv = ["--only=linearizable", "--fit-cap", f"--cap={plan.cap:g}", f"--rounds={max(5, plan.rounds)}"]
         if plan.scale < 1:
             argv += ["--rounds=1", f"--keys={plan.scaled(100_000)}", "--seconds=0.5", "--warmup=0.2", "--settle=0"]
         scale_out: Any = benchmark  # it has no type annotations
@@ -150,7 +150,7 @@ def parse() -> tuple[argparse.Namespace, Plan]:
     add("--minutes", type=float, default=17, help="a run that would take longer does fewer rounds; default 17")
     for flag, kind, text in (("rounds", int, "of each row"), ("seconds", float, "measured in each sample"),
                              ("low-rate", int, "reads/s of the latency rows"), ("high-rate", int, "their second rate"),
-                             ("cap", float, "of a core, for each node of scale-out")):
+                             ("cap", float, "of a core at most, for each node of scale-out")):
         add(f"--{flag}", type=kind, help=f"{text}; default {getattr(Plan, flag.replace('-', '_'))}")
     args = parser.parse_args()
     given = {field.name: value for field in dataclasses.fields(Plan)

@@ -19,4 +19,4 @@ as_root=()
 [ "$(id -u)" -eq 0 ] || as_root=(sudo)
 name=read-scale-out-$(date +%Y%m%d-%H%M)
 mkdir -p "results/$name"  # before sudo, so that the user can delete the results
-"${as_root[@]}" build/bin/coppice-loadgen run read-scale-out --name "$name" --only linearizable "$@"
+"${as_root[@]}" build/bin/coppice-loadgen run read-scale-out --name "$name" --only linearizable --fit-cap "$@"

@@ -26,7 +26,7 @@ struct Seen {
   }
 };
 
-// A day at one flush each 30 s. A month is in results/store-life.
+// A day at one flush each 30 s. bench/store_life.cc runs months.
 TEST(Life, FilesDescriptorsAndMemoryStayFlatHoweverOftenTheStoreIsFlushed) {
   std::string path = ::testing::TempDir() + "coppice-life-XXXXXX";
   ASSERT_NE(mkdtemp(path.data()), nullptr);

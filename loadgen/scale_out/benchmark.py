@@ -16,7 +16,7 @@ Writes results/NAME/ in the checkout, or in the current folder if installed: run
 stands it takes half an hour, and the machine has to be quiet. The caps need root; --cap 1 runs without them, which
 shows scaling only on a machine with a core for each process. The short form takes five minutes:
 
-  coppice-loadgen run read-scale-out --only linearizable
+  coppice-loadgen run read-scale-out --only linearizable --fit-cap
 """
 
 import argparse
@@ -54,6 +54,8 @@ IN_FLIGHT = {"reads": ("--connections", 32, "--streams", 1000), "mixes": ("--con
              # A capped etcd serves about a thousand reads/s, so more would time out.
              "etcd": ("--connections", 10, "--streams", 32)}
 IDLE_TRIM_S = 14  # nodes free their caches 10 s after the preload, which would take seconds under a cap
+FIT_STEPS_MAX = 3
+FIT_IDLE_MIN = 0.2  # of the machine
 CONNECTIONS_PER_LEARNER = 12  # behind HAProxy, of 128 streams each
 # The parts in the order in which they run, and their shares of --minutes: a slow machine does fewer rounds.
 SHARES = {"reads": 14, "puts": 3, "haproxy": 8, "etcd": 4.5, "mixes": 7.5}
@@ -120,6 +122,16 @@ class Run:
                 return
             yield number
             longest = max(longest, time.monotonic() - begun)
+
+    def fit_cap(self) -> None:
+        """Lowers the cap while the most learners leave the machine too little headroom. The report has the result."""
+        for _ in range(FIT_STEPS_MAX):
+            self.switch(max(self.args.learners))
+            result = self.load("range", *IN_FLIGHT["reads"], seconds=self.args.seconds / 2)
+            if not result or (not problems(result) and result["machine_idle"] > FIT_IDLE_MIN):
+                return
+            self.args.cap = self.caps.share = float(f"{0.8 * self.args.cap:.2g}")
+            print(f"  little headroom: lowering the cap to {self.args.cap}", file=sys.stderr)
 
     def reads(self):
         """A round goes down to no learners, and the next one up again."""
@@ -236,6 +248,8 @@ def measure(args, report):
             with loaded_cluster(args, max(*args.learners, args.put_learners), caps) as system:
                 run = Run(args, system, caps)
                 report["samples"] = run.samples
+                if args.fit_cap and args.cap < 1:
+                    run.fit_cap()
                 for part in ("reads", "puts", "haproxy"):
                     if part in args.parts:
                         with optional(part, report):
@@ -279,6 +293,8 @@ def parse_args(argv):
             ("--minutes", 38, "at most: rounds for which there is no time are left out"),
             ("--cap", 0.025, "of a core, each voter and learner; 1 needs no root")):
         parser.add_argument(flag, type=float, default=default, help=f"{text} (default {default})")
+    parser.add_argument("--fit-cap", action="store_true",
+                        help="first lower --cap, to half at most, until the machine is not near saturation")
     args = parser.parse_args(argv)
     if not 0 < args.cap <= 1:
         parser.error("--cap must be above 0 and at most 1")

@@ -24,8 +24,7 @@ class Caps:
     """
 
     def __init__(self, share: float) -> None:
-        self.period = max(PERIOD_MIN_US, int(QUOTA_MIN_US / share))
-        self.quota = max(QUOTA_MIN_US, round(self.period * share))
+        self.share = share  # a change takes effect at the next `set`
         self.v1 = os.path.isdir("/sys/fs/cgroup/cpu")
         base = Path("/sys/fs/cgroup/cpu" if self.v1 else "/sys/fs/cgroup")
         self.root = base / f"coppice-{os.getpid()}" if share < 1 else None
@@ -58,11 +57,13 @@ class Caps:
                 (group / "cgroup.procs").write_text(str(pid))
 
     def set(self, on: bool) -> None:
+        period = max(PERIOD_MIN_US, int(QUOTA_MIN_US / self.share))
+        quota = max(QUOTA_MIN_US, round(period * self.share))
         for group in self.groups():
             if self.v1:
                 (group / "cpu.cfs_quota_us").write_text("-1")
-                (group / "cpu.cfs_period_us").write_text(str(self.period))
+                (group / "cpu.cfs_period_us").write_text(str(period))
                 if on:
-                    (group / "cpu.cfs_quota_us").write_text(str(self.quota))
+                    (group / "cpu.cfs_quota_us").write_text(str(quota))
             else:
-                (group / "cpu.max").write_text(f"{self.quota if on else 'max'} {self.period}")
+                (group / "cpu.max").write_text(f"{quota if on else 'max'} {period}")

@@ -60,15 +60,17 @@ def compared(run: Json, name: str, value: str) -> list[str]:
 
 
 def scale_out_fields(run: Json) -> Json:
-    report = run.get(SCALE_OUT, {"samples": []})
+    report = run.get(SCALE_OUT, {"samples": [], "args": run["plan"]})
     counts = sorted({sample["learners"] for sample in report["samples"]})
     gains = [number(median(costs.gains(report, count, part="reads"))) for count in counts]
     fronts = [number(costs.median_of(report, costs.front_ratio, learners=count), 2) for count in counts]
-    return {"gain": gains[-1] if counts else "-", "front": fronts[-1] if counts else "-", "scale_out": table(
+    curve = table(
         ["Learners", *(f"{count}{costs.mark(report, learners=count)}" for count in counts)],
         [["Reads/s, relative to no learners", *gains], ["Proxy cores per core of voters and learners", *fronts],
          ["Reads/s per core, proxies included",
-          *(number(costs.median_of(report, costs.rate_per_core, learners=count)) for count in counts)]])}
+          *(number(costs.median_of(report, costs.rate_per_core, learners=count)) for count in counts)]])
+    return {"gain": gains[-1] if counts else "-", "front": fronts[-1] if counts else "-", "scale_out": curve,
+            "cap": f"{100 * report['args']['cap']:g}%"}
 
 
 def incomplete(run: Json, names: Sequence[str]) -> list[str]:
@@ -91,7 +93,7 @@ def fields(run: Json) -> Json:
     return {
         "warnings": warnings(run), "provenance": results.describe(run), "peer": run["peer"],
         "cores": run["machine"]["cores"], "seconds": f"{run['plan']['seconds']:g}", "round_trip": ROUND_TRIP_MS,
-        "rounds": " to ".join(map(str, sorted({counts[0], counts[-1]}))), "cap": f"{100 * run['plan']['cap']:g}%",
+        "rounds": " to ".join(map(str, sorted({counts[0], counts[-1]}))),
         "loops": ratio(run, "read-loops", "cpu_us").strip("*"), **scale_out_fields(run),
         "requests": table(["Server CPU per request, µs", *head, "Floor", "Ratio of rates"], [
             [label(run, name), *compared(run, name, "cpu_us"),

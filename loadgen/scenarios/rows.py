@@ -58,7 +58,7 @@ def paged_list(store: Store, plan: Plan) -> Sample:
 
 
 SECTIONS = (
-    Section("reads", 215, (
+    Section("reads", 225, (
         read("read", "Read of one key", Load("range", HOT, 1000, 100)),
         read("read-learners", "The same, directly at learners", Load("range", HOT, 1000, 100, tier="learner")),
         read("read-connections", "The same, proxies, 1,000 connections", Load("range", HOT, 1000, 1000)),
@@ -84,7 +84,7 @@ SECTIONS = (
         Row("keepalive", "Lease keep-alive", TIERS, Load("keepalive", Keys("lease/", 500), 1000, 100).measure),
         Row("put-one", "Put, one client", TIERS, Load("put", WRITTEN).measure, WRITTEN),
         Row("put", "Put", TIERS, Load("put", WRITTEN, 1000, 100).measure, WRITTEN))),
-    Section("scale-out", 240, ()),  # runs scale_out/benchmark.py instead of rows
+    Section("scale-out", 230, ()),  # runs scale_out/benchmark.py instead of rows
     Section("failover", 65, (
         Row("outage", "Write outage when the leader hangs, s", TRIO, samples.outage, value="seconds", rounds_max=3),)),
     Section("footprint", 15, (

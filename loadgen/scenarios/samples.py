@@ -9,7 +9,7 @@ import signal
 import subprocess
 import tempfile
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from cluster import gateway, memory_mib
 from cluster.ctl import Tool
@@ -87,7 +87,7 @@ class Load:
 
     def floor(self, store: Store, plan: Plan) -> Sample:
         with floor_of(store, self.scenario, *self.options(plan)) as server:
-            return self.measure(server, Plan(seconds=plan.seconds / 2, scale=plan.scale), "--canned")
+            return self.measure(server, replace(plan, seconds=plan.seconds * 2 / 3), "--canned")
 
 
 def handshakes(store: Store, _plan: Plan) -> Sample:

@@ -23,6 +23,7 @@ DEPLOYMENT: list[list[str]] = [
     ["status_browser.py"],
     ["packages.py"], ["from_source.py"],
     ["ctl_etcdctl.py"],
+    ["benchmark_scripts.py"],
 ]
 CI_ARGUMENTS = {"clients.py": ["python"]}
 # These start first, so that the step does not end with one long suite running alone.

@@ -1,4 +1,4 @@
-"""The Kubernetes workload that kube_store.py checks and loadgen/kube_control_plane.py times.
+"""The Kubernetes workload that kube_store.py checks.
 
 Each step takes a `meanwhile` function, which it calls once while about two thirds of its work remain.
 """
