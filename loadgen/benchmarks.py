@@ -26,15 +26,13 @@ from typing import Any
 
 from measure import clients, results
 from measure.rounds import FAILURES, Json, alternate, failure, progress
-from measure.systems import BIN, Store
+from measure.systems import BIN, Store, etcd
 from scale_out import benchmark, costs
 from scenarios import pages
 from scenarios.rows import ROWS, SCALE_OUT, SECTIONS, Row
 from scenarios.setups import Pair, Plan
 
-from cluster import etcd  # after `measure`, which puts it on the path
-from cluster.layout import ROOT
-
+ROOT = Path(__file__).resolve().parents[1]
 QUICK = Plan(rounds=2, seconds=0.2, scale=0.01, low_rate=100, high_rate=500, cap=1)
 # What each word of --only stands for.
 GROUPS = {section.name: [row.name for row in section.rows] or [SCALE_OUT] for section in SECTIONS}
@@ -56,6 +54,7 @@ class Runner:
         results.write(self.root / pages.RESULTS / "run.json", results.to_json(self.run))
 
     def measure_all(self) -> None:
+        self.save()
         for setup, group in itertools.groupby(self.names, lambda name: ROWS[name].setup if name in ROWS else None):
             if setup is None:
                 self.scale_out()
@@ -113,7 +112,7 @@ class Runner:
             argv += ["--rounds=1", f"--keys={plan.scaled(100_000)}", "--seconds=0.5", "--warmup=0.2", "--settle=0"]
         scale_out: Any = benchmark  # it has no type annotations
         args = scale_out.parse_args(argv)
-        report = self.run[SCALE_OUT] = scale_out.new_report(args, argv)
+        report = scale_out.new_report(args, argv)
         try:
             with contextlib.redirect_stdout(sys.stderr):  # standard output is for the report
                 scale_out.measure(args, report)
@@ -124,6 +123,7 @@ class Runner:
         if plan.cap < 1 and any(costs.mark(report, learners=sample["learners"]) for sample in report["samples"]):
             report["failures"].append("a process or the machine was saturated; repeat with a lower --cap")
             progress(f"FAILED: {SCALE_OUT}: {report['failures'][-1]}")
+        self.run[SCALE_OUT] = report
         self.save()
 
 
@@ -145,7 +145,7 @@ def parse() -> tuple[argparse.Namespace, Plan]:
     what("--redraw", action="store_true", help="write the pages from the saved run, without measuring")
     add("--out", type=Path, metavar="DIR", help="write below this folder, in the checkout's layout")
     add("--quick", action="store_true", help="tiny sizes, to test the setup")
-    add("--against", type=os.path.abspath, metavar="BIN_DIR", help="compare with these Coppice programs, not etcd")
+    add("--against", metavar="BIN_DIR", help="compare with these Coppice programs, not etcd")
     add("--profile", type=Path, metavar="DIR", help="after each row, run it again under perf into DIR/ROW.data")
     add("--minutes", type=float, default=17, help="a run that would take longer does fewer rounds; default 17")
     for flag, kind, text in (("rounds", int, "of each row"), ("seconds", float, "measured in each sample"),
@@ -155,6 +155,8 @@ def parse() -> tuple[argparse.Namespace, Plan]:
     args = parser.parse_args()
     given = {field.name: value for field in dataclasses.fields(Plan)
              if (value := getattr(args, field.name, None)) is not None}
+    if args.against:
+        given["against"] = os.path.abspath(args.against)
     plan = dataclasses.replace(QUICK if args.quick else Plan(), **given)
     if not (min(plan.rounds, plan.seconds, plan.low_rate, plan.high_rate, args.minutes) > 0 and 0 < plan.cap <= 1):
         parser.error("numbers must be positive, and --cap at most 1")
@@ -175,12 +177,15 @@ def peer_of(plan: Plan) -> str:
 
 def open_run(args: argparse.Namespace, plan: Plan) -> tuple[Json, Path]:
     """Returns a new or the saved run, and the folder below which its files go."""
+    root = args.out or ROOT
+    path = root / pages.RESULTS / "run.json"
+    if args.only and args.out and path.exists() and set(json.loads(path.read_bytes())["rows"]) - set(args.only):
+        raise RuntimeError(f"{path} has other rows, which would be lost; use --redo or another --out")
     if not (args.redo or args.redraw):
-        run = {**results.provenance(), "peer": peer_of(plan), "plan": dataclasses.asdict(plan), "rows": {}}
+        run: Json = {**results.provenance(), "peer": peer_of(plan), "plan": dataclasses.asdict(plan), "rows": {}}
         complete = plan == Plan() and not args.only
         return run, args.out or Path(ROOT if complete else tempfile.mkdtemp(prefix="coppice-benchmarks-"))
-    root = args.out or Path(ROOT)
-    run = json.loads((root / pages.RESULTS / "run.json").read_text(encoding="utf-8"))
+    run = json.loads(path.read_bytes())
     if args.redo:
         saved = (run["commit"], run["peer"], run["machine"]["cpu"])
         now = (results.commit(), peer_of(Plan(**run["plan"])), results.provenance()["machine"]["cpu"])

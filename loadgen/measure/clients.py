@@ -16,10 +16,10 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from cluster import HOST, etcd
+from cluster import HOST
 
 from .rounds import Json, Sample
-from .systems import BIN, Endpoint, System
+from .systems import BIN, Endpoint, System, etcd
 
 SOURCES = Path(__file__).resolve().parents[1]
 SETUP_LIMIT_S = 180  # for connecting and preloading, or for all of a run with --operations

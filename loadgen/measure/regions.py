@@ -155,7 +155,9 @@ class Relay:
 def relayed_coppice(relay: Relay, voters: int, learners: int, bin_dir: str) -> Coppice:
     """Returns a cluster without proxies, whose peer traffic passes the relay."""
 
-    class RelayedCluster(Cluster):
+    untyped: Any = Cluster
+
+    class RelayedCluster(untyped):  # type: ignore[misc]
         def create(self, *arguments: Any, **options: Any) -> None:
             super().create(*arguments, **options)
             for node in self.nodes():

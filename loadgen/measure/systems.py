@@ -10,10 +10,13 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
-from cluster import Cluster, etcd, gateway, layout, ports
-from cluster.certificates import Authority
+from cluster import Cluster, certificates, gateway, layout, ports
+from cluster import etcd as etcd_module
 from cluster.metrics import Scrape
 from cluster.wait import eventually
+
+etcd: Any = etcd_module  # these have no type annotations
+Authority: Any = certificates.Authority
 
 BIN = os.environ.get("COPPICE_BIN_DIR", layout.BIN_DIR)
 ROLES = ("voter", "learner", "proxy")
@@ -38,7 +41,7 @@ class System(abc.ABC):
         """Returns comma-separated client addresses. A system that has no such tier returns its usual ones."""
 
     def client_flags(self) -> list[str]:
-        return self.authority.client_flags() if self.authority else []
+        return list(self.authority.client_flags()) if self.authority else []
 
     def pids(self) -> list[int]:
         return [pid for pids in self.tiers().values() for pid in pids]
@@ -198,7 +201,7 @@ class Etcd(Store):
         return dict(zip(self.cluster.pids, self.target().split(",")))
 
     def leader_pid(self) -> int:
-        return self.cluster.leader_pid()
+        return int(self.cluster.leader_pid())
 
     def kill(self) -> None:
         self.cluster.stop()

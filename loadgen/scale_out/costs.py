@@ -2,12 +2,15 @@
 
 import statistics
 from collections.abc import Callable, Sequence
+from typing import Any
 
 from measure.clients import cores_of
 from measure.rounds import Json
 from measure.tables import number, spread, table
 
-from . import samples
+from . import samples as untyped_samples
+
+samples: Any = untyped_samples
 
 
 def cores(result: Json, *tiers: str) -> float:
@@ -62,7 +65,7 @@ def gains(report: Json, learners: int, **wanted: str) -> list[float]:
 
 
 def row(report: Json, learners: int, **series: str) -> Sequence[object]:
-    wanted = {**series, "learners": learners}
+    wanted: Json = {**series, "learners": learners}
     chosen = samples.matching(report, **wanted)
     return [f"{series['mix']}, {series['mode']}", f"{learners}{mark(report, **wanted)}",
             spread([rate(result) for result in usable(report, **wanted).values()]),

@@ -10,8 +10,7 @@ from matplotlib.figure import Figure
 
 from measure.rounds import Json
 
-from .costs import mark, rate, usable
-from .samples import matching
+from .costs import mark, rate, samples, usable
 
 TITLES = {"reads": "Reads per second as learners are added", "mixes": "Requests per second with writes",
           "haproxy": "Reads per second of learners behind HAProxy"}
@@ -19,7 +18,7 @@ TITLES = {"reads": "Reads per second as learners are added", "mixes": "Requests 
 
 def panel(axes: Any, report: Json, part: str, mix: str, mode: str) -> None:
     wanted = {"part": part, "mix": mix, "mode": mode}
-    counts = sorted({sample["learners"] for sample in matching(report, **wanted)})
+    counts = sorted({sample["learners"] for sample in samples.matching(report, **wanted)})
     rates = {count: [rate(result) for result in found.values()]
              for count in counts if (found := usable(report, learners=count, **wanted))}
     if not rates:
@@ -28,8 +27,9 @@ def panel(axes: Any, report: Json, part: str, mix: str, mode: str) -> None:
     fewest, most = min(map(len, rates.values())), max(map(len, rates.values()))
     rounds = f"{fewest} to {most}" if fewest < most else str(most)
     axes.plot(list(middle), list(middle.values()), "o-", color="tab:green", linewidth=2.5, label="Coppice, median")
-    axes.fill_between(list(rates), list(map(min, rates.values())), list(map(max, rates.values())), color="tab:green",
-                      alpha=0.2, linewidth=0, label=f"Coppice, range of {rounds} round{'s' * (most > 1)}")
+    axes.fill_between(list(rates), [min(found) for found in rates.values()], [max(found) for found in rates.values()],
+                      color="tab:green", alpha=0.2, linewidth=0,
+                      label=f"Coppice, range of {rounds} round{'s' * (most > 1)}")
     voters, first = 0 if part == "haproxy" else report["args"]["voters"], min(middle)  # behind HAProxy they serve none
     axes.plot(list(middle), [middle[first] * (voters + count) / (voters + first) for count in middle], "--",
               color="dimgray", label="Linear in the number of serving nodes")
@@ -41,16 +41,17 @@ def panel(axes: Any, report: Json, part: str, mix: str, mode: str) -> None:
     axes.set_ylim(0, 1.1 * axes.get_ylim()[1])
     axes.spines[["top", "right"]].set_visible(False)
     axes.grid(axis="y", alpha=0.3)
-    axes.legend(loc="lower right", frameon=False)
+    axes.legend(loc="lower right", edgecolor="white", framealpha=1)
 
 
 def main() -> None:
     part, path = sys.argv[1:]
     report = json.load(sys.stdin)
     args = report["args"]
-    panels = list(dict.fromkeys((sample["mix"], sample["mode"]) for sample in matching(report, part=part)))
+    panels = list(dict.fromkeys((one["mix"], one["mode"]) for one in samples.matching(report, part=part)))
     rcParams["font.size"] = 12
     figure = Figure(figsize=(8.5, 1 + 4 * len(panels)), layout="constrained")
+    figure.get_layout_engine().set(h_pad=0.1, w_pad=0.15)
     figure.suptitle(TITLES[part], fontsize=16, fontweight="bold")
     column = figure.subplots(len(panels), squeeze=False)[:, 0]
     front = "HAProxy" if part == "haproxy" else f"{args['proxies']} proxies"

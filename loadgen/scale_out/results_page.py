@@ -4,6 +4,7 @@ import collections
 import statistics
 
 from measure.results import describe
+from measure.rounds import Json
 from measure.tables import spread
 
 from .costs import curve
@@ -36,7 +37,7 @@ def puts_table(report):
     return lines + ["", f"The peak is {peak} puts/s, without reads."]
 
 
-def validity(report):
+def validity(report: Json) -> list[str]:
     """How many samples are left out, and why."""
     reasons = collections.Counter()
     left_out = 0

@@ -75,7 +75,7 @@ def scale_out_fields(run: Json) -> Json:
 
 def incomplete(run: Json, names: Sequence[str]) -> list[str]:
     """Returns those of the rows, or SCALE_OUT, that are missing or had a failure."""
-    found = {**run["rows"], SCALE_OUT: run.get(SCALE_OUT)}
+    found: Json = {**run["rows"], SCALE_OUT: run.get(SCALE_OUT)}
     return [name for name in names if not found.get(name) or found[name]["failures"]]
 
 

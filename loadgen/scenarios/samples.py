@@ -11,10 +11,11 @@ import tempfile
 import time
 from dataclasses import dataclass, replace
 
-from cluster import gateway, memory_mib
+from cluster import gateway
 from cluster.ctl import Tool
 from cluster.wait import eventually
 from measure.clients import checked, floor_of, output_of, run_go, sample_of
+from measure.results import proc_field
 from measure.rounds import Sample
 from measure.systems import BIN, Store, System
 
@@ -158,7 +159,7 @@ def restart(store: Store, _plan: Plan) -> Sample:
 
 def idle_memory(store: Store, plan: Plan) -> Sample:
     time.sleep(plan.seconds)
-    return {"mib": memory_mib(store.pids()[0])}
+    return {"mib": int(proc_field(f"/proc/{store.pids()[0]}/status", "VmRSS").split()[0]) / 1024}
 
 
 def program_size(store: Store, _plan: Plan) -> Sample:

@@ -44,6 +44,7 @@ def a_row_is_redone_only_into_a_run_of_the_same_commit(out):
     run("benchmarks.py", "--redo", "cold-start", "--out", out)
     after = saved(out)["rows"]
     assert after["program-size"] == before["rows"]["program-size"] and after != before["rows"]
+    assert "would be lost" in run("benchmarks.py", "--only", "cold-start", "--out", out, status=1).stderr
     (out / "results/benchmarks/run.json").write_text(json.dumps({**before, "commit": "0000000"}))
     assert "saved run is of 0000000" in run("benchmarks.py", "--redo", "cold-start", "--out", out, status=1).stderr
 

@@ -158,7 +158,7 @@ def main():
             if cluster:
                 results.case(case.__name__.replace("_", " "), case, cluster)
             else:
-                print(f"skip {case.__name__}: namespaces are not permitted here")
+                results.skip(case.__name__.replace("_", " "), "namespaces are not permitted here")
     return results.close()
 
 
