@@ -132,7 +132,7 @@ class Member:
 
     def restore(self, backup: str) -> None:
         """Replaces the data directory, using the tool that goes with this etcd's version."""
-        tool = "etcdctl" if version_of(self.program).startswith("3.4.") else find_etcdutl(self.program)
+        tool = "etcdctl" if version_of(self.program).startswith(("3.4.", "3.5.")) else find_etcdutl(self.program)
         if tool is None:
             raise PeerError("no etcdutl: install Go 1.26")
         shutil.rmtree(self.data_dir, ignore_errors=True)

@@ -1,7 +1,7 @@
 """Loads from coppice-loadgen that must see no failure."""
 
 import collections
-import concurrent
+import concurrent.futures
 import contextlib
 import json
 import subprocess

@@ -1,7 +1,7 @@
 """Starts single nodes with any flags and listeners, and isolates a suite behind a mock name server."""
 
 import contextlib
-import http
+import http.client
 import json
 import os
 import pathlib

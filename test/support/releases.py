@@ -15,7 +15,8 @@ NO_READ_LEASES = {"duration_ms": 2000, "prefixes": []}
 
 
 def try_ctl(cluster, name, *words, program="etcdctl"):
-    return Tool(program).run(cluster.node(name).client, "-w", "json", *words)
+    """Acts as the user in $ETCDCTL_USER, if that is set."""
+    return Tool(program, env=os.environ).run(cluster.node(name).client, "-w", "json", *words)
 
 
 def ctl(cluster, name, *words, program="etcdctl"):
