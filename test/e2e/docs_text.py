@@ -76,7 +76,7 @@ def unknown_paths(page):
 def unknown_names(page):
     """Flags, metrics and C++ names that appear nowhere in the sources."""
     for span in page.spans():
-        names = re.findall(r"^--([\w-]+)", span) + re.findall(r"^(?:coppice|etcd)_\w+$", span)
+        names = re.findall(r"^--([\w-]+)(?![\w*-])", span) + re.findall(r"^(?:coppice|etcd)_\w+$", span)
         if re.fullmatch(r"\w+(::\w+)+", span):
             names += span.split("::")
         yield from (f"no {name} in the sources" for name in names if name not in source_words())

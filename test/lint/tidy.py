@@ -59,11 +59,11 @@ PURE = [
     *(f"client/{stem}" for stem in ("core", "credentials", "types", "endpoints", "keep_alive", "key_ledger", "retry",
                                     "session_revision", "watch_resume")),
     *(f"proxy/routing/{stem}" for stem in ("router", "distance", "hedge_policy", "outlier")),
-    "proxy/pool/connection_plan", "proxy/requests/coalescer", "proxy/requests/pacer", "proxy/watch/",
+    "proxy/pool/connection_plan", "proxy/requests/coalescer", "proxy/requests/waiting_groups", "proxy/watch/",
 ]
 # These parts take only a data type (io::Origin, trace::SpanRef) from a header that also has impure classes.
 PURE_MAY_INCLUDE = {"proxy/requests/coalescer": ("common/io/activity.h", "common/trace/active_span.h"),
-                    "proxy/requests/pacer": ("common/io/activity.h",)}
+                    "proxy/requests/waiting_groups": ("common/io/activity.h", "common/io/fair_order.h")}
 IMPURE = re.compile(
     r"(thread|mutex|shared_mutex|condition_variable|future|chrono|ctime|time\.h|random|fstream|"
     r"filesystem|unistd\.h|fcntl\.h|poll\.h|pthread\.h|sys/.*|netinet/.*|arpa/.*|"

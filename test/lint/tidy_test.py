@@ -116,16 +116,16 @@ class TidyTest(unittest.TestCase):
                 os.remove(os.path.join(self.root, path))
 
     def test_a_pure_pattern_that_matches_only_a_test(self):
-        os.remove(os.path.join(self.root, "proxy/requests/pacer.h"))
-        self.plant("proxy/requests/pacer_test.h", "")
-        self.assert_finds("pure", "test/lint/tidy.py", "proxy/requests/pacer matches no file")
+        os.remove(os.path.join(self.root, "proxy/requests/coalescer.h"))
+        self.plant("proxy/requests/coalescer_test.h", "")
+        self.assert_finds("pure", "test/lint/tidy.py", "proxy/requests/coalescer matches no file")
 
     def test_a_header_that_one_pure_part_may_include_excuses_nothing_else(self):
         self.plant("common/io/activity.h", "#include <mutex>\n")
-        self.plant("proxy/requests/pacer.h", '#include "common/io/activity.h"\n')
+        self.plant("proxy/requests/coalescer.h", '#include "common/io/activity.h"\n')
         self.assertEqual(tidy.run(self.root), [])
-        self.plant("proxy/requests/pacer.h", '#include "common/io/activity.h"\n#include <mutex>\n')
-        self.assert_finds("pure", "proxy/requests/pacer.h", "<mutex>")
+        self.plant("proxy/requests/coalescer.h", '#include "common/io/activity.h"\n#include <mutex>\n')
+        self.assert_finds("pure", "proxy/requests/coalescer.h", "<mutex>")
 
     def test_the_proxys_includes_run_from_requests_to_pool_to_routing(self):
         self.plant("proxy/requests/node.cc", '#include "proxy/pool/pool.h"\n')
