@@ -4,6 +4,8 @@
 #include <grpcpp/grpcpp.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <array>
 #include <chrono>
 
 #include "common/rpc/testing/grpcpp_client.h"
@@ -229,6 +231,35 @@ TEST(GrpcppDrain, CallsWithoutAnEndAreToldToEnd) {
   EXPECT_EQ(status.error_message(), "going away");
   EXPECT_EQ(drained.get_future().wait_for(std::chrono::seconds(10)), std::future_status::ready);
   EXPECT_EQ(server.counts().done, 1);
+}
+
+TEST(GrpcppDrain, AShedClientKeepsItsStreamUntilTheServerDrains) {
+  TestServer server;
+  GrpcppClient first(server.port());
+  GrpcppClient second(server.port());
+  std::array<GrpcppStream, 2> streams = {GrpcppStream(first, "Endless"),
+                                         GrpcppStream(second, "Endless")};
+  const auto echoes = [&streams] {
+    std::string reply;
+    return std::all_of(streams.begin(), streams.end(), [&reply](GrpcppStream& stream) {
+      return stream.Write("one") && stream.Read(reply);
+    });
+  };
+  EXPECT_TRUE(TestServer::Eventually([&] {
+    EXPECT_TRUE(first.Call("Unary", {"u"}).status.ok());
+    EXPECT_TRUE(second.Call("Unary", {"u"}).status.ok());
+    if (server.Connections() > 2) return true;
+    return server.thread().Call([&] {
+      server.server().Shed();
+      return false;
+    });
+  }));
+  EXPECT_TRUE(echoes());
+  server.thread().Call([&] {
+    server.server().Drain(20 * kSecond, [] {});
+    return 0;
+  });
+  for (GrpcppStream& stream : streams) EXPECT_EQ(stream.Finish().error_message(), "going away");
 }
 
 TEST(GrpcppDrain, GraceEndsWhatDoesNotEnd) {

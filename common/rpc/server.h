@@ -187,6 +187,8 @@ class Server {
   // Ends, in order (GOAWAY), up to `count` connections that have no call: those first that have had
   // none for the longest. A client that is alive connects again when it has something to ask.
   void CloseIdle(std::size_t count);
+  // Asks every second active connection to reconnect. Calls that are under way go on.
+  void Shed();
   // GOAWAY to every connection; `done` runs when the last call ended or `grace` passed.
   void Drain(Micros grace, std::function<void()> done);
 
@@ -198,8 +200,6 @@ class Server {
   // From now on, measures once a second how busy the loop is. Any thread.
   void MeasureLoad();
   LoopLoad load() const;  // any thread
-  // Asks every second active connection to reconnect, if there are at least two.
-  void Shed();
 
   class Impl;
   std::unique_ptr<Impl> impl_;
