@@ -12,6 +12,7 @@ Run it with the programs of the release in question. test/e2e/old_data.py opens 
     format-3             --leases --auth --restore --read-leases
     d170639              --leases --auth --members --restore --read-leases
     b9f1f51              --leases --auth --members --restore --read-leases
+    9953745              --leases --auth --members --restore --read-leases
 """
 
 import argparse

@@ -209,7 +209,8 @@ def from_format_3(commit, version):
         wait_for_version(cluster, "0.6")
         backup = os.path.join(cluster.folder, "backup.db")
         ctl(cluster, "v1", "snapshot", "save", backup)
-        assert downgrade(cluster, "ENABLE", version) == version
+        if version != "0.6":
+            assert downgrade(cluster, "ENABLE", version) == version
         roll_with_leases(cluster, ORDER[::-1], old)
         eventually(lambda: versions_at(cluster, "v1") == dict.fromkeys(ORDER, version), 60)
         roll_with_leases(cluster, ORDER[::-1], BIN_DIR)
@@ -274,7 +275,8 @@ def from_a464c51():
 
 
 def main():
-    cases = {"b9f1f51": ("upgrades in either order and rolls back", lambda: from_format_3("b9f1f51", "0.5")),
+    cases = {"9953745": ("upgrades in either order and rolls back", lambda: from_format_3("9953745", "0.6")),
+             "b9f1f51": ("upgrades in either order and rolls back", lambda: from_format_3("b9f1f51", "0.5")),
              "d170639": ("upgrades in either order and rolls back", lambda: from_format_3("d170639", "0.4")),
              "59a3ce5": ("upgrades and rolls back until read leases are used", from_59a3ce5),
              "db6f48a": ("upgrades and rolls back until a new feature is used", from_db6f48a),
