@@ -232,8 +232,10 @@ def the_default_name_is_the_hosts(cluster):
 CASES = [
     case("a crash keeps the rules that were enforced", crash_keeps_the_rules, "--auth-token-ttl=4800", ours=True),
     case("a proxy keeps its rules when only an older learner is left", a_proxy_keeps_its_rules, ours=True),
-    case("without a quorum a restarted node serves only serializable reads", only_serializable_reads, ours=True),
-    case("watches with a start revision open without a quorum", watches_open_without_a_quorum, "--threads=3", ours=True),
+    case("without a quorum a restarted node serves only serializable reads and watches", only_serializable_reads,
+         ours=True),
+    case("watches with a start revision open without a quorum", watches_open_without_a_quorum, "--threads=3",
+         ours=True),
     case("after a rollback a node waits for one round", rollback_waits_for_a_round, ours=True),
     case("rules from a snapshot survive a crash", rules_from_a_snapshot, "--auth-token-ttl=4800", ours=True, voters=1),
     case("voters that were restored differently stay apart", different_restores_stay_apart, ours=True),
