@@ -2,6 +2,7 @@ coppice_library(replica
   SOURCES
     membership.cc
     replica_wire.cc
+    read/pacer.cc
     read/read_gate.cc
     read/read_queue.cc
     registry/registration.cc

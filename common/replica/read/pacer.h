@@ -1,12 +1,9 @@
 #pragma once
 
-#include <algorithm>
 #include <bitset>
 #include <cstddef>
 #include <cstdint>
-#include <utility>
 
-#include "common/base/rng.h"
 #include "common/base/time.h"
 
 namespace coppice::replica {
@@ -16,53 +13,48 @@ namespace coppice::replica {
 // for hundreds, and reads from many connections arrive one by one. So while many connections are
 // active, a read waits briefly for others (ADR 0036).
 //
-// A batch leaves when it has a read for every second client, so clients that wait for their
-// answers are not slowed down by the timer. Connections may carry many clients each, so their
-// number is estimated from the most reads that were unanswered at once. Otherwise a batch leaves a
-// pause after the previous one. The pause follows the latency of the reads, which is short while
-// the cluster has time to spare. Pure. Thread: its loop's.
+// A batch leaves when it has a read for every second client, so clients that wait for their answers
+// are not slowed down by the timer. A connection may carry many clients, so their number is
+// estimated from the most reads that were unanswered at once.
+//
+// Otherwise a batch leaves a pause after the previous one. The pause follows the latency of the
+// reads, which is short while the cluster has time to spare. But if reads keep arriving in bursts,
+// they are queuing in their clients. A longer pause then costs them little, and it is kPauseMax.
+//
+// Pure. Thread: its loop's.
 class Pacer {
  public:
   static constexpr std::size_t kConnectionsMin = 16;
   static constexpr Micros kWindow = 100 * kMillisecond;  // in which a connection counts as active
   static constexpr Micros kPauseMax = 5 * kMillisecond;
+  static constexpr std::size_t kBurstWindows = 3;  // in a row, for the longest pause
 
   // How long a batch usually takes to be answered.
-  void SetLatency(Micros latency) { pause_ = std::min(2 * latency, kPauseMax); }
-
+  void SetLatency(Micros latency) { latency_ = latency; }
   // A read joins the batch.
-  void Arrived(Time now, std::uint64_t connection) {
-    if (now - window_from_ >= kWindow) {
-      connections_ = now - window_from_ < 2 * kWindow ? seen_.count() : 0;
-      clients_ = std::max(connections_, std::exchange(unanswered_max_, 0));
-      seen_.reset();
-      window_from_ = now;
-    }
-    seen_.set(Mix64(connection) % seen_.size());
-    ++batch_;
-    unanswered_max_ = std::max(unanswered_max_, ++unanswered_);
-  }
+  void Arrived(Time now, std::uint64_t connection);
   // A read that has arrived is answered or given up.
   void Ended() { --unanswered_; }
   // When the batch is to leave.
-  Time Due() const {
-    return connections_ < kConnectionsMin || 2 * batch_ >= clients_ ? 0 : sent_at_ + pause_;
-  }
+  Time Due() const;
   void Sent(Time now) {
     sent_at_ = now;
     batch_ = 0;
   }
 
  private:
+  void BeginWindow(Time now);
+
   std::bitset<1024> seen_;       // hashes of the connections in this window
   std::size_t connections_ = 0;  // in the previous window; collisions lower it
   std::size_t clients_ = 0;      // likewise
   std::size_t unanswered_ = 0;
   std::size_t unanswered_max_ = 0;  // in this window
+  std::size_t burst_windows_ = 0;   // how many of the last windows had a burst
   std::size_t batch_ = 0;
   Time window_from_ = 0;
   Time sent_at_ = 0;
-  Micros pause_ = 0;
+  Micros latency_ = 0;
 };
 
 }  // namespace coppice::replica

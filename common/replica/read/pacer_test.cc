@@ -86,6 +86,22 @@ TEST_F(PacerTest, AnsweredReadsDoNotCountAsMoreClients) {
   EXPECT_FALSE(Waits());
 }
 
+TEST_F(PacerTest, OnlyRepeatedBurstsLengthenThePause) {
+  const auto pause_after_window = [this](int reads_per_connection) {
+    for (int i = 0; i < reads_per_connection; ++i) Arrive(20);
+    for (int i = 0; i < 20 * reads_per_connection; ++i) pacer.Ended();
+    now += Pacer::kWindow;
+    pacer.Sent(now);
+    Arrive(1);
+    pacer.Ended();
+    return pacer.Due() - now;
+  };
+  for (std::size_t i = 1; i < Pacer::kBurstWindows; ++i)
+    EXPECT_EQ(pause_after_window(3), 2 * kMillisecond);
+  EXPECT_EQ(pause_after_window(3), Pacer::kPauseMax);
+  EXPECT_EQ(pause_after_window(1), 2 * kMillisecond);
+}
+
 TEST_F(PacerTest, ConnectionsThatStopReadingAreForgotten) {
   Activate(100);
   now += Pacer::kWindow;
