@@ -378,7 +378,7 @@ constexpr Planted kPlanted[] = {
     {.mutant = Mutant::kForgetReturned,
      .name = "confirm a watch below a revision that its process has returned",
      .by = "watch-created",
-     .known = 1,
+     .known = 2,
      .bias = OneLateLearner},
 };
 static_assert(std::size(kPlanted) == static_cast<std::size_t>(Mutant::kEnd));
