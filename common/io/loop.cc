@@ -149,14 +149,19 @@ std::size_t Loop::AwaitEvents() {
   return collected;
 }
 
+// A turn never leaves a small batch behind. The next turn would take it for a new one, and fire its
+// timers without having polled.
 void Loop::HandleEvents(std::size_t collected) {
-  for (int events = 1; events <= kEventsPerTurnMax; ++events) {
-    if (!poller_->DispatchOne()) {
-      if (collected < kCollectAgainFrom) return;
-      collected = poller_->Collect(/*block=*/false);
+  bool time_is_up = false;
+  for (int events = 0; collected > 0; collected = poller_->Collect(/*block=*/false)) {
+    for (std::size_t left = collected; left > 0; --left) {
+      if (time_is_up && left >= kCollectAgainFrom) return;
+      poller_->DispatchOne();
+      if ((++events & 1) != 0 || time_is_up) continue;
+      time_is_up = events >= kEventsPerTurnMax ||
+                   clock_.Now() - wake_time_ > ((events & 15) == 0 ? kTurnMax : kLongTurn);
     }
-    if ((events & 1) != 0) continue;
-    if (clock_.Now() - wake_time_ > ((events & 15) == 0 ? kTurnMax : kLongTurn)) return;
+    if (time_is_up || collected < kCollectAgainFrom) return;
   }
 }
 

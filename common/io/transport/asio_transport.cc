@@ -19,6 +19,7 @@ constexpr Micros kHelloTimeout = 5 * kSecond;
 // Connections whose Hello is awaited. It comes at once from those who mean it, so the oldest of
 // many is a stranger's.
 constexpr std::size_t kGreetingMax = 256;
+constexpr int kAcceptedAtOnceMax = 64;
 constexpr Micros kSayEvery = 10 * kSecond;
 
 }  // namespace
@@ -163,10 +164,14 @@ void PeerListener::Close() {
 
 void PeerListener::AcceptNext(std::size_t index) {
   acceptors_[index]->AwaitConnection(loop_.poller(), [this, index] {
-    Stream stream(acceptors_[index]->Accept());
-    if (!stream.is_open()) {
+    for (int i = 0; i < kAcceptedAtOnceMax; ++i) {
+      const int descriptor = acceptors_[index]->Accept();
+      if (descriptor >= 0) {
+        Greet(Stream(descriptor));
+        continue;
+      }
       const int error = errno;
-      if (error == EAGAIN || error == ECONNABORTED || error == EPROTO) return AcceptNext(index);
+      if (error == EAGAIN || error == ECONNABORTED || error == EPROTO) break;
       // Out of descriptors, most likely: leave the backlog for a moment instead of spinning on it.
       if (loop_.now() >= say_at_) {
         say_at_ = loop_.now() + kSayEvery;
@@ -176,31 +181,34 @@ void PeerListener::AcceptNext(std::size_t index) {
       loop_.RunAt(loop_.now() + 100 * kMillisecond, [this, index] { AcceptNext(index); });
       return;
     }
-    AsioConnection::Events events;
-    events.on_ready = [this](AsioConnection& connection) { HandOver(connection); };
-    events.on_end = [this](AsioConnection& connection, const Status&, bool) {
-      greeting_.erase(connection.id());
-    };
-    if (options_.filter && !options_.accepts_plain) stream.SetFilter(options_.filter({}));
-    auto connection =
-        std::make_shared<AsioConnection>(loop_, std::move(stream), options_, std::move(events));
-    if (greeting_.size() >= kGreetingMax) {
-      const auto oldest =
-          std::min_element(greeting_.begin(), greeting_.end(),
-                           [](const auto& a, const auto& b) { return a.first < b.first; });
-      const std::shared_ptr<AsioConnection> stranger = oldest->second;
-      stranger->Close(MakeStatus(StatusCode::kUnavailable, "too many wait to say Hello"));
-    }
-    greeting_.emplace(connection->id(), connection);
-    std::weak_ptr<AsioConnection> weak = connection;
-    loop_.RunAt(loop_.now() + kHelloTimeout, [weak] {
-      if (const auto silent = weak.lock()) {
-        silent->Close(MakeStatus(StatusCode::kUnavailable, "no Hello within 5 s"));
-      }
-    });
-    connection->BeginAsAcceptor();
     AcceptNext(index);
   });
+}
+
+void PeerListener::Greet(Stream stream) {
+  AsioConnection::Events events;
+  events.on_ready = [this](AsioConnection& connection) { HandOver(connection); };
+  events.on_end = [this](AsioConnection& connection, const Status&, bool) {
+    greeting_.erase(connection.id());
+  };
+  if (options_.filter && !options_.accepts_plain) stream.SetFilter(options_.filter({}));
+  auto connection =
+      std::make_shared<AsioConnection>(loop_, std::move(stream), options_, std::move(events));
+  if (greeting_.size() >= kGreetingMax) {
+    const auto oldest =
+        std::min_element(greeting_.begin(), greeting_.end(),
+                         [](const auto& a, const auto& b) { return a.first < b.first; });
+    const std::shared_ptr<AsioConnection> stranger = oldest->second;
+    stranger->Close(MakeStatus(StatusCode::kUnavailable, "too many wait to say Hello"));
+  }
+  greeting_.emplace(connection->id(), connection);
+  std::weak_ptr<AsioConnection> weak = connection;
+  loop_.RunAt(loop_.now() + kHelloTimeout, [weak] {
+    if (const auto silent = weak.lock()) {
+      silent->Close(MakeStatus(StatusCode::kUnavailable, "no Hello within 5 s"));
+    }
+  });
+  connection->BeginAsAcceptor();
 }
 
 void PeerListener::HandOver(AsioConnection& connection) {

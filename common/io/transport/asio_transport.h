@@ -56,6 +56,7 @@ class PeerListener final : public Listener {
 
  private:
   void AcceptNext(std::size_t index);
+  void Greet(Stream stream);
   void HandOver(AsioConnection& connection);
 
   Loop& loop_;
