@@ -19,6 +19,8 @@ constexpr std::size_t kRecheckedAtOnce = 4000;  // streams and watchers, in one 
 // What a stream's watches hold is counted in steps, and so much is always let in.
 constexpr std::size_t kHeldStep = 64U << 10;
 constexpr Micros kRulesAgeMax = kSecond;
+// Admissions share a read only if their bounds are equal.
+constexpr Micros kRulesAgeStep = 100 * kMillisecond;
 
 // Whether the client itself asks for freshness. A listener's default does not count.
 bool AsksForFreshness(const rpc::Metadata& metadata, const Consistency& resolved) {
@@ -233,7 +235,7 @@ void WatchEdge::Drive(Stream& stream) {
 Micros WatchEdge::RulesAgeMax(const Stream& stream) {
   if (options_.authenticator == nullptr) return kNever;
   const auto age = [this](Time at) {
-    return at == 0 ? kNever : std::max<Micros>(loop_.now() - at, 0);
+    return at == 0 ? kNever : std::max<Micros>(loop_.now() - at, 0) / kRulesAgeStep * kRulesAgeStep;
   };
   const HighWaterMarks& marks = header_.marks();
   if (!stream.has_token && !auth::IsEnabled(options_.authenticator->rules())) {

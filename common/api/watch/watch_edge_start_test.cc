@@ -180,9 +180,10 @@ TEST_F(WatchStartTest, WithAuthenticationTheRulesAreAtMostASecondOld) {
   EnableAuthAndLogIn();
   Create(5);
   EXPECT_EQ(Answer().max_staleness, kSecond);
-  marks_.rules_changed_at.Raise(driven_.loop().now() - 20);
+  marks_.rules_changed_at.Raise(driven_.loop().now() - 230 * kMillisecond);
   Create(5);
-  EXPECT_EQ(Answer().max_staleness, 20) << "nor older than a change that this process relayed";
+  EXPECT_EQ(Answer().max_staleness, 200 * kMillisecond)
+      << "nor older than a change that this process relayed";
   EXPECT_EQ(Take(),
             (Responses{{.header = 10, .created = true}, {.header = 10, .id = 1, .created = true}}));
 }
