@@ -104,11 +104,16 @@ bool WatchMux::OnCreated(Subscription& s, Upstream& u, std::string_view payload)
   if (!replica::DecodeWatchCreated(payload, created)) return false;
   if (u.state != Upstream::State::kOpening) return false;
   Learn(created.at, created.compact_revision);
+  const bool first = IsMain(s, u) && !s.created();
+  if (first && u.start != 0 && created.at + 1 - u.start > options_.near_revisions) {
+    // The start only seemed near, because revision_ was old. Maintain opens it again.
+    Drop(s, u, /*tell=*/true);
+    return true;
+  }
   u.state = Upstream::State::kOpen;
   Connection& connection = connections_[u.connection];
   const Micros took = std::max<Micros>(now_ - u.opened_at, 1);
   if (connection.round_trip == 0 || took < connection.round_trip) connection.round_trip = took;
-  const bool first = IsMain(s, u) && !s.created();
   if (IsMain(s, u)) {
     s.OnCreated(u.start == 0 ? created.at : u.start - 1);
     AdoptInner(s);

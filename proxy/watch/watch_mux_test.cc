@@ -71,6 +71,15 @@ TEST_F(WatchMuxTest, ANewSubscriptionBeginsAtANearStartAndNeedsNoCatchUp) {
   EXPECT_THAT(world_.chosen_for, ElementsAre(Opening::kFirst, Opening::kFirst, Opening::kResumed));
 }
 
+TEST_F(WatchMuxTest, AStartThatOnlySeemedNearGetsACatchUp) {
+  for (int i = 2; i <= 300; ++i) Put("a", std::to_string(i));
+  world_.mux.Learn(2, 0);
+  TestSink sink;
+  Open(sink, Key("a", 3));
+  EXPECT_EQ(sink.events.size(), 298U);
+  EXPECT_THAT(world_.chosen_for, ElementsAre(Opening::kFirst, Opening::kFirst, Opening::kResumed));
+}
+
 TEST_F(WatchMuxTest, ANewSubscriptionIsNotCompleteBeyondTheRevisionsThatExist) {
   Put("a", "2");
   world_.mux.Learn(2, 0);
