@@ -16,11 +16,11 @@ import ctl_etcdctl_cases as cases
 import harness
 from harness import COPPICECTL
 from cluster import etcd as peer
+from cluster import gateway
 from cluster.ctl import environment
 from ctl_etcdctl_cases import Await, Until
 from support import network
 from support.ctl_tool import Tool, await_cluster_version, raise_alarm
-from support.releases import post
 
 # What differs between two runs of one program.
 MASKS = [
@@ -105,7 +105,8 @@ class Run:
     def step(self, step):
         line = step if isinstance(step, str) else step.line
         if "{token}" in line:
-            self.values["token"] = post(self.values["v1"], "/v3/auth/authenticate", name="ann", password="pw")["token"]
+            login = gateway.call(self.values["v1"], "auth/authenticate", {"name": "ann", "password": "pw"})
+            self.values["token"] = login["token"]
         filled = line.format(**self.values)
         if isinstance(step, Until):
             with self.tool.background(filled) as done:
