@@ -100,6 +100,7 @@ def main():
     extra = {}
     if args.threads:
         extra = {role: ["--threads", args.threads] for role in ("voter", "learner", "proxy")}
+        extra["proxy"].append("--connections-per-thread=1")
     results = harness.Results()
     for name in args.case or [c for c in commands.CASES if c != "wrong-words"]:
         steps = commands.CASES[name]

@@ -130,7 +130,7 @@ def main():
     results.each((syncing_keeps_the_tier_and_the_default, the_consistency_that_is_asked_for_is_sent,
                   a_voter_without_a_client_url_fails_the_check), through=network.run)
     for case, voters in ((the_term_never_falls, 1), (cluster_commands_reach_the_voters, 3)):
-        with harness.coppice(voters, 1, 1, {"proxy": ["--threads=2"]}) as cluster:
+        with harness.coppice(voters, 1, 1, {"proxy": ["--threads=2", "--connections-per-thread=1"]}) as cluster:
             results.case(case.__name__.replace("_", " "), case, cluster)
     return results.close()
 

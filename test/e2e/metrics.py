@@ -284,7 +284,8 @@ def main():
     with harness.etcd() as etcd:
         etcd_cases(results, "etcd", etcd["client"], MEMBER_SERIES)
     del os.environ["ETCD_METRICS"]
-    with harness.coppice(3, 1, 1, {role: ["--threads=3"] for role in ("voter", "proxy")}) as cluster:
+    extra = {"voter": ["--threads=3"], "proxy": ["--threads=3", "--connections-per-thread=1"]}
+    with harness.coppice(3, 1, 1, extra) as cluster:
         etcd_cases(results, "voter", cluster.node("v1").client, MEMBER_SERIES)
         etcd_cases(results, "learner", cluster.node("l1").client, CLIENT_SERIES)
         etcd_cases(results, "proxy", cluster.node("p1").client, CLIENT_SERIES)

@@ -256,7 +256,8 @@ def a_node_that_has_not_joined_serves_no_data():
 
 def main():
     results = harness.Results()
-    with harness.coppice(3, 1, 1, {"learner": ["--name", HOSTILE, "--threads=3"], "proxy": ["--threads=2"]}) as cluster:
+    extra = {"learner": ["--name", HOSTILE, "--threads=3"], "proxy": ["--threads=2", "--connections-per-thread=1"]}
+    with harness.coppice(3, 1, 1, extra) as cluster:
         for case in (every_tier_serves_the_files, other_methods_and_paths_are_refused, every_tier_sees_all_nodes,
                      calls_are_counted_and_keys_stay_private, read_leases_are_reported_without_their_prefixes,
                      browsers_share_rounds, an_alarm_names_its_member, it_reports_without_a_leader):

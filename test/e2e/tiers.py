@@ -120,7 +120,7 @@ def main():
     results = harness.Results()
     for threads, interval in ((1, "200ms"), (4, "200000000")):
         flags = [f"--threads={threads}", f"--watch-progress-notify-interval={interval}"]
-        extra = {role: flags for role in ("voter", "learner", "proxy")}
+        extra = {"voter": flags, "learner": flags, "proxy": [*flags, "--connections-per-thread=1"]}
         with harness.coppice(1, 1, 1, extra) as cluster:
             for name, case in (("put, get, txn, watch", smoke),
                                ("session revision", session_revision),

@@ -190,6 +190,7 @@ def main():
     args = parser.parse_args()
     clients = os.path.abspath(args.clients)
     extra = {role: [f"--threads={args.threads}"] for role in ("learner", "proxy")}
+    extra["proxy"].append("--connections-per-thread=1")
     # A slow machine is no reason for an election here.
     extra["voter"] = [f"--threads={args.threads}", "--heartbeat-interval=200", "--election-timeout=3000"]
     results = harness.Results()

@@ -53,6 +53,8 @@ class SoakCluster(Cluster):
         words = super().command(node)
         if node.name == LEARNER:
             words[words.index("--upstream") + 1] = f"https://{self.node(RELAY).peer}"
+        if node.role == "proxy":
+            words.append("--connections-per-thread=1")
         return [*words, f"--threads={self.threads[node.name]}", f"--auth-token-ttl={TOKEN_TTL_S}"]
 
     def launch(self, _node: Node) -> tuple[list[str], dict[str, str]]:
