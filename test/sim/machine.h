@@ -79,7 +79,7 @@ class Machine {
   learner::Learner* learner() { return learner_.get(); }
   proxy::Proxy* proxy() { return proxy_.get(); }
   node::StoreTier* tier_of_store();  // null: a proxy, or not started
-  std::uint64_t starts() const { return starts_; }
+  const std::vector<Time>& started_at() const { return started_at_; }
   // Its log or identity was damaged on purpose: it may refuse to start.
   bool damaged = false;
   // A voter that has taken part, and lost its disk: it must not take part again.
