@@ -4,6 +4,7 @@
 #include <atomic>
 
 #include "common/base/check.h"
+#include "common/base/log.h"
 #include "common/rpc/connection.h"
 #include "common/rpc/server_core.h"
 
@@ -56,12 +57,14 @@ class Server::Impl final : public ServerConnection::Owner {
   LoopLoad load() const { return {connections(), busy_percent_.load(std::memory_order_relaxed)}; }
 
   void Shed() {
-    bool keep = false;
+    int active = 0;
     for (const auto& connection : connections_) {
       if (!connection->ActiveSince(core_.loop.now() - kSecond)) continue;
-      keep = !keep;
-      if (!keep) connection->AskToReconnect();
+      if (++active % 2 == 0) connection->AskToReconnect();
     }
+    if (active < 2) return;
+    COPPICE_LOG(kInfo, "loop {} is saturated: asked {} of its {} active clients to reconnect",
+                core_.loop.name(), active / 2, active);
   }
 
   void CloseIdle(std::size_t count) {
