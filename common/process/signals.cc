@@ -19,7 +19,8 @@ std::atomic<int> g_stop_event{-1};
 
 int StopEvent() {
   if (g_stop_event < 0) g_stop_event = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-  COPPICE_CHECK(g_stop_event >= 0, "cannot create an eventfd for signals");
+  COPPICE_CHECK(g_stop_event >= 0,
+                "cannot create an eventfd for signals: raise the limit of open files (ulimit -n)");
   return g_stop_event;
 }
 
