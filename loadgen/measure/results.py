@@ -37,6 +37,7 @@ def commit(bin_dir: str = BIN) -> str:
 
 def provenance() -> Json:
     return {"when": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()), "commit": commit(),
+            "optimized": os.path.realpath(BIN).endswith("/build-optimized/bin"),
             "machine": {"cpu": proc_field("/proc/cpuinfo", "model name"), "cores": len(os.sched_getaffinity(0)),
                         "memory": proc_field("/proc/meminfo", "MemTotal"), "kernel": platform.release(),
                         "fdatasync_2k_us": fdatasync_us()}}
@@ -45,7 +46,8 @@ def provenance() -> Json:
 def describe(found: Json) -> str:
     """Returns two sentences about the fields of `provenance`."""
     machine = found["machine"]
-    return (f"Commit `{found['commit']}`, measured on {found['when'][:10]}. {machine['cpu']}, "
+    build = ", built as for the packages" if found.get("optimized") else ""
+    return (f"Commit `{found['commit']}`{build}, measured on {found['when'][:10]}. {machine['cpu']}, "
             f"{machine['cores']} cores, {int(machine['memory'].split()[0]) / (1 << 20):.0f} GiB, "
             f"Linux {machine['kernel'].partition('-')[0]}, fdatasync in {machine['fdatasync_2k_us']:,.0f} µs.")
 

@@ -60,11 +60,11 @@ def paged_list(store: Store, plan: Plan) -> Sample:
 SECTIONS = (
     Section("reads", 225, (
         read("read", "Read of one key", Load("range", HOT, 1000, 100)),
-        read("read-learners", "The same, directly at learners", Load("range", HOT, 1000, 100, tier="learner")),
-        read("read-connections", "The same, proxies, 1,000 connections", Load("range", HOT, 1000, 1000)),
-        read("read-one", "The same, one client", Load("range", HOT)),
+        read("read-learners", "Read of one key, directly at learners", Load("range", HOT, 1000, 100, tier="learner")),
+        read("read-connections", "Read of one key, 1,000 connections", Load("range", HOT, 1000, 1000)),
+        read("read-one", "Read of one key, one client", Load("range", HOT)),
         read("read-spread", "Read of 10,000 keys", SPREAD_READS),
-        read("read-bounded", "The same, bounded (etcd: serializable)",
+        read("read-bounded", "Read of 10,000 keys, bounded (etcd: serializable)",
              Load("range", SPREAD, 1000, 100, ("--consistency", "bounded"))),
         read("read-batch", "Transaction of 100 gets, per key (32 clients)", Load("batch", SPREAD, 32, 16)),
         read("list", "List of 5 MB (4 clients)", Load("list", Keys("large/", 500, 10_000), 4, 4)))),
@@ -75,8 +75,8 @@ SECTIONS = (
         latency("latency-high-learners", "{high_rate:,}, at learners", "high_rate", "learner"))),
     Section("watches", 50, (
         watch("watch", "Open watches in turn, one key", WATCHED),
-        watch("watch-keys", "The same, a key each", Keys("each/", 1500)),
-        watch("watch-now", "One key, no start revision", WATCHED, "--from-now"),
+        watch("watch-keys", "Open watches in turn, a key each", Keys("each/", 1500)),
+        watch("watch-now", "Open watches in turn, no start revision", WATCHED, "--from-now"),
         Row("fan-out", "Event, to each of 1,000 watchers", TIERS,
             Load("fan-out", WATCHED, connections=100, watchers=1000).measure))),
     # Writes are the last rows on these clusters, so that no other row pays for flushing them.
