@@ -425,6 +425,18 @@ TEST(TailSink, AVoterThatIsBehindAsksForASnapshot) {
   EXPECT_TRUE(f.out.need_snapshot);
 }
 
+// With an upstream, it would apply each entry before a snapshot could bring it, and never stop
+// asking.
+TEST(TailSink, WhileItWantsASnapshotItAdoptsNoUpstream) {
+  SinkFixture f;
+  const auto link = f.Subscribed({Configured("a"), Configured("b")}, {NodeId(1)});
+  const auto probe = f.NextConnect();  // no round completes, so it looks for another
+  ASSERT_NE(probe, 0U);
+  ASSERT_TRUE(f.Do(Sink::Behind{link, {Index(95)}}).need_snapshot);
+  EXPECT_EQ(f.out.disconnect, (std::vector{link, probe}));
+  EXPECT_TRUE(f.Do(Sink::State{probe, f.StateOf({NodeId(2)})}).subscribe.empty());
+}
+
 TEST(TailSink, CreditComesBackAsEntriesAreApplied) {
   SinkFixture f(1000);
   f.Do(Sink::Candidates{{Configured("a")}});
