@@ -244,8 +244,7 @@ void TailSink::On(Time now, const Behind& in, Output& out) {
   });
   if (from_voter || !others) {
     wants_snapshot_ = out.need_snapshot = true;
-    // Only an installed snapshot ends that, and following another upstream would prevent one.
-    if (probe_.id != 0) DropProbe(now, false, out);
+    if (probe_.id != 0) DropProbe(now, false, out);  // a new upstream would prevent the snapshot
   } else {
     home_ = relay;
   }
