@@ -107,6 +107,8 @@ constexpr auto kMethods = Named(std::to_array<MethodInfo>({
     Write(Method::kReadLeaseRemove, "/coppice.Admin/ReadLeaseRemove"),
     Write(Method::kReadLeaseSetDuration, "/coppice.Admin/ReadLeaseSetDuration"),
     Read(Method::kReadLeaseList, "/coppice.Admin/ReadLeaseList"),
+    Read(Method::kAttachStatus, "/coppice.Admin/AttachStatus"),
+    Write(Method::kAttachCutover, "/coppice.Admin/AttachCutover"),
 }));
 
 constexpr std::array<const MethodInfo*, kMethodsEnd> ByNumber() {
@@ -177,6 +179,8 @@ Clearance ClearanceOf(Method method) {
     case Method::kReadLeaseRemove:
     case Method::kReadLeaseSetDuration:
     case Method::kReadLeaseList:
+    case Method::kAttachStatus:
+    case Method::kAttachCutover:
       return Clearance::kRoot;
     default:
       return Clearance::kCluster;

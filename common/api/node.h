@@ -82,8 +82,10 @@ enum class Method : std::uint16_t {
   kReadLeaseRemove = 130,
   kReadLeaseSetDuration = 131,
   kReadLeaseList = 132,
+  kAttachStatus = 133,
+  kAttachCutover = 134,
 };
-constexpr std::size_t kMethodsEnd = static_cast<std::size_t>(Method::kReadLeaseList) + 1;
+constexpr std::size_t kMethodsEnd = static_cast<std::size_t>(Method::kAttachCutover) + 1;
 
 // Who asks, and how that is known. With neither a token nor a name the caller is anonymous.
 struct Principal {
