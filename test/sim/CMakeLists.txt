@@ -10,8 +10,9 @@ add_subdirectory(clients)
 coppice_library(sim
   SOURCES client.cc committed_log.cc disk.cc durability.cc elections.cc faults.cc grpc_server.cc machine.cc members.cc network.cc plan.cc process.cc
           lifetime_checker.cc read_lease_faults.cc regions.cc safety.cc scheduler.cc shrink.cc snapshots.cc streams.cc traffic.cc transport.cc run.cc world.cc
-          volume_loss.cc world_settle.cc
-  DEPS sim_clients sim_coverage voter learner proxy disk mvcc mvcc_rocksdb base)
+          trace_file.cc volume_loss.cc world_settle.cc
+          attach/clients.cc attach/etcd.cc attach/etcd_ports.cc attach/history.cc attach/world.cc
+  DEPS backup sim_clients sim_coverage voter learner proxy disk mvcc mvcc_rocksdb base)
 
 coppice_binary(coppice-sim
   SOURCES main.cc jobs.cc

@@ -1,7 +1,6 @@
 #include "test/sim/coverage.h"
 
 #include <algorithm>
-#include <iterator>
 
 #include "common/base/check.h"
 
@@ -166,11 +165,35 @@ constexpr CoverageLine kLines[] = {
     {"auth-changes-with-read-leases", "users or roles changed while prefixes were listed"},
 };
 
+constexpr CoverageLine kAttachLines[] = {
+    {"cutovers-completed", "a run ended in mode own"},
+    {"restores-detected", "... or diverged, after etcd was restored"},
+    {"struck-filling-a-gap",
+     "the leader was killed, paused or cut off as it watched old revisions"},
+    {"struck-downloading", "... as it asked for a snapshot to load"},
+    {"struck-staging", "... between the entries of a load"},
+    {"struck-after-a-load", "... after the last of them"},
+    {"struck-comparing", "... as it asked for a cutover's snapshot"},
+    {"struck-after-logging-fencing", "... as mode fencing was committed"},
+    {"struck-raising-the-alarm", "... as it fenced etcd"},
+    {"struck-listing-leases", "... as it listed etcd's leases"},
+    {"struck-reading-ttls", "... as it asked for a lease's TTL"},
+    {"struck-after-logging-own", "... as mode own was committed"},
+    {"struck-after-an-abort", "... as an abort was committed"},
+    {"struck-clearing-the-alarm", "... as it unfenced etcd"},
+    {"etcd-revisions-skipped", "etcd left a revision out of a watch"},
+    {"etcd-watches-compacted", "etcd ended the leader's watch as compacted"},
+    {"etcd-hashes-requested", "the leader asked for the hash of a compaction"},
+    {"attached-watches-compacted", "a client's watch ended as compacted"},
+    {"watches-across-a-cutover", "a client's watch went on after the cutover"},
+    {"leases-expired-after-a-cutover", "the cluster itself expired a lease"},
+};
+
 }  // namespace
 
-const std::vector<CoverageLine>& CoverageLines() {
-  static const std::vector<CoverageLine> kAll(std::begin(kLines), std::end(kLines));
-  return kAll;
+std::span<const CoverageLine> CoverageLines(bool attach) {
+  if (attach) return kAttachLines;
+  return kLines;
 }
 
 void Coverage::Add(std::string_view name, std::uint64_t count) {
@@ -179,9 +202,8 @@ void Coverage::Add(std::string_view name, std::uint64_t count) {
     at->second += count;
     return;
   }
-  const auto& lines = CoverageLines();
-  COPPICE_CHECK(std::any_of(lines.begin(), lines.end(),
-                            [name](const CoverageLine& line) { return line.name == name; }),
+  const auto named = [name](const CoverageLine& line) { return line.name == name; };
+  COPPICE_CHECK(std::ranges::any_of(kLines, named) || std::ranges::any_of(kAttachLines, named),
                 "coverage lines are declared in coverage.cc");
   counts_.emplace(name, count);
 }

@@ -2,9 +2,9 @@
 
 #include <cstdint>
 #include <map>
+#include <span>
 #include <string>
 #include <string_view>
-#include <vector>
 
 namespace coppice::sim {
 
@@ -14,9 +14,10 @@ struct CoverageLine {
   std::string_view help;
 };
 
-// Every line there is, in the order of the table. A line that stays at zero over the seeds of
-// continuous integration fails the run: that part of the product was not tested.
-const std::vector<CoverageLine>& CoverageLines();
+// The lines of ordinary runs or of `--attach 1`, in the order of the table. A line that stays at
+// zero over the seeds of continuous integration fails the run: that part of the product was not
+// tested.
+std::span<const CoverageLine> CoverageLines(bool attach);
 
 // What a run met. Thread: one.
 class Coverage {

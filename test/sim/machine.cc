@@ -189,6 +189,7 @@ voter::VoterOptions Machine::OptionsOfVoter() const {
   options.log_entries_kept = plan_.log_entries_kept;
   options.log_bytes_kept = 0;
   options.corrupt_check_interval = plan_.corrupt_check_interval;
+  options.attach = attach_options;
   return options;
 }
 

@@ -28,6 +28,7 @@ struct Planted {
   void (*bias)(Plan&) = nullptr;
   // Its seeds are those of `--read-leases 1`. The others have no read leases.
   bool read_leases = false;
+  bool attach = false;  // its seeds are those of `--attach 1`
 };
 
 // One for each Mutant, in its order.

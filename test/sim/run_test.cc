@@ -148,6 +148,7 @@ TEST(Run, TheSeedsThatOnceFailedPass) {
       if (next == "--slow-nodes") words >> options.slow_nodes;
       if (next == "--read-leases") words >> options.read_leases;
       if (next == "--rejoin") words >> options.rejoin;
+      if (next == "--attach") words >> options.attach;
     }
     const RunResult result = RunSeed(options);
     for (const Violation& violation : result.violations) {

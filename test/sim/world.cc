@@ -7,25 +7,12 @@
 
 #include "common/api/methods.h"
 #include "common/base/check.h"
-#include "common/base/log.h"
 
 namespace coppice::sim {
 namespace {
 
 constexpr Micros kRestartPause = 500 * kMillisecond;
 constexpr std::uint64_t kSucceededMin = 100;
-
-// The log of the processes, while a trace is written. The sink is a plain function.
-const Fabric* g_traced = nullptr;
-
-void LogToTrace(LogLevel level, std::string_view message) {
-  if (g_traced == nullptr) return;
-  constexpr const char* kLevels[] = {"debug", "info", "warn", "error"};
-  fmt::print(g_traced->trace.text, "{:.6f} {} {} {}\n",
-             static_cast<double>(g_traced->scheduler.now()) / kSecond,
-             g_traced->running == nullptr ? "-" : g_traced->running->name().c_str(),
-             kLevels[static_cast<int>(level)], message);
-}
 
 }  // namespace
 
@@ -34,6 +21,7 @@ World::World(const Plan& plan, const RunOptions& options)
       options_(options),
       network_(scheduler_, trace_, coverage_, plan.seed),
       fabric_{scheduler_, network_, trace_, coverage_, plan.seed, {}, nullptr, nullptr},
+      trace_file_(fabric_, options.trace_file),
       safety_(coverage_, violations_),
       durability_(violations_),
       elections_(plan_, violations_),
@@ -48,24 +36,9 @@ World::World(const Plan& plan, const RunOptions& options)
     elections_.Took(to, from, message);
     volume_loss_.Took(to.name(), from);
   };
-  OpenTrace();
-}
-
-void World::OpenTrace() {
-  constexpr auto kSilent = static_cast<LogLevel>(4);
-  if (options_.trace_file.empty()) return SetLogSink(&LogToTrace, kSilent);
-  trace_.text = options_.trace_file == "-" ? stdout : std::fopen(options_.trace_file.c_str(), "w");
-  COPPICE_CHECK(trace_.text != nullptr, "the trace file can be written");
-  g_traced = &fabric_;
-  SetLogSink(&LogToTrace, LogLevel::kDebug);
 }
 
 World::~World() {
-  if (trace_.text != nullptr) {
-    g_traced = nullptr;
-    if (trace_.text != stdout) std::fclose(trace_.text);
-    trace_.text = nullptr;
-  }
   faults_.reset();
   lease_faults_.reset();
   streams_.reset();

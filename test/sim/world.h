@@ -22,6 +22,7 @@
 #include "test/sim/safety.h"
 #include "test/sim/snapshots.h"
 #include "test/sim/streams.h"
+#include "test/sim/trace_file.h"
 #include "test/sim/volume_loss.h"
 
 namespace coppice::sim {
@@ -55,7 +56,6 @@ class World {
  private:
   static constexpr Micros kLook = 100 * kMillisecond;  // between checks for the end of a phase
 
-  void OpenTrace();
   void Build();
   void AddMachine(NodeRole role, const std::string& name, Machine::Names names);
   void AddClients();
@@ -79,6 +79,7 @@ class World {
   Coverage coverage_;
   Network network_;
   Fabric fabric_;
+  TraceFile trace_file_;
   std::vector<Violation> violations_;
   RaftSafety safety_;
   Durability durability_;

@@ -1,0 +1,98 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/api/node.h"
+#include "common/mvcc/store.h"
+#include "common/mvcc/testing/model.h"
+#include "common/mvcc/types/attachment.h"
+#include "test/sim/ports.h"
+#include "test/sim/process.h"
+
+namespace coppice::sim {
+
+// Parses a put, deletion, transaction, compaction, grant or revocation. It must be valid.
+mvcc::Command CommandOf(api::Method method, std::string_view request);
+// The response to a command that succeeded, without its header.
+std::string BodyOf(const mvcc::CommandResult& result);
+
+// Keyspace holds keys twice: the reference model answers requests, and a store makes hashes and
+// snapshots.
+class Keyspace {
+ public:
+  Keyspace();
+  mvcc::CommandResult Apply(const mvcc::Command& command);
+  const mvcc::testing::Model& model() const { return model_; }
+  mvcc::Store& store() { return *store_; }
+
+ private:
+  mvcc::testing::Model model_;
+  std::unique_ptr<mvcc::Store> store_;
+  Index index_;
+};
+
+// TrueHistory is what an attached cluster must serve: etcd's commands until the cutover commits,
+// and then those of the cluster's own log. It stops growing if etcd is restored. A revision counts
+// as acknowledged as soon as it is here, since a direct client could have read it.
+// All times are true time. Thread: the world's.
+class TrueHistory {
+ public:
+  // Of all machines' clocks against true time (Plan::ClockOf), in percent.
+  static constexpr int kSkew = 2;
+
+  TrueHistory(Fabric& fabric, std::vector<Violation>& violations);
+
+  void AppliedByEtcd(const mvcc::Command& command, bool expiry);
+  void Committed(const EntryPtr& entry);
+  void Restored() { restored_at_ = now(); }
+
+  const mvcc::testing::Model& model() const { return keys_.model(); }
+  mvcc::Store& store() { return keys_.store(); }
+  mvcc::AttachMode mode() const { return mvcc::ModeOf(attachment_); }  // as committed
+  Time restored_at() const { return restored_at_; }                    // or kNever
+  Revision RevisionAt(Time time) const;                                // the newest before it
+
+  // A client was told that the command succeeded.
+  void Acknowledged(const mvcc::Command& command, Revision revision, std::string_view body);
+  // etcd's answer to a keep-alive has reached a voter.
+  void Relayed(std::int64_t lease) { leases_[lease].relayed_at = now(); }
+  // A grant or keep-alive that was sent at `sent` was answered. `ttl` 0: the lease is gone.
+  void Renewed(std::int64_t lease, Time sent, std::int64_t ttl);
+
+  void Violated(std::string property, std::string_view what);
+
+ private:
+  struct Written {
+    Revision revision = 0;
+    std::string body;
+  };
+  struct LeaseLife {
+    Time promised = 0;         // until when it lives, counted from a request
+    Time promised_if_own = 0;  // ...or from etcd's answer, if the cluster itself expires it
+    Time relayed_at = 0;
+    Time ended_at = kNever;
+    bool expired = false;
+    bool ended_own = false;
+  };
+
+  Time now() const { return fabric_.scheduler.now(); }
+  void Apply(const mvcc::Command& command, bool expiry);
+  void CheckLease(std::int64_t id);
+
+  Fabric& fabric_;
+  std::vector<Violation>& violations_;
+  Keyspace keys_;
+  std::unique_ptr<mvcc::Store> replica_;  // applies the log, to tell the mode at each entry
+  mvcc::AttachmentPtr attachment_;
+  Time restored_at_ = kNever;
+  std::vector<Time> made_at_;               // of revision 2, 3, ...
+  std::map<std::string, Written> written_;  // by the encoded command, which has a unique tag
+  std::map<std::int64_t, LeaseLife> leases_;
+};
+
+}  // namespace coppice::sim

@@ -1,0 +1,468 @@
+#include "test/sim/attach/world.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "common/base/coding.h"
+#include "coppice.pb.h"
+#include "etcd/rpc.pb.h"
+#include "test/sim/attach/clients.h"
+#include "test/sim/attach/etcd_ports.h"
+#include "test/sim/client.h"
+#include "test/sim/committed_log.h"
+#include "test/sim/machine.h"
+#include "test/sim/safety.h"
+#include "test/sim/trace_file.h"
+
+namespace coppice::sim {
+namespace {
+
+using mvcc::AttachMode;
+
+constexpr Micros kAttachFaultsFor = 14 * kSecond;
+constexpr Micros kAttachLook = 100 * kMillisecond;
+
+// The steps of loading and cutover at which the leader is struck, named as their coverage lines.
+enum class Step : std::uint8_t {
+  kGap,
+  kDownload,
+  kStaging,
+  kLoaded,
+  kComparison,
+  kFencing,
+  kAlarm,
+  kLeaseList,
+  kLeaseTtl,
+  kOwn,
+  kAborted,
+  kDisarm,
+};
+constexpr const char* kStepLines[] = {
+    "struck-filling-a-gap",     "struck-downloading",    "struck-staging",
+    "struck-after-a-load",      "struck-comparing",      "struck-after-logging-fencing",
+    "struck-raising-the-alarm", "struck-listing-leases", "struck-reading-ttls",
+    "struck-after-logging-own", "struck-after-an-abort", "struck-clearing-the-alarm",
+};
+
+enum class Blow : std::uint8_t { kKill, kPowerLoss, kPause, kIsolate, kCutFromPeers, kCutFromEtcd };
+
+// What a seed says beside its Plan.
+struct AttachPlan {
+  explicit AttachPlan(std::uint64_t seed) {
+    Rng rng(seed, 0xa77ac1);
+    members = 1 + rng.Below(3);
+    history = rng.Chance(0.1) ? 0 : rng.Between(1, 150);
+    calm = rng.Chance(0.1);
+    restores = !calm && rng.Chance(0.12);
+    aborts = !calm && rng.Chance(0.3);
+    target = static_cast<Step>(rng.Below(std::size(kStepLines)));
+    aborts = aborts || (!calm && target >= Step::kAborted);
+    cutover_after = rng.Between(4 * kSecond, 9 * kSecond);
+    fault_pause = rng.Between(500 * kMillisecond, 4 * kSecond);
+    if (rng.Chance(0.7)) limits.gap_revisions = rng.Between(1, 40);
+    if (rng.Chance(0.7)) limits.entry_bytes = static_cast<std::size_t>(rng.Between(100, 2000));
+    if (rng.Chance(0.5) && !calm) limits.spool_bytes = 64U << 10;
+    if (rng.Chance(0.4) && !calm)
+      limits.revision_bytes = std::max<std::size_t>(4000, limits.entry_bytes);
+  }
+
+  std::size_t members = 1;
+  std::int64_t history = 0;  // writes before the cluster starts
+  bool calm = false;         // there are no faults, so nothing may fail
+  bool restores = false;
+  bool aborts = false;  // the operator aborts cutovers while there are faults
+  Step target{};        // is struck most often
+  Micros cutover_after = 0;
+  Micros fault_pause = 0;
+  attach::Limits limits;
+};
+
+class AttachWorld {
+ public:
+  AttachWorld(const Plan& plan, const RunOptions& options)
+      : plan_(plan), trace_file_(fabric_, options.trace_file) {
+    Machine::Names names;
+    for (int i = 1; i <= plan_.voters; ++i) names.voters.push_back(fmt::format("v{}", i));
+    for (const std::string& name : names.voters) Add(NodeRole::kVoter, name, names);
+    for (const int parent : plan_.learner_parents) {
+      names.upstream = parent < 0 ? std::string() : fmt::format("l{}", parent + 1);
+      Add(NodeRole::kLearner, fmt::format("l{}", std::ssize(machines_) - plan_.voters + 1), names);
+    }
+    names.upstream.clear();
+    Add(NodeRole::kProxy, "p1", names);
+    std::vector<SimClient::Address> addresses;
+    for (const auto& machine : machines_) addresses.push_back({machine->host(), kClientPort});
+    client_ = std::make_unique<SimClient>(fabric_, SimClient::Options{.host = network_.AddHost()},
+                                          endpoints_, addresses);
+    clients_ = std::make_unique<AttachClients>(fabric_, *client_, etcd_, history_);
+    network_.SetDelays(plan_.jitter, [this](HostId, HostId) { return plan_.latency; });
+    ports_.on_call = [this](const attach::Call& call) { Called(call); };
+  }
+
+  RunResult Run() {
+    clients_->WriteDirectly(attach_.history);
+    for (const auto& machine : machines_) StartLater(*machine, rng_.Between(0, kAttachLook));
+    clients_->Start(rng_.Between(10, 40) * kMillisecond);
+    ports_.trouble.delay_max = rng_.Chance(0.5) ? 500 : 10 * kMillisecond;
+    if (attach_.calm) {
+      Await("the first load", [this] { return Unready(AttachMode::kFollowing); });
+      RunFor(kSecond);
+      clients_->ExpectSuccess();
+      RunFor(2 * kSecond);
+    } else {
+      RunFaults();
+    }
+    Finish();
+    RunResult result;
+    result.violations = violations_;
+    result.succeeded = clients_->succeeded();
+    result.events = scheduler_.events();
+    result.trace_hash = trace_.hash();
+    result.valid = attach_.restores || result.succeeded >= 100;
+    result.coverage = coverage_;
+    result.plan = fmt::format(
+        "{} voters, {} learners, {} members of etcd; election {} ms, latency {} us; {}{}{}",
+        plan_.voters, plan_.learners, attach_.members, plan_.election_timeout / kMillisecond,
+        plan_.latency, attach_.calm ? "no faults" : kStepLines[static_cast<int>(attach_.target)],
+        attach_.aborts ? ", aborts" : "", attach_.restores ? ", a restore" : "");
+    return result;
+  }
+
+ private:
+  Time now() const { return scheduler_.now(); }
+
+  void Add(NodeRole role, const std::string& name, const Machine::Names& names) {
+    const HostId host = fabric_.names[name] = network_.AddHost();
+    Machine::Hooks hooks;
+    hooks.after_turn = [this](Machine& machine) { Turned(machine); };
+    hooks.ending = [this](Machine& machine) { safety_.Restarted(machine.name()); };
+    hooks.ended = [this](Machine& machine) {
+      history_.Violated("Start", machine.name() + " ended");
+    };
+    hooks.refused = [this](Machine& machine, const Status& status) {
+      if (status.code() == StatusCode::kUnavailable) return StartLater(machine, kAttachLook);
+      history_.Violated("Start", machine.name() + ": " + status.ToString());
+    };
+    machines_.push_back(std::make_unique<Machine>(fabric_, plan_, role, name, host, names, hooks));
+    endpoints_.push_back({name, role});
+    Machine& machine = *machines_.back();
+    attach::Options& options = machine.attach_options;
+    for (std::size_t i = 1; i <= attach_.members; ++i) {
+      options.endpoints.push_back(fmt::format("http://etcd{}:2379", i));
+    }
+    options.limits = attach_.limits;
+    options.connect = [this, &machine](io::Loop& loop, std::size_t member,
+                                       attach::Link::Sink sink) {
+      return ports_.Connect(machine.process()->SlotOf(loop), member, std::move(sink));
+    };
+  }
+
+  void StartLater(Machine& machine, Micros pause) {
+    scheduler_.After(pause, [&machine] {
+      if (!machine.up()) machine.Start();
+    });
+  }
+
+  // The voter that led in the highest term; negative before the first election.
+  int Leader() const {
+    for (int i = 0; i < plan_.voters; ++i) {
+      if (machines_[static_cast<std::size_t>(i)]->name() == safety_.leader()) return i;
+    }
+    return -1;
+  }
+
+  // --- The course of a run.
+
+  void RunFor(Micros time) {
+    for (const Time until = now() + time; now() < until && violations_.empty();) {
+      const Time look = std::min(until, now() + kAttachLook);
+      while (scheduler_.RunNext(look)) {
+      }
+    }
+  }
+
+  // Runs until `missing` returns an empty string.
+  void Await(std::string_view what, const std::function<std::string()>& missing) {
+    const Time deadline = now() + plan_.settle_max;
+    while (violations_.empty()) {
+      const std::string why = missing();
+      if (why.empty()) return;
+      if (now() >= deadline) history_.Violated("Liveness", fmt::format("{}: {}", what, why));
+      RunFor(kAttachLook);
+    }
+  }
+
+  void RunFaults() {
+    heals_at_ = now() + kAttachFaultsFor;
+    ports_.trouble.slow_renewals = rng_.Chance(0.3) ? 0.5 : 0;
+    scheduler_.After(attach_.fault_pause, [this] { Fault(); });
+    RunFor(attach_.cutover_after);
+    if (attach_.restores) {
+      Await("a first entry", [this] { return history_.mode() == AttachMode::kNone ? "none" : ""; });
+      etcd_.Restore();
+      ports_.Reset(true);
+      clients_->WriteDirectly(rng_.Between(0, 2 * history_.model().revision()));
+    }
+    clients_->StopDirectWrites();
+    for (; now() < heals_at_ && violations_.empty(); RunFor(rng_.Between(1, 15) * kAttachLook)) {
+      Operate(false);
+    }
+    ports_.trouble = {.delay_max = ports_.trouble.delay_max};
+  }
+
+  // Blows end by themselves, so this waits for the cluster to recover.
+  void Finish() {
+    const AttachMode end = attach_.restores ? AttachMode::kDiverged : AttachMode::kOwn;
+    if (attach_.aborts && history_.mode() != end) {
+      Await("after an abort", [this] {
+        const bool over = history_.mode() == AttachMode::kOwn || !etcd_.alarmed();
+        return over && history_.mode() != AttachMode::kFencing ? "" : "etcd is fenced";
+      });
+    }
+    clients_->StopDirectWrites();
+    Await("the end", [this, end] {
+      if (history_.mode() != end) Operate(false);
+      return Unready(end);
+    });
+    coverage_.Add(attach_.restores ? "restores-detected" : "cutovers-completed");
+    RunFor(attach_.restores ? kSecond : 2 * kSecond);
+    clients_->Stop();
+    Await("the clients", [this] { return clients_->Unsettled(); });
+    if (attach_.restores) {
+      if (etcd_.alarmed()) history_.Violated("diverged", "a restored etcd was fenced");
+      return;
+    }
+    for (std::size_t i = 0; i < endpoints_.size(); ++i) Probe(static_cast<int>(i));
+    Await("settling", [this] {
+      if (probes_ < endpoints_.size()) return std::string("a node takes no write");
+      if (!history_.model().leases().empty()) return std::string("a lease does not expire");
+      return clients_->Unsettled() + Behind();
+    });
+    CompareHashes();
+  }
+
+  void Operate(bool abort) {
+    if (history_.mode() == AttachMode::kOwn || Leader() < 0) return;
+    coppice::AttachCutoverRequest request;
+    request.set_force(plan_.voters < 3);
+    request.set_abort(abort);
+    cutting_over_ = true;
+    const int endpoint = abort ? Leader() : static_cast<int>(rng_.Below(endpoints_.size()));
+    clients_->Ask(endpoint, api::Method::kAttachCutover, request.SerializeAsString(),
+                  [this](const Status& status, std::string_view response) {
+                    coppice::AttachStatusResponse answer;
+                    answer.ParseFromString(std::string(response));
+                    told_ = fmt::format("{} {} {} {}", status.ToString(), answer.problem(),
+                                        answer.activity(), answer.cutover_error());
+                  });
+  }
+
+  void Probe(int endpoint) {
+    etcdserverpb::PutRequest put;
+    put.set_key("probe");
+    put.set_value(std::to_string(now() * 100 + endpoint));
+    clients_->Ask(endpoint, api::Method::kPut, put.SerializeAsString(),
+                  [this, endpoint](const Status& status, std::string_view /*response*/) {
+                    if (status.ok()) return static_cast<void>(++probes_);
+                    scheduler_.After(kAttachLook, [this, endpoint] { Probe(endpoint); });
+                  });
+  }
+
+  // Names a node that is not in `mode` yet.
+  std::string Unready(AttachMode mode) {
+    for (const auto& machine : machines_) {
+      if (machine->role() == NodeRole::kProxy && machine->up()) continue;
+      node::StoreTier* const tier = machine->tier_of_store();
+      if (tier == nullptr) return machine->name() + " does not run";
+      AttachMode has{};
+      tier->core().store().Visit([&has](const auto& view) { has = mvcc::ModeOf(view.attachment); });
+      if (has == mode && (mode == AttachMode::kDiverged || tier->facts().ready)) continue;
+      return fmt::format("{} is not ready, in mode {}; the operator heard: {}", machine->name(),
+                         static_cast<int>(has), told_);
+    }
+    return "";
+  }
+
+  std::string Behind() {
+    for (const auto& machine : machines_) {
+      node::StoreTier* const tier = machine->tier_of_store();
+      if (tier != nullptr && tier->core().applied() < safety_.highest_commit()) {
+        return machine->name() + " is behind";
+      }
+    }
+    return "";
+  }
+
+  void CompareHashes() {
+    if (!violations_.empty()) return;
+    const auto hash_of = [](const mvcc::Store& store) {
+      mvcc::HistoryHash hash;
+      store.HashKv({}, nullptr, hash);
+      return fmt::format("{:08x} of {}..{}", hash.hash, hash.compact_revision, hash.revision);
+    };
+    const std::string expected = hash_of(history_.store());
+    for (const auto& machine : machines_) {
+      node::StoreTier* const tier = machine->tier_of_store();
+      const std::string found = tier == nullptr ? expected : hash_of(tier->core().store());
+      if (found == expected) continue;
+      history_.Violated("U4",
+                        fmt::format("{} has {} instead of {}", machine->name(), found, expected));
+    }
+  }
+
+  // --- Steps, as the log and etcd show them.
+
+  void Turned(Machine& machine) {
+    voter::Voter* const voter = machine.voter();
+    if (voter == nullptr) return;
+    safety_.Observe(machine.name(), *voter);
+    log_.Take(*voter, now());
+    while (taken_ < log_.entries().size()) {
+      const AttachMode before = history_.mode();
+      history_.Committed(log_.entries()[taken_++]);
+      const AttachMode mode = history_.mode();
+      if (mode == AttachMode::kLoading) At(Step::kStaging);
+      if (mode == before) continue;
+      if (mode == AttachMode::kFencing) At(Step::kFencing);
+      if (mode == AttachMode::kOwn) At(Step::kOwn);
+      if (mode != AttachMode::kFollowing) continue;
+      At(before == AttachMode::kFencing ? Step::kAborted : Step::kLoaded);
+    }
+  }
+
+  void Called(const attach::Call& call) {
+    using enum api::Method;
+    if (call.method == kSnapshot) At(cutting_over_ ? Step::kComparison : Step::kDownload);
+    if (call.method == kLeaseLeases) At(Step::kLeaseList);
+    if (call.method == kLeaseTimeToLive) At(Step::kLeaseTtl);
+    if (call.method == kHashKv) coverage_.Add("etcd-hashes-requested");
+    if (call.method == kWatch && VarintFieldOf(BytesFieldOf(call.request, 1), 3) != 0) {
+      At(Step::kGap);
+    }
+    const std::uint64_t action = call.method == kAlarm ? VarintFieldOf(call.request, 1) : 0;
+    if (action == etcdserverpb::AlarmRequest::ACTIVATE) At(Step::kAlarm);
+    if (action == etcdserverpb::AlarmRequest::DEACTIVATE) At(Step::kDisarm);
+  }
+
+  // --- Faults.
+
+  void At(Step step) {
+    if (now() >= heals_at_ || Leader() < 0) return;
+    if (attach_.aborts && step >= Step::kFencing && step < Step::kOwn && rng_.Chance(0.5)) {
+      ports_.trouble.slow_until = now() + kAttachLook;
+      Operate(true);
+    }
+    const double chance = step == attach_.target ? 0.7 : step == Step::kStaging ? 0.01 : 0.08;
+    if (now() < spared_until_ || !rng_.Chance(chance)) return;
+    // So that a load of many entries can make progress.
+    spared_until_ = now() + plan_.election_timeout * (step == Step::kStaging ? 4 : 1);
+    coverage_.Add(kStepLines[static_cast<int>(step)]);
+    const Micros delay =
+        rng_.Chance(0.5) ? 0 : rng_.Between(0, 4 * plan_.latency + ports_.trouble.delay_max);
+    scheduler_.After(delay,
+                     [this, leader = Leader()] { Strike(static_cast<std::size_t>(leader)); });
+  }
+
+  void Strike(std::size_t index) {
+    Machine& machine = *machines_[index];
+    const auto blow = static_cast<Blow>(rng_.Below(6));
+    const Micros time =
+        rng_.Between(0, rng_.Chance(0.15) ? 7 * kSecond : 4 * plan_.election_timeout);
+    if (trace_.text != nullptr) {
+      fmt::print(trace_.text, "{:.6f} fault {} blow {} for {} us\n",
+                 static_cast<double>(now()) / kSecond, machine.name(), static_cast<int>(blow),
+                 time);
+    }
+    if (blow == Blow::kPause) return machine.Pause(time);
+    if (blow == Blow::kKill || blow == Blow::kPowerLoss) {
+      machine.Kill(blow == Blow::kPowerLoss, rng_);
+      return StartLater(machine, time);
+    }
+    // Clients still reach it.
+    std::vector<HostId> others;
+    if (blow != Blow::kCutFromPeers) others = ports_.hosts();
+    for (const auto& other : machines_) {
+      if (blow != Blow::kCutFromEtcd && other.get() != &machine) others.push_back(other->host());
+    }
+    const auto cut = [this, others, host = machine.host()](bool on) {
+      for (const HostId other : others) {
+        network_.SetCut(host, other, on);
+        network_.SetCut(other, host, on);
+      }
+    };
+    cut(true);
+    scheduler_.After(time, [cut] { cut(false); });
+  }
+
+  void Fault() {
+    if (now() >= heals_at_) return;
+    scheduler_.After(rng_.Between(0, 2 * attach_.fault_pause), [this] { Fault(); });
+    const Micros time = rng_.Between(0, 2 * kSecond);
+    switch (rng_.Below(8)) {
+      case 0:
+        return ports_.Reset(false);
+      case 1:
+        ports_.trouble.slow_until = now() + time;
+        return;
+      case 2:
+        ports_.trouble.watches_wait_until = now() + time;
+        return;
+      case 3:
+        ports_.trouble.skip_revision = true;
+        return;
+      case 4:
+        return etcd_.Lag(rng_.Below(attach_.members), time);
+      case 5:
+        return clients_->WriteDirectly(cutting_over_ ? 0 : rng_.Between(10, 100));
+      default:
+        return Strike(rng_.Below(machines_.size()));
+    }
+  }
+
+  const Plan plan_;
+  const AttachPlan attach_{plan_.seed};
+  Rng rng_{plan_.seed, 0xa77ac2};
+  Scheduler scheduler_;
+  Trace trace_;
+  Coverage coverage_;
+  Network network_{scheduler_, trace_, coverage_, plan_.seed};
+  Fabric fabric_{scheduler_, network_, trace_, coverage_, plan_.seed, {}};
+  TraceFile trace_file_;
+  std::vector<Violation> violations_;
+  RaftSafety safety_{coverage_, violations_};
+  CommittedLog log_{coverage_};
+  std::size_t taken_ = 0;  // of its entries, by the history
+  TrueHistory history_{fabric_, violations_};
+  ModelEtcd etcd_{fabric_, history_, attach_.members};
+  EtcdPorts ports_{fabric_, etcd_, history_};
+  std::vector<std::unique_ptr<Machine>> machines_;  // voters, learners, the proxy
+  std::vector<Endpoint> endpoints_;
+  std::unique_ptr<SimClient> client_;
+  std::unique_ptr<AttachClients> clients_;
+  Time heals_at_ = 0;
+  Time spared_until_ = 0;
+  bool cutting_over_ = false;  // the operator has begun
+  std::string told_;           // the last answer that the operator got
+  std::size_t probes_ = 0;     // endpoints that have taken a write at the end
+};
+
+}  // namespace
+
+RunResult RunAttached(Plan plan, const RunOptions& options) {
+  plan.faults = {};
+  plan.rocksdb = false;
+  plan.latency = std::min<Micros>(plan.latency, 5 * kMillisecond);
+  plan.jitter = std::min(plan.jitter, plan.latency);
+  if (options.voters < 0) plan.voters = std::min(plan.voters, 5);
+  if (options.learners < 0) plan.learners = std::min(plan.learners, 2);
+  plan.learner_parents.resize(static_cast<std::size_t>(plan.learners));
+  return AttachWorld(plan, options).Run();
+}
+
+}  // namespace coppice::sim
