@@ -82,6 +82,7 @@ void Watches::OnChange() {
     edge_ = std::make_unique<api::WatchEdge>(loop_, mux_, *this, std::move(options));
     edge_->FollowTerm(node_.term_floor().term());
   }
+  if (edge_ != nullptr && node_.pool().diverged()) edge_->Diverged();
 }
 
 void Watches::OnStart(rpc::Call& call) {

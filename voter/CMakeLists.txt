@@ -9,6 +9,25 @@ coppice_library(voter
     raft_log.cc
     bootstrap/srv_discovery.cc
     voter.cc
+    attach/barrier.cc
+    attach/calls.cc
+    attach/copier.cc
+    attach/cutover.cc
+    attach/download.cc
+    attach/driver.cc
+    attach/feed.cc
+    attach/fence.cc
+    attach/flags.cc
+    attach/follower.cc
+    attach/grpc_link.cc
+    attach/inspector.cc
+    attach/loader.cc
+    attach/relay.cc
+    attach/rounds.cc
+    attach/scrape.cc
+    attach/snapshot.cc
+    attach/survey.cc
+    attach/users.cc
     bootstrap/admission.cc
     bootstrap/boot.cc
     bootstrap/first_start.cc
@@ -34,7 +53,7 @@ coppice_library(voter
     membership/member_changes.cc
     membership/member_rules.cc
     membership/silence.cc
-  DEPS node state raft wal disk mvcc_rocksdb replica api io base)
+  DEPS node state raft wal disk mvcc_rocksdb replica backup api rpc tls io base)
 
 coppice_test(voter_test
   SOURCES

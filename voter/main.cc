@@ -54,6 +54,7 @@ int main(int argc, char** argv) {
     return 1;
   }
   process::PosixHost host(options.flags.hang_timeout);
+  options.attach = options.attach_flags.OptionsFor(host, options.data_dir);
   io::PosixDisk disk;
   const auto store = mvcc::ServerOptions(options.store_compression, options.flags.memory);
   const process::Storage storage{

@@ -10,6 +10,7 @@
 #include "common/base/time.h"
 #include "common/node/requests/tuning.h"
 #include "common/process/flags/flags.h"
+#include "voter/attach/flags.h"
 #include "voter/attach/options.h"
 #include "voter/maintenance/auto_compactor.h"
 
@@ -36,7 +37,8 @@ struct VoterOptions {
   Micros heartbeat_interval = 100 * kMillisecond;
   Micros election_timeout = 1000 * kMillisecond;
   AutoCompactor::Options auto_compaction;
-  attach::Options attach;
+  attach::Flags attach_flags;
+  attach::Options attach;                 // made of those, once there is a host
   bool initial_corrupt_check = false;     // compare keys with the other voters before serving
   Micros corrupt_check_interval = 0;      // of the leader's, by the clock; 0: never
   std::uint64_t quota_bytes = 2U << 30;   // etcd's default; 0 = that too

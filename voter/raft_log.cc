@@ -45,6 +45,8 @@ RaftLog::RaftLog(const Environment& environment, Options options, Rng rng,
       peers_(env_.turns, env_.transport, cluster_.Others(), env_.directories, Rng(rng.Next())),
       leader_link_(env_.turns, env_.transport, Rng(rng.Next())),
       driver_(env_.turns, env_.host, peers_, options_.driver, std::move(core), std::move(wal)),
+      attach_({env_.turns, env_.host, env_.store, driver_}, options_.attach, cluster_.id,
+              options_.election_timeout),
       commands_({env_.turns, env_.host, env_.transport, env_.disk, env_.store}, options_.commands,
                 Rng(rng.Next())),
       silence_(options_.election_timeout) {
@@ -62,6 +64,7 @@ void RaftLog::AddMetrics(metrics::Registry& registry) {
   proposals_.AddMetrics(registry);
   peers_.AddMetrics(registry);
   changes_.AddMetrics(registry);
+  attach_.AddMetrics(registry);
   registry.AddGauge("coppice_log_bytes", "Size of the Raft log on disk", {},
                     [this] { return static_cast<double>(log_bytes_.load()); });
   registry.AddGauge("coppice_log_entries", "Entries in the Raft log", {},
@@ -91,6 +94,7 @@ void RaftLog::Resign() {
 void RaftLog::Stop() {
   peers_.Stop();
   leader_link_.Stop();
+  attach_.Stop();
 }
 
 io::ConnectionHandler* RaftLog::Accept(const io::Hello& hello) {
@@ -102,6 +106,7 @@ void RaftLog::Step(Time now, Input input, Output& output) {
   if (env_.directories.in_doubt()) return EndProcess();
   if (peers_.forgetful()) return EndForgetful();
   if (now >= end_at_) return EndRemoved();
+  if (attach_.refused()) return End(EX_CONFIG);
   if (now >= sample_at_) SampleMetrics(now);
   const bool keep_log = input.keep_log;
   TakeInput(now, std::move(input));
@@ -121,6 +126,7 @@ void RaftLog::Step(Time now, Input input, Output& output) {
   if (COPPICE_MUTANT(kUncommittedMembers)) changes_.Applied(done_.appended);
   FollowMembers(now, output);
   output.committed = std::move(done_.committed);
+  attach_.Step(now, done_, output);
   for (const raft::ReadReady& read : done_.reads) {
     output.rounds.emplace_back(ReadGate::UpstreamAnswer{read.id, read.index});
   }
@@ -143,6 +149,7 @@ void RaftLog::Step(Time now, Input input, Output& output) {
 
 void RaftLog::NoteEntries(std::span<const EntryPtr> entries) {
   if (entries.empty()) return;
+  attach_.Appended(entries);
   newest_change_ = std::min(newest_change_, entries.front()->index() - 1);
   for (const EntryPtr& entry : entries) {
     if (state::ChangesLeasedPrefixes(*entry)) newest_change_ = entry->index();
@@ -156,6 +163,7 @@ void RaftLog::TakeInput(Time now, Input input) {
   for (std::string& payload : input.registry) {
     // The registry does not know yet what was proposed before. The next sign of life brings it
     // again.
+    if (attach_.starting()) break;
     if (input.behind || !ProposeOwn(RecordKind::kRegistry, std::move(payload))) break;
   }
   for (std::string& payload : input.commands) {
@@ -163,6 +171,7 @@ void RaftLog::TakeInput(Time now, Input input) {
   }
   ProposeOwnCommands(now);
   for (node::MemberQuestion& question : input.members) changes_.Ask(std::move(question));
+  if (!input.etcd.empty()) attach_.Ask(std::move(input.etcd));
   if (input.move_leader) driver_.Input(raft::TransferLeadership{*input.move_leader});
   for (const ReadGate::SendRound& round : input.rounds) SendRound(round);
   if (!input.renewals.empty()) leader_link_.SendRenewals(input.renewals);
@@ -259,7 +268,8 @@ bool RaftLog::TakeMembers() {
 }
 
 void RaftLog::ProposeOwnCommands(Time now) {
-  for (const mvcc::Command& command : commands_.Step(now, cluster_, cluster_.Find(leader_))) {
+  const PeerAddress* const leader = cluster_.Find(leader_);
+  for (const mvcc::Command& command : commands_.Step(now, cluster_, leader, !attach_.attached())) {
     if (!ProposeOwn(RecordKind::kCommand, mvcc::EncodeCommand(command))) {
       COPPICE_LOG(kWarn, "proposal queue is full; alarm or auto-compaction postponed");
     }
@@ -289,6 +299,7 @@ void RaftLog::StateTaken(Index index, Term term) {
   applied_ = index;
   driver_.SnapshotTaken(snapshot);
   proposals_.Overtaken();
+  attach_.Applied(/*snapshot=*/true);
   replica::Membership members;
   if (replica::DecodeMembership(snapshot.configuration.members, members)) MembersApplied(members);
 }
@@ -332,6 +343,7 @@ bool RaftLog::ProposeOwn(RecordKind kind, std::string payload) {
 
 void RaftLog::SendRound(const ReadGate::SendRound& round) {
   if (leader_ != cluster_.self) return leader_link_.SendRound(round, driver_.core().status().term);
+  attach_.RoundBegan(round.id);
   driver_.Input(
       raft::ReadRoundRequest{round.id, round.relaxed, round.witness.voter, round.witness.term});
 }
@@ -423,15 +435,15 @@ void RaftLog::MembersApplied(const replica::Membership& members) {
 bool RaftLog::HasWork() const {
   if (ended_) return false;
   return changes_.HasAnswers() || driver_.HasWork() || peers_.HasArrived() ||
-         leader_link_.HasArrived();
+         leader_link_.HasArrived() || attach_.HasWork();
 }
 
 Time RaftLog::NextDeadline() const {
   if (ended_) return kNever;
   const Time resign_at = stuck_ && leads() ? resign_at_ : kNever;
   const Time change_at = leads() ? std::min(changes_.NextDeadline(), look_at_joining_) : kNever;
-  return std::min(
-      {driver_.NextDeadline(), commands_.NextDeadline(), resign_at, change_at, end_at_});
+  return std::min({driver_.NextDeadline(), commands_.NextDeadline(), attach_.NextDeadline(),
+                   resign_at, change_at, end_at_});
 }
 
 node::Log::Standing RaftLog::standing() const {
@@ -443,7 +455,8 @@ node::Log::Standing RaftLog::standing() const {
           NodeId(),
           status.round_trip,
           driver_.core().status().last_index,
-          newest_change_};
+          newest_change_,
+          attach_.attached()};
 }
 
 void RaftLog::Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& out) {
@@ -451,6 +464,7 @@ void RaftLog::Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& out)
   driver_.Applied(applied_);
   proposals_.Applied(entries, out);
   changes_.Applied(entries);
+  attach_.Applied(/*snapshot=*/false);
   replica::Membership members;
   if (entries.back()->kind() == RecordKind::kConfiguration &&
       replica::MembershipIn(entries.back()->payload(), members)) {

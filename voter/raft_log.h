@@ -11,6 +11,7 @@
 #include "common/base/rng.h"
 #include "common/io/turns.h"
 #include "common/node/core/log.h"
+#include "voter/attach/driver.h"
 #include "voter/leader_link.h"
 #include "voter/maintenance/own_commands.h"
 #include "voter/membership/cluster.h"
@@ -31,6 +32,7 @@ class RaftLog final : public node::Log {
     int loops = 1;  // that propose writes
     RaftDriver::Options driver;
     OwnCommands::Options commands;
+    attach::Options attach;
     replica::Registration own;  // how this voter is registered
     // What stays of the log when the store has its entries on disk: so many, and so many bytes.
     std::uint64_t entries_kept = 100'000;
@@ -113,6 +115,7 @@ class RaftLog final : public node::Log {
   Peers peers_;
   LeaderLink leader_link_;
   RaftDriver driver_;
+  attach::Driver attach_;
   OwnCommands commands_;
   MemberChanges changes_;
   Silence silence_;

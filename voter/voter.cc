@@ -288,6 +288,7 @@ RaftLog::Options Voter::LogOptions() const {
       &tier_->metrics().AddHistogram("etcd_disk_wal_fsync_duration_seconds", "Syncs of the log");
   options.commands.auto_compaction = options_.auto_compaction;
   options.commands.corrupt_check_interval = options_.corrupt_check_interval;
+  options.attach = options_.attach;
   options.learners_max = options_.learners_max;
   options.election_timeout = options_.election_timeout;
   options.replace_after = options_.replace_after;

@@ -206,6 +206,16 @@ Status ToStatus(mvcc::Error error) {
       return MakeStatus(StatusCode::kResourceExhausted,
                         "coppice: a user or role may take 1 MiB, and all of them 16 MiB; grant "
                         "prefixes instead of single keys, or delete unused users and roles");
+    case mvcc::Error::kAttached:
+      return MakeStatus(StatusCode::kUnavailable,
+                        "coppice: the cluster has just attached to etcd; try again");
+    case mvcc::Error::kLoading:
+      return MakeStatus(StatusCode::kUnavailable,
+                        "coppice: the cluster is loading a snapshot of etcd; try again");
+    case mvcc::Error::kDiverged:
+      return MakeStatus(StatusCode::kFailedPrecondition,
+                        "coppice: this cluster has diverged from etcd, which was restored or "
+                        "replaced; use etcd directly, and recreate this cluster");
     case mvcc::Error::kPrefixesChanged:
       return MakeStatus(StatusCode::kAborted,
                         "coppice: another request changed the read lease prefixes first; list them "

@@ -57,6 +57,8 @@ class Editor {
       case Change::Kind::kTick:
         Tick();
         break;
+      case Change::Kind::kImport:
+        return Import();
     }
     return Error::kNone;
   }
@@ -123,6 +125,40 @@ class Editor {
     next.token_key.clear();
     next.sessions = std::make_shared<const Sessions>();
     return Revised();
+  }
+
+  // The leader's SessionKeeper draws the token key that an enabled cluster lacks.
+  Error Import() {
+    if (change_.revision < next.revision) return Error::kInvalidAuthChange;
+    auto users = std::make_shared<Table<User>>();
+    auto roles = std::make_shared<Table<Role>>();
+    for (const std::string& bytes : change_.users) {
+      User user;
+      if (!DecodeUser(bytes, user)) return Error::kInvalidAuthChange;
+      const User* const old = next.FindUser(user.name);
+      user.epoch = old != nullptr ? old->epoch : change_.revision;
+      if (old != nullptr && change_.no_password) {
+        user.password = old->password;
+        user.no_password = old->no_password;
+      }
+      PutEntry(*users, MakeUser(std::move(user)));
+    }
+    for (const std::string& bytes : change_.roles) {
+      Role role;
+      if (!DecodeRole(bytes, role)) return Error::kInvalidAuthChange;
+      PutEntry(*roles, MakeRole(std::move(role)));
+    }
+    const bool switched = std::exchange(next.enabled, change_.enabled) != change_.enabled;
+    if (switched) {
+      next.token_key.clear();
+      next.sessions = std::make_shared<const Sessions>();
+    }
+    if (switched || change_.ends_logins) next.base_epoch = change_.revision;
+    next.revision = change_.revision;
+    next.users = std::move(users);
+    next.roles = std::move(roles);
+    changed = true;
+    return Error::kNone;
   }
 
   Error AddUser() {

@@ -29,6 +29,7 @@ struct Change {
     kRevokePermission,  // role, permission
     kSetTokenKey,       // token_key, cluster, ttl
     kTick,              // clock, ttl, used
+    kImport,            // users, roles, revision, enabled, ends_logins, no_password
   };
   Kind kind = Kind::kEnable;
   std::string user{};
@@ -41,6 +42,13 @@ struct Change {
   std::uint32_t ttl = 0;              // of simple tokens, in seconds
   std::uint32_t clock = 0;            // a tick from any other clock is a duplicate, and is ignored
   std::vector<std::uint64_t> used{};  // sessions, ascending
+  // All rules of the attached etcd, by EncodeUser and EncodeRole. With `no_password`, the users
+  // come without their passwords.
+  std::vector<std::string> users{};
+  std::vector<std::string> roles{};
+  std::uint64_t revision = 0;
+  bool enabled = false;
+  bool ends_logins = false;
   bool operator==(const Change&) const = default;
 };
 

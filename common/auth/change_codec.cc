@@ -24,6 +24,11 @@ enum ChangeField : std::uint8_t {
   kTtlField,
   kClockField,
   kUsedField,
+  kUsersField,
+  kRolesField,
+  kRevisionField,
+  kEnabledField,
+  kEndsLoginsField,
 };
 
 bool ReadChangeField(std::uint32_t field, std::uint64_t number, std::string_view bytes,
@@ -31,7 +36,7 @@ bool ReadChangeField(std::uint32_t field, std::uint64_t number, std::string_view
   switch (field) {
     case kKindField:
       change.kind = static_cast<Change::Kind>(number);
-      return number <= static_cast<std::uint64_t>(Change::Kind::kTick);
+      return number <= static_cast<std::uint64_t>(Change::Kind::kImport);
     case kUserField:
       change.user = bytes;
       return true;
@@ -60,6 +65,21 @@ bool ReadChangeField(std::uint32_t field, std::uint64_t number, std::string_view
       return true;
     case kUsedField:
       return DecodeSessionIds(bytes, change.used);
+    case kUsersField:
+      change.users.emplace_back(bytes);
+      return true;
+    case kRolesField:
+      change.roles.emplace_back(bytes);
+      return true;
+    case kRevisionField:
+      change.revision = number;
+      return true;
+    case kEnabledField:
+      change.enabled = number != 0;
+      return true;
+    case kEndsLoginsField:
+      change.ends_logins = number != 0;
+      return true;
     default:
       return false;
   }
@@ -90,6 +110,11 @@ mvcc::AuthOp EncodeChange(const Change& change) {
   PutIntField(out, kTtlField, change.ttl);
   PutIntField(out, kClockField, change.clock);
   PutBytesField(out, kUsedField, EncodeSessionIds(change.used));
+  for (const std::string& user : change.users) PutMessageField(out, kUsersField, user);
+  for (const std::string& role : change.roles) PutMessageField(out, kRolesField, role);
+  PutIntField(out, kRevisionField, change.revision);
+  PutIntField(out, kEnabledField, change.enabled ? 1 : 0);
+  PutIntField(out, kEndsLoginsField, change.ends_logins ? 1 : 0);
   return {std::move(out)};
 }
 
@@ -143,6 +168,11 @@ std::string Describe(const Change& change) {
       return fmt::format("revoked {} from role {}", RangeText(change.permission), role);
     case Change::Kind::kSetTokenKey:
       return "replaced the token key";
+    case Change::Kind::kImport:
+      return fmt::format("copied {} users{} and {} roles from etcd, with authentication {}{}",
+                         change.users.size(), change.no_password ? "" : ", their passwords",
+                         change.roles.size(), change.enabled ? "enabled" : "disabled",
+                         change.ends_logins ? ", and ended all logins" : "");
     case Change::Kind::kTick:
       break;
   }

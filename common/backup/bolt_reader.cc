@@ -48,8 +48,8 @@ std::optional<Meta> MetaAt(std::string_view file, std::uint64_t offset) {
 class BoltReader::Walk {
  public:
   using Visit = std::function<Status(std::string_view key, std::string_view value, bool bucket)>;
-  Walk(const BoltReader& reader, const Visit& visit)
-      : reader_(reader), visit_(visit), pages_left_(reader.pages_) {}
+  Walk(const BoltReader& reader, const Visit& visit, std::string_view from = {})
+      : reader_(reader), visit_(visit), from_(from), pages_left_(reader.pages_) {}
 
   // The page `number`, and what is below it.
   Status Page(std::uint64_t number, int depth) {
@@ -77,7 +77,7 @@ class BoltReader::Walk {
       const std::string_view element = page.substr(kPageHeaderBytes + i * kElementBytes);
       if (kind == kLeafPage) {
         COPPICE_RETURN_IF_ERROR(Leaf(element, bad));
-      } else {
+      } else if (i + 1 == count || !BeginsByFrom(element.substr(kElementBytes))) {
         COPPICE_RETURN_IF_ERROR(Page(GetLe<std::uint64_t>(element.data() + 8), depth + 1));
       }
     }
@@ -85,6 +85,15 @@ class BoltReader::Walk {
   }
 
  private:
+  // Whether the first key below a branch element is at most `from_`, so that the elements before it
+  // have nothing to visit.
+  bool BeginsByFrom(std::string_view element) const {
+    const std::uint64_t distance = GetLe<std::uint32_t>(element.data());
+    const std::uint64_t key_size = GetLe<std::uint32_t>(element.data() + 4);
+    return !from_.empty() && distance + key_size <= element.size() &&
+           element.substr(distance, key_size) <= from_;
+  }
+
   // `element` and all that follows it on its page.
   Status Leaf(std::string_view element, const Status& bad) {
     const std::uint32_t flags = GetLe<std::uint32_t>(element.data());
@@ -95,11 +104,13 @@ class BoltReader::Walk {
     const std::string_view key = element.substr(distance, key_size);
     if (key <= last_) return bad;
     last_ = key;
+    if (key < from_) return OkStatus();
     return visit_(key, element.substr(distance + key_size, value_size), flags == kBucketItem);
   }
 
   const BoltReader& reader_;
   const Visit& visit_;
+  const std::string_view from_;
   std::uint64_t pages_left_;
   std::string_view last_;  // key
 };
@@ -134,7 +145,7 @@ Status BoltReader::ScanBuckets(const std::function<Status(std::string_view name)
   return Walk(*this, names).Page(root_, 0);
 }
 
-Status BoltReader::Scan(std::string_view bucket, const Visit& visit) const {
+Status BoltReader::Scan(std::string_view bucket, const Visit& visit, std::string_view from) const {
   std::optional<std::string_view> found;
   const Walk::Visit find = [&](std::string_view name, std::string_view value, bool is_bucket) {
     if (is_bucket && name == bucket) found = value;
@@ -148,7 +159,7 @@ Status BoltReader::Scan(std::string_view bucket, const Visit& visit) const {
   const Walk::Visit items = [&](std::string_view key, std::string_view value, bool is_bucket) {
     return is_bucket ? OkStatus() : visit(key, value);
   };
-  Walk walk(*this, items);
+  Walk walk(*this, items, from);
   const std::uint64_t root = GetLe<std::uint64_t>(found->data());
   if (root != 0) return walk.Page(root, 0);
   // A small one is a page inside the value.

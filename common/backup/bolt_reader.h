@@ -18,8 +18,8 @@ class BoltReader {
 
   using Visit = std::function<Status(std::string_view key, std::string_view value)>;
   // The items of a bucket, in the order of their keys; none if there is no such bucket. Ends with
-  // the first error that `visit` returns.
-  Status Scan(std::string_view bucket, const Visit& visit) const;
+  // the first error that `visit` returns. Keys below `from` are left out.
+  Status Scan(std::string_view bucket, const Visit& visit, std::string_view from = {}) const;
   // Their names, in order.
   Status ScanBuckets(const std::function<Status(std::string_view name)>& visit) const;
 

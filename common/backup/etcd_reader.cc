@@ -24,6 +24,7 @@ namespace coppice::backup {
 namespace {
 
 using Family = mvcc::KvEngine::Family;
+using Revisions = EtcdReader::Revisions;
 
 // Backups are whole disk sectors, and the hash (etcdutl snapshot/v3_snapshot.go, hasChecksum).
 constexpr std::size_t kSectorBytes = 512;
@@ -79,11 +80,6 @@ class Filler {
   mvcc::KvEngine& engine_;
   std::vector<mvcc::KvEngine::Write> writes_;
   std::size_t bytes_ = 0;
-};
-
-struct Revisions {
-  Revision last = 1;
-  Revision compacted = 0;
 };
 
 Status FillKeys(const BoltReader& bolt, const EtcdReader::FillOptions& options, Filler& filler,
@@ -242,6 +238,20 @@ StatusOr<EtcdReader::Summary> EtcdReader::Summarize() const {
   }));
   summary.keys = live.size();
   return summary;
+}
+
+StatusOr<Revisions> EtcdReader::ReadRevisions() const {
+  Revisions revisions;
+  COPPICE_RETURN_IF_ERROR(bolt_.Scan(kKeyBucket, [&](std::string_view key, std::string_view) {
+    mvcc::RowId id;
+    bool tombstone = false;
+    if (!ParseEtcdKey(key, id, tombstone)) return BadRow(id.main);
+    revisions.last = std::max(revisions.last, id.main);
+    return OkStatus();
+  }));
+  COPPICE_RETURN_IF_ERROR(ReadCompaction(bolt_, revisions));
+  revisions.last = std::max(revisions.last, revisions.compacted);
+  return revisions;
 }
 
 Status EtcdReader::Fill(mvcc::KvEngine& engine, const FillOptions& options) const {

@@ -48,6 +48,14 @@ class EtcdReader {
   static constexpr std::uint64_t kAppliedIndex = 1;
   Status Fill(mvcc::KvEngine& engine, const FillOptions& options) const;
 
+  // The newest revision, and that of the last compaction; 0 if there was none.
+  struct Revisions {
+    Revision last = 1;
+    Revision compacted = 0;
+  };
+  StatusOr<Revisions> ReadRevisions() const;
+  const BoltReader& bolt() const { return bolt_; }
+
   // Tells the cluster that is made of it from others: the same for the same file.
   std::uint64_t digest() const { return digest_; }
 

@@ -85,6 +85,17 @@ std::uint64_t Registry::Total(std::string_view name) const {
   return total;
 }
 
+double Registry::Gauge(std::string_view name) const {
+  const std::lock_guard lock(mutex_);
+  const auto family = families_.find(name);
+  if (family == families_.end()) return 0;
+  double total = 0;
+  for (const auto& [labels, series] : family->second.series) {
+    for (const auto& read : series.functions) total += read();
+  }
+  return total;
+}
+
 std::string Registry::Render() const {
   std::string out;
   const std::lock_guard lock(mutex_);

@@ -71,6 +71,8 @@ class Registry {
 
   // The sum of a counter over all its labels; 0 if there is none of that name.
   [[nodiscard]] std::uint64_t Total(std::string_view name) const;
+  // The same of a gauge.
+  [[nodiscard]] double Gauge(std::string_view name) const;
   // The exposition format, version 0.0.4.
   [[nodiscard]] std::string Render() const;
 

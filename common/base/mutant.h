@@ -93,6 +93,12 @@ enum class Mutant : std::uint8_t {
   kRejoinUnderOldId,       // a voter that lost its volume gets its old member back
   kReplaceAtOnce,          // a member is replaced before it has been silent for long enough
   kForgetReturned,         // `created` ignores the revisions that its process has returned
+  kNoBarrier,              // an attached cluster releases read rounds without asking etcd
+  kEarlyBarrier,           // ...or with a barrier that was sent before the round arrived
+  kNoRaftConfirmation,     // ...or on the barrier alone
+  kIgnoreGap,              // a revision that etcd's watch has left out is skipped
+  kNoSpaceFence,           // the cutover fences etcd with NOSPACE
+  kLateKeepAlive,          // a keep-alive is answered although its round is no longer valid
   kEnd,
 };
 

@@ -1,5 +1,5 @@
 coppice_library(mvcc_types
-  SOURCES types/key_range.cc types/ops.cc command_codec.cc types/waiting_watchers.cc
+  SOURCES types/key_range.cc types/ops.cc attach_codec.cc command_codec.cc types/waiting_watchers.cc
   DEPS base)
 
 coppice_library(mvcc
@@ -77,6 +77,7 @@ coppice_test(mvcc_types_test
 coppice_test(mvcc_test
   SOURCES
     apply_test.cc
+    attached_test.cc
     codec_test.cc
     compaction_test.cc
     cost_test.cc

@@ -11,6 +11,7 @@
 #include "common/auth/change.h"
 #include "common/auth/rows.h"
 #include "common/base/mutant.h"
+#include "common/mvcc/attach_codec.h"
 #include "common/mvcc/cost.h"
 #include "common/mvcc/meta.h"
 
@@ -33,6 +34,24 @@ bool HasPut(const std::vector<Op>& ops) {
 bool Active(const AlarmSet& alarms, AlarmType type) {
   const auto at = alarms.lower_bound({type, NodeId()});
   return at != alarms.end() && at->first == type;
+}
+
+RecordPtr RecordOf(const MirrorRow& row) {
+  const RowId id{row.revision, row.sub};
+  if (row.version == 0) return Record::MakeTombstone(row.key, id);
+  return Record::Make({row.key, row.value, row.create, id, row.version, row.lease});
+}
+
+bool FollowWithoutGap(Revision revision, const std::vector<MirrorRow>& rows) {
+  std::uint32_t next_sub = 0;
+  for (const MirrorRow& row : rows) {
+    if (row.sub == 0) {
+      ++revision;
+      next_sub = 0;
+    }
+    if (row.revision != revision || row.sub != next_sub++) return false;
+  }
+  return true;
 }
 
 // A command that is done in vain, to see whether all the values that it needs are in memory: the
@@ -96,6 +115,15 @@ Error BatchWriter::Refusal(const Proposed& proposed) const {
         auth::CheckApplied(*after_.rules, proposed.actor, command, LeaseKeysOf(*leases_.root()));
     if (error != Error::kNone) return error;
   }
+  // What etcd has done cannot be refused, and nothing else may change its keys and leases.
+  const bool copies =
+      std::holds_alternative<MirrorOp>(command) || std::holds_alternative<AttachOp>(command);
+  if (copies || IsAttached(after_.attachment)) {
+    const bool allowed =
+        copies || std::holds_alternative<AlarmOp>(command) ||
+        (std::holds_alternative<AuthOp>(command) && proposed.actor.kind == Actor::Kind::kCluster);
+    return allowed ? Error::kNone : Error::kAttached;
+  }
   if (after_.alarms.empty() || std::holds_alternative<AlarmOp>(command) ||
       std::holds_alternative<AuthOp>(command) || std::holds_alternative<ReadLeaseOp>(command)) {
     return Error::kNone;
@@ -137,6 +165,10 @@ std::uint64_t BatchWriter::KeysOf(const Command& command, bool wanted, std::uint
   }
   if (const auto* checkpoint = std::get_if<LeaseCheckpointOp>(&command)) {
     return checkpoint->items.size();
+  }
+  if (const auto* mirror = std::get_if<MirrorOp>(&command)) return mirror->rows.size();
+  if (const auto* attach = std::get_if<AttachOp>(&command)) {
+    return attach->erase.size() + attach->rows.size() + attach->leases.size();
   }
   return mvcc::KeysOf(*tree_.root(), command, wanted, max);
 }
@@ -271,6 +303,75 @@ Error BatchWriter::Run(const AuthOp& op, CommandResult& /*out*/) {
   return Error::kNone;
 }
 
+Error BatchWriter::Run(const MirrorOp& op, CommandResult& out) {
+  if (!IsAttached(after_.attachment) || !IsReadable(after_.attachment) ||
+      !FollowWithoutGap(after_.revision, op.rows)) {
+    return Error::kAttached;
+  }
+  for (const MirrorRow& row : op.rows) {
+    if (row.sub == 0) FinishRevision();
+    Add(RecordOf(row));
+  }
+  FinishRevision();
+  return op.compaction == 0 ? Error::kNone : Run(CompactOp{op.compaction}, out);
+}
+
+Error BatchWriter::Run(const AttachOp& op, CommandResult& out) {
+  const Attachment before = after_.attachment == nullptr ? Attachment() : *after_.attachment;
+  if (before.mode >= AttachMode::kOwn ||
+      (before.mode == AttachMode::kNone && after_.revision > 1)) {
+    return Error::kAttached;
+  }
+  Attachment next = op.state;
+  next.staged_revision = before.staged_revision;
+  next.staged_sub = before.staged_sub;
+  next.erased = before.erased;
+  if (next.mode == AttachMode::kLoading) {
+    Stage(op, next);
+  } else if (before.mode == AttachMode::kLoading && next.mode != AttachMode::kDiverged) {
+    EndLoad(op.revision, next);
+  }
+  if (next.mode == AttachMode::kOwn) {
+    for (const Lease& lease : op.leases) Run(LeaseGrantOp{lease.id, lease.ttl}, out);
+  }
+  WriteMeta(std::string(kMetaAttachment), EncodeAttachment(next));
+  after_.attachment = std::make_shared<const Attachment>(std::move(next));
+  return Error::kNone;
+}
+
+// Staged rows are in the index and the engine, above the store's revision. An erased key's true
+// deletion is unknown, so it gets a place that no row of etcd has, below the load's compaction.
+void BatchWriter::Stage(const AttachOp& op, Attachment& next) {
+  constexpr std::uint32_t kErasedSub = 1U << 31;
+  for (const std::string& key : op.erase) {
+    const Slot* const slot = Find(*tree_.root(), key);
+    if (slot == nullptr || slot->record->tombstone()) continue;
+    const RowId id{std::max(slot->record->mod_revision(), after_.revision + 1),
+                   kErasedSub | next.erased++};
+    if (id > slot->record->id()) Insert(Record::MakeTombstone(key, id));
+  }
+  for (const MirrorRow& row : op.rows) {
+    const RowId id{row.revision, row.sub};
+    if (id.main <= after_.revision || id <= RowId{next.staged_revision, next.staged_sub}) continue;
+    next.staged_revision = id.main;
+    next.staged_sub = id.sub;
+    const Slot* const slot = Find(*tree_.root(), row.key);
+    if (slot == nullptr || slot->record->id() < id) Insert(RecordOf(row));
+  }
+}
+
+// The compaction gets no hash, as the rows that it released never arrived.
+void BatchWriter::EndLoad(Revision revision, Attachment& next) {
+  loaded_ = after_.revision =
+      std::max({after_.revision, revision, next.staged_revision, next.staged_compaction});
+  if (next.staged_compaction > std::max<Revision>(after_.compact_revision, 0)) {
+    after_.compact_revision = next.staged_compaction;
+    WriteMeta(std::string(kMetaCompact), EncodeRevision(after_.compact_revision));
+  }
+  next.staged_revision = next.staged_compaction = 0;
+  next.staged_sub = 0;
+}
+
 ReadState BatchWriter::state() const {
   return {.root = tree_.root(),
           .revision = after_.revision + (running_.empty() ? 0 : 1),
@@ -284,11 +385,17 @@ RowId BatchWriter::NextId() const {
   return {after_.revision + 1, static_cast<std::uint32_t>(running_.size())};
 }
 
-void BatchWriter::Add(RecordPtr record) {
+// Returns the key's record before.
+const Record* BatchWriter::Insert(const RecordPtr& record) {
   rows_.push_back(RowWrite(*record));
   row_count_ += 1 + record->encoded_size() / kRowBytes;
   const Record* const before = tree_.Put(record);
   leases_.KeyChanged(before, *record);
+  return before;
+}
+
+void BatchWriter::Add(RecordPtr record) {
+  const Record* const before = Insert(record);
   RecordPtr prev;
   if (before != nullptr && before->mod_revision() == record->mod_revision()) {
     // Written by this very transaction: watchers are told of the state before it.

@@ -22,6 +22,7 @@ struct AppliedState {
   Term term;
   AlarmSet alarms;
   auth::RulesPtr rules;  // never null once the store is loaded
+  AttachmentPtr attachment;
 };
 
 // The decoded payload of a kCommand entry.
@@ -64,6 +65,7 @@ class BatchWriter final : public TxnWriter {
   const std::vector<Revision>& compactions() const { return compactions_; }
   std::vector<LeaseChange>& leases() { return lease_changes_; }
   std::vector<std::string>& audit() { return audit_; }
+  Revision loaded() const { return loaded_; }      // as in ApplyOutput
   std::size_t rows() const { return row_count_; }  // as ApplyInput::rows_max counts them
   // The keys that the command would walk over now; any number above `max` if there are more.
   std::uint64_t KeysOf(const Command& command, bool wanted, std::uint64_t max) const;
@@ -89,10 +91,15 @@ class BatchWriter final : public TxnWriter {
   Error Run(const LeaseCheckpointOp& op, CommandResult& out);
   Error Run(const AuthOp& op, CommandResult& out);
   static Error Run(const ReadLeaseOp& /*op*/, CommandResult& /*out*/) { return Error::kNone; }
+  Error Run(const MirrorOp& op, CommandResult& out);
+  Error Run(const AttachOp& op, CommandResult& out);
+  void Stage(const AttachOp& op, Attachment& next);
+  void EndLoad(Revision revision, Attachment& next);
   void DeleteKeysOf(std::int64_t lease);
   ReadState state() const;
   bool Keeps(std::uint64_t bytes);
   RowId NextId() const;
+  const Record* Insert(const RecordPtr& record);
   void Add(RecordPtr record);
   void FinishRevision();
 
@@ -113,6 +120,7 @@ class BatchWriter final : public TxnWriter {
   std::vector<std::string> audit_;
   std::vector<KvEngine::Write> rows_;
   std::size_t row_count_ = 0;
+  Revision loaded_ = 0;
   std::vector<KvEngine::Write> meta_;
 };
 

@@ -1,6 +1,7 @@
 #include <utility>
 
 #include "common/base/coding.h"
+#include "common/mvcc/attach_codec.h"
 #include "common/mvcc/types/ops.h"
 
 // The payload of a kCommand entry, version 1 (docs/internals/formats.md). Fields stand one after
@@ -20,7 +21,9 @@ enum class CommandTag : std::uint8_t {
   kLeaseRevoke = 7,
   kLeaseCheckpoint = 8,
   kAuth = 9,
-  kReadLease = 10
+  kReadLease = 10,
+  kMirror = 11,
+  kAttach = 12
 };
 constexpr std::uint8_t kHasActor = 0x80;  // in the tag: an actor comes before the command
 enum class OpTag : std::uint8_t { kRange = 0, kPut = 1, kDelete = 2, kTxn = 3 };
@@ -162,6 +165,14 @@ void Write(std::string& out, const ReadLeaseOp& op) {
   Byte(out, op.kind);
   Bytes(out, op.prefix);
   Number(out, op.duration_us);
+}
+
+void Write(std::string& out, const MirrorOp& op) {
+  Bytes(out, EncodeMirror(op));
+}
+
+void Write(std::string& out, const AttachOp& op) {
+  Bytes(out, EncodeAttach(op));
 }
 
 void Write(std::string& out, const Actor& actor) {
@@ -338,6 +349,7 @@ bool Read(WireReader& in, Actor& actor) {
 }
 
 bool ReadCommand(WireReader& in, CommandTag tag, Command& out) {
+  std::string_view bytes;
   switch (tag) {
     case CommandTag::kPut:
       return Read(in, out.emplace<PutOp>());
@@ -359,6 +371,10 @@ bool ReadCommand(WireReader& in, CommandTag tag, Command& out) {
       return ReadBytes(in, out.emplace<AuthOp>().change);
     case CommandTag::kReadLease:
       return Read(in, out.emplace<ReadLeaseOp>());
+    case CommandTag::kMirror:
+      return in.Bytes(bytes) && DecodeMirror(bytes, out.emplace<MirrorOp>());
+    case CommandTag::kAttach:
+      return in.Bytes(bytes) && DecodeAttach(bytes, out.emplace<AttachOp>());
   }
   return false;
 }
@@ -393,6 +409,10 @@ bool IsAuthCommand(std::string_view bytes) {
 
 bool IsReadLeaseCommand(std::string_view bytes) {
   return !bytes.empty() && static_cast<CommandTag>(bytes[0] & ~kHasActor) == CommandTag::kReadLease;
+}
+
+bool IsAttachCommand(std::string_view bytes) {
+  return !bytes.empty() && static_cast<CommandTag>(bytes[0] & ~kHasActor) == CommandTag::kAttach;
 }
 
 }  // namespace coppice::mvcc

@@ -122,6 +122,8 @@ class Counter {
   void Add(const LeaseCheckpointOp& /*op*/) {}
   void Add(const AuthOp& /*op*/) {}
   void Add(const ReadLeaseOp& /*op*/) {}
+  void Add(const MirrorOp& /*op*/) {}
+  void Add(const AttachOp& /*op*/) {}
 
   bool TooMany() const {
     if (keys() <= options_.keys_max) return false;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/auth/rows.h"
+#include "common/mvcc/attach_codec.h"
 #include "common/mvcc/leases.h"
 #include "common/mvcc/meta.h"
 #include "common/mvcc/rows.h"
@@ -76,6 +77,14 @@ Status LoadMeta(GenerationImpl& generation) {
   }
   if (!status.ok() && status.code() != StatusCode::kNotFound) return status;
 
+  status = generation.engine->Get(Family::kMeta, kMetaAttachment, bytes);
+  if (status.ok()) {
+    Attachment attachment;
+    if (!DecodeAttachment(bytes, attachment)) return Damaged("bad attachment");
+    state.attachment = std::make_shared<const Attachment>(std::move(attachment));
+  }
+  if (!status.ok() && status.code() != StatusCode::kNotFound) return status;
+
   bool good = true;
   COPPICE_RETURN_IF_ERROR(generation.ScanMeta(kMetaAlarms, [&](std::string_view key, auto) {
     AlarmType type{};
@@ -136,7 +145,8 @@ class RowLoader {
     RowId id;
     RecordPtr record;
     if (ParseRowKey(key, id)) record = ParseRow(id, value);
-    if (record == nullptr || id.main > generation_.state.revision) {
+    const AppliedState& state = generation_.state;
+    if (record == nullptr || (id.main > state.revision && IsReadable(state.attachment))) {
       damage_ = Damaged("bad row at revision " + std::to_string(id.main));
       return false;
     }

@@ -17,10 +17,11 @@ constexpr std::string_view kMetaApplied = "mvcc/applied";  // AppliedMark
 constexpr std::string_view kMetaCompact = "mvcc/compact";  // compact revision, 8 bytes
 constexpr std::string_view kMetaAlarms = "mvcc/alarm/";    // + type u8, member u64: "1"
 constexpr std::string_view kMetaLeases = "mvcc/lease/";    // + id u64, big-endian: EncodeLease
-constexpr int kFormatVersion = 1;                          // of a new store
-// A store moves to format N with the first entry that needs release 0.(N+1), so that older releases
-// refuse to open it. state::Machine does that; kMetaFormat is the only key here that it may write.
-constexpr int kFormatVersionMax = 3;
+constexpr std::string_view kMetaAttachment = "mvcc/attachment";  // EncodeAttachment
+constexpr int kFormatVersion = 1;                                // of a new store
+// A store moves to a later format with the first entry that needs it, so that older releases refuse
+// to open it. state::Machine does that; kMetaFormat is the only key here that it may write.
+constexpr int kFormatVersionMax = 4;
 
 struct AppliedMark {
   Index applied;

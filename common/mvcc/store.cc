@@ -109,7 +109,8 @@ void ApplyOutput::Clear() {
   leases.clear();
   applied = Index();
   too_long = false;
-  alarms_changed = false;
+  alarms_changed = attachment_changed = false;
+  loaded = 0;
   audit.clear();
 }
 
@@ -143,6 +144,7 @@ void StoreImpl::Publish(Garbage garbage) {
   view->term = state.term;
   view->compact_revision = std::max<Revision>(state.compact_revision, 0);
   view->rules = state.rules;
+  view->attachment = state.attachment;
   view->fresh_as_of = fresh_as_of_;
   view->root = generation_->tree.root();
   view->leases = generation_->leases.root();
@@ -165,7 +167,11 @@ bool StoreImpl::HasMemoryFor(const Command& command, const BatchWriter& batch,
                              bool is_short) const {
   if (!options_.stops_at_memory_limit) return true;
   // Under an alarm, the command will be refused.
-  const bool grows = NeedsSpace(command) && batch.after().alarms.empty();
+  const auto* const mirror = std::get_if<MirrorOp>(&command);
+  const auto* const attach = std::get_if<AttachOp>(&command);
+  const bool grows = (NeedsSpace(command) && batch.after().alarms.empty()) ||
+                     (mirror != nullptr && !mirror->rows.empty()) ||
+                     (attach != nullptr && !attach->rows.empty());
   if (grows && !MayGrow(options_.memory, memory_)) return false;
   if (is_short) return true;
   const std::uint64_t deletable = DeletableKeys(options_.memory, memory_);
@@ -181,7 +187,7 @@ StatusOr<std::size_t> StoreImpl::Execute(const ApplyInput& input, BatchWriter& b
   std::vector<Proposed> group;
   std::size_t next = 0;  // in `group`
   for (const EntryPtr& entry : input.entries) {
-    if (batch.rows() >= input.rows_max || passed >= input.rows_max) break;
+    if (batch.rows() >= input.rows_max || passed >= input.rows_max || batch.loaded() != 0) break;
     COPPICE_CHECK(entry->index() == batch.after().applied + 1,
                   "entries are applied in order and once");
     if (next == group.size()) {
@@ -249,6 +255,8 @@ Status StoreImpl::Apply(const ApplyInput& input, ApplyOutput& out) {
   }
   rows_written_ += rows;
   out.alarms_changed = after.alarms != current.state.alarms;
+  out.attachment_changed = after.attachment != current.state.attachment;
+  out.loaded = batch.loaded();
   const Revision compacted_before = current.state.compact_revision;
   current.state = after;
   if (out.alarms_changed) PublishAlarms();
@@ -261,6 +269,7 @@ Status StoreImpl::Apply(const ApplyInput& input, ApplyOutput& out) {
   current.leases.Commit(garbage);
   // Before the view: whoever sees the revision finds its events.
   current.ring.Push(out.events);
+  if (out.loaded != 0) current.ring.Reset(out.loaded + 1);
   Publish(std::move(garbage));
   NoteCompactions(batch.compactions(), compacted_before);  // hashing needs the new view
   return OkStatus();
@@ -382,9 +391,12 @@ std::vector<std::pair<NodeId, AlarmType>> StoreImpl::Alarms() const {
 
 // --- Reads of a view.
 
+// To a cursor that goes on during a load, staged rows must look like later revisions.
 ReadState StoreImpl::StateOf(const ReadView& view, Effort* effort) const {
   return {static_cast<const Inner*>(view.root),
-          view.revision,
+          IsReadable(view.attachment)
+              ? view.revision
+              : std::max(view.revision, view.attachment->staged_revision) + 1,
           view.compact_revision,
           RowSource(*view.rows),
           effort,

@@ -63,6 +63,7 @@ struct ReadView {
   Term term;                      // the highest this node has seen in applied entries
   Revision compact_revision = 0;  // reads at a revision below it are refused; 0: never compacted
   std::shared_ptr<const auth::Rules> rules;  // who may read this state
+  AttachmentPtr attachment;                  // nothing may be read unless IsReadable
   Time fresh_as_of = 0;            // local clock; 0 = never confirmed since the process started
   const void* root = nullptr;      // of the index; opaque
   const void* leases = nullptr;    // for leases.h; opaque
@@ -155,6 +156,9 @@ struct ApplyOutput {
   // The first entry alone walks over more than `keys_max`, or has to wait: nothing was done.
   bool too_long = false;
   bool alarms_changed = false;
+  bool attachment_changed = false;
+  Revision loaded =
+      0;  // the revision to which the end of a load has moved the store, without events
   std::vector<std::string> audit;  // a log line for each change to users and roles
   void Clear();
 };

@@ -52,6 +52,7 @@ IoNode::IoNode(io::Loop& loop, const Options& options, mvcc::Store& store, CoreP
   sender_.Register(methods_);
   backups_.Register(methods_);
   hashes_.Register(methods_);
+  state_.etcd().Register(methods_);
 }
 
 void IoNode::Serve(const api::Request& request, std::unique_ptr<api::Replier> replier) {
@@ -66,6 +67,7 @@ void IoNode::Serve(const api::Request& request, std::unique_ptr<api::Replier> re
   const bool checked_later =
       clearance == api::Clearance::kByRequest || clearance == api::Clearance::kAnyone;
   if (!checked_later && !state_.Permit(clearance, request, replier)) return;
+  if (EtcdRelay::Refuse(*state_.facts(), request.method, *replier)) return;
   methods_.Handle(request, std::move(replier));
 }
 

@@ -57,7 +57,8 @@ double ReserveOf(const Facts& facts) {
 // Whether proxies are told the same of this node by both. What else changes can wait for a tick.
 bool SayTheSame(const Facts& a, const Facts& b) {
   return a.node == b.node && a.learner == b.learner && a.leader == b.leader && a.term == b.term &&
-         a.ready == b.ready && a.draining == b.draining && a.alarms == b.alarms;
+         a.ready == b.ready && a.draining == b.draining && a.alarms == b.alarms &&
+         a.attach_mode == b.attach_mode;
 }
 
 }  // namespace

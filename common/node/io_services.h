@@ -90,6 +90,9 @@ class IoServices final : public IoPort {
   void MembersChanged(const MemberAnswer& answer) override {
     node_.cluster().MembersChanged(answer);
   }
+  void EtcdAnswered(const std::vector<EtcdAnswer>& answers) override {
+    node_.state().etcd().Answered(answers);
+  }
   void Defragmented(const Status& status) override { node_.maintenance().Defragmented(status); }
   void Erased() override { node_.kv().Erased(); }
   void FactsChanged(const FactsPtr& facts) override;

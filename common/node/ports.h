@@ -9,6 +9,7 @@
 #include "common/base/ids.h"
 #include "common/base/time.h"
 #include "common/mvcc/store.h"
+#include "common/node/etcd_question.h"
 #include "common/replica/lessor.h"
 #include "common/replica/membership.h"
 #include "common/replica/registry/registration.h"
@@ -39,6 +40,8 @@ struct Facts {
   bool joining = false;  // it lacks has_state only because it is new
   bool ready = false;
   bool draining = false;
+  bool attached = false;  // keys and leases belong to an etcd (ADR 0044), or may
+  mvcc::AttachMode attach_mode = mvcc::AttachMode::kNone;
   Term term;  // the highest seen
   Index commit;
   std::shared_ptr<const Members> members;  // voters and what is registered
@@ -123,6 +126,8 @@ class CorePort {
   virtual void WantEvents(int loop, bool wanted) = 0;
   // About leases, of which only the leader knows when they end. LeasesAnswered follows.
   virtual void AskLessor(std::vector<replica::Lessor::Question> questions) = 0;
+  // For the attached etcd, if this process leads. EtcdAnswered follows.
+  virtual void AskEtcd(std::vector<EtcdQuestion> /*questions*/) {}
   // Sessions of simple tokens that are in use, for the next tick if this process leads.
   virtual void SessionsUsed(std::vector<std::uint64_t> /*sessions*/) {}
   // A loop's clients have begun to read a prefix (ReadLeaseBoard::Admission).
@@ -147,6 +152,7 @@ class IoPort {
   virtual void Erased() {}  // CorePort::AwaitErased
   virtual void LeasesAnswered(const std::vector<replica::Lessor::Answer>& /*answers*/) {}
   virtual void MembersChanged(const MemberAnswer& /*answer*/) {}
+  virtual void EtcdAnswered(const std::vector<EtcdAnswer>& /*answers*/) {}
   virtual void FactsChanged(const FactsPtr& facts) = 0;
   // The registry's next change; the first one is its whole contents.
   virtual void RegistryChanged(const replica::RegistryChangesPtr& /*changes*/) {}

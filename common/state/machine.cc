@@ -27,14 +27,14 @@ MinorVersion VersionFor(const replica::Membership& membership) {
 
 // Releases 0.1 and 0.2 share format 1, and 0.4 to 0.6 share format 3.
 std::string StoreFormatOf(MinorVersion version) {
-  static_assert(mvcc::kFormatVersionMax == kReadLeasesVersion - 1);
-  return std::to_string(version - 1);
+  static_assert(mvcc::kFormatVersionMax == 4);
+  return std::to_string(version == kAttachVersion ? 4 : version - 1);
 }
 
 // New rules are thus published before anything that is written after them is in the store.
 bool ChangesMoreThanKeys(const Entry& entry) {
   return entry.kind() == RecordKind::kRegistry || entry.kind() == RecordKind::kConfiguration ||
-         ChangesRules(entry) || ChangesLeasedPrefixes(entry);
+         ChangesRules(entry) || ChangesLeasedPrefixes(entry) || ChangesAttachment(entry);
 }
 
 StatusOr<replica::MembershipPtr> MembershipOf(std::string_view configuration) {
@@ -53,6 +53,10 @@ bool ChangesLeasedPrefixes(const Entry& entry) {
 
 bool ChangesRules(const Entry& entry) {
   return entry.kind() == RecordKind::kCommand && mvcc::IsAuthCommand(entry.payload());
+}
+
+bool ChangesAttachment(const Entry& entry) {
+  return entry.kind() == RecordKind::kCommand && mvcc::IsAttachCommand(entry.payload());
 }
 
 Status Machine::Load() {
@@ -80,8 +84,9 @@ Status Machine::LoadVersion() {
   store_.Visit([this](const mvcc::ReadView& view) {
     if (mvcc::LeaseCount(view) > 0) RaiseStorage(kLeasesVersion);
     rules_ = view.rules;
+    attachment_ = view.attachment;
   });
-  for (MinorVersion marked = kLeasesVersion + 1; marked <= kReadLeasesVersion; ++marked) {
+  for (const MinorVersion marked : {kAuthVersion, kReadLeasesVersion, kAttachVersion}) {
     if (format == StoreFormatOf(marked)) RaiseStorage(marked);
   }
   return OkStatus();
@@ -162,6 +167,9 @@ Status Machine::Apply(mvcc::ApplyInput input, Output& out) {
   } else if (ChangesLeasedPrefixes(last)) {
     prefixes = PlanPrefixChange(last, rows);
     input.meta = rows;
+  } else if (ChangesAttachment(last)) {
+    rows.push_back({std::string(mvcc::kMetaFormat), StoreFormatOf(kAttachVersion)});
+    input.meta = rows;
   }
   const Status status = store_.Apply(input, out.store);
   const bool whole = status.ok() && !out.store.too_long && out.store.applied == last.index();
@@ -195,6 +203,10 @@ replica::RegistryChangesPtr Machine::Took(Output& out) {
   if (out.rules_changed) {
     RaiseStorage(kAuthVersion);
     store_.Visit([this](const mvcc::ReadView& view) { rules_ = view.rules; });
+  }
+  if (out.store.attachment_changed) {
+    RaiseStorage(kAttachVersion);
+    store_.Visit([this](const mvcc::ReadView& view) { attachment_ = view.attachment; });
   }
   if (out.leased_prefixes != nullptr) {
     leased_prefixes_ = std::move(out.leased_prefixes);

@@ -25,6 +25,8 @@ constexpr std::string_view kConfigurationKey = "raft/configuration";
 bool ChangesLeasedPrefixes(const Entry& entry);
 // Whether the entry is an mvcc::AuthOp.
 bool ChangesRules(const Entry& entry);
+// Whether the entry is an mvcc::AttachOp.
+bool ChangesAttachment(const Entry& entry);
 
 // Machine is everything that committed entries change: keys, alarms, users and roles (in
 // mvcc::Store), the registry of nodes, the cluster version, the read lease prefixes and the Raft
@@ -76,6 +78,7 @@ class Machine {
   const replica::LeasedPrefixesPtr& leased_prefixes() const { return leased_prefixes_; }
   // As of the last batch that Took has seen.
   const auth::RulesPtr& rules() const { return rules_; }
+  const mvcc::AttachmentPtr& attachment() const { return attachment_; }
 
  private:
   struct PrefixChange {
@@ -92,6 +95,7 @@ class Machine {
   mvcc::Store& store_;
   replica::Registry registry_;
   auth::RulesPtr rules_ = std::make_shared<const auth::Rules>();
+  mvcc::AttachmentPtr attachment_;
   replica::MembershipPtr membership_ = std::make_shared<const replica::Membership>();
   replica::ClusterVersionPtr version_ = std::make_shared<const replica::ClusterVersion>();
   replica::LeasedPrefixesPtr leased_prefixes_ = std::make_shared<const replica::LeasedPrefixes>();

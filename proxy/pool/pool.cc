@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/api/http/http.h"
 #include "common/base/log.h"
 #include "common/base/mutant.h"
 #include "common/io/transport/figure_frames.h"
@@ -270,6 +271,7 @@ void Pool::OnNodeState(Entry& entry, const replica::NodeState& state) {
   router_.Heard(entry.id, state, loop_.wake_time());
   discovery_.Heard(loop_.now(), entry.connection, state.registry_version);
   term_ = std::max(term_, state.term);
+  diverged_ = diverged_ || (state.alarms & api::kDivergedBit) != 0;
   const Micros age = state.role == NodeRole::kVoter ? 0 : state.staleness;
   if (state.leader != NodeId() && age >= 0) {
     leader_seen_at_ = std::max(leader_seen_at_, loop_.now() - age);

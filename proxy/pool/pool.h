@@ -109,6 +109,7 @@ class Pool final : public links::Backend::Observer {
   // Those raised by any member, a bit for each mvcc::AlarmType, as the node that has applied most
   // reports.
   std::uint32_t alarms() const;
+  bool diverged() const { return diverged_; }  // from the attached etcd, which is final
   std::uint64_t cluster_id() const { return guard_.cluster_id(); }  // 0 before the first connection
   Term term() const { return term_; }                               // the highest reported
   std::size_t up() const;
@@ -158,6 +159,7 @@ class Pool final : public links::Backend::Observer {
   metrics::Counter* watch_dials_ = nullptr;
   metrics::Counter* let_go_ = nullptr;
   Term term_;
+  bool diverged_ = false;
   Time leader_seen_at_ = 0;
   Term leader_term_;  // the highest in which a voter has said that it leads
   io::Loop::TimerId timer_ = 0;

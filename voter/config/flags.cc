@@ -94,6 +94,7 @@ void AddFlags(process::CommandLine& line, VoterOptions& options, Raw& raw) {
             "History to keep: hours, a duration such as 30m, or a number of revisions; 0: all");
   AddCorruptionFlags(line, options, raw);
   AddDiscoveryFlags(line, options);
+  options.attach_flags.Add(line);
   line.Choice("--store-compression", options.store_compression, {"none", "lz4", "zstd"},
               "Compression of newly written store files");
   AddEtcdFlags(line, line.warnings());
@@ -164,6 +165,7 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, VoterOptions& o
   if (status.ok()) status = options.flags.tracing.Check();
   if (status.ok()) status = process::OpenTls(options.flags, PeerUrls(options));
   if (status.ok()) status = CheckRejoin(options, raw);
+  if (status.ok()) status = options.attach_flags.Resolve();
   if (!status.ok()) return process::FlagError(status);
   return std::nullopt;
 }

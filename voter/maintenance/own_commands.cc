@@ -21,7 +21,7 @@ OwnCommands::OwnCommands(const Environment& environment, const Options& options,
                   options.corrupt_check_interval, Rng(rng_.Next())) {}
 
 std::vector<mvcc::Command> OwnCommands::Step(Time now, const Cluster& cluster,
-                                             const PeerAddress* leader) {
+                                             const PeerAddress* leader, bool may_compact) {
   const bool leads = leader != nullptr && leader->id == cluster.self;
   std::vector<mvcc::Command> commands = corruption_.Step(now, leads, cluster);
   if (const auto alarm = space_.Step(now, leader != nullptr)) {
@@ -34,7 +34,8 @@ std::vector<mvcc::Command> OwnCommands::Step(Time now, const Cluster& cluster,
   if (now < compactor_.NextDeadline()) return commands;
   Revision revision = 0;
   env_.store.Visit([&revision](const mvcc::ReadView& view) { revision = view.revision; });
-  if (auto compact = compactor_.Step(now, leads, revision)) commands.push_back(*std::move(compact));
+  auto compact = compactor_.Step(now, leads && may_compact, revision);
+  if (compact) commands.push_back(*std::move(compact));
   return commands;
 }
 

@@ -31,7 +31,8 @@ class OwnCommands {
   OwnCommands(const Environment& environment, const Options& options, Rng rng);
 
   // What is to be proposed here; none unless this voter leads. `leader` may be null: unknown.
-  std::vector<mvcc::Command> Step(Time now, const Cluster& cluster, const PeerAddress* leader);
+  std::vector<mvcc::Command> Step(Time now, const Cluster& cluster, const PeerAddress* leader,
+                                  bool may_compact);
   Time NextDeadline() const;
 
  private:

@@ -16,6 +16,8 @@ using mvcc::AlarmType;
 constexpr std::pair<AlarmType, std::string_view> kAlarms[] = {{AlarmType::kNoSpace, "NOSPACE"},
                                                               {AlarmType::kCorrupt, "CORRUPT"}};
 
+constexpr const char* kDivergedReason = "the cluster has diverged from etcd";
+
 // Calls `visit` with each value that a URL's query gives `key`; one without `=` is empty.
 template <typename Visit>
 void ForEachValue(std::string_view query, std::string_view key, Visit visit) {
@@ -48,6 +50,7 @@ rpc::HttpResponse Version() {
 
 std::string WhyUnhealthy(const Condition& condition, std::string_view query) {
   if (!condition.hang.empty()) return condition.hang;
+  if ((condition.alarms & kDivergedBit) != 0) return kDivergedReason;
   for (const auto& [type, name] : kAlarms) {
     const bool raised = (condition.alarms & BitOf(type)) != 0;
     if (!raised || Has(query, "exclude", name)) continue;
@@ -78,6 +81,7 @@ constexpr Check kLivez[] = {kNotHung};
 constexpr Check kReadyz[] = {
     {"data_corruption",
      [](const Condition& condition) {
+       if ((condition.alarms & kDivergedBit) != 0) return std::string(kDivergedReason);
        const bool corrupt = (condition.alarms & BitOf(AlarmType::kCorrupt)) != 0;
        return std::string(corrupt ? "alarm activated: CORRUPT" : "");
      }},

@@ -17,6 +17,9 @@ constexpr AlarmBits BitOf(mvcc::AlarmType type) {
   return 1U << static_cast<unsigned>(type);
 }
 
+// Not an alarm, but it travels with them: the cluster has diverged from the attached etcd.
+constexpr AlarmBits kDivergedBit = 1U << 8;
+
 // How a process is, for whoever asks by HTTP. The reasons are one line each, empty if all is well.
 struct Condition {
   bool has_leader = true;

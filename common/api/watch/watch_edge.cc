@@ -146,7 +146,7 @@ Status WatchEdge::Resolve(const rpc::Call& call, Consistency& out) const {
 void WatchEdge::OnStart(rpc::Call& call) {
   call.context = nullptr;
   Consistency consistency;
-  const Status status = Resolve(call, consistency);
+  const Status status = diverged_ ? ToStatus(mvcc::Error::kDiverged) : Resolve(call, consistency);
   if (!status.ok()) {
     call.Finish(status);
     return;
@@ -183,6 +183,12 @@ void WatchEdge::OnShutdown(rpc::Call& call) {
                                         "the watched cluster was replaced by another cluster: read "
                                         "again, and watch from there")
                            : ToStatus(EtcdError::kStopped));
+}
+
+void WatchEdge::Diverged() {
+  if (std::exchange(diverged_, true)) return;
+  const std::vector<std::shared_ptr<Stream>> open(streams_.begin(), streams_.end());
+  for (const auto& stream : open) stream->Finish(ToStatus(mvcc::Error::kDiverged));
 }
 
 void WatchEdge::OnDone(rpc::Call& call) {

@@ -87,6 +87,8 @@ class WatchEdge final : public StreamHandler {
   // with an error that clients hand to their users: resumed at the next revision of the old
   // cluster, a watch would miss what the new one has below it.
   void ClusterReplaced() { replaced_ = true; }
+  // Ends all streams, and refuses new ones: the cluster has diverged from the attached etcd.
+  void Diverged();
   void SetTerm(std::uint64_t term) { header_.SetTerm(term); }  // raft_term of headers
   void FollowTerm(const std::atomic<std::uint64_t>& term) { header_.FollowTerm(term); }
   // Answers what waited for the source; after each of its steps.
@@ -131,6 +133,7 @@ class WatchEdge final : public StreamHandler {
   io::Loop::TimerId timer_ = 0;
   bool armed_ = false;
   bool replaced_ = false;  // the cluster
+  bool diverged_ = false;
   // Idle streams are polled some at a time after the rules change.
   std::uint64_t rules_version_ = 0;
   std::vector<std::weak_ptr<Stream>> to_recheck_;

@@ -61,6 +61,9 @@ class Model {
     return Error::kNone;
   }  // no keys
   static Error Run(const ReadLeaseOp& /*op*/, CommandResult& /*out*/) { return Error::kNone; }
+  // The model never attaches.
+  static Error Run(const MirrorOp& /*op*/, CommandResult& /*out*/) { return Error::kAttached; }
+  static Error Run(const AttachOp& /*op*/, CommandResult& /*out*/) { return Error::kAttached; }
   bool Refused(const Command& command, Error& error) const;
 
   static std::optional<Kv> Newest(const std::vector<Kv>& versions, Revision revision);

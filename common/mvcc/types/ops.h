@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
+#include "common/mvcc/types/attachment.h"
 #include "common/mvcc/types/key_range.h"
 
 namespace coppice::mvcc {
@@ -136,6 +137,41 @@ struct ReadLeaseOp {
   std::int64_t duration_us = 0;
 };
 
+// MirrorRow is one version of a key as etcd has it. Version 0 is a deletion.
+struct MirrorRow {
+  std::string key{};
+  std::string value{};
+  Revision create = 0;
+  Revision revision = 0;
+  std::uint32_t sub = 0;  // its place in the revision
+  std::int64_t version = 0;
+  std::int64_t lease = 0;
+
+  bool valid() const {
+    return !key.empty() && revision > 0 && (version == 0 || (create > 0 && create <= revision));
+  }
+  std::size_t bytes() const { return sizeof(MirrorRow) + key.size() + value.size(); }
+  bool operator==(const MirrorRow&) const = default;
+};
+
+// MirrorOp adds whole revisions of the attached etcd, and then compacts. It does nothing unless
+// they directly follow the store's revision.
+struct MirrorOp {
+  std::vector<MirrorRow> rows{};
+  Revision compaction = 0;  // 0: none
+};
+
+// AttachOp replaces the store's Attachment, except for the position of what is staged.
+struct AttachOp {
+  Attachment state{};
+  // If the new mode is kLoading, these are staged: keys whose deletion etcd has compacted away, and
+  // rows in ascending order. Rows that the store has are skipped.
+  std::vector<std::string> erase{};
+  std::vector<MirrorRow> rows{};
+  Revision revision = 0;        // if it ends kLoading: the revision that is now complete
+  std::vector<Lease> leases{};  // if the new mode is kOwn: etcd's leases, by ID and TTL
+};
+
 // Actor says on whose behalf a command was proposed. It is checked again at apply.
 struct Actor {
   enum class Kind : std::uint8_t { kAnonymous = 0, kUser = 1, kCluster = 2 };
@@ -146,13 +182,15 @@ struct Actor {
 };
 
 // The payload of a kCommand entry.
-using Command = std::variant<PutOp, DeleteOp, TxnOp, CompactOp, AlarmOp, LeaseGrantOp,
-                             LeaseRevokeOp, LeaseCheckpointOp, AuthOp, ReadLeaseOp>;
+using Command =
+    std::variant<PutOp, DeleteOp, TxnOp, CompactOp, AlarmOp, LeaseGrantOp, LeaseRevokeOp,
+                 LeaseCheckpointOp, AuthOp, ReadLeaseOp, MirrorOp, AttachOp>;
 std::string EncodeCommand(const Command& command, const Actor& actor = {});
 bool DecodeCommand(std::string_view bytes, Command& out, Actor* actor = nullptr);
 // Whether the encoded command is an AuthOp.
 bool IsAuthCommand(std::string_view bytes);
 bool IsReadLeaseCommand(std::string_view bytes);
+bool IsAttachCommand(std::string_view bytes);
 // Whether the NOSPACE alarm refuses it: it puts, in any branch, or grants a lease.
 bool NeedsSpace(const Command& command);
 
@@ -184,6 +222,10 @@ enum class Error : std::uint8_t {
   kInvalidAuthChange,
   kRulesTooLarge,
   kPrefixesChanged,  // a ReadLeaseOp was valid when it was proposed, and is not any more
+  // Of a cluster that is attached to etcd.
+  kAttached,  // the command does not fit the mode
+  kLoading,
+  kDiverged,
 };
 
 // --- Results. `kvs` are encoded mvccpb.KeyValue messages, each framed as field 2 (0x12, length) as

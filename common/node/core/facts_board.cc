@@ -15,13 +15,14 @@ bool Same(const Facts& a, const Facts& b) {
          a.registry_version == b.registry_version && a.membership == b.membership &&
          a.alarms == b.alarms && a.parent == b.parent && a.known_commit == b.known_commit &&
          a.cluster_id == b.cluster_id && a.has_state == b.has_state && a.version == b.version &&
-         a.joining == b.joining && a.read_leases == b.read_leases && a.members != nullptr;
+         a.joining == b.joining && a.read_leases == b.read_leases && a.attached == b.attached &&
+         a.attach_mode == b.attach_mode && a.members != nullptr;
 }
 
 }  // namespace
 
 api::AlarmBits AlarmBitsOf(const Facts& facts) {
-  api::AlarmBits bits = 0;
+  api::AlarmBits bits = facts.attach_mode == mvcc::AttachMode::kDiverged ? api::kDivergedBit : 0;
   for (const auto& [member, type] : facts.alarms) bits |= api::BitOf(type);
   return bits;
 }

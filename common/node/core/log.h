@@ -42,6 +42,7 @@ class Log {
     std::vector<std::string> commands;                 // of this node's own; as above
     std::optional<NodeId> move_leader;                 // as above
     std::vector<MemberQuestion> members;               // as above
+    std::vector<EtcdQuestion> etcd;                    // as above
     std::vector<replica::ReadGate::SendRound> rounds;  // read rounds to be confirmed
     replica::RenewBundle renewals;                     // on their way to the leader
     std::vector<replica::ToGrantor> read_leases;       // for the upstream
@@ -57,6 +58,7 @@ class Log {
     std::vector<replica::ReadGate::Input> rounds;  // what became of read rounds
     std::vector<replica::TailSource::Input> tail;  // what subscribers are to know
     std::vector<MemberAnswer> members;
+    std::vector<EtcdAnswer> etcd;
     std::vector<replica::ToHolder> read_leases;  // from the upstream, in order
     bool way_changed = false;                    // signs of life go another way from now on
     // The entries that this node needs next are gone everywhere: it needs the state as of this one,
@@ -81,6 +83,7 @@ class Log {
     Micros round_trip = 0;  // from a leader to its nearest quorum; 0: unknown
     Index last{};           // of a voter's log, with everything that its steps have accepted
     Index newest_change{};  // no later entry of a voter's log changes the read lease prefixes
+    bool attached = false;  // Facts::attached, as far as a voter's flags and log tell
   };
   virtual Standing standing() const = 0;
   // Signs of life can be sent towards the leader, or this node is it.

@@ -17,7 +17,7 @@ bool IsAuthEnable(const Entry& entry) {
   // An entry of a newer release stops apply, and may be one that enables authentication.
   return !mvcc::DecodeCommand(entry.payload(), command, &actor) ||
          !auth::DecodeChange(std::get<mvcc::AuthOp>(command), change) ||
-         change.kind == auth::Change::Kind::kEnable;
+         change.kind == auth::Change::Kind::kEnable || change.enabled;
 }
 
 }  // namespace

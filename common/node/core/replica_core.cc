@@ -136,6 +136,14 @@ void ReplicaCore::AskLessor(std::vector<replica::Lessor::Question> questions) {
   });
 }
 
+void ReplicaCore::AskEtcd(std::vector<EtcdQuestion> questions) {
+  const int loop = questions.front().loop;
+  OnCore(loop, [this, questions = std::move(questions)]() mutable {
+    std::move(questions.begin(), questions.end(), std::back_inserter(to_log_.etcd));
+    turns_.Now();
+  });
+}
+
 void ReplicaCore::SessionsUsed(std::vector<std::uint64_t> sessions) {
   turns_.loop().Post([this, sessions = std::move(sessions)] { sessions_.Used(sessions); });
 }
@@ -354,7 +362,7 @@ void ReplicaCore::Publish(Time now, Applier::Applied& batch) {
   read_leases_.FollowList();
   published_term_ = batch.entries.back()->term();
   if (batch.registry != nullptr || batch.out.alarms_changed || members_changed ||
-      board_.facts().version != machine_.version() ||
+      batch.out.attachment_changed || board_.facts().version != machine_.version() ||
       board_.facts().read_leases != read_leases_.board()) {
     enrollment_.StateChanged();
     status_.StateChanged();
@@ -362,6 +370,7 @@ void ReplicaCore::Publish(Time now, Applier::Applied& batch) {
   }
   const std::vector<mvcc::EventBatchPtr>& events = batch.out.events;
   if (!events.empty()) published_ = events.back()->revision;
+  published_ = std::max(published_, batch.out.loaded);
   std::size_t written = 0;
   for (const EntryPtr& entry : batch.entries) written += entry->record().size();
   for (const mvcc::EventBatchPtr& each : events) written += each->bytes;
@@ -460,10 +469,18 @@ void ReplicaCore::Reply() {
     if (!own.empty()) {
       OnIo(loop, [own = std::move(own)](IoPort& io) { io.LeasesAnswered(own); });
     }
+    std::vector<EtcdAnswer> passed;
+    for (EtcdAnswer& answer : from_log_.etcd) {
+      if (answer.loop == loop) passed.push_back(std::move(answer));
+    }
+    if (!passed.empty()) {
+      OnIo(loop, [passed = std::move(passed)](IoPort& io) { io.EtcdAnswered(passed); });
+    }
     if (defragmented) {
       OnIo(loop, [status = *defragmented](IoPort& io) { io.Defragmented(status); });
     }
   }
+  from_log_.etcd.clear();
 }
 
 Time ReplicaCore::NextDeadline() const {

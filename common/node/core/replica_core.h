@@ -75,6 +75,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void AwaitErased() override;
   void WantEvents(int loop, bool wanted) override;
   void AskLessor(std::vector<replica::Lessor::Question> questions) override;
+  void AskEtcd(std::vector<EtcdQuestion> questions) override;
   void SessionsUsed(std::vector<std::uint64_t> sessions) override;
   void ReadLeaseWanted() override;
   void ForwardingDown(int loop, Time since) override;

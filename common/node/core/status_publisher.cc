@@ -86,10 +86,11 @@ bool StatusPublisher::Update(Time now, const Log& log, bool needs_snapshot) {
   caught_up_once_ = caught_up_once_ || had_round_ || IsRegistered();
   const bool has_state = caught_up_once_ && !RulesInDoubt();
   const bool joining = !caught_up_once_ && !RulesInDoubt();
+  const bool attached = standing.attached || mvcc::IsAttached(from_.machine.attachment());
   if (!state_changed_ && now < NextDeadline(log) && told.leader == standing.leader &&
       told.is_leader == standing.leads && told.term == term && told.confirmed == confirmed &&
       told.ready == ready && told.has_state == has_state && told.joining == joining &&
-      told.read_leases == from_.read_leases.board()) {
+      told.read_leases == from_.read_leases.board() && told.attached == attached) {
     return false;  // most often only the commit index has moved
   }
   Facts next = told;
@@ -103,6 +104,8 @@ bool StatusPublisher::Update(Time now, const Log& log, bool needs_snapshot) {
   next.ready = ready;
   next.has_state = has_state;
   next.joining = joining;
+  next.attached = attached;
+  next.attach_mode = mvcc::ModeOf(from_.machine.attachment());
   next.quota_bytes = options_.quota_bytes;
   next.version = from_.machine.version();
   next.read_leases = from_.read_leases.board();

@@ -36,6 +36,16 @@ Status StatusOf(replica::ReadVerdict verdict) {
   }
 }
 
+// Members and alarms are the cluster's own, whatever the state of the attached etcd's keys.
+mvcc::Error Unreadable(api::Method method, const mvcc::ReadView& view) {
+  if (mvcc::IsReadable(view.attachment) || method == api::Method::kMemberList ||
+      method == api::Method::kAlarm) {
+    return mvcc::Error::kNone;
+  }
+  const bool loading = view.attachment->mode == mvcc::AttachMode::kLoading;
+  return loading ? mvcc::Error::kLoading : mvcc::Error::kDiverged;
+}
+
 std::unique_ptr<process::Host::Worker> WorkerOf(const Reads::Options& options, io::Loop& loop,
                                                 const char* name) {
   if (options.host == nullptr) return nullptr;
@@ -301,6 +311,9 @@ void Reads::Serve(PendingPtr read) {
 }
 
 mvcc::Error Reads::Check(const Pending& read, const mvcc::ReadView& view) {
+  if (const mvcc::Error error = Unreadable(read.method, view); error != mvcc::Error::kNone) {
+    return error;
+  }
   if (!auth::IsEnabled(view.rules.get())) return mvcc::Error::kNone;
   const auth::Access& access = options_.authenticator->AccessOf(view.rules.get(), read.principal);
   if (const auto* range = std::get_if<mvcc::RangeOp>(&read.body)) {
@@ -313,6 +326,13 @@ mvcc::Error Reads::Check(const Pending& read, const mvcc::ReadView& view) {
 }
 
 bool Reads::Allows(PendingPtr& read, const mvcc::ReadView& view) {
+  if (const mvcc::Error error = Unreadable(read->method, view); error != mvcc::Error::kNone) {
+    // The leader completes no round until the load has ended.
+    error == mvcc::Error::kLoading ? AddLinearizable(std::move(read))
+                                   : read->replier->Fail(api::ToStatus(error));
+    steps_ += kAnswerSteps;
+    return false;
+  }
   if (!auth::IsEnabled(view.rules.get())) return true;
   if (read->consistency.mode != ReadMode::kLinearizable &&
       RulesAreStale(view, options_.authenticator->settings(), read->admitted)) {

@@ -90,6 +90,7 @@ StateAccess::StateAccess(io::Loop& loop, const Options& options, mvcc::Store& st
              {options.index, options.cluster_id, options.host, options.memory, options.tuning,
               &authenticator_, [this] { turns_.Now(); }, options.tracing},
              store, core),
+      etcd_(loop, options.index, *this, core),
       turns_(loop, *this) {
   reads_.SetFacts(facts_);
 }
@@ -119,13 +120,16 @@ void StateAccess::Write(const api::Request& request, const mvcc::Command& comman
       AccessOf(newest, request).CheckCommand(command, mvcc::LeaseKeysOf(newest));
   if (refusal != mvcc::Error::kNone) return RefuseOrConfirm(refusal, request, std::move(replier));
   // Applying it would refuse it too, but the log has no room for what is refused.
-  if (HasNoSpace(*facts_) && mvcc::NeedsSpace(command)) {
+  if (HasNoSpace(*facts_) && mvcc::NeedsSpace(command) && !facts_->attached) {
     return replier->FailNotProposed(api::ToStatus(api::EtcdError::kNoSpace));
   }
   const mvcc::CommandCost cost = store_.CostOf(newest, command);
   if (const Status status = CheckCost(cost); !status.ok()) return replier->FailNotProposed(status);
   if (!HasRoom(cost.bytes)) return replier->FailNotProposed(NoRoomForResult());
   if (request.span) request.span->BeginPhase("propose");
+  if (facts_->attached && !std::holds_alternative<mvcc::AlarmOp>(command)) {
+    return WriteToEtcd(request, command, std::move(replier));
+  }
   WriteIntent intent;
   intent.cost = cost;
   const mvcc::Actor actor = authenticator_.ActorOf(newest.rules.get(), request.principal);
@@ -137,6 +141,19 @@ void StateAccess::Write(const api::Request& request, const mvcc::Command& comman
   intent.token = writes_.Add({std::move(replier), request, encode});
   intents_.push_back(std::move(intent));
   turns_.Now();
+}
+
+// etcd gets the write from root, and checks nothing. Rights on a lease depend on its keys, which
+// this node must therefore know as of a ReadIndex round.
+void StateAccess::WriteToEtcd(const api::Request& request, const mvcc::Command& command,
+                              std::unique_ptr<api::Replier> replier) {
+  bool uses_lease = false;
+  AccessOf(view(), request).CheckCommand(command, [&uses_lease](auto, auto, auto&) {
+    uses_lease = true;
+    return false;
+  });
+  if (uses_lease && !request.rules_confirmed) return ConfirmRules(request, std::move(replier));
+  etcd_.Pass(request, std::move(replier));
 }
 
 // What a write returns is made when it is applied, and cannot be refused any more. Nobody's may

@@ -14,6 +14,7 @@
 #include "common/io/turns.h"
 #include "common/mvcc/store.h"
 #include "common/node/ports.h"
+#include "common/node/requests/etcd_relay.h"
 #include "common/node/requests/forwarder.h"
 #include "common/node/requests/pending_writes.h"
 #include "common/node/requests/reads.h"
@@ -26,7 +27,7 @@ namespace coppice::node {
 //
 //   Read    from the store's view, once that is as fresh as the request asks for
 //   Survey  all of a view, on another thread
-//   Write   through the log, if this process leads; else as Forward
+//   Write   through the log or the attached etcd, if this process leads; else as Forward
 //   Forward to the leader; while nobody leads the request waits, until its deadline at most
 //
 // Read, Survey and Write check the caller. A service that answers in another way calls Permit.
@@ -79,6 +80,8 @@ class StateAccess final : private io::TurnTask {
   void Refuse(mvcc::Error error, const api::Request& request, api::Replier& replier);
   api::Authenticator& authenticator() { return authenticator_; }
 
+  EtcdRelay& etcd() { return etcd_; }
+
   // Of responses that came from the leader. Local ones are not ahead of the newest view.
   api::HighWaterMarks& marks() { return options_.marks != nullptr ? *options_.marks : own_marks_; }
   const FactsPtr& facts() const { return facts_; }
@@ -95,7 +98,9 @@ class StateAccess final : private io::TurnTask {
   void FactsChanged(const FactsPtr& facts);
 
   Reads& reads() { return reads_; }
-  bool idle() const { return reads_.idle() && writes_.size() == 0 && parked_.size() == 0; }
+  bool idle() const {
+    return reads_.idle() && writes_.size() == 0 && parked_.size() == 0 && etcd_.idle();
+  }
   // Serves the request again when the facts have changed.
   void Park(const api::Request& request, std::unique_ptr<api::Replier> replier);
 
@@ -105,6 +110,8 @@ class StateAccess final : private io::TurnTask {
   void RefuseOrConfirm(mvcc::Error error, const api::Request& request,
                        std::unique_ptr<api::Replier> replier);
   void ConfirmRules(api::Request request, std::unique_ptr<api::Replier> replier);
+  void WriteToEtcd(const api::Request& request, const mvcc::Command& command,
+                   std::unique_ptr<api::Replier> replier);
   void RetryParked();
   void WorkOff(Time now);
   void TakeOutcome(const WriteOutcome& outcome);
@@ -122,6 +129,7 @@ class StateAccess final : private io::TurnTask {
   FactsPtr facts_ = std::make_shared<const Facts>();
   api::Authenticator authenticator_;
   Reads reads_;
+  EtcdRelay etcd_;
   PendingWrites writes_;
   std::vector<WriteIntent> intents_;
   std::deque<WriteOutcome> outcomes_;  // of writes that are not answered yet

@@ -137,11 +137,14 @@ void LeaseService::AskLessor(Pending pending) {
     question.loop = options_.loop;
     question.id = id;
     question.renew = request.method == api::Method::kLeaseKeepAlive;
-    if (question.renew) {
-      const mvcc::Error refusal = state_.AccessOf(view, request)
-                                      .CheckLease(auth::Right::kWrite, id, mvcc::LeaseKeysOf(view));
+    const bool attached = mvcc::IsAttached(view.attachment);
+    if (question.renew || (attached && keys)) {
+      const auth::Right right = question.renew ? auth::Right::kWrite : auth::Right::kRead;
+      const mvcc::Error refusal =
+          state_.AccessOf(view, request).CheckLease(right, id, mvcc::LeaseKeysOf(view));
       if (refusal != mvcc::Error::kNone) return state_.Refuse(refusal, request, *replier);
     }
+    if (attached) return state_.etcd().Pass(request, std::move(replier), view.fresh_as_of);
     question.confirmed_at = view.fresh_as_of;
     question.deadline = request.deadline;
     question.token = pending_.Add({std::move(replier), request, id, keys});
@@ -205,8 +208,11 @@ void LeaseService::ReplyTimeToLive(Pending pending, const Lessor::Answer& answer
 }
 
 void LeaseService::Leases(const api::Request& request, std::unique_ptr<api::Replier> replier) {
-  Question list = [this, request](const mvcc::ReadView& /*view*/, std::unique_ptr<api::Replier> to,
+  Question list = [this, request](const mvcc::ReadView& newest, std::unique_ptr<api::Replier> to,
                                   const api::Served& /*served*/) {
+    if (mvcc::IsAttached(newest.attachment)) {
+      return ListEtcds(request, newest.fresh_as_of, std::move(to));
+    }
     Survey all = [actor = ActorOf(request)](const mvcc::ReadView& view,
                                             const api::ResponseHeader& header, mvcc::Effort& effort,
                                             std::string& response) {
@@ -215,6 +221,25 @@ void LeaseService::Leases(const api::Request& request, std::unique_ptr<api::Repl
     state_.Survey(request, std::move(all), std::move(to));
   };
   state_.Read(Strict(request), std::move(list), std::move(replier));
+}
+
+void LeaseService::ListEtcds(const api::Request& request, Time confirmed_at,
+                             std::unique_ptr<api::Replier> replier) {
+  const auto check = [this, request](std::string_view response, std::unique_ptr<api::Replier> to) {
+    const mvcc::ReadView& view = state_.view();
+    const auth::Access& access = state_.AccessOf(view, request);
+    const auth::LeaseKeys keys = mvcc::LeaseKeysOf(view);
+    mvcc::Error refusal = mvcc::Error::kNone;
+    VisitFields(response, [&](std::uint32_t field, std::uint64_t, std::string_view lease) {
+      if (field != 2) return true;
+      const auto id = static_cast<std::int64_t>(VarintFieldOf(lease, 1));
+      refusal = access.CheckLease(auth::Right::kRead, id, keys);
+      return refusal == mvcc::Error::kNone;
+    });
+    if (refusal != mvcc::Error::kNone) return state_.Refuse(refusal, request, *to);
+    to->Ok({&response, 1}, ServedBy(*state_.facts()));
+  };
+  state_.etcd().Pass(request, std::move(replier), confirmed_at, check);
 }
 
 mvcc::Actor LeaseService::ActorOf(const api::Request& request) {

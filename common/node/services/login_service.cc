@@ -31,6 +31,7 @@ struct LoginService::Attempt {
   std::uint64_t revision = 0;
   std::string digest{};
   bool correct = false;
+  bool by_etcd = false;  // the attached etcd has accepted the password
   StatusOr<std::string> token = std::string();
 };
 
@@ -51,18 +52,40 @@ void LoginService::Authenticate(const api::Request& request,
   api::Request round = request;
   round.principal = api::kClusterPrincipal;  // a token that comes with a login is ignored
   round.consistency.mode = ReadMode::kLinearizable;
-  Question verify = [this, attempt](const mvcc::ReadView& view, std::unique_ptr<api::Replier> to,
-                                    const api::Served& /*served*/) {
+  Question verify = [this, request, attempt](const mvcc::ReadView& view,
+                                             std::unique_ptr<api::Replier> to,
+                                             const api::Served& /*served*/) {
+    if (mvcc::IsAttached(view.attachment)) {
+      return AskEtcd(request, attempt, *view.rules, std::move(to));
+    }
     Verify(attempt, *view.rules, std::move(to));
   };
   state_.Read(round, std::move(verify), std::move(replier));
+}
+
+// The answer comes once the rules are as new as etcd's. If they have changed meanwhile, so may
+// the password.
+void LoginService::AskEtcd(const api::Request& request, const AttemptPtr& attempt,
+                           const auth::Rules& rules, std::unique_ptr<api::Replier> replier) {
+  const auto issue = [this, request, attempt, revision = rules.revision](
+                         std::string_view /*response*/, std::unique_ptr<api::Replier> to) {
+    const auth::Rules& newest = *state_.view().rules;
+    const auth::User* const user = newest.FindUser(attempt->user);
+    if (user == nullptr || newest.EpochOf(*user) > revision ||
+        newest.TokenKeyFor(state_.facts()->cluster_id).empty()) {
+      return state_.Park(request, std::move(to));
+    }
+    attempt->by_etcd = true;
+    Verify(attempt, newest, std::move(to));
+  };
+  state_.etcd().Pass(request, std::move(replier), 0, issue);
 }
 
 void LoginService::Verify(const AttemptPtr& attempt, const auth::Rules& rules,
                           std::unique_ptr<api::Replier> replier) {
   if (!rules.enabled) return replier->Fail(api::ToStatus(api::EtcdError::kAuthNotEnabled));
   if (const auth::User* const user = rules.FindUser(attempt->user)) {
-    if (user->no_password) {
+    if (user->no_password && !attempt->by_etcd) {
       const Status why =
           MakeStatus(StatusCode::kUnknown,
                      "auth: authentication failed, password was given for no password user");
@@ -78,7 +101,9 @@ void LoginService::Verify(const AttemptPtr& attempt, const auth::Rules& rules,
   const auth::Settings& settings = state_.authenticator().settings();
   PasswordWork::Steps steps;
   // A login that waited behind an identical one needs no hash of its own.
-  steps.begin = [this, attempt] { attempt->correct = remembered_.contains(attempt->digest); };
+  steps.begin = [this, attempt] {
+    attempt->correct = attempt->by_etcd || remembered_.contains(attempt->digest);
+  };
   steps.begin();
   // Only while the queue is empty: otherwise a guess would be told apart without costing a hash.
   if (attempt->correct && settings.jwt == nullptr && work_.idle())
@@ -107,7 +132,7 @@ void LoginService::Finish(Attempt& attempt, api::Replier& replier) {
                                    "coppice: the user changed during the login; try again"));
   }
   if (remembered_.size() >= kRememberedLoginsMax) remembered_.clear();
-  remembered_.insert(attempt.digest);
+  if (!attempt.by_etcd) remembered_.insert(attempt.digest);
   if (state_.authenticator().settings().jwt == nullptr)
     attempt.token = NewSimpleToken(attempt, rules);
   if (!attempt.token.ok()) return replier.Fail(attempt.token.status());

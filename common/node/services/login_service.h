@@ -28,6 +28,8 @@ class LoginService {
   using AttemptPtr = std::shared_ptr<Attempt>;
 
   void Authenticate(const api::Request& request, std::unique_ptr<api::Replier> replier);
+  void AskEtcd(const api::Request& request, const AttemptPtr& attempt, const auth::Rules& rules,
+               std::unique_ptr<api::Replier> replier);
   void Verify(const AttemptPtr& attempt, const auth::Rules& rules,
               std::unique_ptr<api::Replier> replier);
   void Finish(Attempt& attempt, api::Replier& replier);

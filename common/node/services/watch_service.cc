@@ -97,6 +97,7 @@ void WatchService::OnEvents(Revision revision, const std::vector<mvcc::EventBatc
 
 void WatchService::SetFacts(const FactsPtr& facts) {
   edge_.SetTerm(facts->term.value());
+  if (facts->attach_mode == mvcc::AttachMode::kDiverged) edge_.Diverged();
   if (!peers_.empty()) turns_.Now();  // their subscriptions may be waiting for the rules
 }
 

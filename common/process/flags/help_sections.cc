@@ -27,6 +27,7 @@ struct HelpSection {
   std::string_view words;  // A flag belongs to the first section that has a word of its name.
 };
 constexpr HelpSection kHelpSections[] = {
+    {"Attaching to etcd", "attach"},
     {"Cluster", "cluster discovery election heartbeat learners rejoin upstream zone"},
     {"Storage", "backend cache compaction corrupt gates snapshot store wal"},
     {"Client connections", "connections cors grpc http socket streams whitelist"},

@@ -68,6 +68,8 @@ struct FootprintVisitor {
     return {tick ? 0 : list.All()};
   }
   Footprint operator()(const mvcc::ReadLeaseOp& /*op*/) const { return {list.All()}; }
+  Footprint operator()(const mvcc::MirrorOp& /*op*/) const { return {list.All()}; }
+  Footprint operator()(const mvcc::AttachOp& /*op*/) const { return {list.All()}; }
   Footprint operator()(const mvcc::RangeOp& /*op*/) const { return {}; }
   Footprint operator()(const mvcc::CompactOp& /*op*/) const { return {}; }
   Footprint operator()(const mvcc::AlarmOp& /*op*/) const { return {}; }

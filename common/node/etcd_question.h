@@ -1,0 +1,31 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "common/api/node.h"
+#include "common/base/status.h"
+#include "common/base/time.h"
+
+namespace coppice::node {
+
+// EtcdQuestion is a request that the leader's core loop passes to the attached etcd, or one of the
+// coppice.Admin calls about it.
+struct EtcdQuestion {
+  int loop = 0;             // the I/O loop that asks
+  std::uint64_t token = 0;  // its name for the question
+  api::Method method = api::Method::kUnknown;
+  std::string request{};
+  Time deadline = kNever;
+  Time confirmed_at = 0;  // for calls that read or renew leases, as in replica::Lessor::Question
+};
+
+struct EtcdAnswer {
+  int loop = 0;
+  std::uint64_t token = 0;
+  bool again = false;  // nothing was changed, and the request is to be served anew a little later
+  Status status{};
+  std::string response{};
+};
+
+}  // namespace coppice::node

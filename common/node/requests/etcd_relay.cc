@@ -1,0 +1,105 @@
+#include "common/node/requests/etcd_relay.h"
+
+#include <fmt/format.h>
+
+#include <string>
+#include <utility>
+
+#include "common/api/errors.h"
+#include "common/api/methods.h"
+#include "common/api/relayed.h"
+#include "common/node/requests/state_access.h"
+#include "common/node/services/response.h"
+
+namespace coppice::node {
+namespace {
+
+constexpr std::size_t kRelayExpiredPerTurnMax = 1000;
+
+// Returns what to do instead, or null if an attached cluster serves the method.
+const char* InsteadWhileAttached(api::Method method) {
+  using api::Method;
+  if (method == Method::kSnapshot) return "it would lack the leases; take the backup from etcd";
+  if (method >= Method::kReadLeaseAdd && method <= Method::kReadLeaseSetDuration) {
+    return "read leases cannot hold back writes that go to etcd directly; cut over first";
+  }
+  const bool changes_rules = method >= Method::kAuthEnable &&
+                             method <= Method::kRoleRevokePermission &&
+                             api::FindMethod(method)->writes;
+  return changes_rules ? "change users and roles in etcd" : nullptr;
+}
+
+}  // namespace
+
+EtcdRelay::EtcdRelay(io::Loop& loop, int index, StateAccess& state, CorePort& core)
+    : loop_(loop), index_(index), state_(state), core_(core), turns_(loop, *this) {}
+
+void EtcdRelay::Register(MethodTable& table) {
+  table.Add<&EtcdRelay::Admin>(api::Method::kAttachStatus, *this);
+  table.Add<&EtcdRelay::Admin>(api::Method::kAttachCutover, *this);
+}
+
+bool EtcdRelay::Refuse(const Facts& facts, api::Method method, api::Replier& replier) {
+  const char* const instead = facts.attached ? InsteadWhileAttached(method) : nullptr;
+  if (instead == nullptr) return false;
+  replier.Fail(MakeStatus(StatusCode::kFailedPrecondition,
+                          fmt::format("coppice: {} is not available while the cluster is attached "
+                                      "to etcd: {}",
+                                      api::FindMethod(method)->name, instead)));
+  return true;
+}
+
+void EtcdRelay::Admin(const api::Request& request, std::unique_ptr<api::Replier> replier) {
+  Pass(request, std::move(replier));
+}
+
+void EtcdRelay::Pass(const api::Request& request, std::unique_ptr<api::Replier> replier,
+                     Time confirmed_at, Then then) {
+  if (!state_.facts()->is_leader) return state_.Forward(request, std::move(replier));
+  questions_.push_back({index_, pending_.Add({std::move(replier), request, std::move(then)}),
+                        request.method, std::string(request.bytes), request.deadline,
+                        confirmed_at});
+  turns_.Now();
+}
+
+void EtcdRelay::Answered(const std::vector<EtcdAnswer>& answers) {
+  for (const EtcdAnswer& answer : answers) {
+    Pending pending = pending_.Take(answer.token);
+    if (pending.replier == nullptr) continue;
+    if (answer.again) {
+      state_.Park(pending.request, std::move(pending.replier));
+    } else if (!answer.status.ok()) {
+      pending.replier->Fail(answer.status);
+    } else {
+      Respond(std::move(pending), answer.response);
+    }
+  }
+}
+
+// Clients such as Patroni compare the IDs and terms of all responses.
+void EtcdRelay::Respond(Pending pending, std::string_view response) {
+  const Facts& facts = *state_.facts();
+  const api::Request& request = pending.request;
+  api::ResponseHeader header;
+  std::string own;
+  if (const std::size_t size = api::ReadResponseHeader(request.method, response, header)) {
+    response.remove_prefix(size);
+    api::EncodeHeaderOnly({facts.cluster_id, facts.node, header.revision, facts.term}, own);
+    state_.marks().revision.Raise(header.revision);
+  }
+  api::MarkSuccess(request.method, request.bytes, loop_, state_.marks());
+  own += response;
+  if (pending.then) return pending.then(own, std::move(pending.replier));
+  const std::string_view piece = own;
+  pending.replier->Ok({&piece, 1}, ServedBy(facts));
+}
+
+void EtcdRelay::OnTurn(Time now) {
+  if (!questions_.empty()) core_.AskEtcd(std::exchange(questions_, {}));
+  for (std::size_t i = 0; i < kRelayExpiredPerTurnMax && pending_.NextDeadline() <= now; ++i) {
+    pending_.TakeExpired(now).replier->Fail(api::ToStatus(api::EtcdError::kTimeout));
+  }
+  turns_.At(pending_.NextDeadline());
+}
+
+}  // namespace coppice::node

@@ -1,0 +1,176 @@
+#include "voter/attach/calls.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "common/api/methods.h"
+#include "etcd/rpc.pb.h"
+
+namespace coppice::attach {
+namespace {
+
+constexpr std::size_t kCauseBytesMax = 300;
+
+bool CountsAsRequest(const Call& call) {
+  using api::Method;
+  return (call.method >= Method::kRange && call.method <= Method::kCompact) ||
+         (call.method >= Method::kLeaseGrant && call.method <= Method::kLeaseKeepAlive);
+}
+
+bool RefusesToken(const Status& status) {
+  return IsError(status, api::EtcdError::kInvalidAuthToken) ||
+         IsError(status, api::EtcdError::kAuthOldRevision) ||
+         IsError(status, api::EtcdError::kUserEmpty);
+}
+
+const char* RemedyFor(api::Method method, const Status& status) {
+  if (IsError(status, api::EtcdError::kUserEmpty)) {
+    return "; etcd has authentication enabled: give --attach-user or --attach-cert";
+  }
+  if (IsError(status, api::EtcdError::kPermissionDenied)) {
+    return "; the user of --attach-user or --attach-cert needs the root role";
+  }
+  const bool refused =
+      method == api::Method::kAuthenticate && IsError(status, api::EtcdError::kAuthFailed);
+  return refused ? "; check --attach-user and --attach-password-file" : "";
+}
+
+}  // namespace
+
+// A watch's cancel reason and some of etcd's errors have a prefix.
+bool IsError(const Status& status, api::EtcdError error) {
+  return MessageOf(status).ends_with(api::EtcdErrors()[static_cast<std::size_t>(error)].message);
+}
+
+std::string Printable(std::string text) {
+  std::ranges::replace_if(
+      text, [](char c) { return c < ' ' || c > '~'; }, '?');
+  return text;
+}
+
+CallId Calls::Add(Pending pending) {
+  const CallId id = ++context_.last_id;
+  Arm(id, pending_[id] = std::move(pending));
+  return id;
+}
+
+void Calls::Arm(CallId id, Pending& pending) {
+  if (pending.timeout == kNever) return;
+  deadlines_.erase({pending.deadline, id});
+  pending.deadline = context_.now + pending.timeout;
+  deadlines_.emplace(pending.deadline, id);
+}
+
+CallId Calls::Start(Call call, Micros timeout, Done done) {
+  const CallId id = Add({.call = std::move(call), .timeout = timeout, .done = std::move(done)});
+  Pending& pending = pending_[id];
+  pending.call.id = id;
+  Send(pending);
+  return id;
+}
+
+void Calls::Send(Pending& pending) {
+  if (pending.call.method != api::Method::kAuthenticate) pending.call.token = token_;
+  if (CountsAsRequest(pending.call)) ++started_;
+  context_.out.calls.push_back(pending.call);
+}
+
+void Calls::Cancel(CallId id) {
+  const auto at = pending_.find(id);
+  if (at == pending_.end()) return;
+  context_.out.cancels.push_back(id);
+  deadlines_.erase({at->second.deadline, id});
+  pending_.erase(at);
+}
+
+void Calls::Run(std::function<void()> work, std::function<void()> done) {
+  const CallId id = Add({.done = [done = std::move(done)](Reply& /*reply*/) { done(); }});
+  context_.out.jobs.push_back({id, std::move(work)});
+}
+
+void Calls::After(Micros delay, std::function<void()> done) {
+  Add({.timeout = delay, .done = [done = std::move(done)](Reply& /*reply*/) { done(); }});
+}
+
+void Calls::LogIn(std::function<void()> done) {
+  if (options_.user.empty()) return done();
+  awaiting_login_.push_back(std::move(done));
+  if (awaiting_login_.size() > 1) return;
+  etcdserverpb::AuthenticateRequest request;
+  request.set_name(options_.user);
+  request.set_password(options_.password);
+  const auto take = [this](const std::string& token) {
+    token_ = token;
+    for (const auto& waiting : std::exchange(awaiting_login_, {})) waiting();
+    return true;
+  };
+  Ask<etcdserverpb::AuthenticateResponse>(
+      api::Method::kAuthenticate, request, [take](auto& response) { take(response.token()); },
+      [take](const Status& status) {
+        return IsError(status, api::EtcdError::kAuthNotEnabled) && take("");
+      });
+}
+
+void Calls::Fail(std::string why) {
+  if (failure_.empty()) failure_ = Printable(std::move(why));
+}
+
+void Calls::Fail(api::Method method, const Status& status) {
+  Fail(fmt::format("{} failed: {}{}", api::FindMethod(method)->name,
+                   MessageOf(status).substr(0, kCauseBytesMax), RemedyFor(method, status)));
+}
+
+void Calls::Diverge(std::string why) {
+  diverged_ = true;
+  failure_ = std::move(why);
+}
+
+// etcd has not executed a request whose token it refuses.
+bool Calls::Repeat(Pending& pending, const Status& status) {
+  if (status.ok() || pending.call.id == 0 || pending.call.kind != Call::Kind::kUnary) return false;
+  if (pending.repeats > 0 && IsError(status, api::EtcdError::kLeaderChanged)) {
+    --pending.repeats;
+    Send(pending);
+    return true;
+  }
+  if (options_.user.empty() || pending.call.method == api::Method::kAuthenticate ||
+      !RefusesToken(status) || std::exchange(pending.logged_in_again, true)) {
+    return false;
+  }
+  const auto send = [this, id = pending.call.id] {
+    if (const auto at = pending_.find(id); at != pending_.end()) Send(at->second);
+  };
+  pending.call.token == token_ ? LogIn(send) : send();
+  return true;
+}
+
+void Calls::Take(Reply reply) {
+  const auto at = pending_.find(reply.id);
+  if (at == pending_.end() || !failure_.empty()) return;
+  Pending& pending = at->second;
+  if (!reply.last) {
+    Arm(reply.id, pending);
+    const Done done = pending.done;  // it may cancel the call
+    return done(reply);
+  }
+  if (CountsAsRequest(pending.call)) ++ended_;
+  if (Repeat(pending, reply.status)) return;
+  const Done done = std::move(pending.done);
+  deadlines_.erase({pending.deadline, reply.id});
+  pending_.erase(at);
+  done(reply);
+}
+
+void Calls::Expire() {
+  while (failure_.empty() && NextDeadline() <= context_.now) {
+    const CallId id = deadlines_.begin()->second;
+    const Pending& pending = pending_[id];
+    if (pending.call.id != 0) context_.out.cancels.push_back(id);
+    Take({.id = id,
+          .status = MakeStatus(StatusCode::kDeadlineExceeded,
+                               fmt::format("no answer within {} s", pending.timeout / kSecond))});
+  }
+}
+
+}  // namespace coppice::attach

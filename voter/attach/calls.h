@@ -1,0 +1,101 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "common/api/errors.h"
+#include "voter/attach/effects.h"
+#include "voter/attach/options.h"
+
+namespace coppice::attach {
+
+bool IsError(const Status& status, api::EtcdError error);
+
+// Replaces all but printable ASCII, as etcd's texts end up in logs and responses.
+std::string Printable(std::string text);
+
+// Calls has the outstanding calls, jobs and timers of one connection to etcd, each with the code
+// that takes its result. It logs in again when etcd refuses the token. After the first Fail no
+// result is delivered any more, and the owner ends the connection. Pure.
+class Calls {
+ public:
+  using Done = std::function<void(Reply& reply)>;
+  static constexpr Micros kTimeout = 5 * kSecond;
+
+  Calls(Context& context, const Options& options) : context_(context), options_(options) {}
+
+  // `timeout` counts from the start, and from each reply.
+  CallId Start(Call call, Micros timeout, Done done);
+  void Cancel(CallId id);
+  // A call that may be repeated. An error goes to `otherwise`, and fails the connection unless that
+  // returns true.
+  template <typename Response, typename Request>
+  void Ask(api::Method method, const Request& request, std::function<void(Response&)> done,
+           std::function<bool(const Status&)> otherwise = nullptr) {
+    Done parse = [this, method, done = std::move(done),
+                  otherwise = std::move(otherwise)](Reply& reply) {
+      Response response;
+      if (reply.status.ok() && !response.ParseFromString(reply.message)) {
+        reply.status = api::Malformed(response.GetTypeName());
+      }
+      if (reply.status.ok()) return done(response);
+      if (!otherwise || !otherwise(reply.status)) Fail(method, reply.status);
+    };
+    const CallId id = Start({.method = method, .request = request.SerializeAsString()}, kTimeout,
+                            std::move(parse));
+    pending_[id].repeats = kRepeatsMax;
+  }
+  // `work` runs on a worker thread, and must own what it uses: it may outlive this.
+  void Run(std::function<void()> work, std::function<void()> done);
+  void After(Micros delay, std::function<void()> done);
+  // Does nothing without a user, or if etcd has no authentication.
+  void LogIn(std::function<void()> done);
+
+  void Fail(std::string why);
+  void Fail(api::Method method, const Status& status);
+  // Fails because etcd's history is not this cluster's.
+  void Diverge(std::string why);
+  const std::string& failure() const { return failure_; }
+  bool diverged() const { return diverged_; }
+
+  void Take(Reply reply);
+  void Expire();
+  Time NextDeadline() const { return deadlines_.empty() ? kNever : deadlines_.begin()->first; }
+  // Calls of the KV and Lease services.
+  std::uint64_t requests_started() const { return started_; }
+  std::uint64_t requests_ended() const { return ended_; }
+
+ private:
+  static constexpr int kRepeatsMax = 3;
+  struct Pending {
+    Call call{};  // its ID is 0 for a job or timer
+    Micros timeout = kNever;
+    Time deadline = kNever;
+    Done done{};
+    int repeats = 0;  // that are left, after elections in etcd
+    bool logged_in_again = false;
+  };
+
+  CallId Add(Pending pending);
+  void Arm(CallId id, Pending& pending);
+  void Send(Pending& pending);
+  bool Repeat(Pending& pending, const Status& status);
+
+  Context& context_;
+  const Options& options_;
+  std::map<CallId, Pending> pending_;
+  std::set<std::pair<Time, CallId>> deadlines_;
+  std::string token_;
+  std::vector<std::function<void()>> awaiting_login_;
+  std::string failure_;
+  bool diverged_ = false;
+  std::uint64_t started_ = 0;
+  std::uint64_t ended_ = 0;
+};
+
+}  // namespace coppice::attach

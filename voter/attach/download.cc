@@ -1,0 +1,60 @@
+#include "voter/attach/download.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/mman.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdlib>
+#include <system_error>
+
+namespace coppice::attach {
+namespace {
+
+constexpr std::uint64_t kFreeBytesMin = 256U << 20;  // for the log and the store
+
+}  // namespace
+
+Download::~Download() {
+  if (mapped_ != nullptr) ::munmap(mapped_, size_);
+  if (fd_ >= 0) ::close(fd_);
+}
+
+void Download::Failed(std::string_view what) {
+  status_ = MakeStatus(StatusCode::kResourceExhausted,
+                       fmt::format("cannot {} a temporary file in {}: {}", what, directory_,
+                                   std::generic_category().message(errno)));
+}
+
+void Download::Append(std::string_view bytes) {
+  if (!status_.ok()) return;
+  if (fd_ < 0) {
+    std::string path = directory_ + "/etcd-snapshot-XXXXXX";
+    fd_ = ::mkostemp(path.data(), O_CLOEXEC);
+    if (fd_ < 0) return Failed("create");
+    ::unlink(path.c_str());
+  }
+  struct statvfs space {};
+  if (::fstatvfs(fd_, &space) == 0 && space.f_bavail * space.f_frsize < kFreeBytesMin) {
+    errno = ENOSPC;
+    return Failed("write");
+  }
+  while (!bytes.empty()) {
+    const ssize_t written = ::write(fd_, bytes.data(), bytes.size());
+    if (written < 0 && errno == EINTR) continue;
+    if (written < 0) return Failed("write");
+    bytes.remove_prefix(static_cast<std::size_t>(written));
+    size_ += static_cast<std::size_t>(written);
+  }
+}
+
+Status Download::Finish() {
+  if (!status_.ok() || size_ == 0) return status_;
+  void* const mapped = ::mmap(nullptr, size_, PROT_READ, MAP_SHARED, fd_, 0);
+  mapped == MAP_FAILED ? Failed("map") : void(mapped_ = mapped);
+  return status_;
+}
+
+}  // namespace coppice::attach

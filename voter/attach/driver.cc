@@ -1,0 +1,178 @@
+#include "voter/attach/driver.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "common/base/log.h"
+#include "common/mvcc/leases.h"
+#include "common/state/machine.h"
+#include "voter/attach/follower.h"
+
+namespace coppice::attach {
+
+Driver::Driver(const Environment& environment, Options options, std::uint64_t own_cluster,
+               Micros election_timeout)
+    : env_(environment),
+      options_(std::move(options)),
+      own_cluster_(own_cluster),
+      election_timeout_(election_timeout) {
+  ReadStore();
+}
+
+Driver::~Driver() = default;
+
+void Driver::Stop() {
+  link_.reset();
+  worker_.reset();
+}
+
+void Driver::AddMetrics(metrics::Registry& registry) {
+  const auto read = [](const std::atomic<std::int64_t>& value, double unit = 1) {
+    return [&value, unit] { return static_cast<double>(value.load()) / unit; };
+  };
+  registry.AddGauge("coppice_attach_mode",
+                    "0 never attached, 1 loading, 2 following, 3 fencing, 4 own, 5 diverged", {},
+                    read(shown_.mode));
+  registry.AddGauge("coppice_attach_verified_revision",
+                    "The last compaction whose hash was equal to etcd's", {},
+                    read(shown_.verified_revision));
+  registry.AddGauge("coppice_attach_connected", "1 if this voter leads and can use etcd", {},
+                    read(shown_.connected));
+  registry.AddGauge("coppice_attach_lag_seconds",
+                    "How long the oldest uncopied change has waited, or etcd has been unusable", {},
+                    read(shown_.lag_us, kSecond));
+  registry.AddGauge("coppice_attach_lag_revisions", "Known revisions of etcd that are not copied",
+                    {}, read(shown_.lag_revisions));
+  registry.AddCounterFunction("coppice_attach_barriers_total",
+                              "Reads of etcd's revision for ReadIndex rounds", {},
+                              read(shown_.barriers));
+  registry.AddCounterFunction("coppice_attach_loads_total", "Loads of a snapshot of etcd", {},
+                              read(shown_.loads));
+  registry.AddCounterFunction("coppice_attach_writes_total", "Writes passed to etcd", {},
+                              read(shown_.writes));
+}
+
+void Driver::Appended(std::span<const EntryPtr> entries) {
+  if (entries.empty()) return;
+  const Index before = newest_change_;
+  newest_change_ = std::min(newest_change_, entries.front()->index() - 1);
+  for (const EntryPtr& entry : entries) {
+    if (state::ChangesAttachment(*entry)) newest_change_ = entry->index();
+  }
+  stale_ = stale_ || newest_change_ != before;
+}
+
+void Driver::Ask(std::vector<node::EtcdQuestion> questions) {
+  std::move(questions.begin(), questions.end(), std::back_inserter(input_.questions));
+  stale_ = true;
+}
+
+void Driver::ReadStore() {
+  stale_ = false;
+  bool has_leases = false;
+  env_.store.Visit([&](const mvcc::ReadView& view) {
+    replica_.applied = view.applied;
+    replica_.revision = view.revision;
+    replica_.compaction = view.compact_revision;
+    replica_.state = view.attachment == nullptr ? mvcc::Attachment() : *view.attachment;
+    replica_.rules = view.rules;
+    applied_term_ = view.term;
+    has_leases = view.attachment == nullptr && mvcc::LeaseCount(view) > 0;
+  });
+  replica_.has_alarm = !env_.store.Alarms().empty();
+  replica_.memory_shortage = env_.store.MemoryShortage();
+  mode_ = replica_.mode();
+  const bool never = mode_ == mvcc::AttachMode::kNone;
+  const bool wanted = !options_.endpoints.empty();
+  attached_ = never ? wanted || newest_change_ > replica_.applied : mode_ != mvcc::AttachMode::kOwn;
+  shown_.mode = static_cast<std::int64_t>(never && wanted ? mvcc::AttachMode::kLoading : mode_);
+  shown_.verified_revision = replica_.state.verified_revision;
+  const bool has_data = replica_.revision > 1 || has_leases || replica_.rules->revision > 1;
+  if (!never || !wanted || !has_data || std::exchange(refused_, true)) return;
+  COPPICE_LOG(kError,
+              "--attach-etcd needs a new cluster, but this voter has data of its own, at revision "
+              "{}, and exits: remove the flag, or use empty data directories",
+              replica_.revision);
+}
+
+void Driver::StepAttached(Time now, voter::RaftDriver::Output& done, node::Log::Output& output) {
+  if (stale_) ReadStore();
+  const raft::Status& status = env_.raft.status();
+  const bool leads = status.role == raft::Role::kLeader && !refused_;
+  if (follower_ != nullptr && (!leads || status.term != term_)) {
+    Perform(follower_->Stop(), output);
+    last_id_ = std::exchange(follower_, nullptr)->last_id();
+    input_.proposed.reset();
+  }
+  Input input = std::exchange(input_, {});
+  if (leads && follower_ == nullptr && (attached_ || !input.questions.empty())) {
+    term_ = status.term;
+    follower_ = std::make_unique<Follower>(
+        now, Follower::Config{own_cluster_, election_timeout_, last_id_}, options_, env_.store);
+  }
+  if (attached_) {
+    for (const raft::ReadReady& read : done.reads) input.confirmed.push_back({read.id, read.index});
+    done.reads.clear();
+  }
+  if (follower_ == nullptr) {
+    for (const node::EtcdQuestion& question : input.questions) {
+      output.etcd.push_back({question.loop, question.token, /*again=*/true});
+    }
+    shown_.connected = shown_.lag_us = shown_.lag_revisions = 0;
+    return;
+  }
+  for (const raft::ProposeResult& result : done.proposed) {
+    if (result.token != kToken) continue;
+    const auto* const accepted = std::get_if<raft::Accepted>(&result.outcome);
+    input.proposed = accepted != nullptr ? accepted->index : Index();
+  }
+  replica_.caught_up = applied_term_ == term_;
+  replica_.voters = env_.raft.core().configuration().voters.size();
+  const Follower::Figures before = follower_->figures();
+  Perform(follower_->Step(now, replica_, std::move(input)), output);
+  const Follower::Figures figures = follower_->figures();
+  shown_.connected = figures.connected ? 1 : 0;
+  shown_.lag_us = figures.lag;
+  shown_.lag_revisions = std::max<Revision>(figures.etcd_revision - replica_.revision, 0);
+  shown_.barriers += static_cast<std::int64_t>(figures.barriers - before.barriers);
+  shown_.loads += static_cast<std::int64_t>(figures.loads - before.loads);
+  shown_.writes += static_cast<std::int64_t>(figures.writes - before.writes);
+  if (!attached_ && follower_->finished()) last_id_ = std::exchange(follower_, nullptr)->last_id();
+}
+
+void Driver::Perform(Output effects, node::Log::Output& output) {
+  const auto arrive = [this](Reply reply) {
+    input_.replies.push_back(std::move(reply));
+    env_.turns.Now();
+  };
+  if (effects.disconnect) link_.reset();
+  if (effects.connect) link_ = options_.connect(env_.turns.loop(), *effects.connect, arrive);
+  for (Call& call : effects.calls) link_->Start(std::move(call));
+  for (const CallId id : effects.cancels) link_->Cancel(id);
+  for (Job& job : effects.jobs) {
+    if (worker_ == nullptr) {
+      worker_ =
+          env_.host.MakeWorker(env_.turns.loop(), "attach", process::Host::Urgency::kOneWaits);
+    }
+    worker_->Run(std::move(job.work), [arrive, id = job.id] { arrive({.id = id}); });
+  }
+  if (effects.proposal) {
+    const std::uint32_t crc = Entry::PayloadCrc(*effects.proposal);
+    if (!env_.raft.Propose({kToken, RecordKind::kCommand, *std::move(effects.proposal), crc})) {
+      input_.proposed = Index();
+      stale_ = true;
+    }
+  }
+  for (const Round& round : effects.rounds) {
+    output.rounds.emplace_back(replica::ReadGate::UpstreamAnswer{round.id, round.index});
+  }
+  std::move(effects.answers.begin(), effects.answers.end(), std::back_inserter(output.etcd));
+  if (effects.resign) env_.raft.Input(raft::ResignLeadership{});
+}
+
+Time Driver::NextDeadline() const {
+  return follower_ == nullptr ? kNever : follower_->NextDeadline();
+}
+
+}  // namespace coppice::attach

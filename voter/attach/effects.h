@@ -1,0 +1,79 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/auth/rules.h"
+#include "common/base/ids.h"
+#include "common/base/time.h"
+#include "common/mvcc/types/attachment.h"
+#include "common/node/etcd_question.h"
+#include "voter/attach/link.h"
+
+// The inputs and effects of attach::Follower.
+namespace coppice::attach {
+
+// Replica is the leader's own state, as applied.
+struct Replica {
+  bool caught_up = false;  // every entry of an earlier term is applied
+  Index applied;
+  Revision revision = 1;
+  Revision compaction = 0;
+  mvcc::Attachment state;
+  auth::RulesPtr rules;
+  std::size_t voters = 0;
+  bool has_alarm = false;
+  std::string memory_shortage;  // mvcc::Store::MemoryShortage
+
+  mvcc::AttachMode mode() const { return state.mode; }
+};
+
+struct Round {
+  std::uint64_t id = 0;
+  Index index;
+};
+
+struct Input {
+  std::vector<std::uint64_t> rounds;  // ReadIndex rounds that have arrived
+  std::vector<Round> confirmed;       // by Raft
+  std::vector<Reply> replies;         // of the current link, and the ends of jobs
+  std::vector<node::EtcdQuestion> questions;
+  // Raft's answer to the last proposal: its index, or 0 if it was not appended.
+  std::optional<Index> proposed;
+};
+
+// Job is work for a worker thread. An empty Reply with its ID reports its end.
+struct Job {
+  CallId id = 0;
+  std::function<void()> work;
+};
+
+// To be carried out in this order.
+struct Output {
+  bool disconnect = false;             // no reply of the old link may follow
+  std::optional<std::size_t> connect;  // to this endpoint
+  std::vector<Call> calls;
+  std::vector<CallId> cancels;
+  std::vector<Job> jobs;
+  std::optional<std::string> proposal;  // an encoded command
+  std::vector<Round> rounds;            // that may be served at this index
+  std::vector<node::EtcdAnswer> answers;
+  bool resign = false;
+};
+
+// Context is what all parts of a Follower see during a step.
+struct Context {
+  Time now = 0;
+  Replica replica;
+  Output out;
+  CallId last_id = 0;
+  std::uint64_t barriers = 0;  // sent so far
+  std::uint64_t loads = 0;     // begun so far
+  std::uint64_t writes = 0;    // passed to etcd so far
+};
+
+}  // namespace coppice::attach

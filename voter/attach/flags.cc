@@ -1,0 +1,83 @@
+#include "voter/attach/flags.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/io/settings_file.h"
+#include "common/tls/credentials.h"
+
+namespace coppice::attach {
+namespace {
+
+Status BadAttachFlags(std::string_view why) {
+  return MakeStatus(StatusCode::kInvalidArgument, why);
+}
+
+}  // namespace
+
+void Flags::Add(process::CommandLine& line) {
+  line.Urls("--attach-etcd", addresses_.urls,
+            "Client URLs of the etcd members that a new cluster copies and serves");
+  line.Text("--attach-cacert", ca_file_,
+            "CA certificates that verify etcd (default: the system's)");
+  line.Text("--attach-cert", cert_file_, "Client certificate for etcd");
+  line.Text("--attach-key", key_file_, "Key of --attach-cert");
+  line.Text("--attach-user", user_, "User in etcd, with the root role");
+  line.Text("--attach-password-file", password_file_, "File with the password of --attach-user");
+}
+
+Status Flags::Resolve() {
+  const std::vector<api::Url>& urls = addresses_.urls;
+  const bool has_tls_files = !(ca_file_ + cert_file_ + key_file_).empty();
+  if (urls.empty()) return OkStatus();  // the others may stay after a cutover
+  if (std::ranges::any_of(urls, [](const api::Url& url) { return url.AnyPort(); })) {
+    return BadAttachFlags("--attach-etcd: each URL needs a port other than 0");
+  }
+  if (user_.empty() != password_file_.empty()) {
+    return BadAttachFlags("--attach-user and --attach-password-file must be given together");
+  }
+  if (cert_file_.empty() != key_file_.empty()) {
+    return BadAttachFlags("--attach-cert and --attach-key must be given together");
+  }
+  if (!password_file_.empty()) {
+    StatusOr<std::string> contents = io::ReadSettingsFile(password_file_);
+    if (!contents.ok()) return Annotate(contents.status(), "--attach-password-file");
+    password_ = *std::move(contents);
+    if (password_.starts_with("\xef\xbb\xbf")) password_.erase(0, 3);
+    while (password_.ends_with('\n') || password_.ends_with('\r')) password_.pop_back();
+    if (password_.empty()) return BadAttachFlags("--attach-password-file: the file is empty");
+  }
+  if (std::ranges::any_of(urls, &api::Url::tls)) return OpenTls();
+  if (!has_tls_files) return OkStatus();
+  return BadAttachFlags("--attach-cacert and --attach-cert need https:// URLs in --attach-etcd");
+}
+
+Status Flags::OpenTls() {
+  tls::Options options;
+  options.cert_file = cert_file_;
+  options.key_file = key_file_;
+  options.trusted_ca_file = ca_file_;
+  for (const auto& [protocol, filter] :
+       {std::pair("h2", &addresses_.grpc_tls), std::pair("http/1.1", &addresses_.http_tls)}) {
+    options.protocols = {protocol};
+    StatusOr<io::MakeStreamFilter> made = tls::MakeFilters(options);
+    if (!made.ok()) return Annotate(made.status(), "--attach-etcd");
+    *filter = *std::move(made);
+  }
+  return OkStatus();
+}
+
+Options Flags::OptionsFor(process::Host& host, const std::string& directory) const {
+  Options options;
+  for (const api::Url& url : addresses_.urls) options.endpoints.push_back(url.ToString());
+  options.user = user_;
+  options.password = password_;
+  EtcdAddresses addresses = addresses_;
+  addresses.download_directory = directory;
+  options.connect = [&host, addresses](io::Loop& loop, std::size_t endpoint, Link::Sink sink) {
+    return MakeGrpcLink(host, loop, addresses, endpoint, std::move(sink));
+  };
+  return options;
+}
+
+}  // namespace coppice::attach

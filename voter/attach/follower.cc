@@ -1,0 +1,297 @@
+#include "voter/attach/follower.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "common/api/wire/parse.h"
+#include "common/base/coding.h"
+#include "common/base/log.h"
+#include "voter/attach/survey.h"
+
+namespace coppice::attach {
+namespace {
+
+constexpr Micros kReconnectMin = 50 * kMillisecond;
+constexpr Micros kReconnectMax = 2 * kSecond;
+constexpr Micros kReloadMax = 30 * kSecond;  // each load costs etcd a snapshot
+constexpr Micros kSettledAfter = 10 * kSecond;
+constexpr Micros kWritesWaitMax = 3 * kSecond;  // for a usable member
+constexpr std::size_t kSurveysMax = 64;
+constexpr const char* kNoFlag =
+    "the leader was started without --attach-etcd; give it to all voters";
+
+}  // namespace
+
+Follower::Follower(Time now, const Config& config, const Options& options, const mvcc::Store& store)
+    : config_(config),
+      options_(options),
+      store_(store),
+      relay_(context_, config.election_timeout),
+      cutover_(context_, store),
+      logged_(options.endpoints.size()),
+      unhealthy_since_(now) {
+  context_.last_id = config.first_id;
+}
+
+Output Follower::Step(Time now, Replica replica, Input input) {
+  context_.now = now;
+  context_.replica = std::move(replica);
+  log_.Step(input.proposed);
+  rounds_.Take(input);
+  if (session_) {
+    for (Reply& reply : input.replies) session_->calls.Take(std::move(reply));
+    session_->calls.Expire();
+    if (!session_->calls.failure().empty()) EndSession();
+  }
+  if (context_.replica.caught_up) {
+    LogDivergence();
+    cutover_.Step(session_ ? &*session_ : nullptr, log_);
+  }
+  for (node::EtcdQuestion& question : input.questions) Take(std::move(question));
+  if (session_) StepSession(*session_);
+  if (session_ && !session_->calls.failure().empty()) EndSession();
+  if (ShouldConnect() && now >= connect_at_ && options_.endpoints.empty()) {
+    if (std::exchange(failure_, kNoFlag).empty()) COPPICE_LOG(kError, "attach: {}", kNoFlag);
+    context_.out.resign = true;
+    connect_at_ = now + config_.election_timeout;
+  } else if (ShouldConnect() && now >= connect_at_) {
+    context_.out.connect = next_endpoint_;
+    loads_before_ = context_.loads;
+    session_.emplace(context_, options_, store_, config_.own_cluster, next_endpoint_);
+  }
+  rounds_.Release(session_ && session_->usable() &&
+                  context_.replica.mode() != mvcc::AttachMode::kLoading);
+  return std::exchange(context_.out, {});
+}
+
+// A session starts from the applied state, so nothing may be on its way into the log.
+bool Follower::ShouldConnect() const {
+  const Replica& replica = context_.replica;
+  if (session_ || !replica.caught_up || !log_.idle() || !divergence_.empty()) return false;
+  if (replica.mode() == mvcc::AttachMode::kNone) return !options_.endpoints.empty();
+  return replica.mode() < mvcc::AttachMode::kOwn;
+}
+
+// The order is that of priority in the log. No key is copied under rules that may be out of date.
+void Follower::StepSession(Session& session) {
+  const Replica& replica = context_.replica;
+  if (replica.mode() == mvcc::AttachMode::kOwn) {
+    session.users.Stop();
+    return WatchOldEtcd(session);
+  }
+  if (session.inspector.passed()) {
+    session.inspector.Step(log_);
+    if (replica.mode() != mvcc::AttachMode::kNone) session.users.Step(log_);
+    if (session.inspector.TakeAlarmHint()) session.fence.ClearAborted();
+    if (!session.copier && session.users.fresh()) {
+      session.copier.emplace(context_, session.calls, session.barrier, store_, options_.limits);
+    }
+  }
+  if (session.copier) {
+    const bool may_copy = session.users.fresh() && replica.memory_shortage.empty();
+    session.copier->Step(log_, may_copy);
+    if (replica.mode() != mvcc::AttachMode::kLoading) rounds_.Ask(session.barrier);
+  }
+  session.barrier.Step();
+  if (!session.usable() || !session.copier->caught_up()) {
+    if (std::exchange(healthy_since_, kNever) != kNever) unhealthy_since_ = context_.now;
+  } else if (healthy_since_ == kNever) {
+    healthy_since_ = context_.now;
+    failure_.clear();
+    if (std::exchange(logged_[session.endpoint], "following") == "following") return;
+    COPPICE_LOG(kInfo, "attach: following etcd {} at {}, from revision {}",
+                session.inspector.version(), options_.endpoints[session.endpoint],
+                replica.revision);
+  }
+}
+
+// The connection that completed the cutover stays until etcd is stopped.
+void Follower::WatchOldEtcd(const Session& session) {
+  const Revision revision = session.copier ? session.copier->received() : 0;
+  if (revision <= cutover_.final_revision() || !failure_.empty()) return;
+  failure_ = fmt::format(
+      "etcd has taken writes after the cutover at revision {}, and this cluster lacks them: its "
+      "alarm was cleared; stop etcd",
+      cutover_.final_revision());
+  COPPICE_LOG(kError, "attach: {}", failure_);
+}
+
+void Follower::EndSession() {
+  const Session& session = *session_;
+  const std::string why =
+      fmt::format("etcd at {}: {}", options_.endpoints[session.endpoint], session.calls.failure());
+  const bool attached = context_.replica.mode() < mvcc::AttachMode::kOwn;
+  unverified_ = session.inspector.passed() ? 0 : unverified_ + 1;
+  if (unverified_ == 0 || session.inspector.foreign()) foreign_ = unverified_ == 0 ? "" : why;
+  // One wrong URL among right ones is a mistake in the flags, and not a replaced etcd.
+  if (!foreign_.empty() && unverified_ >= options_.endpoints.size()) divergence_ = foreign_;
+  if (session.calls.diverged()) divergence_ = session.calls.failure();
+  if (attached) failure_ = why;
+  if (attached && std::exchange(logged_[session.endpoint], why) != why) {
+    COPPICE_LOG(kWarn, "attach: cannot follow {}", why);
+  }
+  if (healthy_since_ != kNever) {
+    if (context_.now - healthy_since_ >= kSettledAfter) failures_ = 0;
+    unhealthy_since_ = context_.now;
+  }
+  healthy_since_ = kNever;
+  const auto passes = std::min<std::size_t>(failures_++ / options_.endpoints.size(), 10);
+  const bool loaded = context_.loads > loads_before_ && !session.copier->caught_up();
+  connect_at_ =
+      context_.now + std::min(kReconnectMin << passes, loaded ? kReloadMax : kReconnectMax);
+  next_endpoint_ = (session.endpoint + 1) % options_.endpoints.size();
+  session_.reset();
+  context_.out.disconnect = true;
+  context_.out.calls.clear();
+  context_.out.cancels.clear();
+  relay_.ConnectionEnded(api::ToStatus(api::EtcdError::kTimeoutDueToConnectionLost));
+  rounds_.ConnectionEnded();
+  cutover_.ConnectionEnded(why);
+  AnswerSurveys({});
+}
+
+void Follower::LogDivergence() {
+  if (divergence_.empty() || !log_.idle()) return;
+  mvcc::Attachment state = context_.replica.state;
+  if (state.mode >= mvcc::AttachMode::kOwn) return divergence_.clear();
+  COPPICE_LOG(kError, "attach: this cluster has diverged from etcd, and stops serving: {}",
+              divergence_);
+  if (state.mode == mvcc::AttachMode::kFencing) {
+    COPPICE_LOG(kError, "attach: etcd may still have the cutover's alarm; disarm it by hand");
+  }
+  state.mode = mvcc::AttachMode::kDiverged;
+  state.reason = divergence_;
+  log_.Propose(std::move(state));
+}
+
+void Follower::Take(node::EtcdQuestion question) {
+  const mvcc::AttachMode mode = context_.replica.mode();
+  if (question.method >= api::Method::kAttachStatus) return TakeAdmin(std::move(question));
+  if (mode == mvcc::AttachMode::kDiverged) {
+    return Answer(context_, question, {.status = api::ToStatus(mvcc::Error::kDiverged)});
+  }
+  const bool held = mode == mvcc::AttachMode::kOwn || cutover_.holds_writes();
+  if (!held && session_ && session_->usable()) {
+    const std::uint64_t id = VarintFieldOf(question.request, 2);
+    if (question.method == api::Method::kLeaseGrant && id != 0) {
+      cutover_.Regranted(static_cast<std::int64_t>(id));
+    }
+    return relay_.Pass(*session_, std::move(question));
+  }
+  if (held || failure_.empty() || context_.now - unhealthy_since_ < kWritesWaitMax) {
+    return Answer(context_, question, {.again = true});
+  }
+  Answer(context_, question,
+         {.status = MakeStatus(StatusCode::kUnavailable, "coppice: cannot use " + failure_)});
+}
+
+void Follower::TakeAdmin(node::EtcdQuestion question) {
+  if (!context_.replica.caught_up) return Answer(context_, question, {.again = true});
+  Session* const session = session_ ? &*session_ : nullptr;
+  coppice::AttachCutoverRequest cutover;
+  coppice::AttachStatusRequest status;
+  const bool changes = question.method == api::Method::kAttachCutover;
+  Status outcome = changes ? api::ParseMessage(question.request, cutover)
+                           : api::ParseMessage(question.request, status);
+  if (outcome.ok() && changes) {
+    outcome = cutover.abort() ? cutover_.Abort(session) : cutover_.Start(session, cutover.force());
+  }
+  if (!outcome.ok() || !status.survey() || session == nullptr) {
+    return Answer(context_, question,
+                  {.status = outcome, .response = Report().SerializeAsString()});
+  }
+  if (surveys_.size() >= kSurveysMax) return Answer(context_, question, {.again = true});
+  surveys_.push_back(std::move(question));
+  if (surveys_.size() > 1) return;
+  SurveyDirectUse(*session, options_, [this](const auto& uses) { AnswerSurveys(uses); });
+}
+
+void Follower::AnswerSurveys(const std::vector<coppice::EtcdMemberUse>& uses) {
+  coppice::AttachStatusResponse report = Report();
+  for (const coppice::EtcdMemberUse& use : uses) *report.add_direct_use() = use;
+  for (const node::EtcdQuestion& question : std::exchange(surveys_, {})) {
+    Answer(context_, question, {.response = report.SerializeAsString()});
+  }
+}
+
+std::string Follower::Problem() const {
+  const Replica& replica = context_.replica;
+  if (replica.mode() == mvcc::AttachMode::kDiverged) return replica.state.reason;
+  if (!failure_.empty() || !session_ || replica.mode() == mvcc::AttachMode::kOwn) return failure_;
+  if (!replica.memory_shortage.empty()) return "copying is paused: " + replica.memory_shortage;
+  const bool stale = session_->copier && !session_->users.fresh();
+  return stale ? "etcd has not confirmed its users and roles for two seconds" : "";
+}
+
+coppice::AttachStatusResponse Follower::Report() const {
+  const mvcc::Attachment& state = context_.replica.state;
+  const Figures now = figures();
+  coppice::AttachStatusResponse report;
+  const bool connecting = state.mode == mvcc::AttachMode::kNone && !options_.endpoints.empty();
+  report.set_mode(static_cast<coppice::AttachStatusResponse::Mode>(
+      connecting ? mvcc::AttachMode::kLoading : state.mode));
+  if (session_ && session_->inspector.passed()) {
+    report.set_endpoint(options_.endpoints[session_->endpoint]);
+    report.set_etcd_version(session_->inspector.version());
+    report.set_etcd_members(session_->inspector.members());
+  }
+  report.set_etcd_cluster_id(state.etcd_cluster);
+  report.set_etcd_revision(now.etcd_revision);
+  report.set_revision(context_.replica.revision);
+  report.set_lag_us(now.lag);
+  report.set_verified_revision(state.verified_revision);
+  report.set_verified_hash(state.verified_hash);
+  report.set_problem(Problem());
+  const bool loads = session_ && session_->copier && !cutover_.running();
+  report.set_activity(loads ? session_->copier->activity() : cutover_.activity());
+  report.set_cutover_running(cutover_.running());
+  if (!cutover_.running() && state.mode < mvcc::AttachMode::kOwn) {
+    report.set_cutover_error(cutover_.error().empty() ? state.reason : cutover_.error());
+  }
+  report.set_cutover_pause_us(cutover_.pause());
+  return report;
+}
+
+Follower::Figures Follower::figures() const {
+  const Replica& replica = context_.replica;
+  Figures figures{
+      .barriers = context_.barriers, .loads = context_.loads, .writes = context_.writes};
+  if (replica.mode() >= mvcc::AttachMode::kOwn) return figures;
+  figures.connected = session_ && session_->usable();
+  figures.etcd_revision = replica.revision;
+  if (session_ && session_->copier) {
+    figures.etcd_revision = std::max(
+        {replica.revision, session_->barrier.newest().revision, session_->copier->received()});
+  }
+  const Time since =
+      healthy_since_ == kNever ? unhealthy_since_ : session_->copier->waiting_since();
+  const bool attached = replica.mode() != mvcc::AttachMode::kNone || !options_.endpoints.empty();
+  if (since != kNever && attached) figures.lag = context_.now - since;
+  return figures;
+}
+
+Output Follower::Stop() {
+  relay_.ConnectionEnded(api::ToStatus(api::EtcdError::kLeaderChanged));
+  for (const node::EtcdQuestion& question : surveys_) Answer(context_, question, {.again = true});
+  context_.out.disconnect = true;
+  return std::exchange(context_.out, {});
+}
+
+Time Follower::NextDeadline() const {
+  Time next = std::min(log_.NextDeadline(), cutover_.NextDeadline());
+  if (!divergence_.empty() && log_.idle()) return 0;
+  if (ShouldConnect()) next = std::min(next, connect_at_);
+  if (!session_) return next;
+  next = std::min(next, session_->calls.NextDeadline());
+  if (context_.replica.mode() == mvcc::AttachMode::kOwn) return next;
+  next = std::min(next, session_->barrier.NextDeadline());
+  if (!session_->inspector.passed()) return next;
+  if (context_.replica.mode() != mvcc::AttachMode::kNone) {
+    next = std::min(next, session_->users.NextDeadline());
+  }
+  return session_->copier ? std::min(next, session_->copier->NextDeadline()) : next;
+}
+
+}  // namespace coppice::attach

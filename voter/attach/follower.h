@@ -1,0 +1,84 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "coppice.pb.h"
+#include "voter/attach/cutover.h"
+#include "voter/attach/relay.h"
+#include "voter/attach/rounds.h"
+
+namespace coppice::attach {
+
+// Follower is all that the leader of an attached cluster does, for one term (ADR 0044). It keeps a
+// Session with one etcd member at a time, and tries the next when that fails.
+//
+// Pure: inputs and `now` in, effects out. Only its jobs read the store. Thread: the core loop's.
+class Follower {
+ public:
+  struct Config {
+    std::uint64_t own_cluster = 0;
+    Micros election_timeout = kSecond;
+    CallId first_id = 0;  // above the IDs of earlier terms' jobs
+  };
+  struct Figures {
+    bool connected = false;
+    Micros lag = 0;
+    Revision etcd_revision = 0;
+    std::uint64_t barriers = 0;
+    std::uint64_t loads = 0;
+    std::uint64_t writes = 0;
+  };
+
+  // `options` and `store` outlive this and its jobs.
+  Follower(Time now, const Config& config, const Options& options, const mvcc::Store& store);
+
+  Output Step(Time now, Replica replica, Input input);
+  // The term has ended: answers what is in flight.
+  Output Stop();
+  Time NextDeadline() const;
+  // Whether it has nothing left to do or tell in a cluster that is not attached.
+  bool finished() const { return !session_ && cutover_.pause() == 0 && !cutover_.running(); }
+  Figures figures() const;
+  CallId last_id() const { return context_.last_id; }
+
+ private:
+  bool ShouldConnect() const;
+  void StepSession(Session& session);
+  void WatchOldEtcd(const Session& session);
+  void EndSession();
+  void LogDivergence();
+  void Take(node::EtcdQuestion question);
+  void TakeAdmin(node::EtcdQuestion question);
+  void AnswerSurveys(const std::vector<coppice::EtcdMemberUse>& uses);
+  std::string Problem() const;
+  coppice::AttachStatusResponse Report() const;
+
+  const Config config_;
+  const Options& options_;
+  const mvcc::Store& store_;
+  Context context_;
+  Proposer log_{context_};
+  Rounds rounds_{context_};
+  Relay relay_;
+  Cutover cutover_;
+  std::optional<Session> session_;
+  std::vector<node::EtcdQuestion> surveys_;  // that wait for the one in progress
+
+  Time connect_at_ = 0;
+  std::size_t next_endpoint_ = 0;
+  std::size_t failures_ = 0;         // of sessions, since one was healthy for a while
+  std::size_t unverified_ = 0;       // sessions in a row that did not pass the first checks
+  std::string foreign_;              // the failure of one of those that found another cluster
+  std::uint64_t loads_before_ = 0;   // the session
+  std::vector<std::string> logged_;  // the last failure of each endpoint
+  std::string failure_;              // the last of all; empty once a session has caught up
+  std::string divergence_;           // to be logged
+  Time healthy_since_ = kNever;
+  Time unhealthy_since_;
+};
+
+}  // namespace coppice::attach

@@ -1,0 +1,183 @@
+#include "voter/attach/snapshot.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "absl/container/flat_hash_map.h"
+#include "common/auth/rows.h"
+#include "common/backup/etcd_auth.h"
+#include "common/backup/etcd_rows.h"
+#include "common/base/coding.h"
+#include "common/mvcc/etcd_row.h"
+
+namespace coppice::attach {
+namespace {
+
+constexpr Micros kDownloadSilenceMax = 30 * kSecond;
+constexpr std::int64_t kPageKeys = 256;
+constexpr std::uint32_t kModRevisionField = 3;  // of mvccpb.KeyValue
+
+Status BadSnapshotRow() {
+  return MakeStatus(StatusCode::kDataLoss, "a row of etcd's snapshot is malformed");
+}
+
+// The encoded KeyValue of each key as of `revision`. It is empty for a deleted key.
+using KeyValues = absl::flat_hash_map<std::string_view, std::string_view>;
+
+StatusOr<KeyValues> KeyValuesAt(const backup::BoltReader& bolt, Revision revision) {
+  KeyValues found;
+  COPPICE_RETURN_IF_ERROR(
+      bolt.Scan(backup::kKeyBucket, [&](std::string_view key, std::string_view value) {
+        mvcc::RowId id;
+        bool tombstone = false;
+        if (!backup::ParseEtcdKey(key, id, tombstone)) return BadSnapshotRow();
+        if (id.main > revision || value.empty()) return OkStatus();
+        found[BytesFieldOf(value, 1)] = tombstone ? std::string_view() : value;
+        return OkStatus();
+      }));
+  return found;
+}
+
+// Calls `visit` with each encoded KeyValue of the store, until it returns false.
+template <typename Visit>
+Status VisitStoreKeys(const mvcc::Store& store, mvcc::RangeOp op, Visit visit) {
+  op.range = {.begin = std::string(1, '\0'), .end = {}, .unbounded = true};
+  op.limit = kPageKeys;
+  for (bool more = true; more;) {
+    mvcc::RangeResult page;
+    mvcc::Error error = mvcc::Error::kNone;
+    store.Visit([&](const mvcc::ReadView& view) { error = store.Range(view, op, page, nullptr); });
+    if (error != mvcc::Error::kNone) return api::ToStatus(error);
+    std::string_view last;
+    more = VisitFields(page.kvs, [&](std::uint32_t, std::uint64_t, std::string_view kv) {
+      last = BytesFieldOf(kv, 1);
+      return visit(last, kv);
+    });
+    more = more && page.more;
+    op.range.begin = std::string(last) + '\0';
+  }
+  return OkStatus();
+}
+
+// The two sides order the fields differently.
+bool SameKeyValue(std::string_view ours, std::string_view theirs) {
+  for (const std::uint32_t field : {2, 3, 4, 6}) {
+    if (VarintFieldOf(ours, field) != VarintFieldOf(theirs, field)) return false;
+  }
+  return BytesFieldOf(ours, 5) == BytesFieldOf(theirs, 5);
+}
+
+}  // namespace
+
+mvcc::MirrorRow RowOf(const mvcc::Record& record) {
+  return {std::string(record.key()),
+          std::string(record.value()),
+          record.create_revision(),
+          record.mod_revision(),
+          record.id().sub,
+          record.version(),
+          record.lease()};
+}
+
+CallId Snapshot::Fetch(Calls& calls, std::string& activity,
+                       std::function<void(StatusOr<Ptr>)> done) {
+  activity = "downloading a snapshot of etcd";
+  const auto take = [&calls, &activity, done = std::move(done)](Reply& reply) {
+    if (!reply.last) {
+      activity = fmt::format("downloading a snapshot of etcd: {} MiB", reply.downloaded >> 20);
+      return;
+    }
+    if (!reply.status.ok()) return done(reply.status);
+    const auto opened = std::make_shared<StatusOr<Ptr>>();
+    calls.Run([opened, file = std::move(reply.file)] { *opened = Open(file); },
+              [opened, done] { done(std::move(*opened)); });
+  };
+  return calls.Start({.kind = Call::Kind::kDownload, .method = api::Method::kSnapshot},
+                     kDownloadSilenceMax, take);
+}
+
+StatusOr<Snapshot::Ptr> Snapshot::Open(std::shared_ptr<const SnapshotFile> file) {
+  COPPICE_ASSIGN_OR_RETURN(
+      backup::EtcdReader reader,
+      backup::EtcdReader::Open(file->bytes(), backup::EtcdReader::Hash::kNeeded));
+  const std::shared_ptr<Snapshot> snapshot(new Snapshot(std::move(file), std::move(reader)));
+  COPPICE_ASSIGN_OR_RETURN(snapshot->revisions_, snapshot->reader_.ReadRevisions());
+  return Ptr(snapshot);
+}
+
+StatusOr<std::vector<mvcc::MirrorRow>> Snapshot::RowsAfter(mvcc::RowId after,
+                                                           std::size_t bytes_max) const {
+  std::vector<mvcc::MirrorRow> rows;
+  std::size_t bytes = 0;
+  const auto add = [&](std::string_view key, std::string_view value) {
+    if (bytes >= bytes_max) return MakeStatus(StatusCode::kOutOfRange, "enough");
+    mvcc::RowId id;
+    bool tombstone = false;
+    if (!backup::ParseEtcdKey(key, id, tombstone)) return BadSnapshotRow();
+    if (id <= after || value.empty()) return OkStatus();  // an empty row only marks a revision
+    const mvcc::RecordPtr record = backup::ParseEtcdValue(value, id, tombstone);
+    if (record == nullptr) return BadSnapshotRow();
+    bytes += rows.emplace_back(RowOf(*record)).bytes();
+    return OkStatus();
+  };
+  const Status status = reader_.bolt().Scan(backup::kKeyBucket, add, mvcc::EtcdKey(after, false));
+  if (!status.ok() && status.code() != StatusCode::kOutOfRange) return status;
+  return rows;
+}
+
+StatusOr<std::vector<std::string>> Snapshot::DeletedKeys(const mvcc::Store& store) const {
+  std::vector<std::string> deleted;
+  if (store.KeyCount() == 0) return deleted;
+  COPPICE_ASSIGN_OR_RETURN(const KeyValues theirs, KeyValuesAt(reader_.bolt(), compaction()));
+  COPPICE_RETURN_IF_ERROR(
+      VisitStoreKeys(store, {.keys_only = true}, [&](std::string_view key, std::string_view kv) {
+        const auto changed = static_cast<Revision>(VarintFieldOf(kv, kModRevisionField));
+        if (changed <= compaction() && !theirs.contains(key)) deleted.emplace_back(key);
+        return true;
+      }));
+  return deleted;
+}
+
+// A difference names no key, as it is shown in logs.
+StatusOr<std::string> Snapshot::Compare(const mvcc::Store& store) const {
+  COPPICE_ASSIGN_OR_RETURN(const KeyValues theirs, KeyValuesAt(reader_.bolt(), revision()));
+  std::string difference;
+  std::size_t ours = 0;
+  COPPICE_RETURN_IF_ERROR(VisitStoreKeys(
+      store, {.revision = revision()}, [&](std::string_view key, std::string_view kv) {
+        ++ours;
+        const auto found = theirs.find(key);
+        if (found != theirs.end() && SameKeyValue(kv, found->second)) return true;
+        difference = fmt::format("etcd lacks a key as it was written at revision {}",
+                                 VarintFieldOf(kv, kModRevisionField));
+        return false;
+      }));
+  std::size_t live = 0;
+  for (const auto& [key, kv] : theirs) live += kv.empty() ? 0 : 1;
+  if (!difference.empty() || live == ours) return difference;
+  return fmt::format("etcd has {} keys at revision {}, and this cluster {}", live, revision(),
+                     ours);
+}
+
+StatusOr<std::vector<mvcc::Lease>> Snapshot::Leases() const {
+  std::vector<mvcc::Lease> leases;
+  COPPICE_RETURN_IF_ERROR(
+      reader_.bolt().Scan(backup::kLeaseBucket, [&](std::string_view, std::string_view value) {
+        return backup::ParseEtcdLease(value, leases.emplace_back()) ? OkStatus() : BadSnapshotRow();
+      }));
+  return leases;
+}
+
+StatusOr<auth::RulesPtr> Snapshot::Rules() const {
+  COPPICE_ASSIGN_OR_RETURN(const backup::RestoredAuth restored,
+                           backup::ReadAuth(reader_.bolt(), /*without_auth=*/false));
+  return auth::LoadRules([&](std::string_view prefix, const auth::RowVisitor& visit) {
+    for (const mvcc::MetaWrite& row : restored.rows) {
+      if (row.key.starts_with(prefix)) visit(row.key, row.value);
+    }
+    return OkStatus();
+  });
+}
+
+}  // namespace coppice::attach

@@ -1,0 +1,48 @@
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "common/auth/rules.h"
+#include "common/backup/etcd_reader.h"
+#include "common/mvcc/store.h"
+#include "voter/attach/calls.h"
+
+namespace coppice::attach {
+
+// Snapshot is a downloaded copy of etcd's database. Its methods read much of the file, and belong
+// on a worker thread. Immutable. Thread: any.
+class Snapshot {
+ public:
+  using Ptr = std::shared_ptr<const Snapshot>;
+  // Downloads and verifies one. `done` gets an error or the snapshot, and `activity` the progress.
+  // Returns the download's ID.
+  static CallId Fetch(Calls& calls, std::string& activity, std::function<void(StatusOr<Ptr>)> done);
+  static StatusOr<Ptr> Open(std::shared_ptr<const SnapshotFile> file);
+
+  Revision revision() const { return revisions_.last; }
+  Revision compaction() const { return revisions_.compacted; }
+
+  // Returns the rows after `after`, about `bytes_max` of them; none at the end.
+  StatusOr<std::vector<mvcc::MirrorRow>> RowsAfter(mvcc::RowId after, std::size_t bytes_max) const;
+  // Returns the store's live keys whose deletion this snapshot's compaction has removed.
+  StatusOr<std::vector<std::string>> DeletedKeys(const mvcc::Store& store) const;
+  // Compares all keys with the store's at revision(). Returns a difference, or an empty string.
+  StatusOr<std::string> Compare(const mvcc::Store& store) const;
+  StatusOr<std::vector<mvcc::Lease>> Leases() const;
+  StatusOr<auth::RulesPtr> Rules() const;
+
+ private:
+  Snapshot(std::shared_ptr<const SnapshotFile> file, backup::EtcdReader reader)
+      : file_(std::move(file)), reader_(std::move(reader)) {}
+
+  const std::shared_ptr<const SnapshotFile> file_;
+  const backup::EtcdReader reader_;
+  backup::EtcdReader::Revisions revisions_;
+};
+
+mvcc::MirrorRow RowOf(const mvcc::Record& record);
+
+}  // namespace coppice::attach

@@ -1,0 +1,59 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/auth/change.h"
+#include "voter/attach/calls.h"
+#include "voter/attach/proposer.h"
+
+namespace coppice::attach {
+
+// Returns the change that replaces the cluster's users and roles by those of `rules`.
+auth::Change ImportOf(const auth::Rules& rules);
+
+// Whether a password may have changed between two states of etcd's rules, which show none. Every
+// change raises the auth revision by one, so none has if the visible ones account for all of it.
+bool MayHidePasswordChange(const auth::Rules& before, const auth::Rules& after);
+
+// Users keeps the cluster's users and roles equal to etcd's. It polls etcd's auth revision, and
+// reads them all again when that has changed. Pure.
+class Users {
+ public:
+  static constexpr Micros kPollInterval = kSecond;
+  static constexpr Micros kAgeMax = 2 * kSecond;
+
+  Users(Context& context, Calls& calls) : context_(context), calls_(calls) {}
+
+  // Whether the applied rules were etcd's less than kAgeMax ago.
+  bool fresh() const { return context_.now < fresh_until_; }
+  // Calls `done` once the applied rules have all that etcd had acknowledged before this call.
+  void Refresh(std::function<void()> done) { waiting_.push_back(std::move(done)); }
+  void Step(Proposer& log);
+  Time NextDeadline() const;
+  // The cutover has found the rules equal, and they are the cluster's own now. Ends all waiting.
+  void Stop();
+
+ private:
+  struct Reading;
+
+  void Poll();
+  void Read(const std::shared_ptr<Reading>& reading);
+  void ReadNext(const std::shared_ptr<Reading>& reading);
+  void Finish(const Reading& reading);
+
+  Context& context_;
+  Calls& calls_;
+  enum class Phase : std::uint8_t { kIdle, kAsking, kImporting } phase_ = Phase::kIdle;
+  Time poll_at_ = 0;
+  Time fresh_until_ = 0;
+  std::vector<std::function<void()>> waiting_;
+  std::vector<std::function<void()>> polling_;  // covered by the poll in flight, or a later one
+  std::optional<auth::Change> import_;
+};
+
+}  // namespace coppice::attach
