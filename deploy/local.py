@@ -6,6 +6,9 @@
                                   is in --dir; returns when every process is ready, within 20 s.
                                   --tls: with certificates for all, which it makes
                                   --auth: with authentication, a peer secret and a random root password
+  deploy/local.sh up --attach-etcd URLS [...]
+                                  the same, in front of a running etcd; waits until its data is copied.
+                                  Writes of the cluster's clients go to that etcd. See `up --help`.
   deploy/local.sh down            stop every process and remove --dir
   deploy/local.sh status          a line for each process
   deploy/local.sh endpoints ROLE  client addresses of voter, learner or proxy: host:port,host:port
@@ -28,16 +31,30 @@ from P, learners from P+100, proxies from P+400.
 import argparse
 import contextlib
 import fcntl
+import json
 import os
 import shlex
 import shutil
 import signal
+import subprocess
 import sys
+import time
 
 from cluster import Cluster, ClusterError, http_get, is_paused
+from cluster.ctl import Tool
 from cluster.layout import BIN_DIR, LOCAL_COMMAND
+from cluster.nodes import READY_TIMEOUT_S
 
 DEFAULT_PORT = 24000
+# The voters' --attach-NAME flags: (NAME, kind of value, help).
+ATTACH_OPTIONS = (("etcd", "URLS", "client URLs of the etcd to attach to, separated by commas"),
+                  ("cacert", "FILE", "verifies etcd's certificates"),
+                  ("cert", "FILE", "a client certificate for etcd"),
+                  ("key", "FILE", "its key"),
+                  ("user", "NAME", "an etcd user with the role root"),
+                  ("password-file", "FILE", "holds that user's password"))
+PROBLEM_PATIENCE_S = 10  # long enough for the leader to try etcd's other members
+MODE_LOADING = 1  # of the metric coppice_attach_mode
 
 
 def default_dir():
@@ -54,19 +71,82 @@ def locked(folder):
         yield
 
 
+def attach_flags(args: argparse.Namespace) -> list[str]:
+    """The voters' flags for the --attach-* options. Paths become absolute, because voters run in --dir."""
+    flags = []
+    for name, kind, _ in ATTACH_OPTIONS:
+        value = getattr(args, "attach_" + name.replace("-", "_"))
+        if value is None:
+            continue
+        if not value:
+            raise ClusterError(f"--attach-{name} is empty")
+        if args.attach_etcd is None:
+            raise ClusterError(f"--attach-{name} needs --attach-etcd")
+        if kind == "FILE" and not os.access(value, os.R_OK):
+            raise ClusterError(f"--attach-{name}: cannot read {value}")
+        flags.append(f"--attach-{name}={os.path.abspath(value) if kind == 'FILE' else value}")
+    if flags and args.auth:
+        raise ClusterError("--auth cannot be used with --attach-etcd: an attached cluster has etcd's users")
+    return flags
+
+
+def saved_attach_flags(cluster: Cluster) -> list[str]:
+    return [flag for flag in cluster.config["extra"].get("voter", []) if flag.startswith("--attach-")]
+
+
+def attach_status(cluster: Cluster) -> dict[str, str]:
+    """The leader's answer, or nothing. It asks the voters, because proxies may not route before the first load."""
+    # Without the user's ETCDCTL_* variables, which are meant for their etcd.
+    tool = Tool(os.path.join(cluster.bin_dir, "coppicectl"), cluster.client_flags(), wait_s=2)
+    try:
+        done = tool.run(cluster.endpoints("voter"), "attach", "status", "-w", "json", timeout_s=10)
+        return dict(json.loads(done.stdout))
+    except (OSError, ValueError, subprocess.TimeoutExpired):
+        return {}
+
+
+def wait_attached(cluster: Cluster) -> None:
+    """Waits for as long as the voters load etcd's data, and reports what hinders them.
+
+    Raises if a problem lasts. Other failures are left to Cluster.wait_ready.
+    """
+    voters = [node.name for node in cluster.nodes("voter")]
+    shown = set()
+    last_progress = last_well = time.monotonic()
+    while all(map(cluster.pid, voters)) and any(map(cluster.not_ready, voters)):
+        status, now = attach_status(cluster), time.monotonic()
+        problem = status.get("problem")
+        if not problem:
+            last_well = now
+            if status.get("activity") or cluster.scrape(voters[0], False).count("coppice_attach_mode") == MODE_LOADING:
+                last_progress = now
+        elif status.get("mode") == "diverged" or now - last_well > PROBLEM_PATIENCE_S:
+            raise ClusterError(f"cannot follow etcd: {problem}\nThe nodes are still running. "
+                               f"To stop them, or before you change an option: {LOCAL_COMMAND} down")
+        elif problem not in shown:
+            shown.add(problem)
+            print(f"waiting for etcd: {problem}", file=sys.stderr, flush=True)
+        if now - last_progress > READY_TIMEOUT_S:
+            return
+        time.sleep(0.2)
+
+
 def up(cluster, args):
+    attach = attach_flags(args)
     if cluster.config is None:
         if os.path.isdir(cluster.folder) and os.listdir(cluster.folder):
             raise ClusterError(f"{cluster.folder} is not empty and holds no cluster; "
                                "choose another --dir")
         cluster.create(args.voters or 5, 5 if args.learners is None else args.learners,
                        2 if args.proxies is None else args.proxies, args.base_port or DEFAULT_PORT,
-                       tls=args.tls, auth=args.auth)
+                       extra={"voter": attach} if attach else None, tls=args.tls, auth=args.auth)
     else:
         refuse_other_shape(cluster, args)
     names = cluster.config["names"]
     for name in names:
         cluster.start(name)
+    if saved_attach_flags(cluster):
+        wait_attached(cluster)
     cluster.wait_ready(names)
     if cluster.config.get("auth"):
         cluster.enable_auth()
@@ -93,6 +173,9 @@ def refuse_other_shape(cluster, args):
                                f"first: {LOCAL_COMMAND} down")
     if args.auth and not cluster.config.get("auth"):
         raise ClusterError(f"{cluster.folder} holds a cluster without --auth; first: {LOCAL_COMMAND} down")
+    if args.attach_etcd and attach_flags(args) != saved_attach_flags(cluster):
+        raise ClusterError(f"{cluster.folder} holds a cluster with "
+                           f"{' '.join(saved_attach_flags(cluster)) or 'no --attach-etcd'}; first: {LOCAL_COMMAND} down")
     if args.base_port is not None and args.base_port != cluster.config["base_port"]:
         raise ClusterError(f"{cluster.folder} holds a cluster at port "
                            f"{cluster.config['base_port']}; first: {LOCAL_COMMAND} down")
@@ -235,6 +318,8 @@ def parse_args():
             sub.add_argument("--base-port", type=int, metavar="P", help=f"default {DEFAULT_PORT}")
             sub.add_argument("--tls", action="store_true", help="with certificates for all")
             sub.add_argument("--auth", action="store_true", help="with authentication and a peer secret")
+            for name, kind, text in ATTACH_OPTIONS:
+                sub.add_argument(f"--attach-{name}", metavar=kind, help=text)
         elif verb == "endpoints":
             sub.add_argument("role", choices=["voter", "learner", "proxy"])
         elif verb in ("remove-voter", "start", "stop", "kill", "pid", "pause", "resume", "logs"):

@@ -9,6 +9,7 @@ import signal
 import subprocess
 import tempfile
 import unittest
+from unittest import mock
 
 from harness import ROOT, free_base_port
 from cluster import start_time
@@ -24,7 +25,7 @@ if os.path.exists(os.path.join(os.path.dirname(__file__), "stubborn-" + name)):
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         body = b"etcd_server_is_leader %d\\n" % (name == "v2")
-        self.send_response(200)
+        self.send_response(503 if os.path.exists(os.path.join(os.path.dirname(__file__), "unready")) else 200)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
@@ -41,6 +42,15 @@ with open(log, "a") as f:
     text = sys.stdin.read() if "--interactive=false" in sys.argv else ""
     print(json.dumps([sys.argv[2:], text, os.environ.get("ETCDCTL_USER")]), file=f)
 sys.exit("Error: not yet" if first else 0)
+'''
+# Answers `attach status` with the next line of a file. After the last one, the servers become ready.
+ATTACH_STAND_IN = '''#!/usr/bin/env python3
+import os, pathlib, sys
+assert sys.argv[-4:] == ["attach", "status", "-w", "json"] and "ETCDCTL_CACERT" not in os.environ
+answers = pathlib.Path(__file__).with_name("unready")
+first, _, rest = answers.read_text().partition("\\n")
+print(first)
+answers.write_text(rest) if rest else answers.unlink()
 '''
 
 
@@ -84,6 +94,18 @@ class LocalTest(unittest.TestCase):
 
     def mark(self, what):
         open(os.path.join(self.bin, what), "w", encoding="utf-8").close()
+
+    def install(self, name, text):
+        with open(os.path.join(self.bin, name), "w", encoding="utf-8") as f:
+            f.write(text)
+            os.fchmod(f.fileno(), 0o755)
+
+    def attach(self, answers, *words):
+        self.install("coppicectl", ATTACH_STAND_IN)
+        self.install("unready", "\n".join(map(json.dumps, answers)))
+        with mock.patch.dict(os.environ, ETCDCTL_CACERT="of-etcd.crt"):
+            return self.local("up", "--voters=1", "--learners=1", "--proxies=0", f"--base-port={self.port}",
+                              "--attach-etcd=http://127.0.0.1:1", *words)
 
     def test_up_starts_all_and_down_leaves_nothing(self):
         said = self.up()
@@ -143,9 +165,7 @@ class LocalTest(unittest.TestCase):
         self.assertEqual(self.states()["v1"], "stopped")
 
     def test_auth_is_set_up_once_with_private_secrets(self):
-        with open(os.path.join(self.bin, "coppicectl"), "w", encoding="utf-8") as f:
-            f.write(CTL_STAND_IN)
-            os.fchmod(f.fileno(), 0o755)
+        self.install("coppicectl", CTL_STAND_IN)
         said = self.good("up", "--auth", "--voters", "1", "--learners", "1", "--proxies", "1",
                          "--base-port", str(self.port))
         secret_path, password_path = (os.path.join(self.dir, name) for name in ("peer-secret", "root-password"))
@@ -168,6 +188,35 @@ class LocalTest(unittest.TestCase):
     def test_auth_is_not_added_to_an_existing_cluster(self):
         self.up()
         self.assertIn("holds a cluster without --auth", self.bad("up", "--auth"))
+
+    def test_attaching_shows_a_problem_once_and_gives_the_flags_to_voters(self):
+        self.mark("password")
+        password = os.path.join(self.bin, "password")
+        done = self.attach([{"problem": "etcd has no leader"}] * 2 + [{"mode": "loading", "activity": "loading"}],
+                           "--attach-user=root", "--attach-password-file", os.path.relpath(password))
+        self.assertEqual((done.returncode, done.stderr), (0, "waiting for etcd: etcd has no leader\n"))
+        self.good("stop", "v1")
+        self.good("up")
+        flags = {}
+        for name in ("v1", "l1"):
+            with open(f"/proc/{self.good('pid', name)}/cmdline", encoding="utf-8") as f:
+                flags[name] = [word for word in f.read().split("\0") if word.startswith("--attach")]
+        self.assertEqual(flags, {"l1": [], "v1": ["--attach-etcd=http://127.0.0.1:1", "--attach-user=root",
+                                                  f"--attach-password-file={password}"]})
+        self.assertIn("with --attach-etcd=http://127.0.0.1:1 ", self.bad("up", "--attach-etcd=http://127.0.0.1:2"))
+
+    def test_up_fails_with_the_cause_of_a_divergence(self):
+        done = self.attach([{"mode": "diverged", "problem": "etcd was restored"}] * 2)
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("cannot follow etcd: etcd was restored", done.stderr)
+
+    def test_wrong_attach_options_create_nothing(self):
+        etcd = "--attach-etcd=http://127.0.0.1:1"
+        self.assertIn("--attach-etcd is empty", self.bad("up", "--attach-etcd="))
+        self.assertIn("--attach-user needs --attach-etcd", self.bad("up", "--attach-user=root"))
+        self.assertIn("--attach-key: cannot read absent.key", self.bad("up", etcd, "--attach-key=absent.key"))
+        self.assertIn("has etcd's users", self.bad("up", etcd, "--auth"))
+        self.assertFalse(os.path.exists(self.dir))
 
     def test_wrong_words_say_what_is_right(self):
         self.assertIn("start one with: deploy/local.sh up", self.bad("status"))
