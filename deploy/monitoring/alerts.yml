@@ -176,6 +176,41 @@ groups:
           summary: Proxy {{ $labels.instance }} keeps ejecting slow backends.
           description: The proxy's log has their IDs.
 
+  # coppice_attach_mode is 0 for none, 1 loading, 2 following, 3 fencing, 4 own and 5 diverged.
+  - name: coppice-attach
+    rules:
+      - alert: CoppiceDivergedFromEtcd
+        expr: coppice_attach_mode == 5
+        labels: {severity: critical}
+        annotations:
+          summary: Voter {{ $labels.instance }} has diverged from etcd, and its cluster serves nothing.
+          description: Point the clients at etcd, and recreate the attached cluster with empty data directories.
+      - alert: CoppiceEtcdUnreachable
+        expr: |
+          coppice_attach_connected == 0 and on (job, instance) etcd_server_is_leader == 1
+          and on (job, instance) (coppice_attach_mode > 0 and coppice_attach_mode < 4)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The leader {{ $labels.instance }} cannot use etcd, so writes and linearizable reads fail.
+          description: coppicectl attach status gives the cause.
+      - alert: CoppiceBehindEtcd
+        expr: |
+          coppice_attach_lag_seconds > 5 and on (job, instance) coppice_attach_connected == 1
+          and on (job, instance) coppice_attach_mode == 2
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The leader {{ $labels.instance }} is more than 5 s behind etcd.
+          description: Check the voters' disks, CPU and memory, and the network to etcd.
+      - alert: CoppiceCutoverStuck
+        expr: coppice_attach_mode == 3
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Voter {{ $labels.instance }} is stuck in a cutover, and etcd may refuse all writes.
+          description: Restore the voters' quorum. Disarm etcd's alarm only after stopping Coppice for good.
+
   # The Helm chart's backups. kube-state-metrics exports these series.
   - name: coppice-backups
     rules:

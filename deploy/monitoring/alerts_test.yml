@@ -376,6 +376,89 @@ tests:
               summary: Proxy a keeps ejecting slow backends.
               description: The proxy's log has their IDs.
 
+  - name: a divergence, but not a cutover
+    interval: 1m
+    input_series:
+      - {series: 'coppice_attach_mode{job="coppice", instance="a"}', values: '2 2 5x9'}
+      - {series: 'coppice_attach_mode{job="coppice", instance="b"}', values: '2 3 4x9'}
+    alert_rule_test:
+      - {alertname: CoppiceDivergedFromEtcd, eval_time: 1m}
+      - alertname: CoppiceDivergedFromEtcd
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: coppice, instance: a, severity: critical}
+            exp_annotations:
+              summary: Voter a has diverged from etcd, and its cluster serves nothing.
+              description: Point the clients at etcd, and recreate the attached cluster with empty data directories.
+
+  - name: a leader without etcd, but not a follower, a reconnection or a cluster that needs no etcd
+    interval: 1m
+    input_series:
+      - {series: 'coppice_attach_mode{job="coppice", instance="a"}', values: '2x9'}
+      - {series: 'coppice_attach_mode{job="coppice", instance="b"}', values: '2x9'}
+      - {series: 'coppice_attach_mode{job="coppice", instance="c"}', values: '2x9'}
+      - {series: 'coppice_attach_mode{job="coppice", instance="d"}', values: '0x9'}
+      - {series: 'coppice_attach_mode{job="coppice", instance="e"}', values: '4x9'}
+      - {series: 'coppice_attach_connected{job="coppice", instance="a"}', values: '1 0x9'}
+      - {series: 'coppice_attach_connected{job="coppice", instance="b"}', values: '0x9'}
+      - {series: 'coppice_attach_connected{job="coppice", instance="c"}', values: '1x4 0 1x4'}
+      - {series: 'coppice_attach_connected{job="coppice", instance="d"}', values: '0x9'}
+      - {series: 'coppice_attach_connected{job="coppice", instance="e"}', values: '0x9'}
+      - {series: 'etcd_server_is_leader{job="coppice", instance="a"}', values: '1x9'}
+      - {series: 'etcd_server_is_leader{job="coppice", instance="b"}', values: '0x9'}
+      - {series: 'etcd_server_is_leader{job="coppice", instance="c"}', values: '1x9'}
+      - {series: 'etcd_server_is_leader{job="coppice", instance="d"}', values: '1x9'}
+      - {series: 'etcd_server_is_leader{job="coppice", instance="e"}', values: '1x9'}
+    alert_rule_test:
+      - {alertname: CoppiceEtcdUnreachable, eval_time: 1m}
+      - alertname: CoppiceEtcdUnreachable
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: coppice, instance: a, severity: critical}
+            exp_annotations:
+              summary: The leader a cannot use etcd, so writes and linearizable reads fail.
+              description: coppicectl attach status gives the cause.
+
+  - name: a lasting lag behind etcd, but not a small one, a load or a lost connection
+    interval: 1m
+    input_series:
+      - {series: 'coppice_attach_lag_seconds{job="coppice", instance="a"}', values: '0 9x9'}
+      - {series: 'coppice_attach_lag_seconds{job="coppice", instance="b"}', values: '1x9'}
+      - {series: 'coppice_attach_lag_seconds{job="coppice", instance="c"}', values: '9x9'}
+      - {series: 'coppice_attach_lag_seconds{job="coppice", instance="d"}', values: '9x9'}
+      - {series: 'coppice_attach_mode{job="coppice", instance="a"}', values: '2x9'}
+      - {series: 'coppice_attach_mode{job="coppice", instance="b"}', values: '2x9'}
+      - {series: 'coppice_attach_mode{job="coppice", instance="c"}', values: '1x9'}
+      - {series: 'coppice_attach_mode{job="coppice", instance="d"}', values: '2x9'}
+      - {series: 'coppice_attach_connected{job="coppice", instance="a"}', values: '1x9'}
+      - {series: 'coppice_attach_connected{job="coppice", instance="b"}', values: '1x9'}
+      - {series: 'coppice_attach_connected{job="coppice", instance="c"}', values: '1x9'}
+      - {series: 'coppice_attach_connected{job="coppice", instance="d"}', values: '0x9'}
+    alert_rule_test:
+      - {alertname: CoppiceBehindEtcd, eval_time: 2m}
+      - alertname: CoppiceBehindEtcd
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: coppice, instance: a, severity: warning}
+            exp_annotations:
+              summary: The leader a is more than 5 s behind etcd.
+              description: Check the voters' disks, CPU and memory, and the network to etcd.
+
+  - name: a cutover that hangs, but not one that completes
+    interval: 1m
+    input_series:
+      - {series: 'coppice_attach_mode{job="coppice", instance="a"}', values: '2 3x9'}
+      - {series: 'coppice_attach_mode{job="coppice", instance="b"}', values: '2x4 3 4x4'}
+    alert_rule_test:
+      - {alertname: CoppiceCutoverStuck, eval_time: 1m}
+      - alertname: CoppiceCutoverStuck
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: coppice, instance: a, severity: critical}
+            exp_annotations:
+              summary: Voter a is stuck in a cutover, and etcd may refuse all writes.
+              description: Restore the voters' quorum. Disarm etcd's alarm only after stopping Coppice for good.
+
   - name: backups that stopped or never succeeded, but not hourly ones or other jobs
     interval: 1m
     input_series:
