@@ -1,6 +1,7 @@
 """Checks of the chart's defaults on a control plane without a release. helm.py runs them with its Operator."""
 
 import json
+import re
 
 import yaml
 
@@ -90,6 +91,24 @@ def only_a_new_cluster_compacts_by_default(operator):
     remove(operator)
 
 
+def only_a_release_that_began_attached_can_attach(operator):
+    install = f"helm install coppice {CHART} --set {SMALL},voters.nodeSelector.no=node,backup.nodeSelector.no=node"
+    attach = f"{UPGRADE} --set 'attach.endpoints={{http://etcd:2379}}'"
+
+    def upgrade_anyway(command):
+        """No voter is ready here, so an upgrade that changes them must be forced."""
+        override = re.search(r"--set voters.forceRestart=[\w-]+", operator.run(command, fails=True))[0]
+        operator.run(f"{command} {override}")
+        return operator.run("kubectl get cronjobs")
+    operator.run(install)
+    assert "only a new cluster can attach" in operator.run(attach, fails=True)
+    remove(operator)
+    assert "takes no backups" in operator.run(f"{install} --set 'attach.endpoints={{http://etcd:2379}}'")
+    assert "coppice-backup" in upgrade_anyway(f"{UPGRADE} --set attach.endpoints=null")
+    assert "coppice-backup" not in upgrade_anyway(attach)
+    remove(operator)
+
+
 def the_chart_of_the_last_release_upgrades_in_place(operator):
     tag = operator.kubelet.image.name.split(":")[1]
     operator.run(f"mkdir old; git -C {ROOT} archive {RELEASE_0_4} {CHART} | tar -x -C old")
@@ -104,4 +123,5 @@ def the_chart_of_the_last_release_upgrades_in_place(operator):
 
 
 CASES = [voters_spread_over_nodes_without_zone_labels, enabling_autoscaling_keeps_the_learners,
-         only_a_new_cluster_compacts_by_default, the_chart_of_the_last_release_upgrades_in_place]
+         only_a_new_cluster_compacts_by_default, only_a_release_that_began_attached_can_attach,
+         the_chart_of_the_last_release_upgrades_in_place]

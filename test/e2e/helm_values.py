@@ -13,6 +13,9 @@ from support.docs_pages import ROOT, Page, assert_none
 
 CHART = ROOT / "deploy" / "helm" / "coppice"
 APART = "voters.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0]"
+ATTACH = "attach.endpoints={http://etcd:2379}"
+ATTACH_SECURELY = ("attach.endpoints={https://a:2379,https://b:2379},attach.tlsSecret=certs,attach.user=ann,"
+                   "attach.passwordSecret=login")
 # Together with the defaults, these reach every branch of the templates.
 VARIANTS = [
     "voters.replicas=1,learners.replicas=0,proxies.replicas=0,backup.enabled=false,tls.peer.enabled=false,"
@@ -26,6 +29,7 @@ VARIANTS = [
     "voters.nodeSelector.o=p,voters.tolerations[0].operator=Exists,voters.priorityClassName=q,"
     f"{APART}.topologyKey=r,{APART}.labelSelector.matchLabels.k=l,"
     "podSecurityContext.runAsUser=null,podSecurityContext.runAsGroup=null,podSecurityContext.fsGroup=null",
+    ATTACH_SECURELY,
 ]
 # Bad values, and what the error must mention.
 REJECTED = {
@@ -45,6 +49,13 @@ REJECTED = {
     "tls.client.existingSecret=mine": "needs tls.client.existingRootSecret",
     "tls.client.existingRootSecret=mine": "needs tls.client.existingSecret",
     "fullnameOverride=" + "n" * 45: "at most 44",
+    "attach.endpoints={etcd:2379}": "endpoints",
+    "voters.flags.attach-etcd=http://etcd:2379": "voters.flags.attach-etcd: the chart sets",
+    "attach.endpoints={https://etcd:2379}": "https:// needs attach.tlsSecret",
+    ATTACH + ",attach.tlsSecret=mine": "http:// cannot use it",
+    ATTACH + ",attach.user=ann": "must be set together",
+    ATTACH + ",attach.passwordSecret=mine": "must be set together",
+    ATTACH + ",voters.bootstrap=restore": "gets its data from etcd",
 }
 
 
@@ -95,6 +106,32 @@ def voters_rejoin_unless_that_is_turned_off(helm):
     assert done.returncode == 0 and "REJOIN" not in done.stdout, done.stderr
 
 
+def only_voters_attach_and_backups_wait_for_the_cutover(helm):
+    def attached(values):
+        """The --attach-* flags and the mounted etcd Secrets of the tiers that have any, and whether backups run."""
+        done = render(helm, "--set", values)
+        assert done.returncode == 0, done.stderr
+        objects, found = list(filter(None, yaml.safe_load_all(done.stdout))), {}
+        for pod in (each["spec"]["template"]["spec"] for each in objects if "template" in each.get("spec", {})):
+            container = pod["containers"][0]
+            secrets = {volume["name"]: volume.get("secret", {}).get("secretName") for volume in pod["volumes"]}
+            settings = dict(arg.split("=") for arg in container.get("args", []) if arg.startswith("--attach-"))
+            settings |= {mount["mountPath"]: secrets[mount["name"]] for mount in container["volumeMounts"]
+                         if "etcd" in mount["name"]}
+            found |= {container["name"]: settings} if settings else {}
+        return found, any(each["kind"] == "CronJob" for each in objects)
+    tls, login = "/etc/coppice/etcd-tls", "/etc/coppice/etcd-login"
+    no_certificate = {"--attach-etcd": "https://a:2379,https://b:2379", "--attach-cacert": f"{tls}/ca.crt",
+                      "--attach-user": "ann", "--attach-password-file": f"{login}/password",
+                      tls: "certs", login: "login"}
+    certificate = {"--attach-cert": f"{tls}/tls.crt", "--attach-key": f"{tls}/tls.key"}
+    assert attached(ATTACH) == ({"voter": {"--attach-etcd": "http://etcd:2379"}}, False)
+    assert attached(ATTACH_SECURELY) == ({"voter": no_certificate | certificate}, False)
+    assert attached(ATTACH_SECURELY + ",attach.clientCertificate=false") == ({"voter": no_certificate}, False)
+    assert attached("attach.endpoints=null,attach.tlsSecret=certs,attach.user=ann") == ({}, True)
+    assert attached("attach=null") == ({}, True)
+
+
 def spreading_keeps_the_users_affinity(helm):
     own = "voters.affinity.podAntiAffinity.preferredDuringSchedulingIgnoredDuringExecution[0]"
     done = render(helm, "-s", "templates/voters.yaml", "--set",
@@ -128,7 +165,7 @@ def no_upgrade_in_the_manual_can_time_out(_helm):
 
 def the_reference_lists_every_value(_helm):
     page = Page("docs/reference/chart.md")
-    listed = set(page.table("General", "Tiers", "Security", "Your own Secrets", "Backups"))
+    listed = set(page.table("General", "Tiers", "Security", "Your own Secrets", "Attach to etcd", "Backups"))
     listed |= {f"{tier}.{name}" for tier in ("voters", "learners", "proxies", "backup") for name in page.table("Pods")}
 
     def names(prefix, values):
@@ -147,5 +184,5 @@ def versions_match_the_project(_helm):
 
 CASES = [lint_finds_nothing, bad_values_are_named, flags_reach_their_tiers, the_reference_lists_every_value,
          changing_voters_leaves_the_pod_template_alone, versions_match_the_project,
-         voters_rejoin_unless_that_is_turned_off,
+         voters_rejoin_unless_that_is_turned_off, only_voters_attach_and_backups_wait_for_the_cutover,
          spreading_keeps_the_users_affinity, generated_keys_are_pkcs8, no_upgrade_in_the_manual_can_time_out]

@@ -126,6 +126,18 @@ tls:
     # Each gets a Secret NAME-client-USER, with a certificate whose common name is USER.
     users: [app]
 
+# Runs a new release in front of an existing etcd; see docs/operating/attach.md.
+attach:
+  # etcd's client URLs. The chart runs no backups while they are set, so remove them after a cutover.
+  endpoints: []
+  # A Secret with the key ca.crt, which verifies etcd, and a client certificate in tls.crt and tls.key.
+  tlsSecret: ""
+  # false if that Secret has only ca.crt.
+  clientCertificate: true
+  # An etcd user with the role root, and a Secret with the key password.
+  user: ""
+  passwordSecret: ""
+
 backup:
   enabled: true
   schedule: "17 * * * *"

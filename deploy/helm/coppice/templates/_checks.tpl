@@ -6,6 +6,7 @@
 {{- fail (printf "the name %q must start with a letter and have at most 44 lower-case letters, digits and dashes: choose another release name or set fullnameOverride" $name) }}
 {{- end }}
 {{- include "coppice.checkFlags" . }}
+{{- if include "coppice.etcd" . }}{{ include "coppice.checkAttach" . }}{{ end }}
 {{- with .Values.learners.autoscaling }}
 {{- if and .enabled (gt (int .minReplicas) (int .maxReplicas)) }}
 {{- fail "learners.autoscaling.minReplicas is greater than maxReplicas" }}
@@ -23,6 +24,9 @@
 {{- end }}
 {{- end }}
 {{- with lookup "v1" "ConfigMap" .Release.Namespace (print $name "-members") }}
+{{- if and (include "coppice.etcd" $) (not .data.ATTACHED) }}
+{{- fail "attach.endpoints cannot be added to an installed release, because only a new cluster can attach to etcd: install another release" }}
+{{- end }}
 {{- include "coppice.checkChange" (list $ (splitList "," .data.UPSTREAM)) }}
 {{- include "coppice.checkRestart" $ }}
 {{- else }}
@@ -60,8 +64,24 @@ values over to later ones. */}}
 {{- end }}
 {{- end }}
 
+{{- define "coppice.checkAttach" -}}
+{{- if eq .Values.voters.bootstrap "restore" }}
+{{- fail "voters.bootstrap=restore cannot be used with attach.endpoints, because an attached cluster gets its data from etcd" }}
+{{- end }}
+{{- with .Values.attach }}
+{{- if ne (empty .user) (empty .passwordSecret) }}
+{{- fail "attach.user and attach.passwordSecret must be set together" }}
+{{- end }}
+{{- range .endpoints }}
+{{- if ne (hasPrefix "https://" .) (not (empty $.Values.attach.tlsSecret)) }}
+{{- fail (printf "attach.endpoints has %s, but https:// needs attach.tlsSecret, and http:// cannot use it" .) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- define "coppice.checkFlags" -}}
-{{- $owned := "^(name|data-dir|config-file|upstream|rejoin|shutdown-delay|peer-secret-file|client-cert-auth|initial-(cluster.*|advertise-peer-urls)|(listen|advertise)-(client|peer|metrics)-urls|(peer-)?(cert|key|trusted-ca)-file)$" }}
+{{- $owned := "^(name|attach-.*|data-dir|config-file|upstream|rejoin|shutdown-delay|peer-secret-file|client-cert-auth|initial-(cluster.*|advertise-peer-urls)|(listen|advertise)-(client|peer|metrics)-urls|(peer-)?(cert|key|trusted-ca)-file)$" }}
 {{- range $path, $flags := dict "flags" .Values.flags "voters.flags" .Values.voters.flags "learners.flags" .Values.learners.flags "proxies.flags" .Values.proxies.flags }}
 {{- range $flag, $_ := $flags }}
 {{- if regexMatch $owned $flag }}

@@ -36,6 +36,11 @@
 {{- end }}
 {{- end }}
 
+{{/* The value of --attach-etcd, or nothing. An upgrade that reuses an older chart's values has no `attach`. */}}
+{{- define "coppice.etcd" -}}
+{{- with .Values.attach }}{{ join "," .endpoints }}{{ end }}
+{{- end }}
+
 {{/* Takes (list $ COMPONENT). */}}
 {{- define "coppice.selector" -}}
 app.kubernetes.io/name: coppice

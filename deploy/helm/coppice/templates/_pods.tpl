@@ -186,6 +186,14 @@ server: {{ $.Values.tls.client.existingSecret | default (printf "%s-server" $nam
 root: {{ include "coppice.rootSecret" $ | quote }}
 {{- end }}
 {{- end }}
+{{- if and (eq (index . 1) "voter") (include "coppice.etcd" $) }}
+{{- with $.Values.attach.tlsSecret }}
+etcd-tls: {{ quote . }}
+{{- end }}
+{{- with $.Values.attach.passwordSecret }}
+etcd-login: {{ quote . }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- define "coppice.volumes" -}}

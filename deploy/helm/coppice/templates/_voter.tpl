@@ -13,6 +13,20 @@ down. Takes $. */}}
         {{- with and (not (include "coppice.ownCompaction" .)) (include "coppice.defaultRetention" .) }}
         - --auto-compaction-retention={{ . }}
         {{- end }}
+        {{- with include "coppice.etcd" . }}
+        - {{ print "--attach-etcd=" . | quote }}
+        {{- if $.Values.attach.tlsSecret }}
+        - --attach-cacert=/etc/coppice/etcd-tls/ca.crt
+        {{- if $.Values.attach.clientCertificate }}
+        - --attach-cert=/etc/coppice/etcd-tls/tls.crt
+        - --attach-key=/etc/coppice/etcd-tls/tls.key
+        {{- end }}
+        {{- end }}
+        {{- with $.Values.attach.user }}
+        - {{ print "--attach-user=" . | quote }}
+        - --attach-password-file=/etc/coppice/etcd-login/password
+        {{- end }}
+        {{- end }}
   initContainers:
     - name: restore
       {{- include "coppice.container" $tier | nindent 6 }}

@@ -1,4 +1,5 @@
-{{- if .Values.backup.enabled }}
+{{- /* An attached cluster refuses backups. */}}
+{{- if and .Values.backup.enabled (not (include "coppice.etcd" .)) }}
 {{- $backup := .Values.backup }}
 {{- $claim := $backup.storage.existingClaim | default (print (include "coppice.name" .) "-backup") }}
 {{- $job := list . "backup" $backup }}

@@ -12,6 +12,10 @@ apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "coppice.metadata" (list . "voter" "-members") | nindent 2 }}
 data:
+  {{- /* It outlasts attach.endpoints, so that endpoints that were removed too early can be set again. */}}
+  {{- if or (include "coppice.etcd" .) (dig "data" "ATTACHED" "" (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-members"))) }}
+  ATTACHED: "true"
+  {{- end }}
   BOOTSTRAP: {{ .Values.voters.bootstrap }}
   DEFAULT_RETENTION: {{ include "coppice.defaultRetention" . | quote }}
   INITIAL_CLUSTER: {{ join "," $members | quote }}
