@@ -41,6 +41,7 @@ nav:
       - operating/upgrades.md
       - operating/backup-and-restore.md
       - operating/disaster-recovery.md
+      - operating/attach.md
       - operating/migration.md
       - operating/kubernetes-store.md
       - operating/troubleshooting.md
@@ -58,10 +59,13 @@ nav:
   - Internals:
       - internals/architecture.md
       - internals/formats.md
+      - internals/queues.md
+      - internals/status-page.md
       - internals/simulator.md
       - internals/chaos.md
       - internals/history-checker.md
       - internals/fuzzing.md
       - internals/integration-tests.md
       - internals/benchmark-scripts.md
+      - internals/minor-changes.md
       - internals/adr/README.md

@@ -92,7 +92,7 @@ def one_voter(block, shell):
     assert "locked" in shell.run_all(block("leases-and-locks", "lock")), "the command runs under the lock"
     for command in block("leases-and-locks", "elect"):
         shell.await_text(shell.start(command), "node-a")
-    shell.run_all(block("load-generator", "report") + block("load-generator", "--record"))
+    shell.run_all(block("load-generator", "report") + block("history-checker", "--record"))
 
 
 def read_leases(block, shell):
@@ -203,6 +203,20 @@ def migrate(block, shell):
     assert "two" in shell.run("etcdctl get new"), "etcd has Coppice's data"
 
 
+def attach(block, shell):
+    """Another Coppice stands in for etcd, because Debian's is too old to attach to."""
+    old, = shell.serve("coppice-voter --name old --data-dir old")
+    shell.run("ETCD=http://localhost:2379; etcdctl put first one")
+    tried = shell.run_all(block("attach", "--attach-etcd"))
+    assert "Mode: following" in tried and "first" in tried, tried
+    assert "two" in shell.run("coppicectl put second two && etcdctl get second"), "the write reaches etcd"
+    assert "Direct use of http://localhost:2379" in shell.run_all(block("attach", "--direct-use"))
+    assert "the mode is own" in shell.run_all(block("attach", "cutover"))
+    assert "corrupt cluster" in shell.run("! etcdctl put third three"), "etcd is fenced"
+    shell.stop(old)
+    assert "two" in shell.run("coppicectl put third three && coppicectl get second"), "Coppice serves alone"
+
+
 def simulator(block, shell):
     shell.run_all(block("simulator", "--seed 42"))
     assert shell.read("trace.txt"), "the trace is written"
@@ -224,7 +238,7 @@ def main():
     examples = Examples()
     results = Results()
     results.each((one_voter, read_leases, local_cluster, maintain_and_restore, replace_and_recover, turn_on_tls,
-                  add_users, migrate, simulator), examples, through=in_a_shell)
+                  add_users, migrate, attach, simulator), examples, through=in_a_shell)
     results.case("every example is run", examples.check_all_taken)
     results.case("the servers' flags match the reference", docs_reference.server_flags)
     results.case("the tools' commands and flags match the reference", docs_reference.tool_flags)

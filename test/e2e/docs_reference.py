@@ -44,11 +44,12 @@ def tool_flags():
     page = Page("docs/reference/coppicectl.md")
     commands, flags = output("coppicectl", "--help").split("COMMANDS:")[1].split("FLAGS:")
     options = re.findall(r"--[a-z-]+", output("coppice-loadgen", "run", "--help"))
+    documented = [*Page("docs/reference/load-generator.md").table("Options"), "--help",
+                  *Page("docs/internals/benchmark-scripts.md").table("Options for scripts")]
     assert_none([
         *differences("coppicectl", page.table("Commands"), re.findall(r"^  ([a-z-]+(?: [a-z-]+)?) ", commands, re.M)),
         *differences("coppicectl", page.table("Global flags").keys() - {"-w"}, listed_flags(flags)),
-        *differences("coppice-loadgen", [*Page("docs/reference/load-generator.md").table("Options"), "--help"],
-                     options)])
+        *differences("coppice-loadgen", documented, options)])
 
 
 def metrics():
