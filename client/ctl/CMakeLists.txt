@@ -5,7 +5,7 @@ coppice_library(ctl STUBS
   SOURCES
     auth_commands.cc passwords.cc role_commands.cc user_commands.cc
     cluster_commands.cc endpoint_commands.cc flags.cc kv_commands.cc lease_commands.cc lock_commands.cc member_commands.cc
-    mirror_command.cc read_lease_commands.cc
+    attach_commands.cc attach_text.cc mirror_command.cc read_lease_commands.cc
     printer.cc printer_fields.cc
     printer_json.cc printer_simple.cc requests.cc restore.cc session.cc snapshot_commands.cc text.cc
     txn_command.cc unused_flags.cc
@@ -22,5 +22,5 @@ coppice_binary(coppicectl STUBS
 coppice_test(ctl_test
   SOURCES flags_test.cc printer_test.cc requests_test.cc text_test.cc unused_flags_test.cc
           catalog_test.cc discovery_test.cc progress_bar_test.cc watch_test.cc write_load_test.cc
-          printer_output_test.cc
+          attach_text_test.cc printer_output_test.cc
   DEPS ctl)

@@ -51,8 +51,9 @@ Commands AllCommands() {
   for (const auto add :
        {AddKvCommands, AddTxnCommand, AddWatchCommand, AddLeaseCommands, AddLockCommands,
         AddEndpointCommands, AddClusterCommands, AddMemberCommands, AddReadLeaseCommands,
-        AddMaintenanceCommands, AddSnapshotCommands, AddMirrorCommand, AddCheckCommands,
-        AddAuthCommands, AddUserCommands, AddRoleCommands, AddCompletionCommand, AddHelpCommands}) {
+        AddAttachCommands, AddMaintenanceCommands, AddSnapshotCommands, AddMirrorCommand,
+        AddCheckCommands, AddAuthCommands, AddUserCommands, AddRoleCommands, AddCompletionCommand,
+        AddHelpCommands}) {
     add(out);
   }
   return out;

@@ -62,6 +62,8 @@ TEST(SelectCommand, TakesNoPossibleValueForAnAbbreviation) {
 TEST(CompleteWord, OffersCommandsFlagsAndValues) {
   EXPECT_EQ(Completed("", "de"), "del defrag ");
   EXPECT_EQ(Completed("-w json al", ""), "list disarm ");
+  EXPECT_EQ(Completed("attach", ""), "status cutover abort ");
+  EXPECT_EQ(Completed("attach cutover", "--y"), "--yes ");
   EXPECT_EQ(Completed("help check", "p"), "perf ");
   EXPECT_EQ(Completed("get a", "--min-m"), "--min-mod-rev ");
   EXPECT_EQ(Completed("get --order", ""), "ASCEND DESCEND ");

@@ -49,6 +49,7 @@ void AddCheckCommands(Commands& out);
 void AddClusterCommands(Commands& out);
 void AddMemberCommands(Commands& out);
 void AddReadLeaseCommands(Commands& out);
+void AddAttachCommands(Commands& out);
 void AddSnapshotCommands(Commands& out);
 void AddMirrorCommand(Commands& out);
 void AddAuthCommands(Commands& out);

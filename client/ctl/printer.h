@@ -86,6 +86,7 @@ class Printer {
   virtual Outcome Snapshot(const SnapshotStatus&) { return Refuse(); }
   virtual Outcome Cluster(const coppice::ClusterStatusResponse&) { return Refuse(); }
   virtual Outcome ReadLeases(const coppice::ReadLeaseListResponse&) { return Refuse(); }
+  virtual Outcome AttachStatus(const coppice::AttachStatusResponse&) { return Refuse(); }
   // `sentence` says what was done to a user or role.
   virtual Outcome AuthChanged(const std::string& /*sentence*/,
                               const etcdserverpb::ResponseHeader&) {

@@ -3,6 +3,7 @@
 #include <nlohmann/json.hpp>
 
 #include "absl/strings/str_replace.h"
+#include "client/ctl/attach_text.h"
 #include "client/ctl/printer.h"
 #include "client/ctl/text.h"
 
@@ -219,6 +220,32 @@ Json ToJson(const coppice::ReadLeasePrefix& prefix) {
           {"fallback_reads", prefix.fallback_reads()}};
 }
 
+Json ToJson(const coppice::AttachStatusResponse& reply) {
+  Json uses = Json::array();
+  for (const coppice::EtcdMemberUse& use : reply.direct_use()) {
+    uses.push_back({{"endpoint", use.endpoint()},
+                    {"error", use.error()},
+                    {"watchers", use.watchers()},
+                    {"requests", use.requests()}});
+  }
+  return {{"mode", AttachModeName(reply)},
+          {"endpoint", reply.endpoint()},
+          {"etcd_version", reply.etcd_version()},
+          {"etcd_cluster_id", reply.etcd_cluster_id()},
+          {"etcd_revision", reply.etcd_revision()},
+          {"revision", reply.revision()},
+          {"lag_us", reply.lag_us()},
+          {"verified_revision", reply.verified_revision()},
+          {"verified_hash", reply.verified_hash()},
+          {"problem", reply.problem()},
+          {"activity", reply.activity()},
+          {"cutover_running", reply.cutover_running()},
+          {"cutover_error", reply.cutover_error()},
+          {"cutover_pause_us", reply.cutover_pause_us()},
+          {"direct_use", uses},
+          {"etcd_members", reply.etcd_members()}};
+}
+
 Outcome Show(const Json& json) {
   const std::string text = json.dump(-1, ' ', false, Json::error_handler_t::replace);
   // Go also escapes these characters, which can occur only inside strings.
@@ -327,6 +354,9 @@ class JsonPrinter final : public Printer {
     Json prefixes = Json::array();
     for (const auto& prefix : reply.prefixes()) prefixes.push_back(ToJson(prefix));
     return Show({{"duration_ms", reply.duration_ms()}, {"prefixes", prefixes}});
+  }
+  Outcome AttachStatus(const coppice::AttachStatusResponse& reply) override {
+    return Show(ToJson(reply));
   }
   Outcome AuthChanged(const std::string&, const etcdserverpb::ResponseHeader& header) override {
     return Show(Json{{"header", ToJson(header)}});

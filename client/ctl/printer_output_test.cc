@@ -145,6 +145,39 @@ TEST(PinnedOutput, TxnAndWatchInJson) {
                 "\"CancelReason\":\"\\u003c\\u0026\\u003e\"}\n");
 }
 
+TEST(PinnedOutput, AttachStatus) {
+  coppice::AttachStatusResponse status;
+  status.set_mode(coppice::AttachStatusResponse::FOLLOWING);
+  status.set_endpoint("h:1");
+  status.set_etcd_version("3.7.1");
+  status.set_etcd_cluster_id(0xc1);
+  status.set_etcd_revision(9);
+  status.set_revision(7);
+  status.set_lag_us(1500);
+  status.set_verified_revision(5);
+  status.set_verified_hash(1234);
+  status.set_etcd_members(1);
+  coppice::EtcdMemberUse& use = *status.add_direct_use();
+  use.set_endpoint("h:1");
+  use.set_watchers(2);
+  const auto print = [&](Printer& printer) { return printer.AttachStatus(status); };
+  EXPECT_EQ(Printed("simple", print), R"(Mode: following
+etcd: h:1, version 3.7.1, cluster ID c1
+etcd revision: 9
+Copied revision: 7
+Lag: 1.5ms
+Last verified hash: 1234 at revision 5
+Direct use of h:1: 2 watchers, 0 requests in 2s
+)");
+  EXPECT_EQ(Printed("json", print),
+            R"({"mode":"following","endpoint":"h:1","etcd_version":"3.7.1","etcd_cluster_id":193,)"
+            R"("etcd_revision":9,"revision":7,"lag_us":1500,"verified_revision":5,)"
+            R"("verified_hash":1234,"problem":"","activity":"","cutover_running":false,)"
+            R"("cutover_error":"","cutover_pause_us":0,"direct_use":[{"endpoint":"h:1","error":"",)"
+            R"("watchers":2,"requests":0}],"etcd_members":1})"
+            "\n");
+}
+
 TEST(PinnedOutput, MemberList) {
   auto list = ReplyAt<etcdserverpb::MemberListResponse>(0);
   etcdserverpb::Member& member = *list.add_members();

@@ -61,6 +61,9 @@ class ProtobufPrinter final : public Printer {
   Outcome ReadLeases(const coppice::ReadLeaseListResponse& reply) override {
     return WriteMessage(reply);
   }
+  Outcome AttachStatus(const coppice::AttachStatusResponse& reply) override {
+    return WriteMessage(reply);
+  }
   Outcome AuthChanged(const std::string&, const etcdserverpb::ResponseHeader& header) override {
     etcdserverpb::AuthUserAddResponse reply;  // Each of these responses is only a header.
     *reply.mutable_header() = header;

@@ -2,6 +2,7 @@
 
 #include <cstdio>
 
+#include "client/ctl/attach_text.h"
 #include "client/ctl/printer.h"
 #include "client/ctl/text.h"
 
@@ -125,6 +126,10 @@ class SimplePrinter final : public Printer {
   }
   Outcome ReadLeases(const coppice::ReadLeaseListResponse& reply) override {
     Line(PlainTable(ReadLeaseHeads(), ReadLeaseRows(reply, hex_)) + ReadLeaseFooter(reply));
+    return {};
+  }
+  Outcome AttachStatus(const coppice::AttachStatusResponse& reply) override {
+    fmt::print("{}", AttachStatusText(reply));
     return {};
   }
   Outcome AuthChanged(const std::string& sentence, const etcdserverpb::ResponseHeader&) override {

@@ -150,6 +150,19 @@ std::string QuoteIfNeeded(std::string_view bytes) {
   return plain ? std::string(bytes) : quoted;
 }
 
+std::string EscapeControls(std::string_view text) {
+  std::string out;
+  while (!text.empty()) {
+    const auto lead = static_cast<unsigned char>(text[0]);
+    // U+0080 to U+009F are controls too.
+    const bool c1 = lead == 0xc2 && text.size() > 1 && static_cast<unsigned char>(text[1]) < 0xa0;
+    const std::string_view taken = text.substr(0, c1 ? 2 : 1);
+    out += c1 || lead < ' ' || lead == 0x7f ? HexEscape(taken) : std::string(taken);
+    text.remove_prefix(taken.size());
+  }
+  return out;
+}
+
 std::string HexEscape(std::string_view bytes) {
   std::string out;
   for (const char c : bytes) out += fmt::format("\\x{:02x}", static_cast<unsigned char>(c));

@@ -14,6 +14,9 @@ std::string Quote(std::string_view bytes);
 // The bytes themselves if they are printable and have no space or comma, and otherwise
 // Quote(bytes).
 std::string QuoteIfNeeded(std::string_view bytes);
+// Escapes only control characters, so that a sentence stays on its line and cannot command a
+// terminal.
+std::string EscapeControls(std::string_view text);
 // Reads one Go string literal ("..." or `...`) at the start of `text` and drops it from there.
 bool Unquote(std::string_view& text, std::string& out);
 // \x66\x6f\x6f

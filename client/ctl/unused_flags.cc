@@ -29,7 +29,8 @@ bool IsUnusedBy(std::string_view command, std::string_view write_out, std::strin
   const bool fixed_output =
       IsOneOf(command, {"snapshot save", "snapshot restore", "compaction", "make-mirror",
                         "auth enable", "auth disable", "defrag", "check perf", "check datascale",
-                        "read-lease add", "read-lease remove", "read-lease duration"});
+                        "read-lease add", "read-lease remove", "read-lease duration",
+                        "attach cutover", "attach abort"});
   if (flag == "write-out") return fixed_output && write_out != "simple";
   const bool shows_hex = IsOneOf(write_out, {"simple", "fields"}) ||
                          (write_out == "json" && command.starts_with("member "));
