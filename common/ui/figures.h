@@ -60,6 +60,12 @@ struct Figures {
   std::uint64_t read_lease_local_reads = 0;
   std::uint64_t read_lease_fallback_reads = 0;
 
+  // At a voter: its mvcc::AttachMode. Only the leader knows the others.
+  std::uint64_t attach_mode = 0;
+  std::uint64_t attach_connected = 0;  // 1 if it is connected to etcd
+  std::uint64_t attach_lag_us = 0;
+  std::uint64_t attach_lag_revisions = 0;
+
   // Successful calls of its own clients, by kRequestKinds, in the buckets of metrics::Histogram.
   using Buckets = std::array<std::uint64_t, metrics::Histogram::kBuckets>;
   std::array<Buckets, kRequestKinds.size()> latency{};
@@ -74,7 +80,7 @@ struct FigureField {
   std::string_view name;
   std::uint64_t Figures::*member;
 };
-constexpr std::array<FigureField, 15> kFigureFields = {{
+constexpr std::array<FigureField, 19> kFigureFields = {{
     {16, "started_us", &Figures::started_us},
     {17, "clock_us", &Figures::clock_us},
     {18, "own_alarms", &Figures::own_alarms},
@@ -90,6 +96,10 @@ constexpr std::array<FigureField, 15> kFigureFields = {{
     {28, "read_leases_held", &Figures::read_leases_held},
     {29, "read_lease_local_reads", &Figures::read_lease_local_reads},
     {30, "read_lease_fallback_reads", &Figures::read_lease_fallback_reads},
+    {31, "attach_mode", &Figures::attach_mode},
+    {32, "attach_connected", &Figures::attach_connected},
+    {33, "attach_lag_us", &Figures::attach_lag_us},
+    {34, "attach_lag_revisions", &Figures::attach_lag_revisions},
 }};
 
 // The payload of frame kFigures: the sender's figures, and those of the proxies it was asked for.

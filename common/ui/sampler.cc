@@ -1,5 +1,6 @@
 #include "common/ui/sampler.h"
 
+#include <algorithm>
 #include <string>
 
 #include "common/base/version.h"
@@ -16,6 +17,16 @@ void SendFrame(io::Connection& connection, io::FrameType type, const std::string
   frame.type = type;
   frame.payload = payload;
   connection.Send(frame);
+}
+
+void AddAttachFigures(const metrics::Registry& metrics, Figures& own) {
+  const auto whole = [&metrics](std::string_view gauge, double scale = 1) {
+    return static_cast<std::uint64_t>(std::max(metrics.Gauge(gauge), 0.0) * scale);
+  };
+  own.attach_mode = whole("coppice_attach_mode");
+  own.attach_connected = whole("coppice_attach_connected");
+  own.attach_lag_us = whole("coppice_attach_lag_seconds", kSecond);
+  own.attach_lag_revisions = whole("coppice_attach_lag_revisions");
 }
 
 }  // namespace
@@ -48,6 +59,7 @@ void Sampler::Take(io::Loop& home, bool with_proxies, Done done) {
   own.errors = metrics_.Total("coppice_request_errors_total");
   own.merged_reads = metrics_.Total("coppice_proxy_coalesced_total");
   own.queued_reads = metrics_.Total("coppice_proxy_held_total");
+  AddAttachFigures(metrics_, own);
   Visit(0, std::move(job));
 }
 

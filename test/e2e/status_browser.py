@@ -165,13 +165,31 @@ def read_leases_show_while_prefixes_are_marked(page):
         assert not page.errors, page.errors
 
 
+def etcd_is_the_root_while_attached(page):
+    etcd = "following"
+
+    def top(selector):
+        return page.evaluate(f"document.querySelector('#topology .node{selector}').getBoundingClientRect().top")
+
+    with status_mock.serve(lambda: status_mock.made_up_report(1, etcd=etcd)) as url:
+        page.open(url)
+        eventually(lambda: page.texts(".node.source.ok text") == ["etcd", "mode following", "lag 1.5 ms · 3 rev."])
+        assert top(".source") < top(".leader") and page.evaluate(OVERLAPS) == 0 and not page.texts(".problem")
+        for etcd, title in (("unreachable", "etcd unreachable"), ("diverged", "Diverged from etcd")):
+            eventually(lambda: page.texts(".problem.error strong") == [title])
+            assert etcd in page.texts(".node.source.error")[0]
+        etcd = "own"
+        eventually(lambda: not page.texts(".source") and not page.texts(".problem"))
+        assert not page.errors, page.errors
+
+
 def main():
     if browser.PROGRAM is None:
         return harness.skip_suite("chromium is not installed; deploy/setup.sh --all installs it")
     results = harness.Results()
     with browser.chromium() as page:
         for case in (computations_are_right, a_hundred_learners_stay_usable, read_leases_show_while_prefixes_are_marked,
-                     a_login_shows_the_data):
+                     etcd_is_the_root_while_attached, a_login_shows_the_data):
             results.case(case.__name__, case, page)
         with harness.coppice(3, 0, 1) as cluster:
             for case in (a_new_learner_appears_and_takes_load, a_hostile_name_stays_text, an_outage_is_explained):

@@ -1,6 +1,6 @@
 """Serves the status page from its sources, so that editing it needs no build.
 
-    python3 test/e2e/status_mock.py [--learners N] [--leased-prefixes N] [--node HOST:METRICS_PORT]
+    python3 test/e2e/status_mock.py [--learners N] [--leased-prefixes N] [--etcd STATE] [--node HOST:METRICS_PORT]
 
 The data is that of a made-up cluster, or of a running node.
 """
@@ -19,6 +19,7 @@ import time
 import harness
 
 PAGE = os.path.join(harness.ROOT, "common", "ui", "page")
+ATTACH_MODES = {"loading": 1, "following": 2, "unreachable": 2, "fencing": 3, "own": 4, "diverged": 5}
 
 
 def made_up_node(name, role, parent, seconds, reads, busy):
@@ -53,10 +54,24 @@ def add_read_leases(nodes: list[dict], prefixes: int) -> None:
                        read_lease_local_reads=reads // 10 * 9, read_lease_fallback_reads=reads // 10)
 
 
-def made_up_report(learners: int, leased_prefixes: int = 0) -> dict:
+def add_etcd(nodes: list[dict], state: str) -> None:
+    """Attaches the cluster to an etcd, in one of the states of ATTACH_MODES."""
+    for node in nodes:
+        node["state"]["alarms"] = 256 if state == "diverged" else 0
+        if node["role"] == "voter":
+            node["figures"].update(attach_mode=ATTACH_MODES[state], attach_connected=0, attach_lag_us=0,
+                                   attach_lag_revisions=0)
+    leader = nodes[0]["figures"]
+    if state == "unreachable":
+        leader.update(attach_lag_us=12_000_000)
+    elif state != "own":
+        leader.update(attach_connected=1, attach_lag_us=1500, attach_lag_revisions=3)
+
+
+def made_up_report(learners: int, leased_prefixes: int = 0, etcd: str | None = None) -> dict:
     """Five voters, four proxies and busy learners, of which l1 and l5 are relays.
 
-    Without leased prefixes, the report has only the fields of release 0.3.
+    Without leased prefixes or an etcd, the report has only the fields of release 0.3.
     """
     seconds = time.monotonic()
     nodes = [made_up_node(f"v{i}", "voter", None, seconds, 0, 0.2) for i in range(1, 6)]
@@ -66,6 +81,8 @@ def made_up_report(learners: int, leased_prefixes: int = 0) -> dict:
         nodes.append(made_up_node(f"l{i}", "learner", parent, seconds, 700 + i * 37 % 600, 0.9))
     if leased_prefixes:
         add_read_leases(nodes, leased_prefixes)
+    if etcd:
+        add_etcd(nodes, etcd)
     return {"cluster": "c0ff1ce", "self": "p1", "round": int(seconds), "omitted": 0, "nodes": nodes}
 
 
@@ -112,9 +129,10 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--learners", type=int, default=100)
     parser.add_argument("--leased-prefixes", type=int, default=0)
+    parser.add_argument("--etcd", choices=ATTACH_MODES)
     parser.add_argument("--node")
     options = parser.parse_args()
-    report = None if options.node else lambda: made_up_report(options.learners, options.leased_prefixes)
+    report = None if options.node else lambda: made_up_report(options.learners, options.leased_prefixes, options.etcd)
     with serve(report, options.node) as url:
         print(url, flush=True)
         with contextlib.suppress(KeyboardInterrupt):

@@ -62,6 +62,31 @@ async () => {
   expect('the newest list is empty', view.readLeases, null);
   view = update(node('a', 'learner', 5), {id: 'b', name: 'b', role: 'learner', contact: 'silent'});
   expect('fields and figures vanish', [view.totals.leased.rate, column(view, 'leases')], [0, [0, null]]);
+  expect('no etcd in the report of an older release', view.source, null);
+
+  const attached = (id, mode, {connected = 0, lagUs = 0, ...state} = {}) => {
+    const made = node(id, 'voter', 1, state);
+    Object.assign(made.figures,
+        {attach_mode: mode, attach_connected: connected, attach_lag_us: lagUs, attach_lag_revisions: 0});
+    return made;
+  };
+  const etcd = (...nodes) => {
+    const {source, problems} = update(...nodes);
+    return [source && `${source.mode} ${source.status} ${source.level} ${source.lagUs}`,
+      ...problems.map((each) => each.title)];
+  };
+  expect('never attached', etcd(attached('v', 0)), [null]);
+  expect('only the leader knows the lag', etcd(attached('a', 2), attached('v', 2, {connected: 1, lagUs: 900})),
+      ['following following ok 900']);
+  expect('loading', etcd(attached('v', 1, {connected: 1})), ['loading loading warning 0', 'Loading from etcd']);
+  expect('etcd is down', etcd(attached('v', 2, {lagUs: 4e6})),
+      ['following unreachable error 4000000', 'etcd unreachable']);
+  expect('etcd is not blamed without a leader', etcd(attached('a', 2, {leader: null})),
+      ['following following quiet null', 'No leader']);
+  expect('a follower has yet to apply the cutover', etcd(attached('a', 3, {applied: 9}), attached('v', 4)), [null]);
+  expect('diverged', etcd(attached('v', 5)), ['diverged diverged error null', 'Diverged from etcd']);
+  expect('only a learner says so', etcd(node('l', 'learner', 1, {alarms: 256})),
+      ['diverged diverged error null', 'Diverged from etcd', 'No leader']);
 
   const at = (timeMs, seconds) => model.update({cluster: 'c', nodes: [node('a', 'learner', seconds)]}, timeMs);
   at(9000, 6);

@@ -79,7 +79,7 @@ function draw() {
   render($('summary'), summaryView(view));
   drawTable();
   drawCharts();
-  render($('topology'), topologyView(view.nodes, $('topology').clientWidth, select));
+  render($('topology'), topologyView(view, $('topology').clientWidth, select));
 }
 
 // Returns the status and the JSON body. The status is 0 if there is no usable answer.

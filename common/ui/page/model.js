@@ -2,7 +2,7 @@
 // shows: rates, shares, percentiles, the bottleneck and problems. It does not touch the document.
 // docs/operating/status-page.md states these rules.
 
-import {compareText, names, percent, plural} from './format.js';
+import {compareText, duration, names, percent, plural} from './format.js';
 
 export const READ_KINDS = ['linearizable', 'leased', 'bounded', 'serializable'];
 export const KINDS = [...READ_KINDS, 'write'];
@@ -16,6 +16,16 @@ const ALARMS = [
   {bit: 2, name: 'NOSPACE', effect: 'Writes that need space are refused.'},
   {bit: 4, name: 'CORRUPT', effect: 'A voter\'s data differs from the others\'.'},
 ];
+const DIVERGED_BIT = 256;  // among the alarms
+// By the value of `attach_mode`. In the other modes, the cluster does not depend on etcd.
+const ATTACH_MODES = {1: 'loading', 2: 'following', 3: 'fencing', 5: 'diverged'};
+const SOURCE_PROBLEMS = {
+  diverged: {level: 'error', title: 'Diverged from etcd',
+    text: 'All requests fail. Point the clients at etcd, and attach a new cluster.'},
+  unreachable: {level: 'error', title: 'etcd unreachable', text: 'Writes and linearizable reads fail.'},
+  loading: {level: 'warning', title: 'Loading from etcd', text: 'Reads and watches wait until the load is complete.'},
+  fencing: {level: 'warning', title: 'Cutting over from etcd', text: 'Writes wait until the cutover has ended.'},
+};
 
 const sum = (values) => values.reduce((total, value) => total + value, 0);
 const mean = (values) => sum(values) / values.length;
@@ -156,6 +166,25 @@ function readLeasesOf(nodes) {
   };
 }
 
+// Describes the etcd that the cluster is attached to. Null if there is none. Only the leader knows
+// the connection and the lag, which are null without its figures.
+function sourceOf(nodes) {
+  const voters = nodes.filter((node) => node.role === 'voter' && node.figures);
+  const [newest] = voters.sort((a, b) => b.state.applied - a.state.applied);
+  const diverged = nodes.some((node) => node.state?.alarms & DIVERGED_BIT);
+  const mode = diverged ? 'diverged' : ATTACH_MODES[newest?.figures.attach_mode];
+  if (!mode) return null;
+  const leader = mode === 'diverged' ? null : voters.find((node) => node.tier === 'leader')?.figures;
+  const status = leader && !leader.attach_connected ? 'unreachable' : mode;
+  return {
+    mode,
+    status,
+    level: SOURCE_PROBLEMS[status]?.level ?? (leader ? 'ok' : 'quiet'),
+    lagUs: leader?.attach_lag_us ?? null,
+    lagRevisions: leader?.attach_lag_revisions ?? null,
+  };
+}
+
 // Reads move on from a full follower or learner to the next, so those tiers are as busy as their
 // average. Clients stay with their proxy, so that tier is as busy as its busiest.
 const TIERS = [
@@ -198,8 +227,16 @@ function findAlarms(nodes) {
   });
 }
 
-function findProblems(nodes, hasLeader, omitted) {
-  const problems = findAlarms(nodes);
+function findSourceProblems(source) {
+  const problem = SOURCE_PROBLEMS[source?.status];
+  if (!problem) return [];
+  if (problem.level !== 'error') return [problem];
+  const since = source.lagUs ? `The copy is ${duration(source.lagUs)} behind. ` : '';
+  return [{...problem, text: `${since}${problem.text} "coppicectl attach status" shows the cause.`}];
+}
+
+function findProblems(nodes, source, hasLeader, omitted) {
+  const problems = [...findSourceProblems(source), ...findAlarms(nodes)];
   if (!hasLeader) {
     const voters = nodes.filter((node) => node.role === 'voter');
     const text = voters.length === 0 ? 'This node has not reached any voter.' :
@@ -248,15 +285,17 @@ export class Model {
     this.#history = this.#history.filter((point) => point.timeMs <= timeMs && timeMs - point.timeMs <= HISTORY_MS);
     // A voter that has not been asked yet may know a leader.
     const hasLeader = leader !== null || nodes.some((node) => node.role === 'voter' && node.contact === 'connecting');
+    const source = sourceOf(nodes);
     return {
       cluster: report.cluster,
       self: nodes.find((node) => node.id === report.self),
       nodes,
+      source,
       totals,
       readLeases: readLeasesOf(nodes),
       history: this.#history,
       bottleneck: findBottleneck(nodes, totals, hasLeader),
-      problems: findProblems(nodes, hasLeader, report.omitted),
+      problems: findProblems(nodes, source, hasLeader, report.omitted),
     };
   }
 

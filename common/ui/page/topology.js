@@ -1,5 +1,6 @@
 // Draws the path of the log from left to right: leader, followers, the tree of learners, and then
-// the proxies. Learners that feed no others are packed into a block beside their upstream.
+// the proxies. Learners that feed no others are packed into a block beside their upstream. An
+// attached etcd is the root, above the leader.
 
 import {h} from './dom.js';
 import {count, duration, percent, plural, release, shorten} from './format.js';
@@ -33,7 +34,7 @@ class Layout {
   edges = [];
   bottom = TOP;
 
-  constructor(nodes, width) {
+  constructor(nodes, source, width) {
     const ofRole = (role) => nodes.filter((node) => node.role === role);
     const [voters, proxies] = [ofRole('voter'), ofRole('proxy')];
     this.children = childrenByParent(nodes);
@@ -45,7 +46,7 @@ class Layout {
     this.learnersX = 2 * this.followersX;
     this.learnersEnd = width - (proxyWidth && proxyWidth + EDGE);
 
-    this.placeVoters(voters);
+    this.placeVoters(voters, source);
     this.placeLeaves(this.children.get(null), this.learnersX, 'detached');
     const ends = [...this.boxes, ...this.blocks].map((box) => box.x + box.width);
     this.right = Math.max(this.learnersX + CARD.width, ...ends);
@@ -54,12 +55,15 @@ class Layout {
     this.placeProxies(proxies, proxySize, proxyColumns);
   }
 
-  placeVoters(voters) {
+  placeVoters(voters, source) {
     const leader = voters.find((node) => node.tier === 'leader') ?? null;
     const followers = voters.filter((node) => node !== leader)
         .map((node) => this.placeTree(node, this.followersX, CARD));
     const own = leader ? this.placeChildren(leader, this.learnersX) : [];
     const box = this.placeParent(leader, 0, CARD, TOP);
+    if (source) box.y = Math.max(box.y, TOP + CARD.height + EDGE);
+    this.bottom = Math.max(this.bottom, box.y + CARD.height + ROW_GAP);
+    this.leader = box;
     if (leader) this.edges.push(...[...followers, ...own].map((to) => ({from: box, to})));
   }
 
@@ -190,26 +194,44 @@ function boxView({node, x, y, width, height}, onSelect) {
       node.leases > 0 && h('circle', {class: 'holder leased', cx: width - 2, cy: 2, r: 4}));
 }
 
-export function topologyView(nodes, width, onSelect) {
-  const layout = new Layout(nodes, width);
+// The edge runs at the right, past the leader's heading.
+function sourceView({mode, status, level, lagUs, lagRevisions}, leader) {
+  const lag = `lag ${duration(lagUs)}${lagRevisions ? ` · ${count(lagRevisions)} rev.` : ''}`;
+  const broken = level === 'error' || leader.node?.level === 'error' || !leader.node;
+  return [
+    h('text', {class: 'heading source', x: 0, y: 13}, 'Attached to'),
+    h('path', {class: broken ? 'edge broken' : 'edge', d: `M${CARD.width - 16} ${TOP + CARD.height}V${leader.y}`}),
+    h('g', {class: `node source ${level}`, transform: `translate(0 ${TOP})`},
+        h('rect', {class: 'frame', ...CARD, rx: 8}),
+        h('circle', {class: 'dot', cx: 14, cy: 15, r: 4}),
+        h('text', {class: 'name', x: 24, y: 19}, 'etcd'),
+        status !== mode && h('text', {class: 'note end', x: CARD.width - 10, y: 19}, status),
+        h('text', {class: 'note', x: 10, y: 36}, `mode ${mode}`),
+        h('text', {class: 'note', x: 10, y: 52}, lag)),
+  ];
+}
+
+export function topologyView({nodes, source}, width, onSelect) {
+  const layout = new Layout(nodes, source, width);
   const height = layout.bottom - ROW_GAP + 2;
-  const heading = (x, label, tier) => {
+  const heading = (x, label, tier, y = 13) => {
     const members = nodes.filter((node) => node.tier === tier);
     const share = members.reduce((total, node) => total + (node.share ?? 0), 0);
     const note = tier === 'proxy' || share === 0 ? '' : ` · ${percent(share)} of reads`;
-    return h('text', {class: `heading ${tier}`, x, y: 13}, label,
+    return h('text', {class: `heading ${tier}`, x, y}, label,
         h('tspan', {class: 'note'}, tier === 'leader' ? note : ` ${members.length}${note}`));
   };
   const scale = Math.max(width / layout.width, SCALE_MIN);
   return h('svg', {width: layout.width * scale, height: height * scale,
     viewBox: `-1 0 ${layout.width + 2} ${height}`, role: 'img',
     'aria-label': 'Topology of the cluster. The table of nodes has the same figures.'},
-  heading(0, 'Leader', 'leader'),
+  heading(0, 'Leader', 'leader', source ? layout.leader.y - 8 : 13),
   heading(layout.followersX, 'Followers', 'follower'),
   heading(layout.learnersX, 'Learners', 'learner'),
   layout.proxies.length > 0 && heading(layout.proxiesX, 'Proxies', 'proxy'),
   h('g', {}, layout.edges.map(edgeView), proxyEdgesView(layout)),
   h('g', {}, layout.blocks.map(({kind, x, y, width, height}) =>
     h('rect', {class: `block ${kind}`, x, y, width, height, rx: 11}, kind && h('title', {}, 'No known upstream')))),
-  h('g', {}, layout.boxes.map((box) => boxView(box, onSelect))));
+  h('g', {}, layout.boxes.map((box) => boxView(box, onSelect))),
+  source && sourceView(source, layout.leader));
 }
