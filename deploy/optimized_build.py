@@ -7,6 +7,7 @@ profile. Code that the load does not reach is optimized as usual. Needs g++.
 
 import argparse
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -73,7 +74,11 @@ def train() -> None:
 def build() -> Path:
     """Returns the folder of the optimized programs."""
     compile_with("generate", INSTRUMENTED)
-    train()
+    try:
+        train()
+    finally:
+        shutil.rmtree(BUILD / "bin")  # nobody may take the instrumented programs for the result
+        (BUILD / "bin").mkdir()
     compile_with("use", ["product"])
     return BUILD / "bin"
 

@@ -352,6 +352,18 @@ std::string RangeSeed() {
   return One(Kind::kRange, range.SerializeAsString());
 }
 
+std::string AttachSeed() {
+  const mvcc::MirrorRow staged{"a", "v", 2, 5, 0, 2, 7};
+  const mvcc::MirrorRow next{.key = "a", .revision = 6};
+  const auto one = [](const mvcc::Command& command) {
+    return One(Kind::kCommand, mvcc::EncodeCommand(command));
+  };
+  return one(mvcc::AttachOp{{mvcc::AttachMode::kLoading}, {"b"}, {staged}}) +
+         one(mvcc::AttachOp{.state = {mvcc::AttachMode::kFollowing}, .revision = 5}) +
+         one(mvcc::MirrorOp{{next}, 5}) +
+         one(mvcc::AttachOp{.state = {mvcc::AttachMode::kOwn}, .leases = {{.id = 7, .ttl = 9}}});
+}
+
 std::string WatchSeed() {
   etcdserverpb::WatchRequest request;
   auto* create = request.mutable_create_request();
@@ -392,6 +404,7 @@ std::vector<std::string> Seeds() {
               mvcc::EncodeCommand(mvcc::AlarmOp{
                   .activate = true, .member = NodeId(3), .type = mvcc::AlarmType::kNoSpace})),
       One(Kind::kCommand, mvcc::EncodeCommand(mvcc::ReadLeaseOp{.prefix = "a"})) + puts,
+      AttachSeed() + RangeSeed(),
   };
 }
 

@@ -68,6 +68,21 @@ Buckets AllShapes() {
           {"small", {{"a", ""}, {"b", "2"}}}};
 }
 
+TEST(Bolt, AScanStartsAtTheGivenKey) {
+  const Items items = Many(3000, 300);
+  const std::string file = FileOf({{"key", items}});
+  const BoltReader reader = *BoltReader::Open(file);
+  for (std::size_t first = 0; first < items.size(); first += 97) {
+    std::size_t next = first;
+    const auto expect = [&](std::string_view key, std::string_view /*value*/) {
+      EXPECT_EQ(key, items.at(next++).first);
+      return OkStatus();
+    };
+    ASSERT_TRUE(reader.Scan("key", expect, items[first].first).ok());
+    EXPECT_EQ(next, items.size());
+  }
+}
+
 TEST(Bolt, WhatWasWrittenIsRead) {
   const Buckets buckets = AllShapes();
   const std::string file = FileOf(buckets);
