@@ -64,7 +64,7 @@ class StoreImpl::Hashing {
         uncollected_(true) {
     out_.revision = compaction.revision;
     out_.compact_revision = compaction.previous;
-    any_shown_ = SomeKeyExistsAt(store.Visit().view().tree(), out_.revision);
+    any_shown_ = true;  // here etcd counts a deletion at that revision as a key
   }
 
   Error Run(Effort* effort) {

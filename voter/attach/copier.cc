@@ -51,8 +51,10 @@ void Copier::Begin() {
   began_ = true;
   gap_end_ = live_.empty() ? live_.received() : live_.front().revision - 1;
   if (gap_end_ < replica.revision) return calls_.Fail("its watch began in the past");
-  if (replica.mode() == mvcc::AttachMode::kLoading || compaction > replica.revision ||
-      gap_end_ - replica.revision > limits_.gap_revisions) {
+  const Revision gap = gap_end_ - replica.revision;
+  if (std::exchange(context_.gap_too_large, false) || gap > limits_.gap_revisions ||
+      static_cast<std::uint64_t>(gap) * replica.value_bytes > limits_.spool_bytes ||
+      replica.mode() == mvcc::AttachMode::kLoading || compaction > replica.revision) {
     COPPICE_LOG(kInfo, "attach: loading a snapshot of etcd, from revision {} to {} or later",
                 replica.revision, gap_end_);
     loader_.emplace(context_, calls_, store_, limits_, gap_end_);
@@ -83,7 +85,9 @@ void Copier::CheckSilence() {
   const bool behind = feed.open() && (&feed != &live_ || received() < barrier_.newest().revision);
   behind_since_ = behind ? std::min(behind_since_, context_.now) : kNever;
   silent_at_ = behind ? std::max(behind_since_, feed.heard_at()) + kWatchSilenceMax : kNever;
-  if (context_.now >= silent_at_) calls_.Fail("its watch has stalled");
+  if (context_.now < silent_at_) return;
+  context_.gap_too_large = &feed != &live_;
+  calls_.Fail("its watch has stalled");
 }
 
 void Copier::Step(Proposer& log, bool may_copy) {
@@ -103,8 +107,10 @@ void Copier::Step(Proposer& log, bool may_copy) {
 void Copier::Copy(Feed& feed, Proposer& log) {
   const Replica& replica = context_.replica;
   while (!feed.empty() && feed.front().revision <= replica.revision) feed.Pop();
-  if (feed.empty() && !feed.open())
+  if (feed.empty() && !feed.open()) {
+    context_.gap_too_large = &feed != &live_;
     return calls_.Fail("its changes came faster than they were copied");
+  }
   mvcc::MirrorOp op;
   Revision reached = replica.revision;
   for (std::size_t bytes = 0; !feed.empty() && bytes < limits_.entry_bytes;) {

@@ -9,6 +9,7 @@
 #include <cerrno>
 #include <cstdlib>
 #include <system_error>
+#include <thread>
 
 namespace coppice::attach {
 namespace {
@@ -17,9 +18,13 @@ constexpr std::uint64_t kFreeBytesMin = 256U << 20;  // for the log and the stor
 
 }  // namespace
 
+// Freeing gigabytes takes too long for the core loop, which may hold the last reference.
 Download::~Download() {
-  if (mapped_ != nullptr) ::munmap(mapped_, size_);
-  if (fd_ >= 0) ::close(fd_);
+  if (fd_ < 0) return;
+  std::thread([fd = fd_, mapped = mapped_, size = size_] {
+    if (mapped != nullptr) ::munmap(mapped, size);
+    ::close(fd);
+  }).detach();
 }
 
 void Download::Failed(std::string_view what) {
@@ -28,7 +33,7 @@ void Download::Failed(std::string_view what) {
                                    std::generic_category().message(errno)));
 }
 
-void Download::Append(std::string_view bytes) {
+void Download::Append(std::string_view bytes, std::uint64_t remaining) {
   if (!status_.ok()) return;
   if (fd_ < 0) {
     std::string path = directory_ + "/etcd-snapshot-XXXXXX";
@@ -37,7 +42,7 @@ void Download::Append(std::string_view bytes) {
     ::unlink(path.c_str());
   }
   struct statvfs space {};
-  if (::fstatvfs(fd_, &space) == 0 && space.f_bavail * space.f_frsize < kFreeBytesMin) {
+  if (::fstatvfs(fd_, &space) == 0 && space.f_bavail * space.f_frsize < kFreeBytesMin + remaining) {
     errno = ENOSPC;
     return Failed("write");
   }

@@ -18,7 +18,8 @@ class Download final : public SnapshotFile {
   Download(const Download&) = delete;
   Download& operator=(const Download&) = delete;
 
-  void Append(std::string_view bytes);
+  // Fails unless the disk also has room for the `remaining` bytes.
+  void Append(std::string_view bytes, std::uint64_t remaining);
   const Status& status() const { return status_; }  // the first error of any call
   // Maps the file, and returns status().
   Status Finish();

@@ -80,6 +80,7 @@ void Driver::ReadStore() {
     applied_term_ = view.term;
     has_leases = view.attachment == nullptr && mvcc::LeaseCount(view) > 0;
   });
+  replica_.value_bytes = env_.store.ValueBytes() / (env_.store.KeyCount() + 1);
   replica_.has_alarm = !env_.store.Alarms().empty();
   replica_.memory_shortage = env_.store.MemoryShortage();
   mode_ = replica_.mode();

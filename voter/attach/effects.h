@@ -25,6 +25,7 @@ struct Replica {
   Revision compaction = 0;
   mvcc::Attachment state;
   auth::RulesPtr rules;
+  std::uint64_t value_bytes = 0;  // on average
   std::size_t voters = 0;
   bool has_alarm = false;
   std::string memory_shortage;  // mvcc::Store::MemoryShortage
@@ -71,6 +72,7 @@ struct Context {
   Replica replica;
   Output out;
   CallId last_id = 0;
+  bool gap_too_large = false;  // for the last watch that tried to close it
   std::uint64_t barriers = 0;  // sent so far
   std::uint64_t loads = 0;     // begun so far
   std::uint64_t writes = 0;    // passed to etcd so far

@@ -38,11 +38,13 @@ void Feed::Take(const Reply& reply) {
   }
   heard_at_ = context_.now;
   if (response.created()) {
-    received_ = span_.first == 0 ? response.header().revision() : span_.first - 1;
+    received_ = began_after_ = span_.first == 0 ? response.header().revision() : span_.first - 1;
   }
   bool first = true;
   for (mvccpb::Event& event : *response.mutable_events()) {
     mvccpb::KeyValue& kv = *event.mutable_kv();
+    // etcd reads the revision of `created` after the watch has begun.
+    if (kv.mod_revision() <= began_after_) continue;
     if (kv.mod_revision() > span_.last && received_ >= span_.last) break;
     mvcc::MirrorRow row{.key = std::move(*kv.mutable_key()), .revision = kv.mod_revision()};
     if (event.type() == mvccpb::Event::PUT) {

@@ -48,6 +48,7 @@ class Feed {
   CallId call_ = 0;
   bool open_ = true;
   Revision received_ = 0;
+  Revision began_after_ = 0;
   Time heard_at_;
   std::deque<Spooled> spool_;
   std::size_t bytes_ = 0;

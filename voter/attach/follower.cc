@@ -15,7 +15,8 @@ namespace {
 
 constexpr Micros kReconnectMin = 50 * kMillisecond;
 constexpr Micros kReconnectMax = 2 * kSecond;
-constexpr Micros kReloadMax = 30 * kSecond;  // each load costs etcd a snapshot
+constexpr Micros kReloadMin = kSecond;  // each load costs etcd a snapshot
+constexpr int kReloadDoublings = 7;
 constexpr Micros kSettledAfter = 10 * kSecond;
 constexpr Micros kWritesWaitMax = 3 * kSecond;  // for a usable member
 constexpr std::size_t kSurveysMax = 64;
@@ -100,6 +101,7 @@ void Follower::StepSession(Session& session) {
   } else if (healthy_since_ == kNever) {
     healthy_since_ = context_.now;
     failure_.clear();
+    failed_loads_ = 0;
     if (std::exchange(logged_[session.endpoint], "following") == "following") return;
     COPPICE_LOG(kInfo, "attach: following etcd {} at {}, from revision {}",
                 session.inspector.version(), options_.endpoints[session.endpoint],
@@ -123,10 +125,9 @@ void Follower::EndSession() {
   const std::string why =
       fmt::format("etcd at {}: {}", options_.endpoints[session.endpoint], session.calls.failure());
   const bool attached = context_.replica.mode() < mvcc::AttachMode::kOwn;
-  unverified_ = session.inspector.passed() ? 0 : unverified_ + 1;
-  if (unverified_ == 0 || session.inspector.foreign()) foreign_ = unverified_ == 0 ? "" : why;
+  foreign_ = session.inspector.foreign() ? foreign_ + 1 : 0;
   // One wrong URL among right ones is a mistake in the flags, and not a replaced etcd.
-  if (!foreign_.empty() && unverified_ >= options_.endpoints.size()) divergence_ = foreign_;
+  if (foreign_ == options_.endpoints.size()) divergence_ = why;
   if (session.calls.diverged()) divergence_ = session.calls.failure();
   if (attached) failure_ = why;
   if (attached && std::exchange(logged_[session.endpoint], why) != why) {
@@ -138,9 +139,10 @@ void Follower::EndSession() {
   }
   healthy_since_ = kNever;
   const auto passes = std::min<std::size_t>(failures_++ / options_.endpoints.size(), 10);
-  const bool loaded = context_.loads > loads_before_ && !session.copier->caught_up();
-  connect_at_ =
-      context_.now + std::min(kReconnectMin << passes, loaded ? kReloadMax : kReconnectMax);
+  connect_at_ = context_.now + std::min(kReconnectMin << passes, kReconnectMax);
+  if (context_.loads > loads_before_ && !session.copier->caught_up()) {
+    connect_at_ = context_.now + (kReloadMin << std::min(failed_loads_++, kReloadDoublings));
+  }
   next_endpoint_ = (session.endpoint + 1) % options_.endpoints.size();
   session_.reset();
   context_.out.disconnect = true;
@@ -172,7 +174,9 @@ void Follower::Take(node::EtcdQuestion question) {
   if (mode == mvcc::AttachMode::kDiverged) {
     return Answer(context_, question, {.status = api::ToStatus(mvcc::Error::kDiverged)});
   }
-  const bool held = mode == mvcc::AttachMode::kOwn || cutover_.holds_writes();
+  // Leases must outlast a cutover that is aborted.
+  const bool renews = question.method == api::Method::kLeaseKeepAlive;
+  const bool held = mode == mvcc::AttachMode::kOwn || (cutover_.holds_writes() && !renews);
   if (!held && session_ && session_->usable()) {
     const std::uint64_t id = VarintFieldOf(question.request, 2);
     if (question.method == api::Method::kLeaseGrant && id != 0) {

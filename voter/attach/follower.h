@@ -70,9 +70,9 @@ class Follower {
 
   Time connect_at_ = 0;
   std::size_t next_endpoint_ = 0;
-  std::size_t failures_ = 0;         // of sessions, since one was healthy for a while
-  std::size_t unverified_ = 0;       // sessions in a row that did not pass the first checks
-  std::string foreign_;              // the failure of one of those that found another cluster
+  std::size_t failures_ = 0;  // of sessions, since one was healthy for a while
+  std::size_t foreign_ = 0;   // sessions in a row that found another cluster
+  int failed_loads_ = 0;
   std::uint64_t loads_before_ = 0;   // the session
   std::vector<std::string> logged_;  // the last failure of each endpoint
   std::string failure_;              // the last of all; empty once a session has caught up

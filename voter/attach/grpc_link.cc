@@ -14,7 +14,8 @@ namespace {
 
 constexpr std::size_t kWriteBytes = 1U << 20;
 constexpr int kWritesQueuedMax = 8;
-constexpr std::uint32_t kBlobField = 3;  // of SnapshotResponse
+constexpr std::uint32_t kRemainingField = 2;  // of SnapshotResponse
+constexpr std::uint32_t kBlobField = 3;
 
 class GrpcLink final : public Link, private rpc::ClientConnection::Observer {
  public:
@@ -97,16 +98,17 @@ class GrpcLink final : public Link, private rpc::ClientConnection::Observer {
       open.bytes = message;
     } else {
       open.bytes += BytesFieldOf(message, kBlobField);
-      if (open.bytes.size() >= kWriteBytes) Write(id, open);
+      if (open.bytes.size() >= kWriteBytes)
+        Write(id, open, VarintFieldOf(message, kRemainingField));
     }
   }
 
-  void Write(CallId id, Open& open) {
+  void Write(CallId id, Open& open, std::uint64_t remaining) {
     open.downloaded += open.bytes.size();
     if (++open.writes == kWritesQueuedMax) connection_.PauseReading(open.handle, true);
     const auto failed = std::make_shared<bool>();
-    auto append = [file = open.file, bytes = std::exchange(open.bytes, {}), failed] {
-      file->Append(bytes);
+    auto append = [file = open.file, bytes = std::exchange(open.bytes, {}), remaining, failed] {
+      file->Append(bytes, remaining);
       *failed = !file->status().ok();
     };
     writer_->Run(std::move(append), [this, id, failed] {
@@ -125,7 +127,7 @@ class GrpcLink final : public Link, private rpc::ClientConnection::Observer {
       return sink_({.id = id, .status = status, .message = std::move(open.bytes)});
     }
     const auto finish = [file = open.file, bytes = std::move(open.bytes)] {
-      file->Append(bytes);
+      file->Append(bytes, 0);
       (void)file->Finish();
     };
     writer_->Run(finish, [this, id, status, file = open.file] {

@@ -88,7 +88,11 @@ void Inspector::CheckIsMember(std::uint64_t member, std::uint64_t applied_index)
           return calls_.Fail("it is a gRPC proxy; list the members' own client URLs");
         }
         members_ = static_cast<std::uint32_t>(list.members_size());
-        CheckHistory(applied_index);
+        // This is a log entry. Once the member has applied it, neither its reads nor its applied
+        // index, which a Raft snapshot does not raise, can be out of date.
+        calls_.Ask<etcdserverpb::AuthStatusResponse>(
+            api::Method::kAuthStatus, etcdserverpb::AuthStatusRequest(),
+            [this, applied_index](auto& /*status*/) { CheckHistory(applied_index); });
       });
 }
 

@@ -8,6 +8,7 @@
 #include "common/api/errors.h"
 #include "common/api/methods.h"
 #include "common/api/relayed.h"
+#include "common/api/wire/parse.h"
 #include "common/node/requests/state_access.h"
 #include "common/node/services/response.h"
 
@@ -27,6 +28,46 @@ const char* InsteadWhileAttached(api::Method method) {
                              method <= Method::kRoleRevokePermission &&
                              api::FindMethod(method)->writes;
   return changes_rules ? "change users and roles in etcd" : nullptr;
+}
+
+template <typename Message>
+StatusOr<std::string> EncodeAnew(std::string_view bytes) {
+  Message message;
+  COPPICE_RETURN_IF_ERROR(api::ParseMessage(bytes, message));
+  return message.SerializeAsString();
+}
+
+// Parsers disagree about unusual encodings, such as overlong tags. etcd executes the request as
+// root, so it must get the very one whose rights were checked here.
+StatusOr<std::string> CanonicalRequest(const api::Request& request) {
+  namespace pb = etcdserverpb;
+  switch (request.method) {
+    case api::Method::kPut:
+      return EncodeAnew<pb::PutRequest>(request.bytes);
+    case api::Method::kDeleteRange:
+      return EncodeAnew<pb::DeleteRangeRequest>(request.bytes);
+    case api::Method::kTxn:
+      return EncodeAnew<pb::TxnRequest>(request.bytes);
+    case api::Method::kCompact:
+      return EncodeAnew<pb::CompactionRequest>(request.bytes);
+    case api::Method::kLeaseGrant:
+      return EncodeAnew<pb::LeaseGrantRequest>(request.bytes);
+    case api::Method::kLeaseRevoke:
+      return EncodeAnew<pb::LeaseRevokeRequest>(request.bytes);
+    case api::Method::kLeaseKeepAlive:
+      return EncodeAnew<pb::LeaseKeepAliveRequest>(request.bytes);
+    case api::Method::kLeaseTimeToLive:
+      return EncodeAnew<pb::LeaseTimeToLiveRequest>(request.bytes);
+    case api::Method::kLeaseLeases:
+      return std::string();
+    case api::Method::kAuthenticate:
+      return EncodeAnew<pb::AuthenticateRequest>(request.bytes);
+    case api::Method::kAttachStatus:
+    case api::Method::kAttachCutover:
+      return std::string(request.bytes);
+    default:
+      return api::ToStatus(mvcc::Error::kAttached);
+  }
 }
 
 }  // namespace
@@ -56,9 +97,10 @@ void EtcdRelay::Admin(const api::Request& request, std::unique_ptr<api::Replier>
 void EtcdRelay::Pass(const api::Request& request, std::unique_ptr<api::Replier> replier,
                      Time confirmed_at, Then then) {
   if (!state_.facts()->is_leader) return state_.Forward(request, std::move(replier));
+  StatusOr<std::string> bytes = CanonicalRequest(request);
+  if (!bytes.ok()) return replier->Fail(bytes.status());
   questions_.push_back({index_, pending_.Add({std::move(replier), request, std::move(then)}),
-                        request.method, std::string(request.bytes), request.deadline,
-                        confirmed_at});
+                        request.method, *std::move(bytes), request.deadline, confirmed_at});
   turns_.Now();
 }
 
