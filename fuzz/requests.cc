@@ -361,7 +361,8 @@ std::string AttachSeed() {
   return one(mvcc::AttachOp{{mvcc::AttachMode::kLoading}, {"b"}, {staged}}) +
          one(mvcc::AttachOp{.state = {mvcc::AttachMode::kFollowing}, .revision = 5}) +
          one(mvcc::MirrorOp{{next}, 5}) +
-         one(mvcc::AttachOp{.state = {mvcc::AttachMode::kOwn}, .leases = {{.id = 7, .ttl = 9}}});
+         one(mvcc::AttachOp{.state = {mvcc::AttachMode::kOwn},
+                            .leases = {{.id = 7, .ttl = 9, .granted = {}}}});
 }
 
 std::string WatchSeed() {

@@ -34,9 +34,9 @@ class AttachedTest : public ::testing::Test {
   }
   void EndLoad(Revision revision, Revision compaction) {
     std::vector<Command> end;
-    end.emplace_back(AttachOp{
-        .state = {.mode = AttachMode::kFollowing, .staged_compaction = compaction},
-        .revision = revision});
+    end.emplace_back(
+        AttachOp{.state = {.mode = AttachMode::kFollowing, .staged_compaction = compaction},
+                 .revision = revision});
     EXPECT_EQ(store_.Apply(std::move(end)).loaded, revision);
   }
   std::string Keys(Revision revision = 0) {
@@ -80,7 +80,8 @@ TEST_F(AttachedTest, OnlyEtcdChangesKeysUntilTheCutoverWhichBringsTheLeases) {
   leased.lease = 7;
   store_.Apply(AlarmOp{true, NodeId(1), AlarmType::kNoSpace});
   ASSERT_EQ(Mirror({leased}), Error::kNone);
-  store_.Apply(AttachOp{.state = {AttachMode::kOwn}, .leases = {{.id = 7, .ttl = 60}}});
+  store_.Apply(
+      AttachOp{.state = {AttachMode::kOwn}, .leases = {{.id = 7, .ttl = 60, .granted = {}}}});
   EXPECT_EQ(Mirror({Written("b", 3)}), Error::kAttached);
   EXPECT_EQ(store_.Apply(AttachOp{.state = {AttachMode::kFollowing}}).error, Error::kAttached);
   EXPECT_EQ(store_.Apply(LeaseRevokeOp{7}).error, Error::kNone);

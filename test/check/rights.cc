@@ -70,6 +70,7 @@ bool AuthState::Apply(const auth::Change& change) {
       changed = roles.contains(change.role) && ChangeRole(change);
       break;
     case ChangeKind::kSetTokenKey:
+    case ChangeKind::kImport:  // only in attached clusters, whose logs are not replayed
     case ChangeKind::kTick:
       break;
   }

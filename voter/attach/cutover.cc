@@ -210,7 +210,7 @@ void Cutover::ListLeases(Session& session, const AttemptPtr& attempt) {
           if (known == ttls_.end() || regranted_.contains(lease.id())) {
             attempt->unknown.push_back(lease.id());
           } else {
-            attempt->leases.push_back({.id = lease.id(), .ttl = known->second});
+            attempt->leases.push_back({.id = lease.id(), .ttl = known->second, .granted = {}});
           }
         }
         for (int i = 0; i < kTtlsInFlight; ++i) AskTtl(session, attempt);
@@ -231,7 +231,7 @@ void Cutover::AskTtl(Session& session, const AttemptPtr& attempt) {
       [this, &session, attempt, id = request.id()](auto& lease) {
         if (attempt != attempt_) return;
         if (lease.grantedttl() <= 0) return Fail("a lease ended although etcd was fenced");
-        attempt->leases.push_back({.id = id, .ttl = lease.grantedttl()});
+        attempt->leases.push_back({.id = id, .ttl = lease.grantedttl(), .granted = {}});
         AskTtl(session, attempt);
       });
 }
