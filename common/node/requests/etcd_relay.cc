@@ -1,0 +1,147 @@
+#include "common/node/requests/etcd_relay.h"
+
+#include <fmt/format.h>
+
+#include <string>
+#include <utility>
+
+#include "common/api/errors.h"
+#include "common/api/methods.h"
+#include "common/api/relayed.h"
+#include "common/api/wire/parse.h"
+#include "common/node/requests/state_access.h"
+#include "common/node/services/response.h"
+
+namespace coppice::node {
+namespace {
+
+constexpr std::size_t kRelayExpiredPerTurnMax = 1000;
+
+// Returns what to do instead, or null if an attached cluster serves the method.
+const char* InsteadWhileAttached(api::Method method) {
+  using api::Method;
+  if (method == Method::kSnapshot) return "it would lack the leases; take the backup from etcd";
+  if (method >= Method::kReadLeaseAdd && method <= Method::kReadLeaseSetDuration) {
+    return "read leases cannot hold back writes that go to etcd directly; cut over first";
+  }
+  const bool changes_rules = method >= Method::kAuthEnable &&
+                             method <= Method::kRoleRevokePermission &&
+                             api::FindMethod(method)->writes;
+  return changes_rules ? "change users and roles in etcd" : nullptr;
+}
+
+template <typename Message>
+StatusOr<std::string> EncodeAnew(std::string_view bytes) {
+  Message message;
+  COPPICE_RETURN_IF_ERROR(api::ParseMessage(bytes, message));
+  return message.SerializeAsString();
+}
+
+// Parsers disagree about unusual encodings, such as overlong tags. etcd executes the request as
+// root, so it must get the very one whose rights were checked here.
+StatusOr<std::string> CanonicalRequest(const api::Request& request) {
+  namespace pb = etcdserverpb;
+  switch (request.method) {
+    case api::Method::kPut:
+      return EncodeAnew<pb::PutRequest>(request.bytes);
+    case api::Method::kDeleteRange:
+      return EncodeAnew<pb::DeleteRangeRequest>(request.bytes);
+    case api::Method::kTxn:
+      return EncodeAnew<pb::TxnRequest>(request.bytes);
+    case api::Method::kCompact:
+      return EncodeAnew<pb::CompactionRequest>(request.bytes);
+    case api::Method::kLeaseGrant:
+      return EncodeAnew<pb::LeaseGrantRequest>(request.bytes);
+    case api::Method::kLeaseRevoke:
+      return EncodeAnew<pb::LeaseRevokeRequest>(request.bytes);
+    case api::Method::kLeaseKeepAlive:
+      return EncodeAnew<pb::LeaseKeepAliveRequest>(request.bytes);
+    case api::Method::kLeaseTimeToLive:
+      return EncodeAnew<pb::LeaseTimeToLiveRequest>(request.bytes);
+    case api::Method::kLeaseLeases:
+      return std::string();
+    case api::Method::kAuthenticate:
+      return EncodeAnew<pb::AuthenticateRequest>(request.bytes);
+    case api::Method::kAttachStatus:
+    case api::Method::kAttachCutover:
+      return std::string(request.bytes);
+    default:
+      return api::ToStatus(mvcc::Error::kAttached);
+  }
+}
+
+}  // namespace
+
+EtcdRelay::EtcdRelay(io::Loop& loop, int index, StateAccess& state, CorePort& core)
+    : loop_(loop), index_(index), state_(state), core_(core), turns_(loop, *this) {}
+
+void EtcdRelay::Register(MethodTable& table) {
+  table.Add<&EtcdRelay::Admin>(api::Method::kAttachStatus, *this);
+  table.Add<&EtcdRelay::Admin>(api::Method::kAttachCutover, *this);
+}
+
+bool EtcdRelay::Refuse(const Facts& facts, api::Method method, api::Replier& replier) {
+  const char* const instead = facts.attached ? InsteadWhileAttached(method) : nullptr;
+  if (instead == nullptr) return false;
+  replier.Fail(MakeStatus(StatusCode::kFailedPrecondition,
+                          fmt::format("coppice: {} is not available while the cluster is attached "
+                                      "to etcd: {}",
+                                      api::FindMethod(method)->name, instead)));
+  return true;
+}
+
+void EtcdRelay::Admin(const api::Request& request, std::unique_ptr<api::Replier> replier) {
+  Pass(request, std::move(replier));
+}
+
+void EtcdRelay::Pass(const api::Request& request, std::unique_ptr<api::Replier> replier,
+                     Time confirmed_at, Then then) {
+  if (!state_.facts()->is_leader) return state_.Forward(request, std::move(replier));
+  StatusOr<std::string> bytes = CanonicalRequest(request);
+  if (!bytes.ok()) return replier->Fail(bytes.status());
+  questions_.push_back({index_, pending_.Add({std::move(replier), request, std::move(then)}),
+                        request.method, *std::move(bytes), request.deadline, confirmed_at});
+  turns_.Now();
+}
+
+void EtcdRelay::Answered(const std::vector<EtcdAnswer>& answers) {
+  for (const EtcdAnswer& answer : answers) {
+    Pending pending = pending_.Take(answer.token);
+    if (pending.replier == nullptr) continue;
+    if (answer.again) {
+      state_.Park(pending.request, std::move(pending.replier));
+    } else if (!answer.status.ok()) {
+      pending.replier->Fail(answer.status);
+    } else {
+      Respond(std::move(pending), answer.response);
+    }
+  }
+}
+
+// Clients such as Patroni compare the IDs and terms of all responses.
+void EtcdRelay::Respond(Pending pending, std::string_view response) {
+  const Facts& facts = *state_.facts();
+  const api::Request& request = pending.request;
+  api::ResponseHeader header;
+  std::string own;
+  if (const std::size_t size = api::ReadResponseHeader(request.method, response, header)) {
+    response.remove_prefix(size);
+    api::EncodeHeaderOnly({facts.cluster_id, facts.node, header.revision, facts.term}, own);
+    state_.marks().revision.Raise(header.revision);
+  }
+  api::MarkSuccess(request.method, request.bytes, loop_, state_.marks());
+  own += response;
+  if (pending.then) return pending.then(own, std::move(pending.replier));
+  const std::string_view piece = own;
+  pending.replier->Ok({&piece, 1}, ServedBy(facts));
+}
+
+void EtcdRelay::OnTurn(Time now) {
+  if (!questions_.empty()) core_.AskEtcd(std::exchange(questions_, {}));
+  for (std::size_t i = 0; i < kRelayExpiredPerTurnMax && pending_.NextDeadline() <= now; ++i) {
+    pending_.TakeExpired(now).replier->Fail(api::ToStatus(api::EtcdError::kTimeout));
+  }
+  turns_.At(pending_.NextDeadline());
+}
+
+}  // namespace coppice::node
