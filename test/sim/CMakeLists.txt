@@ -90,6 +90,12 @@ if(NOT COPPICE_SANITIZE)
     proxy/watch/watch_mux_moves.cc
     proxy/watch/watch_subscription.cc
     proxy/watches.cc
+    voter/attach/barrier.cc
+    voter/attach/copier.cc
+    voter/attach/feed.cc
+    voter/attach/fence.cc
+    voter/attach/relay.cc
+    voter/attach/rounds.cc
     voter/membership/directories.cc
     voter/membership/member_rules.cc
     voter/peers.cc

@@ -181,6 +181,7 @@ constexpr CoverageLine kAttachLines[] = {
     {"struck-after-logging-own", "... as mode own was committed"},
     {"struck-after-an-abort", "... as an abort was committed"},
     {"struck-clearing-the-alarm", "... as it unfenced etcd"},
+    {"leaders-deposed-unawares", "a leader handed over, and did not hear of its successor"},
     {"etcd-revisions-skipped", "etcd left a revision out of a watch"},
     {"etcd-watches-compacted", "etcd ended the leader's watch as compacted"},
     {"etcd-hashes-requested", "the leader asked for the hash of a compaction"},

@@ -45,6 +45,13 @@ std::string LeasedPut(std::int64_t lease) {
   return put.SerializeAsString();
 }
 
+// RequestDraw also makes transactions that are refused at the edge.
+bool IsValidKeyRequest(const OpRecord& op) {
+  mvcc::TxnOp txn;
+  return op.kind == OpKind::kTxn ? api::ParseTxn(op.request, {}, txn).ok()
+                                 : op.kind <= OpKind::kCompact;
+}
+
 // The response to a range or read-only transaction at a revision, without its header.
 std::string TrueAnswer(const mvcc::testing::Model& model, const OpRecord& read, Revision revision) {
   if (read.kind == OpKind::kTxn) {
@@ -136,7 +143,6 @@ struct AttachClients::Watcher final : CallEvents {
 
   void Canceled(Revision compacted) {
     if (compacted == 0) return OnEnd({MakeStatus(StatusCode::kUnavailable, "canceled"), {}});
-    // A watch from now has a start that its client may not have been told.
     if (compacted > history.model().compact_revision() || compacted <= next) {
       Fail("W9", compacted, "is no reason to cancel");
     }
@@ -211,7 +217,7 @@ void AttachClients::WriteDirectly(std::int64_t count) {
   };
   while (count > 0) {
     const OpRecord op = draw_.Draw({.highest = etcd_.model().revision()}).record;
-    if (!op.mutation) continue;
+    if (!op.mutation || !IsValidKeyRequest(op)) continue;
     --count;
     write(kKeyMethods[static_cast<int>(op.kind)], op.request);
     if (!rng_.Chance(0.03)) continue;
@@ -232,7 +238,7 @@ void AttachClients::Ask(int endpoint, api::Method method, std::string request, D
 
 void AttachClients::Request() {
   Drawn drawn = rng_.Chance(0.3) ? draw_.DrawRead(known()) : draw_.Draw(known());
-  if (drawn.record.kind > OpKind::kCompact) return;
+  if (!IsValidKeyRequest(drawn.record)) return;
   const api::Method method = kKeyMethods[static_cast<int>(drawn.record.kind)];
   if (drawn.record.mutation) return Write(method, drawn.record.request);
   Read(method, std::move(drawn));

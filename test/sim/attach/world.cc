@@ -14,6 +14,7 @@
 #include "etcd/rpc.pb.h"
 #include "test/sim/attach/clients.h"
 #include "test/sim/attach/etcd_ports.h"
+#include "test/sim/attach/plan.h"
 #include "test/sim/client.h"
 #include "test/sim/committed_log.h"
 #include "test/sim/machine.h"
@@ -24,64 +25,12 @@ namespace coppice::sim {
 namespace {
 
 using mvcc::AttachMode;
+using Step = AttachStep;
 
 constexpr Micros kAttachFaultsFor = 14 * kSecond;
 constexpr Micros kAttachLook = 100 * kMillisecond;
 
-// The steps of loading and cutover at which the leader is struck, named as their coverage lines.
-enum class Step : std::uint8_t {
-  kGap,
-  kDownload,
-  kStaging,
-  kLoaded,
-  kComparison,
-  kFencing,
-  kAlarm,
-  kLeaseList,
-  kLeaseTtl,
-  kOwn,
-  kAborted,
-  kDisarm,
-};
-constexpr const char* kStepLines[] = {
-    "struck-filling-a-gap",     "struck-downloading",    "struck-staging",
-    "struck-after-a-load",      "struck-comparing",      "struck-after-logging-fencing",
-    "struck-raising-the-alarm", "struck-listing-leases", "struck-reading-ttls",
-    "struck-after-logging-own", "struck-after-an-abort", "struck-clearing-the-alarm",
-};
-
 enum class Blow : std::uint8_t { kKill, kPowerLoss, kPause, kIsolate, kCutFromPeers, kCutFromEtcd };
-
-// What a seed says beside its Plan.
-struct AttachPlan {
-  explicit AttachPlan(std::uint64_t seed) {
-    Rng rng(seed, 0xa77ac1);
-    members = 1 + rng.Below(3);
-    history = rng.Chance(0.1) ? 0 : rng.Between(1, 150);
-    calm = rng.Chance(0.1);
-    restores = !calm && rng.Chance(0.12);
-    aborts = !calm && rng.Chance(0.3);
-    target = static_cast<Step>(rng.Below(std::size(kStepLines)));
-    aborts = aborts || (!calm && target >= Step::kAborted);
-    cutover_after = rng.Between(4 * kSecond, 9 * kSecond);
-    fault_pause = rng.Between(500 * kMillisecond, 4 * kSecond);
-    if (rng.Chance(0.7)) limits.gap_revisions = rng.Between(1, 40);
-    if (rng.Chance(0.7)) limits.entry_bytes = static_cast<std::size_t>(rng.Between(100, 2000));
-    if (rng.Chance(0.5) && !calm) limits.spool_bytes = 64U << 10;
-    if (rng.Chance(0.4) && !calm)
-      limits.revision_bytes = std::max<std::size_t>(4000, limits.entry_bytes);
-  }
-
-  std::size_t members = 1;
-  std::int64_t history = 0;  // writes before the cluster starts
-  bool calm = false;         // there are no faults, so nothing may fail
-  bool restores = false;
-  bool aborts = false;  // the operator aborts cutovers while there are faults
-  Step target{};        // is struck most often
-  Micros cutover_after = 0;
-  Micros fault_pause = 0;
-  attach::Limits limits;
-};
 
 class AttachWorld {
  public:
@@ -323,6 +272,11 @@ class AttachWorld {
     if (voter == nullptr) return;
     safety_.Observe(machine.name(), *voter);
     log_.Take(*voter, now());
+    if (deposed_ != nullptr && deposed_ != &machine &&
+        voter->driver().status().role == raft::Role::kCandidate) {
+      coverage_.Add("leaders-deposed-unawares");
+      Cut(*std::exchange(deposed_, nullptr), Blow::kCutFromPeers, 2 * plan_.election_timeout);
+    }
     while (taken_ < log_.entries().size()) {
       const AttachMode before = history_.mode();
       history_.Committed(log_.entries()[taken_++]);
@@ -363,6 +317,7 @@ class AttachWorld {
     // So that a load of many entries can make progress.
     spared_until_ = now() + plan_.election_timeout * (step == Step::kStaging ? 4 : 1);
     coverage_.Add(kStepLines[static_cast<int>(step)]);
+    if (plan_.voters >= 3 && rng_.Chance(0.25)) return Depose(Leader());
     const Micros delay =
         rng_.Chance(0.5) ? 0 : rng_.Between(0, 4 * plan_.latency + ports_.trouble.delay_max);
     scheduler_.After(delay,
@@ -384,7 +339,23 @@ class AttachWorld {
       machine.Kill(blow == Blow::kPowerLoss, rng_);
       return StartLater(machine, time);
     }
-    // Clients still reach it.
+    Cut(machine, blow, time);
+  }
+
+  // The leader hands over, and is cut off before it hears of its successor (Turned). Only so does
+  // it still lead when that one completes a cutover.
+  void Depose(int leader) {
+    const auto next = static_cast<std::size_t>((leader + 1) % plan_.voters);
+    if (machines_[next]->voter() == nullptr) return;
+    std::string request;
+    PutIntField(request, 1, machines_[next]->voter()->tier().facts().node.value());
+    deposed_ = machines_[static_cast<std::size_t>(leader)].get();
+    clients_->Ask(leader, api::Method::kMoveLeader, request,
+                  [this](const Status&, std::string_view) { deposed_ = nullptr; });
+  }
+
+  // Clients still reach the machine.
+  void Cut(const Machine& machine, Blow blow, Micros time) {
     std::vector<HostId> others;
     if (blow != Blow::kCutFromPeers) others = ports_.hosts();
     for (const auto& other : machines_) {
@@ -445,6 +416,7 @@ class AttachWorld {
   std::vector<Endpoint> endpoints_;
   std::unique_ptr<SimClient> client_;
   std::unique_ptr<AttachClients> clients_;
+  Machine* deposed_ = nullptr;  // is handing over
   Time heals_at_ = 0;
   Time spared_until_ = 0;
   bool cutting_over_ = false;  // the operator has begun
