@@ -207,8 +207,7 @@ Status ToStatus(mvcc::Error error) {
                         "coppice: a user or role may take 1 MiB, and all of them 16 MiB; grant "
                         "prefixes instead of single keys, or delete unused users and roles");
     case mvcc::Error::kAttached:
-      return MakeStatus(StatusCode::kUnavailable,
-                        "coppice: the cluster has just attached to etcd; try again");
+      return MakeStatus(StatusCode::kUnavailable, "coppice: attaching to etcd; try again");
     case mvcc::Error::kLoading:
       return MakeStatus(StatusCode::kUnavailable,
                         "coppice: the cluster is loading a snapshot of etcd; try again");
