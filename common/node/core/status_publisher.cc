@@ -113,7 +113,11 @@ bool StatusPublisher::Update(Time now, const Log& log, bool needs_snapshot) {
   next.commit = next.known_commit = standing.commit;
   if (state_changed_) next.alarms = from_.machine.store().Alarms();
   if (ready && !told.ready && !std::exchange(said_ready_, true)) {
-    COPPICE_LOG(kInfo, "ready to serve client requests");
+    if (next.attach_mode == mvcc::AttachMode::kDiverged) {
+      COPPICE_LOG(kError, "this cluster has diverged from etcd, and refuses requests");
+    } else {
+      COPPICE_LOG(kInfo, "ready to serve client requests");
+    }
     host_.SayReady();
   }
   state_changed_ = false;
