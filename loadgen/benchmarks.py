@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures Coppice beside etcd, and regenerates the benchmarks page. It needs an idle machine for about 16 minutes.
+"""Measures Coppice beside etcd, and regenerates the benchmarks page. It needs an idle machine for about 21 minutes.
 
 Without options it replaces docs/benchmarks.md, its plot, the README's table and results/benchmarks. So do --redo and
 --redraw. With any option that changes what is measured, it writes them to --out or to a new temporary folder.
@@ -73,7 +73,8 @@ class Runner:
         plan, began = self.plan, time.monotonic()
         sides = {"coppice": functools.partial(row.measure, pair[0], plan),
                  "peer": functools.partial(row.measure, pair[1], plan),
-                 **{side: functools.partial(measure, pair[0], plan) for side, measure in row.beside.items()}}
+                 **{side: functools.partial(measure, pair[0], plan) for side, measure in row.beside.items()},
+                 **{side: functools.partial(measure, pair[1], plan) for side, measure in row.at_peer.items()}}
         # A late run shortens this row, so that the rows after it keep their time.
         deadline = self.end - sum(EXPECTED_S[name] for name in self.names[self.names.index(row.name) + 1:])
         try:
@@ -147,7 +148,7 @@ def parse() -> tuple[argparse.Namespace, Plan]:
     add("--quick", action="store_true", help="tiny sizes, to test the setup")
     add("--against", metavar="BIN_DIR", help="compare with these Coppice programs, not etcd")
     add("--profile", type=Path, metavar="DIR", help="after each row, run it again under perf into DIR/ROW.data")
-    add("--minutes", type=float, default=17, help="a run that would take longer does fewer rounds; default 17")
+    add("--minutes", type=float, default=22, help="a run that would take longer does fewer rounds; default 22")
     for flag, kind, text in (("rounds", int, "of each row"), ("seconds", float, "measured in each sample"),
                              ("low-rate", int, "reads/s of the latency rows"), ("high-rate", int, "their second rate"),
                              ("cap", float, "of a core at most, for each node of scale-out")):
@@ -202,6 +203,9 @@ def main() -> int:
     names = [] if args.redraw else args.redo or args.only or ORDER
     try:
         run, root = open_run(args, plan)
+        if absent := set(names) & set(pages.left_out(run)):
+            progress(pages.LEFT_OUT.format(**run))
+            names = [name for name in names if name not in absent]
         if set(names) - {SCALE_OUT}:  # builds before the clock starts
             clients.go_driver()
             clients.floor_program()

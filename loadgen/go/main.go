@@ -26,6 +26,7 @@ scenarios
   fill          transactions of 100 puts, which cover --keys in a scattered order
   watch-open    opens watches on --keys in turn, and keeps them open
   fan-out       writes each of --keys, and waits until all --watchers have the event
+  watch-delay   writes --keys in turn at --write-to, and waits for each event at the target
   keepalive     renews --keys leases, each time on a new stream
 Reads expect the keys that fill wrote, with the same --prefix and --value-size.
 options
@@ -40,6 +41,7 @@ type process struct {
 type options struct {
 	scenario    string
 	targets     []string
+	writeTo     string
 	connections int
 	clients     int
 	keys        int
@@ -53,6 +55,7 @@ type options struct {
 	rate        int
 	watchers    int
 	fromNow     bool
+	untilEOF    bool
 	pause       int
 	saveReply   string
 	canned      bool
@@ -82,6 +85,7 @@ func (o *options) flags() *flag.FlagSet {
 		return nil
 	})
 	flags.Func("cpu-of", "processes to measure, as NAME=PID,NAME=PID", o.setProcesses)
+	flags.StringVar(&o.writeTo, "write-to", "", "comma-separated client addresses for the puts of watch-delay")
 	flags.IntVar(&o.connections, "connections", 1, "instances of clientv3.Client, spread over the targets")
 	flags.IntVar(&o.clients, "clients", 1, "goroutines, each with one request in flight")
 	flags.IntVar(&o.keys, "keys", 100000, "number of keys, drawn uniformly")
@@ -95,6 +99,7 @@ func (o *options) flags() *flag.FlagSet {
 	flags.IntVar(&o.rate, "rate", 0, "requests per second in an open loop, instead of --clients")
 	flags.IntVar(&o.watchers, "watchers", 1000, "watches of fan-out")
 	flags.BoolVar(&o.fromNow, "from-now", false, "open watches without a start revision")
+	flags.BoolVar(&o.untilEOF, "until-eof", false, "print an empty line after the warm-up, and measure until the input ends")
 	flags.IntVar(&o.pause, "pause", 0, "send SIGSTOP to this process after the warm-up; the caller resumes it")
 	flags.StringVar(&o.saveReply, "save-reply", "", "write the last reply to this file, for coppice-floor")
 	flags.BoolVar(&o.canned, "canned", false, "the target is coppice-floor: always send the request of --save-reply")
@@ -121,6 +126,8 @@ func (o *options) validate() error {
 		return errors.New("--prefix must have 1 to 24 bytes")
 	case o.scenario == "fan-out" && (o.clients > 1 || o.rate > 0 || o.watchers < 1):
 		return errors.New("fan-out needs --watchers, one client and no --rate")
+	case (o.scenario == "watch-delay") != (o.writeTo != ""):
+		return errors.New("watch-delay and --write-to need each other")
 	case o.duration <= 0 || o.timeout <= 0:
 		return errors.New("--duration and --timeout must be positive")
 	case o.warmup < 0 || o.operations < 0 || o.rate < 0 || o.pause < 0:

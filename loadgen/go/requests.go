@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -27,6 +28,8 @@ type workload struct {
 	filled   atomic.Int64       // how many keys fill has begun with
 	leases   []clientv3.LeaseID // constant during the load
 	watches  watches
+	delays   delays
+	inFlight sync.WaitGroup // the requests of an open loop
 }
 
 func (w *workload) observe(revision int64) {
@@ -51,6 +54,7 @@ var requests = map[string]func(*workload, context.Context, *clientv3.Client) err
 	},
 	"batch": (*workload).batch, "fill": (*workload).fill, "pages": (*workload).pages,
 	"watch-open": (*workload).openWatch, "fan-out": (*workload).checkWatches, "keepalive": (*workload).keepAlive,
+	"watch-delay": (*workload).awaitEvent,
 }
 
 // send calls a request's function with the deadline of --timeout.

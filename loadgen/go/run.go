@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -97,6 +98,8 @@ func prepare(w *workload, clients []*clientv3.Client) error {
 	switch w.scenario {
 	case "fan-out":
 		return inParallel(w.watchers, func(i int) error { return w.send(clients[i%len(clients)], (*workload).openWatch) })
+	case "watch-delay":
+		return w.send(clients[0], (*workload).watchPrefix)
 	case "keepalive":
 		w.leases = make([]clientv3.LeaseID, w.keys)
 		return inParallel(w.keys, func(i int) error {
@@ -122,7 +125,9 @@ func openLoop(w *workload, clients []*clientv3.Client, m *meter, more func() boo
 			pause := syscall.NsecToTimespec(int64(wait))
 			_ = syscall.Nanosleep(&pause, nil) // the loop resumes an interrupted sleep
 		}
+		w.inFlight.Add(1)
 		go func() {
+			defer w.inFlight.Done()
 			err := w.send(clients[turn%len(clients)], requests[w.scenario])
 			m.add(w.scenario, time.Since(due), err)
 		}()
@@ -170,8 +175,13 @@ func measure(w *workload, clients []*clientv3.Client) *result {
 			exitOn(syscall.Kill(w.pause, syscall.SIGSTOP), 1)
 		}
 		m.begin()
-		time.Sleep(w.duration)
-		m.end()
+		if w.untilEOF {
+			fmt.Println()
+			_, _ = io.Copy(io.Discard, os.Stdin) // an error ends the input too
+		} else {
+			time.Sleep(w.duration)
+			m.end()
+		}
 		over.Store(true)
 	}()
 	load := closedLoop
@@ -179,6 +189,10 @@ func measure(w *workload, clients []*clientv3.Client) *result {
 		load = openLoop
 	}
 	load(w, clients, m, func() bool { return !over.Load() })
+	if w.untilEOF {
+		w.inFlight.Wait() // the last requests may be the slowest
+		m.end()
+	}
 	return m.result()
 }
 

@@ -13,7 +13,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from cluster import HOST
@@ -98,6 +98,24 @@ def run_go(scenario: str, system: System, *options: object, seconds: float = 0, 
     """etcd has no bounded reads, so it gets serializable ones."""
     words = ["serializable" if word == "bounded" and system.is_etcd else word for word in options]
     return run_client([go_driver(), scenario], system, words, seconds, warmup)
+
+
+def run_go_during(action: Callable[[], object], scenario: str, system: System, *options: str, warmup: float) -> Json:
+    """Calls the action after the warm-up, and measures until it returns and all requests have ended."""
+    command = [go_driver(), scenario, "--target", system.target(), "--until-eof", f"--warmup={warmup}s", *options]
+    with tempfile.TemporaryFile("w+") as errors, subprocess.Popen(
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, text=True) as driver:
+        try:
+            assert driver.stdout
+            if driver.stdout.readline():
+                action()
+            output = driver.communicate(timeout=SETUP_LIMIT_S)[0]
+        finally:
+            driver.kill()
+        if driver.returncode != 0:
+            errors.seek(0)
+            raise RuntimeError(errors.read().strip()[-600:])
+    return dict(json.loads(output))
 
 
 def run_load(scenario: str, system: System, *options: object, seconds: float = 0, warmup: float = 0) -> Json:

@@ -1,16 +1,18 @@
 """The systems under test: Coppice, etcd, and other processes that answer clients."""
 
 import abc
+import contextlib
 import os
 import shutil
+import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
-from cluster import Cluster, certificates, gateway, layout, ports
+from cluster import HOST, READY_TIMEOUT_S, Cluster, certificates, gateway, layout, ports
 from cluster import etcd as etcd_module
 from cluster.metrics import Scrape
 from cluster.wait import eventually
@@ -65,12 +67,13 @@ class Endpoint(System):
 
     address: str
     processes: Mapping[str, Sequence[int]]
+    etcd_address: str = ""  # of the etcd behind it, if any
 
     def tiers(self) -> Mapping[str, Sequence[int]]:
         return self.processes
 
     def target(self, tier: str | None = None) -> str:
-        return self.address
+        return tier == "etcd" and self.etcd_address or self.address
 
 
 class Store(System):
@@ -117,6 +120,8 @@ class Store(System):
 
 
 class Coppice(Store):
+    ready_limit_s = READY_TIMEOUT_S
+
     def __init__(self, voters: int, learners: int, proxies: int, flags: Mapping[str, list[str]] | None = None, *,
                  tls: bool = False, bin_dir: str = BIN, make_cluster: Callable[[str, str], Any] = Cluster) -> None:
         super().__init__()
@@ -128,7 +133,7 @@ class Coppice(Store):
             self.cluster.create(voters, learners, proxies, self.base_port, flags, tls)
             self.authority = self.cluster.authority
             self.start()
-            self.cluster.wait_ready(self.cluster.config["names"])
+            self.cluster.wait_ready(self.cluster.config["names"], self.ready_limit_s)
         except BaseException:
             self.__exit__()
             raise
@@ -178,6 +183,23 @@ class Coppice(Store):
             eventually(lambda: Scrape(proxy.metrics).get("coppice_proxy_backends") == len(self.nodes()))
 
 
+class Attached(Coppice):
+    """Attached is a Coppice cluster in front of an etcd that another owner stops. That etcd is its tier `etcd`."""
+
+    ready_limit_s = 300  # it first loads etcd's data
+
+    def __init__(self, source: Store, voters: int, learners: int, proxies: int) -> None:
+        self.source = source
+        urls = ",".join(f"http://{address}" for address in source.nodes().values())
+        super().__init__(voters, learners, proxies, {"voter": [f"--attach-etcd={urls}"]})
+
+    def tiers(self) -> Mapping[str, Sequence[int]]:
+        return {**super().tiers(), **self.source.tiers()}
+
+    def target(self, tier: str | None = None) -> str:
+        return self.source.target() if tier == "etcd" else super().target(tier)
+
+
 class Etcd(Store):
     is_etcd = True
 
@@ -210,3 +232,19 @@ class Etcd(Store):
         for member in self.cluster.members if empty else ():
             shutil.rmtree(member.data_dir)
         self.cluster.start_again()
+
+
+@contextlib.contextmanager
+def grpc_proxy(source: Store) -> Iterator[System]:
+    """Runs `etcd grpc-proxy` in front of an etcd."""
+    port = ports.free_port()
+    address = f"{HOST}:{port}"
+    command = [source.program, "grpc-proxy", "start", f"--endpoints={source.target()}", f"--listen-addr={address}",
+               f"--advertise-client-url={address}"]
+    with subprocess.Popen(command, cwd=source.folder, stderr=subprocess.DEVNULL) as proxy:
+        try:
+            eventually(lambda: gateway.http_get(address, "/health")[0] == 200)
+            yield Endpoint(address, {"proxy": [proxy.pid], **source.tiers()}, source.target())
+        finally:
+            proxy.kill()
+            ports.give_back(port)

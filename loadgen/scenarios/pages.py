@@ -15,9 +15,11 @@ from .setups import ROUND_TRIP_MS
 
 RESULTS = Path("results", "benchmarks")
 README_PART = re.compile(r"(?<=<!-- loadgen/benchmarks.py writes from here -->\n).*?(?=<!-- to here -->)", re.S)
+LEFT_OUT = "The section `attach` is left out: it needs etcd 3.5.18 or newer, and the peer is {peer}."
 FIGURES = {"cpu_us": "Server CPU, µs", "voter_us": "- voters", "learner_us": "- learners", "proxy_us": "- proxies",
            "client_us": "Client CPU, µs", "per_s": "Per second", "p50_ms": "p50, ms", "p99_ms": "p99, ms",
-           "write_ms": "Write p50, ms", "cpu_ms": "Server CPU, ms", "seconds": "Seconds", "mib": "MiB"}
+           "write_ms": "Write p50, ms", "cpu_ms": "Server CPU, ms", "seconds": "Seconds", "mib": "MiB",
+           "max_ms": "Longest, ms", "etcd_percent": "etcd's CPU, % of a core", "etcd_ms": "etcd's CPU per write, ms"}
 SUMMARY = (("Server CPU per linearizable read, µs", "read-spread", "cpu_us"),
            ("Linearizable reads/s", "read-spread", "per_s"),
            ("Server CPU per put, µs", "put", "cpu_us"), ("Puts/s", "put", "per_s"),
@@ -34,6 +36,12 @@ def label(run: Json, name: str) -> str:
 
 def names_in(*sections: str) -> list[str]:
     return [row.name for section in SECTIONS if section.name in sections for row in section.rows]
+
+
+def left_out(run: Json) -> list[str]:
+    """Returns the rows that cannot be measured with the run's peer."""
+    version = re.match(r"etcd (\d+)\.(\d+)\.(\d+)", run["peer"])
+    return [] if version and tuple(map(int, version.groups())) >= (3, 5, 18) else names_in("attach")
 
 
 def figure(run: Json, name: str, side: str, value: str) -> str:
@@ -73,10 +81,23 @@ def scale_out_fields(run: Json) -> Json:
             "cap": f"{100 * report['args']['cap']:g}%"}
 
 
+def attach_section(run: Json) -> str:
+    if left_out(run):
+        return LEFT_OUT.format(**run)
+    rows = [[label(run, name), *both(run, name, ROWS[name].value),
+             figure(run, name, "proxied", ROWS[name].value) if "proxied" in ROWS[name].at_peer else ""]
+            for name in names_in("attach")]
+    return filled("attach.md.in", {"attach": table(["Measurement", "Coppice", "etcd alone", "grpc-proxy"], rows),
+                                   "rates": ", ".join(figure(run, "attach-tenfold", side, "per_s")
+                                                      for side in ("coppice", "peer", "proxied")),
+                                   "attach_s": figure(run, "attach-load", "coppice", "seconds"),
+                                   "snapshot_ms": figure(run, "attach-load", "snapshot", "p99_ms")})
+
+
 def incomplete(run: Json, names: Sequence[str]) -> list[str]:
     """Returns those of the rows, or SCALE_OUT, that are missing or had a failure."""
     found: Json = {**run["rows"], SCALE_OUT: run.get(SCALE_OUT)}
-    return [name for name in names if not found.get(name) or found[name]["failures"]]
+    return [name for name in names if name not in left_out(run) and (not found.get(name) or found[name]["failures"])]
 
 
 def warnings(run: Json) -> str:
@@ -95,6 +116,7 @@ def fields(run: Json) -> Json:
         "cores": run["machine"]["cores"], "seconds": f"{run['plan']['seconds']:g}", "round_trip": ROUND_TRIP_MS,
         "rounds": " to ".join(map(str, sorted({counts[0], counts[-1]}))),
         "loops": ratio(run, "read-loops", "cpu_us").strip("*"), **scale_out_fields(run),
+        "attach": attach_section(run),
         "requests": table(["Server CPU per request, µs", *head, "Floor", "Ratio of rates"], [
             [label(run, name), *compared(run, name, "cpu_us"),
              figure(run, name, "floor", "cpu_us") if ROWS[name].beside else "", ratio(run, name, "per_s")]
@@ -112,7 +134,8 @@ def fields(run: Json) -> Json:
 
 
 def details_of(run: Json, name: str) -> str:
-    rounds, beside = rounds_of(run, name), list(ROWS[name].beside)
+    rounds = rounds_of(run, name)
+    beside = [side for side in (*ROWS[name].beside, *ROWS[name].at_peer) if side != "peer"]
     lines = [[text, *(spread(values(rounds, side, value)) for side in ("coppice", "peer")),
               spread(ratios(rounds, value)), *(spread(values(rounds, side, value)) for side in beside)]
              for value, text in FIGURES.items() if values(rounds, "coppice", value) + values(rounds, "peer", value)]

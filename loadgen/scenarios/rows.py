@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 from measure.rounds import Sample
 from measure.systems import Store
 
-from . import samples
+from . import attach, samples
 from .samples import Keys, Load
-from .setups import Plan, Setup, many_loops, shaped, two_regions
+from .setups import Plan, Setup, in_front, many_loops, only_etcd, shaped, two_regions
 
 Measure = Callable[[Store, Plan], Sample]
 
@@ -23,6 +23,7 @@ class Row:
     beside: Mapping[str, Measure] = field(default_factory=dict)  # further sides, which are given Coppice
     value: str = "cpu_us"  # the main figure of its samples
     rounds_max: int | None = None
+    at_peer: Mapping[str, Measure] = field(default_factory=dict)  # sides that are given the peer, "peer" included
 
 
 @dataclass(frozen=True)
@@ -51,6 +52,12 @@ def latency(name: str, label: str, rate: str, tier: str | None = None) -> Row:
 
 def watch(name: str, label: str, keys: Keys, *flags: str) -> Row:
     return Row(name, label, TIERS, Load("watch-open", keys, connections=10, operations=1500, flags=flags).measure)
+
+
+def front(name: str, label: str, measure: attach.Measure, value: str, keys: Keys | None = None,
+          rounds_max: int | None = None) -> Row:
+    return Row(name, label, in_front, measure, keys, value=value, rounds_max=rounds_max,
+               at_peer={"proxied": attach.proxied(measure)})
 
 
 def paged_list(store: Store, plan: Plan) -> Sample:
@@ -107,6 +114,18 @@ SECTIONS = (
     Section("read-leases", 45, (
         Row("far-reader", "Far reader", two_regions, samples.far_reader, samples.LEASED,
             {"leased": samples.leased_far_reader}, value="p50_ms", rounds_max=3),)),
+    Section("attach", 270, (
+        front("attach-reads", "etcd's CPU at {low_rate:,} reads/s, %", attach.paced(SPREAD_READS, 1), "etcd_percent",
+              SPREAD),
+        front("attach-tenfold", "etcd's CPU at tenfold reads, %", attach.paced(SPREAD_READS, 10), "etcd_percent",
+              SPREAD),
+        front("attach-total", "Total CPU per read, µs", SPREAD_READS.measure, "cpu_us", SPREAD),
+        front("attach-watchers", "etcd's CPU per write, 10,000 watchers, ms", attach.fan_out, "etcd_ms", rounds_max=2),
+        front("attach-delay", "Event delay at {low_rate:,} writes/s, p99, ms", attach.watch_delay, "p99_ms"),
+        Row("attach-load", "Direct put while attaching to 1 GB, p99, ms", only_etcd(1), attach.load, attach.GIGABYTE,
+            value="p99_ms", rounds_max=2, at_peer={"peer": attach.steady, "snapshot": attach.snapshot}),
+        Row("attach-cutover", "Longest put at cutover, 10,000 leases, ms", only_etcd(3), attach.cutover, attach.LEASES,
+            value="max_ms", rounds_max=3, at_peer={"peer": attach.steady}))),
 )
 ROWS = {row.name: row for section in SECTIONS for row in section.rows}
 SCALE_OUT = "scale-out"

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from measure import regions
-from measure.systems import BIN, Coppice, Etcd, Store
+from measure.systems import BIN, Attached, Coppice, Etcd, Store
 
 ROUND_TRIP_MS = 60
 
@@ -46,6 +46,23 @@ def shaped(voters: int, learners: int, proxies: int, tls: bool = False) -> Setup
             yield ours, peer
 
     return setup
+
+
+def only_etcd(members: int) -> Setup:
+    """Returns the setup in which both sides are one etcd, to which a sample attaches a new cluster."""
+    @contextlib.contextmanager
+    def setup(_plan: Plan) -> Iterator[Pair]:
+        with Etcd(members) as source:
+            yield source, source
+
+    return setup
+
+
+@contextlib.contextmanager
+def in_front(_plan: Plan) -> Iterator[Pair]:
+    """The peer is a second etcd, so that Coppice does not copy its writes while it is measured."""
+    with Etcd(3) as source, Attached(source, 3, 1, 1) as ours, Etcd(3) as peer:
+        yield ours, peer
 
 
 @contextlib.contextmanager

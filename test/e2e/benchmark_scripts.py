@@ -3,6 +3,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -14,6 +15,7 @@ import harness
 ROOT = Path(harness.ROOT)
 LOADGEN = ROOT / "loadgen"
 GENERATED = ("README.md", "docs/benchmarks.md", "results/benchmarks/run.json")
+SMOKE_ONLY = r"\*\*This is a smoke run.*|\(saturated, not valid\)"  # words that a full run's page lacks
 
 
 def run(script, *arguments, status=0, **variables):
@@ -34,7 +36,9 @@ def a_quick_run_fills_every_table(out):
         text = (out / name).read_text()
         assert "| - |" not in text and "failed" not in text, text
     assert (out / "README.md").read_text().count("| Puts/s |") == 1
-    assert len((out / "docs/benchmarks.md").read_text().split()) <= 1200
+    page = (out / "docs/benchmarks.md").read_text()
+    assert "| grpc-proxy |" in page.partition("## In front of etcd")[2]
+    assert len(re.sub(SMOKE_ONLY, "", page).split()) <= 1200
     assert (out / "docs/scale-out.png").read_bytes().startswith(b"\x89PNG")
 
 
@@ -67,6 +71,16 @@ def a_failed_setup_is_recorded_and_the_run_goes_on(out):
     assert not (out / "docs").exists(), "the page is only about etcd"
 
 
+def an_old_etcd_leaves_out_the_section_that_attaches(out):
+    old = out / "etcd"
+    old.write_text("#!/bin/sh\necho etcd Version: 3.5.17\n")
+    old.chmod(0o700)
+    done = run("benchmarks.py", "--quick", "--only", "attach", "--out", out, COPPICE_ETCD=str(old))
+    for text in (done.stderr, (out / "docs/benchmarks.md").read_text()):
+        assert "needs etcd 3.5.18 or newer" in text and "grpc-proxy" not in text, text
+    assert not saved(out)["rows"]
+
+
 def earlier_scripts_forward_and_leave_the_manual_alone(out):
     before = [(ROOT / name).read_text() for name in GENERATED]
     assert "## idle-memory" in run("memory_return.py", "--quick", TMPDIR=str(out)).stdout
@@ -92,7 +106,8 @@ def main():
     results = harness.Results()
     for case in (a_quick_run_fills_every_table, a_row_is_redone_only_into_a_run_of_the_same_commit,
                  the_manual_is_what_the_saved_run_gives, a_failed_setup_is_recorded_and_the_run_goes_on,
-                 earlier_scripts_forward_and_leave_the_manual_alone, every_part_of_the_scale_out_benchmark_runs):
+                 an_old_etcd_leaves_out_the_section_that_attaches, earlier_scripts_forward_and_leave_the_manual_alone,
+                 every_part_of_the_scale_out_benchmark_runs):
         name = case.__name__.replace("_", " ")
         if not shutil.which("go"):
             results.skip(name, "needs Go")
