@@ -43,7 +43,7 @@ def paced(load: Load, times: int) -> Measure:
     """Returns the measurement of etcd's CPU while the load has a multiple of the plan's low rate."""
     def measure(system: System, plan: Plan) -> Sample:
         sample = replace(load, rate="low_rate").measure(system, replace(plan, low_rate=times * plan.low_rate))
-        return sample | {"etcd_percent": sample["etcd_us"] * sample["per_s"] / 1e4}
+        return sample | {"etcd_cores": sample["etcd_us"] * sample["per_s"] / 1e6}
 
     return measure
 

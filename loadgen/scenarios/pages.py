@@ -19,7 +19,7 @@ LEFT_OUT = "The section `attach` is left out: it needs etcd 3.5.18 or newer, and
 FIGURES = {"cpu_us": "Server CPU, µs", "voter_us": "- voters", "learner_us": "- learners", "proxy_us": "- proxies",
            "client_us": "Client CPU, µs", "per_s": "Per second", "p50_ms": "p50, ms", "p99_ms": "p99, ms",
            "write_ms": "Write p50, ms", "cpu_ms": "Server CPU, ms", "seconds": "Seconds", "mib": "MiB",
-           "max_ms": "Longest, ms", "etcd_percent": "etcd's CPU, % of a core", "etcd_ms": "etcd's CPU per write, ms"}
+           "max_ms": "Longest, ms", "etcd_cores": "etcd's cores", "etcd_ms": "etcd's CPU per write, ms"}
 SUMMARY = (("Server CPU per linearizable read, µs", "read-spread", "cpu_us"),
            ("Linearizable reads/s", "read-spread", "per_s"),
            ("Server CPU per put, µs", "put", "cpu_us"), ("Puts/s", "put", "per_s"),

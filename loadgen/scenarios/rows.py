@@ -55,7 +55,7 @@ def watch(name: str, label: str, keys: Keys, *flags: str) -> Row:
 
 
 def front(name: str, label: str, measure: attach.Measure, value: str, keys: Keys | None = None,
-          rounds_max: int | None = None) -> Row:
+          rounds_max: int = 3) -> Row:
     return Row(name, label, in_front, measure, keys, value=value, rounds_max=rounds_max,
                at_peer={"proxied": attach.proxied(measure)})
 
@@ -114,10 +114,10 @@ SECTIONS = (
     Section("read-leases", 45, (
         Row("far-reader", "Far reader", two_regions, samples.far_reader, samples.LEASED,
             {"leased": samples.leased_far_reader}, value="p50_ms", rounds_max=3),)),
-    Section("attach", 270, (
-        front("attach-reads", "etcd's CPU at {low_rate:,} reads/s, %", attach.paced(SPREAD_READS, 1), "etcd_percent",
+    Section("attach", 260, (
+        front("attach-reads", "etcd's cores at {low_rate:,} reads/s", attach.paced(SPREAD_READS, 1), "etcd_cores",
               SPREAD),
-        front("attach-tenfold", "etcd's CPU at tenfold reads, %", attach.paced(SPREAD_READS, 10), "etcd_percent",
+        front("attach-tenfold", "etcd's cores at tenfold reads", attach.paced(SPREAD_READS, 10), "etcd_cores",
               SPREAD),
         front("attach-total", "Total CPU per read, µs", SPREAD_READS.measure, "cpu_us", SPREAD),
         front("attach-watchers", "etcd's CPU per write, 10,000 watchers, ms", attach.fan_out, "etcd_ms", rounds_max=2),
