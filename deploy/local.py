@@ -174,8 +174,8 @@ def refuse_other_shape(cluster, args):
     if args.auth and not cluster.config.get("auth"):
         raise ClusterError(f"{cluster.folder} holds a cluster without --auth; first: {LOCAL_COMMAND} down")
     if args.attach_etcd and attach_flags(args) != saved_attach_flags(cluster):
-        raise ClusterError(f"{cluster.folder} holds a cluster with "
-                           f"{' '.join(saved_attach_flags(cluster)) or 'no --attach-etcd'}; first: {LOCAL_COMMAND} down")
+        saved = " ".join(saved_attach_flags(cluster)) or "no --attach-etcd"
+        raise ClusterError(f"{cluster.folder} holds a cluster with {saved}; first: {LOCAL_COMMAND} down")
     if args.base_port is not None and args.base_port != cluster.config["base_port"]:
         raise ClusterError(f"{cluster.folder} holds a cluster at port "
                            f"{cluster.config['base_port']}; first: {LOCAL_COMMAND} down")
