@@ -26,11 +26,10 @@ bool IsUnusedBy(std::string_view command, std::string_view write_out, std::strin
     return offline || IsOneOf(command, {"snapshot save", "lock", "elect"});
   }
   if (flag == "show-served") return offline || IsOneOf(command, {"snapshot save", "watch"});
-  const bool fixed_output =
-      IsOneOf(command, {"snapshot save", "snapshot restore", "compaction", "make-mirror",
-                        "auth enable", "auth disable", "defrag", "check perf", "check datascale",
-                        "read-lease add", "read-lease remove", "read-lease duration",
-                        "attach cutover", "attach abort"});
+  const bool fixed_output = IsOneOf(
+      command, {"snapshot save", "snapshot restore", "compaction", "make-mirror", "auth enable",
+                "auth disable", "defrag", "check perf", "check datascale", "read-lease add",
+                "read-lease remove", "read-lease duration", "attach cutover", "attach abort"});
   if (flag == "write-out") return fixed_output && write_out != "simple";
   const bool shows_hex = IsOneOf(write_out, {"simple", "fields"}) ||
                          (write_out == "json" && command.starts_with("member "));
