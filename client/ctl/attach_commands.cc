@@ -52,6 +52,10 @@ Outcome GetAttachStatus(Context& context, bool survey, coppice::AttachStatusResp
   const AttachResult result = CallAttachStatus(context, survey);
   status = result.reply;
   if (Outcome failed = ReportAttachCall(context, result)) return failed;
+  if (survey && status.direct_use().empty() &&
+      status.mode() == coppice::AttachStatusResponse::FOLLOWING) {
+    fmt::print(stderr, "Warning: the direct use is unknown: the leader is not connected to etcd\n");
+  }
   return context.session.CheckReplySize(status);
 }
 
