@@ -1,4 +1,5 @@
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <chrono>
 #include <cstdio>
@@ -28,7 +29,9 @@ void PrintNow(std::string_view text) {
 
 Outcome ReportAttachCall(Context& context, const AttachResult& result) {
   if (result.status.code() == StatusCode::kUnimplemented) {
-    return Error("the server cannot attach to etcd; upgrade every node to Coppice 0.7 or later");
+    return Error(
+        "the server cannot attach to etcd; upgrade every node to Coppice 0.7 or later, "
+        "and give --endpoints the addresses of Coppice, not of etcd");
   }
   Outcome failed = context.session.Report(result);
   if (failed && result.reached) failed->message = EscapeControls(failed->message);
@@ -106,8 +109,9 @@ Outcome DriveCutover(Context& context, const coppice::AttachCutoverRequest& requ
 Outcome ConfirmCutover() {
   PrintNow("Cut over to Coppice? [y/N] ");
   std::string line;
-  if (!std::getline(std::cin, line)) {
-    PrintNow("\n");
+  const bool answered = !std::getline(std::cin, line).fail();
+  if (!answered || isatty(STDIN_FILENO) == 0) PrintNow("\n");  // no newline was echoed
+  if (!answered) {
     return Error("no answer on standard input; pass --yes to cut over without confirmation");
   }
   const std::string answer = absl::AsciiStrToLower(absl::StripAsciiWhitespace(line));

@@ -44,9 +44,11 @@ std::string CopyLines(const AttachReply& status) {
       status.verified_revision() == 0
           ? "none yet"
           : fmt::format("{} at revision {}", status.verified_hash(), status.verified_revision());
+  const std::string lag =
+      status.mode() == AttachReply::DIVERGED ? "unknown" : MicrosText(status.lag_us());
   return NamedLine("etcd", SourceText(status)) + NamedLine("etcd revision", etcd_revision) +
-         NamedLine("Copied revision", std::to_string(status.revision())) +
-         NamedLine("Lag", MicrosText(status.lag_us())) + NamedLine("Last verified hash", hash);
+         NamedLine("Copied revision", std::to_string(status.revision())) + NamedLine("Lag", lag) +
+         NamedLine("Last verified hash", hash);
 }
 
 std::string MemberUseText(const coppice::EtcdMemberUse& use) {

@@ -34,8 +34,9 @@ Last cutover error: too slow
 )");
 }
 
-TEST(AttachStatusText, HasNoLagUnlessTheClusterIsAttached) {
+TEST(AttachStatusText, HasALagOnlyWhileTheClusterCopies) {
   EXPECT_EQ(AttachStatusText(InMode(Attached::NONE)), "Mode: none\n");
+  EXPECT_NE(AttachStatusText(InMode(Attached::DIVERGED)).find("Lag: unknown\n"), std::string::npos);
   Attached status = InMode(Attached::OWN);
   status.set_cutover_pause_us(31'000);
   EXPECT_EQ(AttachStatusText(status), "Mode: own\nWrite pause: 31ms\n");
