@@ -10,6 +10,9 @@
 namespace coppice::attach {
 namespace {
 
+// A deposed leader may meet the alarms of attempts that its log lacks.
+constexpr std::uint64_t kUnseenAttemptsMax = 1000;
+
 etcdserverpb::AlarmType FenceAlarm() {
   return COPPICE_MUTANT(kNoSpaceFence) ? etcdserverpb::NOSPACE : etcdserverpb::CORRUPT;
 }
@@ -32,11 +35,11 @@ void Fence::Change(bool activate, std::uint64_t attempt, std::function<void()> d
 void Fence::Raise(std::function<void()> done) {
   const std::uint64_t attempt = context_.replica.state.attempts;
   COPPICE_LOG(kInfo, "attach: fencing etcd with a CORRUPT alarm for member ID {}", base_ + attempt);
+  foreign_alarm_ = false;  // the cutover has checked that etcd has none
   Change(/*activate=*/true, attempt, std::move(done));
 }
 
 void Fence::ClearAborted() {
-  if (context_.replica.state.attempts == 0) return;
   list_again_ = listing_;
   if (std::exchange(listing_, true)) return;
   calls_.Ask<etcdserverpb::AlarmResponse>(
@@ -47,9 +50,9 @@ void Fence::ClearAborted() {
         for (const etcdserverpb::AlarmMember& alarm : list.alarms()) {
           const std::uint64_t attempt = alarm.memberid() - base_;
           if (alarm.alarm() != FenceAlarm()) continue;
-          if (attempt == 0 || attempt > state.attempts) {
+          if (attempt == 0 || attempt > state.attempts + kUnseenAttemptsMax) {
             foreign_alarm_ = true;
-          } else if (attempt < state.attempts || !last_holds) {
+          } else if (attempt < state.attempts || (attempt == state.attempts && !last_holds)) {
             Change(/*activate=*/false, attempt, [] {
               COPPICE_LOG(kInfo, "attach: cleared the alarm of an aborted cutover in etcd");
             });

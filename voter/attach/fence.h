@@ -19,7 +19,7 @@ class Fence {
   // Lists etcd's alarms, and clears those of aborted attempts.
   void ClearAborted();
   // Whether a write that the CORRUPT alarm has refused may succeed later, in etcd or here.
-  bool MayBeOurs() const { return context_.replica.state.attempts > 0 && !foreign_alarm_; }
+  bool MayBeOurs() const { return !foreign_alarm_; }
 
  private:
   void Change(bool activate, std::uint64_t attempt, std::function<void()> done);
