@@ -388,12 +388,12 @@ constexpr Planted kPlanted[] = {
     {.mutant = Mutant::kEarlyBarrier,
      .name = "attach: use a barrier that was already in flight",
      .by = "L1, B1, B3, S2",
-     .known = 1,
+     .known = 74,
      .attach = true},
     {.mutant = Mutant::kNoRaftConfirmation,
      .name = "attach: release a round on the barrier alone",
      .by = "L1, B1, B3",
-     .known = 1,
+     .known = 25,
      .attach = true},
     {.mutant = Mutant::kIgnoreGap,
      .name = "attach: skip over a missing revision",
@@ -408,7 +408,7 @@ constexpr Planted kPlanted[] = {
     {.mutant = Mutant::kLateKeepAlive,
      .name = "attach: answer a keep-alive after its round",
      .by = "E1",
-     .known = 1,
+     .known = 5,
      .attach = true},
 };
 static_assert(std::size(kPlanted) == static_cast<std::size_t>(Mutant::kEnd));
