@@ -429,6 +429,8 @@ class AttachWorld {
 RunResult RunAttached(Plan plan, const RunOptions& options) {
   plan.faults = {};
   plan.rocksdb = false;
+  // With the small limit, a large write alone can make the leader refuse the next.
+  if (AttachPlan(plan.seed).calm) plan.tuning.unapplied_bytes = node::Tuning().unapplied_bytes;
   plan.latency = std::min<Micros>(plan.latency, 5 * kMillisecond);
   plan.jitter = std::min(plan.jitter, plan.latency);
   if (options.voters < 0) plan.voters = std::min(plan.voters, 5);
