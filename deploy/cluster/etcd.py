@@ -1,6 +1,7 @@
 """An etcd cluster on loopback, to compare and measure against. From the folder `deploy`:
 
   python3 -m cluster.etcd build             etcd and etcdutl 3.7 from Go modules (3 minutes); prints etcd's path
+  python3 -m cluster.etcd build --release 3.5         the same for 3.5 or 3.6
   python3 -m cluster.etcd up [--voters N] [--dir D]   starts it; prints endpoints and pids
   python3 -m cluster.etcd down [--dir D]    stops it and removes D
 
@@ -26,6 +27,7 @@ from .ports import HOST, free_port, give_back
 from .wait import becomes_true
 
 VERSION = "v3.7.1"
+RELEASES = {"3.5": "v3.5.37", "3.6": "v3.6.18", "3.7": VERSION}  # those that Coppice can attach to
 READY_TIMEOUT_S = 60
 BENCHMARK_FLAGS = ("--log-level=warn", f"--quota-backend-bytes={8 << 30}")
 
@@ -39,13 +41,13 @@ import (
 
 func main() { etcdmain.Main(os.Args) }
 """
-GO_MOD = f"""module etcdpeer
+GO_MOD = """module etcdpeer
 
 go 1.26
 
-require go.etcd.io/etcd/server/v3 {VERSION}
-require go.etcd.io/etcd/etcdutl/v3 {VERSION}
-require go.etcd.io/etcd/etcdctl/v3 {VERSION}
+require go.etcd.io/etcd/server/v3 {version}
+require go.etcd.io/etcd/etcdutl/v3 {version}
+require go.etcd.io/etcd/etcdctl/v3 {version}
 
 tool go.etcd.io/etcd/etcdutl/v3
 tool go.etcd.io/etcd/etcdctl/v3
@@ -62,13 +64,13 @@ def cache_dir():
     return os.path.join(base, "coppice")
 
 
-def path_of(program):
-    return os.path.join(cache_dir(), f"etcd-{VERSION}", program)
+def path_of(program, version=VERSION):
+    return os.path.join(cache_dir(), f"etcd-{version}", program)
 
 
-def build(program="etcd"):
-    """The path of that program of VERSION, built if it is not there yet; None if it cannot be built."""
-    binary = path_of(program)
+def build(program="etcd", version=VERSION):
+    """The path of that program, built if it is not there yet; None if it cannot be built."""
+    binary = path_of(program, version)
     folder = os.path.dirname(binary)
     if os.access(binary, os.X_OK):
         return binary
@@ -76,10 +78,10 @@ def build(program="etcd"):
     if go is None:
         return None
     os.makedirs(folder, exist_ok=True)
-    for name, text in (("main.go", MAIN_GO), ("go.mod", GO_MOD)):
+    for name, text in (("main.go", MAIN_GO), ("go.mod", GO_MOD.format(version=version))):
         with open(os.path.join(folder, name), "w", encoding="utf-8") as f:
             f.write(text)
-    print(f"building {program} {VERSION}, some minutes the first time", file=sys.stderr)
+    print(f"building {program} {version}, some minutes the first time", file=sys.stderr)
     for command in ([go, "mod", "tidy"], [go, "build", "-trimpath", "-o", "new", PACKAGES[program]]):
         done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
         if done.returncode != 0:
@@ -250,11 +252,17 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("verb", choices=["build", "up", "down"])
+    parser.add_argument("--release", choices=RELEASES, help="for build")
     parser.add_argument("--voters", type=int, default=5)
     parser.add_argument("--dir", default="/tmp/coppice-etcd")
     args = parser.parse_args()
     try:
-        if args.verb == "build":
+        if args.verb == "build" and args.release:
+            paths = [build(program, RELEASES[args.release]) for program in ("etcdutl", "etcd")]
+            if None in paths:
+                raise PeerError(f"cannot build etcd {args.release}: it needs Go 1.26 and the Go module proxy")
+            print(paths[-1])
+        elif args.verb == "build":
             build("etcdutl")
             print(find())
         else:
