@@ -147,6 +147,12 @@ def consumers(step: Step) -> None:
     suites.run(step, suites.CONSUMERS)
 
 
+def attach(step: Step) -> None:
+    """attaches to etcd 3.5, 3.6 and 3.7, which are built with Go"""
+    compile_programs(step)
+    suites.run(step, suites.ATTACH)
+
+
 def deployment(step: Step) -> None:
     """packages, the image, Kubernetes, Prometheus and the status page"""
     compile_programs(step)
@@ -266,6 +272,7 @@ STEPS = [
     Definition("scripts", scripts, Level.DEFAULT, 10, waits=True),
     Definition("e2e", end_to_end, Level.DEFAULT, 60, waits=True),
     Definition("consumers", consumers, Level.EXTRA, waits=True),
+    Definition("attach", attach, Level.EXTRA, waits=True),
     Definition("deployment", deployment, Level.EXTRA, 60, waits=True),
     Definition("clone", clone, Level.EXTRA),
     Definition("hostile", hostile, Level.EXTRA, waits=True),

@@ -25,9 +25,11 @@ DEPLOYMENT: list[list[str]] = [
     ["ctl_etcdctl.py"],
     ["benchmark_scripts.py"],
 ]
+# CI attaches to a second Coppice cluster. The step `attach` builds these releases of etcd, and attaches to them.
+ATTACH = [["attach.py", release] for release in ("3.5", "3.6", "3.7")]
 CI_ARGUMENTS = {"clients.py": ["python"]}
 # These start first, so that the step does not end with one long suite running alone.
-LONGEST = {"auth_table.py", "chaos.py", "conformance.py", "docs.py", "haproxy.py", "members.py",
+LONGEST = {"attach.py", "auth_table.py", "chaos.py", "conformance.py", "docs.py", "haproxy.py", "members.py",
            "memory_limit.py", "new_cluster.py"}
 # Chaos expects elections and should see real syncs. Consumers run programs from their folders, as does packages.py.
 ON_DISK = {"chaos.py", "clients.py", "packages.py", "patroni.py"}

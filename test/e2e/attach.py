@@ -1,0 +1,41 @@
+#!/usr/bin/python3
+"""Coppice attaches to etcd, follows it and takes over.
+
+  test/e2e/attach.py [3.5] [3.6] [3.7] [follow] [diverge] [cutover] [users] [refusals] [history]
+
+A release runs the cases against that etcd, which is built with Go on first use. Without one, a second Coppice cluster
+takes etcd's place, and `history` does not run. The other arguments select groups of cases.
+"""
+
+import sys
+
+import harness
+from attach_cutover import cutover, users
+from attach_follow import diverge, follow
+from attach_history import history
+from attach_refusals import refusals
+from cluster.etcd import RELEASES
+from support import attached
+
+GROUPS = {group.__name__: group for group in (follow, diverge, cutover, users, refusals, history)}
+
+
+def main():
+    words = sys.argv[1:]
+    if not set(words) <= {*RELEASES, *GROUPS}:
+        sys.exit(__doc__)
+    results = harness.Results()
+    for release in [word for word in words if word in RELEASES] or [None]:
+        try:
+            program = release and attached.etcd_program(release)
+        except harness.Skip as reason:
+            results.skip(f"etcd {release}", reason)
+            continue
+        print(f"     attached to {f'etcd {RELEASES[release]}' if release else 'Coppice'}", flush=True)
+        for name in [word for word in words if word in GROUPS] or GROUPS:
+            GROUPS[name](results, program)
+    return results.close()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
