@@ -5,6 +5,7 @@ The suite is skipped if Kubernetes is neither on PATH nor installable from conda
 """
 
 import base64
+import concurrent.futures
 import contextlib
 import json
 import os
@@ -15,7 +16,7 @@ import tempfile
 
 import harness
 from harness import etcdctl
-from support import control_plane
+from support import attached, control_plane
 from support.control_plane import ApiError
 from support.kube_workload import CONFIG_MAPS, PODS, WEB, Workload, version
 
@@ -159,6 +160,33 @@ def moves_from_etcd():
             assert version(plane.api.call("PATCH", WEB, {"spec": {"replicas": 2}})) > version(before[0][-1])
 
 
+def cutover_from_etcd():
+    """All connections have mutual TLS. The hash of one of kube-apiserver's compactions is verified first."""
+    with attached.real_etcd(tls=True) as etcd, \
+            harness.coppice(3, 1, 2, FLAGS | {"voter": PATIENT + attached.flags(etcd.endpoints, etcd.authority)},
+                            tls=True) as cluster, \
+            control_plane.running(cluster.endpoints("proxy"), cluster.authority,
+                                  ["--etcd-compaction-interval=3s"]) as plane, \
+            contextlib.closing(Workload(plane)) as workload, \
+            concurrent.futures.ThreadPoolExecutor(1) as pool:
+        workload.start_deployment()
+        workload.scale(REPLICAS)
+        consistent_lists_use_the_cache(workload)
+        in_etcd = etcdctl.json(etcd.endpoints, *etcd.authority.client_flags(), "get", "/registry/pods/", "--prefix")
+        assert in_etcd["count"] == REPLICAS, "the pods are not in etcd"
+        harness.eventually(lambda: attached.status(cluster).get("verified_revision"), 60, 0.5)
+        cutover = pool.submit(attached.cut_over, cluster)
+        while not cutover.done():
+            workload.create_config_maps(MAPS_PER_STEP // 4)
+        cutover.result()
+        workload.roll("web:1", etcd.stop)
+        workload.create_config_maps(MAPS_PER_STEP)
+        assert not workload.retried, f"requests failed: {workload.retried}"
+        nothing_is_lost(cluster, workload)
+        caches_never_listed_again(plane)
+        consistent_lists_use_the_cache(workload)
+
+
 def main():
     results = harness.Results()
     if not all(map(control_plane.program, ("kube-apiserver", "kube-controller-manager"))):
@@ -166,6 +194,7 @@ def main():
     faults(results)
     results.case("conflicts, compaction and the expiry of events", compaction_and_leases)
     results.case("a cluster moves from etcd with a backup", moves_from_etcd)
+    results.case("a cluster cuts over from etcd with no failed request and no relist", cutover_from_etcd)
     return results.close()
 
 

@@ -2,12 +2,13 @@
 """Patroni keeps two PostgreSQL servers' leader in Coppice, through a proxy: it elects, replicates, switches
 over, and survives the death of Coppice's leader and of the primary. Both are Debian's.
 
-  test/e2e/patroni.py [plain] [auth]     default: both
+  test/e2e/patroni.py [plain] [auth] [attach]     default: all
 
 With `auth`, Patroni is a user with rights to its own prefix and a token that is shorter-lived than its lease.
-auth_cluster.py explains how to run that against etcd.
+auth_cluster.py explains how to run that against etcd. With `attach`, Coppice is attached to etcd and cuts over.
 """
 
+import contextlib
 import glob
 import json
 import os
@@ -20,9 +21,10 @@ import time
 
 import harness
 from cluster import gateway
-from support import auth_cluster
+from support import attached, auth_cluster
 from support.auth_client import password_of
 
+MODES = {"plain", "auth", "attach"}
 LEASE_S = 15
 TOKEN_TTL_S = 5
 CONFIG = {
@@ -94,9 +96,12 @@ class Server:
         except (OSError, ValueError):
             pass
 
-    def tail(self):
+    def log_lines(self):
         with open(self.data + ".log", encoding="utf-8", errors="replace") as f:
-            return f"--- {self.name}\n" + "\n".join(f.read().splitlines()[-10:])
+            return f.read().splitlines()
+
+    def tail(self):
+        return f"--- {self.name}\n" + "\n".join(self.log_lines()[-10:])
 
 
 def elects(one, other):
@@ -116,13 +121,17 @@ def switches_over(one, other):
     harness.eventually(lambda: one.query("select count(*) from t") == "2")
 
 
+def outlasts_its_lease(primary):
+    for i in range(LEASE_S):
+        assert primary.is_a("primary"), f"not the primary any more after {i} s"
+        time.sleep(1)
+
+
 def survives_coppices_leader(cluster, primary):
     """The primary's lease goes on under the next leader."""
     cluster.kill(harness.leader(cluster))
     harness.eventually(cluster.leader)
-    for i in range(LEASE_S):
-        assert primary.is_a("primary"), f"not the primary any more after {i} s"
-        time.sleep(1)
+    outlasts_its_lease(primary)
     assert primary.query("insert into t values (3)") is not None
 
 
@@ -133,15 +142,43 @@ def fails_over(primary, replica):
     assert replica.query("select count(*) from t") == "3"
 
 
-def run(results, programs, cluster, etcd3, suffix=""):
-    """`etcd3` is that section of Patroni's configuration. `suffix` ends the name of each case."""
+def survives_the_cutover(cluster, etcd, primary, replica):
+    """The leader key keeps its revision and lease. Patroni logs an error if a request or its watch fails."""
+    def leader_key(endpoint):
+        return harness.etcdctl.json(endpoint, "get", "/service/e2e/leader")["kvs"]
+
+    before, logged = leader_key(etcd.endpoints), {server: len(server.log_lines()) for server in (primary, replica)}
+    attached.cut_over(cluster)
+    etcd.stop()
+    outlasts_its_lease(primary)
+    assert leader_key(cluster.node("p1").client) == before
+    assert replica.is_a("replica")
+    errors = [line for server, start in logged.items() for line in server.log_lines()[start:] if "ERROR" in line]
+    assert not errors, errors
+
+
+def run_attached(results, programs):
+    with contextlib.ExitStack() as stack:
+        try:
+            etcd = stack.enter_context(attached.real_etcd())
+        except harness.Skip as reason:
+            return results.skip("Patroni during a cutover", reason)
+        cluster = stack.enter_context(harness.coppice(3, 1, 1, {"voter": attached.flags(etcd.endpoints)}))
+        run(results, programs, cluster, {"host": cluster.node("p1").client}, ", attached to etcd", etcd)
+
+
+def run(results, programs, cluster, etcd3, suffix="", etcd=None):
+    """`etcd3` is that section of Patroni's configuration. `suffix` ends the name of each case. `etcd` is the one that
+    the cluster is attached to."""
     folder = tempfile.mkdtemp(prefix="coppice-patroni-")
     servers = []
     try:
         servers = [Server(folder, programs, name, etcd3) for name in "ab"]
         one, other = servers
+        cutover = [("its primary survives the cutover", survives_the_cutover, cluster, etcd, other, one)]
         cases = (("Patroni elects a primary, and the other follows", elects, one, other),
                  ("it switches over", switches_over, one, other),
+                 *(cutover if etcd else []),
                  ("its primary survives Coppice's leader", survives_coppices_leader, cluster, other),
                  ("it replaces a dead primary", fails_over, other, one))
         if not all(results.case(name + suffix, *case) for name, *case in cases):
@@ -155,13 +192,15 @@ def run(results, programs, cluster, etcd3, suffix=""):
 
 def main():
     results, systems = harness.Results(), auth_cluster.systems()
-    modes = {"plain", "auth"} & set(sys.argv[1:]) or {"plain", "auth"}
+    modes = MODES & set(sys.argv[1:]) or MODES
     programs = sorted(glob.glob("/usr/lib/postgresql/*/bin"))
     if not programs or not shutil.which("patroni"):
         sys.exit("patroni and postgresql are missing: deploy/setup.sh --all installs them")
     if "plain" in modes and auth_cluster.Coppice in systems:
         with harness.coppice(3, 1, 1) as cluster:
             run(results, programs[-1], cluster, {"host": cluster.node("p1").client})
+    if "attach" in modes and auth_cluster.Coppice in systems:
+        run_attached(results, programs[-1])
     for system in systems if "auth" in modes else []:
         with auth_cluster.running(system, f"--auth-token-ttl={TOKEN_TTL_S}") as cluster:
             cluster.enable().add_user("patroni", "READWRITE", b"/service/e2e/")
