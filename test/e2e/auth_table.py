@@ -25,6 +25,7 @@ EVEN_BAD_TOKENS = ANYONE | {"bad token"}
 
 ENDS = (0, "the stream ends without a response")
 NO_MEMBER = (5, "etcdserver: member not found")
+NOT_ATTACHED = (9, "coppice: the cluster is not following etcd; see `coppicectl attach status`")
 KEY, OTHER = {"key": b"t/k"}, {"key": b"u/k"}
 numbers = itertools.count()
 
@@ -170,6 +171,8 @@ def cluster_rows(tier, is_etcd):
     if not is_etcd:
         yield Row("ClusterStatus", "", USERS)
         yield from read_lease_rows()
+        yield admin("AttachStatus")
+        yield admin("AttachCutover", result=NOT_ATTACHED)
 
 
 def read_lease_rows():
