@@ -9,6 +9,7 @@ import tempfile
 from unittest import mock
 
 from harness import BIN_DIR, Cluster, Results, coppice, eventually, skip_suite
+from support import attached
 from support.network import namespaces
 from support.releases import FIXTURES, NO_READ_LEASES, ctl, history, identity, read_lease_list, try_ctl
 
@@ -22,6 +23,7 @@ def check_cluster(cluster, expected):
         assert history(cluster, name) == expected["history"], f"{name} serves other keys"
         assert identity(cluster, name) == expected["identity"], f"{name} is in another cluster"
     assert read_lease_list(cluster, "l1") == expected.get("read_leases", NO_READ_LEASES)
+    assert attached.status(cluster, env=os.environ)["mode"] == expected.get("attach_mode", "none")
     for lease in expected["leases"]:
         assert ctl(cluster, "l1", "lease", "timetolive", lease)["ttl"] > 0
         ctl(cluster, "l1", "lease", "revoke", lease)

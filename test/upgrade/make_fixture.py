@@ -13,6 +13,7 @@ Run it with the programs of the release in question. test/e2e/old_data.py opens 
     d170639              --leases --auth --members --restore --read-leases
     b9f1f51              --leases --auth --members --restore --read-leases
     9953745              --leases --auth --members --restore --read-leases
+    format-4             --leases --auth --attach
 """
 
 import argparse
@@ -23,7 +24,8 @@ import sys
 import tarfile
 import tempfile
 
-from harness import COPPICECTL, Cluster, eventually
+from harness import COPPICECTL, Cluster, coppice, eventually
+from support import attached
 from support.network import namespaces
 from support.releases import FIXTURES, ctl, grant, history, identity, read_lease, read_lease_list, try_ctl
 
@@ -67,7 +69,19 @@ def change_read_leases(cluster):
     return read_lease_list(cluster, "v1")
 
 
-def fill(cluster, args):
+def take_over(cluster, source):
+    """Attaches to the source, which has the history, leases and users so far, and cuts over."""
+    flags = attached.flags(source.endpoints("voter"))
+    if "ETCDCTL_USER" in os.environ:
+        flags += attached.login_flags(source.folder, *os.environ["ETCDCTL_USER"].split(":"))
+    cluster.config["extra"]["voter"] = flags  # not saved: the fixture is opened without them
+    start_all(cluster)
+    ctl(cluster, "v1", "put", "forwarded", "1")
+    attached.cut_over(cluster, env=os.environ)
+    cluster.config["extra"].clear()
+
+
+def write_data(cluster, args):
     expected = {"leases": []}
     for key, value in [("gone", "1"), ("kept", "1"), ("large", "x" * 9000), ("kept", "2"), ("empty", "")]:
         ctl(cluster, "v1", "put", key, value)
@@ -78,6 +92,17 @@ def fill(cluster, args):
     if args.leases:
         expected["leases"].append(grant(cluster, "v1", CENTURY_S))
         ctl(cluster, "v1", "put", "leased", "1", "--lease", expected["leases"][0])
+    return expected
+
+
+def fill(cluster, args):
+    if args.attach:
+        with coppice(bin_dir=args.bin_dir) as source:
+            expected = write_data(source, args) | {"attach_mode": "own"}
+            take_over(cluster, source)
+    else:
+        start_all(cluster)
+        expected = write_data(cluster, args)
     if args.read_leases:
         read_lease(cluster, "v1", "add", "kept")
         read_lease(cluster, "v1", "duration", "1s")
@@ -114,7 +139,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("name")
     parser.add_argument("bin_dir")
-    for option in ("--leases", "--members", "--restore", "--unix-peer", "--auth", "--read-leases"):
+    for option in ("--leases", "--members", "--restore", "--unix-peer", "--auth", "--read-leases", "--attach"):
         parser.add_argument(option, action="store_true")
     args = parser.parse_args()
     if not namespaces.enter():  # where the ports stored in a fixture are free
@@ -123,7 +148,6 @@ def main():
         cluster = Cluster(folder, args.bin_dir)
         cluster.create(2 if args.members else 3, 1, 0, 23790)
         try:
-            start_all(cluster)
             expected = fill(cluster, args)
         finally:
             cluster.stop(cluster.config["names"])
