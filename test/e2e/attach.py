@@ -4,7 +4,8 @@
   test/e2e/attach.py [3.5] [3.6] [3.7] [follow] [diverge] [cutover] [users] [refusals] [history]
 
 A release runs the cases against that etcd, which is built with Go on first use. Without one, a second Coppice cluster
-takes etcd's place, and `history` does not run. The other arguments select groups of cases.
+takes etcd's place, and the slow cases and those that depend on etcd's own behaviour do not run. The other arguments
+select groups of cases.
 """
 
 import sys

@@ -210,13 +210,40 @@ def logins_passwords_and_rights_survive_the_cutover(etcd, cluster):
     expect(login_status(cluster, "reader", password_of("reader")), LOGIN_FAILED)
 
 
+def authentication_follows_when_etcd_enables_and_disables_it(program):
+    """etcd also restarts in between, which ends the token that Coppice has there."""
+    with rig.source(program) as etcd:
+        direct = etcd.client("v1")
+        direct.add_user("root")
+        direct.call("UserGrantRole", user="root", role="root")
+        with rig.coppice(as_root(etcd)) as cluster:
+            anonymous = cluster.client("p1")
+            watch = anonymous.watch(key=b"k")
+            direct.call("AuthEnable")
+            eventually(lambda: anonymous.status("Range", key=b"k") == NO_USER)
+            root = cluster.login("p1", "root")
+            root.put(b"k")
+            assert watch.next() is None, "an anonymous watch went on"
+            etcd.kill("v1")
+            etcd.start_all()
+            eventually(lambda: root.status("Put", key=b"k") == OK)
+            etcd.login("v1", "root").call("AuthDisable")
+            eventually(lambda: anonymous.status("Put", key=b"k") == OK)
+            rig.check_equal(etcd, cluster)
+
+
+def as_root(etcd):
+    return attached.flags(etcd.endpoints("voter")) + attached.login_flags(etcd.folder, "root", password_of("root"))
+
+
 def users(results, program):
+    if program:
+        results.each((authentication_follows_when_etcd_enables_and_disables_it,), program)
     with rig.source(program) as etcd:
         root = etcd.enable()
         root.add_user("reader", "READ", b"t/", b"gone/")
         root.add_user("editor", "READWRITE", b"t/")
-        flags = attached.flags(etcd.endpoints("voter")) + attached.login_flags(etcd.folder, "root", password_of("root"))
-        with rig.coppice(flags) as cluster:
+        with rig.coppice(as_root(etcd)) as cluster:
             failed = results.failed
             results.each((etcds_users_have_their_rights_on_every_tier, etcd_gets_the_key_that_coppice_checked,
                           a_new_user_can_log_in_at_once, a_revoked_right_ends_reads_and_watches,

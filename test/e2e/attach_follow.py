@@ -3,6 +3,7 @@
 import base64
 import contextlib
 import os
+import subprocess
 
 import attach_rig as rig
 import harness
@@ -13,6 +14,7 @@ from support.auth_client import OK, expect, prefix
 COMPACTED = (11, "etcdserver: mvcc: required revision has been compacted")
 DIVERGED = "coppice: this cluster has diverged from etcd"
 FIRST_COMPACTION = 6
+GAP_REVISIONS_MAX = 20000  # that a watch fills
 
 
 def put(key, value=b"x"):
@@ -177,6 +179,19 @@ def a_compacted_gap_is_loaded_without_its_deleted_keys(etcd, cluster):
     expect(cluster.metric("v1", "coppice_attach_loads_total"), 1, "snapshots loaded")
 
 
+def a_long_gap_is_loaded_and_watches_go_on(etcd, cluster):
+    client = cluster.client("p1")
+    with contextlib.closing(client.watch(key=b"rare")) as watch:
+        cluster.kill("v1")
+        etcd.client("v1").put(b"rare", b"in the gap")
+        subprocess.run([harness.LOADGEN, "run", "put", "--etcd", f"--target={etcd.endpoints('voter')}", "--keys=1000",
+                        f"--operations={GAP_REVISIONS_MAX}", "--quiet"], stdout=subprocess.DEVNULL, check=True)
+        cluster.start_all()
+        expect(watch.next_values(), [b"in the gap"])
+    check_equal(etcd, cluster)
+    expect(cluster.metric("v1", "coppice_attach_loads_total"), 1, "snapshots loaded")
+
+
 def without_etcd_only_serializable_reads_go_on(etcd, cluster):
     client = cluster.client("p1")
     client.put(b"k", b"before")
@@ -198,13 +213,13 @@ def follow(results, program):
         etcd.client("v1").call("Compact", revision=FIRST_COMPACTION, physical=True)
         write_history(etcd.client("v1"), b"old/")
         with rig.attached_to(etcd) as cluster:
-            failed = results.failed
+            failed, slow = results.failed, [a_long_gap_is_loaded_and_watches_go_on] if program else []
             results.each((the_load_has_etcds_history_revisions_and_hash,
                           linearizable_reads_and_watches_see_direct_writes, writes_pass_through_with_coppices_ids,
                           leases_live_in_etcd, a_lock_excludes_the_clients_of_both,
                           calls_that_need_coppices_log_are_refused, compactions_follow_and_their_hashes_are_verified,
                           a_gap_is_filled_and_watches_go_on, a_compacted_gap_is_loaded_without_its_deleted_keys,
-                          without_etcd_only_serializable_reads_go_on), etcd, cluster)
+                          without_etcd_only_serializable_reads_go_on, *slow), etcd, cluster)
             if results.failed > failed:
                 rig.print_logs(cluster)
 

@@ -25,7 +25,8 @@ def state_of(client):
 def check_refused(cluster, flags, cause, direct, write=False):
     """Restarts the voter with these flags. `direct` is a client of etcd, with all rights."""
     before, client = state_of(direct), cluster.client("v1")
-    cluster.stop(["v1"])
+    if cluster.pid("v1"):
+        cluster.kill("v1")
     cluster.config["extra"]["voter"] = flags
     cluster.start("v1")
     assert becomes_true(lambda: client.status("AttachStatus") == OK
