@@ -88,12 +88,19 @@ void Inspector::CheckIsMember(std::uint64_t member, std::uint64_t applied_index)
           return calls_.Fail("it is a gRPC proxy; list the members' own client URLs");
         }
         members_ = static_cast<std::uint32_t>(list.members_size());
-        // This is a log entry. Once the member has applied it, neither its reads nor its applied
-        // index, which a Raft snapshot does not raise, can be out of date.
-        calls_.Ask<etcdserverpb::AuthStatusResponse>(
-            api::Method::kAuthStatus, etcdserverpb::AuthStatusRequest(),
-            [this, applied_index](auto& /*status*/) { CheckHistory(applied_index); });
+        AwaitCurrent(applied_index);
       });
+}
+
+// AuthStatus is a log entry. Once the member has applied it, neither its reads nor its applied
+// index, which a Raft snapshot does not raise, can be out of date. The read before it waits out an
+// election, which would lose the entry.
+void Inspector::AwaitCurrent(std::uint64_t applied_index) {
+  barrier_.Probe(0, /*serializable=*/false, [this, applied_index](Revision /*revision*/) {
+    calls_.Ask<etcdserverpb::AuthStatusResponse>(
+        api::Method::kAuthStatus, etcdserverpb::AuthStatusRequest(),
+        [this, applied_index](auto& /*status*/) { CheckHistory(applied_index); });
+  });
 }
 
 // An index that is read before a revision gives a lower bound of the lead, and one that is read

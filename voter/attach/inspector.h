@@ -39,6 +39,7 @@ class Inspector {
  private:
   void CheckMember();
   void CheckIsMember(std::uint64_t member, std::uint64_t applied_index);
+  void AwaitCurrent(std::uint64_t applied_index);
   void CheckHistory(std::uint64_t applied_index);
   void MeasureLead();
   void CompareHash(Revision compaction);

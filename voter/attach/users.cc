@@ -3,10 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <iterator>
 #include <set>
 #include <tuple>
 #include <utility>
+#include <vector>
 
 #include "common/auth/rows.h"
 #include "etcd/rpc.pb.h"
@@ -67,48 +67,54 @@ struct Users::Reading {
   std::size_t bytes = 0;
 };
 
+// A poll does not wait for the one before, as etcd loses requests when its leader fails.
 Time Users::NextDeadline() const {
-  if (phase_ != Phase::kIdle) return kNever;
-  return waiting_.empty() && polling_.empty() ? poll_at_ : 0;
+  if (phase_ != Phase::kPolling) return kNever;
+  return !waiting_.empty() && answered_ == polls_ ? 0 : poll_at_;
 }
 
 void Users::Step(Proposer& log) {
   if (phase_ == Phase::kImporting && log.idle()) {
     if (import_) return log.Propose(auth::EncodeChange(*std::exchange(import_, std::nullopt)));
-    phase_ = Phase::kIdle;
+    phase_ = Phase::kPolling;
     poll_at_ = 0;
   }
   if (context_.now >= NextDeadline()) Poll();
 }
 
-void Users::Stop() {
-  for (const auto& done : std::exchange(polling_, {})) done();
-  for (const auto& done : std::exchange(waiting_, {})) done();
+void Users::Release(std::uint64_t number) {
+  while (!waiting_.empty() && waiting_.begin()->first <= number) {
+    waiting_.extract(waiting_.begin()).mapped()();
+  }
 }
 
 void Users::Poll() {
-  phase_ = Phase::kAsking;
-  const Time sent_at = context_.now;
-  poll_at_ = sent_at + kPollInterval;
-  std::move(waiting_.begin(), waiting_.end(), std::back_inserter(polling_));
-  waiting_.clear();
+  poll_at_ = context_.now + kPollInterval;
+  const std::uint64_t number = ++polls_;
   calls_.Ask<etcdserverpb::AuthStatusResponse>(
-      api::Method::kAuthStatus, etcdserverpb::AuthStatusRequest(), [this, sent_at](auto& status) {
-        if (context_.replica.mode() == mvcc::AttachMode::kOwn) return;
-        const auth::Rules& ours = *context_.replica.rules;
-        const std::uint64_t revision = std::max<std::uint64_t>(status.authrevision(), 1);
-        if (revision < ours.revision) return calls_.Diverge("etcd's auth revision went back");
-        if (revision == ours.revision && status.enabled() == ours.enabled) {
-          phase_ = Phase::kIdle;
-          fresh_until_ = sent_at + kAgeMax;
-          for (const auto& done : std::exchange(polling_, {})) done();
-          return;
-        }
-        const auto reading = std::make_shared<Reading>();
-        reading->rules.enabled = status.enabled();
-        reading->rules.revision = revision;
-        Read(reading);
-      });
+      api::Method::kAuthStatus, etcdserverpb::AuthStatusRequest(),
+      [this, number, sent_at = context_.now](auto& status) {
+        TakePoll(number, sent_at, status.enabled(),
+                 std::max<std::uint64_t>(status.authrevision(), 1));
+      },
+      [this, number](const Status& /*status*/) { return number <= answered_; });
+}
+
+void Users::TakePoll(std::uint64_t number, Time sent_at, bool enabled, std::uint64_t revision) {
+  if (number <= answered_ || context_.replica.mode() == mvcc::AttachMode::kOwn) return;
+  answered_ = number;
+  const auth::Rules& ours = *context_.replica.rules;
+  if (revision == ours.revision && enabled == ours.enabled) {
+    fresh_until_ = sent_at + kAgeMax;
+    return Release(number);
+  }
+  if (revision < ours.revision) return calls_.Diverge("etcd's auth revision went back");
+  answered_ = polls_;
+  phase_ = Phase::kReading;
+  const auto reading = std::make_shared<Reading>();
+  reading->rules.enabled = enabled;
+  reading->rules.revision = revision;
+  Read(reading);
 }
 
 void Users::Read(const std::shared_ptr<Reading>& reading) {

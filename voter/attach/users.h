@@ -2,10 +2,10 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "common/auth/change.h"
 #include "voter/attach/calls.h"
@@ -32,27 +32,30 @@ class Users {
   // Whether the applied rules were etcd's less than kAgeMax ago.
   bool fresh() const { return context_.now < fresh_until_; }
   // Calls `done` once the applied rules have all that etcd had acknowledged before this call.
-  void Refresh(std::function<void()> done) { waiting_.push_back(std::move(done)); }
+  void Refresh(std::function<void()> done) { waiting_.emplace(polls_ + 1, std::move(done)); }
   void Step(Proposer& log);
   Time NextDeadline() const;
   // The cutover has found the rules equal, and they are the cluster's own now. Ends all waiting.
-  void Stop();
+  void Stop() { Release(UINT64_MAX); }
 
  private:
   struct Reading;
 
   void Poll();
+  void TakePoll(std::uint64_t number, Time sent_at, bool enabled, std::uint64_t revision);
+  void Release(std::uint64_t number);
   void Read(const std::shared_ptr<Reading>& reading);
   void ReadNext(const std::shared_ptr<Reading>& reading);
   void Finish(const Reading& reading);
 
   Context& context_;
   Calls& calls_;
-  enum class Phase : std::uint8_t { kIdle, kAsking, kImporting } phase_ = Phase::kIdle;
+  enum class Phase : std::uint8_t { kPolling, kReading, kImporting } phase_ = Phase::kPolling;
   Time poll_at_ = 0;
   Time fresh_until_ = 0;
-  std::vector<std::function<void()>> waiting_;
-  std::vector<std::function<void()>> polling_;  // covered by the poll in flight, or a later one
+  std::uint64_t polls_ = 0;     // sent so far, which numbers them
+  std::uint64_t answered_ = 0;  // answers to this poll and earlier ones are out of date
+  std::multimap<std::uint64_t, std::function<void()>> waiting_;  // by the first poll that will do
   std::optional<auth::Change> import_;
 };
 
