@@ -127,7 +127,7 @@ Outcome CheckCutoverCompleted(const AttachReply& status) {
 std::string AfterCutoverText(const AttachReply& status) {
   return PauseLine(status) +
          "Stop etcd now: it still answers reads and keep-alives, with stale data.\n"
-         "You may remove --attach-etcd from the voters' flags.\n";
+         "You may remove the voters' --attach-* flags.\n";
 }
 
 }  // namespace coppice::ctl

@@ -31,6 +31,10 @@ const char* RemedyFor(api::Method method, const Status& status) {
   if (IsError(status, api::EtcdError::kPermissionDenied)) {
     return "; the user of --attach-user or --attach-cert needs the root role";
   }
+  const bool first = method == api::Method::kAuthenticate || method == api::Method::kStatus;
+  if (first && MessageOf(status).starts_with("connection to")) {
+    return "; check the URL's scheme and port, --attach-cacert and --attach-cert";
+  }
   const bool refused =
       method == api::Method::kAuthenticate && IsError(status, api::EtcdError::kAuthFailed);
   return refused ? "; check --attach-user and --attach-password-file" : "";

@@ -91,6 +91,8 @@ void Copier::CheckSilence() {
 }
 
 void Copier::Step(Proposer& log, bool may_copy) {
+  live_.Step();
+  if (gap_) gap_->Step();
   CheckSilence();
   if (!log.idle()) return;
   proposed_since_ = kNever;
@@ -131,14 +133,11 @@ void Copier::Copy(Feed& feed, Proposer& log) {
 }
 
 void Copier::Stage(Feed& feed, Proposer& log) {
-  std::vector<mvcc::MirrorRow>& rows = feed.front().rows;
-  if (staged_ == rows.size()) {
-    staged_ = 0;
-    return log.Propose(EndOfLoad(context_.replica, feed.Pop().revision));
-  }
+  std::deque<mvcc::MirrorRow>& rows = feed.front().rows;
+  if (rows.empty()) return log.Propose(EndOfLoad(context_.replica, feed.Pop().revision));
   mvcc::AttachOp op = StagingOp(context_.replica);
-  for (std::size_t bytes = 0; staged_ < rows.size() && bytes < limits_.entry_bytes;) {
-    bytes += op.rows.emplace_back(std::move(rows[staged_++])).bytes();
+  for (std::size_t bytes = 0; !rows.empty() && bytes < limits_.entry_bytes; rows.pop_front()) {
+    bytes += op.rows.emplace_back(std::move(rows.front())).bytes();
   }
   log.Propose(std::move(op));
 }

@@ -22,7 +22,9 @@ class Copier {
 
   // Proposes something only if `log` is idle and `may_copy`.
   void Step(Proposer& log, bool may_copy);
-  Time NextDeadline() const { return silent_at_; }
+  Time NextDeadline() const {
+    return live_.has_work() || (gap_ && gap_->has_work()) ? context_.now + 1 : silent_at_;
+  }
 
   bool caught_up() const { return began_ && !gap_ && !loader_; }
   Revision received() const { return live_.received(); }
@@ -50,7 +52,6 @@ class Copier {
   std::optional<Loader> loader_;
   // The gap's watch repeats the store's last revision, which is to be compared first.
   enum class Overlap : std::uint8_t { kNone, kAwaited, kComparing } overlap_ = Overlap::kNone;
-  std::size_t staged_ = 0;        // rows of a revision that is too large for one entry
   Time proposed_since_ = kNever;  // the arrival of what is being proposed
   Time behind_since_ = kNever;    // since when the watch has lacked a revision that etcd has
   Time silent_at_ = kNever;

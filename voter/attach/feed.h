@@ -2,9 +2,10 @@
 
 #include <cstddef>
 #include <deque>
-#include <functional>
-#include <vector>
+#include <string>
+#include <string_view>
 
+#include "common/base/coding.h"
 #include "common/mvcc/types/ops.h"
 #include "voter/attach/calls.h"
 
@@ -17,7 +18,7 @@ class Feed {
  public:
   struct Spooled {
     Revision revision = 0;
-    std::vector<mvcc::MirrorRow> rows{};
+    std::deque<mvcc::MirrorRow> rows{};
     std::size_t bytes = 0;
     Time arrived = 0;
   };
@@ -31,27 +32,36 @@ class Feed {
   // Every revision of the span up to this one has arrived. 0 until the watch is created.
   Revision received() const { return received_; }
   Time heard_at() const { return heard_at_; }
-  bool open() const { return open_; }
+  bool open() const { return watching_ || has_work(); }  // more may follow
+  // Parses a slice of what has arrived. One response may have millions of events.
+  void Step();
+  bool has_work() const { return !inbox_.empty(); }
   bool empty() const { return spool_.empty(); }
   Spooled& front() { return spool_.front(); }
   const Spooled& front() const { return spool_.front(); }
   Spooled Pop();
 
  private:
-  void Take(const Reply& reply);
-  bool Add(mvcc::MirrorRow row, bool first_of_response);
+  void Take(Reply& reply);
+  void TakeField(std::string_view response, const WireField& field);
+  void AddEvent(std::string_view event);
+  void EndRevision();
+  void EndWatch();
 
   Context& context_;
   Calls& calls_;
   const std::size_t bytes_max_;
   const Span span_;
   CallId call_ = 0;
-  bool open_ = true;
+  bool watching_ = true;
   Revision received_ = 0;
   Revision began_after_ = 0;
   Time heard_at_;
+  std::deque<std::string> inbox_;  // responses
+  std::size_t parsed_ = 0;         // bytes of the first one
+  Spooled building_;
   std::deque<Spooled> spool_;
-  std::size_t bytes_ = 0;
+  std::size_t bytes_ = 0;  // of all three
 };
 
 }  // namespace coppice::attach

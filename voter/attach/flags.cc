@@ -29,7 +29,8 @@ void Flags::Add(process::CommandLine& line) {
 Status Flags::Resolve() {
   const std::vector<api::Url>& urls = addresses_.urls;
   const bool has_tls_files = !(ca_file_ + cert_file_ + key_file_).empty();
-  if (urls.empty()) return OkStatus();  // the others may stay after a cutover
+  if (urls.empty() && !has_tls_files && user_.empty() && password_file_.empty()) return OkStatus();
+  if (urls.empty()) return BadAttachFlags("the other --attach-* flags need URLs in --attach-etcd");
   if (std::ranges::any_of(urls, [](const api::Url& url) { return url.AnyPort(); })) {
     return BadAttachFlags("--attach-etcd: each URL needs a port other than 0");
   }

@@ -226,7 +226,10 @@ std::string Follower::Problem() const {
   if (!failure_.empty() || !session_ || replica.mode() == mvcc::AttachMode::kOwn) return failure_;
   if (!replica.memory_shortage.empty()) return "copying is paused: " + replica.memory_shortage;
   const bool stale = session_->copier && !session_->users.fresh();
-  return stale ? "etcd has not confirmed its users and roles for two seconds" : "";
+  if (stale) return "etcd has not confirmed its users and roles for two seconds";
+  const std::string& error = session_->inspector.error();
+  if (error.empty() || cutover_.running()) return {};
+  return fmt::format("etcd reports {}; resolve that at etcd's own endpoints", error);
 }
 
 coppice::AttachStatusResponse Follower::Report() const {

@@ -140,6 +140,7 @@ void Inspector::MeasureLead() {
   calls_.Ask<etcdserverpb::StatusResponse>(
       api::Method::kStatus, etcdserverpb::StatusRequest(), [this](auto& status) {
         alarm_hint_ = status.errors_size() > 0;
+        error_ = alarm_hint_ ? auth::Quoted(status.errors(0)) : "";
         const auto index = static_cast<std::int64_t>(status.raftappliedindex());
         barrier_.Ask([this, index](const Mark& mark) {
           index_lead_ = std::max(index_lead_, index - mark.revision);

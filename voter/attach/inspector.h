@@ -30,6 +30,8 @@ class Inspector {
   bool foreign() const { return foreign_; }
   const std::string& version() const { return version_; }
   std::uint32_t members() const { return members_; }
+  // The first error in etcd's last periodic status, such as an alarm; empty if it had none.
+  const std::string& error() const { return error_; }
   // Returns true once after each periodic status that reports an error, such as an alarm.
   bool TakeAlarmHint() { return std::exchange(alarm_hint_, false); }
 
@@ -53,6 +55,7 @@ class Inspector {
   bool foreign_ = false;
   bool alarm_hint_ = false;
   std::string version_;
+  std::string error_;
   std::uint64_t cluster_ = 0;
   std::uint32_t members_ = 0;
   std::int64_t index_lead_ = 0;
