@@ -56,7 +56,8 @@ TEST(AttachedEtcd, VersionsFrom3518To37AreSupported) {
 }
 
 TEST(AttachedEtcd, MetricsAreSummedByNameAndLabel) {
-  const std::string_view text = "# HELP a b\na{s=\"x y\"} 1\na{s=\"z\"} 2e+01\nab 5\nb 2.147483648e+09";
+  const std::string_view text =
+      "# HELP a b\na{s=\"x y\"} 1\na{s=\"z\"} 2e+01\nab 5\nb 2.147483648e+09";
   EXPECT_EQ(SumOfMetric(text, "a"), 21);
   EXPECT_EQ(SumOfMetric(text, "a", "\"z\""), 20);
   EXPECT_EQ(SumOfMetric(text, "b"), 2147483648.0);
