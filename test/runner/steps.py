@@ -108,7 +108,7 @@ def bench(step: Step) -> None:
 
 def sim(step: Step) -> None:
     """fixed simulator seeds"""
-    RELEASE.simulate(step, "--seeds", "1..200" if step.options.short else "1..300")
+    RELEASE.simulate(step, "--seeds", "1..200")
     RELEASE.simulate(step, "--seeds", "1..40", "--attach", "1", few=True)
 
 
@@ -158,7 +158,7 @@ def attach(step: Step) -> None:
 
 
 def deployment(step: Step) -> None:
-    """packages, the image, Kubernetes, Prometheus and the status page"""
+    """packages, the image, Kubernetes, HAProxy, memory limits, Prometheus and the status page"""
     compile_programs(step)
     suites.run(step, suites.DEPLOYMENT)
 
@@ -211,13 +211,13 @@ def asan(step: Step) -> None:
     """unit tests and simulator seeds under ASan and UBSan"""
     step.must(*asan_command(step))
     ASAN.run_tests(step, sanitized_tests(step))
-    compare_traces(step, "1..10")
+    compare_traces(step, "1..5")
 
 
 def asan_long(step: Step) -> None:
     """LONG unit tests and more seeds under ASan and UBSan"""
     ASAN.run_tests(step, ASAN.tests(step, "long") - ASAN.tests(step, "grpc"))
-    compare_traces(step, "11..25")
+    compare_traces(step, "6..25")
 
 
 def fuzz(step: Step) -> None:

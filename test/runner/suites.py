@@ -14,10 +14,11 @@ SUITE_LIMIT_S = 1200
 PARALLEL_MAX = 4
 # CI leaves these to the step `consumers`: they need PostgreSQL, or download and compile client libraries.
 CONSUMERS = [["clients.py", "python", "etcdctl", "go", "java", "rust"], ["patroni.py"]]
-# CI leaves these to the step `deployment`: they need packaging tools, Kubernetes, Prometheus or a browser.
+# CI leaves these to the step `deployment`: they are slow, or need packaging tools, Kubernetes, Prometheus or a browser.
 DEPLOYMENT: list[list[str]] = [
     ["helm.py"], ["containers.py"],
     ["kube_store.py"], ["kube_manual.py"], ["nginx.py", "long"],
+    ["haproxy.py"], ["memory_limit.py"],
     ["tracing_otlp.py"],
     ["monitoring.py"],
     ["status_browser.py"],
@@ -29,8 +30,7 @@ DEPLOYMENT: list[list[str]] = [
 ATTACH = [["attach.py", release] for release in ("3.5", "3.6", "3.7")]
 CI_ARGUMENTS = {"clients.py": ["python"]}
 # These start first, so that the step does not end with one long suite running alone.
-LONGEST = {"attach.py", "auth_table.py", "chaos.py", "conformance.py", "docs.py", "haproxy.py", "members.py",
-           "memory_limit.py", "new_cluster.py"}
+LONGEST = {"attach.py", "auth_table.py", "chaos.py", "conformance.py", "docs.py", "members.py", "new_cluster.py"}
 # Chaos expects elections and should see real syncs. Consumers run programs from their folders, as does packages.py.
 ON_DISK = {"chaos.py", "clients.py", "packages.py", "patroni.py"}
 # These mostly wait, so CI gives them a lane of their own.
