@@ -30,8 +30,8 @@ class CompactionHasherTest : public testing::Test, private io::TurnTask {
   }
   void ExpectEtcdsHashes() {
     // No key is left at 8. There etcd remembers another hash than it gave before the compaction.
-    // Ours stays the same, or a voter that has not compacted yet would look corrupt.
-    EXPECT_EQ(HashAt(8), Hashed(3481983196, 7));
+    // An attached cluster compares this one with etcd's.
+    EXPECT_EQ(HashAt(8), Hashed(2995024033, 7));
     EXPECT_EQ(HashAt(7), Hashed(2818802596, 4));
     EXPECT_EQ(HashAt(4), Hashed(3086679940, 0));
     EXPECT_EQ(HashAt(5), std::nullopt);
