@@ -9,20 +9,20 @@
 namespace coppice::voter {
 namespace {
 
-constexpr const char* kFolder = "member";
+constexpr const char* kMember = "member";
 const Directories::Owner kOwner{0xc1, NodeId(1)};
 
 class DirectoriesTest : public testing::Test {
  protected:
-  void SetUp() override { ASSERT_TRUE(disk_.CreateDirectories(kFolder).ok()); }
+  void SetUp() override { ASSERT_TRUE(disk_.CreateDirectories(kMember).ok()); }
 
   Directories Make(std::uint64_t id) {
-    return Directories::Make(disk_, kFolder, kOwner, id).value();
+    return Directories::Make(disk_, kMember, kOwner, id).value();
   }
-  Directories Load() { return *Directories::Load(disk_, kFolder, kOwner).value(); }
+  Directories Load() { return *Directories::Load(disk_, kMember, kOwner).value(); }
   std::string Bytes() { return disk_.Image().at("/member/directories"); }
   void Write(const std::string& bytes) {
-    auto file = disk_.Open(Directories::FileIn(kFolder), io::Disk::Mode::kCreate).value();
+    auto file = disk_.Open(Directories::FileIn(kMember), io::Disk::Mode::kCreate).value();
     ASSERT_TRUE(file->Truncate(0).ok());
     ASSERT_TRUE(file->WriteAt(0, bytes).ok());
   }
@@ -90,9 +90,9 @@ TEST_F(DirectoriesTest, TheFileIsAsDocumented) {
 }
 
 TEST_F(DirectoriesTest, ADamagedFileAndAnotherOwnersAreRefusedInWords) {
-  EXPECT_FALSE(Directories::Load(disk_, kFolder, kOwner).value().has_value());
+  EXPECT_FALSE(Directories::Load(disk_, kMember, kOwner).value().has_value());
   (void)Make(7);
-  const Status other = Directories::Load(disk_, kFolder, {0xc2, NodeId(1)}).status();
+  const Status other = Directories::Load(disk_, kMember, {0xc2, NodeId(1)}).status();
   EXPECT_EQ(other.code(), StatusCode::kFailedPrecondition);
   EXPECT_NE(MessageOf(other).find("member 1 of cluster c1"), std::string::npos);
   const std::string whole = Bytes();
@@ -100,9 +100,9 @@ TEST_F(DirectoriesTest, ADamagedFileAndAnotherOwnersAreRefusedInWords) {
     std::string spoilt = whole;
     spoilt[i] = static_cast<char>(spoilt[i] ^ 1);
     Write(spoilt);
-    EXPECT_EQ(Directories::Load(disk_, kFolder, kOwner).status().code(), StatusCode::kDataLoss);
+    EXPECT_EQ(Directories::Load(disk_, kMember, kOwner).status().code(), StatusCode::kDataLoss);
     Write(whole.substr(0, i));
-    EXPECT_EQ(Directories::Load(disk_, kFolder, kOwner).status().code(), StatusCode::kDataLoss);
+    EXPECT_EQ(Directories::Load(disk_, kMember, kOwner).status().code(), StatusCode::kDataLoss);
   }
 }
 
