@@ -70,7 +70,7 @@ TEST(Change, AnUnknownKindOrFieldDoesNotDecode) {
   Change change;
   EXPECT_FALSE(DecodeChange({""}, change));
   EXPECT_FALSE(DecodeChange({"\x08\x7f"}, change));
-  EXPECT_FALSE(DecodeChange({EncodeChange(AddRole("r")).change + "\x78\x01"}, change));
+  EXPECT_FALSE(DecodeChange({EncodeChange(AddRole("r")).change + "\xa0\x06\x01"}, change));
 }
 
 TEST(Change, IsDescribedWithoutSecretsOrRawText) {

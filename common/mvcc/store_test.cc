@@ -464,7 +464,7 @@ TEST(Store, ForeignAndNewerFormatsAreRefused) {
   EXPECT_EQ(Store::Open(std::move(foreign), {}).status().code(), StatusCode::kFailedPrecondition);
   auto newer = std::make_unique<MemoryEngine>();
   ASSERT_TRUE(
-      newer->Apply(std::vector<KvEngine::Write>{{KvEngine::Family::kMeta, "mvcc/format", "4"}})
+      newer->Apply(std::vector<KvEngine::Write>{{KvEngine::Family::kMeta, "mvcc/format", "5"}})
           .ok());
   EXPECT_EQ(Store::Open(std::move(newer), {}).status().code(), StatusCode::kFailedPrecondition);
 }

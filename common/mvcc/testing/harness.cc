@@ -49,11 +49,14 @@ void Harness::Reopen() {
   auto store = Store::Open(place_->Open(), options_);
   COPPICE_CHECK(store.ok());
   store_ = std::move(store).value();
-  const auto applied = View().applied.value();
-  store_->Quiesce(0, true);
-  COPPICE_CHECK(applied <= log_.size());
-  ApplyOutput out;
-  COPPICE_CHECK(store_->Apply({.entries = std::span(log_).subspan(applied)}, out).ok());
+  while (true) {  // a batch ends where a load from etcd ends
+    const auto applied = View().applied.value();
+    store_->Quiesce(0, true);
+    COPPICE_CHECK(applied <= log_.size());
+    ApplyOutput out;
+    COPPICE_CHECK(store_->Apply({.entries = std::span(log_).subspan(applied)}, out).ok());
+    if (out.loaded == 0) break;
+  }
   TrimAll();
 }
 
