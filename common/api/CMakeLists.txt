@@ -30,7 +30,7 @@ coppice_library(api
     wire/parse.cc
     wire/parse_txn.cc
     wire/validate.cc
-  DEPS api_wire auth auth_tokens absl::flat_hash_map base mvcc_types io rpc trace coppice_proto fmt::fmt)
+  DEPS api_wire auth auth_tokens absl::flat_hash_map base load mvcc_types io rpc trace coppice_proto fmt::fmt)
 
 coppice_test(api_test
   SOURCES

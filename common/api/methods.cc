@@ -109,6 +109,8 @@ constexpr auto kMethods = Named(std::to_array<MethodInfo>({
     Read(Method::kReadLeaseList, "/coppice.Admin/ReadLeaseList"),
     Read(Method::kAttachStatus, "/coppice.Admin/AttachStatus"),
     Write(Method::kAttachCutover, "/coppice.Admin/AttachCutover"),
+    Read(Method::kTop, "/coppice.Admin/Top"),
+    Read(Method::kKeyUsage, "/coppice.Admin/KeyUsage"),
 }));
 
 constexpr std::array<const MethodInfo*, kMethodsEnd> ByNumber() {
@@ -181,6 +183,8 @@ Clearance ClearanceOf(Method method) {
     case Method::kReadLeaseList:
     case Method::kAttachStatus:
     case Method::kAttachCutover:
+    case Method::kTop:
+    case Method::kKeyUsage:
       return Clearance::kRoot;
     default:
       return Clearance::kCluster;

@@ -84,8 +84,10 @@ enum class Method : std::uint16_t {
   kReadLeaseList = 132,
   kAttachStatus = 133,
   kAttachCutover = 134,
+  kTop = 135,
+  kKeyUsage = 136,
 };
-constexpr std::size_t kMethodsEnd = static_cast<std::size_t>(Method::kAttachCutover) + 1;
+constexpr std::size_t kMethodsEnd = static_cast<std::size_t>(Method::kKeyUsage) + 1;
 
 // Who asks, and how that is known. With neither a token nor a name the caller is anonymous.
 struct Principal {
@@ -142,6 +144,8 @@ class Replier {
   // The write has begun to wait for read lease holders, and must give up any capacity that it
   // shares with other clients. May be called repeatedly. A replier that wraps another passes it on.
   virtual void OnHeld() {}
+  // A rate limit delays the request by `wait`, or refuses it after that time.
+  virtual void OnLimited(Micros /*wait*/) {}
   // The response message is the concatenation of `pieces`.
   virtual void Ok(std::span<const std::string_view> pieces, const Served& served) = 0;
   virtual void Fail(const Status& status) = 0;

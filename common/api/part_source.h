@@ -23,6 +23,8 @@ struct Served {
   Micros staleness = -1;          // of the state that a read saw, at `at`; -1 = not a read
   Revision compact_revision = 0;  // of the view that a read was served from; 0 = not a read
   Time at = 0;                    // local clock; 0 = now
+  std::uint64_t keys = 0;         // that the request scanned; 0 = none, or unknown
+  Micros work = 0;                // on a worker thread, reading or applying
 
   // The state goes on aging until the answer has left.
   Micros StalenessAt(Time now) const {

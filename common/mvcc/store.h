@@ -160,6 +160,7 @@ struct ApplyOutput {
   Revision loaded =
       0;  // the revision to which the end of a load has moved the store, without events
   std::vector<std::string> audit;  // a log line for each change to users and roles
+  std::int64_t worker_us = 0;  // set by a caller that needed a worker thread for the first entry
   void Clear();
 };
 

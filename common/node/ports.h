@@ -84,7 +84,9 @@ struct WriteOutcome {
   Kind kind = Kind::kUnknown;
   Term term;
   mvcc::CommandResult result;
-  Index index{};  // of the entry, if it was applied
+  Index index{};           // of the entry, if it was applied
+  std::uint64_t keys = 0;  // as in api::Served
+  Micros work = 0;
 };
 
 // That the members of the cluster be changed.

@@ -16,7 +16,7 @@ target_link_libraries(ui_files PRIVATE coppice_flags)
 
 coppice_library(ui
   SOURCES call_queue.cc figures.cc gatherer.cc login.cc page_server.cc report.cc responder.cc sampler.cc
-  DEPS ui_files links api_gateway api rpc replica io base nlohmann_json::nlohmann_json)
+  DEPS ui_files links api_gateway api load rpc replica io base nlohmann_json::nlohmann_json)
 
 coppice_test(ui_test
   SOURCES call_queue_test.cc figures_test.cc gatherer_test.cc report_test.cc

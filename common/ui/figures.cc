@@ -11,6 +11,7 @@ constexpr std::uint32_t kVersionField = 2;
 constexpr std::uint32_t kStateField = 3;
 constexpr std::uint32_t kParentField = 4;
 constexpr std::uint32_t kLoopsField = 5;
+constexpr std::uint32_t kUsageField = 6;
 constexpr std::uint32_t kFirstLatencyField = 8;  // one for each of kRequestKinds
 
 std::string EncodeFigures(const Figures& figures) {
@@ -26,6 +27,7 @@ std::string EncodeFigures(const Figures& figures) {
     PutVarint(packed, loop.runnable_us);
   }
   PutBytesField(out, kLoopsField, packed);
+  if (figures.usage) PutMessageField(out, kUsageField, load::EncodeUsage(*figures.usage));
   std::uint32_t number = kFirstLatencyField;
   for (const Figures::Buckets& buckets : figures.latency) {
     packed.clear();
@@ -69,6 +71,7 @@ bool DecodeFigures(std::string_view bytes, Figures& out) {
     if (number == kVersionField) out.version = value.substr(0, kVersionBytesMax);
     if (number == kStateField) return replica::DecodeNodeState(value, out.state.emplace());
     if (number == kLoopsField) return DecodeLoops(value, out.loops);
+    if (number == kUsageField) return load::DecodeUsage(value, out.usage.emplace());
     if (number < kFirstLatencyField || number >= kFirstLatencyField + out.latency.size()) {
       return true;
     }

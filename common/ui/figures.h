@@ -13,6 +13,7 @@
 #include "common/base/time.h"
 #include "common/base/version.h"
 #include "common/io/transport/figure_frames.h"
+#include "common/load/usage.h"
 #include "common/replica/replica_wire.h"
 
 // What a process tells the status page about itself, and its encoding in frame kFigures
@@ -70,6 +71,8 @@ struct Figures {
   using Buckets = std::array<std::uint64_t, metrics::Histogram::kBuckets>;
   std::array<Buckets, kRequestKinds.size()> latency{};
   std::vector<LoopFigures> loops;
+  // Of its own clients. Null for a process of an older release.
+  std::optional<load::Usage> usage;
 
   void AddLatency(std::size_t kind, const metrics::Histogram& histogram);
 };

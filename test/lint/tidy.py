@@ -31,18 +31,19 @@ ARROWS = {
     "state": {"auth", "mvcc", "mvcc_types", "replica", "base"},
     "rpc": {"io", "base"},
     "trace": {"rpc", "io", "base"},
+    "load": {"auth", "io", "base"},
     "proto": set(),
     # io for rpc's sake, whose interface is in terms of io's loops.
-    "api": {"auth", "rpc", "trace", "io", "mvcc_types", "proto", "base"},
+    "api": {"auth", "load", "rpc", "trace", "io", "mvcc_types", "proto", "base"},
     "client": {"rpc", "proto", "base"},
     # Restores backups too, so it knows what a voter keeps where.
     "ctl": {"client", "process", "api", "backup", "mvcc", "mvcc_types", "mvcc_rocksdb", "io", "proto", "base"},
-    "process": {"api", "auth", "replica", "rpc", "tls", "trace", "io", "base"},
+    "process": {"api", "auth", "load", "replica", "rpc", "tls", "trace", "io", "base"},
     "links": {"api", "auth", "replica", "mvcc_types", "trace", "io", "proto", "base"},
-    "ui": {"links", "api", "auth", "rpc", "replica", "io", "base"},
+    "ui": {"links", "api", "auth", "load", "rpc", "replica", "io", "base"},
     # What voters and learners share.
     "node": {"ui", "links", "process", "api", "auth", "backup", "rpc", "state", "replica", "mvcc", "mvcc_types",
-             "io", "trace", "proto", "base"},
+             "io", "load", "trace", "proto", "base"},
 }
 COMMON = set(ARROWS) - {"client", "ctl"}
 ARROWS["voter"] = ARROWS["learner"] = COMMON
@@ -59,6 +60,7 @@ PURE = [
     *(f"client/{stem}" for stem in ("core", "credentials", "types", "endpoints", "keep_alive", "key_ledger", "retry",
                                     "session_revision", "watch_resume")),
     *(f"proxy/routing/{stem}" for stem in ("router", "distance", "hedge_policy", "outlier")),
+    "common/load/usage",
     "proxy/pool/connection_plan", "proxy/requests/coalescer", "proxy/requests/waiting_groups", "proxy/watch/",
     *(f"voter/attach/{stem}" for stem in ("barrier", "calls", "copier", "cutover", "feed", "fence", "follower",
                                           "inspector", "loader", "relay", "rounds", "snapshot", "survey", "users")),

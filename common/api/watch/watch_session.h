@@ -33,6 +33,8 @@ class WatchOut {
   virtual void AppendPart(std::string_view part) = 0;
   virtual std::size_t unsent_bytes() const = 0;
   virtual void WantPoll() = 0;  // call Poll before the turn ends
+  // For accounting: these events are about to be written for a watch of `range`.
+  virtual void Count(const mvcc::KeyRange& /*range*/, const mvcc::EncodedEvents& /*events*/) {}
 };
 
 // WatchRights says what the client of a stream may watch. Its rules must be at least as new as any

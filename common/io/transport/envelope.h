@@ -50,6 +50,9 @@ struct ReplyTail {
   std::uint32_t staleness_ms_x8 = UINT32_MAX;
   std::uint8_t mode = 0;          // ReadMode
   Revision compact_revision = 0;  // 0 = not a read, or never compacted
+  // As in api::Served. The wire keeps three digits, and at most 24.7 s.
+  std::uint64_t keys = 0;
+  std::uint64_t work_ms = 0;
 };
 constexpr std::size_t kReplyTailSize = 24;
 void PutReplyTail(std::string& out, const ReplyTail& tail);

@@ -11,6 +11,7 @@
 #include "common/base/time.h"
 #include "common/io/net/address.h"
 #include "common/io/transport/transport.h"
+#include "common/load/settings.h"
 #include "common/process/flags/command_line.h"
 #include "common/process/flags/tls_flags.h"
 #include "common/process/flags/tracing_flags.h"
@@ -28,6 +29,7 @@ struct ListenFlags {
   io::ListenOptions sockets;
   bool reuse_address = false;  // SO_REUSEADDR is set either way, as it is in etcd on Linux
   bool ui_allow_anonymous = false;
+  bool ui_show_names = false;
 };
 
 struct CommonFlags {
@@ -57,6 +59,7 @@ struct CommonFlags {
   rpc::ConnectionOptions client_connection;
   ListenFlags listen;
   TracingFlags tracing;
+  load::Settings load;
   std::vector<std::string> warnings;  // to be logged
   LogLevel log_level = LogLevel::kInfo;
   LogFormat log_format = LogFormat::kJson;

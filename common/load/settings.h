@@ -1,0 +1,17 @@
+#pragma once
+
+#include <string>
+
+#include "common/base/time.h"
+
+namespace coppice::load {
+
+// What the flags say about accounting, the slow-request log and rate limits.
+struct Settings {
+  Micros slow_work = 100 * kMillisecond;     // --warning-apply-duration
+  Micros slow_request = 300 * kMillisecond;  // --warning-unary-request-duration
+  int prefix_depth = 2;                      // --top-prefix-depth
+  std::string limits_file;                   // empty: no limits
+};
+
+}  // namespace coppice::load
