@@ -1,0 +1,52 @@
+#include "common/base/printable.h"
+
+#include <fmt/format.h>
+
+#include <bit>
+#include <cstddef>
+#include <cstdint>
+
+namespace coppice {
+namespace {
+
+bool IsPrintableCodePoint(std::uint32_t point) {
+  const auto in = [point](std::uint32_t low, std::uint32_t high) {
+    return point >= low && point <= high;
+  };
+  const bool control = point < 0x20 || in(0x7f, 0x9f);
+  // Zero-width characters, line separators and marks of direction.
+  const bool layout = point == 0x61c || in(0x200b, 0x200f) || in(0x2028, 0x202e) ||
+                      in(0x2060, 0x206f) || point == 0xfeff;
+  return !control && !layout && !in(0xd800, 0xdfff) && point <= 0x10ffff;
+}
+
+// Returns the size of the printable character that `bytes` begin with, or 0.
+std::size_t PrintablePrefix(std::string_view bytes) {
+  constexpr std::uint32_t kLeast[] = {0, 0, 0x80, 0x800, 0x10000};  // by size: no overlong forms
+  const auto first = static_cast<unsigned char>(bytes[0]);
+  const auto size = static_cast<std::size_t>(std::countl_one(first));
+  if (size == 0) return IsPrintableCodePoint(first) ? 1 : 0;
+  if (size == 1 || size > 4 || size > bytes.size()) return 0;
+  std::uint32_t point = first & (0x7fU >> size);
+  for (const char next : bytes.substr(1, size - 1)) {
+    if ((next & 0xc0) != 0x80) return 0;
+    point = point << 6 | static_cast<std::uint32_t>(next & 0x3f);
+  }
+  return point >= kLeast[size] && IsPrintableCodePoint(point) ? size : 0;
+}
+
+}  // namespace
+
+std::string Printable(std::string_view bytes) {
+  std::string text;
+  while (!bytes.empty()) {
+    const std::size_t size = PrintablePrefix(bytes);
+    if (size == 0) text += fmt::format("\\x{:02x}", static_cast<unsigned char>(bytes[0]));
+    if (bytes[0] == '\\' || bytes[0] == '"') text += '\\';
+    text += bytes.substr(0, size);
+    bytes.remove_prefix(size == 0 ? 1 : size);
+  }
+  return text;
+}
+
+}  // namespace coppice
