@@ -2,4 +2,11 @@
 coppice_library(load
   SOURCES
     usage.cc
-  DEPS base absl::flat_hash_map)
+    accounting.cc
+    sketch.cc
+    slow_log.cc
+  DEPS io base absl::flat_hash_map)
+
+coppice_test(load_test
+  SOURCES accounting_test.cc slow_log_test.cc usage_test.cc
+  DEPS load)

@@ -1,0 +1,268 @@
+#include "common/api/load/meter.h"
+
+#include <algorithm>
+#include <functional>
+#include <string>
+#include <utility>
+
+#include "common/api/authenticator.h"
+#include "common/api/identity.h"
+#include "common/api/load/subject.h"
+#include "common/api/wire/parse.h"
+#include "common/base/log.h"
+#include "common/base/recycled.h"
+
+namespace coppice::api {
+namespace {
+
+constexpr int kChargedPerTickMax = 1000;
+constexpr Micros kChargedAfter = 500 * kMillisecond;
+constexpr std::string_view kAbandoned = "the client canceled it, or its deadline passed";
+
+void WriteSlowLine(const std::optional<std::string>& line) {
+  if (line) COPPICE_LOG(kWarn, "{}", *line);
+}
+
+}  // namespace
+
+// A request in progress. The views are valid until it is answered.
+struct Meter::Ticket : PendingCalls::Link {
+  Ticket(Meter& its_meter, const Request& request)
+      : meter(&its_meter),
+        method(request.method),
+        bytes(request.bytes),
+        principal(request.principal),
+        origin(request.origin),
+        arrived(its_meter.loop_.wake_time()),
+        charged_until(arrived) {
+    InsertBefore(its_meter.tickets_);
+  }
+
+  void InsertBefore(PendingCalls::Link& other) {
+    prev = other.prev;
+    next = &other;
+    prev->next = next->prev = this;
+  }
+  void Detach() {
+    PendingCalls::Remove(*this);
+    meter = nullptr;
+  }
+  void Finish(const Served* served, std::string_view error) {
+    if (meter != nullptr) meter->Finish(*this, served, error);
+  }
+
+  Meter* meter;  // null once it is counted, or the meter is gone
+  Method method;
+  bool was_limited = false;
+  std::string_view bytes;
+  Principal principal;
+  io::Origin origin;
+  Time arrived;
+  Time charged_until;
+  Micros limited = 0;
+  Time sending_since = 0;  // 0: it has no response in parts
+  std::uint64_t bytes_out = 0;
+  std::uint64_t charged_bytes_out = 0;
+};
+
+// A large response is counted as it leaves.
+class Meter::TrackedParts final : public PartSource {
+ public:
+  // Takes the place of `from`, whose views end with its replier's answer.
+  TrackedParts(Ticket& from, std::unique_ptr<PartSource> source)
+      : ticket_(from), source_(std::move(source)) {
+    Request request;
+    request.bytes = from.bytes;
+    request.principal = from.principal;
+    request.CopyTo(memory_);
+    ticket_.bytes = request.bytes;
+    ticket_.principal = request.principal;
+    ticket_.sending_since = from.meter->loop_.now();
+    ticket_.InsertBefore(from);
+    from.Detach();
+  }
+  ~TrackedParts() override { ticket_.Finish(nullptr, kAbandoned); }
+  TrackedParts(const TrackedParts&) = delete;
+  TrackedParts& operator=(const TrackedParts&) = delete;
+
+  Next Take(std::string& out) override {
+    const std::size_t before = out.size();
+    const Next next = source_->Take(out);
+    ticket_.bytes_out += out.size() - before;
+    if (next == Next::kEnd) {
+      const Served served = source_->served();
+      ticket_.Finish(&served, {});
+    } else if (next == Next::kLost) {
+      ticket_.Finish(nullptr, MessageOf(source_->status()));
+    }
+    return next;
+  }
+  std::string_view Peek() const override { return source_->Peek(); }
+  void SetReady(std::function<void()> ready) override { source_->SetReady(std::move(ready)); }
+  void ChargeTo(coppice::Charge&& charge) override { source_->ChargeTo(std::move(charge)); }
+  Served served() const override { return source_->served(); }
+  Status status() const override { return source_->status(); }
+
+ private:
+  Ticket ticket_;
+  std::string memory_;
+  const std::unique_ptr<PartSource> source_;
+};
+
+class Meter::TrackedReplier final : public Replier, public Recycled<TrackedReplier> {
+ public:
+  TrackedReplier(Meter& meter, const Request& request, std::unique_ptr<Replier> replier)
+      : ticket_(meter, request), replier_(std::move(replier)) {}
+  ~TrackedReplier() override { ticket_.Finish(nullptr, kAbandoned); }
+  TrackedReplier(const TrackedReplier&) = delete;
+  TrackedReplier& operator=(const TrackedReplier&) = delete;
+
+  bool IsAwaited() const override { return replier_->IsAwaited(); }
+  bool Postpone(std::uint64_t bytes) override {
+    if (!replier_->Postpone(bytes)) return false;
+    ticket_.Detach();  // it is counted when it is served again
+    return true;
+  }
+  void OnHeld() override { replier_->OnHeld(); }
+  void OnLimited(Micros wait) override {
+    ticket_.was_limited = true;
+    ticket_.limited += wait;
+    ticket_.charged_until += wait;
+    replier_->OnLimited(wait);
+  }
+  void Ok(std::span<const std::string_view> pieces, const Served& served) override {
+    for (const std::string_view piece : pieces) ticket_.bytes_out += piece.size();
+    ticket_.Finish(&served, {});
+    replier_->Ok(pieces, served);
+  }
+  void Fail(const Status& status) override {
+    ticket_.Finish(nullptr, MessageOf(status));
+    replier_->Fail(status);
+  }
+  void FailNotProposed(const Status& status) override {
+    ticket_.Finish(nullptr, MessageOf(status));
+    replier_->FailNotProposed(status);
+  }
+  void Parts(std::uint64_t total, std::unique_ptr<PartSource> source) override {
+    if (ticket_.meter != nullptr) {
+      source = std::make_unique<TrackedParts>(ticket_, std::move(source));
+    }
+    replier_->Parts(total, std::move(source));
+  }
+
+ private:
+  Ticket ticket_;
+  const std::unique_ptr<Replier> replier_;
+};
+
+Meter::Meter(io::Loop& loop, Authenticator* authenticator, load::Settings settings,
+             metrics::Registry& metrics)
+    : loop_(loop),
+      authenticator_(authenticator),
+      settings_(std::move(settings)),
+      slow_requests_(metrics.AddCounter("coppice_slow_requests_total",
+                                        "Requests over a --warning-*-duration, logged or not.")) {}
+
+Meter::~Meter() {
+  if (timer_ != 0) loop_.Cancel(timer_);
+  while (tickets_.next != &tickets_) static_cast<Ticket*>(tickets_.next)->Detach();
+}
+
+std::unique_ptr<Replier> Meter::Track(const Request& request, std::unique_ptr<Replier> replier) {
+  if (timer_ == 0) ArmTimer();
+  return std::make_unique<TrackedReplier>(*this, request, std::move(replier));
+}
+
+void Meter::Finish(Ticket& ticket, const Served* served, std::string_view error) {
+  ticket.Detach();
+  Charge(ticket, /*ends=*/true);
+  // A wait at a rate limit is intended, and a backup is always long.
+  const bool slow = loop_.now() - ticket.arrived - ticket.limited >= settings_.slow_request ||
+                    (served != nullptr && served->work >= settings_.slow_work);
+  if (slow && ticket.method != Method::kSnapshot) {
+    LogSlow(ticket, served == nullptr ? Served() : *served, error);
+  }
+}
+
+void Meter::Charge(Ticket& ticket, bool ends) {
+  const Time now = loop_.now();
+  const Micros time = std::max<Micros>(now - ticket.charged_until, 0);
+  ticket.charged_until += time;
+  const auto bytes = static_cast<std::int64_t>(
+      ticket.bytes_out - std::exchange(ticket.charged_bytes_out, ticket.bytes_out) +
+      (ends ? ticket.bytes.size() : 0));
+  load::Cost cost{};
+  cost[load::kRequests] = ends ? 1 : 0;
+  cost[load::kBytes] = static_cast<double>(bytes);
+  cost[load::kSeconds] = static_cast<double>(time) * (1.0 / kSecond);
+  cost[load::kLimited] = ends && ticket.was_limited ? 1 : 0;
+  const double weight = accounting_.Count(now, cost);
+  if (weight == 0) return;
+  const Subject subject = SubjectOf(ticket.method, ticket.bytes);
+  accounting_.Attribute({ticket.origin, UserOf(ticket.principal), PrefixOf(subject.key)}, cost,
+                        weight);
+}
+
+void Meter::AttributeWatch(Identity& caller, std::string_view key, const load::Cost& cost,
+                           double weight) {
+  Request request;
+  caller.SetCaller(request);
+  accounting_.Attribute({request.origin, UserOf(request.principal), PrefixOf(key)}, cost, weight);
+}
+
+std::optional<std::string_view> Meter::PrefixOf(std::optional<std::string_view> key) const {
+  if (!key) return std::nullopt;
+  if (key->empty() || *key == std::string_view("\0", 1)) return "(all keys)";
+  return load::PrefixOf(key->substr(0, load::kNameBytesMax), settings_.prefix_depth);
+}
+
+// Without authentication, a certificate still names its holder.
+std::string_view Meter::UserOf(const Principal& principal) {
+  const auth::Rules* const rules = authenticator_ == nullptr ? nullptr : authenticator_->rules();
+  if (!auth::IsEnabled(rules)) return principal.name;
+  const auth::User* const user = authenticator_->AccessOf(rules, principal).user();
+  return user == nullptr ? principal.name : std::string_view(user->name);
+}
+
+void Meter::LogSlow(const Ticket& ticket, const Served& served, std::string_view error) {
+  slow_requests_.Add();
+  const Time now = loop_.now();
+  const Subject subject = SubjectOf(ticket.method, ticket.bytes);
+  const MethodInfo* const info = FindMethod(ticket.method);
+  WriteSlowLine(slow_log_.Add({
+      .method = info == nullptr ? "a request" : info->name,
+      .writes = info != nullptr && info->writes && !OnlyReads(ticket.method, ticket.bytes),
+      .key = subject.key,
+      .range_end = subject.range_end,
+      .operations = subject.operations,
+      .user = UserOf(ticket.principal),
+      .origin = ticket.origin,
+      .took = now - ticket.arrived,
+      .limited = ticket.limited,
+      .work = served.work,
+      .sending = ticket.sending_since == 0 ? 0 : now - ticket.sending_since,
+      .keys = served.keys,
+      .bytes_in = ticket.bytes.size(),
+      .bytes_out = ticket.bytes_out,
+      .served_by = served.by,
+      .error = error,
+  }));
+}
+
+void Meter::ArmTimer() {
+  timer_ = loop_.RunAt(loop_.now() + kSecond, [this] { Tick(); });
+}
+
+void Meter::Tick() {
+  timer_ = 0;
+  PendingCalls::Link* link = tickets_.next;
+  for (int i = 0; i < kChargedPerTickMax && link != &tickets_; ++i, link = link->next) {
+    auto& ticket = static_cast<Ticket&>(*link);
+    if (loop_.now() - ticket.arrived < kChargedAfter) break;
+    Charge(ticket, /*ends=*/false);
+  }
+  WriteSlowLine(slow_log_.Tick());
+  if (tickets_.next != &tickets_ || !slow_log_.idle()) ArmTimer();
+}
+
+}  // namespace coppice::api

@@ -1,0 +1,116 @@
+#include "common/load/accounting.h"
+
+#include <cstring>
+#include <string>
+#include <utility>
+
+namespace coppice::load {
+namespace {
+
+// Sketches hold an origin as its port and address, without the zero upper half of an IPv4 one.
+// That is quick to make, and short enough for a string's own buffer.
+class PackedOrigin {
+ public:
+  explicit PackedOrigin(const io::Origin& origin) : size_(origin.high == 0 ? 10 : 18) {
+    std::memcpy(bytes_, &origin.port, 2);
+    std::memcpy(bytes_ + 2, &origin.low, 8);
+    std::memcpy(bytes_ + 10, &origin.high, 8);
+  }
+  std::string_view connection() const { return {bytes_, size_}; }
+  std::string_view client() const { return connection().substr(2); }
+
+  static std::string Unpack(std::string_view name, Dimension dimension) {
+    char bytes[18] = {1};
+    name.copy(bytes + (dimension == kClients ? 2 : 0), name.size());
+    io::Origin origin;
+    std::memcpy(&origin.port, bytes, 2);
+    std::memcpy(&origin.low, bytes + 2, 8);
+    std::memcpy(&origin.high, bytes + 10, 8);
+    if (origin.high == 0 && origin.low == 0) return "unix";
+    std::string text = origin.ToString();
+    if (dimension == kConnections) return text;
+    text.resize(text.rfind(':'));
+    return text.starts_with('[') ? text.substr(1, text.size() - 2) : text;
+  }
+
+ private:
+  char bytes_[18];
+  const std::size_t size_;
+};
+
+}  // namespace
+
+std::string_view PrefixOf(std::string_view key, int depth) {
+  std::size_t end = key.starts_with('/') ? 1 : 0;
+  const std::size_t start = end;
+  for (; depth > 0; --depth) {
+    const std::size_t slash = key.find('/', end);
+    if (slash == std::string_view::npos) break;
+    end = slash + 1;
+  }
+  return end == start ? key : key.substr(0, end);
+}
+
+void Accounting::Attribute(const Cause& cause, const Cost& cost, double weight) {
+  Cost weighted{};
+  AddTo(weighted, cost, weight);
+  const Cost total = Total();
+  const PackedOrigin origin(cause.origin);
+  sketches_[kClients].Add(origin.client(), weighted, total);
+  sketches_[kConnections].Add(origin.connection(), weighted, total);
+  sketches_[kUsers].Add(cause.user, weighted, total);
+  if (cause.prefix) sketches_[kPrefixes].Add(*cause.prefix, weighted, total);
+  UpdateChances();
+}
+
+// The current slice counts too, so that a burst after a pause is not all picked.
+void Accounting::UpdateChances() {
+  constexpr double kAlmostNothing = 1e-9;
+  for (std::size_t i = 0; i < kMeasures; ++i) {
+    chance_per_cost_[i] = kSamplesPerSlice / std::max({last_slice_[i], slice_[i], kAlmostNothing});
+  }
+}
+
+void Accounting::Advance(Time now) {
+  AddTo(earlier_slices_, slice_);
+  last_slice_ = now < slice_end_ + kSlice ? slice_ : Cost{};
+  slice_ = {};
+  slice_end_ = (now / kSlice + 1) * kSlice;
+  UpdateChances();
+  const std::int64_t second = now / kSecond;
+  if (second == second_) return;
+  for (std::int64_t ended = std::max(second_, second - kWholeSeconds); ended < second; ++ended) {
+    past_[static_cast<std::size_t>(ended % kWholeSeconds)] = ended == second_ ? Current() : Usage();
+  }
+  second_ = second;
+  earlier_slices_ = {};
+  sketches_ = {};
+}
+
+Cost Accounting::Total() const {
+  Cost total = earlier_slices_;
+  AddTo(total, slice_);
+  return total;
+}
+
+Usage Accounting::Current() const {
+  Usage usage{.total = Total()};
+  for (std::size_t i = 0; i < kDimensions; ++i) usage.rankings[i] = sketches_[i].Rank(usage.total);
+  return usage;
+}
+
+Usage Accounting::Report(Time now) {
+  if (now >= slice_end_) Advance(now);
+  const double per_second = kSecond / static_cast<double>(kWholeSeconds * kSecond + now % kSecond);
+  Usage usage;
+  for (const Usage& second : past_) usage.Add(second, per_second);
+  usage.Add(Current(), per_second);
+  for (const Dimension dimension : {kClients, kConnections}) {
+    for (Row& row : usage.rankings[dimension].rows) {
+      row.name = PackedOrigin::Unpack(row.name, dimension);
+    }
+  }
+  return usage;
+}
+
+}  // namespace coppice::load

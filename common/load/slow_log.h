@@ -1,0 +1,58 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <tuple>
+
+#include "common/base/ids.h"
+#include "common/base/time.h"
+#include "common/io/activity.h"
+
+namespace coppice::load {
+
+// What the log says about one request. It has no values.
+struct SlowRequest {
+  std::string_view method{};
+  bool writes = false;
+  std::optional<std::string_view> key{};
+  std::string_view range_end{};
+  std::uint32_t operations = 0;  // of a transaction
+  std::string_view user{};
+  io::Origin origin{};
+  Micros took = 0;  // includes the next three; for the rest, it waited for other nodes or requests
+  Micros limited = 0;
+  Micros work = 0;
+  Micros sending = 0;
+  std::uint64_t keys = 0;
+  std::uint64_t bytes_in = 0;
+  std::uint64_t bytes_out = 0;
+  NodeId served_by{};
+  std::string_view error{};
+};
+
+// Returns the log line, in which users' bytes are escaped and shortened.
+std::string Describe(const SlowRequest& request);
+
+// SlowLog limits the rate of slow-request lines. After a burst it keeps only the costliest request
+// of each second, because one heavy request makes many light ones slow, and they must not crowd it
+// out. Pure. Thread: its loop's.
+class SlowLog {
+ public:
+  static constexpr int kBurst = 10;
+
+  // Returns the line to write now, if any.
+  std::optional<std::string> Add(const SlowRequest& request);
+  // Called once a second until idle(). Returns the line to write now, if any.
+  std::optional<std::string> Tick();
+  bool idle() const { return lines_left_ == kBurst; }
+
+ private:
+  int lines_left_ = kBurst;
+  std::uint64_t held_ = 0;
+  std::tuple<Micros, std::uint64_t, Micros> worst_cost_;
+  std::string worst_;
+};
+
+}  // namespace coppice::load
