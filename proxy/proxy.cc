@@ -132,6 +132,7 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host)
   settings.watches = {id_, settings.frontend.edge.listener_defaults,
                       options_.watch_buffer_bytes / static_cast<std::size_t>(runtime_.io_count()),
                       &runtime_.memory(), options_.flags.watch_progress_interval};
+  settings.watches.rate_limits = options_.flags.load.limits;
   settings.on_change = [this](ProxyLoop& loop) { OnChange(loop); };
   settings.node.pool.on_replaced = [this](std::uint64_t cluster_id) {
     runtime_.core().Post([this, cluster_id] { OnReplaced(cluster_id); });

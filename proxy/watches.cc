@@ -77,6 +77,7 @@ void Watches::OnChange() {
     options.memory = options_.memory;
     options.progress_interval = options_.progress_interval;
     options.authenticator = node_.authenticator();
+    options.rate_limits = options_.rate_limits;
     options.marks = &node_.marks();
     options.wake_source = [this] { Step(); };
     edge_ = std::make_unique<api::WatchEdge>(loop_, mux_, *this, std::move(options));

@@ -33,6 +33,7 @@ class Watches final : public api::StreamHandler,
     std::size_t buffer_bytes = 0;              // for recent events of all subscriptions
     Budget* memory = nullptr;                  // for what clients' watches hold; null: not counted
     Micros progress_interval = 600 * kSecond;  // of progress_notify
+    std::shared_ptr<load::RateLimits> rate_limits{};
   };
   Watches(io::Loop& loop, ProxyNode& node, Options options);
   ~Watches() override;

@@ -26,6 +26,7 @@ coppice_library(api
     urls.cc
     write_window.cc
     http/http.cc
+    load/throttle.cc
     wire/encode.cc
     wire/parse.cc
     wire/parse_txn.cc
@@ -95,6 +96,8 @@ coppice_library(api_frontend SOURCES frontend.cc DEPS api_gateway api_lock)
 coppice_test(range_stream_test
   SOURCES range_stream_test.cc
   DEPS api_lock)
+
+coppice_test(throttle_test SOURCES load/throttle_test.cc DEPS api)
 
 # The Watch service: a pure session, and the gRPC method on it.
 coppice_library(api_watch

@@ -17,10 +17,11 @@ EdgeOptions WithObserver(EdgeOptions options, EdgeObserver& observer) {
 Frontend::Frontend(const Options& options, Tier tier, metrics::Registry& metrics)
     : loop_(tier.arena.loop),
       server_options_(options.server),
+      throttle_(tier.arena.node, loop_, options.rate_limits),
       locks_(tier.arena),
-      range_stream_(loop_, tier.arena.node, options.edge.listener_defaults),
+      range_stream_(loop_, throttle_, options.edge.listener_defaults),
       snapshot_stream_(tier.arena.node),
-      edge_(tier.arena.node, loop_, WithObserver(options.edge, tier.observer)),
+      edge_(throttle_, loop_, WithObserver(options.edge, tier.observer)),
       health_(std::move(tier.serving)),
       methods_(reflection_.AddTo(edge_.Methods({{Method::kWatch, &tier.watch},
                                                 {Method::kRangeStream, &range_stream_},

@@ -8,6 +8,7 @@
 #include "common/api/grpc_metrics.h"
 #include "common/api/health.h"
 #include "common/api/http/gateway.h"
+#include "common/api/load/throttle.h"
 #include "common/api/lock/lock_service.h"
 #include "common/api/range_stream.h"
 #include "common/api/reflection.h"
@@ -21,8 +22,9 @@ class Frontend {
  public:
   // The same for all loops of a process.
   struct Options {
-    EdgeOptions edge;           // without `observer`
-    rpc::ServerOptions server;  // without `transcoder` and `auth_enabled`
+    EdgeOptions edge;                               // without `observer`
+    rpc::ServerOptions server;                      // without `transcoder` and `auth_enabled`
+    std::shared_ptr<load::RateLimits> rate_limits;  // or null
   };
   // What the loop's tier provides.
   struct Tier {
@@ -46,6 +48,7 @@ class Frontend {
  private:
   io::Loop& loop_;
   rpc::ServerOptions server_options_;
+  Throttle throttle_;
   LockService locks_;
   RangeStream range_stream_;
   SnapshotStream snapshot_stream_;

@@ -44,7 +44,8 @@ WatchService::Options WatchOptions(int index, const IoSettings& settings,
           settings.frontend.server.memory,
           settings.host,
           settings.watch_progress_interval,
-          &rules};
+          &rules,
+          settings.frontend.rate_limits};
 }
 
 // Of the time, what reads must leave. Writes come first at a voter, and all rounds of the cluster

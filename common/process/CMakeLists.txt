@@ -15,7 +15,7 @@ coppice_library(process
           flags/help_sections.cc data_dir/initial_cluster.cc data_dir/joined_file.cc
           data_dir/wal_link.cc listeners.cc startup_probes.cc flags/auth_flags.cc
           flags/peer_trust.cc tracing.cc flags/tracing_flags.cc page_logins.cc upstream_check.cc
-          data_dir/rules_floor.cc flags/memory_flags.cc
+          data_dir/rules_floor.cc flags/memory_flags.cc flags/limits_file.cc
   DEPS process_signals auth_tokens replica api rpc tls trace io base CLI11::CLI11 OpenSSL::Crypto yaml-cpp)
 
 coppice_test(process_test
@@ -24,6 +24,8 @@ coppice_test(process_test
           data_dir/initial_cluster_test.cc flags/auth_flags_test.cc page_logins_test.cc
           flags/peer_trust_test.cc signals_test.cc flags/memory_flags_test.cc
   DEPS process disk)
+
+coppice_test(limits_file_test SOURCES flags/limits_file_test.cc DEPS process)
 
 # Programs that link this allocate with jemalloc, from its static archive: no library more to load.
 # Sanitizers bring an allocator of their own.

@@ -84,6 +84,7 @@ api::Frontend::Options FrontendOptions(const CommonFlags& flags, Runtime& runtim
   for (const api::ListenUrl& url : flags.listen_client_urls) {
     options.edge.listener_defaults.push_back(url.default_consistency);
   }
+  options.rate_limits = flags.load.limits;
   options.server.memory = &runtime.memory();
   options.server.http_access = flags.http_access;
   options.server.connection = flags.client_connection;
@@ -92,6 +93,7 @@ api::Frontend::Options FrontendOptions(const CommonFlags& flags, Runtime& runtim
 
 Status ClientListeners::ListenForClients(const std::vector<rpc::Server*>& servers, bool has_store,
                                          metrics::Registry& metrics, std::size_t fill) {
+  limits_reloader_.Start(metrics);
   LoopServers loops;
   for (rpc::Server* server : servers) {
     loops.emplace_back(&runtime_.io(static_cast<int>(loops.size())), server);

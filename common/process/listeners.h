@@ -9,6 +9,7 @@
 #include "common/api/urls.h"
 #include "common/base/status.h"
 #include "common/process/flags/flags.h"
+#include "common/process/flags/limits_file.h"
 #include "common/process/runtime.h"
 #include "common/rpc/server.h"
 
@@ -54,6 +55,7 @@ class ClientListeners {
  private:
   Runtime& runtime_;
   const CommonFlags& flags_;
+  LimitsReloader limits_reloader_{flags_.load};
   std::vector<api::Url> client_urls_;
   std::vector<api::Url> metrics_urls_;
   std::unique_ptr<rpc::Acceptor> acceptor_;

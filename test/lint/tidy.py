@@ -60,6 +60,7 @@ PURE = [
     *(f"client/{stem}" for stem in ("core", "credentials", "types", "endpoints", "keep_alive", "key_ledger", "retry",
                                     "session_revision", "watch_resume")),
     *(f"proxy/routing/{stem}" for stem in ("router", "distance", "hedge_policy", "outlier")),
+    "common/load/limiter",
     "common/load/usage",
     "proxy/pool/connection_plan", "proxy/requests/coalescer", "proxy/requests/waiting_groups", "proxy/watch/",
     *(f"voter/attach/{stem}" for stem in ("barrier", "calls", "copier", "cutover", "feed", "fence", "follower",

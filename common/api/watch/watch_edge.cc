@@ -86,6 +86,7 @@ class WatchEdge::Stream final : public WatchOut,
     if (held != held_.bytes()) (void)held_.Resize(held);
   }
   void ApplyBackPressure() { call_.SetReading(!session_.backlogged()); }
+  io::Origin origin() const { return call_.origin(); }
   Identity& identity() { return identity_; }
   WatchSession& session() { return session_; }
   const Consistency& consistency() const { return consistency_; }
@@ -222,6 +223,10 @@ void WatchEdge::Drive(Stream& stream) {
   for (auto admissions = stream.session().TakeAdmissions(); !admissions.empty();
        admissions = stream.session().TakeAdmissions()) {
     for (WatchSession::Admission& admission : admissions) {
+      if (limits_.Refresh() && Limit(stream, admission)) {
+        if (stream.finished()) return;
+        continue;
+      }
       if (++count <= kAdmittedAtOnce && AdmitAtOnce(stream, admission)) continue;
       const Consistency consistency = Relaxed(stream, admission).value_or(stream.consistency());
       Admit(stream, std::move(admission), consistency);
@@ -233,6 +238,49 @@ void WatchEdge::Drive(Stream& stream) {
   stream.ApplyBackPressure();
   if (stream.session().finish().has_value()) stream.Finish(*stream.session().finish());
   Schedule(stream);
+}
+
+// Charges a new watch to the rate limits. Returns true if it waits, and then calls Resume.
+bool WatchEdge::Limit(Stream& stream, const WatchSession::Admission& admission) {
+  if (limits_.names_users() && !stream.identity().screened()) {
+    // The stream owns the identity, and so outlives the callback.
+    stream.identity().AfterScreening([this, &stream, admission](const Status& status) {
+      if (stream.finished() || (status.ok() && Limit(stream, admission))) return;
+      Resume(*stream.shared_from_this(), admission, status);
+    });
+    return true;
+  }
+  const auth::User* const user = stream.identity().access().user();
+  const load::Buckets buckets = limits_.Match(user == nullptr ? std::string_view() : user->name,
+                                              {stream.origin().high, stream.origin().low});
+  if (buckets.empty()) return false;
+  const load::Verdict verdict =
+      limits_.shared()->Reserve(buckets, loop_.now(), 0, load::kLimitWaitMax);
+  Status status;
+  if (verdict.refused_by != nullptr) {
+    // ResourceExhausted would end the stream with all its other watches.
+    status = MakeStatus(StatusCode::kFailedPrecondition,
+                        MessageOf(load::RefusalBy(*verdict.refused_by)));
+  } else {
+    limits_.shared()->Settle(buckets, loop_.now(), verdict.estimate, std::nullopt);
+    if (verdict.wait == 0) return false;
+  }
+  loop_.RunAt(loop_.now() + (status.ok() ? verdict.wait : load::kRefusalDelay),
+              [this, weak = stream.weak_from_this(), admission, status] {
+                const std::shared_ptr<Stream> found = weak.lock();
+                if (found != nullptr && !found->finished()) Resume(*found, admission, status);
+              });
+  return true;
+}
+
+void WatchEdge::Resume(Stream& stream, const WatchSession::Admission& admission,
+                       const Status& status) {
+  if (status.ok()) {
+    return Admit(stream, admission, Relaxed(stream, admission).value_or(stream.consistency()));
+  }
+  stream.session().OnAdmitted(loop_.now(), admission.ticket, status, 0);
+  Drive(stream);
+  WakeSource();
 }
 
 // Returns how long ago the last round may have begun for the rules to admit a watch; kNever if they

@@ -21,6 +21,7 @@
 #include "common/base/status.h"
 #include "common/base/time.h"
 #include "common/io/loop.h"
+#include "common/load/rate_limits.h"
 #include "common/mvcc/types/key_range.h"
 #include "common/mvcc/types/watch_source.h"
 #include "common/rpc/server.h"
@@ -53,9 +54,10 @@ struct WatchEdgeOptions {
   Budget* memory = nullptr;  // of all that clients make the process hold; null: no limit in all
   // A client changed something: step the source before this turn ends. Not called from Poll.
   std::function<void()> wake_source{};
-  std::function<void()> refresh_source{};  // called before each request is read
-  Authenticator* authenticator = nullptr;  // outlives the edge; null: no checks
-  HighWaterMarks* marks = nullptr;         // of the process; null: of this edge alone
+  std::function<void()> refresh_source{};           // called before each request is read
+  Authenticator* authenticator = nullptr;           // outlives the edge; null: no checks
+  HighWaterMarks* marks = nullptr;                  // of the process; null: of this edge alone
+  std::shared_ptr<load::RateLimits> rate_limits{};  // on creating watches; or null
 };
 
 // etcdserverpb.Watch/Watch on one loop: joins each call to a WatchSession. Outlives the server;
@@ -100,6 +102,8 @@ class WatchEdge final : public StreamHandler {
   class Stream;
 
   void Drive(Stream& stream);
+  bool Limit(Stream& stream, const WatchSession::Admission& admission);
+  void Resume(Stream& stream, const WatchSession::Admission& admission, const Status& status);
   bool AdmitAtOnce(Stream& stream, const WatchSession::Admission& admission);
   void Admit(Stream& stream, WatchSession::Admission admission, const Consistency& consistency);
   void OnAdmitted(Stream& stream, const WatchSession::Admission& admission, ReadMode mode,
@@ -119,6 +123,7 @@ class WatchEdge final : public StreamHandler {
   mvcc::WatchSource& source_;
   WatchAdmitter& admitter_;
   const WatchEdgeOptions options_;
+  load::LimitsView limits_{options_.rate_limits};
   WatchHeader header_;
   std::uint64_t next_stream_ = 0;
   struct ByNumber {

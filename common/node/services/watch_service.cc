@@ -27,6 +27,7 @@ api::WatchEdgeOptions EdgeOptions(const WatchService::Options& options, StateAcc
   out.response_bytes_max = options.tuning.watch_response_bytes;
   out.authenticator = &state.authenticator();
   out.marks = &state.marks();
+  out.rate_limits = options.rate_limits;
   out.wake_source = std::move(wake);
   out.refresh_source = std::move(refresh);
   return out;

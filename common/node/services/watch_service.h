@@ -37,6 +37,7 @@ class WatchService final : public links::WatchServer,
     process::Host* host = nullptr;  // null: of a test whose watchers read no history below the ring
     Micros progress_interval = 600 * kSecond;  // of progress_notify
     links::RulesSender* rules = nullptr;       // null: of a test without proxies
+    std::shared_ptr<load::RateLimits> rate_limits{};
   };
 
   WatchService(io::Loop& loop, Options options, mvcc::Store& store, CorePort& core,

@@ -12,6 +12,7 @@
 #include "common/process/flags/auth_flags.h"
 #include "common/process/flags/flag_values.h"
 #include "common/process/flags/help_sections.h"
+#include "common/process/flags/limits_file.h"
 #include "common/process/flags/peer_trust.h"
 #include "common/process/host.h"
 #include "common/replica/registry/registration.h"
@@ -293,6 +294,7 @@ void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
   AddConnectionFlags(line, flags.client_connection);
   AddListenFlags(line, flags.listen);
   flags.tracing.Add(line);
+  AddLimitsFlag(line, flags.load);
   AddLogFlags(line, flags);
 }
 

@@ -31,7 +31,7 @@ constexpr HelpSection kHelpSections[] = {
     {"Cluster", "cluster discovery election heartbeat learners rejoin upstream zone"},
     {"Storage", "backend cache compaction corrupt gates snapshot store wal"},
     {"Client connections", "connections cors grpc http socket streams whitelist"},
-    {"Resources and limits", "budget bytes memory threads txn watch"},
+    {"Resources and limits", "budget bytes limits memory threads txn watch"},
     {"TLS", "ca cert cipher crl key tls"},
     {"Authentication", "anonymous auth bcrypt jwt login secret token"},
     {"Health and shutdown", "hang ready shutdown stall watchdog"},

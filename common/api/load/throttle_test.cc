@@ -1,0 +1,117 @@
+#include "common/api/load/throttle.h"
+
+#include <gtest/gtest.h>
+
+#include <string>
+#include <vector>
+
+#include "common/api/testing/driven_loop.h"
+
+namespace coppice::api {
+namespace {
+
+class ThrottleTest : public testing::Test, public Node {
+ protected:
+  struct Client {
+    bool awaited = true;
+    bool held = false;
+    Micros limited = -1;
+    Status refusal;
+  };
+  struct Answer final : Replier {
+    explicit Answer(std::shared_ptr<Client> to) : client(std::move(to)) {}
+    bool IsAwaited() const override { return client->awaited; }
+    void OnHeld() override { client->held = true; }
+    void OnLimited(Micros wait) override { client->limited = wait; }
+    void Ok(std::span<const std::string_view>, const Served&) override {}
+    void Fail(const Status&) override { ADD_FAILURE() << "a refusal must be certain"; }
+    void Parts(std::uint64_t, std::unique_ptr<PartSource>) override {}
+    void FailNotProposed(const Status& status) override { client->refusal = status; }
+    std::shared_ptr<Client> client;
+  };
+
+  ThrottleTest() {
+    driven_.Turn();
+    SetLimit(1, 0);
+  }
+  void SetLimit(std::uint64_t requests, std::uint64_t bytes) {
+    limits_->Set({{"slow", "", load::Network{{0, 7}}, requests, bytes}});
+  }
+  void Serve(const Request&, std::unique_ptr<Replier> replier) override {
+    served_.push_back(std::move(replier));
+  }
+  std::shared_ptr<Client> Send(Method method = Method::kPut, Micros timeout = 7 * kSecond,
+                               std::uint64_t address = 7, std::string_view bytes = {}) {
+    Request request;
+    request.method = method;
+    request.bytes = bytes;
+    request.origin.low = address;
+    request.deadline = driven_.loop().now() + timeout;
+    auto client = std::make_shared<Client>();
+    throttle_.Serve(request, std::make_unique<Answer>(client));
+    return client;
+  }
+
+  DrivenLoop driven_;
+  std::vector<std::unique_ptr<Replier>> served_;  // outlive the throttle
+  std::shared_ptr<load::RateLimits> limits_ = std::make_shared<load::RateLimits>();
+  Throttle throttle_{*this, driven_.loop(), limits_};
+};
+
+TEST_F(ThrottleTest, DelaysThenRefusesAndDropsCanceledRequests) {
+  EXPECT_EQ(Send()->limited, -1);
+  const auto delayed = Send();
+  Send()->awaited = false;
+  const auto refused = Send();
+  EXPECT_EQ(delayed->limited, kSecond);
+  EXPECT_TRUE(delayed->held);
+  driven_.Turn(kSecond - 1);
+  EXPECT_EQ(served_.size(), 1U);
+  EXPECT_TRUE(refused->refusal.ok());
+  driven_.Turn(1);
+  EXPECT_EQ(served_.size(), 2U);
+  EXPECT_EQ(refused->refusal,
+            absl::ResourceExhaustedError("coppice: rate limit \"slow\" exceeded"));
+  driven_.Turn(5 * kSecond);
+  EXPECT_EQ(served_.size(), 2U);
+  EXPECT_EQ(limits_->delayed(), 2U);
+  EXPECT_EQ(limits_->refused(), 1U);
+}
+
+TEST_F(ThrottleTest, RefusesBeforeANearDeadline) {
+  Send();
+  const auto hurried = Send(Method::kRange, 200 * kMillisecond);
+  driven_.Turn(100 * kMillisecond);
+  EXPECT_FALSE(hurried->refusal.ok());
+}
+
+TEST_F(ThrottleTest, PassesOtherClientsAndExemptRequests) {
+  Send();
+  Send(Method::kPut, kSecond, 8);
+  Send(Method::kRange, kSecond, 7, "\n\x06health");
+  for (const Method method : {Method::kLeaseKeepAlive, Method::kStatus, Method::kAuthenticate}) {
+    Send(method);
+  }
+  EXPECT_EQ(served_.size(), 6U);
+  EXPECT_GT(Send(Method::kRange, kSecond, 7, "\n\x06health\x12\x01z")->limited, 0);
+}
+
+TEST_F(ThrottleTest, ChargesResponses) {
+  SetLimit(0, 100);
+  Send();
+  const std::string response(1000, 'x');
+  const std::string_view piece = response;
+  served_[0]->Ok({&piece, 1}, {});
+  Send();
+  EXPECT_EQ(limits_->refused(), 1U);
+  driven_.Turn(10 * kSecond);
+  EXPECT_EQ(Send()->limited, -1);
+}
+
+TEST_F(ThrottleTest, RefusesAtOnceWhenTooManyWait) {
+  for (std::size_t i = 0; i < Throttle::kWaitingMax + 3; ++i) ASSERT_TRUE(Send()->refusal.ok());
+  EXPECT_FALSE(Send()->refusal.ok());
+}
+
+}  // namespace
+}  // namespace coppice::api

@@ -1,0 +1,71 @@
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "common/base/status.h"
+#include "common/load/limiter.h"
+
+namespace coppice::load {
+
+constexpr Micros kLimitWaitMax = 2 * kSecond;
+// A refusal is delayed too, so that a client that retries at once cannot spin.
+constexpr Micros kRefusalDelay = kSecond;
+
+// RateLimits holds the buckets that all loops of a process share. Thread: any.
+class RateLimits {
+ public:
+  void Set(const std::vector<Limit>& limits);
+  // As in limiter.h, under the mutex.
+  Verdict Reserve(const Buckets& buckets, Time now, std::uint64_t request_bytes, Micros wait_max);
+  void Settle(const Buckets& buckets, Time now, double estimate,
+              std::optional<std::uint64_t> response_bytes);
+
+  std::uint64_t delayed() const { return delayed_.load(std::memory_order_relaxed); }
+  std::uint64_t refused() const { return refused_.load(std::memory_order_relaxed); }
+
+ private:
+  friend class LimitsView;
+
+  std::atomic<std::uint64_t> version_{0};
+  std::atomic<std::uint64_t> delayed_{0};
+  std::atomic<std::uint64_t> refused_{0};
+  std::mutex mutex_;  // protects buckets_, and what each bucket has spent
+  Buckets buckets_;
+};
+
+// LimitsView finds the limits of a client without a lock. Thread: one.
+class LimitsView {
+ public:
+  // `limits` is null in a process without a limits file.
+  explicit LimitsView(std::shared_ptr<RateLimits> limits) : limits_(std::move(limits)) {}
+
+  // Catches up with the last reload, and returns whether any limit is set.
+  bool Refresh() {
+    if (limits_ == nullptr) return false;
+    if (limits_->version_.load(std::memory_order_relaxed) != version_) Copy();
+    return !buckets_.empty();
+  }
+  bool names_users() const { return names_users_; }
+  Buckets Match(std::string_view user, const Address& address) const;
+  const std::shared_ptr<RateLimits>& shared() const { return limits_; }
+
+ private:
+  void Copy();
+
+  const std::shared_ptr<RateLimits> limits_;
+  std::uint64_t version_ = 0;
+  Buckets buckets_;
+  bool names_users_ = false;
+};
+
+// Returns the ResourceExhausted error that names the limit.
+Status RefusalBy(const Limit& limit);
+
+}  // namespace coppice::load
