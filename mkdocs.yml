@@ -34,6 +34,7 @@ nav:
       - operating/security.md
       - operating/peer-changes.md
       - operating/users.md
+      - operating/rate-limits.md
       - operating/status-page.md
       - operating/monitoring.md
       - operating/tracing.md

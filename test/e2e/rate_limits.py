@@ -1,0 +1,137 @@
+#!/usr/bin/env python3
+"""Rate limits by network and by user on every tier, and the reloading of their file."""
+
+import json
+import os
+import pathlib
+import subprocess
+import sys
+
+import harness
+from harness import etcdctl
+from cluster import gateway
+from cluster.metrics import Scrape
+from support import network
+from support.network import AS_ROOT, await_log, log_of, url
+
+ROLES = ("voter", "learner", "proxy")
+LARGE = "v" * 1000  # at one byte per second, one of these leaves the longest debt
+REFUSED = 'rate limit "slow" exceeded'
+
+
+def start_tiers(nodes, **flags):
+    """Returns the client and the metrics address of each role."""
+    pathlib.Path("limits").write_text("# none yet\n")
+    peer, tiers = url(), {}
+    for role in ROLES:
+        own = {"listen_peer_urls": peer, "bcrypt_cost": 4} if role == "voter" else {"upstream": peer}
+        metrics = url()
+        tiers[role] = nodes.start(role, role, limits_file="limits", listen_metrics_urls=metrics, **own,
+                                  **flags), metrics
+    network.serves(*(client for client, _ in tiers.values()))
+    return tiers
+
+
+def set_limits(text, *logged):
+    """Replaces a symbolic link, as Kubernetes does for a ConfigMap."""
+    name = f"limits-{len(os.listdir())}"
+    pathlib.Path(name).write_text(text)
+    os.symlink(name, "next")
+    os.replace("next", "limits")
+    for role in ROLES:
+        await_log(role, *logged)
+
+
+def metric(address, name):
+    return Scrape(address.removeprefix("http://")).sum(f"coppice_rate_limit_{name}")
+
+
+def hurried(address, *words):
+    """A refusal is delayed by half the timeout."""
+    return etcdctl.run(address, "--command-timeout=1500ms", *words)
+
+
+def from_elsewhere(address):
+    return subprocess.run(["curl", "-sSf", "--noproxy", "*", "--interface", "127.0.0.2", "-d", '{"key": "aw=="}',
+                           address + "/v3/kv/range"], capture_output=True, timeout=network.PATIENCE_S).returncode
+
+
+def a_network_is_limited_at_each_node(nodes):
+    tiers = start_tiers(nodes)
+    voter, voter_metrics = tiers["voter"]
+    lease = etcdctl(voter, "lease", "grant", "600").split()[1]
+    set_limits("slow network=127.0.0.1 bytes=1\n", "rate limits in force", ": 1")
+    # The voter is first: what the others forward to it must not count there.
+    for client, metrics in tiers.values():
+        etcdctl(client, "put", "large", LARGE)
+        assert REFUSED in hurried(client, "put", "k", "refused").stderr
+        assert metric(metrics, "refused_total") >= 1
+        assert from_elsewhere(client) == 0
+        for words in (["endpoint", "health"], ["member", "list"], ["lease", "keep-alive", "--once", lease]):
+            etcdctl(client, *words)
+    for client, _ in (tiers["voter"], tiers["proxy"]):
+        with gateway.stream(client, "/v3/watch", {"create_request": {"key": "aw=="}}) as watch:
+            assert REFUSED in json.loads(watch.readline())["result"]["cancel_reason"]
+
+    set_limits("slow network=127.0.0.1 bytes=1\nbad user\n", "keeping the previous rate limits", "line 2")
+    assert metric(voter_metrics, "reload_failed") == 1
+    reply = gateway.request(voter, "/v3/kv/range", {"key": "aw=="})
+    assert reply.status == 429 and REFUSED in reply.json()["message"], reply
+    assert log_of("voter").count("keeping the previous") == 1
+
+    set_limits("a network=127.0.0.0/8 requests=1\nb network=::1 requests=1\n", "rate limits in force", ": 2")
+    assert metric(voter_metrics, "reload_failed") == 0
+    harness.eventually(lambda: etcdctl(voter, "get", "k") == "k\nv\n" and metric(voter_metrics, "delayed_total"))
+    with gateway.stream(voter, "/v3/watch", {"create_request": {"key": "aw==", "start_revision": 1}}) as watch:
+        assert "canceled" not in json.loads(watch.readline())["result"]
+        assert json.loads(watch.readline())["result"]["events"]
+    for role in reversed(ROLES):
+        nodes.stop(role)
+
+
+def a_user_is_limited(nodes, tokens):
+    if tokens == "jwt":
+        subprocess.run(["openssl", "ecparam", "-name", "prime256v1", "-genkey", "-noout", "-out", "key"], check=True)
+        tokens = "jwt,sign-method=ES256,priv-key=key"
+    tiers = start_tiers(nodes, auth_token=tokens)
+    voter = tiers["voter"][0]
+    network.add_root(voter)
+    for words in (["user", "add", "batch job:pw"], ["user", "grant-role", "batch job", "root"], ["auth", "enable"]):
+        etcdctl(voter, *words)
+    set_limits('slow user="batch job" bytes=1\n', "rate limits in force", ": 1")
+    token = gateway.call(voter, "auth/authenticate", {"name": "batch job", "password": "pw"})["token"]
+    invalid = token[:-8] + ("A" if token[-8] != "A" else "B") + token[-7:]
+    put = {"key": "aw==", "value": gateway.b64(LARGE)}
+    for client, _ in tiers.values():
+        assert gateway.request(client, "/v3/kv/put", put, {"Authorization": invalid}).status == 401
+        gateway.call(client, "kv/put", put, {"Authorization": token})  # the invalid token has spent nothing
+        assert REFUSED in hurried(client, "--user=batch job:pw", "get", "k").stderr
+        etcdctl(client, AS_ROOT, "get", "k")
+        etcdctl(client, "--user=batch job:pw", "user", "list")
+
+
+def a_bad_file_stops_the_start(nodes):
+    pathlib.Path("bad").write_text("# limits\nslow user=etl requests=many\n")
+    for role in ROLES:
+        for path, cause in (("bad", 'line 2: "many"'), ("missing", "No such file"), (".", "not a regular file")):
+            nodes.start(role, role, limits_file=path, **({} if role == "voter" else {"upstream": url()}))
+            assert nodes.processes[role].wait(network.PATIENCE_S) == 2 and cause in log_of(role), log_of(role)
+
+
+def a_user_with_a_simple_token_is_limited(nodes):
+    a_user_is_limited(nodes, "simple")
+
+
+def a_user_with_a_jwt_is_limited(nodes):
+    a_user_is_limited(nodes, "jwt")
+
+
+def main():
+    results = harness.Results()
+    results.each((a_network_is_limited_at_each_node, a_user_with_a_simple_token_is_limited,
+                  a_user_with_a_jwt_is_limited, a_bad_file_stops_the_start), through=network.run)
+    return results.close()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
