@@ -19,7 +19,8 @@ LEFT_OUT = "The section `attach` is left out: it needs etcd 3.5.18 or newer, and
 FIGURES = {"cpu_us": "Server CPU, µs", "voter_us": "- voters", "learner_us": "- learners", "proxy_us": "- proxies",
            "client_us": "Client CPU, µs", "per_s": "Per second", "p50_ms": "p50, ms", "p99_ms": "p99, ms",
            "write_ms": "Write p50, ms", "cpu_ms": "Server CPU, ms", "seconds": "Seconds", "mib": "MiB",
-           "max_ms": "Longest, ms", "etcd_cores": "etcd's cores", "etcd_ms": "etcd's CPU per write, ms"}
+           "max_ms": "Longest, ms", "etcd_cores": "etcd's cores", "etcd_ms": "etcd's CPU per write, ms",
+           "alone_ms": "p99 alone, ms", "slowdown": "p99 over p99 alone"}
 SUMMARY = (("Server CPU per linearizable read, µs", "read-spread", "cpu_us"),
            ("Linearizable reads/s", "read-spread", "per_s"),
            ("Server CPU per put, µs", "put", "cpu_us"), ("Puts/s", "put", "per_s"),
@@ -125,7 +126,7 @@ def fields(run: Json) -> Json:
             [label(run, name), *both(run, name, "p50_ms"), *both(run, name, "p99_ms")]
             for name in names_in("latency")]),
         "operation": table(["Measurement", *head], [[label(run, name), *compared(run, name, ROWS[name].value)]
-                                                    for name in names_in("failover", "footprint", "large")]),
+                                                    for name in names_in("failover", "footprint", "large", "limits")]),
         "read_leases": table(["Latency, ms", "Leased", "Linearizable", "etcd"], [
             [text, both(run, "far-reader", value, "leased")[0], *both(run, "far-reader", value)]
             for text, value in (("Read, p50", "p50_ms"), ("Read, p99", "p99_ms"), ("Write, p50", "write_ms"))]),

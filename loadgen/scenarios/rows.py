@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from measure.rounds import Sample
 from measure.systems import Store
 
-from . import attach, samples
+from . import attach, limits, samples
 from .samples import Keys, Load
 from .setups import Plan, Setup, in_front, many_loops, only_etcd, shaped, two_regions
 
@@ -111,6 +111,9 @@ SECTIONS = (
             SPREAD_READS.measure, SPREAD),)),
     Section("tls", 15, (
         Row("handshake", "Mutual TLS handshake (one voter, OpenSSL)", shaped(1, 0, 0, tls=True), samples.handshakes),)),
+    Section("limits", 45, (
+        Row("noisy", "Read p99 beside a client at 100 times its limit (etcd: none), over p99 alone",
+            limits.one_limited_user, limits.beside_noisy, value="slowdown", rounds_max=3),)),
     Section("read-leases", 45, (
         Row("far-reader", "Far reader", two_regions, samples.far_reader, samples.LEASED,
             {"leased": samples.leased_far_reader}, value="p50_ms", rounds_max=3),)),
