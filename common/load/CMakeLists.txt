@@ -1,12 +1,8 @@
 # Who causes the load: accounting, the slow-request log and rate limits.
 coppice_library(load
-  SOURCES
-    usage.cc
-    accounting.cc
-    sketch.cc
-    slow_log.cc
+  SOURCES accounting.cc limiter.cc rate_limits.cc sketch.cc slow_log.cc usage.cc
   DEPS io base absl::flat_hash_map)
 
 coppice_test(load_test
-  SOURCES accounting_test.cc slow_log_test.cc usage_test.cc
+  SOURCES accounting_test.cc limiter_test.cc slow_log_test.cc usage_test.cc
   DEPS load)
