@@ -12,6 +12,7 @@ coppice_library(ctl STUBS
     watch_command.cc watch_interactive.cc server_probe.cc child.cc
     catalog.cc completion_command.cc help_commands.cc discovery.cc printer_protobuf.cc progress_bar.cc
     check_commands.cc maintenance_commands.cc server_memory.cc tls_probe.cc write_load.cc
+    du_command.cc
   DEPS client backup process mvcc_rocksdb disk base nlohmann_json::nlohmann_json absl::strings
        io OpenSSL::SSL)
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "client/ctl/du_command.h"
 #include "client/ctl/unused_flags.h"
 
 namespace coppice::ctl {
@@ -49,11 +50,11 @@ void AddConnectionFlags(FlagSet& flags, Options& options) {
 Commands AllCommands() {
   Commands out;
   for (const auto add :
-       {AddKvCommands, AddTxnCommand, AddWatchCommand, AddLeaseCommands, AddLockCommands,
-        AddEndpointCommands, AddClusterCommands, AddMemberCommands, AddReadLeaseCommands,
-        AddAttachCommands, AddMaintenanceCommands, AddSnapshotCommands, AddMirrorCommand,
-        AddCheckCommands, AddAuthCommands, AddUserCommands, AddRoleCommands, AddCompletionCommand,
-        AddHelpCommands}) {
+       {AddKvCommands,        AddTxnCommand,       AddWatchCommand,      AddLeaseCommands,
+        AddLockCommands,      AddEndpointCommands, AddClusterCommands,   AddMemberCommands,
+        AddReadLeaseCommands, AddDuCommand,        AddAttachCommands,    AddMaintenanceCommands,
+        AddSnapshotCommands,  AddMirrorCommand,    AddCheckCommands,     AddAuthCommands,
+        AddUserCommands,      AddRoleCommands,     AddCompletionCommand, AddHelpCommands}) {
     add(out);
   }
   return out;

@@ -33,6 +33,7 @@ coppice_library(mvcc
     index/btree_node.cc
     index/btree_read.cc
     index/older.cc
+    key_usage.cc
   DEPS auth mvcc_types base)
 
 # Static, so that only what is used is mapped: an idle process stays small. The archives after it
@@ -91,6 +92,10 @@ coppice_test(mvcc_test
     rocksdb/merges_test.cc
     rocksdb/rocksdb_engine_test.cc
     rocksdb/rocksdb_space_test.cc
+  DEPS mvcc_testing)
+
+coppice_test(mvcc_key_usage_test
+  SOURCES key_usage_test.cc
   DEPS mvcc_testing)
 
 coppice_test(mvcc_model_test LONG

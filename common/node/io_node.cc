@@ -19,7 +19,7 @@ bool NeedsState(api::Method method, const Facts& facts) {
   // A voter knows the members from its configuration.
   if (method == api::Method::kClusterStatus) return facts.learner;
   return method == api::Method::kSnapshot || method == api::Method::kHash ||
-         method == api::Method::kHashKv;
+         method == api::Method::kHashKv || method == api::Method::kKeyUsage;
 }
 
 }  // namespace
@@ -37,6 +37,7 @@ IoNode::IoNode(io::Loop& loop, const Options& options, mvcc::Store& store, CoreP
       logins_(state_, core, passwords_, options.host),
       downgrade_(loop, state_, core),
       read_leases_(state_),
+      key_usage_(state_),
       sender_(loop, state_, options.tuning.state_part_bytes),
       backups_(loop, options.host, state_),
       hashes_(loop, options.host, state_) {
@@ -49,6 +50,7 @@ IoNode::IoNode(io::Loop& loop, const Options& options, mvcc::Store& store, CoreP
   logins_.Register(methods_);
   downgrade_.Register(methods_);
   read_leases_.Register(methods_);
+  key_usage_.Register(methods_);
   sender_.Register(methods_);
   backups_.Register(methods_);
   hashes_.Register(methods_);

@@ -15,6 +15,7 @@
 #include "common/node/services/cluster_service.h"
 #include "common/node/services/downgrade_service.h"
 #include "common/node/services/hash_service.h"
+#include "common/node/services/key_usage_service.h"
 #include "common/node/services/kv_service.h"
 #include "common/node/services/lease_service.h"
 #include "common/node/services/login_service.h"
@@ -68,6 +69,7 @@ class IoNode final : public api::Node {
   LoginService logins_;
   DowngradeService downgrade_;
   ReadLeaseService read_leases_;
+  KeyUsageService key_usage_;
   StateSender sender_;
   BackupService backups_;
   HashService hashes_;

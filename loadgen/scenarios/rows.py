@@ -105,7 +105,9 @@ SECTIONS = (
         Row("pages", "List 50,000 values of 1 KiB in pages of 500, CPU ms", LARGE, paged_list, PAGES.keys,
             value="cpu_ms"),
         Row("restart", "Restart with a million keys, to the first read, s", LARGE, samples.restart,
-            Keys("restart/", 1_000_000), value="seconds", rounds_max=3))),
+            samples.MILLION, value="seconds", rounds_max=3),
+        Row("du", "`du` of a million keys (etcd: count only), CPU ms", LARGE, samples.key_usage, samples.MILLION,
+            value="cpu_ms", rounds_max=3))),
     Section("loops", 25, (
         Row("read-loops", "Read with 32 event loops in each proxy, against one loop", many_loops,
             SPREAD_READS.measure, SPREAD),)),

@@ -56,6 +56,7 @@ class Keys:
 
 
 VERSIONS = Keys("versions/", 5000, 400, writes=300_000)
+MILLION = Keys("restart/", 1_000_000)
 LEASED = Keys("config/", 100)
 
 
@@ -180,6 +181,17 @@ def compaction(store: Store, plan: Plan) -> Sample:
     store.call("kv/compaction", {"revision": revision, "physical": True})
     store.defragment()
     store.await_idle()
+    return {"cpu_ms": 1000 * (store.cpu_s() - before)}
+
+
+def key_usage(store: Store, _plan: Plan) -> Sample:
+    """etcd has no such call. A count is the least that walks its index."""
+    ctl = Tool(os.path.join(BIN, "coppicectl"))
+    before = store.cpu_s()
+    if store.is_etcd:
+        store.call("kv/range", {"key": "AA==", "range_end": "AA==", "count_only": True})
+    else:
+        ctl(store.target(), "du", "--depth=2")
     return {"cpu_ms": 1000 * (store.cpu_s() - before)}
 
 

@@ -171,6 +171,7 @@ def cluster_rows(tier, is_etcd):
     if not is_etcd:
         yield Row("ClusterStatus", "", USERS)
         yield from read_lease_rows()
+        yield admin("KeyUsage")
         yield admin("AttachStatus")
         yield admin("AttachCutover", result=NOT_ATTACHED)
 
