@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "client/ctl/top_command.h"
 #include "client/ctl/unused_flags.h"
 
 namespace coppice::ctl {
@@ -17,9 +18,9 @@ std::vector<std::string> MatchingNames(const Commands& commands, const std::stri
   if (std::find(names.begin(), names.end(), word) != names.end()) return {word};
   std::erase_if(names, [&](const std::string& name) { return !name.starts_with(word); });
   if (names.size() > 1) {
-    // etcdctl lacks these, so `snapshot s` has to mean `snapshot save`, and `r` has to mean `role`.
+    // etcdctl lacks these, so `snapshot s` has to mean `snapshot save`, `r` `role`, and `t` `txn`.
     std::erase_if(names, [&](const std::string& name) {
-      return name == "read-lease" || IsOffline(ExtendPath(path, name));
+      return name == "read-lease" || name == "top" || IsOffline(ExtendPath(path, name));
     });
   }
   return names;
@@ -49,11 +50,11 @@ void AddConnectionFlags(FlagSet& flags, Options& options) {
 Commands AllCommands() {
   Commands out;
   for (const auto add :
-       {AddKvCommands, AddTxnCommand, AddWatchCommand, AddLeaseCommands, AddLockCommands,
-        AddEndpointCommands, AddClusterCommands, AddMemberCommands, AddReadLeaseCommands,
-        AddAttachCommands, AddMaintenanceCommands, AddSnapshotCommands, AddMirrorCommand,
-        AddCheckCommands, AddAuthCommands, AddUserCommands, AddRoleCommands, AddCompletionCommand,
-        AddHelpCommands}) {
+       {AddKvCommands,       AddTxnCommand,        AddWatchCommand,      AddLeaseCommands,
+        AddLockCommands,     AddEndpointCommands,  AddClusterCommands,   AddTopCommand,
+        AddMemberCommands,   AddReadLeaseCommands, AddAttachCommands,    AddMaintenanceCommands,
+        AddSnapshotCommands, AddMirrorCommand,     AddCheckCommands,     AddAuthCommands,
+        AddUserCommands,     AddRoleCommands,      AddCompletionCommand, AddHelpCommands}) {
     add(out);
   }
   return out;
