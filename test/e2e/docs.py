@@ -43,7 +43,7 @@ OTHER_SUITES = {
     "docs/operating/install.md": "packages.py and from_source.py",
     "docs/operating/kubernetes-store.md": "kube_manual.py",
 }
-ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.1.1", "10.0.2.1"]
+ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.7", "10.0.1.1", "10.0.2.1"]
 
 
 class Examples:
@@ -217,6 +217,50 @@ def attach(block, shell):
     assert "two" in shell.run("coppicectl put third three && coppicectl get second"), "Coppice serves alone"
 
 
+def top_row(text, heading):
+    """The cells of the first row under a heading of `coppicectl top`."""
+    return re.split(r"  +", re.search(heading + r"\n(.*)", text)[1].strip())
+
+
+def slow_cluster(block, shell):
+    """The culprit at 10.0.0.7 lists /jobs/ in a loop."""
+    shell.run("touch limits.conf")
+    log, = shell.serve("coppice-voter --limits-file limits.conf --warning-unary-request-duration 1us")
+    shell.run(f"ln -s {log} coppice.log; for i in 1 2 3 4; do printf %0100000d 0 | coppicectl put /jobs/$i; done")
+    shell.run("""list_jobs() { while sleep 0.02; do curl -so /dev/null --interface 10.0.0.7 \\
+        127.0.0.1:2379/v3/kv/range -d '{"key": "L2pvYnMv", "range_end": "L2pvYnMw"}'; done; }""")
+    shell.start("list_jobs")
+    search, top = block("troubleshooting", "slow request")
+    eventually(lambda: re.search(r'Range of "/jobs/" .* from 10.0.0.7:.* 4 keys scanned', shell.retry(search)), 30)
+    eventually(lambda: top_row(shell.run(top), "CLIENT")[-1] == "10.0.0.7", 30)
+    assert top_row(shell.run(top), "PREFIX")[-1] == "/jobs/", "top names the prefix"
+
+    limit, top = block("troubleshooting", "limits.conf")
+    shell.run(limit)
+
+    def is_limited():
+        _, size, _, _, limited, *_, name = top_row(shell.run(top), "CLIENT")
+        return name == "10.0.0.7" and float(limited) > 0 and re.fullmatch(r"\S+ kB|1\.\d MB", size)
+    eventually(is_limited, 30)
+    assert "OK" in shell.run("coppicectl put other client"), "others are served"
+
+
+def full_quota(block, shell):
+    shell.serve("coppice-voter --quota-backend-bytes 8000000")
+    shell.run("coppicectl put /config/a kept && coppicectl put /jobs/open/1 kept")
+    shell.run("for i in $(seq 12); do head -c 700000 /dev/urandom | base64 | coppicectl put /jobs/done/$i; done; true")
+    shell.retry("coppicectl put /config/b new 2>&1 | grep 'space exceeded'")
+    everything, inside, history = (shell.run(command) for command in block("troubleshooting", "coppicectl du"))
+    assert everything.splitlines()[1].endswith(" /jobs/"), everything
+    assert inside.splitlines()[1].endswith(" /jobs/done/"), inside
+    assert "EST HISTORY" in history, history
+    shell.run_all(block("troubleshooting", "alarm disarm"))
+    assert "OK" in shell.run("coppicectl put /config/b new"), "puts work again"
+    used = shell.run("curl -s localhost:2379/metrics | grep ^coppice_quota_used_bytes")
+    assert float(used.split()[-1]) < 4_000_000, used
+    assert shell.run("coppicectl get --prefix /").count("kept") == 2, "the other keys remain"
+
+
 def simulator(block, shell):
     shell.run_all(block("simulator", "--seed 42"))
     assert shell.read("trace.txt"), "the trace is written"
@@ -238,7 +282,7 @@ def main():
     examples = Examples()
     results = Results()
     results.each((one_voter, read_leases, local_cluster, maintain_and_restore, replace_and_recover, turn_on_tls,
-                  add_users, migrate, attach, simulator), examples, through=in_a_shell)
+                  add_users, migrate, attach, slow_cluster, full_quota, simulator), examples, through=in_a_shell)
     results.case("every example is run", examples.check_all_taken)
     results.case("the servers' flags match the reference", docs_reference.server_flags)
     results.case("the tools' commands and flags match the reference", docs_reference.tool_flags)
