@@ -34,6 +34,7 @@ std::string Completed(std::string_view line, const std::string& current) {
 }
 
 TEST(SelectCommand, AcceptsUniquePrefixes) {
+  EXPECT_EQ(Selected("t"), "txn");
   EXPECT_EQ(Selected("end stat"), "endpoint status");
   EXPECT_EQ(Selected("compact 5"), "compaction|5");
   EXPECT_EQ(Selected("snap s file"), "snapshot save|file");
