@@ -138,6 +138,11 @@ void IoServices::ViewPublished(Revision revision, const std::vector<mvcc::EventB
 void IoServices::FactsChanged(const FactsPtr& facts) {
   const bool news = !SayTheSame(*facts_, *facts);
   facts_ = facts;
+  // What a node replays before it is ready did not happen now.
+  if (index_ == 0 && !facts->learner && facts->ready && facts->members != nullptr) {
+    event_log_.Observe(loop_.now(),
+                       {facts->leader, facts->term.value(), AlarmBitsOf(*facts), facts->members});
+  }
   node_.FactsChanged(facts);
   watches_.SetFacts(facts);
   // A learner reports the loss only after three election timeouts without a ReadIndex round.

@@ -23,6 +23,7 @@
 #include "common/node/requests/tuning.h"
 #include "common/node/services/watch_service.h"
 #include "common/process/host.h"
+#include "common/ui/event_log.h"
 
 namespace coppice::node {
 
@@ -77,7 +78,8 @@ class IoServices final : public IoPort {
   links::RequestServer& requests() { return requests_; }
   const api::EdgeMetrics& edge_metrics() const { return metrics_; }
   const WatchService& watches() const { return watches_; }
-  std::string StateBytes();  // an encoded replica::NodeState
+  const ui::EventLog& event_log() const { return event_log_; }  // of a voter's first loop
+  std::string StateBytes();                                     // an encoded replica::NodeState
 
   void ServeAsked(int slot) override { node_.state().ServeAsked(slot); }
   void ViewPublished(Revision revision, const std::vector<mvcc::EventBatchPtr>& events) override;
@@ -135,6 +137,7 @@ class IoServices final : public IoPort {
   std::uint64_t counted_ = 0;
   double per_second_ = 0;
   ViewFigures figures_;
+  ui::EventLog event_log_;
 };
 
 }  // namespace coppice::node

@@ -28,6 +28,14 @@ void AddReadLeaseFigures(const ReadLeaseBoard& board, Time now, ui::Figures& own
   }
 }
 
+void AddNonvoters(const replica::Membership& membership, NodeId self, ui::Figures& own) {
+  for (const replica::Member& member : membership.members) {
+    if (!member.learner && !member.joining) continue;
+    ++own.nonvoters;
+    if (member.id == self) own.nonvoter = 1;
+  }
+}
+
 }  // namespace
 
 StatusPage::StatusPage(StoreTier& tier, const process::CommonFlags& flags, NodeId self)
@@ -64,6 +72,8 @@ void StatusPage::ReadLoop(int index, ui::Sample& sample, bool with_proxies) {
     for (const auto& [member, type] : facts.alarms) {
       if (member == self_) own.own_alarms |= api::BitOf(type);
     }
+    own.events.assign(io.event_log().events().begin(), io.event_log().events().end());
+    if (facts.membership != nullptr) AddNonvoters(*facts.membership, self_, own);
     if (facts.read_leases != nullptr) AddReadLeaseFigures(*facts.read_leases, io.loop().now(), own);
   }
   const auto& latency = io.edge_metrics().latency().histograms();

@@ -2,7 +2,7 @@ find_package(nlohmann_json 3.11 REQUIRED)
 
 # The page is a library of one generated source, so that editing it compiles nothing else.
 set(page_files index.html redirect.html style.css icon.svg app.js charts.js dom.js format.js model.js
-               summary.js table.js topology.js)
+               activity.js health.js summary.js table.js topology.js)
 list(JOIN page_files "," page_names)
 list(TRANSFORM page_files PREPEND "${CMAKE_CURRENT_SOURCE_DIR}/page/")
 add_custom_command(
@@ -15,9 +15,9 @@ add_library(ui_files STATIC "${CMAKE_CURRENT_BINARY_DIR}/files.cc")
 target_link_libraries(ui_files PRIVATE coppice_flags)
 
 coppice_library(ui
-  SOURCES call_queue.cc figures.cc gatherer.cc login.cc page_server.cc report.cc responder.cc sampler.cc
+  SOURCES call_queue.cc event_log.cc figures.cc gatherer.cc login.cc page_server.cc report.cc responder.cc sampler.cc
   DEPS ui_files links api_gateway api load rpc replica io base nlohmann_json::nlohmann_json)
 
 coppice_test(ui_test
-  SOURCES call_queue_test.cc figures_test.cc gatherer_test.cc report_test.cc
+  SOURCES call_queue_test.cc event_log_test.cc figures_test.cc gatherer_test.cc report_test.cc
   DEPS ui)

@@ -12,7 +12,37 @@ constexpr std::uint32_t kStateField = 3;
 constexpr std::uint32_t kParentField = 4;
 constexpr std::uint32_t kLoopsField = 5;
 constexpr std::uint32_t kUsageField = 6;
+constexpr std::uint32_t kEventField = 7;
 constexpr std::uint32_t kFirstLatencyField = 8;  // one for each of kRequestKinds
+
+std::string EncodeClusterEvent(const ClusterEvent& event) {
+  std::string out;
+  PutIntField(out, 1, static_cast<std::uint64_t>(event.kind));
+  PutIntField(out, 2, static_cast<std::uint64_t>(event.at));
+  PutIntField(out, 3, event.number);
+  PutIntField(out, 4, event.node.value());
+  PutBytesField(out, 5, event.name);
+  PutIntField(out, 6, static_cast<std::uint64_t>(event.role));
+  return out;
+}
+
+bool DecodeClusterEvent(std::string_view bytes, ClusterEvent& out) {
+  out.role = NodeRole{};
+  return ForEachField(
+      bytes,
+      [&out](std::uint32_t number, std::uint64_t value) {
+        if (number == 1) out.kind = static_cast<ClusterEvent::Kind>(value);
+        if (number == 2) out.at = static_cast<Time>(value);
+        if (number == 3) out.number = value;
+        if (number == 4) out.node = NodeId(value);
+        if (number == 6) out.role = static_cast<NodeRole>(value);
+        return true;
+      },
+      [&out](std::uint32_t number, std::string_view value) {
+        if (number == 5) out.name = value.substr(0, replica::kRegistrationNameMax);
+        return true;
+      });
+}
 
 std::string EncodeFigures(const Figures& figures) {
   std::string out;
@@ -28,6 +58,9 @@ std::string EncodeFigures(const Figures& figures) {
   }
   PutBytesField(out, kLoopsField, packed);
   if (figures.usage) PutMessageField(out, kUsageField, load::EncodeUsage(*figures.usage));
+  for (const ClusterEvent& event : figures.events) {
+    PutBytesField(out, kEventField, EncodeClusterEvent(event));
+  }
   std::uint32_t number = kFirstLatencyField;
   for (const Figures::Buckets& buckets : figures.latency) {
     packed.clear();
@@ -72,6 +105,9 @@ bool DecodeFigures(std::string_view bytes, Figures& out) {
     if (number == kStateField) return replica::DecodeNodeState(value, out.state.emplace());
     if (number == kLoopsField) return DecodeLoops(value, out.loops);
     if (number == kUsageField) return load::DecodeUsage(value, out.usage.emplace());
+    if (number == kEventField) {
+      return out.events.size() < kEventsMax && DecodeClusterEvent(value, out.events.emplace_back());
+    }
     if (number < kFirstLatencyField || number >= kFirstLatencyField + out.latency.size()) {
       return true;
     }

@@ -15,6 +15,7 @@
 #include "common/io/transport/figure_frames.h"
 #include "common/load/usage.h"
 #include "common/replica/replica_wire.h"
+#include "common/ui/event_log.h"
 
 // What a process tells the status page about itself, and its encoding in frame kFigures
 // (docs/internals/formats.md). Counters run from the start of the process; the page computes the
@@ -67,6 +68,15 @@ struct Figures {
   std::uint64_t attach_lag_us = 0;
   std::uint64_t attach_lag_revisions = 0;
 
+  std::uint64_t resident_bytes = 0;
+  std::uint64_t memory_limit_bytes = 0;
+  std::uint64_t quota_used_bytes = 0;
+  std::uint64_t quota_bytes = 0;  // at a voter
+  std::uint64_t nonvoters = 0;    // members that have no vote yet
+  std::uint64_t nonvoter = 0;     // 1 if this is one of them
+
+  std::vector<ClusterEvent> events;  // that a voter has seen, oldest first
+
   // Successful calls of its own clients, by kRequestKinds, in the buckets of metrics::Histogram.
   using Buckets = std::array<std::uint64_t, metrics::Histogram::kBuckets>;
   std::array<Buckets, kRequestKinds.size()> latency{};
@@ -83,7 +93,7 @@ struct FigureField {
   std::string_view name;
   std::uint64_t Figures::*member;
 };
-constexpr std::array<FigureField, 19> kFigureFields = {{
+constexpr std::array<FigureField, 25> kFigureFields = {{
     {16, "started_us", &Figures::started_us},
     {17, "clock_us", &Figures::clock_us},
     {18, "own_alarms", &Figures::own_alarms},
@@ -103,6 +113,12 @@ constexpr std::array<FigureField, 19> kFigureFields = {{
     {32, "attach_connected", &Figures::attach_connected},
     {33, "attach_lag_us", &Figures::attach_lag_us},
     {34, "attach_lag_revisions", &Figures::attach_lag_revisions},
+    {35, "resident_bytes", &Figures::resident_bytes},
+    {36, "memory_limit_bytes", &Figures::memory_limit_bytes},
+    {37, "quota_used_bytes", &Figures::quota_used_bytes},
+    {38, "quota_bytes", &Figures::quota_bytes},
+    {39, "nonvoters", &Figures::nonvoters},
+    {40, "nonvoter", &Figures::nonvoter},
 }};
 
 // The payload of frame kFigures: the sender's figures, and those of the proxies it was asked for.

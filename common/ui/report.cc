@@ -35,12 +35,25 @@ void AppendState(const replica::NodeState& state, std::string& out) {
                  state.applied.value(), state.revision, state.staleness, state.alarms);
 }
 
+void AppendEvents(const std::vector<ClusterEvent>& events, std::string& out) {
+  out += R"("events":[)";
+  for (const ClusterEvent& event : events) {
+    if (out.back() != '[') out += ',';
+    fmt::format_to(std::back_inserter(out),
+                   R"({{"kind":{},"at_us":{},"number":{},"id":{},"name":{},"role":"{}"}})",
+                   static_cast<int>(event.kind), event.at, event.number, JsonId(event.node),
+                   JsonString(event.name), NameOf(event.role));
+  }
+  out += "],";
+}
+
 void AppendFigures(const Figures& figures, std::string& out) {
   const auto to = std::back_inserter(out);
   out += R"(,"figures":{)";
   for (const FigureField& field : kFigureFields) {
     fmt::format_to(to, R"("{}":{},)", field.name, figures.*field.member);
   }
+  AppendEvents(figures.events, out);
   out += R"("loops":[)";
   for (const LoopFigures& loop : figures.loops) {
     fmt::format_to(to, R"({}{{"awake_us":{},"runnable_us":{}}})", out.back() == '[' ? "" : ",",

@@ -19,10 +19,14 @@ void SendFrame(io::Connection& connection, io::FrameType type, const std::string
   connection.Send(frame);
 }
 
-void AddAttachFigures(const metrics::Registry& metrics, Figures& own) {
+void AddGaugeFigures(const metrics::Registry& metrics, Figures& own) {
   const auto whole = [&metrics](std::string_view gauge, double scale = 1) {
     return static_cast<std::uint64_t>(std::max(metrics.Gauge(gauge), 0.0) * scale);
   };
+  own.resident_bytes = whole("process_resident_memory_bytes");
+  own.memory_limit_bytes = whole("coppice_memory_limit_bytes");
+  own.quota_used_bytes = whole("coppice_quota_used_bytes");
+  own.quota_bytes = whole("etcd_server_quota_backend_bytes");
   own.attach_mode = whole("coppice_attach_mode");
   own.attach_connected = whole("coppice_attach_connected");
   own.attach_lag_us = whole("coppice_attach_lag_seconds", kSecond);
@@ -59,7 +63,7 @@ void Sampler::Take(io::Loop& home, bool with_proxies, Done done) {
   own.errors = metrics_.Total("coppice_request_errors_total");
   own.merged_reads = metrics_.Total("coppice_proxy_coalesced_total");
   own.queued_reads = metrics_.Total("coppice_proxy_held_total");
-  AddAttachFigures(metrics_, own);
+  AddGaugeFigures(metrics_, own);
   Visit(0, std::move(job));
 }
 

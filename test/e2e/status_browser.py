@@ -2,9 +2,11 @@
 """The status page in headless Chromium. Skips if Chromium is not installed."""
 
 import contextlib
+import json
 import os
 import subprocess
 import sys
+import urllib.request
 
 import harness
 import status_mock
@@ -30,6 +32,11 @@ def eventually(predicate):
 
 def rows(page):
     return {row["Name"]: row for row in page.evaluate(ROWS)}
+
+
+def page_data(node):
+    with urllib.request.urlopen(f"http://{node.metrics}/ui/data", data=b"", timeout=10) as reply:
+        return json.load(reply)
 
 
 def share(page, name):
@@ -85,6 +92,16 @@ def a_hostile_name_stays_text(page, cluster):
     assert "<img src=x" in page.texts("#identity")[0]
     assert page.evaluate("[window.hacked ?? 0, document.images.length, document.scripts.length]") == [0, 1, 1]
     assert_clean(page, cluster.node(name).metrics)
+
+
+def events_outlast_a_crash(page, cluster):
+    cluster.kill("l1")
+    eventually(lambda: "l1" not in {node["name"] for node in page_data(cluster.node("v3"))["nodes"]})
+    page.open(f"http://{cluster.node('p1').metrics}/ui")
+    eventually(lambda: page.texts(".problem.warning strong") == ["1 node lost"])
+    assert {"l1 joined as a learner", "l1, a learner, left"} <= set(page.texts("#events .status"))
+    assert page.texts("#quorum .value") == ["1"] and page.texts("#size .value")[0].endswith("%")
+    assert_clean(page, cluster.node("p1").metrics)
 
 
 def an_outage_is_explained(page, cluster):
@@ -183,16 +200,55 @@ def etcd_is_the_root_while_attached(page):
         assert not page.errors, page.errors
 
 
+def trouble_is_ranked_and_the_top_lists_sort(page):
+    down, top = [], {}
+
+    def report():
+        made_up = status_mock.add_load(status_mock.made_up_report(3), HOSTILE)
+        for node in made_up["nodes"]:
+            if node["id"] in down:
+                node["contact"] = "unreachable"
+                del node["state"], node["figures"]
+        return made_up | top
+
+    with status_mock.serve(report) as url:
+        page.open(url)
+        eventually(lambda: page.texts("#quorum .value, #size .value, #memory .value") == ["2", "50%", "29%"])
+        assert page.texts(".problem.warning strong") == ["1 node lost"]
+        assert page.texts("#events .status")[1:] == [
+            "Alarm NOSPACE was cleared", "Alarm NOSPACE was raised", "v1 was elected leader in term 2"]
+        assert page.texts("#top-users .label") == ["etl", "(anonymous)"]
+        page.click("#top .choice button:nth-child(2)")
+        assert page.texts("#top-prefixes .label")[0].startswith(HOSTILE[:20])
+        assert page.evaluate("[window.hacked ?? 0, document.images.length]") == [0, 1]
+        page.click(".problem button")
+        down.append("l2")
+        eventually(lambda: page.texts(".problem.warning strong") == ["1 node unreachable"])
+        assert not page.texts(".problem.error")
+        down.extend(["v4", "v5"])
+        eventually(lambda: page.texts(".problem.error") == ["2 voters downv4, v5. One more failure stops writes."])
+        size = page.evaluate("[innerWidth, innerHeight]")
+        page.resize(360, 740)
+        eventually(lambda: page.evaluate("innerWidth == 360 && document.documentElement.scrollWidth <= 360"))
+        page.resize(*size)
+        for reason, advice in (("root", "root role"), ("flag", "--ui-show-names")):
+            top["top"] = {"hidden": reason}
+            eventually(lambda: advice in page.texts("#top")[0])
+        assert not page.errors, page.errors
+
+
 def main():
     if browser.PROGRAM is None:
         return harness.skip_suite("chromium is not installed; deploy/setup.sh --all installs it")
     results = harness.Results()
     with browser.chromium() as page:
         for case in (computations_are_right, a_hundred_learners_stay_usable, read_leases_show_while_prefixes_are_marked,
-                     etcd_is_the_root_while_attached, a_login_shows_the_data):
+                     etcd_is_the_root_while_attached, trouble_is_ranked_and_the_top_lists_sort,
+                     a_login_shows_the_data):
             results.case(case.__name__, case, page)
         with harness.coppice(3, 0, 1) as cluster:
-            for case in (a_new_learner_appears_and_takes_load, a_hostile_name_stays_text, an_outage_is_explained):
+            for case in (a_new_learner_appears_and_takes_load, a_hostile_name_stays_text, events_outlast_a_crash,
+                         an_outage_is_explained):
                 results.case(case.__name__, case, page, cluster)
     return results.close()
 

@@ -68,6 +68,30 @@ def add_etcd(nodes: list[dict], state: str) -> None:
         leader.update(attach_connected=1, attach_lag_us=1500, attach_lag_revisions=3)
 
 
+def add_load(report: dict, name: str = "/registry/pods/") -> dict:
+    """Adds the fields of release 0.8: space, events and the top lists. `name` is that of a lost node and a prefix."""
+    def load(requests, size):
+        return {"requests": requests, "bytes": size, "seconds": requests / 5000, "watch_events": 0, "limited": 0}
+
+    def ranking(*names):
+        loads = (load(900, 2e5), load(90, 5e7), load(10, 1e3))
+        return {"error": load(0, 0), "entries": [{"name": each, "load": cost} for each, cost in zip(names, loads)]}
+
+    for node in report["nodes"]:
+        figures = node["figures"]
+        figures.update(resident_bytes=300 << 20, memory_limit_bytes=1 << 30, events=[])
+        if node["role"] == "voter":
+            events = ((1, 9000, 2, "v1", "voter"), (2, 600, 2, "", "voter"), (3, 300, 2, "", "voter"),
+                      (6, 40, 0, name, "learner"))
+            figures.update(quota_used_bytes=1 << 30, quota_bytes=2 << 30, events=[
+                {"kind": kind, "at_us": figures["clock_us"] - age * 10**6, "number": number, "id": who, "name": who,
+                 "role": role} for kind, age, number, who, role in events])
+    report["top"] = {"total": load(1000, 5.0201e7), "clients": ranking("10.0.0.7", "10.0.0.8"),
+                     "connections": ranking("10.0.0.7:41202", "[2001:db8:85a3:8d3:1319:8a2e:370:7348]:50112"),
+                     "users": ranking("etl", ""), "prefixes": ranking("/config/", name, "/locks/")}
+    return report
+
+
 def made_up_report(learners: int, leased_prefixes: int = 0, etcd: str | None = None) -> dict:
     """Five voters, four proxies and busy learners, of which l1 and l5 are relays.
 
@@ -132,8 +156,11 @@ def main():
     parser.add_argument("--etcd", choices=ATTACH_MODES)
     parser.add_argument("--node")
     options = parser.parse_args()
-    report = None if options.node else lambda: made_up_report(options.learners, options.leased_prefixes, options.etcd)
-    with serve(report, options.node) as url:
+
+    def report():
+        return add_load(made_up_report(options.learners, options.leased_prefixes, options.etcd))
+
+    with serve(None if options.node else report, options.node) as url:
         print(url, flush=True)
         with contextlib.suppress(KeyboardInterrupt):
             threading.Event().wait()

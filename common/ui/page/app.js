@@ -1,5 +1,6 @@
 // Polls /ui/data once a second while the page is visible, handles the login, and draws.
 
+import {eventsView, topView} from './activity.js';
 import {chartsView} from './charts.js';
 import {h, render} from './dom.js';
 import {shorten} from './format.js';
@@ -23,6 +24,7 @@ const state = {
   sort: {label: 'Role', descending: false},
   selected: null,
   quantile: 'p99',
+  measure: 'requests',
   pointer: null,
 };
 
@@ -60,6 +62,11 @@ function select(node) {
   $('nodes').querySelector('.selected').scrollIntoView({block: 'center'});
 }
 
+function dismiss(ids) {
+  model.dismiss(ids);
+  change({view: {...state.view, problems: state.view.problems.filter((problem) => !problem.dismisses)}});
+}
+
 function draw() {
   const {view, failure, needsLogin} = state;
   const problems = failure ? [{level: 'error', title: 'No current data', text: failure}] : view?.problems ?? [];
@@ -68,14 +75,17 @@ function draw() {
   $('dashboard').hidden = !view;
   $('dashboard').classList.toggle('outdated', Boolean(failure));
   document.title = problems.some(({level}) => level === 'error') ? '(!) Coppice' : 'Coppice';
-  render($('problems'), problemsView(problems));
+  render($('problems'), problemsView(problems, dismiss));
   render($('identity'), view && `cluster ${view.cluster}`,
       view?.self && ` · seen from ${shorten(view.self.name, 40)}`);
   render($('connection'), view && [
     !failure && problems.length === 0 && h('span', {class: 'muted'}, 'No alarms'),
     h('span', {class: `status ${failure ? 'error' : 'ok'}`}, failure ? 'Disconnected' : 'Live'),
   ]);
+  // The names that root has seen must not stay in the document after the logout.
+  render($('top'), view && topView(view.top, state.measure, (measure) => change({measure})));
   if (!view) return;
+  render($('events'), eventsView(view.events));
   render($('summary'), summaryView(view));
   drawTable();
   drawCharts();

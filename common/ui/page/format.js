@@ -25,9 +25,16 @@ export function duration(us) {
   if (us === null) return UNKNOWN;
   if (us === 0) return '0';
   const short = (value) => value < 9.95 ? Number(value.toFixed(1)) : Math.round(value);
+  if (us >= 7200e6) return `${short(us / 3600e6)} h`;
   if (us >= 120e6) return `${short(us / 60e6)} min`;
   if (us >= 999500) return `${short(us / 1e6)} s`;
   return us >= 999.5 ? `${short(us / 1e3)} ms` : `${Math.round(us)} µs`;
+}
+
+export function bytes(value) {
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+  const power = units.findLastIndex((_, i) => i === 0 || value >= 999.5 * 1024 ** (i - 1));
+  return `${digits(value / 1024 ** power)} ${units[power]}`;
 }
 
 export function plural(number, one, many = `${one}s`) {

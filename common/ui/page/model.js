@@ -3,6 +3,7 @@
 // docs/operating/status-page.md states these rules.
 
 import {compareText, duration, names, percent, plural} from './format.js';
+import {eventsOf, findHealthProblems, lostOf, quorumOf, spaceOf, spareText} from './health.js';
 
 export const READ_KINDS = ['linearizable', 'leased', 'bounded', 'serializable'];
 export const KINDS = [...READ_KINDS, 'write'];
@@ -86,9 +87,10 @@ function findLeader(nodes) {
 }
 
 // A word for the node's condition, and its level: ok, quiet, warning or error.
-function healthOf({contact, state}) {
-  if (contact === 'unreachable') return {status: 'unreachable', level: 'error'};
-  if (contact === 'silent') return {status: 'not answering', level: 'error'};
+function healthOf({contact, state, role}) {
+  const down = {down: true, level: role === 'voter' ? 'error' : 'warning'};
+  if (contact === 'unreachable') return {status: 'unreachable', ...down};
+  if (contact === 'silent') return {status: 'not answering', ...down};
   if (contact === 'connecting') return {status: 'connecting', level: 'quiet'};
   if (contact === 'skipped') return {status: 'not polled', level: 'quiet'};
   if (state?.draining) return {status: 'stopping', level: 'warning'};
@@ -235,17 +237,21 @@ function findSourceProblems(source) {
   return [{...problem, text: `${since}${problem.text} "coppicectl attach status" shows the cause.`}];
 }
 
-function findProblems(nodes, source, hasLeader, omitted) {
+function findProblems({nodes, source, quorum, space, lost}, hasLeader, omitted) {
   const problems = [...findSourceProblems(source), ...findAlarms(nodes)];
   if (!hasLeader) {
-    const voters = nodes.filter((node) => node.role === 'voter');
-    const text = voters.length === 0 ? 'This node has not reached any voter.' :
-      `${voters.filter((node) => node.state).length} of ${plural(voters.length, 'voter')} answering; ` +
-      `a quorum is ${Math.floor(voters.length / 2) + 1}.`;
+    const text = quorum.voters === 0 ? 'This node has not reached any voter.' :
+      `${quorum.up} of ${plural(quorum.voters, 'voter')} answering; a quorum is ${quorum.needed}.`;
     problems.push({level: 'error', title: 'No leader', text});
   }
+  const votersDown = nodes.filter((node) => node.down && node.role === 'voter');
+  if (votersDown.length > 0) {
+    problems.push({level: 'error', title: `${plural(votersDown.length, 'voter')} down`,
+      text: `${names(votersDown)}. ${spareText(quorum)}`});
+  }
+  problems.push(...findHealthProblems(space, lost));
   for (const status of ['unreachable', 'not answering', 'not ready', 'stale']) {
-    const affected = nodes.filter((node) => node.status === status);
+    const affected = nodes.filter((node) => node.status === status && !votersDown.includes(node));
     if (affected.length === 0) continue;
     const title = `${plural(affected.length, 'node')} ${status}`;
     problems.push({level: affected[0].level, title, text: names(affected)});
@@ -262,6 +268,11 @@ export class Model {
   #tracks = new Map();  // by node ID: recent samples, and reads per second for its trend
   #history = [];
   #cluster = null;
+  #excused = new Set();  // IDs of nodes that were seen stopping, or whose loss was dismissed
+
+  dismiss(ids) {
+    for (const id of ids) this.#excused.add(id);
+  }
 
   // Returns everything that the page shows. `timeMs` is the browser's clock.
   update(report, timeMs) {
@@ -285,17 +296,23 @@ export class Model {
     this.#history = this.#history.filter((point) => point.timeMs <= timeMs && timeMs - point.timeMs <= HISTORY_MS);
     // A voter that has not been asked yet may know a leader.
     const hasLeader = leader !== null || nodes.some((node) => node.role === 'voter' && node.contact === 'connecting');
-    const source = sourceOf(nodes);
+    for (const {id, state} of nodes.filter((node) => node.state)) {
+      if (state.draining) this.#excused.add(id);
+      else this.#excused.delete(id);
+    }
+    const events = eventsOf(nodes);
+    const health = {nodes, events, source: sourceOf(nodes), quorum: quorumOf(nodes), space: spaceOf(nodes),
+      lost: lostOf(nodes, events, this.#excused)};
     return {
+      ...health,
+      top: report.top ?? null,
       cluster: report.cluster,
       self: nodes.find((node) => node.id === report.self),
-      nodes,
-      source,
       totals,
       readLeases: readLeasesOf(nodes),
       history: this.#history,
       bottleneck: findBottleneck(nodes, totals, hasLeader),
-      problems: findProblems(nodes, source, hasLeader, report.omitted),
+      problems: findProblems(health, hasLeader, report.omitted),
     };
   }
 

@@ -119,7 +119,7 @@ const middle = (box) => box.y + box.height / 2;
 
 function edgeView({from, to}) {
   const [x, bend] = [from.x + from.width, EDGE / 2];
-  const broken = from.node.level === 'error' || to.node?.level === 'error';
+  const broken = from.node.down || to.node?.down;
   return h('path', {
     class: broken ? 'edge broken' : 'edge',
     d: `M${x} ${middle(from)}C${x + bend} ${middle(from)} ${x + bend} ${middle(to)} ${x + EDGE} ${middle(to)}H${to.x}`,
@@ -177,7 +177,7 @@ function tileView(node) {
   return [
     h('text', {class: 'name small', x: 6, y: 15}, shorten(node.name, 7)),
     h('text', {class: 'note small end', x: TILE.width - 5, y: 15},
-        node.level === 'error' ? 'down' : percent(node.share)),
+        node.down ? 'down' : percent(node.share)),
     barView(node, 6, 21, TILE.width - 12, 4),
   ];
 }

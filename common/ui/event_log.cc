@@ -1,0 +1,62 @@
+#include "common/ui/event_log.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace coppice::ui {
+namespace {
+
+const replica::Registration* FindObserved(const EventLog::State& state, NodeId id) {
+  const auto found = std::lower_bound(
+      state.nodes->begin(), state.nodes->end(), id,
+      [](const replica::Registration& node, NodeId wanted) { return node.id < wanted; });
+  return found != state.nodes->end() && found->id == id ? &*found : nullptr;
+}
+
+}  // namespace
+
+void EventLog::Observe(Time now, State state) {
+  using Kind = ClusterEvent::Kind;
+  if (state.leader == NodeId()) {  // so that finding the same leader again is no election
+    state.leader = last_.leader;
+    state.term = last_.term;
+  }
+  if (last_.nodes != nullptr) {
+    if (state.leader != last_.leader || state.term != last_.term) {
+      const replica::Registration* const leader = FindObserved(state, state.leader);
+      Add({Kind::kElected, now, state.term, state.leader, leader != nullptr ? leader->name : ""});
+    }
+    for (std::uint64_t changed = state.alarms ^ last_.alarms; changed != 0;
+         changed &= changed - 1) {
+      const std::uint64_t bit = changed & ~(changed - 1);
+      Add({(state.alarms & bit) != 0 ? Kind::kAlarmRaised : Kind::kAlarmCleared, now, bit});
+    }
+    if (state.nodes != last_.nodes) CompareNodes(now, state);
+  }
+  last_ = std::move(state);
+}
+
+void EventLog::CompareNodes(Time now, const State& state) {
+  using Kind = ClusterEvent::Kind;
+  const auto add = [&](Kind kind, const replica::Registration& node) {
+    Add({kind, now, 0, node.id, node.name, node.role});
+  };
+  for (const replica::Registration& node : *last_.nodes) {
+    if (FindObserved(state, node.id) == nullptr) add(Kind::kLeft, node);
+  }
+  for (const replica::Registration& node : *state.nodes) {
+    const replica::Registration* const before = FindObserved(last_, node.id);
+    if (before == nullptr) {
+      add(Kind::kJoined, node);
+    } else if (before->boot != 0 && node.boot > before->boot) {  // 0: a voter yet to register
+      add(Kind::kRestarted, node);
+    }
+  }
+}
+
+void EventLog::Add(ClusterEvent event) {
+  if (events_.size() == kEventsMax) events_.pop_front();
+  events_.push_back(std::move(event));
+}
+
+}  // namespace coppice::ui

@@ -1,0 +1,77 @@
+#include "common/ui/event_log.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <utility>
+
+#include "common/ui/figures.h"
+
+namespace coppice::ui {
+namespace {
+
+using EventKind = ClusterEvent::Kind;
+
+// `boots` has each node's ID and boot time.
+EventLog::State Observed(std::uint64_t leader, std::uint64_t term, std::uint64_t alarms,
+                         const std::vector<std::pair<std::uint64_t, std::int64_t>>& boots) {
+  auto nodes = std::make_shared<std::vector<replica::Registration>>();
+  for (const auto& [id, boot] : boots) {
+    replica::Registration& node = nodes->emplace_back();
+    node.id = NodeId(id);
+    node.name = std::to_string(id);
+    node.boot = boot;
+  }
+  return {NodeId(leader), term, alarms, nodes};
+}
+
+TEST(EventLog, RecordsEachElectionOnce) {
+  EventLog log;
+  log.Observe(1, Observed(1, 2, 0, {{1, 1}}));
+  log.Observe(2, Observed(0, 2, 0, {{1, 1}}));
+  log.Observe(3, Observed(1, 2, 0, {{1, 1}}));
+  log.Observe(4, Observed(0, 3, 0, {{1, 1}}));
+  log.Observe(5, Observed(1, 3, 0, {{1, 1}}));
+  EXPECT_THAT(log.events(),
+              testing::ElementsAre(ClusterEvent{EventKind::kElected, 5, 3, NodeId(1), "1"}));
+}
+
+TEST(EventLog, RecordsEachAlarm) {
+  EventLog log;
+  log.Observe(1, Observed(1, 2, 2, {}));
+  log.Observe(2, Observed(1, 2, 4, {}));
+  EXPECT_THAT(log.events(), testing::ElementsAre(ClusterEvent{EventKind::kAlarmCleared, 2, 2},
+                                                 ClusterEvent{EventKind::kAlarmRaised, 2, 4}));
+}
+
+TEST(EventLog, RecordsNodesThatLeaveRestartAndJoin) {
+  EventLog log;
+  log.Observe(1, Observed(1, 2, 0, {{1, 0}, {2, 1}, {3, 1}}));
+  log.Observe(2, Observed(1, 2, 0, {{1, 1}, {3, 2}, {4, 1}}));
+  const auto of = [](EventKind kind, std::uint64_t id) {
+    return ClusterEvent{kind, 2, 0, NodeId(id), std::to_string(id), NodeRole::kLearner};
+  };
+  EXPECT_THAT(log.events(),
+              testing::ElementsAre(of(EventKind::kLeft, 2), of(EventKind::kRestarted, 3),
+                                   of(EventKind::kJoined, 4)));
+}
+
+TEST(EventLog, KeepsTheNewestEventsWhichFitInFigures) {
+  EventLog log;
+  for (std::uint64_t term = 1; term <= 200; ++term) log.Observe(7, Observed(1, term, 0, {{1, 1}}));
+  ASSERT_EQ(log.events().size(), kEventsMax);
+  EXPECT_EQ(log.events().back().number, 200U);
+
+  Sample sample;
+  sample.own.state.emplace().id = NodeId(1);
+  sample.own.state->role = NodeRole::kVoter;
+  sample.own.events.assign(log.events().begin(), log.events().end());
+  Sample decoded;
+  ASSERT_TRUE(DecodeSample(EncodeSample(sample), decoded));
+  EXPECT_EQ(decoded.own.events, sample.own.events);
+  sample.own.events.emplace_back();
+  EXPECT_FALSE(DecodeSample(EncodeSample(sample), decoded));
+}
+
+}  // namespace
+}  // namespace coppice::ui
