@@ -34,7 +34,7 @@ DOC = "share/doc/coppice"
 class Release:
     """Release describes the programs that are being packaged."""
 
-    build: str  # the version and commit, as in 0.7.0+1a2b3c4
+    build: str  # the version and commit, as in 0.8.0+1a2b3c4
     architecture: str
     epoch_s: int  # the time of every file, which makes the packages reproducible
     libraries: Sequence[Library]

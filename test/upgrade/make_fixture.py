@@ -14,6 +14,8 @@ Run it with the programs of the release in question. test/e2e/old_data.py opens 
     b9f1f51              --leases --auth --members --restore --read-leases
     9953745              --leases --auth --members --restore --read-leases
     format-4             --leases --auth --attach
+    183ecd95             --leases --auth --members --restore --read-leases
+    183ecd95-attached    --leases --auth --attach
 """
 
 import argparse
