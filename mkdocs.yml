@@ -68,4 +68,5 @@ nav:
       - internals/integration-tests.md
       - internals/benchmark-scripts.md
       - internals/minor-changes.md
+      - internals/details.md
       - internals/adr/README.md
