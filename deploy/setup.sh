@@ -32,12 +32,13 @@ TEST=(git clang-format-14 flake8 mypy shellcheck)
 CI_ONLY=(
   clang-14 libclang-rt-14-dev clang-tidy-14 lld-14 mkdocs
   # The end-to-end suites.
-  etcd-server haproxy nginx libnginx-mod-stream curl ca-certificates procps iproute2 mount
+  etcd-server curl ca-certificates procps iproute2 mount
   python3-etcd3 python3-grpcio python3-protobuf python3-websocket python3-yaml
   # The soak test's client.
   golang-go
 )
 EXTRA=(patroni postgresql python3-matplotlib python3-venv prometheus chromium spin)
+EXTRA+=(haproxy nginx libnginx-mod-stream)
 EXTRA+=("${PACKAGING[@]}" buildah lintian mmdebstrap systemd-container)
 EXTRA+=(zsh fish)  # for coppicectl's completion scripts
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Faults on real processes, the short run: each thing that the scenarios of `deploy/chaos.sh --short`
 expect is a case; and what is planted in the last one's history is found: a stale read, and a write that
-the log does not have."""
+the log does not have. Arguments select scenarios."""
 
 import json
 import os
@@ -61,7 +61,8 @@ def finds_planted(folder, plant, rule, *more):
 def short_run(folder):
     """Its lines `ok   what` and `FAIL what`, as (what, whether)."""
     command = [os.path.join(harness.ROOT, "deploy", "chaos.sh"), "--short", "--seed", str(harness.SEED),
-               "--keep-history", os.path.join(folder, "history.jsonl"), "--keep-log", os.path.join(folder, "log")]
+               "--keep-history", os.path.join(folder, "history.jsonl"), "--keep-log", os.path.join(folder, "log"),
+               *sys.argv[1:]]
     found = []
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as done:
         for line in done.stdout:

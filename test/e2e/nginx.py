@@ -302,7 +302,7 @@ def main():
     if sys.argv[1:] not in ([], ["long"]):
         sys.exit(__doc__)
     if not NGINX:
-        sys.exit("nginx is missing; deploy/setup.sh --ci installs it")
+        sys.exit("nginx is missing; deploy/setup.sh --all installs it")
     results = harness.Results()
     with harness.coppice(1, 0, 3) as cluster:
         for mode, recipe in zip(("TCP", "gRPC"), Page("docs/operating/load-balancers.md").code("nginx"), strict=True):

@@ -14,6 +14,8 @@ SANITIZER_ENV = {
     "TSAN_OPTIONS": f"halt_on_error=1:second_deadlock_stack=1:suppressions={ROOT}/test/runner/tsan_suppressions.txt",
 }
 SIM_TOO_MANY_INVALID = 3  # coppice-sim's exit code if 5% of the seeds did too little work
+# Labels that a test program gets for linking a library.
+LIBRARY_LABELS = {"libgrpc++": "grpc", "libprocess.a": "server", "libcheckers.a": "checker"}
 UNIT_TEST_VARIABLES = {"COPPICE_REWRITE", "COPPICE_SEEDS"}
 
 
@@ -52,7 +54,7 @@ class Build:
         step.must(*self.command(step, targets))
 
     def tests(self, step: Step, label: str) -> set[str]:
-        """Returns the test programs with a ctest label. Those that link grpc++ also have the label `grpc`."""
+        """Returns the test programs with a ctest label, or one of LIBRARY_LABELS."""
         if not self._labels:
             self.configure(step)
             listing = step.must("ctest", "--test-dir", self.folder, "--show-only=json-v1", quiet=True)
@@ -60,7 +62,7 @@ class Build:
             for test in json.JSONDecoder().raw_decode(listing, listing.index("{"))[0]["tests"]:
                 labels = {value for p in test["properties"] if p["name"] == "LABELS" for value in p["value"]}
                 inputs = step.must("ninja", "-C", self.folder, "-t", "query", f"tests/{test['name']}", quiet=True)
-                self._labels[test["name"]] = labels | ({"grpc"} if "libgrpc++" in inputs else set())
+                self._labels[test["name"]] = labels | {name for file, name in LIBRARY_LABELS.items() if file in inputs}
         return {name for name, labels in self._labels.items() if label in labels}
 
     def run_tests(self, step: Step, names: Collection[str]) -> None:

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 """Tests the test runner with stand-in commands. Nothing is compiled."""
 
+import collections
 import contextlib
 import io
+import json
 import os
 import sys
 import tempfile
@@ -12,16 +14,35 @@ from unittest import mock
 
 import builds
 import run_tests
-import steps
 import suites
 from harness import eventually
 from cluster import start_time
 from step import Failure, Options, Step
 from steps import Definition, Level
 
+LABELS = {"unit": {"quick", "server", "checker", "long", "grpc", "sim_test"}, "long": {"long", "sim_test"},
+          "grpc": {"grpc"}, "server": {"server", "sim_test"}, "checker": {"checker", "sim_test"}, "threads": set()}
+
 
 def selected(*words):
     return [step.name for step in run_tests.parse_args(words).steps]
+
+
+def planned(mode):
+    """Returns the suites that a mode's steps would run, and by preset the unit tests out of LABELS."""
+    plan = collections.defaultdict(list)
+    args = run_tests.parse_args([mode])
+    step = mock.Mock(options=args.options, **{"run.return_value": (0, ""), "must.return_value": ""})
+
+    def tests(build, _step, label):
+        return LABELS[label] | ({"release_only"} if (build, label) == (builds.RELEASE, "unit") else set())
+
+    with mock.patch.multiple(builds.Build, tests=tests, configure=mock.Mock(), simulate=mock.Mock(),
+                             run_tests=lambda build, _, names: plan[build.preset].extend(names)), \
+            mock.patch.object(suites, "run", lambda _, some, beside=(): plan["suites"].extend([*some, *beside])):
+        for definition in args.steps:
+            definition.run(step)
+    return plan
 
 
 class SelectionTest(unittest.TestCase):
@@ -44,12 +65,25 @@ class SelectionTest(unittest.TestCase):
             with contextlib.redirect_stderr(io.StringIO()), self.assertRaises(SystemExit):
                 selected(*words)
 
-    def test_every_suite_runs_in_some_step(self):
+    def test_every_suite_runs_whole_in_some_step(self):
         executables = {path.name for path in suites.FOLDER.glob("*.py") if os.access(path, os.X_OK)}
-        registered = suites.for_ci() + suites.WAITING + suites.CONSUMERS + suites.DEPLOYMENT
-        self.assertLessEqual(executables, {suite[0] for suite in registered})
-        self.assertIn(["clients.py", "python"], suites.for_ci())
-        self.assertNotIn(["patroni.py"], suites.for_ci())
+        in_ci, in_all = planned("--ci")["suites"], planned("--all")["suites"]
+        self.assertLessEqual(executables - {"clients.py"}, {suite[0] for suite in in_all if len(suite) == 1})
+        self.assertIn(["clients.py", "python", "etcdctl", "go", "java", "rust"], in_all)
+        self.assertIn(["clients.py", "python"], in_ci)
+        self.assertNotIn(["patroni.py"], in_ci)
+        self.assertLessEqual({"attach.py", "chaos.py", "conformance.py", "docs.py", "old_data.py", "../soak/soak.py"},
+                             {suite[0] for suite in in_ci})
+
+    def test_ci_compiles_each_quick_unit_test_once(self):
+        plan = planned("--ci")
+        self.assertCountEqual(plan["asan-ubsan"], ["quick"])
+        self.assertCountEqual(plan["release"], ["server", "checker", "long", "grpc", "release_only"])
+
+    def test_all_runs_each_unit_test_once_in_each_build_that_can_run_it(self):
+        plan = planned("--all")
+        self.assertCountEqual(plan["asan-ubsan"], LABELS["unit"] - {"grpc"})
+        self.assertCountEqual(plan["release"], LABELS["unit"] | {"release_only"})
 
 
 class RunTest(unittest.TestCase):
@@ -69,13 +103,12 @@ class RunTest(unittest.TestCase):
     def counts(self):
         return self.step.passed, self.step.failed
 
-    def test_ci_compiles_each_unit_test_once(self):
-        sanitized = {"unit": {"quick", "long", "grpc"}, "long": {"long"}, "grpc": {"grpc"}}
-        released = dict(sanitized, unit=sanitized["unit"] | {"release_only"})
-        with mock.patch.object(builds.ASAN, "tests", lambda _, label: sanitized[label]), \
-                mock.patch.object(builds.RELEASE, "tests", lambda _, label: released[label]):
-            self.assertEqual(steps.sanitized_tests(self.step), {"quick"})
-            self.assertEqual(steps.release_tests(self.step), {"long", "grpc", "release_only"})
+    def test_a_test_is_labelled_by_the_libraries_that_it_links(self):
+        inputs = {"tests/a": "common/process/libprocess.a", "tests/b": "common/process/libprocess_signals.a"}
+        listing = {"tests": [{"name": name, "properties": [{"name": "LABELS", "value": ["unit"]}]} for name in "ab"]}
+        build = builds.Build("fake", str(self.folder))
+        with mock.patch.object(self.step, "must", lambda *words, **_: inputs.get(words[-1], json.dumps(listing))):
+            self.assertEqual([build.tests(self.step, label) for label in ("unit", "server")], [{"a", "b"}, {"a"}])
 
     def test_a_suite_fails_if_it_is_missing_silent_or_exits_with_an_error(self):
         self.script("good", "echo '1 passed, 9 failed'; echo '3 passed, 0 failed'")

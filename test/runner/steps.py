@@ -1,7 +1,8 @@
 """The steps of deploy/test.sh. Each compiles what it needs, so it can run alone.
 
-Most of a cold run is compilation, so CI compiles each unit test once: with ASan and UBSan if it is quick, and as
-released if it is LONG or cannot run under a sanitizer.
+Most of a cold run is compilation, so CI compiles each unit test once. The libraries' quick tests run under ASan and
+UBSan, and the others as released, so that the servers and the simulator are compiled only once too. The steps
+unit-release and asan-long run each test in the other build.
 """
 
 import dataclasses
@@ -21,21 +22,27 @@ SERVERS = {"coppice-voter", "coppice-learner", "coppice-proxy"}
 TOOLS = {"coppicectl", "coppice-loadgen"}
 CLIENT_PROGRAMS = {"client-shell", "example-election", "example-lease", "example-lock"}
 CORPUS_TEST = {"fuzz_corpus_test"}  # the fuzzers replay the same inputs
+# CI leaves these LONG tests to unit-release. Its simulator seeds and its soak test run the same code.
+SLOW_TESTS = {"mvcc_life_test", "replica_sim_test", "sim_test", "sim_tree_test"}
 
 
 def programs(step: Step) -> set[str]:
     return SERVERS | {"coppice-sim"} | (set() if step.options.short else TOOLS | CLIENT_PROGRAMS)
 
 
-def sanitized_tests(step: Step) -> set[str]:
+def sanitizable_tests(step: Step) -> set[str]:
     """Leaves out grpc++, which is not instrumented and causes false reports."""
-    return ASAN.tests(step, "unit") - ASAN.tests(step, "grpc") - ASAN.tests(step, "long") - CORPUS_TEST
+    return ASAN.tests(step, "unit") - ASAN.tests(step, "grpc") - CORPUS_TEST
+
+
+def sanitized_tests(step: Step) -> set[str]:
+    return sanitizable_tests(step).difference(*(ASAN.tests(step, label) for label in ("long", "server", "checker")))
 
 
 def release_tests(step: Step) -> set[str]:
     if step.options.short:
         return RELEASE.tests(step, "unit") - RELEASE.tests(step, "grpc") - RELEASE.tests(step, "long")
-    return RELEASE.tests(step, "unit") - sanitized_tests(step) - CORPUS_TEST
+    return RELEASE.tests(step, "unit") - sanitized_tests(step) - CORPUS_TEST - SLOW_TESTS
 
 
 def thread_tests(step: Step) -> set[str]:
@@ -43,7 +50,11 @@ def thread_tests(step: Step) -> set[str]:
 
 
 def asan_command(step: Step) -> list[str]:
-    return ASAN.command(step, sanitized_tests(step) | {"coppice-sim", "fuzzers"})
+    return ASAN.command(step, sanitized_tests(step) | {"fuzzers"})
+
+
+def asan_long_command(step: Step) -> list[str]:
+    return ASAN.command(step, sanitizable_tests(step) | {"coppice-sim"})
 
 
 def tsan_command(step: Step) -> list[str]:
@@ -145,6 +156,12 @@ def end_to_end(step: Step) -> None:
         suites.run(step, suites.for_ci(), beside=suites.WAITING)
 
 
+def end_to_end_long(step: Step) -> None:
+    """the end-to-end suites that take the most CPU time"""
+    compile_programs(step)
+    suites.run(step, suites.HEAVY)
+
+
 def consumers(step: Step) -> None:
     """Patroni, and the Go, Java and Rust clients"""
     compile_programs(step)
@@ -208,16 +225,15 @@ def mutants(step: Step) -> None:
 
 
 def asan(step: Step) -> None:
-    """unit tests and simulator seeds under ASan and UBSan"""
+    """the libraries' quick unit tests under ASan and UBSan"""
     step.must(*asan_command(step))
     ASAN.run_tests(step, sanitized_tests(step))
-    compare_traces(step, "1..5")
 
 
 def asan_long(step: Step) -> None:
-    """LONG unit tests and more seeds under ASan and UBSan"""
-    ASAN.run_tests(step, ASAN.tests(step, "long") - ASAN.tests(step, "grpc"))
-    compare_traces(step, "6..25")
+    """the remaining unit tests and simulator seeds under ASan and UBSan"""
+    ASAN.run_tests(step, sanitizable_tests(step) - sanitized_tests(step))
+    compare_traces(step, "1..25")
 
 
 def fuzz(step: Step) -> None:
@@ -257,24 +273,25 @@ class Definition:
     level: Level
     # A limit only ends a hang. It leaves room for a cold build on a slow machine, as the step may run alone.
     limit_minutes: int = 45
-    waits: bool = False  # it leaves CPU time unused
+    waits: bool = False  # it leaves CPU time unused, if only while its last job runs
     precompile: Callable[[Step], list[str]] | None = None  # gives a command to run while earlier steps wait
 
 
 STEPS = [
-    Definition("format", format_check, Level.DEFAULT, 10),
-    Definition("tidy", tidy, Level.DEFAULT, 10),
-    Definition("lint", lint, Level.DEFAULT, 10),
-    Definition("docs", docs, Level.CI, 10),
-    Definition("build", build, Level.DEFAULT),
-    Definition("unit", unit, Level.DEFAULT),
+    Definition("format", format_check, Level.DEFAULT, 10, waits=True),
+    Definition("tidy", tidy, Level.DEFAULT, 10, waits=True),
+    Definition("lint", lint, Level.DEFAULT, 10, waits=True),
+    Definition("docs", docs, Level.CI, 10, waits=True),
+    Definition("build", build, Level.DEFAULT, waits=True),
+    Definition("unit", unit, Level.DEFAULT, waits=True),
     Definition("unit-release", unit_release, Level.EXTRA),
     Definition("bench", bench, Level.EXTRA),
-    Definition("sim", sim, Level.DEFAULT),
+    Definition("sim", sim, Level.DEFAULT, waits=True),
     Definition("sim-long", sim_long, Level.EXTRA),
     Definition("model", model, Level.EXTRA, 10),
     Definition("scripts", scripts, Level.DEFAULT, 10, waits=True),
     Definition("e2e", end_to_end, Level.DEFAULT, 60, waits=True),
+    Definition("e2e-long", end_to_end_long, Level.EXTRA, waits=True),
     Definition("consumers", consumers, Level.EXTRA, waits=True),
     Definition("attach", attach, Level.EXTRA, waits=True),
     Definition("deployment", deployment, Level.EXTRA, 60, waits=True),
@@ -283,10 +300,10 @@ STEPS = [
     Definition("chaos", chaos, Level.EXTRA, 60, waits=True),
     Definition("soak", soak, Level.EXTRA, waits=True),
     Definition("upgrade", upgrade, Level.EXTRA, 60),
-    Definition("clang-tidy", clang_tidy, Level.CI),
+    Definition("clang-tidy", clang_tidy, Level.CI, waits=True),
     Definition("mutants", mutants, Level.EXTRA),
     Definition("asan-ubsan", asan, Level.CI, 60, precompile=asan_command),
-    Definition("asan-long", asan_long, Level.EXTRA, 60),
+    Definition("asan-long", asan_long, Level.EXTRA, 60, precompile=asan_long_command),
     Definition("fuzz", fuzz, Level.CI),
     Definition("fuzz-long", fuzz_long, Level.EXTRA),
     Definition("tsan", tsan, Level.EXTRA, precompile=tsan_command),

@@ -12,6 +12,9 @@ from step import ROOT, Step
 FOLDER = ROOT / "test" / "e2e"
 SUITE_LIMIT_S = 1200
 PARALLEL_MAX = 4
+# CI leaves these to the step `e2e-long`: they keep both cores busy with a load, large values or process starts.
+HEAVY = [["chaos.py"], ["members.py"], ["new_cluster.py"], ["catch_up.py"], ["ctl.py"], ["ctl_auth.py"],
+         ["peer_changes.py"], ["faults.py"], ["large.py"], ["nginx.py"], ["join.py"], ["bursts.py"]]
 # CI leaves these to the step `consumers`: they need PostgreSQL, or download and compile client libraries.
 CONSUMERS = [["clients.py", "python", "etcdctl", "go", "java", "rust"], ["patroni.py"]]
 # CI leaves these to the step `deployment`: they are slow, or need packaging tools, Kubernetes, Prometheus or a browser.
@@ -28,9 +31,10 @@ DEPLOYMENT: list[list[str]] = [
 ]
 # CI attaches to a second Coppice cluster. The step `attach` builds these releases of etcd, and attaches to them.
 ATTACH = [["attach.py", release] for release in ("3.5", "3.6", "3.7")]
-CI_ARGUMENTS = {"clients.py": ["python"]}
+# CI runs a part of these, and another step the whole.
+CI_ARGUMENTS = {"clients.py": ["python"], "chaos.py": ["kill-points", "partition", "io-errors", "hostile-http2"]}
 # These start first, so that the step does not end with one long suite running alone.
-LONGEST = {"attach.py", "auth_table.py", "chaos.py", "conformance.py", "docs.py", "members.py", "new_cluster.py"}
+LONGEST = {"attach.py", "auth_table.py", "chaos.py", "conformance.py", "docs.py", "old_data.py"}
 # Chaos expects elections and should see real syncs. Consumers run programs from their folders, as does packages.py.
 ON_DISK = {"chaos.py", "clients.py", "packages.py", "patroni.py"}
 # These mostly wait, so CI gives them a lane of their own.
@@ -43,8 +47,9 @@ TMPFS_FREE_BYTES_MIN = 8 << 30
 
 def for_ci(folder: Path = FOLDER) -> list[list[str]]:
     """Returns the name and arguments of each suite that CI runs beside WAITING. Every executable is a suite."""
-    names = [path.name for path in folder.iterdir()
-             if path.is_file() and os.access(path, os.X_OK) and [path.name] not in CONSUMERS + DEPLOYMENT + WAITING]
+    elsewhere = HEAVY + CONSUMERS + DEPLOYMENT + WAITING
+    names = [path.name for path in folder.iterdir() if path.is_file() and os.access(path, os.X_OK)
+             and (path.name in CI_ARGUMENTS or [path.name] not in elsewhere)]
     return [[name, *CI_ARGUMENTS.get(name, [])] for name in sorted(names, key=lambda n: (n not in LONGEST, n))]
 
 
