@@ -21,6 +21,13 @@ ProxyNode::Options NodeOptions(io::Loop& loop, const ProxyLoop::Settings& settin
   return options;
 }
 
+Watches::Options WatchOptions(const ProxyLoop::Settings& settings, api::Meter& meter) {
+  Watches::Options options = settings.watches;
+  options.rate_limits = settings.frontend.load.limits;
+  options.meter = &meter;
+  return options;
+}
+
 }  // namespace
 
 ProxyLoop::ProxyLoop(io::Loop& loop, Settings settings)
@@ -30,11 +37,13 @@ ProxyLoop::ProxyLoop(io::Loop& loop, Settings settings)
       transport_(settings_.host->MakeTransport(loop, settings_.transport,
                                                [](const io::Hello&) { return nullptr; })),
       node_(loop, *transport_, NodeOptions(loop, settings_)),
-      watches_(loop, node_, settings_.watches),
+      meter_(loop, node_.authenticator(), settings_.frontend.load, *settings_.node.metrics),
+      watches_(loop, node_, WatchOptions(settings_, meter_)),
       frontend_(settings_.frontend,
                 {{loop, node_, watches_.source(), [this] { watches_.Wake(); }},
                  watches_,
                  metrics_,
+                 meter_,
                  [this] { return ready() && settings_.host->hang().empty(); },
                  settings_.host->MakeOffload(loop, "json")},
                 *settings_.node.metrics) {
@@ -132,7 +141,6 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host)
   settings.watches = {id_, settings.frontend.edge.listener_defaults,
                       options_.watch_buffer_bytes / static_cast<std::size_t>(runtime_.io_count()),
                       &runtime_.memory(), options_.flags.watch_progress_interval};
-  settings.watches.rate_limits = options_.flags.load.limits;
   settings.on_change = [this](ProxyLoop& loop) { OnChange(loop); };
   settings.node.pool.on_replaced = [this](std::uint64_t cluster_id) {
     runtime_.core().Post([this, cluster_id] { OnReplaced(cluster_id); });

@@ -44,6 +44,7 @@ class ProxyLoop {
   api::Frontend& frontend() { return frontend_; }
   const ProxyNode& node() const { return node_; }
   ProxyNode& node() { return node_; }
+  api::Meter& meter() { return meter_; }
   io::Transport& transport() { return *transport_; }
   const api::EdgeMetrics& edge_metrics() const { return metrics_; }
   bool draining() const { return draining_; }
@@ -68,6 +69,7 @@ class ProxyLoop {
   api::EdgeMetrics metrics_;  // outlives the repliers
   const std::unique_ptr<io::Transport> transport_;
   ProxyNode node_;
+  api::Meter meter_;
   Watches watches_;
   api::Frontend frontend_;
   // For metrics, which any thread reads.

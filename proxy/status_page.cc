@@ -37,12 +37,14 @@ StatusPage::StatusPage(Proxy& proxy, NodeId self)
 std::unique_ptr<rpc::Server> StatusPage::MakeServer(std::function<replica::Registration()> own,
                                                     const process::CommonFlags& flags) {
   ProxyLoop& first = proxy_.loop(0);
+  gatherer_.emplace(first.loop(), first.transport(), sampler_,
+                    [this, own = std::move(own)] { return MakeRoster(own()); });
   page_ = std::make_unique<ui::PageServer>(
       first.loop(),
-      ui::PageServer::Source{first.loop(), first.transport(), first.node(), sampler_,
-                             [this, own = std::move(own)] { return MakeRoster(own()); },
+      ui::PageServer::Source{first.loop(), first.node(), *gatherer_,
                              [this, &first] { return CheckRules(first.pool(), self_); },
-                             flags.listen.ui_allow_anonymous, process::CheckPageLogins(flags)});
+                             flags.listen.ui_allow_anonymous, flags.listen.ui_show_names,
+                             process::CheckPageLogins(flags)});
   return page_->MakeServer(process::MetricsServerOptions(proxy_.runtime()), first.Http());
 }
 
@@ -58,6 +60,8 @@ void StatusPage::ReadLoop(int index, ui::Figures& own) const {
   }
   const auto& latency = loop.edge_metrics().latency().histograms();
   for (std::size_t kind = 0; kind < latency.size(); ++kind) own.AddLatency(kind, latency[kind]);
+  if (!own.usage) own.usage.emplace();
+  own.usage->Add(loop.meter().Report());
   own.watchers += loop.watches().watchers();
   own.subscriptions += loop.watches().subscriptions() - loop.watches().nesting().fed();
 }

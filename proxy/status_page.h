@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 
 #include "common/process/flags/flags.h"
 #include "common/replica/registry/registration.h"
@@ -34,6 +35,7 @@ class StatusPage {
   Proxy& proxy_;
   const NodeId self_;
   ui::Sampler sampler_;
+  std::optional<ui::Gatherer> gatherer_;
   std::unique_ptr<ui::PageServer> page_;
 };
 

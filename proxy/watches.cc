@@ -78,6 +78,7 @@ void Watches::OnChange() {
     options.progress_interval = options_.progress_interval;
     options.authenticator = node_.authenticator();
     options.rate_limits = options_.rate_limits;
+    options.meter = options_.meter;
     options.marks = &node_.marks();
     options.wake_source = [this] { Step(); };
     edge_ = std::make_unique<api::WatchEdge>(loop_, mux_, *this, std::move(options));

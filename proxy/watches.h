@@ -34,6 +34,7 @@ class Watches final : public api::StreamHandler,
     Budget* memory = nullptr;                  // for what clients' watches hold; null: not counted
     Micros progress_interval = 600 * kSecond;  // of progress_notify
     std::shared_ptr<load::RateLimits> rate_limits{};
+    api::Meter* meter = nullptr;
   };
   Watches(io::Loop& loop, ProxyNode& node, Options options);
   ~Watches() override;

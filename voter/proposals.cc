@@ -119,6 +119,8 @@ void Proposals::Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& ou
     outcome.kind = WriteOutcome::Kind::kApplied;
     outcome.term = entry->term();
     outcome.index = entry->index();
+    outcome.keys = pending.asker.cost.keys;
+    if (entry == entries.front()) outcome.work = out.worker_us;
     outcome.result = std::move(*result);
     Tell(pending.asker, std::move(outcome));
   }

@@ -26,6 +26,8 @@ coppice_library(api
     urls.cc
     write_window.cc
     http/http.cc
+    load/meter.cc
+    load/subject.cc
     load/throttle.cc
     wire/encode.cc
     wire/parse.cc

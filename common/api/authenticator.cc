@@ -216,7 +216,8 @@ StatusOr<std::string> Authenticator::NewPageSession(std::string_view user) const
       {found->name, newest->EpochOf(*found), newest->sessions->NewSession(number)}, key);
 }
 
-std::optional<mvcc::Error> Authenticator::CheckPageSession(std::string_view token) {
+std::optional<mvcc::Error> Authenticator::CheckPageSession(std::string_view token,
+                                                           Clearance clearance) {
   const auth::Rules* const newest = rules();
   auth::SimpleToken session;
   if (!auth::IsEnabled(newest) ||
@@ -229,7 +230,7 @@ std::optional<mvcc::Error> Authenticator::CheckPageSession(std::string_view toke
   login.user = std::move(session.user);
   login.epoch = session.epoch;
   login.session = session.session;
-  return ResolveLogin(login).CheckUser();
+  return CheckClearance(ResolveLogin(login), clearance);
 }
 
 Authenticator::Use* Authenticator::NoteUse(std::uint64_t session) {

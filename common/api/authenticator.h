@@ -70,7 +70,8 @@ class Authenticator {
   // A session of the status page ends as a simple token does, but is valid for nothing else.
   StatusOr<std::string> NewPageSession(std::string_view user) const;
   // Returns nothing if `token` is no such session. Counts as a use of it.
-  std::optional<mvcc::Error> CheckPageSession(std::string_view token);
+  std::optional<mvcc::Error> CheckPageSession(std::string_view token,
+                                              Clearance clearance = Clearance::kUser);
 
   // Returns what the caller may do under `rules`, which may be null, and counts that as a use of
   // its token. The result is valid until the next call.

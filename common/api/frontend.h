@@ -8,6 +8,7 @@
 #include "common/api/grpc_metrics.h"
 #include "common/api/health.h"
 #include "common/api/http/gateway.h"
+#include "common/api/load/meter.h"
 #include "common/api/load/throttle.h"
 #include "common/api/lock/lock_service.h"
 #include "common/api/range_stream.h"
@@ -22,15 +23,16 @@ class Frontend {
  public:
   // The same for all loops of a process.
   struct Options {
-    EdgeOptions edge;                               // without `observer`
-    rpc::ServerOptions server;                      // without `transcoder` and `auth_enabled`
-    std::shared_ptr<load::RateLimits> rate_limits;  // or null
+    EdgeOptions edge;           // without `observer`
+    rpc::ServerOptions server;  // without `transcoder` and `auth_enabled`
+    load::Settings load;
   };
   // What the loop's tier provides.
   struct Tier {
     Arena arena;
     StreamHandler& watch;
     EdgeObserver& observer;
+    Meter& meter;
     std::function<bool()> serving;  // for gRPC health checks
     Gateway::Beside json_worker;
   };
@@ -49,6 +51,8 @@ class Frontend {
   io::Loop& loop_;
   rpc::ServerOptions server_options_;
   Throttle throttle_;
+  MeteredNode limited_;
+  MeteredNode unlimited_;
   LockService locks_;
   RangeStream range_stream_;
   SnapshotStream snapshot_stream_;

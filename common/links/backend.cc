@@ -46,6 +46,8 @@ bool ReadServed(std::string_view last24, Time sent_at, api::Served& served) {
   served.staleness =
       tail.staleness_ms_x8 == UINT32_MAX ? -1 : static_cast<Micros>(tail.staleness_ms_x8) * 125;
   served.at = sent_at;
+  served.keys = tail.keys;
+  served.work = static_cast<Micros>(tail.work_ms) * kMillisecond;
   return true;
 }
 

@@ -87,9 +87,9 @@ void Ranking::Trim(std::size_t count, const Cost& total) {
   for (auto& [share, row] : ranked) {
     if (rows.size() < count) {
       rows.push_back(std::move(row));
-      continue;
+    } else {
+      RaiseTo(dropped, row.cost);
     }
-    for (std::size_t i = 0; i < kMeasures; ++i) dropped[i] = std::max(dropped[i], row.cost[i]);
   }
   AddTo(error, dropped);
 }

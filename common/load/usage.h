@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -26,6 +27,10 @@ using Cost = std::array<double, kMeasures>;
 
 inline void AddTo(Cost& sum, const Cost& cost, double factor = 1) {
   for (std::size_t i = 0; i < kMeasures; ++i) sum[i] += cost[i] * factor;
+}
+
+inline void RaiseTo(Cost& most, const Cost& cost) {
+  for (std::size_t i = 0; i < kMeasures; ++i) most[i] = std::max(most[i], cost[i]);
 }
 
 // Returns the largest part that `cost` has of any measure of `total`.

@@ -111,6 +111,7 @@ void ApplyOutput::Clear() {
   too_long = false;
   alarms_changed = attachment_changed = false;
   loaded = 0;
+  worker_us = 0;
   audit.clear();
 }
 

@@ -54,6 +54,7 @@ coppice_library(node
     tracing/round_tracer.cc
     tracing/write_timeline.cc
     services/key_usage_service.cc
+    services/top_service.cc
   DEPS ui backup links process api state replica read_lease lessor watch api_frontend api_watch_edge mvcc trace io base)
 
 coppice_test(node_test

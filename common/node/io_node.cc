@@ -19,7 +19,8 @@ bool NeedsState(api::Method method, const Facts& facts) {
   // A voter knows the members from its configuration.
   if (method == api::Method::kClusterStatus) return facts.learner;
   return method == api::Method::kSnapshot || method == api::Method::kHash ||
-         method == api::Method::kHashKv || method == api::Method::kKeyUsage;
+         method == api::Method::kHashKv || method == api::Method::kKeyUsage ||
+         method == api::Method::kTop;
 }
 
 }  // namespace
@@ -38,6 +39,7 @@ IoNode::IoNode(io::Loop& loop, const Options& options, mvcc::Store& store, CoreP
       downgrade_(loop, state_, core),
       read_leases_(state_),
       key_usage_(state_),
+      top_(state_),
       sender_(loop, state_, options.tuning.state_part_bytes),
       backups_(loop, options.host, state_),
       hashes_(loop, options.host, state_) {
@@ -51,6 +53,7 @@ IoNode::IoNode(io::Loop& loop, const Options& options, mvcc::Store& store, CoreP
   downgrade_.Register(methods_);
   read_leases_.Register(methods_);
   key_usage_.Register(methods_);
+  top_.Register(methods_);
   sender_.Register(methods_);
   backups_.Register(methods_);
   hashes_.Register(methods_);

@@ -23,6 +23,7 @@
 #include "common/node/services/method_table.h"
 #include "common/node/services/read_lease_service.h"
 #include "common/node/services/state_sender.h"
+#include "common/node/services/top_service.h"
 
 namespace coppice::node {
 
@@ -47,6 +48,7 @@ class IoNode final : public api::Node {
 
   // For services that are streams, and for the core's answers.
   StateAccess& state() { return state_; }
+  TopService& top() { return top_; }
   KvService& kv() { return kv_; }
   LeaseService& leases() { return leases_; }
   ClusterService& cluster() { return cluster_; }
@@ -70,6 +72,7 @@ class IoNode final : public api::Node {
   DowngradeService downgrade_;
   ReadLeaseService read_leases_;
   KeyUsageService key_usage_;
+  TopService top_;
   StateSender sender_;
   BackupService backups_;
   HashService hashes_;

@@ -34,8 +34,8 @@ IoNode::Options NodeOptions(int index, const IoSettings& settings,
   return options;
 }
 
-WatchService::Options WatchOptions(int index, const IoSettings& settings,
-                                   links::RulesSender& rules) {
+WatchService::Options WatchOptions(int index, const IoSettings& settings, links::RulesSender& rules,
+                                   api::Meter& meter) {
   return {index,
           settings.cluster_id,
           settings.transport.hello.node_id,
@@ -45,7 +45,8 @@ WatchService::Options WatchOptions(int index, const IoSettings& settings,
           settings.host,
           settings.watch_progress_interval,
           &rules,
-          settings.frontend.rate_limits};
+          settings.frontend.load.limits,
+          &meter};
 }
 
 // Of the time, what reads must leave. Writes come first at a voter, and all rounds of the cluster
@@ -80,11 +81,13 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
                  [&core, index](Time since) { core.ForwardingDown(index, since); }),
       node_(loop, NodeOptions(index, settings, [this] { return per_second_; }), store, core,
             forwarder_),
-      watches_(loop, WatchOptions(index, settings, rules_), store, core, node_.state()),
+      meter_(loop, node_.authenticator(), settings.frontend.load, metrics),
+      watches_(loop, WatchOptions(index, settings, rules_, meter_), store, core, node_.state()),
       frontend_(settings.frontend,
                 {{loop, node_, watches_.source(), [this] { watches_.Wake(); }},
                  watches_.edge(),
                  metrics_,
+                 meter_,
                  [this, host = settings.host] {
                    return facts_->ready && !facts_->draining && host->hang().empty();
                  },

@@ -73,6 +73,7 @@ class IoServices final : public IoPort {
   io::Transport& transport() { return *transport_; }
   api::Frontend& frontend() { return frontend_; }
   IoNode& node() { return node_; }
+  api::Meter& meter() { return meter_; }
   LeaderForwarder& forwarder() { return forwarder_; }
   const ViewFigures& figures() const { return figures_; }
   links::RequestServer& requests() { return requests_; }
@@ -122,6 +123,7 @@ class IoServices final : public IoPort {
   const std::unique_ptr<io::Transport> transport_;
   LeaderForwarder forwarder_;
   IoNode node_;
+  api::Meter meter_;
   WatchService watches_;
   api::Frontend frontend_;
   ReadGrant grant_;

@@ -42,10 +42,13 @@ StatusPage::StatusPage(StoreTier& tier, const process::CommonFlags& flags, NodeI
     : tier_(tier),
       flags_(flags),
       self_(self),
-      sampler_(self, tier.runtime().host().clock().UnixMicros(), tier.metrics()) {
+      sampler_(self, tier.runtime().host().clock().UnixMicros(), tier.metrics()),
+      gatherer_(tier.io(0).loop(), tier.io(0).transport(), sampler_,
+                [this] { return MakeRoster(); }) {
   if (!tier.runtime().one_loop()) sampler_.AddLoop(tier.runtime().core(), nullptr);
   for (int i = 0; i < tier.io_count(); ++i) {
     responders_.emplace_back(tier.io(i).loop(), tier.io(i).requests(), sampler_);
+    tier.io(i).node().top().SetPoll([this, i] { PollForTop(i); });
     sampler_.AddLoop(tier.io(i).loop(), [this, i](ui::Sample& sample, bool with_proxies) {
       ReadLoop(i, sample, with_proxies);
     });
@@ -56,9 +59,9 @@ std::unique_ptr<rpc::Server> StatusPage::MakeServer(rpc::HttpHandler http) {
   IoServices& io = tier_.io(0);
   page_ = std::make_unique<ui::PageServer>(
       tier_.runtime().core(),
-      ui::PageServer::Source{io.loop(), io.transport(), io.node(), sampler_,
-                             [this] { return MakeRoster(); }, [this] { return CheckRules(); },
-                             flags_.listen.ui_allow_anonymous, process::CheckPageLogins(flags_)});
+      ui::PageServer::Source{io.loop(), io.node(), gatherer_, [this] { return CheckRules(); },
+                             flags_.listen.ui_allow_anonymous, flags_.listen.ui_show_names,
+                             process::CheckPageLogins(flags_)});
   return page_->MakeServer(process::MetricsServerOptions(tier_.runtime()), std::move(http));
 }
 
@@ -78,11 +81,25 @@ void StatusPage::ReadLoop(int index, ui::Sample& sample, bool with_proxies) {
   }
   const auto& latency = io.edge_metrics().latency().histograms();
   for (std::size_t kind = 0; kind < latency.size(); ++kind) own.AddLatency(kind, latency[kind]);
+  if (!own.usage) own.usage.emplace();
+  own.usage->Add(io.meter().Report());
   own.forwarded_reads += io.requests().reads_received();
   const std::size_t clients = io.watches().client_watchers();
   own.watchers += clients;
   own.subscriptions += std::max(io.watches().hub().watchers(), clients) - clients;
   if (with_proxies) responders_[static_cast<std::size_t>(index)].AddProxies(sample);
+}
+
+void StatusPage::PollForTop(int index) {
+  IoServices& asker = tier_.io(index);
+  tier_.io(0).loop().Post([this, alive = alive_, &asker] {
+    if (!*alive) return;
+    gatherer_.Get([alive, &asker](const ui::Gatherer::RoundPtr& round) {
+      asker.loop().Post([alive, &asker, round] {
+        if (*alive) asker.node().top().Answer(round->usage);
+      });
+    });
+  });
 }
 
 ui::Roster StatusPage::MakeRoster() const {

@@ -15,11 +15,13 @@ namespace coppice::node {
 class StoreTier;
 
 // StatusPage connects the status page (common/ui) to a voter or learner. Every such node answers
-// requests for its figures; one with a metrics port also serves the page. Thread: main's.
+// requests for its figures, and calls of Top; one with a metrics port also serves the page. Thread:
+// main's.
 class StatusPage {
  public:
   // `tier` has its I/O loops; it and `flags` outlive this.
   StatusPage(StoreTier& tier, const process::CommonFlags& flags, NodeId self);
+  ~StatusPage() { *alive_ = false; }
 
   // The server of the metrics port, on the core loop. Called once, or never.
   std::unique_ptr<rpc::Server> MakeServer(rpc::HttpHandler http);
@@ -27,6 +29,7 @@ class StatusPage {
  private:
   // These run on the I/O loop that they read.
   void ReadLoop(int index, ui::Sample& sample, bool with_proxies);
+  void PollForTop(int index);
   ui::Roster MakeRoster() const;
   Status CheckRules() const;
 
@@ -35,7 +38,9 @@ class StatusPage {
   const NodeId self_;
   ui::Sampler sampler_;
   std::deque<ui::Responder> responders_;  // by I/O loop
+  ui::Gatherer gatherer_;                 // on the first I/O loop
   std::unique_ptr<ui::PageServer> page_;
+  const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
 
 }  // namespace coppice::node

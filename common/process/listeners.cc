@@ -84,7 +84,7 @@ api::Frontend::Options FrontendOptions(const CommonFlags& flags, Runtime& runtim
   for (const api::ListenUrl& url : flags.listen_client_urls) {
     options.edge.listener_defaults.push_back(url.default_consistency);
   }
-  options.rate_limits = flags.load.limits;
+  options.load = flags.load;
   options.server.memory = &runtime.memory();
   options.server.http_access = flags.http_access;
   options.server.connection = flags.client_connection;

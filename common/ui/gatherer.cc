@@ -30,7 +30,7 @@ Gatherer::~Gatherer() {
 
 void Gatherer::Get(Done done) {
   const bool open = round_timer_ != 0;
-  if (!open && json_ != nullptr && loop_.now() - round_at_ < kRoundInterval) return done(json_);
+  if (!open && last_ != nullptr && loop_.now() - round_at_ < kRoundInterval) return done(last_);
   waiting_.push_back(std::move(done));
   if (!open) BeginRound();
 }
@@ -191,15 +191,16 @@ void Gatherer::StopAwaiting(NodeId node) {
 
 void Gatherer::EndRound() {
   awaited_.clear();
-  json_ = std::make_shared<const std::string>(report_.Json(loop_.now(), round_));
-  for (const Done& done : std::exchange(waiting_, {})) done(json_);
+  last_ = std::make_shared<const Round>(
+      Round{report_.Json(loop_.now(), round_), report_.SumUsage(loop_.now())});
+  for (const Done& done : std::exchange(waiting_, {})) done(last_);
 }
 
 void Gatherer::Sleep() {
   idle_timer_ = 0;
   peers_.clear();
   report_ = {};
-  json_ = nullptr;
+  last_ = nullptr;
 }
 
 }  // namespace coppice::ui

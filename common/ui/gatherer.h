@@ -17,10 +17,11 @@
 
 namespace coppice::ui {
 
-// Gatherer polls the cluster for the status page. A request starts a round, unless the last one is
-// recent: every voter and learner is asked for its figures over a peer connection, and two voters
-// also for those of the proxies. All requests share the round's report. The connections close when
-// requests stop, and nothing runs until the next one. Thread: its loop's.
+// Gatherer polls the cluster for the status page and `coppicectl top`. A request starts a round,
+// unless the last one is recent: every voter and learner is asked for its figures over a peer
+// connection, and two voters also for those of the proxies. All requests share the round's report.
+// The connections close when requests stop, and nothing runs until the next one. Thread: its
+// loop's.
 class Gatherer final : private links::Link::Observer {
  public:
   static constexpr Micros kRoundInterval = 800 * kMillisecond;
@@ -28,8 +29,12 @@ class Gatherer final : private links::Link::Observer {
   static constexpr Micros kIdleAfter = 10 * kSecond;
   static constexpr std::size_t kLinksMax = 256;
 
-  using Json = std::shared_ptr<const std::string>;
-  using Done = std::function<void(Json report)>;
+  struct Round {
+    std::string json;  // has no keys, users or client addresses
+    ClusterUsage usage;
+  };
+  using RoundPtr = std::shared_ptr<const Round>;
+  using Done = std::function<void(RoundPtr round)>;
 
   Gatherer(io::Loop& loop, io::Transport& transport, Sampler& sampler,
            std::function<Roster()> roster);
@@ -73,7 +78,7 @@ class Gatherer final : private links::Link::Observer {
   const std::function<Roster()> roster_;
   Report report_;
   std::map<NodeId, Peer> peers_;
-  Json json_;  // null while idle
+  RoundPtr last_;  // null while idle
   std::uint64_t round_ = 0;
   Time round_at_ = 0;
   int relays_wanted_ = 0;  // voters that this round may still ask for the proxies

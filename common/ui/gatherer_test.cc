@@ -87,7 +87,7 @@ class GathererTest : public testing::Test {
   // The report, if it comes within `patience`. A second passes in all.
   std::string Poll(Micros patience = 100 * kMillisecond) {
     const auto report = std::make_shared<std::string>();
-    gatherer->Get([report](const Gatherer::Json& json) { *report = *json; });
+    gatherer->Get([report](const Gatherer::RoundPtr& round) { *report = round->json; });
     Pass(patience);
     std::string in_time = *report;
     Pass(kSecond - patience);
@@ -120,9 +120,9 @@ TEST_F(GathererTest, DoesNothingWhileNobodyLooks) {
 
 TEST_F(GathererTest, RequestsShareARound) {
   const FakeLearner& learner = AddLearner();
-  std::vector<Gatherer::Json> reports;
+  std::vector<Gatherer::RoundPtr> reports;
   for (int i = 0; i < 50; ++i) {
-    gatherer->Get([&reports](Gatherer::Json json) { reports.push_back(std::move(json)); });
+    gatherer->Get([&reports](Gatherer::RoundPtr round) { reports.push_back(std::move(round)); });
     Pass(10 * kMillisecond);
   }
   EXPECT_EQ(learner.asked, 1);

@@ -1,5 +1,7 @@
 #include "common/ui/page_server.h"
 
+#include <fmt/format.h>
+
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -15,7 +17,6 @@
 #include "common/api/http/gateway.h"
 #include "common/ui/call_queue.h"
 #include "common/ui/files.h"
-#include "common/ui/gatherer.h"
 #include "common/ui/login.h"
 
 namespace coppice::ui {
@@ -30,7 +31,8 @@ constexpr std::size_t kLoginCallsMax = 2;
 // With the logins in progress, this leaves a quarter of the metrics port's connections to others.
 constexpr std::size_t kWaitingCallsMax = 22;
 
-using Answer = std::function<void(const Status& status, Gatherer::Json body)>;
+using Body = std::shared_ptr<const std::string>;
+using Answer = std::function<void(const Status& status, Body body)>;
 
 // What a call brings to the node's loop.
 struct Question {
@@ -138,7 +140,7 @@ class RemoteMethod final : public rpc::CallHandler {
     if (!next) return;
     ++working_;
     Answer answer = [this, &loop = loop_, alive = alive_, id = *next](const Status& status,
-                                                                      const Gatherer::Json& body) {
+                                                                      const Body& body) {
       loop.Post([this, alive, id, status, body] {
         if (!*alive) return;
         --working_;
@@ -152,7 +154,7 @@ class RemoteMethod final : public rpc::CallHandler {
     });
   }
 
-  void Finish(std::uint64_t id, const Status& status, const Gatherer::Json& body) {
+  void Finish(std::uint64_t id, const Status& status, const Body& body) {
     const auto entry = calls_.extract(id);
     if (entry.empty()) return;  // the client has left
     rpc::Call& call = *entry.mapped().call;
@@ -181,7 +183,6 @@ class PageServer::Impl {
  public:
   Impl(io::Loop& loop, Source source)
       : source_(std::move(source)),
-        gatherer_(source_.loop, source_.transport, source_.sampler, source_.roster),
         data_(loop, source_.loop, kDataCallsMax,
               [this](const Question& question, Answer answer) {
                 ServeData(question, std::move(answer));
@@ -241,8 +242,26 @@ class PageServer::Impl {
   void ServeScreened(const Question& question, const api::Principal& principal, Answer answer) {
     const Status status = Authorize(question, principal);
     if (!status.ok()) return answer(status, nullptr);
-    gatherer_.Get(
-        [answer = std::move(answer)](Gatherer::Json json) { answer(OkStatus(), std::move(json)); });
+    source_.gatherer.Get([answer = std::move(answer),
+                          hidden = WhyNamesAreHidden(principal)](const Gatherer::RoundPtr& round) {
+      std::string body = round->json;
+      body.insert(1, fmt::format(R"("top":{},)",
+                                 hidden.empty() ? TopJson(round->usage.usage)
+                                                : fmt::format(R"({{"hidden":"{}"}})", hidden)));
+      answer(OkStatus(), std::make_shared<const std::string>(std::move(body)));
+    });
+  }
+
+  // Returns what a caller that may see the page lacks to see keys, users and addresses; or nothing.
+  std::string_view WhyNamesAreHidden(const api::Principal& principal) const {
+    api::Authenticator& authenticator = *source_.node.authenticator();
+    if (source_.check_rules && !source_.check_rules().ok()) return "root";
+    if (!auth::IsEnabled(authenticator.rules())) return source_.show_names ? "" : "flag";
+    if (source_.allow_anonymous) return "root";
+    std::optional<mvcc::Error> error =
+        authenticator.CheckPageSession(principal.token, api::Clearance::kRoot);
+    if (!error) error = authenticator.AccessOf(authenticator.rules(), principal).CheckRoot();
+    return *error == mvcc::Error::kNone ? "" : "root";
   }
 
   void ServeLogin(const Question& question, Answer answer) const {
@@ -263,7 +282,6 @@ class PageServer::Impl {
   }
 
   const Source source_;
-  Gatherer gatherer_;
   PageTranscoder transcoder_;
   RemoteMethod data_;
   RemoteMethod login_;

@@ -7,10 +7,8 @@
 #include "common/api/node.h"
 #include "common/base/status.h"
 #include "common/io/loop.h"
-#include "common/io/transport/transport.h"
 #include "common/rpc/server.h"
-#include "common/ui/report.h"
-#include "common/ui/sampler.h"
+#include "common/ui/gatherer.h"
 
 namespace coppice::ui {
 
@@ -26,13 +24,12 @@ class PageServer {
   // The functions are called on `loop`. Everything outlives the PageServer.
   struct Source {
     io::Loop& loop;
-    io::Transport& transport;
     api::Node& node;  // has an authenticator
-    Sampler& sampler;
-    std::function<Roster()> roster;
+    Gatherer& gatherer;
     // Fails while the node's users and roles cannot be relied on. Null: they always can.
     std::function<Status()> check_rules;
     bool allow_anonymous;
+    bool show_names;             // while authentication is off
     std::vector<Status> logins;  // by rpc::Call::listener(): why it takes no credentials, or OK
   };
 

@@ -182,6 +182,20 @@ void Report::AppendNode(Time now, const replica::Registration& node, const News&
   out += '}';
 }
 
+ClusterUsage Report::SumUsage(Time now) const {
+  ClusterUsage sum;
+  for (const replica::Registration& node : roster_.nodes) {
+    const News& news = news_.at(node.id);
+    if (news.figures && news.figures->usage && now - news.heard_at < kFreshFor) {
+      sum.usage.Add(*news.figures->usage);
+      ++sum.nodes;
+    } else {
+      sum.missing.push_back(node.name);
+    }
+  }
+  return sum;
+}
+
 std::string Report::Json(Time now, std::uint64_t round) const {
   std::string out = fmt::format(R"({{"cluster":"{:x}","self":{},"round":{},"omitted":{},"nodes":[)",
                                 roster_.cluster_id, JsonId(roster_.self), round, omitted_);

@@ -11,6 +11,7 @@
 #include "common/base/time.h"
 #include "common/replica/registry/registration.h"
 #include "common/ui/figures.h"
+#include "common/ui/top.h"
 
 namespace coppice::ui {
 
@@ -52,6 +53,7 @@ class Report {
   bool Connecting(Time now, NodeId id) const;  // the second of these
   // `round` tells one report from the next.
   std::string Json(Time now, std::uint64_t round) const;
+  ClusterUsage SumUsage(Time now) const;
 
  private:
   struct News {

@@ -178,8 +178,9 @@ void ProxyNode::BeginTrip(GroupId id, const api::Request& request, bool read, bo
     // Logins are spread as watches are. A repeated one finds the node that remembers it.
     trip.want = {.watch = Mix64(Crc32c(0, request.bytes))};
   }
-  // Any copy of the index will do, so it goes where reads go and needs no leader.
-  if (request.method == api::Method::kKeyUsage) trip.want = {.mode = ReadMode::kSerializable};
+  // Any node can answer these, so they go where reads go and need no leader.
+  if (request.method == api::Method::kKeyUsage || request.method == api::Method::kTop)
+    trip.want = {.mode = ReadMode::kSerializable};
   // While etcd is away no node is ready, but any of them can forward to the leader.
   if (request.method == api::Method::kAttachStatus || request.method == api::Method::kAttachCutover)
     trip.want = {.mode = ReadMode::kSerializable};

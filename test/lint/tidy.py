@@ -60,8 +60,7 @@ PURE = [
     *(f"client/{stem}" for stem in ("core", "credentials", "types", "endpoints", "keep_alive", "key_ledger", "retry",
                                     "session_revision", "watch_resume")),
     *(f"proxy/routing/{stem}" for stem in ("router", "distance", "hedge_policy", "outlier")),
-    "common/load/limiter",
-    "common/load/usage",
+    *(f"common/load/{stem}" for stem in ("accounting", "limiter", "sketch", "slow_log", "usage")),
     "proxy/pool/connection_plan", "proxy/requests/coalescer", "proxy/requests/waiting_groups", "proxy/watch/",
     *(f"voter/attach/{stem}" for stem in ("barrier", "calls", "copier", "cutover", "feed", "fence", "follower",
                                           "inspector", "loader", "relay", "rounds", "snapshot", "survey", "users")),
@@ -69,7 +68,7 @@ PURE = [
 # These parts take only a data type (io::Origin, trace::SpanRef) from a header that also has impure classes.
 PURE_MAY_INCLUDE = {"proxy/requests/coalescer": ("common/io/activity.h", "common/trace/active_span.h"),
                     "proxy/requests/waiting_groups": ("common/io/activity.h", "common/io/fair_order.h")}
-PURE_MAY_INCLUDE |= {part: ("common/io/activity.h",) for part in PURE if part.startswith("voter/attach/")}
+PURE_MAY_INCLUDE |= {part: ("common/io/activity.h",) for part in PURE if part.startswith(("voter/attach/", "common/load/"))}
 IMPURE = re.compile(
     r"(thread|mutex|shared_mutex|condition_variable|future|chrono|ctime|time\.h|random|fstream|"
     r"filesystem|unistd\.h|fcntl\.h|poll\.h|pthread\.h|sys/.*|netinet/.*|arpa/.*|"

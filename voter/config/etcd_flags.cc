@@ -21,8 +21,6 @@ constexpr std::string_view kPeerTimeout = "a peer connection is closed after 5 s
 constexpr std::string_view kNoRotation =
     "files in --log-outputs are not rotated; use logrotate with copytruncate";
 constexpr std::string_view kLogRetention = "--snapshot-count sets how much of the log is kept";
-constexpr std::string_view kSlowTurns =
-    "slow requests are not logged, only event loop stalls; use the latency metrics or tracing";
 constexpr std::string_view kGone = "etcd ignores it too";
 
 struct EtcdFlag {
@@ -89,8 +87,6 @@ constexpr EtcdFlag kIgnored[] = {
      "member changes that would lose the quorum are always refused"},
     {"--unsafe-no-fsync", "false", "writes are always synced before they are acknowledged"},
     {"--v2-deprecation", "", kNoV2},
-    {"--warning-apply-duration", "100ms", kSlowTurns},
-    {"--warning-unary-request-duration", "300ms", kSlowTurns},
     {"--cluster-active-size", "", kGone},
     {"--cluster-remove-delay", "", kGone},
     {"--cluster-sync-interval", "", kGone},

@@ -7,6 +7,7 @@
 #include "common/api/errors.h"
 #include "common/api/identity.h"
 #include "common/api/leader_monitor.h"
+#include "common/api/load/meter.h"
 #include "common/api/metadata.h"
 
 namespace coppice::api {
@@ -68,6 +69,19 @@ class WatchEdge::Stream final : public WatchOut,
     edge_.to_poll_.push_back(weak_from_this());
   }
 
+  void Count(const mvcc::KeyRange& range, const mvcc::EncodedEvents& events) override {
+    load::Cost cost{};
+    cost[load::kBytes] = static_cast<double>(events.bytes.size());
+    cost[load::kEvents] = static_cast<double>(events.size());
+    Charge(range, cost);
+  }
+  void CountCreation(const mvcc::KeyRange& range, bool limited) {
+    load::Cost cost{};
+    cost[load::kRequests] = 1;
+    cost[load::kLimited] = limited ? 1 : 0;
+    Charge(range, cost);
+  }
+
   std::uint64_t version() const override {
     return auth::PolicyVersion(edge_.options_.authenticator->rules());
   }
@@ -106,6 +120,11 @@ class WatchEdge::Stream final : public WatchOut,
   Time deadline = kNever;  // in deadlines_
 
  private:
+  void Charge(const mvcc::KeyRange& range, const load::Cost& cost) {
+    Meter* const meter = edge_.options_.meter;
+    if (meter != nullptr && !finished_) meter->CountWatch(identity_, range.begin, cost);
+  }
+
   const Consistency consistency_;
   WatchEdge& edge_;
   rpc::Call& call_;
@@ -223,7 +242,9 @@ void WatchEdge::Drive(Stream& stream) {
   for (auto admissions = stream.session().TakeAdmissions(); !admissions.empty();
        admissions = stream.session().TakeAdmissions()) {
     for (WatchSession::Admission& admission : admissions) {
-      if (limits_.Refresh() && Limit(stream, admission)) {
+      const bool limited = limits_.Refresh() && Limit(stream, admission);
+      stream.CountCreation(admission.range, limited);
+      if (limited) {
         if (stream.finished()) return;
         continue;
       }

@@ -28,6 +28,8 @@
 
 namespace coppice::api {
 
+class Meter;
+
 // What a tier does before a watch is created: the read round that its consistency asks for. At
 // voters and learners the read gate; at proxies a Range, whose header.revision is the answer.
 class WatchAdmitter {
@@ -58,6 +60,7 @@ struct WatchEdgeOptions {
   Authenticator* authenticator = nullptr;           // outlives the edge; null: no checks
   HighWaterMarks* marks = nullptr;                  // of the process; null: of this edge alone
   std::shared_ptr<load::RateLimits> rate_limits{};  // on creating watches; or null
+  Meter* meter = nullptr;                           // outlives the edge; or null
 };
 
 // etcdserverpb.Watch/Watch on one loop: joins each call to a WatchSession. Outlives the server;

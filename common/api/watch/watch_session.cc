@@ -136,6 +136,7 @@ void WatchSession::Send(Revision revision, const Response& response) {
 
 void WatchSession::OnEvents(mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr& events) {
   if (closed_ || !MayDeliver(watcher)) return;
+  out_.Count(source_.RangeOf(watcher), *events);
   watcher.flags &= static_cast<std::uint8_t>(~kQuiet);
   if ((watcher.flags & kFuture) != 0) Started(watcher);
   const bool fragments =

@@ -1,9 +1,28 @@
 #include "common/io/transport/envelope.h"
 
+#include <algorithm>
+
 #include "common/base/coding.h"
 
 namespace coppice::io {
 namespace {
+
+constexpr int kTailKeysBits = 13;
+constexpr std::uint32_t kTailKeysMask = (1U << kTailKeysBits) - 1;
+constexpr std::uint32_t kTailWorkMask = (1U << (24 - kTailKeysBits)) - 1;
+
+// Numbers below 1,000 are their own codes, and each further decade has 900.
+std::uint32_t ToThreeDigits(std::uint64_t number, std::uint32_t code_max) {
+  std::uint32_t decades = 0;
+  for (; number >= 1000; number /= 10) ++decades;
+  return std::min(static_cast<std::uint32_t>(number) + 900 * decades, code_max);
+}
+
+std::uint64_t FromThreeDigits(std::uint32_t code) {
+  std::uint64_t unit = 1;
+  for (; code >= 1000; code -= 900) unit *= 10;
+  return code * unit;
+}
 
 // Layout: size u16 of what follows, flags u8, mode u8, hops u8, authenticated_by u8, then the
 // fields that the flags name, in this order.
@@ -127,6 +146,11 @@ void PutReplyTail(std::string& out, const ReplyTail& tail) {
   SetLe(bytes, tail.served_by);
   SetLe(bytes + 8, tail.staleness_ms_x8);
   SetLe(bytes + 12, tail.mode);
+  if (tail.keys != 0 || tail.work_ms != 0) {
+    const std::uint32_t cost = ToThreeDigits(tail.keys, kTailKeysMask) |
+                               ToThreeDigits(tail.work_ms, kTailWorkMask) << kTailKeysBits;
+    SetLe(bytes + 12, cost << 8 | tail.mode);
+  }
   SetLe(bytes + 16, tail.compact_revision);
   out.append(bytes, kReplyTailSize);
 }
@@ -136,6 +160,9 @@ ReplyTail ReadReplyTail(std::string_view last24) {
   tail.served_by = GetLe<std::uint64_t>(last24.data());
   tail.staleness_ms_x8 = GetLe<std::uint32_t>(last24.data() + 8);
   tail.mode = static_cast<std::uint8_t>(last24[12]);
+  const std::uint32_t cost = GetLe<std::uint32_t>(last24.data() + 12) >> 8;
+  tail.keys = FromThreeDigits(cost & kTailKeysMask);
+  tail.work_ms = FromThreeDigits(cost >> kTailKeysBits);
   tail.compact_revision = GetLe<Revision>(last24.data() + 16);
   return tail;
 }

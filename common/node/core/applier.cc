@@ -243,7 +243,8 @@ void Applier::ApplyBeside(const mvcc::ApplyInput& input, Index floor) {
       work->floor = Index(0);
     }
   };
-  worker_->Run(apply, [this, work = work_] {
+  worker_->Run(apply, [this, work = work_, began = turns_.loop().now()] {
+    work->out.store.worker_us = turns_.loop().now() - began;
     work->ended = true;
     turns_.Now();
   });

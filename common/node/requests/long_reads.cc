@@ -41,6 +41,7 @@ class Reads::LongRead final : public SideJob {
     // Nobody asked how fresh its view has to be.
     if (std::holds_alternative<Survey>(read_->body)) served_ = {.by = served_.by};
     header_ = reads_.HeaderOf(view_->revision, view_->term);
+    began_ = reads_.io_loop_.now();
   }
 
   void Work() override {
@@ -59,6 +60,7 @@ class Reads::LongRead final : public SideJob {
 
   void Done() override {
     if (auth::IsRefusal(error_)) return reads_.Refuse(std::move(read_), error_);
+    served_.work = reads_.io_loop_.now() - began_;
     api::Replier& replier = *read_->replier;
     if (too_large_) return replier.Fail(api::TooLargeToSend());
     if (effort_.no_room()) return replier.Fail(NoRoom());
@@ -116,8 +118,30 @@ class Reads::LongRead final : public SideJob {
     mvcc::TxnResult result;
     error_ = reads_.store_.ReadTxn(*view_, txn, result, &effort_);
     if (error_ != mvcc::Error::kNone || effort_.over()) return;
+    served_.keys = static_cast<std::uint64_t>(KeysOf(txn));
     effort_.Copied(effort_.bytes());  // the response is a copy
     if (effort_.Settle()) too_large_ = !api::EncodeTxn(header_, result, response_);
+  }
+
+  // As for a write, a transaction counts with its larger branch.
+  std::int64_t KeysOf(const mvcc::TxnOp& txn) const {
+    std::int64_t keys = std::max(KeysOf(txn.success), KeysOf(txn.failure));
+    for (const mvcc::Compare& compare : txn.compares) {
+      keys += reads_.store_.Estimate(*view_, mvcc::RangeOp{.range = compare.range}).keys;
+    }
+    return keys;
+  }
+
+  std::int64_t KeysOf(const std::vector<mvcc::Op>& branch) const {
+    std::int64_t keys = 0;
+    for (const mvcc::Op& op : branch) {
+      if (const auto* range = std::get_if<mvcc::RangeOp>(&op)) {
+        keys += reads_.store_.Estimate(*view_, *range).keys;
+      } else if (const auto* nested = std::get_if<std::unique_ptr<mvcc::TxnOp>>(&op)) {
+        keys += KeysOf(**nested);
+      }
+    }
+    return keys;
   }
 
   Reads& reads_;
@@ -125,6 +149,7 @@ class Reads::LongRead final : public SideJob {
   LongEffort effort_;
   mvcc::ViewPtr view_;
   api::Served served_;
+  Time began_ = 0;
   api::ResponseHeader header_;
   mvcc::Error refusal_ = mvcc::Error::kNone;
   mvcc::Error error_ = mvcc::Error::kNone;

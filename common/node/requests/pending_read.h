@@ -19,7 +19,8 @@ struct Reads::Pending : replica::ReadNode, Recycled<Pending> {
   api::Method method = api::Method::kUnknown;
   io::Activity activity;
   Time admitted = 0;
-  bool paced = false;  // the pacer counts it
+  std::int64_t keys = 0;  // that it scans; 0 for a single key
+  bool paced = false;     // the pacer counts it
   trace::SpanRef span;
 };
 

@@ -283,6 +283,7 @@ api::Served Reads::ServedFrom(const mvcc::ReadView& view, const Pending& read) c
     served.staleness = 0;  // the first round's stamp waits while a worker applies entries
   }
   served.compact_revision = view.compact_revision;
+  served.keys = static_cast<std::uint64_t>(read.keys);
   return served;
 }
 
@@ -364,6 +365,7 @@ void Reads::ServeRange(PendingPtr read, const mvcc::ReadView& view) {
   const auto& op = std::get<mvcc::RangeOp>(read->body);
   if (!op.count_only && !op.range.SingleKey()) {
     const mvcc::RangeCost cost = store_.Estimate(view, op);
+    read->keys = cost.keys;
     const bool large = cost.bytes > options_.tuning.read_part_bytes;
     if (large && cost.plain) {
       const mvcc::ViewPtr pinned = store_.Pin(options_.loop);  // it may be newer

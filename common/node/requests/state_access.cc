@@ -369,6 +369,8 @@ void StateAccess::ReplyApplied(const PendingWrite& pending, const WriteOutcome& 
   pending.encode({facts_->cluster_id, facts_->node, result.revision, outcome.term}, result, bytes);
   api::Served served;
   served.by = facts_->node;
+  served.keys = outcome.keys;
+  served.work = outcome.work;
   const std::string_view piece = bytes;
   pending.replier->Ok({&piece, 1}, served);
 }

@@ -28,6 +28,7 @@ api::WatchEdgeOptions EdgeOptions(const WatchService::Options& options, StateAcc
   out.authenticator = &state.authenticator();
   out.marks = &state.marks();
   out.rate_limits = options.rate_limits;
+  out.meter = options.meter;
   out.wake_source = std::move(wake);
   out.refresh_source = std::move(refresh);
   return out;

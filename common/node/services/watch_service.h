@@ -38,6 +38,7 @@ class WatchService final : public links::WatchServer,
     Micros progress_interval = 600 * kSecond;  // of progress_notify
     links::RulesSender* rules = nullptr;       // null: of a test without proxies
     std::shared_ptr<load::RateLimits> rate_limits{};
+    api::Meter* meter = nullptr;
   };
 
   WatchService(io::Loop& loop, Options options, mvcc::Store& store, CorePort& core,

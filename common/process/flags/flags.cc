@@ -225,6 +225,31 @@ void AddListenFlags(CommandLine& line, ListenFlags& flags) {
               "Set SO_REUSEADDR; listeners have it without this flag too");
   line.Switch("--ui-allow-anonymous", flags.ui_allow_anonymous,
               "Show the status page's data without a login while authentication is enabled");
+  line.Switch("--ui-show-names", flags.ui_show_names,
+              "Show key prefixes and client addresses on the status page without authentication");
+}
+
+// As in etcd, 0 keeps the default.
+void AddWarningFlag(CommandLine& line, std::string_view flag, Micros& out, std::string_view help) {
+  line.Parsed(
+      flag, "DURATION", help,
+      [&out, standard = out](const std::string& text) -> std::string {
+        const std::optional<Micros> duration = ParseDurationOrNanos(text);
+        if (!duration) return InvalidValue(text, "a duration such as 300ms");
+        out = *duration == 0 ? standard : *duration;
+        return {};
+      },
+      std::to_string(out / kMillisecond) + "ms");
+}
+
+void AddLoadFlags(CommandLine& line, load::Settings& settings) {
+  AddWarningFlag(line, "--warning-apply-duration", settings.slow_work,
+                 "Log a request that takes this long to read or apply");
+  AddWarningFlag(line, "--warning-unary-request-duration", settings.slow_request,
+                 "Log a request that takes this long in all");
+  line.NumberIn("--top-prefix-depth", settings.prefix_depth, 1, 16,
+                "Slashes that end a key prefix in `coppicectl top`; use the same on all nodes");
+  AddLimitsFlag(line, settings);
 }
 
 }  // namespace
@@ -294,7 +319,7 @@ void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
   AddConnectionFlags(line, flags.client_connection);
   AddListenFlags(line, flags.listen);
   flags.tracing.Add(line);
-  AddLimitsFlag(line, flags.load);
+  AddLoadFlags(line, flags.load);
   AddLogFlags(line, flags);
 }
 

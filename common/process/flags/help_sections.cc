@@ -35,7 +35,7 @@ constexpr HelpSection kHelpSections[] = {
     {"TLS", "ca cert cipher crl key tls"},
     {"Authentication", "anonymous auth bcrypt jwt login secret token"},
     {"Health and shutdown", "hang ready shutdown stall watchdog"},
-    {"Logging and tracing", "log metrics tracing"},
+    {"Logging and tracing", "log metrics names top tracing warning"},
 };
 
 bool NameHasAnyWord(std::string_view flag, std::string_view words) {
