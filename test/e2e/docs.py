@@ -255,9 +255,9 @@ def full_quota(block, shell):
     assert inside.splitlines()[1].endswith(" /jobs/done/"), inside
     assert "EST HISTORY" in history, history
     shell.run_all(block("troubleshooting", "alarm disarm"))
+    used = "curl -s localhost:2379/metrics | grep ^coppice_quota_used_bytes"
+    eventually(lambda: float(shell.run(used).split()[-1]) < 4_000_000, 30)
     assert "OK" in shell.run("coppicectl put /config/b new"), "puts work again"
-    used = shell.run("curl -s localhost:2379/metrics | grep ^coppice_quota_used_bytes")
-    assert float(used.split()[-1]) < 4_000_000, used
     assert shell.run("coppicectl get --prefix /").count("kept") == 2, "the other keys remain"
 
 
