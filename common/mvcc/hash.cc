@@ -64,7 +64,7 @@ class StoreImpl::Hashing {
         uncollected_(true) {
     out_.revision = compaction.revision;
     out_.compact_revision = compaction.previous;
-    any_shown_ = true;  // here etcd counts a deletion at that revision as a key
+    any_shown_ = SomeKeyExistsAt(store.Visit().view().tree(), out_.revision);
   }
 
   Error Run(Effort* effort) {
@@ -79,6 +79,8 @@ class StoreImpl::Hashing {
   }
   bool lost() const { return lost_; }
   const HistoryHash& result() const { return out_; }
+  // While it compacts, etcd counts a deletion at that revision as a key, so some key always exists.
+  std::uint32_t etcds_at_compaction() const { return shown_; }
 
  private:
   bool Add(std::string_view key, std::string_view value, Effort* effort) {
@@ -153,7 +155,7 @@ Error StoreImpl::HashCompaction(const HashMemory::Compaction& compaction, Effort
   Hashing hashing(*this, compaction);
   const Error error = hashing.Run(effort);
   if (error == Error::kNone && (effort == nullptr || !effort->over())) {
-    hashes_.Complete(compaction.revision, hashing.result().hash);
+    hashes_.Complete(compaction.revision, hashing.result().hash, hashing.etcds_at_compaction());
   }
   return error;
 }
@@ -174,7 +176,8 @@ Error StoreImpl::HashKv(const HashOp& op, Effort* effort, HistoryHash& out) cons
     compaction = hashes_.Find(op.revision);
   }
   if (compaction && compaction->hash) {
-    out = {*compaction->hash, compaction->revision, compaction->previous, Visit().view().revision};
+    const std::uint32_t hash = op.as_etcd ? compaction->etcd_hash : *compaction->hash;
+    out = {hash, compaction->revision, compaction->previous, Visit().view().revision};
     return Error::kNone;
   }
   Error error = Error::kNone;

@@ -35,10 +35,12 @@ std::optional<HashMemory::Compaction> HashMemory::OldestPending() const {
   return std::nullopt;
 }
 
-void HashMemory::Complete(Revision revision, std::uint32_t hash) {
+void HashMemory::Complete(Revision revision, std::uint32_t hash, std::uint32_t etcd_hash) {
   const MutexLock lock(mutex_);
   for (Compaction& compaction : compactions_) {
-    if (compaction.revision == revision && LacksHash(compaction)) compaction.hash = hash;
+    if (compaction.revision != revision || !LacksHash(compaction)) continue;
+    compaction.hash = hash;
+    compaction.etcd_hash = etcd_hash;
   }
   UpdatePending();
 }

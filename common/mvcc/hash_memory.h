@@ -21,6 +21,7 @@ class HashMemory {
     Revision revision = 0;
     Revision previous = 0;                // the compact revision before; 0: none
     std::optional<std::uint32_t> hash{};  // none: pending
+    std::uint32_t etcd_hash = 0;          // see HashOp::as_etcd
   };
 
   explicit HashMemory(std::size_t capacity) : capacity_(capacity) {}
@@ -32,7 +33,7 @@ class HashMemory {
   bool HasPending() const { return has_pending_.load(); }
   // Has no effect unless that hash is still pending. Otherwise garbage collection may have run
   // while `hash` was computed.
-  void Complete(Revision revision, std::uint32_t hash);
+  void Complete(Revision revision, std::uint32_t hash, std::uint32_t etcd_hash);
   void DropPending();
 
  private:

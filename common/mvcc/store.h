@@ -108,6 +108,9 @@ struct HashOp {
   Revision compacted = 0;
   // If a recent compaction was at `revision`: the hash as of just before that compaction.
   bool remembered = false;
+  // If no key exists at that compaction, etcd remembers another hash than it gave before it. This
+  // asks for that one, which a replica that has not compacted yet cannot confirm.
+  bool as_etcd = false;
 };
 struct HistoryHash {
   std::uint32_t hash = 0;

@@ -187,11 +187,11 @@ std::uint32_t HashRow(std::uint32_t hash, const mvcc::testing::Kv& kv, std::size
 
 }  // namespace
 
-std::uint32_t Oracle::Hash(Revision revision, Revision compacted, bool remembered) const {
+std::uint32_t Oracle::Hash(Revision revision, Revision compacted) const {
   mvcc::RangeOp all;
   all.range.unbounded = true;
   all.revision = revision;
-  const bool empty = !remembered && model_.RangeAt(all, model_.revision()).kvs.empty();
+  const bool empty = model_.RangeAt(all, model_.revision()).kvs.empty();
   std::uint32_t hash = Crc32c(0, "key");
   for (Revision at = 2; at <= revision; ++at) {
     const auto& changes = model_.At(at);

@@ -84,8 +84,8 @@ class Oracle {
   Index last() const { return last_; }  // of the log
   Revision compact_revision() const { return model_.compact_revision(); }
   // What HashKV says of the history through `revision` in a store that is compacted at `compacted`
-  // (0: never). The hash that is `remembered` from a compaction differs if no key exists there.
-  std::uint32_t Hash(Revision revision, Revision compacted, bool remembered = false) const;
+  // (0: never).
+  std::uint32_t Hash(Revision revision, Revision compacted) const;
 
   static std::string_view TagOf(std::string_view command);  // empty: none
 

@@ -159,7 +159,7 @@ void Inspector::CompareHash(Revision compaction) {
     const auto ours = std::make_shared<std::optional<mvcc::HistoryHash>>();
     const auto hash = [ours, compaction, &store = store_] {
       mvcc::HistoryHash found;
-      const mvcc::HashOp op{.revision = compaction, .remembered = true};
+      const mvcc::HashOp op{.revision = compaction, .remembered = true, .as_etcd = true};
       if (store.HashKv(op, nullptr, found) == mvcc::Error::kNone) *ours = found;
     };
     calls_.Run(hash, [this, ours, theirs] {

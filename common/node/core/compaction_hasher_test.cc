@@ -30,8 +30,11 @@ class CompactionHasherTest : public testing::Test, private io::TurnTask {
   }
   void ExpectEtcdsHashes() {
     // No key is left at 8. There etcd remembers another hash than it gave before the compaction.
-    // An attached cluster compares this one with etcd's.
-    EXPECT_EQ(HashAt(8), Hashed(2995024033, 7));
+    // Ours stays the same, or a voter that has not compacted yet would look corrupt.
+    EXPECT_EQ(HashAt(8), Hashed(3481983196, 7));
+    mvcc::HistoryHash etcds;
+    h.store().HashKv({.revision = 8, .remembered = true, .as_etcd = true}, nullptr, etcds);
+    EXPECT_EQ(etcds.hash, 2995024033);
     EXPECT_EQ(HashAt(7), Hashed(2818802596, 4));
     EXPECT_EQ(HashAt(4), Hashed(3086679940, 0));
     EXPECT_EQ(HashAt(5), std::nullopt);

@@ -156,8 +156,8 @@ StatusOr<std::string> ModelEtcd::Range(std::size_t member, std::string_view requ
 
 StatusOr<std::string> ModelEtcd::HashKv(std::size_t member, Revision revision) {
   mvcc::HistoryHash hash;
-  const mvcc::Error error =
-      keys_->store().HashKv({.revision = revision, .remembered = true}, nullptr, hash);
+  const mvcc::HashOp op{.revision = revision, .remembered = true, .as_etcd = true};
+  const mvcc::Error error = keys_->store().HashKv(op, nullptr, hash);
   if (error != mvcc::Error::kNone) return api::ToStatus(error);
   etcdserverpb::HashKVResponse response;
   response.set_hash(hash.hash);

@@ -271,9 +271,6 @@ void OpChecker::CheckHash(const OpRecord& op) {
   if (compacted > revision) return Fail("U4", op, "of a revision that is compacted");
   const std::uint32_t expected = oracle_.Hash(revision, compacted);
   if (response.hash() == expected) return;
-  const bool may_be_remembered =
-      std::ranges::any_of(oracle_.compactions(), [&](auto& c) { return c.revision == revision; });
-  if (may_be_remembered && response.hash() == oracle_.Hash(revision, compacted, true)) return;
   Fail("U4", op,
        fmt::format("the hash at revision {} is {:x}, but it was told {:x}", revision, expected,
                    response.hash()));
