@@ -99,7 +99,7 @@ coppice_test(range_stream_test
   SOURCES range_stream_test.cc
   DEPS api_lock)
 
-coppice_test(throttle_test SOURCES load/throttle_test.cc DEPS api)
+coppice_test(api_load_test SOURCES load/meter_test.cc load/throttle_test.cc DEPS api)
 
 # The Watch service: a pure session, and the gRPC method on it.
 coppice_library(api_watch

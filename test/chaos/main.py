@@ -4,7 +4,7 @@ watches through its faults, the checkers over the history, and equal hashes of e
 
   deploy/chaos.sh                        every scenario, 10 minutes of load in all
   deploy/chaos.sh --minutes M            M minutes in all, shared among the scenarios
-  deploy/chaos.sh --short                one short round of those that deploy/test.sh --ci runs
+  deploy/chaos.sh --short                one short round of the quick scenarios
   deploy/chaos.sh --faults               the faults of processes, network, disks and clients
   deploy/chaos.sh --hostile              clients that try to take the cluster down, each once, then together
   deploy/chaos.sh NAME [...]             these alone; with --minutes, that long in all

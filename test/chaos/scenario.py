@@ -24,6 +24,6 @@ class Scenario:
     apart_s: int = 0  # beside others its rounds begin so far apart: what it writes stays in the logs
     cuts_log: bool = False  # so no log has all that the history could be compared with
     alone: bool = False  # of a hostile client: it needs more than a client can do
-    short: bool = False  # part of deploy/test.sh --ci
+    short: bool = False  # part of deploy/chaos.sh --short
     seconds_min: int = 8  # of load, that it needs
     judge: typing.Callable = None  # (rig), once the history was checked: what more to expect

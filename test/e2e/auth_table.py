@@ -172,6 +172,7 @@ def cluster_rows(tier, is_etcd):
         yield Row("ClusterStatus", "", USERS)
         yield from read_lease_rows()
         yield admin("KeyUsage")
+        yield admin("Top")
         yield admin("AttachStatus")
         yield admin("AttachCutover", result=NOT_ATTACHED)
 

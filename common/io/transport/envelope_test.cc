@@ -92,6 +92,22 @@ TEST(Envelope, NumbersBeyondTheirTypeAreMalformed) {
   }
 }
 
+TEST(ReplyTail, KeepsThreeDigitsOfTheCost) {
+  const auto read_back = [](std::uint64_t number) {
+    std::string bytes;
+    PutReplyTail(bytes, {.mode = 3, .keys = number, .work_ms = number});
+    const ReplyTail tail = ReadReplyTail(bytes);
+    EXPECT_EQ(tail.mode, 3);
+    return std::pair(tail.keys, tail.work_ms);
+  };
+  using Both = std::pair<std::uint64_t, std::uint64_t>;
+  EXPECT_EQ(read_back(999), Both(999, 999));
+  EXPECT_EQ(read_back(1000), Both(1000, 1000));
+  EXPECT_EQ(read_back(12'345), Both(12'300, 12'300));
+  EXPECT_EQ(read_back(1'000'000), Both(1'000'000, 24'700));
+  EXPECT_EQ(read_back(UINT64_MAX), Both(99'100'000'000, 24'700));
+}
+
 TEST(ReplyTail, RoundTrips) {
   std::string bytes;
   PutReplyTail(bytes, {0x1234567890abcdefULL, 96, 2, 0x0102030405060708});

@@ -1,0 +1,149 @@
+#include "common/api/load/meter.h"
+
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "common/api/load/subject.h"
+#include "common/api/testing/driven_loop.h"
+#include "common/base/coding.h"
+
+namespace coppice::api {
+namespace {
+
+std::string FieldOf(std::uint32_t number, std::string_view value) {
+  std::string out;
+  PutBytesField(out, number, value);
+  return out;
+}
+
+TEST(Subject, AValueIsNeverARangeEnd) {
+  const std::string put = FieldOf(1, "k") + FieldOf(2, "secret");
+  EXPECT_EQ(SubjectOf(Method::kPut, put).key, "k");
+  EXPECT_EQ(SubjectOf(Method::kPut, put).range_end, "");
+  const std::string txn =
+      FieldOf(1, FieldOf(3, "compared") + FieldOf(7, "secret")) + FieldOf(2, FieldOf(2, put));
+  EXPECT_EQ(SubjectOf(Method::kTxn, txn).key, "k");
+  EXPECT_EQ(SubjectOf(Method::kTxn, txn).range_end, "");
+  EXPECT_FALSE(SubjectOf(Method::kAuthenticate, put).key);
+}
+
+TEST(Subject, ATransactionIsAboutItsFirstRange) {
+  const std::string put = FieldOf(2, FieldOf(1, "k"));
+  const std::string list = FieldOf(1, FieldOf(1, "a") + FieldOf(2, "b"));
+  const std::string txn = FieldOf(2, put) + FieldOf(3, FieldOf(4, FieldOf(2, list)));
+  const Subject subject = SubjectOf(Method::kTxn, txn);
+  EXPECT_EQ(subject.key, "a");
+  EXPECT_EQ(subject.range_end, "b");
+  EXPECT_EQ(subject.operations, 2U);
+  EXPECT_FALSE(SubjectOf(Method::kTxn, "\x12\x7f").key);
+}
+
+class MeterTest : public testing::Test {
+ protected:
+  // Like the edge's, it owns the request's bytes.
+  struct Caller final : Replier {
+    explicit Caller(MeterTest& of) : test(of) {}
+    bool Postpone(std::uint64_t /*bytes*/) override { return true; }
+    void Ok(std::span<const std::string_view> /*pieces*/, const Served& /*served*/) override {
+      ++test.answers_;
+    }
+    void Fail(const Status& /*status*/) override { ++test.answers_; }
+    void FailNotProposed(const Status& /*status*/) override { ++test.answers_; }
+    void Parts(std::uint64_t /*total*/, std::unique_ptr<PartSource> source) override {
+      test.parts_ = std::move(source);
+    }
+    MeterTest& test;
+    const std::string bytes = FieldOf(1, "/registry/pods/default/web");
+  };
+
+  MeterTest() { driven_.Turn(); }
+  std::unique_ptr<Replier> Begin() {
+    auto caller = std::make_unique<Caller>(*this);
+    Request request;
+    request.method = Method::kRange;
+    request.bytes = caller->bytes;
+    return meter_->Track(request, std::move(caller));
+  }
+  // Of the last three seconds. The clock is always at a whole second.
+  double Sum(load::Measure measure) {
+    const load::Usage usage = meter_->Report();
+    const auto& rows = usage.rankings[load::kPrefixes].rows;
+    if (rows.empty()) return 0;
+    EXPECT_EQ(rows.front(), (load::Row{"/registry/pods/", usage.total}));
+    return usage.total[measure] * 3;
+  }
+  std::uint64_t slow() const { return metrics_.Total("coppice_slow_requests_total"); }
+
+  DrivenLoop driven_;
+  metrics::Registry metrics_;
+  std::unique_ptr<Meter> meter_ =
+      std::make_unique<Meter>(driven_.loop(), nullptr, load::Settings(), metrics_);
+  std::unique_ptr<PartSource> parts_;
+  int answers_ = 0;
+};
+
+TEST_F(MeterTest, CountsEachRequestOnceHoweverItEnds) {
+  const std::string_view response = "12345";
+  Begin()->Ok({&response, 1}, {});
+  Begin()->Fail(MakeStatus(StatusCode::kUnavailable, "no"));
+  Begin();
+  EXPECT_TRUE(Begin()->Postpone(1 << 20));
+  EXPECT_EQ(answers_, 2);
+  EXPECT_DOUBLE_EQ(Sum(load::kRequests), 3);
+  EXPECT_DOUBLE_EQ(Sum(load::kBytes), 3 * 28 + 5);
+  EXPECT_EQ(slow(), 0U);
+}
+
+TEST_F(MeterTest, ALongRequestShowsBeforeItEnds) {
+  const auto replier = Begin();
+  driven_.Turn(kSecond);
+  driven_.Turn(kSecond);
+  EXPECT_DOUBLE_EQ(Sum(load::kSeconds), 2);
+  EXPECT_EQ(Sum(load::kRequests), 0);
+  replier->Ok({}, {});
+  EXPECT_DOUBLE_EQ(Sum(load::kSeconds), 2);
+  EXPECT_EQ(slow(), 1U);
+}
+
+TEST_F(MeterTest, AWaitAtALimitIsNeitherTimeNorSlow) {
+  const auto replier = Begin();
+  replier->OnLimited(2 * kSecond);
+  driven_.Turn(kSecond);
+  driven_.Turn(kSecond);
+  replier->Ok({}, {});
+  EXPECT_EQ(Sum(load::kSeconds), 0);
+  EXPECT_DOUBLE_EQ(Sum(load::kLimited), 1);
+  EXPECT_EQ(slow(), 0U);
+}
+
+TEST_F(MeterTest, LongWorkIsSlow) {
+  Served served;
+  served.work = load::Settings().slow_work;
+  Begin()->Ok({}, served);
+  EXPECT_EQ(slow(), 1U);
+}
+
+TEST_F(MeterTest, AResponseInPartsIsCountedAfterItsRequestIsGone) {
+  const auto next = [](std::string& out) { return out.append(100, 'x').size() < 200; };
+  Begin()->Parts(200, std::make_unique<MadeParts>(next, Served()));
+  std::string taken;
+  EXPECT_EQ(parts_->Take(taken), PartSource::Next::kMore);
+  driven_.Turn(kSecond);
+  EXPECT_DOUBLE_EQ(Sum(load::kBytes), 100);
+  EXPECT_EQ(parts_->Take(taken), PartSource::Next::kEnd);
+  parts_ = nullptr;
+  EXPECT_DOUBLE_EQ(Sum(load::kBytes), 228);
+  EXPECT_DOUBLE_EQ(Sum(load::kRequests), 1);
+}
+
+TEST_F(MeterTest, RepliersOutliveTheMeter) {
+  const auto first = Begin();
+  const auto second = Begin();
+  meter_ = nullptr;
+  first->Ok({}, {});
+  EXPECT_EQ(answers_, 1);
+}
+
+}  // namespace
+}  // namespace coppice::api
