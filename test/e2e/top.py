@@ -19,7 +19,8 @@ SOURCES = {"v1": "127.0.0.71", "l1": "127.0.0.72", "p1": "127.0.0.73"}
 ROOT = f"--user=root:{password_of('root')}"
 VALUE = b"a-private-value"
 ODD_KEY, ODD_KEY_SHOWN = b"/\x1b[2J<b>\n\xff/", r"/\x1b[2J<b>\x0a\xff/"
-ODD_USER, ODD_USER_SHOWN = "\x1b]0;<i>\u202e", r"\x1b]0;<i>\xe2\x80\xae"
+# A user name cannot have ASCII control characters.
+ODD_USER, ODD_USER_SHOWN = "\x9b2J<i>\u202e", r"\xc2\x9b2J<i>\xe2\x80\xae"
 BAD_LINES = [("a", 128, "no argument"), ("--sort=name", 128, "--sort must be"), ("--limit=-1", 128, "--limit must"),
              ("-w fields", 4, "not supported")]
 
@@ -177,14 +178,18 @@ def shows_names_as_text(cluster):
 
 
 def logs_slow_requests(cluster):
+    token = cluster.login("v1", ODD_USER).token
+    for batch in range(50):  # so many keys that a worker thread sorts them
+        puts = [{"request_put": {"key": ODD_KEY + b"many/%d/%d" % (batch, i), "value": VALUE}} for i in range(100)]
+        post(cluster, "v1", "kv/txn", token, success=puts)
     for name, source in SOURCES.items():
-        token = cluster.login(name, ODD_USER).token
+        reading = "(, reading .*)?" if name == "p1" else ", reading .*"  # a proxy hears of whole milliseconds
         pattern = (re.escape(f'slow request: Range of "{ODD_KEY_SHOWN}" to "{ODD_KEY_SHOWN[:-1]}0" by user '
                              f'"{ODD_USER_SHOWN}" from {source}:') +
-                   r"\d+ took \S+ \(waiting .*reading .*\): 1 keys? scanned, \d+ bytes in, \d+ bytes out")
+                   rf"\d+ took \S+ \(waiting \S+{reading}\): 500[01] keys scanned, \d+ bytes in, \d+ bytes out")
 
         def logged():
-            post(cluster, name, "kv/range", token, **prefix(ODD_KEY))
+            post(cluster, name, "kv/range", token, sort_target="VALUE", sort_order="DESCEND", limit=1, **prefix(ODD_KEY))
             return re.search(pattern, cluster.log_text(name))
         harness.eventually(logged)
     for line in cluster.log_text(*SOURCES).split("\n"):
