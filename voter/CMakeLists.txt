@@ -62,7 +62,6 @@ coppice_test(voter_test
     raft_driver_test.cc
     bootstrap/srv_discovery_test.cc
     sync_place_test.cc
-    attach/checks_test.cc
     bootstrap/admission_test.cc
     bootstrap/boot_test.cc
     bootstrap/new_cluster_test.cc
@@ -76,6 +75,10 @@ coppice_test(voter_test
     membership/member_rules_test.cc
     membership/silence_test.cc
   DEPS voter)
+
+coppice_test(attach_test
+  SOURCES attach/checks_test.cc attach/fence_test.cc attach/unreadable_test.cc
+  DEPS voter mvcc_testing)
 
 coppice_test(peer_metrics_test
   SOURCES peer_metrics_test.cc
