@@ -1,7 +1,7 @@
 #include <gtest/gtest.h>
 
 #include <memory>
-#include <string>
+#include <string_view>
 
 #include "common/api/errors.h"
 #include "common/mvcc/testing/harness.h"
@@ -19,22 +19,21 @@ class UnreadableCopyTest : public testing::Test {
 
   void Enter(mvcc::AttachMode mode) {
     ASSERT_EQ(store_.Apply(mvcc::AttachOp{.state = {mode}}).error, mvcc::Error::kNone);
+    store_.store().PublishFresh(clock_.now);
   }
-  // Reads the whole store, as the services of snapshots and hashes do.
+  // Asks for a view of the store, as the services of snapshots and hashes do.
   void Ask(api::Method method, Client& client) {
     api::Request request;
     request.method = method;
     request.consistency.mode = ReadMode::kSerializable;
-    Survey survey = [](const mvcc::ReadView& /*view*/, const api::ResponseHeader& /*header*/,
-                       mvcc::Effort& /*effort*/, std::string& response) {
-      response = "rows";
-      return mvcc::Error::kNone;
+    Question question = [](const mvcc::ReadView& /*view*/, std::unique_ptr<api::Replier> replier,
+                           const api::Served& served) {
+      const std::string_view rows = "rows";
+      replier->Ok({&rows, 1}, served);
     };
-    reads_.Add(request, 0, std::move(survey), std::make_unique<TestReplier>(client));
+    reads_.Add(request, 0, std::move(question), std::make_unique<TestReplier>(client));
     loop_.DriveWake();
     loop_.DriveTurn([this] { reads_.OnTurn(loop_.now()); });
-    while (host_.Work()) {
-    }
     store_.store().Quiesce(0, true);
   }
 
@@ -45,7 +44,7 @@ class UnreadableCopyTest : public testing::Test {
   NoCore core_;
   Client peer_;
   Client user_;
-  Reads reads_{loop_, {.host = &host_, .tuning = {}}, store_.store(), core_};
+  Reads reads_{loop_, {.host = &host_, .tuning = {}, .wake = [] {}}, store_.store(), core_};
 };
 
 TEST_F(UnreadableCopyTest, ALoadingNodeSendsSnapshotsWhileReadsWait) {
