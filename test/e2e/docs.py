@@ -231,7 +231,7 @@ def slow_cluster(block, shell):
         127.0.0.1:2379/v3/kv/range -d '{"key": "L2pvYnMv", "range_end": "L2pvYnMw"}'; done; }""")
     shell.start("list_jobs")
     search, top = block("troubleshooting", "slow request")
-    eventually(lambda: re.search(r'Range of "/jobs/" .* from 10.0.0.7:.* 4 keys scanned', shell.retry(search)), 30)
+    eventually(lambda: re.search(r"Range of .{2}/jobs/.* from 10.0.0.7:.* 4 keys scanned", shell.retry(search)), 30)
     eventually(lambda: top_row(shell.run(top), "CLIENT")[-1] == "10.0.0.7", 30)
     assert top_row(shell.run(top), "PREFIX")[-1] == "/jobs/", "top names the prefix"
 

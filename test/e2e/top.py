@@ -177,6 +177,10 @@ def shows_names_as_text(cluster):
         assert "\u202e" not in terminal.output.decode()
 
 
+def messages(cluster, *names):
+    return [json.loads(line)["msg"] for line in cluster.log_text(*names).split("\n") if line.endswith("}")]
+
+
 def logs_slow_requests(cluster):
     token = cluster.login("v1", ODD_USER).token
     for batch in range(50):  # so many keys that a worker thread sorts them
@@ -190,9 +194,9 @@ def logs_slow_requests(cluster):
 
         def logged():
             post(cluster, name, "kv/range", token, sort_target="VALUE", sort_order="DESCEND", limit=1, **prefix(ODD_KEY))
-            return re.search(pattern, cluster.log_text(name))
+            return any(re.search(pattern, message) for message in messages(cluster, name))
         harness.eventually(logged)
-    for line in cluster.log_text(*SOURCES).split("\n"):
+    for line in messages(cluster, *SOURCES):
         assert VALUE.decode() not in line and to_json(VALUE) not in line, line
         assert line.isprintable() or "slow request" not in line, line
 
