@@ -20,7 +20,7 @@ Frontend::Frontend(const Options& options, Tier tier, metrics::Registry& metrics
       throttle_(tier.arena.node, loop_, options.load.limits),
       limited_(tier.meter, throttle_),
       unlimited_(tier.meter, tier.arena.node),
-      locks_({loop_, unlimited_, tier.arena.events, tier.arena.wake_events}),
+      locks_({loop_, unlimited_, tier.arena.events, tier.arena.wake_events, &tier.arena.node}),
       range_stream_(loop_, limited_, options.edge.listener_defaults),
       snapshot_stream_(unlimited_),
       edge_(limited_, loop_, WithObserver(options.edge, tier.observer)),

@@ -60,7 +60,7 @@ void Accounting::Attribute(const Cause& cause, const Cost& cost, double weight) 
   sketches_[kConnections].Add(origin.connection(), weighted, total);
   sketches_[kUsers].Add(cause.user, weighted, total);
   if (cause.prefix) sketches_[kPrefixes].Add(*cause.prefix, weighted, total);
-  UpdateChances();
+  if (++samples_ % 16 == 0) UpdateChances();
 }
 
 // The current slice counts too, so that a burst after a pause is not all picked.
@@ -84,7 +84,7 @@ void Accounting::Advance(Time now) {
   }
   second_ = second;
   earlier_slices_ = {};
-  sketches_ = {};
+  for (Sketch& sketch : sketches_) sketch.Clear();
 }
 
 Cost Accounting::Total() const {

@@ -55,10 +55,11 @@ class Accounting {
  private:
   void Advance(Time now);
   void UpdateChances();
-  Cost Total() const;       // of the current second
-  Usage Current() const;    // the same, with names still in their compact form
+  Cost Total() const;     // of the current second
+  Usage Current() const;  // the same, with names still in their compact form
 
   Rng rng_{0};
+  std::uint32_t samples_ = 0;
   Time slice_end_ = 0;
   Cost slice_{};
   Cost chance_per_cost_{};

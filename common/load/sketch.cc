@@ -8,8 +8,16 @@
 
 namespace coppice::load {
 
+void Sketch::Clear() {
+  costs_.clear();
+  error_ = {};
+  last_ = nullptr;
+}
+
 void Sketch::Add(std::string_view name, const Cost& cost, const Cost& total) {
-  AddTo(costs_[ToAbsl(name.substr(0, kNameBytesMax))], cost);
+  name = name.substr(0, kNameBytesMax);
+  if (last_ == nullptr || last_->first != name) last_ = &*costs_.try_emplace(ToAbsl(name)).first;
+  AddTo(last_->second, cost);
   if (costs_.size() == kCapacity) DropLightHalf(total);
 }
 
@@ -31,6 +39,7 @@ void Sketch::DropLightHalf(const Cost& total) {
     costs_.erase(it);
   }
   AddTo(error_, dropped);
+  last_ = nullptr;
 }
 
 Ranking Sketch::Rank(const Cost& total) const {

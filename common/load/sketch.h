@@ -18,6 +18,11 @@ class Sketch {
  public:
   static constexpr std::size_t kCapacity = 256;
 
+  Sketch() = default;
+  Sketch(const Sketch&) = delete;
+  Sketch& operator=(const Sketch&) = delete;
+
+  void Clear();
   // `total` is that of the whole stream so far.
   void Add(std::string_view name, const Cost& cost, const Cost& total);
   Ranking Rank(const Cost& total) const;
@@ -28,6 +33,8 @@ class Sketch {
 
   absl::flat_hash_map<std::string, Cost> costs_;
   Cost error_{};
+  // Requests come in batches from one connection, so the last name often comes again.
+  decltype(costs_)::value_type* last_ = nullptr;
 };
 
 }  // namespace coppice::load

@@ -8,6 +8,7 @@
 #include "common/api/authenticator.h"
 #include "common/api/identity.h"
 #include "common/api/load/subject.h"
+#include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
 #include "common/base/log.h"
 #include "common/base/recycled.h"
@@ -15,6 +16,7 @@
 namespace coppice::api {
 namespace {
 
+constexpr std::uint64_t kNeverPostponedBytes = 1024;
 constexpr int kChargedPerTickMax = 1000;
 constexpr Micros kChargedAfter = 500 * kMillisecond;
 constexpr std::string_view kAbandoned = "the client canceled it, or its deadline passed";
@@ -109,6 +111,7 @@ class Meter::TrackedParts final : public PartSource {
   const std::unique_ptr<PartSource> source_;
 };
 
+// It asks for room before it counts a response, because the edge would drop one that has none.
 class Meter::TrackedReplier final : public Replier, public Recycled<TrackedReplier> {
  public:
   TrackedReplier(Meter& meter, const Request& request, std::unique_ptr<Replier> replier)
@@ -132,6 +135,7 @@ class Meter::TrackedReplier final : public Replier, public Recycled<TrackedRepli
   }
   void Ok(std::span<const std::string_view> pieces, const Served& served) override {
     for (const std::string_view piece : pieces) ticket_.bytes_out += piece.size();
+    if (ticket_.bytes_out > kNeverPostponedBytes && Postpone(ticket_.bytes_out)) return;
     ticket_.Finish(&served, {});
     replier_->Ok(pieces, served);
   }
@@ -144,6 +148,7 @@ class Meter::TrackedReplier final : public Replier, public Recycled<TrackedRepli
     replier_->FailNotProposed(status);
   }
   void Parts(std::uint64_t total, std::unique_ptr<PartSource> source) override {
+    if (total <= kAnswerBytesMax && Postpone(total)) return;
     if (ticket_.meter != nullptr) {
       source = std::make_unique<TrackedParts>(ticket_, std::move(source));
     }

@@ -19,7 +19,7 @@ class Identity;
 // Meter accounts for the requests and watch events of one loop's own clients, and logs their slow
 // requests (ADR 0045). What other nodes forward is counted there, before any merging.
 //
-// A request is counted when it ends. One that takes longer is also charged each second for its time
+// A request is counted when it ends. The 1,000 oldest are also charged each second for their time
 // and bytes so far. Thread: the loop's. The repliers that it makes may outlive it.
 class Meter {
  public:

@@ -44,7 +44,7 @@ class MeterTest : public testing::Test {
   // Like the edge's, it owns the request's bytes.
   struct Caller final : Replier {
     explicit Caller(MeterTest& of) : test(of) {}
-    bool Postpone(std::uint64_t /*bytes*/) override { return true; }
+    bool Postpone(std::uint64_t bytes) override { return bytes >= 1 << 20; }
     void Ok(std::span<const std::string_view> /*pieces*/, const Served& /*served*/) override {
       ++test.answers_;
     }
@@ -93,6 +93,15 @@ TEST_F(MeterTest, CountsEachRequestOnceHoweverItEnds) {
   EXPECT_DOUBLE_EQ(Sum(load::kRequests), 3);
   EXPECT_DOUBLE_EQ(Sum(load::kBytes), 3 * 28 + 5);
   EXPECT_EQ(slow(), 0U);
+}
+
+TEST_F(MeterTest, AResponseWithoutRoomIsNotCounted) {
+  const std::string large(1 << 20, 'x');
+  const std::string_view response = large;
+  Begin()->Ok({&response, 1}, {});
+  Begin()->Parts(large.size(), nullptr);
+  EXPECT_EQ(answers_, 0);
+  EXPECT_EQ(Sum(load::kRequests), 0);
 }
 
 TEST_F(MeterTest, ALongRequestShowsBeforeItEnds) {

@@ -6,6 +6,8 @@
 
 #include "common/api/authenticator.h"
 #include "common/api/errors.h"
+#include "common/api/wire/encode.h"
+#include "common/api/wire/parse.h"
 #include "common/api/wire/wire_scan.h"
 
 namespace coppice::api {
@@ -63,10 +65,12 @@ class Throttle::Settling final : public Replier {
   void Ok(std::span<const std::string_view> pieces, const Served& served) override {
     std::uint64_t bytes = 0;
     for (const std::string_view piece : pieces) bytes += piece.size();
+    if (Postpone(bytes)) return;  // a response that is dropped costs nothing
     Settle(bytes);
     replier_->Ok(pieces, served);
   }
   void Parts(std::uint64_t total, std::unique_ptr<PartSource> source) override {
+    if (total <= kAnswerBytesMax && Postpone(total)) return;
     Settle(total);
     replier_->Parts(total, std::move(source));
   }
@@ -145,6 +149,14 @@ void Throttle::Enqueue(Queue& queue, Micros wait, Waiting waiting) {
   turns_.At(due);
 }
 
+void Throttle::Release(const Request& request, std::unique_ptr<Replier> replier) {
+  if (request.bytes.size() > WriteWindow::kSmallBytes &&
+      !OnlyReads(request.method, request.bytes)) {
+    return large_writes_.Serve(request, std::move(replier));
+  }
+  node_.Serve(request, std::move(replier));
+}
+
 void Throttle::OnTurn(Time now) {
   for (Queue* const queue : {&delayed_, &refused_}) {
     for (int i = 0; i < kReleasedPerTurn && !queue->empty() && queue->begin()->first <= now; ++i) {
@@ -152,7 +164,7 @@ void Throttle::OnTurn(Time now) {
       if (!next.refusal.ok()) {
         next.replier->FailNotProposed(next.refusal);
       } else if (next.replier->IsAwaited()) {
-        node_.Serve(next.request, std::move(next.replier));
+        Release(next.request, std::move(next.replier));
       }
     }
     if (!queue->empty()) turns_.At(queue->begin()->first);

@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "common/api/node.h"
+#include "common/api/write_window.h"
 #include "common/io/loop.h"
 #include "common/io/turns.h"
 #include "common/load/rate_limits.h"
@@ -21,7 +22,7 @@ class Throttle final : public Node, private io::TurnTask {
 
   // `limits` may be null.
   Throttle(Node& node, io::Loop& loop, std::shared_ptr<load::RateLimits> limits)
-      : node_(node), turns_(loop, *this), limits_(std::move(limits)) {}
+      : node_(node), turns_(loop, *this), limits_(std::move(limits)), large_writes_(node, loop) {}
 
   void Serve(const Request& request, std::unique_ptr<Replier> replier) override {
     if (!limits_.Refresh()) return node_.Serve(request, std::move(replier));
@@ -42,11 +43,13 @@ class Throttle final : public Node, private io::TurnTask {
   void Identify(Request request, std::unique_ptr<Replier> replier);
   void Admit(const Request& request, std::unique_ptr<Replier> replier);
   void Enqueue(Queue& queue, Micros wait, Waiting waiting);
+  void Release(const Request& request, std::unique_ptr<Replier> replier);
   void OnTurn(Time now) override;
 
   Node& node_;
   io::Turns turns_;
   load::LimitsView limits_;
+  WriteWindow large_writes_;  // for delayed writes, which have left the edge's window
   const std::shared_ptr<Throttle*> self_ = std::make_shared<Throttle*>(this);
   // Apart, so that one client's refusals leave room for another's delays.
   Queue delayed_;

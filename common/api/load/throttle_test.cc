@@ -113,5 +113,18 @@ TEST_F(ThrottleTest, RefusesAtOnceWhenTooManyWait) {
   EXPECT_FALSE(Send()->refusal.ok());
 }
 
+TEST_F(ThrottleTest, DelayedLargeWritesStayWithinAWindow) {
+  SetLimit(100, 0);
+  const std::string large(WriteWindow::kWindowBytes / 4, 'x');
+  for (int i = 0; i < 100; ++i) Send();
+  for (int i = 0; i < 20; ++i) Send(Method::kPut, 7 * kSecond, 7, large);
+  served_.clear();
+  driven_.Turn(kSecond);
+  EXPECT_EQ(served_.size(), 4U);
+  served_.clear();
+  driven_.Turn();
+  EXPECT_EQ(served_.size(), 4U);
+}
+
 }  // namespace
 }  // namespace coppice::api

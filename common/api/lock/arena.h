@@ -18,6 +18,9 @@ struct Arena {
   Node& node;
   mvcc::WatchSource& events;
   std::function<void()> wake_events;  // to be called after each use of `events`
+  // For withdrawals, which are no client's requests and may begin after `node` is gone. Null:
+  // `node`.
+  Node* own_node = nullptr;
 };
 
 // etcd's Lock and Election services report a refused caller with the code Unknown.

@@ -193,7 +193,7 @@ void Contender::Leave() {
   newest.set_result(Compare::EQUAL);
   newest.set_version(version_);
   txn.add_success()->mutable_request_delete_range()->set_key(place_.key);
-  Withdraw(arena_.loop, arena_.node, txn.SerializeAsString());
+  Withdraw(loop_, own_node_, txn.SerializeAsString());
   delete this;
 }
 

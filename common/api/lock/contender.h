@@ -63,6 +63,9 @@ class Contender final : private OwnAnswers, private io::TurnTask {
   void OnTurn(Time now) override;
 
   Arena& arena_;
+  // An answer at shutdown may come after the arena is gone.
+  io::Loop& loop_ = arena_.loop;
+  Node& own_node_ = arena_.own_node != nullptr ? *arena_.own_node : arena_.node;
   rpc::Call* call_;  // null once it is over
   Identity identity_;
   Place place_;

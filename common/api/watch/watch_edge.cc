@@ -242,9 +242,9 @@ void WatchEdge::Drive(Stream& stream) {
   for (auto admissions = stream.session().TakeAdmissions(); !admissions.empty();
        admissions = stream.session().TakeAdmissions()) {
     for (WatchSession::Admission& admission : admissions) {
-      const bool limited = limits_.Refresh() && Limit(stream, admission);
-      stream.CountCreation(admission.range, limited);
-      if (limited) {
+      if (!limits_.Refresh()) {
+        stream.CountCreation(admission.range, /*limited=*/false);
+      } else if (Limit(stream, admission)) {
         if (stream.finished()) return;
         continue;
       }
@@ -274,9 +274,13 @@ bool WatchEdge::Limit(Stream& stream, const WatchSession::Admission& admission) 
   const auth::User* const user = stream.identity().access().user();
   const load::Buckets buckets = limits_.Match(user == nullptr ? std::string_view() : user->name,
                                               {stream.origin().high, stream.origin().low});
-  if (buckets.empty()) return false;
+  if (buckets.empty()) {
+    stream.CountCreation(admission.range, /*limited=*/false);
+    return false;
+  }
   const load::Verdict verdict =
       limits_.shared()->Reserve(buckets, loop_.now(), 0, load::kLimitWaitMax);
+  stream.CountCreation(admission.range, verdict.refused_by != nullptr || verdict.wait > 0);
   Status status;
   if (verdict.refused_by != nullptr) {
     // ResourceExhausted would end the stream with all its other watches.
