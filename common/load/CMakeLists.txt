@@ -1,7 +1,7 @@
 # Who causes the load: accounting, the slow-request log and rate limits.
 coppice_library(load
   SOURCES accounting.cc limiter.cc rate_limits.cc sketch.cc slow_log.cc usage.cc
-  DEPS io base absl::flat_hash_map)
+  DEPS auth io base absl::flat_hash_map)
 
 coppice_test(load_test
   SOURCES accounting_test.cc limiter_test.cc slow_log_test.cc usage_test.cc

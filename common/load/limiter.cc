@@ -11,7 +11,7 @@ std::uint64_t LeadingOnes(int count) {
   return count <= 0 ? 0 : ~std::uint64_t{0} << (64 - std::min(count, 64));
 }
 
-double CostOf(double amount, std::uint64_t rate) {
+double CostOf(double amount, auto rate) {
   return rate == 0 ? 0 : amount * kSecond / static_cast<double>(rate);
 }
 

@@ -32,7 +32,7 @@ struct Limit {
   std::string name;
   std::string user;                // empty: any
   std::optional<Network> network;  // none: any
-  std::uint64_t requests = 0;      // per second; 0: unlimited
+  double requests = 0;             // per second; 0: unlimited
   std::uint64_t bytes = 0;         // of requests and responses, likewise
 
   bool Matches(std::string_view caller, const Address& address) const {

@@ -33,13 +33,14 @@ void LimitsView::Copy() {
   const std::lock_guard lock(limits_->mutex_);
   version_ = limits_->version_;
   buckets_ = limits_->buckets_;
-  names_users_ = std::any_of(buckets_.begin(), buckets_.end(),
-                             [](const auto& bucket) { return !bucket->limit.user.empty(); });
 }
 
-Buckets LimitsView::Match(std::string_view user, const Address& address) const {
+Buckets LimitsView::Match(const auth::Access& caller, const Address& address) const {
+  const std::string_view user = caller.user() == nullptr ? std::string_view() : caller.user()->name;
+  const bool root = !user.empty() && caller.CheckRoot() == mvcc::Error::kNone;
   Buckets matching;
   for (const auto& bucket : buckets_) {
+    if (root && bucket->limit.user.empty()) continue;
     if (bucket->limit.Matches(user, address)) matching.push_back(bucket);
   }
   return matching;

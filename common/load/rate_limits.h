@@ -5,10 +5,10 @@
 #include <memory>
 #include <mutex>
 #include <optional>
-#include <string_view>
 #include <utility>
 #include <vector>
 
+#include "common/auth/access.h"
 #include "common/base/status.h"
 #include "common/load/limiter.h"
 
@@ -52,8 +52,8 @@ class LimitsView {
     if (limits_->version_.load(std::memory_order_relaxed) != version_) Copy();
     return !buckets_.empty();
   }
-  bool names_users() const { return names_users_; }
-  Buckets Match(std::string_view user, const Address& address) const;
+  // Only a limit that names the user applies to root, who must be able to clean up.
+  Buckets Match(const auth::Access& caller, const Address& address) const;
   const std::shared_ptr<RateLimits>& shared() const { return limits_; }
 
  private:
@@ -62,7 +62,6 @@ class LimitsView {
   const std::shared_ptr<RateLimits> limits_;
   std::uint64_t version_ = 0;
   Buckets buckets_;
-  bool names_users_ = false;
 };
 
 // Returns the ResourceExhausted error that names the limit.

@@ -36,14 +36,18 @@ std::string Phases(const SlowRequest& request) {
 }  // namespace
 
 std::string Describe(const SlowRequest& request) {
+  const bool on_unix_socket = request.origin.port == 0 && request.origin.low == 0;
   std::string out = fmt::format("slow request: {}", request.method);
   if (request.operations > 1) out += fmt::format(" with {} operations, one", request.operations);
   if (request.key) out += " of " + InQuotes(*request.key);
   if (!request.range_end.empty()) out += " to " + InQuotes(request.range_end);
   if (!request.user.empty()) out += " by user " + InQuotes(request.user);
-  out += fmt::format(" from {} took {} ({}): ",
-                     request.origin.port == 0 ? "a Unix socket" : request.origin.ToString(),
-                     Elapsed(request.took), Phases(request));
+  out +=
+      fmt::format(" from {} took {}", on_unix_socket ? "a Unix socket" : request.origin.ToString(),
+                  Elapsed(request.took));
+  // A failure does not tell whether the request had waited or worked.
+  const bool phases_known = request.error.empty() || request.work > 0 || request.sending > 0;
+  out += phases_known ? fmt::format(" ({}): ", Phases(request)) : ": ";
   if (request.keys > 0) out += fmt::format("{} keys scanned, ", request.keys);
   out += fmt::format("{} bytes in, {} bytes out", request.bytes_in, request.bytes_out);
   if (request.served_by != NodeId()) {

@@ -26,6 +26,12 @@ TEST(SlowLog, ALineSaysWhoWhatAndWhereTheTimeWent) {
             "500 bytes out, served by node 8e");
 }
 
+TEST(SlowLog, AFailureIsNotCalledAWait) {
+  EXPECT_EQ(Describe({.method = "Range", .origin = {0, 0x8e, 0}, .took = kSecond, .error = "late"}),
+            R"(slow request: Range from node 8e took 1.000s: 0 bytes in, 0 bytes out, )"
+            R"(failed with "late")");
+}
+
 TEST(SlowLog, KeysAndNamesStayShortText) {
   const std::string key = "\n\x1b\xff" + std::string(1 << 20, 'k');
   const std::string line = Describe({.method = "Put", .key = key, .user = "a\" from"});

@@ -94,6 +94,7 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
                  settings.host->MakeOffload(loop, "json")},
                 metrics),
       grant_(settings.tuning.read_grant) {
+  node_.state().reads().SetMeter(meter_);
   requests_.SetRegistry(&registry_);
   requests_.SetRules(&rules_);
   if (settings.tracing != nullptr) requests_.SetTracer(&settings.tracing->tracer);

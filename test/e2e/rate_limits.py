@@ -108,6 +108,11 @@ def a_user_is_limited(nodes, tokens):
         assert REFUSED in hurried(client, "--user=batch job:pw", "get", "k").stderr
         etcdctl(client, AS_ROOT, "get", "k")
         etcdctl(client, "--user=batch job:pw", "user", "list")
+    etcdctl(voter, AS_ROOT, "user", "add", "plain:pw")
+    set_limits("all network=::/0 requests=0.02\nother user=other bytes=1\n", "rate limits in force", ": 2")
+    hurried(voter, "--user=plain:pw", "get", "k")
+    assert REFUSED in hurried(voter, "--user=plain:pw", "get", "k").stderr
+    etcdctl(voter, AS_ROOT, "del", "--prefix", "k")  # root can clean up
 
 
 def a_bad_file_stops_the_start(nodes):

@@ -193,7 +193,7 @@ def logs_slow_requests(cluster):
                    rf"\d+ took \S+ \(waiting \S+{reading}\): 500[01] keys scanned, \d+ bytes in, \d+ bytes out")
 
         def logged():
-            post(cluster, name, "kv/range", token, sort_target="VALUE", sort_order="DESCEND", limit=1, **prefix(ODD_KEY))
+            post(cluster, name, "kv/range", token, sort_target="VALUE", limit=1, **prefix(ODD_KEY))
             return any(re.search(pattern, message) for message in messages(cluster, name))
         harness.eventually(logged)
     for line in messages(cluster, *SOURCES):

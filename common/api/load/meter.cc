@@ -254,6 +254,14 @@ void Meter::LogSlow(const Ticket& ticket, const Served& served, std::string_view
   }));
 }
 
+void Meter::LogAbandoned(load::SlowRequest read, const Principal& principal) {
+  if (read.work < settings_.slow_work) return;
+  read.user = UserOf(principal);
+  read.error = "the client left during the read";
+  WriteSlowLine(slow_log_.Add(read));
+  if (timer_ == 0) ArmTimer();
+}
+
 void Meter::ArmTimer() {
   timer_ = loop_.RunAt(loop_.now() + kSecond, [this] { Tick(); });
 }

@@ -38,6 +38,10 @@ class Meter {
     if (weight > 0) AttributeWatch(caller, key, cost, weight);
   }
 
+  // Logs a read, also a forwarded one, whose client left while a worker thread was reading. The
+  // client's own line cannot say that.
+  void LogAbandoned(load::SlowRequest read, const Principal& principal);
+
   load::Usage Report() { return accounting_.Report(loop_.now()); }
 
  private:

@@ -6,9 +6,9 @@
 
 #include "common/api/authenticator.h"
 #include "common/api/errors.h"
+#include "common/api/load/subject.h"
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
-#include "common/api/wire/wire_scan.h"
 
 namespace coppice::api {
 namespace {
@@ -16,20 +16,23 @@ namespace {
 constexpr int kReleasedPerTurn = 64;  // of each queue, so that other clients get their turns
 
 // `etcdctl endpoint health` reads this key.
-bool ReadsHealthKey(std::string_view range) {
-  std::string_view key;
-  std::string_view end;
-  for (FieldScanner fields(range); fields.Next();) {
-    if (fields.tag() == WireTag(1, WireType::kBytes)) key = fields.bytes();
-    if (fields.tag() == WireTag(2, WireType::kBytes)) end = fields.bytes();
-  }
-  return key == "health" && end.empty();
+bool ReadsHealthKey(const Request& request) {
+  const Subject subject = SubjectOf(request.method, request.bytes);
+  return subject.key == "health" && subject.range_end.empty();
+}
+
+// Client libraries unlock with these. A refusal would block the next holder, who is not limited.
+bool MayReleaseALock(const Request& request) {
+  return request.method == Method::kLeaseRevoke ||
+         (request.method == Method::kDeleteRange &&
+          request.bytes.size() <= WriteWindow::kSmallBytes &&
+          SubjectOf(request.method, request.bytes).range_end.empty());
 }
 
 bool IsSubjectToLimits(const Request& request) {
   switch (request.method) {
     case Method::kRange:
-      return !ReadsHealthKey(request.bytes);
+      return !ReadsHealthKey(request);
     case Method::kPut:
     case Method::kDeleteRange:
     case Method::kTxn:
@@ -94,7 +97,7 @@ class Throttle::Settling final : public Replier {
 // A JWT names its user only once its signature has been checked.
 void Throttle::Identify(Request request, std::unique_ptr<Replier> replier) {
   if (!IsSubjectToLimits(request)) return node_.Serve(request, std::move(replier));
-  Authenticator* const users = limits_.names_users() ? authenticator() : nullptr;
+  Authenticator* const users = authenticator();
   if (users == nullptr || users->Screen(request.principal)) {
     return Admit(request, std::move(replier));
   }
@@ -111,11 +114,10 @@ void Throttle::Identify(Request request, std::unique_ptr<Replier> replier) {
 }
 
 void Throttle::Admit(const Request& request, std::unique_ptr<Replier> replier) {
-  Authenticator* const users = limits_.names_users() ? authenticator() : nullptr;
-  const auth::User* const user =
-      users == nullptr ? nullptr : users->AccessOf(users->rules(), request.principal).user();
-  const load::Buckets buckets = limits_.Match(user == nullptr ? std::string_view() : user->name,
-                                              {request.origin.high, request.origin.low});
+  Authenticator* const users = authenticator();
+  const load::Buckets buckets = limits_.Match(
+      users == nullptr ? auth::Access() : users->AccessOf(users->rules(), request.principal),
+      {request.origin.high, request.origin.low});
   if (buckets.empty()) return node_.Serve(request, std::move(replier));
 
   const Time now = turns_.loop().now();
@@ -125,10 +127,11 @@ void Throttle::Admit(const Request& request, std::unique_ptr<Replier> replier) {
       buckets, now, request.bytes.size(),
       delayed_.size() < kWaitingMax ? std::min(patience, load::kLimitWaitMax) : 0);
   if (verdict.refused_by != nullptr) {
-    Status refusal = load::RefusalBy(*verdict.refused_by);
+    const Status refusal = load::RefusalBy(*verdict.refused_by);
     if (refused_.size() < kWaitingMax) {
-      return Enqueue(refused_, std::min(patience, load::kRefusalDelay),
-                     {request, std::move(replier), std::move(refusal)});
+      return Enqueue(
+          refused_, std::min(patience, load::kRefusalDelay),
+          {request, std::move(replier), MayReleaseALock(request) ? OkStatus() : refusal});
     }
     replier->OnLimited(0);
     return replier->FailNotProposed(refusal);

@@ -34,7 +34,7 @@ class ThrottleTest : public testing::Test, public Node {
     driven_.Turn();
     SetLimit(1, 0);
   }
-  void SetLimit(std::uint64_t requests, std::uint64_t bytes) {
+  void SetLimit(double requests, std::uint64_t bytes) {
     limits_->Set({{"slow", "", load::Network{{0, 7}}, requests, bytes}});
   }
   void Serve(const Request&, std::unique_ptr<Replier> replier) override {
@@ -111,6 +111,20 @@ TEST_F(ThrottleTest, ChargesResponses) {
 TEST_F(ThrottleTest, RefusesAtOnceWhenTooManyWait) {
   for (std::size_t i = 0; i < Throttle::kWaitingMax + 3; ++i) ASSERT_TRUE(Send()->refusal.ok());
   EXPECT_FALSE(Send()->refusal.ok());
+}
+
+TEST_F(ThrottleTest, AnUnlockIsDelayedButNotRefused) {
+  SetLimit(0.1, 0);
+  Send();
+  const auto put = Send();
+  const auto one = Send(Method::kDeleteRange, 7 * kSecond, 7, "\x0a\x01k");
+  const auto many = Send(Method::kDeleteRange, 7 * kSecond, 7, "\x0a\x01k\x12\x01l");
+  const auto revoke = Send(Method::kLeaseRevoke);
+  EXPECT_EQ(served_.size(), 1U);
+  driven_.Turn(kSecond);
+  EXPECT_EQ(served_.size(), 3U);
+  EXPECT_TRUE(one->refusal.ok() && revoke->refusal.ok());
+  EXPECT_FALSE(put->refusal.ok() || many->refusal.ok());
 }
 
 TEST_F(ThrottleTest, DelayedLargeWritesStayWithinAWindow) {

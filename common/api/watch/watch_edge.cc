@@ -263,7 +263,7 @@ void WatchEdge::Drive(Stream& stream) {
 
 // Charges a new watch to the rate limits. Returns true if it waits, and then calls Resume.
 bool WatchEdge::Limit(Stream& stream, const WatchSession::Admission& admission) {
-  if (limits_.names_users() && !stream.identity().screened()) {
+  if (!stream.identity().screened()) {
     // The stream owns the identity, and so outlives the callback.
     stream.identity().AfterScreening([this, &stream, admission](const Status& status) {
       if (stream.finished() || (status.ok() && Limit(stream, admission))) return;
@@ -271,9 +271,8 @@ bool WatchEdge::Limit(Stream& stream, const WatchSession::Admission& admission) 
     });
     return true;
   }
-  const auth::User* const user = stream.identity().access().user();
-  const load::Buckets buckets = limits_.Match(user == nullptr ? std::string_view() : user->name,
-                                              {stream.origin().high, stream.origin().low});
+  const load::Buckets buckets =
+      limits_.Match(stream.identity().access(), {stream.origin().high, stream.origin().low});
   if (buckets.empty()) {
     stream.CountCreation(admission.range, /*limited=*/false);
     return false;

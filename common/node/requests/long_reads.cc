@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "common/api/errors.h"
+#include "common/api/load/meter.h"
 #include "common/base/check.h"
 #include "common/base/mutant.h"
 #include "common/node/requests/long_read.h"
@@ -61,6 +62,7 @@ class Reads::LongRead final : public SideJob {
   void Done() override {
     if (auth::IsRefusal(error_)) return reads_.Refuse(std::move(read_), error_);
     served_.work = reads_.io_loop_.now() - began_;
+    if (!IsAwaited() && reads_.meter_ != nullptr) LogAbandoned();
     api::Replier& replier = *read_->replier;
     if (too_large_) return replier.Fail(api::TooLargeToSend());
     if (effort_.no_room()) return replier.Fail(NoRoom());
@@ -80,6 +82,21 @@ class Reads::LongRead final : public SideJob {
   }
 
  private:
+  void LogAbandoned() {
+    load::SlowRequest slow{.method = read_->activity.what,
+                           .origin = read_->activity.origin,
+                           .took = reads_.io_loop_.now() - read_->admitted,
+                           .work = served_.work,
+                           .keys = served_.keys,
+                           .bytes_in = read_->activity.bytes,
+                           .served_by = served_.by};
+    if (const auto* range = std::get_if<mvcc::RangeOp>(&read_->body)) {
+      slow.key = range->range.begin;
+      slow.range_end = range->range.end;
+    }
+    reads_.meter_->LogAbandoned(slow, read_->principal);
+  }
+
   // A response that is in memory leaves at the client's pace as well.
   void SendWhole(api::Replier& replier) {
     struct Whole {

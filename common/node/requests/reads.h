@@ -26,6 +26,10 @@
 #include "common/replica/read/pacer.h"
 #include "common/replica/read/read_queue.h"
 
+namespace coppice::api {
+class Meter;
+}
+
 namespace coppice::node {
 
 // Answers something that is read from a view but is no Range or Txn (a member list), or sees to it
@@ -66,6 +70,7 @@ class Reads {
   Reads(io::Loop& io_loop, const Options& options, mvcc::Store& store, CorePort& core);
   ~Reads();
 
+  void SetMeter(api::Meter& meter) { meter_ = &meter; }  // it logs abandoned long reads
   void SetFacts(FactsPtr facts);
   void Add(const api::Request& request, Revision revision, ReadBody&& body,
            std::unique_ptr<api::Replier> replier);
@@ -120,6 +125,7 @@ class Reads {
   const Options options_;
   mvcc::Store& store_;
   CorePort& core_;
+  api::Meter* meter_ = nullptr;
   FactsPtr facts_;
   replica::ReadQueue queue_;
   std::array<Time, replica::ReadQueue::kSlots> asked_at_{};

@@ -8,11 +8,13 @@
 #include <array>
 #include <charconv>
 #include <chrono>
+#include <cmath>
 #include <optional>
 #include <set>
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
@@ -25,6 +27,7 @@ namespace {
 constexpr off_t kLimitsFileBytesMax = 1 << 20;
 constexpr std::size_t kLimitsMax = 256;  // each request is compared with all of them
 constexpr std::size_t kLimitNameMax = 64;
+constexpr double kLimitRequestsMin = 0.02;  // one request must cost less than kLimitDebtMax
 constexpr std::chrono::milliseconds kLimitsPollInterval{500};
 
 Status BadLimit(const std::string& cause) {
@@ -52,6 +55,10 @@ StatusOr<std::vector<std::string>> SplitLimitWords(std::string_view line) {
     if (line[i] == '"') {
       quoted = !quoted;
       continue;
+    }
+    // Otherwise user='a' or user=a,b would match nobody, silently.
+    if (!quoted && (line[i] == '\'' || line[i] == ',' || line.substr(i).starts_with("\u201c"))) {
+      return BadLimit("a comma, a single quote or a curly quote must be within double quotes");
     }
     if (quoted && line[i] == '\\' && i + 1 < line.size()) ++i;
     words.back() += line[i];
@@ -96,8 +103,10 @@ Status SetLimitField(std::string_view key, std::string_view value, load::Limit& 
     limit.network = ParseLimitNetwork(value);
     if (!limit.network) return BadLimitWord(value, "is not an IP address or a CIDR network");
   } else if (key == "requests") {
-    limit.requests = ParseLimitDecimal(value).value_or(0);
-    if (limit.requests == 0) return BadLimitWord(value, "is not a positive integer");
+    if (!absl::SimpleAtod(ToAbsl(value), &limit.requests) || !std::isfinite(limit.requests) ||
+        limit.requests < kLimitRequestsMin) {
+      return BadLimitWord(value, "is not a number of at least 0.02");
+    }
   } else if (key == "bytes") {
     limit.bytes = ParseSizeValue<std::uint64_t>(value).value_or(0);
     if (limit.bytes == 0) return BadLimitWord(value, "is not a positive size, such as 10MiB");

@@ -11,11 +11,11 @@ namespace {
 
 TEST(LimitsFile, ReadsUsersAndNetworks) {
   const auto limits = ParseLimits(
-      "\xEF\xBB\xBF# batch jobs\r\n\r\nbatch\tuser=\"e \\\"#l\" requests=200 bytes=10MiB # why\r\n"
+      "\xEF\xBB\xBF# batch jobs\r\n\r\nbatch\tuser=\"e \\\"#l\" requests=0.5 bytes=10MiB # why\r\n"
       "v4 network=10.2.0.0/16 requests=1\nv6 network=fd00::/8 bytes=1\none network=::1 bytes=1");
   ASSERT_TRUE(limits.ok()) << limits.status();
   ASSERT_EQ(limits->size(), 4U);
-  EXPECT_EQ((*limits)[0], (load::Limit{"batch", "e \"#l", std::nullopt, 200, 10 << 20}));
+  EXPECT_EQ((*limits)[0], (load::Limit{"batch", "e \"#l", std::nullopt, 0.5, 10 << 20}));
   EXPECT_TRUE((*limits)[1].Matches("", {0, 0xffff0a02ff01}));
   EXPECT_FALSE((*limits)[1].Matches("", {0, 0xffff0a030001}));
   EXPECT_TRUE((*limits)[2].Matches("", {0xfd12ULL << 48, 5}));
@@ -33,7 +33,10 @@ TEST(LimitsFile, ErrorsNameTheLineAndTheCause) {
       {"a requests=1", "a limit needs user= or network="},
       {"a user= requests=1", "user= needs a name"},
       {"a user=b user=c", "\"user\" is given twice"},
-      {"a user=b requests=0", "\"0\" is not a positive integer"},
+      {"a user=b requests=0", "\"0\" is not a number of at least 0.02"},
+      {"a user=b requests=nan", "\"nan\" is not a number"},
+      {"a user='b' requests=1", "a comma, a single quote"},
+      {"a user=b,c requests=1", "a comma, a single quote"},
       {"a user=b bytes=-1", "\"-1\" is not a positive size"},
       {"a network=10.0.0.0/33", "\"10.0.0.0/33\" is not an IP address"},
       {"a \x1b=1", "\"\\x1b\" is not user"},
