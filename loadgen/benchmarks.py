@@ -183,7 +183,8 @@ def open_run(args: argparse.Namespace, plan: Plan) -> tuple[Json, Path]:
     if args.only and args.out and path.exists() and set(json.loads(path.read_bytes())["rows"]) - set(args.only):
         raise RuntimeError(f"{path} has other rows, which would be lost; use --redo or another --out")
     if not (args.redo or args.redraw):
-        run: Json = {**results.provenance(), "peer": peer_of(plan), "plan": dataclasses.asdict(plan), "rows": {}}
+        run: Json = {**results.provenance(), "peer": peer_of(plan), "plan": dataclasses.asdict(plan), "rows": {},
+                     "known_rows": list(ROWS)}
         complete = plan == Plan() and not args.only
         return run, args.out or Path(ROOT if complete else tempfile.mkdtemp(prefix="coppice-benchmarks-"))
     run = json.loads(path.read_bytes())

@@ -39,6 +39,11 @@ def names_in(*sections: str) -> list[str]:
     return [row.name for section in SECTIONS if section.name in sections for row in section.rows]
 
 
+def known(run: Json, names: Sequence[str]) -> list[str]:
+    """Drops the rows that were added to the driver after the run."""
+    return [name for name in names if name in run.get("known_rows", run["rows"])]
+
+
 def left_out(run: Json) -> list[str]:
     """Returns the rows that cannot be measured with the run's peer."""
     version = re.match(r"etcd (\d+)\.(\d+)\.(\d+)", run["peer"])
@@ -103,7 +108,7 @@ def incomplete(run: Json, names: Sequence[str]) -> list[str]:
 
 def warnings(run: Json) -> str:
     text = "\n**This is a smoke run at reduced sizes. Its figures mean nothing.**\n" if run["plan"]["scale"] < 1 else ""
-    if missing := incomplete(run, [*ROWS, SCALE_OUT]):
+    if missing := incomplete(run, [*known(run, list(ROWS)), SCALE_OUT]):
         text += f"\n**Measurements with failed or missing rounds: {len(missing)}.**\n"
     return text
 
@@ -125,8 +130,9 @@ def fields(run: Json) -> Json:
         "latency": table(["Reads/s", "Coppice p50", "etcd p50", "Coppice p99", "etcd p99"], [
             [label(run, name), *both(run, name, "p50_ms"), *both(run, name, "p99_ms")]
             for name in names_in("latency")]),
-        "operation": table(["Measurement", *head], [[label(run, name), *compared(run, name, ROWS[name].value)]
-                                                    for name in names_in("failover", "footprint", "large", "limits")]),
+        "operation": table(["Measurement", *head], [
+            [label(run, name), *compared(run, name, ROWS[name].value)]
+            for name in known(run, names_in("failover", "footprint", "large", "limits"))]),
         "read_leases": table(["Latency, ms", "Leased", "Linearizable", "etcd"], [
             [text, both(run, "far-reader", value, "leased")[0], *both(run, "far-reader", value)]
             for text, value in (("Read, p50", "p50_ms"), ("Read, p99", "p99_ms"), ("Write, p50", "write_ms"))]),
