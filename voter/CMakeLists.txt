@@ -77,7 +77,7 @@ coppice_test(voter_test
   DEPS voter)
 
 coppice_test(attach_test
-  SOURCES attach/checks_test.cc attach/fence_test.cc attach/unreadable_test.cc
+  SOURCES attach/checks_test.cc attach/copier_test.cc attach/fence_test.cc attach/unreadable_test.cc
   DEPS voter mvcc_testing)
 
 coppice_test(peer_metrics_test

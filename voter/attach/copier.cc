@@ -98,7 +98,15 @@ void Copier::Step(Proposer& log, bool may_copy) {
   proposed_since_ = kNever;
   if (!began_ && received() != 0) Begin();
   if (overlap_ == Overlap::kAwaited && !gap_->empty()) CheckOverlap();
-  if (!began_ || overlap_ != Overlap::kNone || !may_copy || !calls_.failure().empty()) return;
+  if (!began_ || overlap_ != Overlap::kNone || !calls_.failure().empty()) return;
+  if (!may_copy) {
+    // A compaction may end the shortage of memory that has paused the copy.
+    mvcc::MirrorOp op;
+    op.compaction = CompactionDue(context_.replica.revision);
+    const bool loading = loader_ || context_.replica.mode() == mvcc::AttachMode::kLoading;
+    if (op.compaction != 0 && !loading) log.Propose(std::move(op));
+    return;
+  }
   if (loader_ && !loader_->Step(log)) return;
   loader_.reset();
   if (gap_ && !gap_->open() && context_.replica.revision >= gap_end_) gap_.reset();
@@ -127,9 +135,14 @@ void Copier::Copy(Feed& feed, Proposer& log) {
     reached = next.revision;
     std::move(next.rows.begin(), next.rows.end(), std::back_inserter(op.rows));
   }
-  const Revision compaction = barrier_.newest().compaction;
-  if (compaction > replica.compaction && compaction <= reached) op.compaction = compaction;
+  op.compaction = CompactionDue(reached);
   if (!op.rows.empty() || op.compaction != 0) log.Propose(std::move(op));
+}
+
+// Returns etcd's compaction if the store lacks it and can take it at revision `reached`; else 0.
+Revision Copier::CompactionDue(Revision reached) const {
+  const Revision compaction = barrier_.newest().compaction;
+  return compaction > context_.replica.compaction && compaction <= reached ? compaction : 0;
 }
 
 void Copier::Stage(Feed& feed, Proposer& log) {

@@ -20,13 +20,13 @@ class Copier {
   Copier(Context& context, Calls& calls, const Barrier& barrier, const mvcc::Store& store,
          const Limits& limits);
 
-  // Proposes something only if `log` is idle and `may_copy`.
+  // Proposes something only if `log` is idle. Without `may_copy`, that can only be a compaction.
   void Step(Proposer& log, bool may_copy);
   Time NextDeadline() const {
     return live_.has_work() || (gap_ && gap_->has_work()) ? context_.now + 1 : silent_at_;
   }
 
-  bool caught_up() const { return began_ && !gap_ && !loader_; }
+  bool caught_up() const { return began_ && !gap_ && !loader_ && live_.open(); }
   Revision received() const { return live_.received(); }
   // When the oldest revision arrived that is not applied; kNever if there is none.
   Time waiting_since() const;
@@ -38,6 +38,7 @@ class Copier {
   void CheckOverlap();
   void CheckSilence();
   void Copy(Feed& feed, Proposer& log);
+  Revision CompactionDue(Revision reached) const;
   void Stage(Feed& feed, Proposer& log);
 
   Context& context_;

@@ -165,7 +165,10 @@ void Cutover::Compare(Session& session) {
 
 void Cutover::StepPreparing(Session& session, Proposer& log) {
   const Replica& replica = context_.replica;
-  if (replica.mode() != AttachMode::kFollowing) return Fail("etcd was too far ahead");
+  if (replica.mode() != AttachMode::kFollowing) {
+    session.calls.Cancel(download_);
+    return Fail("etcd was too far ahead, or made a very large change");
+  }
   if (attempt_->snapshot && replica.revision >= attempt_->snapshot->revision()) Compare(session);
   const auth::RulesPtr& rules = attempt_->rules;
   if (rules == nullptr || !log.idle()) return;

@@ -98,7 +98,8 @@ void Driver::ReadStore() {
 }
 
 void Driver::StepAttached(Time now, voter::RaftDriver::Output& done, node::Log::Output& output) {
-  if (stale_) ReadStore();
+  // A shortage can end without an entry, as compacted rows are freed.
+  if (stale_ || (attached_ && !replica_.memory_shortage.empty())) ReadStore();
   const raft::Status& status = env_.raft.status();
   const bool leads = status.role == raft::Role::kLeader && !refused_;
   if (follower_ != nullptr && (!leads || status.term != term_)) {

@@ -162,6 +162,7 @@ void Follower::LogDivergence() {
               divergence_);
   if (state.mode == mvcc::AttachMode::kFencing) {
     COPPICE_LOG(kError, "attach: etcd may still have the cutover's alarm; disarm it by hand");
+    divergence_.insert(0, "disarm the cutover's alarm in etcd; ");
   }
   state.mode = mvcc::AttachMode::kDiverged;
   state.reason = divergence_;

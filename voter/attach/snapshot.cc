@@ -9,6 +9,7 @@
 #include "common/backup/etcd_auth.h"
 #include "common/backup/etcd_rows.h"
 #include "common/base/coding.h"
+#include "common/base/log.h"
 #include "common/mvcc/etcd_row.h"
 
 namespace coppice::attach {
@@ -172,6 +173,9 @@ StatusOr<std::vector<mvcc::Lease>> Snapshot::Leases() const {
 StatusOr<auth::RulesPtr> Snapshot::Rules() const {
   COPPICE_ASSIGN_OR_RETURN(const backup::RestoredAuth restored,
                            backup::ReadAuth(reader_.bolt(), /*without_auth=*/false));
+  for (const std::string& warning : restored.warnings) {
+    COPPICE_LOG(kWarn, "attach: after a cutover: {}", warning);
+  }
   return auth::LoadRules([&](std::string_view prefix, const auth::RowVisitor& visit) {
     for (const mvcc::MetaWrite& row : restored.rows) {
       if (row.key.starts_with(prefix)) visit(row.key, row.value);
