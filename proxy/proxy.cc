@@ -230,7 +230,9 @@ void Proxy::Shutdown() {
   }
   // Clients of a cluster that is gone have nothing to wait for.
   listeners_.Drain(replaced ? 0 : options_.flags.shutdown_delay,
-                   [this](int index, process::ClientListeners::Done done) {
+                   [this, replaced](int index, process::ClientListeners::Done done) {
+                     if (index == 0 && !replaced)
+                       done = [this, done] { status_page_->AnnounceStop(done); };
                      loop(index).Drain(kDrainGrace, std::move(done));
                    });
 }

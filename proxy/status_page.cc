@@ -48,6 +48,11 @@ std::unique_ptr<rpc::Server> StatusPage::MakeServer(std::function<replica::Regis
   return page_->MakeServer(process::MetricsServerOptions(proxy_.runtime()), first.Http());
 }
 
+void StatusPage::AnnounceStop(std::function<void()> done) {
+  ProxyLoop& first = proxy_.loop(0);
+  stop_notice_.emplace(first.loop(), first.transport(), MakeRoster({}), std::move(done));
+}
+
 void StatusPage::ReadLoop(int index, ui::Figures& own) const {
   ProxyLoop& loop = proxy_.loop(index);
   if (index == 0) {

@@ -10,6 +10,7 @@
 #include "common/rpc/server.h"
 #include "common/ui/page_server.h"
 #include "common/ui/sampler.h"
+#include "common/ui/stop_notice.h"
 
 namespace coppice::proxy {
 
@@ -25,6 +26,8 @@ class StatusPage {
   // The server of the metrics port. `own` describes this proxy while it is not registered.
   std::unique_ptr<rpc::Server> MakeServer(std::function<replica::Registration()> own,
                                           const process::CommonFlags& flags);
+  // Sends a ui::StopNotice, then calls `done`. Thread: the first loop's.
+  void AnnounceStop(std::function<void()> done);
 
  private:
   // These run on the loop that they read.
@@ -36,6 +39,7 @@ class StatusPage {
   const NodeId self_;
   ui::Sampler sampler_;
   std::optional<ui::Gatherer> gatherer_;
+  std::optional<ui::StopNotice> stop_notice_;
   std::unique_ptr<ui::PageServer> page_;
 };
 

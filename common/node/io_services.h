@@ -79,8 +79,8 @@ class IoServices final : public IoPort {
   links::RequestServer& requests() { return requests_; }
   const api::EdgeMetrics& edge_metrics() const { return metrics_; }
   const WatchService& watches() const { return watches_; }
-  const ui::EventLog& event_log() const { return event_log_; }  // of a voter's first loop
-  std::string StateBytes();                                     // an encoded replica::NodeState
+  ui::EventLog& event_log() { return event_log_; }  // of a voter's first loop
+  std::string StateBytes();                         // an encoded replica::NodeState
 
   void ServeAsked(int slot) override { node_.state().ServeAsked(slot); }
   void ViewPublished(Revision revision, const std::vector<mvcc::EventBatchPtr>& events) override;

@@ -47,7 +47,8 @@ StatusPage::StatusPage(StoreTier& tier, const process::CommonFlags& flags, NodeI
                 [this] { return MakeRoster(); }) {
   if (!tier.runtime().one_loop()) sampler_.AddLoop(tier.runtime().core(), nullptr);
   for (int i = 0; i < tier.io_count(); ++i) {
-    responders_.emplace_back(tier.io(i).loop(), tier.io(i).requests(), sampler_);
+    responders_.emplace_back(tier.io(i).loop(), tier.io(i).requests(), sampler_,
+                             [this](NodeId node) { OnStopping(node); });
     tier.io(i).node().top().SetPoll([this, i] { PollForTop(i); });
     sampler_.AddLoop(tier.io(i).loop(), [this, i](ui::Sample& sample, bool with_proxies) {
       ReadLoop(i, sample, with_proxies);
@@ -63,6 +64,12 @@ std::unique_ptr<rpc::Server> StatusPage::MakeServer(rpc::HttpHandler http) {
                              flags_.listen.ui_allow_anonymous, flags_.listen.ui_show_names,
                              process::CheckPageLogins(flags_)});
   return page_->MakeServer(process::MetricsServerOptions(tier_.runtime()), std::move(http));
+}
+
+void StatusPage::AnnounceStop(std::function<void()> done) {
+  IoServices& io = tier_.io(0);
+  if (!io.node().state().facts()->learner) return done();
+  stop_notice_.emplace(io.loop(), io.transport(), MakeRoster(), std::move(done));
 }
 
 void StatusPage::ReadLoop(int index, ui::Sample& sample, bool with_proxies) {
@@ -99,6 +106,13 @@ void StatusPage::PollForTop(int index) {
         if (*alive) asker.node().top().Answer(round->usage);
       });
     });
+  });
+}
+
+void StatusPage::OnStopping(NodeId node) {
+  IoServices& io = tier_.io(0);
+  io.loop().Post([alive = alive_, &io, node] {
+    if (*alive) io.event_log().OnStopping(io.loop().now(), node);
   });
 }
 

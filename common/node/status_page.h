@@ -1,7 +1,9 @@
 #pragma once
 
 #include <deque>
+#include <functional>
 #include <memory>
+#include <optional>
 
 #include "common/base/status.h"
 #include "common/process/flags/flags.h"
@@ -9,6 +11,7 @@
 #include "common/ui/page_server.h"
 #include "common/ui/responder.h"
 #include "common/ui/sampler.h"
+#include "common/ui/stop_notice.h"
 
 namespace coppice::node {
 
@@ -25,11 +28,14 @@ class StatusPage {
 
   // The server of the metrics port, on the core loop. Called once, or never.
   std::unique_ptr<rpc::Server> MakeServer(rpc::HttpHandler http);
+  // At a learner, sends a ui::StopNotice before it calls `done`. Thread: the first I/O loop's.
+  void AnnounceStop(std::function<void()> done);
 
  private:
   // These run on the I/O loop that they read.
   void ReadLoop(int index, ui::Sample& sample, bool with_proxies);
   void PollForTop(int index);
+  void OnStopping(NodeId node);
   ui::Roster MakeRoster() const;
   Status CheckRules() const;
 
@@ -39,6 +45,7 @@ class StatusPage {
   ui::Sampler sampler_;
   std::deque<ui::Responder> responders_;  // by I/O loop
   ui::Gatherer gatherer_;                 // on the first I/O loop
+  std::optional<ui::StopNotice> stop_notice_;
   std::unique_ptr<ui::PageServer> page_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };

@@ -278,7 +278,7 @@ Status StoreTier::Close() {
 
 void StoreTier::EndClientsAfterDelay() {
   core_.Drain();
-  EndClients(options_.flags.shutdown_delay);
+  EndClients(options_.flags.shutdown_delay, /*announce_stop=*/!reopens_);
 }
 
 void StoreTier::ShutdownReplaced() {
@@ -288,13 +288,17 @@ void StoreTier::ShutdownReplaced() {
   for (auto& services : ios_) {
     services->loop().Post([&services = *services] { services.ClusterReplaced(); });
   }
-  if (!was_stopping) EndClients(/*delay=*/0);
+  if (!was_stopping) EndClients(/*delay=*/0, /*announce_stop=*/false);
 }
 
-void StoreTier::EndClients(Micros delay) {
+void StoreTier::EndClients(Micros delay, bool announce_stop) {
   using Done = process::ClientListeners::Done;
   listeners_.Drain(
-      delay, [this](int index, Done done) { io(index).Drain(kDrainGrace, std::move(done)); },
+      delay,
+      [this, announce_stop](int index, Done done) {
+        if (index == 0 && announce_stop) done = [this, done] { status_page_->AnnounceStop(done); };
+        io(index).Drain(kDrainGrace, std::move(done));
+      },
       [this](const Done& done) {
         peer_listener_->Close();
         AwaitReadLeases(runtime_.core().now() + kDrainGrace, done);

@@ -82,7 +82,7 @@ class StoreTier {
   void AddIoGauges();
   void Reopen();
   void EndClientsAfterDelay();
-  void EndClients(Micros delay);
+  void EndClients(Micros delay, bool announce_stop);
   void AwaitReadLeases(Time until, const std::function<void()>& done);
 
   process::Runtime& runtime_;

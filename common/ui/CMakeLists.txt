@@ -16,6 +16,7 @@ target_link_libraries(ui_files PRIVATE coppice_flags)
 
 coppice_library(ui
   SOURCES call_queue.cc event_log.cc figures.cc gatherer.cc login.cc page_server.cc report.cc responder.cc sampler.cc top.cc
+          stop_notice.cc
   DEPS ui_files links api_gateway api load rpc replica io base nlohmann_json::nlohmann_json)
 
 coppice_test(ui_test

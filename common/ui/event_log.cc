@@ -36,19 +36,28 @@ void EventLog::Observe(Time now, State state) {
   last_ = std::move(state);
 }
 
+void EventLog::OnStopping(Time now, NodeId id) {
+  const replica::Registration* const node =
+      last_.nodes == nullptr ? nullptr : FindObserved(last_, id);
+  if (node == nullptr || node->role == NodeRole::kVoter || !stopped_.insert(id).second) return;
+  Add({ClusterEvent::Kind::kStopped, now, 0, id, node->name, node->role});
+}
+
 void EventLog::CompareNodes(Time now, const State& state) {
   using Kind = ClusterEvent::Kind;
   const auto add = [&](Kind kind, const replica::Registration& node) {
     Add({kind, now, 0, node.id, node.name, node.role});
   };
   for (const replica::Registration& node : *last_.nodes) {
-    if (FindObserved(state, node.id) == nullptr) add(Kind::kLeft, node);
+    if (FindObserved(state, node.id) != nullptr) continue;
+    if (stopped_.erase(node.id) == 0) add(Kind::kLeft, node);
   }
   for (const replica::Registration& node : *state.nodes) {
     const replica::Registration* const before = FindObserved(last_, node.id);
     if (before == nullptr) {
       add(Kind::kJoined, node);
     } else if (before->boot != 0 && node.boot > before->boot) {  // 0: a voter yet to register
+      stopped_.erase(node.id);
       add(Kind::kRestarted, node);
     }
   }

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -23,7 +24,8 @@ struct ClusterEvent {
     kAlarmCleared = 3,
     kJoined = 4,
     kRestarted = 5,
-    kLeft = 6,
+    kLeft = 6,  // without having been kStopped
+    kStopped = 7,
   };
 
   Kind kind = Kind::kElected;
@@ -49,6 +51,8 @@ class EventLog {
 
   // Records how `state` differs from the previous one. The first state causes no events.
   void Observe(Time now, State state);
+  // Records that a registered learner or proxy is stopping cleanly. Others are ignored.
+  void OnStopping(Time now, NodeId id);
   const std::deque<ClusterEvent>& events() const { return events_; }  // oldest first
 
  private:
@@ -56,6 +60,7 @@ class EventLog {
   void Add(ClusterEvent event);
 
   State last_;
+  std::set<NodeId> stopped_;  // until their registrations expire or they restart
   std::deque<ClusterEvent> events_;
 };
 

@@ -56,6 +56,21 @@ TEST(EventLog, RecordsNodesThatLeaveRestartAndJoin) {
                                    of(EventKind::kJoined, 4)));
 }
 
+TEST(EventLog, ACleanStopExplainsOnlyTheDepartureOfThatProcess) {
+  EventLog log;
+  log.OnStopping(1, NodeId(2));
+  log.Observe(1, Observed(1, 2, 0, {{2, 1}, {3, 1}}));
+  for (const std::uint64_t id : {2U, 2U, 3U, 9U}) log.OnStopping(2, NodeId(id));
+  log.Observe(2, Observed(1, 2, 0, {{3, 2}}));
+  log.Observe(2, Observed(1, 2, 0, {}));
+  const auto of = [](EventKind kind, std::uint64_t id) {
+    return ClusterEvent{kind, 2, 0, NodeId(id), std::to_string(id), NodeRole::kLearner};
+  };
+  EXPECT_THAT(log.events(),
+              testing::ElementsAre(of(EventKind::kStopped, 2), of(EventKind::kStopped, 3),
+                                   of(EventKind::kRestarted, 3), of(EventKind::kLeft, 3)));
+}
+
 TEST(EventLog, KeepsTheNewestEventsWhichFitInFigures) {
   EventLog log;
   for (std::uint64_t term = 1; term <= 200; ++term) log.Observe(7, Observed(1, term, 0, {{1, 1}}));

@@ -142,19 +142,21 @@ bool DecodeSample(std::string_view bytes, Sample& out) {
       });
 }
 
-std::string EncodeFiguresRequest(bool with_proxies) {
+std::string EncodeFiguresRequest(FiguresRequest request) {
   std::string out;
-  PutIntField(out, 1, with_proxies ? 1 : 0);
+  PutIntField(out, 1, request.with_proxies ? 1 : 0);
+  PutIntField(out, 2, request.stopping ? 1 : 0);
   return out;
 }
 
-bool AsksForProxies(std::string_view request) {
-  bool asks = false;
-  ForEachNumber(request, [&asks](std::uint32_t number, std::uint64_t value) {
-    if (number == 1) asks = value != 0;
+FiguresRequest DecodeFiguresRequest(std::string_view bytes) {
+  FiguresRequest request;
+  ForEachNumber(bytes, [&request](std::uint32_t number, std::uint64_t value) {
+    if (number == 1) request.with_proxies = value != 0;
+    if (number == 2) request.stopping = value != 0;
     return true;
   });
-  return asks;
+  return request;
 }
 
 }  // namespace coppice::ui

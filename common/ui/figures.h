@@ -132,7 +132,12 @@ std::string EncodeSample(const Sample& sample);
 bool DecodeSample(std::string_view bytes, Sample& out);
 
 // The payload of frame kFiguresRequest.
-std::string EncodeFiguresRequest(bool with_proxies);
-bool AsksForProxies(std::string_view request);
+struct FiguresRequest {
+  bool with_proxies = false;
+  bool stopping = false;  // the sender is stopping cleanly
+};
+
+std::string EncodeFiguresRequest(FiguresRequest request);
+FiguresRequest DecodeFiguresRequest(std::string_view bytes);
 
 }  // namespace coppice::ui

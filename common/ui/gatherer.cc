@@ -15,6 +15,17 @@ constexpr int kDialsPerRoundMax = 64;   // some milliseconds of work
 
 }  // namespace
 
+std::optional<links::Link::Options> PeerLinkOptions(const replica::Registration& node) {
+  const std::vector<io::HostPort> addresses = api::PeerAddresses(node.peer_urls);
+  if (addresses.empty()) return std::nullopt;
+  links::Link::Options options;
+  options.host = addresses.front().host;
+  options.port = addresses.front().port;
+  options.alternates.assign(addresses.begin() + 1, addresses.end());
+  options.node_id = node.id.value();
+  return options;
+}
+
 bool Gatherer::Peer::Answers() const {
   return link != nullptr && link->connection() != nullptr && HasFigures(*link->connection());
 }
@@ -116,20 +127,15 @@ void Gatherer::UpdatePeers() {
 
 Gatherer::Peer Gatherer::Dial(const replica::Registration& node) {
   Peer peer{node.peer_urls, node.role == NodeRole::kVoter, nullptr};
-  const std::vector<io::HostPort> addresses = api::PeerAddresses(node.peer_urls);
-  if (addresses.empty()) {
+  std::optional<links::Link::Options> options = PeerLinkOptions(node);
+  if (!options) {
     report_.OnUnreachable(node.id, "it has no peer URL");
     return peer;
   }
-  links::Link::Options options;
-  options.host = addresses.front().host;
-  options.port = addresses.front().port;
-  options.alternates.assign(addresses.begin() + 1, addresses.end());
-  options.node_id = node.id.value();
-  options.pause_min = kSecond;
-  options.pause_max = 2 * kSecond;
+  options->pause_min = kSecond;
+  options->pause_max = 2 * kSecond;
   links::Link::Observer& observer = *this;
-  peer.link = std::make_unique<links::Link>(loop_, transport_, std::move(options), observer,
+  peer.link = std::make_unique<links::Link>(loop_, transport_, std::move(*options), observer,
                                             Rng(node.id.value()));
   peer.link->tag = node.id.value();
   peer.link->Start();
@@ -140,7 +146,7 @@ void Gatherer::Ask(const Peer& peer) {
   const bool relays =
       peer.voter && relays_wanted_ > 0 && report_.Responsive(loop_.now(), NodeId(peer.link->tag));
   if (relays) --relays_wanted_;
-  RequestFigures(*peer.link->connection(), relays);
+  RequestFigures(*peer.link->connection(), {.with_proxies = relays});
 }
 
 void Gatherer::OnUp(links::Link& link, io::Connection& connection) {

@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -16,6 +17,9 @@
 #include "common/ui/sampler.h"
 
 namespace coppice::ui {
+
+// How to dial the peer port of `node`. Empty if it has no peer URL.
+std::optional<links::Link::Options> PeerLinkOptions(const replica::Registration& node);
 
 // Gatherer polls the cluster for the status page and `coppicectl top`. A request starts a round,
 // unless the last one is recent: every voter and learner is asked for its figures over a peer

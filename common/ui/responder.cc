@@ -20,23 +20,25 @@ void AddOnce(const Figures& figures, Sample& sample) {
 
 }  // namespace
 
-Responder::Responder(io::Loop& loop, links::RequestServer& requests, Sampler& sampler)
-    : loop_(loop), requests_(requests), sampler_(sampler) {
+Responder::Responder(io::Loop& loop, links::RequestServer& requests, Sampler& sampler,
+                     std::function<void(NodeId)> on_stopping)
+    : loop_(loop), requests_(requests), sampler_(sampler), on_stopping_(std::move(on_stopping)) {
   requests_.SetFigures(
       [this](io::Connection& connection, const io::Frame& frame) { OnFrame(connection, frame); });
 }
 
 void Responder::OnFrame(io::Connection& connection, const io::Frame& frame) {
+  const NodeId sender(connection.peer().node_id);
   if (frame.type == io::kFiguresRequestFrame) {
-    sampler_.Take(loop_, AsksForProxies(frame.payload),
-                  [this, id = connection.id()](const Sample& sample) {
-                    if (io::Connection* const asker = requests_.FindConnection(id)) {
-                      SendSample(*asker, sample);
-                    }
-                  });
+    const FiguresRequest request = DecodeFiguresRequest(frame.payload);
+    if (request.stopping) on_stopping_(sender);
+    sampler_.Take(loop_, request.with_proxies, [this, id = connection.id()](const Sample& sample) {
+      if (io::Connection* const asker = requests_.FindConnection(id)) {
+        SendSample(*asker, sample);
+      }
+    });
     return;
   }
-  const NodeId sender(connection.peer().node_id);
   Sample sample;
   if (!DecodeSample(frame.payload, sample) || sample.own.id != sender) return;
   if (answers_.size() < kProxiesMax || answers_.contains(sender)) {
@@ -60,7 +62,7 @@ void Responder::AddProxies(Sample& sample) {
       older.version = VersionName(peer.version);
       AddOnce(older, sample);
     } else if (ask) {
-      RequestFigures(connection, /*with_proxies=*/false);
+      RequestFigures(connection, {});
     }
   });
 }

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 
 #include "common/io/loop.h"
@@ -17,7 +18,9 @@ namespace coppice::ui {
 // passes their answers on with its next sample. Thread: its loop's.
 class Responder {
  public:
-  Responder(io::Loop& loop, links::RequestServer& requests, Sampler& sampler);
+  // `on_stopping` is called with the sender of a StopNotice.
+  Responder(io::Loop& loop, links::RequestServer& requests, Sampler& sampler,
+            std::function<void(NodeId)> on_stopping);
   Responder(const Responder&) = delete;
   Responder& operator=(const Responder&) = delete;
 
@@ -35,6 +38,7 @@ class Responder {
   io::Loop& loop_;
   links::RequestServer& requests_;
   Sampler& sampler_;
+  const std::function<void(NodeId)> on_stopping_;
   std::map<NodeId, Answer> answers_;
   Time ask_at_ = 0;  // the proxies are not asked again before this
 };

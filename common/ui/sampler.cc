@@ -96,8 +96,8 @@ void SendSample(io::Connection& connection, const Sample& sample) {
   SendFrame(connection, io::kFiguresFrame, EncodeSample(sample));
 }
 
-void RequestFigures(io::Connection& connection, bool with_proxies) {
-  SendFrame(connection, io::kFiguresRequestFrame, EncodeFiguresRequest(with_proxies));
+void RequestFigures(io::Connection& connection, FiguresRequest request) {
+  SendFrame(connection, io::kFiguresRequestFrame, EncodeFiguresRequest(request));
 }
 
 bool HasFigures(const io::Connection& connection) {

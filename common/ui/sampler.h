@@ -62,7 +62,7 @@ class Sampler {
 // Sends frame kFigures, unless the peer has stopped reading.
 void SendSample(io::Connection& connection, const Sample& sample);
 // Sends frame kFiguresRequest on the same condition.
-void RequestFigures(io::Connection& connection, bool with_proxies);
+void RequestFigures(io::Connection& connection, FiguresRequest request);
 // Whether the peer understands these frames.
 bool HasFigures(const io::Connection& connection);
 

@@ -94,12 +94,15 @@ def a_hostile_name_stays_text(page, cluster):
     assert_clean(page, cluster.node(name).metrics)
 
 
-def events_outlast_a_crash(page, cluster):
+def a_crash_is_told_from_a_stop(page, cluster):
     cluster.kill("l1")
-    eventually(lambda: "l1" not in {node["name"] for node in page_data(cluster.node("v3"))["nodes"]})
+    cluster.stop(["l2"])
+    eventually(lambda: not {"l1", HOSTILE} & {node["name"] for node in page_data(cluster.node("v3"))["nodes"]})
     page.open(f"http://{cluster.node('p1').metrics}/ui")
     eventually(lambda: page.texts(".problem.warning strong") == ["1 node lost"])
-    assert {"l1 joined as a learner", "l1, a learner, left"} <= set(page.texts("#events .status"))
+    events = page.texts("#events .status")
+    assert {"l1 joined as a learner", "l1, a learner, left without a clean stop"} <= set(events), events
+    assert sum(text.endswith("a learner, was stopped") for text in events) == 1, events
     assert page.texts("#quorum .value") == ["1"] and page.texts("#size .value")[0].endswith("%")
     assert_clean(page, cluster.node("p1").metrics)
 
@@ -247,7 +250,7 @@ def main():
                      a_login_shows_the_data):
             results.case(case.__name__, case, page)
         with harness.coppice(3, 0, 1) as cluster:
-            for case in (a_new_learner_appears_and_takes_load, a_hostile_name_stays_text, events_outlast_a_crash,
+            for case in (a_new_learner_appears_and_takes_load, a_hostile_name_stays_text, a_crash_is_told_from_a_stop,
                          an_outage_is_explained):
                 results.case(case.__name__, case, page, cluster)
     return results.close()

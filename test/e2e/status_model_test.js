@@ -88,6 +88,15 @@ async () => {
   expect('only a learner says so', etcd(node('l', 'learner', 1, {alarms: 256})),
       ['diverged diverged error null', 'Diverged from etcd', 'No leader']);
 
+  const lost = (...kinds) => {
+    const voter = node('v', 'voter', 1);
+    voter.figures.events = kinds.map((kind, i) => ({kind, at_us: 0, id: `id${i}`, name: 'p', role: 'proxy'}));
+    return update(voter).lost.map((event) => event.id);
+  };
+  const [joined, left, stopped] = [4, 6, 7];
+  expect('a crash', lost(joined, stopped, joined, left), ['id3']);
+  expect('a crash, a return and a clean stop', lost(joined, left, joined, stopped), []);
+
   const at = (timeMs, seconds) => model.update({cluster: 'c', nodes: [node('a', 'learner', seconds)]}, timeMs);
   at(9000, 6);
   expect('the clock is set back', at(5000, 7).history.filter((point) => point.timeMs > 5000), []);

@@ -14,7 +14,8 @@ const EVENTS = {
   4: ({name, role}) => ['ok', `${name} joined as a ${role}`],
   5: ({name, role}) => ['warning', `${name}, a ${role}, restarted`],
   [LEFT]: ({name, role}) => role === 'voter' ? ['quiet', `${name}, a voter, was removed`] :
-    ['warning', `${name}, a ${role}, left`],
+    ['warning', `${name}, a ${role}, left without a clean stop`],
+  7: ({name, role}) => ['quiet', `${name}, a ${role}, was stopped`],
 };
 
 // `spare` is how many more voters may fail. It is negative without a quorum, and null while the
@@ -58,13 +59,13 @@ export function eventsOf(nodes) {
   return {witness, list};
 }
 
-// The learners and proxies that have left lately, and that no node of the same name has replaced.
-// `excused` has the IDs of those that are known to have been stopped.
-export function lostOf(nodes, events, excused) {
+// The learners and proxies that have lately left without a clean stop, and whose names no node has
+// had since. `dismissed` has the IDs of those that the user knows about.
+export function lostOf(nodes, events, dismissed) {
   const present = new Set(nodes.map((node) => node.name));
-  const lost = (events?.list ?? []).filter(({kind, role, id, name, ageUs}) =>
-    kind === LEFT && role !== 'voter' && ageUs < LOST_FOR_US && !present.has(name) && !excused.has(id));
-  return [...new Map(lost.map((event) => [event.name, event])).values()];
+  const newest = new Map([...events?.list ?? []].reverse().map((event) => [event.name, event]));
+  return [...newest.values()].filter(({kind, role, id, name, ageUs}) =>
+    kind === LEFT && role !== 'voter' && ageUs < LOST_FOR_US && !present.has(name) && !dismissed.has(id));
 }
 
 export function spareText({spare}) {
@@ -78,7 +79,7 @@ export function findHealthProblems({size, memory}, lost) {
     text: `${names([use.node])} uses ${percent(use.share)} of ${bytes(use.limit)}.`};
   return [
     lost.length > 0 && {level: 'warning', title: `${plural(lost.length, 'node')} lost`,
-      text: `${names(lost)} left the cluster and did not return.`, dismisses: lost.map((event) => event.id)},
+      text: `${names(lost)} left without a clean stop and did not return.`, dismisses: lost.map((event) => event.id)},
     full('Quota nearly full', size),
     full('Memory nearly full', memory),
   ].filter(Boolean);

@@ -268,10 +268,10 @@ export class Model {
   #tracks = new Map();  // by node ID: recent samples, and reads per second for its trend
   #history = [];
   #cluster = null;
-  #excused = new Set();  // IDs of nodes that were seen stopping, or whose loss was dismissed
+  #dismissed = new Set();  // IDs of lost nodes, until they return
 
   dismiss(ids) {
-    for (const id of ids) this.#excused.add(id);
+    for (const id of ids) this.#dismissed.add(id);
   }
 
   // Returns everything that the page shows. `timeMs` is the browser's clock.
@@ -296,13 +296,10 @@ export class Model {
     this.#history = this.#history.filter((point) => point.timeMs <= timeMs && timeMs - point.timeMs <= HISTORY_MS);
     // A voter that has not been asked yet may know a leader.
     const hasLeader = leader !== null || nodes.some((node) => node.role === 'voter' && node.contact === 'connecting');
-    for (const {id, state} of nodes.filter((node) => node.state)) {
-      if (state.draining) this.#excused.add(id);
-      else this.#excused.delete(id);
-    }
+    for (const {id} of nodes) this.#dismissed.delete(id);
     const events = eventsOf(nodes);
     const health = {nodes, events, source: sourceOf(nodes), quorum: quorumOf(nodes), space: spaceOf(nodes),
-      lost: lostOf(nodes, events, this.#excused)};
+      lost: lostOf(nodes, events, this.#dismissed)};
     return {
       ...health,
       top: report.top ?? null,
