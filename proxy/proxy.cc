@@ -231,8 +231,9 @@ void Proxy::Shutdown() {
   // Clients of a cluster that is gone have nothing to wait for.
   listeners_.Drain(replaced ? 0 : options_.flags.shutdown_delay,
                    [this, replaced](int index, process::ClientListeners::Done done) {
-                     if (index == 0 && !replaced)
+                     if (index == 0 && !replaced) {
                        done = [this, done] { status_page_->AnnounceStop(done); };
+                     }
                      loop(index).Drain(kDrainGrace, std::move(done));
                    });
 }

@@ -12,7 +12,7 @@ import harness
 import status_mock
 from harness import LOADGEN
 from support import browser
-from support.status_setup import HOSTILE, auth_flags, enable_auth
+from support.status_setup import HOSTILE, ODD_SHOWN, add_odd_user, auth_flags, enable_auth
 
 ROWS = """(() => {
   const labels = [...document.querySelectorAll('#nodes th')].map((cell) => cell.textContent);
@@ -131,8 +131,22 @@ def a_login_shows_the_data(page):
             page.type("[name=password]", password)
             page.click("#login button")
             eventually(outcome)
+        assert "root role" in page.texts("#top")[0]
         page.click("#logout")
         assert page.texts("#login") and not page.texts("#nodes td")
+
+        write_oddly = add_odd_user(cluster)
+        page.type("[name=user]", "root")
+        page.type("[name=password]", "secret")
+        page.click("#login button")
+
+        def odd_names_are_listed():
+            write_oddly()
+            return {ODD_SHOWN, f"/{ODD_SHOWN}/"} <= set(page.texts("#top-users .label, #top-prefixes .label"))
+        eventually(odd_names_are_listed)
+        assert page.evaluate("[window.hacked ?? 0, document.images.length]") == [0, 1]
+        page.click("#logout")
+        assert "onerror" not in page.evaluate("document.body.textContent")
         assert_clean(page, cluster.node("v1").metrics)
 
 

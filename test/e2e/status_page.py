@@ -4,6 +4,7 @@
 import base64
 import concurrent.futures
 import contextlib
+import http.client
 import json
 import os
 import signal
@@ -17,9 +18,11 @@ import harness
 from harness import coppicectl, eventually
 from cluster import gateway
 from cluster.certificates import Authority
-from support.status_setup import HOSTILE, auth_flags, enable_auth
+from support.status_setup import HOSTILE, ODD_SHOWN, add_odd_user, auth_flags, enable_auth
 
 ROOT = {"name": "root", "password": "secret"}
+SOURCE, PREFIX = "127.0.0.74", "/hidden-prefix/"
+STOPPED = 7  # ui::ClusterEvent::Kind
 PAGE = os.path.join(harness.ROOT, "common", "ui", "page")
 
 
@@ -131,6 +134,58 @@ def read_leases_are_reported_without_their_prefixes(cluster):
     assert not any(each["read_leases_held"] or each["read_lease_local_reads"] for each in figures().values())
 
 
+def read_from_source(node, token=None):
+    """Reads a key under PREFIX from the address SOURCE."""
+    connection = http.client.HTTPConnection(node.client, timeout=harness.WAIT_S, source_address=(SOURCE, 0))
+    body = json.dumps({"key": base64.b64encode(f"{PREFIX}key".encode()).decode()})
+    with contextlib.closing(connection):
+        connection.request("POST", "/v3/kv/range", body, {"Authorization": token} if token else {})
+        assert connection.getresponse().status == 200
+
+
+def top_names(node, token=None):
+    top = data(node, token)[1].get("top", {})
+    return {entry["name"] for ranking in top.values() if "entries" in ranking for entry in ranking["entries"]}
+
+
+def assert_hidden(reason, node, token, load, shown):
+    """Checks a report of `node` from a time when `shown` is true, which needs calls of `load`."""
+    def report():
+        load()
+        if not shown():
+            return None
+        status, found = data(node, token)
+        return found if status == 200 and shown() else None
+    found = eventually(report, every_s=0.2)
+    assert found["top"] == {"hidden": reason} and found["nodes"], (node.name, found["top"])
+    for private in (PREFIX.strip("/"), SOURCE, "hacked=1>"):
+        assert private not in json.dumps(found), (node.name, private)
+
+
+def names_need_the_flag(cluster):
+    """Only the learner has --ui-show-names."""
+    for node in map(cluster.node, ("v1", "p1")):
+        assert_hidden("flag", node, None, lambda: read_from_source(node),
+                      lambda: {PREFIX, SOURCE} <= top_names(cluster.node("l1")))
+
+
+def clean_stops_are_recorded(cluster):
+    names = [cluster.add(kind) for kind in "lp"]
+    command = cluster.command
+    with unittest.mock.patch.object(cluster, "command", lambda node: command(node) + ["--name", node.name]):
+        for name in names:
+            cluster.start(name)
+    complete(cluster.node("v1"), 7)
+    for voter in ("v2", "v3"):
+        eventually(lambda: set(names) <= set(nodes_at(cluster.node(voter))), every_s=0.2)
+    assert not cluster.stop(names)
+
+    def stopped(voter):
+        events = nodes_at(cluster.node("v1"))[voter]["figures"]["events"]
+        return sorted(event["name"] for event in events if event["kind"] == STOPPED)
+    eventually(lambda: all(stopped(voter) == names for voter in ("v1", "v2", "v3")), every_s=0.2)
+
+
 def browsers_share_rounds(cluster):
     begun = time.monotonic()
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
@@ -164,6 +219,11 @@ def log_in(node, body):
     return status, json.loads(answer)
 
 
+def the_flag_shows_names(cluster):
+    for node in map(cluster.node, ("v1", "p1")):
+        eventually(lambda: read_from_source(node) or {PREFIX, SOURCE} <= top_names(node), every_s=0.2)
+
+
 def data_needs_a_login(cluster):
     enable_auth(cluster)
     for node in cluster.nodes():
@@ -181,6 +241,38 @@ def data_needs_a_login(cluster):
     eventually(lambda: data(node, token)[0] == 401)
 
 
+def token_of(node, credentials):
+    return json.loads(request(node.client, "POST", "/v3/auth/authenticate", json.dumps(credentials))[1])["token"]
+
+
+def only_root_sees_names(cluster):
+    """Every node has --ui-show-names. Those that restart with --ui-allow-anonymous hide names even from root."""
+    write_oddly, voter, witness = add_odd_user(cluster), cluster.node("v1"), cluster.node("l1")
+    coppicectl(cluster.endpoints("voter"), "--user=root:secret", "user", "add", "other:secret")
+    other, root, command = {"name": "other", "password": "secret"}, token_of(voter, ROOT), cluster.command
+    session = log_in(voter, ROOT)[1]["token"]
+
+    def load():
+        write_oddly()
+        read_from_source(voter, root)
+
+    def shown(node=witness, token=session):
+        return {PREFIX, SOURCE, ODD_SHOWN, f"/{ODD_SHOWN}/"} <= top_names(node, token)
+
+    for node in map(cluster.node, ("v1", "p1")):
+        for token in (session, root):
+            eventually(lambda: load() or shown(node, token), every_s=0.2)
+        for token in (log_in(node, other)[1]["token"], token_of(node, other)):
+            assert_hidden("root", node, token, load, shown)
+    for node in map(cluster.node, ("p1", "v1")):
+        cluster.stop([node.name])
+        with unittest.mock.patch.object(cluster, "command", lambda each: command(each) + ["--ui-allow-anonymous"]):
+            cluster.start(node.name)
+        cluster.wait_ready([node.name])
+        for token in (None, session):
+            assert_hidden("root", node, token, load, shown)
+
+
 def a_session_opens_only_the_page(cluster):
     for node in cluster.nodes():
         session = log_in(node, ROOT)[1]["token"]
@@ -189,8 +281,7 @@ def a_session_opens_only_the_page(cluster):
             for path in ("/v3/kv/range", "/v3/kv/put"):
                 status, body, _ = request(other.client, "POST", path, '{"key": "aw=="}', {"Authorization": session})
                 assert status == 401 and b"invalid auth token" in body, (node.name, other.name, status, body)
-        token = json.loads(request(node.client, "POST", "/v3/auth/authenticate", json.dumps(ROOT))[1])["token"]
-        assert data(node, token)[0] == 200
+        assert data(node, token_of(node, ROOT))[0] == 200
 
 
 def wrong_passwords_lock_nobody_out(cluster):
@@ -256,15 +347,18 @@ def a_node_that_has_not_joined_serves_no_data():
 
 def main():
     results = harness.Results()
-    extra = {"learner": ["--name", HOSTILE, "--threads=3"], "proxy": ["--threads=2", "--connections-per-thread=1"]}
+    extra = {"learner": ["--name", HOSTILE, "--threads=3", "--ui-show-names"],
+             "proxy": ["--threads=2", "--connections-per-thread=1"]}
     with harness.coppice(3, 1, 1, extra) as cluster:
         for case in (every_tier_serves_the_files, other_methods_and_paths_are_refused, every_tier_sees_all_nodes,
                      calls_are_counted_and_keys_stay_private, read_leases_are_reported_without_their_prefixes,
-                     browsers_share_rounds, an_alarm_names_its_member, it_reports_without_a_leader):
+                     names_need_the_flag, browsers_share_rounds, an_alarm_names_its_member, clean_stops_are_recorded,
+                     it_reports_without_a_leader):
             results.case(case.__name__, case, cluster)
-    with harness.coppice(1, 1, 1, auth_flags()) as cluster:
-        for case in (data_needs_a_login, a_session_opens_only_the_page, wrong_passwords_lock_nobody_out,
-                     the_flag_opens_the_data, logins_need_what_the_client_port_needs):
+    with harness.coppice(1, 1, 1, auth_flags("--ui-show-names")) as cluster:
+        for case in (the_flag_shows_names, data_needs_a_login, a_session_opens_only_the_page,
+                     wrong_passwords_lock_nobody_out, the_flag_opens_the_data, logins_need_what_the_client_port_needs,
+                     only_root_sees_names):
             results.case(case.__name__, case, cluster)
     results.case("a node that has not joined serves no data", a_node_that_has_not_joined_serves_no_data)
     return results.close()
