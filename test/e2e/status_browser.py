@@ -12,7 +12,7 @@ import harness
 import status_mock
 from harness import LOADGEN
 from support import browser
-from support.status_setup import HOSTILE, ODD_SHOWN, add_odd_user, auth_flags, enable_auth
+from support.status_setup import HOSTILE, ODD_PREFIX_SHOWN, ODD_USER_SHOWN, add_odd_user, auth_flags, enable_auth
 
 ROWS = """(() => {
   const labels = [...document.querySelectorAll('#nodes th')].map((cell) => cell.textContent);
@@ -142,7 +142,7 @@ def a_login_shows_the_data(page):
 
         def odd_names_are_listed():
             write_oddly()
-            return {ODD_SHOWN, f"/{ODD_SHOWN}/"} <= set(page.texts("#top-users .label, #top-prefixes .label"))
+            return {ODD_USER_SHOWN, ODD_PREFIX_SHOWN} <= set(page.texts("#top-users .label, #top-prefixes .label"))
         eventually(odd_names_are_listed)
         assert page.evaluate("[window.hacked ?? 0, document.images.length]") == [0, 1]
         page.click("#logout")

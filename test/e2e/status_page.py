@@ -18,7 +18,7 @@ import harness
 from harness import coppicectl, eventually
 from cluster import gateway
 from cluster.certificates import Authority
-from support.status_setup import HOSTILE, ODD_SHOWN, add_odd_user, auth_flags, enable_auth
+from support.status_setup import HOSTILE, ODD_PREFIX_SHOWN, ODD_USER_SHOWN, add_odd_user, auth_flags, enable_auth
 
 ROOT = {"name": "root", "password": "secret"}
 SOURCE, PREFIX = "127.0.0.74", "/hidden-prefix/"
@@ -257,7 +257,7 @@ def only_root_sees_names(cluster):
         read_from_source(voter, root)
 
     def shown(node=witness, token=session):
-        return {PREFIX, SOURCE, ODD_SHOWN, f"/{ODD_SHOWN}/"} <= top_names(node, token)
+        return {PREFIX, SOURCE, ODD_USER_SHOWN, ODD_PREFIX_SHOWN} <= top_names(node, token)
 
     for node in map(cluster.node, ("v1", "p1")):
         for token in (session, root):

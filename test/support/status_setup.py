@@ -5,9 +5,11 @@ import os
 from support.harness import coppicectl, eventually
 
 HOSTILE = "<img src=x onerror=\"window.hacked=1\"></script>\\'&amp;\u202e"
-# A user name or a part of a key, and how the top lists show it.
-ODD = b"<img src=x onerror=hacked=1>\x1b[2J\n\xff\xe2\x80\xae"
-ODD_SHOWN = r"<img src=x onerror=hacked=1>\x1b[2J\x0a\xff\xe2\x80\xae"
+# Names, and how the top lists show them. The API refuses invalid UTF-8 and ASCII controls in a user name.
+ODD_USER = "<img src=x onerror=hacked=1>\u009b2J\u202e"
+ODD_USER_SHOWN = r"<img src=x onerror=hacked=1>\xc2\x9b2J\xe2\x80\xae"
+ODD_PREFIX = b"/\x1b[2J\n\xff" + ODD_USER.encode() + b"/"
+ODD_PREFIX_SHOWN = rf"/\x1b[2J\x0a\xff{ODD_USER_SHOWN}/"
 
 
 def enable_auth(cluster):
@@ -17,11 +19,11 @@ def enable_auth(cluster):
 
 
 def add_odd_user(cluster):
-    """Returns a function that writes a key with the prefix /ODD/ as the user ODD. Authentication is on."""
-    endpoints, name = cluster.endpoints("voter"), os.fsdecode(ODD)
-    coppicectl(endpoints, "--user=root:secret", "user", "add", f"{name}:secret")
-    coppicectl(endpoints, "--user=root:secret", "user", "grant-role", name, "root")
-    return lambda: coppicectl(endpoints, f"--user={name}:secret", "put", f"/{name}/key", "value")
+    """Returns a function that writes a key under ODD_PREFIX as ODD_USER. Authentication is on."""
+    endpoints, key = cluster.endpoints("voter"), os.fsdecode(ODD_PREFIX + b"key")
+    coppicectl(endpoints, "--user=root:secret", "user", "add", f"{ODD_USER}:secret")
+    coppicectl(endpoints, "--user=root:secret", "user", "grant-role", ODD_USER, "root")
+    return lambda: coppicectl(endpoints, f"--user={ODD_USER}:secret", "put", key, "value")
 
 
 def auth_flags(*more):

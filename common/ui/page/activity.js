@@ -6,11 +6,12 @@ import {bytes, count, duration, names, percent, shorten} from './format.js';
 const ROWS = 8;
 const LISTS = {clients: 'Clients', connections: 'Connections', users: 'Users', prefixes: 'Key prefixes'};
 const MEASURES = {
-  requests: {label: 'Requests', format: (value) => `${count(value)}/s`},
-  bytes: {label: 'Bytes', format: (value) => `${bytes(value)}/s`},
-  seconds: {label: 'Time', format: (value) => `${duration(value * 1e6)}/s`},
-  watch_events: {label: 'Watch events', format: (value) => `${count(value)}/s`},
-  limited: {label: 'Limited', format: (value) => `${count(value)}/s`},
+  requests: {label: 'Requests', hint: 'Calls per second', format: (value) => `${count(value)}/s`},
+  bytes: {label: 'Bytes', hint: 'Of requests, responses and watch events', format: (value) => `${bytes(value)}/s`},
+  seconds: {label: 'Time', hint: 'The total duration of the calls of one second',
+    format: (value) => `${duration(value * 1e6)}/s`},
+  watch_events: {label: 'Watch events', hint: 'Events sent to watchers', format: (value) => `${count(value)}/s`},
+  limited: {label: 'Limited', hint: 'Calls that a rate limit delayed or refused', format: (value) => `${count(value)}/s`},
 };
 const HIDDEN = {
   root: 'Key names and client addresses are hidden. Log in as a user with the root role to see them.',
@@ -53,8 +54,8 @@ function listView(id, {error, entries}, total, measure) {
 export function topView(top, measure, onMeasure) {
   if (!top) return [title('Top load'), note('This node does not report the top lists.')];
   if (top.hidden) return [title('Top load'), note(HIDDEN[top.hidden])];
-  const choice = ([id, {label}]) =>
-    h('button', {type: 'button', 'aria-pressed': String(id === measure), onclick: () => onMeasure(id)}, label);
+  const choice = ([id, {label, hint}]) => h('button',
+      {type: 'button', title: hint, 'aria-pressed': String(id === measure), onclick: () => onMeasure(id)}, label);
   return [
     title('Top load', h('span', {class: 'choice'}, Object.entries(MEASURES).map(choice))),
     h('div', {class: 'lists'}, Object.keys(LISTS).map((id) => listView(id, top[id], top.total[measure], measure))),

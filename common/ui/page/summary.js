@@ -71,7 +71,8 @@ function readLeasesView({prefixes, durationUs, holders, localShare}) {
 export function summaryView({nodes, totals, bottleneck, readLeases, quorum, space}) {
   const number = (role) => nodes.filter((node) => node.role === role).length;
   const answering = nodes.filter((node) => !node.down).length;
-  const latency = ({p50, p99}) => `p50 ${duration(p50)} · p99 ${duration(p99)}`;
+  const latency = ({p50, p99}) =>
+    [`p50 ${duration(p50)} ·`, `p99 ${duration(p99)}`].map((part) => part.replaceAll(' ', '\u00a0')).join(' ');
   const merged = totals.proxyReads ? Math.min(totals.merged / totals.proxyReads, 1) : null;
   const leader = nodes.find((node) => node.tier === 'leader');
   return [
