@@ -11,7 +11,8 @@ const MEASURES = {
   seconds: {label: 'Time', hint: 'The total duration of the calls of one second',
     format: (value) => `${duration(value * 1e6)}/s`},
   watch_events: {label: 'Watch events', hint: 'Events sent to watchers', format: (value) => `${count(value)}/s`},
-  limited: {label: 'Limited', hint: 'Calls that a rate limit delayed or refused', format: (value) => `${count(value)}/s`},
+  limited: {label: 'Limited', hint: 'Calls that a rate limit delayed or refused',
+    format: (value) => `${count(value)}/s`},
 };
 const HIDDEN = {
   root: 'Key names and client addresses are hidden. Log in as a user with the root role to see them.',
