@@ -96,6 +96,15 @@ async () => {
   const [joined, left, stopped] = [4, 6, 7];
   expect('a crash', lost(joined, stopped, joined, left), ['id3']);
   expect('a crash, a return and a clean stop', lost(joined, left, joined, stopped), []);
+  const saw = (id, kinds, state) => {
+    const voter = node(id, 'voter', 1, state);
+    voter.figures.events = kinds.map((kind) => ({kind, at_us: 0, id: 'l', name: 'l', role: 'learner'}));
+    return voter;
+  };
+  const lostDespite = (...other) => update(saw('v', [left]), saw('w', ...other)).lost.length;
+  expect('another voter got the stop notice', lostDespite([stopped]), 0);
+  expect('it got that of an earlier process', lostDespite([stopped, joined, left]), 1);
+  expect('it is cut off', lostDespite([stopped], {leader: null}), 1);
 
   const at = (timeMs, seconds) => model.update({cluster: 'c', nodes: [node('a', 'learner', seconds)]}, timeMs);
   at(9000, 6);

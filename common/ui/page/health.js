@@ -5,6 +5,7 @@ import {bytes, names, percent, plural, shorten} from './format.js';
 export const NEARLY_FULL = 0.9;
 const LOST_FOR_US = 3600e6;
 const LEFT = 6;
+const STOPPED = 7;
 const ALARM_NAMES = {2: 'NOSPACE', 4: 'CORRUPT', 256: 'DIVERGED'};
 // By ClusterEvent::Kind: the level and the text.
 const EVENTS = {
@@ -15,7 +16,7 @@ const EVENTS = {
   5: ({name, role}) => ['warning', `${name}, a ${role}, restarted`],
   [LEFT]: ({name, role}) => role === 'voter' ? ['quiet', `${name}, a voter, was removed`] :
     ['warning', `${name}, a ${role}, left without a clean stop`],
-  7: ({name, role}) => ['quiet', `${name}, a ${role}, was stopped`],
+  [STOPPED]: ({name, role}) => ['quiet', `${name}, a ${role}, was stopped`],
 };
 
 // `spare` is how many more voters may fail. It is negative without a quorum, and null while the
@@ -49,10 +50,16 @@ export function spaceOf(nodes) {
 // misses events, so it comes last. Null if no voter reports events.
 export function eventsOf(nodes) {
   const cutOff = (node) => Number(!node.state.leader);
-  const [witness] = nodes.filter((node) => node.role === 'voter' && node.figures?.events)
+  const voters = nodes.filter((node) => node.role === 'voter' && node.figures?.events)
       .sort((a, b) => cutOff(a) - cutOff(b) || a.figures.started_us - b.figures.started_us);
+  const [witness] = voters;
   if (!witness) return null;
-  const list = witness.figures.events.filter((event) => event.kind in EVENTS).reverse().map((event) => {
+  // Another voter may have got a stop notice that the witness missed.
+  const lastOf = (voter, id) => voter.figures.events.findLast((event) => event.id === id);
+  const wasStopped = (event) => event.kind === LEFT && event === lastOf(witness, event.id) &&
+      voters.some((voter) => !cutOff(voter) && lastOf(voter, event.id)?.kind === STOPPED);
+  const list = witness.figures.events.filter((event) => event.kind in EVENTS).reverse().map((seen) => {
+    const event = wasStopped(seen) ? {...seen, kind: STOPPED} : seen;
     const [level, text] = EVENTS[event.kind]({...event, name: shorten(event.name || event.id || '', 40)});
     return {...event, level, text, ageUs: Math.max(witness.figures.clock_us - event.at_us, 0)};
   });
