@@ -12,7 +12,7 @@ import harness
 import status_mock
 from harness import LOADGEN
 from support import browser
-from support.status_setup import HOSTILE, auth_flags, enable_auth
+from support.status_setup import HOSTILE, ODD_PREFIX_SHOWN, ODD_USER_SHOWN, add_odd_user, auth_flags, enable_auth
 
 ROWS = """(() => {
   const labels = [...document.querySelectorAll('#nodes th')].map((cell) => cell.textContent);
@@ -94,12 +94,15 @@ def a_hostile_name_stays_text(page, cluster):
     assert_clean(page, cluster.node(name).metrics)
 
 
-def events_outlast_a_crash(page, cluster):
+def a_crash_is_told_from_a_stop(page, cluster):
     cluster.kill("l1")
-    eventually(lambda: "l1" not in {node["name"] for node in page_data(cluster.node("v3"))["nodes"]})
+    cluster.stop(["l2"])
+    eventually(lambda: not {"l1", HOSTILE} & {node["name"] for node in page_data(cluster.node("v3"))["nodes"]})
     page.open(f"http://{cluster.node('p1').metrics}/ui")
     eventually(lambda: page.texts(".problem.warning strong") == ["1 node lost"])
-    assert {"l1 joined as a learner", "l1, a learner, left"} <= set(page.texts("#events .status"))
+    events = page.texts("#events .status")
+    assert {"l1 joined as a learner", "l1, a learner, left without a clean stop"} <= set(events), events
+    assert sum(text.endswith("a learner, was stopped") for text in events) == 1, events
     assert page.texts("#quorum .value") == ["1"] and page.texts("#size .value")[0].endswith("%")
     assert_clean(page, cluster.node("p1").metrics)
 
@@ -128,8 +131,22 @@ def a_login_shows_the_data(page):
             page.type("[name=password]", password)
             page.click("#login button")
             eventually(outcome)
+        assert "root role" in page.texts("#top")[0]
         page.click("#logout")
         assert page.texts("#login") and not page.texts("#nodes td")
+
+        write_oddly = add_odd_user(cluster)
+        page.type("[name=user]", "root")
+        page.type("[name=password]", "secret")
+        page.click("#login button")
+
+        def odd_names_are_listed():
+            write_oddly()
+            return {ODD_USER_SHOWN, ODD_PREFIX_SHOWN} <= set(page.texts("#top-users .label, #top-prefixes .label"))
+        eventually(odd_names_are_listed)
+        assert page.evaluate("[window.hacked ?? 0, document.images.length]") == [0, 1]
+        page.click("#logout")
+        assert "onerror" not in page.evaluate("document.body.textContent")
         assert_clean(page, cluster.node("v1").metrics)
 
 
@@ -247,7 +264,7 @@ def main():
                      a_login_shows_the_data):
             results.case(case.__name__, case, page)
         with harness.coppice(3, 0, 1) as cluster:
-            for case in (a_new_learner_appears_and_takes_load, a_hostile_name_stays_text, events_outlast_a_crash,
+            for case in (a_new_learner_appears_and_takes_load, a_hostile_name_stays_text, a_crash_is_told_from_a_stop,
                          an_outage_is_explained):
                 results.case(case.__name__, case, page, cluster)
     return results.close()

@@ -5,6 +5,7 @@ import {bytes, names, percent, plural, shorten} from './format.js';
 export const NEARLY_FULL = 0.9;
 const LOST_FOR_US = 3600e6;
 const LEFT = 6;
+const STOPPED = 7;
 const ALARM_NAMES = {2: 'NOSPACE', 4: 'CORRUPT', 256: 'DIVERGED'};
 // By ClusterEvent::Kind: the level and the text.
 const EVENTS = {
@@ -14,7 +15,8 @@ const EVENTS = {
   4: ({name, role}) => ['ok', `${name} joined as a ${role}`],
   5: ({name, role}) => ['warning', `${name}, a ${role}, restarted`],
   [LEFT]: ({name, role}) => role === 'voter' ? ['quiet', `${name}, a voter, was removed`] :
-    ['warning', `${name}, a ${role}, left`],
+    ['warning', `${name}, a ${role}, left without a clean stop`],
+  [STOPPED]: ({name, role}) => ['quiet', `${name}, a ${role}, was stopped`],
 };
 
 // `spare` is how many more voters may fail. It is negative without a quorum, and null while the
@@ -48,23 +50,29 @@ export function spaceOf(nodes) {
 // misses events, so it comes last. Null if no voter reports events.
 export function eventsOf(nodes) {
   const cutOff = (node) => Number(!node.state.leader);
-  const [witness] = nodes.filter((node) => node.role === 'voter' && node.figures?.events)
+  const voters = nodes.filter((node) => node.role === 'voter' && node.figures?.events)
       .sort((a, b) => cutOff(a) - cutOff(b) || a.figures.started_us - b.figures.started_us);
+  const [witness] = voters;
   if (!witness) return null;
-  const list = witness.figures.events.filter((event) => event.kind in EVENTS).reverse().map((event) => {
+  // Another voter may have got a stop notice that the witness missed.
+  const lastOf = (voter, id) => voter.figures.events.findLast((event) => event.id === id);
+  const wasStopped = (event) => event.kind === LEFT && event === lastOf(witness, event.id) &&
+      voters.some((voter) => !cutOff(voter) && lastOf(voter, event.id)?.kind === STOPPED);
+  const list = witness.figures.events.filter((event) => event.kind in EVENTS).reverse().map((seen) => {
+    const event = wasStopped(seen) ? {...seen, kind: STOPPED} : seen;
     const [level, text] = EVENTS[event.kind]({...event, name: shorten(event.name || event.id || '', 40)});
     return {...event, level, text, ageUs: Math.max(witness.figures.clock_us - event.at_us, 0)};
   });
   return {witness, list};
 }
 
-// The learners and proxies that have left lately, and that no node of the same name has replaced.
-// `excused` has the IDs of those that are known to have been stopped.
-export function lostOf(nodes, events, excused) {
+// The learners and proxies that have lately left without a clean stop, and whose names no node has
+// had since. `dismissed` has the IDs of those that the user knows about.
+export function lostOf(nodes, events, dismissed) {
   const present = new Set(nodes.map((node) => node.name));
-  const lost = (events?.list ?? []).filter(({kind, role, id, name, ageUs}) =>
-    kind === LEFT && role !== 'voter' && ageUs < LOST_FOR_US && !present.has(name) && !excused.has(id));
-  return [...new Map(lost.map((event) => [event.name, event])).values()];
+  const newest = new Map([...events?.list ?? []].reverse().map((event) => [event.name, event]));
+  return [...newest.values()].filter(({kind, role, id, name, ageUs}) =>
+    kind === LEFT && role !== 'voter' && ageUs < LOST_FOR_US && !present.has(name) && !dismissed.has(id));
 }
 
 export function spareText({spare}) {
@@ -78,7 +86,7 @@ export function findHealthProblems({size, memory}, lost) {
     text: `${names([use.node])} uses ${percent(use.share)} of ${bytes(use.limit)}.`};
   return [
     lost.length > 0 && {level: 'warning', title: `${plural(lost.length, 'node')} lost`,
-      text: `${names(lost)} left the cluster and did not return.`, dismisses: lost.map((event) => event.id)},
+      text: `${names(lost)} left without a clean stop and did not return.`, dismisses: lost.map((event) => event.id)},
     full('Quota nearly full', size),
     full('Memory nearly full', memory),
   ].filter(Boolean);
