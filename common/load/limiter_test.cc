@@ -7,7 +7,7 @@ namespace {
 
 constexpr Time kLimiterStart = 1000 * kSecond;
 
-Limit RateOf(std::string name, std::uint64_t requests, std::uint64_t bytes = 0) {
+Limit RateOf(std::string name, double requests, std::uint64_t bytes = 0) {
   return {std::move(name), "etl", std::nullopt, requests, bytes};
 }
 
