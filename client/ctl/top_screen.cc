@@ -24,13 +24,13 @@ constexpr std::string_view kLeaveScreen = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 // Carries signal numbers, and 0 for Wake. It is never closed, because a handler may still be
 // running on another thread.
 const std::array<int, 2>& ScreenPipe() {
-  static const std::array<int, 2> ends = [] {
+  static const std::array<int, 2> kEnds = [] {
     std::array<int, 2> out{};
     const int result = pipe2(out.data(), O_CLOEXEC | O_NONBLOCK);
     COPPICE_CHECK(result == 0, "cannot create a pipe: raise the limit of open files (ulimit -n)");
     return out;
   }();
-  return ends;
+  return kEnds;
 }
 
 void PostToScreen(int number) {
