@@ -15,6 +15,15 @@ namespace coppice::attach {
 namespace {
 
 constexpr std::uint64_t kFreeBytesMin = 256U << 20;  // for the log and the store
+constexpr std::size_t kShrinkBytes = 8U << 20;
+
+// Freeing all blocks in one journal commit would stall every sync on the file system.
+void ShrinkInSteps(int fd, std::size_t size) {
+  while (size > kShrinkBytes) {
+    size -= kShrinkBytes;
+    if (::ftruncate(fd, static_cast<off_t>(size)) != 0 || ::fsync(fd) != 0) return;
+  }
+}
 
 }  // namespace
 
@@ -23,6 +32,7 @@ Download::~Download() {
   if (fd_ < 0) return;
   std::thread([fd = fd_, mapped = mapped_, size = size_] {
     if (mapped != nullptr) ::munmap(mapped, size);
+    ShrinkInSteps(fd, size);
     ::close(fd);
   }).detach();
 }
@@ -53,6 +63,9 @@ void Download::Append(std::string_view bytes, std::uint64_t remaining) {
     bytes.remove_prefix(static_cast<std::size_t>(written));
     size_ += static_cast<std::size_t>(written);
   }
+  // Left to the kernel, gigabytes would be written back at once, and the syncs of the log, or of an
+  // etcd on the same disk, would wait behind them. The file need not be durable, so this may fail.
+  (void)::sync_file_range(fd_, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE);
 }
 
 Status Download::Finish() {
