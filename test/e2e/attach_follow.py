@@ -287,6 +287,5 @@ def compactions_of_an_empty_store_are_no_divergence(program):
 
 
 def diverge(results, program):
-    of_etcd = (a_restored_etcd_that_has_overtaken_coppice_is_noticed,) if program else ()
-    results.each((a_restored_etcd_ends_requests_and_watches, *of_etcd, compactions_of_an_empty_store_are_no_divergence),
-                 program)
+    of_etcd = (a_restored_etcd_that_has_overtaken_coppice_is_noticed, compactions_of_an_empty_store_are_no_divergence)
+    results.each((a_restored_etcd_ends_requests_and_watches, *(of_etcd if program else ())), program)
