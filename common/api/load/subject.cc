@@ -5,7 +5,7 @@
 namespace coppice::api {
 namespace {
 
-constexpr int kSubjectDepthMax = 8;     // of nested transactions
+constexpr int kSubjectDepthMax = 8;    // of nested transactions
 constexpr std::uint32_t kNoField = 0;  // no message has one of this number
 
 Subject KeysIn(std::string_view message, std::uint32_t key_field, std::uint32_t end_field) {
