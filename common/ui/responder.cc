@@ -31,7 +31,10 @@ void Responder::OnFrame(io::Connection& connection, const io::Frame& frame) {
   const NodeId sender(connection.peer().node_id);
   if (frame.type == io::kFiguresRequestFrame) {
     const FiguresRequest request = DecodeFiguresRequest(frame.payload);
-    if (request.stopping) on_stopping_(sender);
+    if (request.stopping) {
+      on_stopping_(sender);
+      return SendSample(connection, {});  // only an acknowledgement
+    }
     sampler_.Take(loop_, request.with_proxies, [this, id = connection.id()](const Sample& sample) {
       if (io::Connection* const asker = requests_.FindConnection(id)) {
         SendSample(*asker, sample);
