@@ -109,7 +109,7 @@ def a_user_is_limited(nodes, tokens):
         etcdctl(client, AS_ROOT, "get", "k")
         etcdctl(client, "--user=batch job:pw", "user", "list")
     etcdctl(voter, AS_ROOT, "user", "add", "plain:pw")
-    set_limits("all network=::/0 requests=0.02\nother user=other bytes=1\n", "rate limits in force", ": 2")
+    set_limits("slow network=::/0 requests=0.02\nother user=other bytes=1\n", "rate limits in force", ": 2")
     hurried(voter, "--user=plain:pw", "get", "k")
     assert REFUSED in hurried(voter, "--user=plain:pw", "get", "k").stderr
     etcdctl(voter, AS_ROOT, "del", "--prefix", "k")  # root can clean up
