@@ -248,7 +248,8 @@ void World::Txn(std::string_view bytes) {
     first_.store().Quiesce(0, false);
   }
   const mvcc::CommandResult result = Propose(std::move(op));
-  if (result.error == mvcc::Error::kCorrupt) return;  // refuses entries, not reads
+  // These states refuse entries, not reads.
+  if (result.error == mvcc::Error::kCorrupt || result.error == mvcc::Error::kAttached) return;
   COPPICE_CHECK(!read_only || error == result.error, "read or applied, it is the same");
   if (result.error != mvcc::Error::kNone) return;
   std::string response;
