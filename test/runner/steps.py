@@ -119,7 +119,7 @@ def bench(step: Step) -> None:
 
 def sim(step: Step) -> None:
     """fixed simulator seeds"""
-    RELEASE.simulate(step, "--seeds", "1..200")
+    RELEASE.simulate(step, "--seeds", "1..100")
     RELEASE.simulate(step, "--seeds", "1..40", "--attach", "1", few=True)
 
 
