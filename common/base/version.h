@@ -26,7 +26,6 @@ constexpr MinorVersion kAuthVersion = 3;       // users and roles
 constexpr MinorVersion kReadLeasesVersion = 4;
 constexpr MinorVersion kRejoinVersion = 6;  // a voter asks for its member to be replaced
 constexpr MinorVersion kAttachVersion = 7;  // entries that copy an etcd
-constexpr MinorVersion kUsageVersion = 8;   // the calls Top and KeyUsage
 constexpr MinorVersion kOwnVersion = 8;
 
 // Returns "0.N", or "unknown".
