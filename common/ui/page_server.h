@@ -18,6 +18,9 @@ namespace coppice::ui {
 //   POST /ui/data       the Gatherer's report; needs a session or token while authentication is on
 //   POST /ui/login      {"name", "password"} to {"token"}, a session that opens only the page
 //
+// The report names keys, users and client addresses only to root. While authentication is off, it
+// does so only with `show_names`.
+//
 // Thread: the server's loop's, which may differ from the node's.
 class PageServer {
  public:

@@ -13,7 +13,8 @@
 namespace coppice::api {
 
 // Throttle applies the rate limits to the requests of one loop's own clients (ADR 0046). A request
-// above a limit waits for its slot, or is refused without reaching the node.
+// above a limit waits for its slot, or is refused without reaching the node. One that may release
+// a lock is delayed instead of refused, unless the queue is full.
 // Thread: the loop's. The node may hold repliers longer than this lives.
 class Throttle final : public Node, private io::TurnTask {
  public:
