@@ -23,6 +23,9 @@ set(CMAKE_RUNTIME_OUTPUT_DIRECTORY "${PROJECT_BINARY_DIR}/bin")
 
 set(COPPICE_SANITIZE "" CACHE STRING "Sanitizers to build with, as -fsanitize takes them")
 set(COPPICE_PROFILE "" CACHE STRING "Stage of deploy/optimized_build.py: generate or use")
+option(COPPICE_MUTANTS "Compile the deliberate bugs of common/base/mutant.h" OFF)
+# Each unity source instantiates the same Asio and standard library templates again.
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 20)
 
 # These apply to all targets, including the generated Protobuf code.
 if(COPPICE_PROFILE STREQUAL "generate")
@@ -79,6 +82,11 @@ endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_UNITY_BUILD)
   # It takes a source that another one includes for a header, whose unnamed namespace would be a mistake.
   target_compile_options(coppice_flags INTERFACE -Wno-subobject-linkage)
+  # The compiler collects no garbage below 512 MiB, which saves a tenth of its time.
+  target_compile_options(coppice_flags INTERFACE --param=ggc-min-heapsize=524288)
+endif()
+if(COPPICE_MUTANTS)
+  target_compile_definitions(coppice_flags INTERFACE COPPICE_MUTANTS)
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   target_compile_options(coppice_flags INTERFACE -Wthread-safety)

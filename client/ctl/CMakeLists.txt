@@ -16,6 +16,8 @@ coppice_library(ctl STUBS
     du_command.cc
   DEPS client backup process mvcc_rocksdb disk base nlohmann_json::nlohmann_json absl::strings
        io OpenSSL::SSL)
+# The commands wait for servers, so more optimization only lengthens the build.
+target_compile_options(ctl PRIVATE -O1)
 
 coppice_binary(coppicectl STUBS
   SOURCES main.cc

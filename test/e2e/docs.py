@@ -26,7 +26,7 @@ NOT_RUN = {
     "test/e2e/docs": "this test and docs_text.py",
     "cmake": "covered by the build step of deploy/test.sh",
     "mkdocs": "covered by the docs step",
-    "build/bin/coppice-sim-mutants": "covered by the mutants step",
+    "build-mutants/bin/coppice-sim-mutants": "covered by the mutants step",
     "build/bin/coppice-sim --seeds": "covered by the sim step",
     "build/bin/coppice-sim --minutes": "takes an hour",
     "build/bin/coppice-sim --seed 42 --shrink": "needs a failing seed",

@@ -57,7 +57,7 @@ def sources_of(path):
 
 def load_commands(build, folder, root):
     """Compile commands by file, and the folder where clang-tidy finds the cleaned ones. Of a source
-    that is compiled twice (for coppice-sim-mutants) the first."""
+    that is compiled twice the first."""
     with open(os.path.join(build, "compile_commands.json"), encoding="utf-8") as f:
         listed = json.load(f)
     entries = {}

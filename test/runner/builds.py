@@ -99,5 +99,6 @@ class Build:
 
 
 RELEASE = Build("release", "build")
+MUTANTS = Build("mutants", "build-mutants")
 ASAN = Build("asan-ubsan", "build-asan")
 TSAN = Build("tsan", "build-tsan")

@@ -15,7 +15,7 @@ import sys
 from collections.abc import Callable
 
 import suites
-from builds import ASAN, RELEASE, TSAN
+from builds import ASAN, MUTANTS, RELEASE, TSAN
 from step import ROOT, Failure, Step
 
 SERVERS = {"coppice-voter", "coppice-learner", "coppice-proxy"}
@@ -217,8 +217,8 @@ def clang_tidy(step: Step) -> None:
 
 def mutants(step: Step) -> None:
     """planted bugs that the simulator must find"""
-    RELEASE.compile(step, ["coppice-sim-mutants"])
-    code, output = step.run(RELEASE.folder / "bin/coppice-sim-mutants", "--jobs", str(step.options.jobs))
+    MUTANTS.compile(step, ["coppice-sim-mutants"])
+    code, output = step.run(MUTANTS.folder / "bin/coppice-sim-mutants", "--jobs", str(step.options.jobs))
     rows = re.findall(r"^\| (?!mutant )(.*) \|$", output, re.M)
     survivors = sum("SURVIVED" in row for row in rows)
     step.count(len(rows) - survivors, survivors, code)
