@@ -201,12 +201,13 @@ class Trap:
 
     @contextlib.contextmanager
     def before(self, backend):
-        address = (harness.HOST, harness.free_port())
+        # Without SO_REUSEADDR, this server could not bind one of free_port()'s ports that is in TIME_WAIT.
+        address = (harness.HOST, 0)
         with socketserver.ThreadingTCPServer(address, lambda client, *_: self.relay(client, backend)) as server:
             server.daemon_threads = True
             threading.Thread(target=server.serve_forever, args=(0.02,)).start()
             try:
-                yield "%s:%d" % address
+                yield "%s:%d" % server.server_address
             finally:
                 self.spring.set()
                 server.shutdown()
