@@ -42,6 +42,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has nearly used up its memory budget for clients."
           description: Look for clients that read slowly or send many large requests.
+      - alert: CoppiceRateLimitReloadFailed
+        expr: coppice_rate_limit_reload_failed == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reload its limits file, and keeps the previous limits."
+          description: Its log gives the cause. Repair the file before the node restarts, or it will not start.
 
   - name: coppice-voters
     rules:

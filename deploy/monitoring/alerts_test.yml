@@ -90,6 +90,21 @@ tests:
               summary: a has nearly used up its memory budget for clients.
               description: Look for clients that read slowly or send many large requests.
 
+  - name: a limits file that stays unusable, but not one that is soon repaired
+    interval: 1m
+    input_series:
+      - {series: 'coppice_rate_limit_reload_failed{job="coppice", instance="a"}', values: '1x20'}
+      - {series: 'coppice_rate_limit_reload_failed{job="coppice", instance="b"}', values: '1x3 0x20'}
+    alert_rule_test:
+      - {alertname: CoppiceRateLimitReloadFailed, eval_time: 4m}
+      - alertname: CoppiceRateLimitReloadFailed
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {job: coppice, instance: a, severity: warning}
+            exp_annotations:
+              summary: a cannot reload its limits file, and keeps the previous limits.
+              description: Its log gives the cause. Repair the file before the node restarts, or it will not start.
+
   - name: data above 80% of the memory limit
     interval: 1m
     input_series:
