@@ -199,6 +199,26 @@ def an_upgrade_keeps_secrets_and_scale_and_reloads_a_certificate(operator):
     operator.await_nodes(3, 1, 2)
 
 
+def rate_limits_reach_every_tier_without_a_restart(operator):
+    servers = {name: pod for name, pod in operator.kubelet.running("coppice-").items() if "backup" not in name}
+    assert len(servers) == 7, servers
+    exits = {name: list(pod.exits) for name, pod in servers.items()}
+
+    def await_limits(count):
+        def in_force(pod):
+            return re.findall(r"rate limits in force from \S+ (\d+)", pod.log.read_text())[-1:]
+        eventually(lambda: all(in_force(pod) == [str(count)] for pod in servers.values()), PATIENCE_S)
+    operator.follow("rateLimits")
+    await_limits(1)
+    operator.run("echo 'office network=192.0.2.0/24 bytes=1MiB' >> limits.conf")
+    operator.run(f"{UPGRADE} --set-file rateLimits=limits.conf")
+    await_limits(2)
+    operator.run(f"{UPGRADE} --set rateLimits=")
+    await_limits(0)
+    assert {name: pod.exits for name, pod in servers.items()} == exits
+    assert_none(f"{name} was replaced" for name, pod in servers.items() if pod.deleted.is_set())
+
+
 def a_rolling_restart_loses_no_write(operator):
     before = operator.kubelet.running()
     with writing(operator, "restart"):
@@ -369,7 +389,8 @@ INSTALL = [the_installation_spreads_over_zones, clients_need_a_certificate_of_th
 PARTS = {
     "variants": [the_api_server_accepts_every_variant, one_voter_without_tls_serves_alone],
     "defaults": helm_defaults.CASES,
-    "operate": [scaling_adds_learners, an_upgrade_keeps_secrets_and_scale_and_reloads_a_certificate,
+    "operate": [rate_limits_reach_every_tier_without_a_restart, scaling_adds_learners,
+                an_upgrade_keeps_secrets_and_scale_and_reloads_a_certificate,
                 a_rolling_restart_loses_no_write, the_budget_allows_one_eviction,
                 proxies_serve_reads_and_backups_without_a_quorum],
     "voters": [unsafe_upgrades_are_refused, a_bad_setting_is_repaired_with_an_override_for_one_upgrade,

@@ -43,6 +43,8 @@ REJECTED = {
     "tls.client.users={Ann}": "users",
     "flags.--threads=2": "--threads",
     "learners.flags.data-dir=/data": "learners.flags.data-dir: the chart sets",
+    "rateLimits={a,b}": "rateLimits",
+    "rateLimits=a user=b requests=1,proxies.flags.limits-file=/mine": "proxies.flags.limits-file would override",
     "voters.flags.force-new-cluster=true": "separate cluster",
     "learners.autoscaling.enabled=true,learners.autoscaling.minReplicas=11": "greater than maxReplicas",
     "learners.autoscaling.enabled=true,learners.resources.requests.cpu=null": "needs learners.resources.requests.cpu",
@@ -98,6 +100,20 @@ def changing_voters_leaves_the_pod_template_alone(helm):
     assert restored == voters("voters.bootstrap=new")
     assert restored == voters("voters.bootstrap=join,voters.replicas=5,voters.confirmReplicas=5,voters.forceRestart=a")
     assert restored[1] != voters("voters.flags.threads=3")[1]
+
+
+def rate_limits_change_only_their_config_map(helm):
+    def objects(**values):
+        done = render(helm, "-f", "-", text=yaml.safe_dump(values))
+        assert done.returncode == 0, done.stderr
+        return {(each["kind"], each["metadata"]["name"]): each for each in yaml.safe_load_all(done.stdout)
+                if each and each["kind"] != "Secret"}
+    text = '  # {{ kept }}\r\nreports\tuser="J\u00fcrgen <\\"j\\">" bytes=1MiB\n\n'
+    unlimited, limited = objects(), objects(rateLimits=text)
+    assert objects(rateLimits=None) == unlimited
+    for found, expected in ((unlimited, ""), (limited, text)):
+        assert found.pop(("ConfigMap", "coppice-limits"))["data"] == {"limits.conf": expected}
+    assert limited == unlimited
 
 
 def voters_rejoin_unless_that_is_turned_off(helm):
@@ -185,4 +201,5 @@ def versions_match_the_project(_helm):
 CASES = [lint_finds_nothing, bad_values_are_named, flags_reach_their_tiers, the_reference_lists_every_value,
          changing_voters_leaves_the_pod_template_alone, versions_match_the_project,
          voters_rejoin_unless_that_is_turned_off, only_voters_attach_and_backups_wait_for_the_cutover,
-         spreading_keeps_the_users_affinity, generated_keys_are_pkcs8, no_upgrade_in_the_manual_can_time_out]
+         spreading_keeps_the_users_affinity, generated_keys_are_pkcs8, no_upgrade_in_the_manual_can_time_out,
+         rate_limits_change_only_their_config_map]

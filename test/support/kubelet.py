@@ -52,6 +52,7 @@ class Kubelet:
         self.api, self.image, self.folder = plane.api, image, folder
         self.pods = {}  # every Pod so far, by UID
         self.secrets, self.services, self.slices, self.answers, self.forwarded = {}, {}, [], {}, set()
+        self.config_maps = {}  # encoded like the Secrets
         self.errors, self.closed = [], False
         (folder / "bin").mkdir()
         (folder / "bin" / "kubectl").write_text(KUBECTL.format(kubectl=control_plane.program("kubectl"), folder=folder))
@@ -93,6 +94,9 @@ class Kubelet:
         while not self.closed:
             self.secrets = {each["metadata"]["name"]: each["data"]
                             for each in items(f"{CORE}/secrets?fieldSelector=type!%3Dhelm.sh/release.v1")}
+            self.config_maps = {each["metadata"]["name"]: {key: base64.b64encode(text.encode())
+                                                           for key, text in each.get("data", {}).items()}
+                                for each in items(f"{CORE}/configmaps")}
             self.services = {each["metadata"]["name"]: each["spec"] for each in items(f"{CORE}/services")}
             self.slices = items("/apis/discovery.k8s.io/v1/namespaces/default/endpointslices")
             for name, service in self.services.items():
@@ -212,7 +216,7 @@ class Pod:
                            for kind, value in (("PodScheduled", True), ("Ready", ready))]}})
 
     def mount(self):
-        """Creates or updates the volumes. Returns False while a Secret is missing."""
+        """Creates or updates the volumes. Returns False while a Secret or ConfigMap is missing."""
         for volume in self.spec["volumes"]:
             name = volume["name"]
             if name not in self.volumes:
@@ -223,12 +227,13 @@ class Pod:
                     self.volumes[name] = Path(tempfile.mkdtemp(dir=self.kubelet.folder))
                 os.chown(self.volumes[name], 0, self.security["fsGroup"])
                 self.volumes[name].chmod(0o2775)
-            if secret := volume.get("secret"):
-                data = self.kubelet.secrets.get(secret["secretName"]) or self.projected.get(name)
+            if source := volume.get("secret") or volume.get("configMap"):
+                data = (self.kubelet.secrets.get(source["secretName"]) if "secret" in volume
+                        else self.kubelet.config_maps.get(source["name"])) or self.projected.get(name)
                 if not data:
                     return False
                 if data != self.projected.get(name):
-                    project(self.volumes[name], data, secret["defaultMode"])
+                    project(self.volumes[name], data, source["defaultMode"])
                     self.projected[name] = data
         return True
 
@@ -301,7 +306,7 @@ def expand(text, env):
 
 
 def project(volume, data, mode):
-    """Writes a Secret's files, and switches to them all at once through a symbolic link, as a kubelet does."""
+    """Writes a volume's files, and switches to them all at once through a symbolic link, as a kubelet does."""
     version = Path(tempfile.mkdtemp(prefix="..", dir=volume))
     version.chmod(0o2755)
     for key, value in data.items():

@@ -19,6 +19,9 @@ flags:
   # The servers' default is one event loop for each CPU of the node, unless the pod has a CPU limit.
   threads: 2
 
+# The text of every node's limits file; see docs/operating/rate-limits.md. A change restarts no pod.
+rateLimits: ""
+
 # A terminating pod serves for this long, while Services stop sending it new connections.
 shutdownDelaySeconds: 5
 # How long the cluster's DNS caches an answer. A new voter or learner pod counts as ready only after this time, so that

@@ -87,6 +87,9 @@ values over to later ones. */}}
 {{- if regexMatch $owned $flag }}
 {{- fail (printf "%s.%s: the chart sets --%s itself" $path $flag $flag) }}
 {{- end }}
+{{- if and (eq $flag "limits-file") $.Values.rateLimits }}
+{{- fail (printf "%s.%s would override rateLimits: set only one of them" $path $flag) }}
+{{- end }}
 {{- if eq $flag "force-new-cluster" }}
 {{- fail (printf "%s.%s would turn every voter into a separate cluster: restore a backup instead" $path $flag) }}
 {{- end }}

@@ -116,6 +116,8 @@ topologySpreadConstraints:
 # Kubernetes can copy this label from the node. Without it the variable is empty, which means no zone.
 - name: COPPICE_ZONE
   valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+{{- /* An image from before 0.8 ignores the variable, but would refuse the flag. */}}
+- {name: COPPICE_LIMITS_FILE, value: /etc/coppice/limits/limits.conf}
 {{- range ternary (list "INITIAL_CLUSTER" "INITIAL_CLUSTER_STATE" "INITIAL_CLUSTER_TOKEN") (list "UPSTREAM") (eq $component "voter") }}
 - name: COPPICE_{{ . }}
   valueFrom: {configMapKeyRef: {name: {{ $name }}-members, key: {{ . }}}}
@@ -201,6 +203,8 @@ etcd-login: {{ quote . }}
 - name: {{ $directory }}
   secret: {secretName: {{ quote $secret }}, defaultMode: 0440}
 {{- end }}
+- name: limits
+  configMap: {name: {{ include "coppice.name" (first .) }}-limits, defaultMode: 0440}
 {{- if and (eq (index . 1) "learner") (not (last .).storage.persistent) }}
 - {name: data, emptyDir: {}}
 {{- end }}
@@ -210,6 +214,8 @@ etcd-login: {{ quote . }}
 {{- range $directory, $_ := include "coppice.secrets" . | fromYaml }}
 - {name: {{ $directory }}, mountPath: /etc/coppice/{{ $directory }}, readOnly: true}
 {{- end }}
+{{- /* The kubelet would not update a file that is mounted with subPath. */}}
+- {name: limits, mountPath: /etc/coppice/limits, readOnly: true}
 {{- if ne (index . 1) "proxy" }}
 - {name: data, mountPath: /var/lib/coppice}
 {{- end }}
