@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "client/ctl/catalog.h"
+#include "client/ctl/unused_flags.h"
 
 // Each script passes the command line to `coppicectl __complete WORD... :CURRENT` and offers the
 // lines that it prints, or file names if there are none. The colon keeps an empty word from being
@@ -137,7 +138,7 @@ std::vector<std::string> AllCandidates(std::span<const std::string> words,
   if (!selection.unknown.empty() || std::count(words.begin(), words.end(), "--") > 0) return {};
   if (selection.command != nullptr) {
     selection.command->AddFlags(flags);
-    AddConsistencyFlags(flags, options);
+    if (UsesConsistencyFlags(selection.path)) AddConsistencyFlags(flags, options);
   }
   const std::string previous = words.empty() ? "" : words.back();
   if (previous.starts_with('-') && flags.TakesNext(previous)) {

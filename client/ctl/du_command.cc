@@ -66,10 +66,12 @@ class DuCommand final : public Command {
     return "Shows which key prefixes take the most space and make the most history";
   }
   void AddFlags(FlagSet& flags) override {
-    flags.Int("depth", &depth_, "Group keys up to this many separators after the prefix");
-    flags.Text("separator", &separator_, "The byte that separates the parts of a key");
-    flags.Int("limit", &limit_, "Show this many groups, and sum the others");
-    flags.Text("sort", &sort_, "Order by current size (bytes) or by estimated history (history)");
+    flags.Int("depth", &depth_,
+              "group keys up to this many separators after the prefix (default 1)");
+    flags.Text("separator", &separator_, "the byte that separates the parts of a key (default /)");
+    flags.Int("limit", &limit_, "show this many groups, and sum the others (default 20)");
+    flags.Text("sort", &sort_,
+               "bytes: by current size; history: by estimated history (default bytes)");
     flags.Suggest({"bytes", "history"});
   }
 

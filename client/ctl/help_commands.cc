@@ -1,6 +1,7 @@
 #include <fmt/format.h>
 
 #include "client/ctl/catalog.h"
+#include "client/ctl/unused_flags.h"
 #include "common/base/version.h"
 
 namespace coppice::ctl {
@@ -11,7 +12,9 @@ std::string FlagsHelp(Command* command) {
   Options options;
   FlagSet flags;
   if (command != nullptr) command->AddFlags(flags);
-  if (command != nullptr && command->is_client()) AddConsistencyFlags(flags, options);
+  if (command != nullptr && command->is_client() && UsesConsistencyFlags(command->name())) {
+    AddConsistencyFlags(flags, options);
+  }
   AddGlobalFlags(flags, options);
   return flags.Usage();
 }

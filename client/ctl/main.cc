@@ -58,6 +58,10 @@ Outcome PrepareClient(Command& command, const std::set<std::string>& given,
   for (const std::string& flag : UnusedFlags(command.name(), options.write_out, given)) {
     WarnOfUnusedFlag(flag, flag == "hex" ? "on this output" : "on " + command.name());
   }
+  if (!UsesConsistencyFlags(command.name())) {  // A server would still check their values.
+    options.max_staleness.clear();
+    options.min_revision.clear();
+  }
   if (options.debug) PrintSettings(options);
   for (const auto& [flag, path] :
        {std::pair("cacert", &options.cacert), std::pair("cert", &options.cert),

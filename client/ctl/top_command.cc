@@ -102,7 +102,7 @@ class TopCommand final : public Command {
     flags.Suggest({"any", "requests", "bytes", "time", "events"});
     flags.Bool("connections", &connections_, "list clients by address and port");
     flags.Int("limit", &limit_,
-              "rows in each list (default: what fits; 10 in a pipe; all in JSON)");
+              "rows in each list (default: what fits; 10 in a pipe or table; all in JSON)");
   }
 
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
@@ -111,7 +111,7 @@ class TopCommand final : public Command {
     if (!sort) return BadArgs("--sort must be any, requests, bytes, time or events");
     if (limit_ < 0) return BadArgs("--limit must not be negative");
     const std::string& format = context.options.write_out;
-    if (format != "simple" && format != "json") {
+    if (format != "simple" && format != "table" && format != "json") {
       return BadFeature(format + " not supported as output format");
     }
     coppice::TopResponse reply;
@@ -122,12 +122,12 @@ class TopCommand final : public Command {
                  .limit = static_cast<std::size_t>(limit_)};
     if (format == "json") {
       fmt::print("{}", TopJson(reply, view));
-    } else if (FullScreen::Available()) {
+    } else if (format == "simple" && FullScreen::Available()) {
       context.options.show_served = false;  // its line would scroll the screen
       ShowTopUntilQuit(context.session, std::move(reply), view);
     } else {
       if (view.limit == 0) view.limit = kTopPipeRows;
-      fmt::print("{}", TopText(reply, view));
+      fmt::print("{}", format == "table" ? TopTable(reply, view) : TopText(reply, view));
     }
     return {};
   }

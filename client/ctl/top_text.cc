@@ -9,6 +9,7 @@
 #include <numeric>
 #include <vector>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_split.h"
 #include "client/ctl/text.h"
 #include "common/base/printable.h"
@@ -119,6 +120,25 @@ struct TopSection {
   TopEntries entries{};
 };
 
+std::vector<TopSection> TopSections(const coppice::TopResponse& reply, const TopView& view) {
+  std::vector<TopSection> sections = {
+      view.connections ? TopSection{"CONNECTION", &reply.connections(), "(unknown)"}
+                       : TopSection{"CLIENT", &reply.clients(), "(unknown)"},
+      {"USER", &reply.users(), "(anonymous)"},
+      {"PREFIX", &reply.prefixes(), "(none)", view.hex}};
+  for (TopSection& each : sections) each.entries = RankTopEntries(*each.list, reply.total(), view);
+  return sections;
+}
+
+TopCells TopEntryRow(const TopSection& section, const coppice::TopEntry& entry,
+                     const coppice::Load& total, TopSort sort) {
+  const std::string& name = entry.name();
+  return TopRow(entry.load(), TopShareText(entry.load(), total, sort),
+                name.empty()  ? section.unnamed
+                : section.hex ? HexEscape(name)
+                              : Printable(name));
+}
+
 // Shortens the longest section until all entries fit in `lines`.
 void FitTopSections(std::vector<TopSection>& sections, std::size_t lines) {
   const auto used = [&] {
@@ -227,12 +247,7 @@ std::string CutToColumns(std::string_view text, std::size_t columns) {
 
 std::string TopText(const coppice::TopResponse& reply, const TopView& view) {
   const coppice::Load& total = reply.total();
-  std::vector<TopSection> sections = {
-      view.connections ? TopSection{"CONNECTION", &reply.connections(), "(unknown)"}
-                       : TopSection{"CLIENT", &reply.clients(), "(unknown)"},
-      {"USER", &reply.users(), "(anonymous)"},
-      {"PREFIX", &reply.prefixes(), "(none)", view.hex}};
-  for (TopSection& each : sections) each.entries = RankTopEntries(*each.list, total, view);
+  std::vector<TopSection> sections = TopSections(reply, view);
   const std::string title = TopTitle(reply, view);
   std::string footer = TopErrorBound(sections, total, view.sort);
   const bool roomy = !view.screen || view.screen->lines >= kTopRoomyLines;
@@ -250,11 +265,7 @@ std::string TopText(const coppice::TopResponse& reply, const TopView& view) {
     if (roomy) rows.emplace_back(rows[0].size());
     rows.push_back(TopHeads(section.heading));
     for (const coppice::TopEntry* entry : section.entries) {
-      const std::string& name = entry->name();
-      rows.push_back(TopRow(entry->load(), TopShareText(entry->load(), total, view.sort),
-                            name.empty()  ? section.unnamed
-                            : section.hex ? HexEscape(name)
-                                          : Printable(name)));
+      rows.push_back(TopEntryRow(section, *entry, total, view.sort));
     }
   }
   std::string text = title + FitTopTable(std::move(rows), view) + footer;
@@ -267,6 +278,24 @@ std::string TopText(const coppice::TopResponse& reply, const TopView& view) {
     out += CutToColumns({line.data(), line.size()}, view.screen->columns) + '\n';
   }
   return out;
+}
+
+std::string TopTable(const coppice::TopResponse& reply, const TopView& view) {
+  const auto in_list = [](std::string list, TopCells cells) {
+    cells.insert(cells.end() - 1, std::move(list));
+    return cells;
+  };
+  const coppice::Load& total = reply.total();
+  const std::vector<TopSection> sections = TopSections(reply, view);
+  std::vector<TopCells> rows = {in_list("", TopRow(total, "", "(total)"))};
+  for (const TopSection& section : sections) {
+    for (const coppice::TopEntry* entry : section.entries) {
+      rows.push_back(in_list(absl::AsciiStrToLower(section.heading),
+                             TopEntryRow(section, *entry, total, view.sort)));
+    }
+  }
+  return TopTitle(reply, view) + BorderedTable(in_list("LIST", TopHeads("NAME")), rows) +
+         TopErrorBound(sections, total, view.sort);
 }
 
 std::string TopJson(const coppice::TopResponse& reply, const TopView& view) {

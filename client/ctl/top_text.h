@@ -36,6 +36,8 @@ void ApplyTopKey(char key, TopView& view);
 
 // Lines that each end with '\n', and fit view.screen.
 std::string TopText(const coppice::TopResponse& reply, const TopView& view);
+// All lists in one bordered table, whatever view.screen is.
+std::string TopTable(const coppice::TopResponse& reply, const TopView& view);
 std::string TopJson(const coppice::TopResponse& reply, const TopView& view);
 
 // Shortens printable text to `columns`, marks the cut, and splits no character or escape.

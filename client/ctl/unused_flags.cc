@@ -22,9 +22,7 @@ bool IsUnusedBy(std::string_view command, std::string_view write_out, std::strin
                "max-request-bytes", "max-recv-bytes", "keepalive-time", "keepalive-timeout"})) {
     return offline;
   }
-  if (IsOneOf(flag, {"max-staleness", "min-revision"})) {
-    return offline || IsOneOf(command, {"snapshot save", "lock", "elect"});
-  }
+  if (IsOneOf(flag, {"max-staleness", "min-revision"})) return !UsesConsistencyFlags(command);
   if (flag == "show-served") return offline || IsOneOf(command, {"snapshot save", "watch"});
   const bool fixed_output = IsOneOf(
       command, {"snapshot save", "snapshot restore", "compaction", "make-mirror", "auth enable",
@@ -32,7 +30,8 @@ bool IsUnusedBy(std::string_view command, std::string_view write_out, std::strin
                 "read-lease remove", "read-lease duration", "attach cutover", "attach abort"});
   if (flag == "write-out") return fixed_output && write_out != "simple";
   const bool shows_hex = IsOneOf(write_out, {"simple", "fields"}) ||
-                         (write_out == "json" && command.starts_with("member "));
+                         (write_out == "json" && command.starts_with("member ")) ||
+                         (write_out == "table" && IsOneOf(command, {"du", "top"}));
   return flag == "hex" && (fixed_output || !shows_hex);
 }
 
@@ -68,6 +67,10 @@ std::vector<std::string> UnusedFlags(std::string_view command, std::string_view 
 
 bool IsOffline(std::string_view command) {
   return IsOneOf(command, {"snapshot restore", "snapshot status"});
+}
+
+bool UsesConsistencyFlags(std::string_view command) {
+  return !IsOffline(command) && !IsOneOf(command, {"snapshot save", "lock", "elect", "du", "top"});
 }
 
 void WarnOfUnusedFlag(std::string_view flag, std::string_view reason) {

@@ -25,4 +25,7 @@ void WarnOfUnusedFlag(std::string_view flag, std::string_view reason);
 // Whether the command works on files alone, without a server.
 bool IsOffline(std::string_view command);
 
+// Whether --max-staleness and --min-revision apply to the command.
+bool UsesConsistencyFlags(std::string_view command);
+
 }  // namespace coppice::ctl

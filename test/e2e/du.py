@@ -74,6 +74,8 @@ def escapes_keys(cluster):
     cluster.client("v1").put(name + b"key")
     expect(tool.ok("du odd/").splitlines()[1].split()[-1], r"odd/\x1b[2J\x0a\xff\x00/")
     expect(groups(tool, "odd/"), [(name, 1, 0)])
+    done = tool.run("du odd/ -w table --hex")
+    assert r"\x6f\x64\x64" in done.stdout and not done.stderr, done
 
 
 def refuses_bad_input(cluster):
@@ -83,6 +85,20 @@ def refuses_bad_input(cluster):
     expect(client.status("KeyUsage", separator=b"::")[0], INVALID)
     expect(client.status("KeyUsage", limit=10_001)[0], INVALID)
     expect(client.call("KeyUsage", depth=2**32 - 1)["total"]["keys"], client.call("KeyUsage")["total"]["keys"])
+
+
+def has_help_that_matches_its_flags(cluster):
+    tool = tool_at(cluster, "v1")
+    defaults = re.findall(r"(--\w+) .*\(default (\S+)\)", tool.ok("du --help").split("Connection:")[0])
+    expect(defaults, [("--depth", "1"), ("--separator", "/"), ("--limit", "20"), ("--sort", "bytes")])
+    expect(tool.ok("du " + " ".join(map("=".join, defaults))), tool.ok("du"))
+    for flag in ("--max-staleness=1s", "--min-revision=999999"):
+        name = flag.split("=")[0]
+        assert name in tool.ok("get --help")
+        for command in ("du", "top"):
+            assert name not in tool.ok(f"{command} --help")
+            done = tool.run(f"{command} {flag}")
+            expect((done.returncode, done.stderr), (0, f"Warning: {name} has no effect on {command}\n"))
 
 
 def works_without_space(cluster):
@@ -119,8 +135,8 @@ def advises_an_upgrade():
 def main():
     results = harness.Results()
     with auth_cluster.running(auth_cluster.Coppice, voters=1) as cluster:
-        for case in (groups_keys, shows_history, escapes_keys, refuses_bad_input, works_without_space, needs_root,
-                     needs_no_leader):
+        for case in (groups_keys, shows_history, escapes_keys, refuses_bad_input, has_help_that_matches_its_flags,
+                     works_without_space, needs_root, needs_no_leader):
             results.case("du " + case.__name__.replace("_", " "), lambda: case(cluster))
     results.case("a server without du leads to advice", advises_an_upgrade)
     return results.close()

@@ -96,6 +96,22 @@ def prints_once_without_a_terminal(cluster):
         tool.fails("top " + line, status, message)
 
 
+def prints_a_table_once(cluster):
+    def shown():
+        post(cluster, "p1", "kv/put", key=ODD_KEY + b"key", value=VALUE)
+        lines = tool_at(cluster).ok("top -w table --limit 100").splitlines()
+        assert lines[0].startswith("Load on 3 nodes") and len(set(map(len, lines[1:-1]))) == 1, lines
+        cells = {tuple(cell.strip() for cell in line.split("│")[-3:-1]) for line in lines}
+        return {("LIST", "NAME"), ("", "(total)"), ("client", SOURCES["p1"]), ("user", "(anonymous)"),
+                ("prefix", ODD_KEY_SHOWN)} <= cells
+    harness.eventually(shown)
+    done = tool_at(cluster).run("top -w table --hex")
+    assert r"\x2f\x1b" in done.stdout and not done.stderr, done
+    with top_in_terminal(cluster, "-w table; echo status $?") as terminal:
+        terminal.await_output(b"status 0")
+        assert "┌".encode() in terminal.output and ENTER not in terminal.output, terminal.output
+
+
 def follows_keys_and_resizes(cluster):
     with top_in_terminal(cluster) as terminal:
         terminal.await_screen("any measure.*LIMITED/S.*CLIENT.*USER.*PREFIX.*q quit")
@@ -228,10 +244,10 @@ def advises_an_upgrade():
 def main():
     results = harness.Results()
     with auth_cluster.running(auth_cluster.Coppice, "--warning-unary-request-duration=1us", voters=1) as cluster:
-        for case in (counts_each_request_once, prints_once_without_a_terminal, follows_keys_and_resizes,
-                     restores_the_terminal, counts_merged_reads_and_watch_events, names_a_missing_node, needs_root,
-                     shows_names_as_text, logs_slow_requests, keeps_names_out_of_metrics,
-                     outlives_its_server_and_token):
+        for case in (counts_each_request_once, prints_once_without_a_terminal, prints_a_table_once,
+                     follows_keys_and_resizes, restores_the_terminal, counts_merged_reads_and_watch_events,
+                     names_a_missing_node, needs_root, shows_names_as_text, logs_slow_requests,
+                     keeps_names_out_of_metrics, outlives_its_server_and_token):
             results.case("top " + case.__name__.replace("_", " "), case, cluster)
     results.case("a server without top leads to advice", advises_an_upgrade)
     return results.close()
