@@ -1,8 +1,9 @@
-// Key ranges, coppice-* metadata, listeners' defaults, addresses and durations: what is accepted
-// means one thing, written out and read again it is the same, and errors are one line.
+// Key ranges, coppice-* metadata, listeners' defaults, addresses, durations and limits files: what
+// is accepted means one thing, written out and read again it is the same, and errors are one line.
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -12,6 +13,7 @@
 #include "common/base/check.h"
 #include "common/io/transport/envelope.h"
 #include "common/mvcc/types/key_range.h"
+#include "common/process/flags/limits_file.h"
 #include "common/rpc/framing.h"
 #include "common/rpc/server.h"
 #include "common/trace/context.h"
@@ -158,9 +160,47 @@ void CheckTraceContexts(Input& input) {
       fmt::format("-{:016x}{:016x}-{:016x}-", ids.trace_high, ids.trace_low, ids.span)));
 }
 
+std::string LimitLine(const load::Limit& limit) {
+  std::string out = limit.name;
+  if (!limit.user.empty()) {
+    out += " user=\"";
+    for (const char c : limit.user) out += {'\\', c};
+    out += '"';
+  }
+  if (limit.network) {
+    out += " network=";
+    for (const std::uint64_t half : {limit.network->first.high, limit.network->first.low}) {
+      for (const int shift : {48, 32, 16, 0}) out += fmt::format("{:x}:", half >> shift & 0xffff);
+    }
+    out.pop_back();
+    out += fmt::format("/{}", limit.network->bits);
+  }
+  if (limit.requests != 0) out += fmt::format(" requests={}", limit.requests);
+  if (limit.bytes != 0) out += fmt::format(" bytes={}", limit.bytes);
+  return out + '\n';
+}
+
+void CheckLimitsFile(std::string_view text) {
+  const auto limits = process::ParseLimits(text);
+  if (!limits.ok()) {
+    COPPICE_CHECK(MessageOf(limits.status()).starts_with("line "));
+    return CheckLine(limits.status());
+  }
+  std::string written;
+  for (const load::Limit& limit : *limits) {
+    COPPICE_CHECK(std::ranges::count(*limits, limit.name, &load::Limit::name) == 1);
+    COPPICE_CHECK(!limit.user.empty() || limit.network.has_value());
+    COPPICE_CHECK(limit.requests > 0 || (limit.requests == 0 && limit.bytes > 0));
+    COPPICE_CHECK(!limit.network || (limit.network->bits >= 0 && limit.network->bits <= 128));
+    written += LimitLine(limit);
+  }
+  const auto again = process::ParseLimits(written);
+  COPPICE_CHECK(again.ok() && *again == *limits);
+}
+
 void Run(std::string_view bytes) {
   Input input(bytes);
-  switch (input.Byte() % 5) {
+  switch (input.Byte() % 6) {
     case 0:
       return CheckRanges(input);
     case 1:
@@ -169,6 +209,8 @@ void Run(std::string_view bytes) {
       return CheckUrls(input);
     case 4:
       return CheckTraceContexts(input);
+    case 5:
+      return CheckLimitsFile(input.Rest());
     default:
       return CheckDurations(input);
   }
@@ -202,6 +244,9 @@ std::vector<std::string> Seeds() {
       Seed(3, {"10u"}),
       Seed(3, {"a %41 message\n\xff"}),
       Seed(4, {"00-0123456789abcdeffedcba9876543210-00f0e0d0c0b0a090-01"}),
+      "\5# NAME WHO\nbatch user=etl requests=0.5 bytes=10MiB\r\nall network=10.2.0.0/16 bytes=1k\n",
+      "\5\xef\xbb\xbfjob user=\"a \\\"b\\\" #\" network=fd00::7/64 requests=1e3 # comment\r",
+      "\5a user=b requests=1\nc network=\x1b\xff/33 bytes=1\n",
   };
 }
 

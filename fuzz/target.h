@@ -22,7 +22,7 @@ Target
 TransportTarget();   // packets, frames, Hello, envelope, requests and watches between processes
 Target WalTarget();  // the log's files
 Target RegistryTarget();  // registrations, renewals, the registry's rows and contents
-Target KeysTarget();      // key ranges, metadata, addresses, durations
+Target KeysTarget();      // key ranges, metadata, addresses, durations, limits files
 Target RequestsTarget();  // protobuf requests, commands, the store
 Target TlsTarget();       // records of an encrypted connection
 Target TokensTarget();    // simple tokens, JWTs and password hashes
