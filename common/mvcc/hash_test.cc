@@ -40,8 +40,8 @@ class HashTest : public ::testing::Test {
 
   Harness h{std::make_unique<P>()};
 };
-using Places = ::testing::Types<testing::MemoryPlace, testing::RocksDbPlace>;
-TYPED_TEST_SUITE(HashTest, Places);
+using HashPlaces = ::testing::Types<testing::MemoryPlace, testing::RocksDbPlace>;
+TYPED_TEST_SUITE(HashTest, HashPlaces);
 
 TYPED_TEST(HashTest, IsEtcdsAtEachRevision) {
   auto& h = this->h;

@@ -9,12 +9,12 @@ namespace coppice::rpc {
 namespace {
 
 constexpr std::uint32_t kClientStreamWindow = 1U << 20;
-constexpr std::int32_t kConnectionWindow = 16 << 20;
-constexpr std::size_t kDataHeaderSize = 9;
+constexpr std::int32_t kClientWindow = 16 << 20;
+constexpr std::size_t kClientFrameHeaderSize = 9;
 constexpr std::size_t kAuthority = 3;  // its place among a template's fields
 constexpr std::size_t kMessageMax = UINT32_MAX;
 
-std::string_view View(nghttp2_rcbuf* buffer) {
+std::string_view BufferView(nghttp2_rcbuf* buffer) {
   const nghttp2_vec vec = nghttp2_rcbuf_get_buf(buffer);
   return {reinterpret_cast<const char*>(vec.base), vec.len};
 }
@@ -35,7 +35,7 @@ struct ClientSession::Callbacks {
   }
   static int Header(nghttp2_session*, const nghttp2_frame* frame, nghttp2_rcbuf* name,
                     nghttp2_rcbuf* value, std::uint8_t, void* user) {
-    Self(user).OnHeader(*frame, View(name), View(value));
+    Self(user).OnHeader(*frame, BufferView(name), BufferView(value));
     return 0;
   }
   static int FrameReceived(nghttp2_session*, const nghttp2_frame* frame, void* user) {
@@ -67,7 +67,7 @@ struct ClientSession::Callbacks {
     ClientSession& self = Self(user);
     if (self.frames_->size() >= self.frames_max_) return NGHTTP2_ERR_WOULDBLOCK;
     auto& call = *static_cast<ClientCall*>(source->ptr);
-    self.frames_->append(reinterpret_cast<const char*>(header), kDataHeaderSize);
+    self.frames_->append(reinterpret_cast<const char*>(header), kClientFrameHeaderSize);
     self.frames_->append(call.out.data(), size);
     call.out.Consume(size, self.buffers_);
     return 0;
@@ -109,7 +109,7 @@ ClientSession::ClientSession(io::Loop& loop, Host& host)
       {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
   };
   nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, settings, std::size(settings));
-  nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0, kConnectionWindow);
+  nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0, kClientWindow);
 }
 
 ClientSession::~ClientSession() {

@@ -26,7 +26,7 @@ constexpr int kPage = 500;
 constexpr int kKeysOfALease = 1000;
 constexpr Revision kKept = 20'000;  // revisions
 constexpr Micros kProgressEvery = 100 * kMillisecond;
-constexpr Micros kCatchUpMax = 10 * kSecond;
+constexpr Micros kKubeCatchUpMax = 10 * kSecond;
 constexpr char kRoot[] = "/registry/pods/";
 constexpr char kRootEnd[] = "/registry/pods0";
 constexpr char kCompactKey[] = "compact_rev_key";
@@ -359,7 +359,7 @@ class KubeRun {
     result_.seconds = static_cast<double>(loop_.Refresh() - measured_since_) / 1e6;
     result_.cpu = meter_.End();
     stopping_ = true;
-    give_up_ = loop_.now() + kCatchUpMax;
+    give_up_ = loop_.now() + kKubeCatchUpMax;
   }
 
   // Each watch must have had all updates of its namespace, once.

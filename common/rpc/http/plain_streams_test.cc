@@ -16,8 +16,8 @@ using ::testing::EndsWith;
 using ::testing::HasSubstr;
 using ::testing::StartsWith;
 
-constexpr std::uint8_t kEndHeaders = NGHTTP2_FLAG_END_HEADERS;
-constexpr std::uint8_t kEndStream = NGHTTP2_FLAG_END_STREAM;
+constexpr std::uint8_t kFlagEndHeaders = NGHTTP2_FLAG_END_HEADERS;
+constexpr std::uint8_t kFlagEndStream = NGHTTP2_FLAG_END_STREAM;
 
 struct PlainStreams : testing::Test {
   explicit PlainStreams(Micros patience = ServerOptions().patience) {
@@ -45,11 +45,11 @@ struct PlainStreams : testing::Test {
                                  {":scheme", "http"},
                                  {":path", std::string(path)},
                                  {":authority", "a"}});
-    const int end = body.empty() ? kEndStream : 0;
-    client->SendFrame(NGHTTP2_HEADERS, static_cast<std::uint8_t>(kEndHeaders | end), stream,
+    const int end = body.empty() ? kFlagEndStream : 0;
+    client->SendFrame(NGHTTP2_HEADERS, static_cast<std::uint8_t>(kFlagEndHeaders | end), stream,
                       client->Block(extra));
     for (; !body.empty(); body.remove_prefix(std::min<std::size_t>(body.size(), 16'000))) {
-      client->SendFrame(NGHTTP2_DATA, body.size() <= 16'000 ? kEndStream : 0, stream,
+      client->SendFrame(NGHTTP2_DATA, body.size() <= 16'000 ? kFlagEndStream : 0, stream,
                         body.substr(0, 16'000));
     }
   }
@@ -123,7 +123,7 @@ TEST_F(PlainStreams, WhatAClientMakesTheServerHoldIsBounded) {
     greedy.Handshake();
     if (!takes) greedy.SendFrame(NGHTTP2_SETTINGS, 0, 0, std::string("\0\4\0\0\0\0", 6));
     for (std::int32_t id = 1; id < 401; id += 2) {
-      greedy.SendFrame(NGHTTP2_HEADERS, kEndHeaders, id,
+      greedy.SendFrame(NGHTTP2_HEADERS, kFlagEndHeaders, id,
                        greedy.Block({{":method", "POST"},
                                      {":scheme", "http"},
                                      {":path", "/v3/Unary"},
@@ -147,7 +147,7 @@ struct ImpatientPlainStreams : PlainStreams {
 TEST_F(ImpatientPlainStreams, ABodyThatIsTooLargeOrNeverWholeIsRefused) {
   stream += 2;
   const auto begin = [this] {
-    client->SendFrame(NGHTTP2_HEADERS, kEndHeaders, stream,
+    client->SendFrame(NGHTTP2_HEADERS, kFlagEndHeaders, stream,
                       client->Block({{":method", "POST"},
                                      {":scheme", "http"},
                                      {":path", "/v3/Unary"},
