@@ -22,7 +22,8 @@ func wrong(what string) error { return fmt.Errorf("%w: %s", errWrong, what) }
 // A workload sends a scenario's requests and checks the replies. It is safe for concurrent use.
 type workload struct {
 	*options
-	data *dataSet
+	data  *dataSet
+	meter *meter
 	// The highest revision in any reply. A request that starts later must not see a lower one.
 	revision atomic.Int64
 	filled   atomic.Int64       // how many keys fill has begun with

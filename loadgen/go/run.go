@@ -160,7 +160,7 @@ func closedLoop(w *workload, clients []*clientv3.Client, m *meter, more func() b
 }
 
 func measure(w *workload, clients []*clientv3.Client) *result {
-	m := newMeter(w.processes)
+	m := w.meter
 	if w.operations > 0 {
 		var sent atomic.Int64
 		m.begin()
@@ -197,7 +197,7 @@ func measure(w *workload, clients []*clientv3.Client) *result {
 }
 
 func run(o *options) (*result, error) {
-	w := &workload{options: o, data: newDataSet(o)}
+	w := &workload{options: o, data: newDataSet(o), meter: newMeter(o.processes)}
 	w.watches.byKey = map[int][]clientv3.WatchChan{}
 	clients, err := connect(w)
 	if err == nil {

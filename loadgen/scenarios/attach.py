@@ -58,6 +58,14 @@ def watch_delay(system: System, plan: Plan) -> Sample:
     return WATCH_DELAY.measure(system, plan, "--write-to", system.target("etcd"))
 
 
+def watch_lag(system: System, plan: Plan) -> Sample:
+    """Measures how much later each event arrives than at a watcher of etcd itself."""
+    result = checked(run_go(WATCH_DELAY.scenario, system, *WATCH_DELAY.options(plan), "--write-to",
+                            system.target("etcd"), seconds=plan.seconds, warmup=plan.warmup))
+    lag, = (series["latency_us"] for series in result["series"] if series["name"] == "watch-lag")
+    return {"p50_ms": lag["p50"] / 1000, "p99_ms": lag["p99"] / 1000}
+
+
 def puts_during(system: System, plan: Plan, action: Callable[[], object]) -> Sample:
     """Measures 200 puts/s for as long as the action takes. Fails if one of them does."""
     system.await_idle()

@@ -127,6 +127,7 @@ SECTIONS = (
         front("attach-total", "Total CPU per read, µs", SPREAD_READS.measure, "cpu_us", SPREAD),
         front("attach-watchers", "etcd's CPU per write, 10,000 watchers, ms", attach.fan_out, "etcd_ms", rounds_max=2),
         front("attach-delay", "Event delay at {low_rate:,} writes/s, p99, ms", attach.watch_delay, "p99_ms"),
+        front("attach-lag", "Of that, after a direct watcher's event, p99, ms", attach.watch_lag, "p99_ms"),
         Row("attach-load", "Direct put while attaching to 1 GB, p99, ms", only_etcd(1), attach.load, attach.GIGABYTE,
             value="p99_ms", rounds_max=2, at_peer={"peer": attach.steady, "snapshot": attach.snapshot}),
         Row("attach-cutover", "Longest put at cutover, 10,000 leases, ms", only_etcd(3), attach.cutover, attach.LEASES,
