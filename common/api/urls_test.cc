@@ -13,7 +13,7 @@ namespace {
 
 using testing::HasSubstr;
 
-std::string UrlsRefused(std::string_view text) {
+std::string Refused(std::string_view text) {
   const auto urls = ParseListenUrls("--listen-client-urls", text);
   EXPECT_FALSE(urls.ok()) << text;
   EXPECT_TRUE(MessageOf(urls.status()).starts_with("--listen-client-urls: ")) << text;
@@ -60,23 +60,23 @@ TEST(Urls, AListenerHasItsOwnConsistency) {
 }
 
 TEST(Urls, WhatIsWrongIsSaid) {
-  EXPECT_THAT(UrlsRefused("ftp://a:1"), HasSubstr("https://host:port"));
-  EXPECT_THAT(UrlsRefused(""), HasSubstr("empty"));
-  EXPECT_THAT(UrlsRefused(" , "), HasSubstr("empty"));
-  EXPECT_THAT(UrlsRefused("a:1"), HasSubstr("http://host:port"));
-  EXPECT_THAT(UrlsRefused("unix://"), HasSubstr("unix:///absolute/path"));
-  EXPECT_THAT(UrlsRefused("unix:///" + std::string(107, 'a')), HasSubstr("107 bytes"));
-  EXPECT_THAT(UrlsRefused("http://[unix:a]:1"), HasSubstr("http://host:port"));
-  EXPECT_THAT(UrlsRefused("http://a"), HasSubstr("port is missing"));
-  EXPECT_THAT(UrlsRefused("http://:1"), HasSubstr("http://host:port"));
-  EXPECT_THAT(UrlsRefused("http://a b:1"), HasSubstr("http://host:port"));
-  EXPECT_THAT(UrlsRefused("http://a:65536"), HasSubstr("port is not a number"));
-  EXPECT_THAT(UrlsRefused("http://a:x"), HasSubstr("port is not a number"));
-  EXPECT_THAT(UrlsRefused("http://a:"), HasSubstr("port is not a number"));
-  EXPECT_THAT(UrlsRefused("http://::1:80"), HasSubstr("brackets"));
-  EXPECT_THAT(UrlsRefused("http://[::1:80"), HasSubstr("']'"));
-  EXPECT_THAT(UrlsRefused("http://a:1/path"), HasSubstr("no path"));
-  EXPECT_THAT(UrlsRefused("http://a:1?consistency=strong"), HasSubstr("linearizable, leased"));
+  EXPECT_THAT(Refused("ftp://a:1"), HasSubstr("https://host:port"));
+  EXPECT_THAT(Refused(""), HasSubstr("empty"));
+  EXPECT_THAT(Refused(" , "), HasSubstr("empty"));
+  EXPECT_THAT(Refused("a:1"), HasSubstr("http://host:port"));
+  EXPECT_THAT(Refused("unix://"), HasSubstr("unix:///absolute/path"));
+  EXPECT_THAT(Refused("unix:///" + std::string(107, 'a')), HasSubstr("107 bytes"));
+  EXPECT_THAT(Refused("http://[unix:a]:1"), HasSubstr("http://host:port"));
+  EXPECT_THAT(Refused("http://a"), HasSubstr("port is missing"));
+  EXPECT_THAT(Refused("http://:1"), HasSubstr("http://host:port"));
+  EXPECT_THAT(Refused("http://a b:1"), HasSubstr("http://host:port"));
+  EXPECT_THAT(Refused("http://a:65536"), HasSubstr("port is not a number"));
+  EXPECT_THAT(Refused("http://a:x"), HasSubstr("port is not a number"));
+  EXPECT_THAT(Refused("http://a:"), HasSubstr("port is not a number"));
+  EXPECT_THAT(Refused("http://::1:80"), HasSubstr("brackets"));
+  EXPECT_THAT(Refused("http://[::1:80"), HasSubstr("']'"));
+  EXPECT_THAT(Refused("http://a:1/path"), HasSubstr("no path"));
+  EXPECT_THAT(Refused("http://a:1?consistency=strong"), HasSubstr("linearizable, leased"));
 }
 
 TEST(Urls, AnErrorIsOneLineWhereverItsTextComesFrom) {

@@ -22,7 +22,7 @@ std::string CancelOf(std::int64_t id) {
   return request.SerializeAsString();
 }
 
-std::string NestedWatchRequest(int depth) {
+std::string Nested(int depth) {
   std::string groups(static_cast<std::size_t>(depth), '\x5b');  // groups of field 11, opened
   return groups + std::string(static_cast<std::size_t>(depth), '\x5c');
 }
@@ -36,18 +36,15 @@ std::string Inside(const std::string& create) {
 // Found by the fuzz target `requests`: a client newer than us may send what we do not know.
 TEST(WatchRequest, UnknownGroupsAreSkippedAtBothLevels) {
   WatchRequest got;
-  ASSERT_TRUE(
-      ParseWatchRequest(NestedWatchRequest(1) + Inside("\x0a\x01k" + NestedWatchRequest(1)), got));
+  ASSERT_TRUE(ParseWatchRequest(Nested(1) + Inside("\x0a\x01k" + Nested(1)), got));
   EXPECT_EQ(got.kind, WatchRequest::Kind::kCreate);
   EXPECT_EQ(got.create.range, mvcc::KeyRange::FromWire("k", ""));
 }
 
 TEST(WatchRequest, GroupsNestAsDeepAsProtobufLetsThem) {
   for (const std::string& bytes :
-       {NestedWatchRequest(99), NestedWatchRequest(100), NestedWatchRequest(101),
-        Inside(NestedWatchRequest(98)), Inside(NestedWatchRequest(99)),
-        Inside(NestedWatchRequest(100)), NestedWatchRequest(1) + "\x5c",
-        Inside(NestedWatchRequest(1) + "\x5c")}) {
+       {Nested(99), Nested(100), Nested(101), Inside(Nested(98)), Inside(Nested(99)),
+        Inside(Nested(100)), Nested(1) + "\x5c", Inside(Nested(1) + "\x5c")}) {
     etcdserverpb::WatchRequest oracle;
     WatchRequest got;
     EXPECT_EQ(ParseWatchRequest(bytes, got), oracle.ParseFromString(bytes)) << bytes.size();
