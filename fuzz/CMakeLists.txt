@@ -8,7 +8,7 @@ set(fuzz_deps_edge api api_gateway api_watch_edge replica watch mvcc coppice_pro
 set(fuzz_deps_transport links api io raft replica read_lease read_lease_wire watch mvcc)
 set(fuzz_deps_wal wal disk)
 set(fuzz_deps_registry replica read_lease_wire ui mvcc_types)
-set(fuzz_deps_keys api mvcc_types trace io process)
+set(fuzz_deps_keys api mvcc_types trace io process_values)
 set(fuzz_deps_requests api api_watch mvcc coppice_proto)
 set(fuzz_deps_tls tls io)
 set(fuzz_deps_tokens auth_tokens)

@@ -13,7 +13,7 @@
 #include "common/base/check.h"
 #include "common/io/transport/envelope.h"
 #include "common/mvcc/types/key_range.h"
-#include "common/process/flags/limits_file.h"
+#include "common/process/flags/limits_parser.h"
 #include "common/rpc/framing.h"
 #include "common/rpc/server.h"
 #include "common/trace/context.h"

@@ -8,15 +8,19 @@ endif()
 
 coppice_library(process_signals SOURCES signals.cc DEPS io base)
 
+coppice_library(process_values
+  SOURCES flags/flag_values.cc flags/limits_parser.cc
+  DEPS load base)
+
 coppice_library(process
   SOURCES before_start.cc flags/command_line.cc data_dir/data_dir.cc flags/flags.cc data_dir/identity.cc
           listen_check.cc logging.cc posix_host.cc process_metrics.cc data_dir/restored.cc runtime.cc
-          data_dir/store_place.cc flags/tls_flags.cc flags/config_file.cc flags/flag_values.cc
+          data_dir/store_place.cc flags/tls_flags.cc flags/config_file.cc
           flags/help_sections.cc data_dir/initial_cluster.cc data_dir/joined_file.cc
           data_dir/wal_link.cc listeners.cc startup_probes.cc flags/auth_flags.cc
           flags/peer_trust.cc tracing.cc flags/tracing_flags.cc page_logins.cc upstream_check.cc
           data_dir/rules_floor.cc flags/memory_flags.cc flags/limits_file.cc
-  DEPS process_signals auth_tokens replica api rpc tls trace io base CLI11::CLI11 OpenSSL::Crypto yaml-cpp)
+  DEPS process_signals process_values auth_tokens replica api rpc tls trace io base CLI11::CLI11 OpenSSL::Crypto yaml-cpp)
 
 coppice_test(process_test
   SOURCES data_dir/data_dir_test.cc flags/flags_test.cc data_dir/identity_test.cc listen_check_test.cc

@@ -5,9 +5,7 @@
 #include <memory>
 #include <mutex>
 #include <string>
-#include <string_view>
 #include <thread>
-#include <vector>
 
 #include "common/base/metrics.h"
 #include "common/base/status.h"
@@ -17,9 +15,6 @@
 
 // The file that --limits-file names (docs/operating/rate-limits.md).
 namespace coppice::process {
-
-// InvalidArgument names the line and the cause.
-StatusOr<std::vector<load::Limit>> ParseLimits(std::string_view text);
 
 // Parsing the flag reads the file into `settings.limits`.
 void AddLimitsFlag(CommandLine& line, load::Settings& settings);

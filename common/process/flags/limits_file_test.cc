@@ -6,8 +6,25 @@
 #include <cstdio>
 #include <fstream>
 
+#include "common/process/flags/limits_parser.h"
+
 namespace coppice::process {
 namespace {
+
+TEST(LimitsFile, ACommentEndsAtAnyLineEnding) {
+  const auto limits = ParseLimits("# c\ra user=b requests=1\r\n# d\rc user=d requests=1\n");
+  ASSERT_TRUE(limits.ok()) << limits.status();
+  EXPECT_EQ(limits->size(), 2U);
+  EXPECT_TRUE(MessageOf(ParseLimits("#\r\n#\r#\nbad").status()).starts_with("line 4"));
+}
+
+TEST(LimitsFile, AUnicodeSpaceNeedsQuotes) {
+  for (const std::string space : {"\u00a0", "\u2003", "\u200b", "\u202f", "\u3000"}) {
+    EXPECT_FALSE(ParseLimits("a requests=1 user=etl" + space + "bytes=1k").ok());
+    EXPECT_TRUE(ParseLimits("a requests=1 user=\"e" + space + "l\"").ok());
+  }
+  EXPECT_TRUE(ParseLimits("a requests=1 user=z\u00e9\u2013\u4e2d").ok());
+}
 
 TEST(LimitsFile, ReadsUsersAndNetworks) {
   const auto limits = ParseLimits(
