@@ -338,7 +338,10 @@ def main():
         with locked(args.dir) if args.verb in CHANGES else contextlib.nullcontext():
             {**CHANGES, **LOOKS}[args.verb](Cluster(args.dir, args.bin_dir), args)
     except ClusterError as error:
-        print(f"{os.path.basename(LOCAL_COMMAND)}: {error}", file=sys.stderr)
+        # The commands that an error suggests must not act on another cluster.
+        command = LOCAL_COMMAND + ("" if args.dir == default_dir() else f" --dir {shlex.quote(args.dir)}")
+        message = str(error).replace(f": {LOCAL_COMMAND} ", f": {command} ")
+        print(f"{os.path.basename(LOCAL_COMMAND)}: {message}", file=sys.stderr)
         return 1
     except BrokenPipeError:
         return 0

@@ -187,7 +187,7 @@ class LocalTest(unittest.TestCase):
 
     def test_auth_is_not_added_to_an_existing_cluster(self):
         self.up()
-        self.assertIn("holds a cluster without --auth", self.bad("up", "--auth"))
+        self.assertRegex(self.bad("up", "--auth"), r"holds a cluster without --auth; first: \S+ --dir \S+ down")
 
     def test_attaching_shows_a_problem_once_and_gives_the_flags_to_voters(self):
         self.mark("password")
