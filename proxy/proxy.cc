@@ -82,6 +82,9 @@ rpc::HttpHandler ProxyLoop::Http() {
       condition.not_serving = "no voter or learner is reached";
     } else if (!ready()) {
       condition.no_quorum = "no voter or learner is ready";
+      if (!pool().router().AnyServesSerializable()) {
+        condition.not_serving = "no voter or learner has the cluster's data";
+      }
     }
     return condition;
   };

@@ -234,7 +234,7 @@ std::string IoServices::StateBytes() {
   state.registry_version = registry_.version();
   state.alarms = AlarmBitsOf(*facts_);
   state.reads_max = ReadsMax();
-  state.has_state = facts_->has_state;
+  state.has_state = facts_->has_readable_state();
   state.overloaded = loop_.now() < overloaded_until_;
   return replica::EncodeNodeState(state);
 }

@@ -57,6 +57,7 @@ struct Facts {
   // Before its restart the node may have enforced newer rules than its store has. It serves nothing
   // under these until it reaches its rules floor or completes a ReadIndex round.
   bool rules_in_doubt() const { return !has_state && !joining; }
+  bool has_readable_state() const { return has_state && attach_mode != mvcc::AttachMode::kLoading; }
 };
 using FactsPtr = std::shared_ptr<const Facts>;
 

@@ -258,6 +258,15 @@ std::size_t Router::usable() const {
   return count;
 }
 
+bool Router::AnyServesSerializable() const {
+  Want want;
+  want.mode = ReadMode::kSerializable;
+  for (BackendId id = 0; id < backends_.size(); ++id) {
+    if (MayServe(id, want)) return true;
+  }
+  return false;
+}
+
 std::optional<BackendId> Router::Choose(const Want& want, std::optional<BackendId> avoid) {
   if (want.node != NodeId()) return Find(want.node);
   if (want.leader) return ChooseForLeader(avoid);

@@ -166,6 +166,7 @@ class Router {
   Micros BelievedStaleness(BackendId id) const;
   const replica::NodeState* StateOf(BackendId id) const;  // null before the first
   std::size_t usable() const;
+  bool AnyServesSerializable() const;
 
  private:
   struct Backend {

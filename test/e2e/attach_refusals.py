@@ -85,6 +85,16 @@ def only_roots_certificate_or_password_attaches(program):
         expect((use.get("error"), use.get("watchers")), (None, "1"), "the direct use")
 
 
+def no_node_offers_serializable_reads_before_the_load(_program):
+    with rig.coppice(attached.flags(f"{harness.HOST}:{harness.free_port()}"), start=False) as cluster:
+        cluster.start("v1")
+        eventually(lambda: "attach: cannot follow" in cluster.log_text("v1"))
+        for name in ("l1", "p1"):
+            cluster.start(name)
+        for node in cluster.nodes():
+            eventually(lambda: "the cluster's data" in harness.http_get(node.metrics, "/readyz/serving")[1])
+
+
 def a_voter_that_has_data_exits(program):
     with rig.source(program) as etcd, rig.coppice([], (1, 0, 0)) as cluster:
         cluster.client("v1").put(b"own", b"1")
@@ -124,4 +134,4 @@ def a_raft_learner_is_refused(program):
 def refusals(results, program):
     of_etcd = (a_grpc_proxy_is_refused, a_raft_learner_is_refused) if program else ()
     results.each((etcd_3_4_is_too_old, only_roots_certificate_or_password_attaches, a_voter_that_has_data_exits,
-                  *of_etcd), program)
+                  no_node_offers_serializable_reads_before_the_load, *of_etcd), program)

@@ -230,7 +230,9 @@ std::string Follower::Problem() const {
   if (stale) return "etcd has not confirmed its users and roles for two seconds";
   const std::string& error = session_->inspector.error();
   if (error.empty() || cutover_.running()) return {};
-  return fmt::format("etcd reports {}; resolve that at etcd's own endpoints", error);
+  const bool corrupt = error.find("CORRUPT") != std::string::npos;
+  return fmt::format("etcd reports {}; resolve that at etcd's own endpoints{}", error,
+                     corrupt ? ", unless another cluster's cutover has fenced this etcd" : "");
 }
 
 coppice::AttachStatusResponse Follower::Report() const {

@@ -70,6 +70,7 @@ bool FactsBoard::Set(Facts next) {
   facts_ = std::make_shared<const Facts>(std::move(next));
   if (same) return false;
   ready_.store(facts_->ready, std::memory_order_relaxed);
+  readable_.store(facts_->has_readable_state(), std::memory_order_relaxed);
   draining_.store(facts_->draining, std::memory_order_relaxed);
   has_leader_.store(facts_->leader != NodeId() && facts_->confirmed, std::memory_order_relaxed);
   is_leader_.store(facts_->is_leader, std::memory_order_relaxed);
@@ -95,6 +96,9 @@ api::Condition FactsBoard::condition() const {
     condition.no_quorum = "no leader";
   } else if (cut_off == nullptr) {
     condition.not_serving = "not caught up, too stale, or not in the registry";
+  }
+  if (condition.not_serving.empty() && !readable_.load(std::memory_order_relaxed)) {
+    condition.not_serving = "it does not have the cluster's data yet";
   }
   return condition;
 }

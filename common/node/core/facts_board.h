@@ -56,6 +56,7 @@ class FactsBoard {
   replica::MembershipPtr membership_ = std::make_shared<const replica::Membership>();
   FactsPtr facts_ = std::make_shared<const Facts>();
   std::atomic<bool> ready_{false};
+  std::atomic<bool> readable_{false};
   std::atomic<bool> draining_{false};
   std::atomic<bool> stuck_{false};
   std::atomic<const char*> cut_off_{nullptr};
