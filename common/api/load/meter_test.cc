@@ -1,5 +1,6 @@
 #include "common/api/load/meter.h"
 
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <string>
@@ -144,6 +145,36 @@ TEST_F(MeterTest, AResponseInPartsIsCountedAfterItsRequestIsGone) {
   parts_ = nullptr;
   EXPECT_DOUBLE_EQ(Sum(load::kBytes), 228);
   EXPECT_DOUBLE_EQ(Sum(load::kRequests), 1);
+}
+
+TEST_F(MeterTest, LogsALongReadWhoseClientLeft) {
+  const auto logged = [this](Micros work) {
+    testing::internal::CaptureStderr();
+    meter_->LogAbandoned({.method = "Range",
+                          .key = "/a\n",
+                          .range_end = "/b",
+                          .origin = {0, 0xffff0a000007, 4000},
+                          .took = 2 * kSecond,
+                          .work = work,
+                          .keys = 900,
+                          .bytes_in = 9},
+                         {.name = "etl"});
+    return testing::internal::GetCapturedStderr();
+  };
+  EXPECT_EQ(logged(load::Settings().slow_work - 1), "");
+  EXPECT_THAT(logged(1500 * kMillisecond),
+              testing::EndsWith(
+                  R"(slow request: Range of "/a\x0a" to "/b" by user "etl" from 10.0.0.7:4000 )"
+                  "took 2.000s (waiting 500ms, reading 1.500s): 900 keys scanned, 9 bytes in, "
+                  "0 bytes out, failed with \"the client left during the read\"\n"));
+
+  // A line beyond the burst waits for the timer, which no request has started here.
+  for (int i = 1; i < load::SlowLog::kBurst; ++i) EXPECT_NE(logged(kSecond), "");
+  EXPECT_EQ(logged(kSecond), "");
+  testing::internal::CaptureStderr();
+  driven_.Turn(kSecond);
+  EXPECT_THAT(testing::internal::GetCapturedStderr(), testing::HasSubstr("reading 1.000s"));
+  EXPECT_EQ(slow(), 0U) << "the client's own node counts it";
 }
 
 TEST_F(MeterTest, RepliersOutliveTheMeter) {
