@@ -38,6 +38,11 @@ class PackedOrigin {
   const std::size_t size_;
 };
 
+// Fibonacci hashing (Knuth, TAOCP 6.4). A collision costs only time.
+std::size_t SlotOf(const io::Origin& origin, int bits) {
+  return ((origin.high ^ (origin.low << 16) ^ origin.port) * 0x9e3779b97f4a7c15ULL) >> (64 - bits);
+}
+
 }  // namespace
 
 std::string_view PrefixOf(std::string_view key, int depth) {
@@ -52,49 +57,61 @@ std::string_view PrefixOf(std::string_view key, int depth) {
 }
 
 void Accounting::Attribute(const Cause& cause, const Cost& cost, double weight) {
-  Cost weighted{};
-  AddTo(weighted, cost, weight);
-  const Cost total = Total();
-  const PackedOrigin origin(cause.origin);
-  sketches_[kClients].Add(origin.client(), weighted, total);
-  sketches_[kConnections].Add(origin.connection(), weighted, total);
-  sketches_[kUsers].Add(cause.user, weighted, total);
-  if (cause.prefix) sketches_[kPrefixes].Add(*cause.prefix, weighted, total);
+  const std::string_view user = cause.user.substr(0, kNameBytesMax);
+  Caller& caller = callers_[SlotOf(cause.origin, kCallerBits)];
+  if (caller.origin.port != cause.origin.port || caller.origin.low != cause.origin.low ||
+      caller.origin.high != cause.origin.high || caller.user != user) {
+    Flush(caller);
+    caller.origin = cause.origin;
+    caller.user = user;
+  }
+  Cost weighted = cost;
+#pragma GCC unroll 8
+  for (double& amount : weighted) amount *= weight;
+  AddTo(caller.cost, weighted);
+  if (cause.prefix) sketches_[kPrefixes].Add(*cause.prefix, weighted, total_);
   if (++samples_ % 16 == 0) UpdateChances();
+}
+
+void Accounting::Flush(Caller& caller) {
+  if (caller.cost == Cost{}) return;
+  const PackedOrigin origin(caller.origin);
+  sketches_[kClients].Add(origin.client(), caller.cost, total_);
+  sketches_[kConnections].Add(origin.connection(), caller.cost, total_);
+  sketches_[kUsers].Add(caller.user, caller.cost, total_);
+  caller.cost = {};
 }
 
 // The current slice counts too, so that a burst after a pause is not all picked.
 void Accounting::UpdateChances() {
   constexpr double kAlmostNothing = 1e-9;
   for (std::size_t i = 0; i < kMeasures; ++i) {
-    chance_per_cost_[i] = kSamplesPerSlice / std::max({last_slice_[i], slice_[i], kAlmostNothing});
+    const double slice = total_[i] - earlier_slices_[i];
+    chance_per_cost_[i] = kSamplesPerSlice / std::max({last_slice_[i], slice, kAlmostNothing});
   }
 }
 
 void Accounting::Advance(Time now) {
-  AddTo(earlier_slices_, slice_);
-  last_slice_ = now < slice_end_ + kSlice ? slice_ : Cost{};
-  slice_ = {};
+  Cost slice = total_;
+  AddTo(slice, earlier_slices_, -1);
+  last_slice_ = now < slice_end_ + kSlice ? slice : Cost{};
+  earlier_slices_ = total_;
   slice_end_ = (now / kSlice + 1) * kSlice;
   UpdateChances();
   const std::int64_t second = now / kSecond;
   if (second == second_) return;
+  const Usage last = Current();
   for (std::int64_t ended = std::max(second_, second - kWholeSeconds); ended < second; ++ended) {
-    past_[static_cast<std::size_t>(ended % kWholeSeconds)] = ended == second_ ? Current() : Usage();
+    past_[static_cast<std::size_t>(ended % kWholeSeconds)] = ended == second_ ? last : Usage();
   }
   second_ = second;
-  earlier_slices_ = {};
+  total_ = earlier_slices_ = {};
   for (Sketch& sketch : sketches_) sketch.Clear();
 }
 
-Cost Accounting::Total() const {
-  Cost total = earlier_slices_;
-  AddTo(total, slice_);
-  return total;
-}
-
-Usage Accounting::Current() const {
-  Usage usage{.total = Total()};
+Usage Accounting::Current() {
+  for (Caller& caller : callers_) Flush(caller);
+  Usage usage{.total = total_};
   for (std::size_t i = 0; i < kDimensions; ++i) usage.rankings[i] = sketches_[i].Rank(usage.total);
   return usage;
 }

@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
 
 #include "common/base/rng.h"
@@ -39,33 +40,53 @@ class Accounting {
 
   // Adds to the totals. Unless it returns 0, the caller passes the result to Attribute.
   double Count(Time now, const Cost& cost) {
-    if (now >= slice_end_) Advance(now);
+    if (now >= slice_end_) [[unlikely]] {
+      Advance(now);
+    }
     double chance = 0;
+#pragma GCC unroll 8
     for (std::size_t i = 0; i < kMeasures; ++i) {
-      slice_[i] += cost[i];
+      total_[i] += cost[i];
       chance = std::max(chance, cost[i] * chance_per_cost_[i]);
     }
     if (chance >= 1) return 1;
-    return rng_.Chance(chance) ? 1 / chance : 0;
+    // Equivalent to a draw for each cost, but needs only one for each pick.
+    none_picked_ *= 1 - chance;
+    if (none_picked_ > draw_) return 0;
+    none_picked_ = 1;
+    draw_ = rng_.Unit();
+    return 1 / chance;
   }
   void Attribute(const Cause& cause, const Cost& cost, double weight);
 
   Usage Report(Time now);
 
  private:
+  // The samples of one connection and user that are not in the sketches yet. Summing them here
+  // first saves three lookups for each.
+  struct Caller {
+    io::Origin origin;
+    std::string user;
+    Cost cost{};
+  };
+  static constexpr int kCallerBits = 8;
+
+  void Flush(Caller& caller);
   void Advance(Time now);
   void UpdateChances();
-  Cost Total() const;     // of the current second
-  Usage Current() const;  // the same, with names still in their compact form
+  Usage Current();  // of the current second, with names still in their compact form
 
   Rng rng_{0};
+  double draw_ = rng_.Unit();
+  double none_picked_ = 1;  // the probability that no cost since the draw is picked
   std::uint32_t samples_ = 0;
   Time slice_end_ = 0;
-  Cost slice_{};
+  Cost total_{};           // of the current second
+  Cost earlier_slices_{};  // their part of it
   Cost chance_per_cost_{};
   Cost last_slice_{};
-  Cost earlier_slices_{};  // of the current second
   std::int64_t second_ = 0;
+  std::array<Caller, 1U << kCallerBits> callers_;  // a direct-mapped cache, by origin
   std::array<Sketch, kDimensions> sketches_;
   std::array<Usage, kWholeSeconds> past_;  // by second, modulo the size
 };

@@ -1,8 +1,10 @@
 #include "common/load/accounting.h"
 
 #include <gtest/gtest.h>
+#include <malloc.h>
 
 #include <map>
+#include <memory>
 #include <string>
 
 namespace coppice::load {
@@ -109,6 +111,37 @@ TEST(Accounting, FindsATwentiethOfAHeavyLoadAmongTenThousand) {
   EXPECT_EQ(usage.rankings[kClients].rows.front().name, "10.0.0.1");
   EXPECT_NEAR(CostIn(usage.rankings[kClients], "10.0.0.1")[kRequests], 2500, 250);
   EXPECT_NEAR(CostIn(usage.rankings[kPrefixes], "1")[kRequests], 2500, 250);
+}
+
+TEST(Accounting, KeepsTheUsersOfAConnectionApart) {
+  Accounting accounting;
+  for (std::uint16_t port = 1; port <= 150; ++port) {
+    for (const char* user : {"a", "b", "b"}) {
+      Account(accounting, kAccountingStart, {Ipv4Client(port % 2, port), user, {}}, kSmallRequest);
+    }
+  }
+  const Usage usage = accounting.Report(kAccountingStart);
+  EXPECT_DOUBLE_EQ(CostIn(usage.rankings[kUsers], "a")[kRequests], 50);
+  EXPECT_DOUBLE_EQ(CostIn(usage.rankings[kUsers], "b")[kRequests], 100);
+  EXPECT_DOUBLE_EQ(CostIn(usage.rankings[kClients], "10.0.0.1")[kRequests], 75);
+  for (const Row& row : usage.rankings[kConnections].rows) EXPECT_DOUBLE_EQ(row.cost[kRequests], 1);
+  Account(accounting, kAccountingStart, {Ipv4Client(1), "a", {}}, kSmallRequest);
+  EXPECT_EQ(accounting.Report(kAccountingStart + 10 * kSecond), Usage());
+}
+
+TEST(Accounting, AMillionNamesTakeLessThanAMebibyte) {
+  const auto allocated = [] { return mallinfo2().uordblks + mallinfo2().hblkhd; };
+  const std::size_t before = allocated();
+  const auto accounting = std::make_unique<Accounting>();
+  std::size_t most = before;
+  for (std::uint32_t i = 0; i < 1'000'000; ++i) {
+    const std::string name = std::to_string(i) + std::string(200, 'x');
+    Account(*accounting, kAccountingStart + i * 5, {{1, i, 80}, name, name}, kSmallRequest);
+    if (i % 1000 == 0) most = std::max(most, allocated());
+  }
+  if (most == before) GTEST_SKIP() << "the allocator is not glibc's";
+  RecordProperty("bytes", std::to_string(most - before));
+  EXPECT_LT(most - before, 1U << 20);
 }
 
 TEST(Accounting, ARareHeavyRequestIsAlwaysInTheSample) {

@@ -26,6 +26,7 @@ constexpr std::array<std::string_view, kMeasures> kMeasureNames = {"requests", "
 using Cost = std::array<double, kMeasures>;
 
 inline void AddTo(Cost& sum, const Cost& cost, double factor = 1) {
+#pragma GCC unroll 8
   for (std::size_t i = 0; i < kMeasures; ++i) sum[i] += cost[i] * factor;
 }
 

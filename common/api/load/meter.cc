@@ -46,8 +46,9 @@ struct Meter::Ticket : PendingCalls::Link {
     prev->next = next->prev = this;
   }
   void Detach() {
-    PendingCalls::Remove(*this);
-    meter = nullptr;
+    if (std::exchange(meter, nullptr) == nullptr) return;
+    prev->next = next;
+    next->prev = prev;
   }
   void Finish(const Served* served, std::string_view error) {
     if (meter != nullptr) meter->Finish(*this, served, error);
@@ -178,18 +179,16 @@ std::unique_ptr<Replier> Meter::Track(const Request& request, std::unique_ptr<Re
   return std::make_unique<TrackedReplier>(*this, request, std::move(replier));
 }
 
-void Meter::Finish(Ticket& ticket, const Served* served, std::string_view error) {
+inline void Meter::Finish(Ticket& ticket, const Served* served, std::string_view error) {
   ticket.Detach();
   Charge(ticket, /*ends=*/true);
   // A wait at a rate limit is intended, and a backup is always long.
   const bool slow = loop_.now() - ticket.arrived - ticket.limited >= settings_.slow_request ||
                     (served != nullptr && served->work >= settings_.slow_work);
-  if (slow && ticket.method != Method::kSnapshot) {
-    LogSlow(ticket, served == nullptr ? Served() : *served, error);
-  }
+  if (slow && ticket.method != Method::kSnapshot) LogSlow(ticket, served, error);
 }
 
-void Meter::Charge(Ticket& ticket, bool ends) {
+[[gnu::always_inline]] inline void Meter::Charge(Ticket& ticket, bool ends) {
   const Time now = loop_.now();
   const Micros time = std::max<Micros>(now - ticket.charged_until, 0);
   ticket.charged_until += time;
@@ -202,10 +201,14 @@ void Meter::Charge(Ticket& ticket, bool ends) {
   cost[load::kSeconds] = static_cast<double>(time) * (1.0 / kSecond);
   cost[load::kLimited] = ends && ticket.was_limited ? 1 : 0;
   const double weight = accounting_.Count(now, cost);
-  if (weight == 0) return;
+  if (weight > 0) Attribute(ticket, cost, weight);
+}
+
+void Meter::Attribute(const Ticket& ticket, const load::Cost& cost, double weight) {
   const Subject subject = SubjectOf(ticket.method, ticket.bytes);
-  accounting_.Attribute({ticket.origin, UserOf(ticket.principal), PrefixOf(subject.key)}, cost,
-                        weight);
+  load::Accounting::Cause cause{ticket.origin, UserOf(ticket.principal), std::nullopt};
+  if (subject.key) cause.prefix = PrefixOf(*subject.key);
+  accounting_.Attribute(cause, cost, weight);
 }
 
 void Meter::AttributeWatch(Identity& caller, std::string_view key, const load::Cost& cost,
@@ -215,10 +218,9 @@ void Meter::AttributeWatch(Identity& caller, std::string_view key, const load::C
   accounting_.Attribute({request.origin, UserOf(request.principal), PrefixOf(key)}, cost, weight);
 }
 
-std::optional<std::string_view> Meter::PrefixOf(std::optional<std::string_view> key) const {
-  if (!key) return std::nullopt;
-  if (key->empty() || *key == std::string_view("\0", 1)) return "(all keys)";
-  return load::PrefixOf(key->substr(0, load::kNameBytesMax), settings_.prefix_depth);
+inline std::string_view Meter::PrefixOf(std::string_view key) const {
+  if (key.empty() || (key.size() == 1 && key[0] == '\0')) return "(all keys)";
+  return load::PrefixOf(key.substr(0, load::kNameBytesMax), settings_.prefix_depth);
 }
 
 // Without authentication, a certificate still names its holder.
@@ -229,8 +231,9 @@ std::string_view Meter::UserOf(const Principal& principal) {
   return user == nullptr ? principal.name : std::string_view(user->name);
 }
 
-void Meter::LogSlow(const Ticket& ticket, const Served& served, std::string_view error) {
+void Meter::LogSlow(const Ticket& ticket, const Served* served, std::string_view error) {
   slow_requests_.Add();
+  const Served known = served == nullptr ? Served() : *served;
   const Time now = loop_.now();
   const Subject subject = SubjectOf(ticket.method, ticket.bytes);
   const MethodInfo* const info = FindMethod(ticket.method);
@@ -244,12 +247,12 @@ void Meter::LogSlow(const Ticket& ticket, const Served& served, std::string_view
       .origin = ticket.origin,
       .took = now - ticket.arrived,
       .limited = ticket.limited,
-      .work = served.work,
+      .work = known.work,
       .sending = ticket.sending_since == 0 ? 0 : now - ticket.sending_since,
-      .keys = served.keys,
+      .keys = known.keys,
       .bytes_in = ticket.bytes.size(),
       .bytes_out = ticket.bytes_out,
-      .served_by = served.by,
+      .served_by = known.by,
       .error = error,
   }));
 }
@@ -262,7 +265,7 @@ void Meter::LogAbandoned(load::SlowRequest read, const Principal& principal) {
   if (timer_ == 0) ArmTimer();
 }
 
-void Meter::ArmTimer() {
+[[gnu::noinline]] void Meter::ArmTimer() {
   timer_ = loop_.RunAt(loop_.now() + kSecond, [this] { Tick(); });
 }
 
@@ -276,6 +279,11 @@ void Meter::Tick() {
   }
   WriteSlowLine(slow_log_.Tick());
   if (tickets_.next != &tickets_ || !slow_log_.idle()) ArmTimer();
+}
+
+// Flattening spares every request the calls that pass its replier along.
+[[gnu::flatten]] void MeteredNode::Serve(const Request& request, std::unique_ptr<Replier> replier) {
+  next_.Serve(request, meter_.Track(request, std::move(replier)));
 }
 
 }  // namespace coppice::api

@@ -51,11 +51,12 @@ class Meter {
 
   void Finish(Ticket& ticket, const Served* served, std::string_view error);
   void Charge(Ticket& ticket, bool ends);
+  void Attribute(const Ticket& ticket, const load::Cost& cost, double weight);
   void AttributeWatch(Identity& caller, std::string_view key, const load::Cost& cost,
                       double weight);
-  std::optional<std::string_view> PrefixOf(std::optional<std::string_view> key) const;
+  std::string_view PrefixOf(std::string_view key) const;
   std::string_view UserOf(const Principal& principal);
-  void LogSlow(const Ticket& ticket, const Served& served, std::string_view error);
+  void LogSlow(const Ticket& ticket, const Served* served, std::string_view error);
   void ArmTimer();
   void Tick();
 
@@ -74,9 +75,7 @@ class MeteredNode final : public Node {
  public:
   MeteredNode(Meter& meter, Node& next) : meter_(meter), next_(next) {}
 
-  void Serve(const Request& request, std::unique_ptr<Replier> replier) override {
-    next_.Serve(request, meter_.Track(request, std::move(replier)));
-  }
+  void Serve(const Request& request, std::unique_ptr<Replier> replier) override;
   bool Serves(Method method) const override { return next_.Serves(method); }
   Authenticator* authenticator() override { return next_.authenticator(); }
 

@@ -14,7 +14,8 @@ Subject KeysIn(std::string_view message, std::uint32_t key_field, std::uint32_t 
     if (fields.tag() == WireTag(key_field, WireType::kBytes)) subject.key = fields.bytes();
     if (fields.tag() == WireTag(end_field, WireType::kBytes)) subject.range_end = fields.bytes();
   }
-  return subject.key ? subject : Subject();
+  if (!subject.key) subject.range_end = {};
+  return subject;
 }
 
 void Prefer(const Subject& next, Subject& best) {
