@@ -45,17 +45,6 @@ std::size_t SlotOf(const io::Origin& origin, int bits) {
 
 }  // namespace
 
-std::string_view PrefixOf(std::string_view key, int depth) {
-  std::size_t end = key.starts_with('/') ? 1 : 0;
-  const std::size_t start = end;
-  for (; depth > 0; --depth) {
-    const std::size_t slash = key.find('/', end);
-    if (slash == std::string_view::npos) break;
-    end = slash + 1;
-  }
-  return end == start ? key : key.substr(0, end);
-}
-
 void Accounting::Attribute(const Cause& cause, const Cost& cost, double weight) {
   const std::string_view user = cause.user.substr(0, kNameBytesMax);
   Caller& caller = callers_[SlotOf(cause.origin, kCallerBits)];

@@ -18,7 +18,18 @@ namespace coppice::load {
 
 // Returns the key up to its `depth`-th slash, not counting a leading one. A key with fewer ends at
 // its last slash, and one with none is its own prefix.
-std::string_view PrefixOf(std::string_view key, int depth);
+inline std::string_view PrefixOf(std::string_view key, int depth) {
+  std::string_view rest = key;
+  if (!rest.empty() && rest.front() == '/') rest.remove_prefix(1);
+  std::size_t size = key.size();
+  for (; depth > 0; --depth) {
+    const std::size_t slash = rest.find('/');
+    if (slash == std::string_view::npos) break;
+    rest.remove_prefix(slash + 1);
+    size = key.size() - rest.size();
+  }
+  return {key.data(), size};
+}
 
 // Accounting keeps the load of one event loop for the last three to four seconds (ADR 0045).
 //

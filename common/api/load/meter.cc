@@ -205,9 +205,9 @@ inline void Meter::Finish(Ticket& ticket, const Served* served, std::string_view
 }
 
 void Meter::Attribute(const Ticket& ticket, const load::Cost& cost, double weight) {
-  const Subject subject = SubjectOf(ticket.method, ticket.bytes);
-  load::Accounting::Cause cause{ticket.origin, UserOf(ticket.principal), std::nullopt};
-  if (subject.key) cause.prefix = PrefixOf(*subject.key);
+  load::Accounting::Cause cause{ticket.origin, UserOf(ticket.principal),
+                                SubjectOf(ticket.method, ticket.bytes).key};
+  if (cause.prefix) cause.prefix = PrefixOf(*cause.prefix);
   accounting_.Attribute(cause, cost, weight);
 }
 
@@ -218,9 +218,10 @@ void Meter::AttributeWatch(Identity& caller, std::string_view key, const load::C
   accounting_.Attribute({request.origin, UserOf(request.principal), PrefixOf(key)}, cost, weight);
 }
 
-inline std::string_view Meter::PrefixOf(std::string_view key) const {
+[[gnu::always_inline]] inline std::string_view Meter::PrefixOf(std::string_view key) const {
   if (key.empty() || (key.size() == 1 && key[0] == '\0')) return "(all keys)";
-  return load::PrefixOf(key.substr(0, load::kNameBytesMax), settings_.prefix_depth);
+  return load::PrefixOf({key.data(), std::min(key.size(), load::kNameBytesMax)},
+                        settings_.prefix_depth);
 }
 
 // Without authentication, a certificate still names its holder.
