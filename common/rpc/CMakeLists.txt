@@ -36,6 +36,8 @@ coppice_library(rpc
     http/websocket_handshake.cc
   DEPS io base ZLIB::ZLIB PkgConfig::NGHTTP2 Boost::headers absl::flat_hash_map fmt::fmt
        absl::strings OpenSSL::Crypto ${WSLAY_LIBRARY})
+# In a larger source, g++ inlines less of what every request runs.
+set_target_properties(rpc PROPERTIES UNITY_BUILD_BATCH_SIZE 8)
 
 coppice_library(rpc_test_service
   SOURCES testing/raw_client.cc testing/test_client.cc testing/test_service.cc
