@@ -122,6 +122,48 @@ TEST_F(KeyUsageTest, MatchesAModel) {
   }
 }
 
+// A leaf stores at most 52 bytes of what its keys begin with.
+TEST_F(KeyUsageTest, FindsSeparatorsInAndAfterWhatALeafsKeysShare) {
+  const std::string long_start = "c/" + std::string(60, 'c') + "/";
+  for (const std::string& start : {std::string("a"), std::string("b/b/"), long_start}) {
+    for (int i = 1000; i < 1300; ++i) {
+      const std::string key = start + std::to_string(i);
+      Put(key, 1);
+      if (i % 7 == 0) Put(key + "/x/y", 1);
+      if (i % 11 == 0) Put(key, 2);
+      if (i % 13 == 0) Delete(testing::Key(key));
+    }
+  }
+  for (std::uint32_t depth = 1; depth <= 4; ++depth) {
+    for (const char* prefix : {"", "a11", "a1106", "b", "b/b", "b/b/12", "c/c"}) {
+      ExpectModel({.prefix = prefix, .depth = depth});
+    }
+  }
+}
+
+TEST_F(KeyUsageTest, RanksKeysWithoutASeparatorAmongGroups) {
+  for (const char* key : {"a/1", "bbb", "ccc", "ddd", "fff"}) Put(key, 1);
+  Put("eee", 2);
+  const KeyUsageResult result = Measure({.limit = 3});
+  ASSERT_EQ(result.groups.size(), 3U);
+  EXPECT_EQ(result.groups[0].prefix, "eee");
+  EXPECT_EQ(result.groups[1].prefix, "a/");
+  EXPECT_EQ(result.groups[2].prefix, "bbb");
+  EXPECT_EQ(result.rest_groups, 3);
+  EXPECT_EQ(Measure({.limit = 0}).rest, result.total);
+  Put("fff", 1);
+  EXPECT_EQ(Measure({.by_history = true}).groups.at(0).prefix, "fff");
+}
+
+// Enough keys for inner nodes that lie within one group.
+TEST_F(KeyUsageTest, AddsCompactedSubtreesBetweenChangedLeaves) {
+  for (int i = 10'000; i < 22'000; ++i) Put("a/" + std::to_string(i), 1);
+  Put("b/1", 1);
+  Compact(h.View().revision);
+  for (int i = 10'000; i < 22'000; i += 170) Put("a/" + std::to_string(i), 2);
+  ExpectModel({});
+}
+
 TEST_F(KeyUsageTest, EstimatesHistory) {
   for (int i = 0; i < 3; ++i) Put("hot/a", 1000);
   Put("hot/b", 10);
