@@ -46,6 +46,13 @@ if(PROJECT_IS_TOP_LEVEL)
       ${CMAKE_COMMAND} -E env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1
       CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})
   endif()
+  # A unity source takes g++ up to 1.5 GiB, so Ninja must not start more compilers than fit.
+  cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
+  math(EXPR compilers_max "(${memory_mib} + 500) / 1500")
+  if(CMAKE_UNITY_BUILD AND compilers_max GREATER 0)
+    set_property(GLOBAL APPEND PROPERTY JOB_POOLS compilers=${compilers_max})
+    set(CMAKE_JOB_POOL_COMPILE compilers)
+  endif()
   add_custom_target(programs)
   add_custom_target(tests)
 endif()
