@@ -106,7 +106,7 @@ SECTIONS = (
             value="cpu_ms"),
         Row("restart", "Restart with a million keys, to the first read, s", LARGE, samples.restart,
             samples.MILLION, value="seconds", rounds_max=3),
-        Row("du", "`du` of a million keys (etcd: count only), CPU ms", LARGE, samples.key_usage, samples.MILLION,
+        Row("du", "`du` of a million keys (etcd: count), CPU ms", LARGE, samples.key_usage, samples.MILLION,
             value="cpu_ms", rounds_max=3))),
     Section("loops", 25, (
         Row("read-loops", "Read with 32 event loops in each proxy, against one loop", many_loops,
@@ -114,7 +114,7 @@ SECTIONS = (
     Section("tls", 15, (
         Row("handshake", "Mutual TLS handshake (one voter, OpenSSL)", shaped(1, 0, 0, tls=True), samples.handshakes),)),
     Section("limits", 45, (
-        Row("noisy", "Read p99 beside a client at 100 times its limit (etcd: none), over p99 alone",
+        Row("noisy", "Read p99 beside a client at 100 times its limit (etcd: none), relative",
             limits.one_limited_user, limits.beside_noisy, value="slowdown", rounds_max=3),)),
     Section("read-leases", 45, (
         Row("far-reader", "Far reader", two_regions, samples.far_reader, samples.LEASED,
@@ -127,7 +127,7 @@ SECTIONS = (
         front("attach-total", "Total CPU per read, µs", SPREAD_READS.measure, "cpu_us", SPREAD),
         front("attach-watchers", "etcd's CPU per write, 10,000 watchers, ms", attach.fan_out, "etcd_ms", rounds_max=2),
         front("attach-delay", "Event delay at {low_rate:,} writes/s, p99, ms", attach.watch_delay, "p99_ms"),
-        front("attach-lag", "Of that, after a direct watcher's event, p99, ms", attach.watch_lag, "p99_ms"),
+        front("attach-lag", "Lag behind a direct watcher, p99, ms", attach.watch_lag, "p99_ms"),
         Row("attach-load", "Direct put while attaching to 1 GB, p99, ms", only_etcd(1), attach.load, attach.GIGABYTE,
             value="p99_ms", rounds_max=2, at_peer={"peer": attach.steady, "snapshot": attach.snapshot}),
         Row("attach-cutover", "Longest put at cutover, 10,000 leases, ms", only_etcd(3), attach.cutover, attach.LEASES,
