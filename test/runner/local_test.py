@@ -219,7 +219,7 @@ class LocalTest(unittest.TestCase):
         self.assertFalse(os.path.exists(self.dir))
 
     def test_wrong_words_say_what_is_right(self):
-        self.assertIn("start one with: deploy/local.sh up", self.bad("status"))
+        self.assertIn(f"start one with: deploy/local.sh --dir {self.dir} up", self.bad("status"))
         self.up()
         self.assertIn("there are: v1 v2 l1 p1", self.bad("pid", "v9"))
         self.assertIn("first: deploy/local.sh down", self.bad("up", "--voters", "3"))
