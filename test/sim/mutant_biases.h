@@ -184,7 +184,7 @@ inline void NoValues(Plan& plan) {
 // Snapshots one after the other, in small parts, whose sources die.
 inline void LostSources(Plan& plan) {
   ManySnapshots(plan);
-  Only(plan, {FaultKind::kKill}, 1500 * kMillisecond);
+  Only(plan, {FaultKind::kKill, FaultKind::kPause}, 1500 * kMillisecond);
   plan.tuning.state_part_bytes = 512;
   plan.latency = 2 * kMillisecond;
   plan.jitter = 0;

@@ -105,8 +105,13 @@ void Snapshots::KillSource(Machine& machine, bool power_loss) {
       continue;
     }
     world_.Kill(other, power_loss, rng_);
-    // Mostly before it is given up.
-    return world_.StartLater(other, rng_.Between(50 * kMillisecond, 4 * kSecond));
+    const Micros down = rng_.Between(50 * kMillisecond, 4 * kSecond);
+    // A fetcher gives up a source that refuses a connection. Only one that misses the outage
+    // resumes at the new process, which does not have its snapshot.
+    if (world_.plan().Has(FaultKind::kPause) && rng_.Chance(0.5)) {
+      machine.Pause(down + 500 * kMillisecond);
+    }
+    return world_.StartLater(other, down);
   }
 }
 
