@@ -65,7 +65,8 @@ def ratio(run: Json, name: str, value: str) -> str:
 
 def both(run: Json, name: str, value: str, side: str = "coppice") -> list[str]:
     """Returns the cells of a side and of the peer, for a table without ratios."""
-    found = median(ratios(rounds_of(run, name), value, side))
+    ours, theirs = (median(values(rounds_of(run, name), each, value)) for each in (side, "peer"))
+    found = ours / theirs if ours is not None and theirs else None
     return [bold_if_worse(figure(run, name, side, value), found, value), figure(run, name, "peer", value)]
 
 
