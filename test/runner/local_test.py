@@ -222,7 +222,7 @@ class LocalTest(unittest.TestCase):
         self.assertIn(f"start one with: deploy/local.sh --dir {self.dir} up", self.bad("status"))
         self.up()
         self.assertIn("there are: v1 v2 l1 p1", self.bad("pid", "v9"))
-        self.assertIn("first: deploy/local.sh down", self.bad("up", "--voters", "3"))
+        self.assertIn(f"first: deploy/local.sh --dir {self.dir} down", self.bad("up", "--voters", "3"))
 
 
 if __name__ == "__main__":
