@@ -89,7 +89,7 @@ endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_UNITY_BUILD)
   # It takes a source that another one includes for a header, whose unnamed namespace would be a mistake.
   target_compile_options(coppice_flags INTERFACE -Wno-subobject-linkage)
-  # The compiler collects no garbage below 512 MiB, which saves a tenth of its time.
+  # Trades memory for compile time: g++ collects no garbage below 512 MiB.
   target_compile_options(coppice_flags INTERFACE --param=ggc-min-heapsize=524288)
 endif()
 if(COPPICE_MUTANTS)
