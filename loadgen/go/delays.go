@@ -71,7 +71,7 @@ func (w *workload) awaitEvent(ctx context.Context, _ *clientv3.Client) error {
 		if len(atWriter) > 0 {
 			lag = max(arrived.Sub(<-atWriter), 0)
 		}
-		w.meter.add("watch-lag", lag, nil)
+		w.meter.add(lagSeries, lag, nil)
 		return nil
 	case err := <-failed:
 		return err

@@ -14,6 +14,9 @@ import (
 
 const errorKindsMax = 20
 
+// lagSeries times the requests of watch-delay a second way, so it adds none to the totals.
+const lagSeries = "watch-lag"
+
 type series struct {
 	Name      string           `json:"name"`
 	OK        int              `json:"ok"`
@@ -158,7 +161,9 @@ func (m *meter) result() *result {
 		s := new(series)
 		*s = *m.series[name] // late replies of an open loop still change the original
 		s.PerSecond, s.LatencyUs = float64(s.OK)/r.Seconds, s.quantiles()
-		ok += s.OK
+		if name != lagSeries {
+			ok += s.OK
+		}
 		r.Bad += s.Errors + s.Wrong
 		r.Series = append(r.Series, s)
 	}
