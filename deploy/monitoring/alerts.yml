@@ -17,10 +17,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not ready."
           description: Its /readyz?verbose gives the reason.
+      # A rate limit's refusals are intended, so ResourceExhausted does not count while there are any.
       - alert: CoppiceRequestsFailing
         expr: |
           sum without (grpc_code, grpc_method, grpc_service, grpc_type) (rate(grpc_server_handled_total{
-            grpc_type="unary", grpc_code=~"Unavailable|DeadlineExceeded|ResourceExhausted|Internal|DataLoss|Unknown"}[5m]))
+            grpc_type="unary", grpc_code=~"Unavailable|DeadlineExceeded|ResourceExhausted|Internal|DataLoss|Unknown"}[5m])
+            unless (grpc_server_handled_total{grpc_code="ResourceExhausted"}
+              and on (job, instance) rate(coppice_rate_limit_refused_total[5m]) > 0))
           / sum without (grpc_code, grpc_method, grpc_service, grpc_type) (rate(grpc_server_handled_total{grpc_type="unary"}[5m]))
           > 0.05 and on (job, instance) coppice_build_info
         for: 5m

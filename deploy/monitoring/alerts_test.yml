@@ -56,6 +56,37 @@ tests:
               summary: More than 5% of the calls to a fail.
               description: The grpc_code label of grpc_server_handled_total says how.
 
+  - name: refusals by a rate limit are no failures, and hide none
+    interval: 1m
+    input_series:
+      - {series: 'coppice_build_info{job="coppice", instance="limited", role="proxy"}', values: '1x400'}
+      - {series: 'coppice_rate_limit_refused_total{job="coppice", instance="limited"}', values: '0+500x20'}
+      - {series: 'grpc_server_handled_total{job="coppice", instance="limited", grpc_type="unary", grpc_code="OK"}', values: '0+500x20'}
+      - {series: 'grpc_server_handled_total{job="coppice", instance="limited", grpc_type="unary", grpc_code="ResourceExhausted"}', values: '0+500x20'}
+      - {series: 'grpc_server_handled_total{job="coppice", instance="limited", grpc_type="unary", grpc_code="Unavailable"}', values: '0+0x20'}
+      - {series: 'coppice_build_info{job="coppice", instance="down", role="proxy"}', values: '1x400'}
+      - {series: 'coppice_rate_limit_refused_total{job="coppice", instance="down"}', values: '0+500x20'}
+      - {series: 'grpc_server_handled_total{job="coppice", instance="down", grpc_type="unary", grpc_code="OK"}', values: '0+500x20'}
+      - {series: 'grpc_server_handled_total{job="coppice", instance="down", grpc_type="unary", grpc_code="ResourceExhausted"}', values: '0+500x20'}
+      - {series: 'grpc_server_handled_total{job="coppice", instance="down", grpc_type="unary", grpc_code="Unavailable"}', values: '0+100x20'}
+      - {series: 'coppice_build_info{job="coppice", instance="full", role="proxy"}', values: '1x400'}
+      - {series: 'coppice_rate_limit_refused_total{job="coppice", instance="full"}', values: '0+0x20'}
+      - {series: 'grpc_server_handled_total{job="coppice", instance="full", grpc_type="unary", grpc_code="OK"}', values: '0+500x20'}
+      - {series: 'grpc_server_handled_total{job="coppice", instance="full", grpc_type="unary", grpc_code="ResourceExhausted"}', values: '0+500x20'}
+      - {series: 'grpc_server_handled_total{job="coppice", instance="full", grpc_type="unary", grpc_code="Unavailable"}', values: '0+0x20'}
+    alert_rule_test:
+      - alertname: CoppiceRequestsFailing
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {job: coppice, instance: down, severity: critical}
+            exp_annotations:
+              summary: More than 5% of the calls to down fail.
+              description: The grpc_code label of grpc_server_handled_total says how.
+          - exp_labels: {job: coppice, instance: full, severity: critical}
+            exp_annotations:
+              summary: More than 5% of the calls to full fail.
+              description: The grpc_code label of grpc_server_handled_total says how.
+
   - name: connections above 90% of the limit
     interval: 1m
     input_series:
