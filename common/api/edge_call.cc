@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
 #include <utility>
 
@@ -171,7 +172,8 @@ rpc::Call* PendingCall::Take() {
 
 void PendingCall::Count(StatusCode code, const Served* served) {
   const Time now = loop_.now();
-  Tell(observer_, method_, code, now - arrived_, served, now);
+  // A call can be failed before its delay at a rate limit has passed.
+  Tell(observer_, method_, code, std::max<Micros>(now - arrived_, 0), served, now);
 }
 
 // A client that does not take its answers gets no more of them for now: a read is done again once

@@ -20,7 +20,7 @@ namespace coppice::api {
 class EdgeObserver {
  public:
   virtual ~EdgeObserver() = default;
-  // `duration` is from the call's turn to its answer's.
+  // `duration` is from the call's turn to its answer's, without a rate limit's delay.
   virtual void OnAnswered(Method method, StatusCode code, Micros duration,
                           const Served* served) = 0;
 };
@@ -84,6 +84,7 @@ class PendingCall final : public Replier,
   void FailNotProposed(const Status& status) override;
   void Parts(std::uint64_t total, std::unique_ptr<PartSource> source) override;
   bool IsAwaited() const override { return call_ != nullptr; }
+  void OnLimited(Micros wait) override { arrived_ += wait; }
   void OnDone() override;
 
   // When the edge gives up; kNever if the client brought its own deadline, or may wait.
@@ -97,7 +98,7 @@ class PendingCall final : public Replier,
   rpc::Call* call_;  // null once answered or gone
   EdgeObserver* const observer_;
   io::Loop& loop_;
-  const Time arrived_;
+  Time arrived_;  // postponed by a rate limit's delay
   Time due_ = kNever;
   const Method method_;
   const bool trailers_;

@@ -14,8 +14,9 @@ EdgeMetrics::EdgeMetrics(metrics::Registry& registry) {
     method.requests = &registry.AddCounter("coppice_requests_total", "Answered calls.", labels);
     method.errors = &registry.AddCounter("coppice_request_errors_total",
                                          "Calls answered with an error.", labels);
-    method.duration = &registry.AddHistogram("coppice_request_seconds",
-                                             "From a call's arrival to its answer.", labels);
+    method.duration = &registry.AddHistogram(
+        "coppice_request_seconds",
+        "From a call's arrival to its answer, less a rate limit's delay.", labels);
   }
   for (ReadMode mode : kReadModes) {
     staleness_[static_cast<std::size_t>(mode)] = &registry.AddHistogram(

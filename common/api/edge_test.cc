@@ -375,6 +375,23 @@ TEST_F(EdgeTest, AnswersAreCounted) {
   EXPECT_THAT(text, HasSubstr("coppice_read_staleness_seconds_count{consistency=\"bounded\"} 1\n"));
 }
 
+TEST_F(EdgeTest, LatencyLeavesOutTheDelayOfARateLimit) {
+  metrics::Registry registry;
+  EdgeMetrics counts(registry);
+  EdgeOptions options;
+  options.observer = &counts;
+  Make(options);
+  FakeCall failed;
+  Range().OnMessage(call_, RangeBytes());
+  Range().OnMessage(failed, RangeBytes());
+  for (const auto& replier : node_.repliers_) replier->OnLimited(2 * kSecond);
+  node_.repliers_.at(1)->Fail(ToStatus(EtcdError::kStopped));
+  After(3 * kSecond);
+  Answer(0);
+  EXPECT_THAT(registry.Render(),
+              HasSubstr("coppice_request_seconds_sum{method=\"Range\"} 1.000000\n"));
+}
+
 std::string HealthRequest(const std::string& service) {
   grpc::health::v1::HealthCheckRequest request;
   request.set_service(service);

@@ -19,6 +19,7 @@ class TracedReplier final : public Replier {
 
   bool IsAwaited() const override { return replier_->IsAwaited(); }
   void OnHeld() override { replier_->OnHeld(); }
+  void OnLimited(Micros wait) override { replier_->OnLimited(wait); }
   bool Postpone(std::uint64_t bytes) override {
     if (!replier_->Postpone(bytes)) return false;
     span_->End(StatusCode::kAborted);  // the read starts again when its client has capacity

@@ -19,6 +19,7 @@ class WriteWindow::Slot final : public Replier {
     Leave();
     replier_->OnHeld();
   }
+  void OnLimited(Micros wait) override { replier_->OnLimited(wait); }
   void Ok(std::span<const std::string_view> pieces, const Served& served) override {
     replier_->Ok(pieces, served);
   }

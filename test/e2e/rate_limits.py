@@ -46,6 +46,13 @@ def metric(address, name):
     return Scrape(address.removeprefix("http://")).sum(f"coppice_rate_limit_{name}")
 
 
+def delay_left_out(address):
+    """Returns the seconds that clients waited for puts and that the node does not count as its latency."""
+    scrape = Scrape(address.removeprefix("http://"))
+    return (scrape.sum("grpc_server_handling_seconds_sum", grpc_method="Put")
+            - scrape.sum("coppice_request_seconds_sum", method="Put"))
+
+
 def hurried(address, *words):
     """A refusal is delayed by half the timeout."""
     return etcdctl.run(address, "--command-timeout=1500ms", *words)
@@ -66,6 +73,7 @@ def a_network_is_limited_at_each_node(nodes):
         etcdctl(client, "put", "large", LARGE)
         assert REFUSED in hurried(client, "put", "k", "refused").stderr
         assert metric(metrics, "refused_total") >= 1
+        harness.eventually(lambda: delay_left_out(metrics) > 0.4 or not hurried(client, "put", "k", "refused"), 15)
         assert from_elsewhere(client) == 0
         for words in (["endpoint", "health"], ["member", "list"], ["lease", "keep-alive", "--once", lease]):
             etcdctl(client, *words)
