@@ -83,6 +83,8 @@ class Peers::Outgoing final : public io::ConnectionHandler {
   void Send(const raft::Message& message) { peers_.SendOver(connection_, address_.id, message); }
   Micros round_trip() const { return connection_ == nullptr ? 0 : connection_->round_trip(); }
   bool connected() const { return connection_ != nullptr; }
+  // Whether connected() has changed since the last call.
+  bool SampleChange() { return std::exchange(sampled_connected_, connected()) != connected(); }
   bool idle() const { return connection_ == nullptr && !dialing_; }
   const PeerAddress& address() const { return address_; }
 
@@ -131,6 +133,7 @@ class Peers::Outgoing final : public io::ConnectionHandler {
   bool greeted_ = false;  // the peer listens to this connection
   bool stopped_ = false;
   bool was_connected_ = false;
+  bool sampled_connected_ = false;
   std::string last_failure_;
   Micros backoff_ = kRedialMin;
   io::Loop::TimerId timer_ = 0;
@@ -196,10 +199,11 @@ void Peers::AddMetrics(metrics::Registry& registry) {
                     [this] { return static_cast<double>(unreachable_.load()); });
 }
 
-void Peers::SampleMetrics(Time now) {
+void Peers::Sample(Time now, const std::function<void(NodeId, bool)>& on_change) {
   std::size_t unreachable = 0;
   for (const auto& [id, peer] : outgoing_) {
     if (!peer->connected()) ++unreachable;
+    if (peer->SampleChange()) on_change(id, peer->connected());
     if (metrics_) metrics_->NetworkRoundTrip(now, id, peer->round_trip());
   }
   unreachable_ = unreachable;

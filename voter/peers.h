@@ -2,6 +2,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -59,8 +60,9 @@ class Peers final : public RaftSender {
   std::uint64_t changes() const { return changes_; }
   // Has `registry` show etcd's counts of Raft's traffic, for as long as this lives.
   void AddMetrics(metrics::Registry& registry);
-  // Samples the connections for those metrics; to be called about once a second.
-  void SampleMetrics(Time now);
+  // Samples the connections for those metrics, and reports each that was made or lost since the
+  // last sample. To be called about once a second.
+  void Sample(Time now, const std::function<void(NodeId, bool connected)>& on_change);
 
  private:
   class Outgoing;

@@ -77,7 +77,7 @@ void RaftLog::SampleMetrics(Time now) {
   const wal::Wal& wal = driver_.wal();
   log_bytes_ = wal.bytes();
   log_entries_ = wal.last_index().value() + 1 - wal.first_index().value();
-  peers_.SampleMetrics(now);
+  peers_.Sample(now, options_.on_voter_connection);
 }
 
 void RaftLog::Start() {

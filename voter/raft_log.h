@@ -2,6 +2,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -40,6 +41,8 @@ class RaftLog final : public node::Log {
     int learners_max = 1;  // Raft learners
     Micros election_timeout = kSecond;
     Micros replace_after = 60 * kSecond;  // MemberHealth::replace_after
+    // Called when the connection to another voter has been made or lost.
+    std::function<void(NodeId, bool connected)> on_voter_connection = [](NodeId, bool) {};
   };
   // What it works with; all of it outlives the log.
   struct Environment {

@@ -8,6 +8,7 @@
 #include "common/base/log.h"
 #include "common/base/mutant.h"
 #include "common/links/member_urls.h"
+#include "common/node/status_page.h"
 #include "common/process/data_dir/data_dir.h"
 #include "common/process/data_dir/initial_cluster.h"
 #include "common/process/data_dir/restored.h"
@@ -286,6 +287,9 @@ RaftLog::Options Voter::LogOptions() const {
   options.driver.tracing = tier_->tracing();
   options.driver.syncs =
       &tier_->metrics().AddHistogram("etcd_disk_wal_fsync_duration_seconds", "Syncs of the log");
+  options.on_voter_connection = [&page = tier_->status_page()](NodeId voter, bool connected) {
+    page.OnVoterConnection(voter, connected);
+  };
   options.commands.auto_compaction = options_.auto_compaction;
   options.commands.corrupt_check_interval = options_.corrupt_check_interval;
   options.attach = options_.attach;

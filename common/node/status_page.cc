@@ -116,6 +116,13 @@ void StatusPage::OnStopping(NodeId node) {
   });
 }
 
+void StatusPage::OnVoterConnection(NodeId voter, bool connected) {
+  IoServices& io = tier_.io(0);
+  io.loop().Post([alive = alive_, &io, voter, connected] {
+    if (*alive) io.event_log().OnVoterConnection(io.loop().now(), voter, connected);
+  });
+}
+
 ui::Roster StatusPage::MakeRoster() const {
   const Facts& facts = *tier_.io(0).node().state().facts();
   ui::Roster roster{facts.cluster_id, self_, facts.members == nullptr ? Members() : *facts.members};

@@ -30,6 +30,8 @@ class StatusPage {
   std::unique_ptr<rpc::Server> MakeServer(rpc::HttpHandler http);
   // At a learner, sends a ui::StopNotice before it calls `done`. Thread: the first I/O loop's.
   void AnnounceStop(std::function<void()> done);
+  // At a voter, adds the change of a Raft connection to the recent events. Thread: any.
+  void OnVoterConnection(NodeId voter, bool connected);
 
  private:
   // These run on the I/O loop that they read.

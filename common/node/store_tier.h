@@ -71,6 +71,7 @@ class StoreTier {
   IoServices& io(int index) { return *ios_[static_cast<std::size_t>(index)]; }
   int io_count() const { return static_cast<int>(ios_.size()); }
   metrics::Registry& metrics() { return metrics_; }
+  StatusPage& status_page() { return *status_page_; }
   NodeTracing* tracing() { return node_tracing_.get(); }  // null while tracing is off
 
  private:

@@ -43,6 +43,15 @@ void EventLog::OnStopping(Time now, NodeId id) {
   Add({ClusterEvent::Kind::kStopped, now, 0, id, node->name, node->role});
 }
 
+void EventLog::OnVoterConnection(Time now, NodeId id, bool connected) {
+  using Kind = ClusterEvent::Kind;
+  const replica::Registration* const node =
+      last_.nodes == nullptr ? nullptr : FindObserved(last_, id);
+  if (node == nullptr) return;
+  const bool changed = connected ? unreachable_.erase(id) != 0 : unreachable_.insert(id).second;
+  if (changed) Add({connected ? Kind::kReachable : Kind::kUnreachable, now, 0, id, node->name});
+}
+
 void EventLog::CompareNodes(Time now, const State& state) {
   using Kind = ClusterEvent::Kind;
   const auto add = [&](Kind kind, const replica::Registration& node) {
@@ -50,6 +59,7 @@ void EventLog::CompareNodes(Time now, const State& state) {
   };
   for (const replica::Registration& node : *last_.nodes) {
     if (FindObserved(state, node.id) != nullptr) continue;
+    unreachable_.erase(node.id);
     if (stopped_.erase(node.id) == 0) add(Kind::kLeft, node);
   }
   for (const replica::Registration& node : *state.nodes) {

@@ -26,6 +26,8 @@ struct ClusterEvent {
     kRestarted = 5,
     kLeft = 6,  // without having been kStopped
     kStopped = 7,
+    kUnreachable = 8,  // a voter
+    kReachable = 9,    // after kUnreachable
   };
 
   Kind kind = Kind::kElected;
@@ -53,6 +55,8 @@ class EventLog {
   void Observe(Time now, State state);
   // Records that a registered learner or proxy is stopping cleanly. Others are ignored.
   void OnStopping(Time now, NodeId id);
+  // Records that the connection to another voter was lost, or regained after a recorded loss.
+  void OnVoterConnection(Time now, NodeId id, bool connected);
   const std::deque<ClusterEvent>& events() const { return events_; }  // oldest first
 
  private:
@@ -61,6 +65,7 @@ class EventLog {
 
   State last_;
   std::set<NodeId> stopped_;  // until their registrations expire or they restart
+  std::set<NodeId> unreachable_;
   std::deque<ClusterEvent> events_;
 };
 

@@ -71,6 +71,18 @@ TEST(EventLog, ACleanStopExplainsOnlyTheDepartureOfThatProcess) {
                                    of(EventKind::kRestarted, 3), of(EventKind::kLeft, 3)));
 }
 
+TEST(EventLog, RecordsAVotersOutageButNotItsFirstConnection) {
+  EventLog log;
+  log.OnVoterConnection(1, NodeId(2), false);
+  log.Observe(1, Observed(1, 2, 0, {{1, 1}, {2, 1}}));
+  log.OnVoterConnection(2, NodeId(2), true);
+  for (const std::uint64_t id : {2U, 2U, 9U}) log.OnVoterConnection(3, NodeId(id), false);
+  for (const std::uint64_t id : {2U, 2U, 9U}) log.OnVoterConnection(4, NodeId(id), true);
+  EXPECT_THAT(log.events(),
+              testing::ElementsAre(ClusterEvent{EventKind::kUnreachable, 3, 0, NodeId(2), "2"},
+                                   ClusterEvent{EventKind::kReachable, 4, 0, NodeId(2), "2"}));
+}
+
 TEST(EventLog, KeepsTheNewestEventsWhichFitInFigures) {
   EventLog log;
   for (std::uint64_t term = 1; term <= 200; ++term) log.Observe(7, Observed(1, term, 0, {{1, 1}}));

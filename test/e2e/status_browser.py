@@ -114,6 +114,8 @@ def an_outage_is_explained(page, cluster):
         cluster.kill(name)
     eventually(lambda: "No leader1 of 3 voters answering; a quorum is 2." in page.texts(".problem"))
     assert rows(page)["v1"]["Status"] == "unreachable"
+    eventually(lambda: {f"{name}, a voter, became unreachable" for name in ("v1", "v2")}
+               <= set(page.texts("#events .status")))
     cluster.kill("v3")
     eventually(lambda: "No current data" in page.texts(".problem strong"))
     assert_clean(page, cluster.node("v3").metrics)

@@ -22,7 +22,7 @@ from support.status_setup import HOSTILE, ODD_PREFIX_SHOWN, ODD_USER_SHOWN, add_
 
 ROOT = {"name": "root", "password": "secret"}
 SOURCE, PREFIX = "127.0.0.74", "/hidden-prefix/"
-STOPPED = 7  # ui::ClusterEvent::Kind
+STOPPED, UNREACHABLE, REACHABLE = 7, 8, 9  # ui::ClusterEvent::Kind
 PAGE = os.path.join(harness.ROOT, "common", "ui", "page")
 
 
@@ -200,6 +200,23 @@ def an_alarm_names_its_member(cluster):
     eventually(lambda: complete(cluster.node("p1"), 5)["v2"]["figures"]["own_alarms"] == 2, every_s=0.2)
 
 
+def a_voters_outage_is_recorded(cluster):
+    def events_of(name):
+        events = nodes_at(cluster.node("v1"))["v1"]["figures"]["events"]
+        return [event["kind"] for event in events if event["name"] == name and event["kind"] >= UNREACHABLE]
+    cluster.kill("v2")
+    eventually(lambda: events_of("v2")[-1:] == [UNREACHABLE], every_s=0.2)
+    cluster.start("v2")
+    eventually(lambda: events_of("v2")[-2:] == [UNREACHABLE, REACHABLE], every_s=0.2)
+    cluster.wait_ready(["v2"])
+    cluster.signal("v3", signal.SIGSTOP)
+    try:
+        eventually(lambda: events_of("v3")[-1:] == [UNREACHABLE], every_s=0.2)
+    finally:
+        cluster.signal("v3", signal.SIGCONT)
+    eventually(lambda: events_of("v3")[-2:] == [UNREACHABLE, REACHABLE], every_s=0.2)
+
+
 def it_reports_without_a_leader(cluster):
     cluster.kill("v1")
     cluster.signal("v2", signal.SIGSTOP)
@@ -353,7 +370,7 @@ def main():
         for case in (every_tier_serves_the_files, other_methods_and_paths_are_refused, every_tier_sees_all_nodes,
                      calls_are_counted_and_keys_stay_private, read_leases_are_reported_without_their_prefixes,
                      names_need_the_flag, browsers_share_rounds, an_alarm_names_its_member, clean_stops_are_recorded,
-                     it_reports_without_a_leader):
+                     a_voters_outage_is_recorded, it_reports_without_a_leader):
             results.case(case.__name__, case, cluster)
     with harness.coppice(1, 1, 1, auth_flags("--ui-show-names")) as cluster:
         for case in (the_flag_shows_names, data_needs_a_login, a_session_opens_only_the_page,

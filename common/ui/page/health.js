@@ -17,6 +17,8 @@ const EVENTS = {
   [LEFT]: ({name, role}) => role === 'voter' ? ['quiet', `${name}, a voter, was removed`] :
     ['warning', `${name}, a ${role}, left without a clean stop`],
   [STOPPED]: ({name, role}) => ['quiet', `${name}, a ${role}, was stopped`],
+  8: ({name}) => ['error', `${name}, a voter, became unreachable`],
+  9: ({name}) => ['ok', `${name}, a voter, became reachable again`],
 };
 
 // `spare` is how many more voters may fail. It is negative without a quorum, and null while the
