@@ -73,7 +73,7 @@ def a_network_is_limited_at_each_node(nodes):
         etcdctl(client, "put", "large", LARGE)
         assert REFUSED in hurried(client, "put", "k", "refused").stderr
         assert metric(metrics, "refused_total") >= 1
-        harness.eventually(lambda: delay_left_out(metrics) > 0.4 or not hurried(client, "put", "k", "refused"), 15)
+        harness.eventually(lambda: hurried(client, "put", "k", "refused") and delay_left_out(metrics) > 0.4)
         assert from_elsewhere(client) == 0
         for words in (["endpoint", "health"], ["member", "list"], ["lease", "keep-alive", "--once", lease]):
             etcdctl(client, *words)
