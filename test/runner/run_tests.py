@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the repository's tests. Without options: linters, the build, the quick unit tests, 100 simulator seeds and a
+"""Runs the repository's tests. Without options: linters, the build, the core's unit tests, 20 simulator seeds and a
 small cluster that loses its leader.
 
 Prints a line for each step, names what was skipped, and ends with `N passed, N failed`. Exits with 0 only if nothing

@@ -24,6 +24,8 @@ CLIENT_PROGRAMS = {"client-shell", "example-election", "example-lease", "example
 CORPUS_TEST = {"fuzz_corpus_test"}  # the fuzzers replay the same inputs
 # CI leaves these LONG tests to unit-release. Its simulator seeds and its soak test run the same code.
 SLOW_TESTS = {"mvcc_life_test", "replica_sim_test", "sim_test", "sim_tree_test"}
+# The run without options has only these, because compiling all quick tests takes as long as compiling the servers.
+CORE_TESTS = {"mvcc_test", "raft_scenario_test", "raft_test", "wal_test", "watch_test"}
 
 
 def programs(step: Step) -> set[str]:
@@ -41,7 +43,7 @@ def sanitized_tests(step: Step) -> set[str]:
 
 def release_tests(step: Step) -> set[str]:
     if step.options.short:
-        return RELEASE.tests(step, "unit") - RELEASE.tests(step, "grpc") - RELEASE.tests(step, "long")
+        return CORE_TESTS
     return RELEASE.tests(step, "unit") - sanitized_tests(step) - CORPUS_TEST - SLOW_TESTS
 
 
@@ -119,6 +121,9 @@ def bench(step: Step) -> None:
 
 def sim(step: Step) -> None:
     """fixed simulator seeds"""
+    if step.options.short:
+        RELEASE.simulate(step, "--seeds", "1..20", few=True)
+        return
     RELEASE.simulate(step, "--seeds", "1..100")
     RELEASE.simulate(step, "--seeds", "1..40", "--attach", "1", few=True)
 
@@ -289,7 +294,7 @@ STEPS = [
     Definition("sim", sim, Level.DEFAULT, waits=True),
     Definition("sim-long", sim_long, Level.EXTRA),
     Definition("model", model, Level.EXTRA, 10),
-    Definition("scripts", scripts, Level.DEFAULT, 10, waits=True),
+    Definition("scripts", scripts, Level.CI, 10, waits=True),
     Definition("e2e", end_to_end, Level.DEFAULT, 60, waits=True),
     Definition("e2e-long", end_to_end_long, Level.EXTRA, waits=True),
     Definition("consumers", consumers, Level.EXTRA, waits=True),
