@@ -70,8 +70,8 @@ SECTIONS = (
         read("read-learners", "Read of one key, directly at learners", Load("range", HOT, 1000, 100, tier="learner")),
         read("read-connections", "Read of one key, 1,000 connections", Load("range", HOT, 1000, 1000)),
         read("read-one", "Read of one key, one client", Load("range", HOT)),
-        read("read-spread", "Read of 10,000 keys", SPREAD_READS),
-        read("read-bounded", "Read of 10,000 keys, bounded (etcd: serializable)",
+        read("read-spread", "Read among 10,000 keys", SPREAD_READS),
+        read("read-bounded", "Read among 10,000 keys, bounded (etcd: serializable)",
              Load("range", SPREAD, 1000, 100, ("--consistency", "bounded"))),
         read("read-batch", "Transaction of 100 gets, per key (32 clients)", Load("batch", SPREAD, 32, 16)),
         read("list", "List of 5 MB (4 clients)", Load("list", Keys("large/", 500, 10_000), 4, 4)))),
@@ -114,7 +114,7 @@ SECTIONS = (
     Section("tls", 15, (
         Row("handshake", "Mutual TLS handshake (one voter, OpenSSL)", shaped(1, 0, 0, tls=True), samples.handshakes),)),
     Section("limits", 45, (
-        Row("noisy", "Read p99 beside a client at 100 times its limit (etcd: none), relative",
+        Row("noisy", "Read p99 beside a client at 100 times its limit (etcd: none), over p99 alone",
             limits.one_limited_user, limits.beside_noisy, value="slowdown", rounds_max=3),)),
     Section("read-leases", 45, (
         Row("far-reader", "Far reader", two_regions, samples.far_reader, samples.LEASED,
