@@ -136,6 +136,12 @@ def every_panel_has_data():
     eventually(lambda: query(watchers)[0] >= 40 > query(subscriptions)[0] > 0)
 
 
+def without_exceptions(expression):
+    """Cuts the expression at the first `unless` outside parentheses."""
+    heads = (expression[:found.start()] for found in re.finditer(" unless ", expression))
+    return next((head for head in heads if head.count("(") == head.count(")")), expression)
+
+
 def every_alert_has_series():
     selectors = {selector for rule in rules() for selector in SELECTOR.findall(rule["query"])}
     assert len(selectors) > len(rules()) > 0, selectors
@@ -145,7 +151,7 @@ def every_alert_has_series():
     for rule in rules():
         if "kube_cronjob_" in rule["query"]:  # These series come from kube-state-metrics.
             continue
-        relaxed = re.sub(r"(>|==) -?[\d.e+]+", "> -Inf", rule["query"]).partition(" unless ")[0]
+        relaxed = without_exceptions(re.sub(r"(>|==) -?[\d.e+]+", "> -Inf", rule["query"]))
         eventually_none(lambda: [] if query(relaxed) else [f"{rule['name']}: no result for {relaxed}"])
 
 
