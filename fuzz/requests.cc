@@ -14,6 +14,7 @@
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
 #include "common/api/wire/validate.h"
+#include "common/auth/change.h"
 #include "common/base/check.h"
 #include "common/mvcc/memory_engine.h"
 #include "common/mvcc/store.h"
@@ -91,6 +92,14 @@ class Replica {
     }
     return std::move(out.results.front().second);
   }
+  // The store stops before an entry that it cannot read, so the next one gets the same index.
+  void ExpectUnreadable(std::string_view command) {
+    const EntryPtr entry = Entry::Make(Term(1), index_ + 1, RecordKind::kCommand, command);
+    mvcc::ApplyOutput out;
+    const Status status = store_->Apply({.entries = {&entry, 1}}, out);
+    COPPICE_CHECK(status.code() == StatusCode::kFailedPrecondition && out.applied == index_,
+                  "an unreadable command is not applied");
+  }
   std::uint32_t Hash() {
     mvcc::HistoryHash hash;
     COPPICE_CHECK(store_->HashKv({}, nullptr, hash) == mvcc::Error::kNone);
@@ -147,11 +156,18 @@ class World {
   // Bytes that no proposer made: every replica refuses or applies them alike.
   void ApplyRaw(std::string_view bytes) {
     mvcc::Command decoded;
-    if (!mvcc::DecodeCommand(bytes, decoded)) return;
-    const std::string once = mvcc::EncodeCommand(decoded);
-    mvcc::Command again;
-    COPPICE_CHECK(mvcc::DecodeCommand(once, again) && mvcc::EncodeCommand(again) == once);
-    COPPICE_CHECK(first_.Apply(bytes).revision == second_.Apply(once).revision);
+    mvcc::Actor actor;
+    if (!mvcc::DecodeCommand(bytes, decoded, &actor)) return first_.ExpectUnreadable(bytes);
+    const std::string once = mvcc::EncodeCommand(decoded, actor);
+    COPPICE_CHECK(mvcc::DecodeCommand(once, decoded, &actor));
+    COPPICE_CHECK(mvcc::EncodeCommand(decoded, actor) == once);
+    const auto* const op = std::get_if<mvcc::AuthOp>(&decoded);
+    if (auth::Change change; op != nullptr && !auth::DecodeChange(*op, change)) {
+      return first_.ExpectUnreadable(bytes);
+    }
+    const mvcc::CommandResult first = first_.Apply(bytes);
+    const mvcc::CommandResult second = second_.Apply(once);
+    COPPICE_CHECK(first.error == second.error && first.revision == second.revision);
   }
   api::ResponseHeader Header(Revision revision) const {
     return {.cluster_id = 7, .member_id = NodeId(9), .revision = revision, .raft_term = Term(1)};
@@ -249,7 +265,10 @@ void World::Txn(std::string_view bytes) {
   }
   const mvcc::CommandResult result = Propose(std::move(op));
   // These states refuse entries, not reads.
-  if (result.error == mvcc::Error::kCorrupt || result.error == mvcc::Error::kAttached) return;
+  if (result.error == mvcc::Error::kCorrupt || result.error == mvcc::Error::kAttached ||
+      result.error == mvcc::Error::kUserEmpty) {
+    return;
+  }
   COPPICE_CHECK(!read_only || error == result.error, "read or applied, it is the same");
   if (result.error != mvcc::Error::kNone) return;
   std::string response;
@@ -366,6 +385,20 @@ std::string AttachSeed() {
                             .leases = {{.id = 7, .ttl = 9, .granted = {}}}});
 }
 
+// Enables authentication, then writes as root.
+std::string AuthSeed() {
+  using Change = auth::Change;
+  std::string out;
+  for (const Change& change :
+       {Change{.kind = Change::Kind::kAddUser, .user = "root", .no_password = true},
+        Change{.kind = Change::Kind::kGrantRole, .user = "root", .role = "root"},
+        Change{.kind = Change::Kind::kEnable, .token_key = "key", .cluster = 7, .ttl = 300}}) {
+    out += One(Kind::kCommand, mvcc::EncodeCommand(auth::EncodeChange(change)));
+  }
+  const mvcc::Actor root{.kind = mvcc::Actor::Kind::kUser, .user = "root"};
+  return out + One(Kind::kCommand, mvcc::EncodeCommand(mvcc::PutOp{.key = "a"}, root));
+}
+
 std::string WatchSeed() {
   etcdserverpb::WatchRequest request;
   auto* create = request.mutable_create_request();
@@ -407,6 +440,7 @@ std::vector<std::string> Seeds() {
                   .activate = true, .member = NodeId(3), .type = mvcc::AlarmType::kNoSpace})),
       One(Kind::kCommand, mvcc::EncodeCommand(mvcc::ReadLeaseOp{.prefix = "a"})) + puts,
       AttachSeed() + RangeSeed(),
+      AuthSeed() + TxnSeed(0),
   };
 }
 
