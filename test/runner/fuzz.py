@@ -50,6 +50,12 @@ def what_broke(output):
     return "\n".join(line[:300] for line in lines[:60])
 
 
+def fixed_addresses() -> list[str]:
+    """A command prefix that turns off ASLR, which changes a seeded run's coverage. Containers may forbid that."""
+    prefix = ["setarch", "--addr-no-randomize"]
+    return prefix if subprocess.run([*prefix, "true"], capture_output=True, check=False).returncode == 0 else []
+
+
 def fuzz(name, seconds, count):
     """(whether it ran clean, what to print)"""
     program = os.path.join(BUILD, "bin", "fuzz-" + name)
@@ -66,6 +72,8 @@ def fuzz(name, seconds, count):
     command = [program, *extent, f"-max_len={INPUT_MAX[name]}", *LIMITS,
                "-print_final_stats=1", "-reload=0", *SCHEDULE, f"-artifact_prefix={found}/{name}-", grown]
     command += [kept] if os.path.isdir(kept) else []
+    if count is not None:
+        command = fixed_addresses() + command
     try:
         done = subprocess.run(command, cwd=ROOT, env=dict(os.environ, **OPTIONS),
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
