@@ -7,7 +7,7 @@
 namespace coppice {
 
 // Our own release.
-constexpr std::string_view kVersion = "0.8.0";
+constexpr std::string_view kVersion = "0.9.0";
 // The etcd whose behaviour this is. Clients switch features by it: kube-apiserver its progress
 // requests.
 constexpr std::string_view kEtcdVersion = "3.7.0";
@@ -26,7 +26,8 @@ constexpr MinorVersion kAuthVersion = 3;       // users and roles
 constexpr MinorVersion kReadLeasesVersion = 4;
 constexpr MinorVersion kRejoinVersion = 6;  // a voter asks for its member to be replaced
 constexpr MinorVersion kAttachVersion = 7;  // entries that copy an etcd
-constexpr MinorVersion kOwnVersion = 8;
+constexpr MinorVersion kHealthVersion = 9;  // voters report their health to the leader
+constexpr MinorVersion kOwnVersion = 9;
 
 // Returns "0.N", or "unknown".
 std::string VersionName(MinorVersion version);
