@@ -61,7 +61,7 @@ coppice_test(voter_test
     raft_driver_sync_test.cc
     raft_driver_test.cc
     bootstrap/srv_discovery_test.cc
-    sync_place_test.cc
+    sync_times_test.cc
     bootstrap/admission_test.cc
     bootstrap/boot_test.cc
     bootstrap/new_cluster_test.cc

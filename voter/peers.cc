@@ -83,6 +83,9 @@ class Peers::Outgoing final : public io::ConnectionHandler {
   void Send(const raft::Message& message) { peers_.SendOver(connection_, address_.id, message); }
   Micros round_trip() const { return connection_ == nullptr ? 0 : connection_->round_trip(); }
   bool connected() const { return connection_ != nullptr; }
+  MinorVersion version() const {
+    return connected() ? connection_->peer().version : kUnknownVersion;
+  }
   // Whether connected() has changed since the last call.
   bool SampleChange() { return std::exchange(sampled_connected_, connected()) != connected(); }
   bool idle() const { return connection_ == nullptr && !dialing_; }
@@ -157,6 +160,9 @@ class Peers::Incoming final : public io::ConnectionHandler {
     if (connection_ == nullptr) connection_ = &connection;
     peers_.Take(id_, frame, connection);
   }
+  void OnPartialFrame(io::Connection& /*connection*/) override {
+    peers_.Arrived(raft::Receiving{id_});
+  }
   void OnClosed(io::Connection& connection, const Status& /*reason*/) override {
     if (connection_ == &connection) connection_ = nullptr;
   }
@@ -214,6 +220,8 @@ void Peers::SendOver(io::Connection* connection, NodeId to, const raft::Message&
     if (metrics_) metrics_->Dropped(to);
     return;
   }
+  const bool too_old = connection->peer().version < kHealthVersion;
+  if (too_old && std::holds_alternative<raft::HealthReport>(message)) return;
   const std::string bytes = raft::EncodeMessage(message);
   if (metrics_) metrics_->Sent(turns_.loop().now(), to, message, bytes.size());
   io::Frame frame;
@@ -287,6 +295,11 @@ io::ConnectionHandler* Peers::AcceptFrom(NodeId peer) {
   std::unique_ptr<Incoming>& incoming = incoming_[peer];
   if (incoming == nullptr) incoming = std::make_unique<Incoming>(*this, peer);
   return incoming.get();
+}
+
+MinorVersion Peers::VersionOf(NodeId peer) const {
+  const auto it = outgoing_.find(peer);
+  return it == outgoing_.end() ? kUnknownVersion : it->second->version();
 }
 
 bool Peers::Connected(NodeId peer) const {

@@ -12,6 +12,7 @@
 #include "common/base/ids.h"
 #include "common/base/metrics.h"
 #include "common/base/rng.h"
+#include "common/base/version.h"
 #include "common/io/transport/transport.h"
 #include "common/io/turns.h"
 #include "common/raft/core.h"
@@ -48,14 +49,15 @@ class Peers final : public RaftSender {
   // Another voter, which this one does not know, has met it with another data directory.
   bool forgetful() const { return forgetful_; }
   void Send(NodeId to, const raft::Message& message) override;
-  // What has arrived since the last call: raft::Received, and raft::PeerGone where the process
-  // behind a peer is gone (an immediate reconnect was refused, or met another boot).
+  // What has arrived since the last call: raft::Received, raft::Receiving, and raft::PeerGone where
+  // the process behind a peer is gone (an immediate reconnect was refused, or met another boot).
   std::vector<raft::Input> TakeArrived() { return std::exchange(arrived_, {}); }
   bool HasArrived() const { return !arrived_.empty(); }
   // For the transport's accept: who hears of connections that other voters dial; null if there are
   // too many.
   io::ConnectionHandler* AcceptFrom(NodeId peer);
   bool Connected(NodeId peer) const;
+  MinorVersion VersionOf(NodeId peer) const;  // unknown unless it is connected
   // Grows when somebody is connected, or not any more.
   std::uint64_t changes() const { return changes_; }
   // Has `registry` show etcd's counts of Raft's traffic, for as long as this lives.

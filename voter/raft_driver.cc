@@ -15,6 +15,8 @@ namespace coppice::voter {
 namespace {
 
 constexpr Micros kSpaceRetry = 500 * kMillisecond;
+constexpr int kSlowFraction = 10;  // of the election timeout: a shorter sync or pause is ignored
+constexpr Micros kSlowSyncWarningInterval = 10 * kSecond;
 constexpr std::size_t kQueuedMax = 1U << 16;
 constexpr std::size_t kQueuedBytesMax = 64U << 20;
 
@@ -56,7 +58,7 @@ RaftDriver::RaftDriver(io::Turns& turns, process::Host& host, RaftSender& sender
       core_(std::move(core)),
       wal_(std::move(wal)),
       syncer_(host.MakeWorker(turns.loop(), "sync", process::Host::Urgency::kAllWait)),
-      sync_place_(options.sync_place),
+      sync_times_(options.election_timeout / kSlowFraction),
       syncs_(options.syncs),
       dropper_(host.MakeWorker(turns.loop(), "old log", process::Host::Urgency::kOneWaits)) {
   status_ = core_->status();
@@ -72,6 +74,7 @@ void RaftDriver::Input(raft::Input input) {
       return;
     }
     if (std::holds_alternative<raft::Received>(input) ||
+        std::holds_alternative<raft::Receiving>(input) ||
         std::holds_alternative<raft::TransferLeadership>(input)) {
       return;
     }
@@ -103,9 +106,14 @@ Time RaftDriver::NextDeadline() const {
 void RaftDriver::Step(Time now, Output& output) {
   if (ended_) return;
   MoveTo(refused_, output.reads_refused);
+  if (stalled_) DropOldLog();  // which may free the space
   if (stalled_ && (now < retry_at_ || !Perform(now, output))) return Stall(now, output);
-  if (now >= core_->NextDeadline()) inputs_.emplace_back(raft::Timer{});
-  Resign(now);
+  if (const Time due = core_->NextDeadline(); now >= due) {
+    if (now - due > options_.election_timeout / kSlowFraction)
+      inputs_.emplace_back(raft::Resumed{});
+    inputs_.emplace_back(raft::Timer{});
+  }
+  TellHealth(now);
   const bool had_inputs = !inputs_.empty() || !proposals_.proposals.empty();
   const bool sync_ended = std::exchange(sync_ended_, false);
   DropOldLog();
@@ -149,10 +157,10 @@ void RaftDriver::StepCore(Time now) {
   }
 }
 
-// Answers that share an Output with a write wait for it. Where that takes long, each input has its
-// own, so that only those wait that must.
+// A follower's answers wait for any write that shares their Output, so each input has its own. A
+// leader's messages never wait, and are merged within one Output.
 void RaftDriver::StepCore(Time now, raft::Input input) {
-  if (!sync_place_.Apart(now)) return core_->Step(now, std::move(input), out_);
+  if (status_.role == raft::Role::kLeader) return core_->Step(now, std::move(input), out_);
   core_->Step(now, std::move(input), step_);
   out_.Take(step_);
 }
@@ -163,11 +171,15 @@ bool RaftDriver::Perform(Time now, Output& output) {
   if (COPPICE_MUTANT(kApplyPastDisk)) TakeCommitted(output);
   if (write_) {
     ReadLog(now);
+    TakeRefusals(output);
     TakeCommitted(output);
     TakeReads(output);
     return true;
   }
-  if (out_.needs_sync() && !(WriteLog() && SyncLog(now))) return false;
+  if (out_.needs_sync()) {
+    if (!WriteLog()) return false;
+    SyncLog(now);
+  }
   Send(out_.send_after_durable);
   ReadLog(now);
   MoveTo(out_.proposed, output.proposed);
@@ -183,12 +195,18 @@ void RaftDriver::Send(std::span<const raft::Outbound> messages) {
   for (const raft::Outbound& outbound : messages) sender_.Send(outbound.to, outbound.message);
 }
 
-// The peers get on without a log that is stuck, if somebody else leads.
-void RaftDriver::Resign(Time now) {
-  if (!write_ || now < write_->resign_at || status_.role != raft::Role::kLeader) return;
-  write_->resign_at = now + options_.resign_after;
-  COPPICE_LOG(kWarn, "a Raft log sync exceeded the election timeout: transferring leadership");
-  inputs_.emplace_back(raft::ResignLeadership{});
+void RaftDriver::TellHealth(Time now) {
+  raft::OwnHealth own{{condition_, sync_times_.RecentMax(now)}, sync_times_.Age(now)};
+  own.saves_vote = own.sync_age > 0 && write_ && (write_->hard_state || out_.hard_state);
+  if (std::exchange(health_told_, own) == own) return;
+  // Before the messages and timers that it affects, but behind a snapshot, which must come first.
+  const bool snapshot = !inputs_.empty() && std::holds_alternative<raft::SnapshotSaved>(inputs_[0]);
+  inputs_.insert(inputs_.begin() + (snapshot ? 1 : 0), own);
+  if (own.sync_age < options_.election_timeout || now < warn_at_) return;
+  warn_at_ = now + kSlowSyncWarningInterval;
+  COPPICE_LOG(kWarn,
+              "a Raft log sync exceeded the election timeout: the disk is slow. A leader hands "
+              "over if the other voters' disks are faster");
 }
 
 void RaftDriver::EndProcess(const coppice::Status& status) {
@@ -224,44 +242,38 @@ bool RaftDriver::WriteLog() {
   return true;
 }
 
-// Of what was just written; takes the messages that wait for it out of out_. False: it failed.
-bool RaftDriver::SyncLog(Time now) {
+// Of what was just written; takes the messages that wait for it out of out_.
+void RaftDriver::SyncLog(Time now) {
   write_.emplace();
   write_->messages.swap(out_.send_after_durable);
   write_->hard_state = out_.hard_state;
-  write_->resign_at = now + options_.resign_after;
+  sync_times_.Began(now);
   if (!out_.append.empty()) {
     const EntryPtr& last = out_.append.back();
     write_->appended = raft::Appended{last->term(), last->index()};
     write_->first = out_.append.front()->index();
   }
-  auto sync = [this] {
-    failpoint::Pass("wal.before_sync");
-    const Time began = clock_.Now();
-    const coppice::Status status = wal_->Sync();
-    return Synced{status, clock_.Now() - began, began};
-  };
-  if (COPPICE_MUTANT(kAckBeforeFsync)) {
-    OnSynced({});
-  } else if (sync_place_.Apart(now)) {
-    auto synced = std::make_shared<Synced>();
-    syncer_->Run([sync, synced] { *synced = sync(); },
-                 [this, synced] {
-                   OnSynced(*synced);
-                   sync_ended_ = true;
-                   turns_.Now();
-                 });
-  } else {
-    OnSynced(sync());
-  }
-  return !ended_;
+  if (COPPICE_MUTANT(kAckBeforeFsync)) return OnSynced({});
+  auto synced = std::make_shared<Synced>();
+  syncer_->Run(
+      [this, synced] {
+        failpoint::Pass("wal.before_sync");
+        synced->began = clock_.Now();
+        synced->status = wal_->Sync();
+        synced->took = clock_.Now() - synced->began;
+      },
+      [this, synced] {
+        OnSynced(*synced);
+        sync_ended_ = true;
+        turns_.Now();
+      });
 }
 
 void RaftDriver::OnSynced(const Synced& synced) {
   const Write write = std::move(*std::exchange(write_, std::nullopt));
   if (!synced.status.ok()) return EndProcess(synced.status);
   failpoint::Pass("wal.after_sync");
-  sync_place_.Took(clock_.Now(), synced.took);
+  sync_times_.Ended(synced.began + synced.took);
   if (syncs_ != nullptr) syncs_->Record(synced.took);
   if (options_.tracing != nullptr && write.appended) {
     options_.tracing->writes.Record(
@@ -294,7 +306,7 @@ void RaftDriver::HandOverUnreadable(Time now, Index from, const coppice::Status&
   if (now < unreadable_resign_at_) return;
   COPPICE_LOG(kError, "cannot read the log for a peer from entry {} on: {}", from.value(),
               MessageOf(status));
-  unreadable_resign_at_ = now + options_.resign_after;
+  unreadable_resign_at_ = now + options_.election_timeout;
   inputs_.emplace_back(raft::ResignLeadership{});
 }
 
@@ -336,6 +348,16 @@ void RaftDriver::SnapshotTaken(const raft::SnapshotSaved& snapshot) {
 
 void RaftDriver::TakeCommitted(Output& output) {
   MoveTo(out_.apply, output.committed);
+}
+
+// A refused write can be retried at another voter without waiting for this one's disk.
+void RaftDriver::TakeRefusals(Output& output) {
+  if (health_told_.sync_age == 0) return;
+  std::erase_if(out_.proposed, [&output](const raft::ProposeResult& result) {
+    if (std::holds_alternative<raft::Accepted>(result.outcome)) return false;
+    output.proposed.push_back(result);
+    return true;
+  });
 }
 
 void RaftDriver::TakeReads(Output& output) {

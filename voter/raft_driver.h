@@ -15,7 +15,7 @@
 #include "common/process/host.h"
 #include "common/raft/core.h"
 #include "common/wal/wal.h"
-#include "voter/sync_place.h"
+#include "voter/sync_times.h"
 
 namespace coppice::voter {
 
@@ -31,20 +31,16 @@ class RaftSender {
 // out what has become of it. A log that cannot be written or synced ends the process: what was
 // promised may not be on disk.
 //
-// The sync is waited for on the loop, or beside it (SyncPlace). Beside it there is one write at a
-// time: what the core puts out meanwhile, the next write and the messages that need it, gathers
-// until the sync has ended; what needs no disk (messages of the leader, confirmed reads, entries
-// that are committed and durable) goes on. A leader whose sync does not end hands over.
+// The sync runs on a worker thread, one at a time. The next write, and the messages that need it,
+// gather until it has ended. What needs no disk goes on: the leader's messages, confirmed reads,
+// and entries that are committed and durable. The core is told when syncs are slow.
 //
 // A disk without space stops it until there is some; status() then tells of no leader.
 // Thread: the core loop's.
 class RaftDriver {
  public:
   struct Options {
-    SyncPlace::Options sync_place;
-    // A leader hands over once a sync beside the loop has taken so long, or where it cannot read
-    // what a peer lacks; and again after as long.
-    Micros resign_after = kSecond;
+    Micros election_timeout = kSecond;
     metrics::Histogram* syncs = nullptr;  // how long they took; outlives the driver
     node::NodeTracing* tracing = nullptr;
   };
@@ -71,6 +67,8 @@ class RaftDriver {
   // The same. False, and nothing is kept, if too much waits already: a log without space takes
   // nothing.
   [[nodiscard]] bool Propose(raft::Proposal proposal);
+  // A leader in a bad condition hands over to a voter in a better one, if there is any.
+  void SetCondition(raft::Condition condition) { condition_ = condition; }
   // The state store has taken every entry up to `index`.
   void Applied(Index index) { applied_ = index; }
   // Entries up to `index` are not needed here any more: their files go, but for `bytes_kept` of the
@@ -92,6 +90,7 @@ class RaftDriver {
 
   const raft::Core& core() const { return *core_; }
   const raft::Status& status() const { return status_; }
+  bool stalled() const { return stalled_; }  // the log waits for disk space
   const wal::Wal& wal() const { return *wal_; }
   // Of the core's term and vote, what the syncs that have ended cover.
   const raft::HardState& saved() const { return saved_; }
@@ -107,8 +106,7 @@ class RaftDriver {
     std::vector<raft::Outbound> messages;  // leave once it is durable
     std::optional<raft::Appended> appended;
     std::optional<raft::HardState> hard_state;
-    Time resign_at;  // of a leader, if it is still out then
-    Index first;     // with `appended`: the first of its entries
+    Index first;  // with `appended`: the first of its entries
   };
 
   void StepCore(Time now);
@@ -118,14 +116,15 @@ class RaftDriver {
   void Report(const raft::Status& status, Output& output);
   void Send(std::span<const raft::Outbound> messages);
   bool WriteLog();
-  bool SyncLog(Time now);
+  void SyncLog(Time now);
   void OnSynced(const Synced& synced);
-  void Resign(Time now);
+  void TellHealth(Time now);
   void EndProcess(const coppice::Status& status);
   void ReadLog(Time now);
   void HandOverUnreadable(Time now, Index from, const coppice::Status& status);
   void DropOldLog();
   void TakeCommitted(Output& output);
+  void TakeRefusals(Output& output);
   void TakeReads(Output& output);
 
   io::Turns& turns_;
@@ -148,7 +147,10 @@ class RaftDriver {
   bool status_told_ = false;
   std::optional<Write> write_;
   raft::HardState saved_;
-  SyncPlace sync_place_;
+  SyncTimes sync_times_;
+  raft::Condition condition_ = raft::Condition::kHealthy;
+  raft::OwnHealth health_told_;  // to the core
+  Time warn_at_ = 0;             // of a slow sync, at the earliest
   metrics::Histogram* const syncs_;
   bool sync_ended_ = false;  // since the last step: what gathered may be written
   bool stalled_ = false;     // out_ waits for space on the disk

@@ -62,8 +62,7 @@ class RaftDriverSyncTest : public testing::Test, public io::TurnTask, public Raf
     raft::BootState boot;
     boot.configuration.voters = {NodeId(1), NodeId(2), NodeId(3)};
     RaftDriver::Options options;
-    options.sync_place.always_apart = true;
-    options.resign_after = kElection;
+    options.election_timeout = kElection;
     driver_ = std::make_unique<RaftDriver>(
         turns_, host_, *this, options,
         std::make_unique<raft::Core>(config, boot, Rng(1), loop_.Refresh()), std::move(*wal));
@@ -251,6 +250,7 @@ TEST_F(RaftDriverSyncTest, ALeaderWhoseSyncDoesNotEndHandsOver) {
   Lead();
   Acknowledge(2, 1);
   After(kElection - kMillisecond);
+  Acknowledge(3, 1);
   Acknowledge(2, 1);
   EXPECT_TRUE(Sent<raft::TimeoutNow>().empty());
   After(10 * kMillisecond);  // its next heartbeats

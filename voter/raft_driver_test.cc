@@ -8,6 +8,25 @@
 namespace coppice::voter {
 namespace {
 
+// Runs a worker's tasks in a later turn of the loop.
+class SingleThreadHost final : public process::PosixHost {
+ public:
+  std::unique_ptr<Worker> MakeWorker(io::Loop& loop, const std::string& /*name*/,
+                                     Urgency /*urgency*/) override {
+    return std::make_unique<Posted>(loop);
+  }
+
+ private:
+  struct Posted final : Worker {
+    explicit Posted(io::Loop& home) : loop(home) {}
+    void Run(std::function<void()> work, std::function<void()> done) override {
+      loop.Post(std::move(work));
+      loop.Post(std::move(done));
+    }
+    io::Loop& loop;
+  };
+};
+
 // The only voter of a cluster, over a disk in memory: it leads as soon as it runs.
 class RaftDriverTest : public testing::Test, public io::TurnTask {
  protected:
@@ -48,8 +67,8 @@ class RaftDriverTest : public testing::Test, public io::TurnTask {
       if (entry->kind() == RecordKind::kCommand) commands_.emplace_back(entry->payload());
     }
     for (const raft::ReadRefused& read : output.reads_refused) refused_reads_.push_back(read.id);
-    const bool leads = driver_->status().role == raft::Role::kLeader;
-    if (output.status_changed && leads && on_lead_) std::exchange(on_lead_, nullptr)();
+    // The term's first entry is applied, so no sync is running.
+    if (applied_ > Index(0) && on_lead_) std::exchange(on_lead_, nullptr)();
   }
 
   bool Propose(std::uint64_t token, std::string payload) {
@@ -69,7 +88,7 @@ class RaftDriverTest : public testing::Test, public io::TurnTask {
   }
 
   io::MemoryDisk disk_;
-  process::PosixHost host_;
+  SingleThreadHost host_;
   io::Loop loop_{"test"};
   io::Turns turns_{loop_, *this};
   struct Nobody final : RaftSender {
@@ -132,7 +151,7 @@ TEST_F(RaftDriverTest, WhoCannotWriteSaysThatItKnowsNoLeader) {
 }
 
 TEST_F(RaftDriverTest, AFullDiskHoldsBackNothingThatIsDurableAlready) {
-  on_proposed_ = [&] {  // of the first: it is written and synced, and not committed yet
+  on_proposed_ = [&] {  // of the first: it is written, and not committed yet
     disk_.SetCapacity(disk_.UsedBytes());
     Propose(2, std::string(8U << 20, 'x'));
     loop_.RunAt(loop_.now() + 50 * kMillisecond, [this] {

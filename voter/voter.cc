@@ -282,8 +282,7 @@ node::StoreTier::Options Voter::TierOptions() const {
 RaftLog::Options Voter::LogOptions() const {
   RaftLog::Options options;
   options.loops = runtime_.io_count();
-  options.driver.sync_place.always_apart = runtime_.threads() > 2;
-  options.driver.resign_after = options_.election_timeout;
+  options.driver.election_timeout = options_.election_timeout;
   options.driver.tracing = tier_->tracing();
   options.driver.syncs =
       &tier_->metrics().AddHistogram("etcd_disk_wal_fsync_duration_seconds", "Syncs of the log");

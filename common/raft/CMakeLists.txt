@@ -13,6 +13,7 @@ coppice_library(raft
     quorum.cc
     read_rounds.cc
     reads.cc
+    successor.cc
     types.cc
   DEPS base)
 
@@ -35,6 +36,7 @@ coppice_test(raft_scenario_test
 coppice_test(raft_test
   SOURCES
     core_test.cc
+    health_test.cc
     log_test.cc
     messages_test.cc
     progress_test.cc

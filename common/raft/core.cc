@@ -84,6 +84,10 @@ std::optional<std::uint64_t> Core::LagOf(NodeId member, Time now) const {
   return impl_->LagOf(member, now);
 }
 
+std::optional<Condition> Core::ConditionOf(NodeId member, Time now) const {
+  return impl_->ConditionOf(member, now);
+}
+
 Term Core::TermAt(Index index) const {
   return impl_->log().TermAt(index);
 }
@@ -151,6 +155,14 @@ std::optional<std::uint64_t> Core::Impl::LagOf(NodeId member, Time now) const {
   return std::get<Leader>(role_).peers.at(member).Lag(log_.last_index(), now);
 }
 
+std::optional<Condition> Core::Impl::ConditionOf(NodeId member, Time now) const {
+  if (member == config_.id) return own_.health.condition;
+  const auto* leads = std::get_if<Leader>(&role_);
+  if (leads == nullptr) return std::nullopt;
+  const std::optional<Health> health = SuccessorsOf(*leads, now).HealthOf(member);
+  return health ? std::optional(health->condition) : std::nullopt;
+}
+
 Status Core::Impl::status() const {
   Status status;
   status.role = static_cast<Role>(role_.index());
@@ -178,6 +190,26 @@ void Core::Impl::On(const Timer&) {
     CountSilence();
     if (now_ >= *ElectionTime()) OnElectionTime();
   }
+}
+
+// Only the first pause in a silence extends the timeout, or a node that is always late would never
+// notice that it is cut off.
+void Core::Impl::On(const Resumed&) {
+  if (const Leader* leads = leader(); leads != nullptr && QuorumContact(*leads) >= resumed_at_) {
+    resumed_at_ = now_;
+  }
+  Follower* follows = follower();
+  if (follows == nullptr || follows->leader == NodeId(0)) return;
+  if (follows->heard < resumed_at_ || pulse_.stopped()) return;
+  resumed_at_ = now_;
+  RestartElectionTimer();
+}
+
+void Core::Impl::On(const OwnHealth& input) {
+  const OwnHealth before = std::exchange(own_, input);
+  if (before.saves_vote && !own_.saves_vote) RestartElectionTimer();  // its messages have just left
+  if (Leader* leads = leader()) HandOverIfUnhealthy(*leads);
+  if (Follower* follows = follower()) ReportHealth(*follows, /*even_if_healthy=*/false);
 }
 
 void Core::Impl::On(Received& input) {

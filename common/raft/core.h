@@ -33,6 +33,16 @@ struct Received {
   NodeId from;
   Message message;
 };
+struct Receiving {  // part of a message has arrived
+  NodeId from;
+};
+struct Resumed {};  // this node did not run for a while, so messages may be unread
+struct OwnHealth {  // holds until the next one
+  Health health;
+  Micros sync_age = 0;      // of the running log sync, if that is slow
+  bool saves_vote = false;  // the term or vote waits for a slow sync
+  bool operator==(const OwnHealth&) const = default;
+};
 struct Proposal {           // encoded and checksummed by the io loop
   std::uint64_t token = 0;  // chosen by the caller, comes back in ProposeResult
   RecordKind kind = RecordKind::kCommand;
@@ -69,7 +79,7 @@ struct PeerGone {
 struct TransferLeadership {
   NodeId to;
 };
-struct ResignLeadership {};  // this node cannot write: hand over to anyone
+struct ResignLeadership {};  // this node must not lead: hand over to anyone
 struct ChangeConfig {
   Configuration configuration;
   std::uint64_t token = 0;
@@ -84,9 +94,10 @@ struct LogCompacted {
   Index index;  // at most what is applied
 };              // the WAL no longer holds entries up to `index`
 
-using Input = std::variant<Timer, Received, Propose, ReadRoundRequest, Appended, Applied,
-                           EntriesRead, PeerGone, TransferLeadership, ResignLeadership,
-                           ChangeConfig, SnapshotSaved, SnapshotFailed, LogCompacted>;
+using Input =
+    std::variant<Timer, Received, Propose, ReadRoundRequest, Appended, Applied, EntriesRead,
+                 PeerGone, TransferLeadership, ResignLeadership, ChangeConfig, SnapshotSaved,
+                 SnapshotFailed, LogCompacted, Receiving, Resumed, OwnHealth>;
 
 // --- Effects.
 
@@ -197,6 +208,10 @@ class Core {
   // How many entries that member lacks, without those that are merely on a long way to it. Nothing
   // unless this node leads and the member has acknowledged an append.
   std::optional<std::uint64_t> LagOf(NodeId member, Time now) const;
+  // This node's own condition, or at a leader that of a member. Nothing if the member has been
+  // silent for an election timeout. One that has reported no trouble in this term counts as
+  // healthy.
+  std::optional<Condition> ConditionOf(NodeId member, Time now) const;
   // Whether a fetched snapshot is still needed. To be asked right before it replaces state and log,
   // with no write outstanding and no other step before SnapshotSaved: entries that were
   // acknowledged must not be thrown away for a snapshot that came late.

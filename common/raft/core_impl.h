@@ -9,6 +9,7 @@
 #include "common/raft/pulse.h"
 #include "common/raft/quorum.h"
 #include "common/raft/roles.h"
+#include "common/raft/successor.h"
 
 namespace coppice::raft {
 
@@ -29,6 +30,7 @@ class Core::Impl {
   Index commit() const { return commit_; }
   Index MatchOf(NodeId member) const;
   std::optional<std::uint64_t> LagOf(NodeId member, Time now) const;
+  std::optional<Condition> ConditionOf(NodeId member, Time now) const;
   // The newest in the log, committed or not.
   const Configuration& configuration() const { return configurations_.back().second; }
   Index configuration_index() const { return configurations_.back().first; }
@@ -51,6 +53,9 @@ class Core::Impl {
   void On(SnapshotSaved& input);
   void On(const SnapshotFailed&);
   void On(const LogCompacted& input);
+  void On(const Receiving& input);
+  void On(const Resumed&);
+  void On(const OwnHealth& input);
 
   // Moves to the message's term if it is newer. False: the message must not be handled.
   bool EnterTermOf(NodeId from, const Message& message);
@@ -65,6 +70,7 @@ class Core::Impl {
   void On(NodeId from, const TimeoutNow& m);
   void On(NodeId from, const InstallSnapshot& m);
   void On(NodeId from, const SnapshotReply& m);
+  void On(NodeId from, const HealthReport& m);
 
   void SendNow(NodeId to, Message message);
   void SendAfterDurable(NodeId to, Message message);
@@ -94,17 +100,21 @@ class Core::Impl {
   Time DrawElectionTime();
   Time DrawRetryTime();  // sooner: nobody leads, and only campaigns have to be kept apart
   const Time* ElectionTime() const;  // null for a leader
+  void RestartElectionTimer();
   void MeetRival(PreCandidate& state, NodeId rival, const PreVoteRequest& m);
   void CountPreVotes();
+  Tally Count(const std::map<NodeId, bool>& votes) const;
   void CountElectionVotes();
 
   // --- leader.cc
   void LeaderTimer(Leader& leader);
   Time LeaderDeadline(const Leader& leader) const;
   Time QuorumContact(const Leader& leader) const;
+  Time StepDownTime(const Leader& leader) const;
   Micros QuorumRoundTrip(const Leader& leader) const;
   void SendEntriesToAll(Leader& leader);
-  void SendEntries(Leader& leader, NodeId to, Progress& peer);
+  // `extra`: appends that may be in flight beyond the usual window.
+  void SendEntries(Leader& leader, NodeId to, Progress& peer, int extra = 0);
   void SendOneAppend(Leader& leader, NodeId to, Progress& peer, std::vector<EntryPtr> entries);
   // An append without entries: a heartbeat, a read probe, a commit index.
   void SendEmpty(Leader& leader, NodeId to, Progress& peer);
@@ -125,6 +135,7 @@ class Core::Impl {
   bool TakeEntries(const Append& m);
   void AdvanceFollowerCommit(Index leader_commit);
   void LogDurable(Follower& follower);
+  void ReportHealth(Follower& follower, bool even_if_healthy);
 
   // --- reads.cc
   void ProbeQuorum(Leader& leader, NodeId witness = NodeId());
@@ -137,6 +148,10 @@ class Core::Impl {
   void ConfigurationsTruncated(Index first);
   void ConfigurationChanged();
   void ConfigurationCommitted(Leader& leader);
+  Successors SuccessorsOf(const Leader& leader, Time now) const {
+    return {leader, configuration(), config_.election_timeout, now};
+  }
+  void HandOverIfUnhealthy(Leader& leader);
   void StartTransfer(Leader& leader, NodeId to);
   void ContinueTransfer(Leader& leader, NodeId from, const Progress& peer);
 
@@ -157,6 +172,8 @@ class Core::Impl {
   Term
       pulse_term_;  // that leader's: if it speaks again after a false alarm, it is known to be late
   std::uint64_t silent_leaders_ = 0;
+  OwnHealth own_;
+  Time resumed_at_ = 0;  // of the last pause that extended a timeout
   Invariants invariants_;
 
   Time now_;

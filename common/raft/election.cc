@@ -38,6 +38,14 @@ const Time* Core::Impl::ElectionTime() const {
   return nullptr;
 }
 
+void Core::Impl::RestartElectionTimer() {
+  std::visit(
+      [this](auto& state) {
+        if constexpr (requires { state.election_at; }) state.election_at = DrawElectionTime();
+      },
+      role_);
+}
+
 bool Core::Impl::CanCampaign() const {
   return std::any_of(configurations_.begin(), configurations_.end(),
                      [this](const auto& known) { return IsVoter(known.second, config_.id); });
@@ -73,7 +81,7 @@ void Core::Impl::BecomeFollower(Term term, NodeId leader_id) {
   if (term != term_) pulse_.Reset(now_);
   Follower next;
   next.leader = leader_id;
-  next.heard = now_;
+  next.heard = next.append_at = now_;
   // A higher term alone is no sign of a live leader: the old deadline stays.
   next.election_at = leader_id == NodeId(0) && election != nullptr && *election > now_
                          ? *election
@@ -86,6 +94,7 @@ void Core::Impl::BecomeFollower(Term term, NodeId leader_id) {
 }
 
 void Core::Impl::OnElectionTime() {
+  if (own_.saves_vote) return RestartElectionTimer();
   const auto* state = std::get_if<PreCandidate>(&role_);
   // The rival has not come. After a pause, though, the pre-votes are too old to act on.
   const bool won = state != nullptr && state->yields &&
@@ -102,6 +111,9 @@ void Core::Impl::BecomePreCandidate() {
   if (before != nullptr && now_ - before->campaign.began < config_.election_timeout) {
     next.campaign = std::move(before->campaign);
   }
+  if (before != nullptr) next.candidacy = std::move(before->candidacy);
+  if (auto* candidate = std::get_if<Candidate>(&role_))
+    next.candidacy = std::move(candidate->votes);
   // Others may notice a little later that the leader is silent.
   next.election_at =
       pulse_.stopped() ? DrawRetryTime() + next.campaign.round_trip : DrawElectionTime();
@@ -133,6 +145,8 @@ void Core::Impl::BecomeCandidate(bool transfer) {
 }
 
 void Core::Impl::On(NodeId from, const PreVoteRequest& m) {
+  // A new term would void the vote that is being saved, and the next one would be just as late.
+  if (own_.saves_vote) return;
   // Granting promises nothing: neither term nor vote changes.
   const bool hears = HearsLeader() && !COPPICE_MUTANT(kGrantWhileHearing);
   const bool granted = m.term > term_ && !hears && log_.UpToDate(m.last_index, m.last_term);
@@ -171,13 +185,17 @@ void Core::Impl::On(NodeId from, const PreVoteReply& m) {
   CountPreVotes();
 }
 
-void Core::Impl::CountPreVotes() {
-  auto& state = std::get<PreCandidate>(role_);
-  const Tally tally = CountVotes(configuration(), [&state](NodeId id) -> std::optional<bool> {
-    const auto vote = state.votes.find(id);
-    if (vote == state.votes.end()) return std::nullopt;
+Tally Core::Impl::Count(const std::map<NodeId, bool>& votes) const {
+  return CountVotes(configuration(), [&votes](NodeId id) -> std::optional<bool> {
+    const auto vote = votes.find(id);
+    if (vote == votes.end()) return std::nullopt;
     return vote->second;
   });
+}
+
+void Core::Impl::CountPreVotes() {
+  auto& state = std::get<PreCandidate>(role_);
+  const Tally tally = Count(state.votes);
   if (tally == Tally::kLost) return BecomeFollower(term_, NodeId(0));
   if (tally != Tally::kWon) return;
   const Campaign& campaign = state.campaign;
@@ -207,6 +225,11 @@ void Core::Impl::On(NodeId from, const VoteRequest& m) {
 }
 
 void Core::Impl::On(NodeId from, const VoteReply& m) {
+  if (auto* late = std::get_if<PreCandidate>(&role_); late != nullptr && !late->candidacy.empty()) {
+    late->candidacy[from] = m.granted;
+    if (Count(late->candidacy) == Tally::kWon) BecomeLeader();
+    return;
+  }
   auto* state = std::get_if<Candidate>(&role_);
   if (state == nullptr) return;
   state->votes[from] = m.granted;
@@ -220,12 +243,7 @@ void Core::Impl::On(NodeId from, const VoteReply& m) {
 }
 
 void Core::Impl::CountElectionVotes() {
-  auto& state = std::get<Candidate>(role_);
-  const Tally tally = CountVotes(configuration(), [&state](NodeId id) -> std::optional<bool> {
-    const auto vote = state.votes.find(id);
-    if (vote == state.votes.end()) return std::nullopt;
-    return vote->second;
-  });
+  const Tally tally = Count(std::get<Candidate>(role_).votes);
   if (tally == Tally::kWon) BecomeLeader();
   if (tally == Tally::kLost) BecomeFollower(term_, NodeId(0));
 }

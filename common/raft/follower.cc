@@ -14,7 +14,29 @@ void Core::Impl::On(NodeId from, Append& m) {
   COPPICE_CHECK(follows.leader == from, "one leader a term");
   HeardLeader(follows);
   follows.round = std::max(follows.round, m.round);
+  follows.append_at = now_;
+  ReportHealth(follows, /*even_if_healthy=*/false);
   HandleAppend(follows, m);
+}
+
+// Heartbeats queue behind a large append, so its bytes stand in for them, in both directions.
+void Core::Impl::On(const Receiving& input) {
+  Follower* follows = follower();
+  if (follows == nullptr || follows->leader != input.from) return;
+  HeardLeader(*follows);
+  const Micros delay = now_ - follows->append_at;
+  pulse_.Delayed(delay);
+  ReportHealth(*follows, /*even_if_healthy=*/delay > config_.heartbeat_interval);
+}
+
+void Core::Impl::ReportHealth(Follower& follows, bool even_if_healthy) {
+  if (follows.leader == NodeId(0)) return;
+  const bool repeat = (even_if_healthy || own_.health != Health()) &&
+                      now_ - follows.reported_at >= config_.heartbeat_interval;
+  if (!repeat && own_.health == follows.reported) return;
+  follows.reported = own_.health;
+  follows.reported_at = now_;
+  SendNow(follows.leader, HealthReport{term_, own_.health});
 }
 
 void Core::Impl::HandleAppend(Follower& follows, Append& m) {

@@ -22,6 +22,10 @@ Time Core::Impl::QuorumContact(const Leader& leads) const {
   }));
 }
 
+Time Core::Impl::StepDownTime(const Leader& leads) const {
+  return std::max(QuorumContact(leads), resumed_at_) + config_.election_timeout;
+}
+
 Micros Core::Impl::QuorumRoundTrip(const Leader& leads) const {
   // QuorumValue finds the highest value, so this ranks voters by how far below the timeout they
   // are.
@@ -41,13 +45,13 @@ Time Core::Impl::LeaderDeadline(const Leader& leads) const {
   deadline = std::min(deadline, leads.paced_at);
   if (leads.transfer) deadline = std::min(deadline, leads.transfer->abort_at);
   if (leads.peers.empty()) return deadline;
-  return std::min(deadline, QuorumContact(leads) + config_.election_timeout);
+  return std::min(deadline, StepDownTime(leads));
 }
 
 void Core::Impl::LeaderTimer(Leader& leads) {
   // Thesis section 6.2: a leader that a quorum no longer answers steps down, so that its clients
   // look for another.
-  if (!leads.peers.empty() && now_ >= QuorumContact(leads) + config_.election_timeout) {
+  if (!leads.peers.empty() && now_ >= StepDownTime(leads)) {
     BecomeFollower(term_, NodeId(0));
     return;
   }
@@ -62,12 +66,18 @@ void Core::Impl::LeaderTimer(Leader& leads) {
   leads.heartbeat_at = now_ + config_.heartbeat_interval;
   leads.round_trip = QuorumRoundTrip(leads);
   for (auto& [id, peer] : leads.peers) {
+    // Entries that wait here for the window would miss the slow peer's next sync.
+    if (peer.health.sync_max > 0 && peer.HasRoom()) {
+      const int beyond = static_cast<int>(peer.in_flight()) - config_.appends_in_flight_max;
+      SendEntries(leads, id, peer, beyond + 1);
+    }
     SendEmpty(leads, id, peer);  // even just after an append: the next one would seem late (Pulse)
     const bool due = peer.state() != Progress::State::kSnapshot
                          ? !log_.Knows(peer.next() - 1)  // no append could follow what it has
                          : now_ >= peer.snapshot_sent_at + config_.election_timeout;
     if (due) SendSnapshot(id, peer);
   }
+  HandOverIfUnhealthy(leads);
 }
 
 void Core::Impl::On(Propose& input) {
@@ -104,9 +114,9 @@ void Core::Impl::SendEntriesToAll(Leader& leads) {
   for (auto& [id, peer] : leads.peers) SendEntries(leads, id, peer);
 }
 
-void Core::Impl::SendEntries(Leader& leads, NodeId to, Progress& peer) {
+void Core::Impl::SendEntries(Leader& leads, NodeId to, Progress& peer, int extra) {
   while (peer.next() <= log_.last_index()) {
-    if (!peer.CanSend(config_.appends_in_flight_max)) {
+    if (!peer.CanSend(config_.appends_in_flight_max + extra)) {
       const Time paced_at = peer.PacedAt(config_.appends_in_flight_max, now_);
       if (paced_at > now_) {
         leads.paced_at = std::min(leads.paced_at, paced_at);
@@ -245,12 +255,23 @@ void Core::Impl::On(NodeId from, const SnapshotReply& m) {
   SendEntries(*leads, from, peer);
 }
 
+void Core::Impl::On(NodeId from, const HealthReport& m) {
+  Leader* leads = leader();
+  if (leads == nullptr || !leads->peers.contains(from)) return;
+  Progress& peer = leads->peers.at(from);
+  peer.health = m.health;
+  peer.contact = peer.health_at = now_;
+}
+
 void Core::Impl::AdvanceLeaderCommit(Leader& leads) {
-  const Index agreed(QuorumValue(configuration(), [&](NodeId id) -> std::uint64_t {
+  const Index replicated(QuorumValue(configuration(), [&](NodeId id) -> std::uint64_t {
     if (id == config_.id) return durable_.value();
     const auto peer = leads.peers.find(id);
     return peer == leads.peers.end() ? 0 : peer->second.match().value();
   }));
+  // The leader applies and answers only what it has synced itself. Committing sooner would speed up
+  // no write, and would make its reads and lease renewals wait for its disk.
+  const Index agreed = std::min(replicated, durable_);
   // Thesis section 3.6.2: only entries of our own term are committed by counting; older ones
   // follow with them.
   const bool own = log_.TermAt(agreed) == term_ || COPPICE_MUTANT(kCommitOldTerm);

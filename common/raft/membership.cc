@@ -74,13 +74,13 @@ void Core::Impl::On(const TransferLeadership& input) {
 void Core::Impl::On(const ResignLeadership&) {
   Leader* leads = leader();
   if (leads == nullptr || leads->transfer) return;
-  NodeId best;
-  for (const auto& [id, peer] : leads->peers) {
-    // One that is gone would not take over, and writes are refused until that is clear.
-    if (!IsVoter(configuration(), id) || now_ - peer.contact >= config_.election_timeout) continue;
-    if (best == NodeId(0) || peer.match() > leads->peers.at(best).match()) best = id;
-  }
-  if (best != NodeId(0)) StartTransfer(*leads, best);
+  StartTransfer(*leads, SuccessorsOf(*leads, now_).Any());
+}
+
+void Core::Impl::HandOverIfUnhealthy(Leader& leads) {
+  if (own_.health == Health() || leads.transfer || now_ < leads.hand_over_from) return;
+  StartTransfer(leads, SuccessorsOf(leads, now_).Healthier(own_, status()));
+  if (leads.transfer) leads.hand_over_from = leads.transfer->abort_at + config_.election_timeout;
 }
 
 void Core::Impl::StartTransfer(Leader& leads, NodeId to) {

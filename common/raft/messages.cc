@@ -17,6 +17,10 @@ class Writer {
   void operator()(Term value) { PutLe(out_, value.value()); }
   void operator()(Index value) { PutLe(out_, value.value()); }
   void operator()(bool value) { out_.push_back(value ? 1 : 0); }
+  void operator()(const Health& health) {
+    out_.push_back(static_cast<char>(health.condition));
+    PutLe(out_, static_cast<std::uint64_t>(health.sync_max));
+  }
   void operator()(const std::vector<EntryPtr>& entries) {
     PutLe(out_, static_cast<std::uint32_t>(entries.size()));
     std::size_t bytes = out_.size();
@@ -41,6 +45,14 @@ class Reader {
     Fixed(byte);
     ok_ = ok_ && byte <= 1;
     value = byte == 1;
+  }
+  void operator()(Health& health) {
+    constexpr std::uint64_t kSyncMax = 1ULL << 56;  // so that multiples do not overflow
+    std::uint8_t condition = 0;
+    Fixed(condition);
+    const std::uint64_t sync_max = Fixed64();
+    health = {static_cast<Condition>(condition), static_cast<Micros>(sync_max)};
+    ok_ = ok_ && health.condition <= Condition::kOutOfSpace && sync_max < kSyncMax;
   }
   void operator()(std::vector<EntryPtr>& entries) {
     std::uint32_t count = 0;
@@ -91,6 +103,7 @@ void Fields(Codec& codec, M& m) {
   }
   if constexpr (std::is_same_v<T, InstallSnapshot>) codec(m.index), codec(m.index_term);
   if constexpr (std::is_same_v<T, SnapshotReply>) codec(m.index), codec(m.ok);
+  if constexpr (std::is_same_v<T, HealthReport>) codec(m.health);
 }
 
 // What the receiver relies on without looking again.

@@ -8,6 +8,7 @@
 
 #include "common/base/entry.h"
 #include "common/base/ids.h"
+#include "common/raft/health.h"
 
 namespace coppice::raft {
 
@@ -63,9 +64,15 @@ struct SnapshotReply {
   Index index;
   bool ok = false;
 };
+// A follower sends this while it is not healthy, and while a large append keeps it from answering.
+// Only peers of kHealthVersion or later can decode it.
+struct HealthReport {
+  Term term;
+  Health health;
+};
 
 using Message = std::variant<PreVoteRequest, PreVoteReply, VoteRequest, VoteReply, Append,
-                             AppendReply, TimeoutNow, InstallSnapshot, SnapshotReply>;
+                             AppendReply, TimeoutNow, InstallSnapshot, SnapshotReply, HealthReport>;
 
 Term TermOf(const Message& message);
 

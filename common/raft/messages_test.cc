@@ -34,7 +34,8 @@ std::vector<Message> OneOfEach() {
           refused,
           TimeoutNow{Term(8)},
           InstallSnapshot{Term(8), Index(100), Term(7)},
-          SnapshotReply{Term(8), Index(100), true}};
+          SnapshotReply{Term(8), Index(100), true},
+          HealthReport{Term(8), {Condition::kShortOfSpace, kSecond}}};
 }
 
 TEST(Messages, EachTypeSurvivesTheWire) {

@@ -8,6 +8,7 @@ namespace {
 // Appends per round trip beyond the window. An entry waits for an eighth of a round trip at most.
 constexpr int kPacedAppends = 8;
 constexpr std::size_t kPacedBytesMax = 10U << 20;  // in flight; a connection buffers 16 MiB
+constexpr std::size_t kInFlightMax = 128;
 constexpr Micros kDistant = kPacedAppends * kMillisecond;
 
 }  // namespace
@@ -30,11 +31,14 @@ bool Progress::WaitsOnlyForDistance(Time when) const {
          when - in_flight_.front().sent_at <= 2 * round_trip();
 }
 
-Time Progress::PacedAt(int in_flight_max, Time now) const {
-  if (in_flight_.empty() || !CanSend(in_flight_max + kPacedAppends)) return kNever;
+bool Progress::HasRoom() const {
   std::size_t bytes = 0;
   for (const InFlight& append : in_flight_) bytes += append.bytes;
-  if (bytes >= kPacedBytesMax) return kNever;
+  return bytes < kPacedBytesMax && in_flight_.size() < kInFlightMax;
+}
+
+Time Progress::PacedAt(int in_flight_max, Time now) const {
+  if (in_flight_.empty() || !CanSend(in_flight_max + kPacedAppends) || !HasRoom()) return kNever;
   const Time due = std::max(now, in_flight_.back().sent_at + round_trip() / kPacedAppends);
   return WaitsOnlyForDistance(due) ? due : kNever;
 }

@@ -6,6 +6,7 @@
 
 #include "common/base/ids.h"
 #include "common/base/time.h"
+#include "common/raft/health.h"
 #include "common/raft/round_trip.h"
 
 namespace coppice::raft {
@@ -35,6 +36,8 @@ class Progress {
   bool CanSend(int in_flight_max) const;
   // When an append may leave although that window is full. kNever: not before the next answer.
   Time PacedAt(int in_flight_max, Time now) const;
+  // Whether one more append fits the hard limits, beyond which no window grows.
+  bool HasRoom() const;
   // An append of entries up to `last` was sent (last = next - 1: a probe without entries).
   void Sent(Index last, Time now, std::size_t bytes = 0);
   // How many entries up to `last` the peer lacks, other than for its distance.
@@ -82,6 +85,8 @@ class Progress {
   std::uint64_t timed_round = 0;  // the round whose answer is being timed; 0 = none...
   Time timed_at = 0;              // ...and when it was sent
   Micros srtt = 0;                // smoothed round trip; 0 = not measured
+  Health health;                  // as last reported...
+  Time health_at = 0;             // ...at this time
 
   void SentRound(std::uint64_t round, Time now);
   void Echoed(std::uint64_t round, Time now);

@@ -25,6 +25,11 @@ class Pulse {
   void Reset(Time now);
   // The leader has spoken.
   void Heard(Time now);
+  // A message has been arriving for so long. A congested link also loses packets, so this counts as
+  // lateness.
+  void Delayed(Micros delay) {
+    lateness_ = std::max(lateness_, std::min(delay, election_timeout_) - OnTime());
+  }
   // Counts a step of silence, if one is due.
   void Count(Time now);
   // When Count is due next; kNever where more silence changes nothing.

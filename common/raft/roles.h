@@ -28,6 +28,9 @@ struct Follower {
   // An append that overwrites entries whose write is not finished waits for it: otherwise the
   // completion of the old write could be taken for one of the new (Core::Impl::Overwrites).
   std::optional<Append> deferred;
+  Time append_at = 0;  // when the last complete append arrived
+  Health reported;     // in the last HealthReport
+  Time reported_at = 0;
 };
 
 // What a pre-candidate has learned since it first asked. Retries keep it for an election timeout.
@@ -44,6 +47,8 @@ struct PreCandidate {
   Time election_at = 0;
   Campaign campaign;
   bool yields = false;  // it has won, and leaves the term to a rival until `election_at`
+  // The votes of its candidacy in this term, if that timed out. Slow disks may still complete them.
+  std::map<NodeId, bool> candidacy;
 };
 
 struct Candidate {  // thesis section 3.4
@@ -69,6 +74,7 @@ struct Leader {
   Time paced_at = kNever;       // when a distant peer may be sent the entries that wait
   Micros round_trip = 0;        // to the nearest quorum, as of the last heartbeat
   std::optional<Transfer> transfer;
+  Time hand_over_from = 0;  // an unhealthy leader takes writes between failed transfers
 };
 
 using RoleState = std::variant<Follower, PreCandidate, Candidate, Leader>;

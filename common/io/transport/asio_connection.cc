@@ -283,6 +283,7 @@ void AsioConnection::Take(std::string_view bytes) {
   ParsePackets();
   in_size_ = 0;
   Keep(std::exchange(unparsed_, {}));
+  if (in_size_ > 0 && state_ == State::kOpen) handler_->OnPartialFrame(*this);
 }
 
 // Appends to the kept bytes. `bytes` may lie in in_, at or behind the place where they belong.

@@ -45,6 +45,9 @@ class ConnectionHandler {
   virtual void OnOpen(Connection& connection) = 0;
   // The frame's views live until the method returns.
   virtual void OnFrame(Connection& connection, const Frame& frame) = 0;
+  // Bytes have arrived that do not complete a frame. On a narrow link, they are the only sign that
+  // the peer is alive.
+  virtual void OnPartialFrame(Connection& /*connection*/) {}
   // unsent_bytes() fell below 256 KiB after having reached it.
   virtual void OnWritable(Connection& /*connection*/) {}
   // The last use of `connection`.

@@ -40,6 +40,10 @@ std::string Text(const InstallSnapshot& m) {
 std::string Text(const SnapshotReply& m) {
   return fmt::format("SnapshotReply {} {}", m.index.value(), m.ok ? "ok" : "failed");
 }
+std::string Text(const HealthReport& m) {
+  return fmt::format("HealthReport condition={} sync={}", static_cast<int>(m.health.condition),
+                     m.health.sync_max);
+}
 
 std::string List(const std::vector<NodeId>& ids) {
   std::string out;

@@ -1,0 +1,29 @@
+#pragma once
+
+#include <cstdint>
+
+#include "common/base/time.h"
+
+namespace coppice::raft {
+
+// Condition ranks a voter's storage, best first. The values are sent to peers.
+enum class Condition : std::uint8_t {
+  kHealthy,
+  kShortOfSpace,  // on disk or in memory
+  kStuck,         // it cannot apply entries
+  kOutOfSpace,    // it cannot apply entries, for lack of disk space or memory
+};
+
+// For a choice of leader, it does not matter why a voter is stuck.
+constexpr Condition Rank(Condition condition) {
+  return condition == Condition::kOutOfSpace ? Condition::kStuck : condition;
+}
+
+// Health is what a follower reports to its leader. It affects who leads, and never safety.
+struct Health {
+  Condition condition = Condition::kHealthy;
+  Micros sync_max = 0;  // the longest recent log sync, including a running one; 0 if all were fast
+  bool operator==(const Health&) const = default;
+};
+
+}  // namespace coppice::raft

@@ -1,0 +1,28 @@
+#pragma once
+
+#include <optional>
+
+#include "common/raft/core.h"
+#include "common/raft/roles.h"
+
+namespace coppice::raft {
+
+// Successors chooses the voter that a leader hands over to. It is a view of the leader's state at
+// one moment (docs/internals/adr/0009-log-syncs.md). Pure.
+struct Successors {
+  // Nothing unless that member has answered within an election timeout.
+  std::optional<Health> HealthOf(NodeId member) const;
+  // For a leader that must leave: the voter in the best condition, then with the longest log.
+  // 0 if none answers.
+  NodeId Any() const;
+  // A voter that would lead better than this one; 0 if there is none. When all voters have the same
+  // trouble, an election would only add to it.
+  NodeId Healthier(const OwnHealth& own, const Status& status) const;
+
+  const Leader& leader;
+  const Configuration& configuration;
+  Micros election_timeout = 0;
+  Time now = 0;
+};
+
+}  // namespace coppice::raft
