@@ -205,7 +205,7 @@ bool Lessor::Confirms(Time now, Time confirmed_at) const {
 }
 
 void Lessor::Take(Time now, const Question& question, Output& out) {
-  const bool confirmed = Confirms(now, question.confirmed_at);
+  const bool confirmed = question.confirmed_at >= since_;
   if (!leads_ || (!confirmed && !COPPICE_MUTANT(kRenewWithoutQuorum))) {
     out.answers.push_back({question.loop, question.token, Kind::kAskAgain});
     return;
@@ -225,34 +225,53 @@ void Lessor::Take(Time now, const Question& question, Output& out) {
     ended_.Remove(*slot);
     return LookAt(now, *slot, out);
   }
+  // On a congested link, every round may be late. Another leader's deadline may then have been
+  // running for the excess, so the client is promised that much less.
+  const Micros excess =
+      COPPICE_MUTANT(kRenewWithoutQuorum) ? 0 : now - question.confirmed_at - election_timeout_;
+  const std::int64_t late = SecondsUp(std::max<Micros>(excess, 0));
   if (question.renew) {
     Renew(now, lease);
-    if (!lease.waiting.empty()) AnswerWaiting(now, *slot, Kind::kLives, out);
+    AnswerWaiting(now, *slot, late == 0 ? Kind::kLives : Kind::kAskAgain, out);
   }
-  out.answers.push_back({question.loop, question.token, Kind::kLives, lease.ttl,
-                         Told(lease.deadline - now, lease.ttl)});
+  const std::int64_t remaining = Told(lease.deadline - now, lease.ttl) - late;
+  out.answers.push_back({question.loop, question.token,
+                         remaining > 0 ? Kind::kLives : Kind::kAskAgain,
+                         question.renew ? remaining : lease.ttl, remaining});
 }
 
 // --- Time.
 
+// Renewals wait for rounds. So a gap between rounds shows every stall that has kept them out: a
+// pause, a slow apply or a congested link. Each gap excuses only the leases that became due within
+// it.
+void Lessor::NoteRound(Time now, Time confirmed_at) {
+  const Time before = std::exchange(confirmed_at_, confirmed_at);
+  const Micros gap_max = round_interval_ + round_trip_ + election_timeout_ / 4;
+  if (round_interval_ == 0 || now - std::max(before, since_) <= gap_max) return;
+  stalled_at_ = before;
+  grace_until_ = now + election_timeout_;
+}
+
 void Lessor::Step(Time now, bool leads, Time confirmed_at, Output& out) {
   if (leads_ && !leads) StepDown(out);
   if (!leads_ && leads) BeginToLead(now);
-  confirmed_at_ = confirmed_at;
+  NoteRound(now, confirmed_at);
   for (const Question& question : std::exchange(asked_, {})) Take(now, question, out);
   if (!leads_) return;
   if (loading_) LoadSome(now);
   // An earlier leader's renewal may not be applied yet, and a checkpoint would then undo it.
   const bool caught_up = confirmed_at >= since_;
+  const Time due_by = now < grace_until_ ? stalled_at_ : now;
   std::size_t left = kLookedAtMax;
   for (; caught_up && left > 0; --left) {
-    const std::optional<Slot> slot = due_.TakeDue(now);
+    const std::optional<Slot> slot = due_.TakeDue(due_by);
     if (!slot) break;
     LookAt(now, *slot, out);
   }
-  RevokeEnded(now, confirmed_at, out);
+  RevokeEnded(now, std::min(confirmed_at, due_by), out);
   ProposeCheckpoints(out);
-  const bool postponed = !caught_up && due_.next() <= now;
+  const bool postponed = (!caught_up || due_by < now) && due_.next() <= now;
   waits_for_round_ = waits_for_round_ || postponed;
   next_ = postponed ? kNever : due_.next();
   if (loading_ || left == 0) next_ = now;

@@ -30,6 +30,7 @@ namespace coppice::replica {
 // - a lease that was not renewed for half its ttl has its remaining time logged: it ends, whatever
 //   the number of elections. Its next renewal is answered once the log has taken that back, with an
 //   entry that follows every checkpoint. Proposals may be lost, but must not be reordered;
+// - after a stall of this leader, queued renewals get an election timeout to be served;
 // - nobody hears that a lease is gone before it is.
 //
 // Pure; thread: the core loop's. It runs on every voter, and does nothing unless this one leads.
@@ -62,8 +63,10 @@ class Lessor {
     std::vector<Answer> answers;
   };
 
-  Lessor(const mvcc::Store& store, Micros election_timeout)
-      : store_(store), election_timeout_(election_timeout) {}
+  // `round_interval`: the longest time between two ReadIndex rounds of a working leader; 0:
+  // unknown.
+  Lessor(const mvcc::Store& store, Micros election_timeout, Micros round_interval = 0)
+      : store_(store), election_timeout_(election_timeout), round_interval_(round_interval) {}
 
   // For the next step.
   void Ask(std::span<const Question> questions) {
@@ -108,6 +111,7 @@ class Lessor {
   void Forget(Slot slot);
 
   void Cleared(Time now, Slot slot, Output& out);
+  void NoteRound(Time now, Time confirmed_at);
   bool Confirms(Time now, Time confirmed_at) const;
   void Take(Time now, const Question& question, Output& out);
   void Renew(Time now, Held& lease) const;
@@ -121,7 +125,10 @@ class Lessor {
 
   const mvcc::Store& store_;
   const Micros election_timeout_;
+  const Micros round_interval_;
   Micros round_trip_ = 0;
+  Time stalled_at_ = 0;   // leases that became due since then are left alone...
+  Time grace_until_ = 0;  // ...until this time
   bool leads_ = false;
   Time since_ = 0;            // of this leadership
   Time confirmed_at_ = 0;     // of the newest round

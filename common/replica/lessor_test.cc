@@ -77,7 +77,7 @@ class LessorTest : public ::testing::Test {
   }
 
   Harness store_{std::make_unique<mvcc::testing::MemoryPlace>()};
-  Lessor lessor_{store_.store(), kElection};
+  Lessor lessor_{store_.store(), kElection, kSecond};
   Lessor::Output out_;
   Time now_ = 100 * kSecond;
   bool leads_ = true;
@@ -192,13 +192,46 @@ TEST_F(LessorTest, OnlyAConfirmedLeaderRenewsAndRevokes) {
   Step();
   Grant(1, 10);
   confirmed_ = false;
-  Pass(5 * kSecond);
+  Pass(11 * kSecond);
   EXPECT_EQ(Renew(1), Kind::kAskAgain);
   Pass(60 * kSecond);
   EXPECT_TRUE(Lives(1));
   EXPECT_TRUE(lessor_.WaitsForRound());
   confirmed_ = true;
-  Pass(100 * kMillisecond);
+  Pass(kElection + 100 * kMillisecond);
+  EXPECT_FALSE(Lives(1));
+}
+
+TEST_F(LessorTest, ARenewalAfterALateRoundPromisesLess) {
+  Step();
+  Grant(1, 10);
+  confirmed_ = false;
+  Pass(kElection + 1500 * kMillisecond);
+  Ask(1, true);
+  const Lessor::Answer answer = Answer();
+  EXPECT_EQ(answer.kind, Kind::kLives);
+  EXPECT_EQ(answer.ttl, 8);
+}
+
+TEST_F(LessorTest, ARenewalThatWasQueuedDuringAStallKeepsItsLease) {
+  Step();
+  Grant(1, 5);
+  Grant(2, 5);
+  now_ += 20 * kSecond;
+  Pass(kElection / 2);
+  EXPECT_EQ(Renew(1), Kind::kLives);
+  Pass(kElection);
+  EXPECT_TRUE(Lives(1));
+  EXPECT_FALSE(Lives(2));
+}
+
+TEST_F(LessorTest, RepeatedStallsDoNotKeepALeaseAlive) {
+  Step();
+  Grant(1, 5);
+  for (int stall = 0; stall < 3; ++stall) {
+    now_ += 4 * kSecond;
+    Step();
+  }
   EXPECT_FALSE(Lives(1));
 }
 

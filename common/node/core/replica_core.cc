@@ -39,7 +39,7 @@ ReplicaCore::ReplicaCore(process::Runtime& runtime, mvcc::Store& store, const Op
       tail_(turns_, options.tail, options.tracing),
       read_leases_(options.self, runtime.io_count(), machine_, tail_),
       enrollment_(machine_.registry()),
-      lessor_(store, options.gate.election_timeout),
+      lessor_(store, options.gate.election_timeout, options.refresh_alone),
       sessions_({options.cluster_id, options.token_ttl,
                  [&runtime] { return runtime.host().RandomBytes(auth::kTokenKeyBytes); }}),
       board_(machine_.registry()),
