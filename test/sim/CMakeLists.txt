@@ -28,7 +28,7 @@ coppice_test(sim_tree_test LONG
   DEPS sim)
 
 coppice_test(sim_distance_test
-  SOURCES far_voters_test.cc slow_learners_test.cc
+  SOURCES degraded_test.cc far_voters_test.cc slow_learners_test.cc
   DEPS sim)
 
 coppice_test(sim_streams_test

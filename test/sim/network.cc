@@ -15,6 +15,7 @@ constexpr std::size_t kNetworkWindowBytes = 256U << 10;  // in flight; more stay
 constexpr Micros kRetransmit = 200 * kMillisecond;
 constexpr Micros kRetransmitMax = 1600 * kMillisecond;
 constexpr Micros kSilenceMax = io::Liveness::kSilentTicksMax * kSecond;  // where there are pings
+constexpr Micros kPartInterval = 20 * kMillisecond;
 constexpr std::uint64_t kStreamWays = 1;
 
 }  // namespace
@@ -135,7 +136,17 @@ void Network::Send(std::uint64_t flow_id, const SocketHandler& handler, std::str
   const auto at = flows_.find(flow_id);
   if (at == flows_.end()) return;
   const int side = SideOf(at->second, handler);
-  if (side >= 0) Put(flow_id, at->second, side, Kind::kData, std::move(bytes), depart);
+  if (side < 0) return;
+  Flow& flow = at->second;
+  End& end = flow.ends[side];
+  if (const auto rate = way(end.host, flow.ends[1 - side].host).connection_bytes_per_second) {
+    const Time begin = std::max(depart, end.busy_until);
+    depart = end.busy_until = begin + std::ssize(bytes) * kSecond / rate;
+    for (Time part = begin + kPartInterval; part < depart; part += kPartInterval) {
+      Put(flow_id, flow, side, Kind::kPart, {}, part);
+    }
+  }
+  Put(flow_id, flow, side, Kind::kData, std::move(bytes), depart);
 }
 
 void Network::Close(std::uint64_t flow_id, const SocketHandler& handler, Time depart) {
@@ -215,7 +226,7 @@ void Network::Arrived(std::uint64_t id, int side) {
 }
 
 void Network::Write(const Flow& flow, std::uint64_t id, int side, const Packet& packet) const {
-  constexpr const char* kKinds[] = {"syn", "synack", "refused", "data", "fin", "reset"};
+  constexpr const char* kKinds[] = {"syn", "synack", "refused", "data", "fin", "reset", "part"};
   fmt::print(trace_.text, "{:.6f} net {}>{}:{} #{} {} {}\n",
              static_cast<double>(scheduler_.now()) / kSecond, flow.ends[side].host,
              flow.ends[1 - side].host, flow.port, id, kKinds[static_cast<int>(packet.kind)],
@@ -240,6 +251,9 @@ void Network::Take(std::uint64_t id, int side, Packet packet) {
     case Kind::kData:
       if (to.handler != nullptr) return to.handler->OnBytes(std::move(packet.bytes));
       return AnswerReset(id, side);
+    case Kind::kPart:
+      if (to.handler != nullptr) to.handler->OnPart();
+      return;
     case Kind::kFin:
     case Kind::kReset:
       return EndFlow(id, 1 - side);

@@ -26,6 +26,7 @@ class SocketHandler {
   virtual void OnConnected() {}  // dialers only
   virtual void OnRefused() {}    // dialers only: the host is there and nobody listens
   virtual void OnBytes(std::string bytes) = 0;
+  virtual void OnPart() {}      // of the bytes that the next OnBytes brings
   virtual void OnClosed() = 0;  // by the other end, or reset
   virtual void OnTaken() {}     // some of what was sent has arrived: unsent_bytes() is less
 };
@@ -45,6 +46,9 @@ class Network {
     int cuts = 0;                       // faults that cut it now
     int slows = 0;                      // ... and that slow it down
     Micros slow_latency = 0;            // added while slowed down
+    // Unlike `bytes_per_second`, which only delays each packet, this makes packets queue behind
+    // each other, and arrive in parts. 0: no limit.
+    std::int64_t connection_bytes_per_second = 0;
   };
   using Accept = std::function<SocketHandler*(std::uint64_t flow)>;
 
@@ -85,7 +89,7 @@ class Network {
   void Heal();
 
  private:
-  enum class Kind : std::uint8_t { kSyn, kSynAck, kRefused, kData, kFin, kReset };
+  enum class Kind : std::uint8_t { kSyn, kSynAck, kRefused, kData, kFin, kReset, kPart };
   struct Packet {
     Time arrival;
     Kind kind;
@@ -99,6 +103,7 @@ class Network {
     std::deque<Packet> sent;
     std::size_t bytes = 0;
     Time last_arrival = 0;
+    Time busy_until = 0;   // with sending, on a narrow way
     bool stalled = false;  // the way is cut
   };
   struct Flow {

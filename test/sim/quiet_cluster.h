@@ -134,6 +134,7 @@ class QuietCluster {
     COPPICE_CHECK(false, "a machine of the cluster");
     std::abort();
   }
+  Network& network() { return network_; }
   Traffic& traffic() { return traffic_; }
 
  private:

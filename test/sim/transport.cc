@@ -188,6 +188,7 @@ class SimConnection final : public io::Connection,
   void OnConnected() override { Post(&SimConnection::Connected); }
   void OnRefused() override { Post(&SimConnection::Refused); }
   void OnClosed() override { Post(&SimConnection::PeerClosed); }
+  void OnPart() override { Post(&SimConnection::ReceivedPart); }
   void OnTaken() override {
     if (was_full_) Post(&SimConnection::Taken);
   }
@@ -213,6 +214,9 @@ class SimConnection final : public io::Connection,
     if (!was_full_ || unsent_bytes() >= kFullBytes || state_ != State::kOpen) return;
     was_full_ = false;
     handler_->OnWritable(*this);
+  }
+  void ReceivedPart() {
+    if (state_ == State::kOpen) handler_->OnPartialFrame(*this);
   }
   void Received(std::string bytes) {
     if (state_ == State::kConnecting) state_ = State::kAwaitHello;  // the acceptor's side
