@@ -16,6 +16,7 @@ Run it with the programs of the release in question. test/e2e/old_data.py opens 
     format-4             --leases --auth --attach
     183ecd95             --leases --auth --members --restore --read-leases
     183ecd95-attached    --leases --auth --attach
+    ef3b59c2             --leases --auth --members --restore --read-leases
 """
 
 import argparse
