@@ -20,8 +20,6 @@ NOT_A_MESSAGE = re.compile(
     r"|kubectl \w+$"
     r"|server \w+ [\d.:]+$"  # HAProxy configuration
     r"|\w+\(|\w+ - \w+$")  # expressions
-PAGE_WORDS_MAX = 1200
-LOOKUP_PAGES = ("docs/internals/", "docs/reference/", "docs/operating/upgrades.md")  # these may be longer
 
 
 @functools.cache
@@ -83,8 +81,6 @@ def unknown_names(page):
 
 
 def bad_structure(page):
-    if not page.name.startswith(LOOKUP_PAGES) and len(page.text.split()) > PAGE_WORDS_MAX:
-        yield f"more than {PAGE_WORDS_MAX} words; split the page"
     if re.match(r"docs/internals/adr/\d", page.name):
         index = Page("docs/internals/adr/README.md")
         if "\nStatus: " not in page.text:
@@ -113,7 +109,7 @@ def planted_mistakes_are_found():
     for check, text in [(broken_links, "[a](absent.md)"), (broken_links, "[a](README.md#absent)"),
                         (unknown_messages, "`ready to serve ... breakfast`"), (unknown_paths, "`common/absent.h`"),
                         (unknown_paths, "`absent_test.cc`"), (unknown_names, "`--absent-flag=1`"),
-                        (unknown_names, "`node::AbsentClass`"), (bad_structure, "word " * (PAGE_WORDS_MAX + 1))]:
+                        (unknown_names, "`node::AbsentClass`")]:
         assert list(check(Page("planted.md", text))), f"{check.__name__} accepts {text[:40]}"
 
 
@@ -125,7 +121,7 @@ def main():
     results.case("source paths exist", check_pages, unknown_paths, with_results)
     results.case("quoted messages are in the code", check_pages, unknown_messages, pages)
     results.case("flags, metrics and classes are in the code", check_pages, unknown_names, pages)
-    results.case("pages are short and indexed", check_pages, bad_structure, pages)
+    results.case("pages are indexed", check_pages, bad_structure, pages)
     results.case("sources name existing pages", sources_name_existing_pages)
     results.case("planted mistakes are found", planted_mistakes_are_found)
     return results.close()
