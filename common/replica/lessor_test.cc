@@ -326,7 +326,7 @@ TEST_F(LessorTest, TheRevocationsInFlightGrowWithTheRoundTripUpToALimit) {
   Step();
   for (int id = 1; id <= 1500; ++id) Grant(id, 10);
   Pass(10 * kSecond);
-  now_ += 2 * kSecond;
+  now_ += kElection;
   const auto in_flight_at = [this](Micros round_trip) {
     lessor_.SetRoundTrip(round_trip);
     lessor_.Step(now_, true, now_, out_);
