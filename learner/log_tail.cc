@@ -245,6 +245,10 @@ void LogTail::OnFrame(links::Link& link, const io::Frame& frame) {
   link.Close(MakeStatus(StatusCode::kDataLoss, "malformed tail frame"));
 }
 
+void LogTail::OnPartialFrame(links::Link& link) {
+  Arrive(TailSink::Input(TailSink::Receiving{link.tag}));
+}
+
 bool LogTail::Decode(std::uint64_t link, const io::Frame& frame) {
   switch (frame.type) {
     case io::FrameType::kTailState: {

@@ -78,6 +78,7 @@ class LogTail final : public node::Log, public links::Link::Observer {
 
   void OnUp(links::Link& link, io::Connection& connection) override;
   void OnFrame(links::Link& link, const io::Frame& frame) override;
+  void OnPartialFrame(links::Link& link) override;
   void OnDown(links::Link& link, const Status& reason) override;
   void OnFailed(links::Link& link, const Status& reason) override;
 

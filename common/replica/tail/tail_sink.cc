@@ -9,8 +9,9 @@
 namespace coppice::replica {
 namespace {
 
-constexpr int kStuckHeartbeats = 3;  // without a completed round
-constexpr int kOldHeartbeats = 10;   // since the newest completed one was sent
+constexpr int kStuckHeartbeats = 3;       // without a completed round
+constexpr int kOldHeartbeats = 10;        // since the newest completed one was sent
+constexpr int kReceivingHeartbeats = 50;  // the same, while a slow frame arrives
 constexpr int kFailuresMax = 16;
 constexpr int kRoundHeartbeatsMax = 10;  // a round that took longer says nothing about the way
 constexpr int kFruitlessMax = 5;
@@ -134,6 +135,7 @@ void TailSink::OnCurrentState(Time now, const TailState& state, Output& out) {
     return Leave(now, objection, true, out);
   }
   if (Peer* peer = Find(current_.address)) peer->leader = state.leader;
+  current_.state_at = now;
   leader_ = state.leader_id;
   leader_term_ = std::max(leader_term_, state.term);
   NoteCommit(state.commit);
@@ -187,6 +189,14 @@ void TailSink::On(Time now, const Entries& in, Output& out) {
   if (last_index_ < current_.backlog) current_.fed_at = now;
   NoteCommit(in.message.commit);
   GrantCredit(0, out);
+}
+
+// A switch would discard the part that has arrived. It is still worth a try once rounds are very
+// old, because only this link may be narrow.
+void TailSink::On(Time now, const Receiving& in, Output& /*out*/) {
+  if (in.link != current_.id || now - current_.state_at <= config_.heartbeat) return;
+  const Micros age = now - std::max(round_sent_at_, current_.since);
+  if (age < (kReceivingHeartbeats * config_.heartbeat) << fruitless_) current_.fed_at = now;
 }
 
 bool TailSink::TakeEntry(const EntryPtr& entry, std::string& error, Output& out) {

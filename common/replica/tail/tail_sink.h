@@ -36,8 +36,8 @@ struct TailSinkConfig {
 // when the connection dies, or when no round was completed in 3 heartbeats, or only such as were
 // sent more than 10 ago, and another upstream reports a newer one; later where rounds take long, or
 // where the upstreams before had not completed one either, and for 30 s after such a switch. Not
-// while it is being sent its backlog, behind which the answers to its rounds wait. After Behind a
-// voter fills the gap, then the sink returns to the relay it came from.
+// while it is being sent its backlog or a large entry, behind which the answers to its rounds wait.
+// After Behind a voter fills the gap, then the sink returns to the relay it came from.
 //
 // The upstreams of a ZonePlan come before all others. A sink that has caught up also leaves a
 // working upstream for a better one of the plan, once that one has reported a recent round.
@@ -72,6 +72,9 @@ class TailSink {
     std::uint64_t link = 0;
     TailEntries message;
   };
+  struct Receiving {  // part of a frame has arrived
+    std::uint64_t link = 0;
+  };
   struct Behind {
     std::uint64_t link = 0;
     TailBehind message;
@@ -91,8 +94,9 @@ class TailSink {
     Term term;
     std::uint64_t cluster_id = 0;  // 0 = unchanged
   };
-  using Input = std::variant<Timer, Candidates, ConnectionUp, ConnectionLost, State, Entries,
-                             Behind, Refused, RoundCompleted, Applied, SnapshotInstalled>;
+  using Input =
+      std::variant<Timer, Candidates, ConnectionUp, ConnectionLost, State, Entries, Receiving,
+                   Behind, Refused, RoundCompleted, Applied, SnapshotInstalled>;
 
   struct Path {
     std::vector<NodeId> nodes;  // [self, ..., root]
@@ -163,8 +167,9 @@ class TailSink {
     std::string address;
     Time since = 0;  // of the attempt, then of the subscription
     Purpose purpose = Purpose::kReplace;
-    Index backlog{};  // what the upstream had committed at the subscription
-    Time fed_at = 0;  // when some of that came last
+    Index backlog{};    // what the upstream had committed at the subscription
+    Time fed_at = 0;    // when some of that, or of a slow frame, came last
+    Time state_at = 0;  // of the last TailState
   };
   struct Buffered {
     Index index;
@@ -177,6 +182,7 @@ class TailSink {
   void On(Time now, const ConnectionLost& in, Output& out);
   void On(Time now, const State& in, Output& out);
   void On(Time now, const Entries& in, Output& out);
+  void On(Time now, const Receiving& in, Output& out);
   void On(Time now, const Behind& in, Output& out);
   void On(Time now, const Refused& in, Output& out);
   void On(Time now, const RoundCompleted& in, Output& out);
