@@ -235,6 +235,10 @@ class World {
   void Reopen() {
     wal_.reset();
     const Image before = disk_.Image();
+    const bool had_unpublished = std::any_of(before.begin(), before.end(), [](const auto& file) {
+      return file.first.ends_with(wal::kUnfinishedSuffix) &&
+             !file.first.ends_with(wal::kSyncMarkName);
+    });
     const Status status = Open();
     if (!status.ok()) {
       COPPICE_CHECK(damaged_, "a log that nobody touched opens");
@@ -244,7 +248,7 @@ class World {
       return;
     }
     const std::vector<std::string> first = replayed_;
-    if (!damaged_) CheckHolds(records_);
+    if (!damaged_) CheckHolds(had_unpublished ? synced_ : records_);
     CheckReplayed();
     CheckRead();
     wal_.reset();

@@ -47,5 +47,7 @@ bool ParseSegmentFileName(std::string_view name, std::uint64_t& sequence, Index&
 constexpr std::string_view kSegmentSuffix = ".wal";
 constexpr std::string_view kUnfinishedSuffix = ".wal.tmp";  // a segment that was being made
 constexpr std::string_view kLockName = "LOCK";
+// Releases before 0.9 do not maintain the mark. The suffix makes them remove it at startup.
+constexpr std::string_view kSyncMarkName = "synced.wal.tmp";
 
 }  // namespace coppice::wal

@@ -24,7 +24,7 @@ StatusOr<std::vector<SegmentFile>> ListSegments(io::Disk& disk, const std::strin
   std::vector<SegmentFile> files;  // in the order of names, which is that of sequences
   for (const std::string& name : names) {
     const std::string path = fmt::format("{}/{}", directory, name);
-    if (name.ends_with(kUnfinishedSuffix)) unfinished.push_back(path);
+    if (name.ends_with(kUnfinishedSuffix) && name != kSyncMarkName) unfinished.push_back(path);
     if (!name.ends_with(kSegmentSuffix)) continue;
     SegmentFile file{0, Index(), path};
     if (!ParseSegmentFileName(name, file.sequence, file.next_index)) {

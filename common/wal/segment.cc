@@ -14,8 +14,12 @@ Status Fill(io::File& file, const std::string& preamble, std::uint64_t size) {
   COPPICE_RETURN_IF_ERROR(file.Truncate(0));
   std::string bytes = preamble;
   bytes.resize(size);
-  COPPICE_RETURN_IF_ERROR(file.WriteAt(0, bytes));
-  return file.Sync();
+  return file.WriteAt(0, bytes);
+}
+
+std::string UnfinishedPath(const Segment& segment) {
+  return segment.path.substr(0, segment.path.size() - kSegmentSuffix.size()) +
+         std::string(kUnfinishedSuffix);
 }
 
 }  // namespace
@@ -23,7 +27,7 @@ Status Fill(io::File& file, const std::string& preamble, std::uint64_t size) {
 StatusOr<Segment> CreateSegment(io::Disk& disk, const std::string& directory,
                                 const SegmentHeader& header,
                                 const std::optional<HardState>& hard_state,
-                                const WalOptions& options) {
+                                const WalOptions& options, std::uint64_t append_bytes) {
   std::string preamble = EncodeSegmentHeader(header);
   Segment segment;
   segment.last_crc = HeaderCrcOf(preamble);
@@ -37,20 +41,21 @@ StatusOr<Segment> CreateSegment(io::Disk& disk, const std::string& directory,
   segment.preamble = segment.end = preamble.size();
   segment.size = std::max<std::uint64_t>(preamble.size(), options.first_zeros_bytes);
 
-  const std::string unfinished =
-      segment.path.substr(0, segment.path.size() - kSegmentSuffix.size()) +
-      std::string(kUnfinishedSuffix);
+  const std::string unfinished = UnfinishedPath(segment);
   COPPICE_ASSIGN_OR_RETURN(segment.file, disk.Open(unfinished, io::Disk::Mode::kCreate));
   Status status = Fill(*segment.file, preamble, segment.size);
-  if (status.ok()) status = disk.Rename(unfinished, segment.path);
+  if (status.ok()) status = WriteZerosAhead(segment, segment.end + append_bytes, options);
   if (!status.ok()) {
     // It is in nobody's way: the next attempt, and the next start, take care of it as well.
     (void)disk.Remove(unfinished);
     return status;
   }
-  if (!COPPICE_MUTANT(kDropDirectoryFsync)) status = disk.SyncDirectory(directory);
-  if (!status.ok()) return MakeStatus(StatusCode::kInternal, MessageOf(status));
   return segment;
+}
+
+Status PublishSegment(io::Disk& disk, const std::string& directory, const Segment& segment) {
+  COPPICE_RETURN_IF_ERROR(disk.Rename(UnfinishedPath(segment), segment.path));
+  return COPPICE_MUTANT(kDropDirectoryFsync) ? OkStatus() : disk.SyncDirectory(directory);
 }
 
 Status WriteZerosAhead(Segment& segment, std::uint64_t needed, const WalOptions& options) {

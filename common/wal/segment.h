@@ -23,13 +23,15 @@ struct Segment {
   std::uint32_t last_crc = 0;  // header_crc of the last record
 };
 
-// A segment that stood completely before it got its name: at each moment of a crash the log has it
-// with its header or has it not at all. ResourceExhausted: there is none, and nothing has changed.
-// Any other error may have left one.
+// Writes a segment under a temporary name, with zeros for `append_bytes` of records, and syncs
+// nothing. Recovery ignores it until it is published. After an error the log is unchanged.
 StatusOr<Segment> CreateSegment(io::Disk& disk, const std::string& directory,
                                 const SegmentHeader& header,
                                 const std::optional<HardState>& hard_state,
-                                const WalOptions& options);
+                                const WalOptions& options, std::uint64_t append_bytes);
+
+// Durably gives a created segment its name. The segment and its predecessor must be synced.
+Status PublishSegment(io::Disk& disk, const std::string& directory, const Segment& segment);
 
 // Makes [end, needed) of the segment zeros that are in the file, and more in one step.
 // ResourceExhausted: the disk is full, and the log is as it was.

@@ -5,12 +5,14 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/log.h"
 #include "common/base/mutant.h"
 #include "common/wal/format.h"
 #include "common/wal/positions.h"
 #include "common/wal/record_scanner.h"
 #include "common/wal/recovery.h"
 #include "common/wal/segment.h"
+#include "common/wal/sync_mark.h"
 
 namespace coppice::wal {
 namespace {
@@ -19,7 +21,10 @@ constexpr std::uint64_t kReadChunkBytes = 256U << 10;
 constexpr std::size_t kBufferKeptBytes = 1U << 20;
 
 // Zeros what a torn write left, so that no later record can end where an old one begins.
-Status CutTail(Segment& segment, const TornTail& tail) {
+Status CutTail(Segment& segment, const TornTail& tail, Index last_index) {
+  if (tail.from == tail.to) return OkStatus();
+  COPPICE_LOG(kWarn, "truncating a torn write after log entry {}: {} bytes at offset {} of {}",
+              last_index.value(), tail.to - tail.from, tail.from, segment.path);
   return WriteZeros(*segment.file, tail.from, tail.to);
 }
 
@@ -41,7 +46,10 @@ Status MakeDurable(Segment& segment) {
 class Wal::Impl {
  public:
   Impl(io::Disk& disk, std::string directory, const WalOptions& options)
-      : disk_(disk), directory_(std::move(directory)), options_(options) {}
+      : disk_(disk),
+        directory_(std::move(directory)),
+        options_(options),
+        mark_(disk, directory_, {options.cluster_id, options.node_id}) {}
 
   Status Open(const std::function<void(const EntryPtr&)>& replay, Recovered& recovered);
   Status Inspect(const std::function<void(const EntryPtr&)>& replay, Recovered& recovered);
@@ -66,8 +74,8 @@ class Wal::Impl {
                 Recovered& recovered) const;
   Status CheckContiguous(std::span<const EntryPtr> entries) const;
   Status MakeRoom(std::uint64_t size);
-  Status Roll();
-  Status AddSegment(Index next_index, const Segment* previous);
+  Status AddSegment(Index next_index, const Segment* previous, std::uint64_t append_bytes = 0);
+  Status SyncLastSegment();
   void Note(std::span<const EntryPtr> entries, std::uint64_t offset);
   Status Walk(Index from, Index to, const Visit& visit) const;
   const Segment& SegmentAt(std::uint64_t sequence) const {
@@ -82,7 +90,10 @@ class Wal::Impl {
   const std::string directory_;
   const WalOptions options_;
   std::unique_ptr<io::File> lock_;
-  Log log_;
+  Log log_;  // Sync does not change it, because reads go on meanwhile.
+  SyncMark mark_;
+  bool unsynced_ = false;     // the last segment has changed since the last sync
+  bool unpublished_ = false;  // it still has its temporary name; implies unsynced_
   Status failed_;
   std::string buffer_;
 };
@@ -94,14 +105,23 @@ Status Wal::Impl::Open(const std::function<void(const EntryPtr&)>& replay, Recov
   std::vector<std::string> unfinished;
   const Owner owner{options_.cluster_id, options_.node_id};
   COPPICE_RETURN_IF_ERROR(ReadLog(disk_, directory_, owner, log_, tail, unfinished));
+  if (!log_.segments.empty() && !COPPICE_MUTANT(kCutDamagedLog)) {
+    COPPICE_RETURN_IF_ERROR(mark_.Check(log_.segments.back()));
+  }
 
-  for (const std::string& path : unfinished) COPPICE_RETURN_IF_ERROR(disk_.Remove(path));
+  for (const std::string& path : unfinished) {
+    COPPICE_LOG(kInfo, "removing {}, an unfinished or obsolete log segment", path);
+    COPPICE_RETURN_IF_ERROR(disk_.Remove(path));
+  }
   if (log_.segments.empty()) {
+    COPPICE_RETURN_IF_ERROR(mark_.Reset());
     COPPICE_RETURN_IF_ERROR(AddSegment(Index(1), nullptr));
+    COPPICE_RETURN_IF_ERROR(SyncLastSegment());
   } else {
-    COPPICE_RETURN_IF_ERROR(CutTail(log_.segments.back(), tail));
+    COPPICE_RETURN_IF_ERROR(CutTail(log_.segments.back(), tail, log_.last_index));
     COPPICE_RETURN_IF_ERROR(MakeDurable(log_.segments.back()));
     COPPICE_RETURN_IF_ERROR(disk_.SyncDirectory(directory_));
+    COPPICE_RETURN_IF_ERROR(mark_.Record(log_.segments.back()));
   }
   return Replay(tail, replay, recovered);
 }
@@ -162,6 +182,7 @@ Status Wal::Impl::Append(std::span<const EntryPtr> entries,
   COPPICE_RETURN_IF_ERROR(MakeRoom(buffer_.size()));
 
   Segment& segment = log_.segments.back();
+  unsynced_ = true;
   Status status = segment.file->WriteAt(segment.end, buffer_);
   // Part of it may be there by now; ResourceExhausted would say that nothing is.
   if (status.code() == StatusCode::kResourceExhausted) {
@@ -186,25 +207,18 @@ void Wal::Impl::Note(std::span<const EntryPtr> entries, std::uint64_t offset) {
 
 // The log's state changes only where that succeeded, so that a full disk can be tried again.
 Status Wal::Impl::MakeRoom(std::uint64_t size) {
-  const Segment& last = log_.segments.back();
-  Status status;
-  if (last.end > last.preamble && last.end + size > options_.segment_bytes) status = Roll();
-  if (status.ok()) {
-    Segment& segment = log_.segments.back();
-    status = WriteZerosAhead(segment, segment.end + size, options_);
-  }
+  Segment& last = log_.segments.back();
+  const bool full = last.end > last.preamble && last.end + size > options_.segment_bytes;
+  // Only the last segment may be torn, so a full one keeps growing until it has been synced.
+  Status status = full && !unsynced_ ? AddSegment(log_.last_index + 1, &last, size)
+                                     : WriteZerosAhead(last, last.end + size, options_);
   if (status.ok() || status.code() == StatusCode::kResourceExhausted) return status;
   return Fail(status);
 }
 
-Status Wal::Impl::Roll() {
-  // Only the last segment may be torn, so the others are durable before there is a new last one.
-  COPPICE_RETURN_IF_ERROR(Sync());
-  return AddSegment(log_.last_index + 1, &log_.segments.back());
-}
-
 // `previous`: the segment that it follows; null: the log begins with it.
-Status Wal::Impl::AddSegment(Index next_index, const Segment* previous) {
+Status Wal::Impl::AddSegment(Index next_index, const Segment* previous,
+                             std::uint64_t append_bytes) {
   SegmentHeader header;
   header.cluster_id = options_.cluster_id;
   header.node_id = options_.node_id;
@@ -214,15 +228,17 @@ Status Wal::Impl::AddSegment(Index next_index, const Segment* previous) {
     header.previous_end = previous->end;
     header.previous_crc = previous->last_crc;
   }
-  COPPICE_ASSIGN_OR_RETURN(Segment segment,
-                           CreateSegment(disk_, directory_, header, log_.hard_state, options_));
+  COPPICE_ASSIGN_OR_RETURN(Segment segment, CreateSegment(disk_, directory_, header,
+                                                          log_.hard_state, options_, append_bytes));
   if (!log_.segments.empty()) log_.segments.back().file.reset();
   log_.segments.push_back(std::move(segment));
+  unsynced_ = unpublished_ = true;
   return OkStatus();
 }
 
 std::vector<std::string> Wal::Impl::DropThrough(Index through, std::uint64_t bytes_kept) {
   std::vector<std::string> files;
+  if (unpublished_) return files;  // A crash could leave no segment at all.
   std::uint64_t left = bytes();
   while (log_.segments.size() > 1 && left - log_.segments.front().size >= bytes_kept) {
     const std::uint64_t next = log_.segments[1].sequence;
@@ -251,8 +267,10 @@ Status Wal::Impl::Remove(std::vector<std::string>& files) const {
 
 Status Wal::Impl::Restart(Index index) {
   if (!failed_.ok()) return failed_;
+  if (unpublished_) COPPICE_RETURN_IF_ERROR(Sync());
   if (COPPICE_MUTANT(kForgetVoteAtSnapshot)) log_.hard_state.reset();
   if (const Status status = AddSegment(index + 1, nullptr); !status.ok()) return Fail(status);
+  COPPICE_RETURN_IF_ERROR(Sync());
   std::vector<std::string> files;
   for (const Segment& segment : log_.segments) files.push_back(segment.path);
   files.pop_back();
@@ -260,13 +278,25 @@ Status Wal::Impl::Restart(Index index) {
   log_.positions = Positions();
   log_.first_index = index + 1;
   log_.last_index = index;
-  const Status status = Remove(files);
-  return status.ok() ? status : Fail(status);
+  // The removals need no sync: recovery ignores whichever of these files a crash brings back.
+  for (const std::string& file : files) {
+    const Status removed = disk_.Remove(file);
+    if (!removed.ok() && removed.code() != StatusCode::kNotFound) return Fail(removed);
+  }
+  return OkStatus();
+}
+
+Status Wal::Impl::SyncLastSegment() {
+  const Segment& last = log_.segments.back();
+  COPPICE_RETURN_IF_ERROR(last.file->Sync());
+  if (unpublished_) COPPICE_RETURN_IF_ERROR(PublishSegment(disk_, directory_, last));
+  unsynced_ = unpublished_ = false;
+  return mark_.Record(last);
 }
 
 Status Wal::Impl::Sync() {
   if (!failed_.ok()) return failed_;
-  Status status = log_.segments.back().file->Sync();
+  Status status = SyncLastSegment();
   if (status.ok()) return status;
   // Whatever the cause, what was written is in doubt from now on.
   return Fail(MakeStatus(StatusCode::kInternal, MessageOf(status)));

@@ -50,9 +50,10 @@ class Wal {
   // Opens or creates the log in `directory`. Every record is verified; `replay` sees the surviving
   // entries in order (a rewritten index replaces what it and its followers said before).
   // A torn tail (last segment; file ends inside the record, or a sector's part of it is all zero)
-  // is cut. Other damage, a missing segment included: DataLoss naming file and offset, nothing
-  // changed on disk. A log of another cluster or node, of a newer format, or that another process
-  // has open: FailedPrecondition. What was recovered is durable. The disk must outlive the log.
+  // is cut and logged, unless it had been synced (SyncMark). That and other damage, a missing
+  // segment included: DataLoss naming file and offset, nothing changed on disk. A log of another
+  // cluster or node, of a newer format, or that another process has open: FailedPrecondition. What
+  // was recovered is durable. The disk must outlive the log.
   static StatusOr<std::unique_ptr<Wal>> Open(io::Disk& disk, std::string directory,
                                              const WalOptions& options,
                                              const std::function<void(const EntryPtr&)>& replay,
@@ -60,6 +61,7 @@ class Wal {
   // What Open would recover, of whichever node's log it is, with nothing changed and nothing
   // locked: for tools. A torn tail is passed over. Nobody may be writing to the log meanwhile: what
   // is half written would look torn, or damaged. NotFound: there is no log in `directory`.
+  // It does not consult the sync mark.
   static Status Inspect(io::Disk& disk, const std::string& directory,
                         const std::function<void(const EntryPtr&)>& replay, Recovered& recovered);
   ~Wal();
@@ -67,7 +69,8 @@ class Wal {
   // Appends entries (contiguous; an index at or below last_index() overwrites it and drops all
   // after it) and, if given, the hard state, which is written first: a torn append never leaves an
   // entry without the term that goes with it. One write call. Not durable until Sync. A gap or an
-  // index below first_index(): InvalidArgument, nothing written.
+  // index below first_index(): InvalidArgument, nothing written. It never syncs: the first append
+  // after a Sync may start a new segment, which the next Sync makes durable.
   Status Append(std::span<const EntryPtr> entries, const std::optional<HardState>& hard_state);
   Status Sync();
 

@@ -86,6 +86,8 @@ class Nemesis {
 
   void Sync() {
     if (rng_.Chance(0.05)) FailSoon(Operation::kSync);
+    if (rng_.Chance(0.1))
+      FailSoon(rng_.Chance(0.5) ? Operation::kRename : Operation::kSyncDirectory);
     if (!log_.wal->Sync().ok()) {
       rng_.Chance(0.5) ? Crash() : Open();
       return;

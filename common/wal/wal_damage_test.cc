@@ -17,7 +17,7 @@ struct Place {
   std::size_t entries_before;
 };
 
-// A log of three small segments, whose every record is known by place.
+// A log of three small segments, whose every record is known by place. It has no sync mark.
 struct Sample {
   MemoryDisk disk;
   TestLog log;
@@ -33,10 +33,11 @@ struct Sample {
     for (std::uint64_t i = 1; i <= entries; ++i) {
       std::optional<HardState> hard_state;
       if (i % 3 == 0) hard_state = HardState{Term(0x0101010101010101), NodeId(7), Index(i)};
-      EXPECT_TRUE(log.Append(0x0101010101010101, i, 1, 130 + i, hard_state).ok());
+      EXPECT_TRUE(log.Save(0x0101010101010101, i, 1, 130 + i, hard_state).ok());
     }
     records = Records(Reopen());
     log.wal.reset();
+    EXPECT_TRUE(disk.Remove("/wal/" + std::string(kSyncMarkName)).ok());
     Parse();
   }
 
@@ -140,7 +141,7 @@ TEST(WalDamage, TheLastSegmentCutAtAnyByteLosesOnlyWhatIsCut) {
         sample.records.begin(), sample.records.begin() + static_cast<long>(kept));
     ASSERT_EQ(Records(sample.Reopen()), expected) << size;
     EXPECT_EQ(sample.log.recovered.torn_bytes_cut > 0, size > begin);
-    ASSERT_TRUE(sample.log.Append(9, kept + 1, 2).ok());
+    ASSERT_TRUE(sample.log.Save(9, kept + 1, 2).ok());
     EXPECT_EQ(sample.Reopen().size(), kept + 2);
   }
 }

@@ -19,7 +19,7 @@ struct WalDrop : testing::Test {
     EXPECT_TRUE(log.Open(disk).ok());
     const HardState voted{Term(1), NodeId(7), Index(0)};
     for (std::uint64_t i = 1; i <= 50; ++i) {
-      EXPECT_TRUE(log.Append(1, i, 1, 50, i == 1 ? std::optional(voted) : std::nullopt).ok());
+      EXPECT_TRUE(log.Save(1, i, 1, 50, i == 1 ? std::optional(voted) : std::nullopt).ok());
     }
     EXPECT_TRUE(log.wal->Sync().ok());
   }
@@ -57,6 +57,13 @@ TEST_F(WalDrop, WhatIsNotNeededGoesByWholeSegments) {
   ASSERT_TRUE(log.Append(2, 51, 1).ok());
 }
 
+TEST_F(WalDrop, SegmentsCanBeDroppedAfterAFullDiskRefusedANewOne) {
+  disk.SetCapacity(disk.UsedBytes() + 800);
+  ASSERT_EQ(log.Append(1, 51, 1, 2000).code(), StatusCode::kResourceExhausted);
+  EXPECT_GE(Drop(50), 2U);
+  EXPECT_TRUE(log.Save(1, 51, 1, 2000).ok());
+}
+
 TEST_F(WalDrop, SoManyBytesStay) {
   const std::uint64_t bytes = log.wal->bytes();
   EXPECT_EQ(Drop(50, bytes), 0U);
@@ -69,7 +76,7 @@ TEST_F(WalDrop, SoManyBytesStay) {
 
 // The oldest segment that is left had rewritten entries of those before it.
 TEST_F(WalDrop, RewrittenEntriesAreFoundWhereTheyAre) {
-  for (std::uint64_t i = 12; i <= 60; ++i) ASSERT_TRUE(log.Append(2, i, 1).ok());
+  for (std::uint64_t i = 12; i <= 60; ++i) ASSERT_TRUE(log.Save(2, i, 1).ok());
   EXPECT_GE(Drop(11), 1U);
   EXPECT_EQ(log.wal->first_index(), Index(12));
   EXPECT_EQ(Drop(11), 0U);
@@ -81,7 +88,7 @@ TEST_F(WalDrop, RewrittenEntriesAreFoundWhereTheyAre) {
 
 // So many entries were rewritten that a whole segment has none of the log's, but is still there.
 TEST_F(WalDrop, ASegmentInBetweenMayHaveNoEntryThatCounts) {
-  for (std::uint64_t i = 12; i <= 20; ++i) ASSERT_TRUE(log.Append(2, i, 1).ok());
+  for (std::uint64_t i = 12; i <= 20; ++i) ASSERT_TRUE(log.Save(2, i, 1).ok());
   ASSERT_TRUE(log.wal->Sync().ok());
   EXPECT_EQ(Drop(11, log.wal->bytes() / 2), 2U);
   const std::string entries = Entries();
@@ -111,7 +118,7 @@ TEST_F(WalDrop, ACrashWhileASnapshotReplacesTheLogLeavesOneOfBoth) {
     TestLog other;
     other.options = log.options;
     ASSERT_TRUE(other.Open(crashed).ok());
-    for (std::uint64_t i = 1; i <= 50; ++i) ASSERT_TRUE(other.Append(1, i, 1).ok());
+    for (std::uint64_t i = 1; i <= 50; ++i) ASSERT_TRUE(other.Save(1, i, 1).ok());
     ASSERT_TRUE(other.wal->Sync().ok());
     for (const auto operation :
          {MemoryDisk::Operation::kSyncDirectory, MemoryDisk::Operation::kRemove}) {

@@ -86,7 +86,7 @@ TEST(Wal, RollsToNewSegmentsAndReadsAcrossThem) {
   ASSERT_TRUE(log.Append(1, 1, 1, 100, kHardState).ok());
   std::vector<EntryPtr> all = {TestLog::Make(1, 1, 100)};
   for (std::uint64_t i = 2; i <= 200; ++i) {
-    ASSERT_TRUE(log.Append(1, i, 1, 100).ok());
+    ASSERT_TRUE(log.Save(1, i, 1, 100).ok());
     all.push_back(TestLog::Make(1, i, 100));
   }
   EXPECT_GE(SegmentCount(disk), 6U);
@@ -104,13 +104,34 @@ TEST(Wal, RollsToNewSegmentsAndReadsAcrossThem) {
   EXPECT_GE(log.wal->bytes(), 200U * 132);
 }
 
+TEST(Wal, AppendNeverSyncsAndANewSegmentCostsOneDirectorySync) {
+  MemoryDisk disk;
+  TestLog log;
+  ASSERT_TRUE(log.Open(disk).ok());
+  const auto syncs = [&] {
+    return disk.Count(Operation::kSync) + disk.Count(Operation::kSyncDirectory);
+  };
+  for (std::uint64_t i = 1; i <= 50; ++i) {
+    const std::uint64_t before = syncs();
+    const std::size_t segments = SegmentCount(disk);
+    ASSERT_TRUE(log.Append(1, i, 1, 500).ok());
+    ASSERT_EQ(syncs(), before);
+    std::vector<EntryPtr> out;
+    ASSERT_TRUE(log.wal->Read(Index(1), Index(i), 1 << 20, out).ok());
+    ASSERT_EQ(out.size(), i);
+    ASSERT_TRUE(log.wal->Sync().ok());
+    ASSERT_EQ(syncs(), before + 1 + SegmentCount(disk) - segments);
+  }
+  EXPECT_GE(SegmentCount(disk), 6U);
+}
+
 TEST(Wal, AnOverwriteReachesBackAcrossSegments) {
   MemoryDisk disk;
   TestLog log;
   ASSERT_TRUE(log.Open(disk).ok());
-  for (std::uint64_t i = 1; i <= 100; ++i) ASSERT_TRUE(log.Append(1, i, 1, 100).ok());
-  ASSERT_TRUE(log.Append(2, 20, 3, 100).ok());
-  ASSERT_TRUE(log.Append(2, 23, 60, 100).ok());
+  for (std::uint64_t i = 1; i <= 100; ++i) ASSERT_TRUE(log.Save(1, i, 1, 100).ok());
+  ASSERT_TRUE(log.Save(2, 20, 3, 100).ok());
+  ASSERT_TRUE(log.Save(2, 23, 60, 100).ok());
   std::vector<EntryPtr> out;
   for (int round = 0; round < 2; ++round) {
     ASSERT_TRUE(log.wal->Read(Index(18), Index(24), 1 << 20, out).ok());
@@ -125,8 +146,8 @@ TEST(Wal, AnAppendLargerThanASegmentIsOneSegment) {
   MemoryDisk disk;
   TestLog log;
   ASSERT_TRUE(log.Open(disk).ok());
-  ASSERT_TRUE(log.Append(1, 1, 3, 5000).ok());
-  ASSERT_TRUE(log.Append(1, 4, 1).ok());
+  ASSERT_TRUE(log.Save(1, 1, 3, 5000).ok());
+  ASSERT_TRUE(log.Save(1, 4, 1).ok());
   ASSERT_TRUE(log.Open(disk).ok());
   EXPECT_EQ(Show(log.replayed), "1:1 1:2 1:3 1:4");
   EXPECT_EQ(SegmentCount(disk), 2U);
@@ -186,7 +207,7 @@ TEST(Wal, AFullDiskRefusesTheAppendAndTheLogGoesOnWhenSpaceReturns) {
   for (std::uint64_t next = 1; next < 60;) {  // at times in a segment, at times at its end
     disk.SetCapacity(disk.UsedBytes());
     Status status;
-    while ((status = log.Append(1, next, 1, 200)).ok()) ++next;
+    while ((status = log.Save(1, next, 1, 200)).ok()) ++next;
     ASSERT_EQ(status.code(), StatusCode::kResourceExhausted) << status;
     EXPECT_EQ(log.wal->last_index(), Index(next - 1));
     std::vector<EntryPtr> out;
@@ -324,6 +345,7 @@ TEST(Wal, OnlyTheLastSegmentStaysOpen) {
   auto wal = open();
   for (std::uint64_t i = 1; i <= 100; ++i) {
     ASSERT_TRUE(wal->Append(std::vector{TestLog::Make(1, i, 300)}, std::nullopt).ok());
+    ASSERT_TRUE(wal->Sync().ok());
   }
   EXPECT_EQ(segments_open(), 1);
   std::vector<EntryPtr> entries;

@@ -47,6 +47,12 @@ struct TestLog {
     for (std::uint64_t i = first; i < first + count; ++i) entries.push_back(Make(term, i, size));
     return wal->Append(entries, hard_state);
   }
+  // The same, followed by a sync. Only a log that is synced starts new segments.
+  Status Save(std::uint64_t term, std::uint64_t first, std::uint64_t count, std::size_t size = 50,
+              std::optional<HardState> hard_state = std::nullopt) {
+    COPPICE_RETURN_IF_ERROR(Append(term, first, count, size, hard_state));
+    return wal->Sync();
+  }
   static EntryPtr Make(std::uint64_t term, std::uint64_t index, std::size_t size) {
     std::string payload;
     for (std::size_t i = 0; i < size; ++i) payload += static_cast<char>('!' + (index * 7 + i) % 90);

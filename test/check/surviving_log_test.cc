@@ -47,8 +47,8 @@ std::unique_ptr<wal::Wal> WriteLog(io::Disk& disk, const std::string& folder, Re
     std::optional<wal::HardState> hard_state;
     if (index == 1) hard_state = wal::HardState{Term(2), NodeId(0x11), Index(2)};
     EXPECT_TRUE((*wal)->Append(std::span(&entry, 1), hard_state).ok());
+    EXPECT_TRUE((*wal)->Sync().ok());
   }
-  EXPECT_TRUE((*wal)->Sync().ok());
   return *std::move(wal);
 }
 

@@ -35,8 +35,10 @@ Status LinkWal(io::Disk& disk, const std::string& data_dir, const std::string& w
   COPPICE_RETURN_IF_ERROR(CreateDataDirectory(disk, member));
   if (WalIsAt(data_dir, wal_dir)) return OkStatus();
   std::error_code error;
-  // Moving the segments away leaves the lock file behind.
-  if (!std::filesystem::is_symlink(link, error)) (void)disk.Remove(link + "/LOCK");
+  // Moving the segments away leaves the lock file and the sync mark behind.
+  if (!std::filesystem::is_symlink(link, error)) {
+    for (const char* name : {"/LOCK", "/synced.wal.tmp"}) (void)disk.Remove(link + name);
+  }
   const std::filesystem::path target = WalLinkTarget(data_dir, wal_dir, error);
   if (!error) std::filesystem::remove(link, error);
   if (!error) std::filesystem::create_directory_symlink(target, link, error);
