@@ -329,7 +329,7 @@ void Faults::FlipBit(Machine& machine, Rng& rng) {
   std::string path;
   std::uint64_t size = 0;
   for (const auto& [name, bytes] : machine.disk().memory().Image()) {
-    if (name.find("/wal/") == std::string::npos || bytes.empty()) continue;
+    if (!name.ends_with(".wal") || bytes.empty()) continue;
     if (!path.empty() && rng.Chance(0.5)) continue;
     path = name;
     size = bytes.size();
