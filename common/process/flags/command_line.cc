@@ -26,6 +26,18 @@ constexpr std::string_view kConfigFileFlag = "--config-file";
 // argument can contain, stands for the empty value while CLI11 splits the arguments.
 constexpr char kEmptyValueMark = '\0';
 
+// etcd's files give durations in nanoseconds. Less than a millisecond of them is a forgotten unit.
+bool LacksTimeUnit(std::string_view text) {
+  const auto whole = ParseNumberValue<std::uint64_t>(text);
+  const double nanos =
+      whole ? static_cast<double>(*whole) : ParseNumberValue<double>(text).value_or(0);
+  return nanos > 0 && nanos < 1e6;
+}
+
+std::string MissingTimeUnit(std::string_view text) {
+  return fmt::format("{0} would mean nanoseconds; add a unit, as in {0}s", TrimValue(text));
+}
+
 }  // namespace
 
 struct CommandLine::Flag {
@@ -177,9 +189,7 @@ void CommandLine::Duration(std::string_view flag, Micros& out, std::string_view 
   Parsed(flag, "DURATION", help, [&out](const std::string& text) -> std::string {
     const std::optional<Micros> duration = ParseDurationOrNanos(text);
     if (!duration) return InvalidValue(text, "a duration such as 250ms, 2s or 1.5h");
-    if (*duration < kMillisecond && ParseNumberValue<std::uint64_t>(text).value_or(0) != 0) {
-      return fmt::format("{0} would mean nanoseconds; add a unit, as in {0}s", text);
-    }
+    if (LacksTimeUnit(text)) return MissingTimeUnit(text);
     out = *duration;
     return {};
   });
@@ -304,8 +314,9 @@ Status CommandLine::SubstituteConfigFile(std::vector<Setting>& settings) {
   return OkStatus();
 }
 
-// Maps old names to new ones, and drops settings that are unknown or overridden. A flag that is
-// repeated on the command line keeps its values, because --feature-gates accumulates them.
+// Maps old names to new ones, and drops settings that are unknown, overridden or lack a time unit.
+// A flag that is repeated on the command line keeps its values, because --feature-gates accumulates
+// them.
 std::vector<Setting> CommandLine::Resolve(std::vector<Setting> settings) {
   std::vector<Setting> kept;
   for (Setting& setting : settings) {
@@ -315,6 +326,13 @@ std::vector<Setting> CommandLine::Resolve(std::vector<Setting> settings) {
       continue;
     }
     if (!flag->alias_of.empty()) setting.flag = flag->alias_of;
+    // Only the servers, which have a configuration file, log warnings. Tools refuse the value.
+    if (Find(kConfigFileFlag) != nullptr && Find(setting.flag)->type == "DURATION" &&
+        LacksTimeUnit(setting.value)) {
+      warnings_.push_back(
+          fmt::format("{} has no effect: {}", setting.origin, MissingTimeUnit(setting.value)));
+      continue;
+    }
     std::erase_if(kept, [&](const Setting& earlier) {
       if (earlier.flag != setting.flag) return false;
       if (earlier.origin == setting.origin) return setting.value.empty();

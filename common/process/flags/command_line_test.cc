@@ -53,6 +53,29 @@ TEST(CommandLine, EmptyValueDoesNotConsumeTheNextArgument) {
   }
 }
 
+TEST(CommandLine, ADurationWithoutAUnitWarnsAndKeepsTheDefault) {
+  for (const std::string key :
+       {"hang-timeout", "watch-progress-notify-interval", "shutdown-delay"}) {
+    for (const char* value : {": 5", ": '5'", ": 0.5", ": 600_000", ": 5e3"}) {
+      TestProgram program;
+      ASSERT_EQ(program.ParseFile(key + value), "");
+      EXPECT_THAT(program.line.warnings(),
+                  ElementsAre(testing::AllOf(HasSubstr(key), HasSubstr("add a unit"))));
+      EXPECT_EQ(program.flags.hang_timeout, CommonFlags().hang_timeout);
+      EXPECT_EQ(program.flags.watch_progress_interval, CommonFlags().watch_progress_interval);
+      EXPECT_EQ(program.flags.shutdown_delay, CommonFlags().shutdown_delay);
+    }
+  }
+}
+
+TEST(CommandLine, ZeroAndEtcdsNanosecondsNeedNoUnit) {
+  TestProgram program;
+  ASSERT_EQ(program.ParseFile("hang-timeout: 0\nwatch-progress-notify-interval: 5000000000"), "");
+  EXPECT_THAT(program.line.warnings(), ElementsAre());
+  EXPECT_EQ(program.flags.hang_timeout, 0);
+  EXPECT_EQ(program.flags.watch_progress_interval, 5 * kSecond);
+}
+
 TEST(CommandLine, EmptyValueOverridesAnEarlierOne) {
   TestProgram program;
   ASSERT_EQ(program.Parse({"--name=a", "--name=", "--threads=3", "--threads", "", "--key-file=k="}),
@@ -171,7 +194,7 @@ TEST(ConfigFile, IgnoredContentProducesAWarning) {
 TEST(ConfigFile, ErrorsNameTheCause) {
   const std::pair<const char*, const char*> cases[] = {
       {"name: a\nthreads: many\n", ":2): \"many\""},
-      {"shutdown-delay: 5\n", "add a unit"},
+      {"hang-timeout: 5ns\n", "at least 4s"},
       {"name: {a: b}\n", "expected a value"},
       {"ETCD_NAME=a\n", "key: value"},
       {"name: a\nclient-cert-auth:true\n", ":2: invalid YAML"},

@@ -100,11 +100,15 @@ std::optional<bool> ParseBoolValue(std::string_view text) {
 }
 
 std::optional<Micros> ParseDurationOrNanos(std::string_view text) {
+  Micros duration = 0;
   if (const auto nanos = ParseNumberValue<std::uint64_t>(text)) {
-    return static_cast<Micros>(*nanos / 1000);
+    if (*nanos == 0) return 0;
+    duration = static_cast<Micros>(*nanos / 1000);
+  } else if (!ParseDuration(TrimValue(text), duration)) {
+    return std::nullopt;
   }
-  if (Micros duration = 0; ParseDuration(TrimValue(text), duration)) return duration;
-  return std::nullopt;
+  // Zero often turns a feature off, so nothing else is rounded to it.
+  return duration == 0 && text.find_first_of("123456789") != std::string_view::npos ? 1 : duration;
 }
 
 std::vector<std::string> SplitListValue(std::string_view text) {

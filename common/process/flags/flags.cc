@@ -158,18 +158,13 @@ struct PingFlag {
 };
 
 void AddPingFlag(CommandLine& line, const PingFlag& flag, Micros& out) {
-  const auto parse = [&line, flag, &out](const std::string& given) -> std::string {
+  const auto parse = [flag, &out](const std::string& given) -> std::string {
     const std::string_view text = TrimValue(given);
     const bool negative = text.starts_with('-');
     const std::optional<Micros> duration = ParseDurationOrNanos(text.substr(negative ? 1 : 0));
     if (!duration) return InvalidValue(given, "a duration such as 5s or 2h");
-    // "1ns" is rounded down, but is not zero.
-    if (negative || text.find_first_of("123456789") == std::string_view::npos) {
+    if (negative || *duration == 0) {
       out = flag.if_zero;
-    } else if (*duration < kMillisecond && ParseNumberValue<std::uint64_t>(text)) {
-      line.warnings().push_back(
-          fmt::format("{0} has no effect: {1} would mean nanoseconds; add a unit, as in {1}s",
-                      flag.name, text));
     } else {
       out = std::max(*duration, flag.min);
     }
