@@ -40,6 +40,7 @@ namespace {
 void RunWithWorker(const std::function<void()>& hang) {
   alarm(60);
   SetUpLogging(LogLevel::kInfo, LogFormat::kJson);
+  SetLogOutputs({});
   PosixHost host(3 * kSecond);
   const auto loop = host.MakeLoop("core");
   const auto worker = host.MakeWorker(*loop, "apply", Host::Urgency::kAllWait);
@@ -55,7 +56,8 @@ void HoldTheAllocator() {
 void FillTheLog() {
   std::array<int, 2> ends{};
   if (pipe(ends.data()) != 0 || dup2(ends[1], STDERR_FILENO) < 0) return;
-  for (;;) COPPICE_LOG(kError, "nobody reads this");
+  for (int i = 0; i < 10000; ++i) COPPICE_LOG(kError, "nobody reads this");
+  BlockForEver();
 }
 
 TEST(HangDeathTest, TheStateIsLoggedWhileTheAllocatorIsLocked) {

@@ -12,25 +12,14 @@
 #include <system_error>
 
 #include "absl/strings/ascii.h"
+#include "common/base/failpoint.h"
 #include "common/io/loop.h"
+#include "common/process/log_writers.h"
 
 namespace coppice::process {
 namespace {
 
 LogFormat g_format = LogFormat::kJson;
-
-// The descriptors to write to; stderr if there is none. Never destroyed, because other threads may
-// log during exit.
-std::vector<int>* g_descriptors = nullptr;
-
-void WriteToOutputs(std::string_view line) {
-  const auto write_to = [line](int descriptor) {
-    // Nobody could be told of a log that cannot be written.
-    [[maybe_unused]] const ssize_t n = ::write(descriptor, line.data(), line.size());
-  };
-  if (g_descriptors == nullptr || g_descriptors->empty()) return write_to(STDERR_FILENO);
-  for (const int descriptor : *g_descriptors) write_to(descriptor);
-}
 
 // Returns -1 and sets errno on failure.
 int OpenLogOutput(const std::string& output) {
@@ -38,7 +27,11 @@ int OpenLogOutput(const std::string& output) {
   if (output == "stderr" || output == "default" || output == "systemd/journal") {
     return STDERR_FILENO;
   }
-  return ::open(output.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0644);
+  constexpr int kFlags = O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK;
+  const int descriptor = ::open(output.c_str(), O_WRONLY | kFlags, 0644);
+  // A FIFO that has no reader yet can only be opened for reading as well.
+  return descriptor < 0 && errno == ENXIO ? ::open(output.c_str(), O_RDWR | kFlags, 0644)
+                                          : descriptor;
 }
 
 std::string_view NameOf(LogLevel level) {
@@ -98,7 +91,22 @@ std::string JsonEscaped(std::string_view text) {
 }
 
 void WriteLogLine(LogLevel level, std::string_view message) {
-  WriteToOutputs(FormatLogLine(g_format, level, io::SystemClock().UnixMicros(), message));
+  WriteToLogOutputs(FormatLogLine(g_format, level, io::SystemClock().UnixMicros(), message));
+  if (failpoint::Armed()) FlushLogOutputs();  // A failpoint may raise SIGKILL next.
+}
+
+// `message` needs no escaping, and leaves 128 bytes of the buffer free.
+std::string_view FormatInto(LogLineBuffer& line, LogLevel level, std::string_view message) {
+  const char* const end =
+      WriteLine(line.data(), g_format, level, io::SystemClock().UnixMicros(), message);
+  return {line.data(), static_cast<std::size_t>(end - line.data())};
+}
+
+std::string_view FormatDropNotice(std::uint64_t count, LogLineBuffer& line) {
+  std::array<char, 128> text{};
+  fmt::format_to_n(text.data(), text.size() - 1,
+                   "dropped {} log lines: this output was blocked or failing", count);
+  return FormatInto(line, LogLevel::kWarn, text.data());
 }
 
 }  // namespace
@@ -140,10 +148,9 @@ void LogWithoutAllocating(LogLevel level, std::string_view message) {
   std::replace_copy_if(
       message.begin(), message.end(), text.begin(),
       [](unsigned char c) { return c == '"' || c == '\\' || c < 0x20; }, '?');
-  std::array<char, 512> line{};
-  const char* const end = WriteLine(line.data(), g_format, level, io::SystemClock().UnixMicros(),
-                                    {text.data(), message.size()});
-  WriteToOutputs({line.data(), static_cast<std::size_t>(end - line.data())});
+  LogLineBuffer line{};
+  WriteToLogOutputs(FormatInto(line, level, {text.data(), message.size()}));
+  FlushLogOutputs();
 }
 
 void SetUpLogging(LogLevel lowest, LogFormat format) {
@@ -165,8 +172,8 @@ void SetLogOutputs(const std::vector<std::string>& outputs) {
       descriptors.push_back(descriptor);
     }
   }
-  if (g_descriptors == nullptr) g_descriptors = new std::vector<int>();
-  *g_descriptors = std::move(descriptors);
+  if (descriptors.empty()) descriptors.push_back(STDERR_FILENO);
+  StartLogWriters(descriptors, FormatDropNotice);
 }
 
 }  // namespace coppice::process

@@ -24,6 +24,7 @@
 #include "common/base/log.h"
 #include "common/io/cpus.h"
 #include "common/io/transport/asio_transport.h"
+#include "common/process/log_writers.h"
 #include "common/process/logging.h"
 
 namespace coppice::process {
@@ -208,6 +209,7 @@ void PosixHost::SayReady() {
 }
 
 void PosixHost::EndProcess(int code) {
+  FlushLogOutputs();
   std::_Exit(code);
 }
 

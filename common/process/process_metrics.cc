@@ -11,6 +11,7 @@
 #include <system_error>
 
 #include "common/base/version.h"
+#include "common/process/log_writers.h"
 
 namespace coppice::process {
 namespace {
@@ -60,6 +61,9 @@ void AddProcessMetrics(Runtime& runtime, const MemoryPlan& plan, metrics::Regist
         "Turns of an event loop that took 100 ms: busy with one thing, or blocked in a call", label,
         [&host = runtime.host(), kind = kind] { return static_cast<double>(host.stalls(kind)); });
   }
+  metrics.AddCounterFunction("coppice_log_lines_dropped_total",
+                             "Log lines lost to a blocked or failing output", "",
+                             [] { return static_cast<double>(DroppedLogLines()); });
   metrics.AddGauge("process_resident_memory_bytes", "Memory in use", "", ResidentBytes);
   metrics.AddCounterFunction("process_cpu_seconds_total", "Time on all processors", "", CpuSeconds);
   const double started = static_cast<double>(runtime.host().clock().UnixMicros()) / kSecond;
