@@ -97,7 +97,7 @@ def changing_voters_leaves_the_pod_template_alone(helm):
         found = yaml.safe_load(done.stdout)
         return found["spec"]["template"], found["metadata"].get("annotations")
     restored = voters("voters.bootstrap=restore")
-    assert restored == voters("voters.bootstrap=new")
+    assert restored == voters("voters.bootstrap=new") == voters("voters.replicas=1")
     assert restored == voters("voters.bootstrap=join,voters.replicas=5,voters.confirmReplicas=5,voters.forceRestart=a")
     assert restored[1] != voters("voters.flags.threads=3")[1]
 
@@ -117,9 +117,11 @@ def rate_limits_change_only_their_config_map(helm):
 
 
 def voters_rejoin_unless_that_is_turned_off(helm):
-    assert render(helm).stdout.count('{name: COPPICE_REJOIN, value: "true"}') == 1
+    for replicas, rejoin in ((1, "false"), (2, "true"), (3, "true")):
+        text = render(helm, "--set", f"voters.replicas={replicas}").stdout
+        assert text.count("name: COPPICE_REJOIN") == 1 and f'\n  REJOIN: "{rejoin}"\n' in text, replicas
     done = render(helm, "--set", "voters.rejoin=false")
-    assert done.returncode == 0 and "REJOIN" not in done.stdout, done.stderr
+    assert done.returncode == 0 and "COPPICE_REJOIN" not in done.stdout, done.stderr
 
 
 def only_voters_attach_and_backups_wait_for_the_cutover(helm):

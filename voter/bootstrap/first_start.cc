@@ -39,6 +39,20 @@ std::vector<api::Url> OtherVoterUrls(const VoterOptions& options) {
   return others;
 }
 
+// A voter that knows no other cannot tell a first start from a lost disk in a cluster that has
+// grown. No wait would settle that, because the others may be down or cut off.
+Status CheckMayFoundAlone(const VoterOptions& options, io::Disk& disk) {
+  if (!options.rejoin) return OkStatus();
+  COPPICE_ASSIGN_OR_RETURN(const auto restored, process::Restored::Load(disk, FolderOf(options)));
+  if (restored.awaits_start()) return OkStatus();
+  return MakeStatus(
+      StatusCode::kFailedPrecondition,
+      fmt::format(
+          "{} has no data, and --rejoin has no other voter to ask. To rejoin a cluster, list "
+          "its voters in --initial-cluster. To found a new one, start once without --rejoin",
+          options.data_dir));
+}
+
 }  // namespace
 
 StatusOr<bool> FirstStart::IsDue(const VoterOptions& options, io::Disk& disk) {
@@ -53,7 +67,10 @@ StatusOr<bool> FirstStart::IsDue(const VoterOptions& options, io::Disk& disk) {
   if (found && found->stage() == Directories::Stage::kTakesPart && !has_log) {
     return process::MissingWal(options.data_dir);
   }
-  if (cluster.voters.size() == 1) return false;
+  if (cluster.voters.size() == 1) {
+    if (!has_log) COPPICE_RETURN_IF_ERROR(CheckMayFoundAlone(options, disk));
+    return false;
+  }
   if (!found && has_log) return Directories::MissingFrom(folder);
   return !found || found->stage() == Directories::Stage::kAsking;
 }

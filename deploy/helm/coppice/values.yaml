@@ -42,7 +42,7 @@ voters:
   forceRestart: ""
   # What a voter with an empty volume does: found a new cluster, join the running one, or wait for a backup to restore.
   bootstrap: new
-  # A voter that has lost its volume replaces its member by itself, unless `bootstrap` is restore.
+  # A voter that has lost its volume replaces its member by itself, unless it is the only one or `bootstrap` is restore.
   rejoin: true
   storage:
     size: 8Gi

@@ -125,7 +125,8 @@ topologySpreadConstraints:
 {{- if eq $component "voter" }}
 {{- /* An image from before 0.6 ignores the variable, but would refuse the flag. */}}
 {{- if $.Values.voters.rejoin }}
-- {name: COPPICE_REJOIN, value: "true"}
+- name: COPPICE_REJOIN
+  valueFrom: {configMapKeyRef: {name: {{ $name }}-members, key: REJOIN, optional: true}}
 {{- end }}
 - name: COPPICECTL_ENDPOINTS
   value: {{ include "coppice.clientScheme" $ }}://$(POD_NAME).{{ $name }}-voter.{{ include "coppice.domain" $ }}:2379

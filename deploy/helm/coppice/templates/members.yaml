@@ -21,4 +21,6 @@ data:
   INITIAL_CLUSTER: {{ join "," $members | quote }}
   INITIAL_CLUSTER_STATE: {{ ternary "existing" "new" (eq .Values.voters.bootstrap "join") }}
   INITIAL_CLUSTER_TOKEN: {{ .Values.clusterToken | default (printf "%s/%s" .Release.Namespace $name) | quote }}
+  {{- /* A single voter has nobody to ask, and with --rejoin it would refuse to found the cluster. */}}
+  REJOIN: {{ gt (int .Values.voters.replicas) 1 | quote }}
   UPSTREAM: {{ join "," $urls | quote }}
