@@ -52,6 +52,7 @@ coppice_library(voter
     membership/forced_file.cc
     membership/member_changes.cc
     membership/member_rules.cc
+    membership/outdated.cc
     membership/silence.cc
   DEPS node state raft wal disk mvcc_rocksdb replica backup api rpc tls io base)
 
@@ -79,6 +80,10 @@ coppice_test(voter_test
 coppice_test(attach_test
   SOURCES attach/checks_test.cc attach/copier_test.cc attach/fence_test.cc attach/unreadable_test.cc
   DEPS voter mvcc_testing)
+
+coppice_test(outdated_test
+  SOURCES membership/outdated_test.cc
+  DEPS voter)
 
 coppice_test(peer_metrics_test
   SOURCES peer_metrics_test.cc

@@ -18,6 +18,7 @@
 #include "voter/bootstrap/restored_state.h"
 #include "voter/maintenance/initial_check.h"
 #include "voter/membership/member_rules.h"
+#include "voter/membership/outdated.h"
 
 namespace coppice::voter {
 namespace {
@@ -120,6 +121,8 @@ StatusOr<raft::BootState> Voter::OpenState(std::unique_ptr<mvcc::Store>& store,
   COPPICE_RETURN_IF_ERROR(OpenDirectories(member));
   NewCluster new_cluster(options_, *storage_.disk);
   COPPICE_RETURN_IF_ERROR(new_cluster.TakeFlag());
+  if (!new_cluster.due())
+    COPPICE_RETURN_IF_ERROR(CheckNotOutdated(*storage_.disk, options_.data_dir));
   COPPICE_ASSIGN_OR_RETURN(place_, process::StorePlace::Load(*storage_.disk, member));
   floor_->BeforeOpen(/*first_start=*/!HasLog(*storage_.disk, member));
   COPPICE_ASSIGN_OR_RETURN(restored_, LoadRestoredState(*storage_.disk, member));
@@ -148,6 +151,7 @@ StatusOr<raft::BootState> Voter::OpenState(std::unique_ptr<mvcc::Store>& store,
   raft::BootState state = boot->Finish(recovered_, {});
   COPPICE_RETURN_IF_ERROR(SettleMembers(*store, new_cluster.due(), state));
   COPPICE_RETURN_IF_ERROR(new_cluster.Make(runtime_.host().RandomId(), cluster_, state, *wal));
+  COPPICE_RETURN_IF_ERROR(ClearOutdatedMark(*storage_.disk, options_.data_dir));
   const replica::Membership members = NewestMembers(state);
   COPPICE_RETURN_IF_ERROR(CheckFlagsAgainstMembers(options_, cluster_.self, members));
   own_host_ = PeerHostOf(cluster_, members);

@@ -2,12 +2,15 @@
 
 #include <fmt/format.h>
 
+#include <filesystem>
 #include <string>
+#include <system_error>
 
 #include "common/base/log.h"
 #include "common/process/data_dir/data_dir.h"
 #include "common/process/data_dir/wal_link.h"
 #include "common/wal/recovery.h"
+#include "voter/membership/cluster.h"
 #include "voter/membership/directories.h"
 
 namespace coppice::voter {
@@ -59,6 +62,29 @@ Status CheckNewWalDir(const VoterOptions& options, io::Disk& disk) {
                     fmt::format("--wal-dir {} {}", options.wal_dir, problem));
 }
 
+// The data is kept, because it may be the best copy left if the other voters are lost meanwhile.
+Status SetOutdatedAside(const VoterOptions& options, io::Disk& disk) {
+  const std::string member = options.data_dir + "/member";
+  const std::string aside = member + ".outdated";
+  const auto refuse = [&](const std::string& reason) {
+    return MakeStatus(
+        StatusCode::kFailedPrecondition,
+        fmt::format("{} is outdated, and --rejoin cannot set it aside: {}", member, reason));
+  };
+  std::error_code ignored;
+  if (std::filesystem::is_symlink(member + "/wal", ignored)) {
+    return refuse("its log is in a separate --wal-dir. Empty both directories");
+  }
+  if (disk.List(aside).ok()) return refuse(fmt::format("remove the earlier {}", aside));
+  COPPICE_ASSIGN_OR_RETURN(const auto lock, disk.Lock(member + "/lock"));
+  if (const Status moved = disk.Rename(member, aside); !moved.ok()) {
+    return refuse(std::string(MessageOf(moved)));
+  }
+  COPPICE_LOG(kWarn, "moved the outdated data to {}: remove it once this voter has rejoined",
+              aside);
+  return disk.SyncDirectory(options.data_dir);
+}
+
 }  // namespace
 
 Status PrepareDirectories(const VoterOptions& options, io::Disk& disk) {
@@ -72,6 +98,8 @@ Status PrepareDirectories(const VoterOptions& options, io::Disk& disk) {
                 "started on this data directory, then remove member/snap",
                 options.data_dir);
   }
+  if (LeavesOutdatedDirectory(options, disk))
+    COPPICE_RETURN_IF_ERROR(SetOutdatedAside(options, disk));
   process::WarnIfAccessibleToOthers(options.data_dir);
   if (options.wal_dir.empty()) return OkStatus();
   process::WarnIfAccessibleToOthers(options.wal_dir);

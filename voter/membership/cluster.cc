@@ -15,6 +15,7 @@
 #include "common/wal/recovery.h"
 #include "voter/membership/directories.h"
 #include "voter/membership/forced_file.h"
+#include "voter/membership/outdated.h"
 
 namespace coppice::voter {
 
@@ -184,7 +185,12 @@ StatusOr<bool> HasToJoin(const VoterOptions& options, io::Disk& disk) {
   return !found || found->stage() == Directories::Stage::kAsking;
 }
 
+bool LeavesOutdatedDirectory(const VoterOptions& options, io::Disk& disk) {
+  return options.rejoin && !options.force_new_cluster && IsMarkedOutdated(disk, options.data_dir);
+}
+
 bool HasIdentity(const VoterOptions& options, io::Disk& disk) {
+  if (LeavesOutdatedDirectory(options, disk)) return false;
   const std::string folder = options.data_dir + "/member";
   if (HasLog(disk, folder) || process::NeedsWal(disk, options.data_dir).value_or(false))
     return true;

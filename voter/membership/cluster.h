@@ -54,6 +54,8 @@ StatusOr<Cluster> ClusterOf(const VoterOptions& options, io::Disk& disk);
 // the identity is already recorded.
 Status RecordIdentity(io::Disk& disk, const std::string& folder, const Cluster& cluster);
 
+// Whether this start sets an outdated directory aside, to rejoin as if the disk had been lost.
+bool LeavesOutdatedDirectory(const VoterOptions& options, io::Disk& disk);
 // Whether this voter was added to a running cluster, or has begun to rejoin one, and has yet to
 // learn its ID from it.
 StatusOr<bool> HasToJoin(const VoterOptions& options, io::Disk& disk);
