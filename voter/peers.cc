@@ -16,6 +16,7 @@ constexpr Micros kRedialStranger = 5 * kSecond;  // one of another cluster, or r
 // More than this unsent: the peer does not keep up, and what is sent now would only be late.
 constexpr std::size_t kUnsentMax = 16U << 20;
 constexpr std::size_t kPeersMax = 200;  // that have dialed this voter; members always may
+constexpr int kReceiptVersion = 9;
 
 }  // namespace
 
@@ -65,7 +66,9 @@ class Peers::Outgoing final : public io::ConnectionHandler {
   }
   void OnFrame(io::Connection& connection, const io::Frame& frame) override {
     // From one that does not know where to dial this voter.
-    if (frame.type == io::FrameType::kRaft) return peers_.Take(address_.id, frame, connection);
+    if (frame.type == io::FrameType::kRaft || ReadReceipt(frame)) {
+      return peers_.Take(address_.id, frame, connection);
+    }
     if (!ListensToUs(frame)) return;
     greeted_ = true;
     backoff_ = kRedialMin;
@@ -82,6 +85,7 @@ class Peers::Outgoing final : public io::ConnectionHandler {
 
   void Send(const raft::Message& message) { peers_.SendOver(connection_, address_.id, message); }
   Micros round_trip() const { return connection_ == nullptr ? 0 : connection_->round_trip(); }
+  io::Connection* connection() const { return connection_; }
   bool connected() const { return connection_ != nullptr; }
   MinorVersion version() const {
     return connected() ? connection_->peer().version : kUnknownVersion;
@@ -168,6 +172,7 @@ class Peers::Incoming final : public io::ConnectionHandler {
   }
 
   void Send(const raft::Message& message) { peers_.SendOver(connection_, id_, message); }
+  io::Connection* connection() const { return connection_; }
   void SayRemoved() {
     if (connection_ != nullptr) TellRemoved(*connection_);
   }
@@ -236,6 +241,10 @@ void Peers::Arrived(raft::Input input) {
 }
 
 void Peers::Take(NodeId from, const io::Frame& frame, io::Connection& connection) {
+  if (const auto receipt = ReadReceipt(frame)) {
+    receipt_ = receipt;
+    return turns_.Now();
+  }
   raft::Message message;
   if (frame.type != io::FrameType::kRaft || !raft::DecodeMessage(frame.payload, message)) {
     COPPICE_LOG(kError, "voter {:x} sent a malformed Raft message", from.value());
@@ -284,6 +293,18 @@ void Peers::Stop() {
 void Peers::Send(NodeId to, const raft::Message& message) {
   if (const auto it = outgoing_.find(to); it != outgoing_.end()) return it->second->Send(message);
   if (const auto it = incoming_.find(to); it != incoming_.end()) it->second->Send(message);
+}
+
+// Earlier releases ignore a receipt only on a connection that they have dialed. A peer has none if
+// its log does not know this voter yet.
+void Peers::Send(NodeId to, const Receipt& receipt) {
+  io::Connection* connection = incoming_.contains(to) ? incoming_.at(to)->connection() : nullptr;
+  if (connection == nullptr && Connected(to)) {
+    connection = outgoing_.at(to)->connection();
+    if (connection->peer().version < kReceiptVersion) return;
+  }
+  if (connection != nullptr && connection->unsent_bytes() <= kUnsentMax)
+    SendReceipt(receipt, *connection);
 }
 
 io::ConnectionHandler* Peers::AcceptFrom(NodeId peer) {

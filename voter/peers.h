@@ -18,6 +18,7 @@
 #include "common/raft/core.h"
 #include "voter/membership/cluster.h"
 #include "voter/membership/directories.h"
+#include "voter/membership/outdated.h"
 #include "voter/peer_metrics.h"
 #include "voter/raft_driver.h"
 
@@ -49,6 +50,9 @@ class Peers final : public RaftSender {
   // Another voter, which this one does not know, has met it with another data directory.
   bool forgetful() const { return forgetful_; }
   void Send(NodeId to, const raft::Message& message) override;
+  void Send(NodeId to, const Receipt& receipt);
+  // The last receipt that has arrived since the previous call.
+  std::optional<Receipt> TakeReceipt() { return std::exchange(receipt_, std::nullopt); }
   // What has arrived since the last call: raft::Received, raft::Receiving, and raft::PeerGone where
   // the process behind a peer is gone (an immediate reconnect was refused, or met another boot).
   std::vector<raft::Input> TakeArrived() { return std::exchange(arrived_, {}); }
@@ -80,6 +84,7 @@ class Peers final : public RaftSender {
   Directories& directories_;
   Rng rng_;
   std::vector<raft::Input> arrived_;
+  std::optional<Receipt> receipt_;
   std::uint64_t changes_ = 0;
   std::map<NodeId, std::unique_ptr<Outgoing>> outgoing_;
   std::map<NodeId, std::unique_ptr<Incoming>> incoming_;

@@ -105,6 +105,10 @@ void RaftLog::Step(Time now, Input input, Output& output) {
   if (ended_) return;
   if (env_.directories.in_doubt()) return EndProcess();
   if (peers_.forgetful()) return EndForgetful();
+  if (const auto receipt = peers_.TakeReceipt(); receipt && HasLost(driver_.core(), *receipt)) {
+    MarkOutdated(env_.disk, options_.commands.space.data_dir);
+    return End(EX_DATAERR);
+  }
   if (now >= end_at_) return EndRemoved();
   if (attach_.refused()) return End(EX_CONFIG);
   if (now >= sample_at_) SampleMetrics(now);
@@ -190,6 +194,7 @@ void RaftLog::NoteSenders(Time now, const std::vector<raft::Input>& arrived) {
     const auto* const received = std::get_if<raft::Received>(&input);
     if (received != nullptr && cluster_.members.Find(received->from) != nullptr) {
       silence_.Heard(received->from);
+      if (const auto due = ReceiptFor(driver_.core(), *received)) peers_.Send(received->from, *due);
     }
   }
 }
@@ -389,6 +394,8 @@ void RaftLog::EndForgetful() {
               "this voter joined its cluster with another data directory, and exits: this "
               "directory lacks its votes and log. Start it with the old one; if that is lost, "
               "remove the member and add it again");
+  // A lone voter would acknowledge writes again after each restart.
+  if (cluster_.voters.size() == 1) MarkOutdated(env_.disk, options_.commands.space.data_dir);
   End(EX_DATAERR);
 }
 
