@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """With --rejoin, a voter that has lost its volume replaces its member without an operator.
 
-The leader's minute of waiting is not configurable, so this suite mostly sleeps. Two clusters share that minute.
+The leader's minute of waiting is not configurable, so this suite mostly sleeps. Three clusters share that minute.
 """
 
 import contextlib
@@ -95,6 +95,23 @@ def await_new_member(cluster, name, before):
                for node in cluster.nodes("voter")) == 1
 
 
+def start_from_an_older_copy(cluster):
+    """Returns a follower that has found its directory outdated, and was restarted as a supervisor would."""
+    for _ in range(5):  # After an election, the follower just catches up.
+        name = harness.follower(cluster)
+        cluster.kill(name)
+        shutil.copytree(Path(cluster.folder, name), Path(cluster.folder, "copy"))
+        cluster.start(name)
+        ctl(cluster, [name], "put", "after", "the copy")
+        ctl(cluster, [name], "get", "after")
+        swap_volume(cluster, name, use="copy")
+        eventually(lambda: cluster.pid(name) is None or cluster.not_ready(name) is None)
+        if cluster.pid(name) is None:
+            cluster.start(name)
+            return name
+    raise AssertionError("the older copy was never detected")
+
+
 def rejoins(cluster, flags):
     ctl(cluster, ["v1"], "put", "first", "1")
     assert try_ctl(cluster, ["v1"], "user", "add", "root:pw").returncode == 0
@@ -102,7 +119,8 @@ def rejoins(cluster, flags):
     backup = os.path.join(cluster.folder, "backup.db")
     ctl(cluster, ["v1"], "snapshot", "save", backup)
     # A restored cluster's ID does not follow from the flags, so none of its voters refuses the first start.
-    with harness.coppice(3, extra=flags, backup=backup) as restored:
+    with harness.coppice(3, extra=flags, backup=backup) as restored, harness.coppice(3, extra=flags) as copied:
+        before_copied, outdated = member_ids(copied, "v1"), start_from_an_older_copy(copied)
         lost, before, before_restored = harness.leader(cluster), member_ids(cluster, "v1"), member_ids(restored, "v1")
         with writing(cluster, others(lost)) as written:
             lost_at = time.monotonic()
@@ -115,6 +133,8 @@ def rejoins(cluster, flags):
             assert time.monotonic() - lost_at > SILENCE_S - 1
         await_new_member(restored, "v2", before_restored)
         assert ctl(restored, ["v2"], "get", "first") == "first\n1\n"
+        await_new_member(copied, outdated, before_copied)
+        assert ctl(copied, [outdated], "get", "after") == "after\nthe copy\n"
     assert written and written <= set(ctl(cluster, [lost], "get", "--prefix", "--keys-only", "k/").split())
 
     swap_volume(cluster, lost, keep_as="new", use="old")
