@@ -63,8 +63,12 @@ Status WriteZerosAhead(Segment& segment, std::uint64_t needed, const WalOptions&
   const std::uint64_t step_end =
       std::min(segment.size + options.zeros_step_bytes, options.segment_bytes);
   const std::uint64_t target = std::max(needed, step_end);
-  COPPICE_RETURN_IF_ERROR(WriteZeros(*segment.file, segment.size, target));
-  segment.size = target;
+  Status status = WriteZeros(*segment.file, segment.size, target);
+  if (status.ok()) segment.size = target;
+  if (status.code() != StatusCode::kResourceExhausted) return status;
+  // A nearly full disk may still take this append, which may be the delete that frees space.
+  COPPICE_RETURN_IF_ERROR(WriteZeros(*segment.file, segment.size, needed));
+  COPPICE_ASSIGN_OR_RETURN(segment.size, segment.file->Size());
   return OkStatus();
 }
 

@@ -223,6 +223,17 @@ TEST(Wal, AFullDiskRefusesTheAppendAndTheLogGoesOnWhenSpaceReturns) {
   EXPECT_EQ(log.recovered.last_index, last);
 }
 
+TEST(Wal, AnAppendNeedsOnlyItsOwnSpace) {
+  MemoryDisk disk;
+  TestLog log;
+  ASSERT_TRUE(log.Open(disk).ok());
+  disk.SetCapacity(disk.UsedBytes() + 200);
+  ASSERT_TRUE(log.Save(1, 1, 1, 1000).ok());
+  EXPECT_EQ(log.Append(1, 2, 1, 1000).code(), StatusCode::kResourceExhausted);
+  ASSERT_TRUE(log.Open(disk).ok());
+  EXPECT_EQ(log.recovered.last_index, Index(1));
+}
+
 TEST(Wal, AFailedSyncIsFinal) {
   MemoryDisk disk;
   TestLog log;
