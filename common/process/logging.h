@@ -21,8 +21,8 @@ bool ParseLogFormat(std::string_view text, LogFormat& out);  // json, text
 std::string FormatLogLine(LogFormat format, LogLevel level, std::int64_t unix_micros,
                           std::string_view message);
 
-// Writes a line to stderr in the log's format without allocating or taking a lock, for a process
-// that may be deadlocked. Truncates a long message, and replaces what JSON would escape with '?'.
+// Logs a line and flushes the outputs without allocating, for a process that may be deadlocked.
+// Truncates a long message, and replaces what JSON would escape with '?'.
 void LogWithoutAllocating(LogLevel level, std::string_view message);
 
 // From now on log lines of `lowest` and above go to stderr, each in one write. Called once, by
@@ -31,7 +31,7 @@ void SetUpLogging(LogLevel lowest, LogFormat format);
 
 // Sends log lines to `outputs` instead: "stdout", "stderr", or the path of a file to append to.
 // etcd's "default" and "systemd/journal" mean stderr. So does a file that cannot be opened, which
-// is logged. Called by main after SetUpLogging, before any thread starts.
+// is logged. Starts the writers (log_writers.h). Called once, before any other thread starts.
 void SetLogOutputs(const std::vector<std::string>& outputs);
 
 }  // namespace coppice::process
