@@ -154,7 +154,7 @@ def snapshot_fits(cluster):
     for name in paused:
         start(cluster, name, LIMIT_MIB, "--memory-budget=8MiB", "--value-cache-bytes=all")
     cluster.wait_ready(paused, PATIENCE_S)
-    segment = max(os.listdir(os.path.join(cluster.folder, "v3", "member", "wal")), key=lambda f: (f.endswith(".wal"), f))
+    segment = max(f for f in os.listdir(os.path.join(cluster.folder, "v3", "member", "wal")) if f.endswith(".wal"))
     for name in paused:
         cluster.signal(name, signal.SIGSTOP)
     while metric(cluster, "v1", "coppice_memory_needed_bytes") < LIMIT_MIB * MIB * 0.93:
