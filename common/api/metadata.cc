@@ -1,5 +1,6 @@
 #include "common/api/metadata.h"
 
+#include <algorithm>
 #include <charconv>
 #include <string>
 
@@ -89,8 +90,69 @@ Status CheckBounds(const Names& names, const Consistency& c) {
   return OkStatus();
 }
 
+// A higher rank promises all that a lower one does.
+int StrictnessOf(ReadMode mode) {
+  switch (mode) {
+    case ReadMode::kSerializable:
+      return 0;
+    case ReadMode::kBounded:
+      return 1;
+    case ReadMode::kLeased:
+      return 2;
+    case ReadMode::kLinearizable:
+      break;
+  }
+  return 3;
+}
+
+// Removes the first value from a comma-separated list, with the separators that follow it.
+std::string_view TakeListValue(std::string_view& list) {
+  const std::size_t comma = list.find(',');
+  std::string_view value = list.substr(0, comma);
+  if (comma == std::string_view::npos) {
+    list = {};
+    return value;
+  }
+  list.remove_prefix(std::min(list.find_first_not_of(", \t", comma), list.size()));
+  return value.substr(0, value.find_last_not_of(" \t") + 1);
+}
+
+Status ParseStrictestMode(std::string_view list, ReadMode& out, bool& any_bounded) {
+  out = ReadMode::kSerializable;
+  while (!list.empty()) {
+    ReadMode mode{};
+    COPPICE_RETURN_IF_ERROR(ParseMode(kMetadataNames.consistency, TakeListValue(list), mode));
+    any_bounded = any_bounded || mode == ReadMode::kBounded;
+    if (StrictnessOf(mode) > StrictnessOf(out)) out = mode;
+  }
+  return OkStatus();
+}
+
+Status ParseLowestStaleness(std::string_view list, Consistency& out) {
+  Micros lowest = INT64_MAX;
+  while (!list.empty()) {
+    COPPICE_RETURN_IF_ERROR(ParseStaleness(kMetadataNames.max_staleness, TakeListValue(list), out));
+    lowest = std::min(lowest, out.max_staleness.value_or(lowest));
+  }
+  out.max_staleness = lowest;
+  return OkStatus();
+}
+
+Status ParseHighestRevision(std::string_view list, Consistency& out) {
+  while (!list.empty()) {
+    const Revision revision = out.min_revision;
+    const std::uint64_t cluster = out.session_cluster;
+    COPPICE_RETURN_IF_ERROR(
+        ParseMinRevision(kMetadataNames.min_revision, TakeListValue(list), out));
+    if (cluster != 0 && cluster != out.session_cluster) {
+      return Invalid("the values of coppice-min-revision name different clusters");
+    }
+    out.min_revision = std::max(out.min_revision, revision);
+  }
+  return OkStatus();
+}
+
 Status ApplyMetadata(const rpc::Metadata& metadata, Consistency& out) {
-  const Names& names = kMetadataNames;
   if (!metadata.unknown_coppice.empty()) {
     return Invalid("unknown metadata " + std::string(metadata.unknown_coppice.substr(0, 64)) +
                    "; accepted are coppice-consistency, coppice-max-staleness and "
@@ -100,17 +162,20 @@ Status ApplyMetadata(const rpc::Metadata& metadata, Consistency& out) {
       metadata.min_revision.empty()) {
     return Invalid("a coppice-* metadata key has no value");
   }
+  bool any_bounded = false;
   if (!metadata.consistency.empty()) {
-    COPPICE_RETURN_IF_ERROR(ParseMode(names.consistency, metadata.consistency, out.mode));
+    COPPICE_RETURN_IF_ERROR(ParseStrictestMode(metadata.consistency, out.mode, any_bounded));
     out.max_staleness.reset();  // a bound of the listener goes with the listener's mode
   }
   if (!metadata.max_staleness.empty()) {
-    COPPICE_RETURN_IF_ERROR(ParseStaleness(names.max_staleness, metadata.max_staleness, out));
+    COPPICE_RETURN_IF_ERROR(ParseLowestStaleness(metadata.max_staleness, out));
+    // The mode that overrode `bounded` meets any bound.
+    if (any_bounded && out.mode != ReadMode::kBounded) out.max_staleness.reset();
   }
   if (!metadata.min_revision.empty()) {
-    COPPICE_RETURN_IF_ERROR(ParseMinRevision(names.min_revision, metadata.min_revision, out));
+    COPPICE_RETURN_IF_ERROR(ParseHighestRevision(metadata.min_revision, out));
   }
-  return CheckBounds(names, out);
+  return CheckBounds(kMetadataNames, out);
 }
 
 }  // namespace

@@ -13,7 +13,8 @@ namespace coppice::api {
 
 // What a request may be served from, by docs/using/consistency.md: its own coppice-* metadata
 // first, then etcd's `serializable` flag, then the listener's default. Metadata that bounds without
-// naming a consistency tightens what the flag or the listener chose.
+// naming a consistency tightens what the flag or the listener chose. Each key may have a
+// comma-separated list of values, of which the strictest holds.
 //
 // An unknown value, an unknown coppice-* key, a max-staleness that nothing makes bounded, or
 // bounded without a bound: InvalidArgument, which names the key and says what is accepted.

@@ -222,5 +222,20 @@ TEST(Duration, FormatsWithoutMakingAnythingLookFresher) {
   EXPECT_EQ(back, 3 * kSecond);
 }
 
+TEST(Consistency, TheStrictestOfRepeatedValuesHolds) {
+  EXPECT_EQ(Accepted({"bounded,linearizable", "1s"}), Accepted({"linearizable"}));
+  EXPECT_EQ(Accepted({"linearizable , leased,"}), Accepted({"linearizable"}));
+  EXPECT_EQ(Accepted({"leased,bounded", "1s"}), Accepted({"leased"}));
+  EXPECT_EQ(Accepted({"serializable,bounded", "2s,5ms,1m", "3,a/2,9,4"}),
+            Accepted({"bounded", "5ms", "a/9"}));
+}
+
+TEST(Consistency, EveryRepeatedValueMustBeValid) {
+  EXPECT_THAT(Refused({"linearizable,fast"}), HasSubstr("fast"));
+  EXPECT_THAT(Refused({","}), HasSubstr("coppice-consistency"));
+  EXPECT_THAT(Refused({"bounded,linearizable", "1,5s"}), HasSubstr("duration"));
+  EXPECT_THAT(Refused({.min_revision = "a/1,b/1"}), HasSubstr("different clusters"));
+}
+
 }  // namespace
 }  // namespace coppice::api

@@ -83,7 +83,7 @@ void RequestHead::AddOwn(std::string_view name, std::string_view value, std::str
   if (name.starts_with("coppice-")) {
     AddCoppice(name, value, text);
   } else if (name == "hasleader") {
-    has_leader_ = value == "true";
+    has_leader_ = has_leader_ || value == "true";
   } else if (name == "token") {
     Keep(token_, value, text);
   } else if (name == "authorization") {
@@ -129,13 +129,25 @@ void RequestHead::AddGrpc(std::string_view name, std::string_view value, std::st
 void RequestHead::AddCoppice(std::string_view name, std::string_view value, std::string& text) {
   any_coppice_ = true;
   if (name == "coppice-consistency") {
-    Keep(consistency_, value, text);
+    Join(consistency_, value, text);
   } else if (name == "coppice-max-staleness") {
-    Keep(max_staleness_, value, text);
+    Join(max_staleness_, value, text);
   } else if (name == "coppice-min-revision") {
-    Keep(min_revision_, value, text);
+    Join(min_revision_, value, text);
   } else {
     Keep(unknown_coppice_, name, text);
+  }
+}
+
+// Repeated values form a comma-separated list (RFC 9110, section 5.3).
+void RequestHead::Join(Field& field, std::string_view value, std::string& text) {
+  if (field.size == 0) return Keep(field, value, text);
+  const std::size_t end = field.offset + field.size;
+  text.insert(end, value).insert(end, 1, ',');
+  field.size += value.size() + 1;
+  for (Field* other : {&consistency_, &max_staleness_, &min_revision_, &token_, &authorization_,
+                       &unknown_coppice_, &traceparent_}) {
+    if (other->offset >= end) other->offset += value.size() + 1;
   }
 }
 

@@ -59,6 +59,7 @@ class RequestHead {
   void AddOwn(std::string_view name, std::string_view value, std::string& text);
   void AddGrpc(std::string_view name, std::string_view value, std::string& text);
   void AddCoppice(std::string_view name, std::string_view value, std::string& text);
+  void Join(Field& field, std::string_view value, std::string& text);
   static void Keep(Field& field, std::string_view value, std::string& text);
 
   ServerCore& core_;

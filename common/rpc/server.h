@@ -27,7 +27,7 @@ class CallObserver;
 class Transcoder;
 
 // The headers of a call that Coppice looks at; others are accepted and dropped.
-// Views live as long as the call.
+// Views live as long as the call. The values of a repeated coppice-* header are joined by commas.
 struct Metadata {
   std::string_view consistency;    // coppice-consistency
   std::string_view max_staleness;  // coppice-max-staleness
@@ -142,6 +142,9 @@ using HttpHandler = std::function<HttpResponse(std::string_view path, std::strin
 // What a message may have beyond the largest write that is accepted, as etcd's grpcOverheadBytes.
 constexpr std::size_t kMessageSlack = 512U << 10;
 
+// How long calls and responses may take to finish at shutdown: etcd's default request timeout.
+constexpr Micros kShutdownGrace = 7 * kSecond;
+
 struct ServerOptions {
   std::size_t message_bytes_max = (3U << 19) + kMessageSlack;  // of etcd's default limit
   std::size_t header_list_bytes_max = 16U << 10;
@@ -189,7 +192,7 @@ class Server {
   void CloseIdle(std::size_t count);
   // Asks every second active connection to reconnect. Calls that are under way go on.
   void Shed();
-  // GOAWAY to every connection; `done` runs when the last call ended or `grace` passed.
+  // GOAWAY to every connection; `done` runs when the last response is delivered or `grace` passed.
   void Drain(Micros grace, std::function<void()> done);
 
  private:

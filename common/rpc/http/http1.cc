@@ -29,12 +29,15 @@ void AppendHeaderLines(const PlainCall::Fields& fields, std::string& out) {
 
 void AddCoppiceHeader(std::string_view name, std::string_view value, PlainHeaders& headers) {
   headers.any_coppice = true;
+  const auto join = [value](std::string& list) {
+    list.append(list.empty() ? "" : ",").append(value);
+  };
   if (name == "coppice-consistency") {
-    headers.consistency = value;
+    join(headers.consistency);
   } else if (name == "coppice-max-staleness") {
-    headers.max_staleness = value;
+    join(headers.max_staleness);
   } else if (name == "coppice-min-revision") {
-    headers.min_revision = value;
+    join(headers.min_revision);
   } else {
     headers.unknown_coppice = name;
   }
@@ -54,7 +57,7 @@ Status ReadCallHeaders(const Http1Request& request, io::Loop& loop, PlainHeaders
       }
       headers.deadline = loop.Refresh() + *timeout;
     } else if (name == "hasleader") {
-      headers.has_leader = value == "true";
+      headers.has_leader = headers.has_leader || value == "true";
     } else if (name == "token") {
       if (headers.token.empty()) headers.token = value;
     } else if (name == "authorization") {
