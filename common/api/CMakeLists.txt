@@ -30,6 +30,7 @@ coppice_library(api
     load/subject.cc
     load/throttle.cc
     wire/encode.cc
+    wire/ownership.cc
     wire/parse.cc
     wire/parse_txn.cc
     wire/validate.cc

@@ -9,9 +9,23 @@
 #include "common/api/metadata.h"
 #include "common/api/request_stream.h"
 #include "common/api/traced_request.h"
+#include "common/api/wire/ownership.h"
 #include "common/api/wire/parse.h"
 
 namespace coppice::api {
+namespace {
+
+void MakeOwnershipReadLinearizable(Request& request) {
+  Consistency& consistency = request.consistency;
+  if (WithoutLease(consistency.mode) == ReadMode::kLinearizable) return;
+  const bool decides = request.method == Method::kRange ? RangeDecidesOwnership(request.bytes)
+                                                        : TxnDecidesOwnership(request.bytes);
+  if (!decides) return;
+  consistency.mode = ReadMode::kLinearizable;
+  consistency.max_staleness.reset();
+}
+
+}  // namespace
 
 // A unary method that goes to the node, with the calls that the node has not answered.
 class Edge::Unary final : public rpc::CallHandler {
@@ -180,6 +194,8 @@ Status Edge::Resolve(const rpc::Call& call, Request& request) const {
                                      request.consistency);
   if (request.method != Method::kRange && request.method != Method::kTxn) {
     request.consistency.mode = WithoutLease(request.consistency.mode);
+  } else if (!serializable) {  // no recipe sets etcd's flag
+    MakeOwnershipReadLinearizable(request);
   }
   return status;
 }

@@ -18,6 +18,7 @@ import tempfile
 import harness
 from support import auth_cluster
 from support.auth_client import password_of
+from support.relayed import relayed
 
 CLIENTS = os.path.join(harness.ROOT, "test", "clients")
 BUILD_S = 600
@@ -130,6 +131,13 @@ def run_with_auth(results, system, programs):
             results.case(f"{name}, as a user of {system.__name__}", run, *command, *arguments)
 
 
+def run_with_lagging_learner(command):
+    with relayed(1, 1) as (cluster, network):
+        harness.eventually(lambda: "connected to learner" in cluster.log_text("p1"))
+        network.delay("v1", "l1", 0.05)
+        run(*command, cluster.node("p1").client)
+
+
 def main():
     results, modes, systems = harness.Results(), chosen("plain", "auth"), auth_cluster.systems()
     with tempfile.TemporaryDirectory() as folder:
@@ -138,6 +146,9 @@ def main():
             with harness.coppice(3, 1, 1) as cluster:
                 for name, command in programs.items():
                     results.case(name, run, *command, cluster.node("p1").client)
+            for name, command in programs.items():
+                if name.startswith("Go"):
+                    results.case(f"{name}, while a learner lags", run_with_lagging_learner, command)
         for system in systems if "auth" in modes else []:
             run_with_auth(results, system, programs)
     return results.close()

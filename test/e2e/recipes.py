@@ -10,7 +10,7 @@ import grpc
 import harness
 from harness import coppicectl
 from support import stubs
-from support.fault_proxy import FaultProxy
+from support.relayed import relayed
 
 TIMEOUT_S = 120
 WAITERS = 6400
@@ -109,33 +109,16 @@ def reads_at_acknowledged_revisions(voter, node, mode):
 
 
 def lagging_learner(results):
-    network = FaultProxy()
-    with harness.coppice(1, 1, 1, started=["p1"], ready=False) as cluster:
+    with relayed(1, 1) as (cluster, network):
         voter, learner, proxy = cluster.nodes()
-        command = cluster.command
-
-        def behind_network(node):
-            words = command(node)
-            words[words.index("--listen-peer-urls") + 1] = f"http://{node.host}:{node.client_port + 1 + network.offset}"
-            return words
-
-        cluster.command = behind_network
-        network.start(cluster)
-        try:
-            cluster.start("v1")
-            cluster.start("l1")
-            cluster.wait_ready(cluster.config["names"])
-            with stubs.channel(voter.client) as channel:
-                start(channel, "Put", key=b"k").result()
-            harness.eventually(lambda: coppicectl.run(voter.client, "read-lease", "add", "k").returncode == 0)
-            network.delay("v1", "l1", 0.15)
-            network.block("v1", "p1")
-            for node, mode in ((learner, "bounded"), (learner, "leased"), (proxy, "bounded"), (proxy, "serializable")):
-                results.case(f"{mode} reads wait for an acknowledged revision: {node.name}",
-                             reads_at_acknowledged_revisions, voter, node, mode)
-        finally:
-            cluster.stop(cluster.config["names"])
-            network.stop()
+        with stubs.channel(voter.client) as channel:
+            start(channel, "Put", key=b"k").result()
+        harness.eventually(lambda: coppicectl.run(voter.client, "read-lease", "add", "k").returncode == 0)
+        network.delay("v1", "l1", 0.15)
+        network.block("v1", "p1")
+        for node, mode in ((learner, "bounded"), (learner, "leased"), (proxy, "bounded"), (proxy, "serializable")):
+            results.case(f"{mode} reads wait for an acknowledged revision: {node.name}",
+                         reads_at_acknowledged_revisions, voter, node, mode)
 
 
 def main():

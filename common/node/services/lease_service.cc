@@ -96,7 +96,8 @@ void LeaseService::Grant(const api::Request& request, std::unique_ptr<api::Repli
   op.ttl = std::max(parsed.ttl(), state_.limits().lease_ttl_min);
   mvcc::Lease taken;
   while (op.id == 0 || (parsed.id() == 0 && mvcc::FindLease(state_.view(), op.id, taken))) {
-    op.id = static_cast<std::int64_t>(rng_.Next() >> 1);
+    // Lock keys are recognized by the ID's 16 hexadecimal digits (api::RangeDecidesOwnership).
+    op.id = static_cast<std::int64_t>(rng_.Next() >> 1 | std::uint64_t{1} << 62);
   }
   state_.Write(request, op, EncodeGrant, std::move(replier));
 }

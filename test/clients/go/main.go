@@ -192,6 +192,7 @@ func main() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	must(client.Sync(ctx))
+	boundedRecipes(ctx, client)
 	mutexes(ctx, client)
 	elections(ctx, client)
 	transactions(ctx, client)
