@@ -12,6 +12,7 @@ coppice_library(proxy_watch
 
 coppice_test(proxy_watch_test
   SOURCES
+    watch/cancellations_test.cc
     watch/nesting_test.cc
     watch/watch_fan_out_test.cc
     watch/watch_mux_flow_test.cc

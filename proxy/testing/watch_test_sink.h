@@ -36,7 +36,8 @@ struct TestSink final : mvcc::WatchSink {
     for (mvcc::ModelEvent& event : mvcc::DecodeEvents(*encoded)) events.push_back(std::move(event));
     if (--room == 0) writable = false;
   }
-  void OnCanceled(mvcc::Watcher&, Revision compact, std::string_view) override {
+  void OnCanceled(mvcc::Watcher&, Revision compact, std::string_view why) override {
+    reason = why;
     canceled = true;
     compact_revision = compact;
     watcher = nullptr;
@@ -56,6 +57,7 @@ struct TestSink final : mvcc::WatchSink {
   Revision last_revision = 0;
   Revision compact_revision = -1;
   std::uint64_t room = UINT64_MAX;
+  std::string reason;
   bool ready = false;
   bool canceled = false;
 };

@@ -38,6 +38,7 @@ struct Backend {
 
   replica::WatchHub hub;
   std::optional<replica::NeedHistory> need{};
+  bool damaged = false;  // its history cannot be read
 };
 
 // A connection of the proxy to a backend: two queues that keep order, and may be cut.
@@ -122,6 +123,8 @@ class World final : public WatchBackends {
     replica::History history;
     if (need.from < backend.hub.compact_revision()) {
       history.error = mvcc::Error::kCompacted;
+    } else if (backend.damaged) {
+      history.error = mvcc::Error::kDamaged;
     } else if (!need.lookups.empty() && scatter % 4 != 0) {
       history = replica::LookUpInModel(model, need, max);
     } else {

@@ -180,21 +180,20 @@ bool WatchMux::OnCanceled(Subscription& s, Upstream& u, std::string_view payload
   replica::WatchCanceledFrame canceled;
   if (!replica::DecodeWatchCanceled(payload, canceled)) return false;
   Learn(0, canceled.compact_revision);
-  const bool compacted = canceled.compact_revision != 0;
+  if (canceled.compact_revision != 0) canceled.compact_revision = shared_.compact_revision;
   const ConnectionId from = u.connection;
   Drop(s, u, /*tell=*/false);
-  if (!compacted && IsMain(s, u)) {
-    Fail(u, from);
-  } else if (!compacted) {
+  if (!IsMain(s, u)) {
+    const auto gap = s.catch_up_cancellations.Add(canceled, s.catch_up_next());
+    gap ? s.FailCatchUp(*gap) : DelayCatchUp(s);
+    s.catch_up_avoid = gap ? kNoConnection : from;
     s.EndCatchUp();
-    DelayCatchUp(s);
-  } else if (IsMain(s, u)) {
+  } else if (const auto gap = s.main_cancellations.Add(canceled, s.complete() + 1)) {
     EndCatchUp(s);
-    nesting_.Leave(s);
-    s.Reset(shared_.compact_revision);
+    nesting_.Leave(s);  // the ranges inside it may not touch the gap
+    s.Reset(*gap);
   } else {
-    s.CatchUpCompacted(shared_.compact_revision);
-    s.EndCatchUp();
+    Fail(u, from);
   }
   return true;
 }
@@ -454,6 +453,7 @@ void WatchMux::MaintainCatchUp(Subscription& s) {
   const std::optional<Revision> from = s.BeginCatchUp(options_.cohort_revisions);
   if (!from.has_value()) return;
   s.catch_up = std::make_unique<Upstream>();
+  s.catch_up->avoid = std::exchange(s.catch_up_avoid, kNoConnection);
   if (Open(s, *s.catch_up, *from)) return;
   s.EndCatchUp();
   DelayCatchUp(s);

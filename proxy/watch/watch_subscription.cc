@@ -38,6 +38,7 @@ Subscription::~Subscription() {
 
 void Subscription::OnCreated(Revision at) {
   if (created()) return;  // it resumes: what it has missed will come
+  refusal_.reset();
   mark_.complete = at;
   ring_first_ = at + 1;
   // Whose start lay in the future before Reset, and does not any more: the history has the rest.
@@ -144,19 +145,23 @@ void Subscription::TrimRing(std::size_t bytes_max) {
   }
 }
 
-void Subscription::Reset(Revision compact_revision) {
-  const Revision first_needed = std::max(complete() + 1, compact_revision);
+void Subscription::Reset(Gap gap) {
+  gap.last = std::max(gap.last, complete());
+  if (!created() && gap.compact_revision == 0) {
+    gap.last = INT64_MAX;
+    refusal_ = gap.reason;
+    NotifyPrepared();
+  }
   Follow(nullptr);
   mark_.complete = 0;
   TrimRing(0);
-  for (auto& list : live_) CancelBelow(first_needed, list, compact_revision);
-  CancelBelow(first_needed, behind_, compact_revision);
+  for (auto& list : live_) CancelInGap(gap, list);
+  CancelInGap(gap, behind_);
 }
 
-void Subscription::CancelBelow(Revision next, std::vector<MuxWatcher*>& list,
-                               Revision compact_revision) {
+void Subscription::CancelInGap(const Gap& gap, std::vector<MuxWatcher*>& list) {
   for (std::size_t i = list.size(); i-- > 0;) {
-    if (list[i]->next < next) Cancel(*list[i], compact_revision, kWatchCompacted);
+    if (list[i]->next <= gap.last) Cancel(*list[i], gap.compact_revision, gap.reason);
   }
 }
 
@@ -299,13 +304,13 @@ void Subscription::EndCatchUp() {
   catch_up.reset();
 }
 
-void Subscription::CatchUpCompacted(Revision compact_revision) {
+void Subscription::FailCatchUp(const Gap& gap) {
   for (std::size_t i = behind_.size(); i-- > 0;) {
     MuxWatcher& watcher = *behind_[i];
     if (!watcher.catching_up) continue;
     watcher.next = std::max(watcher.next, catch_up_next_);
-    if (watcher.next < std::min(compact_revision, ring_first_)) {
-      Cancel(watcher, compact_revision, kWatchCompacted);
+    if (watcher.next <= gap.last && watcher.next < ring_first_) {
+      Cancel(watcher, gap.compact_revision, gap.reason);
     }
   }
 }
@@ -329,7 +334,7 @@ MuxWatcher* Subscription::Add(const mvcc::WatchSpec& spec, mvcc::WatchSink& sink
 }
 
 bool Subscription::TryOpen(MuxWatcher& watcher, Revision compact_revision) {
-  if (!created()) return false;
+  if (!created() && !refusal_) return false;
   const Revision start = watcher.next;
   // It opens at a revision that was committed, whether the upstream has reached it or not; "now" is
   // not below what the stream has seen.
@@ -344,7 +349,11 @@ bool Subscription::TryOpen(MuxWatcher& watcher, Revision compact_revision) {
     ListBehind(watcher);
   }
   watcher.sink->OnOpened(watcher, at);
-  if (start != 0 && start < compact_revision) Cancel(watcher, compact_revision, kWatchCompacted);
+  if (start != 0 && start < compact_revision) {
+    Cancel(watcher, compact_revision, kWatchCompacted);
+  } else if (refusal_) {
+    Cancel(watcher, 0, *refusal_);
+  }
   return true;
 }
 

@@ -7,6 +7,7 @@
 #include <list>
 #include <memory>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -19,6 +20,7 @@
 #include "common/mvcc/types/waiting_watchers.h"
 #include "common/mvcc/types/watch_source.h"
 #include "common/replica/watch/range_index.h"
+#include "proxy/watch/cancellations.h"
 #include "proxy/watch/sink_marks.h"
 
 namespace coppice::proxy {
@@ -120,14 +122,17 @@ class Subscription final : public replica::RangeEntry {
   // Gives `inner`, whose range lies in this one, what it lacks of what this one has had, so that it
   // can go on with what this one gets. False: that is more than a few events, or no longer here.
   bool BringUp(Subscription& inner) const;
-  // History between complete() and what backends have is gone: cancels all that are open, but for
-  // those that need nothing of it because they start in the future. Those that wait for their sinks
-  // are canceled when they go on.
-  void Reset(Revision compact_revision);
+  // The main upstream cannot resume. Cancels the open watchers that start before the gap's end;
+  // those that wait for their sinks meet the gap when they go on. If the upstream could not even be
+  // created, all watchers are canceled, the prepared ones when they open.
+  void Reset(Gap gap);
+  Cancellations main_cancellations;
 
   // --- The catch-up upstream, at most one.
   std::unique_ptr<Upstream> catch_up;
   Time catch_up_retry_at = 0;
+  ConnectionId catch_up_avoid = kNoConnection;  // it canceled the last one
+  Cancellations catch_up_cancellations;
   // The revision from which one is needed, if so; marks the watchers that will share it.
   std::optional<Revision> BeginCatchUp(Revision cohort);
   bool NeedsCatchUp() const;
@@ -141,8 +146,8 @@ class Subscription final : public replica::RangeEntry {
   // It has reached the ring, or nobody takes its events any more.
   bool CatchUpDone() const;
   void EndCatchUp();
-  // It was canceled: its watchers below this are.
-  void CatchUpCompacted(Revision compact_revision);
+  // Cancels its watchers that need a part of the gap.
+  void FailCatchUp(const Gap& gap);
 
   // --- Watchers.
   MuxWatcher* Add(const mvcc::WatchSpec& spec, mvcc::WatchSink& sink);
@@ -188,7 +193,7 @@ class Subscription final : public replica::RangeEntry {
   bool Needs(const MuxWatcher& watcher) const;  // older events than the ring has
   void Unlist(MuxWatcher& watcher);
   void Cancel(MuxWatcher& watcher, Revision compact_revision, std::string_view reason);
-  void CancelBelow(Revision next, std::vector<MuxWatcher*>& list, Revision compact_revision);
+  void CancelInGap(const Gap& gap, std::vector<MuxWatcher*>& list);
   void DeliverLive(std::vector<MuxWatcher*>& list, const mvcc::EncodedEventsPtr& events);
   mvcc::EncodedEventsPtr Visible(const mvcc::EncodedEventsPtr& events,
                                  mvcc::WatchFilters filters) const;
@@ -198,7 +203,8 @@ class Subscription final : public replica::RangeEntry {
 
   const bool prev_kv_;
   MuxShared& shared_;
-  Mark mark_;  // complete is 0: not created
+  Mark mark_;                           // complete is 0: not created
+  std::optional<std::string> refusal_;  // why no backend creates the main upstream
   Revision ring_first_ = 0;
   std::size_t ring_bytes_ = 0;
   std::deque<mvcc::EncodedEventsPtr> ring_;

@@ -4,6 +4,8 @@
 #include <array>
 #include <utility>
 
+#include "common/replica/watch/watch_events.h"
+
 namespace coppice::replica {
 namespace {
 
@@ -30,8 +32,9 @@ struct WatchConnection::Stream final : mvcc::WatchSink {
     connection.SendEvents(*this);
   }
   void OnCanceled(mvcc::Watcher&, Revision compact_revision, std::string_view reason) override {
+    const Revision oversized = reason == kWatchTooLarge ? connection.hub_.oversized() : 0;
     connection.Send(io::FrameType::kWatchCanceled, id,
-                    EncodeWatchCanceled({compact_revision, reason}));
+                    EncodeWatchCanceled({compact_revision, reason, oversized}));
     watcher = nullptr;
     rest = nullptr;
     connection.ended_.push_back(Key(id));

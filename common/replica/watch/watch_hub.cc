@@ -133,6 +133,7 @@ void WatchHub::SendToHistory(WatchGroup& group, Revision revision) {
 
 // Whoever was to get events for which there was no room.
 void WatchHub::CancelCut(WatchGroup& group, const Matching& matching, Revision revision) {
+  oversized_ = revision;
   ++group.prepared;  // the group stays
   std::vector<HubWatcher*>& watchers = matching.history ? group.behind : group.live;
   for (std::size_t i = watchers.size(); i-- > 0;) {

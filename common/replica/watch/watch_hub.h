@@ -84,6 +84,8 @@ class WatchHub final : public mvcc::WatchSource {
   std::size_t behind() const { return planner_.size() + waiting_.size(); }
   // Watchers that have become live again so far.
   std::uint64_t caught_up() const { return caught_up_; }
+  // The revision for which watchers were last canceled with kWatchTooLarge.
+  Revision oversized() const { return oversized_; }
   std::size_t ranges() const { return index_.ranges(); }
   // Events encoded so far: each once for all who get the same ones of its revision.
   std::uint64_t encoded() const { return fresh_.encoded.encoded() + past_.encoded.encoded(); }
@@ -140,6 +142,7 @@ class WatchHub final : public mvcc::WatchSource {
   std::vector<SharedEvents::Place> getting_;  // in AddToGroups
   std::size_t watchers_ = 0;
   std::uint64_t caught_up_ = 0;
+  Revision oversized_ = 0;
   bool more_follows_ = false;
   bool scan_out_ = false;     // until its answer is delivered
   bool may_scan_ = false;     // something changed since PollHistory found nothing to read

@@ -96,12 +96,22 @@ std::string EncodeWatchCanceled(const WatchCanceledFrame& frame) {
   std::string out;
   PutLe(out, frame.compact_revision);
   out.append(frame.reason);
+  if (frame.oversized != 0) {
+    out.push_back('\0');
+    PutLe(out, frame.oversized);
+  }
   return out;
 }
 
 bool DecodeWatchCanceled(std::string_view payload, WatchCanceledFrame& out) {
   WireReader in(payload);
-  return in.Fixed(out.compact_revision) && in.Raw(in.left(), out.reason);
+  if (!in.Fixed(out.compact_revision) || !in.Raw(in.left(), out.reason)) return false;
+  out.oversized = 0;
+  const std::size_t end = out.reason.find('\0');
+  if (end == std::string_view::npos) return true;
+  WireReader rest(out.reason.substr(end + 1));
+  out.reason = out.reason.substr(0, end);
+  return rest.Fixed(out.oversized);
 }
 
 std::string EncodeWatermark(const WatermarkFrame& frame) {

@@ -48,7 +48,9 @@ bool DecodeWatchEvents(std::string_view payload, mvcc::EncodedEvents& out);
 // kWatchCanceled: the backend ends the stream. compact_revision 0: not because of compaction.
 struct WatchCanceledFrame {
   Revision compact_revision = 0;
-  std::string_view reason{};
+  std::string_view reason{};  // has no NUL
+  Revision oversized =
+      0;  // the revision that was too large; 0: another cause, or a release before 0.9
 };
 std::string EncodeWatchCanceled(const WatchCanceledFrame& frame);
 bool DecodeWatchCanceled(std::string_view payload, WatchCanceledFrame& out);

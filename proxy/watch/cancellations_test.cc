@@ -1,0 +1,111 @@
+#include "proxy/watch/cancellations.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <deque>
+#include <memory>
+#include <string>
+
+#include "proxy/testing/watch_test_sink.h"
+#include "proxy/testing/watch_world.h"
+
+namespace coppice::proxy {
+namespace {
+
+using testing::ElementsAre;
+
+class BackendCancelsTest : public testing::Test {
+ protected:
+  Backend& AddBackend() {
+    world_.backends.push_back(
+        std::make_unique<Backend>(replica::WatchHubOptions{.revision_bytes_max = 1000}));
+    world_.Connect(world_.backends.size() - 1);
+    return *world_.backends.back();
+  }
+  TestSink& Watch(const std::string& key, const std::string& end, Revision start = 0) {
+    TestSink& sink = sinks_.emplace_back();
+    sink.spec = {.range = mvcc::KeyRange::FromWire(key, end), .start = start, .min_revision = 1};
+    sink.watcher = world_.mux.Prepare(sink.spec, sink);
+    world_.Settle();
+    EXPECT_TRUE(world_.mux.TryOpen(*sink.watcher));
+    world_.Settle();
+    return sink;
+  }
+  void Put(const std::string& value) { world_.model.Commit({{"k", value}}); }
+  void PutOversized() {
+    const std::string large(800, 'v');
+    world_.model.Commit({{"b", large}, {"c", large}, {"d", large}});
+  }
+
+  std::deque<TestSink> sinks_;
+  World world_{0, {.near_revisions = 0}};
+};
+
+TEST_F(BackendCancelsTest, AnOversizedRevisionEndsOnlyTheWatchesThatNeedIt) {
+  AddBackend();
+  const TestSink& wide = Watch("a", "z");
+  const TestSink& later = Watch("a", "z", 3);
+  const TestSink& untouched = Watch("k", "");
+  const TestSink& touched = Watch("d", "");
+  ASSERT_EQ(world_.mux.upstreams(), 1U);
+  PutOversized();
+  Put("3");
+  world_.Settle();
+  EXPECT_EQ(wide.reason, replica::kWatchTooLarge);
+  EXPECT_EQ(wide.compact_revision, 0);
+  EXPECT_THAT(later.Values(), ElementsAre("3"));
+  EXPECT_THAT(untouched.Values(), ElementsAre("3"));
+  EXPECT_EQ(touched.events.size(), 1U);
+}
+
+TEST_F(BackendCancelsTest, AnOversizedRevisionInHistoryLeavesLiveWatchesAlone) {
+  AddBackend();
+  Put("2");
+  PutOversized();
+  const TestSink& live = Watch("a", "z");
+  const TestSink& past = Watch("a", "z", 2);
+  Put("4");
+  world_.Settle();
+  EXPECT_THAT(past.Values(), ElementsAre("2"));
+  EXPECT_EQ(past.reason, replica::kWatchTooLarge);
+  EXPECT_THAT(live.Values(), ElementsAre("4"));
+}
+
+TEST_F(BackendCancelsTest, DamagedHistoryIsReadElsewhereOrEndsTheWatch) {
+  AddBackend().damaged = true;
+  Put("2");
+  EXPECT_EQ(Watch("k", "", 2).reason, replica::kWatchDamaged);
+  AddBackend();
+  EXPECT_THAT(Watch("k", "", 2).Values(), ElementsAre("2"));
+}
+
+TEST_F(BackendCancelsTest, AWatchThatNoBackendAcceptsIsCanceled) {
+  world_.link_options.streams_max = 1;
+  AddBackend();
+  Watch("a", "");
+  EXPECT_EQ(Watch("k", "").reason, "etcdserver: too many requests");
+  AddBackend();
+  EXPECT_FALSE(Watch("k", "").canceled);
+}
+
+TEST(Cancellations, AStreamThatMakesProgressIsAlwaysRetried) {
+  Cancellations cancellations;
+  for (Revision next = 2; next < 100; ++next) {
+    EXPECT_FALSE(cancellations.Add({0, replica::kWatchTooSlow}, next));
+  }
+}
+
+TEST(Cancellations, TheGapEndsAtTheOversizedRevisionIfTheBackendNamesIt) {
+  const std::string old_bytes = std::string(8, '\0').append(replica::kWatchTooLarge);
+  const std::string new_bytes = old_bytes + std::string("\0\x09\0\0\0\0\0\0\0", 9);
+  EXPECT_EQ(replica::EncodeWatchCanceled({0, replica::kWatchTooLarge, 9}), new_bytes);
+  replica::WatchCanceledFrame frame;
+  ASSERT_TRUE(replica::DecodeWatchCanceled(new_bytes, frame));
+  EXPECT_EQ(Cancellations().Add(frame, 5).value().last, 9);
+  ASSERT_TRUE(replica::DecodeWatchCanceled(old_bytes, frame));
+  EXPECT_EQ(Cancellations().Add(frame, 5).value().last, 5);
+}
+
+}  // namespace
+}  // namespace coppice::proxy
