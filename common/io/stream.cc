@@ -1,7 +1,9 @@
 #include "common/io/stream.h"
 
+#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -298,6 +300,12 @@ Micros Stream::round_trip() const {
 std::size_t Stream::held_bytes() const {
   if (filtered_ == nullptr) return unread_.size();
   return unread_.size() + filtered_->held.capacity() + filtered_->filter->held_bytes();
+}
+
+std::size_t Stream::unacknowledged_bytes() const {
+  int queued = 0;
+  if (!is_open() || ::ioctl(descriptor_, SIOCOUTQ, &queued) != 0) return 0;
+  return static_cast<std::size_t>(queued) + (filtered_ == nullptr ? 0 : filtered_->held.size());
 }
 
 tcp::endpoint Stream::local() const {

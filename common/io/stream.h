@@ -95,6 +95,8 @@ class Stream {
   void NoticeLoss();
   Micros round_trip() const;       // the network's share, by the kernel; 0: unknown
   std::size_t held_bytes() const;  // memory for unread bytes, of the filter and for its bytes
+  // Bytes that were written and have not reached the peer's kernel. Makes a system call.
+  std::size_t unacknowledged_bytes() const;
   // 0.0.0.0:0 if unknown.
   boost::asio::ip::tcp::endpoint local() const;
   boost::asio::ip::tcp::endpoint remote() const;

@@ -51,6 +51,7 @@ coppice_test(rpc_test
     burst_test.cc
     client_test.cc
     deadlines_test.cc
+    delivery_test.cc
     filter_test.cc
     framing_test.cc
     loop_choice_test.cc

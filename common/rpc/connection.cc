@@ -98,7 +98,9 @@ bool ServerConnection::ChooseProtocol() {
 
 void ServerConnection::Produce(std::string& out, std::size_t size_max, Insertions* insertions) {
   if (session_ != nullptr) {
+    const std::uint64_t before = session_->bytes_moved();
     session_->Produce(out, size_max, insertions);
+    delivery_.Produced(core_.loop.now(), session_->bytes_moved() - before);
   } else if (http1_ != nullptr) {
     out.append(http1_out_);
     FreeMemory(http1_out_);
@@ -115,6 +117,15 @@ bool ServerConnection::Finished() {
   if (session_ != nullptr) return session_->finished();
   const bool ending = draining_ || (http1_ != nullptr && http1_->closing());
   return ending && http1_out_.empty() && (http1_ == nullptr || !http1_->busy());
+}
+
+// A connection that ends for an error is not kept.
+bool ServerConnection::AwaitsDelivery() {
+  const io::Stream& stream = socket_->stream();
+  if (!delivery_.begun() && (stream.refuses() || !Finished())) return false;
+  if (session_ != nullptr && session_->idle_since() == kNever) return false;
+  return delivery_.Pending(core_.loop.now(), stream.unacknowledged_bytes(), session_ != nullptr,
+                           2 * core_.options.patience);
 }
 
 void ServerConnection::OnClosed(std::string_view reason) {
@@ -150,12 +161,13 @@ bool ServerConnection::TakesTooLong(Time now) const {
   if (now - socket_->refused_since() >= 2 * core_.options.patience || now >= ends_at_) return true;
   if (session_ != nullptr) return false;
   if (http1_ == nullptr) return now - last_received_ >= kFirstBytesWithin;
-  if (http1_->busy()) return false;
+  if (http1_->busy() || socket_->unsent_bytes() > 0) return false;
   if (http1_->unread_bytes() > 0) return now - page_asked_ >= kFirstBytesWithin;
   return now - last_received_ >= kHttp1Idle;
 }
 
 void ServerConnection::Tick(Time now) {
+  if (delivery_.begun() && now < ends_at_) return;  // it can no longer be pinged
   if (http1_ != nullptr) http1_->Tick(now);
   // The socket is not read while it has a backlog, so the answer to a ping may be waiting unseen.
   if (session_ != nullptr && socket_->refused_since() != kNever) {

@@ -4,6 +4,7 @@
 #include <string>
 #include <string_view>
 
+#include "common/rpc/delivery.h"
 #include "common/rpc/http/http1.h"
 #include "common/rpc/server_core.h"
 #include "common/rpc/session.h"
@@ -49,6 +50,7 @@ class ServerConnection final : public Socket::User,
   bool WantsBytes() const override { return http1_ == nullptr || http1_->wants_bytes(); }
   void Produce(std::string& out, std::size_t size_max, Insertions* insertions) override;
   bool Finished() override;
+  bool AwaitsDelivery() override;
   void OnClosed(std::string_view reason) override;
   void WakeFlush() override { socket_->WakeFlush(); }
   io::Origin origin() const override { return origin_; }
@@ -79,6 +81,7 @@ class ServerConnection final : public Socket::User,
   std::unique_ptr<Http1Session> http1_;
   std::string first_bytes_;
   std::string http1_out_;
+  Delivery delivery_;
   Time last_received_;
   Time page_asked_ = 0;  // since when part of an HTTP/1.1 request is here
   Time ends_at_ = kNever;

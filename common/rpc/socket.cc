@@ -16,6 +16,7 @@ constexpr int kSendsPerTurnMax = 2;
 // it.
 constexpr std::size_t kPendingMax = 256U << 10;
 constexpr Micros kLinger = kSecond;
+constexpr Micros kDeliveryCheck = 100 * kMillisecond;
 // Bytes say little of the work that they bring: 2 KiB of indexed headers may stand for a megabyte.
 constexpr std::size_t kBytesPerLook = 2U << 10;  // at the clock
 // A burst of hundreds of ordinary requests stays one batch; input that goes on gets less.
@@ -51,7 +52,7 @@ void Socket::WakeFlush() {
 }
 
 void Socket::Close() {
-  user_ = nullptr;
+  user_ = finished_user_ = nullptr;
   loop_.Forget(*this);
   stream_.Close();
   FreeMemory(pending_);
@@ -59,11 +60,11 @@ void Socket::Close() {
 }
 
 void Socket::Leave() {
-  if (!lingering_) Close();
+  if (!lingering_ || finished_user_ != nullptr) Close();
 }
 
 void Socket::Fail(std::string_view reason) {
-  User* user = user_;
+  User* user = lingering_ ? finished_user_ : user_;
   const auto self = shared_from_this();
   Close();
   if (user != nullptr) user->OnClosed(reason);
@@ -85,7 +86,7 @@ void Socket::WaitWritable() {
 void Socket::OnReadable() {
   if (user_ == nullptr && !lingering_) return;
   const io::Stream::Input input = stream_.Read();
-  if (lingering_) return input.ended ? Close() : WaitReadable();
+  if (lingering_) return input.ended ? Fail("finished") : WaitReadable();
   if (input.opened) {
     user_->OnReady();
     WakeFlush();
@@ -215,16 +216,26 @@ bool Socket::Flush() {
 // Closing a socket with unread bytes would reset the connection and could take our last words with
 // it; so the peer gets our FIN and a moment to close first.
 void Socket::FinishGracefully(std::string_view reason) {
-  User* user = user_;
-  user_ = nullptr;
+  finished_user_ = std::exchange(user_, nullptr);
   lingering_ = true;
   FreeMemory(pending_);
   EndSending();
   WaitReadable();
+  AwaitDelivery(reason);
+}
+
+void Socket::AwaitDelivery(std::string_view reason) {
+  if (finished_user_ == nullptr) return;
+  if (finished_user_->AwaitsDelivery()) {
+    loop_.RunAt(loop_.now() + kDeliveryCheck, [weak = weak_from_this()] {
+      if (const auto self = weak.lock(); self != nullptr) self->AwaitDelivery("finished");
+    });
+    return;
+  }
   loop_.RunAt(loop_.now() + kLinger, [weak = weak_from_this()] {
     if (const auto self = weak.lock(); self != nullptr) self->Close();
   });
-  user->OnClosed(reason);
+  std::exchange(finished_user_, nullptr)->OnClosed(reason);
 }
 
 void Socket::EndSending() {

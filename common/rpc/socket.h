@@ -32,6 +32,9 @@ class Socket final : public io::TurnTask, public std::enable_shared_from_this<So
     virtual void Produce(std::string& out, std::size_t size_max, Insertions* insertions) = 0;
     // Nothing is left to read or write: the connection can be closed. Asked after each flush.
     virtual bool Finished() = 0;
+    // Asked repeatedly after the last byte was written. While it is true and the peer has not
+    // closed, the socket stays open and OnClosed is delayed.
+    virtual bool AwaitsDelivery() { return false; }
     // The peer has closed, the connection failed, or it was finished. The user may be deleted by
     // this.
     virtual void OnClosed(std::string_view reason) = 0;
@@ -72,12 +75,14 @@ class Socket final : public io::TurnTask, public std::enable_shared_from_this<So
   bool SendPending();
   void Fail(std::string_view reason);
   void FinishGracefully(std::string_view reason);
+  void AwaitDelivery(std::string_view reason);
   void EndSending();
 
   io::Loop& loop_;
   const Side side_;
   io::Stream stream_;
-  User* user_;  // null once closed
+  User* user_;                     // null once closed
+  User* finished_user_ = nullptr;  // while it awaits delivery
   std::string pending_;
   std::size_t pending_sent_ = 0;
   Time refused_since_ = kNever;
