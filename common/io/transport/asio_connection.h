@@ -46,6 +46,9 @@ class AsioConnection final : public Connection,
   const Hello& peer() const override { return peer_; }
   std::string& BeginFrame(const Frame& frame, std::size_t payload_size) override;
   std::size_t unsent_bytes() const override { return out_.size() - sent_; }
+  std::size_t undelivered_bytes() const override {
+    return unsent_bytes() + stream_.unacknowledged_bytes();
+  }
   void Close(const Status& reason) override;
   std::uint64_t id() const override { return id_; }
   std::string local_host() const override;

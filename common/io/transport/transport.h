@@ -29,6 +29,8 @@ class Connection {
   virtual std::string& BeginFrame(const Frame& frame, std::size_t payload_size) = 0;
   void Send(const Frame& frame) { BeginFrame(frame, frame.payload.size()).append(frame.payload); }
   virtual std::size_t unsent_bytes() const = 0;
+  // Also counts the bytes that the peer's kernel has not acknowledged.
+  virtual std::size_t undelivered_bytes() const { return unsent_bytes(); }
   // Sends what is queued as far as the socket takes it at once, then closes. OnClosed follows.
   virtual void Close(const Status& reason) = 0;
   virtual std::uint64_t id() const = 0;  // unique in the process
