@@ -297,7 +297,7 @@ void StoreTier::EndClients(Micros delay, bool announce_stop) {
       delay,
       [this, announce_stop](int index, Done done) {
         if (index == 0 && announce_stop) done = [this, done] { status_page_->AnnounceStop(done); };
-        io(index).Drain(kDrainGrace, std::move(done));
+        io(index).Drain(announce_stop ? rpc::kShutdownGrace : kDrainGrace, std::move(done));
       },
       [this](const Done& done) {
         peer_listener_->Close();
