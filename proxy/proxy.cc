@@ -12,7 +12,7 @@
 namespace coppice::proxy {
 namespace {
 
-constexpr Micros kDrainGrace = 5 * kSecond;
+constexpr Micros kReplacedGrace = 5 * kSecond;
 
 ProxyNode::Options NodeOptions(io::Loop& loop, const ProxyLoop::Settings& settings) {
   ProxyNode::Options options = settings.node;
@@ -78,7 +78,7 @@ rpc::HttpHandler ProxyLoop::Http() {
     condition.hang = settings_.host->hang();
     if (draining_) {
       condition.not_serving = "stopping";
-    } else if (pool().up() == 0) {
+    } else if (!pool().router().AnySpokeLately()) {
       condition.not_serving = "no voter or learner is reached";
     } else if (!ready()) {
       condition.no_quorum = "no voter or learner is ready";
@@ -237,7 +237,8 @@ void Proxy::Shutdown() {
                      if (index == 0 && !replaced) {
                        done = [this, done] { status_page_->AnnounceStop(done); };
                      }
-                     loop(index).Drain(kDrainGrace, std::move(done));
+                     loop(index).Drain(replaced ? kReplacedGrace : rpc::kShutdownGrace,
+                                       std::move(done));
                    });
 }
 

@@ -19,8 +19,9 @@ namespace {
 // Of a slot's buffers between requests; those that only a burst uses keep nothing.
 constexpr std::size_t kKeptBytesMax = 4096;
 constexpr std::uint32_t kKeepingSlots = 1024;
-// An answer that has begun and whose bytes are waited for this long, and for the round trips that
-// its parts may spend in queues, comes no more.
+// An answer that has begun is lost once its connection has been silent for this long, plus some
+// round trips. On a narrow link its parts can queue behind other answers for much longer, and a
+// sender that is alive ends a stalled answer itself (api::Pace).
 constexpr Micros kPartTimeout = 7 * kSecond;
 constexpr int kPartTimeoutRoundTrips = 4;
 // Windows grow until their client holds one in so many bytes of what it may. That leaves room for
@@ -205,7 +206,7 @@ void Backend::Send(const api::Request& request, std::unique_ptr<api::Replier> re
 void Backend::OnFrame(Link& /*link*/, const io::Frame& frame) {
   // A loop that has slept reads its clock only after its first event. Latencies and windows need
   // the time of arrival, which is read once for each packet.
-  if (!std::exchange(in_packet_, frame.followed)) loop_.Refresh();
+  if (!std::exchange(in_packet_, frame.followed)) received_at_ = loop_.Refresh();
   if (frame.type == io::FrameType::kReply) return OnReply(frame);
   if (frame.type == io::FrameType::kHeld) return OnHeld(frame.stream);
   observer_.OnFrame(*this, frame);
@@ -397,9 +398,8 @@ void Backend::ExpireSlot(std::uint32_t index, Time now) {
     // One that nobody takes may wait for ever: its client's deadline ends it. Grant comes next.
     const Incoming& incoming = *slot.incoming;
     if (incoming.arrived.size() > 0) return;
-    if (const Time due = incoming.waiting_since + PartTimeout(); due > now) {
-      return due_.Add(index, due);
-    }
+    const Time due = std::max(incoming.waiting_since, received_at_) + PartTimeout();
+    if (due > now) return due_.Add(index, due);
     SendCancel(index);
     return Lose(index, api::ToStatus(api::EtcdError::kTimeout));
   }

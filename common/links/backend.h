@@ -70,6 +70,8 @@ class Backend final : private Link::Observer {
   // The shortest time that an answer took on this connection; 0 before the first. Unlike the
   // kernel's figure, it includes the way beyond a TCP proxy.
   Micros round_trip() const { return round_trip_; }
+  // When a frame or a part of one last arrived.
+  Time received_at() const { return received_at_; }
 
   // Whether what the request's views point to is kept for Unanswered, or the caller has it.
   enum class Keep : bool { kNo, kYes };
@@ -102,6 +104,7 @@ class Backend final : private Link::Observer {
 
   void OnUp(Link& /*link*/, io::Connection& /*connection*/) override { observer_.OnUp(*this); }
   void OnFrame(Link& link, const io::Frame& frame) override;
+  void OnPartialFrame(Link& /*link*/) override { received_at_ = loop_.Refresh(); }
   void OnDown(Link& /*link*/, const Status& reason) override { Down(reason); }
   void OnFailed(Link& /*link*/, const Status& reason) override { Down(reason); }
   void OnWritable(Link& /*link*/) override { observer_.OnWritable(*this); }
@@ -130,6 +133,7 @@ class Backend final : private Link::Observer {
   std::vector<std::uint32_t> free_;
   std::size_t reads_ = 0;
   Micros round_trip_ = 0;
+  Time received_at_ = 0;
   bool in_packet_ = false;  // the last frame had another behind it
   DueQueue due_;  // the used slots: a request's deadline, or when its answer may have stopped
   std::uint32_t looked_ = 0;  // CancelUnawaited goes on at this slot

@@ -50,6 +50,9 @@ class Link::Impl final : public io::ConnectionHandler, public std::enable_shared
   void OnFrame(io::Connection& /*connection*/, const io::Frame& frame) override {
     if (!stopped) observer.OnFrame(link, frame);
   }
+  void OnPartialFrame(io::Connection& /*connection*/) override {
+    if (!stopped) observer.OnPartialFrame(link);
+  }
   void OnWritable(io::Connection& /*connection*/) override {
     if (!stopped) observer.OnWritable(link);
   }

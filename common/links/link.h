@@ -21,6 +21,7 @@ class Link {
     virtual ~Observer() = default;
     virtual void OnUp(Link& link, io::Connection& connection) = 0;
     virtual void OnFrame(Link& link, const io::Frame& frame) = 0;
+    virtual void OnPartialFrame(Link& /*link*/) {}              // see io::ConnectionHandler
     virtual void OnDown(Link& link, const Status& reason) = 0;  // after OnUp
     // A dial that did not end in OnUp.
     virtual void OnFailed(Link& /*link*/, const Status& /*reason*/) {}

@@ -49,6 +49,7 @@ constexpr std::size_t kSmall = 4U << 10;  // requests and answers that are not c
 constexpr std::size_t kPeerBytesMax = std::size_t{32} << 20;  // of a connection, thus of a proxy
 constexpr Micros kInUseFor = 10 * kSecond;     // after a request: longer than most take
 constexpr std::uint32_t kSlotsMax = 1U << 18;  // streams whose cancellation is heard
+constexpr std::size_t kStatusBytesMax = 1024;  // in flight on a connection without replies
 constexpr MinorVersion kHeldFrameVersion = 5;
 
 void PutError(io::Connection& connection, io::Frame frame, const Status& status,
@@ -99,7 +100,8 @@ struct RequestServer::Sending {
 // One connection, and the requests that came over it.
 struct RequestServer::Peer {
   explicit Peer(std::shared_ptr<Share> share)
-      : account(std::make_shared<Account>(std::move(share))) {}
+      : account(std::make_shared<Account>(share)),
+        writes(std::make_shared<Account>(std::move(share))) {}
   ~Peer();
   Peer(const Peer&) = delete;
   Peer& operator=(const Peer&) = delete;
@@ -111,9 +113,14 @@ struct RequestServer::Peer {
     const std::size_t held = account->held() + connection->unsent_bytes();
     return held + bytes <= account->max() || held <= account->max() / 2;
   }
+  bool HasRoomForWrite(std::size_t bytes) const {
+    return writes->held() + bytes <= writes->max() || writes->held() <= writes->max() / 2;
+  }
 
   io::Connection* connection = nullptr;
   const std::shared_ptr<Account> account;
+  // Counted apart, because on a narrow link the replies to reads keep `account` full.
+  const std::shared_ptr<Account> writes;
   std::unordered_map<std::uint64_t, Sending> sending;
   std::vector<StreamReplier*> waiting;  // for their answer, by the stream's slot; null: none
   std::deque<std::unique_ptr<StreamReplier>> postponed;  // reads that are to be done again
@@ -382,13 +389,14 @@ void RequestServer::HandleRequest(Peer& peer, const io::Frame& frame) {
   api::Request request = RequestOf(peer, frame, envelope);
   request.bytes = bytes;
   loop_.Doing(api::ActivityOf(request));
+  const bool read = api::OnlyReads(request.method, bytes);
   if (bytes.size() > kSmall) {
-    if (!peer.HasRoom(bytes.size())) {
+    if (!(read ? peer.HasRoom(bytes.size()) : peer.HasRoomForWrite(bytes.size()))) {
       return replier->FailNotProposed(api::ToStatus(api::EtcdError::kRequestTooManyRequests));
     }
-    replier->Hold(peer.account, 2 * bytes.size());  // and the command
+    replier->Hold(read ? peer.account : peer.writes, 2 * bytes.size());  // and the command
   }
-  if (api::OnlyReads(request.method, bytes)) ++reads_received_;
+  if (read) ++reads_received_;
   request = replier->Keep(request);
   const trace::Context parent{envelope.trace_high, envelope.trace_low, envelope.span};
   if (tracer_ == nullptr || !parent.has_trace()) return node_.Serve(request, std::move(replier));
@@ -566,7 +574,10 @@ std::size_t RequestServer::TakeMostOutstanding() {
 
 std::size_t RequestServer::outstanding() const {
   std::size_t count = outstanding_;
-  for (const auto& [id, peer] : peers_) count += peer->sending.size();
+  for (const auto& [id, peer] : peers_) {
+    count += peer->sending.size();
+    if (peer->connection->undelivered_bytes() > kStatusBytesMax) ++count;
+  }
   return count;
 }
 

@@ -73,7 +73,9 @@ class RequestServer final : public io::ConnectionHandler {
   // they have watches, or have asked for something in the last 10 s.
   enum class To { kAll, kInUse };
   void Broadcast(io::FrameType type, std::string_view payload, To to = To::kAll);
-  std::size_t outstanding() const;  // requests not answered in full yet
+  // Counts requests that are not answered in full, and connections that are still delivering
+  // replies.
+  std::size_t outstanding() const;
   // The most of them at a time since this was last asked for.
   std::size_t TakeMostOutstanding();
   std::uint64_t answered() const { return received_ - outstanding_; }  // since the start

@@ -94,10 +94,7 @@ io::Connection* Pool::FindConnection(std::uint64_t connection) const {
 
 bool Pool::HasLeader() const {
   for (const auto& [address, entry] : dialer_.entries()) {
-    const replica::NodeState* state = router_.StateOf(entry.id);
-    if (state == nullptr || state->leader == NodeId()) continue;
-    const bool voter = state->role == NodeRole::kVoter;
-    if (router_.Fresh(entry.id) || (voter && router_.SpokeLately(entry.id))) return true;
+    if (router_.FollowsLeader(entry.id)) return true;
   }
   return false;
 }
@@ -272,7 +269,7 @@ void Pool::OnNodeState(Entry& entry, const replica::NodeState& state) {
   discovery_.Heard(loop_.now(), entry.connection, state.registry_version);
   term_ = std::max(term_, state.term);
   diverged_ = diverged_ || (state.alarms & api::kDivergedBit) != 0;
-  const Micros age = state.role == NodeRole::kVoter ? 0 : state.staleness;
+  const Micros age = state.role == NodeRole::kVoter && state.ready ? 0 : state.staleness;
   if (state.leader != NodeId() && age >= 0) {
     leader_seen_at_ = std::max(leader_seen_at_, loop_.now() - age);
   }
@@ -365,6 +362,7 @@ void Pool::Tick() {
   for (auto& [address, entry] : dialer_.entries()) {
     if (io::Connection* connection = entry.backend->connection()) {
       router_.SetRoundTrip(entry.id, connection->round_trip());
+      router_.Received(entry.id, entry.backend->received_at());
     }
   }
   discovery_.Poll(loop_.now(), dialer_);

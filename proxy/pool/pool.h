@@ -101,8 +101,7 @@ class Pool final : public links::Backend::Observer {
   std::optional<BackendId> FindBackend(std::uint64_t connection) const;
 
   const replica::Registry& registry() const { return discovery_.registry(); }
-  // Some backend hears of a leader and said so within 3 election timeouts; if it is a learner, one
-  // of its read rounds was confirmed within them.
+  // Whether Router::FollowsLeader holds for some backend.
   bool HasLeader() const;
   // When a backend last had evidence of a leader; 0: never.
   Time leader_seen_at() const { return leader_seen_at_; }

@@ -11,6 +11,7 @@ namespace coppice::proxy {
 namespace {
 
 constexpr Micros kLateRoundTrips = 3;  // a read at a far backend is not late sooner
+constexpr Micros kKeepAliveLate = 500 * kMillisecond;
 
 // A RangeRequest that counts the first possible key.
 std::string ProbeBytes() {
@@ -53,8 +54,16 @@ void Hedger::AddMetrics(metrics::Registry& registry) {
                                      "Times that an ejected backend passed its probes");
 }
 
+void Hedger::SentKeepAlive(Time now, std::uint32_t slot, BackendId backend) {
+  late_.Add(slot, now + kKeepAliveLate + pool_.router().RoundTrip(backend));
+}
+
 std::optional<BackendId> Hedger::Hedge(Time now, std::uint32_t slot, const Want& want,
                                        Attempt& attempt) {
+  if (want.leader) {  // a keep-alive
+    const std::optional<BackendId> other = pool_.router().Choose(want, attempt.backend);
+    return other == attempt.backend ? std::nullopt : other;
+  }
   const auto postpone = [this, slot](Time until) {
     late_.Add(slot, until);
     return std::nullopt;

@@ -32,6 +32,9 @@ class Hedger {
   void Sent(Time now, std::uint32_t slot, ReadMode mode) {
     late_.Add(slot, now + policy_.Sent(now, mode));
   }
+  // The same for a lease keep-alive. Its hedge reaches the leader through another node, in case the
+  // direct link is congested or cut. It needs no budget, because the lease would be lost.
+  void SentKeepAlive(Time now, std::uint32_t slot, BackendId backend);
   void Remove(std::uint32_t slot) { late_.Remove(slot); }
 
   // Takes out a read that is late, for Hedge.

@@ -238,6 +238,8 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
   trip.sent = {.backend = *backend, .sent_at = now};
   if (++trip.tries > 1) Count(counters_.retried);
   if (trip.may_hedge) hedger_.Sent(now, id.slot, trip.want.mode);
+  if (request->method == api::Method::kLeaseKeepAlive)
+    hedger_.SentKeepAlive(now, id.slot, *backend);
   pool_.Send(*backend, *request,
              std::make_unique<GroupReplier>(*this, id, trip.attempt, *backend, /*hedge=*/false));
   return Routed::kDone;

@@ -65,7 +65,7 @@ class ProxyNode final : public api::Node,
   api::HighWaterMarks& marks() { return term_floor_.marks(); }
   Pool& pool() { return pool_; }
   const Pool& pool() const { return pool_; }
-  bool ready() const { return pool_.router().usable() > 0; }
+  bool ready() const { return pool_.router().AnyReady(); }
   std::size_t waiting() const { return coalescer_.requests(); }
 
  private:

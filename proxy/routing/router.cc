@@ -82,6 +82,10 @@ void Router::Heard(BackendId id, const NodeState& state, Time now) {
   Reorder();
 }
 
+void Router::Received(BackendId id, Time at) {
+  backends_[id].heard_at = std::max(backends_[id].heard_at, at);
+}
+
 void Router::GoingAway(BackendId id) {
   backends_[id].state.draining = true;
   Reorder();
@@ -256,6 +260,26 @@ std::size_t Router::usable() const {
   std::size_t count = 0;
   for (BackendId id = 0; id < backends_.size(); ++id) count += Usable(id) ? 1 : 0;
   return count;
+}
+
+bool Router::FollowsLeader(BackendId id) const {
+  const NodeState& state = backends_[id].state;
+  if (!SpokeLately(id) || state.leader == NodeId()) return false;
+  return Fresh(id) || (state.role == NodeRole::kVoter && state.ready);
+}
+
+bool Router::AnySpokeLately() const {
+  for (BackendId id = 0; id < backends_.size(); ++id) {
+    if (SpokeLately(id)) return true;
+  }
+  return false;
+}
+
+bool Router::AnyReady() const {
+  for (BackendId id = 0; id < backends_.size(); ++id) {
+    if (Usable(id) && SpokeLately(id)) return true;
+  }
+  return false;
 }
 
 bool Router::AnyServesSerializable() const {

@@ -98,6 +98,9 @@ class Router {
   void Up(BackendId id);
   void Down(BackendId id);
   void Heard(BackendId id, const replica::NodeState& state, Time now);
+  // Bytes arrived at that time. On a narrow link the next report queues behind them, so the last
+  // one still counts as current. The backend itself enforces each read's consistency.
+  void Received(BackendId id, Time at);
   void GoingAway(BackendId id);  // kGoAway: drains from now on
   // The network's share of a round trip to it; 0: unknown, taken for near.
   void SetRoundTrip(BackendId id, Micros round_trip);
@@ -165,7 +168,11 @@ class Router {
   // -1 = never confirmed.
   Micros BelievedStaleness(BackendId id) const;
   const replica::NodeState* StateOf(BackendId id) const;  // null before the first
+  // It knows a leader and keeps up with it. A voter that is ready may be slow, but is not stuck.
+  bool FollowsLeader(BackendId id) const;
   std::size_t usable() const;
+  bool AnySpokeLately() const;
+  bool AnyReady() const;  // usable, and spoke lately
   bool AnyServesSerializable() const;
 
  private:
