@@ -45,7 +45,7 @@ bool MayLoad(const MemoryPlan& plan, const MemoryUse& use) {
 std::string DescribeVoterShortage(const MemoryPlan& plan, const MemoryUse& use) {
   return fmt::format(
       "out of memory: {} keys and their history need a --memory-limit of {}, and this voter has "
-      "{}. Raise the limit, or delete keys and compact; then run `alarm disarm`",
+      "{}. Raise the limit, or delete keys and compact",
       use.keys, FormatMiB(plan.LimitFor(use.demand())), FormatMiB(plan.flags.limit));
 }
 

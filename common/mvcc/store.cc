@@ -166,14 +166,15 @@ void StoreImpl::PublishFresh(Time fresh_as_of) {
 // A short command walks over few keys, so it cannot delete many.
 bool StoreImpl::HasMemoryFor(const Command& command, const BatchWriter& batch,
                              bool is_short) const {
-  if (!options_.stops_at_memory_limit) return true;
   // Under an alarm, the command will be refused.
   const auto* const mirror = std::get_if<MirrorOp>(&command);
   const auto* const attach = std::get_if<AttachOp>(&command);
   const bool grows = (NeedsSpace(command) && batch.after().alarms.empty()) ||
                      (mirror != nullptr && !mirror->rows.empty()) ||
                      (attach != nullptr && !attach->rows.empty());
-  if (grows && !MayGrow(options_.memory, memory_)) return false;
+  // A voter goes further than a learner, so that it reaches an alarm that is on its way.
+  const auto has_room = options_.stops_at_memory_limit ? MayGrow : MayLoad;
+  if (grows && !has_room(options_.memory, memory_)) return false;
   if (is_short) return true;
   const std::uint64_t deletable = DeletableKeys(options_.memory, memory_);
   return deletable == UINT64_MAX || batch.KeysOf(command, false, deletable) <= deletable;
@@ -206,10 +207,14 @@ StatusOr<std::size_t> StoreImpl::Execute(const ApplyInput& input, BatchWriter& b
         keys_left -= keys;
       }
       if (!input.may_wait && batch.MustWait(proposed.command, wanted)) break;
-      const bool fits = HasMemoryFor(proposed.command, batch, keys_left != UINT64_MAX);
+      const bool limited = options_.stops_at_memory_limit || input.keeps_memory_limit;
+      const bool fits = !limited || HasMemoryFor(proposed.command, batch, keys_left != UINT64_MAX);
       out_of_memory_.store(!fits, std::memory_order_relaxed);
       if (!fits && passed > 0) break;
-      if (!fits) return MakeStatus(StatusCode::kResourceExhausted, MemoryShortage());
+      if (!fits) {
+        return MakeStatus(Erased() ? StatusCode::kResourceExhausted : StatusCode::kUnavailable,
+                          MemoryShortage());
+      }
       CommandResult ignored;
       batch.Execute(
           proposed, wanted,
@@ -382,7 +387,8 @@ std::string StoreImpl::MemoryShortage() const {
     return out_of_memory_ ? DescribeLearnerShortage(plan, Memory()) : std::string();
   }
   const MemoryUse use = Memory();
-  return plan.Fits(use.demand()) ? std::string() : DescribeVoterShortage(plan, use);
+  return plan.Fits(use.demand()) && !out_of_memory_ ? std::string()
+                                                    : DescribeVoterShortage(plan, use);
 }
 
 std::vector<std::pair<NodeId, AlarmType>> StoreImpl::Alarms() const {

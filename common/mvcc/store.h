@@ -142,6 +142,9 @@ struct ApplyInput {
   // If the entry changes the rules, the engine is flushed before the view is published. That takes
   // long. Only for a single entry, which can be written again after a failed flush.
   bool flush_rules = false;
+  // For voters: a command that does not fit in memory fails, with Unavailable while compacted
+  // versions remain to be erased, and otherwise with ResourceExhausted.
+  bool keeps_memory_limit = false;
 };
 
 // What became of a lease; `lease` as it is now, or was.
@@ -414,8 +417,8 @@ class Store {
   virtual std::uint64_t ValueBytes() const = 0;
   virtual ValueFigures Values() const = 0;
   virtual MemoryUse Memory() const = 0;  // any thread
-  // Empty unless the data is too large for the memory limit, so that a voter must raise NOSPACE or
-  // a learner has stopped applying. Then it says what is needed. Any thread.
+  // Empty unless the data is too large for the memory limit, so that a voter is short of space or
+  // the node has stopped applying. Then it says what is needed. Any thread.
   virtual std::string MemoryShortage() const = 0;
   // For what only a kind of engine can do: checkpoints. Keeps it open; an Install replaces it.
   virtual std::shared_ptr<KvEngine> engine() = 0;

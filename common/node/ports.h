@@ -40,6 +40,10 @@ struct Facts {
   bool joining = false;  // it lacks has_state only because it is new
   bool ready = false;
   bool draining = false;
+  const char* stalled = nullptr;  // why the node makes no progress (ProgressCheck); a literal
+  bool low_on_disk = false;       // of a voter
+  // While compacted rows are being erased, the size of the index before; otherwise 0.
+  std::uint64_t unerased_index_bytes = 0;
   bool attached = false;  // keys and leases belong to an etcd (ADR 0044), or may
   mvcc::AttachMode attach_mode = mvcc::AttachMode::kNone;
   Term term;  // the highest seen
@@ -57,6 +61,7 @@ struct Facts {
   // Before its restart the node may have enforced newer rules than its store has. It serves nothing
   // under these until it reaches its rules floor or completes a ReadIndex round.
   bool rules_in_doubt() const { return !has_state && !joining; }
+  bool serves_hasleader() const { return confirmed && stalled == nullptr; }
   bool has_readable_state() const { return has_state && attach_mode != mvcc::AttachMode::kLoading; }
 };
 using FactsPtr = std::shared_ptr<const Facts>;

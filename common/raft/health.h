@@ -9,6 +9,7 @@ namespace coppice::raft {
 // Condition ranks a voter's storage, best first. The values are sent to peers.
 enum class Condition : std::uint8_t {
   kHealthy,
+  kLowOnDisk,     // but it still has room for writes
   kShortOfSpace,  // on disk or in memory
   kStuck,         // it cannot apply entries
   kOutOfSpace,    // it cannot apply entries, for lack of disk space or memory

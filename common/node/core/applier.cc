@@ -73,10 +73,17 @@ void Applier::Resume(Time now, const Log& log, std::vector<Applied>& applied) {
 }
 
 void Applier::Restart(Index applied, Term term) {
-  COPPICE_CHECK(!lent() && applied >= given_, "nothing is taken back");
-  batches_.clear();
-  waiting_bytes_ = 0;
-  applied_ = queued_ = given_ = applied;
+  COPPICE_CHECK(!lent() && applied >= applied_, "nothing is taken back");
+  while (!batches_.empty() && batches_.front().entries.back()->index() <= applied) {
+    waiting_bytes_ -= batches_.front().bytes;
+    batches_.pop_front();
+  }
+  if (!batches_.empty()) {
+    batches_.front().done = applied + 1 - batches_.front().entries.front()->index();
+  }
+  applied_ = applied;
+  queued_ = std::max(queued_, applied);
+  given_ = std::max(given_, applied);
   applied_term_ = term;
   retry_at_ = 0;
   stalled_since_.reset();
@@ -189,6 +196,7 @@ mvcc::ApplyInput Applier::InputOf(const Batch& batch, const Log& log) const {
   std::tie(input.wanted_first, input.wanted_last) = log.Awaited();
   input.result_bytes_max = kBatchResultBytes;
   input.rows_max = kBatchRows;
+  input.keeps_memory_limit = keeps_memory_limit_;
   return input;
 }
 

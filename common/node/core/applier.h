@@ -58,9 +58,10 @@ class Applier {
   // unless something waits before them.
   void Apply(Time now, std::span<const EntryPtr> committed, const Log& log,
              std::vector<Applied>& applied);
-  // The state is that after this entry now, from another node. What waited is part of it. Not while
-  // lent().
+  // The state is that after this entry now, from another node. Later entries that wait are kept.
+  // Not while lent().
   void Restart(Index applied, Term term);
+  void KeepMemoryLimit(bool keep) { keeps_memory_limit_ = keep; }  // as in mvcc::ApplyInput
   Time NextDeadline() const;
   // Ends the worker, and with it what it applies: the store's writing side is here again.
   void Stop() { worker_.reset(); }
@@ -78,6 +79,8 @@ class Applier {
   bool lent() const { return work_ != nullptr; }
   // Nothing can be applied for now. A stall alone, while it is short, is not that.
   bool stuck() const { return !stuck_reason_.ok(); }
+  // It is stuck on an error, and does not merely wait for the store's background work.
+  bool failing() const { return stuck() && !stalled_since_; }
   // All that was committed is applied.
   bool caught_up() const { return applied_ == given_; }
   // So much waits that a part of it is in the log alone.
@@ -129,6 +132,7 @@ class Applier {
   Time retry_at_ = 0;  // of the first one
   std::optional<Time> stalled_since_;
   Status stuck_reason_;
+  bool keeps_memory_limit_ = false;
   std::shared_ptr<Work> work_;
   std::size_t turn_entries_ = 0;                   // applied in this turn
   std::unique_ptr<process::Host::Worker> worker_;  // dies before what it works on

@@ -63,11 +63,12 @@ void StoreUpkeep::Stop() {
 void StoreUpkeep::Step(Time now, Index applied, bool lent) {
   lent_ = lent;
   const bool urgent =
-      defragment_ || (!lent && !store_.Erased() && !store_.MemoryShortage().empty());
+      defragment_ || (!lent && !store_.Erased() && (hurry_ || !store_.MemoryShortage().empty()));
   hasher_.Step(now, erasing_awaited_ || urgent);
   if (!lent) {
     if (store_.TrimValues()) turns_.Now();
-    if (urgent && store_.CollectGarbage()) turns_.Now();  // without ErasePace's pauses
+    // Without ErasePace's pauses.
+    for (int i = 0; urgent && i < kEraseSlices && store_.CollectGarbage(); ++i) turns_.Now();
     EraseRows(now);
   }
   const bool defragment =

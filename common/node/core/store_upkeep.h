@@ -37,6 +37,8 @@ class StoreUpkeep {
   void Step(Time now, Index applied, bool lent);
   // Flushes without waiting for the interval, until entry `index` is on disk.
   void FlushThrough(Index index) { flush_through_ = index; }
+  // While set, compacted rows are erased without pauses.
+  void Hurry(bool hurry) { hurry_ = hurry; }
   Time NextDeadline() const;
   std::optional<Status> TakeDefragmented() { return std::exchange(defragmented_, std::nullopt); }
   bool TakeErased() { return std::exchange(erased_, false); }
@@ -61,6 +63,7 @@ class StoreUpkeep {
   bool lent_ = false;  // as of the last Step; who has it says when it is back
   bool erasing_awaited_ = false;
   bool erased_ = false;
+  bool hurry_ = false;
   Time last_flush_ = 0;
   Micros interval_ = 0;  // until the next
   Index flush_through_;

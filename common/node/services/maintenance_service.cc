@@ -97,6 +97,8 @@ void MaintenanceService::ReportStatus(const api::Request& /*request*/,
   if (facts.leader == NodeId()) response.add_errors("etcdserver: no leader");
   if (!facts.has_state) response.add_errors(std::string(MessageOf(NoStateYet())));
   for (const auto& [member, type] : facts.alarms) response.add_errors(AlarmText(member, type));
+  if (facts.stalled != nullptr) response.add_errors(facts.stalled);
+  if (facts.low_on_disk) response.add_errors("this voter is low on disk space");
   if (std::string shortage = state_.store().MemoryShortage(); !shortage.empty()) {
     response.add_errors(std::move(shortage));
   }
