@@ -47,6 +47,7 @@ void LogTail::Start(Index index, Term term) {
 }
 
 void LogTail::Step(Time now, Input input, Output& output) {
+  failing_ = input.failing;
   if (input.round_confirmed != 0) {
     heard_at_ = now;
     Take(now, TailSink::RoundCompleted{input.round_confirmed}, output);
@@ -169,11 +170,18 @@ void LogTail::TellCandidates(Time now, Output& output) {
 }
 
 node::Log::Takes LogTail::TakesState(Index index, Term /*term*/) const {
-  return sink_.wants_snapshot() && index > sink_.last_index() ? Takes::kNow : Takes::kNever;
+  return (sink_.wants_snapshot() || failing_) && index > sink_.last_index() ? Takes::kNow
+                                                                            : Takes::kNever;
 }
 
 void LogTail::StateTaken(Index index, Term term) {
+  // A subscription that is still open is at an older entry, and has used up its credit.
+  Arrive(TailSink::Input(TailSink::ConnectionLost{current_}));
   Arrive(TailSink::Input(TailSink::SnapshotInstalled{index, term, 0}));
+}
+
+void LogTail::SkippedTo(Index index) {
+  Arrive(TailSink::Input(TailSink::Applied{index}));
 }
 
 node::Log::Standing LogTail::standing() const {

@@ -56,6 +56,7 @@ class LogTail final : public node::Log, public links::Link::Observer {
   Standing standing() const override;
   Takes TakesState(Index index, Term term) const override;
   void StateTaken(Index index, Term term) override;
+  void SkippedTo(Index index) override;
   std::vector<api::Url> Neighbors() const override { return options_.upstreams; }
   bool HasWay() const override { return current_ != 0; }
   replica::Registration Own() const override;
@@ -102,6 +103,7 @@ class LogTail final : public node::Log, public links::Link::Observer {
   std::map<std::uint64_t, std::unique_ptr<links::Link>> links_;
   std::uint64_t current_ = 0;          // the upstream's link; 0: none
   std::deque<SentRound> sent_rounds_;  // there
+  bool failing_ = false;               // Input::failing
   Time heard_at_ = 0;
   Time other_history_at_ = 0;
   std::pair<NodeId, Term> told_leader_;  // to subscribers

@@ -14,42 +14,48 @@ constexpr int kLeaderlessTimeouts = 3;
 
 }  // namespace
 
-void LeaderMonitor::Update(bool has_leader, Time last_seen) {
-  if (std::exchange(has_leader_, has_leader) == has_leader) return;
-  CancelTimer();
-  if (has_leader || calls_.empty() || COPPICE_MUTANT(kKeepLeaderlessStream)) return;
-  if (COPPICE_MUTANT(kEndStreamAtElection)) return EndCalls();
+void LeaderMonitor::Update(bool has_leader, Time last_seen, bool stalled) {
+  UpdateGroup(keep_alives_, has_leader, last_seen);
+  UpdateGroup(others_, has_leader && !stalled, has_leader ? kNever : last_seen);
+}
+
+void LeaderMonitor::UpdateGroup(Group& group, bool has_leader, Time last_seen) {
+  if (std::exchange(group.has_leader, has_leader) == has_leader) return;
+  CancelTimer(group);
+  if (has_leader || group.calls.empty() || COPPICE_MUTANT(kKeepLeaderlessStream)) return;
+  if (COPPICE_MUTANT(kEndStreamAtElection)) return EndCalls(group);
   const Time now = loop_.Refresh();
   const Time overdue = std::min(last_seen, now) + kLeaderlessTimeouts * election_timeout_;
   // Old evidence may only mean that this process was paused, so it gets time to hear the leader.
-  timer_ = loop_.RunAt(std::max(overdue, now + election_timeout_ / 2), [this] {
-    timer_ = 0;
-    EndCalls();
+  group.timer = loop_.RunAt(std::max(overdue, now + election_timeout_ / 2), [&group] {
+    group.timer = 0;
+    EndCalls(group);
   });
 }
 
-bool LeaderMonitor::Add(rpc::Call& call) {
+bool LeaderMonitor::Add(rpc::Call& call, bool keep_alive) {
+  Group& group = keep_alive ? keep_alives_ : others_;
   if (!call.metadata().has_leader) return true;
-  if (!has_leader_) {
+  if (!group.has_leader) {
     call.Finish(ToStatus(EtcdError::kNoLeader));
     return false;
   }
-  calls_.emplace(&call, ++added_);
+  group.calls.emplace(&call, ++added_);
   return true;
 }
 
 // Calls end in their order of arrival, which keeps simulations deterministic.
-void LeaderMonitor::EndCalls() {
+void LeaderMonitor::EndCalls(Group& group) {
   std::map<std::uint64_t, rpc::Call*> ordered;
-  for (const auto& [call, number] : calls_) ordered.emplace(number, call);
+  for (const auto& [call, number] : group.calls) ordered.emplace(number, call);
   const Status status = ToStatus(EtcdError::kNoLeader);
   for (const auto& [number, call] : ordered) {
-    if (calls_.erase(call) > 0) call->Finish(status);
+    if (group.calls.erase(call) > 0) call->Finish(status);
   }
 }
 
-void LeaderMonitor::CancelTimer() {
-  if (timer_ != 0) loop_.Cancel(std::exchange(timer_, 0));
+void LeaderMonitor::CancelTimer(Group& group) {
+  if (group.timer != 0) loop_.Cancel(std::exchange(group.timer, 0));
 }
 
 Status StreamStatusOf(const Status& status) {

@@ -12,7 +12,9 @@ coppice_library(node
     core/facts_board.cc
     core/idle_trim.cc
     core/peer_admission.cc
+    core/progress_check.cc
     core/replica_core.cc
+    core/snapshot_planner.cc
     core/snapshot_sources.cc
     core/status_publisher.cc
     core/store_upkeep.cc
@@ -65,6 +67,7 @@ coppice_test(node_test
     core/erase_pace_test.cc
     core/idle_trim_test.cc
     core/peer_admission_test.cc
+    core/progress_check_test.cc
     core/replica_core_test.cc
     core/rules_durability_test.cc
     core/snapshot_sources_test.cc

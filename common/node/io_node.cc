@@ -62,7 +62,7 @@ IoNode::IoNode(io::Loop& loop, const Options& options, mvcc::Store& store, CoreP
 
 void IoNode::Serve(const api::Request& request, std::unique_ptr<api::Replier> replier) {
   if (state_.authenticator().Intercept(request, replier)) return;
-  if (request.consistency.require_leader && !state_.facts()->confirmed) {
+  if (request.consistency.require_leader && !state_.facts()->serves_hasleader()) {
     return replier->Fail(api::ToStatus(api::EtcdError::kNoLeader));
   }
   if (!state_.facts()->has_state && NeedsState(request.method, *state_.facts())) {

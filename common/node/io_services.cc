@@ -68,6 +68,7 @@ bool SayTheSame(const Facts& a, const Facts& b) {
 IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mvcc::Store& store,
                        CorePort& core, metrics::Registry& metrics)
     : loop_(loop),
+      host_(*settings.host),
       index_(index),
       store_(store),
       metrics_(metrics),
@@ -88,9 +89,7 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
                  watches_.edge(),
                  metrics_,
                  meter_,
-                 [this, host = settings.host] {
-                   return facts_->ready && !facts_->draining && host->hang().empty();
-                 },
+                 [this] { return facts_->ready && !facts_->draining && host_.hang().empty(); },
                  settings.host->MakeOffload(loop, "json")},
                 metrics),
       grant_(settings.tuning.read_grant) {
@@ -150,9 +149,7 @@ void IoServices::FactsChanged(const FactsPtr& facts) {
   }
   node_.FactsChanged(facts);
   watches_.SetFacts(facts);
-  // A learner reports the loss only after three election timeouts without a ReadIndex round.
-  frontend_.leader().Update(facts->confirmed, facts->learner ? 0 : kNever);
-  frontend_.health().Update();
+  UpdateHealth();
   UpdateFigures();  // whoever sees that it is ready finds them
   if (!news || requests_.connections() == 0) return;
   requests_.Broadcast(io::FrameType::kNodeState, StateBytes());
@@ -170,10 +167,18 @@ void IoServices::UpdateFigures() {
   if (facts_->ready) figures_.ready.store(true, std::memory_order_release);
 }
 
+// The hung thread may be the core loop, so the facts cannot tell of a hang.
+void IoServices::UpdateHealth() {
+  // A learner reports the loss only after three election timeouts without a ReadIndex round.
+  frontend_.leader().Update(facts_->confirmed, facts_->learner ? 0 : kNever,
+                            facts_->stalled != nullptr || !host_.hang().empty());
+  frontend_.health().Update();
+}
+
 void IoServices::Tick() {
   timer_ = loop_.RunAt(loop_.now() + kStateInterval, [this] { Tick(); });
   UpdateGrant();
-  frontend_.health().Update();
+  UpdateHealth();
   if (requests_.connections() > 0) {
     const bool all = ++ticks_ % kUnusedEvery == 0;
     requests_.Broadcast(io::FrameType::kNodeState, StateBytes(),

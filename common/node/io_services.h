@@ -105,6 +105,7 @@ class IoServices final : public IoPort {
 
  private:
   void Tick();
+  void UpdateHealth();
   void UpdateFigures();
   void UpdateGrant();
   Micros TakeIdle(Micros length);
@@ -113,6 +114,7 @@ class IoServices final : public IoPort {
   void Greet(io::Connection& connection);
 
   io::Loop& loop_;
+  const process::Host& host_;
   const int index_;
   mvcc::Store& store_;
   FactsPtr facts_ = std::make_shared<const Facts>();

@@ -39,6 +39,7 @@ ReplicaCore::Options CoreOptions(const process::Runtime& runtime, const StoreTie
   core.peers = {std::move(gate),
                 process::IsPeerPortUnprotected(options.flags, options.listen_peer_urls)};
   core.tracing = core.apply.tracing = tracing;
+  core.memory = options.flags.memory;
   core.reopen = std::move(reopen);
   return core;
 }
@@ -131,7 +132,7 @@ rpc::HttpHandler StoreTier::Http() {
     api::Condition condition = core_.board().condition();
     condition.hang = runtime_.host().hang();
     condition.memory = store_->MemoryShortage();
-    if (options_.hello.role == NodeRole::kLearner && !condition.memory.empty()) {
+    if (condition.stalled && !condition.memory.empty()) {
       condition.not_serving = condition.memory;
     }
     // Whoever sees that it is ready finds its gauges, which another loop writes.

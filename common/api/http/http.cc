@@ -58,6 +58,7 @@ std::string WhyUnhealthy(const Condition& condition, std::string_view query) {
     return fmt::format("ALARM {}{}", name, by_memory ? ": " + condition.memory : "");
   }
   if (Has(query, "serializable", "true")) return "";
+  if (condition.stalled) return condition.not_serving;
   return condition.has_leader ? condition.no_quorum : "RAFT NO LEADER";
 }
 

@@ -28,6 +28,7 @@ struct Condition {
   std::string not_serving = {};  // why clients should go elsewhere, the quorum apart
   std::string hang = {};         // which thread is hung; fails every endpoint
   std::string memory = {};       // what this node lacks, if the data is too large for its limit
+  bool stalled = false;          // it makes no progress, and `not_serving` says why
 };
 
 // Where the answers come from; called on the loop that serves the request.
@@ -37,8 +38,8 @@ struct HttpSources {
 };
 
 // Answers plain HTTP on the client port and the metrics port as etcd does:
-// - /health: JSON. 503 with an alarm (`exclude=NOSPACE`, repeatable) or without a leader
-//   (`serializable=true`: that is no reason, as a restart would not mend it).
+// - /health: JSON. 503 with an alarm (`exclude=NOSPACE`, repeatable) or without a leader or
+//   progress (`serializable=true` ignores these two, as a restart would not fix them).
 // - /livez, /readyz: text, of checks that are paths below them too (/readyz/linearizable_read).
 //   `exclude=CHECK`, repeatable; `verbose` lists them.
 // - /version, /metrics. Anything else is 404.

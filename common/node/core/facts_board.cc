@@ -16,7 +16,9 @@ bool Same(const Facts& a, const Facts& b) {
          a.alarms == b.alarms && a.parent == b.parent && a.known_commit == b.known_commit &&
          a.cluster_id == b.cluster_id && a.has_state == b.has_state && a.version == b.version &&
          a.joining == b.joining && a.read_leases == b.read_leases && a.attached == b.attached &&
-         a.attach_mode == b.attach_mode && a.members != nullptr;
+         a.attach_mode == b.attach_mode && a.stalled == b.stalled &&
+         a.low_on_disk == b.low_on_disk && a.unerased_index_bytes == b.unerased_index_bytes &&
+         a.members != nullptr;
 }
 
 }  // namespace
@@ -70,9 +72,11 @@ bool FactsBoard::Set(Facts next) {
   facts_ = std::make_shared<const Facts>(std::move(next));
   if (same) return false;
   ready_.store(facts_->ready, std::memory_order_relaxed);
+  stalled_.store(facts_->stalled, std::memory_order_relaxed);
   readable_.store(facts_->has_readable_state(), std::memory_order_relaxed);
   draining_.store(facts_->draining, std::memory_order_relaxed);
-  has_leader_.store(facts_->leader != NodeId() && facts_->confirmed, std::memory_order_relaxed);
+  has_leader_.store(facts_->leader != NodeId() && facts_->serves_hasleader(),
+                    std::memory_order_relaxed);
   is_leader_.store(facts_->is_leader, std::memory_order_relaxed);
   term_.store(facts_->term.value(), std::memory_order_relaxed);
   alarms_.store(AlarmBitsOf(*facts_), std::memory_order_relaxed);
@@ -90,8 +94,9 @@ api::Condition FactsBoard::condition() const {
     return condition;
   }
   if (ready_.load(std::memory_order_relaxed)) return condition;
-  if (stuck_.load(std::memory_order_relaxed)) {
-    condition.not_serving = "what is committed cannot be applied: the log says why";
+  if (const char* const stalled = stalled_.load(std::memory_order_relaxed)) {
+    condition.stalled = true;
+    condition.not_serving = condition.no_quorum = stalled;
   } else if (!condition.has_leader) {
     condition.no_quorum = "no leader";
   } else if (cut_off == nullptr) {

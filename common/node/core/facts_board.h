@@ -30,7 +30,6 @@ class FactsBoard {
   void SetMembership(const replica::MembershipPtr& membership) { membership_ = membership; }
   // True if there is something new, which io loops are to be told.
   bool Set(Facts next);
-  void SetStuck(bool stuck) { stuck_.store(stuck, std::memory_order_relaxed); }
   // Why this voter cannot use the leader, as a string literal; null: it can.
   void SetCutOff(const char* why) { cut_off_.store(why, std::memory_order_relaxed); }
   bool cut_off() const { return cut_off_.load(std::memory_order_relaxed) != nullptr; }
@@ -58,7 +57,7 @@ class FactsBoard {
   std::atomic<bool> ready_{false};
   std::atomic<bool> readable_{false};
   std::atomic<bool> draining_{false};
-  std::atomic<bool> stuck_{false};
+  std::atomic<const char*> stalled_{nullptr};
   std::atomic<const char*> cut_off_{nullptr};
   std::atomic<bool> has_leader_{false};
   std::atomic<bool> is_leader_{false};

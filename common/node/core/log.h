@@ -49,6 +49,7 @@ class Log {
     Time round_confirmed = 0;       // when the newest such round had left; 0: none
     bool registry_changed = false;  // since the last step
     bool stuck = false;             // the store cannot take what is committed
+    bool failing = false;           // and not only because it stalls (Applier::failing)
     bool behind = false;    // so much waits for the store that a part of it is in the log alone
     bool keep_log = false;  // some node is too old to install a snapshot
   };
@@ -84,6 +85,10 @@ class Log {
     Index last{};           // of a voter's log, with everything that its steps have accepted
     Index newest_change{};  // no later entry of a voter's log changes the read lease prefixes
     bool attached = false;  // Facts::attached, as far as a voter's flags and log tell
+    bool log_full = false;  // a voter waits for space to write its log
+    bool low_on_disk = false;
+    bool keeps_memory_limit = true;  // false: the cluster depends on this voter to apply entries
+    Index flush_through{};           // a flush of the store up to here would let the log shrink
   };
   virtual Standing standing() const = 0;
   // Signs of life can be sent towards the leader, or this node is it.
@@ -97,6 +102,8 @@ class Log {
   virtual Takes TakesState(Index /*index*/, Term /*term*/) const { return Takes::kNever; }
   // It has: kNow was the answer in this turn. The log goes on after it.
   virtual void StateTaken(Index /*index*/, Term /*term*/) {}
+  // A snapshot has replaced entries that the log has given out already. The log stays as it is.
+  virtual void SkippedTo(Index /*index*/) {}
   // Other nodes that have a store, for as long as the registry knows none.
   virtual std::vector<api::Url> Neighbors() const { return {}; }
 

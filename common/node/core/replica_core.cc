@@ -11,7 +11,6 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/mutant.h"
-#include "common/node/core/snapshot_sources.h"
 #include "common/node/tracing/node_tracing.h"
 
 namespace coppice::node {
@@ -211,7 +210,8 @@ void ReplicaCore::OnTurn(Time now) {
   TellFacts(now);
   TrimIfIdle(now);
   if (status_.had_round()) applier_.LowerFloor();
-  upkeep_.FlushThrough(applier_.floor());
+  upkeep_.FlushThrough(std::max(applier_.floor(), log_->standing().flush_through));
+  upkeep_.Hurry((!board_.facts().ready && !applier_.caught_up()) || board_.facts().low_on_disk);
   upkeep_.Step(now, applied(), applier_.lent());
   turns_.At(NextDeadline());
 }
@@ -224,33 +224,17 @@ void ReplicaCore::TakeArrived(Time now) {
   read_leases_.BeginTurn(now, std::move(arrived.read_leases));
 }
 
-// A node whose log ends before the others' begin takes over the state of one of them.
 void ReplicaCore::StepCatchUp(Time now) {
   const std::optional<Index> needed = std::exchange(from_log_.needs_state, std::nullopt);
-  if (catch_up_ == nullptr) return;
-  catch_up_->Step(now);
-  if (needed && !catch_up_->busy()) {
-    const std::vector<api::Url> sources = SnapshotSources(
-        registry().nodes(), log_->Own(), log_->standing().leader, log_->Neighbors());
-    catch_up_->Want(now, sources, std::max(*needed, applier_.given() + 1));
-  }
-  if (catch_up_->fetched() == nullptr) return;
-  const Log::Takes takes = TakesFetched();
-  if (takes == Log::Takes::kNever) catch_up_->Drop();
-  if (takes != Log::Takes::kNow || applier_.lent()) return;
+  if (catch_up_ == nullptr || !snapshots_.Step(now, needed, *log_, *catch_up_)) return;
   if (catch_up_->fetched()->state == nullptr) return options_.reopen();
   TakeState(now);
 }
 
-Log::Takes ReplicaCore::TakesFetched() const {
-  const StateFetcher::Fetched* const fetched = catch_up_->fetched();
-  if (fetched == nullptr || fetched->applied <= applier_.given()) return Log::Takes::kNever;
-  return log_->TakesState(fetched->applied, fetched->term);
-}
-
 // The next start sees what a crash in TakeState leaves. The log must not move on after this.
 Status ReplicaCore::MoveToSnapshot() {
-  return TakesFetched() == Log::Takes::kNow ? catch_up_->Move().status() : OkStatus();
+  if (snapshots_.Takes(*log_, *catch_up_) != Log::Takes::kNow) return OkStatus();
+  return catch_up_->Move(snapshots_.KeepsLog(*catch_up_)).status();
 }
 
 // Puts what was fetched in the place of this node's state, under its readers. A crash on the way is
@@ -258,7 +242,8 @@ Status ReplicaCore::MoveToSnapshot() {
 void ReplicaCore::TakeState(Time now) {
   const Index index = catch_up_->fetched()->applied;
   const Term term = catch_up_->fetched()->term;
-  StatusOr<std::unique_ptr<mvcc::Generation>> state = catch_up_->Move();
+  const bool keeps_log = snapshots_.KeepsLog(*catch_up_);
+  StatusOr<std::unique_ptr<mvcc::Generation>> state = catch_up_->Move(keeps_log);
   if (!state.ok()) {
     EndProcessIfInDoubt(runtime_.host(), state.status());
     COPPICE_LOG(kError, "cannot install the snapshot: {}; trying again", MessageOf(state.status()));
@@ -274,8 +259,12 @@ void ReplicaCore::TakeState(Time now) {
   admission_.Applied(index, machine_.rules().get());
   read_leases_.FollowList();
   applier_.Restart(index, term);
-  log_->StateTaken(index, term);
-  tail_.Add(TailSource::Restarted{index, term});
+  if (keeps_log) {
+    log_->SkippedTo(index);
+  } else {
+    log_->StateTaken(index, term);
+    tail_.Add(TailSource::Restarted{index, term});
+  }
   to_gate_.emplace_back(ReadGate::Applied{index});
   TellRegistry(std::make_shared<const replica::RegistryChanges>(registry().Contents()));
   to_log_.registry_changed = true;
@@ -300,9 +289,11 @@ void ReplicaCore::StepLog(Time now) {
   StepSessions(now);
   to_log_.keep_log = board_.cluster_version() < kLeasesVersion;
   to_log_.stuck = applier_.stuck();
+  to_log_.failing = applier_.failing();
   to_log_.behind = applier_.behind();
   read_leases_.BeforeLog(now, *log_, LeaseProgress(), to_log_);
   log_->Step(now, std::exchange(to_log_, {}), from_log_);
+  applier_.KeepMemoryLimit(log_->standing().keeps_memory_limit);
   read_leases_.AfterLog(now, *log_, from_log_);
   if (std::exchange(from_log_.way_changed, false)) {
     enrollment_.WayChanged(now, *log_);

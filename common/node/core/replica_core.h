@@ -15,6 +15,7 @@
 #include "common/node/core/idle_trim.h"
 #include "common/node/core/log.h"
 #include "common/node/core/peer_admission.h"
+#include "common/node/core/snapshot_planner.h"
 #include "common/node/core/status_publisher.h"
 #include "common/node/core/store_upkeep.h"
 #include "common/node/core/tail_server.h"
@@ -42,6 +43,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
     Applier::Options apply;
     StoreUpkeep::Options upkeep;
     PeerAdmission::Options peers{};
+    MemoryPlan memory{};  // the store's
     NodeTracing* tracing = nullptr;
     // Called in each turn while a fetched snapshot waits that does not fit in memory beside the
     // store. The owner is to stop the node, call MoveToSnapshot, and open it again.
@@ -97,7 +99,6 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void OnTurn(Time now) override;
   void TakeArrived(Time now);
   void StepCatchUp(Time now);
-  Log::Takes TakesFetched() const;
   void TakeState(Time now);
   bool HasWork() const;
   void StepLog(Time now);
@@ -130,6 +131,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   Revision published_ = 0;  // the newest revision that a batch added
   Applier applier_;
   StoreUpkeep upkeep_;
+  SnapshotPlanner snapshots_{options_.memory, machine_, applier_};
   replica::ReadGate gate_;
   TailServer tail_;
   ReadLeases read_leases_;

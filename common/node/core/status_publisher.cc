@@ -9,6 +9,7 @@ namespace coppice::node {
 namespace {
 
 constexpr Micros kTellCommit = 50 * kMillisecond;  // how far a learner is behind is told so often
+constexpr Micros kRoundUnapplied = 5 * kSecond;    // longer than any round takes
 constexpr int kCutOffElectionTimeouts = 3;
 constexpr Micros kCutOffMin = 2 * kSecond;  // leaves time to repeat a lost ReadIndex round
 
@@ -71,17 +72,52 @@ void StatusPublisher::CheckRefusal() {
   refusal_ = std::move(refusal);
 }
 
+bool StatusPublisher::HasLeader(const Log::Standing& standing) const {
+  return options_.learner ? from_.gate.confirmed() : standing.leader != NodeId();
+}
+
+const char* StatusPublisher::CheckProgress(Time now, const Log::Standing& standing,
+                                           bool needs_snapshot) {
+  const Applier& applier = from_.applier;
+  // A node that is sent no entries learns of them from its ReadIndex rounds.
+  const bool behind = std::max(standing.commit, standing.last) > applier.applied() ||
+                      from_.gate.last_confirmed() > from_.gate.fresh_as_of() + kRoundUnapplied;
+  // The hang detector watches a long command on the worker thread.
+  const bool working = applier.lent() && !applier.stuck();
+  const char* const stalled =
+      progress_.Step(now, {.applied = applier.applied(),
+                           .pending = behind && !working && HasLeader(standing),
+                           .needs_snapshot = needs_snapshot,
+                           .apply_fails = applier.failing(),
+                           .log_full = standing.log_full});
+  if (stalled == board_.facts().stalled) return stalled;
+  if (stalled != nullptr) {
+    COPPICE_LOG(kWarn, "refusing calls that require a leader: {}", stalled);
+  } else {
+    COPPICE_LOG(kInfo, "this node is making progress again");
+  }
+  return stalled;
+}
+
+std::uint64_t StatusPublisher::UnerasedIndexBytes() const {
+  const std::uint64_t told = board_.facts().unerased_index_bytes;
+  if (from_.applier.lent()) return told;
+  if (from_.machine.store().Erased()) return 0;
+  return told != 0 ? told : from_.machine.store().Memory().index;
+}
+
 bool StatusPublisher::Update(Time now, const Log& log, bool needs_snapshot) {
   if (state_changed_) CheckRefusal();
-  board_.SetStuck(from_.applier.stuck());
   const CutOff cut_off = NextCutOff(log);
   board_.SetCutOff(now >= cut_off.at ? cut_off.why : nullptr);
   const Log::Standing standing = log.standing();
   board_.SetCommit(std::max(standing.commit, from_.applier.applied()));
   const Facts& told = board_.facts();
   const Term term = std::max(standing.term, from_.applier.applied_term());
-  const bool confirmed = options_.learner ? from_.gate.confirmed() : standing.leader != NodeId();
-  const bool ready = !needs_snapshot && IsReady(now, standing.leader);
+  const char* const stalled = CheckProgress(now, standing, needs_snapshot);
+  const std::uint64_t unerased = UnerasedIndexBytes();
+  const bool confirmed = HasLeader(standing);
+  const bool ready = stalled == nullptr && !needs_snapshot && IsReady(now, standing.leader);
   // Its own registration shows, even after a restart without a quorum, that it has caught up once.
   caught_up_once_ = caught_up_once_ || had_round_ || IsRegistered();
   const bool has_state = caught_up_once_ && !RulesInDoubt();
@@ -90,7 +126,9 @@ bool StatusPublisher::Update(Time now, const Log& log, bool needs_snapshot) {
   if (!state_changed_ && now < NextDeadline(log) && told.leader == standing.leader &&
       told.is_leader == standing.leads && told.term == term && told.confirmed == confirmed &&
       told.ready == ready && told.has_state == has_state && told.joining == joining &&
-      told.read_leases == from_.read_leases.board() && told.attached == attached) {
+      told.read_leases == from_.read_leases.board() && told.attached == attached &&
+      told.stalled == stalled && told.low_on_disk == standing.low_on_disk &&
+      told.unerased_index_bytes == unerased) {
     return false;  // most often only the commit index has moved
   }
   Facts next = told;
@@ -102,6 +140,9 @@ bool StatusPublisher::Update(Time now, const Log& log, bool needs_snapshot) {
   next.term = term;
   next.confirmed = confirmed;
   next.ready = ready;
+  next.stalled = stalled;
+  next.low_on_disk = standing.low_on_disk;
+  next.unerased_index_bytes = unerased;
   next.has_state = has_state;
   next.joining = joining;
   next.attached = attached;

@@ -8,6 +8,7 @@
 #include "common/node/core/enrollment.h"
 #include "common/node/core/facts_board.h"
 #include "common/node/core/log.h"
+#include "common/node/core/progress_check.h"
 #include "common/node/read_lease/read_leases.h"
 #include "common/process/host.h"
 #include "common/replica/read/read_gate.h"
@@ -68,6 +69,9 @@ class StatusPublisher {
   bool IsRegistered() const { return from_.machine.registry().Find(options_.self) != nullptr; }
   bool RulesInDoubt() const { return !had_round_ && from_.applier.applied() < start_floor_; }
   void CheckRefusal();
+  const char* CheckProgress(Time now, const Log::Standing& standing, bool needs_snapshot);
+  bool HasLeader(const Log::Standing& standing) const;
+  std::uint64_t UnerasedIndexBytes() const;
 
   const Options& options_;
   const Sources from_;
@@ -80,6 +84,7 @@ class StatusPublisher {
   bool caught_up_once_ = options_.from_snapshot;
   std::string refusal_;  // why the registry refuses this learner, if it does
   Time told_at_ = 0;
+  ProgressCheck progress_;
   std::map<int, Time> forwarding_down_;  // since when, by I/O loop
 };
 

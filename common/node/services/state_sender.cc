@@ -1,5 +1,7 @@
 #include "common/node/services/state_sender.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 #include <utility>
@@ -22,6 +24,17 @@ constexpr Micros kIdle = 5 * kSecond;   // of one whose place another wants
 // before nobody has the old one any more (CatchUp).
 constexpr Micros kReplacedKept = 1 * kSecond;
 
+// The receiver indexes every row, also the compacted ones that are not erased yet.
+Status CheckSnapshotFits(const mvcc::Store& store, const Facts& facts,
+                         std::uint64_t index_bytes_max) {
+  MemoryDemand demand = store.Memory().demand();
+  demand.index = std::max(demand.index, facts.unerased_index_bytes);
+  if (index_bytes_max == 0 || demand.index <= index_bytes_max) return OkStatus();
+  return MakeStatus(StatusCode::kResourceExhausted,
+                    fmt::format("out of memory: its snapshot needs a --memory-limit of {}",
+                                FormatMiB(MemoryPlan().LimitFor(demand))));
+}
+
 }  // namespace
 
 StateSender::~StateSender() {
@@ -39,6 +52,9 @@ void StateSender::Send(const api::Request& request, std::unique_ptr<api::Replier
         MakeStatus(StatusCode::kInvalidArgument, "malformed question for a state"));
   }
   if (question.snapshot == 0) {
+    const Status fits =
+        CheckSnapshotFits(state_.store(), *state_.facts(), question.index_bytes_max);
+    if (!fits.ok()) return replier->Fail(fits);
     MakeRoom();
     if (pinned_.size() >= kServedMax) {
       return replier->Fail(MakeStatus(StatusCode::kResourceExhausted,

@@ -33,16 +33,19 @@ CatchUp::CatchUp(io::Turns& turns, process::Host& host, io::Transport& transport
           },
           Rng(host.RandomId())) {}
 
-void CatchUp::Want(Time now, const std::vector<api::Url>& sources, Index at_least) {
+void CatchUp::Want(Time now, const std::vector<api::Url>& sources, Index at_least,
+                   SnapshotRoom room) {
   if (busy()) return;
   if (closing_old_ || dropping_ || now < retry_at_) {
     look_at_ = std::max(retry_at_, now + kLookAgain);
     return;
   }
-  if (now >= quiet_until_) {
+  if (now >= quiet_until_ && room.strict) {
+    COPPICE_LOG(kInfo, "replaying the log does not fit in memory: fetching a snapshot");
+  } else if (now >= quiet_until_) {
     COPPICE_LOG(kInfo, "the log entries that this node needs were truncated: fetching a snapshot");
   }
-  fetcher_.Begin(sources, at_least, bytes_per_s_);
+  fetcher_.Begin(sources, at_least, bytes_per_s_, room);
 }
 
 void CatchUp::Step(Time now) {
@@ -67,8 +70,9 @@ void CatchUp::Step(Time now) {
   if (closing_old_) CloseOld();
 }
 
-StatusOr<std::unique_ptr<mvcc::Generation>> CatchUp::Move() {
-  if (const Status moved = place_.Move(*storage_.disk, fetched_->applied); !moved.ok()) {
+StatusOr<std::unique_ptr<mvcc::Generation>> CatchUp::Move(bool keeps_log) {
+  const Index log_after = keeps_log ? place_.taken_at() : fetched_->applied;
+  if (const Status moved = place_.Move(*storage_.disk, log_after); !moved.ok()) {
     Drop();
     return moved;
   }

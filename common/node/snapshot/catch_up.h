@@ -14,9 +14,9 @@
 namespace coppice::node {
 
 // CatchUp helps a node whose log does not have the entries that it needs next, and neither have the
-// others': it fetches the state of another node into a directory beside the store's, and then makes
-// that the store's directory. What was there is removed once nobody reads it any more.
-// Thread: the core loop's.
+// others', or that lacks the memory to replay them: it fetches the state of another node into a
+// directory beside the store's, and then makes that the store's directory. What was there is
+// removed once nobody reads it any more. Thread: the core loop's.
 class CatchUp {
  public:
   struct Options {
@@ -31,7 +31,7 @@ class CatchUp {
 
   // A state as of `at_least` or later is wanted, from the best of `sources` that has it. Nothing
   // happens while one is fetched already, or waits to be taken. To be said again until then.
-  void Want(Time now, const std::vector<api::Url>& sources, Index at_least);
+  void Want(Time now, const std::vector<api::Url>& sources, Index at_least, SnapshotRoom room);
   void Step(Time now);
   bool busy() const { return fetcher_.busy() || fetched_; }
   // Whether the node needs a snapshot, and so is not ready: also between two attempts.
@@ -44,7 +44,8 @@ class CatchUp {
   // Its directory is the store's from now on, also after a crash: to be installed at once. An
   // error: all is as it was, and what was fetched is gone. Internal: the process must end, as it is
   // not known which directory is the store's after a crash. Null as in StateFetcher::Fetched.
-  StatusOr<std::unique_ptr<mvcc::Generation>> Move();
+  // `keeps_log`: the log has the snapshot's last entry, so the next start must not discard it.
+  StatusOr<std::unique_ptr<mvcc::Generation>> Move(bool keeps_log);
   // It is of no use any more.
   void Drop();
   int moved() const { return moved_; }  // how often, since the start

@@ -79,6 +79,11 @@ void SourceLink::Serve(const api::Request& request, std::unique_ptr<api::Replier
   backend_.Send(request, std::move(replier), links::Backend::Keep::kNo);
 }
 
+void SourceLink::OnUp(links::Backend& backend) {
+  version_ = backend.connection()->peer().version;
+  turns_.Now();
+}
+
 void SourceLink::OnDown(links::Backend& backend, const Status& reason,
                         std::vector<links::Unanswered> left) {
   const Status lost = MakeStatus(StatusCode::kUnavailable, MessageOf(reason));

@@ -46,6 +46,7 @@ class SourceLink final : private links::Backend::Observer, private api::Node {
   const Status& failure() const { return failure_; }
   int losses() const { return losses_; }  // of the connection
   Micros round_trip() const { return backend_.round_trip(); }
+  MinorVersion version() const { return version_; }  // the source's, once it was up
   // How long to wait for an answer.
   Micros Patience() const;
 
@@ -53,7 +54,7 @@ class SourceLink final : private links::Backend::Observer, private api::Node {
   class Question;
 
   void Serve(const api::Request& request, std::unique_ptr<api::Replier> replier) override;
-  void OnUp(links::Backend& /*backend*/) override { turns_.Now(); }
+  void OnUp(links::Backend& backend) override;
   void OnDown(links::Backend& backend, const Status& reason,
               std::vector<links::Unanswered> left) override;
   void OnNotProposed(links::Backend& backend, links::Unanswered request) override;
@@ -64,6 +65,7 @@ class SourceLink final : private links::Backend::Observer, private api::Node {
   const api::Url url_;
   bool answered_ = false;
   int losses_ = 0;
+  MinorVersion version_ = kUnknownVersion;
   Status failure_;
   std::deque<std::unique_ptr<Question>> asked_;  // in the order of their parts; outlives backend_
   links::Backend backend_;

@@ -13,7 +13,8 @@ constexpr std::size_t kFailuresNamedMax = 8;
 
 }  // namespace
 
-void SourceRace::Reset(const std::vector<api::Url>& sources) {
+void SourceRace::Reset(const std::vector<api::Url>& sources, SnapshotRoom room) {
+  room_ = room;
   waiting_.assign(sources.begin(), sources.end());
   runners_.clear();
   next_deadline_ = kNever;
@@ -37,6 +38,10 @@ void SourceRace::DropFailed(Time now) {
     const SourceLink& link = *runner.link;
     if (!link.failure().ok()) {
       NoteFailure(link.url(), MessageOf(link.failure()));
+      return true;
+    }
+    if (room_.strict && link.up() && link.version() < kHealthVersion) {
+      NoteFailure(link.url(), "its release cannot tell whether its snapshot would fit");
       return true;
     }
     if (link.answered() || now < runner.since + link.Patience()) return false;
@@ -74,7 +79,7 @@ Time SourceRace::Advance(Time now) {
   for (Runner& runner : runners_) {
     if (runner.link->asked() > 0) continue;
     if (runner.link->up()) {
-      runner.link->Ask(now, {.from = "", .skip = 0});
+      runner.link->Ask(now, {.from = "", .skip = 0, .index_bytes_max = room_.index_bytes});
       runner.since = now;
     }
     if (now < runner.since + kHeadStart) return runner.since + kHeadStart;

@@ -14,6 +14,12 @@
 
 namespace coppice::node {
 
+// The memory that a node has for the index of a snapshot.
+struct SnapshotRoom {
+  std::uint64_t index_bytes = 0;  // 0: no limit
+  bool strict = false;            // sources that are too old to check it are skipped
+};
+
 // SourceRace finds the best snapshot source that answers.
 //
 // A source that fails is followed by the next at once. One that is silent has a head start, first
@@ -29,7 +35,7 @@ class SourceRace {
       : turns_(turns), transport_(transport), rng_(rng) {}
 
   // Forgets everything, and begins with these sources, best first.
-  void Reset(const std::vector<api::Url>& sources);
+  void Reset(const std::vector<api::Url>& sources, SnapshotRoom room = {});
   // Returns the winner, with its request for the first part, or null. Stepped again after that, it
   // races the remaining sources, the silent ones last.
   std::unique_ptr<SourceLink> Step(Time now);
@@ -53,6 +59,7 @@ class SourceRace {
   io::Turns& turns_;
   io::Transport& transport_;
   Rng rng_;
+  SnapshotRoom room_;
   std::deque<api::Url> waiting_;  // not dialed yet
   std::vector<Runner> runners_;   // best first
   Time next_deadline_ = kNever;

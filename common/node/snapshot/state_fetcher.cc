@@ -27,10 +27,10 @@ StateFetcher::StateFetcher(io::Turns& turns, process::Host& host, io::Transport&
 StateFetcher::~StateFetcher() = default;
 
 void StateFetcher::Begin(const std::vector<api::Url>& sources, Index at_least,
-                         std::uint64_t bytes_per_s) {
+                         std::uint64_t bytes_per_s, SnapshotRoom room) {
   busy_ = true;
   bytes_per_s_ = bytes_per_s;
-  race_.Reset(sources);
+  race_.Reset(sources, room);
   at_least_ = at_least;
   turns_.Now();
 }

@@ -51,7 +51,8 @@ class StateFetcher {
 
   // From the best of `sources` that answers (SourceRace) and has a state as of `at_least` or later.
   // Not while busy().
-  void Begin(const std::vector<api::Url>& sources, Index at_least, std::uint64_t bytes_per_s);
+  void Begin(const std::vector<api::Url>& sources, Index at_least, std::uint64_t bytes_per_s,
+             SnapshotRoom room = {});
   bool busy() const { return busy_; }
   // The host that it fetches from; empty: none.
   std::string source() const { return source_ ? source_->url().host : std::string(); }

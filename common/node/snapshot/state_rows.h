@@ -22,6 +22,9 @@ struct StateQuestion {
   // How many parts after `from` to pass over, because they are requested already. Earlier releases
   // neither send nor read it, so it is more than 0 only after a part with `skips`.
   std::optional<std::size_t> skip{};
+  // The sender refuses a new snapshot whose index is larger; 0: no limit. Sent only with `skip`.
+  // Releases before kHealthVersion ignore it.
+  std::uint64_t index_bytes_max = 0;
   static constexpr std::size_t kSkipMax = 32;
 };
 

@@ -1,0 +1,34 @@
+#pragma once
+
+#include "common/base/ids.h"
+#include "common/base/time.h"
+
+namespace coppice::node {
+
+// ProgressCheck decides whether a voter or learner is stalled: it has entries to apply, and applies
+// none. A known error counts at once. Any other cause counts after kPatience, so that a slow disk
+// does not. Every health signal but liveness, and `hasleader`, follow its verdict. Pure.
+class ProgressCheck {
+ public:
+  // A flush of the store holds up apply for several syncs, each of which may take seconds.
+  static constexpr Micros kPatience = 15 * kSecond;
+
+  struct Input {
+    Index applied{};
+    bool pending = false;  // the node knows of later entries
+    bool needs_snapshot = false;
+    bool apply_fails = false;
+    bool log_full = false;
+  };
+
+  // Returns why the node is stalled, as a string literal, or null. Call it about once a second or
+  // more often.
+  const char* Step(Time now, const Input& input);
+
+ private:
+  Index applied_;
+  Time stepped_at_ = 0;
+  Micros waited_ = 0;
+};
+
+}  // namespace coppice::node
