@@ -85,7 +85,7 @@ class Edge::Exchange final : public rpc::CallHandler {
 
   void OnStart(rpc::Call& call) override {
     call.context = new RequestStream(context_, call);
-    edge_.leader_.Add(call);
+    edge_.leader_.Add(call, /*keep_alive=*/true);
   }
   void OnMessage(rpc::Call& call, std::string_view message) override {
     static_cast<RequestStream*>(call.context)->OnMessage(message);

@@ -408,10 +408,13 @@ std::optional<BackendId> Router::ChooseForLeader(std::optional<BackendId> avoid)
   std::uint32_t found_rank = kUnusable;
   for (std::uint32_t id = 0; id < backends_.size(); ++id) {
     const Backend& backend = backends_[id];
-    if (!Usable(id) || backend.state.leader == NodeId(0)) continue;
+    // A leader whose log is stalled is not ready, but still renews leases.
+    const bool renews = Talks(backend) && SaysItLeads(backend.state) && Fresh(id);
+    if (!(Usable(id) || renews) || backend.state.leader == NodeId(0)) continue;
     std::uint32_t rank = backend.state.role == NodeRole::kVoter ? 0 : 1;
     if (Silent(backend)) rank += 2;
     if (avoid == id) rank += 4;
+    if (!Usable(id)) rank += 8;
     if (rank > found_rank) continue;
     if (rank == found_rank && backend.requests >= backends_[*found].requests) continue;
     found = id;

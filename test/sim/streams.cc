@@ -28,7 +28,7 @@ std::string ProbeRequest(std::string_view path) {
   return create;
 }
 
-LeaderSample SampleLeader(Machine& machine, const io::Loop& loop) {
+LeaderSample SampleLeader(Machine& machine, const io::Loop& loop, bool keep_alive) {
   const Time now = machine.clock().Now();
   int index = 0;
   if (proxy::Proxy* const proxy = machine.proxy()) {
@@ -40,9 +40,12 @@ LeaderSample SampleLeader(Machine& machine, const io::Loop& loop) {
   node::StoreTier& tier = *machine.tier_of_store();
   while (&tier.io(index).loop() != &loop) ++index;
   // A pause may come between the core's turn and the one in which the loop hears of it.
-  const bool known = tier.facts().confirmed && tier.io(index).node().state().facts()->confirmed;
+  const node::Facts& at_loop = *tier.io(index).node().state().facts();
+  const bool stalled =
+      !keep_alive && (tier.facts().stalled != nullptr || at_loop.stalled != nullptr);
+  const bool known = tier.facts().confirmed && at_loop.confirmed && !stalled;
   if (machine.voter() != nullptr) return {now, known, now, tier.core().board().leader_changes()};
-  const Time seen_at = tier.core().gate().last_confirmed();
+  const Time seen_at = stalled ? 0 : tier.core().gate().last_confirmed();
   return {now, known, seen_at, static_cast<std::uint64_t>(seen_at)};
 }
 
@@ -115,7 +118,9 @@ LifetimeChecker::Id Streams::Opened(LoopSlot& slot, std::string_view path, bool 
   stream.paired = path == kProbedKeepAlive;
   // Learners and proxies assume the default.
   if (machine.role() == NodeRole::kVoter) stream.election_timeout = world_.plan().election_timeout;
-  stream.sample = [&machine, &loop = slot.loop()] { return SampleLeader(machine, loop); };
+  stream.sample = [&machine, &loop = slot.loop(), keep_alive = stream.paired] {
+    return SampleLeader(machine, loop, keep_alive);
+  };
   return checker_.Opened(std::move(stream));
 }
 
