@@ -19,8 +19,6 @@ using replica::TailSource;
 namespace {
 
 constexpr std::uint64_t kNoToken = UINT64_MAX;  // nobody waits for the outcome
-constexpr Micros kResignAgain = 50 * kMillisecond;
-
 constexpr Micros kLookAtJoining = 20 * kMillisecond;
 constexpr std::uint64_t kCaughtUpEntries = 1000;
 constexpr Micros kFarewell = kSecond;  // of a voter that was removed, to answer who waits
@@ -32,6 +30,11 @@ Cluster ClusterAsOf(Cluster cluster, const raft::Configuration& configuration) {
     cluster.SetMembers(std::move(members));
   }
   return cluster;
+}
+
+bool IsAppend(const raft::Input& input) {
+  const auto* const received = std::get_if<raft::Received>(&input);
+  return received != nullptr && std::holds_alternative<raft::Append>(received->message);
 }
 
 }  // namespace
@@ -47,8 +50,10 @@ RaftLog::RaftLog(const Environment& environment, Options options, Rng rng,
       driver_(env_.turns, env_.host, peers_, options_.driver, std::move(core), std::move(wal)),
       attach_({env_.turns, env_.host, env_.store, driver_}, options_.attach, cluster_.id,
               options_.election_timeout),
-      commands_({env_.turns, env_.host, env_.transport, env_.disk, env_.store}, options_.commands,
-                Rng(rng.Next())),
+      commands_({env_.turns, env_.host, env_.transport, env_.disk, env_.store, driver_.core()},
+                options_.commands, options_.election_timeout, Rng(rng.Next())),
+      budget_({options_.entries_kept, options_.bytes_kept, options_.commands.space.quota_bytes,
+               options_.commands.space.memory.flags.limit}),
       silence_(options_.election_timeout) {
   const wal::Wal& log = driver_.wal();
   has_unreported_snapshot_ = log.last_index() != Index(0) && log.first_index() > log.last_index();
@@ -65,6 +70,7 @@ void RaftLog::AddMetrics(metrics::Registry& registry) {
   peers_.AddMetrics(registry);
   changes_.AddMetrics(registry);
   attach_.AddMetrics(registry);
+  commands_.AddMetrics(registry);
   registry.AddGauge("coppice_log_bytes", "Size of the Raft log on disk", {},
                     [this] { return static_cast<double>(log_bytes_.load()); });
   registry.AddGauge("coppice_log_entries", "Entries in the Raft log", {},
@@ -113,8 +119,9 @@ void RaftLog::Step(Time now, Input input, Output& output) {
   std::vector<raft::Input> from_peers = peers_.TakeArrived();
   NoteSenders(now, from_peers);
   ChangeMembers(now);
+  if (budget_.backlog_full() && !leads()) std::erase_if(from_peers, IsAppend);
   for (raft::Input& arrived : from_peers) driver_.Input(std::move(arrived));
-  if (!keep_log) DropOldEntries();
+  if (!keep_log) DropOldEntries(now);
   done_.Clear();
   driver_.Step(now, done_);
   for (const raft::ProposeResult& result : done_.proposed) {
@@ -123,6 +130,7 @@ void RaftLog::Step(Time now, Input input, Output& output) {
   }
   proposals_.Appended(done_.appended);
   NoteEntries(done_.appended);
+  budget_.Appended(done_.appended, commands_.condition() == raft::Condition::kOutOfSpace);
   if (COPPICE_MUTANT(kUncommittedMembers)) changes_.Applied(done_.appended);
   FollowMembers(now, output);
   output.committed = std::move(done_.committed);
@@ -169,19 +177,14 @@ void RaftLog::TakeInput(Time now, Input input) {
   for (std::string& payload : input.commands) {
     if (busy || !ProposeOwn(RecordKind::kCommand, std::move(payload))) break;  // they come again
   }
-  ProposeOwnCommands(now);
+  ProposeOwnCommands(now, input);
   for (node::MemberQuestion& question : input.members) changes_.Ask(std::move(question));
   if (!input.etcd.empty()) attach_.Ask(std::move(input.etcd));
   if (input.move_leader) driver_.Input(raft::TransferLeadership{*input.move_leader});
   for (const ReadGate::SendRound& round : input.rounds) SendRound(round);
   if (!input.renewals.empty()) leader_link_.SendRenewals(input.renewals);
   for (const replica::ToGrantor& message : input.read_leases) leader_link_.SendReadLease(message);
-  // A voter whose store takes nothing can answer nobody.
-  stuck_ = input.stuck;
-  if (stuck_ && leads() && now >= resign_at_) {
-    resign_at_ = now + kResignAgain;
-    driver_.Input(raft::ResignLeadership{});
-  }
+  driver_.SetCondition(commands_.condition());
 }
 
 void RaftLog::NoteSenders(Time now, const std::vector<raft::Input>& arrived) {
@@ -267,27 +270,25 @@ bool RaftLog::TakeMembers() {
   return true;
 }
 
-void RaftLog::ProposeOwnCommands(Time now) {
-  const PeerAddress* const leader = cluster_.Find(leader_);
-  for (const mvcc::Command& command : commands_.Step(now, cluster_, leader, !attach_.attached())) {
+void RaftLog::ProposeOwnCommands(Time now, const Input& input) {
+  const OwnCommands::Input own{cluster_.Find(leader_), peers_.VersionOf(leader_),
+                               !attach_.attached(), input.stuck, input.failing};
+  for (const mvcc::Command& command : commands_.Step(now, cluster_, own)) {
     if (!ProposeOwn(RecordKind::kCommand, mvcc::EncodeCommand(command))) {
       COPPICE_LOG(kWarn, "proposal queue is full; alarm or auto-compaction postponed");
     }
   }
 }
 
-// After each flush of the store.
-void RaftLog::DropOldEntries() {
+void RaftLog::DropOldEntries(Time now) {
   Index flushed = env_.store.flushed();
   if (COPPICE_MUTANT(kCutUnflushedLog)) {
     env_.store.Visit([&flushed](const mvcc::ReadView& view) { flushed = view.applied; });
   }
-  if (flushed == std::exchange(flushed_, flushed)) return;
-  const std::uint64_t last = driver_.wal().last_index().value();
-  if (last <= options_.entries_kept) return;
-  // The store may have more than this loop was told of: a worker thread has applied it.
-  const Index through = std::min({flushed, applied_, Index(last - options_.entries_kept)});
-  driver_.DropLog(through, options_.bytes_kept);
+  if (!budget_.IsDue(now, flushed)) return;
+  const auto drop = budget_.Step(now, {driver_.wal().last_index(), applied_, flushed,
+                                       driver_.wal().bytes(), commands_.space().log_free_bytes()});
+  if (drop) driver_.DropLog(drop->through, drop->bytes_kept);
 }
 
 // The log begins anew after the state that another node gave.
@@ -296,12 +297,18 @@ void RaftLog::StateTaken(Index index, Term term) {
   const StatusOr<std::string> saved = env_.store.GetMeta(state::kConfigurationKey);
   const bool known = saved.ok() && !saved->empty() && !COPPICE_MUTANT(kStateWithoutMembers);
   if (known) raft::DecodeConfiguration(*saved, snapshot.configuration);
-  applied_ = index;
   driver_.SnapshotTaken(snapshot);
+  SkippedTo(index);
+}
+
+void RaftLog::SkippedTo(Index index) {
+  applied_ = index;
+  driver_.Applied(index);
   proposals_.Overtaken();
   attach_.Applied(/*snapshot=*/true);
   replica::Membership members;
-  if (replica::DecodeMembership(snapshot.configuration.members, members)) MembersApplied(members);
+  const StatusOr<std::string> saved = env_.store.GetMeta(state::kConfigurationKey);
+  if (saved.ok() && replica::MembershipIn(*saved, members)) MembersApplied(members);
 }
 
 std::vector<api::Url> RaftLog::Neighbors() const {
@@ -440,10 +447,9 @@ bool RaftLog::HasWork() const {
 
 Time RaftLog::NextDeadline() const {
   if (ended_) return kNever;
-  const Time resign_at = stuck_ && leads() ? resign_at_ : kNever;
   const Time change_at = leads() ? std::min(changes_.NextDeadline(), look_at_joining_) : kNever;
   return std::min({driver_.NextDeadline(), commands_.NextDeadline(), attach_.NextDeadline(),
-                   resign_at, change_at, end_at_});
+                   change_at, end_at_});
 }
 
 node::Log::Standing RaftLog::standing() const {
@@ -456,7 +462,11 @@ node::Log::Standing RaftLog::standing() const {
           status.round_trip,
           driver_.core().status().last_index,
           newest_change_,
-          attach_.attached()};
+          attach_.attached(),
+          driver_.stalled(),
+          commands_.space().state().low_on_disk,
+          commands_.keeps_memory_limit(),
+          budget_.flush_through()};
 }
 
 void RaftLog::Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& out) {

@@ -14,6 +14,7 @@
 #include "common/node/core/log.h"
 #include "voter/attach/driver.h"
 #include "voter/leader_link.h"
+#include "voter/maintenance/log_budget.h"
 #include "voter/maintenance/own_commands.h"
 #include "voter/membership/cluster.h"
 #include "voter/membership/directories.h"
@@ -35,7 +36,7 @@ class RaftLog final : public node::Log {
     OwnCommands::Options commands;
     attach::Options attach;
     replica::Registration own;  // how this voter is registered
-    // What stays of the log when the store has its entries on disk: so many, and so many bytes.
+    // What stays of the log when the store has its entries on disk: see LogBudget.
     std::uint64_t entries_kept = 100'000;
     std::uint64_t bytes_kept = 256U << 20;
     int learners_max = 1;  // Raft learners
@@ -86,20 +87,21 @@ class RaftLog final : public node::Log {
     return driver_.TakesSnapshot(index, term);
   }
   void StateTaken(Index index, Term term) override;
+  void SkippedTo(Index index) override;
   std::vector<api::Url> Neighbors() const override;
 
  private:
   bool leads() const { return driver_.status().role == raft::Role::kLeader; }
   void TakeInput(Time now, Input input);
   void Propose(Input::Writes writes, bool busy);
-  void ProposeOwnCommands(Time now);
+  void ProposeOwnCommands(Time now, const Input& input);
   void NoteSenders(Time now, const std::vector<raft::Input>& arrived);
   void ChangeMembers(Time now);
   void LetVote(Time now);
   void FollowMembers(Time now, Output& output);
   bool TakeMembers();
   void MembersApplied(const replica::Membership& members);
-  void DropOldEntries();
+  void DropOldEntries(Time now);
   void SampleMetrics(Time now);
   bool ProposeOwn(RecordKind kind, std::string payload);
   void SendRound(const replica::ReadGate::SendRound& round);
@@ -120,6 +122,7 @@ class RaftLog final : public node::Log {
   RaftDriver driver_;
   attach::Driver attach_;
   OwnCommands commands_;
+  LogBudget budget_;
   MemberChanges changes_;
   Silence silence_;
   // The voter started from a snapshot that the leader may not know of. The leader's next request to
@@ -133,11 +136,8 @@ class RaftLog final : public node::Log {
   RaftDriver::Output done_;  // of one step; empty between
   NodeId leader_;            // as the read gate knows it
   bool led_ = false;
-  bool stuck_ = false;                         // the store
   Index applied_;                              // since the start
   Index newest_change_;                        // Standing::newest_change
-  Index flushed_;                              // of the store, as of the last look
-  Time resign_at_ = 0;                         // the next time, if this voter leads all the same
   std::optional<std::uint64_t> told_changes_;  // of the peers' connections, to subscribers
   Time sample_at_ = 0;
   std::atomic<std::uint64_t> log_bytes_{0};  // as last sampled, for any thread

@@ -61,7 +61,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Voter {{ $labels.instance }} has no leader.
-          description: It is cut off, or the cluster has lost its quorum and accepts no writes.
+          description: It is cut off or stalled, or the cluster has lost its quorum and accepts no writes.
       - alert: CoppiceVoterUnreachable
         expr: coppice_peers_unreachable > 0
         for: 5m
@@ -96,14 +96,21 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Voter {{ $labels.instance }} reports the {{ $labels.type }} alarm.
-          description: Remove the cause, then run etcdctl alarm disarm.
+          description: Remove the cause. If the alarm stays, run etcdctl alarm disarm.
+      - alert: CoppiceVoterShortOfSpace
+        expr: coppice_space_short == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Voter {{ $labels.instance }} is short of {{ $labels.resource }}, so the cluster tolerates fewer failures.
+          description: Free disk space, raise its memory limit, or delete keys and compact. Puts fail once no quorum has room.
       - alert: CoppiceMemoryNearlyFull
         expr: coppice_memory_needed_bytes / coppice_memory_limit_bytes > 0.8
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: The data of {{ $labels.instance }} needs over 80% of its memory limit.
-          description: Raise the limit, or delete keys and compact. At 100% a voter raises NOSPACE.
+          description: Raise the limit, or delete keys and compact. Beyond 100% a node stops applying writes.
       - alert: CoppiceQuotaNearlyFull
         expr: coppice_quota_used_bytes / etcd_server_quota_backend_bytes > 0.8
         for: 10m

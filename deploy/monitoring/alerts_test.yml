@@ -151,7 +151,7 @@ tests:
           - exp_labels: {job: coppice, instance: a, severity: warning}
             exp_annotations:
               summary: The data of a needs over 80% of its memory limit.
-              description: Raise the limit, or delete keys and compact. At 100% a voter raises NOSPACE.
+              description: Raise the limit, or delete keys and compact. Beyond 100% a node stops applying writes.
 
   - name: a voter without a leader, but not a learner or etcd
     interval: 1m
@@ -171,7 +171,7 @@ tests:
           - exp_labels: {job: coppice, instance: a, severity: critical}
             exp_annotations:
               summary: Voter a has no leader.
-              description: It is cut off, or the cluster has lost its quorum and accepts no writes.
+              description: It is cut off or stalled, or the cluster has lost its quorum and accepts no writes.
 
   - name: a member that stays away
     interval: 1m
@@ -240,7 +240,22 @@ tests:
           - exp_labels: {job: coppice, instance: a, severity: critical, type: NOSPACE}
             exp_annotations:
               summary: Voter a reports the NOSPACE alarm.
-              description: Remove the cause, then run etcdctl alarm disarm.
+              description: Remove the cause. If the alarm stays, run etcdctl alarm disarm.
+
+  - name: a voter that is short of disk space
+    interval: 1m
+    input_series:
+      - {series: 'coppice_space_short{job="coppice", instance="a", resource="disk"}', values: '0 1x20'}
+      - {series: 'coppice_space_short{job="coppice", instance="a", resource="memory"}', values: '0x20'}
+    alert_rule_test:
+      - {alertname: CoppiceVoterShortOfSpace, eval_time: 1m}
+      - alertname: CoppiceVoterShortOfSpace
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {job: coppice, instance: a, severity: warning, resource: disk}
+            exp_annotations:
+              summary: Voter a is short of disk, so the cluster tolerates fewer failures.
+              description: Free disk space, raise its memory limit, or delete keys and compact. Puts fail once no quorum has room.
 
   - name: a store above 80% of its quota
     interval: 1m

@@ -6,12 +6,11 @@ import shutil
 import subprocess
 import time
 
-from harness import etcdctl
 from process_faults import rounds
 from rig import BACK_S, becomes_true
 from scenario import Scenario
 
-SMALL_MIB = 96  # the alarm comes at 64 MiB free, so that 32 MiB fill it
+SMALL_MIB = 64  # the alarm comes at 32 MiB free, so that 32 MiB fill it
 LARGE_MIB = 512
 ENDED_BY_DISK = 74  # the exit code, EX_IOERR
 
@@ -62,10 +61,6 @@ def accepts_puts(rig):
     return rig.ctl(rig.cluster.node("p1").client, "put", "fill/probe", "1").returncode == 0
 
 
-def disarm(rig):
-    etcdctl.run(rig.cluster.node("p1").client, "--command-timeout=5s", "alarm", "disarm")
-
-
 def expect_reads_go_on(rig):
     for name in rig.names():
         done = rig.ctl(rig.cluster.node(name).client, "get", "chaos/", "--prefix", "--limit=1")
@@ -76,13 +71,7 @@ def expect_reads_go_on(rig):
 
 
 def expect_recovers(rig):
-    def recovered():
-        if accepts_puts(rig):
-            return True
-        disarm(rig)
-        return False
-    rig.expect("puts are accepted once there is space and the alarm is cleared",
-               becomes_true(recovered, BACK_S, 0.5))
+    rig.expect("puts are accepted once there is space", becomes_true(lambda: accepts_puts(rig), BACK_S, 0.5))
 
 
 def nospace_by_quantity(rig, part):

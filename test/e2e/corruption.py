@@ -114,7 +114,7 @@ def is_replaced(cluster):
 # --- Space.
 
 def raises_its_own(cluster):
-    """A follower whose quota is passed, as if its disk were full."""
+    """A follower whose quota is passed."""
     endpoint = cluster.node("p1").client
     etcdctl(endpoint, "put", "a", "1")
     follower = harness.follower(cluster)

@@ -69,13 +69,14 @@ def count(cluster, name):
     return releases.ctl(cluster, name, "get", "", "--prefix", "--limit=1", "--command-timeout=60s").get("count", 0)
 
 
-def small_keys_raise_the_alarm_at_the_smallest_voter(cluster):
+def small_keys_raise_the_alarm_once_no_quorum_has_room(cluster):
+    cluster.stop(["v2"])
     for _ in range(100):
         put(cluster, "/registry/pods/default/", LIMIT_MIB * 200, 64)
         if alarms(cluster):
             break
     status = releases.ctl(cluster, "v3", "endpoint", "status")[0]["Status"]
-    assert [alarm["memberID"] for alarm in alarms(cluster)] == [status["header"]["member_id"]]
+    assert [alarm["memberID"] for alarm in alarms(cluster)] == [2 ** 64 - 1]
     refused = releases.try_ctl(cluster, "v1", "put", "k", "v")
     assert "Error: etcdserver: mvcc: database space exceeded\n" in refused.stderr, refused
     assert count(cluster, "v3") > LIMIT_MIB * 400
@@ -84,6 +85,8 @@ def small_keys_raise_the_alarm_at_the_smallest_voter(cluster):
                  harness.http_get(cluster.node("v3").metrics, "/health")[1]):
         assert int(NEEDS.search(text).group(1)) > LIMIT_MIB, text
     assert metric(cluster, "v3", "coppice_memory_needed_bytes") > metric(cluster, "v3", "coppice_memory_limit_bytes")
+    start(cluster, "v2", 2 * LIMIT_MIB)
+    harness.eventually(lambda: not alarms(cluster), PATIENCE_S)
     check_peak(cluster, "v3")
 
 
@@ -95,11 +98,10 @@ def restart_fits(cluster):
     check_peak(cluster, "v3")
 
 
-def deleting_all_keys_fits_and_ends_the_alarm(cluster):
+def deleting_all_keys_fits(cluster):
     deleted = releases.ctl(cluster, "v1", "del", "", "--prefix", "--command-timeout=60s")
     releases.ctl(cluster, "v1", "compact", str(deleted["header"]["revision"]))
     assert count(cluster, "v3") == 0
-    releases.ctl(cluster, "v1", "alarm", "disarm")
     revision = releases.ctl(cluster, "v1", "put", "k", "v")["header"]["revision"]
     releases.ctl(cluster, "v1", "compact", str(revision))
     harness.eventually(lambda: metric(cluster, "v3", "coppice_index_bytes") < MIB, PATIENCE_S)
@@ -133,7 +135,7 @@ def a_store_over_the_limit_is_deleted_in_parts():
         for digit in range(10):
             deleted = releases.ctl(cluster, "v1", "del", f"k/{digit}", "--prefix")
             releases.ctl(cluster, "v1", "compact", "--physical", str(deleted["header"]["revision"]))
-        releases.ctl(cluster, "v1", "alarm", "disarm")
+        harness.eventually(lambda: not alarms(cluster), PATIENCE_S)
         releases.ctl(cluster, "v1", "put", "k", "v")
         assert count(cluster, "v1") == 1 and not alarms(cluster)
         check_peak(cluster, "v1")
@@ -224,9 +226,9 @@ def cluster_with_a_small_follower():
 def main():
     results = harness.Results()
     with cluster_with_a_small_follower() as cluster:
-        results.case("small keys raise the alarm", small_keys_raise_the_alarm_at_the_smallest_voter, cluster)
+        results.case("small keys raise the alarm", small_keys_raise_the_alarm_once_no_quorum_has_room, cluster)
         results.case("a restart with small keys fits", restart_fits, cluster)
-        results.case("deleting all keys fits, and writes resume", deleting_all_keys_fits_and_ends_the_alarm, cluster)
+        results.case("deleting all keys fits", deleting_all_keys_fits, cluster)
         results.case("a backlog raises no alarm", a_backlog_raises_no_alarm_for_deleted_keys, cluster)
     with cluster_with_a_small_follower() as cluster:
         results.case("large values fit", large_values_fit, cluster)

@@ -3,15 +3,17 @@
 #include <memory>
 #include <vector>
 
+#include "common/raft/core.h"
 #include "voter/maintenance/auto_compactor.h"
 #include "voter/maintenance/corruption_check.h"
+#include "voter/maintenance/space_policy.h"
 #include "voter/maintenance/space_watch.h"
 #include "voter/peer_request.h"
 
 namespace coppice::voter {
 
-// OwnCommands makes the commands that no client asked for: alarms for its own lack of space, which
-// a follower has the leader raise, and, where it leads, alarms for corrupt voters and automatic
+// OwnCommands makes the commands that no client asked for: NOSPACE alarms, which
+// a follower sends to the leader, and, where it leads, alarms for corrupt voters and automatic
 // compactions. Thread: the core loop's.
 class OwnCommands {
  public:
@@ -26,21 +28,40 @@ class OwnCommands {
     io::Transport& transport;
     io::Disk& disk;
     const mvcc::Store& store;
+    const raft::Core& raft;
+  };
+  struct Input {
+    const PeerAddress* leader = nullptr;            // null: unknown
+    MinorVersion leader_version = kUnknownVersion;  // of another voter
+    bool may_compact = false;
+    bool stuck = false;  // these two as in node::Log::Input
+    bool failing = false;
   };
   // Before the loop runs.
-  OwnCommands(const Environment& environment, const Options& options, Rng rng);
+  OwnCommands(const Environment& environment, const Options& options, Micros election_timeout,
+              Rng rng);
 
-  // What is to be proposed here; none unless this voter leads. `leader` may be null: unknown.
-  std::vector<mvcc::Command> Step(Time now, const Cluster& cluster, const PeerAddress* leader,
-                                  bool may_compact);
+  void AddMetrics(metrics::Registry& registry) { space_.AddMetrics(registry); }
+  // What is to be proposed here; none unless this voter leads.
+  std::vector<mvcc::Command> Step(Time now, const Cluster& cluster, const Input& input);
   Time NextDeadline() const;
 
+  // As of the last step.
+  const SpaceWatch& space() const { return space_; }
+  raft::Condition condition() const { return decided_.report; }
+  bool keeps_memory_limit() const { return decided_.keeps_memory_limit; }
+
  private:
+  std::optional<mvcc::AlarmOp> StepSpace(Time now, NodeId self, const Input& input);
   void TellLeader(const mvcc::AlarmOp& alarm, const PeerAddress& leader);
 
   const Environment env_;
   Rng rng_;
   SpaceWatch space_;
+  SpacePolicy policy_;
+  SpacePolicy::Input asked_;  // at its last step
+  SpacePolicy::Output decided_;
+  Time decide_at_ = 0;
   AutoCompactor compactor_;
   CorruptionCheck corruption_;
   std::unique_ptr<PeerRequest> telling_;  // the leader, of an alarm

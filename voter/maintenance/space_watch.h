@@ -1,20 +1,20 @@
 #pragma once
 
-#include <optional>
+#include <atomic>
+#include <cstdint>
 #include <string>
 
 #include "common/base/ids.h"
+#include "common/base/metrics.h"
 #include "common/base/time.h"
 #include "common/io/disk/disk.h"
 #include "common/mvcc/store.h"
 
 namespace coppice::voter {
 
-// SpaceWatch says when this voter is to raise the replicated NOSPACE alarm for itself: before its
-// disk or its memory is full, or once its store has passed the quota. The alarm stays until an
-// operator clears it, as in etcd, and comes back within a second if its cause is still there.
-// A memory shortage in a backlog of entries counts only if it outlasts the backlog.
-// Thread: the core loop's.
+// SpaceWatch measures this voter's free disk space, its memory and its use of the quota, and logs
+// when a shortage begins or ends. A voter that replays a backlog passes states that the cluster has
+// left, so the size of its data counts only once it has caught up. Thread: the core loop's.
 class SpaceWatch {
  public:
   struct Options {
@@ -23,28 +23,42 @@ class SpaceWatch {
     std::uint64_t quota_bytes = 2ULL << 30;
     MemoryPlan memory{};  // the store's
   };
+  struct State {
+    bool caught_up = false;
+    bool low_on_disk = false;    // another voter should lead
+    bool short_of_disk = false;  // what is left is needed for deletes
+    bool short_of_memory = false;
+    bool over_quota = false;
+  };
+
   SpaceWatch(const Options& options, io::Disk& disk, const mvcc::Store& store)
       : options_(options), disk_(disk), store_(store) {}
 
-  // While there is a leader, checks the memory in every step and the disk once a second. Returns
-  // the alarm if it is to be raised, and repeats it less and less often until the store has it.
-  std::optional<mvcc::AlarmOp> Step(Time now, bool has_leader);
-  Time NextDeadline() const { return next_; }
+  void AddMetrics(metrics::Registry& registry);
+  // Checks the memory in every step, and the rest at short intervals. `led` is the term in
+  // which this voter leads, or 0. `failing` is node::Log::Input::failing.
+  const State& Step(Time now, Term led, bool failing);
+  void Sample(Time now, Term led);  // checks the disk and the quota at once
+  Time NextDeadline() const { return sampled_at_ + kSecond; }
+
+  const State& state() const { return state_; }
+  std::uint64_t log_free_bytes() const { return log_free_bytes_; }  // UINT64_MAX: unknown
 
  private:
-  std::uint64_t FreeBytes() const;
-  bool LacksMemory(Time now);
-  bool LacksDisk() const;
-  bool IsRaised() const;
+  std::uint64_t StoreFreeBytes() const;
+  void CheckMemory(bool failing);
+  void CheckDisk();
+  void CheckQuota(Time now, bool leads, Time fresh_as_of);
 
   const Options options_;
   io::Disk& disk_;
   const mvcc::Store& store_;
-  Time next_ = 0;
-  Time short_since_ = kNever;  // of memory, without an alarm
-  Time memory_counts_from_ = 0;
-  bool requested_ = false;  // the alarm was returned, and the store does not have it yet
-  Micros pause_ = kSecond;  // after the alarm was said
+  State state_;
+  Time sampled_at_ = -kSecond;
+  Time over_quota_since_ = kNever;
+  std::uint64_t log_free_bytes_ = UINT64_MAX;
+  std::atomic<bool> disk_gauge_{false};
+  std::atomic<bool> memory_gauge_{false};
 };
 
 }  // namespace coppice::voter

@@ -1,0 +1,146 @@
+"""Clusters that are short of disk space or memory, and the calls that the tests make to them."""
+
+import contextlib
+import json
+import os
+import subprocess
+import sys
+
+import harness
+from cluster import gateway
+from cluster.gateway import b64
+from support import namespaces
+from support.operations import hashes
+
+MIB = 1 << 20
+PATIENCE_S = 120
+QUORUM_ALARM = str(2 ** 64 - 1)
+SMALL = "--memory-limit=128MiB"
+
+
+def run(cases):
+    """Runs the cases whose names contain one of the program's arguments, or all. Returns the exit code."""
+    results = harness.Results()
+    results.each([case for case in cases if any(word in case.__name__ for word in sys.argv[1:] or [""])])
+    return results.close()
+
+
+def wait(predicate):
+    return harness.eventually(predicate, PATIENCE_S, 0.1)
+
+
+@contextlib.contextmanager
+def on_volumes(voters, mib, *flags):
+    """Voters with a tmpfs each, which lasts as long as the process."""
+    mount = [*namespaces.unshare("--mount"), "sh", "-c", f'mount -t tmpfs -o size={mib}m,mode=700 v "$0" && exec "$@"']
+    with harness.coppice(voters, 0, 1, {"voter": list(flags)}, started=["p1"], ready=False) as cluster:
+        if subprocess.run([*mount, cluster.folder, "true"], capture_output=True, check=False).returncode:
+            raise harness.Skip("mounts are not permitted")
+        cluster.launch = lambda node: ([*mount, os.path.join(cluster.folder, node.name)], None)
+        for node in cluster.nodes("voter"):
+            cluster.start(node.name)
+        cluster.wait_ready(cluster.config["names"])
+        yield cluster
+
+
+def volume(cluster, name):
+    return f"/proc/{cluster.require_pid(name)}/root{cluster.folder}/{name}"
+
+
+def fill(cluster, name, left_mib):
+    free = os.statvfs(volume(cluster, name))
+    with open(volume(cluster, name) + "/filler", "ab", 0) as file, contextlib.suppress(OSError):
+        for _ in range(free.f_bavail * free.f_frsize // MIB + 1 - left_mib):
+            file.write(bytes(MIB))
+
+
+def unfill(cluster, name):
+    os.remove(volume(cluster, name) + "/filler")
+
+
+def restart(cluster, name, *flags):
+    cluster.stop([name])
+    cluster.config["extra"][cluster.node(name).role] = list(flags)
+    cluster.start(name)
+
+
+def request(cluster, name, method, body):
+    return gateway.request(cluster.node(name).client, "/v3/" + method, body, timeout_s=PATIENCE_S)
+
+
+def call(cluster, name, method, body):
+    """Repeats the call through changes of the leader. Any other refusal fails the test."""
+    def attempt():
+        reply = request(cluster, name, method, body)
+        assert reply.status in (200, 503) or "too many requests" in reply.text, reply.text
+        return reply.status == 200 and reply.json()
+    return wait(attempt)
+
+
+def put(cluster, name, key="k", value=""):
+    return call(cluster, name, "kv/put", {"key": b64(key), "value": b64(value)})["header"]["revision"]
+
+
+def put_many(cluster, name, keys, value_bytes=0):
+    puts = [{"request_put": {"key": b64(key), "value": b64(os.urandom(value_bytes))}} for key in keys]
+    call(cluster, name, "kv/txn", {"success": puts})
+
+
+def grow_index(cluster, name, mib):
+    for _ in range(mib):
+        put_many(cluster, name, [b"a/" + os.urandom(8000) for _ in range(128)])
+
+
+def compact(cluster, name):
+    request(cluster, name, "kv/compaction", {"revision": put(cluster, name), "physical": True})
+
+
+def delete(cluster, name):
+    return call(cluster, name, "kv/deleterange", {"key": b64("a/"), "range_end": b64("a0")})
+
+
+def shrink(cluster, name):
+    delete(cluster, name)
+    compact(cluster, name)
+
+
+def alarms(cluster, name):
+    return [alarm["memberID"] for alarm in call(cluster, name, "maintenance/alarm", {}).get("alarms", [])]
+
+
+def is_short(cluster, name, resource):
+    return f'coppice_space_short{{resource="{resource}"}} 1' in probe(cluster, name, "/metrics")[1]
+
+
+def probe(cluster, name, path):
+    return harness.http_get(cluster.node(name).metrics, path)
+
+
+def watch(cluster, name):
+    """Opens a watch of "k" that requires a leader. Returns the stream and its first message."""
+    stream = gateway.stream(cluster.node(name).client, "/v3/watch", {"create_request": {"key": b64("k")}},
+                            {"Grpc-Metadata-hasleader": "true"}, timeout_s=40)
+    return stream, json.loads(stream.readline())
+
+
+def assert_stalled(cluster, name, stream):
+    assert b"no leader" in stream.read()
+    assert "no leader" in str(watch(cluster, name)[1])
+    paths = {"/readyz": 503, "/health": 503, "/livez": 200, "/health?serializable=true": 200}
+    assert {path: probe(cluster, name, path)[0] for path in paths} == paths
+    assert cluster.scrape(name).sum("coppice_ready") == 0
+    assert call(cluster, name, "maintenance/status", {})["errors"]
+
+
+def assert_recovers(cluster, names):
+    wait(lambda: not any(map(cluster.not_ready, names)))
+    for name in names:
+        put(cluster, name)
+    wait(lambda: len(hashes(cluster, names)) == 1)
+
+
+def assert_peak(cluster, name, limit_mib=128):
+    with open(f"/proc/{cluster.require_pid(name)}/status", encoding="utf-8") as status:
+        peak_mib = int(status.read().split("VmHWM:")[1].split()[0]) >> 10
+    print(f"     {name}: peak {peak_mib} of {limit_mib} MiB", flush=True)
+    assert peak_mib <= limit_mib, f"{name} exceeded its limit"

@@ -1,0 +1,92 @@
+#include "voter/maintenance/space_policy.h"
+
+#include <algorithm>
+
+#include "common/raft/quorum.h"
+
+namespace coppice::voter {
+namespace {
+
+constexpr Micros kAlarmPauseMax = 8 * kSecond;
+
+bool LacksSpace(std::optional<raft::Condition> condition) {
+  return condition == raft::Condition::kShortOfSpace || condition == raft::Condition::kOutOfSpace;
+}
+
+// Tracks since when `holds` has been true, and returns whether that is at least `duration`.
+bool HasLasted(Time now, bool holds, Micros duration, Time& since) {
+  since = holds ? std::min(since, now) : kNever;
+  return holds && now - since >= duration;
+}
+
+}  // namespace
+
+SpacePolicy::Output SpacePolicy::Step(Time now, const Input& input) {
+  Output output{.report = input.own};
+  bool alarm = input.quorum_alarm;
+  if (input.leader == Leader::kSelf) {
+    alarm = Lead(now, input, output);
+  } else {
+    room_since_ = replaceable_since_ = kNever;
+    if (input.leader == Leader::kOld && input.caught_up) alarm = FollowOld(input);
+  }
+  std::optional<mvcc::AlarmOp> wanted;
+  if (input.over_quota && !input.quota_alarm && input.leader != Leader::kNone) {
+    wanted = mvcc::AlarmOp{true, self_, mvcc::AlarmType::kNoSpace};
+  } else if (alarm != input.quorum_alarm) {
+    wanted = mvcc::AlarmOp{alarm, kQuorumAlarmId, mvcc::AlarmType::kNoSpace};
+  }
+  output.alarm = Pace(now, wanted);
+  return output;
+}
+
+bool SpacePolicy::Lead(Time now, const Input& input, Output& output) {
+  using raft::Condition;
+  const auto condition_of = [&](NodeId id) -> std::optional<Condition> {
+    return id == self_ ? input.own : input.condition_of(id);
+  };
+  bool any_lacks = false;
+  Condition best_other = Condition::kStuck;
+  for (const NodeId id : raft::VotersOf(*input.configuration)) {
+    const std::optional<Condition> condition = condition_of(id);
+    any_lacks = any_lacks || LacksSpace(condition);
+    if (id != self_ && condition) best_other = std::min(best_other, *condition);
+  }
+  const Condition own = raft::Rank(input.own);
+  output.keeps_memory_limit = best_other < std::max(own, Condition::kShortOfSpace);
+  // Equal voters run short together, and recover together. A hand-over would gain nothing, so the
+  // leader first waits for the others' reports.
+  const bool yields = HasLasted(now, best_other < own, election_timeout_, replaceable_since_);
+  if (own != Condition::kStuck && !yields) output.report = Condition::kHealthy;
+
+  const bool room = raft::IsQuorum(*input.configuration, [&](NodeId id) {
+    const std::optional<Condition> condition = condition_of(id);
+    return condition && !LacksSpace(condition);
+  });
+  if (HasLasted(now, room, election_timeout_, room_since_)) return false;
+  return input.quorum_alarm || (!room && any_lacks);
+}
+
+// That leader would let its followers' disks fill, so one that is short raises the alarm itself.
+// If it clears the alarm while another is still short, that one raises it again.
+bool SpacePolicy::FollowOld(const Input& input) {
+  if (input.own == raft::Condition::kShortOfSpace) {
+    asked_old_leader_ = true;
+    return true;
+  }
+  if (!input.quorum_alarm && !requested_) asked_old_leader_ = false;
+  return input.quorum_alarm && (!asked_old_leader_ || LacksSpace(input.own));
+}
+
+std::optional<mvcc::AlarmOp> SpacePolicy::Pace(Time now,
+                                               const std::optional<mvcc::AlarmOp>& wanted) {
+  const bool repeats = wanted && requested_ && wanted->member == requested_->member &&
+                       wanted->activate == requested_->activate;
+  if (repeats && now < repeat_at_) return std::nullopt;
+  pause_ = repeats ? std::min(2 * pause_, kAlarmPauseMax) : kSecond;
+  repeat_at_ = now + pause_;
+  requested_ = wanted;
+  return wanted;
+}
+
+}  // namespace coppice::voter

@@ -1,0 +1,65 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+
+#include "common/base/ids.h"
+#include "common/base/time.h"
+#include "common/mvcc/types/ops.h"
+#include "common/raft/health.h"
+#include "common/raft/types.h"
+
+namespace coppice::voter {
+
+// The member ID of the NOSPACE alarm that says that no quorum has room. It sets this alarm, which
+// clears itself, apart from those of the quota and of operators, which stay until disarmed.
+constexpr NodeId kQuorumAlarmId{UINT64_MAX};
+
+// SpacePolicy decides what a voter does about a lack of disk space, memory or quota: the condition
+// that it reports to Raft, and the NOSPACE alarms that it raises or clears
+// (docs/internals/adr/0047-short-of-space.md). Pure.
+class SpacePolicy {
+ public:
+  enum class Leader : std::uint8_t { kNone, kSelf, kOther, kOld };  // kOld ignores conditions
+  struct Input {
+    Leader leader = Leader::kNone;
+    raft::Condition own = raft::Condition::kHealthy;
+    bool caught_up = false;  // so the next three are current
+    bool over_quota = false;
+    bool quota_alarm = false;  // this voter's
+    bool quorum_alarm = false;
+    // Only for kSelf. A voter that was not heard from lately has no condition.
+    const raft::Configuration* configuration = nullptr;
+    std::function<std::optional<raft::Condition>(NodeId)> condition_of{};
+  };
+  struct Output {
+    raft::Condition report = raft::Condition::kHealthy;
+    // False at a leader that no healthier voter can replace. It must apply the alarm and the
+    // deletes that end the shortage.
+    bool keeps_memory_limit = true;
+    std::optional<mvcc::AlarmOp> alarm{};  // repeated less and less often until it is applied
+  };
+
+  SpacePolicy(NodeId self, Micros election_timeout)
+      : self_(self), election_timeout_(election_timeout) {}
+
+  Output Step(Time now, const Input& input);
+
+ private:
+  // These two return whether the quorum's alarm should be on.
+  bool Lead(Time now, const Input& input, Output& output);
+  bool FollowOld(const Input& input);
+  std::optional<mvcc::AlarmOp> Pace(Time now, const std::optional<mvcc::AlarmOp>& wanted);
+
+  const NodeId self_;
+  const Micros election_timeout_;
+  Time room_since_ = kNever;         // at a quorum
+  Time replaceable_since_ = kNever;  // another voter is in a better condition
+  bool asked_old_leader_ = false;
+  std::optional<mvcc::AlarmOp> requested_;
+  Time repeat_at_ = 0;
+  Micros pause_ = 0;
+};
+
+}  // namespace coppice::voter
