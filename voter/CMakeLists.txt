@@ -45,7 +45,9 @@ coppice_library(voter
     maintenance/hash_comparison.cc
     maintenance/hash_verdict.cc
     maintenance/initial_check.cc
+    maintenance/log_budget.cc
     maintenance/own_commands.cc
+    maintenance/space_policy.cc
     maintenance/space_watch.cc
     membership/cluster.cc
     membership/directories.cc
@@ -69,6 +71,8 @@ coppice_test(voter_test
     config/flags_test.cc
     maintenance/auto_compactor_test.cc
     maintenance/hash_verdict_test.cc
+    maintenance/log_budget_test.cc
+    maintenance/space_policy_test.cc
     maintenance/space_watch_test.cc
     membership/cluster_test.cc
     membership/directories_test.cc
