@@ -165,9 +165,13 @@ void RaftLog::NoteEntries(std::span<const EntryPtr> entries) {
 }
 
 void RaftLog::TakeInput(Time now, Input input) {
+  ProposeOwnCommands(now, input);
   // While the store is behind, new writes would only queue.
   const bool busy = input.stuck || input.behind;
-  for (Input::Writes& writes : input.writes) Propose(std::move(writes), busy);
+  for (Input::Writes& writes : input.writes) {
+    if (commands_.holds_writes()) writes.refusal = Input::Refusal::kNotLeader;  // they come again
+    Propose(std::move(writes), busy);
+  }
   for (std::string& payload : input.registry) {
     // The registry does not know yet what was proposed before. The next sign of life brings it
     // again.
@@ -177,7 +181,6 @@ void RaftLog::TakeInput(Time now, Input input) {
   for (std::string& payload : input.commands) {
     if (busy || !ProposeOwn(RecordKind::kCommand, std::move(payload))) break;  // they come again
   }
-  ProposeOwnCommands(now, input);
   for (node::MemberQuestion& question : input.members) changes_.Ask(std::move(question));
   if (!input.etcd.empty()) attach_.Ask(std::move(input.etcd));
   if (input.move_leader) driver_.Input(raft::TransferLeadership{*input.move_leader});

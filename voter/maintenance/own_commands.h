@@ -49,6 +49,7 @@ class OwnCommands {
   // As of the last step.
   const SpaceWatch& space() const { return space_; }
   raft::Condition condition() const { return decided_.report; }
+  bool holds_writes() const { return decided_.holds_writes; }
   bool keeps_memory_limit() const { return decided_.keeps_memory_limit; }
 
  private:

@@ -27,7 +27,7 @@ SpacePolicy::Output SpacePolicy::Step(Time now, const Input& input) {
   if (input.leader == Leader::kSelf) {
     alarm = Lead(now, input, output);
   } else {
-    room_since_ = replaceable_since_ = kNever;
+    short_since_ = room_since_ = replaceable_since_ = kNever;
     if (input.leader == Leader::kOld && input.caught_up) alarm = FollowOld(input);
   }
   std::optional<mvcc::AlarmOp> wanted;
@@ -56,8 +56,11 @@ bool SpacePolicy::Lead(Time now, const Input& input, Output& output) {
   output.keeps_memory_limit = best_other < std::max(own, Condition::kShortOfSpace);
   // Equal voters run short together, and recover together. A hand-over would gain nothing, so the
   // leader first waits for the others' reports.
-  const bool yields = HasLasted(now, best_other < own, election_timeout_, replaceable_since_);
+  const bool yields = HasLasted(now, best_other < own, election_timeout_ / 2, replaceable_since_);
   if (own != Condition::kStuck && !yields) output.report = Condition::kHealthy;
+  const bool is_short = own == Condition::kShortOfSpace;
+  output.holds_writes =
+      !HasLasted(now, is_short, election_timeout_, short_since_) && is_short && !input.quorum_alarm;
 
   const bool room = raft::IsQuorum(*input.configuration, [&](NodeId id) {
     const std::optional<Condition> condition = condition_of(id);

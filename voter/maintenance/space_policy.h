@@ -38,6 +38,8 @@ class SpacePolicy {
     // False at a leader that no healthier voter can replace. It must apply the alarm and the
     // deletes that end the shortage.
     bool keeps_memory_limit = true;
+    // This leader has just run short. Writes wait for the alarm or the hand-over.
+    bool holds_writes = false;
     std::optional<mvcc::AlarmOp> alarm{};  // repeated less and less often until it is applied
   };
 
@@ -56,6 +58,7 @@ class SpacePolicy {
   const Micros election_timeout_;
   Time room_since_ = kNever;         // at a quorum
   Time replaceable_since_ = kNever;  // another voter is in a better condition
+  Time short_since_ = kNever;        // as the leader
   bool asked_old_leader_ = false;
   std::optional<mvcc::AlarmOp> requested_;
   Time repeat_at_ = 0;

@@ -60,6 +60,12 @@ TEST_F(SpacePolicyTest, AShortLeaderYieldsOnlyToAVoterThatStaysHealthy) {
   EXPECT_EQ(Pass(kSecond).report, Condition::kShortOfSpace);
 }
 
+TEST_F(SpacePolicyTest, AShortLeaderHoldsWritesOnlyBriefly) {
+  input_.own = Condition::kShortOfSpace;
+  EXPECT_TRUE(Pass(1).holds_writes);
+  EXPECT_FALSE(Pass(kSecond).holds_writes);
+}
+
 TEST_F(SpacePolicyTest, OneVoterAlwaysApplies) {
   input_.own = Condition::kOutOfSpace;
   others_ = {Condition::kShortOfSpace, Condition::kOutOfSpace};
