@@ -113,6 +113,7 @@ struct RequestServer::Peer {
     const std::size_t held = account->held() + connection->unsent_bytes();
     return held + bytes <= account->max() || held <= account->max() / 2;
   }
+  bool congested() const { return connection->unsent_bytes() >= io::kStreamCreditBytes; }
   bool HasRoomForWrite(std::size_t bytes) const {
     return writes->held() + bytes <= writes->max() || writes->held() <= writes->max() / 2;
   }
@@ -464,9 +465,10 @@ io::Frame RequestServer::ReplyTo(const Sending& sending) {
   return frame;
 }
 
-// Sends parts while the stream has credit and the socket takes them.
+// Sends parts while the stream has credit and the socket takes them. On a congested connection, a
+// reply still begins at once with a small part, which ends the receiver's request timeout.
 void RequestServer::Pump(Peer& peer, std::uint64_t key, Sending& sending) {
-  while (sending.credit > 0 && peer.connection->unsent_bytes() < io::kStreamCreditBytes) {
+  while (sending.credit > 0 && (!peer.congested() || (sending.first && peer.HasRoom(kPartBytes)))) {
     if (!sending.Fill()) {
       PutError(*peer.connection, ReplyTo(sending), sending.source->status(), false);
       peer.sending.erase(key);
@@ -482,7 +484,11 @@ void RequestServer::Pump(Peer& peer, std::uint64_t key, Sending& sending) {
 
 // Whether that was the last one.
 bool RequestServer::SendPart(Peer& peer, Sending& sending) {
-  const std::size_t part = std::min({sending.ready(), sending.credit, kPartBytesMax});
+  const bool early = peer.congested();
+  if (early && sending.held.bytes() == 0)
+    sending.held = Charge(peer.account, sending.buffer.size());
+  const std::size_t part =
+      std::min({sending.ready(), sending.credit, early ? kSmall : kPartBytesMax});
   const bool last = sending.source == nullptr && part == sending.ready();
   io::Frame frame = ReplyTo(sending);
   frame.flags =

@@ -41,6 +41,14 @@ def all_succeed(calls):
     assert not errors, errors
 
 
+def only_leader(cluster, network, bytes_per_s):
+    """Leaves the proxy one narrow link."""
+    for name in set(cluster.config["names"]) - {harness.leader(cluster)}:
+        network.block(name, "p1")
+    time.sleep(1.5)
+    network.throttle("p1", bytes_per_s)
+
+
 def an_event_that_takes_seconds_arrives(cluster, network, channel):
     events = watch(channel)
     network.throttle("p1", 2 * MBIT)
@@ -84,17 +92,20 @@ def a_cut_from_any_one_node_fails_no_later_call(cluster, network, channel):
 def large_reads_share_a_narrow_link_with_writes(cluster, network, channel):
     keys = [b"%d" % number for number in range(100)]
     all_succeed([start(channel, "Put", key=key, value=bytes(MIB // 2)) for key in keys])
-    for name in ("l1", *(node.name for node in cluster.nodes("voter"))):
-        if name != harness.leader(cluster):
-            network.block(name, "p1")
-    time.sleep(1.5)
-    network.throttle("p1", 20 * MBIT)
+    only_leader(cluster, network, 20 * MBIT)
     readers = [stubs.channel(cluster.node("p1").client) for _ in keys]
     calls = [start(reader, "Range", HAS_LEADER, key=key) for reader, key in zip(readers, keys)]
     time.sleep(1)
     all_succeed([*calls, start(channel, "Put", HAS_LEADER, key=b"k", value=bytes(MIB))])
     for reader in readers:
         reader.close()
+
+
+def large_reads_without_a_deadline_outlast_the_default_timeout(cluster, network, channel):
+    keys = [b"%d" % number for number in range(60)]
+    all_succeed([start(channel, "Put", key=key, value=bytes(400_000)) for key in keys])
+    only_leader(cluster, network, 10 * MBIT)
+    all_succeed([start(channel, "Range", timeout_s=None, key=key) for key in keys])
 
 
 def a_lease_outlives_large_writes_on_a_narrow_link(cluster, network, channel):
@@ -119,7 +130,7 @@ def main():
     short = (an_event_that_takes_seconds_arrives, a_lease_outlives_a_cut_towards_the_leader,
              a_proxy_without_backends_says_so)
     long = (a_cut_from_any_one_node_fails_no_later_call, large_reads_share_a_narrow_link_with_writes,
-            a_lease_outlives_large_writes_on_a_narrow_link)
+            large_reads_without_a_deadline_outlast_the_default_timeout, a_lease_outlives_large_writes_on_a_narrow_link)
     results.each(long if "long" in sys.argv[1:] else short, through=run)
     return results.close()
 
