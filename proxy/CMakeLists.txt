@@ -20,7 +20,7 @@ coppice_binary(coppice-proxy
 
 coppice_test(proxy_core_test
   SOURCES requests/coalescer_test.cc pool/connection_plan_test.cc routing/hedge_policy_test.cc
-          routing/outlier_test.cc routing/router_test.cc requests/waiting_groups_test.cc
+          routing/outlier_test.cc routing/router_health_test.cc routing/router_test.cc requests/waiting_groups_test.cc
   DEPS proxy_core)
 
 coppice_test(proxy_test

@@ -494,24 +494,5 @@ TEST_F(RouterTest, WithoutAQuorumABackupGoesToTheNodeThatHasAppliedMost) {
   EXPECT_EQ(router.Choose({.backup = true}), fresh);
 }
 
-TEST_F(RouterTest, ArrivingBytesKeepABackendAliveAndSilenceEndsReadiness) {
-  const BackendId learner = Learner(7);
-  NextTurn(10 * kSecond);
-  router.Received(learner, now);
-  EXPECT_TRUE(router.Serves(learner) && router.FollowsLeader(learner) && router.AnyReady());
-  NextTurn(4 * kSecond);
-  EXPECT_FALSE(router.Serves(learner) || router.FollowsLeader(learner) || router.AnyReady());
-}
-
-TEST_F(RouterTest, ASlowVoterFollowsTheLeaderButAStuckOneDoesNot) {
-  const BackendId voter = Voter(2);
-  SayStaleness(voter, 5 * kSecond);
-  EXPECT_TRUE(router.FollowsLeader(voter));
-  NodeState stuck = State(voter);
-  stuck.ready = false;
-  Say(voter, stuck);
-  EXPECT_FALSE(router.FollowsLeader(voter));
-}
-
 }  // namespace
 }  // namespace coppice::proxy
