@@ -410,10 +410,18 @@ void Backend::ExpireSlot(std::uint32_t index, Time now) {
 }
 
 std::vector<Unanswered> Backend::Withdraw(const std::function<bool(const api::Replier&)>& which) {
+  return WithdrawSlots([&which](const Slot& slot) { return which(*slot.replier); });
+}
+
+std::vector<Unanswered> Backend::WithdrawAll(api::Method method) {
+  return WithdrawSlots([method](const Slot& slot) { return slot.request.method == method; });
+}
+
+std::vector<Unanswered> Backend::WithdrawSlots(const std::function<bool(const Slot&)>& which) {
   std::vector<Unanswered> taken;
   for (std::uint32_t index = 0; index < slots_.size(); ++index) {
     const Slot& slot = slots_[index];
-    if (!slot.used || slot.incoming != nullptr || !which(*slot.replier)) continue;
+    if (!slot.used || slot.incoming != nullptr || !which(slot)) continue;
     SendCancel(index);
     taken.push_back(Take(index));
     taken.back().reason = MakeStatus(StatusCode::kUnavailable, "withdrawn");

@@ -70,7 +70,7 @@ class Backend final : private Link::Observer {
   // The shortest time that an answer took on this connection; 0 before the first. Unlike the
   // kernel's figure, it includes the way beyond a TCP proxy.
   Micros round_trip() const { return round_trip_; }
-  // When a frame or a part of one last arrived.
+  // When the Hello, a frame or a part of one last arrived; 0: never.
   Time received_at() const { return received_at_; }
 
   // Whether what the request's views point to is kept for Unanswered, or the caller has it.
@@ -82,6 +82,7 @@ class Backend final : private Link::Observer {
   // Takes back what is outstanding, has no part of its answer yet, and `which` says true of (by its
   // replier); an answer that comes all the same is dropped.
   std::vector<Unanswered> Withdraw(const std::function<bool(const api::Replier&)>& which);
+  std::vector<Unanswered> WithdrawAll(api::Method method);
   // Answers with `request timed out` what is past its deadline, and gives up answers that stopped
   // coming; a thousand of them at once: true if there are more. Cancels what nobody awaits any
   // more, within some calls.
@@ -102,7 +103,10 @@ class Backend final : private Link::Observer {
     std::shared_ptr<Incoming> incoming;  // an answer that has begun; its replier has been told
   };
 
-  void OnUp(Link& /*link*/, io::Connection& /*connection*/) override { observer_.OnUp(*this); }
+  void OnUp(Link& /*link*/, io::Connection& /*connection*/) override {
+    received_at_ = loop_.Refresh();
+    observer_.OnUp(*this);
+  }
   void OnFrame(Link& link, const io::Frame& frame) override;
   void OnPartialFrame(Link& /*link*/) override { received_at_ = loop_.Refresh(); }
   void OnDown(Link& /*link*/, const Status& reason) override { Down(reason); }
@@ -114,6 +118,7 @@ class Backend final : private Link::Observer {
   void OnPart(std::uint32_t index, std::string_view payload, bool last);
   void OnWhole(std::uint32_t index, std::string_view payload);
   void OnError(std::uint32_t index, std::string_view payload);
+  std::vector<Unanswered> WithdrawSlots(const std::function<bool(const Slot&)>& which);
   void Malformed();
   void CancelUnawaited();
   void ExpireSlot(std::uint32_t index, Time now);

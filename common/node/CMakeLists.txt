@@ -21,6 +21,7 @@ coppice_library(node
     read_lease/held_writes.cc
     read_lease/queue_shares.cc
     read_lease/read_leases.cc
+    requests/detour.cc
     requests/etcd_relay.cc
     requests/leader_forwarder.cc
     requests/long_reads.cc

@@ -12,6 +12,9 @@ namespace {
 constexpr Micros kTick = 100 * kMillisecond;
 // A node says each 100 ms how it is to those who ask it for something.
 constexpr Micros kSilenceMax = 250 * kMillisecond;
+// A dial or an election usually takes less.
+constexpr Micros kDetourAfter = 300 * kMillisecond;
+constexpr Micros kDetourIdleMax = 10 * kSecond;
 constexpr int kForwardedPerTurnMax = 1000;  // requests sent or given up: some milliseconds of work
 
 }  // namespace
@@ -27,12 +30,58 @@ LeaderForwarder::~LeaderForwarder() {
 void LeaderForwarder::ToLeader(const api::Request& request, std::unique_ptr<api::Replier> replier) {
   if (backend_ == nullptr) Connect();
   if (timer_ == 0) Tick();
-  if (backend_ != nullptr && backend_->up()) return backend_->Send(request, std::move(replier));
+  asked_at_ = loop_.now();
+  if (links::Backend* route = RouteFor(request.hops))
+    return route->Send(request, std::move(replier));
   links::Unanswered held;
   held.request = request;
   held.request.CopyTo(held.kept);
   held.replier = std::move(replier);
   waiting_.Add(std::move(held));
+}
+
+bool LeaderForwarder::FindDetour(std::uint8_t hops) {
+  asked_at_ = loop_.now();
+  if (timer_ == 0) TickAt(loop_.now());
+  return MayDetour(hops);
+}
+
+bool LeaderForwarder::ReachesLeader() const {
+  return facts_ != nullptr && facts_->leader != NodeId() &&
+         IsResponsive(backend_.get(), loop_.now());
+}
+
+// A learner also serves proxies and the learners below it. StateAccess limits their hops.
+bool LeaderForwarder::MayDetour(std::uint8_t hops) const {
+  return detour_.usable() && (hops == 0 || facts_->learner);
+}
+
+links::Backend* LeaderForwarder::RouteFor(std::uint8_t hops) const {
+  if (!ReachesLeader() && MayDetour(hops)) return detour_.backend();
+  return IsResponsive(backend_.get(), loop_.now()) ? backend_.get() : nullptr;
+}
+
+void LeaderForwarder::MaintainDetour() {
+  if (facts_ == nullptr) return;
+  const Time now = loop_.now();
+  unreached_since_ =
+      facts_->is_leader || ReachesLeader() ? kNever : std::min(unreached_since_, now);
+  if (waiting_.size() > 0) asked_at_ = now;
+  const bool needed = unreached_since_ <= now - kDetourAfter && now - asked_at_ < kDetourIdleMax;
+  if (auto old = needed ? detour_.Search(*facts_, fallback_, rng_) : detour_.End()) {
+    RequeueKeepAlives(*old);
+    retired_.push_back({std::move(old)});
+  }
+  if (detour_.usable() && backend_ != nullptr && !IsResponsive(backend_.get(), now)) {
+    RequeueKeepAlives(*backend_);
+  }
+}
+
+// Unlike a write, a keep-alive may be sent twice.
+void LeaderForwarder::RequeueKeepAlives(links::Backend& from) {
+  for (links::Unanswered& request : from.WithdrawAll(api::Method::kLeaseKeepAlive)) {
+    waiting_.Add(std::move(request));
+  }
 }
 
 bool LeaderForwarder::LeaderAddress(api::Url& out) const {
@@ -79,18 +128,21 @@ void LeaderForwarder::FactsChanged(const FactsPtr& facts) {
   facts_ = facts;
   api::Url leader;
   if (backend_ != nullptr && (moved || (by_fallback_ && LeaderAddress(leader)))) Connect();
-  if (backend_ != nullptr && backend_->up() && SendWaiting()) TickAt(loop_.now());
+  if (SendWaiting()) TickAt(loop_.now());
 }
 
 // True if there are more than one turn sends.
 bool LeaderForwarder::SendWaiting() {
+  if (RouteFor(0) == nullptr) return false;
   waiting_.BeginSweep();
   for (int i = 0; i < kForwardedPerTurnMax && waiting_.sweeping(); ++i) {
     links::Unanswered held = waiting_.TakeSwept();
-    if (held.replier->IsAwaited()) {
-      backend_->Send(held.Renew(), std::move(held.replier));
-    } else {
+    if (!held.replier->IsAwaited()) {
       held.replier->Fail(api::ToStatus(api::EtcdError::kCanceled));
+    } else if (links::Backend* route = RouteFor(held.request.hops)) {
+      route->Send(held.Renew(), std::move(held.replier));
+    } else {
+      waiting_.Add(std::move(held));
     }
   }
   return waiting_.sweeping();
@@ -122,15 +174,14 @@ void LeaderForwarder::OnNotProposed(links::Backend& /*backend*/, links::Unanswer
   waiting_.Add(std::move(request));  // the next tick, or the next leader, takes it
 }
 
-void LeaderForwarder::OnFrame(links::Backend& backend, const io::Frame& /*frame*/) {
-  for (Retired& old : retired_) {
-    if (old.backend.get() == &backend) old.heard_at = loop_.now();
-  }
+void LeaderForwarder::OnFrame(links::Backend& backend, const io::Frame& frame) {
+  detour_.OnFrame(backend, frame);
 }
 
 void LeaderForwarder::GiveUpSilent() {
   for (const Retired& old : retired_) {
-    if (loop_.now() - old.heard_at < kSilenceMax) continue;
+    if (std::max(old.deposed_at, old.backend->received_at()) > loop_.now() - kSilenceMax) continue;
+    RequeueKeepAlives(*old.backend);
     for (links::Unanswered& lost :
          old.backend->Withdraw([](const api::Replier&) { return true; })) {
       if (COPPICE_MUTANT(kRepeatAtNewLeader)) {
@@ -149,7 +200,8 @@ void LeaderForwarder::Tick() {
   // After a pause of this process, what others said meanwhile may be unread.
   if (loop_.now() - tick_at_ < kTick) GiveUpSilent();
   bool more = Expire(loop_.now());
-  if (backend_ != nullptr && backend_->up()) more = SendWaiting() || more;
+  MaintainDetour();
+  more = SendWaiting() || more;
   if (backend_ == nullptr) Connect();
   SetDown(backend_ != nullptr && !backend_->up());
   TickAt(more ? loop_.now() : loop_.now() + kTick);
@@ -158,6 +210,7 @@ void LeaderForwarder::Tick() {
 // True if there are more than one turn ends.
 bool LeaderForwarder::Expire(Time now) {
   bool more = backend_ != nullptr && backend_->Expire(now);
+  if (detour_.backend() != nullptr) more = detour_.backend()->Expire(now) || more;
   for (const Retired& old : retired_) more = old.backend->Expire(now) || more;
   for (int i = 0; i < kForwardedPerTurnMax && waiting_.NextDeadline() <= now; ++i) {
     waiting_.TakeExpired(now).replier->FailNotProposed(api::ToStatus(api::EtcdError::kTimeout));

@@ -10,6 +10,7 @@
 #include "common/base/rng.h"
 #include "common/io/transport/transport.h"
 #include "common/links/backend.h"
+#include "common/node/requests/detour.h"
 #include "common/node/requests/forwarder.h"
 #include "common/node/requests/pending_writes.h"
 
@@ -18,7 +19,10 @@ namespace coppice::node {
 // Sends an io loop's writes to the leader over a connection of its own, and holds those that find
 // it unknown or not reached yet until their deadline. A write that left and whose connection was
 // lost fails as Unavailable: its outcome is unknown, so it is not sent twice. So does one at a
-// leader that has fallen silent, once another leads. Thread: its io loop's.
+// leader that has fallen silent, once another leads.
+//
+// While the leader is unknown, unreachable or silent, requests take a Detour. A voter offers that
+// only to its own clients, so requests do not circle between voters. Thread: its io loop's.
 class LeaderForwarder final : public Forwarder, public links::Backend::Observer {
  public:
   // `on_down` is told since when the connection to the leader is down, and kNever when that ends.
@@ -27,6 +31,7 @@ class LeaderForwarder final : public Forwarder, public links::Backend::Observer 
   ~LeaderForwarder() override;
 
   void ToLeader(const api::Request& request, std::unique_ptr<api::Replier> replier) override;
+  bool FindDetour(std::uint8_t hops) override;
   void FactsChanged(const FactsPtr& facts) override;
   // Peer addresses to send to while the leader's is not known (a learner's upstreams: they
   // forward).
@@ -41,6 +46,11 @@ class LeaderForwarder final : public Forwarder, public links::Backend::Observer 
  private:
   bool LeaderAddress(api::Url& out) const;
   void Connect();
+  bool ReachesLeader() const;
+  bool MayDetour(std::uint8_t hops) const;
+  links::Backend* RouteFor(std::uint8_t hops) const;  // null: the request waits
+  void MaintainDetour();
+  void RequeueKeepAlives(links::Backend& from);
   void SetDown(bool down);
   bool SendWaiting();
   bool Expire(Time now);
@@ -48,10 +58,10 @@ class LeaderForwarder final : public Forwarder, public links::Backend::Observer 
   void TickAt(Time when);
   void GiveUpSilent();
 
-  // An earlier leader's, until it has answered what it was sent.
+  // An earlier leader's or detour's, until it has answered what it was sent.
   struct Retired {
     std::unique_ptr<links::Backend> backend;
-    Time heard_at = 0;
+    Time deposed_at = kNever;  // kNever for a detour
   };
 
   io::Loop& loop_;
@@ -65,6 +75,9 @@ class LeaderForwarder final : public Forwarder, public links::Backend::Observer 
   api::Url address_;
   bool by_fallback_ = false;  // address_ is one, as the leader's was not known
   std::unique_ptr<links::Backend> backend_;
+  Detour detour_{loop_, transport_, *this};
+  Time asked_at_ = 0;  // when a request last needed the leader
+  Time unreached_since_ = kNever;
   std::vector<Retired> retired_;
   ParkedRequests<links::Unanswered> waiting_;
   io::Loop::TimerId timer_ = 0;

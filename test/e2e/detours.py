@@ -1,0 +1,39 @@
+#!/usr/bin/python3
+"""A node that is cut off from only the leader forwards writes and keep-alives through another node."""
+
+import sys
+
+import harness
+from cluster.gateway import b64
+from support import stubs
+from support.relayed import relayed
+
+
+def serves_through_a_cut(cluster, network, name):
+    leader, key = harness.leader(cluster), {"key": b64(name)}
+    with stubs.channel(cluster.node(name).client) as channel:
+        lease = {"ID": stubs.ask(channel, "Lease", "LeaseGrant", {"TTL": 60}).ID}
+        network.block(name, leader)
+        network.block(leader, name)
+        try:
+            assert next(stubs.ask(channel, "Lease", "LeaseKeepAlive", lease)).TTL == 60
+            stubs.ask(channel, "KV", "Put", key)
+            if name.startswith("v"):
+                harness.eventually(lambda: "NO LEADER" in harness.http_get(cluster.node(name).client, "/health")[1])
+            stubs.ask(channel, "KV", "Put", key)
+        finally:
+            network.heal()
+        stubs.ask(channel, "KV", "Put", key)
+        assert stubs.ask(channel, "KV", "Range", key).kvs[0].version == 3
+
+
+def main():
+    results = harness.Results()
+    with relayed(3, 1) as (cluster, network):
+        results.case("a learner", serves_through_a_cut, cluster, network, "l1")
+        results.case("a follower", serves_through_a_cut, cluster, network, harness.follower(cluster))
+    return results.close()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
