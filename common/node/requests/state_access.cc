@@ -169,7 +169,8 @@ void StateAccess::Forward(const api::Request& request, std::unique_ptr<api::Repl
   if (request.hops > kHopsMax) {
     return replier->FailNotProposed(api::ToStatus(api::EtcdError::kNoLeader));
   }
-  if (facts_->leader == NodeId() || facts_->leader == facts_->node) {
+  if (facts_->leader == facts_->node ||
+      (facts_->leader == NodeId() && !forwarder_.FindDetour(request.hops))) {
     return Park(request, std::move(replier));
   }
   forwarder_.ToLeader(request, api::MarkResponse(request, loop_, marks(), std::move(replier)));
@@ -388,7 +389,8 @@ void StateAccess::FactsChanged(const FactsPtr& facts) {
 // Also from time to time: a leader whose hand-over failed leads on, and no fact changes.
 void StateAccess::RetryParked() {
   parked_retry_at_ = loop_.now() + kParkedRetry;
-  if (facts_->leader != NodeId()) parked_.BeginSweep();
+  if (parked_.size() == 0) return;
+  if (facts_->leader != NodeId() || forwarder_.FindDetour(0)) parked_.BeginSweep();
 }
 
 }  // namespace coppice::node
