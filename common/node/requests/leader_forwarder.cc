@@ -202,7 +202,7 @@ void LeaderForwarder::Tick() {
   bool more = Expire(loop_.now());
   MaintainDetour();
   more = SendWaiting() || more;
-  if (backend_ == nullptr) Connect();
+  if (backend_ == nullptr && waiting_.size() > 0) Connect();
   SetDown(backend_ != nullptr && !backend_->up());
   TickAt(more ? loop_.now() : loop_.now() + kTick);
 }
