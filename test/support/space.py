@@ -6,10 +6,9 @@ import os
 import subprocess
 import sys
 
-import harness
 from cluster import gateway
 from cluster.gateway import b64
-from support import namespaces
+from support import harness, namespaces
 from support.operations import hashes
 
 MIB = 1 << 20
