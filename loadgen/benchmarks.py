@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures Coppice beside etcd, and regenerates the benchmarks page. It needs an idle machine for about 21 minutes.
+"""Measures Coppice beside etcd, and regenerates the benchmarks page. It needs an idle machine for about 20 minutes.
 
 Without options it replaces docs/benchmarks.md, its plot, the README's table and results/benchmarks. So do --redo and
 --redraw. With any option that changes what is measured, it writes them to --out or to a new temporary folder.

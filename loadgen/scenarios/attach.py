@@ -1,13 +1,9 @@
 """Takes the samples of Coppice in front of etcd."""
 
-import contextlib
-import os
 import time
 from collections.abc import Callable
 from dataclasses import replace
 
-from cluster import gateway
-from cluster.ctl import Tool
 from measure.clients import checked, run_go, run_go_during, sample_of
 from measure.rounds import Sample
 from measure.systems import Attached, Store, System, grpc_proxy
@@ -25,7 +21,7 @@ class Leases(Keys):
         checked(run_go("keepalive", store, *self.options(plan), "--operations=1"))
 
 
-GIGABYTE, LEASES = Keys("gigabyte/", 100_000, 10_000), Leases("lease/", 10_000)
+LEASES = Leases("lease/", 10_000)
 FAN_OUT = Load("fan-out", Keys("watched/", 1), connections=100, watchers=10_000)
 WATCH_DELAY = Load("watch-delay", Keys("delayed/", 10_000), rate="low_rate")
 
@@ -76,26 +72,6 @@ def puts_during(system: System, plan: Plan, action: Callable[[], object]) -> Sam
 
 def steady(store: Store, plan: Plan) -> Sample:
     return puts_during(store, plan, lambda: time.sleep(3 * plan.seconds))
-
-
-def snapshot(store: Store, plan: Plan) -> Sample:
-    path = os.path.join(store.folder, "snapshot")
-    sample = puts_during(store, plan, lambda: Tool("etcdctl", wait_s=None)(store.target(), "snapshot", "save", path))
-    os.remove(path)
-    return sample
-
-
-def load(store: Store, plan: Plan) -> Sample:
-    """Measures from the start of a new voter until it has counted all keys in a linearizable read."""
-    keys = {"key": gateway.b64(GIGABYTE.prefix), "range_end": gateway.b64(GIGABYTE.prefix + "~"), "count_only": True}
-    with contextlib.ExitStack() as stack:
-        def attach() -> None:
-            count = stack.enter_context(Attached(store, 1, 0, 0)).call("kv/range", keys).get("count", 0)
-            if int(count) != plan.scaled(GIGABYTE.count):
-                raise RuntimeError(f"the copy has {count} keys")
-
-        sample = puts_during(store, plan, attach)
-    return sample
 
 
 def cutover(store: Store, plan: Plan) -> Sample:

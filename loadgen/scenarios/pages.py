@@ -94,13 +94,9 @@ def attach_section(run: Json) -> str:
     rows = [[label(run, name), *both(run, name, ROWS[name].value),
              figure(run, name, "proxied", ROWS[name].value) if "proxied" in ROWS[name].at_peer else ""]
             for name in names_in("attach")]
-    alone = values(rounds_of(run, "attach-load"), "peer", "p99_ms")
     return filled("attach.md.in", {"attach": table(["Measurement", "Coppice", "etcd alone", "grpc-proxy"], rows),
                                    "rates": ", ".join(figure(run, "attach-tenfold", side, "per_s")
-                                                      for side in ("coppice", "peer", "proxied")),
-                                   "attach_s": figure(run, "attach-load", "coppice", "seconds"),
-                                   "alone_ms": " and ".join(map(number, alone)),
-                                   "snapshot_ms": figure(run, "attach-load", "snapshot", "p99_ms")})
+                                                      for side in ("coppice", "peer", "proxied"))})
 
 
 def incomplete(run: Json, names: Sequence[str]) -> list[str]:

@@ -119,7 +119,7 @@ SECTIONS = (
     Section("read-leases", 45, (
         Row("far-reader", "Far reader", two_regions, samples.far_reader, samples.LEASED,
             {"leased": samples.leased_far_reader}, value="p50_ms", rounds_max=3),)),
-    Section("attach", 260, (
+    Section("attach", 180, (
         front("attach-reads", "etcd's cores at {low_rate:,} reads/s", attach.paced(SPREAD_READS, 1), "etcd_cores",
               SPREAD),
         front("attach-tenfold", "etcd's cores at tenfold reads", attach.paced(SPREAD_READS, 10), "etcd_cores",
@@ -128,8 +128,6 @@ SECTIONS = (
         front("attach-watchers", "etcd's CPU per write, 10,000 watchers, ms", attach.fan_out, "etcd_ms", rounds_max=2),
         front("attach-delay", "Event delay at {low_rate:,} writes/s, p99, ms", attach.watch_delay, "p99_ms"),
         front("attach-lag", "Lag behind a direct watcher, p99, ms", attach.watch_lag, "p99_ms"),
-        Row("attach-load", "Direct put while attaching to 1 GB, p99, ms", only_etcd(1), attach.load, attach.GIGABYTE,
-            value="p99_ms", rounds_max=2, at_peer={"peer": attach.steady, "snapshot": attach.snapshot}),
         Row("attach-cutover", "Longest put at cutover, 10,000 leases, ms", only_etcd(3), attach.cutover, attach.LEASES,
             value="max_ms", rounds_max=3, at_peer={"peer": attach.steady}))),
 )
