@@ -2,20 +2,16 @@
 
 import contextlib
 import json
-import os
 import random
 import select
-import shutil
 import signal
 import subprocess
-from pathlib import Path
 from typing import Any
 
 import harness
 from cluster import Cluster, ClusterError, Node
 from cluster.metrics import Scrape
 
-CLIENT_SOURCE = Path(__file__).resolve().parent / "client"
 VOTERS, RELAY, LEARNER, PROXIES = ["v1", "v2", "v3"], "l1", "l2", ["p1", "p2"]
 STORES = [*VOTERS, RELAY, LEARNER]
 NODES = STORES + PROXIES
@@ -23,15 +19,6 @@ TOKEN_TTL_S = 5
 PATIENCE_S = 300  # for a condition that must come true; only a failing run waits this long
 COMMAND_LIMIT_S = 1800
 USER, PASSWORD = "kube", "soak"
-
-
-def go(*words: str) -> None:
-    """Runs the Go tool on the client's source."""
-    assert shutil.which("go"), "the soak test needs Go 1.19 or later; deploy/setup.sh --ci installs it"
-    environment = dict(os.environ, CGO_ENABLED="0", GOFLAGS="-buildvcs=false")
-    done = subprocess.run(["go", *words], cwd=CLIENT_SOURCE, env=environment,
-                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
-    assert done.returncode == 0, f"go {' '.join(words)}:\n{done.stdout[-3000:]}"
 
 
 class SoakCluster(Cluster):

@@ -5,8 +5,8 @@ import subprocess
 import sys
 
 import harness
-from rig import CLIENT_SOURCE, go
 from samples import Sample, levels
+from support.go_clients import CLIENT_SOURCE, go
 
 ROUNDS = 18
 FLAT = Sample(0, "v1", pid=1, at_rest=1, memory_mib=400, descriptors=60, threads=12, store_mib=600, log_mib=300,
@@ -45,7 +45,7 @@ def main() -> int:
     results = harness.Results()
     results.each((a_leak_of_each_resource_is_found, warming_up_a_spike_and_a_sawtooth_are_no_leaks,
                   restarts_do_not_hide_a_growing_disk, the_client_is_formatted))
-    results.case("go vet", go, "vet", ".")
+    results.case("go vet", go, "vet", "./...")
     results.case("the history checker finds planted faults", go, "test", "-vet=off", ".")
     return results.close()
 

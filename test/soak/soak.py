@@ -16,8 +16,9 @@ from pathlib import Path
 
 import harness
 import samples
-from rig import NODES, Client, SoakCluster, go
+from rig import NODES, Client, SoakCluster
 from rounds import PATHS, RECOVERY_S, Recovery, Rounds
+from support.go_clients import go
 
 ROUND_S, ROUND_S_PER_KEY = 180, 120e-6  # which keeps the average load well below one core
 FREE_BYTES_MIN, FREE_BYTES_PER_KEY = 3 << 30, 2000
