@@ -20,7 +20,6 @@ import argparse
 import collections
 import os
 import signal
-import subprocess
 import sys
 import time
 
@@ -39,7 +38,7 @@ import network_faults
 import process_faults
 import read_lease_faults
 import rig as rig_module
-from namespaces import Namespaces
+from namespaces import Namespaces, why_unavailable
 from support.fault_proxy import FaultProxy
 from support.namespaces import unshare
 
@@ -91,17 +90,7 @@ def enter_namespaces():
     """Runs this program again in namespaces of its own, if that is permitted; else returns."""
     if INSIDE in os.environ:
         return
-    probe = ("set -e; mount -t tmpfs chaos /run; ip link set lo up; ip netns add chaos; "
-             "ip netns exec chaos true; echo 1 > /proc/sys/net/ipv4/ip_forward; "
-             "ip link add chaos0 type veth peer name eth0 netns chaos; "
-             "ip rule add from 10.77.1.2 to 10.77.2.2 blackhole pref 10; "
-             "tc qdisc replace dev chaos0 root tbf rate 1mbit burst 16kb latency 100ms")
-    try:
-        done = subprocess.run([*unshare("--net", "--mount"), "sh", "-c", probe], capture_output=True, text=True,
-                              timeout=20, check=False)
-        why = done.stderr.strip().replace("\n", "; ") if done.returncode else ""
-    except (OSError, subprocess.TimeoutExpired) as error:
-        why = str(error)
+    why = why_unavailable()
     os.environ[INSIDE] = why or "yes"
     if not why:
         # /run is `ip netns`'s, and of our own, so that nothing stays behind.

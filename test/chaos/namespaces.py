@@ -8,6 +8,23 @@ route a blackhole, as a firewall that drops would; a link is throttled by a toke
 
 import subprocess
 
+from support.namespaces import unshare
+
+
+def why_unavailable():
+    """Returns why this machine cannot run Namespaces, or an empty string."""
+    probe = ("set -e; mount -t tmpfs chaos /run; ip link set lo up; ip netns add chaos; "
+             "ip netns exec chaos true; echo 1 > /proc/sys/net/ipv4/ip_forward; "
+             "ip link add chaos0 type veth peer name eth0 netns chaos; "
+             "ip rule add from 10.77.1.2 to 10.77.2.2 blackhole pref 10; "
+             "tc qdisc replace dev chaos0 root tbf rate 1mbit burst 16kb latency 100ms")
+    try:
+        done = subprocess.run([*unshare("--net", "--mount"), "sh", "-c", probe], capture_output=True, text=True,
+                              timeout=20, check=False)
+        return done.stderr.strip().replace("\n", "; ") if done.returncode else ""
+    except (OSError, subprocess.TimeoutExpired) as error:
+        return str(error)
+
 
 class Namespaces:
     """The same faults as fault_proxy.FaultProxy, as far as a router can do them. Thread: one."""
@@ -24,7 +41,7 @@ class Namespaces:
         return f"10.77.{self._number(name)}.2"
 
     def _number(self, name):
-        return {"v": 0, "l": 100, "p": 200}[name[0]] + int(name[1:])
+        return {"v": 0, "l": 100, "p": 200, "c": 240}[name[0]] + int(name[1:])
 
     def before(self, name):
         return ["ip", "netns", "exec", "chaos-" + name]
@@ -34,9 +51,10 @@ class Namespaces:
         with open("/proc/sys/net/ipv4/ip_forward", "w", encoding="utf-8") as f:
             f.write("1")
         for name in cluster.config["names"]:
-            self._add(name)
+            self.add(name)
 
-    def _add(self, name):
+    def add(self, name):
+        """Adds a host for a node, or for a client: c1, c2 and so on."""
         space, number = "chaos-" + name, self._number(name)
         ip("netns", "add", space)
         self.hosts[name] = number
@@ -57,23 +75,36 @@ class Namespaces:
 
     # --- Faults.
 
-    def block(self, source, target):
-        """Drops what `source` sends to `target` from now on."""
-        rule = ["from", self.host(source), "to", self.host(target), "blackhole", "pref", "10"]
+    def block(self, source, target, port=None):
+        """Drops what `source` sends to `target`, or only to that port of it, from now on."""
+        only = ["ipproto", "tcp", "dport", str(port)] if port else []
+        self._rule("from", self.host(source), "to", self.host(target), *only, "blackhole", "pref", "10")
+
+    def divert(self, names, device):
+        """Routes what these hosts exchange with any other host through a device, once."""
+        ip("route", "replace", "default", "dev", device, "table", "7")
+        for source in (device, "lo"):
+            self._rule("iif", source, "table", "main", "pref", "20")
+        for name in names:
+            for direction in ("from", "to"):
+                self._rule(direction, self.host(name), "table", "7", "pref", "30")
+
+    def _rule(self, *rule):
         ip("rule", "add", *rule)
         self.rules.append(rule)
 
-    def throttle(self, name, bytes_per_s):
-        """What goes to the process passes no faster."""
-        ip("qdisc", "replace", "dev", "to-" + name, "root", "tbf", "rate", f"{bytes_per_s * 8}bit",
+    def throttle(self, name, bytes_per_s, outgoing=False):
+        """What goes to the process, or comes from it, passes no faster."""
+        space, device = (("-n", "chaos-" + name), "eth0") if outgoing else ((), "to-" + name)
+        ip(*space, "qdisc", "replace", "dev", device, "root", "tbf", "rate", f"{bytes_per_s * 8}bit",
            "burst", "16kb", "latency", "100ms", program="tc")
-        self.throttled.add(name)
+        self.throttled.add((space, device))
 
     def heal(self):
         for rule in self.rules:
             ip("rule", "del", *rule)
-        for name in self.throttled:
-            ip("qdisc", "del", "dev", "to-" + name, "root", program="tc")
+        for space, device in self.throttled:
+            ip(*space, "qdisc", "del", "dev", device, "root", program="tc")
         self.rules, self.throttled = [], set()
 
 

@@ -1,0 +1,52 @@
+"""Plants faults in made-up events, to check the counts and the verdict of the degraded conditions."""
+
+import unittest
+
+from degraded_score import Event, Score, losses, score
+
+
+def scored(*extra, **failing):
+    """Scores a condition from 10 s to 40 s. `failing` gives the seconds in which each kind of request fails."""
+    events = [Event(kind, "v1", at, at, "failed" * (at in failing.get(kind, ())), term=2)
+              for at in range(60) for kind in ("put", "read", "probe")]
+    return score([*events, *extra], ["v1"], began=10, cutoff=30, ended=40, healed=True)
+
+
+class Counts(unittest.TestCase):
+    def test_a_flawless_run_has_the_default_score(self):
+        self.assertEqual(scored(), Score())
+
+    def test_failures_count_except_between_the_cutoff_and_recovery(self):
+        found = scored(put=[*range(29, 45), 50], read=[12])
+        self.assertEqual((found.failed_writes, found.failed_reads, found.heal_s), (3, 1, 5))
+
+    def test_only_a_long_outage_with_passing_probes_is_false_readiness(self):
+        self.assertTrue(scored(put=range(10, 30)).falsely_ready)
+        self.assertTrue(scored(read=range(10, 30)).falsely_ready)
+        self.assertFalse(scored(put=range(10, 15)).falsely_ready)
+        self.assertFalse(scored(put=range(10, 30), probe=range(15, 30)).falsely_ready)
+
+    def test_terms_and_what_the_client_reports_as_lost_are_counted(self):
+        reports = [Event(kind, "v1", 0, 0) for kind in ("session ended", "lease expired", "write lost")]
+        self.assertEqual(scored(Event("put", "v1", 20, 20, term=5), *reports),
+                         Score(sessions=1, leases=1, lost_writes=1, elections=3))
+
+
+class Verdict(unittest.TestCase):
+    def test_each_measure_loses_just_above_its_margin(self):
+        for field, margin in dict(failed_writes=3, failed_reads=3, sessions=0, leases=0, elections=0, falsely_ready=0,
+                                  heal_s=10).items():
+            self.assertFalse(losses(Score(**{field: 1 + margin}), Score(**{field: 1}), 3, False), field)
+            self.assertTrue(losses(Score(**{field: 2 + margin}), Score(**{field: 1}), 3, False), field)
+
+    def test_an_affected_leader_may_be_replaced_once(self):
+        self.assertFalse(losses(Score(elections=1), Score(), 3, True))
+        self.assertTrue(losses(Score(elections=2), Score(), 3, True))
+
+    def test_etcd_excuses_neither_lost_writes_nor_failing_to_heal(self):
+        for both in (Score(lost_writes=1), Score(heal_s=None)):
+            self.assertTrue(losses(both, both, 3, False))
+
+
+if __name__ == "__main__":
+    unittest.main()
