@@ -132,6 +132,8 @@ def starved(cluster, names):
 def absent(cluster, names):
     cluster.absent.update(names)
     for name in names:
+        cluster.signal(name, signal.SIGSTOP)  # or those that are killed last could hold an election
+    for name in names:
         cluster.kill(name)
     yield
     cluster.absent.clear()
@@ -179,8 +181,12 @@ ROWS = {row.name: row for row in [
     *rows("healthy", "None", healthy, "all"),
     *rows("sync-1.2", "Syncs take 1.2 s", partial(slow_syncs, 1.2), delays_syncs=True),
     *rows("sync-2.5", "Syncs take 2.5 s", partial(slow_syncs, 2.5), delays_syncs=True),
+    *rows("sync-busy", "Syncs take 1.2 s, with five 1 MiB puts a second", partial(slow_syncs, 1.2), "all",
+          delays_syncs=True, large_puts_per_s=5),
     *rows("stalled", "Syncs never return", partial(slow_syncs, math.inf), delays_syncs=True),
     *rows("nearly-full", "50 MiB free", partial(free_space, 50)),
+    *rows("filling", "50 MiB free, with three 1 MiB puts a second", partial(free_space, 50), "leader",
+          large_puts_per_s=3),
     *rows("full", "No space", partial(free_space, 0)),
     *rows("slow-link", "Round trips of 400 ms", slow_links),
     *rows("narrow", "20 Mbit/s, and a 1 MiB put every 4 s", narrow_links, large_puts_per_s=0.25),

@@ -8,4 +8,4 @@ import harness
 
 if __name__ == "__main__":
     os.execv(sys.executable, [sys.executable, os.path.join(harness.ROOT, "test", "chaos", "degraded.py"),
-                              "--without-etcd", "--seconds=16", "sync-1.2/all", "narrow/all"])
+                              "--without-etcd", "sync-1.2/all", "narrow/all"])
