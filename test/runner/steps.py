@@ -143,8 +143,8 @@ def model(step: Step) -> None:
 
 
 def scripts(step: Step) -> None:
-    """unit tests of the runner, the linters and deploy/local.py"""
-    for path in sorted([*ROOT.glob("test/lint/*_test.py"), *ROOT.glob("test/runner/*_test.py")]):
+    """unit tests of the runner, the linters, the chaos verdict and deploy/local.py"""
+    for path in sorted(path for folder in ("chaos", "lint", "runner") for path in ROOT.glob(f"test/{folder}/*_test.py")):
         code, output = step.run(sys.executable, path, "-v")
         step.count(len(re.findall(r"\.\.\. ok$", output, re.M)),
                    len(re.findall(r"\.\.\. (?:FAIL|ERROR)$", output, re.M)), code)
@@ -200,6 +200,12 @@ def chaos(step: Step) -> None:
     """every fault scenario, with a new seed"""
     compile_programs(step)
     step.suite("deploy/chaos.sh", "--faults", "--minutes", "5")
+
+
+def degraded(step: Step) -> None:
+    """slow and full disks, bad links and little CPU, compared with etcd"""
+    compile_programs(step)
+    step.suite("test/chaos/degraded.py")
 
 
 def soak(step: Step) -> None:
@@ -303,6 +309,7 @@ STEPS = [
     Definition("clone", clone, Level.EXTRA),
     Definition("hostile", hostile, Level.EXTRA, waits=True),
     Definition("chaos", chaos, Level.EXTRA, 60, waits=True),
+    Definition("degraded", degraded, Level.EXTRA),
     Definition("soak", soak, Level.EXTRA, waits=True),
     Definition("upgrade", upgrade, Level.EXTRA, 60),
     Definition("clang-tidy", clang_tidy, Level.CI, waits=True),
