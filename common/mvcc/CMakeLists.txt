@@ -20,6 +20,7 @@ coppice_library(mvcc
     memory_engine.cc
     memory_use.cc
     meta.cc
+    quota.cc
     range.cc
     reader.cc
     record.cc
@@ -53,7 +54,13 @@ endif()
 
 coppice_library(mvcc_rocksdb
   SOURCES
+    rocksdb/compaction_space.cc
+    rocksdb/directory_sync.cc
+    rocksdb/disk_space.cc
+    rocksdb/flush_thread.cc
     rocksdb/merges.cc
+    rocksdb/reclaim.cc
+    rocksdb/space_keeper.cc
     rocksdb/private_files.cc rocksdb/rocksdb_engine.cc
     rocksdb/rocksdb_activity.cc
     rocksdb/rocksdb_faults.cc
@@ -92,6 +99,10 @@ coppice_test(mvcc_test
     rocksdb/merges_test.cc
     rocksdb/rocksdb_engine_test.cc
     rocksdb/rocksdb_space_test.cc
+  DEPS mvcc_testing)
+
+coppice_test(mvcc_space_test
+  SOURCES quota_test.cc rocksdb/directory_sync_test.cc rocksdb/full_disk_test.cc
   DEPS mvcc_testing)
 
 coppice_test(mvcc_key_usage_test

@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/base/mutant.h"
+#include "common/mvcc/quota.h"
 #include "common/mvcc/store_impl.h"
 
 namespace coppice::mvcc {
@@ -93,7 +94,10 @@ std::vector<KvEngine::Write> Erasures(const std::vector<RowId>& rows) {
 
 // Moves the released versions of the next keys from the index to the sweep's queue. Returns whether
 // the index changed.
-bool SweepIndex(Tree& tree, Sweep& sweep) {
+bool SweepIndex(GenerationImpl& generation) {
+  Tree& tree = generation.tree;
+  Sweep& sweep = generation.sweep;
+  std::uint64_t bytes = 0;
   std::vector<RowId> rows;
   std::vector<Trim> trims;
   // The last compaction left nothing to release in keys that have not changed from its revision on.
@@ -104,6 +108,7 @@ bool SweepIndex(Tree& tree, Sweep& sweep) {
       const Versions versions(it.slot());
       const std::size_t released = Released(versions, sweep.revision);
       while (sweep.collected < released && rows.size() < kCollectedMax) {
+        bytes += versions[sweep.collected].encoded_size() + kQuotaRowBytes;
         rows.push_back(versions[sweep.collected++].id());
       }
       // A key may have any number of versions. The next slice goes on with it, and the index
@@ -116,6 +121,7 @@ bool SweepIndex(Tree& tree, Sweep& sweep) {
   }
   sweep.in_index = it.valid();
   sweep.key = it.valid() ? std::string(it.key()) : std::string();
+  generation.history_bytes -= bytes;
   sweep.released.Add(std::move(rows));
   for (const Trim& trim : trims) {
     if (trim.remove) {
@@ -158,7 +164,7 @@ bool StoreImpl::CollectGarbage() {
     sweep.revision = compact;
     sweep.in_index = true;
   }
-  if (sweep.in_index && SweepIndex(current.tree, sweep)) {
+  if (sweep.in_index && SweepIndex(current)) {
     Garbage garbage;
     current.tree.Commit(garbage);
     Publish(std::move(garbage));

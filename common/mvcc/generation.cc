@@ -8,6 +8,7 @@
 #include "common/mvcc/attach_codec.h"
 #include "common/mvcc/leases.h"
 #include "common/mvcc/meta.h"
+#include "common/mvcc/quota.h"
 #include "common/mvcc/rows.h"
 
 namespace coppice::mvcc {
@@ -128,6 +129,7 @@ class RowLoader {
     COPPICE_RETURN_IF_ERROR(generation_.engine->Scan(
         Family::kRev, "", "", [this](auto key, auto value) { return TakeRow(key, value); }));
     COPPICE_RETURN_IF_ERROR(damage_);
+    generation_.history_bytes = history_bytes_;
     if (!too_large_) EndBatch();
     if (!too_large_ && leased_rows_ > 0) AttachKeys();
     if (too_large_) {
@@ -151,6 +153,7 @@ class RowLoader {
       return false;
     }
     ++rows_;
+    history_bytes_ += record->encoded_size() + kQuotaRowBytes;
     if (too_large_) return true;
     indexed_rows_ = rows_;
     if (record->lease() != 0) ++leased_rows_;
@@ -204,6 +207,7 @@ class RowLoader {
   const StoreOptions& options_;
   std::vector<RecordPtr> group_;
   std::uint64_t rows_ = 0;
+  std::uint64_t history_bytes_ = 0;
   std::uint64_t indexed_rows_ = 0;
   std::uint64_t leased_rows_ = 0;  // of those that are indexed
   std::size_t batch_bytes_ = 0;
@@ -258,16 +262,21 @@ ValueBudget GenerationImpl::BudgetOfValues(const StoreOptions& options,
 Status GenerationImpl::Write(const std::vector<KvEngine::Write>& writes) {
   COPPICE_RETURN_IF_ERROR(engine->Apply(writes));
   std::size_t bytes = 0;
+  std::uint64_t history = 0;
   for (const KvEngine::Write& write : writes) {
+    if (write.family == Family::kRev && !write.erase) {
+      history += write.value.size() - sizeof(RowType) + kQuotaRowBytes;
+    }
     bytes += write.key.size() + write.value.size() + kWriteOverhead;
   }
   unflushed_bytes += bytes;
+  history_bytes += history;
   return OkStatus();
 }
 
-Status GenerationImpl::Flush(Index applied) {
+Status GenerationImpl::Flush(Index applied, Status (KvEngine::*flush)()) {
   const std::size_t bytes = unflushed_bytes.load();
-  COPPICE_RETURN_IF_ERROR(engine->Flush());
+  COPPICE_RETURN_IF_ERROR((*engine.*flush)());
   std::uint64_t before = flushed.load();
   while (before < applied.value() && !flushed.compare_exchange_weak(before, applied.value())) {
   }

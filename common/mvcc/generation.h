@@ -49,7 +49,7 @@ struct GenerationImpl final : Generation {
 
   Status Write(const std::vector<KvEngine::Write>& writes);
   // `applied` is written. Marks it flushed.
-  Status Flush(Index applied);
+  Status Flush(Index applied, Status (KvEngine::*flush)() = &KvEngine::Flush);
   Status ScanMeta(std::string_view prefix,
                   const std::function<void(std::string_view, std::string_view)>& visit) const;
 
@@ -63,6 +63,7 @@ struct GenerationImpl final : Generation {
   ClockHand hand;
   std::atomic<std::uint64_t> flushed{0};
   std::atomic<std::size_t> unflushed_bytes{0};
+  std::atomic<std::uint64_t> history_bytes{0};  // Store::HistoryBytes
 };
 
 // Retired keeps the generations that nobody uses any more until somebody has the time to destroy

@@ -5,6 +5,7 @@
 #include "common/auth/change.h"
 #include "common/base/check.h"
 #include "common/mvcc/meta.h"
+#include "common/mvcc/quota.h"
 #include "common/mvcc/rows.h"
 #include "common/mvcc/store_impl.h"
 
@@ -245,7 +246,8 @@ Status StoreImpl::Apply(const ApplyInput& input, ApplyOutput& out) {
   Status status = passed.ok() ? WaitForReader(reads.status()) : passed.status();
   if (status.ok()) status = current.Write(batch.TakeWrites());
   if (status.ok() && input.flush_rules && after.rules != current.state.rules) {
-    status = current.Flush(current.state.applied);  // flushed() must not pass the newest view
+    // flushed() must not pass the newest view.
+    status = current.Flush(current.state.applied, &KvEngine::TryFlush);
   }
   if (!status.ok()) {
     current.tree.Rollback();
@@ -369,11 +371,10 @@ bool StoreImpl::AlarmActive(AlarmType type) const {
 
 // A lease, or a key's belonging to one, counts as etcd counts a lease.
 std::uint64_t StoreImpl::ValueBytes() const {
-  constexpr std::uint64_t kLeaseBytes = 64;
   const ViewTable::Guest guest = Visit();
   const auto* const leases = static_cast<const Inner*>(guest.view().leases);
   return Total(guest.view().tree()).bytes +
-         kLeaseBytes * static_cast<std::uint64_t>(Total(*leases).live);
+         kQuotaLeaseBytes * static_cast<std::uint64_t>(Total(*leases).live);
 }
 
 std::string StoreImpl::MemoryShortage() const {
@@ -407,6 +408,7 @@ ReadState StoreImpl::StateOf(const ReadView& view, Effort* effort) const {
 
 CommandCost StoreImpl::CostOf(const ReadView& view, const Command& command) const {
   CommandCost cost = mvcc::CostOf(*static_cast<const Inner*>(view.root), command, view.all_values);
+  cost.growth = GrowthOf(command);
   constexpr std::uint64_t kFewKeys = 16;  // most commands, which are spared the check
   if (cost.keys > kFewKeys) cost.keys_that_fit = DeletableKeys(options_.memory, Memory());
   return cost;

@@ -139,8 +139,8 @@ struct ApplyInput {
   std::uint64_t keys_max = UINT64_MAX;      // that its commands walk over
   bool may_wait = true;  // for the disk, where a command needs a value that is not in memory
   std::size_t rows_max = SIZE_MAX;  // that it writes; a row counts again for each 2 KiB
-  // If the entry changes the rules, the engine is flushed before the view is published. That takes
-  // long. Only for a single entry, which can be written again after a failed flush.
+  // If the entry changes the rules, KvEngine::TryFlush must succeed before the view is published.
+  // Only for a single entry, which can be written again after a failed flush.
   bool flush_rules = false;
 };
 
@@ -175,6 +175,7 @@ struct CommandCost {
   // It walks over more than kCommandKeysMax, not counting one pass over the index to delete.
   bool too_many_keys = false;
   std::uint64_t keys_that_fit = UINT64_MAX;  // in memory, if it deletes them
+  std::uint64_t growth = 0;  // bytes that its puts and lease grants add towards the quota
 };
 // About 50 ms of work, for which all writes that follow wait.
 constexpr std::uint64_t kCommandKeysMax = 500'000;
@@ -236,9 +237,11 @@ class KvEngine {
   // What is applied now. The engine must outlive it, and keeps the space of what is erased
   // meanwhile. Any thread.
   virtual std::unique_ptr<KvSnapshot> TakeSnapshot() const = 0;
-  // Makes everything applied so far durable, all families atomically; may wait for space. Any
-  // thread.
+  // Makes everything applied so far durable, all families atomically. After ResourceExhausted it
+  // may still complete, once there is space. Any thread.
   virtual Status Flush() = 0;
+  // The same, but returns DeadlineExceeded rather than wait for more than about a second.
+  virtual Status TryFlush() { return Flush(); }
   // Gives the space of erased rows of kRev in [begin, end) back to the system (etcd's Defragment);
   // an empty end: to the last key. The engine also does so by itself in time. Slow; any thread.
   virtual Status CompactRange(std::string_view begin, std::string_view end) = 0;
@@ -409,6 +412,8 @@ class Store {
   virtual void HashCompactions(Effort* effort) = 0;
   virtual void SkipCompactionHashes() = 0;
   virtual std::uint64_t DiskBytes() const = 0;
+  // Of all versions that no compaction has removed, uncompressed. Any thread.
+  virtual std::uint64_t HistoryBytes() const = 0;
   virtual std::uint64_t KeyCount() const = 0;
   // Of the newest values and the leases, uncompressed, wherever each replica has them.
   virtual std::uint64_t ValueBytes() const = 0;

@@ -82,6 +82,7 @@ class StoreImpl final : public Store {
   void HashCompactions(Effort* effort) override;
   void SkipCompactionHashes() override { hashes_.DropPending(); }
   std::uint64_t DiskBytes() const override { return Newest()->engine->DiskBytes(); }
+  std::uint64_t HistoryBytes() const override { return Visit().view().generation->history_bytes; }
   std::uint64_t KeyCount() const override {
     return static_cast<std::uint64_t>(Total(Visit().view().tree()).live);
   }

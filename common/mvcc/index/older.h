@@ -12,16 +12,22 @@ namespace coppice::mvcc {
 class Superseded {
  public:
   explicit Superseded(const Record& record)
-      : main_(record.id().main), sub_(record.id().sub), tombstone_(record.tombstone()) {}
+      : main_(record.id().main),
+        sub_(record.id().sub),
+        size_(record.encoded_size() & INT32_MAX),
+        tombstone_(record.tombstone()) {}
   RowId id() const { return {main_, sub_}; }
   bool tombstone() const { return tombstone_; }
+  std::size_t encoded_size() const { return size_; }
 
  private:
   // Not a RowId, whose padding would make this half as large again.
   Revision main_;
   std::uint32_t sub_;
-  bool tombstone_;
+  std::uint32_t size_ : 31;
+  bool tombstone_ : 1;
 };
+static_assert(sizeof(Superseded) == 16);
 
 // The superseded versions of one key, oldest first. The writer appends in place: a reader of an
 // older view that sees the new elements is not misled, because it asks for revisions below the

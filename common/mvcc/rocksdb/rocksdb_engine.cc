@@ -1,22 +1,30 @@
 #include "common/mvcc/rocksdb/rocksdb_engine.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <atomic>
 #include <cstdlib>
 #include <filesystem>
 #include <mutex>
+#include <optional>
 #include <utility>
 #include <vector>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/mvcc/rocksdb/directory_sync.h"
+#include "common/mvcc/rocksdb/flush_thread.h"
 #include "common/mvcc/rocksdb/private_files.h"
+#include "common/mvcc/rocksdb/reclaim.h"
 #include "common/mvcc/rocksdb/rocksdb_activity.h"
 #include "common/mvcc/rocksdb/rocksdb_faults.h"
 #include "common/mvcc/rocksdb/rocksdb_log.h"
 #include "common/mvcc/rocksdb/rocksdb_merger.h"
 #include "common/mvcc/rocksdb/rocksdb_space.h"
+#include "common/mvcc/rocksdb/space_keeper.h"
 #include "rocksdb/cache.h"
+#include "rocksdb/convenience.h"
 #include "rocksdb/db.h"
 #include "rocksdb/options.h"
 #include "rocksdb/table.h"
@@ -33,6 +41,7 @@ namespace coppice::mvcc {
 namespace {
 
 constexpr std::size_t kKeptBatchBytes = 4U << 20;  // a larger write batch frees its buffer
+constexpr std::chrono::seconds kTryFlushTimeout{1};
 
 rocksdb::Slice ToSlice(std::string_view s) {
   return {s.data(), s.size()};
@@ -46,7 +55,7 @@ Status ToStatus(const rocksdb::Status& status) {
   StatusCode code = StatusCode::kInternal;
   if (status.IsNotFound()) {
     code = StatusCode::kNotFound;
-  } else if (status.IsNoSpace() || TooManyFiles(status)) {
+  } else if (status.IsNoSpace() || TooManyFiles(status) || LacksRoom(status)) {
     code = StatusCode::kResourceExhausted;
   } else if (status.IsCorruption()) {
     code = StatusCode::kDataLoss;
@@ -88,6 +97,7 @@ rocksdb::DBOptions DbOptions(const RocksDbOptions& options, rocksdb::Env& env) {
   db.info_log = StoreLog();
   db.info_log_level = rocksdb::WARN_LEVEL;
   db.avoid_flush_during_shutdown = true;  // a clean end must not do more than a crash
+  db.allow_fallocate = false;  // it would take 70 MiB for every file, or all that is left
   db.bytes_per_sync = 1U << 20;
   // RocksDB 9 turns these two on. Nothing reads the OPTIONS file or the database's ID.
   db.fail_if_options_file_error = false;
@@ -139,14 +149,20 @@ rocksdb::ColumnFamilyOptions RevOptions(const RocksDbOptions& options,
   // Files in which a compaction left mostly erasures are rewritten soon.
   rev.table_properties_collector_factories.push_back(
       rocksdb::NewCompactOnDeletionCollectorFactory(4096, 1024));
+  rev.compaction_filter_factory = ReclaimFilter();
+  rev.periodic_compaction_seconds = 0;  // a filter would turn them on
   return rev;
 }
 
 // What a database stands on, and outlives it.
 struct Disk {
-  std::shared_ptr<SpaceWait> space = std::make_shared<SpaceWait>();
-  std::unique_ptr<rocksdb::Env> env =
-      rocksdb::NewCompositeEnv(WaitForSpace(PrivateFiles(StoreFileSystem()), space));
+  std::shared_ptr<CompactionSpace> compactions;
+  std::optional<DiskReserve> reserve{};
+  std::shared_ptr<FlushThread> flusher = std::make_shared<FlushThread>();
+  std::shared_ptr<SpaceWait> space =
+      std::make_shared<SpaceWait>(std::bind_front(&FlushThread::Interrupt, flusher));
+  std::unique_ptr<rocksdb::Env> env = rocksdb::NewCompositeEnv(
+      DeferDirectorySyncs(WaitForSpace(PrivateFiles(StoreFileSystem()), space, compactions)));
   std::shared_ptr<ActivityListener> activity = std::make_shared<ActivityListener>();
 };
 
@@ -216,10 +232,19 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
     write_.no_slowdown = true;
     flush_.wait = true;
     flush_.allow_write_stall = no_background_work;
+    if (no_background_work) return;
+    disk_.flusher->Start([this] { return FlushHere(); });
+    keeper_.emplace(SpaceKeeper::Environment{*db_, *Handle(Family::kRev), *Handle(Family::kMeta),
+                                             *disk_.compactions, *disk_.flusher, stop_compacting_},
+                    disk_.reserve);
   }
 
   ~RocksDbEngine() override {
+    stop_compacting_ = true;
     disk_.space->End();
+    rocksdb::CancelAllBackgroundWork(db_.get(), /*wait=*/false);
+    keeper_.reset();
+    disk_.flusher->Stop();
     for (auto* family : families_) db_->DestroyColumnFamilyHandle(family);
     db_->Close();
   }
@@ -270,9 +295,12 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
     return std::make_unique<RocksDbSnapshot>(*db_, families_);
   }
 
-  // All families are named: with atomic_flush only those that are get flushed together.
+  Status TryFlush() override {
+    return no_background_work_ ? Flush() : disk_.flusher->Flush(kTryFlushTimeout);
+  }
+
   Status Flush() override {
-    COPPICE_RETURN_IF_ERROR(ToStatus(db_->Flush(flush_, families_)));
+    COPPICE_RETURN_IF_ERROR(no_background_work_ ? FlushHere() : disk_.flusher->Flush(std::nullopt));
     // What is flushed stays so, whatever becomes of the merges; the next flush tries them again.
     if (const Status status = MergeTables(); !status.ok()) {
       COPPICE_LOG(kError, "cannot merge the store's small SST files: {}", MessageOf(status));
@@ -281,13 +309,15 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
   }
 
   Status CompactRange(std::string_view begin, std::string_view end) override {
+    if (keeper_ && !disk_.compactions->Spares(DiskBytes())) return CompactInParts(*keeper_);
     rocksdb::CompactRangeOptions compact;
     compact.canceled = &stop_compacting_;
     compact.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
     const rocksdb::Slice low = ToSlice(begin);
     const rocksdb::Slice high = ToSlice(end);
-    return ToStatus(
-        db_->CompactRange(compact, Handle(Family::kRev), &low, end.empty() ? nullptr : &high));
+    const rocksdb::Status status =
+        db_->CompactRange(compact, Handle(Family::kRev), &low, end.empty() ? nullptr : &high);
+    return keeper_ && LacksRoom(status) ? CompactInParts(*keeper_) : ToStatus(status);
   }
 
   void StopCompacting() override {
@@ -342,12 +372,25 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
     }
   }
 
+  // All families are named: with atomic_flush only those that are get flushed together.
+  Status FlushHere() { return ToStatus(db_->Flush(flush_, families_)); }
+
+  Status CompactInParts(SpaceKeeper& keeper) const {
+    const Reclaimed result = keeper.ReclaimNow();
+    if (!result.status.ok() || result.needed_bytes == 0) return ToStatus(result.status);
+    return MakeStatus(
+        StatusCode::kResourceExhausted,
+        fmt::format("coppice: defragmentation needs {} MiB of free disk space to "
+                    "finish, and has {}: free some, or delete more keys and compact",
+                    (result.needed_bytes >> 20) + 1, disk_.compactions->FreeBytes() >> 20));
+  }
+
   Status MergeTables() {
     const std::unique_lock lock(merging_, std::try_to_lock);
     if (!lock) return OkStatus();
     for (auto* family : families_) {
-      COPPICE_RETURN_IF_ERROR(
-          ToStatus(MergeSmallTables(*db_, *family, no_background_work_, stop_compacting_)));
+      COPPICE_RETURN_IF_ERROR(ToStatus(MergeSmallTables(*db_, *family, *disk_.compactions,
+                                                        no_background_work_, stop_compacting_)));
     }
     return OkStatus();
   }
@@ -366,6 +409,7 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
   std::atomic<bool> stop_compacting_{false};
   mutable std::atomic<bool> rows_read_{false};  // since the last ReleaseMemory
   std::mutex merging_;                          // held by who merges
+  std::optional<SpaceKeeper> keeper_;           // none without background work
 };
 
 }  // namespace
@@ -381,6 +425,7 @@ RocksDbOptions ServerOptions(std::string_view compression, const MemoryPlan& mem
   options.compression = CompressionNamed(compression);
   options.write_buffer_bytes = memory.buffer_bytes;
   options.block_cache_bytes = memory.block_cache_bytes;
+  options.keeps_reserve = true;
   return options;
 }
 
@@ -395,13 +440,17 @@ StatusOr<std::unique_ptr<KvEngine>> OpenRocksDb(const std::string& path,
       {"meta", small}};
   std::vector<rocksdb::ColumnFamilyHandle*> handles;
   rocksdb::DB* db = nullptr;
-  Disk disk;
+  const FreeSpace free = options.free_space ? options.free_space : FreeSpaceOf(path);
+  Disk disk{std::make_shared<CompactionSpace>(free)};
+  if (options.keeps_reserve) disk.reserve.emplace(path, free).BeforeOpen();
   // RocksDB would make it too, but logs an error that it was not there.
   rocksdb::Status status = disk.env->CreateDirIfMissing(path);
   if (status.ok()) {
     rocksdb::DBOptions db_options = DbOptions(options, *disk.env);
     db_options.listeners.push_back(disk.activity);
+    db_options.listeners.push_back(disk.compactions);
     status = rocksdb::DB::Open(db_options, path, families, &handles, &db);
+    if (disk.reserve) disk.reserve->Adjust();
   }
   // Its lock comes back as one as well.
   if (status.IsIOError() && !status.IsNoSpace()) {

@@ -7,6 +7,7 @@
 
 #include "common/base/memory_plan.h"
 #include "common/base/status.h"
+#include "common/mvcc/rocksdb/disk_space.h"
 #include "common/mvcc/store.h"
 
 namespace coppice::mvcc {
@@ -22,6 +23,8 @@ struct RocksDbOptions {
   int open_files_max = 256;  // that are kept open to be read
   // Flush and compact only in calls, on the caller's thread: a simulation must be repeatable.
   bool no_background_work = false;
+  bool keeps_reserve = false;  // see DiskReserve
+  FreeSpace free_space{};      // for tests; null: the file system's
 };
 
 // The options of a server, with the buffers of its memory plan.

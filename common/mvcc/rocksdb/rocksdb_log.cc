@@ -3,8 +3,10 @@
 #include <array>
 #include <cstdarg>
 #include <cstdio>
+#include <string_view>
 
 #include "common/base/log.h"
+#include "common/mvcc/rocksdb/compaction_space.h"
 
 namespace coppice::mvcc {
 namespace {
@@ -20,6 +22,8 @@ class Forwarding final : public rocksdb::Logger {
     if (level < GetInfoLogLevel() || level == rocksdb::InfoLogLevel::HEADER_LEVEL) return;
     std::array<char, 1024> line;  // a longer line is cut
     if (std::vsnprintf(line.data(), line.size(), format, values) < 0) return;
+    // RocksDB repeats these every second. SpaceKeeper logs the condition once.
+    if (std::string_view(line.data()).find(kNoRoomToCompact) != std::string_view::npos) return;
     if (level == rocksdb::InfoLogLevel::WARN_LEVEL) {
       COPPICE_LOG(kWarn, "rocksdb: {}", line.data());
     } else {

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <string>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "common/mvcc/rocksdb/merges.h"
@@ -13,7 +14,6 @@ namespace coppice::mvcc {
 namespace {
 
 constexpr std::uint64_t kBytesPerCall = 256U << 20;
-constexpr std::uint64_t kTableBytesMax = 64U << 20;
 constexpr std::size_t kLevel0Tables = 8;  // that are merged into level 1
 
 struct Merge {
@@ -73,26 +73,55 @@ Merge NextMerge(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family, bool all_l
   return {};
 }
 
-// A compaction of RocksDB's own came first.
-bool TakenByAnother(const rocksdb::Status& status) {
-  return status.IsAborted() || status.IsInvalidArgument() || status.IsIncomplete();
+// The run of neighbours with the fewest bytes. Level 0 is in the order of age.
+Merge SmallestRun(const std::vector<rocksdb::SstFileMetaData>& tables) {
+  constexpr std::size_t kRun = 4;
+  Merge best;
+  for (std::size_t first = 0; first + kRun <= tables.size(); ++first) {
+    Merge merge;
+    for (std::size_t i = first; i < first + kRun; ++i) {
+      merge.files.push_back(tables[i].name);
+      merge.bytes += tables[i].size;
+    }
+    if (first == 0 || merge.bytes < best.bytes) best = std::move(merge);
+  }
+  return best;
 }
 
 }  // namespace
 
+bool TakenByAnother(const rocksdb::Status& status) {
+  return status.IsAborted() || status.IsInvalidArgument() || status.IsIncomplete();
+}
+
+bool ShortenLevel0(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family, CompactionSpace& space) {
+  constexpr int kMergesPerCall = 8;
+  const auto stop_at = static_cast<std::size_t>(db.GetOptions(&family).level0_stop_writes_trigger);
+  for (int i = 0; i < kMergesPerCall; ++i) {
+    rocksdb::ColumnFamilyMetaData metadata;
+    db.GetColumnFamilyMetaData(&family, &metadata);
+    const auto& tables = metadata.levels.front().files;
+    if (tables.size() < stop_at * 2 / 3) break;
+    const bool may_flush = tables.size() + 1 < stop_at;
+    const Merge merge = SmallestRun(tables);
+    if (!space.Fits(merge.bytes, merge.bytes)) return may_flush;
+    const rocksdb::Status status = space.CompactFiles(db, family, merge.files, 0);
+    if (!status.ok()) return may_flush || !LacksRoom(status);
+  }
+  return true;
+}
+
 rocksdb::Status MergeSmallTables(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family,
-                                 bool all_levels, const std::atomic<bool>& stop) {
-  rocksdb::CompactionOptions options;
-  options.compression = rocksdb::kDisableCompressionOption;  // the family's
-  options.output_file_size_limit = kTableBytesMax;
+                                 CompactionSpace& space, bool all_levels,
+                                 const std::atomic<bool>& stop) {
   std::uint64_t bytes = 0;
   while (!stop && bytes < kBytesPerCall) {
     const Merge merge = NextMerge(db, family, all_levels);
-    if (merge.files.empty()) break;
+    if (merge.files.empty() || !space.Spares(merge.bytes)) break;
     std::vector<std::string> merged;
     const rocksdb::Status status =
-        db.CompactFiles(options, &family, merge.files, merge.output_level, -1, &merged);
-    if (TakenByAnother(status)) break;
+        space.CompactFiles(db, family, merge.files, merge.output_level, &merged);
+    if (TakenByAnother(status) || LacksRoom(status)) break;
     if (!status.ok()) return status;
     if (merged.size() >= merge.files.size()) break;  // the same would come out again
     bytes += merge.bytes;

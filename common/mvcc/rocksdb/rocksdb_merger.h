@@ -2,6 +2,7 @@
 
 #include <atomic>
 
+#include "common/mvcc/rocksdb/compaction_space.h"
 #include "rocksdb/db.h"
 
 namespace coppice::mvcc {
@@ -11,8 +12,16 @@ namespace coppice::mvcc {
 // which flushes write do not overlap, and it moves each one down as it is.
 // `all_levels`: RocksDB compacts nothing by itself, so that level 0 is merged here as well.
 // Ends soon after `stop`. Tables that RocksDB is compacting are left for another time; that is no
-// error. Thread: one for a family.
+// error, nor is a lack of disk space. Thread: one for a family.
 rocksdb::Status MergeSmallTables(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family,
-                                 bool all_levels, const std::atomic<bool>& stop);
+                                 CompactionSpace& space, bool all_levels,
+                                 const std::atomic<bool>& stop);
+
+// ShortenLevel0 merges small tables within level 0, for a disk on which they cannot be compacted
+// into level 1. Returns false if flushes are blocked and no merge fits. Thread: any.
+bool ShortenLevel0(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family, CompactionSpace& space);
+
+// Whether CompactFiles failed because another compaction came first.
+bool TakenByAnother(const rocksdb::Status& status);
 
 }  // namespace coppice::mvcc

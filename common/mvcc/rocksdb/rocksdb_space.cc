@@ -18,6 +18,7 @@ using rocksdb::IOStatus;
 using rocksdb::Slice;
 
 constexpr std::chrono::milliseconds kRetryInterval{200};
+constexpr int kRetriesUntilStuck = 5;
 
 // Among the properties of a file that a flush or a compaction opens.
 const std::string kMayWait = "coppice.may-wait";
@@ -31,11 +32,26 @@ IOStatus InDoubt(IOStatus status) {
                             : status;
 }
 
+// FileSpace says how one file deals with a full disk.
+struct FileSpace {
+  SpaceWait& wait;
+  CompactionSpace& compactions;
+  bool is_table = false;
+  bool of_compaction = false;
+
+  IOStatus Run(const std::function<IOStatus()>& attempt) const {
+    return wait.Retry([&] {
+      const IOStatus status = attempt();
+      return of_compaction && status.IsNoSpace() ? compactions.Abandon() : status;
+    });
+  }
+};
+
 // Writes by position, so that the part of a write which fitted is written again where it was.
 class WaitingWritable final : public rocksdb::FSWritableFileOwnerWrapper {
  public:
-  WaitingWritable(std::unique_ptr<rocksdb::FSWritableFile>&& file, std::shared_ptr<SpaceWait> wait)
-      : FSWritableFileOwnerWrapper(std::move(file)), wait_(std::move(wait)) {}
+  WaitingWritable(std::unique_ptr<rocksdb::FSWritableFile>&& file, const FileSpace& space)
+      : FSWritableFileOwnerWrapper(std::move(file)), space_(space) {}
 
   IOStatus Append(const Slice& data, const IOOptions& options, IODebugContext* debug) override {
     return PositionedAppend(data, size_, options, debug);
@@ -46,8 +62,12 @@ class WaitingWritable final : public rocksdb::FSWritableFileOwnerWrapper {
   }
   IOStatus PositionedAppend(const Slice& data, std::uint64_t offset, const IOOptions& options,
                             IODebugContext* debug) override {
-    IOStatus status =
-        wait_->Retry([&] { return target()->PositionedAppend(data, offset, options, debug); });
+    IOStatus status = space_.Run([&] {
+      if (space_.is_table && !space_.compactions.Fits(data.size(), offset + data.size())) {
+        return IOStatus::NoSpace("the remaining space is kept for the Raft log");
+      }
+      return target()->PositionedAppend(data, offset, options, debug);
+    });
     if (status.ok()) size_ = offset + data.size();
     return status;
   }
@@ -72,23 +92,29 @@ class WaitingWritable final : public rocksdb::FSWritableFileOwnerWrapper {
   }
 
  private:
-  const std::shared_ptr<SpaceWait> wait_;
+  const FileSpace space_;
   std::uint64_t size_ = 0;
 };
 
 class WaitingFileSystem final : public rocksdb::FileSystemWrapper {
  public:
   WaitingFileSystem(const std::shared_ptr<rocksdb::FileSystem>& target,
-                    std::shared_ptr<SpaceWait> wait)
-      : FileSystemWrapper(target), wait_(std::move(wait)) {}
+                    std::shared_ptr<SpaceWait> wait, std::shared_ptr<CompactionSpace> compactions)
+      : FileSystemWrapper(target), wait_(std::move(wait)), compactions_(std::move(compactions)) {}
   const char* Name() const override { return "CoppiceSpace"; }
 
   IOStatus NewWritableFile(const std::string& name, const FileOptions& options,
                            std::unique_ptr<rocksdb::FSWritableFile>* file,
                            IODebugContext* debug) override {
-    IOStatus status = wait_->Retry(
-        [&] { return FileSystemWrapper::NewWritableFile(name, options, file, debug); });
-    if (status.ok()) *file = std::make_unique<WaitingWritable>(std::move(*file), wait_);
+    FileSpace space{*wait_, *compactions_, name.ends_with(".sst")};
+    if (space.is_table) {
+      const CompactionSpace::Output output = compactions_->AddOutput(name);
+      if (output == CompactionSpace::Output::kRefused) return compactions_->Abandon();
+      space.of_compaction = output == CompactionSpace::Output::kAdmitted;
+    }
+    IOStatus status =
+        space.Run([&] { return FileSystemWrapper::NewWritableFile(name, options, file, debug); });
+    if (status.ok()) *file = std::make_unique<WaitingWritable>(std::move(*file), space);
     return status;
   }
   IOStatus NewRandomAccessFile(const std::string& name, const FileOptions& options,
@@ -119,6 +145,7 @@ class WaitingFileSystem final : public rocksdb::FileSystemWrapper {
   }
 
   const std::shared_ptr<SpaceWait> wait_;
+  const std::shared_ptr<CompactionSpace> compactions_;
 };
 
 }  // namespace
@@ -140,10 +167,11 @@ IOStatus SpaceWait::Retry(const std::function<IOStatus()>& attempt) {
                 status.IsNoSpace() ? "space on its disk" : "a file descriptor (raise ulimit -n)",
                 reason_);
   }
-  while (state_ == State::kWaits && Lacks(status)) {
+  for (std::int64_t retries = 1; state_ == State::kWaits && Lacks(status); ++retries) {
     changed_.wait_for(lock, kRetryInterval);
     lock.unlock();
     status = attempt();
+    if (on_stuck_ && retries >= kRetriesUntilStuck && Lacks(status)) on_stuck_(status.ToString());
     lock.lock();
   }
   const bool lacks = Lacks(status);
@@ -175,8 +203,9 @@ void SpaceWait::End() {
 }
 
 std::shared_ptr<rocksdb::FileSystem> WaitForSpace(std::shared_ptr<rocksdb::FileSystem> target,
-                                                  std::shared_ptr<SpaceWait> wait) {
-  return std::make_shared<WaitingFileSystem>(target, std::move(wait));
+                                                  std::shared_ptr<SpaceWait> wait,
+                                                  std::shared_ptr<CompactionSpace> compactions) {
+  return std::make_shared<WaitingFileSystem>(target, std::move(wait), std::move(compactions));
 }
 
 }  // namespace coppice::mvcc

@@ -77,7 +77,8 @@ struct SpaceWaitTest : ::testing::Test {
   std::atomic<bool> full{false};
   std::shared_ptr<SpaceWait> space = std::make_shared<SpaceWait>();
   std::shared_ptr<rocksdb::FileSystem> files =
-      WaitForSpace(std::make_shared<FullDisk>(full), space);
+      WaitForSpace(std::make_shared<FullDisk>(full), space,
+                   std::make_shared<CompactionSpace>([] { return UINT64_MAX; }));
   std::unique_ptr<rocksdb::FSWritableFile> file;
 };
 

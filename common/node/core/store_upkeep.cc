@@ -156,7 +156,8 @@ void StoreUpkeep::Flushed(const Status& status, const std::optional<Status>& def
   // One result answers all requests, so it has to be that of a run which began after the last.
   if (defragmented && !defragment_) defragmented_ = defragmented;
   if (defragmented || defragment_) turns_.Now();
-  if (status.ok()) return;
+  const bool logged = std::exchange(flush_failed_, !status.ok());
+  if (status.ok() || logged) return;
   COPPICE_LOG(kError, "cannot flush the store: {}; the log keeps what it would have saved",
               MessageOf(status));
 }

@@ -65,6 +65,7 @@ class StoreUpkeep {
   Micros interval_ = 0;  // until the next
   Index flush_through_;
   bool flushing_ = false;
+  bool flush_failed_ = false;
   bool flush_wanted_ = false;      // by ReleaseMemory
   bool defragment_ = false;        // asked for, not begun
   Revision defragment_after_ = 0;  // the compaction whose rows it waits for

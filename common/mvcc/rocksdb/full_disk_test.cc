@@ -1,0 +1,186 @@
+// The engine on a small disk, whose free space is its capacity less the store's files.
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <atomic>
+#include <filesystem>
+#include <set>
+#include <string>
+#include <thread>
+
+#include "common/base/rng.h"
+#include "common/mvcc/rocksdb/rocksdb_engine.h"
+#include "common/mvcc/testing/harness.h"
+
+namespace coppice::mvcc {
+namespace {
+
+constexpr std::uint64_t kMebibyte = 1U << 20;
+constexpr auto kRows = KvEngine::Family::kRev;
+
+class FullDiskTest : public ::testing::Test {
+ protected:
+  FullDiskTest() { Reopen(); }
+
+  void Reopen(bool keeps_reserve = false) {
+    engine_.reset();
+    RocksDbOptions options;
+    options.compression = Compression::kNone;
+    options.keeps_reserve = keeps_reserve;
+    options.free_space = [this]() -> std::uint64_t {
+      const std::uint64_t used = Used();
+      if (used > full_above_) return 0;
+      return std::max(capacity_.load(), used) - used;
+    };
+    engine_ = OpenRocksDb(place_.NewPath(), options).value();
+  }
+  std::uint64_t Used() const {
+    std::uint64_t bytes = 0;
+    std::error_code gone;
+    for (const auto& file : std::filesystem::directory_iterator(place_.NewPath(), gone)) {
+      const std::uint64_t size = file.file_size(gone);
+      if (!gone) bytes += size;
+    }
+    return bytes;
+  }
+  void LeaveFree(std::uint64_t mib) { capacity_ = Used() + mib * kMebibyte; }
+  void Put(int count, std::size_t bytes = 64U << 10) {
+    for (int i = 0; i < count; ++i) {
+      const std::string& key = *live_.insert(std::to_string(next_row_++)).first;
+      ASSERT_TRUE(engine_->Apply({{{kRows, key, std::string(bytes, 'v')}}}).ok());
+    }
+  }
+  // Of 4 MiB each.
+  void AddTables(int count) {
+    for (int i = 0; i < count; ++i) {
+      Put(64);
+      ASSERT_TRUE(engine_->Flush().ok());
+    }
+  }
+  void EraseOneIn(std::uint64_t n) {
+    std::erase_if(live_, [&](const std::string& key) {
+      return rng_.Next() % n == 0 && engine_->Apply({{{kRows, key, "", true}}}).ok();
+    });
+  }
+  static std::set<std::string> RowsOf(const auto& source) {
+    std::set<std::string> rows;
+    EXPECT_TRUE(
+        source.Scan(kRows, "", "", [&](auto key, auto) { return rows.emplace(key).second; }).ok());
+    return rows;
+  }
+
+  testing::RocksDbPlace place_;
+  std::atomic<std::uint64_t> capacity_{1ULL << 40};
+  std::atomic<std::uint64_t> full_above_{UINT64_MAX};  // another program takes the rest then
+  std::unique_ptr<KvEngine> engine_;
+  std::set<std::string> live_;
+  int next_row_ = 1'000'000;
+  Rng rng_{1};
+};
+
+TEST_F(FullDiskTest, DefragmentationWorksInParts) {
+  AddTables(12);
+  LeaveFree(8);
+  EraseOneIn(2);
+  ASSERT_TRUE(engine_->Flush().ok());
+  LeaveFree(24);  // RocksDB may have merged eight of the tables
+  ASSERT_TRUE(engine_->CompactRange("", "").ok());
+  EXPECT_LT(Used(), 28 * kMebibyte);
+  Reopen();
+  EXPECT_EQ(RowsOf(*engine_), live_);
+}
+
+TEST_F(FullDiskTest, DefragmentationFailsIfNoPartFitsAndWorksAfterMoreErasures) {
+  AddTables(3);
+  LeaveFree(2);
+  EraseOneIn(4);
+  ASSERT_TRUE(engine_->Flush().ok());
+  EXPECT_EQ(engine_->CompactRange("", "").code(), StatusCode::kResourceExhausted);
+  EraseOneIn(1);
+  ASSERT_TRUE(engine_->Flush().ok());
+  EXPECT_TRUE(engine_->CompactRange("", "").ok());
+  EXPECT_LT(Used(), kMebibyte);
+}
+
+TEST_F(FullDiskTest, ACompactionThatRunsOutOfSpaceFreesWhatItTook) {
+  AddTables(3);
+  EraseOneIn(8);
+  ASSERT_TRUE(engine_->Flush().ok());
+  const std::uint64_t before = Used();
+  full_above_ = before + kMebibyte;
+  EXPECT_EQ(engine_->CompactRange("", "").code(), StatusCode::kResourceExhausted);
+  EXPECT_LT(Used(), before + kMebibyte / 8);
+  full_above_ = UINT64_MAX;
+  AddTables(1);
+  EXPECT_TRUE(engine_->CompactRange("", "").ok());
+  Reopen();
+  EXPECT_EQ(RowsOf(*engine_), live_);
+}
+
+TEST_F(FullDiskTest, ASnapshotKeepsItsRows) {
+  AddTables(2);
+  LeaveFree(16);
+  const std::set<std::string> before = live_;
+  const auto snapshot = engine_->TakeSnapshot();
+  EraseOneIn(2);
+  ASSERT_TRUE(engine_->Flush().ok());
+  EXPECT_TRUE(engine_->CompactRange("", "").ok());
+  EXPECT_EQ(RowsOf(*snapshot), before);
+}
+
+TEST_F(FullDiskTest, ACrashUndoesAllUnflushedErasures) {
+  AddTables(2);
+  LeaveFree(16);
+  EraseOneIn(2);
+  ASSERT_TRUE(engine_->Flush().ok());
+  const std::set<std::string> flushed = live_;
+  EraseOneIn(2);
+  EXPECT_TRUE(engine_->CompactRange("", "").ok());
+  Reopen();
+  EXPECT_EQ(RowsOf(*engine_), flushed);
+}
+
+// RocksDB stops writes at 36 files in level 0.
+TEST_F(FullDiskTest, WritesGoOnWhileCompactionsDoNotFit) {
+  AddTables(6);
+  LeaveFree(12);
+  for (int i = 0; i < 100; ++i) {
+    Put(10, 1000);
+    EraseOneIn(100);
+    ASSERT_TRUE(engine_->Flush().ok());
+    if (i % 45 == 44) {
+      ASSERT_TRUE(engine_->CompactRange("", "").ok());
+    }
+  }
+  capacity_ = 1ULL << 40;
+  Reopen();
+  EXPECT_EQ(RowsOf(*engine_), live_);
+  ASSERT_TRUE(engine_->CompactRange("", "").ok());
+  EXPECT_EQ(RowsOf(*engine_), live_);
+}
+
+TEST_F(FullDiskTest, AFlushThatDoesNotFitSaysSoAndLeavesRoomForTheLog) {
+  LeaveFree(8);
+  Put(160);
+  EXPECT_EQ(engine_->Flush().code(), StatusCode::kResourceExhausted);
+  EXPECT_GE(capacity_, Used() + kLogMarginBytes);
+  Put(1);
+  LeaveFree(32);
+  while (!engine_->Flush().ok()) std::this_thread::yield();
+  Reopen();
+  EXPECT_EQ(RowsOf(*engine_), live_);
+}
+
+TEST_F(FullDiskTest, TheReserveIsReleasedOnAFullDiskAndRefilledLater) {
+  Reopen(/*keeps_reserve=*/true);
+  EXPECT_EQ(Used() / kMebibyte, 17U);
+  LeaveFree(0);
+  Reopen(/*keeps_reserve=*/true);
+  EXPECT_EQ(Used() / kMebibyte, 1U);
+  LeaveFree(200);
+  Reopen(/*keeps_reserve=*/true);
+  EXPECT_EQ(Used() / kMebibyte, 17U);
+}
+
+}  // namespace
+}  // namespace coppice::mvcc

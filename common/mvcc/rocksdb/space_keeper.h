@@ -1,0 +1,61 @@
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <condition_variable>
+#include <mutex>
+#include <optional>
+#include <thread>
+
+#include "common/mvcc/rocksdb/compaction_space.h"
+#include "common/mvcc/rocksdb/disk_space.h"
+#include "common/mvcc/rocksdb/flush_thread.h"
+#include "common/mvcc/rocksdb/reclaim.h"
+#include "rocksdb/db.h"
+
+namespace coppice::mvcc {
+
+// SpaceKeeper keeps a store working on a disk that is nearly full. Its thread adjusts the reserve,
+// and stands in for compactions that do not fit: it reclaims erased rows, and keeps level 0 below
+// the number of files at which RocksDB stops writes (ADR 0014). Thread: any.
+class SpaceKeeper {
+ public:
+  struct Environment {  // outlives the keeper
+    rocksdb::DB& db;
+    rocksdb::ColumnFamilyHandle& rev;
+    rocksdb::ColumnFamilyHandle& meta;
+    CompactionSpace& space;
+    FlushThread& flusher;
+    const std::atomic<bool>& stop_reclaiming;
+  };
+  SpaceKeeper(const Environment& environment, std::optional<DiskReserve> reserve);
+  ~SpaceKeeper();
+  SpaceKeeper(const SpaceKeeper&) = delete;
+  SpaceKeeper& operator=(const SpaceKeeper&) = delete;
+
+  // Reclaims all that it can, on the calling thread.
+  Reclaimed ReclaimNow();
+
+ private:
+  using Clock = std::chrono::steady_clock;
+
+  void Run();
+  bool CheckStarved();
+  void ReclaimIfDue();
+
+  const Environment env_;
+  std::mutex reclaiming_;
+
+  // Only for the thread:
+  std::optional<DiskReserve> reserve_;
+  Clock::time_point starved_until_;
+  Clock::time_point reclaim_at_;
+  bool unfinished_ = false;  // the last pass left erased rows behind
+
+  std::mutex mutex_;  // protects stopping_
+  std::condition_variable changed_;
+  bool stopping_ = false;
+  std::thread thread_;
+};
+
+}  // namespace coppice::mvcc
