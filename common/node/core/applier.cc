@@ -58,7 +58,13 @@ void Applier::Resume(Time now, const Log& log, std::vector<Applied>& applied) {
   if (work_ != nullptr && work_->ended) {
     const std::shared_ptr<Work> work = std::exchange(work_, nullptr);
     floor_ = std::max(floor_, work->floor);
-    Took(now, work->status, work->out, applied);
+    const StatusCode code = work->status.code();
+    if (work->input.flush_rules && options_.floor != nullptr &&
+        (code == StatusCode::kDeadlineExceeded || code == StatusCode::kResourceExhausted)) {
+      unflushable_ = work->input.entries.front()->index();
+    } else {
+      Took(now, work->status, work->out, applied);
+    }
     // The store's owner does what else it has to (StoreUpkeep, PublishFresh) before it is lent
     // again.
     turn_entries_ = kTurnEntries;
@@ -218,11 +224,12 @@ Index Applier::LastRulesChange() const {
 // `input` is one change to the rules. Returns false if it needs no disk access first.
 //
 // A flush holds up the entries that follow, so it is not done for the periodic ticks, nor for each
-// change of a backlog. One write of the floor covers those, and the store is flushed afterwards.
+// change of a backlog, nor on a slow or full disk. One write of the floor covers those, and the
+// store is flushed afterwards.
 bool Applier::ApplyRulesBeside(mvcc::ApplyInput input) {
   const Entry& entry = *input.entries.front();
   const Index last = LastRulesChange();
-  input.flush_rules = entry.index() == last && !IsSessionTick(entry);
+  input.flush_rules = entry.index() == last && last != unflushable_ && !IsSessionTick(entry);
   const bool raises = !input.flush_rules && options_.floor != nullptr && entry.index() > floor_;
   if (!input.flush_rules && !raises) return false;
   ApplyBeside(input, raises ? last : Index(0));

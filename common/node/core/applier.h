@@ -126,6 +126,7 @@ class Applier {
   Index queued_;
   Index given_;
   Index floor_;        // the one on disk is no lower, or void
+  Index unflushable_;  // the last change to the rules whose flush was given up
   Time retry_at_ = 0;  // of the first one
   std::optional<Time> stalled_since_;
   Status stuck_reason_;

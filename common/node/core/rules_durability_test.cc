@@ -60,6 +60,27 @@ TEST(RulesFloor, IsVoidForAnotherStoreOrIfCorrupt) {
   EXPECT_EQ(d.FloorOfNextStart(), RulesFloor::kUnknown);
 }
 
+TEST(RulesFloor, IsRaisedOnAFullDisk) {
+  FloorDirectory d;
+  d.files.SetCapacity(d.files.UsedBytes());
+  ASSERT_TRUE(d.floor.Save(Index(7)).ok());
+  Rng rng(1);
+  d.files.Crash(rng);
+  EXPECT_EQ(d.FloorOfNextStart(), Index(7));
+}
+
+TEST(RulesFloor, IsVoidIfEvenOverwritingNeedsSpace) {
+  FloorDirectory d;
+  d.files.FailNth(io::MemoryDisk::Operation::kWrite, 1,
+                  MakeStatus(StatusCode::kResourceExhausted, "full"));
+  ASSERT_TRUE(d.floor.Save(Index(7)).ok());
+  Rng rng(1);
+  d.files.Crash(rng);
+  EXPECT_EQ(d.FloorOfNextStart(), RulesFloor::kUnknown);
+  ASSERT_TRUE(d.floor.Save(Index(8)).ok());
+  EXPECT_EQ(d.FloorOfNextStart(), Index(8));
+}
+
 class RulesDurabilityTest : protected FloorDirectory, public ReplicaCoreTest {
  protected:
   explicit RulesDurabilityTest(bool first_start = true)
@@ -111,6 +132,9 @@ TEST_F(RulesDurabilityTest, AChangeThatCannotBeWrittenIsNotEnforcedUntilItCan) {
   Mend();
   Pass(kSecond);
   RunWorker();
+  EXPECT_EQ(RulesIndexOf(*store_), Index(1));
+  EXPECT_EQ(FloorOfNextStart(), Index(1)) << "the floor stands in for the flush that failed";
+  Pass(2 * kSecond);
   EXPECT_EQ(RulesIndexAfterCrash(), Index(1));
 }
 

@@ -35,6 +35,16 @@ StatusOr<std::uint64_t> LatestOpening(io::Disk& disk, const std::string& store) 
   return latest;
 }
 
+// Takes one sync and no new block. A torn write fails the checksum, which voids the floor.
+Status OverwriteFloor(io::Disk& disk, const std::string& path, std::string_view bytes) {
+  const auto file = disk.Open(path, io::Disk::Mode::kMustExist);
+  if (!file.ok() || (*file)->Size().value_or(0) != bytes.size()) {
+    return io::ReplaceFile(disk, path, bytes);
+  }
+  COPPICE_RETURN_IF_ERROR((*file)->WriteAt(0, bytes));
+  return (*file)->Sync();
+}
+
 }  // namespace
 
 void RulesFloor::AfterOpen() {
@@ -50,7 +60,18 @@ void RulesFloor::Refresh(Index floor) {
 
 Status RulesFloor::Save(Index floor) {
   COPPICE_ASSIGN_OR_RETURN(const std::string bytes, Encode(floor));
-  return io::ReplaceFile(disk_, folder_ + "/rules.floor", bytes);
+  const std::string path = folder_ + "/rules.floor";
+  Status status = OverwriteFloor(disk_, path, bytes);
+  if (status.code() != StatusCode::kResourceExhausted) return status;
+  // The file is new, or the file system copies on write.
+  Status removed = disk_.Remove(path);
+  if (removed.ok()) {
+    COPPICE_LOG(kWarn, "cannot write rules.floor: {}; the next start may need a quorum to serve",
+                MessageOf(status));
+  } else if (removed.code() != StatusCode::kNotFound) {
+    return removed;
+  }
+  return disk_.SyncDirectory(folder_);
 }
 
 StatusOr<std::string> RulesFloor::Encode(Index floor) const {

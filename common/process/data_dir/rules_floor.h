@@ -30,7 +30,8 @@ class RulesFloor {
   void AfterOpen();
   // The floor that BeforeOpen found; kUnknown if the file was missing, corrupt or void.
   Index recovered() const { return recovered_; }
-  // Records `floor` for the current store. Durable when it returns; errors are io::ReplaceFile's.
+  // Records `floor` for the current store. Durable when it returns. It needs no free space: if
+  // the file cannot be written, it is removed, which means kUnknown. Errors are io::ReplaceFile's.
   Status Save(Index floor);
   // The same for a floor that is no higher than the recorded one. A failure is only logged, as it
   // merely makes the next start wait.
