@@ -39,6 +39,7 @@ std::uint64_t Proposals::Add(int loop, std::uint64_t io_token, const mvcc::Comma
   added_.Add();
   cost_.bytes += cost.bytes;
   cost_.keys += cost.keys;
+  cost_.growth += cost.growth;
   std::uint64_t token = askers_.size();
   if (free_.empty()) {
     askers_.emplace_back();
@@ -54,6 +55,7 @@ void Proposals::Tell(const Asker& asker, WriteOutcome outcome) {
   ended_.Add();
   cost_.bytes -= asker.cost.bytes;
   cost_.keys -= asker.cost.keys;
+  cost_.growth -= asker.cost.growth;
   outcome.token = asker.io_token;
   outcomes_[static_cast<std::size_t>(asker.loop)].push_back(std::move(outcome));
 }

@@ -37,6 +37,7 @@ class Proposals {
     return std::exchange(outcomes_[static_cast<std::size_t>(loop)], {});
   }
   std::size_t pending() const { return pending_.size(); }
+  const mvcc::CommandCost& pending_cost() const { return cost_; }
   // From the first to the last entry whose result somebody waits for; the last is below the first
   // if nobody does.
   std::pair<Index, Index> Awaited() const;
