@@ -80,6 +80,10 @@ coppice_test(attach_test
   SOURCES attach/checks_test.cc attach/copier_test.cc attach/fence_test.cc attach/unreadable_test.cc
   DEPS voter mvcc_testing)
 
+coppice_test(quota_gate_test
+  SOURCES quota_gate_test.cc
+  DEPS mvcc)
+
 coppice_test(peer_metrics_test
   SOURCES peer_metrics_test.cc
   DEPS voter)

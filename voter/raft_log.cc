@@ -6,6 +6,7 @@
 
 #include "common/base/log.h"
 #include "common/base/mutant.h"
+#include "common/mvcc/quota.h"
 #include "common/mvcc/types/ops.h"
 #include "common/raft/quorum.h"
 #include "common/replica/registry/registry.h"
@@ -316,7 +317,7 @@ std::vector<api::Url> RaftLog::Neighbors() const {
 void RaftLog::Propose(Input::Writes writes, bool busy) {
   for (node::WriteIntent& intent : writes.intents) {
     const bool refused = busy || writes.refusal == Input::Refusal::kBusy;
-    const bool has_room = proposals_.HasRoom(intent.cost);
+    const bool has_room = !refused && proposals_.HasRoom(intent.cost) && FitsQuota(intent.cost);
     raft::Proposal proposal;
     proposal.token = proposals_.Add(writes.loop, intent.token, intent.cost);
     proposal.payload = std::move(intent.payload);
@@ -330,6 +331,21 @@ void RaftLog::Propose(Input::Writes writes, bool busy) {
       proposals_.Proposed({token, raft::Busy{}});
     }
   }
+}
+
+bool RaftLog::FitsQuota(const mvcc::CommandCost& cost) {
+  const auto used = [this] { return mvcc::QuotaUsedBytes(env_.store, env_.store.DiskBytes()); };
+  const auto verdict = quota_.Admit(env_.turns.loop().now(), cost, proposals_.pending_cost(), used);
+  if (verdict == QuotaGate::Verdict::kRaiseAlarm && leads()) {
+    COPPICE_LOG(
+        kWarn,
+        "raising the NOSPACE alarm: the store uses {} of its quota of {} bytes, and a write "
+        "needs {}. Delete keys and compact, then run `alarm disarm`",
+        used(), options_.commands.space.quota_bytes, cost.growth);
+    const mvcc::AlarmOp alarm{true, cluster_.self, mvcc::AlarmType::kNoSpace};
+    (void)ProposeOwn(RecordKind::kCommand, mvcc::EncodeCommand(alarm));
+  }
+  return verdict == QuotaGate::Verdict::kPropose;
 }
 
 bool RaftLog::ProposeOwn(RecordKind kind, std::string payload) {

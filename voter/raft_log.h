@@ -21,6 +21,7 @@
 #include "voter/membership/silence.h"
 #include "voter/peers.h"
 #include "voter/proposals.h"
+#include "voter/quota_gate.h"
 #include "voter/raft_driver.h"
 
 namespace coppice::voter {
@@ -92,6 +93,7 @@ class RaftLog final : public node::Log {
   bool leads() const { return driver_.status().role == raft::Role::kLeader; }
   void TakeInput(Time now, Input input);
   void Propose(Input::Writes writes, bool busy);
+  bool FitsQuota(const mvcc::CommandCost& cost);
   void ProposeOwnCommands(Time now);
   void NoteSenders(Time now, const std::vector<raft::Input>& arrived);
   void ChangeMembers(Time now);
@@ -115,6 +117,7 @@ class RaftLog final : public node::Log {
   Cluster cluster_;      // as of the newest configuration in the log
   Index members_index_;  // the entry that has it
   Proposals proposals_;
+  QuotaGate quota_{options_.commands.space.quota_bytes};
   Peers peers_;
   LeaderLink leader_link_;
   RaftDriver driver_;
