@@ -89,6 +89,10 @@ coppice_test(outdated_test
   SOURCES membership/outdated_test.cc
   DEPS voter)
 
+coppice_test(quota_gate_test
+  SOURCES quota_gate_test.cc
+  DEPS mvcc)
+
 coppice_test(peer_metrics_test
   SOURCES peer_metrics_test.cc
   DEPS voter)

@@ -22,6 +22,7 @@
 #include "voter/membership/silence.h"
 #include "voter/peers.h"
 #include "voter/proposals.h"
+#include "voter/quota_gate.h"
 #include "voter/raft_driver.h"
 
 namespace coppice::voter {
@@ -95,6 +96,7 @@ class RaftLog final : public node::Log {
   void TakeInput(Time now, Input input);
   void Propose(Input::Writes writes, bool busy);
   void ProposeOwnCommands(Time now, const Input& input);
+  bool FitsQuota(const mvcc::CommandCost& cost);
   void NoteSenders(Time now, const std::vector<raft::Input>& arrived);
   void ChangeMembers(Time now);
   void LetVote(Time now);
@@ -117,6 +119,7 @@ class RaftLog final : public node::Log {
   Cluster cluster_;      // as of the newest configuration in the log
   Index members_index_;  // the entry that has it
   Proposals proposals_;
+  QuotaGate quota_{options_.commands.space.quota_bytes};
   Peers peers_;
   LeaderLink leader_link_;
   RaftDriver driver_;
