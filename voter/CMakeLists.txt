@@ -1,5 +1,6 @@
 coppice_library(voter
   SOURCES
+    departure.cc
     leader_link.cc
     peer_metrics.cc
     peer_request.cc

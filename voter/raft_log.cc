@@ -22,7 +22,6 @@ namespace {
 constexpr std::uint64_t kNoToken = UINT64_MAX;  // nobody waits for the outcome
 constexpr Micros kLookAtJoining = 20 * kMillisecond;
 constexpr std::uint64_t kCaughtUpEntries = 1000;
-constexpr Micros kFarewell = kSecond;  // of a voter that was removed, to answer who waits
 
 // With the members of the newest configuration; one that has none is that of the first members.
 Cluster ClusterAsOf(Cluster cluster, const raft::Configuration& configuration) {
@@ -109,15 +108,14 @@ io::ConnectionHandler* RaftLog::Accept(const io::Hello& hello) {
 }
 
 void RaftLog::Step(Time now, Input input, Output& output) {
-  if (ended_) return;
-  if (env_.directories.in_doubt()) return EndProcess();
-  if (peers_.forgetful()) return EndForgetful();
+  if (departure_.exited()) return;
+  if (env_.directories.in_doubt()) return departure_.ExitDirectoriesInDoubt();
+  if (peers_.forgetful()) return departure_.ExitWrongDirectory(cluster_.voters.size() == 1);
   if (const auto receipt = peers_.TakeReceipt(); receipt && HasLost(driver_.core(), *receipt)) {
-    MarkOutdated(env_.disk, options_.commands.space.data_dir);
-    return End(EX_DATAERR);
+    return departure_.ExitOutdated();
   }
-  if (now >= end_at_) return EndRemoved();
-  if (attach_.refused()) return End(EX_CONFIG);
+  if (now >= departure_.due()) return departure_.ExitRemoved();
+  if (attach_.refused()) return departure_.Exit(EX_CONFIG);
   if (now >= sample_at_) SampleMetrics(now);
   const bool keep_log = input.keep_log;
   TakeInput(now, std::move(input));
@@ -256,7 +254,7 @@ void RaftLog::FollowMembers(Time now, Output& output) {
   if (changed || driver_.core().configuration_index() != members_index_) {
     output.way_changed = TakeMembers() || output.way_changed;
   }
-  if ((removed_ || peers_.removed()) && end_at_ == kNever) end_at_ = now + kFarewell;
+  if (removed_ || peers_.removed()) departure_.NoteRemoval(now);
 }
 
 // True if somebody has another address, or came, or went.
@@ -410,46 +408,11 @@ void RaftLog::TellSubscribers(Output& output) {
   output.tail.emplace_back(std::move(changed));
 }
 
-void RaftLog::End(int code) {
-  ended_ = true;
-  env_.host.EndProcess(code);
-}
-
-void RaftLog::EndForgetful() {
-  COPPICE_LOG(kError,
-              "this voter joined its cluster with another data directory, and exits: this "
-              "directory lacks its votes and log. Start it with the old one; if that is lost, "
-              "remove the member and add it again");
-  // A lone voter would acknowledge writes again after each restart.
-  if (cluster_.voters.size() == 1) MarkOutdated(env_.disk, options_.commands.space.data_dir);
-  End(EX_DATAERR);
-}
-
 replica::Registration RaftLog::Own() const {
   replica::Registration own = options_.own;
   const replica::Member* const member = cluster_.members.Find(cluster_.self);
   if (member != nullptr) own.peer_urls = member->peer_urls;
   return own;
-}
-
-void RaftLog::EndRemoved() {
-  // Whoever starts it again is told at once: its own log may not have heard of it.
-  const std::string mark = RemovedFile(options_.commands.space.data_dir);
-  const auto file = env_.disk.Open(mark, io::Disk::Mode::kCreate);
-  if (file.ok()) (void)env_.disk.SyncDirectory(mark.substr(0, mark.rfind('/')));
-  COPPICE_LOG(
-      kInfo,
-      "this voter was removed from the cluster, and exits. If --rejoin has replaced it, use the "
-      "new data directory. Otherwise, to rejoin, remove its data directory, add it as a new "
-      "member, and start it with --initial-cluster-state existing");
-  End(EX_OK);
-}
-
-// A sync of the file that remembers the voters' directories has failed.
-void RaftLog::EndProcess() {
-  COPPICE_LOG(kError, "{} cannot be synced, so this voter exits: repair the disk and restart",
-              Directories::FileIn(options_.commands.space.data_dir + "/member"));
-  End(EX_IOERR);
 }
 
 // Who was removed is told so whenever it comes back, and the registry forgets it.
@@ -466,16 +429,16 @@ void RaftLog::MembersApplied(const replica::Membership& members) {
 }
 
 bool RaftLog::HasWork() const {
-  if (ended_) return false;
+  if (departure_.exited()) return false;
   return changes_.HasAnswers() || driver_.HasWork() || peers_.HasArrived() ||
          leader_link_.HasArrived() || attach_.HasWork();
 }
 
 Time RaftLog::NextDeadline() const {
-  if (ended_) return kNever;
+  if (departure_.exited()) return kNever;
   const Time change_at = leads() ? std::min(changes_.NextDeadline(), look_at_joining_) : kNever;
   return std::min({driver_.NextDeadline(), commands_.NextDeadline(), attach_.NextDeadline(),
-                   change_at, end_at_});
+                   change_at, departure_.due()});
 }
 
 node::Log::Standing RaftLog::standing() const {

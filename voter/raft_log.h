@@ -13,6 +13,7 @@
 #include "common/io/turns.h"
 #include "common/node/core/log.h"
 #include "voter/attach/driver.h"
+#include "voter/departure.h"
 #include "voter/leader_link.h"
 #include "voter/maintenance/log_budget.h"
 #include "voter/maintenance/own_commands.h"
@@ -109,10 +110,6 @@ class RaftLog final : public node::Log {
   void SendRound(const replica::ReadGate::SendRound& round);
   void FollowLeader(Output& output);
   void TellSubscribers(Output& output);
-  void EndProcess();
-  void EndRemoved();
-  void End(int code);
-  void EndForgetful();
 
   const Options options_;
   const Environment env_;
@@ -133,9 +130,8 @@ class RaftLog final : public node::Log {
   bool has_unreported_snapshot_ = false;
   Time look_at_joining_ = 0;
   std::size_t removed_members_ = 0;
-  bool removed_ = false;     // this voter, from the cluster
-  bool ended_ = false;       // the process, but for the rest of this turn
-  Time end_at_ = kNever;     // the process, then
+  bool removed_ = false;  // this voter, from the cluster
+  Departure departure_{env_.host, env_.disk, options_.commands.space.data_dir};
   RaftDriver::Output done_;  // of one step; empty between
   NodeId leader_;            // as the read gate knows it
   bool led_ = false;
