@@ -9,14 +9,7 @@
 namespace coppice::replica {
 namespace {
 
-constexpr int kStuckHeartbeats = 3;       // without a completed round
-constexpr int kOldHeartbeats = 10;        // since the newest completed one was sent
-constexpr int kReceivingHeartbeats = 50;  // the same, while a slow frame arrives
 constexpr int kFailuresMax = 16;
-constexpr int kRoundHeartbeatsMax = 10;  // a round that took longer says nothing about the way
-constexpr int kFruitlessMax = 5;
-constexpr Micros kPatientFor = 30 * kSecond;
-constexpr int kPatientDoublings = 2;
 
 // It counts as one until it has said that it is a voter.
 bool IsConfiguredRelay(const TailSink::Candidate& candidate) {
@@ -119,10 +112,10 @@ bool TailSink::Wanted(Time now, const TailState& state) const {
   if (current_.id == 0) return true;
   if (probe_.purpose == Purpose::kReturn) return MayReturn();
   if (state.round_age < 0) return false;
-  const Micros newer_by = now - state.round_age - round_sent_at_;
+  const Micros newer_by = now - state.round_age - patience_.round_sent_at();
   if (probe_.purpose == Purpose::kReplace) return now >= StuckAt() && newer_by > 0;
   const NodeId id = state.path.front();
-  if (newer_by <= -kOldHeartbeats * config_.heartbeat) return false;
+  if (newer_by <= -UpstreamPatience::kOldHeartbeats * config_.heartbeat) return false;
   if (zone_.Tier(id, state.leader ? id : NodeId()) < zone_.Tier(upstream_id(), leader_))
     return true;
   return RelayAt() != kNever && std::any_of(peers_.begin(), peers_.end(), [&](const Peer& peer) {
@@ -135,7 +128,7 @@ void TailSink::OnCurrentState(Time now, const TailState& state, Output& out) {
     return Leave(now, objection, true, out);
   }
   if (Peer* peer = Find(current_.address)) peer->leader = state.leader;
-  current_.state_at = now;
+  patience_.GotHeartbeat(now);
   leader_ = state.leader_id;
   leader_term_ = std::max(leader_term_, state.term);
   NoteCommit(state.commit);
@@ -148,15 +141,15 @@ void TailSink::Adopt(Time now, const TailState& state, Output& out) {
   if (current_.id != 0) {
     out.notes.push_back(fmt::format("upstream {} left for {}", current_.address, probe_.address));
     out.disconnect.push_back(current_.id);
-    if (round_done_at_ <= current_.since) fruitless_ = std::min(fruitless_ + 1, kFruitlessMax);
+    patience_.Replaced(now, probe_.purpose == Purpose::kReplace);
     if (probe_.purpose == Purpose::kReplace) {
-      patient_until_ = now + kPatientFor;
       zone_.Failed(now, upstream_id(), now - current_.since);
     }
   }
   if (cluster_id_ == 0) cluster_id_ = state.cluster_id;
   current_ = std::exchange(probe_, {});
   current_.since = now;
+  patience_.Subscribed(now);
   current_.backlog = state.commit;
   const NodeId id = state.path.front();
   const bool preferred = zone_.Tier(id, state.leader ? id : NodeId()) != ZonePreference::kNone;
@@ -186,17 +179,13 @@ void TailSink::On(Time now, const Entries& in, Output& out) {
   for (const EntryPtr& entry : in.message.entries) {
     if (!TakeEntry(entry, error, out)) return Leave(now, error, true, out);
   }
-  if (last_index_ < current_.backlog) current_.fed_at = now;
+  if (last_index_ < current_.backlog) patience_.GotBacklog(now);
   NoteCommit(in.message.commit);
   GrantCredit(0, out);
 }
 
-// A switch would discard the part that has arrived. It is still worth a try once rounds are very
-// old, because only this link may be narrow.
 void TailSink::On(Time now, const Receiving& in, Output& /*out*/) {
-  if (in.link != current_.id || now - current_.state_at <= config_.heartbeat) return;
-  const Micros age = now - std::max(round_sent_at_, current_.since);
-  if (age < (kReceivingHeartbeats * config_.heartbeat) << fruitless_) current_.fed_at = now;
+  if (in.link == current_.id) patience_.GotPartialFrame(now);
 }
 
 bool TailSink::TakeEntry(const EntryPtr& entry, std::string& error, Output& out) {
@@ -293,10 +282,7 @@ void TailSink::LearnVoters(const std::vector<std::string>& addresses) {
 }
 
 void TailSink::On(Time now, const RoundCompleted& in, Output& /*out*/) {
-  round_sent_at_ = std::max(round_sent_at_, in.sent_at);
-  round_done_at_ = now;
-  round_took_ = std::min(now - in.sent_at, kRoundHeartbeatsMax * config_.heartbeat);
-  fruitless_ = 0;
+  patience_.RoundCompleted(now, in.sent_at);
   relay_return_.Served(now - current_.since);
   if (Peer* peer = Find(current_.address)) peer->failures = 0;
 }
@@ -385,7 +371,7 @@ void TailSink::Leave(Time now, const std::string& why, bool failed, Output& out)
       peer->not_before = now + config_.backoff_min;
     }
   }
-  if (round_done_at_ > current_.since) {  // what relays said before this upstream is out of date
+  if (patience_.has_served()) {  // what relays said before this upstream is out of date
     for (Peer& peer : peers_) peer.unrooted = false;
   }
   current_ = {};
@@ -447,25 +433,13 @@ bool TailSink::MayReturn() const {
                      [&](const Peer& peer) { return peer.candidate.address == home_; });
 }
 
-// Longer where rounds take long (links of many milliseconds, relays of relays), and twice as long
-// for each upstream in a row that did not get as far as one: else none ever would.
-//
-// Where all are busy, another upstream always looks fresher: it is a hop nearer to the leader. A
-// switch then only loses the rounds that are out. So the next one has to wait four times as long.
 Time TailSink::StuckAt() const {
-  if (current_.id == 0) return kNever;
-  const bool patient = std::max(current_.since, round_done_at_) < patient_until_;
-  const Micros heartbeat = config_.heartbeat
-                           << std::max(patient ? kPatientDoublings : 0, fruitless_);
-  const Micros stuck = kStuckHeartbeats * std::max(heartbeat, round_took_);
-  const Time since = std::max(current_.since, current_.fed_at);
-  return std::min(std::max(round_done_at_, since) + stuck,
-                  std::max(round_sent_at_, since) + kOldHeartbeats * heartbeat);
+  return current_.id == 0 ? kNever : patience_.StuckAt();
 }
 
 // While the sink catches up, its registry is out of date and a relay may lack the entries it needs.
 Time TailSink::MoveAt() const {
-  if (last_index_ < commit_ || round_done_at_ <= current_.since) return kNever;
+  if (last_index_ < commit_ || !patience_.has_served()) return kNever;
   return std::min(zone_.BetterAt(upstream_id(), leader_), RelayAt());
 }
 

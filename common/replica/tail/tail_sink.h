@@ -13,6 +13,7 @@
 #include "common/base/time.h"
 #include "common/replica/replica_wire.h"
 #include "common/replica/tail/relay_return.h"
+#include "common/replica/tail/upstream_patience.h"
 #include "common/replica/tail/zone_plan.h"
 
 namespace coppice::replica {
@@ -167,9 +168,7 @@ class TailSink {
     std::string address;
     Time since = 0;  // of the attempt, then of the subscription
     Purpose purpose = Purpose::kReplace;
-    Index backlog{};    // what the upstream had committed at the subscription
-    Time fed_at = 0;    // when some of that, or of a slow frame, came last
-    Time state_at = 0;  // of the last TailState
+    Index backlog{};  // what the upstream had committed at the subscription
   };
   struct Buffered {
     Index index;
@@ -230,11 +229,7 @@ class TailSink {
   Path path_;
   NodeId leader_;
   Term leader_term_;
-  Time round_sent_at_ = 0;  // of the newest that was completed
-  Time round_done_at_ = 0;
-  Micros round_took_ = 0;   // of the last one
-  int fruitless_ = 0;       // upstreams in a row that were left before they had completed one
-  Time patient_until_ = 0;  // after an upstream was left for being slow
+  UpstreamPatience patience_{config_.heartbeat};
   bool wants_snapshot_ = false;
   Index last_index_;
   Term last_term_;
