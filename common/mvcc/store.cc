@@ -5,6 +5,7 @@
 #include "common/auth/change.h"
 #include "common/base/check.h"
 #include "common/mvcc/meta.h"
+#include "common/mvcc/quota.h"
 #include "common/mvcc/rows.h"
 #include "common/mvcc/store_impl.h"
 
@@ -166,14 +167,15 @@ void StoreImpl::PublishFresh(Time fresh_as_of) {
 // A short command walks over few keys, so it cannot delete many.
 bool StoreImpl::HasMemoryFor(const Command& command, const BatchWriter& batch,
                              bool is_short) const {
-  if (!options_.stops_at_memory_limit) return true;
   // Under an alarm, the command will be refused.
   const auto* const mirror = std::get_if<MirrorOp>(&command);
   const auto* const attach = std::get_if<AttachOp>(&command);
   const bool grows = (NeedsSpace(command) && batch.after().alarms.empty()) ||
                      (mirror != nullptr && !mirror->rows.empty()) ||
                      (attach != nullptr && !attach->rows.empty());
-  if (grows && !MayGrow(options_.memory, memory_)) return false;
+  // A voter goes further than a learner, so that it reaches an alarm that is on its way.
+  const auto has_room = options_.stops_at_memory_limit ? MayGrow : MayLoad;
+  if (grows && !has_room(options_.memory, memory_)) return false;
   if (is_short) return true;
   const std::uint64_t deletable = DeletableKeys(options_.memory, memory_);
   return deletable == UINT64_MAX || batch.KeysOf(command, false, deletable) <= deletable;
@@ -206,10 +208,14 @@ StatusOr<std::size_t> StoreImpl::Execute(const ApplyInput& input, BatchWriter& b
         keys_left -= keys;
       }
       if (!input.may_wait && batch.MustWait(proposed.command, wanted)) break;
-      const bool fits = HasMemoryFor(proposed.command, batch, keys_left != UINT64_MAX);
+      const bool limited = options_.stops_at_memory_limit || input.keeps_memory_limit;
+      const bool fits = !limited || HasMemoryFor(proposed.command, batch, keys_left != UINT64_MAX);
       out_of_memory_.store(!fits, std::memory_order_relaxed);
       if (!fits && passed > 0) break;
-      if (!fits) return MakeStatus(StatusCode::kResourceExhausted, MemoryShortage());
+      if (!fits) {
+        return MakeStatus(Erased() ? StatusCode::kResourceExhausted : StatusCode::kUnavailable,
+                          MemoryShortage());
+      }
       CommandResult ignored;
       batch.Execute(
           proposed, wanted,
@@ -245,7 +251,8 @@ Status StoreImpl::Apply(const ApplyInput& input, ApplyOutput& out) {
   Status status = passed.ok() ? WaitForReader(reads.status()) : passed.status();
   if (status.ok()) status = current.Write(batch.TakeWrites());
   if (status.ok() && input.flush_rules && after.rules != current.state.rules) {
-    status = current.Flush(current.state.applied);  // flushed() must not pass the newest view
+    // flushed() must not pass the newest view.
+    status = current.Flush(current.state.applied, &KvEngine::TryFlush);
   }
   if (!status.ok()) {
     current.tree.Rollback();
@@ -369,11 +376,10 @@ bool StoreImpl::AlarmActive(AlarmType type) const {
 
 // A lease, or a key's belonging to one, counts as etcd counts a lease.
 std::uint64_t StoreImpl::ValueBytes() const {
-  constexpr std::uint64_t kLeaseBytes = 64;
   const ViewTable::Guest guest = Visit();
   const auto* const leases = static_cast<const Inner*>(guest.view().leases);
   return Total(guest.view().tree()).bytes +
-         kLeaseBytes * static_cast<std::uint64_t>(Total(*leases).live);
+         kQuotaLeaseBytes * static_cast<std::uint64_t>(Total(*leases).live);
 }
 
 std::string StoreImpl::MemoryShortage() const {
@@ -382,7 +388,8 @@ std::string StoreImpl::MemoryShortage() const {
     return out_of_memory_ ? DescribeLearnerShortage(plan, Memory()) : std::string();
   }
   const MemoryUse use = Memory();
-  return plan.Fits(use.demand()) ? std::string() : DescribeVoterShortage(plan, use);
+  return plan.Fits(use.demand()) && !out_of_memory_ ? std::string()
+                                                    : DescribeVoterShortage(plan, use);
 }
 
 std::vector<std::pair<NodeId, AlarmType>> StoreImpl::Alarms() const {
@@ -407,6 +414,7 @@ ReadState StoreImpl::StateOf(const ReadView& view, Effort* effort) const {
 
 CommandCost StoreImpl::CostOf(const ReadView& view, const Command& command) const {
   CommandCost cost = mvcc::CostOf(*static_cast<const Inner*>(view.root), command, view.all_values);
+  cost.growth = GrowthOf(command);
   constexpr std::uint64_t kFewKeys = 16;  // most commands, which are spared the check
   if (cost.keys > kFewKeys) cost.keys_that_fit = DeletableKeys(options_.memory, Memory());
   return cost;

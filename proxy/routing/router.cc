@@ -82,6 +82,10 @@ void Router::Heard(BackendId id, const NodeState& state, Time now) {
   Reorder();
 }
 
+void Router::Received(BackendId id, Time at) {
+  backends_[id].heard_at = std::max(backends_[id].heard_at, at);
+}
+
 void Router::GoingAway(BackendId id) {
   backends_[id].state.draining = true;
   Reorder();
@@ -258,6 +262,26 @@ std::size_t Router::usable() const {
   return count;
 }
 
+bool Router::FollowsLeader(BackendId id) const {
+  const NodeState& state = backends_[id].state;
+  if (!SpokeLately(id) || state.leader == NodeId()) return false;
+  return Fresh(id) || (state.role == NodeRole::kVoter && state.ready);
+}
+
+bool Router::AnySpokeLately() const {
+  for (BackendId id = 0; id < backends_.size(); ++id) {
+    if (SpokeLately(id)) return true;
+  }
+  return false;
+}
+
+bool Router::AnyReady() const {
+  for (BackendId id = 0; id < backends_.size(); ++id) {
+    if (Usable(id) && SpokeLately(id)) return true;
+  }
+  return false;
+}
+
 bool Router::AnyServesSerializable() const {
   Want want;
   want.mode = ReadMode::kSerializable;
@@ -408,10 +432,13 @@ std::optional<BackendId> Router::ChooseForLeader(std::optional<BackendId> avoid)
   std::uint32_t found_rank = kUnusable;
   for (std::uint32_t id = 0; id < backends_.size(); ++id) {
     const Backend& backend = backends_[id];
-    if (!Usable(id) || backend.state.leader == NodeId(0)) continue;
+    // A leader whose log is stalled is not ready, but still renews leases.
+    const bool renews = Talks(backend) && SaysItLeads(backend.state) && Fresh(id);
+    if (!(Usable(id) || renews) || backend.state.leader == NodeId(0)) continue;
     std::uint32_t rank = backend.state.role == NodeRole::kVoter ? 0 : 1;
     if (Silent(backend)) rank += 2;
     if (avoid == id) rank += 4;
+    if (!Usable(id)) rank += 8;
     if (rank > found_rank) continue;
     if (rank == found_rank && backend.requests >= backends_[*found].requests) continue;
     found = id;

@@ -58,7 +58,13 @@ void Applier::Resume(Time now, const Log& log, std::vector<Applied>& applied) {
   if (work_ != nullptr && work_->ended) {
     const std::shared_ptr<Work> work = std::exchange(work_, nullptr);
     floor_ = std::max(floor_, work->floor);
-    Took(now, work->status, work->out, applied);
+    const StatusCode code = work->status.code();
+    if (work->input.flush_rules && options_.floor != nullptr &&
+        (code == StatusCode::kDeadlineExceeded || code == StatusCode::kResourceExhausted)) {
+      unflushable_ = work->input.entries.front()->index();
+    } else {
+      Took(now, work->status, work->out, applied);
+    }
     // The store's owner does what else it has to (StoreUpkeep, PublishFresh) before it is lent
     // again.
     turn_entries_ = kTurnEntries;
@@ -73,10 +79,17 @@ void Applier::Resume(Time now, const Log& log, std::vector<Applied>& applied) {
 }
 
 void Applier::Restart(Index applied, Term term) {
-  COPPICE_CHECK(!lent() && applied >= given_, "nothing is taken back");
-  batches_.clear();
-  waiting_bytes_ = 0;
-  applied_ = queued_ = given_ = applied;
+  COPPICE_CHECK(!lent() && applied >= applied_, "nothing is taken back");
+  while (!batches_.empty() && batches_.front().entries.back()->index() <= applied) {
+    waiting_bytes_ -= batches_.front().bytes;
+    batches_.pop_front();
+  }
+  if (!batches_.empty()) {
+    batches_.front().done = applied + 1 - batches_.front().entries.front()->index();
+  }
+  applied_ = applied;
+  queued_ = std::max(queued_, applied);
+  given_ = std::max(given_, applied);
   applied_term_ = term;
   retry_at_ = 0;
   stalled_since_.reset();
@@ -189,6 +202,7 @@ mvcc::ApplyInput Applier::InputOf(const Batch& batch, const Log& log) const {
   std::tie(input.wanted_first, input.wanted_last) = log.Awaited();
   input.result_bytes_max = kBatchResultBytes;
   input.rows_max = kBatchRows;
+  input.keeps_memory_limit = keeps_memory_limit_;
   return input;
 }
 
@@ -218,11 +232,12 @@ Index Applier::LastRulesChange() const {
 // `input` is one change to the rules. Returns false if it needs no disk access first.
 //
 // A flush holds up the entries that follow, so it is not done for the periodic ticks, nor for each
-// change of a backlog. One write of the floor covers those, and the store is flushed afterwards.
+// change of a backlog, nor on a slow or full disk. One write of the floor covers those, and the
+// store is flushed afterwards.
 bool Applier::ApplyRulesBeside(mvcc::ApplyInput input) {
   const Entry& entry = *input.entries.front();
   const Index last = LastRulesChange();
-  input.flush_rules = entry.index() == last && !IsSessionTick(entry);
+  input.flush_rules = entry.index() == last && last != unflushable_ && !IsSessionTick(entry);
   const bool raises = !input.flush_rules && options_.floor != nullptr && entry.index() > floor_;
   if (!input.flush_rules && !raises) return false;
   ApplyBeside(input, raises ? last : Index(0));
