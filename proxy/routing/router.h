@@ -35,6 +35,7 @@ struct Want {
   std::optional<BackendId> fresher_than{};
   NodeId node{};  // this node and no other; 0: any
   bool backup = false;
+  bool keep_alive = false;  // a stalled node, which is not ready, can still renew or forward it
 };
 
 struct RouterOptions {
@@ -168,8 +169,9 @@ class Router {
   // -1 = never confirmed.
   Micros BelievedStaleness(BackendId id) const;
   const replica::NodeState* StateOf(BackendId id) const;  // null before the first
-  // It knows a leader and keeps up with it. A voter that is ready may be slow, but is not stuck.
-  bool FollowsLeader(BackendId id) const;
+  // It has lately reported a leader. A learner must also be fresh.
+  bool KnowsLeader(BackendId id) const;
+  bool AnyMakesProgress() const;  // knows a leader, and is ready
   std::size_t usable() const;
   bool AnySpokeLately() const;
   bool AnyReady() const;  // usable, and spoke lately
@@ -195,7 +197,7 @@ class Router {
   };
 
   std::optional<BackendId> ChooseForRead(const Want& want, std::optional<BackendId> avoid);
-  std::optional<BackendId> ChooseForLeader(std::optional<BackendId> avoid) const;
+  std::optional<BackendId> ChooseForLeader(const Want& want, std::optional<BackendId> avoid) const;
   std::optional<BackendId> ChooseForBackup(std::optional<BackendId> avoid);
   template <typename Filter>
   std::optional<BackendId> ChooseHealthy(const Want& want, const Filter& eligible) const;
