@@ -169,9 +169,12 @@ void IoServices::UpdateFigures() {
 
 // The hung thread may be the core loop, so the facts cannot tell of a hang.
 void IoServices::UpdateHealth() {
+  // etcd's clients require a leader for keep-alives, which a detour can still deliver.
+  const bool lost_leader = !facts_->confirmed && !facts_->learner && figures_.ready.load();
+  const bool detour = lost_leader && forwarder_.FindDetour(0);
   // A learner reports the loss only after three election timeouts without a ReadIndex round.
-  frontend_.leader().Update(facts_->confirmed, facts_->learner ? 0 : kNever,
-                            facts_->stalled != nullptr || !host_.hang().empty());
+  frontend_.leader().Update(facts_->confirmed || detour, facts_->learner ? 0 : kNever,
+                            detour || facts_->stalled != nullptr || !host_.hang().empty());
   frontend_.health().Update();
 }
 

@@ -35,7 +35,8 @@ LeaderSample SampleLeader(Machine& machine, const io::Loop& loop, bool keep_aliv
     while (&proxy->loop(index).loop() != &loop) ++index;
     const proxy::Pool& pool = proxy->loop(index).pool();
     const Time seen_at = pool.leader_seen_at();
-    return {now, pool.HasLeader(), seen_at, static_cast<std::uint64_t>(seen_at)};
+    return {now, keep_alive ? pool.HasLeader() : pool.router().AnyMakesProgress(), seen_at,
+            static_cast<std::uint64_t>(seen_at)};
   }
   node::StoreTier& tier = *machine.tier_of_store();
   while (&tier.io(index).loop() != &loop) ++index;
@@ -44,6 +45,10 @@ LeaderSample SampleLeader(Machine& machine, const io::Loop& loop, bool keep_aliv
   const bool stalled =
       !keep_alive && (tier.facts().stalled != nullptr || at_loop.stalled != nullptr);
   const bool known = tier.facts().confirmed && at_loop.confirmed && !stalled;
+  // A changing version restarts the time without a leader.
+  if (keep_alive && !known && tier.io(index).forwarder().has_detour()) {
+    return {now, false, now, static_cast<std::uint64_t>(now)};
+  }
   if (machine.voter() != nullptr) return {now, known, now, tier.core().board().leader_changes()};
   const Time seen_at = stalled ? 0 : tier.core().gate().last_confirmed();
   return {now, known, seen_at, static_cast<std::uint64_t>(seen_at)};

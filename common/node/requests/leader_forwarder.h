@@ -32,6 +32,7 @@ class LeaderForwarder final : public Forwarder, public links::Backend::Observer 
 
   void ToLeader(const api::Request& request, std::unique_ptr<api::Replier> replier) override;
   bool FindDetour(std::uint8_t hops) override;
+  bool has_detour() const { return detour_.usable(); }
   void FactsChanged(const FactsPtr& facts) override;
   // Peer addresses to send to while the leader's is not known (a learner's upstreams: they
   // forward).
