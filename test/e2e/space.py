@@ -69,6 +69,7 @@ def a_voter_without_memory_skips_to_a_snapshot_and_keeps_its_log():
         space.assert_stalled(cluster, "v3", stream)
         assert harness.leader(cluster) != "v3" and space.is_short(cluster, "v3", "memory")
         space.shrink(cluster, "v1")
+        harness.eventually(lambda: space.put(cluster, "v1") and not cluster.not_ready("v3"), space.PATIENCE_S, 0)
         space.assert_recovers(cluster, VOTERS)
         space.assert_peak(cluster, "v3")
         cluster.kill("v3")

@@ -387,6 +387,25 @@ TEST_F(ReplicaCoreTest, ANewNodeHasNoStateUntilItHasAppliedItsOwnRegistration) {
   EXPECT_TRUE(core_->board().facts().has_state);
 }
 
+TEST_F(ReplicaCoreTest, EntriesQueuedBeyondASnapshotAreAppliedAfterIt) {
+  state::Machine machine(*store_);
+  ASSERT_TRUE(machine.Load().ok());
+  Applier applier(core_->turns(), host_, machine, {});
+  for (int i = 0; i < 5; ++i) log_.Commit(mvcc::PutOp{.key = "key"});
+  std::vector<Applier::Applied> applied;
+  Fail(StatusCode::kResourceExhausted);
+  applier.Apply(kSecond, log_.entries, log_, applied);
+  ASSERT_TRUE(applier.failing());
+  Mend();
+  mvcc::ApplyOutput out;
+  ASSERT_TRUE(store_->Apply({.entries = std::span(log_.entries).first(3)}, out).ok());
+  applier.Restart(Index(3), Term(1));
+  applier.Resume(kSecond, log_, applied);
+  EXPECT_EQ(ViewRevision(), 6);
+  EXPECT_TRUE(applier.caught_up());
+  EXPECT_EQ(applier.waiting_bytes(), 0U);
+}
+
 TEST_F(ReplicaCoreTest, DefragmentWaitsUntilTheCompactedRowsAreErased) {
   Commit(100);
   mvcc::ViewPtr reader = store_->Pin(0);
