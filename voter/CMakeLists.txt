@@ -1,5 +1,6 @@
 coppice_library(voter
   SOURCES
+    departure.cc
     leader_link.cc
     peer_metrics.cc
     peer_request.cc
@@ -54,6 +55,7 @@ coppice_library(voter
     membership/forced_file.cc
     membership/member_changes.cc
     membership/member_rules.cc
+    membership/outdated.cc
     membership/silence.cc
   DEPS node state raft wal disk mvcc_rocksdb replica backup api rpc tls io base)
 
@@ -83,6 +85,14 @@ coppice_test(voter_test
 coppice_test(attach_test
   SOURCES attach/checks_test.cc attach/copier_test.cc attach/fence_test.cc attach/unreadable_test.cc
   DEPS voter mvcc_testing)
+
+coppice_test(outdated_test
+  SOURCES membership/outdated_test.cc
+  DEPS voter)
+
+coppice_test(quota_gate_test
+  SOURCES quota_gate_test.cc
+  DEPS mvcc)
 
 coppice_test(peer_metrics_test
   SOURCES peer_metrics_test.cc
