@@ -6,16 +6,38 @@
 
 #include "common/base/log.h"
 #include "common/mvcc/quota.h"
+#include "common/mvcc/reserve.h"
 
 namespace coppice::voter {
 namespace {
 
 constexpr std::uint64_t kDiskLow = 64U << 20;
-constexpr std::uint64_t kDiskReserve = 32U << 20;  // bytes kept back for deletes and compactions
 constexpr std::uint64_t kDiskHysteresis = 8U << 20;
 constexpr Micros kSpaceSampleInterval = 100 * kMillisecond;
 constexpr Micros kLowSampleInterval = 10 * kMillisecond;
 constexpr Micros kCaughtUpStaleness = 3 * kSecond;  // an idle voter sends a round each second
+
+struct StoreDisk {
+  std::uint64_t free_bytes = UINT64_MAX;
+  std::uint64_t reserved_bytes = 0;  // for ordinary writes
+};
+
+// After a restore or a snapshot the store is in store-N (process::StorePlace). The reserve is read
+// first, so that a concurrent release is not missed by both readings.
+StoreDisk MeasureStoreDisk(io::Disk& disk, const std::string& member) {
+  StoreDisk measured;
+  for (const std::string& name : disk.List(member).value_or(std::vector<std::string>())) {
+    if (name != "store" && !name.starts_with("store-")) continue;
+    const std::string store = fmt::format("{}/{}", member, name);
+    const auto file =
+        disk.Open(fmt::format("{}/{}", store, mvcc::kReserveFile), io::Disk::Mode::kMustExist);
+    const std::uint64_t size = file.ok() ? (*file)->Size().value_or(0) : 0;
+    measured.reserved_bytes =
+        std::max(measured.reserved_bytes, size - std::min(size, mvcc::kRecoveryReserveBytes));
+    measured.free_bytes = std::min(measured.free_bytes, disk.FreeBytes(store).value_or(UINT64_MAX));
+  }
+  return measured;
+}
 
 }  // namespace
 
@@ -60,24 +82,21 @@ void SpaceWatch::CheckMemory(bool failing) {
   }
 }
 
-// What will be left after the next flush. After a restore or a snapshot the store is in store-N
-// (process::StorePlace).
-std::uint64_t SpaceWatch::StoreFreeBytes() const {
-  const std::string member = options_.data_dir + "/member";
-  const std::string prefix = member + "/";
-  std::uint64_t free_bytes = disk_.FreeBytes(prefix + "store").value_or(UINT64_MAX);
-  for (const std::string& name : disk_.List(member).value_or(std::vector<std::string>())) {
-    if (!name.starts_with("store-")) continue;
-    free_bytes = std::min(free_bytes, disk_.FreeBytes(prefix + name).value_or(UINT64_MAX));
-  }
-  return free_bytes - std::min<std::uint64_t>(free_bytes, store_.unflushed_bytes());
-}
-
 // The log (--wal-dir) and the store may be on file systems of their own.
 void SpaceWatch::CheckDisk() {
+  const StoreDisk disk = MeasureStoreDisk(disk_, options_.data_dir + "/member");
   log_free_bytes_ = disk_.FreeBytes(options_.data_dir + "/member/wal").value_or(UINT64_MAX);
-  const std::uint64_t free_bytes = std::min(log_free_bytes_, StoreFreeBytes());
-  state_.short_of_disk = free_bytes < kDiskReserve + (state_.short_of_disk ? kDiskHysteresis : 0);
+  const std::uint64_t unflushed = store_.unflushed_bytes();
+  const std::uint64_t free_bytes =
+      std::min(log_free_bytes_, disk.free_bytes - std::min(disk.free_bytes, unflushed));
+  const std::uint64_t needed =
+      mvcc::kShortOfDiskBytes + (state_.short_of_disk ? kDiskHysteresis : 0);
+  const auto lacks = [&](std::uint64_t free, std::uint64_t wanted, bool gets_reserve) {
+    return free < wanted && wanted - free > (gets_reserve ? disk.reserved_bytes : 0);
+  };
+  // The log can count on the reserve only when the store is about to release it.
+  state_.short_of_disk = lacks(disk.free_bytes, needed + unflushed, true) ||
+                         lacks(log_free_bytes_, needed, disk.free_bytes < mvcc::kShortOfDiskBytes);
   const bool low = free_bytes < kDiskLow + (state_.low_on_disk ? kDiskHysteresis : 0);
   if (std::exchange(state_.low_on_disk, low) == low) return;
   disk_gauge_ = low;

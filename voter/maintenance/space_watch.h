@@ -45,7 +45,6 @@ class SpaceWatch {
   std::uint64_t log_free_bytes() const { return log_free_bytes_; }  // UINT64_MAX: unknown
 
  private:
-  std::uint64_t StoreFreeBytes() const;
   void CheckMemory(bool failing);
   void CheckDisk();
   void CheckQuota(Time now, bool leads, Time fresh_as_of);

@@ -9,14 +9,16 @@
 #include <utility>
 
 #include "common/base/log.h"
+#include "common/mvcc/reserve.h"
 
 namespace coppice::mvcc {
 namespace {
 
 constexpr std::uint64_t kOpenReserveBytes = 1U << 20;
-constexpr std::uint64_t kFullReserveBytes = kOpenReserveBytes + (16U << 20);
+constexpr std::uint64_t kFullReserveBytes = kRecoveryReserveBytes + (40U << 20);
 // Well above the threshold of the NOSPACE alarm, so that refilling never raises it.
 constexpr std::uint64_t kRefillFreeBytes = 128U << 20;
+constexpr std::uint64_t kFullRefillFreeBytes = 512U << 20;
 
 }  // namespace
 
@@ -29,7 +31,7 @@ FreeSpace FreeSpaceOf(std::string directory) {
 }
 
 DiskReserve::DiskReserve(const std::string& directory, FreeSpace free)
-    : path_(directory + "/RESERVE"), free_(std::move(free)) {
+    : path_(directory + "/" + std::string(kReserveFile)), free_(std::move(free)) {
   // A copy of the directory may have made the file sparse.
   constexpr std::uint64_t kStatBlockBytes = 512;
   struct stat file {};
@@ -45,13 +47,16 @@ void DiskReserve::BeforeOpen() {
 void DiskReserve::Adjust() {
   const std::uint64_t free = free_();
   if (free >= kRefillFreeBytes) {
-    Resize(kFullReserveBytes);
+    Resize(free >= kFullRefillFreeBytes ? kFullReserveBytes
+                                        : std::max(bytes_, kRecoveryReserveBytes));
   } else if (bytes_ < kOpenReserveBytes) {
     Resize(std::min(kOpenReserveBytes, bytes_ + free));
   } else if (bytes_ > kOpenReserveBytes && free < kLogMarginBytes + (2U << 20)) {
     Resize(kOpenReserveBytes);
     if (bytes_ != kOpenReserveBytes) return;
     COPPICE_LOG(kWarn, "the store's disk is full: released the space reserved in {}", path_);
+  } else if (bytes_ > kRecoveryReserveBytes && free < kShortOfDiskBytes) {
+    Resize(kRecoveryReserveBytes);
   }
 }
 

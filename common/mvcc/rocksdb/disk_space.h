@@ -15,8 +15,8 @@ using FreeSpace = std::function<std::uint64_t()>;
 FreeSpace FreeSpaceOf(std::string directory);
 
 // DiskReserve holds disk space in a file without contents, and gives it up when the disk is full:
-// 16 MiB for deletes and their cleanup, and a last MiB only for opening the store. It ignores
-// errors, since the store works without a reserve. Thread: one at a time.
+// 40 MiB for ordinary writes, 16 MiB for deletes and their cleanup, and a last MiB only for opening
+// the store. It ignores errors, since the store works without a reserve. Thread: one at a time.
 class DiskReserve {
  public:
   DiskReserve(const std::string& directory, FreeSpace free);

@@ -172,6 +172,10 @@ TEST_F(FullDiskTest, AFlushThatDoesNotFitSaysSoAndLeavesRoomForTheLog) {
 }
 
 TEST_F(FullDiskTest, TheReserveIsReleasedOnAFullDiskAndRefilledLater) {
+  LeaveFree(600);
+  Reopen(/*keeps_reserve=*/true);
+  EXPECT_EQ(Used() / kMebibyte, 57U);
+  LeaveFree(20);
   Reopen(/*keeps_reserve=*/true);
   EXPECT_EQ(Used() / kMebibyte, 17U);
   LeaveFree(0);
