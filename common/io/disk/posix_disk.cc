@@ -267,8 +267,9 @@ StatusOr<std::unique_ptr<File>> PosixDisk::Lock(const std::string& path) {
                                   path, holder, ParentOf(path)));
   }
   // The pid is for people only; the lock itself dies with the descriptor.
-  COPPICE_RETURN_IF_ERROR(file->Truncate(0));
-  COPPICE_RETURN_IF_ERROR(file->WriteAt(0, fmt::format("{}\n", getpid())));
+  Status noted = file->Truncate(0);
+  if (noted.ok()) noted = file->WriteAt(0, fmt::format("{}\n", getpid()));
+  if (!noted.ok() && noted.code() != StatusCode::kResourceExhausted) return noted;
   return file;
 }
 
