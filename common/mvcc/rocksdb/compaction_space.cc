@@ -81,6 +81,16 @@ void CompactionSpace::OnCompactionCompleted(rocksdb::DB* /*db*/,
   EndJob();
 }
 
+void CompactionSpace::SetBeforeFlush(std::function<void()> hook) {
+  const std::lock_guard lock(hook_mutex_);
+  before_flush_ = std::move(hook);
+}
+
+void CompactionSpace::OnFlushBegin(rocksdb::DB* /*db*/, const rocksdb::FlushJobInfo& info) {
+  const std::lock_guard lock(hook_mutex_);
+  if (before_flush_ && info.cf_name == "rev") before_flush_();
+}
+
 void CompactionSpace::OnFlushCompleted(rocksdb::DB* /*db*/, const rocksdb::FlushJobInfo& info) {
   if (info.cf_name == "rev" && info.table_properties.num_deletions > 0) erased_ = true;
 }

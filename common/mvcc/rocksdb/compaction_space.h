@@ -2,6 +2,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <mutex>
 #include <string>
@@ -41,6 +42,8 @@ class CompactionSpace final : public rocksdb::EventListener {
   // Whether, since the last call, a compaction lacked space; and whether erasures were flushed.
   bool TakeStarved() { return starved_.exchange(false); }
   bool TakeErased() { return erased_.exchange(false); }
+  // `hook` runs before each flush of rows, on its thread. Setting it waits for a running call.
+  void SetBeforeFlush(std::function<void()> hook);
 
   // For the file system: the calling thread is about to create this SST file.
   enum class Output : std::uint8_t { kOfFlush, kAdmitted, kRefused };
@@ -50,6 +53,7 @@ class CompactionSpace final : public rocksdb::EventListener {
 
   void OnCompactionBegin(rocksdb::DB* db, const rocksdb::CompactionJobInfo& info) override;
   void OnCompactionCompleted(rocksdb::DB* db, const rocksdb::CompactionJobInfo& info) override;
+  void OnFlushBegin(rocksdb::DB* db, const rocksdb::FlushJobInfo& info) override;
   void OnFlushCompleted(rocksdb::DB* db, const rocksdb::FlushJobInfo& info) override;
 
  private:
@@ -65,6 +69,8 @@ class CompactionSpace final : public rocksdb::EventListener {
   std::atomic<bool> erased_{true};  // perhaps before the store was opened
   std::mutex mutex_;                // protects jobs_
   std::map<std::thread::id, Job> jobs_;
+  std::mutex hook_mutex_;
+  std::function<void()> before_flush_;
 };
 
 }  // namespace coppice::mvcc

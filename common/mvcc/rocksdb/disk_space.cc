@@ -17,14 +17,17 @@ constexpr std::uint64_t kOpenReserveBytes = 1U << 20;
 constexpr std::uint64_t kFullReserveBytes = kOpenReserveBytes + (16U << 20);
 // Well above the threshold of the NOSPACE alarm, so that refilling never raises it.
 constexpr std::uint64_t kRefillFreeBytes = 128U << 20;
+constexpr std::uint64_t kExt4OwnBytes = 16U << 20;  // at most; reported as free, but not for root
 
 }  // namespace
 
-FreeSpace FreeSpaceOf(std::string directory) {
-  return [directory = std::move(directory)]() -> std::uint64_t {
+FreeSpace FreeSpaceOf(std::string directory, bool as_root) {
+  return [directory = std::move(directory), as_root]() -> std::uint64_t {
     struct statvfs disk {};
     if (statvfs(directory.c_str(), &disk) != 0 || disk.f_blocks == 0) return UINT64_MAX;
-    return std::uint64_t{disk.f_bavail} * disk.f_frsize;
+    const std::uint64_t available = std::uint64_t{disk.f_bavail} * disk.f_frsize;
+    const std::uint64_t unused = as_root ? std::uint64_t{disk.f_bfree} * disk.f_frsize : 0;
+    return std::max(available, unused - std::min(unused, kExt4OwnBytes));
   };
 }
 
@@ -48,6 +51,7 @@ void DiskReserve::Adjust() {
     Resize(kFullReserveBytes);
   } else if (bytes_ < kOpenReserveBytes) {
     Resize(std::min(kOpenReserveBytes, bytes_ + free));
+    Resize(kOpenReserveBytes);  // root may get more than is reported
   } else if (bytes_ > kOpenReserveBytes && free < kLogMarginBytes + (2U << 20)) {
     Resize(kOpenReserveBytes);
     if (bytes_ != kOpenReserveBytes) return;

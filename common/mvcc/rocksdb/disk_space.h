@@ -12,7 +12,8 @@ constexpr std::uint64_t kLogMarginBytes = 5U << 20;
 
 // Returns the free space of the store's disk; UINT64_MAX if it is unknown. Thread: any.
 using FreeSpace = std::function<std::uint64_t()>;
-FreeSpace FreeSpaceOf(std::string directory);
+// `as_root` includes the blocks that the file system keeps for root.
+FreeSpace FreeSpaceOf(std::string directory, bool as_root);
 
 // DiskReserve holds disk space in a file without contents, and gives it up when the disk is full:
 // 16 MiB for deletes and their cleanup, and a last MiB only for opening the store. It ignores

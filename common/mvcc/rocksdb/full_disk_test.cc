@@ -171,6 +171,16 @@ TEST_F(FullDiskTest, AFlushThatDoesNotFitSaysSoAndLeavesRoomForTheLog) {
   EXPECT_EQ(RowsOf(*engine_), live_);
 }
 
+TEST_F(FullDiskTest, ErasedRowsMakeRoomForAFlush) {
+  AddTables(5);
+  EraseOneIn(2);
+  ASSERT_TRUE(engine_->Flush().ok());
+  Put(128);
+  LeaveFree(8);
+  EXPECT_TRUE(engine_->Flush().ok());
+  EXPECT_EQ(RowsOf(*engine_), live_);
+}
+
 TEST_F(FullDiskTest, TheReserveIsReleasedOnAFullDiskAndRefilledLater) {
   Reopen(/*keeps_reserve=*/true);
   EXPECT_EQ(Used() / kMebibyte, 17U);

@@ -57,20 +57,30 @@ class ErasedRowsFactory final : public rocksdb::CompactionFilterFactory {
 struct SparseTable {
   std::string name;
   int level = 0;
-  std::uint64_t bytes = 0;
   std::uint64_t live_bytes = 0;
 };
 
 // Returns nothing if the file cannot be read, usually because a compaction has removed it.
-std::optional<double> ErasedShare(const std::string& path, const ErasedRows& erased,
+std::optional<double> ErasedShare(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family,
+                                  const rocksdb::SstFileMetaData& file,
                                   const std::atomic<bool>& stop) {
   rocksdb::SstFileReader reader{rocksdb::Options()};
-  if (!reader.Open(path).ok()) return std::nullopt;
+  if (!reader.Open(file.db_path + file.name).ok()) return std::nullopt;
   rocksdb::ReadOptions read;
   read.fill_cache = false;
   const std::unique_ptr<rocksdb::Iterator> row(reader.NewIterator(read));
   std::uint64_t bytes = 0;
-  for (row->SeekToFirst(); row->Valid() && !stop; row->Next()) {
+  // Walking the live rows alongside spares a lookup for each of them.
+  const std::string end = file.largestkey + '\0';
+  const rocksdb::Slice upper_bound(end);
+  read.iterate_upper_bound = &upper_bound;
+  const std::unique_ptr<rocksdb::Iterator> live(db.NewIterator(read, &family));
+  const ErasedRows erased(db, family);
+  row->SeekToFirst();
+  if (row->Valid()) live->Seek(row->key());
+  for (; row->Valid() && !stop; row->Next()) {
+    while (live->Valid() && live->key().compare(row->key()) < 0) live->Next();
+    if (live->Valid() && live->key() == row->key()) continue;
     if (erased.Has(row->key())) bytes += row->value().size();
   }
   if (!row->status().ok()) return std::nullopt;
@@ -90,8 +100,6 @@ void RewriteTable(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family, Compacti
   }
   if (!fits) {
     if (result.needed_bytes == 0) result.needed_bytes = table.live_bytes + kLogMarginBytes;
-  } else if (status.ok()) {
-    result.freed_bytes += table.bytes - table.live_bytes;
   } else if (TakenByAnother(status)) {
     result.postponed = true;
   } else {
@@ -112,11 +120,11 @@ Reclaimed ReclaimTables(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family,
   std::vector<SparseTable> tables;
   for (const rocksdb::LevelMetaData& level : metadata.levels) {
     for (const rocksdb::SstFileMetaData& file : level.files) {
-      const std::optional<double> share = ErasedShare(file.db_path + file.name, erased, stop);
+      const std::optional<double> share = ErasedShare(db, family, file, stop);
       if (!share) result.postponed = true;
       if (!share || *share <= share_min) continue;
       const auto live = static_cast<std::uint64_t>((1 - *share) * static_cast<double>(file.size));
-      tables.push_back({file.name, level.level, file.size, live});
+      tables.push_back({file.name, level.level, live});
     }
   }
   // Each makes room for the next.

@@ -12,7 +12,6 @@ namespace coppice::mvcc {
 
 struct Reclaimed {
   rocksdb::Status status;
-  std::uint64_t freed_bytes = 0;   // an estimate
   std::uint64_t needed_bytes = 0;  // free space for the smallest file that did not fit; 0: all did
   bool postponed = false;          // a snapshot or another compaction was using some files
 };

@@ -1,6 +1,7 @@
 #include "common/mvcc/rocksdb/rocksdb_engine.h"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <atomic>
@@ -235,7 +236,8 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
     if (no_background_work) return;
     disk_.flusher->Start([this] { return FlushHere(); });
     keeper_.emplace(SpaceKeeper::Environment{*db_, *Handle(Family::kRev), *Handle(Family::kMeta),
-                                             *disk_.compactions, *disk_.flusher, stop_compacting_},
+                                             *disk_.compactions, *disk_.space, *disk_.flusher,
+                                             stop_compacting_},
                     disk_.reserve);
   }
 
@@ -440,9 +442,12 @@ StatusOr<std::unique_ptr<KvEngine>> OpenRocksDb(const std::string& path,
       {"meta", small}};
   std::vector<rocksdb::ColumnFamilyHandle*> handles;
   rocksdb::DB* db = nullptr;
-  const FreeSpace free = options.free_space ? options.free_space : FreeSpaceOf(path);
-  Disk disk{std::make_shared<CompactionSpace>(free)};
-  if (options.keeps_reserve) disk.reserve.emplace(path, free).BeforeOpen();
+  const auto free = [&](bool as_root) {
+    return options.free_space ? options.free_space : FreeSpaceOf(path, as_root);
+  };
+  Disk disk{std::make_shared<CompactionSpace>(free(geteuid() == 0))};
+  // By the lower figure, since the root of a user namespace has no blocks of its own.
+  if (options.keeps_reserve) disk.reserve.emplace(path, free(false)).BeforeOpen();
   // RocksDB would make it too, but logs an error that it was not there.
   rocksdb::Status status = disk.env->CreateDirIfMissing(path);
   if (status.ok()) {

@@ -17,14 +17,19 @@ constexpr std::chrono::seconds kStarvedFor{10};  // RocksDB retries every second
 constexpr std::chrono::seconds kReclaimRetry{2};
 // Below this, erased rows do not wait until RocksDB happens to compact them.
 constexpr std::uint64_t kReclaimFreeBytes = 256U << 20;
+// Below this, a flush waits for them to be reclaimed, while there is still room to rewrite a file.
+constexpr std::uint64_t kReclaimFirstBytes = 64U << 20;
 constexpr double kReclaimShareMin = 0.25;
 
 }  // namespace
 
 SpaceKeeper::SpaceKeeper(const Environment& environment, std::optional<DiskReserve> reserve)
-    : env_(environment), reserve_(std::move(reserve)), thread_([this] { Run(); }) {}
+    : env_(environment), reserve_(std::move(reserve)), thread_([this] { Run(); }) {
+  env_.space.SetBeforeFlush([this] { BeforeFlush(); });
+}
 
 SpaceKeeper::~SpaceKeeper() {
+  env_.space.SetBeforeFlush(nullptr);
   {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
@@ -47,13 +52,14 @@ void SpaceKeeper::Run() {
   pthread_setname_np(pthread_self(), "store-space");
   while (true) {
     if (reserve_) reserve_->Adjust();
-    const bool starved = CheckStarved();
+    const bool pinned = env_.wait.waiting();  // see BeforeFlush
+    const bool starved = CheckStarved() && !pinned;
     for (auto* family : {&env_.rev, &env_.meta}) {
       if (starved && !ShortenLevel0(env_.db, *family, env_.space)) {
         env_.flusher.Interrupt(std::string(kNoRoomToCompact));
       }
     }
-    if (starved || env_.space.FreeBytes() < kReclaimFreeBytes) ReclaimIfDue();
+    if (starved || (!pinned && env_.space.FreeBytes() < kReclaimFreeBytes)) ReclaimIfDue();
     std::unique_lock lock(mutex_);
     const auto interval = starved ? kStarvedCheckInterval : kSpaceCheckInterval;
     if (changed_.wait_for(lock, interval, [this] { return stopping_; })) return;
@@ -73,24 +79,40 @@ bool SpaceKeeper::CheckStarved() {
   return true;
 }
 
-// A pass reads the whole store, so the pause after it follows its duration.
 void SpaceKeeper::ReclaimIfDue() {
-  const Clock::time_point began = Clock::now();
+  const Clock::time_point now = Clock::now();
   const std::unique_lock lock(reclaiming_, std::try_to_lock);
-  if (!lock || began < reclaim_at_ || env_.stop_reclaiming) return;
-  if (!env_.space.TakeErased() && !unfinished_) return;
-  // ReclaimNow may wait for this pass. The hang detector knows the engine's work by this prefix.
+  if (!lock || now < rested_at_ || (!env_.space.TakeErased() && now < retry_at_)) return;
+  // Others may wait for this pass. The hang detector knows the engine's work by this prefix.
   pthread_setname_np(pthread_self(), "rocksdb:reclaim");
-  const Reclaimed result =
-      ReclaimTables(env_.db, env_.rev, env_.space, kReclaimShareMin, env_.stop_reclaiming);
+  Reclaim(kReclaimShareMin);
   pthread_setname_np(pthread_self(), "store-space");
+}
+
+// A running flush keeps all SST files from being deleted. Once it waits for space, rewriting them
+// would only take more.
+void SpaceKeeper::BeforeFlush() {
+  std::uint64_t bytes = 0;
+  env_.db.GetIntProperty(&env_.rev, rocksdb::DB::Properties::kCurSizeAllMemTables, &bytes);
+  if (bytes + kReclaimFirstBytes <= env_.space.FreeBytes()) return;
+  const std::lock_guard lock(reclaiming_);
+  const bool fits = env_.space.Fits(bytes, bytes);
+  if (env_.space.TakeErased() || !fits) Reclaim(fits ? kReclaimShareMin : 0);
+}
+
+// A pass reads the whole store, so the pauses after it follow its duration.
+void SpaceKeeper::Reclaim(double share_min) {
+  if (env_.stop_reclaiming) return;
+  const Clock::time_point began = Clock::now();
+  const Reclaimed result =
+      ReclaimTables(env_.db, env_.rev, env_.space, share_min, env_.stop_reclaiming);
   if (!result.status.ok() && !env_.stop_reclaiming) {
     COPPICE_LOG(kError, "cannot reclaim the store's unused space: {}", result.status.ToString());
   }
-  unfinished_ = result.postponed || result.needed_bytes > 0;
   const Clock::time_point now = Clock::now();
-  reclaim_at_ = now + (now - began) * (result.freed_bytes > 0 ? 1 : 10);
-  if (unfinished_ && result.freed_bytes == 0) reclaim_at_ += kReclaimRetry;
+  const bool complete = !result.postponed && result.needed_bytes == 0;
+  rested_at_ = now + (now - began);
+  retry_at_ = complete ? Clock::time_point::max() : now + 10 * (now - began) + kReclaimRetry;
 }
 
 }  // namespace coppice::mvcc

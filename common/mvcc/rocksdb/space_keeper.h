@@ -11,6 +11,7 @@
 #include "common/mvcc/rocksdb/disk_space.h"
 #include "common/mvcc/rocksdb/flush_thread.h"
 #include "common/mvcc/rocksdb/reclaim.h"
+#include "common/mvcc/rocksdb/rocksdb_space.h"
 #include "rocksdb/db.h"
 
 namespace coppice::mvcc {
@@ -25,6 +26,7 @@ class SpaceKeeper {
     rocksdb::ColumnFamilyHandle& rev;
     rocksdb::ColumnFamilyHandle& meta;
     CompactionSpace& space;
+    const SpaceWait& wait;
     FlushThread& flusher;
     const std::atomic<bool>& stop_reclaiming;
   };
@@ -42,15 +44,17 @@ class SpaceKeeper {
   void Run();
   bool CheckStarved();
   void ReclaimIfDue();
+  void BeforeFlush();
+  void Reclaim(double share_min);
 
   const Environment env_;
-  std::mutex reclaiming_;
+  std::mutex reclaiming_;        // held during a pass; protects the next two
+  Clock::time_point rested_at_;  // no background pass begins earlier
+  Clock::time_point retry_at_ = Clock::time_point::max();  // if the last pass was incomplete
 
   // Only for the thread:
   std::optional<DiskReserve> reserve_;
   Clock::time_point starved_until_;
-  Clock::time_point reclaim_at_;
-  bool unfinished_ = false;  // the last pass left erased rows behind
 
   std::mutex mutex_;  // protects stopping_
   std::condition_variable changed_;
