@@ -1,5 +1,6 @@
 coppice_library(voter
   SOURCES
+    departure.cc
     leader_link.cc
     peer_metrics.cc
     peer_request.cc
@@ -45,13 +46,16 @@ coppice_library(voter
     maintenance/hash_comparison.cc
     maintenance/hash_verdict.cc
     maintenance/initial_check.cc
+    maintenance/log_budget.cc
     maintenance/own_commands.cc
+    maintenance/space_policy.cc
     maintenance/space_watch.cc
     membership/cluster.cc
     membership/directories.cc
     membership/forced_file.cc
     membership/member_changes.cc
     membership/member_rules.cc
+    membership/outdated.cc
     membership/silence.cc
   DEPS node state raft wal disk mvcc_rocksdb replica backup api rpc tls io base)
 
@@ -69,6 +73,8 @@ coppice_test(voter_test
     config/flags_test.cc
     maintenance/auto_compactor_test.cc
     maintenance/hash_verdict_test.cc
+    maintenance/log_budget_test.cc
+    maintenance/space_policy_test.cc
     maintenance/space_watch_test.cc
     membership/cluster_test.cc
     membership/directories_test.cc
@@ -79,6 +85,10 @@ coppice_test(voter_test
 coppice_test(attach_test
   SOURCES attach/checks_test.cc attach/copier_test.cc attach/fence_test.cc attach/unreadable_test.cc
   DEPS voter mvcc_testing)
+
+coppice_test(outdated_test
+  SOURCES membership/outdated_test.cc
+  DEPS voter)
 
 coppice_test(quota_gate_test
   SOURCES quota_gate_test.cc

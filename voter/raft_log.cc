@@ -20,11 +20,8 @@ using replica::TailSource;
 namespace {
 
 constexpr std::uint64_t kNoToken = UINT64_MAX;  // nobody waits for the outcome
-constexpr Micros kResignAgain = 50 * kMillisecond;
-
 constexpr Micros kLookAtJoining = 20 * kMillisecond;
 constexpr std::uint64_t kCaughtUpEntries = 1000;
-constexpr Micros kFarewell = kSecond;  // of a voter that was removed, to answer who waits
 
 // With the members of the newest configuration; one that has none is that of the first members.
 Cluster ClusterAsOf(Cluster cluster, const raft::Configuration& configuration) {
@@ -33,6 +30,11 @@ Cluster ClusterAsOf(Cluster cluster, const raft::Configuration& configuration) {
     cluster.SetMembers(std::move(members));
   }
   return cluster;
+}
+
+bool IsAppend(const raft::Input& input) {
+  const auto* const received = std::get_if<raft::Received>(&input);
+  return received != nullptr && std::holds_alternative<raft::Append>(received->message);
 }
 
 }  // namespace
@@ -48,8 +50,10 @@ RaftLog::RaftLog(const Environment& environment, Options options, Rng rng,
       driver_(env_.turns, env_.host, peers_, options_.driver, std::move(core), std::move(wal)),
       attach_({env_.turns, env_.host, env_.store, driver_}, options_.attach, cluster_.id,
               options_.election_timeout),
-      commands_({env_.turns, env_.host, env_.transport, env_.disk, env_.store}, options_.commands,
-                Rng(rng.Next())),
+      commands_({env_.turns, env_.host, env_.transport, env_.disk, env_.store, driver_.core()},
+                options_.commands, options_.election_timeout, Rng(rng.Next())),
+      budget_({options_.entries_kept, options_.bytes_kept, options_.commands.space.quota_bytes,
+               options_.commands.space.memory.flags.limit}),
       silence_(options_.election_timeout) {
   const wal::Wal& log = driver_.wal();
   has_unreported_snapshot_ = log.last_index() != Index(0) && log.first_index() > log.last_index();
@@ -66,6 +70,7 @@ void RaftLog::AddMetrics(metrics::Registry& registry) {
   peers_.AddMetrics(registry);
   changes_.AddMetrics(registry);
   attach_.AddMetrics(registry);
+  commands_.AddMetrics(registry);
   registry.AddGauge("coppice_log_bytes", "Size of the Raft log on disk", {},
                     [this] { return static_cast<double>(log_bytes_.load()); });
   registry.AddGauge("coppice_log_entries", "Entries in the Raft log", {},
@@ -103,19 +108,23 @@ io::ConnectionHandler* RaftLog::Accept(const io::Hello& hello) {
 }
 
 void RaftLog::Step(Time now, Input input, Output& output) {
-  if (ended_) return;
-  if (env_.directories.in_doubt()) return EndProcess();
-  if (peers_.forgetful()) return EndForgetful();
-  if (now >= end_at_) return EndRemoved();
-  if (attach_.refused()) return End(EX_CONFIG);
+  if (departure_.exited()) return;
+  if (env_.directories.in_doubt()) return departure_.ExitDirectoriesInDoubt();
+  if (peers_.forgetful()) return departure_.ExitWrongDirectory(cluster_.voters.size() == 1);
+  if (const auto receipt = peers_.TakeReceipt(); receipt && HasLost(driver_.core(), *receipt)) {
+    return departure_.ExitOutdated();
+  }
+  if (now >= departure_.due()) return departure_.ExitRemoved();
+  if (attach_.refused()) return departure_.Exit(EX_CONFIG);
   if (now >= sample_at_) SampleMetrics(now);
   const bool keep_log = input.keep_log;
   TakeInput(now, std::move(input));
   std::vector<raft::Input> from_peers = peers_.TakeArrived();
   NoteSenders(now, from_peers);
   ChangeMembers(now);
+  if (budget_.backlog_full() && !leads()) std::erase_if(from_peers, IsAppend);
   for (raft::Input& arrived : from_peers) driver_.Input(std::move(arrived));
-  if (!keep_log) DropOldEntries();
+  if (!keep_log) DropOldEntries(now);
   done_.Clear();
   driver_.Step(now, done_);
   for (const raft::ProposeResult& result : done_.proposed) {
@@ -124,6 +133,7 @@ void RaftLog::Step(Time now, Input input, Output& output) {
   }
   proposals_.Appended(done_.appended);
   NoteEntries(done_.appended);
+  budget_.Appended(done_.appended, commands_.condition() == raft::Condition::kOutOfSpace);
   if (COPPICE_MUTANT(kUncommittedMembers)) changes_.Applied(done_.appended);
   FollowMembers(now, output);
   output.committed = std::move(done_.committed);
@@ -158,9 +168,13 @@ void RaftLog::NoteEntries(std::span<const EntryPtr> entries) {
 }
 
 void RaftLog::TakeInput(Time now, Input input) {
+  ProposeOwnCommands(now, input);
   // While the store is behind, new writes would only queue.
   const bool busy = input.stuck || input.behind;
-  for (Input::Writes& writes : input.writes) Propose(std::move(writes), busy);
+  for (Input::Writes& writes : input.writes) {
+    if (commands_.holds_writes()) writes.refusal = Input::Refusal::kNotLeader;  // they come again
+    Propose(std::move(writes), busy);
+  }
   for (std::string& payload : input.registry) {
     // The registry does not know yet what was proposed before. The next sign of life brings it
     // again.
@@ -170,19 +184,13 @@ void RaftLog::TakeInput(Time now, Input input) {
   for (std::string& payload : input.commands) {
     if (busy || !ProposeOwn(RecordKind::kCommand, std::move(payload))) break;  // they come again
   }
-  ProposeOwnCommands(now);
   for (node::MemberQuestion& question : input.members) changes_.Ask(std::move(question));
   if (!input.etcd.empty()) attach_.Ask(std::move(input.etcd));
   if (input.move_leader) driver_.Input(raft::TransferLeadership{*input.move_leader});
   for (const ReadGate::SendRound& round : input.rounds) SendRound(round);
   if (!input.renewals.empty()) leader_link_.SendRenewals(input.renewals);
   for (const replica::ToGrantor& message : input.read_leases) leader_link_.SendReadLease(message);
-  // A voter whose store takes nothing can answer nobody.
-  stuck_ = input.stuck;
-  if (stuck_ && leads() && now >= resign_at_) {
-    resign_at_ = now + kResignAgain;
-    driver_.Input(raft::ResignLeadership{});
-  }
+  driver_.SetCondition(commands_.condition());
 }
 
 void RaftLog::NoteSenders(Time now, const std::vector<raft::Input>& arrived) {
@@ -191,6 +199,7 @@ void RaftLog::NoteSenders(Time now, const std::vector<raft::Input>& arrived) {
     const auto* const received = std::get_if<raft::Received>(&input);
     if (received != nullptr && cluster_.members.Find(received->from) != nullptr) {
       silence_.Heard(received->from);
+      if (const auto due = ReceiptFor(driver_.core(), *received)) peers_.Send(received->from, *due);
     }
   }
 }
@@ -245,7 +254,7 @@ void RaftLog::FollowMembers(Time now, Output& output) {
   if (changed || driver_.core().configuration_index() != members_index_) {
     output.way_changed = TakeMembers() || output.way_changed;
   }
-  if ((removed_ || peers_.removed()) && end_at_ == kNever) end_at_ = now + kFarewell;
+  if (removed_ || peers_.removed()) departure_.NoteRemoval(now);
 }
 
 // True if somebody has another address, or came, or went.
@@ -268,27 +277,25 @@ bool RaftLog::TakeMembers() {
   return true;
 }
 
-void RaftLog::ProposeOwnCommands(Time now) {
-  const PeerAddress* const leader = cluster_.Find(leader_);
-  for (const mvcc::Command& command : commands_.Step(now, cluster_, leader, !attach_.attached())) {
+void RaftLog::ProposeOwnCommands(Time now, const Input& input) {
+  const OwnCommands::Input own{cluster_.Find(leader_), peers_.VersionOf(leader_),
+                               !attach_.attached(), input.stuck, input.failing};
+  for (const mvcc::Command& command : commands_.Step(now, cluster_, own)) {
     if (!ProposeOwn(RecordKind::kCommand, mvcc::EncodeCommand(command))) {
       COPPICE_LOG(kWarn, "proposal queue is full; alarm or auto-compaction postponed");
     }
   }
 }
 
-// After each flush of the store.
-void RaftLog::DropOldEntries() {
+void RaftLog::DropOldEntries(Time now) {
   Index flushed = env_.store.flushed();
   if (COPPICE_MUTANT(kCutUnflushedLog)) {
     env_.store.Visit([&flushed](const mvcc::ReadView& view) { flushed = view.applied; });
   }
-  if (flushed == std::exchange(flushed_, flushed)) return;
-  const std::uint64_t last = driver_.wal().last_index().value();
-  if (last <= options_.entries_kept) return;
-  // The store may have more than this loop was told of: a worker thread has applied it.
-  const Index through = std::min({flushed, applied_, Index(last - options_.entries_kept)});
-  driver_.DropLog(through, options_.bytes_kept);
+  if (!budget_.IsDue(now, flushed)) return;
+  const auto drop = budget_.Step(now, {driver_.wal().last_index(), applied_, flushed,
+                                       driver_.wal().bytes(), commands_.space().log_free_bytes()});
+  if (drop) driver_.DropLog(drop->through, drop->bytes_kept);
 }
 
 // The log begins anew after the state that another node gave.
@@ -297,12 +304,18 @@ void RaftLog::StateTaken(Index index, Term term) {
   const StatusOr<std::string> saved = env_.store.GetMeta(state::kConfigurationKey);
   const bool known = saved.ok() && !saved->empty() && !COPPICE_MUTANT(kStateWithoutMembers);
   if (known) raft::DecodeConfiguration(*saved, snapshot.configuration);
-  applied_ = index;
   driver_.SnapshotTaken(snapshot);
+  SkippedTo(index);
+}
+
+void RaftLog::SkippedTo(Index index) {
+  applied_ = index;
+  driver_.Applied(index);
   proposals_.Overtaken();
   attach_.Applied(/*snapshot=*/true);
   replica::Membership members;
-  if (replica::DecodeMembership(snapshot.configuration.members, members)) MembersApplied(members);
+  const StatusOr<std::string> saved = env_.store.GetMeta(state::kConfigurationKey);
+  if (saved.ok() && replica::MembershipIn(*saved, members)) MembersApplied(members);
 }
 
 std::vector<api::Url> RaftLog::Neighbors() const {
@@ -395,44 +408,11 @@ void RaftLog::TellSubscribers(Output& output) {
   output.tail.emplace_back(std::move(changed));
 }
 
-void RaftLog::End(int code) {
-  ended_ = true;
-  env_.host.EndProcess(code);
-}
-
-void RaftLog::EndForgetful() {
-  COPPICE_LOG(kError,
-              "this voter joined its cluster with another data directory, and exits: this "
-              "directory lacks its votes and log. Start it with the old one; if that is lost, "
-              "remove the member and add it again");
-  End(EX_DATAERR);
-}
-
 replica::Registration RaftLog::Own() const {
   replica::Registration own = options_.own;
   const replica::Member* const member = cluster_.members.Find(cluster_.self);
   if (member != nullptr) own.peer_urls = member->peer_urls;
   return own;
-}
-
-void RaftLog::EndRemoved() {
-  // Whoever starts it again is told at once: its own log may not have heard of it.
-  const std::string mark = RemovedFile(options_.commands.space.data_dir);
-  const auto file = env_.disk.Open(mark, io::Disk::Mode::kCreate);
-  if (file.ok()) (void)env_.disk.SyncDirectory(mark.substr(0, mark.rfind('/')));
-  COPPICE_LOG(
-      kInfo,
-      "this voter was removed from the cluster, and exits. If --rejoin has replaced it, use the "
-      "new data directory. Otherwise, to rejoin, remove its data directory, add it as a new "
-      "member, and start it with --initial-cluster-state existing");
-  End(EX_OK);
-}
-
-// A sync of the file that remembers the voters' directories has failed.
-void RaftLog::EndProcess() {
-  COPPICE_LOG(kError, "{} cannot be synced, so this voter exits: repair the disk and restart",
-              Directories::FileIn(options_.commands.space.data_dir + "/member"));
-  End(EX_IOERR);
 }
 
 // Who was removed is told so whenever it comes back, and the registry forgets it.
@@ -449,17 +429,16 @@ void RaftLog::MembersApplied(const replica::Membership& members) {
 }
 
 bool RaftLog::HasWork() const {
-  if (ended_) return false;
+  if (departure_.exited()) return false;
   return changes_.HasAnswers() || driver_.HasWork() || peers_.HasArrived() ||
          leader_link_.HasArrived() || attach_.HasWork();
 }
 
 Time RaftLog::NextDeadline() const {
-  if (ended_) return kNever;
-  const Time resign_at = stuck_ && leads() ? resign_at_ : kNever;
+  if (departure_.exited()) return kNever;
   const Time change_at = leads() ? std::min(changes_.NextDeadline(), look_at_joining_) : kNever;
   return std::min({driver_.NextDeadline(), commands_.NextDeadline(), attach_.NextDeadline(),
-                   resign_at, change_at, end_at_});
+                   change_at, departure_.due()});
 }
 
 node::Log::Standing RaftLog::standing() const {
@@ -472,7 +451,11 @@ node::Log::Standing RaftLog::standing() const {
           status.round_trip,
           driver_.core().status().last_index,
           newest_change_,
-          attach_.attached()};
+          attach_.attached(),
+          driver_.stalled(),
+          commands_.space().state().low_on_disk,
+          commands_.keeps_memory_limit(),
+          budget_.flush_through()};
 }
 
 void RaftLog::Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& out) {

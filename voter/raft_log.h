@@ -13,7 +13,9 @@
 #include "common/io/turns.h"
 #include "common/node/core/log.h"
 #include "voter/attach/driver.h"
+#include "voter/departure.h"
 #include "voter/leader_link.h"
+#include "voter/maintenance/log_budget.h"
 #include "voter/maintenance/own_commands.h"
 #include "voter/membership/cluster.h"
 #include "voter/membership/directories.h"
@@ -36,7 +38,7 @@ class RaftLog final : public node::Log {
     OwnCommands::Options commands;
     attach::Options attach;
     replica::Registration own;  // how this voter is registered
-    // What stays of the log when the store has its entries on disk: so many, and so many bytes.
+    // What stays of the log when the store has its entries on disk: see LogBudget.
     std::uint64_t entries_kept = 100'000;
     std::uint64_t bytes_kept = 256U << 20;
     int learners_max = 1;  // Raft learners
@@ -87,30 +89,27 @@ class RaftLog final : public node::Log {
     return driver_.TakesSnapshot(index, term);
   }
   void StateTaken(Index index, Term term) override;
+  void SkippedTo(Index index) override;
   std::vector<api::Url> Neighbors() const override;
 
  private:
   bool leads() const { return driver_.status().role == raft::Role::kLeader; }
   void TakeInput(Time now, Input input);
   void Propose(Input::Writes writes, bool busy);
+  void ProposeOwnCommands(Time now, const Input& input);
   bool FitsQuota(const mvcc::CommandCost& cost);
-  void ProposeOwnCommands(Time now);
   void NoteSenders(Time now, const std::vector<raft::Input>& arrived);
   void ChangeMembers(Time now);
   void LetVote(Time now);
   void FollowMembers(Time now, Output& output);
   bool TakeMembers();
   void MembersApplied(const replica::Membership& members);
-  void DropOldEntries();
+  void DropOldEntries(Time now);
   void SampleMetrics(Time now);
   bool ProposeOwn(RecordKind kind, std::string payload);
   void SendRound(const replica::ReadGate::SendRound& round);
   void FollowLeader(Output& output);
   void TellSubscribers(Output& output);
-  void EndProcess();
-  void EndRemoved();
-  void End(int code);
-  void EndForgetful();
 
   const Options options_;
   const Environment env_;
@@ -123,6 +122,7 @@ class RaftLog final : public node::Log {
   RaftDriver driver_;
   attach::Driver attach_;
   OwnCommands commands_;
+  LogBudget budget_;
   MemberChanges changes_;
   Silence silence_;
   // The voter started from a snapshot that the leader may not know of. The leader's next request to
@@ -130,17 +130,13 @@ class RaftLog final : public node::Log {
   bool has_unreported_snapshot_ = false;
   Time look_at_joining_ = 0;
   std::size_t removed_members_ = 0;
-  bool removed_ = false;     // this voter, from the cluster
-  bool ended_ = false;       // the process, but for the rest of this turn
-  Time end_at_ = kNever;     // the process, then
+  bool removed_ = false;  // this voter, from the cluster
+  Departure departure_{env_.host, env_.disk, options_.commands.space.data_dir};
   RaftDriver::Output done_;  // of one step; empty between
   NodeId leader_;            // as the read gate knows it
   bool led_ = false;
-  bool stuck_ = false;                         // the store
   Index applied_;                              // since the start
   Index newest_change_;                        // Standing::newest_change
-  Index flushed_;                              // of the store, as of the last look
-  Time resign_at_ = 0;                         // the next time, if this voter leads all the same
   std::optional<std::uint64_t> told_changes_;  // of the peers' connections, to subscribers
   Time sample_at_ = 0;
   std::atomic<std::uint64_t> log_bytes_{0};  // as last sampled, for any thread

@@ -39,6 +39,7 @@ ReplicaCore::Options CoreOptions(const process::Runtime& runtime, const StoreTie
   core.peers = {std::move(gate),
                 process::IsPeerPortUnprotected(options.flags, options.listen_peer_urls)};
   core.tracing = core.apply.tracing = tracing;
+  core.memory = options.flags.memory;
   core.reopen = std::move(reopen);
   return core;
 }
@@ -131,7 +132,7 @@ rpc::HttpHandler StoreTier::Http() {
     api::Condition condition = core_.board().condition();
     condition.hang = runtime_.host().hang();
     condition.memory = store_->MemoryShortage();
-    if (options_.hello.role == NodeRole::kLearner && !condition.memory.empty()) {
+    if (condition.stalled && !condition.memory.empty()) {
       condition.not_serving = condition.memory;
     }
     // Whoever sees that it is ready finds its gauges, which another loop writes.
@@ -297,7 +298,7 @@ void StoreTier::EndClients(Micros delay, bool announce_stop) {
       delay,
       [this, announce_stop](int index, Done done) {
         if (index == 0 && announce_stop) done = [this, done] { status_page_->AnnounceStop(done); };
-        io(index).Drain(kDrainGrace, std::move(done));
+        io(index).Drain(announce_stop ? rpc::kShutdownGrace : kDrainGrace, std::move(done));
       },
       [this](const Done& done) {
         peer_listener_->Close();

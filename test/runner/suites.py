@@ -15,14 +15,15 @@ PARALLEL_MAX = 4
 # CI leaves these to the step `e2e-long`: they keep both cores busy with a load, large values or process starts.
 HEAVY = [["chaos.py"], ["members.py"], ["new_cluster.py"], ["catch_up.py"], ["ctl.py"], ["ctl_auth.py"],
          ["peer_changes.py"], ["faults.py"], ["large.py"], ["nginx.py"], ["join.py"], ["bursts.py"],
-         ["auth_jwt.py"], ["backup_safety.py"], ["read_leases_faults.py"], ["restarts.py"], ["lost_disks.py"]]
+         ["auth_jwt.py"], ["backup_safety.py"], ["read_leases_faults.py"], ["restarts.py"], ["lost_disks.py"],
+         ["huge_revision.py"], ["proxy_links.py", "long"]]
 # CI leaves these to the step `consumers`: they need PostgreSQL, or download and compile client libraries.
 CONSUMERS = [["clients.py", "python", "etcdctl", "go", "java", "rust"], ["patroni.py"]]
 # CI leaves these to the step `deployment`: they are slow, or need packaging tools, Kubernetes, Prometheus or a browser.
 DEPLOYMENT: list[list[str]] = [
     ["helm.py"], ["containers.py"],
     ["kube_store.py"], ["kube_manual.py"], ["nginx.py", "long"],
-    ["haproxy.py"], ["memory_limit.py"],
+    ["haproxy.py"], ["memory_limit.py"], ["space_long.py"],
     ["tracing_otlp.py"],
     ["monitoring.py"],
     ["status_browser.py"],
@@ -40,7 +41,7 @@ LONGEST = {"attach.py", "auth_table.py", "chaos.py", "conformance.py", "docs.py"
 ON_DISK = {"chaos.py", "clients.py", "packages.py", "patroni.py"}
 # These mostly wait, so CI gives them a lane of their own.
 WAITING = [["../soak/soak.py", "--minutes", "3", "--keys", "20000", "--seed", "1"], ["../soak/self_test.py"],
-           ["rejoin.py"]]
+           ["rejoin.py"], ["degraded.py"]]
 SOAK_LONG = [["../soak/soak.py", "--minutes", "9", "--keys", "200000"]]
 TMPFS = "/dev/shm"
 TMPFS_FREE_BYTES_MIN = 8 << 30
