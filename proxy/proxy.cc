@@ -100,7 +100,8 @@ void ProxyLoop::OnChange() {
   fed_subscriptions_.store(watches_.nesting().fed(), std::memory_order_relaxed);
   watch_buffer_.store(watches_.buffer_bytes(), std::memory_order_relaxed);
   watches_.OnChange();
-  frontend_.leader().Update(pool().HasLeader(), pool().leader_seen_at());
+  const bool stalled = !pool().router().AnyMakesProgress() || !settings_.host->hang().empty();
+  frontend_.leader().Update(pool().HasLeader(), pool().leader_seen_at(), stalled);
   frontend_.health().Update();
   settings_.on_change(*this);
 }

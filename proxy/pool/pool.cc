@@ -94,7 +94,7 @@ io::Connection* Pool::FindConnection(std::uint64_t connection) const {
 
 bool Pool::HasLeader() const {
   for (const auto& [address, entry] : dialer_.entries()) {
-    if (router_.FollowsLeader(entry.id)) return true;
+    if (router_.KnowsLeader(entry.id)) return true;
   }
   return false;
 }
@@ -269,7 +269,7 @@ void Pool::OnNodeState(Entry& entry, const replica::NodeState& state) {
   discovery_.Heard(loop_.now(), entry.connection, state.registry_version);
   term_ = std::max(term_, state.term);
   diverged_ = diverged_ || (state.alarms & api::kDivergedBit) != 0;
-  const Micros age = state.role == NodeRole::kVoter && state.ready ? 0 : state.staleness;
+  const Micros age = state.role == NodeRole::kVoter ? 0 : state.staleness;
   if (state.leader != NodeId() && age >= 0) {
     leader_seen_at_ = std::max(leader_seen_at_, loop_.now() - age);
   }

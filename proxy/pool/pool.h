@@ -101,7 +101,7 @@ class Pool final : public links::Backend::Observer {
   std::optional<BackendId> FindBackend(std::uint64_t connection) const;
 
   const replica::Registry& registry() const { return discovery_.registry(); }
-  // Whether Router::FollowsLeader holds for some backend.
+  // Whether Router::KnowsLeader holds for some backend.
   bool HasLeader() const;
   // When a backend last had evidence of a leader; 0: never.
   Time leader_seen_at() const { return leader_seen_at_; }

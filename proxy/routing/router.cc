@@ -262,10 +262,17 @@ std::size_t Router::usable() const {
   return count;
 }
 
-bool Router::FollowsLeader(BackendId id) const {
+bool Router::KnowsLeader(BackendId id) const {
   const NodeState& state = backends_[id].state;
   if (!SpokeLately(id) || state.leader == NodeId()) return false;
-  return Fresh(id) || (state.role == NodeRole::kVoter && state.ready);
+  return Fresh(id) || state.role == NodeRole::kVoter;
+}
+
+bool Router::AnyMakesProgress() const {
+  for (BackendId id = 0; id < backends_.size(); ++id) {
+    if (KnowsLeader(id) && backends_[id].state.ready) return true;
+  }
+  return false;
 }
 
 bool Router::AnySpokeLately() const {

@@ -35,7 +35,6 @@ struct Want {
   std::optional<BackendId> fresher_than{};
   NodeId node{};  // this node and no other; 0: any
   bool backup = false;
-  bool keep_alive = false;  // a stalled node, which is not ready, can still renew or forward it
 };
 
 struct RouterOptions {
@@ -197,7 +196,7 @@ class Router {
   };
 
   std::optional<BackendId> ChooseForRead(const Want& want, std::optional<BackendId> avoid);
-  std::optional<BackendId> ChooseForLeader(const Want& want, std::optional<BackendId> avoid) const;
+  std::optional<BackendId> ChooseForLeader(std::optional<BackendId> avoid) const;
   std::optional<BackendId> ChooseForBackup(std::optional<BackendId> avoid);
   template <typename Filter>
   std::optional<BackendId> ChooseHealthy(const Want& want, const Filter& eligible) const;

@@ -26,16 +26,16 @@ TEST_F(RouterHealthTest, ArrivingBytesKeepABackendAliveAndSilenceEndsReadiness) 
   Report(NodeRole::kLearner, /*ready=*/true, kMillisecond);
   router_.BeginTurn(10 * kSecond);
   router_.Received(id_, 10 * kSecond);
-  EXPECT_TRUE(router_.Serves(id_) && router_.FollowsLeader(id_) && router_.AnyReady());
+  EXPECT_TRUE(router_.Serves(id_) && router_.AnyMakesProgress() && router_.AnyReady());
   router_.BeginTurn(14 * kSecond);
-  EXPECT_FALSE(router_.Serves(id_) || router_.FollowsLeader(id_) || router_.AnyReady());
+  EXPECT_FALSE(router_.Serves(id_) || router_.AnyMakesProgress() || router_.AnyReady());
 }
 
-TEST_F(RouterHealthTest, ASlowVoterFollowsTheLeaderButAStuckOneDoesNot) {
+TEST_F(RouterHealthTest, ASlowVoterMakesProgressButAStalledOneDoesNot) {
   Report(NodeRole::kVoter, /*ready=*/true, 5 * kSecond);
-  EXPECT_TRUE(router_.FollowsLeader(id_));
+  EXPECT_TRUE(router_.AnyMakesProgress());
   Report(NodeRole::kVoter, /*ready=*/false, 5 * kSecond);
-  EXPECT_FALSE(router_.FollowsLeader(id_));
+  EXPECT_FALSE(router_.AnyMakesProgress());
 }
 
 }  // namespace

@@ -4,9 +4,14 @@
 import sys
 
 import harness
-from cluster.gateway import b64
+from cluster.gateway import b64, stream
 from support import stubs
 from support.relayed import relayed
+
+
+def requiring_leader(cluster, name, method, body):
+    with stream(cluster.node(name).client, f"/v3/{method}", body, {"hasleader": "true"}) as response:
+        return response.status
 
 
 def serves_through_a_cut(cluster, network, name):
@@ -20,6 +25,8 @@ def serves_through_a_cut(cluster, network, name):
             stubs.ask(channel, "KV", "Put", key)
             if name.startswith("v"):
                 harness.eventually(lambda: "NO LEADER" in harness.http_get(cluster.node(name).client, "/health")[1])
+                harness.eventually(lambda: requiring_leader(cluster, name, "lease/keepalive", lease) == 200)
+                assert requiring_leader(cluster, name, "watch", {"create_request": key}) == 503
             stubs.ask(channel, "KV", "Put", key)
         finally:
             network.heal()

@@ -5,6 +5,7 @@
 """
 
 import collections
+import socket
 import sys
 import time
 
@@ -104,6 +105,9 @@ def large_reads_share_a_narrow_link_with_writes(cluster, network, channel):
 def large_reads_without_a_deadline_outlast_the_default_timeout(cluster, network, channel):
     keys = [b"%d" % number for number in range(60)]
     all_succeed([start(channel, "Put", key=key, value=bytes(400_000)) for key in keys])
+    for connection in [each for each in list(network.connections) if each.source == "p1"]:
+        # The relay would otherwise queue more than the timeout's worth of bytes.
+        connection.streams[1][1].get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 17)
     only_leader(cluster, network, 10 * MBIT)
     all_succeed([start(channel, "Range", timeout_s=None, key=key) for key in keys])
 
