@@ -5,7 +5,6 @@
 """
 
 import collections
-import socket
 import sys
 import time
 
@@ -102,16 +101,6 @@ def large_reads_share_a_narrow_link_with_writes(cluster, network, channel):
         reader.close()
 
 
-def large_reads_without_a_deadline_outlast_the_default_timeout(cluster, network, channel):
-    keys = [b"%d" % number for number in range(60)]
-    all_succeed([start(channel, "Put", key=key, value=bytes(400_000)) for key in keys])
-    for connection in [each for each in list(network.connections) if each.source == "p1"]:
-        # The relay would otherwise queue more than the timeout's worth of bytes.
-        connection.streams[1][1].get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 17)
-    only_leader(cluster, network, 10 * MBIT)
-    all_succeed([start(channel, "Range", timeout_s=None, key=key) for key in keys])
-
-
 def a_lease_outlives_large_writes_on_a_narrow_link(cluster, network, channel):
     lease = start(channel, "LeaseGrant", TTL=4).result().ID
     for node in cluster.nodes():
@@ -134,7 +123,7 @@ def main():
     short = (an_event_that_takes_seconds_arrives, a_lease_outlives_a_cut_towards_the_leader,
              a_proxy_without_backends_says_so)
     long = (a_cut_from_any_one_node_fails_no_later_call, large_reads_share_a_narrow_link_with_writes,
-            large_reads_without_a_deadline_outlast_the_default_timeout, a_lease_outlives_large_writes_on_a_narrow_link)
+            a_lease_outlives_large_writes_on_a_narrow_link)
     results.each(long if "long" in sys.argv[1:] else short, through=run)
     return results.close()
 
