@@ -69,7 +69,7 @@ def lone_voter(*flags, disk_mib=0):
         voter.arm()
         if disk_mib:
             voter.disk.mkdir()
-            subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={disk_mib}m,mode=700", "small", voter.disk], check=True)
+            subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={disk_mib}m,mode=700", "disk", voter.disk], check=True)
             later.callback(subprocess.run, ["umount", "--lazy", voter.disk], check=True)
         later.callback(voter.close)
         try:
