@@ -40,7 +40,7 @@ constexpr CoverageLine kLines[] = {
     {"reads-beside-the-loops", "a long read, or old history for a watch, had a thread for it"},
     {"keys-compared-by-a-leader", "a leader hashed its keys, to compare them with all voters'"},
     {"values-read-from-disk", "a newest value was needed that was not in memory"},
-    {"alarms-disarmed", "the operator cleared a NOSPACE alarm"},
+    {"turns-under-an-alarm", "a voter ran under a NOSPACE alarm, which must clear itself"},
     {"learners-wiped", "a learner lost its data directory"},
     {"voters-wiped", "a voter that had taken part lost its data directory"},
     {"wiped-voters-refused", "... and was told so by another, and did not start"},

@@ -43,7 +43,6 @@ World::~World() {
   lease_faults_.reset();
   streams_.reset();
   members_.reset();
-  operator_.reset();
   workload_.reset();
   clients_.clear();
 }
@@ -105,7 +104,6 @@ void World::AddClients() {
     if (i == plan_.clients) options.token = [this] { return workload_->RootToken(); };
     clients_.push_back(std::make_unique<SimClient>(fabric_, options, endpoints_, addresses));
   }
-  operator_ = std::make_unique<Operator>(*clients_.back());
   streams_ = std::make_unique<Streams>(*this, fabric_, *clients_.back());
 }
 
@@ -177,7 +175,7 @@ void World::Heal() {
   }
 }
 
-void World::DisarmAlarms() {
+void World::CheckNoneCorrupt() {
   for (const auto& machine : machines_) {
     node::StoreTier* const tier = machine->tier_of_store();
     if (tier == nullptr) continue;
@@ -185,8 +183,6 @@ void World::DisarmAlarms() {
       if (type == mvcc::AlarmType::kCorrupt) {
         return Violated("U4", fmt::format("{:x} was said to be corrupt", member.value()));
       }
-      coverage_.Add("alarms-disarmed");
-      return operator_->Disarm(member, type);
     }
   }
 }
@@ -261,6 +257,7 @@ void World::AfterTurn(Machine& machine) {
     NoteMember(machine, voter->tier().facts().node);
     durability_.Turned(machine.name(), *voter);
     elections_.Turned(*machine.process(), *voter);
+    if (!voter->tier().facts().alarms.empty()) coverage_.Add("turns-under-an-alarm");
     if (voter->tier().core().applier().behind()) coverage_.Add("entries-left-in-the-log");
     if (safety_.leader() != term_leader_) {
       term_leader_ = safety_.leader();

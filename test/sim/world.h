@@ -14,7 +14,6 @@
 #include "test/sim/faults.h"
 #include "test/sim/machine.h"
 #include "test/sim/members.h"
-#include "test/sim/operator.h"
 #include "test/sim/plan.h"
 #include "test/sim/ports.h"
 #include "test/sim/read_lease_faults.h"
@@ -63,7 +62,7 @@ class World {
   bool Settle();
   bool Converged(std::string* why);
   void Heal();
-  void DisarmAlarms();
+  void CheckNoneCorrupt();
   void AfterTurn(Machine& machine);
   void NoteMember(Machine& machine, NodeId id);
   void Ending(Machine& machine);
@@ -95,7 +94,6 @@ class World {
   std::string term_leader_;
   std::map<std::string, Index> applied_at_end_;   // of stores, when their process ended
   std::map<std::string, std::string> upstreams_;  // of learners, as last seen
-  std::unique_ptr<Operator> operator_;
   std::unique_ptr<MemberChanger> members_;
   std::unique_ptr<Streams> streams_;
   std::unique_ptr<ReadLeaseFaults> lease_faults_;

@@ -21,7 +21,7 @@ void World::AwaitReadLeases() {
                       fmt::format("{} s after everything was healed: {}",
                                   (plan_.settle_max + plan_.healed_for) / kSecond, why));
     }
-    DisarmAlarms();
+    CheckNoneCorrupt();
     RunUntil(scheduler_.now() + kLook);
   }
 }
@@ -29,7 +29,7 @@ void World::AwaitReadLeases() {
 bool World::Settle() {
   const Time deadline = scheduler_.now() + plan_.settle_max;
   while (scheduler_.now() < deadline && !failed()) {
-    DisarmAlarms();
+    CheckNoneCorrupt();
     RunUntil(scheduler_.now() + kLook);
     if (workload_->Settled() && Converged(nullptr)) return true;
   }
@@ -63,6 +63,10 @@ bool World::Converged(std::string* why) {
     }
     if (tier != nullptr && !tier->facts().ready) {
       if (why != nullptr) *why = machine->name() + " is not ready";
+      return false;
+    }
+    if (tier != nullptr && !tier->facts().alarms.empty()) {
+      if (why != nullptr) *why = machine->name() + " still has an alarm";
       return false;
     }
   }
