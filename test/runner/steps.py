@@ -144,7 +144,7 @@ def model(step: Step) -> None:
 
 def scripts(step: Step) -> None:
     """unit tests of the runner, the linters, the chaos verdict and deploy/local.py"""
-    for path in sorted(path for folder in ("chaos", "lint", "runner") for path in ROOT.glob(f"test/{folder}/*_test.py")):
+    for path in sorted(path for part in ("chaos", "lint", "runner") for path in ROOT.glob(f"test/{part}/*_test.py")):
         code, output = step.run(sys.executable, path, "-v")
         step.count(len(re.findall(r"\.\.\. ok$", output, re.M)),
                    len(re.findall(r"\.\.\. (?:FAIL|ERROR)$", output, re.M)), code)
