@@ -40,6 +40,7 @@ class RaftDriverTest : public testing::Test, public io::TurnTask {
     config.id = NodeId(1);
     config.heartbeat_interval = 10 * kMillisecond;
     config.election_timeout = 30 * kMillisecond;
+    config.uncommitted_bytes_max = SIZE_MAX;  // so that only the driver refuses proposals
     raft::BootState boot;
     boot.configuration.voters = {NodeId(1)};
     driver_ = std::make_unique<RaftDriver>(

@@ -81,7 +81,7 @@ TEST(Flags, AValueThatIsNoGoodIsOneLineThatNamesTheFlag) {
       {"--zone", "a,b"},
       {"--log-level", "loud"},
       {"--log-format", "xml"},
-      {"--interval", "5"},
+      {"--interval", "5x"},
       {"--size", "-1"}};
   for (const auto& line : lines) {
     const Parsed parsed(line);
