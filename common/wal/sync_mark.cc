@@ -51,7 +51,8 @@ Status SyncMark::Check(const Segment& last) const {
                         sequence));
   return MakeStatus(damage.code(),
                     fmt::format("{}. If no other voter is left, restore a backup, or remove {} to "
-                                "give up all writes after the damage",
+                                "give up all writes after the damage. Copy the directory first: "
+                                "that fails if the store is already past the damage",
                                 MessageOf(damage), path_));
 }
 

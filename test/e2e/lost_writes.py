@@ -57,6 +57,17 @@ def damage_to_a_synced_log_is_refused_and_a_torn_tail_is_logged(flags):
         eventually(lambda: "truncating a torn write" in cluster.log_text("v1"))
 
 
+def an_incomplete_move_to_another_wal_dir_is_refused(flags):
+    with harness.coppice(1, extra=flags) as cluster:
+        put(cluster, "v1", 200)
+        cluster.kill("v1")
+        segment, = Path(cluster.folder, "v1/member/wal").glob("*.wal")
+        target = Path(cluster.folder, "moved")
+        target.mkdir()
+        os.truncate(segment.rename(target / segment.name), 100_000)
+        exits(cluster, "v1", ["it was synced up to offset"], f"--wal-dir={target}")
+
+
 def a_founder_that_lost_its_disk_does_not_start_alone(flags):
     with harness.coppice(1, extra=flags) as cluster:
         cluster.stop(["v1"])
@@ -119,6 +130,7 @@ def main():
     with tempfile.NamedTemporaryFile("w") as secret:
         print(os.urandom(24).hex(), file=secret, flush=True)
         results.each([damage_to_a_synced_log_is_refused_and_a_torn_tail_is_logged,
+                      an_incomplete_move_to_another_wal_dir_is_refused,
                       a_founder_that_lost_its_disk_does_not_start_alone, an_older_copy_of_a_follower_is_a_lost_disk],
                      {"voter": [f"--peer-secret-file={secret.name}"]})
     return results.close()

@@ -35,7 +35,11 @@ Status LinkWal(io::Disk& disk, const std::string& data_dir, const std::string& w
   COPPICE_RETURN_IF_ERROR(CreateDataDirectory(disk, member));
   if (WalIsAt(data_dir, wal_dir)) return OkStatus();
   std::error_code error;
-  // Moving the segments away leaves the lock file and the sync mark behind.
+  // Moving the segments away leaves the lock file and the sync mark behind. The mark shows whether
+  // they arrived whole.
+  std::error_code no_mark;
+  std::filesystem::copy_file(link + "/synced.wal.tmp", wal_dir + "/synced.wal.tmp",
+                             std::filesystem::copy_options::skip_existing, no_mark);
   if (!std::filesystem::is_symlink(link, error)) {
     for (const char* name : {"/LOCK", "/synced.wal.tmp"}) (void)disk.Remove(link + name);
   }
