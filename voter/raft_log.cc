@@ -293,8 +293,9 @@ void RaftLog::DropOldEntries(Time now) {
     env_.store.Visit([&flushed](const mvcc::ReadView& view) { flushed = view.applied; });
   }
   if (!budget_.IsDue(now, flushed)) return;
-  const auto drop = budget_.Step(now, {driver_.wal().last_index(), applied_, flushed,
-                                       driver_.wal().bytes(), commands_.space().log_free_bytes()});
+  const auto drop =
+      budget_.Step(now, {driver_.wal().last_index(), applied_, flushed, driver_.wal().bytes(),
+                         commands_.space().log_free_bytes(), env_.store.HistoryBytes()});
   if (drop) driver_.DropLog(drop->through, drop->bytes_kept);
 }
 

@@ -18,6 +18,7 @@ namespace coppice::wal {
 namespace {
 
 constexpr std::uint64_t kReadChunkBytes = 256U << 10;
+constexpr std::uint64_t kRollEarlyBytes = 4U << 20;
 constexpr std::size_t kBufferKeptBytes = 1U << 20;
 
 // Zeros what a torn write left, so that no later record can end where an old one begins.
@@ -94,6 +95,7 @@ class Wal::Impl {
   SyncMark mark_;
   bool unsynced_ = false;     // the last segment has changed since the last sync
   bool unpublished_ = false;  // it still has its temporary name; implies unsynced_
+  bool roll_early_ = false;   // so that DropThrough can take the last segment
   Status failed_;
   std::string buffer_;
 };
@@ -208,6 +210,11 @@ void Wal::Impl::Note(std::span<const EntryPtr> entries, std::uint64_t offset) {
 // The log's state changes only where that succeeded, so that a full disk can be tried again.
 Status Wal::Impl::MakeRoom(std::uint64_t size) {
   Segment& last = log_.segments.back();
+  if (std::exchange(roll_early_, false) && !unsynced_) {
+    Status rolled = AddSegment(log_.last_index + 1, &last, size);
+    if (rolled.ok()) return rolled;
+    if (rolled.code() != StatusCode::kResourceExhausted) return Fail(rolled);
+  }
   const bool full = last.end > last.preamble && last.end + size > options_.segment_bytes;
   // Only the last segment may be torn, so a full one keeps growing until it has been synced.
   Status status = full && !unsynced_ ? AddSegment(log_.last_index + 1, &last, size)
@@ -239,6 +246,7 @@ Status Wal::Impl::AddSegment(Index next_index, const Segment* previous,
 std::vector<std::string> Wal::Impl::DropThrough(Index through, std::uint64_t bytes_kept) {
   std::vector<std::string> files;
   if (unpublished_) return files;  // A crash could leave no segment at all.
+  roll_early_ = bytes_kept == 0 && log_.segments.back().end > kRollEarlyBytes;
   std::uint64_t left = bytes();
   while (log_.segments.size() > 1 && left - log_.segments.front().size >= bytes_kept) {
     const std::uint64_t next = log_.segments[1].sequence;

@@ -81,7 +81,9 @@ class Wal {
 
   // Takes the oldest segments out of the log: those whose entries are all at or below `through`,
   // while `bytes_kept` or more are left. Returns their files, for Remove. All that was appended is
-  // synced: a crash must not bring back entries that rewritten ones replaced.
+  // synced: a crash must not bring back entries that rewritten ones replaced. If `bytes_kept` is 0
+  // and the last segment has several MiB, the next append starts a new one, for a later call to
+  // drop it.
   std::vector<std::string> DropThrough(Index through, std::uint64_t bytes_kept);
   // Removes files that were dropped, the oldest first, and takes them off the list. After an error
   // the rest is to be removed before any that are dropped later: what is left on the disk must have

@@ -88,7 +88,32 @@ def the_log_yields_to_a_small_disk():
             wait(lambda: cluster.scrape("v1").sum("coppice_log_bytes") < 80 * space.MIB)
 
 
+def a_new_learner_does_not_replay_data_that_is_gone():
+    with harness.coppice(1, 1, started=["v1"]) as cluster:
+        for i in range(200):
+            space.put(cluster, "v1", f"a/{i}", bytes(space.MIB))
+        space.shrink(cluster, "v1")
+        harness.eventually(lambda: cluster.scrape("v1").sum("coppice_log_bytes") < 130 * space.MIB, 30)
+        cluster.start("l1")
+        space.assert_recovers(cluster, ["v1", "l1"])
+        assert "fetching a snapshot" in cluster.log_text("l1")
+
+
+def the_current_segment_yields_to_a_full_disk():
+    with space.on_volumes(1, 120) as cluster:
+        for _ in range(5):
+            for _ in range(9):
+                space.put(cluster, "v1", "a/1", bytes(space.MIB))
+            space.compact(cluster, "v1")
+            space.call(cluster, "v1", "maintenance/defragment", {})
+        space.fill(cluster, "v1", 15)
+        harness.eventually(lambda: space.delete(cluster, "v1")
+                           and cluster.scrape("v1").sum("coppice_log_bytes") < 9 * space.MIB, 30)
+        wait(lambda: space.request(cluster, "v1", "kv/put", {"key": "aw=="}).status == 200)
+
+
 if __name__ == "__main__":
     sys.exit(space.run([writes_go_on_while_a_quorum_has_disk_space, only_the_disk_alarm_clears_itself,
-                        learners_without_memory_stall_and_recover,
+                        learners_without_memory_stall_and_recover, a_new_learner_does_not_replay_data_that_is_gone,
+                        the_current_segment_yields_to_a_full_disk,
                         a_voter_without_memory_skips_to_a_snapshot_and_keeps_its_log, the_log_yields_to_a_small_disk]))

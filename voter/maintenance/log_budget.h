@@ -27,7 +27,8 @@ class LogBudget {
     Index applied;
     Index flushed;
     std::uint64_t log_bytes = 0;
-    std::uint64_t free_bytes = UINT64_MAX;  // on the log's disk
+    std::uint64_t free_bytes = UINT64_MAX;   // on the log's disk
+    std::uint64_t store_bytes = UINT32_MAX;  // what a snapshot would transfer
   };
   // The arguments of RaftDriver::DropLog.
   struct Drop {
