@@ -100,12 +100,13 @@ def a_new_learner_does_not_replay_data_that_is_gone():
 
 
 def the_current_segment_yields_to_a_full_disk():
-    with space.on_volumes(1, 120) as cluster:
+    with space.on_volumes(1, 200) as cluster:
         for _ in range(5):
             for _ in range(9):
                 space.put(cluster, "v1", "a/1", bytes(space.MIB))
             space.compact(cluster, "v1")
-            space.call(cluster, "v1", "maintenance/defragment", {})
+            assert space.request(cluster, "v1", "maintenance/defragment", {}).status == 200
+        wait(lambda: cluster.scrape("v1").sum("coppice_log_bytes") > 40 * space.MIB)
         space.fill(cluster, "v1", 15)
         harness.eventually(lambda: space.delete(cluster, "v1")
                            and cluster.scrape("v1").sum("coppice_log_bytes") < 9 * space.MIB, 30)
