@@ -17,6 +17,7 @@ Run it with the programs of the release in question. test/e2e/old_data.py opens 
     183ecd95             --leases --auth --members --restore --read-leases
     183ecd95-attached    --leases --auth --attach
     ef3b59c2             --leases --auth --members --restore --read-leases
+    sync-mark            --leases --auth
 """
 
 import argparse
