@@ -75,18 +75,23 @@ def expect_recovers(rig):
 
 
 def nospace_by_quantity(rig, part):
-    """Fills the small disks through the front door."""
-    rig.did(f"{part} disks filled by puts")
+    """Fills the stores' disks with puts. The log yields to those, so a file fills its disks."""
+    rig.did(f"{part} disks filled")
     if part == "store":  # its rows reach the disk in flushes
         for name in rig.names("voter") + rig.names("learner"):
             rig.cluster.arm(name, "flush.due on")
-    deadline = time.monotonic() + 40
-    while not refused_for_space(rig) and time.monotonic() < deadline:
-        rig.put_large()
+        deadline = time.monotonic() + 40
+        while not refused_for_space(rig) and time.monotonic() < deadline:
+            rig.put_large()
+    else:
+        for name in rig.names("voter"):
+            fill(folder_of(rig, name, part), left=20 << 20)
+        becomes_true(lambda: refused_for_space(rig))
     rig.expect("puts are refused with NOSPACE before the disk is full", refused_for_space(rig))
     expect_reads_go_on(rig)
     for name in rig.names("voter") + (rig.names("learner") if part == "store" else []):
         rig.cluster.arm(name)
+        empty(folder_of(rig, name, part))
         mount(folder_of(rig, name, part), LARGE_MIB, "remount,")
     expect_recovers(rig)
 
