@@ -22,7 +22,7 @@ namespace coppice::replica {
 // leader: which leases there are, and checkpoints of their remaining time (mvcc::Lease).
 //
 // What it keeps (docs/internals/adr/0022-leases.md):
-// - a lease ends no earlier than its ttl after its last renewal was answered, whoever led then. So
+// - a lease lasts at least the TTL that its last renewal was answered with, whoever led then. So
 //   a new leader gives each lease all the time that the log says it may have, and an election
 //   timeout. It proposes nothing until it has applied its predecessors' entries;
 // - only a leader that a quorum has just confirmed answers, or revokes. A lease is revoked after a
