@@ -274,7 +274,8 @@ def from_a464c51():
 
 
 def main():
-    cases = {"ef3b59c2": ("upgrades in either order and rolls back", lambda: from_format_3("ef3b59c2", "0.8")),
+    cases = {"29554f29": ("upgrades in either order and rolls back", lambda: from_format_3("29554f29", "0.9")),
+             "ef3b59c2": ("upgrades in either order and rolls back", lambda: from_format_3("ef3b59c2", "0.8")),
              "183ecd95": ("upgrades in either order and rolls back", lambda: from_format_3("183ecd95", "0.7")),
              "9953745": ("upgrades in either order and rolls back", lambda: from_format_3("9953745", "0.6")),
              "b9f1f51": ("upgrades in either order and rolls back", lambda: from_format_3("b9f1f51", "0.5")),
