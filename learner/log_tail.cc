@@ -82,6 +82,7 @@ void LogTail::Step(Time now, Input input, Output& output) {
 // What this learner had when it asked was committed, so the leader had it too, unless its history
 // is another one. Then its word says nothing about the state here.
 void LogTail::TakeReply(Time now, const replica::ReadRoundReply& reply, Output& output) {
+  commit_stalled_ = reply.commit_stalled;
   if (!reply.ok) {
     output.rounds.emplace_back(ReadGate::UpstreamRefused{reply.id});
     return;
@@ -185,7 +186,11 @@ void LogTail::SkippedTo(Index index) {
 }
 
 node::Log::Standing LogTail::standing() const {
-  return {sink_.leader(), sink_.leader_term(), sink_.commit(), false, sink_.upstream_id()};
+  return {.leader = sink_.leader(),
+          .term = sink_.leader_term(),
+          .commit = sink_.commit(),
+          .parent = sink_.upstream_id(),
+          .commit_stalled = commit_stalled_};
 }
 
 replica::Registration LogTail::Own() const {

@@ -103,6 +103,7 @@ class LogTail final : public node::Log, public links::Link::Observer {
   std::map<std::uint64_t, std::unique_ptr<links::Link>> links_;
   std::uint64_t current_ = 0;          // the upstream's link; 0: none
   std::deque<SentRound> sent_rounds_;  // there
+  bool commit_stalled_ = false;        // by the last ReadRoundReply
   bool failing_ = false;               // Input::failing
   Time heard_at_ = 0;
   Time other_history_at_ = 0;

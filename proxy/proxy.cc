@@ -76,6 +76,7 @@ rpc::HttpHandler ProxyLoop::Http() {
     condition.has_leader = pool().HasLeader();
     condition.alarms = pool().alarms();
     condition.hang = settings_.host->hang();
+    if (pool().CommitStalled()) condition.no_quorum = api::kCommitStalled;
     if (draining_) {
       condition.not_serving = "stopping";
     } else if (!pool().router().AnySpokeLately()) {

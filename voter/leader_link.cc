@@ -49,6 +49,7 @@ void LeaderLink::OnFrame(links::Link& link, const io::Frame& frame) {
   if (!replica::DecodeReadRoundReply(frame.payload, reply)) {
     return link.Close(MakeStatus(StatusCode::kDataLoss, "malformed answer to a read round"));
   }
+  commit_stalled_ = reply.commit_stalled;
   if (reply.ok) return Arrived(ReadGate::UpstreamAnswer{reply.id, reply.index});
   Arrived(ReadGate::UpstreamRefused{reply.id});
 }

@@ -34,6 +34,7 @@ class LeaderLink final : public links::Link::Observer {
   std::vector<replica::ReadGate::Input> TakeArrived() { return std::exchange(arrived_, {}); }
   std::vector<replica::ToHolder> TakeReadLeases() { return std::exchange(read_leases_, {}); }
   bool HasArrived() const { return !arrived_.empty() || !read_leases_.empty(); }
+  bool commit_stalled() const { return commit_stalled_; }  // by the last reply
   void Stop() { link_.reset(); }
 
  private:
@@ -49,6 +50,7 @@ class LeaderLink final : public links::Link::Observer {
   std::unique_ptr<links::Link> link_;
   std::vector<replica::ReadGate::Input> arrived_;
   std::vector<replica::ToHolder> read_leases_;
+  bool commit_stalled_ = false;
 };
 
 }  // namespace coppice::voter

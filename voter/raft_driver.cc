@@ -15,6 +15,7 @@ namespace coppice::voter {
 namespace {
 
 constexpr Micros kSpaceRetry = 500 * kMillisecond;
+constexpr Micros kCommitStall = 6 * kSecond;  // writes time out after 7 s by default
 constexpr int kSlowFraction = 10;  // of the election timeout: a shorter sync or pause is ignored
 constexpr Micros kSlowSyncWarningInterval = 10 * kSecond;
 constexpr std::size_t kQueuedMax = 1U << 16;
@@ -119,7 +120,10 @@ void RaftDriver::Step(Time now, Output& output) {
   DropOldLog();
   if (had_inputs) StepCore(now);
   if ((had_inputs || sync_ended) && !Perform(now, output)) return Stall(now, output);
-  Report(core_->status(), output);
+  const raft::Status status = core_->status();
+  const bool pending = status.role == raft::Role::kLeader && status.last_index > status.commit;
+  commit_stalled_ = commit_timer_.Step(now, status.commit, pending) >= kCommitStall;
+  Report(status, output);
 }
 
 // What needs no disk goes out all the same. Who cannot write leads nobody and hears nobody,
@@ -338,9 +342,6 @@ node::Log::Takes RaftDriver::TakesSnapshot(Index index, Term term) const {
 }
 
 void RaftDriver::SnapshotTaken(const raft::SnapshotSaved& snapshot) {
-  if (const coppice::Status status = wal_->Restart(snapshot.index); !status.ok()) {
-    return EndProcess(status);
-  }
   applied_ = applied_told_ = snapshot.index;
   drop_through_ = Index();
   inputs_.insert(inputs_.begin(), snapshot);  // before anything that has come meanwhile

@@ -12,6 +12,7 @@
 #include "common/base/metrics.h"
 #include "common/io/turns.h"
 #include "common/node/core/log.h"
+#include "common/node/core/progress_check.h"
 #include "common/process/host.h"
 #include "common/raft/core.h"
 #include "common/wal/wal.h"
@@ -80,7 +81,8 @@ class RaftDriver {
   void TrimWindow(std::size_t bytes_max) { core_->TrimWindow(bytes_max); }
   // Whether a snapshot of that entry is wanted, and may take the place of the log now.
   node::Log::Takes TakesSnapshot(Index index, Term term) const;
-  // It has taken the state's: kNow was the answer, and nothing has happened since.
+  coppice::Status DiscardLog(Index index) { return wal_->Restart(index); }  // as Log::Discard
+  // It has taken the state's: kNow was the answer, and only DiscardLog has happened since.
   void SnapshotTaken(const raft::SnapshotSaved& snapshot);
 
   void Step(Time now, Output& output);
@@ -91,6 +93,8 @@ class RaftDriver {
   const raft::Core& core() const { return *core_; }
   const raft::Status& status() const { return status_; }
   bool stalled() const { return stalled_; }  // the log waits for disk space
+  // This voter leads, and has committed none of its pending entries for several seconds.
+  bool commit_stalled() const { return commit_stalled_; }
   const wal::Wal& wal() const { return *wal_; }
   // Of the core's term and vote, what the syncs that have ended cover.
   const raft::HardState& saved() const { return saved_; }
@@ -148,6 +152,8 @@ class RaftDriver {
   std::optional<Write> write_;
   raft::HardState saved_;
   SyncTimes sync_times_;
+  node::StallTimer commit_timer_;
+  bool commit_stalled_ = false;
   raft::Condition condition_ = raft::Condition::kHealthy;
   raft::OwnHealth health_told_;  // to the core
   Time warn_at_ = 0;             // of a slow sync, at the earliest

@@ -456,7 +456,8 @@ node::Log::Standing RaftLog::standing() const {
           driver_.stalled(),
           commands_.space().state().low_on_disk,
           commands_.keeps_memory_limit(),
-          budget_.flush_through()};
+          budget_.flush_through(),
+          leads() ? driver_.commit_stalled() : leader_link_.commit_stalled()};
 }
 
 void RaftLog::Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& out) {

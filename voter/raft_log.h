@@ -88,6 +88,7 @@ class RaftLog final : public node::Log {
   Takes TakesState(Index index, Term term) const override {
     return driver_.TakesSnapshot(index, term);
   }
+  Status Discard(Index index) override { return driver_.DiscardLog(index); }
   void StateTaken(Index index, Term term) override;
   void SkippedTo(Index index) override;
   std::vector<api::Url> Neighbors() const override;

@@ -240,6 +240,7 @@ std::string IoServices::StateBytes() {
   state.revision = view.revision;
   state.staleness = view.fresh_as_of == 0 ? -1 : loop_.Refresh() - view.fresh_as_of;
   state.registry_version = registry_.version();
+  state.commit_stalled = facts_->commit_stalled;
   state.alarms = AlarmBitsOf(*facts_);
   state.reads_max = ReadsMax();
   state.has_state = facts_->has_readable_state();

@@ -40,6 +40,7 @@ struct Facts {
   bool joining = false;  // it lacks has_state only because it is new
   bool ready = false;
   bool draining = false;
+  bool commit_stalled = false;    // as in Log::Standing; reads still work
   const char* stalled = nullptr;  // why the node makes no progress (ProgressCheck); a literal
   bool low_on_disk = false;       // of a voter
   // While compacted rows are being erased, the size of the index before; otherwise 0.

@@ -20,7 +20,7 @@ constexpr Micros kReadLeasesCheck = 10 * kMillisecond;
 
 ReplicaCore::Options CoreOptions(const process::Runtime& runtime, const StoreTier::Options& options,
                                  std::shared_ptr<io::PeerGate> gate, NodeTracing* tracing,
-                                 std::function<void()> reopen) {
+                                 std::function<void(const char*)> reopen) {
   const Tuning& tuning = options.tuning;
   ReplicaCore::Options core = options.core;
   core.cluster_id = options.hello.cluster_id;
@@ -72,7 +72,8 @@ StoreTier::StoreTier(process::Runtime& runtime, std::unique_ptr<mvcc::Store> sto
       peer_gate_(std::make_shared<io::PeerGate>(options_.flags.allow_unverified_peers ||
                                                 process::AuthenticatesPeers(options_.flags))),
       core_(runtime, *store_,
-            CoreOptions(runtime, options_, peer_gate_, tracing(), [this] { Reopen(); })),
+            CoreOptions(runtime, options_, peer_gate_, tracing(),
+                        [this](const char* why) { Reopen(why); })),
       core_transport_(
           runtime.host().MakeTransport(runtime.core(), PeerTransport(),
                                        [this](const io::Hello& hello) -> io::ConnectionHandler* {
@@ -257,12 +258,10 @@ void StoreTier::Shutdown() {
   if (!std::exchange(stopping_, true)) EndClientsAfterDelay();
 }
 
-void StoreTier::Reopen() {
+void StoreTier::Reopen(const char* why) {
   if (std::exchange(stopping_, true)) return;
   reopens_ = true;
-  COPPICE_LOG(kInfo,
-              "the snapshot's index does not fit in memory beside the current one: this node "
-              "closes its connections, frees the old index and loads the snapshot");
+  COPPICE_LOG(kInfo, "{}", why);
   runtime_.core().Post([this] { EndClientsAfterDelay(); });
 }
 

@@ -81,7 +81,7 @@ class StoreTier {
   io::Transport* ChooseLoop(const io::Hello& hello);
   void AddGauges();
   void AddIoGauges();
-  void Reopen();
+  void Reopen(const char* why);
   void EndClientsAfterDelay();
   void EndClients(Micros delay, bool announce_stop);
   void AwaitReadLeases(Time until, const std::function<void()>& done);

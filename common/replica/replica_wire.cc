@@ -175,6 +175,7 @@ std::string EncodeReadRoundReply(const ReadRoundReply& m) {
   PutIntField(out, 1, m.id);
   PutIntField(out, 2, m.ok ? 1 : 0);
   PutIntField(out, 3, m.index.value());
+  if (m.commit_stalled) PutIntField(out, 4, 1);
   return out;
 }
 
@@ -184,6 +185,7 @@ bool DecodeReadRoundReply(std::string_view bytes, ReadRoundReply& out) {
     if (field == 1) out.id = value;
     if (field == 2) out.ok = value != 0;
     if (field == 3) out.index = Index(value);
+    if (field == 4) out.commit_stalled = value != 0;
     return true;
   });
 }
@@ -271,6 +273,7 @@ std::string EncodeNodeState(const NodeState& m) {
   PutIntField(out, 14, m.reads_max);
   PutIntField(out, 15, m.overloaded ? 1 : 0);
   PutIntField(out, 16, m.has_state ? 1 : 0);
+  if (m.commit_stalled) PutIntField(out, 20, 1);
   return out;
 }
 
@@ -292,6 +295,7 @@ bool DecodeNodeState(std::string_view bytes, NodeState& out) {
     if (field == 14) out.reads_max = static_cast<std::uint32_t>(value);
     if (field == 15) out.overloaded = value != 0;
     if (field == 16) out.has_state = value != 0;
+    if (field == 20) out.commit_stalled = value != 0;
     return true;
   });
   if (!ok || role < 1 || role > 3) return false;

@@ -71,6 +71,7 @@ struct ReadRoundReply {  // kReadRoundReply
   std::uint64_t id = 0;
   bool ok = false;
   Index index;
+  bool commit_stalled = false;  // the leader has entries that it cannot commit
 };
 
 // kNodeState: learner or voter -> proxy, about the event loop at which the connection ends.
@@ -88,8 +89,9 @@ struct NodeState {
   std::uint32_t alarms = 0;  // bit N: mvcc::AlarmType N is raised by some member
   // How many reads the connection's proxy may have in flight; 0: the node does not say.
   std::uint32_t reads_max = 0;
-  bool overloaded = false;  // new watches are better opened elsewhere
-  bool has_state = false;   // it serves serializable reads even if it was never confirmed
+  bool overloaded = false;      // new watches are better opened elsewhere
+  bool has_state = false;       // it serves serializable reads even if it was never confirmed
+  bool commit_stalled = false;  // as in ReadRoundReply
 };
 
 // kRegistryFollow: proxy -> learner or voter, which from then on sends what changes in the

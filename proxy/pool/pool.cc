@@ -109,6 +109,17 @@ std::uint32_t Pool::alarms() const {
   return newest == nullptr ? 0 : newest->alarms;
 }
 
+bool Pool::CommitStalled() const {
+  bool stalled = false;
+  for (const auto& [address, entry] : dialer_.entries()) {
+    const replica::NodeState* state = router_.StateOf(entry.id);
+    if (state == nullptr || !state->ready) continue;
+    if (!state->commit_stalled) return false;
+    stalled = true;
+  }
+  return stalled;
+}
+
 std::size_t Pool::up() const {
   std::size_t count = 0;
   for (const auto& [address, entry] : dialer_.entries()) count += entry.backend->up() ? 1 : 0;

@@ -108,6 +108,7 @@ class Pool final : public links::Backend::Observer {
   // Those raised by any member, a bit for each mvcc::AlarmType, as the node that has applied most
   // reports.
   std::uint32_t alarms() const;
+  bool CommitStalled() const;                  // every ready backend says so
   bool diverged() const { return diverged_; }  // from the attached etcd, which is final
   std::uint64_t cluster_id() const { return guard_.cluster_id(); }  // 0 before the first connection
   Term term() const { return term_; }                               // the highest reported

@@ -144,7 +144,7 @@ class Row:
     condition: str
     label: str
     fault: Callable
-    where: str  # "all" three voters, a "lone" voter, or roles joined by "+"
+    where: str  # "all" three voters, a "lone" voter, every node of three "tiers", or roles joined by "+"
     delays_syncs: bool = False
     large_puts_per_s: float = 0
     churn: bool = False  # the other nodes rewrite and compact more than the quota meanwhile
@@ -162,10 +162,10 @@ class Row:
         """The numbers of voters, learners and proxies."""
         if self.where == "lone":
             return 1, 0, 0
-        return (3, 1, 1) if {"learner", "proxy"} & set(self.roles) else (3, 0, 0)
+        return (3, 1, 1) if {"learner", "proxy", "tiers"} & set(self.roles) else (3, 0, 0)
 
     def affected(self, cluster):
-        if self.where in ("all", "lone"):
+        if self.where in ("all", "lone", "tiers"):
             return cluster.names()
         leader = harness.leader(cluster)
         names = {"leader": [leader], "follower": [name for name in cluster.names("voter") if name != leader],
@@ -184,6 +184,7 @@ ROWS = {row.name: row for row in [
     *rows("sync-busy", "Syncs take 1.2 s, with five 1 MiB puts a second", partial(slow_syncs, 1.2), "all",
           delays_syncs=True, large_puts_per_s=5),
     *rows("stalled", "Syncs never return", partial(slow_syncs, math.inf), delays_syncs=True),
+    *rows("stalled", "Syncs never return", partial(slow_syncs, math.inf), "follower+follower tiers", delays_syncs=True),
     *rows("nearly-full", "50 MiB free", partial(free_space, 50)),
     *rows("filling", "50 MiB free, with five 1 MiB puts a second", partial(free_space, 50), "leader",
           large_puts_per_s=5),

@@ -3,6 +3,7 @@
 Arguments select cases by a part of their names."""
 
 import os
+import signal
 import sys
 import time
 
@@ -133,8 +134,43 @@ def leases_are_renewed_while_the_log_is_stalled():
         assert "has stopped applying" in cluster.log_text("v1")
 
 
+def a_learner_with_a_full_disk_recovers_when_the_data_shrinks():
+    with space.on_volumes(1, 800, learners=1) as cluster:
+        space.fill(cluster, "l1", 60)
+        for i in range(20):
+            space.put(cluster, "v1", f"kept/{i}", os.urandom(MIB))
+        harness.eventually(lambda: space.put(cluster, "v1", b"a/" + os.urandom(8), os.urandom(MIB))
+                           and "cannot apply" in cluster.log_text("l1"), space.PATIENCE_S, 0)
+        wait(lambda: "its snapshot needs about" in cluster.log_text("l1"))
+        assert "removes the store" not in cluster.log_text("l1")
+        space.shrink(cluster, "v1")
+        space.assert_recovers(cluster, ["v1", "l1"])
+
+
+def a_snapshot_is_installed_on_a_slow_disk_without_a_hang():
+    with harness.coppice(3, extra={"voter": ["--threads=1"]}) as cluster, failpoints(cluster, "v3") as arm:
+        cluster.signal("v3", signal.SIGSTOP)
+        wait(lambda: space.call(cluster, "v1", "kv/range", {"key": b64("k")}))
+        for i in range(200):
+            space.put(cluster, "v1", f"a/{i}", bytes(MIB))
+        space.shrink(cluster, "v1")
+        wait(lambda: all(cluster.scrape(name).sum("coppice_log_bytes") < 130 * MIB for name in ("v1", "v2")))
+        arm("disk.sync delay=3000\n")
+        cluster.signal("v3", signal.SIGCONT)
+        read = {"key": b64("k"), "serializable": True}
+        deadline = time.monotonic() + space.PATIENCE_S
+        while "kvs" not in gateway.request(cluster.node("v3").client, "/v3/kv/range", read, timeout_s=2.5).text:
+            assert time.monotonic() < deadline
+            time.sleep(0.1)
+        assert "installed a snapshot" in cluster.log_text("v3")
+        arm("")
+        space.assert_recovers(cluster, VOTERS)
+
+
 if __name__ == "__main__":
     sys.exit(space.run([one_full_disk_heals, all_full_disks_heal, equal_voters_that_run_out_of_memory_can_delete,
                         a_returning_follower_raises_no_alarm, a_returning_follower_stays_within_its_limit,
                         the_log_has_a_limit_in_bytes, a_slow_disk_ends_no_watch_but_a_stalled_one_does,
-                        leases_are_renewed_while_the_log_is_stalled]))
+                        leases_are_renewed_while_the_log_is_stalled,
+                        a_learner_with_a_full_disk_recovers_when_the_data_shrinks,
+                        a_snapshot_is_installed_on_a_slow_disk_without_a_hang]))

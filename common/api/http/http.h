@@ -20,6 +20,8 @@ constexpr AlarmBits BitOf(mvcc::AlarmType type) {
 // Not an alarm, but it travels with them: the cluster has diverged from the attached etcd.
 constexpr AlarmBits kDivergedBit = 1U << 8;
 
+constexpr const char* kCommitStalled = "the leader cannot commit writes: check the voters' disks";
+
 // How a process is, for whoever asks by HTTP. The reasons are one line each, empty if all is well.
 struct Condition {
   bool has_leader = true;

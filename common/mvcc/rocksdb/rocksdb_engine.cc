@@ -92,6 +92,8 @@ rocksdb::DBOptions DbOptions(const RocksDbOptions& options, rocksdb::Env& env) {
   db.stats_persist_period_sec = 0;
   db.skip_stats_update_on_db_open = true;
   db.max_background_jobs = 2;
+  // A snapshot's flush must not queue behind one of the old store that waits for disk space.
+  db.env->IncBackgroundThreadsIfNeeded(2, rocksdb::Env::HIGH);
   db.max_file_opening_threads = 1;
   db.max_open_files = options.open_files_max;
   db.max_manifest_file_size = 4U << 20;  // then it is written anew: each flush adds to it

@@ -81,6 +81,7 @@ class Applier {
   bool stuck() const { return !stuck_reason_.ok(); }
   // It is stuck on an error, and does not merely wait for the store's background work.
   bool failing() const { return stuck() && !stalled_since_; }
+  bool out_of_space() const { return stuck_reason_.code() == StatusCode::kResourceExhausted; }
   // All that was committed is applied.
   bool caught_up() const { return applied_ == given_; }
   // So much waits that a part of it is in the log alone.

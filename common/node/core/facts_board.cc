@@ -18,7 +18,7 @@ bool Same(const Facts& a, const Facts& b) {
          a.joining == b.joining && a.read_leases == b.read_leases && a.attached == b.attached &&
          a.attach_mode == b.attach_mode && a.stalled == b.stalled &&
          a.low_on_disk == b.low_on_disk && a.unerased_index_bytes == b.unerased_index_bytes &&
-         a.members != nullptr;
+         a.commit_stalled == b.commit_stalled && a.members != nullptr;
 }
 
 }  // namespace
@@ -72,6 +72,7 @@ bool FactsBoard::Set(Facts next) {
   facts_ = std::make_shared<const Facts>(std::move(next));
   if (same) return false;
   ready_.store(facts_->ready, std::memory_order_relaxed);
+  commit_stalled_.store(facts_->commit_stalled, std::memory_order_relaxed);
   stalled_.store(facts_->stalled, std::memory_order_relaxed);
   readable_.store(facts_->has_readable_state(), std::memory_order_relaxed);
   draining_.store(facts_->draining, std::memory_order_relaxed);
@@ -87,6 +88,7 @@ api::Condition FactsBoard::condition() const {
   api::Condition condition;
   condition.has_leader = has_leader();
   condition.alarms = alarms_.load(std::memory_order_relaxed);
+  if (commit_stalled_.load(std::memory_order_relaxed)) condition.no_quorum = api::kCommitStalled;
   const char* const cut_off = cut_off_.load(std::memory_order_relaxed);
   if (condition.has_leader && cut_off != nullptr) condition.no_quorum = cut_off;
   if (draining_.load(std::memory_order_relaxed)) {

@@ -57,6 +57,7 @@ class FactsBoard {
   std::atomic<bool> ready_{false};
   std::atomic<bool> readable_{false};
   std::atomic<bool> draining_{false};
+  std::atomic<bool> commit_stalled_{false};
   std::atomic<const char*> stalled_{nullptr};
   std::atomic<const char*> cut_off_{nullptr};
   std::atomic<bool> has_leader_{false};

@@ -89,6 +89,7 @@ class Log {
     bool low_on_disk = false;
     bool keeps_memory_limit = true;  // false: the cluster depends on this voter to apply entries
     Index flush_through{};           // a flush of the store up to here would let the log shrink
+    bool commit_stalled = false;     // the leader has entries that it cannot commit
   };
   virtual Standing standing() const = 0;
   // Signs of life can be sent towards the leader, or this node is it.
@@ -100,7 +101,10 @@ class Log {
   enum class Takes : std::uint8_t { kNow, kLater, kNever };
   // Whether the state after that entry may take the place of this node's, with all of its log.
   virtual Takes TakesState(Index /*index*/, Term /*term*/) const { return Takes::kNever; }
-  // It has: kNow was the answer in this turn. The log goes on after it.
+  // Durably drops the entries on disk, after kNow. Runs on a worker thread, while the log is not
+  // stepped.
+  virtual Status Discard(Index /*index*/) { return OkStatus(); }
+  // It has: kNow was the answer, with no step since. The log goes on after it.
   virtual void StateTaken(Index /*index*/, Term /*term*/) {}
   // A snapshot has replaced entries that the log has given out already. The log stays as it is.
   virtual void SkippedTo(Index /*index*/) {}

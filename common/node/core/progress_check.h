@@ -5,6 +5,18 @@
 
 namespace coppice::node {
 
+// StallTimer measures for how long an index has stood still although it should advance. Pure.
+class StallTimer {
+ public:
+  // Call it about once a second or more often.
+  Micros Step(Time now, Index index, bool pending);
+
+ private:
+  Index index_;
+  Time stepped_at_ = 0;
+  Micros waited_ = 0;
+};
+
 // ProgressCheck decides whether a voter or learner is stalled: it has entries to apply, and applies
 // none. A known error counts at once. Any other cause counts after kPatience, so that a slow disk
 // does not. Every health signal but liveness, and `hasleader`, follow its verdict. Pure.
@@ -26,9 +38,7 @@ class ProgressCheck {
   const char* Step(Time now, const Input& input);
 
  private:
-  Index applied_;
-  Time stepped_at_ = 0;
-  Micros waited_ = 0;
+  StallTimer timer_;
 };
 
 }  // namespace coppice::node

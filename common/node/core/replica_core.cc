@@ -85,6 +85,8 @@ void ReplicaCore::Drain() {
 Status ReplicaCore::Stop() {
   upkeep_.Stop();
   applier_.Stop();
+  if (catch_up_ != nullptr) catch_up_->Stop();
+  if (snapshots_.discards_store()) return OkStatus();
   COPPICE_RETURN_IF_ERROR(store().Flush());
   applier_.SaveFloor();
   return OkStatus();
@@ -196,6 +198,10 @@ void ReplicaCore::AwaitErased() {
 // --- A turn.
 
 void ReplicaCore::OnTurn(Time now) {
+  if (catch_up_ != nullptr && catch_up_->moving()) {
+    if (!catch_up_->move_done()) return;  // the loop goes on serving its connections
+    TakeState(now);
+  }
   TakeArrived(now);
   applier_.Resume(now, *log_, applied_);
   do {
@@ -204,7 +210,7 @@ void ReplicaCore::OnTurn(Time now) {
     StepGate(now);
     read_leases_.Step(now, *log_, LeaseProgress());
   } while (HasWork());
-  StepCatchUp(now);
+  const bool installs = StepCatchUp(now);
   tail_.Step(now, *log_);
   Reply();
   TellFacts(now);
@@ -214,6 +220,7 @@ void ReplicaCore::OnTurn(Time now) {
   upkeep_.Hurry((!board_.facts().ready && !applier_.caught_up()) || board_.facts().low_on_disk);
   upkeep_.Step(now, applied(), applier_.lent());
   turns_.At(NextDeadline());
+  if (installs) snapshots_.BeginMove(*log_, *catch_up_);
 }
 
 // From the learners that follow this node.
@@ -224,17 +231,13 @@ void ReplicaCore::TakeArrived(Time now) {
   read_leases_.BeginTurn(now, std::move(arrived.read_leases));
 }
 
-void ReplicaCore::StepCatchUp(Time now) {
+// Returns true if a snapshot is to be installed at the end of this turn.
+bool ReplicaCore::StepCatchUp(Time now) {
   const std::optional<Index> needed = std::exchange(from_log_.needs_state, std::nullopt);
-  if (catch_up_ == nullptr || !snapshots_.Step(now, needed, *log_, *catch_up_)) return;
-  if (catch_up_->fetched()->state == nullptr) return options_.reopen();
-  TakeState(now);
-}
-
-// The next start sees what a crash in TakeState leaves. The log must not move on after this.
-Status ReplicaCore::MoveToSnapshot() {
-  if (snapshots_.Takes(*log_, *catch_up_) != Log::Takes::kNow) return OkStatus();
-  return catch_up_->Move(snapshots_.KeepsLog(*catch_up_)).status();
+  if (catch_up_ == nullptr || !snapshots_.Step(now, needed, *log_, *catch_up_)) return false;
+  const char* const why = snapshots_.WhyReopen(*catch_up_);
+  if (why != nullptr) options_.reopen(why);
+  return why == nullptr;
 }
 
 // Puts what was fetched in the place of this node's state, under its readers. A crash on the way is
@@ -243,7 +246,7 @@ void ReplicaCore::TakeState(Time now) {
   const Index index = catch_up_->fetched()->applied;
   const Term term = catch_up_->fetched()->term;
   const bool keeps_log = snapshots_.KeepsLog(*catch_up_);
-  StatusOr<std::unique_ptr<mvcc::Generation>> state = catch_up_->Move(keeps_log);
+  StatusOr<std::unique_ptr<mvcc::Generation>> state = catch_up_->EndMove();
   if (!state.ok()) {
     EndProcessIfInDoubt(runtime_.host(), state.status());
     COPPICE_LOG(kError, "cannot install the snapshot: {}; trying again", MessageOf(state.status()));

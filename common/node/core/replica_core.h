@@ -45,9 +45,9 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
     PeerAdmission::Options peers{};
     MemoryPlan memory{};  // the store's
     NodeTracing* tracing = nullptr;
-    // Called in each turn while a fetched snapshot waits that does not fit in memory beside the
+    // Called in each turn while a snapshot does not fit, in memory or on disk, beside the
     // store. The owner is to stop the node, call MoveToSnapshot, and open it again.
-    std::function<void()> reopen{};
+    std::function<void(const char* why)> reopen{};
   };
 
   ReplicaCore(process::Runtime& runtime, mvcc::Store& store, const Options& options);
@@ -64,7 +64,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   // Stops background work; flushes what is applied.
   Status Stop();
   // After Stop: the next start opens the fetched snapshot, if the log still takes it.
-  Status MoveToSnapshot();
+  Status MoveToSnapshot() { return snapshots_.MoveAfterStop(*log_, *catch_up_); }
 
   // CorePort.
   void ReadsWait(int loop, int slot) override;
@@ -98,7 +98,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
  private:
   void OnTurn(Time now) override;
   void TakeArrived(Time now);
-  void StepCatchUp(Time now);
+  bool StepCatchUp(Time now);
   void TakeState(Time now);
   bool HasWork() const;
   void StepLog(Time now);
@@ -131,7 +131,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   Revision published_ = 0;  // the newest revision that a batch added
   Applier applier_;
   StoreUpkeep upkeep_;
-  SnapshotPlanner snapshots_{options_.memory, machine_, applier_};
+  SnapshotPlanner snapshots_{options_.memory, options_.learner, machine_, applier_};
   replica::ReadGate gate_;
   TailServer tail_;
   ReadLeases read_leases_;

@@ -12,17 +12,28 @@ namespace coppice::node {
 
 // SnapshotPlanner decides when a node fetches a snapshot, and whether it still wants one that has
 // arrived. A node needs one if its next entries were truncated, or if it lacks the memory to apply
-// them: the data may have shrunk since. Thread: the core loop's.
+// them: the data may have shrunk since.
+//
+// A learner also asks for one when its disk is full, if the data has shrunk. If a snapshot does not
+// fit on the disk beside its store, it discards the store. A voter never does, because its store
+// holds writes that it has acknowledged. Thread: the core loop's.
 class SnapshotPlanner {
  public:
   // All arguments outlive this.
-  SnapshotPlanner(const MemoryPlan& memory, const state::Machine& machine, const Applier& applier)
-      : memory_(memory), machine_(machine), applier_(applier) {}
+  SnapshotPlanner(const MemoryPlan& memory, bool learner, const state::Machine& machine,
+                  const Applier& applier)
+      : memory_(memory), learner_(learner), machine_(machine), applier_(applier) {}
 
   // Steps `catch_up`. `truncated` is Log::Output::needs_state. Returns true if the fetched snapshot
-  // is to be installed now.
+  // is to be installed now, or the store to be discarded.
   bool Step(Time now, std::optional<Index> truncated, const Log& log, CatchUp& catch_up);
-  Log::Takes Takes(const Log& log, const CatchUp& catch_up) const;
+  // After Step has returned true: why the node must close and open again for it, or null.
+  const char* WhyReopen(const CatchUp& catch_up) const;
+  bool discards_store() const { return discards_store_; }
+  // Begins the installation. `log` must not be stepped until CatchUp::EndMove.
+  void BeginMove(Log& log, CatchUp& catch_up) const;
+  // Before the node opens again. That start sees what a crash during the installation leaves.
+  Status MoveAfterStop(const Log& log, CatchUp& catch_up) const;
   // Whether the fetched snapshot ends within the entries that the log has given out. The log must
   // then be kept: a voter may have acknowledged the entries that follow.
   bool KeepsLog(const CatchUp& catch_up) const {
@@ -30,12 +41,18 @@ class SnapshotPlanner {
   }
 
  private:
+  Log::Takes Takes(const Log& log, const CatchUp& catch_up) const;
   bool OutOfMemory() const;
+  bool OutOfDisk() const;
+  bool MayDiscard() const;
 
   const MemoryPlan& memory_;
+  const bool learner_;
   const state::Machine& machine_;
   const Applier& applier_;
-  Time ask_at_ = 0;  // while out of memory
+  Time ask_at_ = 0;     // while out of memory or disk space
+  int disks_full_ = 0;  // as in StateFetcher::Counts, at the last step
+  bool discards_store_ = false;
 };
 
 }  // namespace coppice::node

@@ -128,7 +128,7 @@ bool StatusPublisher::Update(Time now, const Log& log, bool needs_snapshot) {
       told.ready == ready && told.has_state == has_state && told.joining == joining &&
       told.read_leases == from_.read_leases.board() && told.attached == attached &&
       told.stalled == stalled && told.low_on_disk == standing.low_on_disk &&
-      told.unerased_index_bytes == unerased) {
+      told.unerased_index_bytes == unerased && told.commit_stalled == standing.commit_stalled) {
     return false;  // most often only the commit index has moved
   }
   Facts next = told;
@@ -141,6 +141,7 @@ bool StatusPublisher::Update(Time now, const Log& log, bool needs_snapshot) {
   next.confirmed = confirmed;
   next.ready = ready;
   next.stalled = stalled;
+  next.commit_stalled = standing.commit_stalled;
   next.low_on_disk = standing.low_on_disk;
   next.unerased_index_bytes = unerased;
   next.has_state = has_state;

@@ -164,7 +164,7 @@ void TailServer::Answer(Time now, const Log& log, const ReadGate::Output& rounds
   for (const ReadGate::AnswerChild& answer : rounds.answer) {
     source_.Step(now, TailSource::BeforeAnswer{answer.child}, out_);
     Perform(now, log);
-    Answer(answer.child, {answer.child_id, true, answer.index});
+    Answer(answer.child, {answer.child_id, true, answer.index, log.standing().commit_stalled});
   }
   for (const ReadGate::RefuseChild& refuse : rounds.refuse) {
     Answer(refuse.child, {refuse.child_id, false, Index()});

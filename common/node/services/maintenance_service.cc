@@ -8,6 +8,7 @@
 #include <variant>
 
 #include "common/api/errors.h"
+#include "common/api/http/http.h"
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
 #include "common/base/version.h"
@@ -98,6 +99,7 @@ void MaintenanceService::ReportStatus(const api::Request& /*request*/,
   if (!facts.has_state) response.add_errors(std::string(MessageOf(NoStateYet())));
   for (const auto& [member, type] : facts.alarms) response.add_errors(AlarmText(member, type));
   if (facts.stalled != nullptr) response.add_errors(facts.stalled);
+  if (facts.commit_stalled) response.add_errors(api::kCommitStalled);
   if (facts.low_on_disk) response.add_errors("this voter is low on disk space");
   if (std::string shortage = state_.store().MemoryShortage(); !shortage.empty()) {
     response.add_errors(std::move(shortage));

@@ -26,10 +26,17 @@ constexpr Micros kReplacedKept = 1 * kSecond;
 
 // The receiver indexes every row, also the compacted ones that are not erased yet.
 Status CheckSnapshotFits(const mvcc::Store& store, const Facts& facts,
-                         std::uint64_t index_bytes_max) {
+                         const StateQuestion& question) {
+  const bool erased = facts.unerased_index_bytes == 0;
+  const std::uint64_t disk = std::min(store.DiskBytes() + store.unflushed_bytes(),
+                                      erased ? store.HistoryBytes() : UINT64_MAX);
+  if (question.disk_bytes_max != 0 && disk > question.disk_bytes_max) {
+    return MakeStatus(StatusCode::kResourceExhausted,
+                      fmt::format("its snapshot needs about {} of disk space", FormatMiB(disk)));
+  }
   MemoryDemand demand = store.Memory().demand();
   demand.index = std::max(demand.index, facts.unerased_index_bytes);
-  if (index_bytes_max == 0 || demand.index <= index_bytes_max) return OkStatus();
+  if (question.index_bytes_max == 0 || demand.index <= question.index_bytes_max) return OkStatus();
   return MakeStatus(StatusCode::kResourceExhausted,
                     fmt::format("out of memory: its snapshot needs a --memory-limit of {}",
                                 FormatMiB(MemoryPlan().LimitFor(demand))));
@@ -52,8 +59,7 @@ void StateSender::Send(const api::Request& request, std::unique_ptr<api::Replier
         MakeStatus(StatusCode::kInvalidArgument, "malformed question for a state"));
   }
   if (question.snapshot == 0) {
-    const Status fits =
-        CheckSnapshotFits(state_.store(), *state_.facts(), question.index_bytes_max);
+    const Status fits = CheckSnapshotFits(state_.store(), *state_.facts(), question);
     if (!fits.ok()) return replier->Fail(fits);
     MakeRoom();
     if (pinned_.size() >= kServedMax) {

@@ -19,7 +19,8 @@ constexpr Micros kLookAgain = 10 * kMillisecond;
 
 CatchUp::CatchUp(io::Turns& turns, process::Host& host, io::Transport& transport,
                  mvcc::Store& store, Options options)
-    : store_(store),
+    : turns_(turns),
+      store_(store),
       storage_(std::move(options.storage)),
       place_(std::move(options.place)),
       bytes_per_s_(options.bytes_per_s),
@@ -41,7 +42,8 @@ void CatchUp::Want(Time now, const std::vector<api::Url>& sources, Index at_leas
     return;
   }
   if (now >= quiet_until_ && room.strict) {
-    COPPICE_LOG(kInfo, "replaying the log does not fit in memory: fetching a snapshot");
+    COPPICE_LOG(kInfo, "replaying the log does not fit {}: fetching a snapshot",
+                room.disk_bytes == 0 ? "in memory" : "on the disk");
   } else if (now >= quiet_until_) {
     COPPICE_LOG(kInfo, "the log entries that this node needs were truncated: fetching a snapshot");
   }
@@ -70,18 +72,46 @@ void CatchUp::Step(Time now) {
   if (closing_old_) CloseOld();
 }
 
-StatusOr<std::unique_ptr<mvcc::Generation>> CatchUp::Move(bool keeps_log) {
+Status CatchUp::Move(bool keeps_log) {
   const Index log_after = keeps_log ? place_.taken_at() : fetched_->applied;
-  if (const Status moved = place_.Move(*storage_.disk, log_after); !moved.ok()) {
+  COPPICE_RETURN_IF_ERROR(place_.Move(*storage_.disk, log_after));
+  COPPICE_LOG(kInfo, "installed a snapshot at entry {}, {} bytes", fetched_->applied.value(),
+              fetched_->bytes);
+  return OkStatus();
+}
+
+Status CatchUp::MoveToEmpty() {
+  fetcher_.Stop();
+  COPPICE_RETURN_IF_ERROR(storage_.remove_engine(place_.next_path()));
+  return place_.Move(*storage_.disk, Index(0));
+}
+
+void CatchUp::BeginMove(std::function<Status()> discard_log) {
+  moving_ = true;
+  auto status = std::make_shared<Status>();
+  cleaner_->Run(
+      [this, status, discard_log = std::move(discard_log)] {
+        *status = Move(/*keeps_log=*/!discard_log);
+        if (!status->ok() || !discard_log) return;
+        if (const Status discarded = discard_log(); !discarded.ok()) {
+          *status = MakeStatus(StatusCode::kInternal, MessageOf(discarded));
+        }
+      },
+      [this, status] {
+        move_status_ = *status;
+        turns_.Now();
+      });
+}
+
+StatusOr<std::unique_ptr<mvcc::Generation>> CatchUp::EndMove() {
+  moving_ = false;
+  if (Status status = *std::exchange(move_status_, std::nullopt); !status.ok()) {
     Drop();
-    return moved;
+    return status;
   }
-  StateFetcher::Fetched fetched = *std::exchange(fetched_, std::nullopt);
-  COPPICE_LOG(kInfo, "installed a snapshot at entry {}, {} bytes", fetched.applied.value(),
-              fetched.bytes);
   closing_old_ = true;
   ++moved_;
-  return std::move(fetched.state);
+  return std::move(std::exchange(fetched_, std::nullopt)->state);
 }
 
 void CatchUp::Drop() {

@@ -1,7 +1,9 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "common/api/urls.h"
@@ -14,7 +16,7 @@
 namespace coppice::node {
 
 // CatchUp helps a node whose log does not have the entries that it needs next, and neither have the
-// others', or that lacks the memory to replay them: it fetches the state of another node into a
+// others', or that lacks the space to replay them: it fetches the state of another node into a
 // directory beside the store's, and then makes that the store's directory. What was there is
 // removed once nobody reads it any more. Thread: the core loop's.
 class CatchUp {
@@ -28,6 +30,7 @@ class CatchUp {
   // `turns` are those of whoever steps it. The storage's disk and the store outlive it.
   CatchUp(io::Turns& turns, process::Host& host, io::Transport& transport, mvcc::Store& store,
           Options options);
+  ~CatchUp() { Stop(); }
 
   // A state as of `at_least` or later is wanted, from the best of `sources` that has it. Nothing
   // happens while one is fetched already, or waits to be taken. To be said again until then.
@@ -41,11 +44,21 @@ class CatchUp {
 
   // What was fetched and can take the store's place; null: nothing.
   const StateFetcher::Fetched* fetched() const { return fetched_ ? &*fetched_ : nullptr; }
-  // Its directory is the store's from now on, also after a crash: to be installed at once. An
-  // error: all is as it was, and what was fetched is gone. Internal: the process must end, as it is
-  // not known which directory is the store's after a crash. Null as in StateFetcher::Fetched.
-  // `keeps_log`: the log has the snapshot's last entry, so the next start must not discard it.
-  StatusOr<std::unique_ptr<mvcc::Generation>> Move(bool keeps_log);
+  // Makes its directory the store's, also after a crash, and then calls `discard_log`. That is null
+  // if the log has the snapshot's last entry and must be kept. Both sync, so they run on a worker
+  // thread, which wakes `turns` when it is done. Until EndMove, neither log nor store may advance.
+  void BeginMove(std::function<Status()> discard_log);
+  bool moving() const { return moving_; }
+  bool move_done() const { return move_status_.has_value(); }
+  // Returns the state, to be installed at once. After an error, the snapshot is gone and nothing
+  // else has changed, unless it is Internal: then the process must exit.
+  StatusOr<std::unique_ptr<mvcc::Generation>> EndMove();
+  // Waits for the worker thread. After it, only the next two may be called.
+  void Stop() { cleaner_.reset(); }
+  // The next start opens the fetched snapshot. Errors are as for EndMove.
+  Status Move(bool keeps_log);
+  // The next start removes the store and begins with an empty one.
+  Status MoveToEmpty();
   // It is of no use any more.
   void Drop();
   int moved() const { return moved_; }  // how often, since the start
@@ -54,17 +67,20 @@ class CatchUp {
  private:
   void CloseOld();
 
+  io::Turns& turns_;
   mvcc::Store& store_;
   const process::Storage storage_;
   process::StorePlace place_;
   const std::uint64_t bytes_per_s_;
-  std::unique_ptr<process::Host::Worker> cleaner_;  // closes and removes what is old
+  std::unique_ptr<process::Host::Worker> cleaner_;  // moves, and removes what is old
   StateFetcher fetcher_;
   std::optional<StateFetcher::Fetched> fetched_;
   Time retry_at_ = 0;
   Time needed_until_ = kNever;  // after a failure
   Time quiet_until_ = 0;        // retries are not logged before
   Time look_at_ = kNever;       // again, for what was wanted and could not be begun
+  bool moving_ = false;
+  std::optional<Status> move_status_;
   bool closing_old_ = false;
   bool dropping_ = false;  // an engine is still open where the next state will go
   int moved_ = 0;

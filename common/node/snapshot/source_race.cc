@@ -9,6 +9,7 @@ namespace coppice::node {
 namespace {
 
 constexpr std::size_t kRunnersMax = 64;
+constexpr MinorVersion kSnapshotDiskVersion = 10;  // checks StateQuestion::disk_bytes_max
 constexpr std::size_t kFailuresNamedMax = 8;
 
 }  // namespace
@@ -40,7 +41,8 @@ void SourceRace::DropFailed(Time now) {
       NoteFailure(link.url(), MessageOf(link.failure()));
       return true;
     }
-    if (room_.strict && link.up() && link.version() < kHealthVersion) {
+    const MinorVersion needed = room_.disk_bytes == 0 ? kHealthVersion : kSnapshotDiskVersion;
+    if (room_.strict && link.up() && link.version() < needed) {
       NoteFailure(link.url(), "its release cannot tell whether its snapshot would fit");
       return true;
     }
@@ -79,7 +81,10 @@ Time SourceRace::Advance(Time now) {
   for (Runner& runner : runners_) {
     if (runner.link->asked() > 0) continue;
     if (runner.link->up()) {
-      runner.link->Ask(now, {.from = "", .skip = 0, .index_bytes_max = room_.index_bytes});
+      runner.link->Ask(now, {.from = "",
+                             .skip = 0,
+                             .index_bytes_max = room_.index_bytes,
+                             .disk_bytes_max = room_.disk_bytes});
       runner.since = now;
     }
     if (now < runner.since + kHeadStart) return runner.since + kHeadStart;

@@ -14,10 +14,11 @@
 
 namespace coppice::node {
 
-// The memory that a node has for the index of a snapshot.
+// The memory and disk space that a node has for a snapshot.
 struct SnapshotRoom {
   std::uint64_t index_bytes = 0;  // 0: no limit
   bool strict = false;            // sources that are too old to check it are skipped
+  std::uint64_t disk_bytes = 0;   // 0: no limit
 };
 
 // SourceRace finds the best snapshot source that answers.

@@ -53,6 +53,8 @@ class StateFetcher {
   // Not while busy().
   void Begin(const std::vector<api::Url>& sources, Index at_least, std::uint64_t bytes_per_s,
              SnapshotRoom room = {});
+  // Waits for the worker thread. Nothing may be called afterwards.
+  void Stop() { worker_.reset(); }
   bool busy() const { return busy_; }
   // The host that it fetches from; empty: none.
   std::string source() const { return source_ ? source_->url().host : std::string(); }

@@ -30,7 +30,9 @@ std::string EncodeStateQuestion(const StateQuestion& question) {
   PutVarint(out, static_cast<std::uint64_t>(question.family));
   PutBytes(out, question.from);
   if (question.skip) PutVarint(out, *question.skip);
-  if (question.skip && question.index_bytes_max != 0) PutVarint(out, question.index_bytes_max);
+  if (!question.skip || question.index_bytes_max == 0) return out;
+  PutVarint(out, question.index_bytes_max);
+  if (question.disk_bytes_max != 0) PutVarint(out, question.disk_bytes_max);
   return out;
 }
 
@@ -46,7 +48,8 @@ bool DecodeStateQuestion(std::string_view bytes, StateQuestion& question) {
   std::uint64_t skip = 0;
   if (!reader.Varint(skip) || skip > StateQuestion::kSkipMax) return false;
   question.skip = skip;
-  return reader.done() || reader.Varint(question.index_bytes_max);
+  if (!reader.done() && !reader.Varint(question.index_bytes_max)) return false;
+  return reader.done() || reader.Varint(question.disk_bytes_max);
 }
 
 void BeginStatePart(const StatePart& part, std::string& out) {

@@ -25,6 +25,7 @@ struct StateQuestion {
   // The sender refuses a new snapshot whose index is larger; 0: no limit. Sent only with `skip`.
   // Releases before kHealthVersion ignore it.
   std::uint64_t index_bytes_max = 0;
+  std::uint64_t disk_bytes_max = 0;  // likewise for its size on disk; sent only with the former
   static constexpr std::size_t kSkipMax = 32;
 };
 
