@@ -6,6 +6,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "common/api/part_source.h"
 #include "common/base/consistency.h"
@@ -142,7 +143,7 @@ class Replier {
   // This replier is spent then, and the read is served anew once there is room.
   virtual bool Postpone(std::uint64_t /*bytes*/) { return false; }
   // The write has begun to wait for read lease holders, and must give up any capacity that it
-  // shares with other clients. May be called repeatedly. A replier that wraps another passes it on.
+  // shares with other clients. May be called repeatedly.
   virtual void OnHeld() {}
   // A rate limit delays the request by `wait`, or refuses it after that time.
   virtual void OnLimited(Micros /*wait*/) {}
@@ -153,6 +154,29 @@ class Replier {
   virtual void Parts(std::uint64_t total, std::unique_ptr<PartSource> source) = 0;
   // The mutation was certainly not proposed: it may be sent elsewhere. Otherwise as Fail.
   virtual void FailNotProposed(const Status& status) = 0;
+};
+
+// ForwardingReplier is the base of every replier that wraps another. It passes all calls on, so a
+// wrapper overrides only those that it observes.
+class ForwardingReplier : public Replier {
+ public:
+  bool IsAwaited() const override { return replier_->IsAwaited(); }
+  bool Postpone(std::uint64_t bytes) override { return replier_->Postpone(bytes); }
+  void OnHeld() override { replier_->OnHeld(); }
+  void OnLimited(Micros wait) override { replier_->OnLimited(wait); }
+  void Ok(std::span<const std::string_view> pieces, const Served& served) override {
+    replier_->Ok(pieces, served);
+  }
+  void Fail(const Status& status) override { replier_->Fail(status); }
+  void Parts(std::uint64_t total, std::unique_ptr<PartSource> source) override {
+    replier_->Parts(total, std::move(source));
+  }
+  void FailNotProposed(const Status& status) override { replier_->FailNotProposed(status); }
+
+ protected:
+  explicit ForwardingReplier(std::unique_ptr<Replier> replier) : replier_(std::move(replier)) {}
+
+  std::unique_ptr<Replier> replier_;
 };
 
 // What a tier does with requests: voters and learners serve them from the store or forward them,

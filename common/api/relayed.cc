@@ -19,19 +19,16 @@ bool HasResponseHeader(Method method) {
          method != Method::kMemberStart && method != Method::kMemberReplace;
 }
 
-class MarkingReplier final : public Replier, public Recycled<MarkingReplier> {
+class MarkingReplier final : public ForwardingReplier, public Recycled<MarkingReplier> {
  public:
   MarkingReplier(const Request& request, io::Loop& loop, HighWaterMarks& marks,
                  std::unique_ptr<Replier> replier)
-      : method_(request.method),
+      : ForwardingReplier(std::move(replier)),
+        method_(request.method),
         compact_request_(method_ == Method::kCompact ? request.bytes : std::string_view()),
         loop_(loop),
-        marks_(marks),
-        replier_(std::move(replier)) {}
+        marks_(marks) {}
 
-  bool IsAwaited() const override { return replier_->IsAwaited(); }
-  bool Postpone(std::uint64_t bytes) override { return replier_->Postpone(bytes); }
-  void OnHeld() override { replier_->OnHeld(); }
   void Ok(std::span<const std::string_view> pieces, const Served& served) override {
     Mark(pieces.empty() ? std::string_view() : pieces.front());
     replier_->Ok(pieces, served);
@@ -40,8 +37,6 @@ class MarkingReplier final : public Replier, public Recycled<MarkingReplier> {
     Mark(source->Peek());
     replier_->Parts(total, std::move(source));
   }
-  void Fail(const Status& status) override { replier_->Fail(status); }
-  void FailNotProposed(const Status& status) override { replier_->FailNotProposed(status); }
 
  private:
   void Mark(std::string_view response) {
@@ -54,7 +49,6 @@ class MarkingReplier final : public Replier, public Recycled<MarkingReplier> {
   const std::string compact_request_;
   io::Loop& loop_;
   HighWaterMarks& marks_;
-  const std::unique_ptr<Replier> replier_;
 };
 
 }  // namespace

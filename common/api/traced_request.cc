@@ -9,17 +9,14 @@
 namespace coppice::api {
 namespace {
 
-class TracedReplier final : public Replier {
+class TracedReplier final : public ForwardingReplier {
  public:
   TracedReplier(const Request& request, std::unique_ptr<Replier> replier)
-      : span_(request.span), deadline_(request.deadline), replier_(std::move(replier)) {}
+      : ForwardingReplier(std::move(replier)), span_(request.span), deadline_(request.deadline) {}
   ~TracedReplier() override { End(StatusCode::kUnavailable); }
   TracedReplier(const TracedReplier&) = delete;
   TracedReplier& operator=(const TracedReplier&) = delete;
 
-  bool IsAwaited() const override { return replier_->IsAwaited(); }
-  void OnHeld() override { replier_->OnHeld(); }
-  void OnLimited(Micros wait) override { replier_->OnLimited(wait); }
   bool Postpone(std::uint64_t bytes) override {
     if (!replier_->Postpone(bytes)) return false;
     span_->End(StatusCode::kAborted);  // the read starts again when its client has capacity
@@ -53,7 +50,6 @@ class TracedReplier final : public Replier {
 
   const trace::SpanRef span_;
   const Time deadline_;
-  const std::unique_ptr<Replier> replier_;
 };
 
 }  // namespace

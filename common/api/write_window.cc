@@ -6,27 +6,17 @@ namespace coppice::api {
 
 // Slot occupies a part of the window until the node drops the write's replier, or holds the write
 // for a read lease.
-class WriteWindow::Slot final : public Replier {
+class WriteWindow::Slot final : public ForwardingReplier {
  public:
   Slot(WriteWindow& window, std::size_t bytes, std::unique_ptr<Replier> replier)
-      : window_(window.self_), bytes_(bytes), replier_(std::move(replier)) {}
+      : ForwardingReplier(std::move(replier)), window_(window.self_), bytes_(bytes) {}
   ~Slot() override { Leave(); }
   Slot(const Slot&) = delete;
   Slot& operator=(const Slot&) = delete;
 
-  bool IsAwaited() const override { return replier_->IsAwaited(); }
   void OnHeld() override {
     Leave();
     replier_->OnHeld();
-  }
-  void OnLimited(Micros wait) override { replier_->OnLimited(wait); }
-  void Ok(std::span<const std::string_view> pieces, const Served& served) override {
-    replier_->Ok(pieces, served);
-  }
-  void Fail(const Status& status) override { replier_->Fail(status); }
-  void FailNotProposed(const Status& status) override { replier_->FailNotProposed(status); }
-  void Parts(std::uint64_t total, std::unique_ptr<PartSource> source) override {
-    replier_->Parts(total, std::move(source));
   }
 
  private:
@@ -36,7 +26,6 @@ class WriteWindow::Slot final : public Replier {
 
   std::weak_ptr<WriteWindow*> window_;  // empty once it has left
   const std::size_t bytes_;
-  const std::unique_ptr<Replier> replier_;
 };
 
 void WriteWindow::Serve(const Request& request, std::unique_ptr<Replier> replier) {

@@ -113,21 +113,19 @@ class Meter::TrackedParts final : public PartSource {
 };
 
 // It asks for room before it counts a response, because the edge would drop one that has none.
-class Meter::TrackedReplier final : public Replier, public Recycled<TrackedReplier> {
+class Meter::TrackedReplier final : public ForwardingReplier, public Recycled<TrackedReplier> {
  public:
   TrackedReplier(Meter& meter, const Request& request, std::unique_ptr<Replier> replier)
-      : ticket_(meter, request), replier_(std::move(replier)) {}
+      : ForwardingReplier(std::move(replier)), ticket_(meter, request) {}
   ~TrackedReplier() override { ticket_.Finish(nullptr, kAbandoned); }
   TrackedReplier(const TrackedReplier&) = delete;
   TrackedReplier& operator=(const TrackedReplier&) = delete;
 
-  bool IsAwaited() const override { return replier_->IsAwaited(); }
   bool Postpone(std::uint64_t bytes) override {
     if (!replier_->Postpone(bytes)) return false;
     ticket_.Detach();  // it is counted when it is served again
     return true;
   }
-  void OnHeld() override { replier_->OnHeld(); }
   void OnLimited(Micros wait) override {
     ticket_.was_limited = true;
     ticket_.limited += wait;
@@ -158,7 +156,6 @@ class Meter::TrackedReplier final : public Replier, public Recycled<TrackedRepli
 
  private:
   Ticket ticket_;
-  const std::unique_ptr<Replier> replier_;
 };
 
 Meter::Meter(io::Loop& loop, Authenticator* authenticator, load::Settings settings,

@@ -49,22 +49,18 @@ bool IsSubjectToLimits(const Request& request) {
 }  // namespace
 
 // Settling corrects the byte limits once the size of the response is known.
-class Throttle::Settling final : public Replier {
+class Throttle::Settling final : public ForwardingReplier {
  public:
   Settling(Throttle& throttle, load::Buckets buckets, double estimate,
            std::unique_ptr<Replier> replier)
-      : throttle_(throttle.self_),
+      : ForwardingReplier(std::move(replier)),
+        throttle_(throttle.self_),
         buckets_(std::move(buckets)),
-        estimate_(estimate),
-        replier_(std::move(replier)) {}
+        estimate_(estimate) {}
   ~Settling() override { Settle(std::nullopt); }
   Settling(const Settling&) = delete;
   Settling& operator=(const Settling&) = delete;
 
-  bool IsAwaited() const override { return replier_->IsAwaited(); }
-  bool Postpone(std::uint64_t bytes) override { return replier_->Postpone(bytes); }
-  void OnHeld() override { replier_->OnHeld(); }
-  void OnLimited(Micros wait) override { replier_->OnLimited(wait); }
   void Ok(std::span<const std::string_view> pieces, const Served& served) override {
     std::uint64_t bytes = 0;
     for (const std::string_view piece : pieces) bytes += piece.size();
@@ -77,8 +73,6 @@ class Throttle::Settling final : public Replier {
     Settle(total);
     replier_->Parts(total, std::move(source));
   }
-  void Fail(const Status& status) override { replier_->Fail(status); }
-  void FailNotProposed(const Status& status) override { replier_->FailNotProposed(status); }
 
  private:
   void Settle(std::optional<std::uint64_t> bytes) {
@@ -91,7 +85,6 @@ class Throttle::Settling final : public Replier {
   std::weak_ptr<Throttle*> throttle_;  // empty once settled
   const load::Buckets buckets_;
   const double estimate_;
-  const std::unique_ptr<Replier> replier_;
 };
 
 // A JWT names its user only once its signature has been checked.

@@ -65,26 +65,19 @@ void ReadAt(StateAccess& state, const api::Request& request, Revision revision, 
 
 }  // namespace
 
-class KvService::PhysicalReplier final : public api::Replier {
+class KvService::PhysicalReplier final : public api::ForwardingReplier {
  public:
   PhysicalReplier(KvService& service, std::unique_ptr<api::Replier> client)
-      : service_(service), client_(std::move(client)) {}
-  bool IsAwaited() const override { return client_->IsAwaited(); }
+      : ForwardingReplier(std::move(client)), service_(service) {}
   void Ok(std::span<const std::string_view> pieces, const api::Served& served) override {
     std::string response;
     for (const std::string_view piece : pieces) response += piece;
-    service_.erasing_.push_back({std::move(client_), std::move(response), served});
+    service_.erasing_.push_back({std::move(replier_), std::move(response), served});
     service_.core_.AwaitErased();
-  }
-  void Fail(const Status& status) override { client_->Fail(status); }
-  void FailNotProposed(const Status& status) override { client_->FailNotProposed(status); }
-  void Parts(std::uint64_t total, std::unique_ptr<api::PartSource> source) override {
-    client_->Parts(total, std::move(source));
   }
 
  private:
   KvService& service_;
-  std::unique_ptr<api::Replier> client_;
 };
 
 void KvService::Register(MethodTable& table) {
