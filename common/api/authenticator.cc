@@ -71,10 +71,12 @@ bool Authenticator::Screen(Principal& principal) {
 
 void Authenticator::ScreenLater(std::string_view token, const io::Origin& origin,
                                 std::function<bool()> awaited, Screened done) {
-  verifier_.Add(WithoutBearer(token), origin,
-                {std::move(awaited), [token, done = std::move(done)](bool valid) mutable {
-                   done(ScreenedPrincipal(token, valid));
-                 }});
+  verifier_.Add(
+      WithoutBearer(token), origin,
+      {std::move(awaited), [token, done = std::move(done)](std::optional<bool> valid) mutable {
+         if (!valid) return done(ToStatus(EtcdError::kRequestTooManyRequests));
+         done(ScreenedPrincipal(token, *valid));
+       }});
 }
 
 // This does not ask whether authentication is on: the view that serves the request may be newer.
@@ -83,14 +85,11 @@ bool Authenticator::ScreenRequest(const Request& request, std::unique_ptr<Replie
   Principal principal = request.principal;
   const bool known = Screen(principal);
   if (known && IsUnscreened(principal)) return false;
-  if (!known && !CanScreenLater(request.origin)) {
-    replier->FailNotProposed(ToStatus(EtcdError::kRequestTooManyRequests));
-    return true;
-  }
   const Replier* const waiting = replier.get();
   auto serve = [this, screened = request,
-                to = std::move(replier)](const Principal& caller) mutable {
-    screened.principal = caller;
+                to = std::move(replier)](const StatusOr<Principal>& caller) mutable {
+    if (!caller.ok()) return to->FailNotProposed(caller.status());
+    screened.principal = *caller;
     options_.node->Serve(screened, std::move(to));
   };
   if (known) {

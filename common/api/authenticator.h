@@ -61,9 +61,8 @@ class Authenticator {
   // token is replaced with one that every release refuses without a signature check.
   bool Screen(Principal& principal);
   // Calls `done` with the screened principal, unless `awaited` returns false by then. The token
-  // must live that long. Only while CanScreenLater.
-  using Screened = absl::AnyInvocable<void(const Principal&)>;
-  bool CanScreenLater(const io::Origin& origin) const { return verifier_.HasCapacity(origin); }
+  // must live that long. The error is "too many requests".
+  using Screened = absl::AnyInvocable<void(const StatusOr<Principal>&)>;
   void ScreenLater(std::string_view token, const io::Origin& origin, std::function<bool()> awaited,
                    Screened done);
 

@@ -30,27 +30,31 @@ Identity::Identity(Authenticator* authenticator, const rpc::Call& call)
 }
 
 void Identity::StartScreening() {
-  if (waiting_ != nullptr || !authenticator_->CanScreenLater(origin_)) return;
+  if (waiting_ != nullptr) return;
   waiting_ = std::make_shared<decltype(waiting_)::element_type>();
   authenticator_->ScreenLater(
       token_, origin_, [weak = std::weak_ptr<void>(waiting_)] { return !weak.expired(); },
-      [this](const Principal& principal) { OnScreened(principal); });
+      [this](const StatusOr<Principal>& principal) { OnScreened(principal); });
 }
 
 void Identity::AfterScreening(std::function<void(const Status&)> done) {
   StartScreening();
-  if (waiting_ != nullptr) return waiting_->push_back(std::move(done));
-  done(MakeStatus(StatusCode::kUnavailable,
-                  "coppice: too many tokens are waiting for a signature check; try again"));
+  waiting_->push_back(std::move(done));
 }
 
-void Identity::OnScreened(const Principal& principal) {
-  token_ = std::string(principal.token);
-  by_ = principal.by;
-  screened_ = true;
-  Pin();
+void Identity::OnScreened(const StatusOr<Principal>& principal) {
+  Status status;
+  if (principal.ok()) {
+    token_ = std::string(principal->token);
+    by_ = principal->by;
+    screened_ = true;
+    Pin();
+  } else {
+    status = MakeStatus(StatusCode::kUnavailable,
+                        "coppice: too many tokens are waiting for a signature check; try again");
+  }
   const auto waiting = std::move(waiting_);  // a callback may destroy this
-  for (const auto& done : *waiting) done(OkStatus());
+  for (const auto& done : *waiting) done(status);
 }
 
 void Identity::Pin() {

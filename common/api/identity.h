@@ -45,7 +45,7 @@ class Identity {
 
  private:
   void StartScreening();
-  void OnScreened(const Principal& principal);
+  void OnScreened(const StatusOr<Principal>& principal);
   void Pin();
 
   Authenticator* const authenticator_;

@@ -11,9 +11,7 @@ namespace {
 constexpr std::size_t kVerdictBytesMax = 16U << 20;  // of each cache, which is emptied when full
 constexpr std::size_t kVerdictOverhead = 64;
 constexpr std::size_t kJwtWaiterOverhead = 512;
-constexpr std::size_t kJwtQueueCrowdedBytes = 16U << 20;
-constexpr std::size_t kJwtQueueClientBytes = 64U << 10;  // of one client, once it is crowded
-constexpr std::size_t kJwtQueueBytesMax = 64U << 20;
+constexpr std::size_t kJwtQueueBytesMax = 32U << 20;
 constexpr std::size_t kChecksPerBatch = 8;
 constexpr int kJwtWaitersPerTurn = 500;
 
@@ -55,71 +53,60 @@ void JwtVerifier::Remember(std::string_view token, bool valid) {
   cache.tokens.insert(std::string(token));
 }
 
-bool JwtVerifier::HasCapacity(const io::Origin& client) const {
-  if (bytes_ < kJwtQueueCrowdedBytes) return true;
-  const auto own = client_bytes_.find({client.high, client.low, client.port});
-  return bytes_ < kJwtQueueBytesMax &&
-         (own == client_bytes_.end() || own->second < kJwtQueueClientBytes);
-}
-
 void JwtVerifier::Add(std::string_view token, const io::Origin& client, Waiter waiter) {
-  const auto [entry, is_new] = waiting_.try_emplace(std::string(token));
-  const Client key{client.high, client.low, client.port};
-  const std::size_t bytes = kJwtWaiterOverhead + (is_new ? 2 * token.size() : 0);
-  bytes_ += bytes;
-  client_bytes_[key] += bytes;
-  entry->second.push_back({std::move(waiter), key, bytes});
-  if (is_new) unstarted_.emplace(order_.Place(client, 1), token);
-  StartBatch();
+  Queued queued{std::move(waiter), tokens_.emplace(token, ++last_id_)};
+  queue_.Push(last_id_, {std::move(queued), io::FlowOf(client), kJwtWaiterOverhead + token.size()},
+              /*cost=*/1);
+  while (std::optional<Queued> evicted = queue_.Evict(kJwtQueueBytesMax)) {
+    tokens_.erase(evicted->token);
+    Finish(std::move(evicted->waiter), std::nullopt);
+  }
+  if (checking_.empty()) StartBatch();
 }
 
 void JwtVerifier::StartBatch() {
-  if (working_) return;
-  const auto batch = std::make_shared<std::vector<Check>>();
-  while (!unstarted_.empty() && batch->size() < kChecksPerBatch) {
-    auto next = unstarted_.extract(unstarted_.begin());
-    order_.Took(next.key());
-    Check check{std::move(next.mapped())};
-    const std::vector<Queued>& waiters = waiting_.at(check.token);
-    if (std::any_of(waiters.begin(), waiters.end(),
-                    [](const Queued& queued) { return queued.waiter.awaited(); })) {
-      batch->push_back(std::move(check));
+  const auto verdicts = std::make_shared<std::map<std::string, bool>>();
+  while (!queue_.empty() && checking_.size() < kChecksPerBatch) {
+    Queued next = queue_.Pop();
+    std::string token = std::move(tokens_.extract(next.token).key());
+    if (next.waiter.awaited()) {
+      verdicts->emplace(token, false);
+      checking_.emplace_back(std::move(next.waiter), std::move(token));
     } else {
-      Finish(check);
+      Finish(std::move(next.waiter), std::nullopt);
     }
   }
-  if (batch->empty()) return;
-  working_ = true;
+  if (checking_.empty()) return;
   offload_(
-      [batch, keys = keys_] {
-        for (Check& check : *batch) check.valid = AnyKeyVerifies(keys, check.token);
+      [verdicts, keys = keys_] {
+        for (auto& [token, valid] : *verdicts) valid = AnyKeyVerifies(keys, token);
       },
-      [this, batch] {
-        working_ = false;
-        for (const Check& check : *batch) {
-          Remember(check.token, check.valid);
-          Finish(check);
-        }
-        StartBatch();
-      });
+      [this, verdicts] { FinishBatch(*verdicts); });
 }
 
-void JwtVerifier::Finish(const Check& check) {
-  const auto entry = waiting_.extract(check.token);
-  for (Queued& queued : entry.mapped()) {
-    queued.valid = check.valid;
-    finished_.push_back(std::move(queued));
+void JwtVerifier::FinishBatch(const std::map<std::string, bool>& verdicts) {
+  for (auto& [waiter, token] : std::exchange(checking_, {})) {
+    Finish(std::move(waiter), verdicts.at(token));
   }
+  for (const auto& [token, valid] : verdicts) {
+    Remember(token, valid);
+    for (auto [at, end] = tokens_.equal_range(token); at != end; at = tokens_.erase(at)) {
+      Finish(queue_.Take(at->second).waiter, valid);
+    }
+  }
+  StartBatch();
+}
+
+void JwtVerifier::Finish(Waiter waiter, std::optional<bool> valid) {
+  finished_.emplace_back(std::move(waiter), valid);
   if (timer_ == 0) timer_ = loop_.RunAt(loop_.now(), [this] { ReleaseSome(); });
 }
 
 void JwtVerifier::ReleaseSome() {
   for (int i = 0; i < kJwtWaitersPerTurn && !finished_.empty(); ++i) {
-    Queued queued = std::move(finished_.front());
+    auto [waiter, valid] = std::move(finished_.front());
     finished_.pop_front();
-    bytes_ -= queued.bytes;
-    if ((client_bytes_[queued.client] -= queued.bytes) == 0) client_bytes_.erase(queued.client);
-    if (queued.waiter.awaited()) queued.waiter.done(queued.valid);
+    if (waiter.awaited()) waiter.done(valid);
   }
   timer_ = finished_.empty() ? 0 : loop_.RunAt(loop_.now() + 1, [this] { ReleaseSome(); });
 }

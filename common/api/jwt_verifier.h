@@ -9,16 +9,14 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <tuple>
 #include <utility>
 #include <vector>
 
-#include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/functional/any_invocable.h"
 #include "common/auth/settings.h"
 #include "common/io/activity.h"
-#include "common/io/fair_order.h"
+#include "common/io/fair_queue.h"
 #include "common/io/loop.h"
 
 namespace coppice::api {
@@ -31,8 +29,9 @@ class JwtVerifier {
   // Runs `work` on a worker thread and then `done` on the loop, unless it was destroyed meanwhile.
   using Offload = std::function<void(std::function<void()> work, std::function<void()> done)>;
   struct Waiter {
-    std::function<bool()> awaited;              // false: the waiter may be dropped
-    absl::AnyInvocable<void(bool valid)> done;  // never called from within Add
+    std::function<bool()> awaited;  // false: the waiter may be dropped
+    // Gets nothing if a full queue has evicted the waiter. Never called from within Add.
+    absl::AnyInvocable<void(std::optional<bool> valid)> done;
   };
 
   // Without `offload`, Find checks every signature itself.
@@ -44,21 +43,13 @@ class JwtVerifier {
   bool has_keys() const { return !keys_.empty(); }
   // Returns whether the token has a valid signature, or nothing if that takes an Add.
   std::optional<bool> Find(std::string_view token);
-  // While the queue is long, only clients that have little in it may add more.
-  bool HasCapacity(const io::Origin& client) const;
   void Add(std::string_view token, const io::Origin& client, Waiter waiter);
 
  private:
-  using Client = std::tuple<std::uint64_t, std::uint64_t, std::uint16_t>;
+  using Tokens = std::multimap<std::string, std::uint64_t>;
   struct Queued {
     Waiter waiter;
-    Client client;
-    std::size_t bytes = 0;
-    bool valid = false;
-  };
-  struct Check {
-    std::string token;
-    bool valid = false;
+    Tokens::iterator token;
   };
   struct Cache {
     absl::flat_hash_set<std::string> tokens;
@@ -67,7 +58,8 @@ class JwtVerifier {
 
   void Remember(std::string_view token, bool valid);
   void StartBatch();
-  void Finish(const Check& check);
+  void Finish(Waiter waiter, std::optional<bool> valid);
+  void FinishBatch(const std::map<std::string, bool>& verdicts);
   void ReleaseSome();
 
   io::Loop& loop_;
@@ -75,14 +67,12 @@ class JwtVerifier {
   const Offload offload_;
   Cache valid_;
   Cache invalid_;  // separate, so that forged tokens evict no valid ones
-  absl::flat_hash_map<std::string, std::vector<Queued>> waiting_;  // by token
-  io::FairOrder order_;
-  std::multimap<std::int64_t, std::string> unstarted_;  // tokens, by their place in order_
-  bool working_ = false;
-  std::deque<Queued> finished_;
+  io::FairQueue<Queued> queue_;
+  std::uint64_t last_id_ = 0;
+  Tokens tokens_;                                         // of queue_, with the IDs
+  std::vector<std::pair<Waiter, std::string>> checking_;  // with their tokens
+  std::deque<std::pair<Waiter, std::optional<bool>>> finished_;
   io::Loop::TimerId timer_ = 0;
-  std::size_t bytes_ = 0;  // of all in waiting_ and finished_
-  std::map<Client, std::size_t> client_bytes_;
 };
 
 }  // namespace coppice::api

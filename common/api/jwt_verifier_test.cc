@@ -27,7 +27,10 @@ class JwtVerifierTest : public testing::Test {
  protected:
   void Add(const std::string& token, std::uint16_t client, bool awaited = true) {
     verifier.Add(token, {0, 1, client},
-                 {[awaited] { return awaited; }, [this](bool ok) { ++(ok ? valid : invalid); }});
+                 {[awaited] { return awaited; },
+                  [this](std::optional<bool> ok) {
+                    ++(!ok ? evicted : *ok ? valid : invalid);
+                  }});
   }
   void RunWorker() {
     while (!batches.empty()) {
@@ -46,6 +49,7 @@ class JwtVerifierTest : public testing::Test {
                        }};
   int valid = 0;
   int invalid = 0;
+  int evicted = 0;
 };
 
 TEST_F(JwtVerifierTest, ChecksEachTokenOnceAndOnlyOnTheWorker) {
@@ -64,18 +68,16 @@ TEST_F(JwtVerifierTest, ChecksEachTokenOnceAndOnlyOnTheWorker) {
 }
 
 TEST_F(JwtVerifierTest, AFloodNeitherDelaysNorDisplacesAnotherClient) {
-  int flood = 0;
-  for (; flood < 100'000 && verifier.HasCapacity({0, 1, 1}); ++flood) {
-    Add(std::string(4000, 'x') + std::to_string(flood), 1);
-  }
-  EXPECT_LT(flood, 100'000);
-  ASSERT_TRUE(verifier.HasCapacity({0, 1, 2}));
+  constexpr int kFlood = 8000;
+  for (int i = 0; i < kFlood; ++i) Add(std::to_string(i) + std::string(4000, 'x'), 1);
   Add("good", 2);
   RunWorker();
-  EXPECT_LT(std::find(key->asked.begin(), key->asked.end(), "good") - key->asked.begin(), 4);
-  for (int i = 0; i < 10; ++i) driven.Turn(kMillisecond);
-  EXPECT_EQ(invalid, flood);
-  EXPECT_TRUE(verifier.HasCapacity({0, 1, 1}));
+  EXPECT_LT(std::find(key->asked.begin(), key->asked.end(), "good") - key->asked.begin(), 9)
+      << "in the next batch";
+  for (int i = 0; i < 20; ++i) driven.Turn(kMillisecond);
+  EXPECT_EQ(valid, 1);
+  EXPECT_GT(evicted, 0);
+  EXPECT_EQ(invalid + evicted, kFlood);
 }
 
 TEST_F(JwtVerifierTest, AnAbandonedTokenIsNeitherCheckedNorTakenForInvalid) {

@@ -7,6 +7,7 @@ coppice_library(io
     cgroup.cc
     cpus.cc
     fair_order.cc
+    fair_queue.cc
     hang_detector.cc
     hang_finder.cc
     listen.cc
@@ -45,6 +46,7 @@ coppice_test(io_test
   SOURCES
     cgroup_test.cc
     fair_order_test.cc
+    fair_queue_test.cc
     hang_finder_test.cc
     listen_test.cc
     loop_test.cc

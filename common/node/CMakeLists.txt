@@ -21,7 +21,6 @@ coppice_library(node
     core/tail_server.cc
     read_lease/board.cc
     read_lease/held_writes.cc
-    read_lease/queue_shares.cc
     read_lease/read_leases.cc
     requests/detour.cc
     requests/etcd_relay.cc
@@ -80,7 +79,6 @@ coppice_test(node_test
     requests/pending_writes_test.cc
     requests/read_grant_test.cc
     requests/reads_test.cc
-    requests/side_work_test.cc
     services/backup_service_test.cc
     services/maintenance_service_test.cc
     services/watch_service_test.cc

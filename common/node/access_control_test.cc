@@ -196,7 +196,7 @@ TEST(PasswordWork, AFloodFromOneClientLeavesRoomAndATurnForAnother) {
              {nullptr, [] {}, [](std::unique_ptr<api::Replier> to) { to->Ok({}, {}); }});
     return client;
   };
-  for (int i = 0; i < 1000; ++i) add(1);
+  for (std::size_t i = 0; i < PasswordWork::kWaitingMax + 2; ++i) add(1);
   EXPECT_EQ(clients.back().status.code(), StatusCode::kResourceExhausted);
   const Client& other = add(2);
   for (int i = 0; i < 3; ++i) host.Work();

@@ -15,10 +15,10 @@ add_library(ui_files STATIC "${CMAKE_CURRENT_BINARY_DIR}/files.cc")
 target_link_libraries(ui_files PRIVATE coppice_flags)
 
 coppice_library(ui
-  SOURCES call_queue.cc event_log.cc figures.cc gatherer.cc login.cc page_server.cc report.cc responder.cc sampler.cc top.cc
+  SOURCES event_log.cc figures.cc gatherer.cc login.cc page_server.cc report.cc responder.cc sampler.cc top.cc
           stop_notice.cc
   DEPS ui_files links api_gateway api load rpc replica io base nlohmann_json::nlohmann_json)
 
 coppice_test(ui_test
-  SOURCES call_queue_test.cc event_log_test.cc figures_test.cc gatherer_test.cc report_test.cc
+  SOURCES event_log_test.cc figures_test.cc gatherer_test.cc report_test.cc
   DEPS ui)

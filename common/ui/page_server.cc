@@ -15,7 +15,7 @@
 #include "common/api/authenticator.h"
 #include "common/api/errors.h"
 #include "common/api/http/gateway.h"
-#include "common/ui/call_queue.h"
+#include "common/io/fair_queue.h"
 #include "common/ui/files.h"
 #include "common/ui/login.h"
 
@@ -97,7 +97,7 @@ class PageTranscoder final : public rpc::Transcoder {
 };
 
 // RemoteMethod is a unary method whose work is done on another loop. A call counts against the
-// limit until that work ends, even if its client has left. Further calls wait in a CallQueue.
+// limit until that work ends, even if its client has left. Further calls wait in a FairQueue.
 class RemoteMethod final : public rpc::CallHandler {
  public:
   using Work = std::function<void(const Question& question, Answer answer)>;
@@ -112,7 +112,8 @@ class RemoteMethod final : public rpc::CallHandler {
                       call.listener()};
     const std::string user = question.credentials.ok() ? question.credentials->name : "";
     call.context = &calls_.emplace(id, Entry{id, &call, std::move(question)}).first->second;
-    if (const auto refused = queue_.Add({id, call.origin(), user})) {
+    queue_.Push(id, {id, CallerFlow(call.origin(), user), 1});
+    if (const auto refused = queue_.Evict(kWaitingCallsMax)) {
       Finish(*refused,
              MakeStatus(StatusCode::kResourceExhausted,
                         "too many requests for the status page; try again"),
@@ -123,7 +124,7 @@ class RemoteMethod final : public rpc::CallHandler {
   void OnDone(rpc::Call& call) override {
     if (call.context == nullptr) return;
     const std::uint64_t id = static_cast<Entry*>(call.context)->id;
-    queue_.Remove(id);
+    if (queue_.entries().contains(id)) queue_.Take(id);
     calls_.erase(id);
   }
 
@@ -134,13 +135,21 @@ class RemoteMethod final : public rpc::CallHandler {
     Question question;
   };
 
+  // Calls from one address count together if they share a connection or name the same user.
+  io::Flow CallerFlow(const io::Origin& origin, const std::string& user) const {
+    const io::Flow client = io::FlowOf(origin);
+    for (const auto& [id, queued] : queue_.entries()) {
+      if (queued.flow[0] == client[0] && queued.flow[2] == client[1]) return queued.flow;
+    }
+    return {client[0], std::hash<std::string>()(user), client[1]};
+  }
+
   void StartWork() {
-    if (working_ == calls_max_) return;
-    const std::optional<std::uint64_t> next = queue_.Take();
-    if (!next) return;
+    if (working_ == calls_max_ || queue_.empty()) return;
+    const std::uint64_t next = queue_.Pop();
     ++working_;
-    Answer answer = [this, &loop = loop_, alive = alive_, id = *next](const Status& status,
-                                                                      const Body& body) {
+    Answer answer = [this, &loop = loop_, alive = alive_, id = next](const Status& status,
+                                                                     const Body& body) {
       loop.Post([this, alive, id, status, body] {
         if (!*alive) return;
         --working_;
@@ -148,7 +157,7 @@ class RemoteMethod final : public rpc::CallHandler {
         StartWork();
       });
     };
-    work_loop_.Post([this, alive = alive_, question = std::move(calls_.at(*next).question),
+    work_loop_.Post([this, alive = alive_, question = std::move(calls_.at(next).question),
                      answer = std::move(answer)] {
       if (*alive) work_(question, answer);
     });
@@ -171,7 +180,7 @@ class RemoteMethod final : public rpc::CallHandler {
   const std::size_t calls_max_;
   const Work work_;
   std::map<std::uint64_t, Entry> calls_;
-  CallQueue queue_{kWaitingCallsMax};
+  io::FairQueue<std::uint64_t> queue_;
   std::size_t working_ = 0;
   std::uint64_t last_id_ = 0;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
@@ -228,14 +237,12 @@ class PageServer::Impl {
         authenticator.Screen(principal)) {
       return ServeScreened(question, principal, std::move(answer));
     }
-    if (!authenticator.CanScreenLater(question.origin)) {
-      return answer(api::ToStatus(api::EtcdError::kRequestTooManyRequests), nullptr);
-    }
     const auto kept = std::make_shared<const Question>(question);
     authenticator.ScreenLater(
         kept->token, kept->origin, [] { return true; },
-        [this, kept, answer = std::move(answer)](const api::Principal& screened) {
-          ServeScreened(*kept, screened, answer);
+        [this, kept, answer = std::move(answer)](const StatusOr<api::Principal>& screened) {
+          if (!screened.ok()) return answer(screened.status(), nullptr);
+          ServeScreened(*kept, *screened, answer);
         });
   }
 

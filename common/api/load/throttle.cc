@@ -94,14 +94,12 @@ void Throttle::Identify(Request request, std::unique_ptr<Replier> replier) {
   if (users == nullptr || users->Screen(request.principal)) {
     return Admit(request, std::move(replier));
   }
-  if (!users->CanScreenLater(request.origin)) {
-    return replier->FailNotProposed(ToStatus(EtcdError::kRequestTooManyRequests));
-  }
   const auto awaited = [waiting = replier.get()] { return waiting->IsAwaited(); };
   users->ScreenLater(request.principal.token, request.origin, awaited,
                      [weak = std::weak_ptr(self_), request,
-                      to = std::move(replier)](const Principal& screened) mutable {
-                       request.principal = screened;
+                      to = std::move(replier)](const StatusOr<Principal>& screened) mutable {
+                       if (!screened.ok()) return to->FailNotProposed(screened.status());
+                       request.principal = *screened;
                        if (const auto self = weak.lock()) (*self)->Admit(request, std::move(to));
                      });
 }

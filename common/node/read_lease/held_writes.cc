@@ -45,12 +45,12 @@ replica::Footprint HeldWrites::Filter(Time now, Gate gate, const Classify& class
 }
 
 void HeldWrites::Release(Step& step) {
-  for (auto next = writes_.begin(); next != writes_.end();) {
+  for (auto next = writes_.entries().begin(); next != writes_.entries().end();) {
     if (TurnIsOver() || released_bytes_ >= kReleasedBytes) return;
-    const auto at = next++;
-    const bool blocked = (at->second.touches & ~step.gate.writable) != 0;
-    if (blocked && at->second.generation == step.gate.generation) continue;
-    Write write = Take(at);
+    const Write& held = (next++)->second.item;
+    const bool blocked = (held.touches & ~step.gate.writable) != 0;
+    if (blocked && held.generation == step.gate.generation) continue;
+    Write write = Forget(writes_.Take(held.number));
     ++turn_.writes;
     if (step.now >= write.intent.deadline) continue;
     turn_.bytes += write.intent.payload.size();
@@ -82,25 +82,23 @@ void HeldWrites::Admit(Write write, Step& step) {
   write.number = ++last_number_;
   if (write.loop != kOwnCommand) notices_[write.loop].push_back(write.intent.token);
   Hold(std::move(write));
-  while (shares_.total() > kBytesMax) {
-    Give(Take(writes_.find(shares_.Heaviest().back())), Log::Input::Refusal::kBusy, step.input);
+  while (std::optional<Write> evicted = writes_.Evict(kBytesMax)) {
+    Give(Forget(*std::move(evicted)), Log::Input::Refusal::kBusy, step.input);
   }
 }
 
 void HeldWrites::Hold(Write write) {
   const std::uint64_t number = write.number;
-  shares_.Add(write.Path(), write.Weight());
+  const io::Flow flow{write.intent.user, write.touches, write.intent.client};
+  const std::size_t weight = write.Weight();
   replica::ForEachSlot(write.touches, [this](std::size_t slot) { ++waiting_[slot]; });
   awaited_ |= write.touches;
   if (write.loop != kOwnCommand) numbers_[{write.loop, write.intent.token}] = number;
-  writes_.emplace(number, std::move(write));
+  writes_.Push(number, {std::move(write), flow, weight});
 }
 
-HeldWrites::Write HeldWrites::Take(Writes::iterator at) {
-  Write write = std::move(at->second);
-  writes_.erase(at);
+HeldWrites::Write HeldWrites::Forget(Write write) {
   numbers_.erase({write.loop, write.intent.token});
-  shares_.Remove(write.Path(), write.Weight());
   replica::ForEachSlot(write.touches, [this](std::size_t slot) {
     if (--waiting_[slot] == 0) awaited_ &= ~replica::SlotBit(slot);
   });
@@ -130,19 +128,13 @@ void HeldWrites::Progress(Index last, Index applied) {
 void HeldWrites::Refuse(Log::Input& input) {
   for (Log::Input::Writes& writes : input.writes) writes.refusal = Log::Input::Refusal::kNotLeader;
   input.commands.clear();
-  for (auto& [number, write] : std::exchange(writes_, {})) {
-    Give(std::move(write), Log::Input::Refusal::kNotLeader, input);
-  }
-  numbers_.clear();
-  shares_ = {};
-  waiting_ = {};
-  awaited_ = 0;
+  while (!writes_.empty()) Give(Forget(writes_.Pop()), Log::Input::Refusal::kNotLeader, input);
 }
 
 void HeldWrites::Withdraw(int loop, std::span<const std::uint64_t> tokens) {
   for (const std::uint64_t token : tokens) {
     const auto found = numbers_.find({loop, token});
-    if (found != numbers_.end()) Take(writes_.find(found->second));
+    if (found != numbers_.end()) Forget(writes_.Take(found->second));
   }
 }
 

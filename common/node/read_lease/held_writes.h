@@ -13,9 +13,9 @@
 #include "common/base/ids.h"
 #include "common/base/metrics.h"
 #include "common/base/time.h"
+#include "common/io/fair_queue.h"
 #include "common/node/core/log.h"
 #include "common/node/ports.h"
-#include "common/node/read_lease/queue_shares.h"
 #include "common/replica/read_lease/footprint.h"
 
 namespace coppice::node {
@@ -78,9 +78,7 @@ class HeldWrites {
 
     // Small writes are rounded up, so that one limit bounds both their count and their bytes.
     std::size_t Weight() const;
-    QueueShares::Path Path() const { return {intent.user, touches, intent.client, number}; }
   };
-  using Writes = std::map<std::uint64_t, Write>;  // by number
   struct Step;
   struct Slice {
     std::size_t writes = 0;
@@ -92,13 +90,12 @@ class HeldWrites {
   static bool MayPass(Write& write, Step& step);
   void Admit(Write write, Step& step);
   void Hold(Write write);
-  Write Take(Writes::iterator at);
+  Write Forget(Write write);  // that has left `writes_`
   static void Give(Write write, Log::Input::Refusal refusal, Log::Input& input);
 
-  Writes writes_;
+  io::FairQueue<Write> writes_;
   std::map<std::pair<int, std::uint64_t>, std::uint64_t> numbers_;  // by loop and token
   std::uint64_t last_number_ = 0;
-  QueueShares shares_;
   std::array<std::size_t, replica::kLeasedPrefixesMax> waiting_{};  // writes, by slot
   replica::PrefixSet awaited_ = 0;                                  // the slots that have any
   std::map<int, std::vector<std::uint64_t>> notices_;               // tokens, by loop

@@ -8,27 +8,13 @@ namespace coppice::node {
 namespace {
 
 constexpr std::int64_t kPasswordSteps = 100'000;  // so long that SideWork runs one at a time
-constexpr std::size_t kHashesOfClientMax = 256;
-constexpr std::size_t kCrowdedHashes = 2048;  // from here on a client may have one
-constexpr std::size_t kHashesMax = 16384;
 
 }  // namespace
 
 class PasswordWork::Job final : public SideJob {
  public:
-  Job(std::shared_ptr<Waiting> waiting, Client client, std::unique_ptr<api::Replier> replier,
-      Steps steps)
-      : waiting_(std::move(waiting)),
-        client_(std::move(client)),
-        replier_(std::move(replier)),
-        steps_(std::move(steps)) {
-    ++(*waiting_)[client_];
-  }
-  ~Job() override {
-    if (--(*waiting_)[client_] == 0) waiting_->erase(client_);
-  }
-  Job(const Job&) = delete;
-  Job& operator=(const Job&) = delete;
+  Job(std::unique_ptr<api::Replier> replier, Steps steps)
+      : replier_(std::move(replier)), steps_(std::move(steps)) {}
 
   bool IsAwaited() const override { return replier_->IsAwaited(); }
   void Begin() override {
@@ -36,10 +22,9 @@ class PasswordWork::Job final : public SideJob {
   }
   void Work() override { steps_.work(); }
   void Done() override { steps_.done(std::move(replier_)); }
+  void Refuse() override { replier_->Fail(api::ToStatus(api::EtcdError::kRequestTooManyRequests)); }
 
  private:
-  const std::shared_ptr<Waiting> waiting_;
-  const Client client_;
   std::unique_ptr<api::Replier> replier_;
   const Steps steps_;
 };
@@ -47,19 +32,12 @@ class PasswordWork::Job final : public SideJob {
 PasswordWork::PasswordWork(io::Loop& loop, process::Host* host) {
   if (host == nullptr) return;
   side_ = std::make_unique<SideWork>(
-      loop, host->MakeWorker(loop, "passwords", process::Host::Urgency::kOneWaits));
+      loop, host->MakeWorker(loop, "passwords", process::Host::Urgency::kOneWaits), kWaitingMax);
 }
 
 void PasswordWork::Add(const io::Origin& client, std::unique_ptr<api::Replier> replier,
                        Steps steps) {
-  const Client key{client.high, client.low, client.port};
-  const auto found = waiting_->find(key);
-  const std::size_t own = found == waiting_->end() ? 0 : found->second;
-  if (side_->jobs() >= (own == 0 ? kHashesMax : kCrowdedHashes) || own >= kHashesOfClientMax) {
-    return replier->Fail(api::ToStatus(api::EtcdError::kRequestTooManyRequests));
-  }
-  side_->Add(std::make_unique<Job>(waiting_, key, std::move(replier), std::move(steps)), client,
-             kPasswordSteps);
+  side_->Add(std::make_unique<Job>(std::move(replier), std::move(steps)), client, kPasswordSteps);
 }
 
 }  // namespace coppice::node

@@ -1,11 +1,8 @@
 #pragma once
 
 #include <cstddef>
-#include <cstdint>
 #include <functional>
-#include <map>
 #include <memory>
-#include <tuple>
 
 #include "common/api/node.h"
 #include "common/io/loop.h"
@@ -14,11 +11,12 @@
 
 namespace coppice::node {
 
-// PasswordWork hashes passwords on a low-priority worker thread. Clients take turns, and when the
-// queue is long only those that already wait in it are refused, so one client's flood of logins
-// does not shut out the others. Thread: its I/O loop's.
+// PasswordWork hashes passwords on a low-priority worker thread. Clients share its queue fairly.
+// Thread: its I/O loop's.
 class PasswordWork {
  public:
+  static constexpr std::size_t kWaitingMax = 16384;
+
   struct Steps {
     std::function<void()> begin;  // on the loop, right before `work`
     std::function<void()> work;   // on the worker thread
@@ -28,17 +26,13 @@ class PasswordWork {
   // `host` is null in a test that hashes nothing.
   PasswordWork(io::Loop& loop, process::Host* host);
 
-  // Fails the request if the queue is full. Drops it if its client goes away.
+  // A full queue fails a request of its heaviest client. One whose client leaves is dropped.
   void Add(const io::Origin& client, std::unique_ptr<api::Replier> replier, Steps steps);
   bool idle() const { return side_ == nullptr || side_->idle(); }
 
  private:
   class Job;
-  using Client = std::tuple<std::uint64_t, std::uint64_t, std::uint16_t>;
-  using Waiting = std::map<Client, std::size_t>;
 
-  // A job may end after this object.
-  const std::shared_ptr<Waiting> waiting_ = std::make_shared<Waiting>();
   std::unique_ptr<SideWork> side_;
 };
 

@@ -12,24 +12,9 @@ constexpr Micros kWatchInterval = 10 * kMillisecond;
 
 }  // namespace
 
-void SideTurns::Add(std::unique_ptr<SideJob> job, const io::Origin& client, std::int64_t steps) {
-  steps = std::max<std::int64_t>(steps, 1);
-  waiting_.emplace(std::pair(order_.Place(client, steps), ++count_),
-                   Waiting{steps, std::move(job)});
-}
-
-std::unique_ptr<SideJob> SideTurns::Take(std::int64_t& steps) {
-  if (waiting_.empty()) return nullptr;
-  const auto first = waiting_.begin();
-  order_.Took(first->first.first);
-  steps = first->second.steps;
-  std::unique_ptr<SideJob> job = std::move(first->second.job);
-  waiting_.erase(first);
-  return job;
-}
-
-SideWork::SideWork(io::Loop& loop, std::unique_ptr<process::Host::Worker> worker)
-    : loop_(loop), worker_(std::move(worker)) {}
+SideWork::SideWork(io::Loop& loop, std::unique_ptr<process::Host::Worker> worker,
+                   std::size_t waiting_max)
+    : loop_(loop), worker_(std::move(worker)), waiting_max_(waiting_max) {}
 
 SideWork::~SideWork() {
   if (timer_ != 0) loop_.Cancel(timer_);
@@ -40,16 +25,17 @@ SideWork::~SideWork() {
 }
 
 void SideWork::Add(std::unique_ptr<SideJob> job, const io::Origin& client, std::int64_t steps) {
-  turns_.Add(std::move(job), client, steps);
+  steps = std::max<std::int64_t>(steps, 1);
+  const std::size_t weight = waiting_max_ == SIZE_MAX ? 0 : 1;
+  turns_.Push(++last_id_, {{std::move(job), steps}, io::FlowOf(client), weight}, steps);
+  if (const auto evicted = turns_.Evict(waiting_max_)) evicted->first->Refuse();
   if (!working_) Next();
 }
 
 void SideWork::Next() {
   std::int64_t together = 0;
-  while (together < kStepsTogether && jobs_->size() < kJobsTogether) {
-    std::int64_t steps = 0;
-    std::unique_ptr<SideJob> job = turns_.Take(steps);
-    if (job == nullptr) break;
+  while (!turns_.empty() && together < kStepsTogether && jobs_->size() < kJobsTogether) {
+    auto [job, steps] = turns_.Pop();
     if (!job->IsAwaited()) continue;
     job->Begin();
     jobs_->push_back(std::move(job));

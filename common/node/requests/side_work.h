@@ -2,13 +2,12 @@
 
 #include <compare>
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <utility>
 #include <vector>
 
 #include "common/io/activity.h"
-#include "common/io/fair_order.h"
+#include "common/io/fair_queue.h"
 #include "common/io/loop.h"
 #include "common/process/host.h"
 
@@ -24,41 +23,21 @@ class SideJob {
   virtual void Work() = 0;
   virtual void Cancel() {}  // during Work: it is to end soon
   virtual void Done() = 0;
+  virtual void Refuse() {}  // instead of all these: a full queue has evicted it
 };
 
-// SideTurns decides whose job is next. Each client gets the same share of the work, and of jobs
-// that came together the shorter one is first (io::FairOrder).
-// So neither many long jobs of one client nor one giant job holds up the others' for all of its
-// time. Pure.
-class SideTurns {
- public:
-  // `steps` is what the job is expected to take, one at least.
-  void Add(std::unique_ptr<SideJob> job, const io::Origin& client, std::int64_t steps);
-  // Null if none waits.
-  std::unique_ptr<SideJob> Take(std::int64_t& steps);
-  bool empty() const { return waiting_.empty(); }
-  std::size_t size() const { return waiting_.size(); }
-
- private:
-  struct Waiting {
-    std::int64_t steps = 0;
-    std::unique_ptr<SideJob> job;
-  };
-
-  io::FairOrder order_;
-  std::uint64_t count_ = 0;                                            // orders equals
-  std::map<std::pair<std::int64_t, std::uint64_t>, Waiting> waiting_;  // by their places
-};
-
-// SideWork does the jobs of an event loop beside it, one or a few small ones at a time.
+// SideWork does the jobs of an event loop beside it, one or a few small ones at a time. Each client
+// gets the same share of the work, and of jobs that came together the shorter one is first.
 // Thread: the loop's.
 class SideWork {
  public:
-  SideWork(io::Loop& loop, std::unique_ptr<process::Host::Worker> worker);
+  SideWork(io::Loop& loop, std::unique_ptr<process::Host::Worker> worker,
+           std::size_t waiting_max = SIZE_MAX);
   ~SideWork();  // cancels and drops what there is
   SideWork(const SideWork&) = delete;
   SideWork& operator=(const SideWork&) = delete;
 
+  // `steps` is what the job is expected to take.
   void Add(std::unique_ptr<SideJob> job, const io::Origin& client, std::int64_t steps);
   bool idle() const { return turns_.empty() && !working_; }
   std::size_t jobs() const { return turns_.size() + jobs_->size(); }
@@ -72,7 +51,9 @@ class SideWork {
 
   io::Loop& loop_;
   std::unique_ptr<process::Host::Worker> worker_;
-  SideTurns turns_;
+  const std::size_t waiting_max_;
+  io::FairQueue<std::pair<std::unique_ptr<SideJob>, std::int64_t>> turns_;  // with their steps
+  std::uint64_t last_id_ = 0;
   const std::shared_ptr<Jobs> jobs_ = std::make_shared<Jobs>();  // being done
   bool working_ = false;
   io::Loop::TimerId timer_ = 0;

@@ -16,7 +16,7 @@ namespace {
 constexpr int kBackupsMax = 2;
 constexpr std::size_t kPartBytes = 512U << 10;
 constexpr Micros kUnreadMax = 60 * kSecond;  // a piece that is ready
-constexpr std::int64_t kSteps = 100'000;     // as SideTurns orders work: after what is shorter
+constexpr std::int64_t kSteps = 100'000;     // as SideWork orders work: after what is shorter
 
 Status TooManyBackups() {
   return MakeStatus(StatusCode::kResourceExhausted,

@@ -11,7 +11,7 @@
 namespace coppice::node {
 namespace {
 
-constexpr std::int64_t kHashSteps = 100'000;  // as SideTurns orders work: all of them take as long
+constexpr std::int64_t kHashSteps = 100'000;  // as SideWork orders work: all of them take as long
 
 // As etcd's of a store that was never compacted.
 constexpr Revision kNeverCompacted = -1;

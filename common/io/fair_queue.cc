@@ -1,12 +1,21 @@
-#include "common/node/read_lease/queue_shares.h"
+#include "common/io/fair_queue.h"
 
 #include <iterator>
 
 #include "common/base/check.h"
+#include "common/base/rng.h"
 
-namespace coppice::node {
+namespace coppice::io {
 
-void QueueShares::Change(const Path& path, std::size_t removed, std::size_t added) {
+Flow FlowOf(const Origin& client) {
+  if (client.port == 0) return {client.low, client.high};  // a forwarding node, and its client
+  return {Mix64(client.high) + client.low, client.port};
+}
+
+void FlowWeights::Change(const Flow& flow, std::uint64_t id, std::size_t removed,
+                         std::size_t added) {
+  if (removed == added) return;
+  const Path path{flow[0], flow[1], flow[2], id};
   total_ = total_ - removed + added;
   Path branch{};
   for (std::size_t depth = 0; depth < kLevels; ++depth) {
@@ -25,14 +34,14 @@ void QueueShares::Change(const Path& path, std::size_t removed, std::size_t adde
   }
 }
 
-QueueShares::Path QueueShares::Heaviest() const {
+std::uint64_t FlowWeights::Heaviest() const {
   COPPICE_CHECK(total_ > 0);
   Path path{};
   for (std::size_t depth = 0; depth < kLevels; ++depth) {
     const auto end = levels_[depth].ranked.upper_bound({path, SIZE_MAX, UINT64_MAX});
     path[depth] = std::get<2>(*std::prev(end));
   }
-  return path;
+  return path.back();
 }
 
-}  // namespace coppice::node
+}  // namespace coppice::io
