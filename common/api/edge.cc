@@ -48,7 +48,6 @@ class Edge::Unary final : public rpc::CallHandler {
   void Expire(Time now);
 
  private:
-  bool NeedsWindow(const Request& request) const;
   void ArmTimer();
 
   Edge& edge_;
@@ -139,8 +138,7 @@ Edge::Edge(Node& node, io::Loop& loop, EdgeOptions options)
     : node_(node),
       loop_(loop),
       options_(std::move(options)),
-      leader_(loop, options_.election_timeout),
-      large_writes_(node, loop) {
+      leader_(loop, options_.election_timeout) {
   if (options_.tracer != nullptr) sampler_.emplace(options_.tracer->NewSampler());
 }
 
@@ -228,15 +226,7 @@ void Edge::Unary::OnMessage(rpc::Call& call, std::string_view message) {
       pending = TraceRequest(*options.tracer, *parent, request, std::move(pending));
     }
   }
-  if (NeedsWindow(request)) return edge_.large_writes_.Serve(request, std::move(pending));
   edge_.node_.Serve(request, std::move(pending));
-}
-
-bool Edge::Unary::NeedsWindow(const Request& request) const {
-  if (request.bytes.size() <= WriteWindow::kSmallBytes || !info_.writes) return false;
-  // The node refuses this one; it must not queue behind writes that wait for a leader.
-  if (request.consistency.require_leader && !edge_.leader_.has_leader()) return false;
-  return !OnlyReads(request.method, request.bytes);
 }
 
 // A slice of them, as other methods have theirs: the timer, whose time is then past, comes again in

@@ -10,7 +10,6 @@
 #include "common/api/methods.h"
 #include "common/api/node.h"
 #include "common/api/stream_handler.h"
-#include "common/api/write_window.h"
 #include "common/base/consistency.h"
 #include "common/io/loop.h"
 #include "common/rpc/server.h"
@@ -71,7 +70,6 @@ class Edge {
   LeaderMonitor leader_;
   std::vector<std::unique_ptr<Unary>> requests_;
   std::vector<std::unique_ptr<rpc::CallHandler>> others_;
-  WriteWindow large_writes_;
   std::optional<trace::Sampler> sampler_;  // while tracing is on
 };
 

@@ -17,8 +17,9 @@ EdgeOptions WithObserver(EdgeOptions options, EdgeObserver& observer) {
 Frontend::Frontend(const Options& options, Tier tier, metrics::Registry& metrics)
     : loop_(tier.arena.loop),
       server_options_(options.server),
-      throttle_(tier.arena.node, loop_, options.load.limits),
-      limited_(tier.meter, options.load.limits == nullptr ? tier.arena.node : throttle_),
+      throttle_(tier.arena.node, loop_, options.load.limits,
+                [this] { return leader().has_leader(); }),
+      limited_(tier.meter, throttle_),
       unlimited_(tier.meter, tier.arena.node),
       locks_({loop_, unlimited_, tier.arena.events, tier.arena.wake_events, &tier.arena.node}),
       range_stream_(loop_, limited_, options.edge.listener_defaults),

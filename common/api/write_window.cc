@@ -2,6 +2,9 @@
 
 #include <utility>
 
+#include "common/api/methods.h"
+#include "common/api/wire/parse.h"
+
 namespace coppice::api {
 
 // Slot occupies a part of the window until the node drops the write's replier, or holds the write
@@ -28,7 +31,12 @@ class WriteWindow::Slot final : public ForwardingReplier {
   const std::size_t bytes_;
 };
 
-void WriteWindow::Serve(const Request& request, std::unique_ptr<Replier> replier) {
+void WriteWindow::ServeLarge(const Request& request, std::unique_ptr<Replier> replier) {
+  // The node refuses such a write at once; it must not queue behind those that wait for a leader.
+  const bool refused = request.consistency.require_leader && !has_leader_();
+  if (refused || !FindMethod(request.method)->writes || OnlyReads(request.method, request.bytes)) {
+    return node_.Serve(request, std::move(replier));
+  }
   if (queue_.empty() && in_flight_bytes_ < kWindowBytes) return Send(request, std::move(replier));
   queue_.push_back({request, std::move(replier)});
   turns_.Now();

@@ -2,7 +2,9 @@
 
 #include <cstddef>
 #include <deque>
+#include <functional>
 #include <memory>
+#include <utility>
 
 #include "common/api/node.h"
 #include "common/io/loop.h"
@@ -22,10 +24,14 @@ class WriteWindow final : private io::TurnTask {
   static constexpr std::size_t kSmallBytes = 4U << 10;
   static constexpr std::size_t kWindowBytes = 8U << 20;
 
-  WriteWindow(Node& node, io::Loop& loop) : node_(node), turns_(loop, *this) {}
+  WriteWindow(Node& node, io::Loop& loop, std::function<bool()> has_leader)
+      : node_(node), turns_(loop, *this), has_leader_(std::move(has_leader)) {}
 
-  // Passes the write to the node, now or later. `replier` owns what `request` points to.
-  void Serve(const Request& request, std::unique_ptr<Replier> replier);
+  // Passes any request to the node, now or later. `replier` owns what `request` points to.
+  void Serve(const Request& request, std::unique_ptr<Replier>&& replier) {
+    if (request.bytes.size() <= kSmallBytes) return node_.Serve(request, std::move(replier));
+    ServeLarge(request, std::move(replier));
+  }
 
  private:
   static constexpr Micros kSweepInterval = 100 * kMillisecond;
@@ -36,12 +42,14 @@ class WriteWindow final : private io::TurnTask {
     std::unique_ptr<Replier> replier;
   };
 
+  [[gnu::noinline]] void ServeLarge(const Request& request, std::unique_ptr<Replier> replier);
   void Send(const Request& request, std::unique_ptr<Replier> replier);
   void Release(std::size_t bytes);
   void OnTurn(Time now) override;
 
   Node& node_;
   io::Turns turns_;
+  const std::function<bool()> has_leader_;
   std::size_t in_flight_bytes_ = 0;
   std::deque<Queued> queue_;
   Time sweep_at_ = 0;

@@ -6,6 +6,7 @@
 
 #include "common/api/edge.h"
 #include "common/api/errors.h"
+#include "common/api/load/throttle.h"
 #include "common/api/testing/driven_loop.h"
 #include "common/api/testing/fake_call.h"
 
@@ -34,7 +35,8 @@ class WriteWindowTest : public testing::Test {
   DrivenLoop driver_;
   std::deque<FakeCall> calls_;
   FakeNode node_;
-  Edge edge_{node_, driver_.loop(), {}};
+  Throttle throttle_{node_, driver_.loop(), nullptr, [] { return true; }};
+  Edge edge_{throttle_, driver_.loop(), {}};
   rpc::CallHandler* put_ = nullptr;
 };
 

@@ -8,6 +8,7 @@
 #include "common/api/authenticator.h"
 #include "common/api/identity.h"
 #include "common/api/load/subject.h"
+#include "common/api/load/throttle.h"
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
 #include "common/base/log.h"
@@ -280,8 +281,12 @@ void Meter::Tick() {
 }
 
 // Flattening spares every request the calls that pass its replier along.
-[[gnu::flatten]] void MeteredNode::Serve(const Request& request, std::unique_ptr<Replier> replier) {
+template <typename Next>
+[[gnu::flatten]] void MeteredNode<Next>::Serve(const Request& request,
+                                               std::unique_ptr<Replier> replier) {
   next_.Serve(request, meter_.Track(request, std::move(replier)));
 }
+template class MeteredNode<Node>;
+template class MeteredNode<Throttle>;
 
 }  // namespace coppice::api

@@ -70,10 +70,12 @@ class Meter {
   io::Loop::TimerId timer_ = 0;
 };
 
-// MeteredNode passes requests to another node, and has a Meter count them.
+// MeteredNode passes requests to another node, and has a Meter count them. `Next` is Node, or
+// Throttle, whose checks are then inlined.
+template <typename Next>
 class MeteredNode final : public Node {
  public:
-  MeteredNode(Meter& meter, Node& next) : meter_(meter), next_(next) {}
+  MeteredNode(Meter& meter, Next& next) : meter_(meter), next_(next) {}
 
   void Serve(const Request& request, std::unique_ptr<Replier> replier) override;
   bool Serves(Method method) const override { return next_.Serves(method); }
@@ -81,7 +83,7 @@ class MeteredNode final : public Node {
 
  private:
   Meter& meter_;
-  Node& next_;
+  Next& next_;
 };
 
 }  // namespace coppice::api

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "common/api/authenticator.h"
-#include "common/api/errors.h"
 #include "common/api/load/subject.h"
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
@@ -89,7 +88,7 @@ class Throttle::Settling final : public ForwardingReplier {
 
 // A JWT names its user only once its signature has been checked.
 void Throttle::Identify(Request request, std::unique_ptr<Replier> replier) {
-  if (!IsSubjectToLimits(request)) return node_.Serve(request, std::move(replier));
+  if (!IsSubjectToLimits(request)) return window_.Serve(request, std::move(replier));
   Authenticator* const users = authenticator();
   if (users == nullptr || users->Screen(request.principal)) {
     return Admit(request, std::move(replier));
@@ -109,7 +108,7 @@ void Throttle::Admit(const Request& request, std::unique_ptr<Replier> replier) {
   const load::Buckets buckets = limits_.Match(
       users == nullptr ? auth::Access() : users->AccessOf(users->rules(), request.principal),
       {request.origin.high, request.origin.low});
-  if (buckets.empty()) return node_.Serve(request, std::move(replier));
+  if (buckets.empty()) return window_.Serve(request, std::move(replier));
 
   const Time now = turns_.loop().now();
   // The other half of the client's time is left for the work and the answer.
@@ -131,24 +130,15 @@ void Throttle::Admit(const Request& request, std::unique_ptr<Replier> replier) {
                   [](const auto& bucket) { return bucket->limit.bytes != 0; })) {
     replier = std::make_unique<Settling>(*this, buckets, verdict.estimate, std::move(replier));
   }
-  if (verdict.wait == 0) return node_.Serve(request, std::move(replier));
+  if (verdict.wait == 0) return window_.Serve(request, std::move(replier));
   Enqueue(delayed_, verdict.wait, {request, std::move(replier), OkStatus()});
 }
 
 void Throttle::Enqueue(Queue& queue, Micros wait, Waiting waiting) {
   waiting.replier->OnLimited(wait);
-  if (waiting.request.method != Method::kRange) waiting.replier->OnHeld();
   const Time due = turns_.loop().now() + wait;
   queue.emplace_hint(queue.end(), due, std::move(waiting));
   turns_.At(due);
-}
-
-void Throttle::Release(const Request& request, std::unique_ptr<Replier> replier) {
-  if (request.bytes.size() > WriteWindow::kSmallBytes &&
-      !OnlyReads(request.method, request.bytes)) {
-    return large_writes_.Serve(request, std::move(replier));
-  }
-  node_.Serve(request, std::move(replier));
 }
 
 void Throttle::OnTurn(Time now) {
@@ -158,7 +148,7 @@ void Throttle::OnTurn(Time now) {
       if (!next.refusal.ok()) {
         next.replier->FailNotProposed(next.refusal);
       } else if (next.replier->IsAwaited()) {
-        Release(next.request, std::move(next.replier));
+        window_.Serve(next.request, std::move(next.replier));
       }
     }
     if (!queue->empty()) turns_.At(queue->begin()->first);

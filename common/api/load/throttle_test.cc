@@ -14,14 +14,12 @@ class ThrottleTest : public testing::Test, public Node {
  protected:
   struct Client {
     bool awaited = true;
-    bool held = false;
     Micros limited = -1;
     Status refusal;
   };
   struct Answer final : Replier {
     explicit Answer(std::shared_ptr<Client> to) : client(std::move(to)) {}
     bool IsAwaited() const override { return client->awaited; }
-    void OnHeld() override { client->held = true; }
     void OnLimited(Micros wait) override { client->limited = wait; }
     void Ok(std::span<const std::string_view>, const Served&) override {}
     void Fail(const Status&) override { ADD_FAILURE() << "a refusal must be certain"; }
@@ -55,7 +53,7 @@ class ThrottleTest : public testing::Test, public Node {
   DrivenLoop driven_;
   std::vector<std::unique_ptr<Replier>> served_;  // outlive the throttle
   std::shared_ptr<load::RateLimits> limits_ = std::make_shared<load::RateLimits>();
-  Throttle throttle_{*this, driven_.loop(), limits_};
+  Throttle throttle_{*this, driven_.loop(), limits_, [] { return true; }};
 };
 
 TEST_F(ThrottleTest, DelaysThenRefusesAndDropsCanceledRequests) {
@@ -64,7 +62,6 @@ TEST_F(ThrottleTest, DelaysThenRefusesAndDropsCanceledRequests) {
   Send()->awaited = false;
   const auto refused = Send();
   EXPECT_EQ(delayed->limited, kSecond);
-  EXPECT_TRUE(delayed->held);
   driven_.Turn(kSecond - 1);
   EXPECT_EQ(served_.size(), 1U);
   EXPECT_TRUE(refused->refusal.ok());
@@ -138,6 +135,19 @@ TEST_F(ThrottleTest, DelayedLargeWritesStayWithinAWindow) {
   served_.clear();
   driven_.Turn();
   EXPECT_EQ(served_.size(), 4U);
+}
+
+TEST_F(ThrottleTest, DelayedWritesTakeNoPartOfTheWindowAndThenShareIt) {
+  const std::string large(WriteWindow::kWindowBytes, 'x');
+  Send();
+  Send(Method::kPut, 7 * kSecond, 7, large);
+  Send(Method::kPut, 7 * kSecond, 8, large);
+  EXPECT_EQ(served_.size(), 2U);
+  driven_.Turn(kSecond);
+  EXPECT_EQ(served_.size(), 2U);
+  served_.clear();
+  driven_.Turn();
+  EXPECT_EQ(served_.size(), 1U);
 }
 
 }  // namespace
