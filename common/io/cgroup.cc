@@ -82,8 +82,10 @@ CgroupLimits ReadCgroupLimits(const std::string& proc) {
   for (const std::string& directory : CgroupDirectories(proc, "")) {
     std::ifstream cpu(directory + "/cpu.max");
     std::ifstream memory(directory + "/memory.max");
+    // Above memory.high the kernel throttles the process, which stalls it if there is no swap.
+    std::ifstream high(directory + "/memory.high");
     limits.cpus = std::min(limits.cpus, ReadCpuQuota(cpu, cpu));
-    limits.memory_bytes = std::min(limits.memory_bytes, ReadLimit(memory));
+    limits.memory_bytes = std::min({limits.memory_bytes, ReadLimit(memory), ReadLimit(high)});
   }
   for (const std::string& directory : CgroupDirectories(proc, "cpu")) {
     std::ifstream quota(directory + "/cpu.cfs_quota_us");

@@ -40,6 +40,17 @@ TEST_F(Cgroups, TheLowestLimitOfAnyAncestorCounts) {
   EXPECT_EQ(ReadCgroupLimits(top).memory_bytes, 1000U);
 }
 
+TEST_F(Cgroups, MemoryHighCountsIfItIsLower) {
+  Append("cgroup", "0::/slice/app");
+  Mount("/", "fs", "cgroup2 cgroup2 rw");
+  Append("fs/slice/app/memory.max", "2000");
+  Append("fs/slice/app/memory.high", "max");
+  Append("fs/memory.high", "3000");
+  EXPECT_EQ(ReadCgroupLimits(top).memory_bytes, 2000U);
+  Append("fs/slice/memory.high", "1500");
+  EXPECT_EQ(ReadCgroupLimits(top).memory_bytes, 1500U);
+}
+
 TEST_F(Cgroups, AVersion1ContainerSeesOnlyItsOwnSubtree) {
   Append("cgroup", "5:cpuset:/\n4:cpu,cpuacct:/docker/c/unit/app\n3:memory:/docker/c\n0::/");
   Mount("/docker/c", "cpu,cpuacct", "cgroup cgroup rw,cpu,cpuacct");
