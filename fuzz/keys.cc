@@ -1,5 +1,6 @@
-// Key ranges, coppice-* metadata, listeners' defaults, addresses, durations and limits files: what
-// is accepted means one thing, written out and read again it is the same, and errors are one line.
+// Key ranges, coppice-* metadata, listeners' defaults, addresses, durations, limits files and PROXY
+// protocol headers: what is accepted means one thing, written out and read again it is the same,
+// and errors are one line.
 
 #include <fmt/format.h>
 
@@ -15,6 +16,7 @@
 #include "common/mvcc/types/key_range.h"
 #include "common/process/flags/limits_parser.h"
 #include "common/rpc/framing.h"
+#include "common/rpc/proxy_header.h"
 #include "common/rpc/server.h"
 #include "common/trace/context.h"
 #include "fuzz/input.h"
@@ -198,9 +200,23 @@ void CheckLimitsFile(std::string_view text) {
   COPPICE_CHECK(again.ok() && *again == *limits);
 }
 
+// The acceptor relies on this: how the bytes are split does not change where the header ends.
+void CheckProxyHeader(std::string_view bytes) {
+  const auto header = rpc::ParseProxyHeader(bytes);
+  if (!header.ok()) return CheckLine(header.status());
+  COPPICE_CHECK(header->size <= std::min(bytes.size(), rpc::ProxyHeader::kBytesMax));
+  COPPICE_CHECK(header->size != 0 || bytes.size() < rpc::ProxyHeader::kBytesMax);
+  for (std::size_t size = 0; size <= header->size; ++size) {
+    const auto part = rpc::ParseProxyHeader(bytes.substr(0, size));
+    COPPICE_CHECK(part.ok() && part->size == (size == header->size ? size : 0));
+  }
+}
+
 void Run(std::string_view bytes) {
   Input input(bytes);
-  switch (input.Byte() % 6) {
+  const std::uint8_t kind = input.Byte();
+  if (kind == 6) return CheckProxyHeader(input.Rest());
+  switch (kind % 6) {
     case 0:
       return CheckRanges(input);
     case 1:
@@ -247,6 +263,9 @@ std::vector<std::string> Seeds() {
       "\5# NAME WHO\nbatch user=etl requests=0.5 bytes=10MiB\r\nall network=10.2.0.0/16 bytes=1k\n",
       "\5\xef\xbb\xbfjob user=\"a \\\"b\\\" #\" network=fd00::7/64 requests=1e3 # comment\r",
       "\5a user=b requests=1\nc network=\x1b\xff/33 bytes=1\n",
+      "\6PROXY TCP4 192.0.2.1 10.0.0.1 4000 2379\r\nPRI",
+      "\6PROXY TCP6 fd00::7 ::1 4000 2379\r\n",
+      "\6\r\n\r\n" + zero + "\r\nQUIT\n\x21\x11" + zero + "\x0csrc.dst.spdpPRI",
   };
 }
 

@@ -12,6 +12,15 @@ constexpr std::uint64_t kMappedIpv4 = 0xffff;  // of `low`, its upper half
 
 }  // namespace
 
+Origin Origin::FromBytes(std::string_view address, std::uint16_t port) {
+  Origin origin{0, kMappedIpv4, port};  // 16 bytes shift this prefix out
+  for (const char byte : address) {
+    origin.high = origin.high << 8 | origin.low >> 56;
+    origin.low = origin.low << 8 | static_cast<std::uint8_t>(byte);
+  }
+  return origin;
+}
+
 std::string Origin::ToString() const {
   if (port == 0) return fmt::format("node {:x}", low);
   if (high == 0 && low >> 32 == kMappedIpv4) {

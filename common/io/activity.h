@@ -5,6 +5,7 @@
 #include <atomic>
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 namespace coppice::io {
 
@@ -17,6 +18,8 @@ struct Origin {
   std::uint64_t low = 0;
   std::uint16_t port = 0;
 
+  // `address` has the 4 bytes of IPv4 or the 16 of IPv6, in network order.
+  static Origin FromBytes(std::string_view address, std::uint16_t port);
   std::string ToString() const;  // "10.0.0.7:41202", "[fd00::7]:41202", "node 8e9e05c52164694d"
 };
 

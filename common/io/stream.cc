@@ -316,4 +316,15 @@ tcp::endpoint Stream::remote() const {
   return EndpointOf(descriptor_, ::getpeername);
 }
 
+Origin Stream::origin() const {
+  const tcp::endpoint peer = remote();
+  if (peer.port() == 0) return {};
+  const auto from = [&peer](const auto& bytes) {
+    return Origin::FromBytes({reinterpret_cast<const char*>(bytes.data()), bytes.size()},
+                             peer.port());
+  };
+  const boost::asio::ip::address address = peer.address();
+  return address.is_v4() ? from(address.to_v4().to_bytes()) : from(address.to_v6().to_bytes());
+}
+
 }  // namespace coppice::io

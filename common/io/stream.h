@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "common/base/time.h"
+#include "common/io/activity.h"
 #include "common/io/poller.h"
 #include "common/io/stream_filter.h"
 
@@ -100,6 +101,7 @@ class Stream {
   // 0.0.0.0:0 if unknown.
   boost::asio::ip::tcp::endpoint local() const;
   boost::asio::ip::tcp::endpoint remote() const;
+  Origin origin() const;  // remote(), or all zeros
 
  private:
   struct Filtered;

@@ -15,14 +15,23 @@ using LoopServers = std::vector<std::pair<io::Loop*, rpc::Server*>>;
 // Monitoring has few connections, which clients cannot take away from it.
 constexpr std::size_t kMetricsClientsMax = 32;
 
-void AddBinding(std::vector<Binding>& bindings, const api::Url& url, int listener) {
+void AddBinding(std::vector<Binding>& bindings, const api::Url& url, int listener,
+                bool proxy_protocol = false) {
   const auto twin = std::find_if(bindings.begin(), bindings.end(), [&](const Binding& other) {
     return !other.plain_too && other.listener == listener && other.url.tls != url.tls &&
-           other.url.SameSocket(url);
+           other.proxy_protocol == proxy_protocol && other.url.SameSocket(url);
   });
-  if (twin == bindings.end()) return bindings.push_back({url, listener});
+  if (twin == bindings.end()) return bindings.push_back({url, listener, false, proxy_protocol});
   twin->url.tls = true;
   twin->plain_too = true;
+}
+
+// Indexed by rpc::Call::listener().
+std::vector<api::ListenUrl> GrpcUrls(const CommonFlags& flags) {
+  std::vector<api::ListenUrl> urls = flags.listen_client_urls;
+  const std::vector<api::ListenUrl>& proxied = flags.listen.proxy_protocol_urls;
+  urls.insert(urls.end(), proxied.begin(), proxied.end());
+  return urls;
 }
 
 StatusOr<std::vector<api::Url>> Bind(rpc::Acceptor& acceptor, const std::vector<Binding>& bindings,
@@ -30,16 +39,14 @@ StatusOr<std::vector<api::Url>> Bind(rpc::Acceptor& acceptor, const std::vector<
   std::vector<api::Url> bound;
   for (const Binding& binding : bindings) {
     api::Url url = binding.url;
-    rpc::Acceptor::Options options;
-    options.listener = binding.listener;
-    options.sockets = flags.listen.sockets;
+    rpc::Acceptor::Options options = AcceptorOptions(binding, flags.listen);
     if (binding.plain_too) {
       options.filter_if_tls = flags.tls.FilterFor(url);
     } else {
       options.filter = flags.tls.FilterFor(url);
     }
     COPPICE_ASSIGN_OR_RETURN(url.port, acceptor.Listen(url.Address(), options));
-    if (binding.listener == rpc::kHttpOnlyListener) continue;
+    if (binding.listener == rpc::kHttpOnlyListener || binding.proxy_protocol) continue;
     bound.push_back(url);
     if (binding.plain_too) bound.push_back({url.host, url.port, /*tls=*/false});
   }
@@ -50,13 +57,15 @@ StatusOr<std::vector<api::Url>> Bind(rpc::Acceptor& acceptor, const std::vector<
 
 std::vector<Binding> ClientBindings(const CommonFlags& flags) {
   std::vector<Binding> bindings;
-  const std::vector<api::ListenUrl>& urls = flags.listen_client_urls;
-  for (const api::ListenUrl& listen : urls) {
+  const std::vector<api::ListenUrl> urls = GrpcUrls(flags);
+  for (std::size_t i = 0; i < urls.size(); ++i) {
+    const api::ListenUrl& listen = urls[i];
     // The index only selects the default consistency, so URLs that agree on it can share a socket.
     const auto first = std::find_if(urls.begin(), urls.end(), [&](const api::ListenUrl& other) {
       return other.default_consistency == listen.default_consistency;
     });
-    AddBinding(bindings, listen.url, static_cast<int>(first - urls.begin()));
+    AddBinding(bindings, listen.url, static_cast<int>(first - urls.begin()),
+               /*proxy_protocol=*/i >= flags.listen_client_urls.size());
   }
   for (const api::Url& url : flags.listen.client_http_urls) {
     AddBinding(bindings, url, rpc::kHttpOnlyListener);
@@ -71,6 +80,17 @@ std::vector<Binding> MetricsBindings(const CommonFlags& flags) {
   return bindings;
 }
 
+rpc::Acceptor::Options AcceptorOptions(const Binding& binding, const ListenFlags& flags) {
+  rpc::Acceptor::Options options{.listener = binding.listener, .sockets = flags.sockets};
+  if (!binding.proxy_protocol) return options;
+  options.trusts_balancer = [networks = flags.proxy_protocol_networks](const io::Origin& peer) {
+    return std::any_of(networks.begin(), networks.end(), [&peer](const load::Network& network) {
+      return network.Contains({peer.high, peer.low});
+    });
+  };
+  return options;
+}
+
 std::string DefaultName(const api::Url& listening) {
   char host[256] = {};
   gethostname(host, sizeof host - 1);
@@ -81,7 +101,7 @@ std::string DefaultName(const api::Url& listening) {
 api::Frontend::Options FrontendOptions(const CommonFlags& flags, Runtime& runtime) {
   api::Frontend::Options options;
   options.edge.limits = flags.limits;
-  for (const api::ListenUrl& url : flags.listen_client_urls) {
+  for (const api::ListenUrl& url : GrpcUrls(flags)) {
     options.edge.listener_defaults.push_back(url.default_consistency);
   }
   options.load = flags.load;

@@ -21,11 +21,14 @@ struct Binding {
   api::Url url;            // with TLS, if either URL has it
   int listener = 0;        // rpc::Call::listener() of its calls
   bool plain_too = false;  // clients choose whether to use TLS
+  bool proxy_protocol = false;
 };
 
-// Those of --listen-client-urls, then those of --listen-client-http-urls.
+// Those of --listen-client-urls, --listen-proxy-protocol-urls and --listen-client-http-urls.
 std::vector<Binding> ClientBindings(const CommonFlags& flags);
 std::vector<Binding> MetricsBindings(const CommonFlags& flags);
+// Returns the socket's options without its filters.
+rpc::Acceptor::Options AcceptorOptions(const Binding& binding, const ListenFlags& flags);
 
 // Returns what the flags say about every loop's frontend.
 api::Frontend::Options FrontendOptions(const CommonFlags& flags, Runtime& runtime);
@@ -42,7 +45,7 @@ class ClientListeners {
   Status ListenForClients(const std::vector<rpc::Server*>& servers, bool has_store,
                           metrics::Registry& metrics, std::size_t fill = 1);
   Status ListenForMetrics(std::unique_ptr<rpc::Server> server);  // of the core loop
-  // With the ports bound, and without --listen-client-http-urls, which are never advertised.
+  // With the ports bound, and without the listeners that are never advertised (ListenFlags).
   const std::vector<api::Url>& client_urls() const { return client_urls_; }
   const std::vector<api::Url>& metrics_urls() const { return metrics_urls_; }
 

@@ -84,11 +84,10 @@ struct ProbeServer {
       : server(loop, rpc::ServerOptions(), {}, StartupPages(why)),
         acceptor(loop, {{&loop, &server}}, kProbeConnectionsMax) {}
 
-  Status Listen(const std::vector<Binding>& bindings, const io::ListenOptions& sockets,
+  Status Listen(const std::vector<Binding>& bindings, const ListenFlags& flags,
                 const io::MakeStreamFilter& tls) {
     for (const Binding& binding : bindings) {
-      rpc::Acceptor::Options options;
-      options.sockets = sockets;
+      rpc::Acceptor::Options options = AcceptorOptions(binding, flags);
       options.filter = ProbesOnly::Over(binding.url.tls && !binding.plain_too ? tls : nullptr);
       if (binding.plain_too) options.filter_if_tls = ProbesOnly::Over(tls);
       COPPICE_RETURN_IF_ERROR(acceptor.Listen(binding.url.Address(), options).status());
@@ -129,8 +128,8 @@ class StartupProbes::Impl {
       options.protocols = {"http/1.1"};  // curl and the kubelet would choose h2
       COPPICE_ASSIGN_OR_RETURN(filter, tls::MakeFilters(options));
     }
-    COPPICE_RETURN_IF_ERROR(metrics.Listen(MetricsBindings(flags_), flags_.listen.sockets, filter));
-    return clients.Listen(ClientBindings(flags_), flags_.listen.sockets, filter);
+    COPPICE_RETURN_IF_ERROR(metrics.Listen(MetricsBindings(flags_), flags_.listen, filter));
+    return clients.Listen(ClientBindings(flags_), flags_.listen, filter);
   }
 
   const CommonFlags flags_;

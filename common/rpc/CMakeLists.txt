@@ -24,6 +24,7 @@ coppice_library(rpc
     server_core.cc
     session.cc
     socket.cc
+    proxy_header.cc
     http/access.cc
     http/http1.cc
     http/http1_parser.cc
@@ -56,6 +57,7 @@ coppice_test(rpc_test
     framing_test.cc
     loop_choice_test.cc
     probe_ack_test.cc
+    proxy_header_test.cc
     reply_queue_test.cc
     room_test.cc
     socket_test.cc

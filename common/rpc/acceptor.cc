@@ -1,6 +1,7 @@
 #include <sys/socket.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstring>
 #include <map>
@@ -8,6 +9,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/io/listen.h"
+#include "common/rpc/proxy_header.h"
 #include "common/rpc/server.h"
 
 namespace coppice::rpc {
@@ -62,13 +64,16 @@ class Acceptor::Impl {
     std::unique_ptr<io::ListenSocket> socket;
     Options options;
   };
-  // A connection whose first byte will show whether it uses TLS.
+  // A connection whose PROXY protocol header is awaited, or the byte that shows if it uses TLS.
   struct Sniffing {
     std::uint64_t id;
     int descriptor;
     io::Stream stream;
     std::shared_ptr<Door> door;
     io::Loop::TimerId timer;
+    io::Origin origin;
+    bool awaits_header;
+    std::string header = {};  // so far
   };
 
   void Wait(const std::shared_ptr<Door>& door) {
@@ -102,14 +107,26 @@ class Acceptor::Impl {
 
   void Admit(int descriptor, const std::shared_ptr<Door>& door) {
     io::Stream stream(descriptor);
-    if (!HasRoom()) return;
     const Options& options = door->options;
-    if (!options.filter_if_tls) return Assign(std::move(stream), options.listener, options.filter);
+    const io::Origin peer = stream.origin();
+    const bool proxied = options.trusts_balancer != nullptr;
+    if (proxied && !options.trusts_balancer(peer)) {
+      return LogClosed(say_untrusted_, peer, "it is not from --proxy-protocol-trusted-networks");
+    }
+    if (!HasRoom()) return;
+    if (!proxied && !options.filter_if_tls) {
+      return Assign(std::move(stream), peer, options.listener, options.filter);
+    }
     stream.Attach(loop_.poller());
     const std::uint64_t id = ++last_sniffing_;
-    const auto timer = loop_.RunAt(loop_.now() + kSniffTimeout, [this, id] { EndSniffing(id); });
-    sniffing_[id] =
-        std::make_shared<Sniffing>(Sniffing{id, descriptor, std::move(stream), door, timer});
+    const auto timer = loop_.RunAt(loop_.now() + kSniffTimeout, [this, id] {
+      const Sniffing& late = *sniffing_.at(id);
+      if (late.awaits_header)
+        LogClosed(say_bad_header_, late.origin, "its PROXY protocol header did not arrive in time");
+      EndSniffing(id);
+    });
+    sniffing_[id] = std::make_shared<Sniffing>(
+        Sniffing{id, descriptor, std::move(stream), door, timer, peer, proxied});
     AwaitFirstByte(sniffing_[id]);
   }
 
@@ -120,15 +137,43 @@ class Acceptor::Impl {
   }
 
   void Sniff(Sniffing& sniffing) {
-    char first = 0;
-    const ssize_t size = ::recv(sniffing.descriptor, &first, 1, MSG_PEEK | MSG_DONTWAIT);
+    std::array<char, ProxyHeader::kBytesMax> bytes;
+    const ssize_t size =
+        ::recv(sniffing.descriptor, bytes.data(), bytes.size(), MSG_PEEK | MSG_DONTWAIT);
     if (size < 0 && errno == EAGAIN) return AwaitFirstByte(sniffing_.at(sniffing.id));
-    if (size > 0) {
+    if (size > 0 && sniffing.awaits_header) {
+      const Status status = ReadHeader(sniffing, {bytes.data(), static_cast<std::size_t>(size)});
+      if (status.ok()) return AwaitFirstByte(sniffing_.at(sniffing.id));
+      LogClosed(say_bad_header_, sniffing.origin, MessageOf(status));
+    } else if (size > 0) {
       const Options& options = sniffing.door->options;
-      Assign(sniffing.stream.Detach(), options.listener,
-             first == kTlsRecordHandshake ? options.filter_if_tls : options.filter);
+      const bool tls = options.filter_if_tls && bytes[0] == kTlsRecordHandshake;
+      Assign(sniffing.stream.Detach(), sniffing.origin, options.listener,
+             tls ? options.filter_if_tls : options.filter);
+    } else if (sniffing.awaits_header && !sniffing.header.empty()) {  // not a TCP health check
+      LogClosed(say_bad_header_, sniffing.origin, "its PROXY protocol header is truncated");
     }
     EndSniffing(sniffing.id);
+  }
+
+  // Takes from the socket only those of the `peeked` bytes that belong to the header.
+  static Status ReadHeader(Sniffing& sniffing, std::span<char> peeked) {
+    const std::size_t before = sniffing.header.size();
+    sniffing.header.append(peeked.data(), peeked.size());
+    COPPICE_ASSIGN_OR_RETURN(const ProxyHeader header, ParseProxyHeader(sniffing.header));
+    sniffing.awaits_header = header.size == 0;
+    sniffing.stream.Read(sniffing.awaits_header ? peeked : peeked.first(header.size - before));
+    if (const auto& client = header.client) {
+      // An origin with port 0 would stand for a node.
+      sniffing.origin = {client->high, client->low,
+                         client->port != 0 ? client->port : sniffing.origin.port};
+    }
+    return OkStatus();
+  }
+
+  void LogClosed(Time& at, const io::Origin& peer, std::string_view reason) {
+    Say(at,
+        [&] { COPPICE_LOG(kWarn, "rpc: connection of {} closed: {}", peer.ToString(), reason); });
   }
 
   // Closes the connection unless a server has taken it.
@@ -202,12 +247,13 @@ class Acceptor::Impl {
     });
   }
 
-  void Assign(io::Stream stream, int listener, const io::MakeStreamFilter& filter) {
+  void Assign(io::Stream stream, const io::Origin& origin, int listener,
+              const io::MakeStreamFilter& filter) {
     auto [loop, server] = servers_[ChooseLoop(Loads(), fill_)];
     server->Expect();
-    auto adopt = [server = server, stream = std::move(stream), listener, filter]() mutable {
+    auto adopt = [server = server, stream = std::move(stream), origin, listener, filter]() mutable {
       if (filter) stream.SetFilter(filter({}));
-      server->AdoptExpected(std::move(stream), listener);
+      server->AdoptExpected(std::move(stream), listener, origin);
     };
     if (loop == &loop_) {
       adopt();
@@ -224,6 +270,8 @@ class Acceptor::Impl {
   Time say_no_accept_ = 0;
   Time say_nearly_full_ = 0;
   Time say_full_ = 0;
+  Time say_untrusted_ = 0;
+  Time say_bad_header_ = 0;
   Time close_idle_at_ = 0;
   std::vector<std::shared_ptr<Door>> doors_;
   std::map<std::uint64_t, std::shared_ptr<Sniffing>> sniffing_;  // oldest first

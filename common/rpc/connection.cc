@@ -15,31 +15,14 @@ constexpr Micros kSayRefusedEvery = 10 * kSecond;
 // Of an idle connection: nghttp2's session and ours, the socket.
 constexpr std::size_t kConnectionBytes = 28U << 10;
 
-io::Origin OriginOf(const io::Stream& stream) {
-  using boost::asio::ip::address_v6;
-  const auto endpoint = stream.remote();
-  if (endpoint.port() == 0) return {};
-  const boost::asio::ip::address address = endpoint.address();
-  const address_v6 wide = address.is_v4()
-                              ? make_address_v6(boost::asio::ip::v4_mapped, address.to_v4())
-                              : address.to_v6();
-  io::Origin origin;
-  const auto bytes = wide.to_bytes();
-  for (std::size_t i = 0; i < 8; ++i) {
-    origin.high = origin.high << 8 | bytes[i];
-    origin.low = origin.low << 8 | bytes[i + 8];
-  }
-  origin.port = endpoint.port();
-  return origin;
-}
-
 }  // namespace
 
-ServerConnection::ServerConnection(ServerCore& core, Owner& owner, io::Stream stream, int listener)
+ServerConnection::ServerConnection(ServerCore& core, Owner& owner, io::Stream stream, int listener,
+                                   const io::Origin& origin)
     : core_(core),
       owner_(owner),
       listener_(listener),
-      origin_(OriginOf(stream)),
+      origin_(origin),
       socket_(std::make_shared<Socket>(core.loop, std::move(stream), *this, Socket::Side::kServer)),
       account_(std::make_shared<Account>(core.share)),
       last_received_(core.loop.now()) {

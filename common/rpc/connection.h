@@ -26,7 +26,8 @@ class ServerConnection final : public Socket::User,
     virtual void OnGone(ServerConnection& connection) = 0;
   };
 
-  ServerConnection(ServerCore& core, Owner& owner, io::Stream stream, int listener);
+  ServerConnection(ServerCore& core, Owner& owner, io::Stream stream, int listener,
+                   const io::Origin& origin);
   ~ServerConnection() override;
 
   void Start() { socket_->Start(); }

@@ -37,12 +37,13 @@ class Server::Impl final : public ServerConnection::Owner {
 
   void Expect() { count_.fetch_add(1, std::memory_order_relaxed); }
 
-  void AdoptExpected(io::Stream stream, int listener) {
+  void AdoptExpected(io::Stream stream, int listener, const io::Origin& origin) {
     if (draining_) {
       count_.fetch_sub(1, std::memory_order_relaxed);
       return;
     }
-    auto connection = std::make_unique<ServerConnection>(core_, *this, std::move(stream), listener);
+    auto connection =
+        std::make_unique<ServerConnection>(core_, *this, std::move(stream), listener, origin);
     connection->index = connections_.size();
     connections_.push_back(std::move(connection));
     connections_.back()->Start();
@@ -187,15 +188,16 @@ Server::~Server() = default;
 
 void Server::Adopt(io::Stream stream, int listener) {
   impl_->Expect();
-  impl_->AdoptExpected(std::move(stream), listener);
+  const io::Origin origin = stream.origin();
+  impl_->AdoptExpected(std::move(stream), listener, origin);
 }
 
 void Server::Expect() {
   impl_->Expect();
 }
 
-void Server::AdoptExpected(io::Stream stream, int listener) {
-  impl_->AdoptExpected(std::move(stream), listener);
+void Server::AdoptExpected(io::Stream stream, int listener, const io::Origin& origin) {
+  impl_->AdoptExpected(std::move(stream), listener, origin);
 }
 
 void Server::MeasureLoad() {

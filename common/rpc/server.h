@@ -199,7 +199,7 @@ class Server {
   friend class Acceptor;
   // Counts a connection that is on its way here, so that the next one goes elsewhere. Any thread.
   void Expect();
-  void AdoptExpected(io::Stream stream, int listener);
+  void AdoptExpected(io::Stream stream, int listener, const io::Origin& origin);
   // From now on, measures once a second how busy the loop is. Any thread.
   void MeasureLoad();
   LoopLoad load() const;  // any thread
@@ -223,6 +223,8 @@ class Acceptor {
     // If set, a connection that begins with a TLS handshake gets this filter instead.
     io::MakeStreamFilter filter_if_tls = nullptr;
     io::ListenOptions sockets = {};
+    // If set, each connection must come from a trusted peer and begin with a PROXY protocol header.
+    std::function<bool(const io::Origin& peer)> trusts_balancer = nullptr;
   };
 
   // `loop` is where accepting happens; `servers[i]` runs on `loops[i]`.

@@ -13,6 +13,7 @@
 #include "common/process/flags/flag_values.h"
 #include "common/process/flags/help_sections.h"
 #include "common/process/flags/limits_file.h"
+#include "common/process/flags/limits_parser.h"
 #include "common/process/flags/peer_trust.h"
 #include "common/process/host.h"
 #include "common/replica/registry/registration.h"
@@ -211,7 +212,53 @@ void AddHttpFlags(CommandLine& line, rpc::HttpAccess& access) {
               "Serve the JSON gateway and WebSocket; on unless set to false");
 }
 
+void AddListenUrls(CommandLine& line, std::string_view flag, std::vector<api::ListenUrl>& out,
+                   std::string_view help) {
+  std::vector<std::string> defaults;
+  defaults.reserve(out.size());
+  for (const api::ListenUrl& listener : out) defaults.push_back(listener.url.ToString());
+  const auto parse = [flag, &out](const std::string& text) -> std::string {
+    auto urls = api::ParseListenUrls(flag, text);
+    if (!urls.ok()) return WithoutFlag(urls.status(), flag);
+    out = *std::move(urls);
+    return {};
+  };
+  line.Parsed(flag, "URL[?consistency=..&max-staleness=..][,URL]", help, parse, Join(defaults));
+}
+
+std::string ParseNetworks(const std::string& text, std::vector<load::Network>& out) {
+  out.clear();
+  for (const std::string& item : SplitListValue(text)) {
+    const std::optional<load::Network> network = ParseNetwork(item);
+    if (!network) return InvalidValue(item, "an IP address or a CIDR network");
+    out.push_back(*network);
+  }
+  return {};
+}
+
+Status CheckProxyProtocol(const ListenFlags& flags) {
+  if (flags.proxy_protocol_urls.empty() != flags.proxy_protocol_networks.empty()) {
+    return MakeStatus(
+        StatusCode::kInvalidArgument,
+        "--listen-proxy-protocol-urls and --proxy-protocol-trusted-networks must be set together");
+  }
+  for (const api::ListenUrl& listen : flags.proxy_protocol_urls) {
+    if (io::SocketPathOf(listen.url.host).empty()) continue;
+    return MakeStatus(
+        StatusCode::kInvalidArgument,
+        "--listen-proxy-protocol-urls: a Unix socket has no network to trust; use TCP");
+  }
+  return OkStatus();
+}
+
 void AddListenFlags(CommandLine& line, ListenFlags& flags) {
+  AddListenUrls(line, "--listen-proxy-protocol-urls", flags.proxy_protocol_urls,
+                "Further client URLs, for load balancers that send a PROXY protocol header");
+  line.Parsed("--proxy-protocol-trusted-networks", "CIDR[,CIDR]",
+              "Load balancers that may connect to --listen-proxy-protocol-urls",
+              [&flags](const std::string& text) {
+                return ParseNetworks(text, flags.proxy_protocol_networks);
+              });
   line.Urls("--listen-client-http-urls", flags.client_http_urls,
             "Addresses that serve the JSON gateway, /health and /metrics, but not gRPC");
   line.Switch("--socket-reuse-port", flags.sockets.reuse_port,
@@ -263,20 +310,8 @@ void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
       "--zone", "NAME", "Zone or region of this node; nodes prefer peers in their own zone",
       [&flags](const std::string& text) { return ParseZone(text, flags.zone); }, "");
   line.UseConfigFile();
-  std::vector<std::string> defaults;
-  for (const auto& listener : flags.listen_client_urls) {
-    defaults.push_back(listener.url.ToString());
-  }
-  line.Parsed(
-      "--listen-client-urls", "URL[?consistency=..&max-staleness=..][,URL]",
-      "URLs to serve clients on; each may set a default read consistency",
-      [&flags](const std::string& text) -> std::string {
-        auto urls = api::ParseListenUrls("--listen-client-urls", text);
-        if (!urls.ok()) return WithoutFlag(urls.status(), "--listen-client-urls");
-        flags.listen_client_urls = *std::move(urls);
-        return {};
-      },
-      Join(defaults));
+  AddListenUrls(line, "--listen-client-urls", flags.listen_client_urls,
+                "URLs to serve clients on; each may set a default read consistency");
   line.Urls("--advertise-client-urls", flags.advertise_client_urls,
             "Client URLs to publish in the member list (default: --listen-client-urls)");
   line.Urls("--listen-metrics-urls", flags.listen_metrics_urls,
@@ -335,6 +370,8 @@ Status OpenTls(CommonFlags& flags, const std::vector<api::Url>& peers) {
   std::vector<api::Url> clients = flags.listen_metrics_urls;
   for (const api::ListenUrl& listen : flags.listen_client_urls) clients.push_back(listen.url);
   for (const api::Url& url : flags.listen.client_http_urls) clients.push_back(url);
+  for (const auto& listen : flags.listen.proxy_protocol_urls) clients.push_back(listen.url);
+  COPPICE_RETURN_IF_ERROR(CheckProxyProtocol(flags.listen));
   COPPICE_RETURN_IF_ERROR(flags.tls.Open(clients, peers, flags.warnings));
   WarnOfSharedCa(flags, flags.warnings);
   return CheckSecretTransition(flags, flags.warnings);

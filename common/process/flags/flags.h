@@ -11,6 +11,7 @@
 #include "common/base/time.h"
 #include "common/io/net/address.h"
 #include "common/io/transport/transport.h"
+#include "common/load/limiter.h"
 #include "common/load/settings.h"
 #include "common/process/flags/command_line.h"
 #include "common/process/flags/tls_flags.h"
@@ -23,9 +24,11 @@
 // (docs/reference/flags.md). Thread: main's.
 namespace coppice::process {
 
-// ListenFlags holds the HTTP-only listeners and the socket options of a process.
+// ListenFlags holds the listeners that are not advertised and the socket options of a process.
 struct ListenFlags {
   std::vector<api::Url> client_http_urls;
+  std::vector<api::ListenUrl> proxy_protocol_urls;
+  std::vector<load::Network> proxy_protocol_networks;
   io::ListenOptions sockets;
   bool reuse_address = false;  // SO_REUSEADDR is set either way, as it is in etcd on Linux
   bool ui_allow_anonymous = false;
@@ -78,8 +81,8 @@ void AddCommonFlags(CommandLine& line, CommonFlags& flags);
 // The flags of processes that have a store.
 void AddStoreFlags(CommandLine& line, CommonFlags& flags);
 
-// After parsing: reads what the TLS flags name, and checks the peer secret flags. `peers` as
-// TlsFlags::Open has them.
+// After parsing: reads what the TLS flags name, and checks the peer secret and PROXY protocol
+// flags. `peers` as TlsFlags::Open has them.
 Status OpenTls(CommonFlags& flags, const std::vector<api::Url>& peers);
 
 // What to tell others of where this process listens: `advertised` if given, else `listening` with

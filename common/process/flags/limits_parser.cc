@@ -77,33 +77,12 @@ std::optional<std::uint64_t> ParseLimitDecimal(std::string_view text) {
   return number;
 }
 
-std::optional<load::Network> ParseLimitNetwork(std::string_view text) {
-  const std::size_t slash = text.find('/');
-  const std::string host(text.substr(0, slash));
-  const bool v6 = host.find(':') != std::string::npos;
-  std::array<unsigned char, 16> bytes{};
-  if (host.find('\0') != std::string::npos ||
-      inet_pton(AF_INET6, (v6 ? host : "::ffff:" + host).c_str(), bytes.data()) != 1) {
-    return std::nullopt;
-  }
-  load::Network network;
-  for (std::size_t i = 0; i < bytes.size(); ++i) {
-    std::uint64_t& half = i < 8 ? network.first.high : network.first.low;
-    half = half << 8 | bytes[i];
-  }
-  if (slash == std::string_view::npos) return network;
-  const std::optional<std::uint64_t> bits = ParseLimitDecimal(text.substr(slash + 1));
-  if (!bits || *bits > (v6 ? 128U : 32U)) return std::nullopt;
-  network.bits = static_cast<int>(*bits) + (v6 ? 0 : 96);
-  return network;
-}
-
 Status SetLimitField(std::string_view key, std::string_view value, load::Limit& limit) {
   if (key == "user") {
     limit.user = value;
     if (value.empty()) return BadLimit("user= needs a name");
   } else if (key == "network") {
-    limit.network = ParseLimitNetwork(value);
+    limit.network = ParseNetwork(value);
     if (!limit.network) return BadLimitWord(value, "is not an IP address or a CIDR network");
   } else if (key == "requests") {
     if (!absl::SimpleAtod(ToAbsl(value), &limit.requests) || !std::isfinite(limit.requests) ||
@@ -153,6 +132,27 @@ Status ParseLimitLine(std::string_view line, std::vector<load::Limit>& limits) {
 }
 
 }  // namespace
+
+std::optional<load::Network> ParseNetwork(std::string_view text) {
+  const std::size_t slash = text.find('/');
+  const std::string host(text.substr(0, slash));
+  const bool v6 = host.find(':') != std::string::npos;
+  std::array<unsigned char, 16> bytes{};
+  if (host.find('\0') != std::string::npos ||
+      inet_pton(AF_INET6, (v6 ? host : "::ffff:" + host).c_str(), bytes.data()) != 1) {
+    return std::nullopt;
+  }
+  load::Network network;
+  for (std::size_t i = 0; i < bytes.size(); ++i) {
+    std::uint64_t& half = i < 8 ? network.first.high : network.first.low;
+    half = half << 8 | bytes[i];
+  }
+  if (slash == std::string_view::npos) return network;
+  const std::optional<std::uint64_t> bits = ParseLimitDecimal(text.substr(slash + 1));
+  if (!bits || *bits > (v6 ? 128U : 32U)) return std::nullopt;
+  network.bits = static_cast<int>(*bits) + (v6 ? 0 : 96);
+  return network;
+}
 
 StatusOr<std::vector<load::Limit>> ParseLimits(std::string_view text) {
   constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <optional>
 #include <string_view>
 #include <vector>
 
@@ -7,6 +8,9 @@
 #include "common/load/rate_limits.h"
 
 namespace coppice::process {
+
+// Parses an IP address or a CIDR network.
+std::optional<load::Network> ParseNetwork(std::string_view text);
 
 // Parses the text of a limits file (docs/operating/rate-limits.md). InvalidArgument names the line
 // and the cause.
