@@ -25,7 +25,7 @@ Frontend::Frontend(const Options& options, Tier tier, metrics::Registry& metrics
       range_stream_(loop_, limited_, options.edge.listener_defaults),
       snapshot_stream_(unlimited_),
       edge_(limited_, loop_, WithObserver(options.edge, tier.observer)),
-      health_(std::move(tier.serving)),
+      health_(tier.serving),
       methods_(reflection_.AddTo(edge_.Methods({{Method::kWatch, &tier.watch},
                                                 {Method::kRangeStream, &range_stream_},
                                                 {Method::kSnapshot, &snapshot_stream_},
@@ -35,6 +35,9 @@ Frontend::Frontend(const Options& options, Tier tier, metrics::Registry& metrics
       gateway_(std::move(tier.json_worker)),
       grpc_metrics_(metrics) {
   server_options_.message_bytes_max = options.edge.limits.request_bytes_max + rpc::kMessageSlack;
+  server_options_.healthy = [this, serving = std::move(tier.serving)] {
+    return serving() && leader().has_leader();
+  };
   server_options_.transcoder = &gateway_;
   server_options_.auth_enabled = [&node = tier.arena.node] {
     return auth::IsEnabled(node.authenticator()->rules());

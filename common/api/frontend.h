@@ -24,7 +24,7 @@ class Frontend {
   // The same for all loops of a process.
   struct Options {
     EdgeOptions edge;           // without `observer`
-    rpc::ServerOptions server;  // without `transcoder` and `auth_enabled`
+    rpc::ServerOptions server;  // without `transcoder`, `healthy` and `auth_enabled`
     load::Settings load;
   };
   // What the loop's tier provides.

@@ -7,6 +7,8 @@
 #include <atomic>
 #include <utility>
 
+#include "common/rpc/connection_census.h"
+
 namespace coppice::process {
 namespace {
 
@@ -108,6 +110,8 @@ api::Frontend::Options FrontendOptions(const CommonFlags& flags, Runtime& runtim
   options.server.memory = &runtime.memory();
   options.server.http_access = flags.http_access;
   options.server.connection = flags.client_connection;
+  options.server.census =
+      std::make_shared<rpc::ConnectionCensus>(runtime.host().ClientsMax(/*has_store=*/true));
   return options;
 }
 

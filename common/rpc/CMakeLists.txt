@@ -51,6 +51,7 @@ coppice_test(rpc_test
     buffers_test.cc
     burst_test.cc
     client_test.cc
+    connection_age_test.cc
     deadlines_test.cc
     delivery_test.cc
     filter_test.cc

@@ -2,6 +2,8 @@
 
 #include "common/base/free_memory.h"
 #include "common/base/log.h"
+#include "common/base/rng.h"
+#include "common/rpc/connection_census.h"
 
 namespace coppice::rpc {
 namespace {
@@ -27,9 +29,17 @@ ServerConnection::ServerConnection(ServerCore& core, Owner& owner, io::Stream st
       account_(std::make_shared<Account>(core.share)),
       last_received_(core.loop.now()) {
   Count();
+  const Micros age = core_.options.connection.age_max;
+  if (age == 0) return;
+  core_.options.census->Add(origin_);
+  Rng jitter(static_cast<std::uint64_t>(core_.loop.now()), Mix64(origin_.low) + origin_.port);
+  age_timer_ = core_.loop.RunAt(core_.loop.now() + age + jitter.Between(-age / 10, age / 10),
+                                [this] { OnAged(); });
 }
 
 ServerConnection::~ServerConnection() {
+  if (age_timer_ != 0) core_.loop.Cancel(age_timer_);
+  if (core_.options.connection.age_max != 0) core_.options.census->Remove(origin_, retired_);
   session_.reset();
   socket_->Leave();
   account_->Change(counted_, 0);
@@ -125,6 +135,37 @@ void ServerConnection::Drain() {
   if (session_ != nullptr) session_->Drain();
   if (http1_ != nullptr) http1_->Drain();
   socket_->WakeFlush();
+}
+
+void ServerConnection::OnAged() {
+  age_timer_ = 0;
+  const ConnectionOptions& options = core_.options.connection;
+  Micros next = options.age_max / 10;
+  if (core_.options.healthy()) {
+    if (!retired_) {
+      if (Retire()) next = options.age_grace;
+    } else if (session_ != nullptr) {
+      return session_->ShutDownCalls();
+    } else {
+      http1_->Drain();  // repeatedly, as an idle connection may still begin one stream
+    }
+  }
+  if (next != 0) age_timer_ = core_.loop.RunAt(core_.loop.now() + next, [this] { OnAged(); });
+}
+
+bool ServerConnection::Retire() {
+  if (session_ == nullptr && http1_ == nullptr) return false;
+  const bool lingers = session_ != nullptr && !session_->announced_goaway() &&
+                       core_.options.connection.age_grace == 0 && session_->HasLongCall();
+  // A client that begins no calls has no load to move, and would only gain a connection.
+  if (lingers && std::exchange(stream_seen_, session_->last_stream()) >= session_->last_stream()) {
+    return false;
+  }
+  if (!core_.options.census->Retire(origin_, lingers)) return false;
+  retired_ = true;
+  if (http1_ != nullptr) http1_->CloseAfterNextResponse();
+  if (session_ != nullptr && !session_->announced_goaway()) session_->AskToReconnect();
+  return true;
 }
 
 void ServerConnection::End() {

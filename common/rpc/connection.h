@@ -70,6 +70,8 @@ class ServerConnection final : public Socket::User,
   bool ChooseProtocol();
   bool TakesTooLong(Time now) const;
   void Count();
+  void OnAged();
+  bool Retire();  // false: not now
 
   ServerCore& core_;
   Owner& owner_;
@@ -87,6 +89,9 @@ class ServerConnection final : public Socket::User,
   Time page_asked_ = 0;  // since when part of an HTTP/1.1 request is here
   Time ends_at_ = kNever;
   bool draining_ = false;
+  bool retired_ = false;
+  std::int32_t stream_seen_ = INT32_MAX;  // the newest one at the last try to retire
+  io::Loop::TimerId age_timer_ = 0;
 };
 
 }  // namespace coppice::rpc

@@ -18,6 +18,10 @@ struct ConnectionOptions {
   Micros keepalive_timeout = 20 * kSecond;
   // Caps the announced stream limit, long-lived calls included. At least 1.
   std::uint32_t streams_cap = UINT32_MAX;
+  // At this age, give or take 10%, an HTTP/2 or HTTP/1.x client is asked to reconnect. 0: never.
+  Micros age_max = 0;
+  // This much later, its remaining streams end as they do at shutdown. 0: never.
+  Micros age_grace = 0;
 
   bool pings_clients() const { return keepalive_interval > 0 && keepalive_timeout > 0; }
 };

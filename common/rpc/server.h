@@ -24,6 +24,7 @@
 namespace coppice::rpc {
 
 class CallObserver;
+class ConnectionCensus;
 class Transcoder;
 
 // The headers of a call that Coppice looks at; others are accepted and dropped.
@@ -169,6 +170,10 @@ struct ServerOptions {
   std::uint64_t reset_burst = 20'000;
   std::uint64_t reset_per_second = 2'000;
   ConnectionOptions connection = {};
+  // Both are required if `connection.age_max` is set. A node that is not healthy retires nothing:
+  // if the whole cluster is in trouble, a load balancer would refuse the new connections.
+  std::shared_ptr<ConnectionCensus> census = nullptr;
+  std::function<bool()> healthy = nullptr;
 };
 
 // gRPC over HTTP/2 (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md) on one loop:

@@ -297,8 +297,8 @@ void ServerSession::OnFrame(const nghttp2_frame& frame) {
 
 void ServerSession::OnPing(const nghttp2_frame& frame) {
   if ((frame.hd.flags & NGHTTP2_FLAG_ACK) != 0) {
-    ping_sent_ = kNever;
-    if (draining_ == Draining::kAnnounced) AskToReconnect();
+    const bool keep_alive = std::exchange(ping_sent_, kNever) != kNever;
+    if (!keep_alive && draining_ == Draining::kAnnounced) AskToReconnect();
     return;
   }
   const bool withheld = ProbeAck::IsProbe(frame.ping.opaque_data) && !broken_ &&
@@ -402,6 +402,11 @@ void ServerSession::GoAway(std::uint32_t error, std::string_view reason) {
 }
 
 void ServerSession::OnFrameSent(const nghttp2_frame& frame) {
+  // A PING that was submitted with the GOAWAY would overtake it. Its answer would then not prove
+  // that the client has stopped opening streams, and the final GOAWAY would refuse some.
+  if (frame.hd.type == NGHTTP2_GOAWAY && draining_ == Draining::kAnnounced) {
+    nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, nullptr);
+  }
   if (frame.hd.type != NGHTTP2_DATA && frame.hd.type != NGHTTP2_HEADERS) return;
   sent_since_ping_ = true;
   if ((frame.hd.flags & NGHTTP2_FLAG_END_STREAM) == 0) return;
@@ -414,6 +419,17 @@ void ServerSession::OnFrameSent(const nghttp2_frame& frame) {
 
 void ServerSession::Drain() {
   AskToReconnect();
+  ShutDownCalls();
+}
+
+bool ServerSession::HasLongCall() const {
+  for (const ServerCall* call = calls_; call != nullptr; call = call->session_next) {
+    if (!call->unary() || core_.loop.now() - call->opened_at() >= kLongLivedAfter) return true;
+  }
+  return false;
+}
+
+void ServerSession::ShutDownCalls() {
   if (std::exchange(calls_shut_down_, true)) return;
   for (ServerCall* call = calls_; call != nullptr; call = call->session_next) call->Shutdown();
 }
@@ -422,7 +438,6 @@ void ServerSession::AskToReconnect() {
   if (draining_ == Draining::kNo) {
     draining_ = Draining::kAnnounced;
     nghttp2_submit_shutdown_notice(session_);
-    nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, nullptr);
   } else if (draining_ == Draining::kAnnounced) {
     draining_ = Draining::kFinal;
     GoAway(NGHTTP2_NO_ERROR, "");

@@ -62,6 +62,9 @@ class ServerSession {
   // Like Drain, but the calls are not told and may last. The client makes new calls on a new
   // connection.
   void AskToReconnect();
+  void ShutDownCalls();      // the other half of Drain
+  bool HasLongCall() const;  // a stream, or a call such as Lock that has been open for a while
+  std::int32_t last_stream() const { return nghttp2_session_get_last_proc_stream_id(session_); }
   bool announced_goaway() const { return draining_ != Draining::kNo; }
   Time last_received() const { return last_received_; }
   // Keep-alive; to be called now and then. False: the client is gone.

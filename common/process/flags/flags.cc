@@ -174,7 +174,23 @@ void AddPingFlag(CommandLine& line, const PingFlag& flag, Micros& out) {
   line.Parsed(flag.name, "DURATION", flag.help, parse, flag.shown_default);
 }
 
+void AddAgeFlag(CommandLine& line, std::string_view flag, Micros& out, std::string_view help) {
+  line.Parsed(flag, "DURATION", help, [&out](const std::string& text) -> std::string {
+    const std::optional<Micros> age = ParseDurationOrNanos(text);
+    if (!age || (*age != 0 && *age < kSecond) || *age > kSecond * 3600 * 8760) {
+      return InvalidValue(text, "0 or a duration from 1s to 8760h, such as 2m");
+    }
+    out = *age;
+    return {};
+  });
+}
+
 void AddConnectionFlags(CommandLine& line, rpc::ConnectionOptions& options) {
+  AddAgeFlag(line, "--max-connection-age", options.age_max,
+             "Ask clients to reconnect after about this long, to spread them behind a load "
+             "balancer (default: never)");
+  AddAgeFlag(line, "--max-connection-age-grace", options.age_grace,
+             "End the streams that remain this long after --max-connection-age (default: never)");
   AddPingFlag(line,
               {"--grpc-keepalive-min-time", "5s", options.ping_interval_min, 1,
                "Disconnect clients that keep pinging more often than this"},

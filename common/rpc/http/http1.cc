@@ -226,7 +226,7 @@ void Http1Session::Begin(int status, std::string_view content_type, const PlainC
                          std::optional<std::size_t> size) {
   // HTTP/1.0 has no chunks: a body of unknown length ends with the connection.
   chunked_ = !size && !http10_;
-  if (!size && http10_) closing_ = true;
+  if (last_response_ || (!size && http10_)) closing_ = true;
   answer_ += fmt::format("HTTP/1.{} {} {}\r\nContent-Type: {}\r\n", http10_ ? 0 : 1, status,
                          ReasonPhrase(status), content_type);
   if (route_) AppendHeaderLines(route_->headers, answer_);

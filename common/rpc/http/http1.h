@@ -36,6 +36,8 @@ class Http1Session final : private PlainCall::Client {
   // Appends what calls have to send.
   void Produce(std::string& out);
   void Drain();
+  // That response says so. Closing an idle connection instead could race with a request.
+  void CloseAfterNextResponse() { last_response_ = true; }
   void Tick(Time now);  // enforces a WebSocket's time limit
 
   bool busy() const { return call_ != nullptr || upgraded(); }  // for as long as the call takes
@@ -73,6 +75,7 @@ class Http1Session final : private PlainCall::Client {
   Host* const host_ = nullptr;
   std::string unread_;
   bool closing_ = false;
+  bool last_response_ = false;
   std::unique_ptr<WebSocketSession> websocket_;
 
   // The current request.
