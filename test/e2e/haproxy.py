@@ -1,9 +1,15 @@
 #!/usr/bin/env python3
 """The HAProxy configurations of docs/operating/load-balancers.md, unchanged but for addresses: etcdctl puts, gets
-and watches through HAProxy while nodes are drained and killed, and a node that is not ready gets nothing."""
+and watches through HAProxy while nodes are drained and killed, and a node that is not ready gets nothing.
+
+  test/e2e/haproxy.py             all cases, with a short connection age
+  test/e2e/haproxy.py age         only those of the connection age and the PROXY protocol
+  test/e2e/haproxy.py measure     how a third proxy gets its share at the documented age; takes five minutes
+"""
 
 import contextlib
 import dataclasses
+import json
 import os
 import re
 import shutil
@@ -11,10 +17,15 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
+import types
 
 import harness
+from cluster.certificates import Authority
+from cluster.metrics import Scrape
 from harness import etcdctl
-from support import commands
+from support import commands, network
+from support.docs_pages import Page
 from support.etcdctl_load import BACK_S, WRITERS, Clients, requests
 from support.operations import local
 
@@ -46,7 +57,8 @@ def with_addresses(recipe, nodes, port):
 class HaProxy:
     """HAProxy with a configuration until the `with` block ends."""
 
-    def __init__(self, text, port):
+    def __init__(self, text, port, flags=()):
+        self.flags = flags  # etcdctl's
         self.endpoint = f"{harness.HOST}:{port}"
         self.folder = tempfile.mkdtemp(prefix="haproxy-e2e-")
         self.log_path = os.path.join(self.folder, "log")
@@ -61,7 +73,7 @@ class HaProxy:
             self.process = subprocess.Popen([program, "-db", "-f", config], stdout=log, stderr=log)
 
     def __enter__(self):
-        harness.eventually(lambda: etcdctl.run(self.endpoint, "get", "any").returncode == 0)
+        harness.eventually(lambda: etcdctl.run(self.endpoint, *self.flags, "get", "any").returncode == 0)
         return self
 
     def __exit__(self, *_):
@@ -146,9 +158,82 @@ def grows(recipe):
                 clients.check(0)
 
 
+def a_third_proxy_gets_its_share(nodes, recipe, age_s, clients, options=(), secure=False, grace_s=0):
+    """etcd's Go clients use two proxies, and then a third one starts. `secure` adds TLS, logins and 16 threads."""
+    subprocess.run(["go", "build", "-buildvcs=false", "-o", os.path.abspath("balanced"), "./balanced"],
+                   cwd=os.path.join(harness.ROOT, "test", "soak", "client"), check=True)
+    peer, port, tls = network.url(), harness.free_port(), []
+    voter = nodes.start("voter", "v", listen_peer_urls=peer, bcrypt_cost=4)
+    flags = {"upstream": peer, "max_connection_age": f"{age_s}s", "max_connection_age_grace": f"{grace_s}s",
+             "proxy_protocol_trusted_networks": harness.HOST}
+    if secure:
+        network.add_root(voter)
+        etcdctl(voter, "auth", "enable")
+        certificate, key = Authority("tls").certify("proxy")
+        flags.update(cert_file=certificate, key_file=key, threads=16)
+        tls = ["--cacert=tls/ca.pem", "--password=pw"]
+    proxies = [types.SimpleNamespace(name=f"p{i}", client=f"{harness.HOST}:{harness.free_port()}",
+                                     metrics=f"{harness.HOST}:{harness.free_port()}") for i in range(1, NODES + 1)]
+
+    def start(proxy):
+        nodes.start("proxy", proxy.name, listen_metrics_urls=f"http://{proxy.metrics}", **flags,
+                    listen_proxy_protocol_urls=f"{'https' if secure else 'http'}://{proxy.client}")
+        network.await_ok(f"http://{proxy.metrics}", "/readyz")
+
+    def each(metric, **labels):
+        return [int(Scrape(proxy.metrics, required=False).count(metric, **labels)) for proxy in proxies]
+
+    start(proxies[0])
+    start(proxies[1])
+    text = re.sub(r"(?m)^ +server .*", r"\g<0> send-proxy-v2", with_addresses(recipe, proxies, port))
+    with HaProxy(text, port, tls and [*tls, "--user=root"]) as balancer:
+        harness.eventually(lambda: balancer.says("p3", "DOWN"), BACK_S)
+        load = subprocess.Popen(["./balanced", f"--endpoint={balancer.endpoint}", f"--clients={clients}", *tls,
+                                 *options], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        try:
+            harness.eventually(lambda: sum(each("grpc_server_started_total", grpc_method="Watch")) >= clients)
+            balancer.after("p3", "UP", lambda: start(proxies[2]))
+            time.sleep(1.5 * age_s)
+            before = each("grpc_server_started_total", grpc_method="Range")
+            time.sleep(max(0.9 * age_s, 10))
+            reads = [now - then for now, then in zip(each("grpc_server_started_total", grpc_method="Range"), before)]
+            connections = each("coppice_client_connections")
+            output = load.communicate(timeout=BACK_S)[0]
+        finally:
+            load.kill()
+            load.wait()
+    assert load.returncode == 0, "a call failed"
+    counts = json.loads(output)
+    print(f"     reads {reads}, connections {connections}, {counts}")
+    assert not any(name.startswith("failed") for name in counts), counts
+    assert all(abs(NODES * one / sum(reads) - 1) <= 0.2 for one in reads), reads
+    assert sum(connections) <= 3 * clients, connections
+    for stream in ("Watch", "LeaseKeepAlive"):
+        assert counts[stream] > clients if grace_s else counts[stream] == clients, counts
+
+
+def age_cases(results, recipe):
+    # This client's grpc-go, 1.41, can itself drop a request of over 256 KiB at a GOAWAY.
+    cases = {"a short age": (3, 30), "with a grace, streams resume": (2, 30, (), False, 1),
+             "TLS, logins, a slow link and large values": (1, 9, ("--delay=20ms", "--size=250000", "--pause=0"), True)}
+    if sys.argv[1:] == ["measure"]:
+        minutes = re.search(r"--max-connection-age=(\d+)m", Page("docs/operating/load-balancers.md").text)[1]
+        cases = {"the documented age": (60 * int(minutes), 60)}
+    for name, arguments in cases.items():
+        if shutil.which("go"):
+            results.case(f"a third proxy: {name}", network.run, a_third_proxy_gets_its_share, recipe, *arguments)
+        else:
+            results.skip(f"a third proxy: {name}", "Go is missing")
+
+
 def main():
+    if sys.argv[1:] not in ([], ["age"], ["measure"]):
+        sys.exit(__doc__)
     results = harness.Results()
     (tcp, http), delay = recipes()
+    age_cases(results, tcp)
+    if sys.argv[1:]:
+        return results.close()
     with harness.coppice(1, NODES, NODES, {"learner": [delay], "proxy": [delay]}) as cluster:
         for name in ("l1", "p1"):
             results.case(f"{cluster.node(name).role}: says that it stops", says_that_it_stops, cluster, name)

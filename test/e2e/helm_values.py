@@ -88,6 +88,7 @@ def flags_reach_their_tiers(helm):
     assert {"--log-level=warn", "--quota-backend-bytes=8589934592", "--threads=4",
             "--socket-reuse-port=false"} <= args["coppice-voter"], args
     assert {"--log-level=warn", "--threads=2", "--socket-reuse-port=true"} <= args["coppice-learner"], args
+    assert done.stdout.count("{name: COPPICE_MAX_CONNECTION_AGE, value: 2m}") == 3
 
 
 def changing_voters_leaves_the_pod_template_alone(helm):

@@ -25,7 +25,7 @@ import grpc
 
 import harness
 from harness import etcdctl
-from support import commands, stubs
+from support import commands, network, stubs
 from support.docs_pages import Page
 from support.etcdctl_load import BACK_S, WRITERS, Clients, requests
 
@@ -279,8 +279,23 @@ def drained(cluster, front, node):
     front.reload(f"{node.client} down", node.client)
 
 
+def proxy_protocol(nodes, recipe):
+    """nginx connects from another address than its client, and the node sees the client's."""
+    address = network.url()
+    network.serves(nodes.start("voter", "v", listen_proxy_protocol_urls=address,
+                               proxy_protocol_trusted_networks="127.0.0.2"))
+    recipe = replaced(recipe, "proxy_pass coppice;", "proxy_pass coppice; proxy_protocol on; proxy_bind 127.0.0.2;")
+    with Nginx(recipe, [address.split("://")[1]] * 3) as front:
+        commands.serves(front.endpoint, "proxied")
+        harness.eventually(lambda: etcdctl(front.endpoint, "put", "/seen/a", "b")
+                           and "/seen/" in harness.coppicectl(front.endpoint, "top"))
+        assert "127.0.0.2" not in harness.coppicectl(front.endpoint, "top")
+
+
 def quick_cases(results, cluster, mode, recipe):
     backends = cluster.endpoints("proxy").split(",")
+    if mode == "TCP":
+        results.case("TCP: the PROXY protocol", network.run, proxy_protocol, recipe)
     results.case(f"{mode}: idle streams survive", idle_streams_with_short_defaults, recipe, backends)
     results.case(f"{mode}: an unanswered write is not repeated", write_is_not_repeated, recipe, backends)
     with Nginx(recipe, backends) as front:

@@ -13,3 +13,5 @@ upstream:
 
 # Behind a load balancer, keep serving for this long after /readyz begins to fail.
 # shutdown-delay: 3s
+# Also ask clients to reconnect after this long, so that a new proxy gets its share.
+# max-connection-age: 2m
