@@ -24,6 +24,7 @@ coppice_library(rpc
     server_core.cc
     session.cc
     socket.cc
+    proxy_header.cc
     http/access.cc
     http/http1.cc
     http/http1_parser.cc
@@ -50,12 +51,14 @@ coppice_test(rpc_test
     buffers_test.cc
     burst_test.cc
     client_test.cc
+    connection_age_test.cc
     deadlines_test.cc
     delivery_test.cc
     filter_test.cc
     framing_test.cc
     loop_choice_test.cc
     probe_ack_test.cc
+    proxy_header_test.cc
     reply_queue_test.cc
     room_test.cc
     socket_test.cc

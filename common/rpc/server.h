@@ -24,6 +24,7 @@
 namespace coppice::rpc {
 
 class CallObserver;
+class ConnectionCensus;
 class Transcoder;
 
 // The headers of a call that Coppice looks at; others are accepted and dropped.
@@ -169,6 +170,10 @@ struct ServerOptions {
   std::uint64_t reset_burst = 20'000;
   std::uint64_t reset_per_second = 2'000;
   ConnectionOptions connection = {};
+  // Both are required if `connection.age_max` is set. A node that is not healthy retires nothing:
+  // if the whole cluster is in trouble, a load balancer would refuse the new connections.
+  std::shared_ptr<ConnectionCensus> census = nullptr;
+  std::function<bool()> healthy = nullptr;
 };
 
 // gRPC over HTTP/2 (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md) on one loop:
@@ -199,7 +204,7 @@ class Server {
   friend class Acceptor;
   // Counts a connection that is on its way here, so that the next one goes elsewhere. Any thread.
   void Expect();
-  void AdoptExpected(io::Stream stream, int listener);
+  void AdoptExpected(io::Stream stream, int listener, const io::Origin& origin);
   // From now on, measures once a second how busy the loop is. Any thread.
   void MeasureLoad();
   LoopLoad load() const;  // any thread
@@ -223,6 +228,8 @@ class Acceptor {
     // If set, a connection that begins with a TLS handshake gets this filter instead.
     io::MakeStreamFilter filter_if_tls = nullptr;
     io::ListenOptions sockets = {};
+    // If set, each connection must come from a trusted peer and begin with a PROXY protocol header.
+    std::function<bool(const io::Origin& peer)> trusts_balancer = nullptr;
   };
 
   // `loop` is where accepting happens; `servers[i]` runs on `loops[i]`.
