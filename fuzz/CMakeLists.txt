@@ -9,7 +9,7 @@ set(fuzz_deps_transport links api io raft replica read_lease read_lease_wire wat
 set(fuzz_deps_wal wal disk)
 set(fuzz_deps_registry replica read_lease_wire ui mvcc_types)
 set(fuzz_deps_keys api mvcc_types trace io process_values)
-set(fuzz_deps_requests api api_watch auth mvcc coppice_proto)
+set(fuzz_deps_requests api api_watch auth mvcc proxy_core coppice_proto)
 set(fuzz_deps_tls tls io)
 set(fuzz_deps_tokens auth_tokens)
 

@@ -21,6 +21,7 @@
 #include "etcd/rpc.pb.h"
 #include "fuzz/input.h"
 #include "fuzz/target.h"
+#include "proxy/routing/read_costs.h"
 
 namespace coppice::fuzz {
 namespace {
@@ -180,6 +181,7 @@ void World::Range(std::string_view bytes) {
   api::ParsedRange parsed;
   const Status status = api::ParseRange(bytes, parsed);
   const auto want = Oracle<etcdserverpb::RangeRequest>(bytes, status);
+  proxy::ReadCosts().Answered(proxy::ReadCosts::OfRange(bytes), 0, {});
   api::RangeRouting routing;
   COPPICE_CHECK(api::ScanRangeRouting(bytes, routing) == (status.code() != StatusCode::kInternal));
   if (!want) return;
@@ -252,6 +254,7 @@ void World::Txn(std::string_view bytes) {
   const Status status = api::ParseTxn(bytes, {.txn_ops_max = kOpsMax}, op);
   if (!Oracle<etcdserverpb::TxnRequest>(bytes, status)) return;
   CheckAccepted(op, kOpsMax);
+  proxy::ReadCosts().Answered(proxy::ReadCosts::OfTxn(bytes), 0, {});
   api::TxnRouting routing;
   COPPICE_CHECK(api::ScanTxnRouting(bytes, routing), "what is accepted can be routed");
   const bool read_only = mvcc::ReadOnly(op);

@@ -1,7 +1,7 @@
 # Routing and read coalescing: pure.
 coppice_library(proxy_core
   SOURCES requests/coalescer.cc pool/connection_plan.cc routing/hedge_policy.cc routing/outlier.cc
-          routing/router.cc
+          routing/read_costs.cc routing/router.cc
   DEPS api mvcc_types replica trace base)
 
 include(watch.cmake)
@@ -25,5 +25,5 @@ coppice_test(proxy_core_test
 
 coppice_test(proxy_test
   SOURCES requests/hedging_test.cc requests/member_calls_test.cc pool/pool_test.cc requests/proxy_node_test.cc
-          requests/regions_test.cc requests/term_floor_test.cc
+          requests/regions_test.cc routing/costly_reads_test.cc requests/term_floor_test.cc
   DEPS proxy)

@@ -145,7 +145,8 @@ Backend::~Backend() {
   }
 }
 
-void Backend::Send(const api::Request& request, std::unique_ptr<api::Replier> replier, Keep keep) {
+void Backend::Send(const api::Request& request, std::unique_ptr<api::Replier> replier, Keep keep,
+                   bool costly) {
   std::uint32_t index = 0;
   if (free_.empty()) {
     index = static_cast<std::uint32_t>(slots_.size());
@@ -158,6 +159,8 @@ void Backend::Send(const api::Request& request, std::unique_ptr<api::Replier> re
   slot.used = true;
   slot.request = request;
   reads_ += request.counts_as_read ? 1 : 0;
+  slot.costly = costly;
+  costly_ += costly ? 1 : 0;
   if (keep == Keep::kYes) {
     slot.request.CopyTo(slot.kept);
   } else {
@@ -456,6 +459,7 @@ void Backend::Free(std::uint32_t index) {
   Slot& slot = slots_[index];
   slot.used = false;
   reads_ -= slot.request.counts_as_read ? 1 : 0;
+  costly_ -= slot.costly ? 1 : 0;
   ++slot.generation;
   slot.replier.reset();
   slot.incoming.reset();

@@ -66,7 +66,8 @@ class Backend final : private Link::Observer {
   const std::string& host() const { return link_.options().host; }
   std::uint16_t port() const { return link_.options().port; }
   std::size_t outstanding() const { return slots_.size() - free_.size(); }
-  std::size_t reads_outstanding() const { return reads_; }  // Request::counts_as_read
+  std::size_t reads_outstanding() const { return reads_; }    // Request::counts_as_read
+  std::size_t costly_outstanding() const { return costly_; }  // as Send was told
   // The shortest time that an answer took on this connection; 0 before the first. Unlike the
   // kernel's figure, it includes the way beyond a TCP proxy.
   Micros round_trip() const { return round_trip_; }
@@ -78,7 +79,7 @@ class Backend final : private Link::Observer {
   // Only while up(). The bytes are copied. The observer hears what comes of it unless it is
   // answered.
   void Send(const api::Request& request, std::unique_ptr<api::Replier> replier,
-            Keep keep = Keep::kYes);
+            Keep keep = Keep::kYes, bool costly = false);
   // Takes back what is outstanding, has no part of its answer yet, and `which` says true of (by its
   // replier); an answer that comes all the same is dropped.
   std::vector<Unanswered> Withdraw(const std::function<bool(const api::Replier&)>& which);
@@ -96,6 +97,7 @@ class Backend final : private Link::Observer {
   struct Slot {
     std::uint32_t generation = 1;
     bool used = false;
+    bool costly = false;
     api::Request request;
     std::string kept;  // what the request's views point to
     std::unique_ptr<api::Replier> replier;
@@ -137,6 +139,7 @@ class Backend final : private Link::Observer {
   std::vector<Slot> slots_;
   std::vector<std::uint32_t> free_;
   std::size_t reads_ = 0;
+  std::size_t costly_ = 0;
   Micros round_trip_ = 0;
   Time received_at_ = 0;
   bool in_packet_ = false;  // the last frame had another behind it

@@ -35,7 +35,8 @@ io::ReplyTail TailOf(const api::Served& served) {
   tail.mode = static_cast<std::uint8_t>(served.mode);
   tail.compact_revision = served.compact_revision;
   tail.keys = served.keys;
-  tail.work_ms = static_cast<std::uint64_t>(served.work / kMillisecond);
+  // Rounded up, so that a proxy can tell which reads needed a worker.
+  tail.work_ms = static_cast<std::uint64_t>((served.work + kMillisecond - 1) / kMillisecond);
   if (served.staleness >= 0) {
     tail.staleness_ms_x8 = static_cast<std::uint32_t>(
         std::min<std::int64_t>((served.staleness * 8 + 999) / 1000, UINT32_MAX - 1));

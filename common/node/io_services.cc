@@ -162,6 +162,7 @@ void IoServices::UpdateFigures() {
   figures_.fresh_as_of.store(view.fresh_as_of, std::memory_order_relaxed);
   figures_.received.store(requests_.received(), std::memory_order_relaxed);
   figures_.granted.store(ReadsMax(), std::memory_order_relaxed);
+  figures_.busy.store(grant_.busy(), std::memory_order_relaxed);
   figures_.watchers.store(watches_.hub().watchers(), std::memory_order_relaxed);
   figures_.slow_watchers.store(watches_.hub().behind(), std::memory_order_relaxed);
   if (facts_->ready) figures_.ready.store(true, std::memory_order_release);
@@ -213,10 +214,12 @@ void IoServices::UpdateGrant() {
   const Micros length = now - std::exchange(granted_at_, now);
   const std::uint64_t answered = requests_.answered();
   Reads& reads = node_.state().reads();
-  // Reads beside the loop neither keep it busy nor take the room of others.
+  // Reads on workers count as busy time, but not against the grant: small reads would queue
+  // behind them at the proxies.
   const std::size_t most = requests_.TakeMostOutstanding();
   grant_.Observe({length, TakeIdle(length), most - std::min(most, reads.beside()),
-                  answered - std::exchange(answered_before_, answered), reads.TakeShortestRound()},
+                  answered - std::exchange(answered_before_, answered), reads.TakeShortestRound(),
+                  reads.TakeWorkerTime()},
                  ReserveOf(*facts_));
   if (grant_.overloaded()) overloaded_until_ = now + kOverloadedFor;
 }
@@ -242,6 +245,7 @@ std::string IoServices::StateBytes() {
   state.registry_version = registry_.version();
   state.alarms = AlarmBitsOf(*facts_);
   state.reads_max = ReadsMax();
+  state.busy = grant_.busy();
   state.has_state = facts_->has_readable_state();
   state.overloaded = loop_.now() < overloaded_until_;
   return replica::EncodeNodeState(state);

@@ -50,6 +50,7 @@ struct ViewFigures {
   std::atomic<Time> fresh_as_of{0};  // 0: no read round was completed yet
   std::atomic<std::uint64_t> received{0};
   std::atomic<std::uint32_t> granted{0};  // reads in flight, to each proxy
+  std::atomic<std::uint32_t> busy{0};     // ReadGrant::busy
   std::atomic<std::uint64_t> watchers{0};
   std::atomic<std::uint64_t> slow_watchers{0};
 };

@@ -86,6 +86,7 @@ void StatusPage::ReadLoop(int index, ui::Sample& sample, bool with_proxies) {
     if (facts.membership != nullptr) AddNonvoters(*facts.membership, self_, own);
     if (facts.read_leases != nullptr) AddReadLeaseFigures(*facts.read_leases, io.loop().now(), own);
   }
+  if (own.state) own.state->busy = std::max(own.state->busy, io.figures().busy.load());
   const auto& latency = io.edge_metrics().latency().histograms();
   for (std::size_t kind = 0; kind < latency.size(); ++kind) own.AddLatency(kind, latency[kind]);
   if (!own.usage) own.usage.emplace();

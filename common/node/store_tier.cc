@@ -199,6 +199,14 @@ void StoreTier::AddGauges() {
 }
 
 void StoreTier::AddIoGauges() {
+  metrics_.AddGauge("coppice_busy_ratio",
+                    "Share of recent time in which the busiest I/O loop or read worker had work",
+                    {}, [this] {
+                      std::uint32_t percent = 0;
+                      for (const auto& io : ios_)
+                        percent = std::max(percent, io->figures().busy.load());
+                      return percent / 100.0;
+                    });
   for (const auto& io : ios_) {
     const ViewFigures& figures = io->figures();
     metrics_.AddGauge("etcd_debugging_mvcc_watcher_total",

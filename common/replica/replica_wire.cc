@@ -271,6 +271,7 @@ std::string EncodeNodeState(const NodeState& m) {
   PutIntField(out, 14, m.reads_max);
   PutIntField(out, 15, m.overloaded ? 1 : 0);
   PutIntField(out, 16, m.has_state ? 1 : 0);
+  PutIntField(out, 17, m.busy);
   return out;
 }
 
@@ -292,6 +293,7 @@ bool DecodeNodeState(std::string_view bytes, NodeState& out) {
     if (field == 14) out.reads_max = static_cast<std::uint32_t>(value);
     if (field == 15) out.overloaded = value != 0;
     if (field == 16) out.has_state = value != 0;
+    if (field == 17) out.busy = static_cast<std::uint32_t>(value);
     return true;
   });
   if (!ok || role < 1 || role > 3) return false;

@@ -90,6 +90,7 @@ struct NodeState {
   std::uint32_t reads_max = 0;
   bool overloaded = false;  // new watches are better opened elsewhere
   bool has_state = false;   // it serves serializable reads even if it was never confirmed
+  std::uint32_t busy = 0;   // percent of its recent time (node::ReadGrant::busy); 0 before 0.10
 };
 
 // kRegistryFollow: proxy -> learner or voter, which from then on sends what changes in the

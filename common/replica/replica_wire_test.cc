@@ -89,12 +89,14 @@ TEST(ReplicaWire, RoundsStatesAndRenewalsRoundTrip) {
   state.revision = 99;
   state.staleness = 1500;
   state.reads_max = 250;
+  state.busy = 93;
   state.alarms = 2;
   NodeState back;
   ASSERT_TRUE(DecodeNodeState(EncodeNodeState(state), back));
   EXPECT_EQ(back.revision, 99);
   EXPECT_EQ(back.staleness, 1500);
   EXPECT_EQ(back.alarms, 2U);
+  EXPECT_EQ(back.busy, 93U);
 
   RenewBundle bundle{{{NodeId(1), 2, 3}}, {Learner()}};
   RenewBundle bundle_back;

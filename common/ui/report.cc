@@ -30,9 +30,9 @@ int RankOf(NodeRole role) {
 void AppendState(const replica::NodeState& state, std::string& out) {
   fmt::format_to(std::back_inserter(out),
                  R"(,"state":{{"ready":{},"draining":{},"leader":{},"term":{},"applied":{},)"
-                 R"("revision":{},"staleness_us":{},"alarms":{}}})",
+                 R"("revision":{},"staleness_us":{},"busy":{},"alarms":{}}})",
                  state.ready, state.draining, JsonId(state.leader), state.term.value(),
-                 state.applied.value(), state.revision, state.staleness, state.alarms);
+                 state.applied.value(), state.revision, state.staleness, state.busy, state.alarms);
 }
 
 void AppendEvents(const std::vector<ClusterEvent>& events, std::string& out) {

@@ -52,24 +52,25 @@ std::size_t Pool::BeginTurn(Time now) {
   std::size_t total = 0;
   for (const auto& [address, entry] : dialer_.entries()) {
     router_.SetOutstanding(entry.id, entry.backend->outstanding(),
-                           entry.backend->reads_outstanding());
+                           entry.backend->reads_outstanding(), entry.backend->costly_outstanding());
     total += entry.backend->outstanding();
   }
   return total;
 }
 
-void Pool::Send(BackendId id, const api::Request& request, std::unique_ptr<api::Replier> replier) {
+void Pool::Send(BackendId id, const api::Request& request, std::unique_ptr<api::Replier> replier,
+                bool costly) {
   if (COPPICE_MUTANT(kSpillWithoutRound) && request.counts_as_read &&
       request.consistency.mode == ReadMode::kLinearizable &&
       router_.StateOf(id)->role == NodeRole::kVoter) {
     api::Request unconfirmed = request;
     unconfirmed.consistency.mode = ReadMode::kSerializable;
-    return Send(id, unconfirmed, std::move(replier));
+    return Send(id, unconfirmed, std::move(replier), costly);
   }
   Entry& entry = dialer_.At(id);
   entry.read = entry.read || request.counts_as_read;
-  entry.backend->Send(request, std::move(replier), links::Backend::Keep::kNo);
-  router_.Sent(id, request.counts_as_read);
+  entry.backend->Send(request, std::move(replier), links::Backend::Keep::kNo, costly);
+  router_.Sent(id, request.counts_as_read, costly);
 }
 
 void Pool::Withdraw(BackendId id, const std::function<bool(const api::Replier&)>& which) {

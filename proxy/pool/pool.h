@@ -86,7 +86,8 @@ class Pool final : public links::Backend::Observer {
   const Router& router() const { return router_; }
   // Before a turn's choices; returns the number of requests outstanding.
   std::size_t BeginTurn(Time now);
-  void Send(BackendId id, const api::Request& request, std::unique_ptr<api::Replier> replier);
+  void Send(BackendId id, const api::Request& request, std::unique_ptr<api::Replier> replier,
+            bool costly = false);
   // Cancels the backend's unanswered requests that `which` selects, and gives them to OnLost.
   void Withdraw(BackendId id, const std::function<bool(const api::Replier&)>& which);
   // Ends what is past its deadline; true if there is more than was ended at once.

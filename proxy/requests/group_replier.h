@@ -25,10 +25,11 @@ class ProxyNode::GroupReplier final : public api::Replier, public Recycled<Group
   void OnHeld() override { node_.coalescer_.OnHeld(id_); }
 
   void Ok(std::span<const std::string_view> pieces, const api::Served& served) override {
-    if (TakeAnswer(served.mode == ReadMode::kLeased)) node_.Answered(id_, pieces, served);
+    // A backend gives its answer in one piece.
+    if (TakeAnswer(pieces.front().size(), served)) node_.Answered(id_, pieces, served);
   }
   void Parts(std::uint64_t total, std::unique_ptr<api::PartSource> source) override {
-    if (TakeAnswer(/*by_lease=*/false)) node_.AnsweredInParts(id_, total, std::move(source));
+    if (TakeAnswer(total, {})) node_.AnsweredInParts(id_, total, std::move(source));
   }
   void Fail(const Status& status) override {
     if (TakeFailure()) node_.Refused(id_, status, false);
@@ -52,10 +53,10 @@ class ProxyNode::GroupReplier final : public api::Replier, public Recycled<Group
   GroupId id() const { return id_; }
 
  private:
-  bool TakeAnswer(bool by_lease) {
+  bool TakeAnswer(std::uint64_t bytes, const api::Served& served) {
     if (!IsAwaited()) return false;
     node_.EndAttempt(id_);
-    node_.NoteAnswer(id_, hedge_, by_lease);
+    node_.NoteAnswer(id_, hedge_, bytes, served);
     return node_.PassesNewestRules(id_, backend_);
   }
 

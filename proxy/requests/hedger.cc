@@ -12,6 +12,16 @@ namespace {
 
 constexpr Micros kLateRoundTrips = 3;  // a read at a far backend is not late sooner
 constexpr Micros kKeepAliveLate = 500 * kMillisecond;
+constexpr Micros kReportLate = 250 * kMillisecond;  // a backend in use reports every 100 ms
+constexpr Micros kCostlyLate = 1 * kSecond;
+
+// Costly reads queue behind each other, so an idle node would win most races, and the backend that
+// does the work would be ejected. They are hedged only if it has stopped reporting or answering.
+bool SeemsStuck(Time now, const Router& router, const Hedger::Attempt& attempt) {
+  const Micros waited = now - attempt.sent_at;
+  return (waited >= kReportLate && !router.HeardSince(attempt.backend, now - kReportLate)) ||
+         (waited >= kCostlyLate && !router.AnsweredSince(attempt.backend, now - kCostlyLate));
+}
 
 // A RangeRequest that counts the first possible key.
 std::string ProbeBytes() {
@@ -73,35 +83,40 @@ std::optional<BackendId> Hedger::Hedge(Time now, std::uint32_t slot, const Want&
   if (router.AnsweredLater(attempt.backend, want.mode, attempt.sent_at)) return std::nullopt;
   const Time expected = attempt.sent_at + kLateRoundTrips * router.RoundTrip(attempt.backend);
   if (now < expected) return postpone(expected);
-  const Micros delay = policy_.Delay(want.mode);
+  HedgePolicy& policy = PolicyOf(want);
+  const Micros delay = policy.Delay(want.mode);
   const Time later = now + std::max(delay, now - attempt.sent_at) / 2;
-  if (!policy_.HasBudget()) return postpone(later);
+  if (!policy.HasBudget()) return postpone(later);
   // Load is no reason to hedge: a backend that still answers may be busy, and so may the others.
   const bool answers = router.AnsweredSince(attempt.backend, now - delay);
   if (answers && router.Saturated(attempt.backend)) return postpone(later);
+  if (want.costly && !SeemsStuck(now, router, attempt)) return postpone(later);
   const std::optional<BackendId> second = router.ChooseForHedge(want, attempt.backend);
   if (!second || (answers && !router.HasRoom(*second))) return postpone(later);
   // A distant backend is worth asking only once the read has waited longer than the trip there.
   const Time worthwhile = attempt.sent_at + router.RoundTrip(*second) * 3 / 2;
   if (now < worthwhile) return postpone(worthwhile);
-  policy_.Spend();
+  policy.Spend();
   if (hedged_ != nullptr) hedged_->Add();
   attempt.hedged_to = *second;
   attempt.hedged_at = now;
   return second;
 }
 
-bool Hedger::Answered(Time now, ReadMode mode, const Attempt& attempt, bool hedge, bool by_lease) {
+bool Hedger::Answered(Time now, const Want& want, const Attempt& attempt, bool hedge,
+                      bool by_lease) {
   Router& router = pool_.router();
   const Time sent_at = hedge ? attempt.hedged_at : attempt.sent_at;
   // A read that a lease served says nothing about the latency of ReadIndex rounds.
-  const ReadMode served = by_lease ? ReadMode::kSerializable : mode;
-  policy_.Answered(now, served, now - sent_at);
+  const ReadMode served = by_lease ? ReadMode::kSerializable : want.mode;
+  PolicyOf(want).Answered(now, served, now - sent_at);
   router.Answered(hedge ? attempt.hedged_to : attempt.backend, served, sent_at, now);
+  // If the hedge won, the first backend would have taken at least as long.
+  if (want.costly) router.AnsweredCostly(attempt.backend, now - attempt.sent_at);
   if (!hedge) return false;
   if (hedges_won_ != nullptr) hedges_won_->Add();
   const bool twice_as_fast = 2 * (now - attempt.hedged_at) <= now - attempt.sent_at;
-  if (!twice_as_fast || !router.LostRace(attempt.backend, mode, now)) return false;
+  if (!twice_as_fast || !router.LostRace(attempt.backend, want.mode, now)) return false;
   if (ejected_ != nullptr) ejected_->Add();
   COPPICE_LOG(kInfo, "ejecting backend {:x}: other nodes answer its reads faster",
               router.StateOf(attempt.backend)->id.value());

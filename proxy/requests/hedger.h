@@ -25,12 +25,15 @@ class Hedger {
   };
 
   // `pool` need not be constructed yet.
-  Hedger(const HedgeOptions& options, Pool& pool) : policy_(options), pool_(pool) {}
+  Hedger(const HedgeOptions& options, Pool& pool)
+      : policy_(options), costly_policy_(options), pool_(pool) {}
   void AddMetrics(metrics::Registry& registry);
 
   // A read that may be hedged was sent; its attempt has ended.
-  void Sent(Time now, std::uint32_t slot, ReadMode mode) {
-    late_.Add(slot, now + policy_.Sent(now, mode));
+  void Sent(Time now, std::uint32_t slot, const Want& want) {
+    const Micros delay = PolicyOf(want).Sent(now, want.mode);
+    // A costly read is never hedged early just to compare two backends.
+    late_.Add(slot, now + (want.costly ? costly_policy_.Delay(want.mode) : delay));
   }
   // The same for a lease keep-alive. Its hedge reaches the leader through another node, in case the
   // direct link is congested or cut. It needs no budget, because the lease would be lost.
@@ -44,7 +47,7 @@ class Hedger {
   // become late again.
   std::optional<BackendId> Hedge(Time now, std::uint32_t slot, const Want& want, Attempt& attempt);
   // Returns true if the hedge's answer has ejected `attempt.backend`.
-  bool Answered(Time now, ReadMode mode, const Attempt& attempt, bool hedge, bool by_lease);
+  bool Answered(Time now, const Want& want, const Attempt& attempt, bool hedge, bool by_lease);
   // Sends the probes that are due. `nodes` and this outlive their answers.
   void Probe(Voters& nodes);
 
@@ -54,8 +57,10 @@ class Hedger {
   class ProbeReplier;
 
   void Probed(Time now, NodeId node, bool timely);
+  HedgePolicy& PolicyOf(const Want& want) { return want.costly ? costly_policy_ : policy_; }
 
   HedgePolicy policy_;
+  HedgePolicy costly_policy_;  // costly reads have their own usual latency and budget
   Pool& pool_;
   DueQueue late_;  // reads that are with one backend, by when they are late
   metrics::Counter* hedged_ = nullptr;

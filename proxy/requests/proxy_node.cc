@@ -95,7 +95,7 @@ ProxyNode::ProxyNode(io::Loop& loop, io::Transport& transport, const Options& op
       "coppice_proxy_came_back_total",
       "Times that the first node in order had room again after reads had spilled");
   counters_.held = &options.metrics->AddCounter("coppice_proxy_held_total",
-                                                "Reads that waited here because no node had room");
+                                                "Reads that queued because no node had room");
   hedger_.AddMetrics(*options.metrics);
 }
 
@@ -164,6 +164,11 @@ void ProxyNode::BeginTrip(GroupId id, const api::Request& request, bool read, bo
   trip.may_repeat = read || retry_safe;
   trip.may_hedge =
       read && (request.method == api::Method::kRange || request.method == api::Method::kTxn);
+  if (trip.may_hedge) {
+    trip.shape = request.method == api::Method::kRange ? ReadCosts::OfRange(request.bytes)
+                                                       : ReadCosts::OfTxn(request.bytes);
+    trip.want.costly = costs_.Costly(trip.shape);
+  }
   trip.want.backup = request.method == api::Method::kSnapshot;
   // A backup has no default deadline, and would wait for ever.
   trip.hurried = request.consistency.require_leader || trip.want.backup;
@@ -234,14 +239,17 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
     Hold(id);
     return Routed::kHeld;
   }
+  // It queues at the backend, which knows its cost and serves clients fairly.
+  if (trip.want.costly && trip.place == 0 && pool_.router().overflowed()) Count(counters_.held);
   if (std::exchange(trip.place, 0) != 0) coalescer_.Sent(id);
   trip.sent = {.backend = *backend, .sent_at = now};
   if (++trip.tries > 1) Count(counters_.retried);
-  if (trip.may_hedge) hedger_.Sent(now, id.slot, trip.want.mode);
+  if (trip.may_hedge) hedger_.Sent(now, id.slot, trip.want);
   if (request->method == api::Method::kLeaseKeepAlive)
     hedger_.SentKeepAlive(now, id.slot, *backend);
   pool_.Send(*backend, *request,
-             std::make_unique<GroupReplier>(*this, id, trip.attempt, *backend, /*hedge=*/false));
+             std::make_unique<GroupReplier>(*this, id, trip.attempt, *backend, /*hedge=*/false),
+             trip.want.costly);
   return Routed::kDone;
 }
 
@@ -285,17 +293,20 @@ void ProxyNode::HedgeLate(Time now) {
     if (request == nullptr) continue;
     if (const auto second = hedger_.Hedge(now, slot, trip.want, trip.sent)) {
       pool_.Send(*second, *request,
-                 std::make_unique<GroupReplier>(*this, id, trip.attempt, *second, /*hedge=*/true));
+                 std::make_unique<GroupReplier>(*this, id, trip.attempt, *second, /*hedge=*/true),
+                 trip.want.costly);
     }
   }
 }
 
 // The reads of an ejected backend move instead of waiting for the hedge budget. Each moves once
 // only, so that a long one is not started again and again.
-void ProxyNode::NoteAnswer(GroupId id, bool hedge, bool by_lease) {
+void ProxyNode::NoteAnswer(GroupId id, bool hedge, std::uint64_t bytes, const api::Served& served) {
   const Trip& trip = TripOf(id);
   if (!trip.may_hedge) return;
-  if (!hedger_.Answered(loop_.now(), trip.want.mode, trip.sent, hedge, by_lease)) return;
+  costs_.Answered(trip.shape, bytes, served);
+  const bool by_lease = served.mode == ReadMode::kLeased;
+  if (!hedger_.Answered(loop_.now(), trip.want, trip.sent, hedge, by_lease)) return;
   pool_.Withdraw(trip.sent.backend, [this](const api::Replier& replier) {
     const auto& other = static_cast<const GroupReplier&>(replier);
     if (!other.IsAwaited()) return true;

@@ -21,6 +21,7 @@
 #include "proxy/requests/shared_read.h"
 #include "proxy/requests/term_floor.h"
 #include "proxy/requests/waiting_groups.h"
+#include "proxy/routing/read_costs.h"
 
 namespace coppice::proxy {
 
@@ -76,7 +77,8 @@ class ProxyNode final : public api::Node,
     std::uint32_t attempt = 0;  // grows when one ends (GroupReplier)
     bool may_repeat = false;
     bool may_hedge = false;
-    bool hurried = false;  // is not kept waiting for a backend until its deadline
+    bool hurried = false;        // is not kept waiting for a backend until its deadline
+    ReadCosts::Shape shape = 0;  // if it may be hedged
     int tries = 0;
     Want want;
     std::optional<BackendId> avoid;  // it could not do it
@@ -138,7 +140,7 @@ class ProxyNode final : public api::Node,
   void BeginTrip(GroupId id, const api::Request& request, bool read, bool retry_safe);
   void Count(metrics::Counter* counter);
   void HedgeLate(Time now);
-  void NoteAnswer(GroupId id, bool hedge, bool by_lease);
+  void NoteAnswer(GroupId id, bool hedge, std::uint64_t bytes, const api::Served& served);
 
   io::Loop& loop_;
   TermFloor own_term_floor_;
@@ -152,6 +154,7 @@ class ProxyNode final : public api::Node,
   std::vector<GroupId> to_send_;
   WaitingGroups waiting_;
   Hedger hedger_;
+  ReadCosts costs_;
   std::list<Gathering> gathering_;
   bool closing_ = false;
   Time expire_at_ = 0;

@@ -32,6 +32,11 @@ constexpr std::uint32_t kSilent = 1U << 15;
 constexpr std::uint32_t kAvoided = 1U << 16;
 constexpr std::uint32_t kUnusable = UINT32_MAX;
 
+// In percent of the time. Voters keep the same reserves as in their grants.
+constexpr std::uint32_t kLearnerBusy = 90;
+constexpr std::uint32_t kFollowerBusy = 80;
+constexpr std::uint32_t kLeaderBusy = 50;
+
 bool SaysItLeads(const NodeState& state) {
   return state.leader == state.id && state.id != NodeId(0);
 }
@@ -67,7 +72,7 @@ void Router::Up(BackendId id) {
 void Router::Down(BackendId id) {
   backends_[id].up = false;
   backends_[id].heard = false;
-  backends_[id].requests = backends_[id].reads = 0;
+  SetOutstanding(id, 0, 0);
   backends_[id].outlier = {};
   Reorder();
 }
@@ -79,6 +84,7 @@ void Router::Heard(BackendId id, const NodeState& state, Time now) {
   backend.stalled = false;
   backend.state = state;
   backend.heard_at = now;
+  backend.costly_latency -= backend.costly_latency / 64;  // so that a slow node is tried again
   Reorder();
 }
 
@@ -157,14 +163,11 @@ bool Router::Probed(BackendId id, bool timely, Time now) {
   return true;
 }
 
-void Router::SetOutstanding(BackendId id, std::size_t requests, std::size_t reads) {
+void Router::SetOutstanding(BackendId id, std::size_t requests, std::size_t reads,
+                            std::size_t costly) {
   backends_[id].requests = requests;
   backends_[id].reads = reads;
-}
-
-void Router::Sent(BackendId id, bool read) {
-  ++backends_[id].requests;
-  if (read) ++backends_[id].reads;
+  backends_[id].costly = costly;
 }
 
 std::uint32_t Router::ReadsMax(const Backend& backend) const {
@@ -178,6 +181,12 @@ bool Router::HasRoom(BackendId id) const {
 bool Router::Saturated(BackendId id) const {
   const Backend& backend = backends_[id];
   return backend.state.overloaded || 2 * backend.reads >= ReadsMax(backend);
+}
+
+bool Router::Busy(BackendId id) const {
+  const NodeState& state = backends_[id].state;
+  if (state.role == NodeRole::kLearner) return state.busy >= kLearnerBusy;
+  return state.busy >= (SaysItLeads(state) ? kLeaderBusy : kFollowerBusy);
 }
 
 bool Router::Silent(const Backend& backend) const {
@@ -302,6 +311,7 @@ std::optional<BackendId> Router::Choose(const Want& want, std::optional<BackendI
   if (want.node != NodeId()) return Find(want.node);
   if (want.leader) return ChooseForLeader(avoid);
   if (want.backup) return ChooseForBackup(avoid);
+  if (want.costly) return ChooseForCostly(want, avoid);
   if (want.watch || avoid) return ChooseForRead(want, avoid);
   if (!turns_choice_ || !HasRoom(*turns_choice_)) turns_choice_ = ChooseForRead({}, {});
   return turns_choice_ && Suits(*turns_choice_, want) ? turns_choice_ : ChooseForRead(want, {});
@@ -369,6 +379,31 @@ std::optional<BackendId> Router::ChooseForRead(const Want& want, std::optional<B
                              backends_[first.id].state.role == NodeRole::kLearner;
   lacks_room_ = lacks_room_ || past_learners || (best.rank & kFull) != 0;
   return best.id;
+}
+
+std::optional<BackendId> Router::ChooseForCostly(const Want& want, std::optional<BackendId> avoid) {
+  MarkFar();
+  candidates_.clear();
+  overflowed_ = false;
+  std::uint32_t first_rank = kUnusable;  // if all had room
+  bool spare_learner = false;
+  for (BackendId id = 0; id < backends_.size(); ++id) {
+    if (avoid == id || !MayServe(id, want)) continue;
+    const Backend& backend = backends_[id];
+    const std::uint32_t rank = RankForRead(id, want);
+    first_rank = std::min(first_rank, rank & ~kFull);
+    if (rank >= kFull) continue;
+    const bool voter = backend.state.role == NodeRole::kVoter;
+    candidates_.push_back({id, rank, voter, Busy(id), backend.costly, backend.costly_latency});
+    spare_learner = spare_learner || (rank < kFollower && !Busy(id));
+  }
+  if (candidates_.empty()) return ChooseForRead(want, avoid);
+  draw_ = Mix64(draw_ + static_cast<std::uint64_t>(now_));
+  const SpreadCandidate& chosen = Spread(candidates_, draw_);
+  if (chosen.rank != first_rank) ++spilled_;
+  overflowed_ = chosen.busy && !spare_learner;
+  lacks_room_ = lacks_room_ || overflowed_ || (chosen.voter && first_rank < kFollower);
+  return chosen.id;
 }
 
 // The first in order of the eligible nodes that are ready, fresh and reporting.

@@ -14,6 +14,7 @@
 #include "common/replica/replica_wire.h"
 #include "proxy/routing/hedge_policy.h"
 #include "proxy/routing/outlier.h"
+#include "proxy/routing/spread.h"
 
 namespace coppice::proxy {
 
@@ -35,6 +36,7 @@ struct Want {
   std::optional<BackendId> fresher_than{};
   NodeId node{};  // this node and no other; 0: any
   bool backup = false;
+  bool costly = false;  // a read, as ReadCosts predicts
 };
 
 struct RouterOptions {
@@ -58,6 +60,8 @@ struct RouterOptions {
 // - among those, by their ids.
 // So few nodes serve while there is little to do, and their read rounds are full. When nobody has
 // room the first in order is returned, and HasRoom says that the read should wait.
+//
+// Costly reads gain little from shared rounds. They go to the least loaded node instead (spread.h).
 //
 // Latency overrides that order (ADR 0033). An ejected node (outlier.h) comes after the leader, so
 // it gets only reads that the others have no room for. A node that is far, compared with the
@@ -108,8 +112,14 @@ class Router {
 
   // At the start of a turn's choices, what is outstanding on each: requests, and the reads of them.
   void BeginTurn(Time now);
-  void SetOutstanding(BackendId id, std::size_t requests, std::size_t reads);
-  void Sent(BackendId id, bool read);
+  void SetOutstanding(BackendId id, std::size_t requests, std::size_t reads,
+                      std::size_t costly = 0);
+  void Sent(BackendId id, bool read, bool costly = false) {
+    Backend& backend = backends_[id];
+    ++backend.requests;
+    backend.reads += read ? 1 : 0;
+    backend.costly += costly ? 1 : 0;
+  }
 
   // `avoid`: one that just refused or lost the request; chosen only if there is no other.
   std::optional<BackendId> Choose(const Want& want, std::optional<BackendId> avoid = {});
@@ -123,6 +133,8 @@ class Router {
   std::uint64_t spilled() const { return spilled_; }
   // How often the first in order had room again after that.
   std::uint64_t came_back() const { return came_back_; }
+  // Whether the last costly read went to a busy node, and no learner had time to spare.
+  bool overflowed() const { return overflowed_; }
   // Whether, since this was last asked, a read went to a voter because no learner had room, or
   // found none anywhere: another learner would help.
   bool TakeLackOfRoom() { return std::exchange(lacks_room_, false); }
@@ -133,6 +145,11 @@ class Router {
     Time& newest = backends_[id].newest_answered[LatencyClassOf(mode)];
     newest = std::max(newest, sent_at);
   }
+  void AnsweredCostly(BackendId id, Micros latency) {
+    Micros& average = backends_[id].costly_latency;
+    average += (latency - average) / (average == 0 ? 1 : 4);
+  }
+  bool HeardSince(BackendId id, Time time) const { return backends_[id].heard_at > time; }
   bool AnsweredSince(BackendId id, Time time) const { return backends_[id].answered_at > time; }
   // Whether it has answered a similar read that was sent after `sent_at`.
   bool AnsweredLater(BackendId id, ReadMode mode, Time sent_at) const {
@@ -140,6 +157,8 @@ class Router {
   }
   // It says that it is overloaded, or has at least half the reads that it accepts.
   bool Saturated(BackendId id) const;
+  // Its event loop or a read worker has no time to spare. Nodes before 0.10 do not report that.
+  bool Busy(BackendId id) const;
 
   // These three are Outlier's, for a backend.
   bool LostRace(BackendId id, ReadMode mode, Time now);
@@ -183,8 +202,10 @@ class Router {
     bool heard = false;
     replica::NodeState state;
     Time heard_at = 0;
-    std::size_t requests = 0;    // outstanding
-    std::size_t reads = 0;       // of them
+    std::size_t requests = 0;  // outstanding
+    std::size_t reads = 0;     // of them
+    std::size_t costly = 0;    // of those
+    Micros costly_latency = 0;
     std::uint32_t distance = 0;  // 0: below a millisecond; each step doubles it
     Micros round_trip = 0;
     bool far = false;
@@ -196,6 +217,7 @@ class Router {
   };
 
   std::optional<BackendId> ChooseForRead(const Want& want, std::optional<BackendId> avoid);
+  std::optional<BackendId> ChooseForCostly(const Want& want, std::optional<BackendId> avoid);
   std::optional<BackendId> ChooseForLeader(std::optional<BackendId> avoid) const;
   std::optional<BackendId> ChooseForBackup(std::optional<BackendId> avoid);
   template <typename Filter>
@@ -215,11 +237,14 @@ class Router {
 
   RouterOptions options_;
   std::vector<Backend> backends_;
-  std::optional<BackendId> turns_choice_;  // for plain linearizable reads, this turn
+  std::optional<BackendId> turns_choice_;    // for plain linearizable reads, this turn
+  std::vector<SpreadCandidate> candidates_;  // kept for its memory
+  std::uint64_t draw_ = 0;
   std::uint64_t spilled_ = 0;
   std::uint64_t came_back_ = 0;
   bool spilling_ = false;  // the last read that found room
   bool lacks_room_ = false;
+  bool overflowed_ = false;
   bool far_marked_ = true;  // Backend::far is up to date
   bool any_far_ = false;
   bool order_changed_ = false;

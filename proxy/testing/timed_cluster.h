@@ -21,6 +21,9 @@
 
 namespace coppice::proxy {
 
+// The range end of a RangeRequest for which a TimedNode scans many keys.
+constexpr std::string_view kLargeRange = "\x12\x05large";
+
 // TimedNode is a voter or learner on a TimedNetwork: the real request server, over a model of how
 // long requests take. They queue for one processor, and linearizable ones then wait for a round.
 class TimedNode final : public api::Node {
@@ -47,14 +50,15 @@ class TimedNode final : public api::Node {
     ++(request.principal == api::kClusterPrincipal ? probes : asked);
     if (!refusal.ok()) return replier->Fail(refusal);
     busy_until_ = std::max(busy_until_, network_.Now()) + cost;
+    const std::uint64_t keys = request.bytes.ends_with(kLargeRange) ? 5000 : 0;
     Time done = busy_until_ + (request.consistency.mode == ReadMode::kLinearizable ? round : 0);
     if (request.bytes == "expensive") done += 300 * kMillisecond;
     const std::uint64_t key = ++last_key_;
     pending_[key] = std::move(replier);
-    network_.OnHost(host, done, [this, key] {
+    network_.OnHost(host, done, [this, key, keys] {
       const std::string body = std::to_string(state.id.value()) + padding;
       const std::string_view piece = body;
-      pending_.extract(key).mapped()->Ok({&piece, 1}, {.by = state.id});
+      pending_.extract(key).mapped()->Ok({&piece, 1}, {.by = state.id, .keys = keys});
     });
   }
 
@@ -207,6 +211,7 @@ class TimedClusterTest : public testing::Test {
   ProxyNode::Options options;
   std::unique_ptr<ProxyNode> proxy;
   std::deque<Outcome> outcomes;
+  std::function<std::string(int)> request_of = [](int client) { return std::to_string(client); };
 
  private:
   class Reader final : public api::Replier {
@@ -235,7 +240,7 @@ class TimedClusterTest : public testing::Test {
       load.latencies.push_back(network.Now() - start);
       if (network.Now() < load.end) ReadAgain(load, client);
     };
-    Send(api::Method::kRange, std::to_string(client), load.mode, std::make_unique<Reader>(done));
+    Send(api::Method::kRange, request_of(client), load.mode, std::make_unique<Reader>(done));
   }
 
   int reading_ = 0;

@@ -11,6 +11,7 @@ constexpr double kOverloaded = 0.05;             // less is left
 constexpr double kBusyMin = 0.02;                // less is not measured well
 constexpr Micros kBetween = 100 * kMillisecond;  // from an answer to the next read, at most
 constexpr Micros kRoundsKept = 5 * kSecond;
+constexpr Micros kBusyKept = 300 * kMillisecond;
 
 double IdleShare(const ReadGrant::Interval& interval) {
   return static_cast<double>(interval.idle) / static_cast<double>(interval.length);
@@ -25,6 +26,9 @@ Micros Shorter(Micros a, Micros b) {
 void ReadGrant::Observe(const Interval& interval, double reserve) {
   if (interval.length <= 0) return;
   busy_for_ = IdleShare(interval) < kOverloaded ? busy_for_ + interval.length : 0;
+  const Micros worked = std::max(interval.length - interval.idle, interval.worker);
+  busy_ = (busy_ * kBusyKept + static_cast<double>(worked)) /
+          static_cast<double>(kBusyKept + interval.length);
   LearnRound(interval);
   if (interval.in_flight == 0) {  // whatever keeps the loop busy, it is no read
     since_ = {};
@@ -43,6 +47,10 @@ void ReadGrant::Observe(const Interval& interval, double reserve) {
   // What nobody uses does not grow: the loop has not shown that it could serve it.
   if (factor > 1 && since.in_flight < reads_ / 2) return;
   reads_ = std::clamp(static_cast<std::uint32_t>(reads_ * factor), options_.min, options_.max);
+}
+
+std::uint32_t ReadGrant::busy() const {
+  return static_cast<std::uint32_t>(std::lround(100 * busy_));
 }
 
 double ReadGrant::Change(const Interval& since, double reserve) const {

@@ -34,7 +34,8 @@ class ReadGrant {
     Micros idle = 0;            // how long the loop waited for work
     std::size_t in_flight = 0;  // the most requests at a time
     std::uint64_t answered = 0;
-    Micros round = 0;  // the shortest read round that ended; 0: none did
+    Micros round = 0;   // the shortest read round that ended; 0: none did
+    Micros worker = 0;  // how long its busier read worker had work
   };
 
   explicit ReadGrant(const Options& options) : options_(options), reads_(options.first) {}
@@ -44,6 +45,9 @@ class ReadGrant {
   std::uint32_t reads() const { return reads_; }
   // The loop has had no time left for a second: new watches are better opened elsewhere.
   bool overloaded() const { return busy_for_ >= kSecond; }
+  // The percentage of the last half second or so in which the loop had work, or one of its read
+  // workers if that is more.
+  std::uint32_t busy() const;
 
  private:
   void LearnRound(const Interval& interval);
@@ -56,6 +60,7 @@ class ReadGrant {
   std::array<Micros, 2> rounds_{};  // the shortest of these five seconds, and of those before
   Micros rounds_for_ = 0;           // how long these five have lasted
   Micros busy_for_ = 0;
+  double busy_ = 0;  // a moving average
 };
 
 }  // namespace coppice::node

@@ -80,6 +80,19 @@ TEST(ReadGrant, ALongRoundIsForgottenOnceThereAreShorterOnes) {
   EXPECT_LT(grant.reads(), before / 5);
 }
 
+TEST(ReadGrant, ASaturatedWorkerMakesItBusyButLeavesRoomForSmallReadsAndWatches) {
+  ReadGrant grant({});
+  const ReadGrant::Interval working{.length = kLength, .idle = kLength, .worker = kLength};
+  grant.Observe(working, 0.05);
+  EXPECT_LT(grant.busy(), 50U) << "one long read";
+  for (int i = 0; i < 10; ++i) grant.Observe(working, 0.05);
+  EXPECT_GE(grant.busy(), 90U);
+  EXPECT_FALSE(grant.overloaded());
+  EXPECT_EQ(grant.reads(), ReadGrant::Options().first);
+  for (int i = 0; i < 30; ++i) grant.Observe({.length = kLength, .idle = kLength / 2}, 0.05);
+  EXPECT_EQ(grant.busy(), 50U);
+}
+
 TEST(ReadGrant, IsOverloadedAfterASecondWithoutTimeLeft) {
   ReadGrant grant({});
   const ReadGrant::Interval busy{kLength, 0, 1000, 1000, 0};

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <deque>
@@ -84,6 +85,8 @@ class Reads {
   bool idle() const;
   // Those that are done beside the loop.
   std::size_t beside() const { return side_.jobs() + long_side_.jobs(); }
+  // For how long the busier worker has had reads since the last call.
+  Micros TakeWorkerTime() { return std::max(side_.TakeBusyTime(), long_side_.TakeBusyTime()); }
   // How long the shortest read round took that ended since the last call; 0: none did.
   Micros TakeShortestRound() { return std::exchange(shortest_round_, 0); }
 

@@ -44,7 +44,18 @@ void SideWork::Add(std::unique_ptr<SideJob> job, const io::Origin& client, std::
   if (!working_) Next();
 }
 
+void SideWork::CountBusyTime() {
+  const Time before = std::exchange(counted_at_, loop_.now());
+  if (working_) busy_time_ += counted_at_ - before;
+}
+
+Micros SideWork::TakeBusyTime() {
+  CountBusyTime();
+  return std::exchange(busy_time_, 0);
+}
+
 void SideWork::Next() {
+  CountBusyTime();
   std::int64_t together = 0;
   while (together < kStepsTogether && jobs_->size() < kJobsTogether) {
     std::int64_t steps = 0;

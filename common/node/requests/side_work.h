@@ -62,10 +62,13 @@ class SideWork {
   void Add(std::unique_ptr<SideJob> job, const io::Origin& client, std::int64_t steps);
   bool idle() const { return turns_.empty() && !working_; }
   std::size_t jobs() const { return turns_.size() + jobs_->size(); }
+  // For how long it has had a job since the last call, by the wall clock.
+  Micros TakeBusyTime();
 
  private:
   using Jobs = std::vector<std::unique_ptr<SideJob>>;
 
+  void CountBusyTime();
   void Next();
   void Ended();
   void Watch();
@@ -75,6 +78,8 @@ class SideWork {
   SideTurns turns_;
   const std::shared_ptr<Jobs> jobs_ = std::make_shared<Jobs>();  // being done
   bool working_ = false;
+  Time counted_at_ = 0;
+  Micros busy_time_ = 0;
   io::Loop::TimerId timer_ = 0;
 };
 

@@ -110,7 +110,8 @@ function describeNode(node, nodeRates, leader, newestApplied) {
     tier: node.role === 'voter' ? voterTier : node.role,
     rates: nodeRates,
     reads: nodeRates && readsOf(nodeRates.latency) + nodeRates.forwarded,
-    busy: nodeRates && nodeRates.busy,
+    // Only the node's own figure includes its read workers.
+    busy: nodeRates && Math.max(nodeRates.busy, (node.state?.busy ?? 0) / 100),
     lag: node.figures && !proxy ? newestApplied - node.state.applied : null,
     staleness: node.state?.staleness_us >= 0 ? node.state.staleness_us : null,
     leases: node.figures && !proxy ? node.figures.read_leases_held ?? 0 : null,
@@ -214,7 +215,7 @@ export function findBottleneck(nodes, totals, hasLeader) {
   const readTier = ['learner', 'follower', 'leader'].map((id) => measured.find((tier) => tier.id === id)).find(Boolean);
   if (queued >= QUEUEING && readTier) {
     return verdict(readTier.id, readTier.label,
-        `${percent(Math.min(queued, 1))} of reads wait at the proxies for capacity. Add learners.`);
+        `${percent(Math.min(queued, 1))} of reads wait for capacity. Add learners.`);
   }
   return verdict(null, 'None', 'Every tier has spare capacity.');
 }
