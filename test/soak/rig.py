@@ -6,11 +6,12 @@ import random
 import select
 import signal
 import subprocess
-from typing import Any
+from typing import Any, NamedTuple
 
 import harness
 from cluster import Cluster, ClusterError, Node
 from cluster.metrics import Scrape
+from memory_groups import MemoryGroups
 
 VOTERS, RELAY, LEARNER, PROXIES = ["v1", "v2", "v3"], "l1", "l2", ["p1", "p2"]
 STORES = [*VOTERS, RELAY, LEARNER]
@@ -21,18 +22,27 @@ COMMAND_LIMIT_S = 1800
 USER, PASSWORD = "kube", "soak"
 
 
+class Setup(NamedTuple):
+    keys: int
+    quota_bytes: int
+    limit_mib: int  # of each node's memory
+    threads: tuple[int, int]
+
+
 class SoakCluster(Cluster):
     """SoakCluster runs three voters, a relay, a learner below it and two proxies, with TLS and authentication.
 
-    Each role starts with both one and four threads, and a node changes its count at each restart.
+    Each role starts with both of the setup's thread counts, and a node changes its count at each restart.
     """
 
-    def __init__(self, folder: str, keys: int, rng: random.Random) -> None:
+    def __init__(self, folder: str, setup: Setup, rng: random.Random) -> None:
         super().__init__(folder, harness.BIN_DIR)
-        self.quota_bytes = (128 << 20) + 300 * keys
-        self.threads = {"v3": rng.choice([1, 4])}
+        self.setup, self.quota_bytes = setup, setup.quota_bytes
+        self.groups: MemoryGroups | None = None
+        self.peak_mib = dict.fromkeys(NODES, 0)
+        self.threads = {"v3": rng.choice(setup.threads)}
         for pair in (VOTERS[:2], [RELAY, LEARNER], PROXIES):
-            self.threads.update(zip(pair, rng.sample([1, 4], 2)))
+            self.threads.update(zip(pair, rng.sample(setup.threads, 2)))
         self.create(3, 2, 2, harness.free_base_port(), {"voter": [f"--quota-backend-bytes={self.quota_bytes}"]},
                     tls=True, auth=True)
 
@@ -42,10 +52,11 @@ class SoakCluster(Cluster):
             words[words.index("--upstream") + 1] = f"https://{self.node(RELAY).peer}"
         if node.role == "proxy":
             words.append("--connections-per-thread=1")
-        return [*words, f"--threads={self.threads[node.name]}", f"--auth-token-ttl={TOKEN_TTL_S}"]
+        return [*words, f"--threads={self.threads[node.name]}", f"--auth-token-ttl={TOKEN_TTL_S}",
+                f"--memory-limit={self.setup.limit_mib}MiB"]
 
-    def launch(self, _node: Node) -> tuple[list[str], dict[str, str]]:
-        return [], harness.server_environment()
+    def launch(self, node: Node) -> tuple[list[str], dict[str, str]]:
+        return self.groups.launcher(node.name) if self.groups else [], harness.server_environment()
 
     def set_up(self) -> None:
         for name in NODES:
@@ -80,13 +91,19 @@ class SoakCluster(Cluster):
         assert code == 0, f"{name} exited with {code} after SIGTERM\n{self.last_lines(name)}"
 
     def restart(self, name: str) -> None:
-        self.threads[name] = {1: 4, 4: 1}[self.threads[name]]
+        self.threads[name] = sum(self.setup.threads) - self.threads[name]
         self.start(name)
 
     def require_running(self) -> None:
-        """Fails if a process has exited without being told to."""
+        """Fails if a process has exited without being told to, or has exceeded its memory limit."""
         for name, process in self._children.items():
+            limit = f"its limit of {self.setup.limit_mib} MiB"
+            assert not (self.groups and self.groups.kills(name)), f"the kernel killed {name} at {limit}"
             assert process.poll() is None, f"{name} exited with {process.returncode}\n{self.last_lines(name, 15)}"
+            with open(f"/proc/{process.pid}/status", encoding="utf-8") as status:
+                peak_kib = sum(int(line.split()[1]) for line in status if line.startswith("VmHWM"))
+            self.peak_mib[name] = max(self.peak_mib[name], peak_kib >> 10)
+            assert peak_kib >> 10 <= self.setup.limit_mib, f"{name} took {peak_kib >> 10} MiB, above {limit}"
 
 
 class Client:

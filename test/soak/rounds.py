@@ -17,6 +17,7 @@ import harness  # noqa: F401  (extends sys.path)
 from cluster import HOST, memory_mib
 from rig import LEARNER, NODES, PATIENCE_S, RELAY, STORES, VOTERS, Client, SoakCluster
 from samples import Recorder, cpu_ticks
+from storms import SIZES, Storm
 
 RECOVERY_S = 30
 SURVIVORS = ["v1", "p1"]  # are paused but never restarted
@@ -49,6 +50,8 @@ class Rounds:
     def run(self, until: float) -> None:
         """Runs one round, and lengthens it with more crashes until about the monotonic time `until`."""
         before = dict(self.client.checked)
+        if self.done > 0:  # for the growth check, which ignores the first round
+            self.storms(SIZES["small"])
         self.pause_leader()
         self.restart_leader()
         self.restart(RELAY)
@@ -68,6 +71,19 @@ class Rounds:
             (self.pause if name in (*SURVIVORS, LEARNER) or self.rng.random() < 0.5 else self.restart)(name)
         self.require_progress(before)
         self.done += 1
+
+    def run_storm_round(self, storms: list[Storm]) -> None:
+        self.client.do("start")
+        self.storms(storms)
+        self.pause_leader()
+        self.restart(RELAY)
+        self.compare_all()
+
+    def storms(self, storms: list[Storm]) -> None:
+        for storm in storms:
+            with self.fault("storm", str(storm)):
+                self.client.do(storm.command, nodes=storm.nodes, count=storm.clients, bytes=storm.size_bytes)
+            self.prove(str(storm), f"every client was served; peak MiB {self.cluster.peak_mib}")
 
     def wait(self, what: str, condition: Callable[[], Any]) -> Any:
         deadline = time.monotonic() + PATIENCE_S
@@ -306,10 +322,13 @@ class Rounds:
         assert len(hashes) == 1, f"the stores' hashes differ: {hashes}"
         self.client.do("quiet", on=False)
 
-    def finish(self) -> None:
+    def compare_all(self) -> None:
         """Compares all data with the history, and the nodes with each other."""
         self.client.do("quiet", on=True)
         self.client.do("list")
         self.compare_hashes()
+
+    def finish(self) -> None:
+        self.compare_all()
         missing = [path for path in PATHS if not self.proven[path]]
         assert not missing, f"never happened: {', '.join(missing)}"

@@ -22,7 +22,7 @@ NOISE = {"memory_mib": 24, "descriptors": 12, "threads": 3, "store_mib": 48, "lo
 TITLES = {"memory_mib": "resident memory, MiB", "descriptors": "descriptors", "threads": "threads",
           "store_mib": "disk without log, MiB", "log_mib": "log on disk, MiB", "requests_per_s": "client requests/s"}
 COLOURS = {"pause": "gold", "kill": "red", "restart": "darkorange", "snapshot": "royalblue", "NOSPACE": "purple",
-           "certificates": "black", "idle": "green"}
+           "certificates": "black", "idle": "green", "storm": "deeppink"}
 
 
 class Sample(NamedTuple):

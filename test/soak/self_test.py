@@ -1,10 +1,12 @@
 #!/usr/bin/python3
 """Checks the soak test itself: lints the Go client, and plants faults for the history checker and the growth check."""
 
+import contextlib
 import subprocess
 import sys
 
 import harness
+from memory_groups import memory_groups
 from samples import Sample, levels
 from support.go_clients import CLIENT_SOURCE, go
 
@@ -36,6 +38,17 @@ def restarts_do_not_hide_a_growing_disk() -> None:
     assert growing(lambda i: {"pid": i, "store_mib": 600 + 20 * i}) == ["store_mib"]
 
 
+def the_kernel_kills_a_process_above_its_limit() -> None:
+    with contextlib.ExitStack() as stack:
+        try:
+            groups = stack.enter_context(memory_groups(["v1"], 64, harness.ROOT))
+        except OSError as error:
+            raise harness.Skip(f"no memory cgroups: {error}") from error
+        for mib, killed in ((8, False), (128, True)):
+            done = subprocess.run([*groups.launcher("v1"), sys.executable, "-c", f"b'x' * ({mib} << 20)"], check=False)
+            assert bool(done.returncode) == bool(groups.kills("v1")) == killed, done
+
+
 def the_client_is_formatted() -> None:
     done = subprocess.run(["gofmt", "-l", CLIENT_SOURCE], capture_output=True, text=True, check=True)
     assert not done.stdout, f"run gofmt -w on {done.stdout}"
@@ -44,7 +57,8 @@ def the_client_is_formatted() -> None:
 def main() -> int:
     results = harness.Results()
     results.each((a_leak_of_each_resource_is_found, warming_up_a_spike_and_a_sawtooth_are_no_leaks,
-                  restarts_do_not_hide_a_growing_disk, the_client_is_formatted))
+                  restarts_do_not_hide_a_growing_disk, the_kernel_kills_a_process_above_its_limit,
+                  the_client_is_formatted))
     results.case("go vet", go, "vet", "./...")
     results.case("the history checker finds planted faults", go, "test", "-vet=off", ".")
     return results.close()

@@ -39,6 +39,14 @@ func (w *workload) run(c command) error {
 		return w.probe(nodes, time.Duration(c.Seconds)*time.Second)
 	case "flood":
 		return w.flood(nodes, c.Count, c.Bytes)
+	case "relist":
+		return w.relist(nodes, c.Count, c.Bytes)
+	case "fan-out":
+		return w.fanOut(nodes, c.Count, c.Bytes)
+	case "slow watchers":
+		return w.outrunWatchers(nodes, c.Count, c.Bytes)
+	case "prev_kv delete":
+		return w.deleteWatched(nodes, c.Count, c.Bytes)
 	case "fill":
 		return w.fill(nodes, c.Bytes)
 	case "clear":

@@ -90,9 +90,12 @@ func newWorkload(cfg config) *workload {
 	must(err)
 	w := &workload{check: newChecker(windowRevisions), keys: cfg.Keys, seeds: rand.New(rand.NewSource(cfg.Seed)),
 		watched: make([]atomic.Int64, len(cfg.Nodes))}
+	w.dial = func(endpoints []string, options ...grpc.DialOption) *clientv3.Client {
+		return connect(secure, cfg.User, cfg.Password, endpoints, options...)
+	}
 	var endpoints []string
 	for _, n := range cfg.Nodes {
-		w.nodes = append(w.nodes, &node{n.Name, connect(secure, cfg.User, cfg.Password, []string{n.Endpoint}), w.check})
+		w.nodes = append(w.nodes, &node{n.Name, w.dial([]string{n.Endpoint}), w.check})
 		endpoints = append(endpoints, n.Endpoint)
 	}
 	w.root = &node{"any node", connect(secure, "root", cfg.RootPassword, endpoints), w.check}

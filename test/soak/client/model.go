@@ -49,6 +49,14 @@ func changeOf(kv *mvccpb.KeyValue) change {
 	return change{string(kv.Key), version{kv.ModRevision, kv.CreateRevision, kv.Version, kv.Lease, digestOf(kv.Value)}}
 }
 
+func eventOf(kv, prevKv *mvccpb.KeyValue) event {
+	if prevKv == nil {
+		return event{change: changeOf(kv)}
+	}
+	prev := changeOf(prevKv).version
+	return event{change: changeOf(kv), prev: &prev}
+}
+
 func (s *summary) add(c change) {
 	if c.count == 0 {
 		return

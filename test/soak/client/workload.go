@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 )
 
@@ -33,14 +34,16 @@ const (
 // A workload is the clients of a cluster. Most of them stay with one node, so that a node that
 // comes back from a fault finds requests waiting.
 type workload struct {
-	nodes   []*node
-	root    *node // connected to all nodes
-	check   *checker
-	keys    int
-	seeds   *rand.Rand  // only for the main goroutine
-	quiet   atomic.Bool // writes and reads of history are suspended
-	written atomic.Uint64
-	watched []atomic.Int64 // the revision through which each node's informer is complete
+	nodes    []*node
+	root     *node // connected to all nodes
+	check    *checker
+	keys     int
+	seeds    *rand.Rand  // only for the main goroutine
+	quiet    atomic.Bool // writes and reads of history are suspended
+	storming atomic.Bool // compactions are suspended
+	dial     func(endpoints []string, options ...grpc.DialOption) *clientv3.Client
+	written  atomic.Uint64
+	watched  []atomic.Int64 // the revision through which each node's informer is complete
 }
 
 func podKey(i int) string { return fmt.Sprintf("%sns-%04d/pod-%07d", podPrefix, i/namespaceKeys, i) }
@@ -100,6 +103,9 @@ func (w *workload) start() {
 	}
 	previous := w.check.modelRevision()
 	w.unlessQuiet(30*time.Second, func(*rand.Rand) { // like Kubernetes, it keeps one interval of history
+		if w.storming.Load() {
+			return
+		}
 		w.compact(previous)
 		previous = w.check.modelRevision()
 	})
@@ -169,11 +175,7 @@ func (w *workload) inform(n *node, through *atomic.Int64) {
 		}
 		var events []event
 		for _, e := range response.Events {
-			events = append(events, event{change: changeOf(e.Kv)})
-			if e.PrevKv != nil {
-				prev := changeOf(e.PrevKv).version
-				events[len(events)-1].prev = &prev
-			}
+			events = append(events, eventOf(e.Kv, e.PrevKv))
 		}
 		if len(events) > 0 {
 			w.check.watched(n.name, hotPrefix, through.Swap(events[len(events)-1].mod), events)
