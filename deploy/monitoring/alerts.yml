@@ -178,6 +178,15 @@ groups:
         annotations:
           summary: Proxy {{ $labels.instance }} queues more than 5% of its reads for lack of capacity.
           description: Add learners.
+      - alert: CoppiceLearnersBusy
+        expr: |
+          avg by (job) (avg_over_time(coppice_busy_ratio[5m])
+            and on (job, instance) coppice_build_info{role="learner"}) > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The learners of {{ $labels.job }} are more than 80% busy on average.
+          description: Add learners.
       - alert: CoppiceSlowReads
         expr: histogram_quantile(0.99, rate(coppice_request_seconds_bucket{method="Range"}[5m])) > 0.25
         for: 10m

@@ -383,6 +383,25 @@ tests:
               summary: Proxy a reaches no ready voter or learner.
               description: Check its --upstream, the network, and whether the voters have a leader.
 
+  - name: all learners are busy, not just the first
+    interval: 1m
+    input_series:
+      - {series: 'coppice_build_info{job="coppice", instance="a", role="learner"}', values: '1x40'}
+      - {series: 'coppice_busy_ratio{job="coppice", instance="a"}', values: '1x40'}
+      - {series: 'coppice_build_info{job="coppice", instance="b", role="learner"}', values: '1x40'}
+      - {series: 'coppice_busy_ratio{job="coppice", instance="b"}', values: '0.1x20 0.9x20'}
+      - {series: 'coppice_build_info{job="coppice", instance="c", role="voter"}', values: '1x40'}
+      - {series: 'coppice_busy_ratio{job="coppice", instance="c"}', values: '0x40'}
+    alert_rule_test:
+      - {alertname: CoppiceLearnersBusy, eval_time: 20m}
+      - alertname: CoppiceLearnersBusy
+        eval_time: 38m
+        exp_alerts:
+          - exp_labels: {job: coppice, severity: warning}
+            exp_annotations:
+              summary: The learners of coppice are more than 80% busy on average.
+              description: Add learners.
+
   - name: many queued reads, but not a few
     interval: 1m
     input_series:
