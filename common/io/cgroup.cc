@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cmath>
 #include <fstream>
 #include <iterator>
 #include <sstream>
@@ -59,11 +60,11 @@ std::uint64_t ReadLimit(std::istream& in) {
   return in >> value && value > 0 ? static_cast<std::uint64_t>(value) : CgroupLimits::kNone;
 }
 
-std::uint64_t ReadCpuQuota(std::istream& quota_in, std::istream& period_in) {
+double ReadCores(std::istream& quota_in, std::istream& period_in) {
   const std::uint64_t quota = ReadLimit(quota_in);
   const std::uint64_t period = ReadLimit(period_in);
-  if (quota == CgroupLimits::kNone || period == CgroupLimits::kNone) return CgroupLimits::kNone;
-  return (quota + period - 1) / period;
+  if (quota == CgroupLimits::kNone || period == CgroupLimits::kNone) return HUGE_VAL;
+  return static_cast<double>(quota) / static_cast<double>(period);
 }
 
 // Version 1 also reports the limit of ancestors that a container cannot see.
@@ -77,18 +78,28 @@ std::uint64_t ReadInheritedMemory(const std::string& directory) {
 
 }  // namespace
 
-CgroupLimits ReadCgroupLimits(const std::string& proc) {
-  CgroupLimits limits;
+double ReadCpuQuota(const std::string& proc) {
+  double cores = HUGE_VAL;
   for (const std::string& directory : CgroupDirectories(proc, "")) {
     std::ifstream cpu(directory + "/cpu.max");
-    std::ifstream memory(directory + "/memory.max");
-    limits.cpus = std::min(limits.cpus, ReadCpuQuota(cpu, cpu));
-    limits.memory_bytes = std::min(limits.memory_bytes, ReadLimit(memory));
+    cores = std::min(cores, ReadCores(cpu, cpu));
   }
   for (const std::string& directory : CgroupDirectories(proc, "cpu")) {
     std::ifstream quota(directory + "/cpu.cfs_quota_us");
     std::ifstream period(directory + "/cpu.cfs_period_us");
-    limits.cpus = std::min(limits.cpus, ReadCpuQuota(quota, period));
+    cores = std::min(cores, ReadCores(quota, period));
+  }
+  return std::isinf(cores) ? 0 : cores;
+}
+
+CgroupLimits ReadCgroupLimits(const std::string& proc) {
+  CgroupLimits limits;
+  for (const std::string& directory : CgroupDirectories(proc, "")) {
+    std::ifstream memory(directory + "/memory.max");
+    limits.memory_bytes = std::min(limits.memory_bytes, ReadLimit(memory));
+  }
+  if (const double cores = ReadCpuQuota(proc); cores > 0) {
+    limits.cpus = static_cast<std::uint64_t>(std::ceil(cores));
   }
   for (const std::string& directory : CgroupDirectories(proc, "memory")) {
     std::ifstream memory(directory + "/memory.limit_in_bytes");

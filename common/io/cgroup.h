@@ -16,6 +16,9 @@ struct CgroupLimits {
 // `proc` is the directory with the process's files "cgroup" and "mountinfo".
 CgroupLimits ReadCgroupLimits(const std::string& proc = "/proc/self");
 
+// The lowest CPU quota in cores, not rounded; 0: none.
+double ReadCpuQuota(const std::string& proc = "/proc/self");
+
 // Bytes of memory that this process may use: the machine's, or less if a cgroup says so.
 std::size_t UsableMemory();
 

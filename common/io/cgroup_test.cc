@@ -36,6 +36,7 @@ TEST_F(Cgroups, TheLowestLimitOfAnyAncestorCounts) {
   Append("fs/slice/cpu.max", "125000 50000");
   Append("fs/slice/pod/memory.max", "1000");
   Append("fs/memory.max", "2000");
+  EXPECT_EQ(ReadCpuQuota(top), 2.5);
   EXPECT_EQ(ReadCgroupLimits(top).cpus, 3U);
   EXPECT_EQ(ReadCgroupLimits(top).memory_bytes, 1000U);
 }

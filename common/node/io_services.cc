@@ -92,7 +92,8 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
                  [this] { return facts_->ready && !facts_->draining && host_.hang().empty(); },
                  settings.host->MakeOffload(loop, "json")},
                 metrics),
-      grant_(settings.tuning.read_grant) {
+      grant_(settings.tuning.read_grant),
+      quota_time_(loop, *settings.host, settings.cpu_quota, index == 0) {
   node_.state().reads().SetMeter(meter_);
   requests_.SetRegistry(&registry_);
   requests_.SetRules(&rules_);
@@ -219,7 +220,7 @@ void IoServices::UpdateGrant() {
   const std::size_t most = requests_.TakeMostOutstanding();
   grant_.Observe({length, TakeIdle(length), most - std::min(most, reads.beside()),
                   answered - std::exchange(answered_before_, answered), reads.TakeShortestRound(),
-                  reads.TakeWorkerTime()},
+                  std::max(reads.TakeWorkerTime(), quota_time_.Take())},
                  ReserveOf(*facts_));
   if (grant_.overloaded()) overloaded_until_ = now + kOverloadedFor;
 }

@@ -18,6 +18,7 @@
 #include "common/mvcc/store.h"
 #include "common/node/io_node.h"
 #include "common/node/ports.h"
+#include "common/node/quota_time.h"
 #include "common/node/requests/leader_forwarder.h"
 #include "common/node/requests/read_grant.h"
 #include "common/node/requests/tuning.h"
@@ -34,6 +35,7 @@ struct IoSettings {
   io::TransportOptions transport;
   api::Frontend::Options frontend;
   Tuning tuning;
+  std::shared_ptr<QuotaTime::Cores> cpu_quota = std::make_shared<QuotaTime::Cores>(0);
   Micros watch_progress_interval = 600 * kSecond;
   auth::Settings auth;
   bool authenticates_peers = false;  // process::AuthenticatesPeers
@@ -130,6 +132,7 @@ class IoServices final : public IoPort {
   WatchService watches_;
   api::Frontend frontend_;
   ReadGrant grant_;
+  QuotaTime quota_time_;
   Time granted_at_ = 0;
   Micros idle_before_ = 0;                    // the loop's idle time as of then
   std::optional<io::RunnableTime> runnable_;  // of the loop's thread; a driven loop has none

@@ -200,8 +200,8 @@ void StoreTier::AddGauges() {
 
 void StoreTier::AddIoGauges() {
   metrics_.AddGauge("coppice_busy_ratio",
-                    "Share of recent time in which the busiest I/O loop or read worker had work",
-                    {}, [this] {
+                    "Recent utilization of the busiest I/O loop, read worker or the CPU quota", {},
+                    [this] {
                       std::uint32_t percent = 0;
                       for (const auto& io : ios_)
                         percent = std::max(percent, io->figures().busy.load());

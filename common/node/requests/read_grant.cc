@@ -50,7 +50,7 @@ void ReadGrant::Observe(const Interval& interval, double reserve) {
 }
 
 std::uint32_t ReadGrant::busy() const {
-  return static_cast<std::uint32_t>(std::lround(100 * busy_));
+  return static_cast<std::uint32_t>(std::lround(100 * std::min(busy_, 1.0)));
 }
 
 double ReadGrant::Change(const Interval& since, double reserve) const {
