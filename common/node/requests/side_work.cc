@@ -32,7 +32,18 @@ void SideWork::Add(std::unique_ptr<SideJob> job, const io::Origin& client, std::
   if (!working_) Next();
 }
 
+void SideWork::CountBusyTime() {
+  const Time before = std::exchange(counted_at_, loop_.now());
+  if (working_) busy_time_ += counted_at_ - before;
+}
+
+Micros SideWork::TakeBusyTime() {
+  CountBusyTime();
+  return std::exchange(busy_time_, 0);
+}
+
 void SideWork::Next() {
+  CountBusyTime();
   std::int64_t together = 0;
   while (!turns_.empty() && together < kStepsTogether && jobs_->size() < kJobsTogether) {
     auto [job, steps] = turns_.Pop();
