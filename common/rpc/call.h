@@ -32,6 +32,7 @@ class ServerCall final : public Call,
   void BeginParts(std::size_t total) override;
   void AppendPart(std::string_view part) override;
   void AdoptPart(std::string&& part) override;
+  void AppendShared(const SharedBytes& part) override;
   void Finish(const Status& status,
               std::span<const std::pair<std::string_view, std::string_view>> trailers) override;
   std::size_t unsent_bytes() const override;
@@ -98,6 +99,7 @@ class ServerCall final : public Call,
     std::size_t unsent = 0;        // of the answer, or kept for it
     std::size_t unsent_large = 0;  // the same, if it is a large answer of a unary call
     std::size_t arriving = 0;      // of `work`: a request that has its window and is not complete
+    std::size_t shared = 0;    // of `work`: SharedBytes, which the budget counts already
   };
   const Counted& counted() const { return counted_; }
   void TakeTurn();  // there is room

@@ -1,11 +1,11 @@
 #pragma once
 
 #include <cstddef>
-#include <memory>
-#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
+
+#include "common/base/shared_bytes.h"
 
 namespace coppice::rpc {
 
@@ -16,10 +16,10 @@ class Insertions {
   bool empty() const { return pieces_.empty(); }
   std::size_t bytes() const { return bytes_; }
 
-  // `piece` lies in `owner`, and precedes the byte at `offset` in the buffer. Offsets do not fall.
-  void Add(std::size_t offset, std::shared_ptr<const std::string> owner, std::string_view piece) {
+  // `piece` precedes the byte at `offset` in the buffer. Offsets do not fall.
+  void Add(std::size_t offset, SharedBytes piece) {
     bytes_ += piece.size();
-    pieces_.push_back({offset, std::move(owner), piece});
+    pieces_.push_back({offset, std::move(piece)});
   }
 
   // Returns the buffer's bytes and the pieces in order. Valid until this or the buffer changes.
@@ -29,7 +29,7 @@ class Insertions {
     std::size_t taken = 0;
     for (const Piece& piece : pieces_) {
       merged.push_back(buffer.substr(taken, piece.offset - taken));
-      merged.push_back(piece.bytes);
+      merged.push_back(piece.bytes.view());
       taken = piece.offset;
     }
     merged.push_back(buffer.substr(taken));
@@ -39,8 +39,7 @@ class Insertions {
  private:
   struct Piece {
     std::size_t offset;
-    std::shared_ptr<const std::string> owner;
-    std::string_view bytes;
+    SharedBytes bytes;
   };
 
   std::vector<Piece> pieces_;

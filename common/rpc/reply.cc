@@ -75,7 +75,7 @@ void ServerCall::BeginParts(std::size_t total) {
   if (!writable()) return;
   OpenReply(total);
   parts_left_ = total;
-  room_ = std::min({total, kPartsHeld, session_->account()->max() / 4});
+  if (unary()) room_ = std::min({total, kPartsHeld, session_->account()->max() / 4});
   Count();
   Resume();
 }
@@ -90,10 +90,14 @@ void ServerCall::AppendPart(std::string_view part) {
 }
 
 void ServerCall::AdoptPart(std::string&& part) {
+  if (writable()) AppendShared(SharedBytes(std::move(part), core().options.memory));
+}
+
+void ServerCall::AppendShared(const SharedBytes& part) {
   if (!writable()) return;
   COPPICE_CHECK(part.size() <= parts_left_, "parts are no longer than was announced");
   parts_left_ -= part.size();
-  out_.Adopt(std::move(part), session_->core().buffers);
+  out_.Append(part, session_->core().buffers);
   Count();
   Resume();
 }
@@ -162,7 +166,7 @@ void ServerCall::Finish(const Status& status,
   }
   Count();
   if (!replied_) return SubmitTrailersOnly();
-  if (code_ != StatusCode::kOk) out_.Truncate(promised_);
+  if (code_ != StatusCode::kOk) out_.Truncate(promised_, core().buffers);
   Resume();
 }
 

@@ -3,92 +3,85 @@
 #include <algorithm>
 #include <cstddef>
 #include <list>
-#include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
 
+#include "common/base/shared_bytes.h"
 #include "common/rpc/buffers.h"
 #include "common/rpc/insertions.h"
 
 namespace coppice::rpc {
 
-// ReplyQueue holds the unsent bytes of a call, in order. Small writes share a pooled buffer. Large
-// parts stay in the buffers that they came in, so they are copied at most into their frames.
-// Thread: its loop's.
+// ReplyQueue holds the unsent bytes of a call, in order. Small writes are copied into one pooled
+// buffer, and large parts are held by reference. Thread: its loop's.
 class ReplyQueue {
  public:
-  std::size_t size() const { return front_.size() + parts_bytes_; }
+  std::size_t size() const { return copied_.size() + shared_bytes_; }
+  std::size_t shared_bytes() const { return shared_bytes_; }
 
-  void Append(std::string_view bytes, BufferPool& pool) {
-    if (parts_.empty()) return front_.Append(bytes, pool);
-    if (bytes.empty()) return;
-    if (parts_.back()->size() >= kAdoptedBytesMin || parts_.back().use_count() > 1) {
-      parts_.push_back(std::make_shared<std::string>());
-    }
-    parts_.back()->append(bytes);
-    parts_bytes_ += bytes.size();
-  }
-
-  // A buffer that is mostly empty is copied, because only its size is charged to the client.
-  void Adopt(std::string&& part, BufferPool& pool) {
-    if (part.size() < std::max(kAdoptedBytesMin, part.capacity() / 2)) return Append(part, pool);
-    parts_bytes_ += part.size();
-    parts_.push_back(std::make_shared<std::string>(std::move(part)));
+  void Append(std::string_view bytes, BufferPool& pool) { copied_.Append(bytes, pool); }
+  void Append(const SharedBytes& part, BufferPool& pool) {
+    if (part.size() < kSharedBytesMin) return Append(part.view(), pool);
+    parts_.push_back({copied_.size() - std::exchange(before_last_, copied_.size()), part});
+    shared_bytes_ += part.size();
   }
 
   // Appends the first `count` bytes to `out` and removes them. `count` is at most size().
-  // Large pieces go to `insertions` instead, unless that is null.
+  // Shared pieces go to `insertions` instead, unless that is null.
   void MoveTo(std::string& out, std::size_t count, BufferPool& pool,
               Insertions* insertions = nullptr) {
-    const std::size_t from_front = std::min(count, front_.size());
-    out.append(front_.data(), from_front);
-    front_.Consume(from_front, pool);
-    for (count -= from_front; count > 0;) {
-      const std::string_view piece = std::string_view(*parts_.front()).substr(taken_, count);
-      const std::size_t size = piece.size();
-      if (insertions != nullptr && size >= kInsertedBytesMin) {
-        insertions->Add(out.size(), parts_.front(), piece);
+    while (count > 0 && !parts_.empty()) {
+      Part& part = parts_.front();
+      const std::size_t gap = std::min(count, part.gap);
+      MoveCopied(out, gap, pool);
+      part.gap -= gap;
+      before_last_ -= gap;
+      const std::size_t size = std::min(count - gap, part.bytes.size());
+      if (insertions != nullptr && size >= kSharedBytesMin) {
+        insertions->Add(out.size(), part.bytes.Slice(0, size));
       } else {
-        out.append(piece);
+        out.append(part.bytes.view().substr(0, size));
       }
-      count -= size;
-      parts_bytes_ -= size;
-      taken_ += size;
-      if (taken_ < parts_.front()->size()) continue;
-      parts_.pop_front();
-      taken_ = 0;
+      part.bytes.RemovePrefix(size);
+      shared_bytes_ -= size;
+      count -= gap + size;
+      if (part.bytes.empty()) parts_.pop_front();
     }
+    MoveCopied(out, count, pool);
   }
 
-  // Keeps at most the first `left` bytes.
-  void Truncate(std::size_t left) {
-    front_.Truncate(left);
-    while (size() > left) {
-      std::string& last = *parts_.back();
-      const std::size_t unsent = last.size() - (parts_.size() == 1 ? taken_ : 0);
-      const std::size_t cut = std::min(unsent, size() - left);
-      parts_bytes_ -= cut;
-      if (cut < unsent) return last.resize(last.size() - cut);
-      parts_.pop_back();
-    }
-    if (parts_.empty()) taken_ = 0;
+  // Keeps at most the first `left` bytes, as a copy.
+  void Truncate(std::size_t left, BufferPool& pool) {
+    std::string kept;
+    MoveTo(kept, std::min(left, size()), pool);
+    Clear(pool);
+    Append(kept, pool);
   }
 
   void Clear(BufferPool& pool) {
-    front_.Clear(pool);
+    copied_.Clear(pool);
     parts_.clear();
-    parts_bytes_ = taken_ = 0;
+    shared_bytes_ = before_last_ = 0;
   }
 
  private:
-  static constexpr std::size_t kAdoptedBytesMin = 16U << 10;
-  static constexpr std::size_t kInsertedBytesMin = 4U << 10;
+  static constexpr std::size_t kSharedBytesMin = 1U << 10;
 
-  ByteQueue front_;
-  std::list<std::shared_ptr<std::string>> parts_;  // follow front_; each has unsent bytes
-  std::size_t parts_bytes_ = 0;                    // unsent
-  std::size_t taken_ = 0;                          // of the first part
+  struct Part {
+    std::size_t gap;  // copied bytes between the previous part and this one
+    SharedBytes bytes;
+  };
+
+  void MoveCopied(std::string& out, std::size_t count, BufferPool& pool) {
+    out.append(copied_.data(), count);
+    copied_.Consume(count, pool);
+  }
+
+  ByteQueue copied_;
+  std::list<Part> parts_;
+  std::size_t shared_bytes_ = 0;
+  std::size_t before_last_ = 0;  // the sum of the gaps
 };
 
 }  // namespace coppice::rpc

@@ -20,7 +20,7 @@ TEST(ReplyQueue, BehavesLikeOneString) {
       while (bytes.size() < size) bytes += bytes;
       bytes.resize(size);
       model += bytes;
-      action < 3 ? queue.Append(bytes, pool) : queue.Adopt(std::move(bytes), pool);
+      action < 3 ? queue.Append(bytes, pool) : queue.Append(SharedBytes(bytes, nullptr), pool);
     } else if (action < 19) {
       const std::size_t count = std::min(size, model.size());
       std::string out = "header";
@@ -37,7 +37,7 @@ TEST(ReplyQueue, BehavesLikeOneString) {
       for (const std::string_view piece : insertions.Merge(out)) sent += piece;
       ASSERT_TRUE(sent == expected) << "step " << step;
     } else {
-      queue.Truncate(size);
+      queue.Truncate(size, pool);
       model.resize(std::min(size, model.size()));
     }
     ASSERT_EQ(queue.size(), model.size()) << "step " << step;

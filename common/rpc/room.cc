@@ -35,7 +35,8 @@ void ServerCall::Count() {
                        working_ ? sent + reply : reply,
                        unsent,
                        unary() && unsent > kLargeAnswer ? unsent : 0,
-                       admitted_ && !half_closed_ && !finished_ ? request : 0};
+                       admitted_ && !half_closed_ && !finished_ ? request : 0,
+                       out_.shared_bytes()};
   session_->Recount(std::exchange(counted_, now), now);
 }
 

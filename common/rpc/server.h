@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/base/account.h"
+#include "common/base/shared_bytes.h"
 #include "common/base/status.h"
 #include "common/base/time.h"
 #include "common/io/activity.h"
@@ -99,6 +100,8 @@ class Call {
   virtual void AppendPart(std::string_view part) = 0;
   // As AppendPart, but may keep the buffer instead of copying it.
   virtual void AdoptPart(std::string&& part) { AppendPart(part); }
+  // As AppendPart, by reference. The part counts as unsent, but is not charged to the budget again.
+  virtual void AppendShared(const SharedBytes& part) { AppendPart(part.view()); }
   // Ends the call. `trailers` are names (lower case) and values. After an error nothing more is
   // sent than the status. OnDone follows, not from within. Later writes and Finish are ignored.
   virtual void Finish(

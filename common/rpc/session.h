@@ -89,13 +89,15 @@ class ServerSession {
     unsent_ += now.unsent - before.unsent;
     unsent_large_ += now.unsent_large - before.unsent_large;
     arriving_ += now.arriving - before.arriving;
-    account_->Change(before.open + before.sent + before.work, now.open + now.sent + now.work);
+    shared_ += now.shared - before.shared;
+    account_->Change(before.open + before.sent + before.work - before.shared,
+                     now.open + now.sent + now.work - now.shared);
   }
   // Whether there is room for `bytes` more of `call` beside what the other calls have in work. More
   // than the whole limit has room as soon as half of the limit is free: else it would never have.
   // Neither streams that are only open nor requests that wait take any.
   bool HasRoom(const ServerCall& call, std::size_t bytes) const {
-    const std::size_t others = account_->held() - open_ - sent_ - call.counted().work;
+    const std::size_t others = account_->held() + shared_ - open_ - sent_ - call.counted().work;
     const std::size_t max = account_->max();
     return others + bytes <= max || others <= max / 2;
   }
@@ -171,6 +173,7 @@ class ServerSession {
   std::size_t unsent_ = 0;
   std::size_t unsent_large_ = 0;
   std::size_t arriving_ = 0;
+  std::size_t shared_ = 0;
   io::Loop::TimerId retry_ = 0;  // other clients may have made room
   std::uint64_t bytes_moved_ = 0;
   Time idle_since_;
