@@ -9,7 +9,7 @@ include(watch.cmake)
 # The loops of a proxy, and what is around them.
 coppice_library(proxy
   SOURCES pool/cluster_guard.cc pool/dialer.cc pool/discovery.cc flags.cc requests/member_calls.cc
-          requests/member_list.cc pool/pool.cc proxy.cc requests/proxy_node.cc requests/shared_read.cc
+          requests/member_list.cc pool/pool.cc proxy.cc requests/proxy_node.cc requests/shared_answers.cc requests/shared_read.cc
           requests/hedger.cc pool/registrar.cc status_page.cc requests/term_floor.cc
           pool/watch_placement.cc watches.cc
   DEPS ui proxy_core proxy_watch api_frontend api_watch_edge links process rpc api replica io base)

@@ -137,6 +137,7 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host)
   settings.node.pool.connections = options_.connections;
   settings.node.pool.metrics = settings.node.metrics = &metrics_;
   settings.node.term_floor = &term_floor_;
+  settings.node.memory = &runtime_.memory();
   settings.node.auth = options_.flags.auth;
   settings.node.clock = &host.clock();
   settings.frontend = process::FrontendOptions(options_.flags, runtime_);

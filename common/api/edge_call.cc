@@ -138,6 +138,7 @@ void PendingCalls::Remove(Link& link) {
 
 PendingCall::PendingCall(const Context& context, Request& request)
     : call_(&context.call),
+      pending_(context.pending),
       observer_(context.observer),
       loop_(context.loop),
       arrived_(context.loop.wake_time()),
@@ -176,11 +177,19 @@ void PendingCall::Count(StatusCode code, const Served* served) {
   Tell(observer_, method_, code, std::max<Micros>(now - arrived_, 0), served, now);
 }
 
+Time PendingCall::ExtendDeadline() {
+  if (next == this) return 0;  // it is not listed for the default timeout
+  PendingCalls::Remove(*this);
+  pending_.Push(*this);
+  due_ = loop_.now() + FindMethod(method_)->timeout;
+  return due_;
+}
+
 // A client that does not take its answers gets no more of them for now: a read is done again once
 // it does, from what there is then. What a write returns is kept for it.
 bool PendingCall::Postpone(std::uint64_t bytes) {
   if (call_ == nullptr || bytes < kSmallAnswer) return false;
-  if (!OnlyReads(method_, bytes_) || !call_->Postpone(bytes)) return false;
+  if (!OnlyReads(method_, bytes_) || !call_->Postpone(bytes, shared_ != nullptr)) return false;
   Take();
   return true;
 }
@@ -192,7 +201,12 @@ void PendingCall::Ok(std::span<const std::string_view> pieces, const Served& ser
   rpc::Call* const call = Take();
   if (call == nullptr) return;
   Count(StatusCode::kOk, &served);
-  call->Write(pieces);
+  if (shared_ != nullptr) {
+    call->BeginParts(size);
+    call->AppendShared(*shared_);
+  } else {
+    call->Write(pieces);
+  }
   FinishServed(*call, served, trailers_, loop_);
 }
 

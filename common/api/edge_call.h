@@ -85,6 +85,8 @@ class PendingCall final : public Replier,
   void Parts(std::uint64_t total, std::unique_ptr<PartSource> source) override;
   bool IsAwaited() const override { return call_ != nullptr; }
   void OnLimited(Micros wait) override { arrived_ += wait; }
+  Time ExtendDeadline() override;
+  void OnShared(const SharedBytes& response) override { shared_ = &response; }
   void OnDone() override;
 
   // When the edge gives up; kNever if the client brought its own deadline, or may wait.
@@ -96,6 +98,8 @@ class PendingCall final : public Replier,
   void Count(StatusCode code, const Served* served);
 
   rpc::Call* call_;  // null once answered or gone
+  PendingCalls& pending_;
+  const SharedBytes* shared_ = nullptr;
   EdgeObserver* const observer_;
   io::Loop& loop_;
   Time arrived_;  // postponed by a rate limit's delay

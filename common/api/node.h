@@ -10,6 +10,7 @@
 
 #include "common/api/part_source.h"
 #include "common/base/consistency.h"
+#include "common/base/shared_bytes.h"
 #include "common/base/status.h"
 #include "common/base/time.h"
 #include "common/io/activity.h"
@@ -147,6 +148,11 @@ class Replier {
   virtual void OnHeld() {}
   // A rate limit delays the request by `wait`, or refuses it after that time.
   virtual void OnLimited(Micros /*wait*/) {}
+  // The read is queued behind responses that are making progress. Restarts its default timeout and
+  // returns the new deadline, or returns 0 if the deadline is fixed.
+  virtual Time ExtendDeadline() { return 0; }
+  // Ok follows at once with these bytes, which may be kept by reference.
+  virtual void OnShared(const SharedBytes& /*response*/) {}
   // The response message is the concatenation of `pieces`.
   virtual void Ok(std::span<const std::string_view> pieces, const Served& served) = 0;
   virtual void Fail(const Status& status) = 0;
@@ -164,6 +170,8 @@ class ForwardingReplier : public Replier {
   bool Postpone(std::uint64_t bytes) override { return replier_->Postpone(bytes); }
   void OnHeld() override { replier_->OnHeld(); }
   void OnLimited(Micros wait) override { replier_->OnLimited(wait); }
+  Time ExtendDeadline() override { return replier_->ExtendDeadline(); }
+  void OnShared(const SharedBytes& response) override { replier_->OnShared(response); }
   void Ok(std::span<const std::string_view> pieces, const Served& served) override {
     replier_->Ok(pieces, served);
   }

@@ -24,14 +24,20 @@ class OwnReplier final : public Replier {
   OwnReplier(const OwnReplier&) = delete;
   OwnReplier& operator=(const OwnReplier&) = delete;
 
+  bool Postpone(std::uint64_t bytes) override {
+    answered_ = answers_.Postpone(bytes);
+    return answered_;
+  }
+  Time ExtendDeadline() override { return answers_.ExtendDeadline(); }
   void Ok(std::span<const std::string_view> pieces, const Served& /*served*/) override {
     std::string response;
     for (const std::string_view piece : pieces) response += piece;
-    Answer(OkStatus(), response);
+    if (!Postpone(response.size())) Answer(OkStatus(), response);
   }
   void Fail(const Status& status) override { Answer(status, {}); }
   void FailNotProposed(const Status& status) override { Answer(status, {}); }
-  void Parts(std::uint64_t /*total*/, std::unique_ptr<PartSource> source) override {
+  void Parts(std::uint64_t total, std::unique_ptr<PartSource> source) override {
+    if (Postpone(total)) return;
     // Whoever answers may destroy the replier on return: what is to come holds itself.
     const auto rest = std::make_shared<Rest>(Rest{std::move(source), {}, &answers_});
     answered_ = true;

@@ -14,6 +14,9 @@ class OwnAnswers {
  public:
   // A response whole, or why there is none. May destroy this object.
   virtual void OnAnswer(const Status& status, std::string_view response) = 0;
+  // As Replier's. After true there is no OnAnswer, and this object may be gone.
+  virtual bool Postpone(std::uint64_t /*bytes*/) { return false; }
+  virtual Time ExtendDeadline() { return 0; }
 
  protected:
   ~OwnAnswers() = default;

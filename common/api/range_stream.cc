@@ -1,6 +1,7 @@
 #include "common/api/range_stream.h"
 
 #include <algorithm>
+#include <optional>
 #include <string_view>
 #include <utility>
 
@@ -11,6 +12,7 @@
 #include "common/api/methods.h"
 #include "common/api/own_request.h"
 #include "common/api/wire/parse.h"
+#include "common/io/reservation.h"
 #include "etcd/rpc.pb.h"
 
 namespace coppice::api {
@@ -24,6 +26,7 @@ constexpr std::size_t kPageBytesPerMicro = 64;
 constexpr std::size_t kFarPageBytesMax = 5'000'000;
 constexpr std::int64_t kFarPageGrowthMax = 8;
 constexpr std::size_t kPageShare = 8;  // a page takes at most one in so many of a client's bytes
+constexpr std::size_t kPageBytesMax = 16U << 20;  // a larger page is read again with fewer keys
 constexpr Micros kPageRetryPause = 50 * kMillisecond;
 
 // What is asked for must be a plain range.
@@ -77,7 +80,7 @@ class RangeStream::Pages final : private OwnAnswers {
     waits_for_client_ = call_->unsent_bytes() >= rpc::Call::kHighWater;
     if (waits_for_client_) return;
     next_.set_limit(std::min(page_, left_) == INT64_MAX ? 0 : std::min(page_, left_));
-    deadline_ = std::min(call_->deadline(), owner_.loop_.now() + kDefaultTimeout);
+    ExtendDeadline();
     Send();
   }
 
@@ -92,6 +95,44 @@ class RangeStream::Pages final : private OwnAnswers {
     request.deadline = deadline_;
     asking_ = true;
     MakeOwnRequest(owner_.node_, request, next_.SerializeAsString(), *this);
+  }
+
+  // The first large page reserves memory for the rest of the stream, so the oldest stream ends
+  // first.
+  bool Postpone(std::uint64_t bytes) override {
+    if (call_ == nullptr) {
+      delete this;
+      return true;
+    }
+    if (bytes <= io::Reservation::kExemptBytes) return false;
+    if (bytes > kPageBytesMax && page_ > 1) {
+      page_ = std::max<std::int64_t>(page_ / static_cast<std::int64_t>(bytes / kPageBytes), 1);
+      asking_ = false;
+      retry_ = owner_.loop_.RunAt(owner_.loop_.now(), [this] {
+        retry_ = 0;
+        Ask();
+      });
+      return true;
+    }
+    const std::size_t wanted = std::max<std::size_t>(bytes, 2 * kPageBytes);  // pages grow
+    if (!reservation_ || !reservation_->TryResize(wanted)) {
+      reservation_.emplace(owner_.loop_, call_->Hold(0).budget());
+      asking_ = reservation_->Acquire(wanted, [this] { Ask(); });
+      reservation_->EvictIfStalled([this] { return Progress(); },
+                                   [this](const Status& status) { call_->Evict(status); });
+    }
+    return !asking_;
+  }
+
+  std::optional<std::uint64_t> Progress() const {
+    if (asking_ || call_->unsent_bytes() == 0) return std::nullopt;
+    return written_ - call_->unsent_bytes();
+  }
+
+  Time ExtendDeadline() override {
+    if (call_ == nullptr) return 0;
+    deadline_ = std::min(call_->deadline(), owner_.loop_.now() + kDefaultTimeout);
+    return deadline_;
   }
 
   void OnAnswer(const Status& status, std::string_view response) override {
@@ -127,6 +168,7 @@ class RangeStream::Pages final : private OwnAnswers {
   void Write(const etcdserverpb::RangeStreamResponse& chunk) {
     const std::string bytes = chunk.SerializeAsString();
     const std::string_view piece = bytes;
+    written_ += bytes.size();
     call_->Write({&piece, 1});
   }
 
@@ -191,6 +233,8 @@ class RangeStream::Pages final : private OwnAnswers {
   Time sent_at_ = 0;
   Micros round_trip_ = kNever;  // the shortest time that a page took
   io::Loop::TimerId retry_ = 0;
+  std::optional<io::Reservation> reservation_;
+  std::uint64_t written_ = 0;
   bool asking_ = false;
   bool waits_for_client_ = false;
 };

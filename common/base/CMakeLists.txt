@@ -1,5 +1,5 @@
 coppice_library(base
-  SOURCES check.cc coding.cc crc32c.cc duration.cc entry.cc failpoint.cc failpoint_rules.cc log.cc metrics.cc pem_text.cc
+  SOURCES byte_semaphore.cc check.cc coding.cc crc32c.cc duration.cc entry.cc failpoint.cc failpoint_rules.cc log.cc metrics.cc pem_text.cc
           memory_plan.cc printable.cc receive_window.cc version.cc
   DEPS absl::status absl::statusor absl::strings absl::time fmt::fmt)
 

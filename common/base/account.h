@@ -42,6 +42,7 @@ class Share {
   }
   std::size_t client_max() const { return client_max_; }
   std::size_t used() const { return used_; }
+  Budget* budget() const { return budget_; }
 
  private:
   static constexpr std::size_t kStep = 64U << 10;
@@ -83,6 +84,7 @@ class Account {
 
   std::size_t held() const { return held_; }
   std::size_t max() const { return share_->client_max(); }
+  Budget* budget() const { return share_->budget(); }
 
  private:
   const std::shared_ptr<Share> share_;
@@ -115,6 +117,7 @@ class Charge {
   }
   std::size_t bytes() const { return bytes_; }
   const Account* account() const { return account_.get(); }  // null: nothing is counted
+  Budget* budget() const { return account_ == nullptr ? nullptr : account_->budget(); }
 
  private:
   std::shared_ptr<Account> account_;

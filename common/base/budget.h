@@ -4,12 +4,22 @@
 #include <cstddef>
 #include <utility>
 
+#include "common/base/byte_semaphore.h"
+
 namespace coppice {
 
 // Budget counts what clients make a process hold, in bytes, against a limit. Thread: any.
 class Budget {
  public:
-  explicit Budget(std::size_t limit) : limit_(limit) {}
+  // Large responses queue for a pool before they take memory. A pool ignores the rest of the
+  // budget, so they make progress even if connections have used that up. The holder of kSending
+  // may wait for kWhole, but never the reverse.
+  enum class Pool {
+    kSending,  // the buffers between a response's source and its reader
+    kWhole,    // responses that are built in full before they are sent
+  };
+
+  explicit Budget(std::size_t limit) : limit_(limit), sending_(limit / 2), whole_(limit / 2) {}
   Budget(const Budget&) = delete;
   Budget& operator=(const Budget&) = delete;
 
@@ -32,9 +42,14 @@ class Budget {
   std::size_t used() const { return used_.load(std::memory_order_relaxed); }
   std::size_t limit() const { return limit_; }
 
+  ByteSemaphore& pool(Pool which) { return which == Pool::kSending ? sending_ : whole_; }
+  std::size_t waiting() const { return sending_.waiting() + whole_.waiting(); }
+
  private:
   const std::size_t limit_;
   std::atomic<std::size_t> used_{0};
+  ByteSemaphore sending_;
+  ByteSemaphore whole_;
 };
 
 // Held is a part of a budget that its owner has taken; it is returned when the owner dies.
@@ -61,6 +76,11 @@ class Held {
     }
     bytes_ = bytes;
     return true;
+  }
+  // As Resize, but may pass the limit.
+  void Force(std::size_t bytes) {
+    if (budget_ != nullptr) budget_->Add(bytes - bytes_);  // modulo 2^64
+    bytes_ = bytes;
   }
   void Clear() { (void)Resize(0); }
   std::size_t bytes() const { return bytes_; }

@@ -2,6 +2,10 @@
 
 #include <gtest/gtest.h>
 
+#include <optional>
+
+#include "common/base/shared_bytes.h"
+
 #include <cstdint>
 
 namespace coppice {
@@ -38,6 +42,34 @@ TEST(Held, IsReturnedWithItsOwner) {
 TEST(Held, WithoutABudgetHasNoLimit) {
   Held held;
   EXPECT_TRUE(held.Resize(SIZE_MAX));
+}
+
+TEST(SharedBytes, IsChargedOnceUntilItsLastSliceIsGone) {
+  Budget budget(100);
+  SharedBytes whole(std::string(1000, 'x'), &budget);
+  SharedBytes slice = whole.Slice(10, 5);
+  whole = {};
+  EXPECT_EQ(budget.used(), 1000U);
+  EXPECT_EQ(slice.view(), "xxxxx");
+  slice = {};
+  EXPECT_EQ(budget.used(), 0U);
+}
+
+TEST(ByteSemaphore, GrantsAnySizeInOrderAndSkipsThoseThatLeft) {
+  ByteSemaphore semaphore(100);
+  std::optional<ByteSemaphore::Permit> permits[4];
+  std::string woken;
+  EXPECT_TRUE(permits[0].emplace(semaphore).Acquire(100, [] {}));
+  EXPECT_FALSE(permits[1].emplace(semaphore).Acquire(1, [&] { woken += "gone "; }));
+  EXPECT_FALSE(permits[2].emplace(semaphore).Acquire(500, [&] { woken += "huge "; }));
+  EXPECT_FALSE(permits[3].emplace(semaphore).Acquire(1, [&] { woken += "small"; }));
+  permits[1].reset();
+  EXPECT_TRUE(permits[0]->TryResize(50));
+  EXPECT_EQ(woken, "huge ");
+  EXPECT_FALSE(permits[0]->TryResize(51));
+  permits[2].reset();
+  EXPECT_EQ(woken, "huge small");
+  EXPECT_EQ(semaphore.waiting(), 0U);
 }
 
 }  // namespace

@@ -13,6 +13,7 @@ coppice_library(io
     loop.cc
     poller.cc
     settings_file.cc
+    reservation.cc
     stream.cc
     thread_cpu.cc
     threads.cc

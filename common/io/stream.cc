@@ -1,5 +1,6 @@
 #include "common/io/stream.h"
 
+#include <linux/sock_diag.h>
 #include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -306,6 +307,15 @@ std::size_t Stream::unacknowledged_bytes() const {
   int queued = 0;
   if (!is_open() || ::ioctl(descriptor_, SIOCOUTQ, &queued) != 0) return 0;
   return static_cast<std::size_t>(queued) + (filtered_ == nullptr ? 0 : filtered_->held.size());
+}
+
+std::size_t Stream::send_room() const {
+  std::array<std::uint32_t, SK_MEMINFO_VARS> info{};
+  socklen_t size = sizeof info;
+  if (::getsockopt(descriptor_, SOL_SOCKET, SO_MEMINFO, info.data(), &size) != 0) return SIZE_MAX;
+  // TCP counts the former, and unix sockets the latter.
+  const std::uint32_t used = std::max(info[SK_MEMINFO_WMEM_QUEUED], info[SK_MEMINFO_WMEM_ALLOC]);
+  return info[SK_MEMINFO_SNDBUF] - std::min(used, info[SK_MEMINFO_SNDBUF]);
 }
 
 tcp::endpoint Stream::local() const {

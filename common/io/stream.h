@@ -97,6 +97,8 @@ class Stream {
   std::size_t held_bytes() const;  // memory for unread bytes, of the filter and for its bytes
   // Bytes that were written and have not reached the peer's kernel. Makes a system call.
   std::size_t unacknowledged_bytes() const;
+  // About how many bytes the kernel would take now; SIZE_MAX if unknown. Makes a system call.
+  std::size_t send_room() const;
   // 0.0.0.0:0 if unknown.
   boost::asio::ip::tcp::endpoint local() const;
   boost::asio::ip::tcp::endpoint remote() const;

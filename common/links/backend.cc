@@ -27,6 +27,7 @@ constexpr int kPartTimeoutRoundTrips = 4;
 // Windows grow until their client holds one in so many bytes of what it may. That leaves room for
 // its other calls, which wait beyond a half.
 constexpr std::size_t kWindowsShare = 3;
+constexpr std::size_t kBulkFrameBytes = 4U << 10;
 constexpr int kExpiredAtOnceMax = 1000;
 constexpr std::size_t kLookedAtOnceMax = 4096;
 
@@ -207,6 +208,7 @@ void Backend::OnFrame(Link& /*link*/, const io::Frame& frame) {
   // A loop that has slept reads its clock only after its first event. Latencies and windows need
   // the time of arrival, which is read once for each packet.
   if (!std::exchange(in_packet_, frame.followed)) received_at_ = loop_.Refresh();
+  if (frame.payload.size() > kBulkFrameBytes) bulk_at_ = received_at_;
   if (frame.type == io::FrameType::kReply) return OnReply(frame);
   if (frame.type == io::FrameType::kHeld) return OnHeld(frame.stream);
   observer_.OnFrame(*this, frame);
@@ -402,6 +404,11 @@ void Backend::ExpireSlot(std::uint32_t index, Time now) {
     if (due > now) return due_.Add(index, due);
     SendCancel(index);
     return Lose(index, api::ToStatus(api::EtcdError::kTimeout));
+  }
+  // A proxy extends the default timeout of such a read, and cancels the read when its clients
+  // leave.
+  if (slot.request.counts_as_read && bulk_at_ > slot.sent_at && now < bulk_at_ + PartTimeout()) {
+    return due_.Add(index, bulk_at_ + PartTimeout());
   }
   const auto replier = std::move(slot.replier);
   SendCancel(index);

@@ -72,6 +72,8 @@ class Backend final : private Link::Observer {
   Micros round_trip() const { return round_trip_; }
   // When the Hello, a frame or a part of one last arrived; 0: never.
   Time received_at() const { return received_at_; }
+  // The same for large frames, behind which answers can queue for long.
+  Time bulk_at() const { return bulk_at_; }
 
   // Whether what the request's views point to is kept for Unanswered, or the caller has it.
   enum class Keep : bool { kNo, kYes };
@@ -108,7 +110,7 @@ class Backend final : private Link::Observer {
     observer_.OnUp(*this);
   }
   void OnFrame(Link& link, const io::Frame& frame) override;
-  void OnPartialFrame(Link& /*link*/) override { received_at_ = loop_.Refresh(); }
+  void OnPartialFrame(Link& /*link*/) override { bulk_at_ = received_at_ = loop_.Refresh(); }
   void OnDown(Link& /*link*/, const Status& reason) override { Down(reason); }
   void OnFailed(Link& /*link*/, const Status& reason) override { Down(reason); }
   void OnWritable(Link& /*link*/) override { observer_.OnWritable(*this); }
@@ -139,6 +141,7 @@ class Backend final : private Link::Observer {
   std::size_t reads_ = 0;
   Micros round_trip_ = 0;
   Time received_at_ = 0;
+  Time bulk_at_ = 0;
   bool in_packet_ = false;  // the last frame had another behind it
   DueQueue due_;  // the used slots: a request's deadline, or when its answer may have stopped
   std::uint32_t looked_ = 0;  // CancelUnawaited goes on at this slot

@@ -26,7 +26,7 @@ class PartQueue {
   // Appends the oldest buffer to `out` and returns its size. The queue must not be empty.
   std::size_t Pop(std::string& out) {
     const std::size_t taken = parts_.front().size();
-    if (out.empty()) {
+    if (out.empty() && out.capacity() < taken) {
       out.swap(parts_.front());
     } else {
       out.append(parts_.front());

@@ -1,8 +1,10 @@
 #include "common/links/request_server.h"
 
 #include <algorithm>
+#include <array>
 #include <deque>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -19,6 +21,7 @@
 #include "common/base/log.h"
 #include "common/base/recycled.h"
 #include "common/base/version.h"
+#include "common/io/reservation.h"
 #include "common/io/transport/envelope.h"
 #include "common/io/transport/figure_frames.h"
 
@@ -45,7 +48,9 @@ io::ReplyTail TailOf(const api::Served& served) {
 
 constexpr std::size_t kPartBytes = 128U << 10;  // a frame waits for no more of a source than this
 constexpr std::size_t kPartBytesMax = io::kStreamCreditBytes;
-constexpr std::size_t kSmall = 4U << 10;  // requests and answers that are not counted
+constexpr std::size_t kTurnBytes = 2U
+                                   << 20;  // a reply sends this much before it yields to the others
+constexpr std::size_t kSmall = 4U << 10;   // requests and answers that are not counted
 constexpr std::size_t kPeerBytesMax = std::size_t{32} << 20;  // of a connection, thus of a proxy
 constexpr Micros kInUseFor = 10 * kSecond;     // after a request: longer than most take
 constexpr std::uint32_t kSlotsMax = 1U << 18;  // streams whose cancellation is heard
@@ -62,71 +67,89 @@ void PutError(io::Connection& connection, io::Frame frame, const Status& status,
   out.append(message);
 }
 
+// More than the whole limit fits as soon as half of the limit is free.
+bool Fits(std::size_t held, std::size_t bytes, std::size_t max) {
+  return held + bytes <= max || held <= max / 2;
+}
+
 }  // namespace
 
 // A reply that waits for credit, or for its own bytes: what it still has to send.
 struct RequestServer::Sending {
   // Takes what one part has room for; false if the rest never comes.
-  bool Fill() {
+  bool Fill(Budget* memory) {
+    if (!buffer.empty() || source == nullptr) return true;
     using Next = api::PartSource::Next;
     auto next = Next::kMore;
-    while (source != nullptr && next == Next::kMore && buffer.size() - sent < kPartBytes) {
-      next = source->Take(buffer);
-    }
+    std::string bytes;
+    while (next == Next::kMore && bytes.size() < kPartBytes) next = source->Take(bytes);
     if (next == Next::kLost) return false;
+    buffer = SharedBytes(std::move(bytes), memory);
     if (next == Next::kEnd) {
       served = source->served();
       source = nullptr;
     }
     return true;
   }
-  std::size_t ready() const { return buffer.size() - sent; }
 
   io::StreamId stream;
   std::uint16_t method = 0;
   std::size_t credit = io::kStreamCreditBytes;
   bool first = true;
   std::uint64_t total = 0;
-  std::string buffer;
-  std::size_t sent = 0;                     // of the buffer
+  SharedBytes buffer;
   std::unique_ptr<api::PartSource> source;  // null: the buffer has all that is left
   api::Served served;
   api::Pace pace{0};
-  std::uint64_t given = 0;      // bytes to the connection
-  std::uint64_t last_part = 0;  // the value of Peer::parts when it last sent one
-  Charge held;                  // for the buffer
+  std::uint64_t given = 0;  // bytes to the connection
+  std::uint64_t place = 0;  // the lowest sends first
+  Charge admitted;          // in its lane, until it has used its initial credit
+  std::unique_ptr<io::Reservation> reservation;  // null unless it answers a read
 };
 
 // One connection, and the requests that came over it.
 struct RequestServer::Peer {
-  explicit Peer(std::shared_ptr<Share> share)
-      : account(std::make_shared<Account>(share)),
-        writes(std::make_shared<Account>(std::move(share))) {}
+  using Repliers = std::deque<std::unique_ptr<StreamReplier>>;
+  // Limits the answers to reads that wait for the connection. Small ones have their own lane, so
+  // they do not queue behind lists.
+  struct Lane {
+    const std::shared_ptr<Account> admitted =
+        std::make_shared<Account>(std::make_shared<Share>(nullptr, 0));  // not in memory yet
+    Repliers postponed;
+  };
+
+  explicit Peer(const std::shared_ptr<Share>& share)
+      : replies(std::make_shared<Account>(share)),
+        reads(std::make_shared<Account>(share)),
+        writes(std::make_shared<Account>(share)) {}
   ~Peer();
   Peer(const Peer&) = delete;
   Peer& operator=(const Peer&) = delete;
 
   void Await(StreamReplier& replier);
   void Cancel(io::StreamId stream);
-  // More than the whole limit has room as soon as half of the limit is free.
-  bool HasRoom(std::size_t bytes) const {
-    const std::size_t held = account->held() + connection->unsent_bytes();
-    return held + bytes <= account->max() || held <= account->max() / 2;
+  Lane& LaneOf(std::size_t bytes) { return lanes[bytes > io::Reservation::kExemptBytes ? 1 : 0]; }
+  bool HasRoom(std::size_t bytes) {
+    return Fits(LaneOf(bytes).admitted->held() + backlog.bytes(), bytes, replies->max());
   }
   bool congested() const { return connection->unsent_bytes() >= io::kStreamCreditBytes; }
-  bool HasRoomForWrite(std::size_t bytes) const {
-    return writes->held() + bytes <= writes->max() || writes->held() <= writes->max() / 2;
+  // Counts the unsent bytes beyond what parts alone can cause. OnWritable follows if there are any.
+  void CountBacklog() {
+    const std::size_t unsent = connection->unsent_bytes();
+    backlog.Resize(unsent - std::min(unsent, io::kStreamCreditBytes + kPartBytesMax));
   }
 
   io::Connection* connection = nullptr;
-  const std::shared_ptr<Account> account;
-  // Counted apart, because on a narrow link the replies to reads keep `account` full.
+  const std::shared_ptr<Account> replies;
+  const std::shared_ptr<Account> reads;  // large requests
   const std::shared_ptr<Account> writes;
+  Charge backlog{replies, 0};
   std::unordered_map<std::uint64_t, Sending> sending;
   std::vector<StreamReplier*> waiting;  // for their answer, by the stream's slot; null: none
-  std::deque<std::unique_ptr<StreamReplier>> postponed;  // reads that are to be done again
+  std::array<Lane, 2> lanes;
+  Repliers reserving;        // admitted to their lane, and waiting for memory
   std::size_t canceled = 0;  // since those of them that nobody awaits were dropped
-  std::uint64_t parts = 0;   // sent so far
+  std::uint64_t places = 0;  // given out so far
   Time asked_at = 0;         // when the last request came
   bool waking = false;       // ServePostponed is on its way
 };
@@ -153,14 +176,17 @@ class RequestServer::StreamReplier final : public api::Replier, public Recycled<
   bool IsAwaited() const override { return awaited_; }
 
   // Takes the place of one whose answer found no room, to have the read done again.
-  StreamReplier(StreamReplier& other, Peer& peer, std::size_t answer_size)
+  StreamReplier(StreamReplier& other, Peer& peer)
       : server_(other.server_),
         connection_id_(other.connection_id_),
         stream_(other.stream_),
         method_(other.method_),
         kept_(std::move(other.kept_)),
         request_(other.request_),
-        answer_size_(answer_size) {
+        answer_size_(other.answer_size_),
+        postponed_at_(server_.loop_.now()),
+        admitted_(std::move(other.admitted_)),
+        reservation_(std::move(other.reservation_)) {
     request_.PointTo(kept_.data());
     ++server_.outstanding_;
     peer.Await(*this);
@@ -172,20 +198,40 @@ class RequestServer::StreamReplier final : public api::Replier, public Recycled<
     request_.CopyTo(kept_);
     return request_;
   }
-  const api::Request& request() const { return request_; }
+  // The time spent waiting does not count: the sender cancels a read whose clients have left.
+  const api::Request& Resume() {
+    request_.deadline += std::min(server_.loop_.now() - postponed_at_, kNever - request_.deadline);
+    return request_;
+  }
   std::uint64_t key() const { return KeyOf(stream_); }
   std::size_t answer_size() const { return answer_size_; }
   void Hold(const std::shared_ptr<Account>& account, std::size_t bytes) {
     held_ = Charge(account, bytes);
   }
 
+  // Enters the lane, and reserves memory. Returns false if it has to wait for that.
+  bool Admit(Peer& peer) {
+    admitted_ = Charge(peer.LaneOf(answer_size_).admitted, answer_size_);
+    if (answer_size_ <= io::Reservation::kExemptBytes) return true;
+    reservation_ = std::make_unique<io::Reservation>(server_.loop_, server_.share_->budget());
+    return reservation_->Acquire(answer_size_,
+                                 [&server = server_, &peer] { server.WakePostponed(peer); });
+  }
+  bool reserving() const { return reservation_->waiting(); }
+
   bool Postpone(std::uint64_t bytes) override {
     Peer* const peer = awaited_ ? server_.Find(connection_id_) : nullptr;
-    if (peer == nullptr) return false;
+    if (peer == nullptr || admitted_.bytes() > 0) return false;
     held_ = Charge();
-    if (peer->HasRoom(bytes) || !api::OnlyReads(request_.method, request_.bytes)) return false;
+    if (!api::OnlyReads(request_.method, request_.bytes)) return false;
+    answer_size_ = std::min<std::uint64_t>(bytes, io::Reservation::kWholeBytesMax);
+    peer->CountBacklog();
+    Peer::Repliers& postponed = peer->LaneOf(answer_size_).postponed;
+    const bool has_room = postponed.empty() && peer->HasRoom(answer_size_);
+    if (has_room && Admit(*peer)) return false;
     TakePeer();
-    peer->postponed.push_back(std::make_unique<StreamReplier>(*this, *peer, bytes));
+    (has_room ? peer->reserving : postponed)
+        .push_back(std::make_unique<StreamReplier>(*this, *peer));
     return true;
   }
 
@@ -215,6 +261,8 @@ class RequestServer::StreamReplier final : public api::Replier, public Recycled<
   }
 
   void Parts(std::uint64_t total, std::unique_ptr<api::PartSource> source) override {
+    if (Postpone(total)) return;
+    if (reservation_ != nullptr) reservation_->Shrink(io::Reservation::kStreamBytes);
     Peer* peer = TakePeer();
     if (peer == nullptr) return;
     if (server_.rules_ != nullptr) server_.rules_->Update(*peer->connection);
@@ -225,7 +273,7 @@ class RequestServer::StreamReplier final : public api::Replier, public Recycled<
       const auto it = receiver->sending.find(key);
       if (it != receiver->sending.end()) server->Pump(*receiver, key, it->second);
     });
-    source->ChargeTo(Charge(peer->account, 0));
+    source->ChargeTo(Charge(peer->replies, 0));
     sending.source = std::move(source);
     server_.Pump(*peer, KeyOf(stream_), sending);
   }
@@ -259,7 +307,17 @@ class RequestServer::StreamReplier final : public api::Replier, public Recycled<
     sending.method = method_;
     sending.total = total;
     sending.pace = api::Pace(server_.loop_.now());
+    sending.place = ++peer.places;
+    sending.admitted = std::move(admitted_);
+    sending.reservation = std::move(reservation_);
     server_.CutSlow();
+    if (sending.reservation == nullptr) return sending;
+    sending.reservation->EvictIfStalled(
+        [&peer, &sending] {
+          const bool unread = sending.credit == 0 && !peer.congested();
+          return unread ? std::optional(sending.given) : std::nullopt;
+        },
+        [&peer, key = key()](const Status& status) { Abort(peer, key, status); });
     return sending;
   }
 
@@ -267,9 +325,10 @@ class RequestServer::StreamReplier final : public api::Replier, public Recycled<
              const api::Served& served) {
     Sending& sending = Begin(peer, size);
     sending.served = served;
-    sending.held = Charge(peer.account, size);
-    sending.buffer.reserve(size);
-    for (const std::string_view piece : pieces) sending.buffer.append(piece);
+    std::string whole;
+    whole.reserve(size);
+    for (const std::string_view piece : pieces) whole.append(piece);
+    sending.buffer = SharedBytes(std::move(whole), server_.share_->budget());
     server_.Pump(peer, KeyOf(stream_), sending);
   }
 
@@ -286,12 +345,15 @@ class RequestServer::StreamReplier final : public api::Replier, public Recycled<
   std::string kept_;
   api::Request request_;  // its views are of `kept_`
   std::size_t answer_size_ = 0;
+  Time postponed_at_ = 0;
   Charge held_;
+  Charge admitted_;
+  std::unique_ptr<io::Reservation> reservation_;
 };
 
 // Requests that the node still has outlive the connection.
 RequestServer::Peer::~Peer() {
-  account->SetOnLess(nullptr);
+  for (const Lane& lane : lanes) lane.admitted->SetOnLess(nullptr);
   for (StreamReplier* replier : waiting) {
     if (replier != nullptr) replier->Cancel();
   }
@@ -312,9 +374,11 @@ void RequestServer::Peer::Cancel(io::StreamId stream) {
   if (waiting[stream.slot]->stream().generation != stream.generation) return;
   std::exchange(waiting[stream.slot], nullptr)->Cancel();
   // A look at all of them for as many cancellations.
-  if (++canceled < postponed.size() / 2) return;
+  if (++canceled < (lanes[0].postponed.size() + lanes[1].postponed.size()) / 2) return;
   canceled = 0;
-  std::erase_if(postponed, [](const auto& replier) { return !replier->IsAwaited(); });
+  for (Lane& lane : lanes) {
+    std::erase_if(lane.postponed, [](const auto& replier) { return !replier->IsAwaited(); });
+  }
 }
 
 RequestServer::RequestServer(io::Loop& loop, api::Node& node, WatchServer* watches, Budget* memory)
@@ -344,7 +408,9 @@ void RequestServer::ForEachConnection(const std::function<void(io::Connection&)>
 
 void RequestServer::OnOpen(io::Connection& connection) {
   auto peer = std::make_unique<Peer>(share_);
-  peer->account->SetOnLess([this, &peer = *peer] { WakePostponed(peer); });
+  for (const Peer::Lane& lane : peer->lanes) {
+    lane.admitted->SetOnLess([this, &peer = *peer] { WakePostponed(peer); });
+  }
   peer->connection = &connection;
   peers_.emplace(connection.id(), std::move(peer));
   if (greet_) greet_(connection);
@@ -392,10 +458,11 @@ void RequestServer::HandleRequest(Peer& peer, const io::Frame& frame) {
   loop_.Doing(api::ActivityOf(request));
   const bool read = api::OnlyReads(request.method, bytes);
   if (bytes.size() > kSmall) {
-    if (!(read ? peer.HasRoom(bytes.size()) : peer.HasRoomForWrite(bytes.size()))) {
+    const std::shared_ptr<Account>& account = read ? peer.reads : peer.writes;
+    if (!Fits(account->held(), bytes.size(), account->max())) {
       return replier->FailNotProposed(api::ToStatus(api::EtcdError::kRequestTooManyRequests));
     }
-    replier->Hold(read ? peer.account : peer.writes, 2 * bytes.size());  // and the command
+    replier->Hold(account, 2 * bytes.size());  // and the command
   }
   if (read) ++reads_received_;
   request = replier->Keep(request);
@@ -424,7 +491,9 @@ api::Request RequestServer::RequestOf(const Peer& peer, const io::Frame& frame,
 
 // Not from within: whoever is answered may be in the middle of others.
 void RequestServer::WakePostponed(Peer& peer) {
-  if (peer.postponed.empty() || std::exchange(peer.waking, true)) return;
+  const bool idle =
+      peer.lanes[0].postponed.empty() && peer.lanes[1].postponed.empty() && peer.reserving.empty();
+  if (idle || std::exchange(peer.waking, true)) return;
   loop_.Post([this, alive = alive_, id = peer.connection->id()] {
     if (!*alive) return;
     if (Peer* found = Find(id); found != nullptr) ServePostponed(*found);
@@ -434,16 +503,31 @@ void RequestServer::WakePostponed(Peer& peer) {
 void RequestServer::ServePostponed(Peer& peer) {
   peer.waking = false;
   share_->Refresh();
-  while (!peer.postponed.empty()) {
-    const bool awaited = peer.postponed.front()->IsAwaited();
-    if (awaited && !peer.HasRoom(peer.postponed.front()->answer_size())) return;
-    std::unique_ptr<StreamReplier> replier = std::move(peer.postponed.front());
-    peer.postponed.pop_front();
-    if (!awaited) continue;
-    replier->Hold(peer.account, replier->answer_size());
-    const api::Request request = replier->request();
-    node_.Serve(request, std::move(replier));
+  const auto pop = [](Peer::Repliers& queue) {
+    std::unique_ptr<StreamReplier> first = std::move(queue.front());
+    queue.pop_front();
+    return first;
+  };
+  while (!peer.reserving.empty() && !peer.reserving.front()->reserving()) {
+    ServeAgain(pop(peer.reserving));
   }
+  peer.CountBacklog();
+  for (Peer::Lane& lane : peer.lanes) {
+    while (!lane.postponed.empty() && peer.HasRoom(lane.postponed.front()->answer_size())) {
+      std::unique_ptr<StreamReplier> replier = pop(lane.postponed);
+      if (!replier->IsAwaited()) continue;
+      if (replier->Admit(peer)) {
+        ServeAgain(std::move(replier));
+      } else {
+        peer.reserving.push_back(std::move(replier));
+      }
+    }
+  }
+}
+
+void RequestServer::ServeAgain(std::unique_ptr<StreamReplier> replier) {
+  const api::Request request = replier->Resume();
+  if (replier->IsAwaited()) node_.Serve(request, std::move(replier));
 }
 
 void RequestServer::HandleCredit(Peer& peer, const io::Frame& frame) {
@@ -465,16 +549,16 @@ io::Frame RequestServer::ReplyTo(const Sending& sending) {
   return frame;
 }
 
-// Sends parts while the stream has credit and the socket takes them. On a congested connection, a
-// reply still begins at once with a small part, which ends the receiver's request timeout.
+void RequestServer::Abort(Peer& peer, std::uint64_t key, const Status& status) {
+  PutError(*peer.connection, ReplyTo(peer.sending.at(key)), status, false);
+  peer.sending.erase(key);
+}
+
+// Sends parts while the stream has credit and the socket takes them.
 void RequestServer::Pump(Peer& peer, std::uint64_t key, Sending& sending) {
-  while (sending.credit > 0 && (!peer.congested() || (sending.first && peer.HasRoom(kPartBytes)))) {
-    if (!sending.Fill()) {
-      PutError(*peer.connection, ReplyTo(sending), sending.source->status(), false);
-      peer.sending.erase(key);
-      return;
-    }
-    if (sending.ready() == 0 && sending.source != nullptr) return;  // it says when there is more
+  while (sending.credit > 0 && !peer.congested()) {
+    if (!sending.Fill(share_->budget())) return Abort(peer, key, sending.source->status());
+    if (sending.buffer.empty() && sending.source != nullptr) return;  // it says when there is more
     if (SendPart(peer, sending)) {
       peer.sending.erase(key);
       return;
@@ -484,29 +568,23 @@ void RequestServer::Pump(Peer& peer, std::uint64_t key, Sending& sending) {
 
 // Whether that was the last one.
 bool RequestServer::SendPart(Peer& peer, Sending& sending) {
-  const bool early = peer.congested();
-  if (early && sending.held.bytes() == 0)
-    sending.held = Charge(peer.account, sending.buffer.size());
-  const std::size_t part =
-      std::min({sending.ready(), sending.credit, early ? kSmall : kPartBytesMax});
-  const bool last = sending.source == nullptr && part == sending.ready();
+  const std::size_t part = std::min({sending.buffer.size(), sending.credit, kPartBytesMax});
+  const bool last = sending.source == nullptr && part == sending.buffer.size();
   io::Frame frame = ReplyTo(sending);
   frame.flags =
       static_cast<std::uint8_t>((last ? 0 : io::kFlagMore) | (sending.first ? io::kFlagTotal : 0));
   std::string& out = peer.connection->BeginFrame(
       frame, part + (sending.first ? 8 : 0) + (last ? io::kReplyTailSize : 0));
   if (sending.first) PutLe<std::uint64_t>(out, sending.total);
-  out.append(sending.buffer, sending.sent, part);
+  out.append(sending.buffer.view().substr(0, part));
+  if (last) io::PutReplyTail(out, TailOf(sending.served));
   sending.first = false;
-  sending.sent += part;
+  sending.buffer.RemovePrefix(part);
+  if (sending.given % kTurnBytes + part >= kTurnBytes) sending.place = ++peer.places;
   sending.given += part;
-  sending.last_part = ++peer.parts;
   sending.credit -= part;
-  if (last) {
-    io::PutReplyTail(out, TailOf(sending.served));
-  } else if (sending.source != nullptr) {  // a buffer that has all is not moved to its front
-    sending.buffer.erase(0, std::exchange(sending.sent, 0));
-  }
+  // From here on its client sets the pace, and a slow one must not fill the lane.
+  if (sending.given >= io::kStreamCreditBytes) sending.admitted = Charge();
   return last;
 }
 
@@ -518,28 +596,26 @@ void RequestServer::CutSlow() {
     bool any = false;
     for (auto& [id, peer] : peers_) {
       for (auto it = peer->sending.begin(); it != peer->sending.end();) {
-        Sending& sending = it->second;
-        if (!sending.pace.TooSlow(loop_.now(), sending.given)) {
-          any = true;
-          ++it;
-          continue;
-        }
-        PutError(*peer->connection, ReplyTo(sending), api::Pace::Reason(), false);
-        it = peer->sending.erase(it);
+        auto& [key, sending] = *it++;
+        // Waiting for the connection is not the client's fault.
+        if (sending.credit > 0 && peer->congested()) sending.pace = api::Pace(loop_.now());
+        if (sending.pace.TooSlow(loop_.now(), sending.given))
+          Abort(*peer, key, api::Pace::Reason());
       }
+      any = any || !peer->sending.empty();
     }
     if (any) CutSlow();
   });
 }
 
-// The reply that has waited longest goes first, or one with a large window would starve the rest.
+// The oldest reply finishes first, unless it is so long that it would starve the rest.
 void RequestServer::PumpAll(Peer& peer) {
   std::vector<std::pair<std::uint64_t, std::uint64_t>> order;
   for (const auto& [key, sending] : peer.sending) {
-    if (sending.credit > 0) order.emplace_back(sending.last_part, key);
+    if (sending.credit > 0) order.emplace_back(sending.place, key);
   }
   std::sort(order.begin(), order.end());
-  for (const auto& [last_part, key] : order) {
+  for (const auto& [place, key] : order) {
     if (const auto it = peer.sending.find(key); it != peer.sending.end())
       Pump(peer, key, it->second);
   }
@@ -547,8 +623,9 @@ void RequestServer::PumpAll(Peer& peer) {
 
 void RequestServer::OnWritable(io::Connection& connection) {
   if (Peer* peer = Find(connection.id())) {
-    PumpAll(*peer);
+    peer->CountBacklog();
     WakePostponed(*peer);
+    PumpAll(*peer);
   }
   if (watches_ != nullptr) watches_->OnWatchWritable(connection);
 }

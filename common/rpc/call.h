@@ -2,8 +2,10 @@
 
 #include <nghttp2/nghttp2.h>
 
+#include <memory>
 #include <string>
 
+#include "common/io/reservation.h"
 #include "common/rpc/deadlines.h"
 #include "common/rpc/framing.h"
 #include "common/rpc/http/plain_call.h"
@@ -38,7 +40,8 @@ class ServerCall final : public Call,
   std::size_t unsent_bytes() const override;
   void SetReading(bool reading) override;
   Charge Hold(std::size_t bytes) override;
-  bool Postpone(std::size_t bytes) override;
+  bool Postpone(std::size_t bytes, bool shared) override;
+  void Evict(const Status& status) override;
 
   // --- For the session and the core.
   void SetId(CallId id) { id_ = id; }
@@ -99,7 +102,8 @@ class ServerCall final : public Call,
     std::size_t unsent = 0;        // of the answer, or kept for it
     std::size_t unsent_large = 0;  // the same, if it is a large answer of a unary call
     std::size_t arriving = 0;      // of `work`: a request that has its window and is not complete
-    std::size_t shared = 0;    // of `work`: SharedBytes, which the budget counts already
+    std::size_t shared = 0;        // of `work`: SharedBytes, which the budget counts already
+    std::size_t queued = 0;        // of `unsent`: ready to leave
   };
   const Counted& counted() const { return counted_; }
   void TakeTurn();  // there is room
@@ -120,6 +124,7 @@ class ServerCall final : public Call,
   void OpenReply(std::size_t message_size);
   void Interleave();
   void Resume();
+  void DropUnsent();
   void NotifyDone();
   void ReportEnd(StatusCode code);
   void ReleaseRequest();
@@ -127,6 +132,7 @@ class ServerCall final : public Call,
   void SubmitTrailers();
   void TakeMessages(std::string_view data);
   void Dispatch();
+  bool Reserve(std::size_t bytes, bool shared);
   void Count();
   void Uncount();
   void AwaitRoom(Want want, std::size_t room);
@@ -167,7 +173,8 @@ class ServerCall final : public Call,
   std::size_t withheld_ = 0;  // bytes of the stream's window, while not reading
   std::size_t backlog_ = 0;   // bytes of the messages delivered meanwhile, decompressed
   std::size_t room_wanted_ = 0;
-  std::size_t room_ = 0;  // kept for an answer whose length is known
+  std::size_t room_ = 0;                          // kept for an answer whose length is known
+  std::unique_ptr<io::Reservation> reservation_;  // of a large answer to a read
   Counted counted_;
   Time opened_at_ = 0;
   Time looked_at_ = 0;

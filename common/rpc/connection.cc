@@ -1,5 +1,7 @@
 #include "common/rpc/connection.h"
 
+#include <algorithm>
+
 #include "common/base/free_memory.h"
 #include "common/base/log.h"
 
@@ -14,6 +16,7 @@ constexpr Micros kEndWithin = 2 * kSecond;
 constexpr Micros kSayRefusedEvery = 10 * kSecond;
 // Of an idle connection: nghttp2's session and ours, the socket.
 constexpr std::size_t kConnectionBytes = 28U << 10;
+constexpr std::size_t kOutputMin = 16U << 10;  // produced even if the kernel has no room
 
 io::Origin OriginOf(const io::Stream& stream) {
   using boost::asio::ip::address_v6;
@@ -98,6 +101,10 @@ bool ServerConnection::ChooseProtocol() {
 
 void ServerConnection::Produce(std::string& out, std::size_t size_max, Insertions* insertions) {
   if (session_ != nullptr) {
+    // What the kernel refuses is copied, even if thousands of connections share it.
+    if (session_->queued_bytes() > kOutputMin && size_max > kOutputMin) {
+      size_max = std::clamp(socket_->stream().send_room(), kOutputMin, size_max);
+    }
     const std::uint64_t before = session_->bytes_moved();
     session_->Produce(out, size_max, insertions);
     delivery_.Produced(core_.loop.now(), session_->bytes_moved() - before);
@@ -105,7 +112,7 @@ void ServerConnection::Produce(std::string& out, std::size_t size_max, Insertion
     out.append(http1_out_);
     FreeMemory(http1_out_);
     const bool busy = http1_->busy();
-    http1_->Produce(out);
+    http1_->Produce(out, size_max);
     // What the client sent meanwhile.
     if (busy && !http1_->busy() && http1_->unread_bytes() > 0) OnBytes({});
     if (http1_->upgraded()) socket_->ReadOn();

@@ -15,8 +15,6 @@ namespace coppice::rpc {
 namespace {
 
 constexpr std::size_t kLargeReply = 16U << 10;
-// What an answer in parts makes us hold at most, here or at the node that it comes from.
-constexpr std::size_t kPartsHeld = 2U << 20;
 constexpr std::uint8_t kStatic = NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE;
 
 nghttp2_nv Nv(std::string_view name, std::string_view value, std::uint8_t flags) {
@@ -75,7 +73,9 @@ void ServerCall::BeginParts(std::size_t total) {
   if (!writable()) return;
   OpenReply(total);
   parts_left_ = total;
-  if (unary()) room_ = std::min({total, kPartsHeld, session_->account()->max() / 4});
+  const std::size_t buffered = std::min(total, io::Reservation::kStreamBytes);
+  if (unary()) room_ = std::min(buffered, session_->account()->max() / 4);
+  if (reservation_ != nullptr) reservation_->Shrink(buffered);
   Count();
   Resume();
 }
@@ -164,10 +164,30 @@ void ServerCall::Finish(const Status& status,
     AppendPercentEncoded(trailers_, MessageOf(status));
     trailers_.push_back('\0');
   }
+  if (code_ != StatusCode::kOk) DropUnsent();
   Count();
   if (!replied_) return SubmitTrailersOnly();
-  if (code_ != StatusCode::kOk) out_.Truncate(promised_, core().buffers);
   Resume();
+}
+
+void ServerCall::DropUnsent() {
+  out_.Truncate(promised_, core().buffers);
+  reservation_.reset();
+}
+
+void ServerCall::Evict(const Status& status) {
+  if (plain_) {
+    StopWaiting();
+    finished_ = true;
+    nghttp2_submit_rst_stream(session_->raw(), NGHTTP2_FLAG_NONE, stream_id_, NGHTTP2_CANCEL);
+    session_->WakeFlush();
+  } else if (!finished_ || out_.size() > promised_) {  // the trailers are not submitted yet
+    finished_ = false;
+    trailers_.clear();
+    Finish(status, {});
+  }
+  DropUnsent();
+  NotifyDone();
 }
 
 void ServerCall::SubmitTrailersOnly() {

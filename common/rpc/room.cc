@@ -25,8 +25,10 @@ void ServerCall::Count() {
       admitted_ ? std::max<std::size_t>(reader_.message_size(), reader_.buffered())
                 : reader_.buffered();
   const std::size_t unsent = std::max(out_.size(), room_);
+  // A call that waits for memory holds none, and must not hold back its connection's small calls.
+  const bool waits = reservation_ != nullptr && reservation_->waiting();
   // nghttp2 has a copy of the trailers that are on their way.
-  const std::size_t reply = unsent + 2 * trailers_.size();
+  const std::size_t reply = (waits ? 0 : unsent) + 2 * trailers_.size();
   // The handler of a long call keeps its own copy of the token.
   const std::size_t head = text_.size() + (method_ == nullptr ? 0 : metadata_.token.size());
   const std::size_t sent = head + request + plain_bytes_ + backlog_;
@@ -36,13 +38,15 @@ void ServerCall::Count() {
                        unsent,
                        unary() && unsent > kLargeAnswer ? unsent : 0,
                        admitted_ && !half_closed_ && !finished_ ? request : 0,
-                       out_.shared_bytes()};
+                       out_.shared_bytes(),
+                       out_.size()};
   session_->Recount(std::exchange(counted_, now), now);
 }
 
 void ServerCall::Uncount() {
   StopWaiting();
   session_->Recount(std::exchange(counted_, {}), {});
+  reservation_.reset();
   room_ = 0;
 }
 
@@ -50,16 +54,37 @@ Charge ServerCall::Hold(std::size_t bytes) {
   return session_ == nullptr ? Charge() : Charge(session_->account(), bytes);
 }
 
-bool ServerCall::Postpone(std::size_t bytes) {
+bool ServerCall::Postpone(std::size_t bytes, bool shared) {
   const bool streams = !plain_ && (method_->client_streams || method_->server_streams);
   if (!writable() || !half_closed_ || streams) return false;
+  if (!plain_) bytes = std::min(bytes, io::Reservation::kWholeBytesMax);
   const bool kept = room_ > 0 && bytes <= room_ + kAnswerSlack;
   if (kept || (session_->HasRoom(*this, bytes) && session_->MayAnswer(*this, bytes))) {
     room_ = bytes;
+    // A PlainCall reserves for itself.
+    const bool waits = !plain_ && bytes > io::Reservation::kExemptBytes && !Reserve(bytes, shared);
     Count();
-    return false;
+    return waits;
   }
+  reservation_.reset();
   AwaitRoom(Want::kTurn, bytes);
+  return true;
+}
+
+// A shared answer takes no more memory, but a reader that stops keeps it from being freed.
+bool ServerCall::Reserve(std::size_t bytes, bool shared) {
+  if (reservation_ == nullptr) {
+    reservation_ = std::make_unique<io::Reservation>(core().loop, core().options.memory);
+    if (!shared && !reservation_->Acquire(bytes, [this] { Dispatch(); })) return false;
+  }
+  reservation_->TryResize(shared ? 0 : bytes);
+  reservation_->EvictIfStalled(
+      [this]() -> std::optional<std::uint64_t> {
+        if (want_ == Want::kDrained && out_.size() == 0) return session_->bytes_moved();
+        if (out_.size() == 0 && !finished_) return std::nullopt;
+        return parts_left_ + out_.size();
+      },
+      [this](const Status& status) { Evict(status); });
   return true;
 }
 

@@ -118,10 +118,13 @@ class Call {
 
   // Counts `bytes` that the handler keeps for the client against what the client may hold.
   virtual Charge Hold(std::size_t /*bytes*/) { return {}; }
-  // Asked by a unary method that has its answer and could make it again. True: the client holds too
-  // much already, mostly answers that it does not take, for `bytes` more. The answer is to be
-  // dropped, and OnMessage comes again once there is room. False: the room is kept for it.
-  virtual bool Postpone(std::size_t /*bytes*/) { return false; }
+  // Asked by a unary method that has its answer and could make it again. True: the connection or
+  // the process has no room for `bytes` more. The answer is to be dropped, and OnMessage comes
+  // again once there is room. False: the room is kept for it. A `shared` answer is in memory
+  // anyway.
+  virtual bool Postpone(std::size_t /*bytes*/, bool /*shared*/ = false) { return false; }
+  // Ends the call and frees its unsent bytes, even after Finish. OnDone may come from within.
+  virtual void Evict(const Status& status) { Finish(status); }
 
   void* context = nullptr;  // the handler's own; freed by it in OnDone
 };

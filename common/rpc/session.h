@@ -89,6 +89,7 @@ class ServerSession {
     unsent_ += now.unsent - before.unsent;
     unsent_large_ += now.unsent_large - before.unsent_large;
     arriving_ += now.arriving - before.arriving;
+    queued_ += now.queued - before.queued;
     shared_ += now.shared - before.shared;
     account_->Change(before.open + before.sent + before.work - before.shared,
                      now.open + now.sent + now.work - now.shared);
@@ -114,8 +115,9 @@ class ServerSession {
   }
   // Whether the others leave `call` something of what may wait to be sent.
   bool MaySend(const ServerCall& call) const {
-    return unsent_ - call.counted().unsent <= account_->max();
+    return queued_ - call.counted().queued <= account_->max();
   }
+  std::size_t queued_bytes() const { return queued_; }
   // So much waits to be worked on that more is refused; or, when memory is short, thousands of
   // streams are open.
   bool Overfull() const {
@@ -174,6 +176,7 @@ class ServerSession {
   std::size_t unsent_large_ = 0;
   std::size_t arriving_ = 0;
   std::size_t shared_ = 0;
+  std::size_t queued_ = 0;
   io::Loop::TimerId retry_ = 0;  // other clients may have made room
   std::uint64_t bytes_moved_ = 0;
   Time idle_since_;

@@ -14,7 +14,7 @@ constexpr std::size_t kSendSize = 256U << 10;
 constexpr int kSendsPerTurnMax = 2;
 // Bytes that the kernel refused: beyond this a server stops reading, and the client's sends with
 // it.
-constexpr std::size_t kPendingMax = 256U << 10;
+constexpr std::size_t kPendingMax = 16U << 10;
 constexpr Micros kLinger = kSecond;
 constexpr Micros kDeliveryCheck = 100 * kMillisecond;
 // Bytes say little of the work that they bring: 2 KiB of indexed headers may stand for a megabyte.

@@ -83,6 +83,14 @@ bool Pool::Expire(Time now) {
   return more;
 }
 
+std::vector<BackendId> Pool::SendingBulk(Time since) const {
+  std::vector<BackendId> ids;
+  for (const auto& [address, entry] : dialer_.entries()) {
+    if (entry.backend->bulk_at() > since) ids.push_back(entry.id);
+  }
+  return ids;
+}
+
 std::optional<BackendId> Pool::FindBackend(std::uint64_t connection) const {
   return dialer_.FindConnection(connection);
 }

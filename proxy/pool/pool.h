@@ -91,6 +91,8 @@ class Pool final : public links::Backend::Observer {
   void Withdraw(BackendId id, const std::function<bool(const api::Replier&)>& which);
   // Ends what is past its deadline; true if there is more than was ended at once.
   bool Expire(Time now);
+  // The backends from which large frames have arrived after `since`.
+  std::vector<BackendId> SendingBulk(Time since) const;
 
   // WatchPlacement::Find; the learner is dialed if need be.
   WatchHome FindWatchHome(std::uint64_t range, std::optional<BackendId> avoid, bool served);

@@ -164,6 +164,26 @@ void Coalescer::Ok(GroupId id, std::span<const std::string_view> pieces,
   while (next != kNone) FreeWaiter(next, next)->Ok(pieces, served);
 }
 
+std::unique_ptr<api::Replier> Coalescer::TakeFirst(GroupId id) {
+  if (!Alive(id)) return nullptr;
+  auto replier = LeaveGroup(groups_[id.slot].first);
+  if (groups_[id.slot].first == kNone) TakeWaiters(id);
+  return replier;
+}
+
+void Coalescer::ExtendDeadlines(GroupId id) {
+  if (!Alive(id)) return;
+  Group& group = groups_[id.slot];
+  for (std::uint32_t i = group.first; i != kNone; i = waiters_[i].next) {
+    const Time deadline = waiters_[i].replier->ExtendDeadline();
+    if (deadline <= waiters_[i].deadline) continue;
+    waiters_[i].deadline = deadline;
+    due_.Remove(i);
+    due_.Add(i, deadline);
+    group.request.deadline = std::max(group.request.deadline, deadline);
+  }
+}
+
 std::vector<GroupId> Coalescer::Scatter(Time now, GroupId id, std::uint64_t bytes) {
   std::vector<GroupId> scattered;
   if (waiters(id) < 2) return scattered;

@@ -64,7 +64,7 @@ class Coalescer {
   std::size_t waiters(GroupId id) const;
 
   // Leaves a written group its first waiter and gives each other a group of its own, unshared and
-  // not written yet: for an answer that is too large to keep a copy for everybody. Waiters whose
+  // not written yet: for an answer that there is no memory to share. Waiters whose
   // clients have no room for its `bytes` leave (api::Replier::Postpone).
   std::vector<GroupId> Scatter(Time now, GroupId id, std::uint64_t bytes);
 
@@ -78,6 +78,9 @@ class Coalescer {
   // Only for a group of one.
   void Parts(GroupId id, std::uint64_t total, std::unique_ptr<api::PartSource> source);
   void Fail(GroupId id, const Status& status, bool not_proposed = false);
+  // Removes the oldest waiter of a written group, which ends with its last. Null once it is over.
+  std::unique_ptr<api::Replier> TakeFirst(GroupId id);
+  void ExtendDeadlines(GroupId id);  // api::Replier::ExtendDeadline
 
   // Whether any of the group's clients still waits.
   bool IsAwaited(GroupId id) const;
@@ -98,9 +101,8 @@ class Coalescer {
  private:
   static constexpr std::uint32_t kNone = UINT32_MAX;
   static constexpr int kExpiredAtOnceMax = 1000;
-  // Each gets a copy of the answer in the same turn: of 256 KiB, a large one in one piece, that is
-  // about 4 ms for all.
-  static constexpr std::uint32_t kSharersMax = 64;
+  // Bounds the work of a turn: all get a small answer at once.
+  static constexpr std::uint32_t kSharersMax = 1024;
 
   struct Waiter {
     std::unique_ptr<api::Replier> replier;

@@ -25,10 +25,8 @@ constexpr Micros kHurriedWait = 3 * kSecond;       // 3 election timeouts withou
 constexpr Micros kVoterWait = 600 * kMillisecond;  // for one voter: the pool redials within this
 constexpr std::size_t kRequestsMax = 1U << 18;
 constexpr int kHurriedTries = 2;
-// What a large answer may take for all the clients that share it; beyond it each asks by itself.
-constexpr std::uint64_t kSharedBytesMax = 16U << 20;
-// Of all answers that are gathered at a time to be shared.
-constexpr std::uint64_t kGatheredBytesMax = 64U << 20;
+constexpr Micros kExtendInterval = kSecond;
+constexpr int kExtendedTriesMax = 2;  // a read that backends keep refusing must time out
 
 bool IsRead(const api::Request& request) {
   if (request.method == api::Method::kRange || request.method == api::Method::kMemberList ||
@@ -79,6 +77,7 @@ ProxyNode::ProxyNode(io::Loop& loop, io::Transport& transport, const Options& op
                  [this] { return pool_.cluster_id(); }, options.clock, this, options.jwt_worker}),
       coalescer_(options.coalescer),
       hedger_(options.hedging, pool_),
+      shared_(coalescer_, options.memory),
       turns_(loop, *this),
       pool_(loop, transport, options.pool, Rng(options.seed), *this) {
   if (options.metrics == nullptr) return;
@@ -199,6 +198,7 @@ void ProxyNode::OnTurn(Time now) {
   coalescer_.Take(now, outstanding, to_send_);
   for (const GroupId id : to_send_) Route(id, now);
   HedgeLate(now);
+  if (shared_.delivering()) shared_.OnTurn();
   if (counters_.spilled != nullptr) {
     counters_.spilled->Add(pool_.router().spilled() - spilled);
     counters_.came_back->Add(pool_.router().came_back() - came_back);
@@ -318,7 +318,7 @@ void ProxyNode::DetachUnauthorized(GroupId id) {
 }
 
 void ProxyNode::Answered(GroupId id, std::span<const std::string_view> pieces,
-                         const api::Served& served) {
+                         const api::Served& served, const SharedBytes* gathered) {
   DetachUnauthorized(id);
   const api::Request* request = coalescer_.Find(id);
   if (request == nullptr) return;
@@ -328,6 +328,7 @@ void ProxyNode::Answered(GroupId id, std::span<const std::string_view> pieces,
   if (term_floor_.Correct(request->method, pieces, corrected)) {
     whole = corrected;
     pieces = {&whole, 1};
+    gathered = nullptr;
   }
   std::string shown;
   if ((request->method == api::Method::kMemberList &&
@@ -336,29 +337,35 @@ void ProxyNode::Answered(GroupId id, std::span<const std::string_view> pieces,
     const std::string_view piece = shown;
     return coalescer_.Ok(id, {&piece, 1}, served);
   }
+  if (pieces.size() == 1 && pieces[0].size() >= SharedAnswers::kBytesMin &&
+      coalescer_.waiters(id) > 1) {
+    if (SharedBytes answer = gathered != nullptr ? *gathered : shared_.Copy(pieces[0]);
+        !answer.empty()) {
+      TripOf(id).answered = true;
+      shared_.Deliver(id, std::move(answer), served);
+      return turns_.Now();
+    }
+  }
   coalescer_.Ok(id, pieces, served);
   if (coalescer_.gathering()) turns_.Now();
 }
 
-// An answer that is too large for one frame passes through at its client's pace. One that is shared
-// is gathered first: the slowest client must not hold back the others.
+// An answer that is too large for one frame passes through at its client's pace, unless it is
+// shared.
 void ProxyNode::AnsweredInParts(GroupId id, std::uint64_t total,
                                 std::unique_ptr<api::PartSource> source) {
   DetachUnauthorized(id);
   const api::Request* request = coalescer_.Find(id);
   if (request == nullptr) return;
-  const std::size_t waiters = coalescer_.waiters(id);
-  std::uint64_t gathered = total;
-  for (const Gathering& other : gathering_) gathered += other.total;
-  const bool shared =
-      waiters > 1 && total <= kSharedBytesMax / waiters && gathered <= kGatheredBytesMax;
-  if (shared || request->method == api::Method::kMemberList) {
-    gathering_.push_back({id, total, std::move(source), {}});
-    const auto it = std::prev(gathering_.end());
-    it->source->SetReady([this, it] { Gather(it); });
-    return Gather(it);
-  }
   term_floor_.Correct(request->method, total, source);
+  const auto done = [this, id](const SharedBytes& answer, const api::PartSource& from) {
+    if (!from.status().ok()) return Refused(id, from.status(), false);
+    const std::string_view piece = answer.view();
+    Answered(id, {&piece, 1}, from.served(), &answer);
+  };
+  const bool rewritten = request->method == api::Method::kMemberList;
+  const bool shared = TripOf(id).may_hedge && coalescer_.waiters(id) > 1;
+  if ((shared || rewritten) && shared_.Gather(total, rewritten, source, done)) return;
   ContinueTrip(TripOf(id), coalescer_.Scatter(loop_.now(), id, total));
   coalescer_.Parts(id, total, std::move(source));
 }
@@ -370,18 +377,6 @@ void ProxyNode::ContinueTrip(Trip from, const std::vector<GroupId>& groups) {
     ClaimSlot(other.slot) = from;
   }
   if (!groups.empty()) turns_.Now();
-}
-
-void ProxyNode::Gather(std::list<Gathering>::iterator it) {
-  using Next = api::PartSource::Next;
-  auto next = Next::kMore;
-  while (next == Next::kMore) next = it->source->Take(it->bytes);
-  if (next == Next::kWait) return;
-  std::list<Gathering> done;  // its source goes last: this is called from it
-  done.splice(done.end(), gathering_, it);
-  if (next == Next::kLost) return Refused(it->id, it->source->status(), false);
-  const std::string_view piece = it->bytes;
-  Answered(it->id, {&piece, 1}, it->source->served());
 }
 
 // What another backend, or the same a little later, might still do.
@@ -447,7 +442,22 @@ void ProxyNode::OnRules(std::uint64_t connection, std::string_view update) {
   }
 }
 
+// The default timeout is meant for a cluster that does not answer, not for a busy link.
+void ProxyNode::ExtendDeadlines(Time now) {
+  const std::vector<BackendId> busy = pool_.SendingBulk(std::exchange(extended_at_, now));
+  if (busy.empty() && !shared_.delivering()) return;
+  for (std::uint32_t slot = 0; slot < trips_.size(); ++slot) {
+    const Trip& trip = trips_[slot];
+    if (!trip.may_hedge || trip.parked_at != 0 || trip.tries > kExtendedTriesMax) continue;
+    if (trip.answered || trip.place != 0 ||
+        std::find(busy.begin(), busy.end(), trip.sent.backend) != busy.end()) {
+      coalescer_.ExtendDeadlines({slot, trip.generation});
+    }
+  }
+}
+
 void ProxyNode::Expire(Time now) {
+  if (now - extended_at_ >= kExtendInterval) ExtendDeadlines(now);
   // The backends first: theirs is the deadline of the last waiter.
   const bool more = pool_.Expire(now);
   const std::size_t groups = coalescer_.groups();
@@ -461,7 +471,7 @@ void ProxyNode::Expire(Time now) {
 }
 
 Time ProxyNode::NextTurn(Time now) const {
-  if (waiting_.has_more()) return now;
+  if (waiting_.has_more() || shared_.delivering()) return now;
   Time next = coalescer_.NextDeadline();
   if (coalescer_.requests() > 0) next = std::min(next, std::max(expire_at_, now));
   return std::min({next, waiting_.NextDeadline(now), std::max(hedger_.NextDeadline(), now)});

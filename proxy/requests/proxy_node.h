@@ -1,7 +1,6 @@
 #pragma once
 
 #include <cstdint>
-#include <list>
 #include <memory>
 #include <optional>
 #include <string>
@@ -18,6 +17,7 @@
 #include "proxy/requests/coalescer.h"
 #include "proxy/requests/hedger.h"
 #include "proxy/requests/member_calls.h"
+#include "proxy/requests/shared_answers.h"
 #include "proxy/requests/shared_read.h"
 #include "proxy/requests/term_floor.h"
 #include "proxy/requests/waiting_groups.h"
@@ -49,6 +49,7 @@ class ProxyNode final : public api::Node,
     const Clock* clock = nullptr;     // needed for JWTs
     TermFloor* term_floor = nullptr;  // shared by the proxy's loops; null for a single loop
     api::JwtVerifier::Offload jwt_worker{};
+    Budget* memory = nullptr;  // null: no limit
   };
 
   ProxyNode(io::Loop& loop, io::Transport& transport, const Options& options);
@@ -76,7 +77,8 @@ class ProxyNode final : public api::Node,
     std::uint32_t attempt = 0;  // grows when one ends (GroupReplier)
     bool may_repeat = false;
     bool may_hedge = false;
-    bool hurried = false;  // is not kept waiting for a backend until its deadline
+    bool hurried = false;   // is not kept waiting for a backend until its deadline
+    bool answered = false;  // its clients are taking turns to get the answer
     int tries = 0;
     Want want;
     std::optional<BackendId> avoid;  // it could not do it
@@ -84,13 +86,6 @@ class ProxyNode final : public api::Node,
     std::int64_t place = 0;          // among those that wait for room; 0 = it does not wait
     Time held_at = 0;                // since when it does
     Hedger::Attempt sent;            // the last attempt
-  };
-  // An answer in parts that is wanted whole.
-  struct Gathering {
-    GroupId id;
-    std::uint64_t total = 0;
-    std::unique_ptr<api::PartSource> source;
-    std::string bytes;
   };
   struct Counters {
     metrics::Counter* coalesced = nullptr;
@@ -115,14 +110,15 @@ class ProxyNode final : public api::Node,
   std::vector<const replica::Registration*> Unreachable() const override;
   Time Now() const override { return loop_.now(); }
 
-  void Answered(GroupId id, std::span<const std::string_view> pieces, const api::Served& served);
+  // `gathered`, unless null, holds the one piece.
+  void Answered(GroupId id, std::span<const std::string_view> pieces, const api::Served& served,
+                const SharedBytes* gathered = nullptr);
   void AnsweredInParts(GroupId id, std::uint64_t total, std::unique_ptr<api::PartSource> source);
   void DetachUnauthorized(GroupId id);
   // Returns whether the group may have the answer of `backend`. If not, it is refused or retried.
   bool PassesNewestRules(GroupId id, BackendId backend);
   // The groups go on as `from` would have.
   void ContinueTrip(Trip from, const std::vector<GroupId>& groups);
-  void Gather(std::list<Gathering>::iterator it);
   void Refused(GroupId id, const Status& status, bool not_proposed);
   bool TryElsewhere(GroupId id, Trip& trip, const Status& status);
   enum class Routed { kDone, kHeld };
@@ -132,6 +128,7 @@ class ProxyNode final : public api::Node,
   Routed RouteSlot(std::uint32_t slot, Time now);
   Trip& ClaimSlot(std::uint32_t slot);
   void Expire(Time now);
+  void ExtendDeadlines(Time now);
   Time NextTurn(Time now) const;
   Trip& TripOf(GroupId id) { return trips_[id.slot]; }
   const Trip& TripOf(GroupId id) const { return trips_[id.slot]; }
@@ -152,9 +149,10 @@ class ProxyNode final : public api::Node,
   std::vector<GroupId> to_send_;
   WaitingGroups waiting_;
   Hedger hedger_;
-  std::list<Gathering> gathering_;
+  SharedAnswers shared_;
   bool closing_ = false;
   Time expire_at_ = 0;
+  Time extended_at_ = 0;
   io::Turns turns_;
   Pool pool_;  // last: its end answers what is outstanding
 };

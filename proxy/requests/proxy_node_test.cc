@@ -37,8 +37,9 @@ TEST_F(ProxyNodeTest, ALargeAnswerPassesInPartsAtItsClientsPace) {
 TEST_F(ProxyNodeTest, ALargeAnswerThatIsSharedGoesWholeToEach) {
   Start({&leader, &learner});
   learner.reply.assign(1U << 20, 'x');
-  for (int i = 0; i < 3; ++i) Ask(api::Method::kRange, "same");
+  for (int i = 0; i < 100; ++i) Ask(api::Method::kRange, "same");
   Until([&] { return outcomes.back().answers == 1; });
+  EXPECT_EQ(memory.used(), 0U);
   for (const Outcome& outcome : outcomes) EXPECT_EQ(outcome.body, learner.reply);
   EXPECT_EQ(learner.asked.size(), 1U);
 }

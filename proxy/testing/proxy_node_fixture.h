@@ -97,6 +97,7 @@ class ProxyNodeTest : public testing::Test {
     options.pool.connections = connections;
     options.pool.router.silence_max = silence_max;
     options.pool.on_replaced = [this](std::uint64_t cluster_id) { replaced_by = cluster_id; };
+    options.memory = &memory;
     options.hedging.burst = 0;  // on the real clock any read may be late
     for (FakeBackend* backend : upstreams) {
       options.pool.upstreams.push_back({"127.0.0.1", backend->port});
@@ -163,6 +164,7 @@ class ProxyNodeTest : public testing::Test {
   // Fake backends report only when told to, so a slow test would otherwise find them all hung.
   Micros silence_max = 600 * kSecond;
   ConnectionPlanOptions connections;
+  Budget memory{16U << 20};
   std::unique_ptr<ProxyNode> proxy;
   std::uint64_t replaced_by = 0;  // the cluster that has taken the place of the proxy's; 0: none
 };

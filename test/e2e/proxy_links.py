@@ -101,6 +101,13 @@ def large_reads_share_a_narrow_link_with_writes(cluster, network, channel):
         reader.close()
 
 
+def large_reads_without_a_deadline_outlast_the_default_timeout(cluster, network, channel):
+    keys = [b"%d" % number for number in range(60)]
+    all_succeed([start(channel, "Put", key=key, value=bytes(400_000)) for key in keys])
+    only_leader(cluster, network, 10 * MBIT)
+    all_succeed([start(channel, "Range", timeout_s=None, key=key) for key in keys])
+
+
 def a_lease_outlives_large_writes_on_a_narrow_link(cluster, network, channel):
     lease = start(channel, "LeaseGrant", TTL=4).result().ID
     for node in cluster.nodes():
@@ -123,7 +130,7 @@ def main():
     short = (an_event_that_takes_seconds_arrives, a_lease_outlives_a_cut_towards_the_leader,
              a_proxy_without_backends_says_so)
     long = (a_cut_from_any_one_node_fails_no_later_call, large_reads_share_a_narrow_link_with_writes,
-            a_lease_outlives_large_writes_on_a_narrow_link)
+            large_reads_without_a_deadline_outlast_the_default_timeout, a_lease_outlives_large_writes_on_a_narrow_link)
     results.each(long if "long" in sys.argv[1:] else short, through=run)
     return results.close()
 

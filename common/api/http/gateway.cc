@@ -226,7 +226,7 @@ void Gateway::Write(const std::string& method, std::string message, Done done) {
 
     void Work() {
       std::string json;
-      status = types->Write(*method.output_type(), message, json);
+      status = types->Write(*method.output_type(), std::exchange(message, {}), json);
       text = method.server_streaming() ? "{\"result\":" + json + "}" : std::move(json);
     }
   };

@@ -2,30 +2,53 @@
 
 #include <atomic>
 #include <cstdint>
-#include <string>
+#include <memory>
+#include <utility>
 
 #include "common/base/budget.h"
+#include "common/io/reservation.h"
 #include "common/mvcc/effort.h"
 
 namespace coppice::node {
 
-// LongEffort stops a long read when its client cancels it or the memory for clients is used up.
+// What a response that is built in full holds until it has been sent.
+struct WholeMemory {
+  std::unique_ptr<io::Reservation> reservation;  // of Budget::Pool::kWhole
+  Held held;
+};
+
+// LongEffort stops a long read when its client cancels it or its response finds no memory.
 // Thread: the reader's, but for Cancel.
 class LongEffort final : public mvcc::Effort {
  public:
-  // Null: memory is not counted.
-  explicit LongEffort(Budget* memory)
-      : Effort(kStepsPerLook, true), held_(memory == nullptr ? Held() : Held(*memory)) {}
+  // Without a budget, memory is not counted.
+  explicit LongEffort(std::nullptr_t) : Effort(kStepsPerLook, true), reserved_(SIZE_MAX) {}
+  LongEffort(io::Loop& loop, Budget* budget)
+      : Effort(kStepsPerLook, true),
+        bytes_max_(budget == nullptr ? SIZE_MAX : budget->limit()),
+        memory_{std::make_unique<io::Reservation>(loop, budget, Budget::Pool::kWhole),
+                budget == nullptr ? Held() : Held(*budget)} {}
 
+  // Before the read, as io::Reservation::Acquire.
+  bool Reserve(std::size_t bytes, std::function<void()> on_granted) {
+    reserved_ = bytes;
+    return memory_.reservation->Acquire(bytes, std::move(on_granted));
+  }
   void Cancel() { canceled_.store(true, std::memory_order_relaxed); }  // any thread
 
   // After the read: counts all that it has in memory. False if there is no room.
   bool Settle() {
-    no_room_ = no_room_ || !held_.Resize(bytes());
+    no_room_ = no_room_ || never_fits() ||
+               (bytes() > reserved_ && !memory_.reservation->TryResize(bytes()));
+    if (!no_room_) memory_.held.Force(bytes());
     return !no_room_;
   }
   bool no_room() const { return no_room_; }
-  Held TakeHeld() { return std::move(held_); }
+  bool never_fits() const { return bytes() > bytes_max_; }
+  WholeMemory TakeMemory() {
+    memory_.reservation->Shrink(bytes());
+    return std::move(memory_);
+  }
 
  private:
   static constexpr std::int64_t kStepsPerLook = 4000;
@@ -35,7 +58,9 @@ class LongEffort final : public mvcc::Effort {
   }
 
   std::atomic<bool> canceled_{false};
-  Held held_;
+  const std::size_t bytes_max_ = SIZE_MAX;
+  std::size_t reserved_ = io::Reservation::kExemptBytes;
+  WholeMemory memory_;
   bool no_room_ = false;
 };
 

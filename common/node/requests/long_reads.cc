@@ -13,10 +13,10 @@
 namespace coppice::node {
 namespace {
 
-Status NoRoom() {
+Status NeverFits() {
   return MakeStatus(StatusCode::kResourceExhausted,
-                    "there is no memory left for an answer of this size: ask for less at once, "
-                    "with a limit, or again later (--memory-budget)");
+                    "this response must be built in memory and is larger than the memory budget: "
+                    "paginate with a limit, or raise --memory-limit (or --memory-budget, if set)");
 }
 
 }  // namespace
@@ -25,9 +25,13 @@ Status NoRoom() {
 // the one by which it was admitted.
 class Reads::LongRead final : public SideJob {
  public:
-  LongRead(Reads& reads, PendingPtr read)
-      : reads_(reads), read_(std::move(read)), effort_(reads.options_.memory) {}
+  LongRead(Reads& reads, PendingPtr read, std::int64_t steps)
+      : reads_(reads),
+        read_(std::move(read)),
+        steps_(steps),
+        effort_(reads.io_loop_, reads.options_.memory) {}
 
+  LongEffort& effort() { return effort_; }
   bool IsAwaited() const override { return read_->replier->IsAwaited(); }
   void Cancel() override { effort_.Cancel(); }
 
@@ -55,7 +59,7 @@ class Reads::LongRead final : public SideJob {
     } else {
       error_ = std::get<Survey>(read_->body)(*view_, header_, effort_, response_);
     }
-    effort_.Settle();
+    if (!effort_.Settle()) cursor_ = nullptr;
     view_ = nullptr;
   }
 
@@ -65,12 +69,13 @@ class Reads::LongRead final : public SideJob {
     if (!IsAwaited() && reads_.meter_ != nullptr) LogAbandoned();
     api::Replier& replier = *read_->replier;
     if (too_large_) return replier.Fail(api::TooLargeToSend());
-    if (effort_.no_room()) return replier.Fail(NoRoom());
+    if (effort_.never_fits()) return replier.Fail(NeverFits());
+    if (effort_.no_room()) return reads_.ServeBeside(std::move(read_), steps_, 2 * effort_.bytes());
     if (error_ != mvcc::Error::kNone) return replier.Fail(api::ToStatus(error_));
     if (effort_.over()) return;  // canceled
     if (cursor_ != nullptr) {
       RangeParts::Answer answer{.cursor = std::move(cursor_), .served = served_};
-      answer.held = effort_.TakeHeld();
+      answer.memory = effort_.TakeMemory();
       answer.beside = true;
       return reads_.SendParts(*read_, header_, std::move(answer));
     }
@@ -101,12 +106,12 @@ class Reads::LongRead final : public SideJob {
   void SendWhole(api::Replier& replier) {
     struct Whole {
       std::string bytes;
-      Held held;
+      WholeMemory memory;
       std::size_t given = 0;
     };
     const auto whole = std::make_shared<Whole>();
     whole->bytes = std::move(response_);
-    whole->held = effort_.TakeHeld();
+    whole->memory = effort_.TakeMemory();
     auto next = [whole, part = reads_.options_.tuning.read_part_bytes](std::string& out) {
       const std::size_t size = std::min(part, whole->bytes.size() - whole->given);
       out.append(whole->bytes, whole->given, size);
@@ -163,6 +168,7 @@ class Reads::LongRead final : public SideJob {
 
   Reads& reads_;
   PendingPtr read_;
+  const std::int64_t steps_;
   LongEffort effort_;
   mvcc::ViewPtr view_;
   api::Served served_;
@@ -175,11 +181,20 @@ class Reads::LongRead final : public SideJob {
   std::string response_;                       // else
 };
 
-void Reads::ServeBeside(PendingPtr read, std::int64_t steps) {
+void Reads::ServeBeside(PendingPtr read, std::int64_t steps, std::size_t reserve) {
   COPPICE_CHECK(options_.host != nullptr, "long reads need a thread");
   const io::Origin client = read->activity.origin;
-  (steps < kLongSteps ? side_ : long_side_)
-      .Add(std::make_unique<LongRead>(*this, std::move(read)), client, steps);
+  SideWork& side = steps < kLongSteps ? side_ : long_side_;
+  auto job = std::make_unique<LongRead>(*this, std::move(read), steps);
+  if (reserve == 0) return side.Add(std::move(job), client, steps);
+  while (!reserving_.empty() && !reserving_.front()->IsAwaited()) reserving_.pop_front();
+  LongEffort& effort = job->effort();
+  const auto it = reserving_.insert(reserving_.end(), std::move(job));
+  const auto start = [this, it, &side, client, steps] {
+    side.Add(std::move(*it), client, steps);
+    reserving_.erase(it);
+  };
+  if (effort.Reserve(reserve, start)) start();
 }
 
 }  // namespace coppice::node

@@ -69,8 +69,7 @@ api::PartSource::Next RangeParts::Take(std::string& out) {
   out.append(std::exchange(answer_.prefix, {}));
   if (making_) return Next::kWait;
   if (std::exchange(made_, false)) {
-    out.append(step_->bytes);
-    step_->bytes.clear();
+    out.append(std::exchange(step_->bytes, {}));
     return After(step_->more, out);
   }
   if (!answer_.beside) {

@@ -5,10 +5,10 @@
 #include <string>
 
 #include "common/api/part_source.h"
-#include "common/base/budget.h"
 #include "common/io/activity.h"
 #include "common/io/loop.h"
 #include "common/mvcc/store.h"
+#include "common/node/requests/long_read.h"
 #include "common/node/requests/side_work.h"
 #include "common/node/requests/tuning.h"
 
@@ -25,9 +25,9 @@ class RangeParts final : public api::PartSource {
     std::string prefix{};  // before the kvs
     std::string suffix{};
     api::Served served{};
-    Held held{};          // what the cursor has in memory
-    io::Origin client{};  // for turns at `side`
-    bool beside = false;  // from the start: many keys may not belong to the answer
+    WholeMemory memory{};  // what the cursor has in memory
+    io::Origin client{};   // for turns at `side`
+    bool beside = false;   // from the start: many keys may not belong to the answer
   };
 
   RangeParts(io::Loop& loop, SideWork& side, Answer answer, const Tuning& tuning);

@@ -77,7 +77,8 @@ void Reads::SetFacts(FactsPtr facts) {
 }
 
 bool Reads::idle() const {
-  return arrived_.empty() && queue_.empty() && ready_.empty() && side_.idle() && long_side_.idle();
+  return arrived_.empty() && queue_.empty() && ready_.empty() && reserving_.empty() &&
+         side_.idle() && long_side_.idle();
 }
 
 Reads::PendingPtr Reads::MakePending(const api::Request& request, ReadBody&& body,

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <list>
 #include <memory>
 #include <string>
 #include <utility>
@@ -114,7 +115,8 @@ class Reads {
   // Into result_, as far as `steps` go: effort_ says whether they did.
   mvcc::Error ReadRange(const mvcc::ReadView& view, const mvcc::RangeOp& op, std::int64_t steps);
   void ServeTxn(PendingPtr read, const mvcc::ReadView& view);
-  void ServeBeside(PendingPtr read, std::int64_t steps);
+  // First waits until `reserve` bytes are free for the response, unless that is 0.
+  void ServeBeside(PendingPtr read, std::int64_t steps, std::size_t reserve = 0);
   // `answer` has its cursor, and what was served.
   void SendParts(Pending& read, const api::ResponseHeader& header, RangeParts::Answer answer);
   api::Served ServedFrom(const mvcc::ReadView& view, const Pending& read) const;
@@ -144,11 +146,12 @@ class Reads {
   Time turn_ = -1;
   Time turn_ends_ = 0;
   std::int64_t steps_ = 0;
-  bool going_on_ = false;      // GoOn is posted
-  bool traced_waits_ = false;  // a traced read waits for the next round
-  mvcc::ViewPtr past_;         // of the long read before; for a mutant only
-  SideWork side_;              // for what takes milliseconds
-  SideWork long_side_;         // for what may take seconds
+  bool going_on_ = false;                          // GoOn is posted
+  bool traced_waits_ = false;                      // a traced read waits for the next round
+  mvcc::ViewPtr past_;                             // of the long read before; for a mutant only
+  std::list<std::unique_ptr<SideJob>> reserving_;  // long reads that wait for memory
+  SideWork side_;                                  // for what takes milliseconds
+  SideWork long_side_;                             // for what may take seconds
 };
 
 // Returns whether a round should confirm the rules before the caller is refused. Without a leader

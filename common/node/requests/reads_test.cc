@@ -234,6 +234,25 @@ TEST_F(ReadsTest, AnAnswerThatMemoryHasNoRoomForIsRefused) {
   reads.reset();
 }
 
+TEST_F(ReadsTest, ALongReadWaitsForTheMemoryOfAnEarlierOne) {
+  h.Put("large", std::string(600'000, 'v'));
+  Budget budget(1'000'000);
+  options.memory = &budget;
+  Make();
+  Client& first = Ask(kSorted);
+  Client& second = Ask(kSorted);
+  Turn();
+  while (host.Work()) Turn();
+  EXPECT_EQ(budget.waiting(), 1U);
+  EXPECT_EQ(second.answers, 0);
+  first.source.reset();
+  Turn();
+  EXPECT_TRUE(host.Work());
+  EXPECT_NE(second.source, nullptr);
+  second.source.reset();
+  reads.reset();
+}
+
 TEST_F(ReadsTest, MemoryIsHeldUntilTheAnswerIsTaken) {
   Budget enough(1'000'000);
   options.memory = &enough;

@@ -256,16 +256,30 @@ void Http1Session::End() {
   host_->WakeFlush();
 }
 
-void Http1Session::Produce(std::string& out) {
+void Http1Session::Evict(const Status& /*status*/) {
+  FreeMemory(answer_);
+  produced_ = 0;
+  closing_ = true;
+  host_->WakeFlush();
+  std::exchange(call_, nullptr)->Leave();
+}
+
+void Http1Session::Produce(std::string& out, std::size_t size_max) {
   if (upgraded()) {
     websocket_->Produce(out);
     if (websocket_->closed()) websocket_.reset();
   }
   if (call_ == nullptr) return;
   if (call_->unsent_bytes() >= Call::kLowWater) above_low_ = true;
-  out += answer_;
-  FreeMemory(answer_);
-  if (answered_) {
+  const std::string_view piece =
+      std::string_view(answer_).substr(produced_, size_max - std::min(size_max, out.size()));
+  out += piece;
+  produced_ += piece.size();
+  if (2 * produced_ >= answer_.size()) {
+    answer_.erase(0, std::exchange(produced_, 0));
+    answer_.shrink_to_fit();
+  }
+  if (answered_ && answer_.empty()) {
     route_.reset();
     return std::exchange(call_, nullptr)->Leave();
   }

@@ -33,8 +33,8 @@ class Http1Session final : private PlainCall::Client {
   // Returns false if the connection is to be closed once `out` has been sent, which has at most one
   // answer beyond 1 MiB.
   bool Receive(std::string_view bytes, std::string& out);
-  // Appends what calls have to send.
-  void Produce(std::string& out);
+  // Appends what calls have to send, until `out` has about `size_max` bytes.
+  void Produce(std::string& out, std::size_t size_max = SIZE_MAX);
   void Drain();
   void Tick(Time now);  // enforces a WebSocket's time limit
 
@@ -63,8 +63,12 @@ class Http1Session final : private PlainCall::Client {
              std::optional<std::size_t> size) override;
   void Append(std::string_view body) override;
   void End() override;
+  void Evict(const Status& status) override;
+  void Held(std::size_t /*bytes*/) override { host_->WakeFlush(); }  // which counts them
   Charge Hold(std::size_t bytes) override { return host_->Hold(bytes); }
-  std::size_t unsent_bytes() const override { return answer_.size() + host_->unsent_bytes(); }
+  std::size_t unsent_bytes() const override {
+    return answer_.size() - produced_ + host_->unsent_bytes();
+  }
   int listener() const override { return host_->listener(); }
   io::Origin origin() const override { return host_->origin(); }
 
@@ -82,9 +86,10 @@ class Http1Session final : private PlainCall::Client {
   bool bodiless_ = false;  // the method is HEAD
   std::shared_ptr<PlainCall> call_;
   std::string answer_;
-  bool chunked_ = false;    // it is sent in chunks
-  bool answered_ = false;   // it is whole
-  bool above_low_ = false;  // so much of it was unsent
+  std::size_t produced_ = 0;  // of answer_; 0 without a call
+  bool chunked_ = false;      // it is sent in chunks
+  bool answered_ = false;     // it is whole
+  bool above_low_ = false;    // so much of it was unsent
 };
 
 }  // namespace coppice::rpc

@@ -1,5 +1,7 @@
 #include "common/rpc/http/plain_call.h"
 
+#include <algorithm>
+
 #include "common/rpc/call_observer.h"
 #include "common/rpc/server_core.h"
 
@@ -7,6 +9,8 @@ namespace coppice::rpc {
 namespace {
 
 constexpr std::string_view kJson = "application/json";
+// The message, and its text as it is built and queued, in multiples of the message's size.
+constexpr std::size_t kJsonCopies = 3;
 
 void SendBody(PlainCall::Client& client, int status, const PlainCall::Fields& fields,
               std::string_view body) {
@@ -84,9 +88,42 @@ void PlainCall::Count(std::size_t before, std::size_t now) {
   if (client_ != nullptr) client_->Held(held_);
 }
 
-bool PlainCall::Postpone(std::size_t bytes) {
-  return client_ != nullptr && !method_.client_streams && !method_.server_streams &&
-         client_->Postpone(bytes);
+// Each client gets its own text, even of a shared answer.
+bool PlainCall::Postpone(std::size_t bytes, bool /*shared*/) {
+  if (client_ == nullptr || finished_ || method_.client_streams || method_.server_streams) {
+    return false;
+  }
+  if (client_->Postpone(bytes)) {
+    reservation_.reset();
+    return true;
+  }
+  if (bytes <= io::Reservation::kExemptBytes) return false;
+  Budget* const budget = Hold(0).budget();
+  if (budget != nullptr && bytes > std::max(budget->limit() / 2, io::Reservation::kWholeBytesMax)) {
+    Abort(MakeStatus(StatusCode::kResourceExhausted,
+                     "this response is too large to convert to JSON within the memory budget: "
+                     "paginate with a limit, use gRPC, or raise --memory-limit"));
+    return true;
+  }
+  if (reservation_ == nullptr) {
+    reservation_ = std::make_unique<io::Reservation>(loop_, budget);
+    if (!reservation_->Acquire(kJsonCopies * bytes, [this] { Begin(); })) {
+      client_->Postpone(0);  // gives up the connection's room meanwhile
+      return true;
+    }
+  }
+  reservation_->EvictIfStalled(
+      [this] {
+        return ended_ && client_ != nullptr ? std::optional(client_->unsent_bytes()) : std::nullopt;
+      },
+      [this](const Status& status) { Evict(status); });
+  return false;
+}
+
+void PlainCall::Evict(const Status& status) {
+  const std::shared_ptr<PlainCall> self = shared_from_this();
+  Abort(status);
+  if (client_ != nullptr) client_->Evict(status);
 }
 
 void PlainCall::Start() {
@@ -143,6 +180,8 @@ void PlainCall::Leave() {
   ReportEnd(StatusCode::kCancelled);
   client_ = nullptr;
   texts_.clear();
+  // A conversion that is under way keeps its memory, and this call.
+  if (translating_ == 0) reservation_.reset();
   if (!std::exchange(done_, true)) method_.handler->OnDone(*this);
 }
 
@@ -166,6 +205,7 @@ void PlainCall::Write(std::span<const std::string_view> pieces) {
 
 void PlainCall::BeginParts(std::size_t total) {
   parts_left_ = total;
+  if (reservation_ != nullptr) part_.reserve(total);
   if (total == 0) Write({});
 }
 
@@ -190,6 +230,7 @@ void PlainCall::Translate(std::string message) {
       std::string(method_.path), std::move(message),
       [self = shared_from_this(), text, size](const Status& status, std::string line) {
         self->translating_ -= size;
+        if (self->done_) self->reservation_.reset();
         text->text = status.ok() ? std::move(line) : std::string();
         self->Count(size, text->text.size());
         text->ready = true;

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/io/loop.h"
+#include "common/io/reservation.h"
 #include "common/rpc/http/transcoder.h"
 #include "common/rpc/server.h"
 
@@ -47,8 +48,9 @@ class PlainCall final : public Call, public std::enable_shared_from_this<PlainCa
                        std::optional<std::size_t> size) = 0;
     virtual void Append(std::string_view body) = 0;
     virtual void End() = 0;
-    virtual Charge Hold(std::size_t /*bytes*/) { return {}; }       // as Call's
-    virtual void Held(std::size_t /*bytes*/) {}                     // by the call, from now on
+    virtual void Evict(const Status& /*status*/) {}            // as Call's; this one may call Leave
+    virtual Charge Hold(std::size_t /*bytes*/) { return {}; }  // as Call's
+    virtual void Held(std::size_t /*bytes*/) {}                // by the call, from now on
     virtual bool Postpone(std::size_t /*bytes*/) { return false; }  // as Call's; Begin comes again
     virtual void ResumeReading() {}  // wants_request() may have become true
     virtual std::size_t unsent_bytes() const = 0;
@@ -103,7 +105,8 @@ class PlainCall final : public Call, public std::enable_shared_from_this<PlainCa
   Charge Hold(std::size_t bytes) override {
     return client_ == nullptr ? Charge() : client_->Hold(bytes);
   }
-  bool Postpone(std::size_t bytes) override;
+  bool Postpone(std::size_t bytes, bool shared) override;
+  void Evict(const Status& status) override;
   // Has no effect on a POST, whose requests have all arrived before the call begins.
   void SetReading(bool reading) override;
 
@@ -141,6 +144,7 @@ class PlainCall final : public Call, public std::enable_shared_from_this<PlainCa
   bool done_ = false;   // the handler was told
   const Time started_at_ = loop_.wake_time();
   io::Loop::TimerId deadline_timer_ = 0;
+  std::unique_ptr<io::Reservation> reservation_;  // of a large answer to a read
   Status status_;
   Fields trailers_;
 };

@@ -102,7 +102,8 @@ class PlainStream final : private PlainCall::Client {
   void End() override { call_.EndPlain(); }
   void Held(std::size_t bytes) override { call_.CountPlain(route_.held_bytes() + bytes); }
   Charge Hold(std::size_t bytes) override { return call_.Hold(bytes); }
-  bool Postpone(std::size_t bytes) override { return call_.Postpone(bytes); }
+  bool Postpone(std::size_t bytes) override { return call_.Postpone(bytes, /*shared=*/false); }
+  void Evict(const Status& status) override { call_.Evict(status); }
   std::size_t unsent_bytes() const override { return call_.unsent_bytes(); }
   int listener() const override { return call_.listener(); }
   io::Origin origin() const override { return call_.origin(); }
