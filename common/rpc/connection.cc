@@ -52,15 +52,16 @@ ServerConnection::ServerConnection(ServerCore& core, Owner& owner, io::Stream st
 ServerConnection::~ServerConnection() {
   session_.reset();
   socket_->Leave();
-  account_->Change(counted_, 0);
+  core_.share->Change(counted_, 0);
 }
 
-// What the session's calls hold they count themselves.
+// The session's calls count themselves, in the account. This stays out of it: with TLS it can
+// exceed what a connection may hold under a full budget, and no call would ever start.
 void ServerConnection::Count() {
   const std::size_t page = http1_ == nullptr ? 0 : http1_->held_bytes();
   const std::size_t now =
       kConnectionBytes + socket_->held_bytes() + first_bytes_.size() + http1_out_.size() + page;
-  if (now != counted_) account_->Change(std::exchange(counted_, now), now);
+  if (now != counted_) core_.share->Change(std::exchange(counted_, now), now);
 }
 
 bool ServerConnection::OnBytes(std::string_view bytes) {

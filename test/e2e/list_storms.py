@@ -6,6 +6,7 @@
 
 import asyncio
 import contextlib
+import functools
 import json
 import os
 import re
@@ -38,13 +39,16 @@ def transaction(number):
     return field(2, field(1, listing(number)))
 
 
+@functools.cache
+def tls_context(cluster, protocol):
+    context = ssl.create_default_context(cafile=cluster.authority.path("ca.pem"))
+    context.load_cert_chain(*cluster.authority.certify("client"))
+    context.set_alpn_protocols([protocol])
+    return context
+
+
 async def connect(cluster, name, protocol):
-    context = None
-    if cluster.config["tls"]:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.load_verify_locations(cluster.authority.path("ca.pem"))
-        context.load_cert_chain(*cluster.authority.certify("client"))
-        context.set_alpn_protocols([protocol])
+    context = tls_context(cluster, protocol) if cluster.authority else None
     return await asyncio.open_connection(*cluster.node(name).client.split(":"), ssl=context)
 
 
@@ -131,6 +135,7 @@ async def distinct_lists_fit_through_many_threads(cluster):
 
 
 async def lists_fit_with_tls(cluster):
+    """The connections alone use up the proxy's budget."""
     for name in LIMITS_MIB:
         await storm(cluster, name, b"Range", [listing()] * 600)
 
