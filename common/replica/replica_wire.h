@@ -89,9 +89,9 @@ struct NodeState {
   std::uint32_t alarms = 0;  // bit N: mvcc::AlarmType N is raised by some member
   // How many reads the connection's proxy may have in flight; 0: the node does not say.
   std::uint32_t reads_max = 0;
-  bool overloaded = false;  // new watches are better opened elsewhere
-  bool has_state = false;   // it serves serializable reads even if it was never confirmed
-  std::uint32_t busy = 0;   // percent of its recent time (node::ReadGrant::busy); 0 before 0.10
+  bool overloaded = false;      // new watches are better opened elsewhere
+  bool has_state = false;       // it serves serializable reads even if it was never confirmed
+  std::uint32_t busy = 0;       // percent of its recent time (node::ReadGrant::busy); 0 before 0.10
   bool commit_stalled = false;  // as in ReadRoundReply
 };
 

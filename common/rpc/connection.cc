@@ -1,5 +1,7 @@
 #include "common/rpc/connection.h"
 
+#include <algorithm>
+
 #include "common/base/free_memory.h"
 #include "common/base/log.h"
 #include "common/base/rng.h"
@@ -16,6 +18,7 @@ constexpr Micros kEndWithin = 2 * kSecond;
 constexpr Micros kSayRefusedEvery = 10 * kSecond;
 // Of an idle connection: nghttp2's session and ours, the socket.
 constexpr std::size_t kConnectionBytes = 28U << 10;
+constexpr std::size_t kOutputMin = 16U << 10;  // produced even if the kernel has no room
 
 }  // namespace
 
@@ -42,15 +45,16 @@ ServerConnection::~ServerConnection() {
   if (core_.options.connection.age_max != 0) core_.options.census->Remove(origin_, retired_);
   session_.reset();
   socket_->Leave();
-  account_->Change(counted_, 0);
+  core_.share->Change(counted_, 0);
 }
 
-// What the session's calls hold they count themselves.
+// The session's calls count themselves, in the account. This stays out of it: with TLS it can
+// exceed what a connection may hold under a full budget, and no call would ever start.
 void ServerConnection::Count() {
   const std::size_t page = http1_ == nullptr ? 0 : http1_->held_bytes();
   const std::size_t now =
       kConnectionBytes + socket_->held_bytes() + first_bytes_.size() + http1_out_.size() + page;
-  if (now != counted_) account_->Change(std::exchange(counted_, now), now);
+  if (now != counted_) core_.share->Change(std::exchange(counted_, now), now);
 }
 
 bool ServerConnection::OnBytes(std::string_view bytes) {
@@ -91,6 +95,10 @@ bool ServerConnection::ChooseProtocol() {
 
 void ServerConnection::Produce(std::string& out, std::size_t size_max, Insertions* insertions) {
   if (session_ != nullptr) {
+    // What the kernel refuses is copied, even if thousands of connections share it.
+    if (session_->queued_bytes() > kOutputMin && size_max > kOutputMin) {
+      size_max = std::clamp(socket_->stream().send_room(), kOutputMin, size_max);
+    }
     const std::uint64_t before = session_->bytes_moved();
     session_->Produce(out, size_max, insertions);
     delivery_.Produced(core_.loop.now(), session_->bytes_moved() - before);
@@ -98,7 +106,7 @@ void ServerConnection::Produce(std::string& out, std::size_t size_max, Insertion
     out.append(http1_out_);
     FreeMemory(http1_out_);
     const bool busy = http1_->busy();
-    http1_->Produce(out);
+    http1_->Produce(out, size_max);
     // What the client sent meanwhile.
     if (busy && !http1_->busy() && http1_->unread_bytes() > 0) OnBytes({});
     if (http1_->upgraded()) socket_->ReadOn();

@@ -92,13 +92,16 @@ class ServerSession {
     unsent_ += now.unsent - before.unsent;
     unsent_large_ += now.unsent_large - before.unsent_large;
     arriving_ += now.arriving - before.arriving;
-    account_->Change(before.open + before.sent + before.work, now.open + now.sent + now.work);
+    queued_ += now.queued - before.queued;
+    shared_ += now.shared - before.shared;
+    account_->Change(before.open + before.sent + before.work - before.shared,
+                     now.open + now.sent + now.work - now.shared);
   }
   // Whether there is room for `bytes` more of `call` beside what the other calls have in work. More
   // than the whole limit has room as soon as half of the limit is free: else it would never have.
   // Neither streams that are only open nor requests that wait take any.
   bool HasRoom(const ServerCall& call, std::size_t bytes) const {
-    const std::size_t others = account_->held() - open_ - sent_ - call.counted().work;
+    const std::size_t others = account_->held() + shared_ - open_ - sent_ - call.counted().work;
     const std::size_t max = account_->max();
     return others + bytes <= max || others <= max / 2;
   }
@@ -115,8 +118,9 @@ class ServerSession {
   }
   // Whether the others leave `call` something of what may wait to be sent.
   bool MaySend(const ServerCall& call) const {
-    return unsent_ - call.counted().unsent <= account_->max();
+    return queued_ - call.counted().queued <= account_->max();
   }
+  std::size_t queued_bytes() const { return queued_; }
   // So much waits to be worked on that more is refused; or, when memory is short, thousands of
   // streams are open.
   bool Overfull() const {
@@ -174,6 +178,8 @@ class ServerSession {
   std::size_t unsent_ = 0;
   std::size_t unsent_large_ = 0;
   std::size_t arriving_ = 0;
+  std::size_t shared_ = 0;
+  std::size_t queued_ = 0;
   io::Loop::TimerId retry_ = 0;  // other clients may have made room
   std::uint64_t bytes_moved_ = 0;
   Time idle_since_;
