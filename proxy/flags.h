@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "common/api/urls.h"
+#include "common/mvcc/types/event_memory.h"
 #include "common/process/flags/flags.h"
 #include "proxy/pool/connection_plan.h"
 
@@ -16,7 +17,8 @@ struct ProxyOptions {
   std::size_t watch_buffer_bytes = std::size_t{256} << 20;  // of all loops together
   Micros election_timeout = kSecond;                        // the voters'
   std::size_t connections_per_thread = 64;
-  ConnectionPlanOptions connections;  // no flag sets them
+  ConnectionPlanOptions connections;              // no flag sets them
+  std::optional<mvcc::EventLimits> event_limits;  // for tests; none: they follow the budget
 };
 
 // coppice-proxy's command line. Empty: go on; otherwise the program's exit code.

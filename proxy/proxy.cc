@@ -132,6 +132,7 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host)
   hello.role = NodeRole::kProxy;
   settings.transport = process::PeerTransport(options_.flags, hello);
   settings.node.pool.upstreams = options_.upstreams;
+  settings.node.pool.self = NodeId(id_);
   settings.node.pool.zone = options_.flags.zone;
   settings.node.pool.cluster = &cluster_;
   settings.node.pool.connections = options_.connections;
@@ -142,15 +143,20 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host)
   settings.frontend = process::FrontendOptions(options_.flags, runtime_);
   settings.frontend.edge.election_timeout = options_.election_timeout;
   settings.frontend.edge.tracer = tracing_.tracer();
-  settings.watches = {id_, settings.frontend.edge.listener_defaults,
-                      options_.watch_buffer_bytes / static_cast<std::size_t>(runtime_.io_count()),
+  settings.watches = {id_, settings.frontend.edge.listener_defaults, options_.watch_buffer_bytes,
                       &runtime_.memory(), options_.flags.watch_progress_interval};
+  const auto limits =
+      mvcc::EventLimits::For(runtime_.memory().limit(), 1, options_.watch_buffer_bytes);
+  settings.watches.events = {options_.event_limits.value_or(limits), runtime_.memory()};
+  settings.watches.events.AddMetrics(metrics_);
+  settings.watches.loops = runtime_.io_count();
   settings.on_change = [this](ProxyLoop& loop) { OnChange(loop); };
   settings.node.pool.on_replaced = [this](std::uint64_t cluster_id) {
     runtime_.core().Post([this, cluster_id] { OnReplaced(cluster_id); });
   };
   for (int i = 0; i < runtime_.io_count(); ++i) {
     loops_.push_back(std::make_unique<ProxyLoop>(runtime_.io(i), settings));
+    settings.watches.home = &loops_.front()->watches();
   }
   status_page_ = std::make_unique<StatusPage>(*this, NodeId(id_));
   process::AddProcessMetrics(runtime_, options_.flags.memory, metrics_);

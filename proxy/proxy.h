@@ -49,6 +49,7 @@ class ProxyLoop {
   const api::EdgeMetrics& edge_metrics() const { return metrics_; }
   bool draining() const { return draining_; }
   const Watches& watches() const { return watches_; }
+  Watches& watches() { return watches_; }
   Pool& pool() { return node_.pool(); }
   rpc::HttpHandler Http();
   bool ready() const { return !draining_ && node_.ready(); }

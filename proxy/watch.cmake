@@ -2,6 +2,8 @@
 coppice_library(proxy_watch
   SOURCES
     watch/inner_ranges.cc
+    watch/mux_client.cc
+    watch/mux_server.cc
     watch/nesting.cc
     watch/sink_marks.cc
     watch/watch_mux.cc

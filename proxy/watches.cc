@@ -14,6 +14,8 @@
 namespace coppice::proxy {
 namespace {
 
+constexpr Micros kLoopRoundTrip = 20 * kMillisecond;  // between two busy loops
+
 // RangeRequest: the first key there can be, only counted. Its answer has the revision of the read
 // round, which is all that an admission needs. It is the same for every watch, so that those of a
 // turn share one.
@@ -58,9 +60,17 @@ Watches::Watches(io::Loop& loop, ProxyNode& node, Options options)
     : loop_(loop),
       node_(node),
       options_(std::move(options)),
-      mux_({.rings_bytes = options_.buffer_bytes}, *this),
+      mux_({.rings_bytes = options_.buffer_bytes,
+            .pause_min = options_.loops > 1 ? kLoopRoundTrip : 0,
+            .memory = options_.events},
+           *this),
       turns_(loop, *this) {
-  node_.pool().SetWatches(this);
+  if (Watches* const home = options_.home) {
+    server_ =
+        home->others_.emplace_back(this, std::make_unique<MuxServer>(home->mux_)).second.get();
+  } else {
+    node_.pool().SetWatches(this);
+  }
 }
 
 Watches::~Watches() {
@@ -79,9 +89,10 @@ void Watches::OnChange() {
     options.authenticator = node_.authenticator();
     options.rate_limits = options_.rate_limits;
     options.meter = options_.meter;
+    options.events = options_.events;
     options.marks = &node_.marks();
     options.wake_source = [this] { Step(); };
-    edge_ = std::make_unique<api::WatchEdge>(loop_, mux_, *this, std::move(options));
+    edge_ = std::make_unique<api::WatchEdge>(loop_, source(), *this, std::move(options));
     edge_->FollowTerm(node_.term_floor().term());
   }
   if (edge_ != nullptr && node_.pool().diverged()) edge_->Diverged();
@@ -143,14 +154,16 @@ ConnectionId Watches::Choose(const mvcc::KeyRange& range, ConnectionId except, O
   if (home.backend) return ConnectionOf(home.backend);
   if (home.chosen && opening == Opening::kMoved) return kNoConnection;
   if (home.wait && opening == Opening::kFirst) return kNoConnection;
-  return ConnectionOf(pool.router().Choose({.watch = hash}, avoid));
+  return ConnectionOf(
+      pool.router().Choose({.watch = hash, .watch_place = pool.watch_place()}, avoid));
 }
 
 ConnectionId Watches::ChooseFresher(const mvcc::KeyRange& range, ConnectionId than) {
   Pool& pool = node_.pool();
   const std::optional<BackendId> stale = pool.FindBackend(than);
   if (!stale) return kNoConnection;
-  return ConnectionOf(pool.router().Choose({.watch = HashOfWatched(range), .fresher_than = stale}));
+  return ConnectionOf(pool.router().Choose(
+      {.watch = HashOfWatched(range), .watch_place = pool.watch_place(), .fresher_than = stale}));
 }
 
 ConnectionId Watches::ConnectionOf(std::optional<BackendId> backend) const {
@@ -214,11 +227,51 @@ void Watches::Step() {
   turns_.Now();
 }
 
+// A proxy that is cut off answers with what it has.
+bool Watches::HastenProgress() {
+  hasten_ = true;
+  return node_.ready();
+}
+
+void Watches::PostRequests() {
+  std::vector<MuxRequest> requests = client_.TakeRequests();
+  if (requests.empty() && !hasten_) return;
+  Watches& home = *options_.home;
+  home.loop_.Post([&home, server = server_, requests = std::move(requests),
+                   hasten = std::exchange(hasten_, false)] {
+    home.LearnFromMarks();
+    server->OnRequests(home.loop_.now(), requests);
+    home.hasten_ = home.hasten_ || hasten;
+    home.Step();
+  });
+}
+
+// A loop's rules must be at least as new as its events, so they travel together.
+void Watches::PostReplies(Time now) {
+  for (const auto& [other, server] : others_) {
+    std::vector<MuxReply> replies = server->Poll(now);
+    if (replies.empty()) continue;
+    other->loop_.Post([&to = *other, replies = std::move(replies), revision = mux_.revision(),
+                       rules = node_.check().shared_rules()]() mutable {
+      to.node_.check().AdoptRules(rules);
+      to.client_.OnReplies(std::move(replies), revision);
+      to.Step();
+    });
+  }
+}
+
 void Watches::OnTurn(Time now) {
+  if (options_.home != nullptr) {
+    client_.Poll();
+    if (edge_ != nullptr) edge_->Poll(now);
+    return PostRequests();
+  }
+  if (std::exchange(hasten_, false)) mux_.HastenWatermarks();
   mux_.Poll(now);
   if (edge_ != nullptr) edge_->Poll(now);
   mux_.Poll(now);
   if (edge_ != nullptr) edge_->Poll(now);
+  PostReplies(now);
   turns_.At(mux_.NextDeadline());
 }
 

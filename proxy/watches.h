@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "common/api/watch/watch_edge.h"
@@ -12,6 +13,8 @@
 #include "common/io/turns.h"
 #include "common/rpc/server.h"
 #include "proxy/requests/proxy_node.h"
+#include "proxy/watch/mux_client.h"
+#include "proxy/watch/mux_server.h"
 #include "proxy/watch/watch_mux.h"
 
 namespace coppice::proxy {
@@ -20,6 +23,8 @@ namespace coppice::proxy {
 // same connections as requests. What a watch's consistency asks for is asked by a read, which the
 // watches of a turn share; one with a start revision usually needs none. The cluster's id is in
 // every response header, so streams are refused as Unavailable until a first backend has told it.
+//
+// Only the first loop's mux is used. The other loops reach it by posting one batch per turn.
 // Thread: its loop's. Outlives the server; the node outlives it.
 class Watches final : public api::StreamHandler,
                       public WatchEvents,
@@ -35,6 +40,9 @@ class Watches final : public api::StreamHandler,
     Micros progress_interval = 600 * kSecond;  // of progress_notify
     std::shared_ptr<load::RateLimits> rate_limits{};
     api::Meter* meter = nullptr;
+    mvcc::EventMemory events{};
+    int loops = 1;
+    Watches* home = nullptr;  // the first loop's; null: this is it
   };
   Watches(io::Loop& loop, ProxyNode& node, Options options);
   ~Watches() override;
@@ -50,7 +58,10 @@ class Watches final : public api::StreamHandler,
   std::size_t watchers() const { return edge_ == nullptr ? 0 : edge_->watchers(); }
 
   // For what waits for events on this loop; Wake after each use.
-  mvcc::WatchSource& source() { return mux_; }
+  mvcc::WatchSource& source() {
+    if (options_.home == nullptr) return mux_;
+    return client_;
+  }
   void Wake() { Step(); }
 
   // Clients.
@@ -75,6 +86,9 @@ class Watches final : public api::StreamHandler,
   void Send(ConnectionId connection, const io::Frame& frame) override;
   void Admit(const mvcc::KeyRange& range, const Consistency& consistency, Done done) override;
   bool AdmitsAtOnce(const Consistency& consistency) override;
+  bool HastenProgress() override;
+  void PostRequests();
+  void PostReplies(Time now);
   void OnAdmission(const api::Served& served);
   void LearnFromMarks();
   void OnTurn(Time now) override;
@@ -85,6 +99,10 @@ class Watches final : public api::StreamHandler,
   ProxyNode& node_;
   const Options options_;
   WatchMux mux_;
+  std::vector<std::pair<Watches*, std::unique_ptr<MuxServer>>> others_;  // at the first loop
+  MuxClient client_;                                                     // at the others
+  MuxServer* server_ = nullptr;  // client_'s. Thread: the first loop's
+  bool hasten_ = false;          // a client waits for progress
   std::uint64_t cluster_id_ = 0;
   bool admitted_ = false;            // a backend has answered an admission
   std::optional<Time> fresh_as_of_;  // this loop's rules have every change committed before then

@@ -17,8 +17,14 @@ class SharedBytes {
  public:
   SharedBytes() = default;
   // `budget` outlives every slice; null in a process without a limit.
-  SharedBytes(std::string bytes, Budget* budget)
-      : buffer_(std::make_shared<const Buffer>(std::move(bytes), budget)), view_(buffer_->bytes) {}
+  SharedBytes(std::string bytes, Budget* budget) {
+    auto buffer = std::make_shared<const Buffer>(std::move(bytes), budget);
+    view_ = buffer->bytes;
+    buffer_ = std::move(buffer);
+  }
+  // A slice of an immutable object that carries its own charge.
+  SharedBytes(std::shared_ptr<const void> owner, std::string_view view)
+      : buffer_(std::move(owner)), view_(view) {}
 
   std::string_view view() const { return view_; }
   std::size_t size() const { return view_.size(); }
@@ -48,7 +54,7 @@ class SharedBytes {
     Budget* const budget;
   };
 
-  std::shared_ptr<const Buffer> buffer_;
+  std::shared_ptr<const void> buffer_;
   std::string_view view_;
 };
 

@@ -10,19 +10,26 @@
 namespace coppice::mvcc {
 namespace {
 
-constexpr std::size_t kStepBytesMax = 4U << 20;  // of one step, as far as whole revisions allow
-constexpr std::size_t kRevisionBytesMax = 512U << 20;  // of what one revision changed and replaced
+bool Exceeds(const EventBatch& batch, const HistoryLimit& limit) {
+  if (batch.bytes <= limit.revision) return false;
+  if (limit.exceeded != nullptr) *limit.exceeded = true;
+  return true;
+}
 
 // Gathers rows into whole revisions, and stops before the one that would begin at or above the
 // limit of rows, or of bytes.
 class Gatherer {
  public:
-  Gatherer(std::size_t rows_max, std::vector<std::shared_ptr<EventBatch>>& out)
-      : rows_max_(rows_max), out_(out) {}
+  Gatherer(std::size_t rows_max, const HistoryLimit& limit,
+           std::vector<std::shared_ptr<EventBatch>>& out)
+      : rows_max_(rows_max), limit_(limit), out_(out) {}
 
   bool StopsBefore(Revision revision) {
-    const bool full = rows_ >= rows_max_ || bytes_ >= kStepBytesMax;
+    const bool full = rows_ >= rows_max_ || bytes_ >= limit_.step;
     if (full && out_.back()->revision != revision) stopped_at_ = revision;
+    if (full && stopped_at_ == 0 && limit_.exceeded != nullptr && Exceeds(*out_.back(), limit_)) {
+      stopped_at_ = revision;
+    }
     return stopped_at_ != 0;
   }
   bool Add(RecordPtr record) {
@@ -43,6 +50,7 @@ class Gatherer {
 
  private:
   const std::size_t rows_max_;
+  const HistoryLimit limit_;
   std::vector<std::shared_ptr<EventBatch>>& out_;
   std::size_t rows_ = 0;
   std::size_t bytes_ = 0;
@@ -55,18 +63,14 @@ bool MayBeErased(const ReadState& state, const EventBatch& batch) {
   return batch.revision - 1 < state.compact_revision;
 }
 
-// Where the predecessors of one revision are too much to be in memory together, as after a large
-// delete, the last ones come without their values.
 void SetPrev(EventBatch& batch, Event& event, RecordPtr prev) {
-  if (batch.bytes > kRevisionBytesMax && prev->has_value()) {
-    prev = Record::MakeHead(*prev);
-    batch.lacks_values = true;
-  }
   batch.bytes += prev->footprint();
   event.prev = std::move(prev);
 }
 
-void AddPredecessors(const ReadState& state, EventBatch& batch) {
+// Where the predecessors of one revision are too much to be in memory together, as after a large
+// delete, the last ones come without their values.
+void AddPredecessors(const ReadState& state, EventBatch& batch, const HistoryLimit& limit) {
   if (MayBeErased(state, batch)) return;
   for (Event& event : batch.events) {
     if (Creates(*event.record)) continue;
@@ -75,30 +79,37 @@ void AddPredecessors(const ReadState& state, EventBatch& batch) {
     // Before the transaction, whatever else it did with the key.
     const Version before = VersionBefore(*slot, {batch.revision, 0});
     if (!before.exists) continue;
+    const bool full = Exceeds(batch, limit);
+    if (full && limit.exceeded != nullptr) return;
     RecordPtr loaded;
     const Record* const prev = Fetch(state, before, loaded);
+    if (full && prev->has_value()) {
+      loaded = Record::MakeHead(*prev);
+      batch.lacks_values = true;
+    }
     SetPrev(batch, event, loaded != nullptr ? std::move(loaded) : RecordPtr::Share(prev));
   }
 }
 
 // Of as many batches as a step may hold; drops the others. Returns the first one's revision of
 // these.
-Revision AddPredecessors(const ReadState& state,
-                         std::vector<std::shared_ptr<EventBatch>>& batches) {
+Revision AddPredecessors(const ReadState& state, std::vector<std::shared_ptr<EventBatch>>& batches,
+                         const HistoryLimit& limit) {
   std::size_t bytes = 0;
   for (std::size_t i = 0; i < batches.size(); ++i) {
-    if (bytes >= kStepBytesMax) {
+    if (bytes >= limit.step) {
       const Revision left_out = batches[i]->revision;
       batches.resize(i);
       return left_out;
     }
-    AddPredecessors(state, *batches[i]);
+    AddPredecessors(state, *batches[i], limit);
     bytes += batches[i]->bytes;
   }
   return std::numeric_limits<Revision>::max();
 }
 
-std::shared_ptr<EventBatch> WithPredecessors(const ReadState& state, const EventBatch& batch) {
+std::shared_ptr<EventBatch> WithPredecessors(const ReadState& state, const EventBatch& batch,
+                                             const HistoryLimit& limit) {
   auto whole = std::make_shared<EventBatch>(batch);
   whole->lacks_values = false;
   const bool erased = MayBeErased(state, batch);
@@ -106,7 +117,7 @@ std::shared_ptr<EventBatch> WithPredecessors(const ReadState& state, const Event
     if (event.prev == nullptr || event.prev->has_value()) continue;
     if (erased) {
       event.prev = nullptr;
-    } else if (whole->bytes > kRevisionBytesMax) {
+    } else if (Exceeds(*whole, limit)) {
       whole->lacks_values = true;
     } else {
       SetPrev(*whole, event, state.rows.Get(event.prev->id()));
@@ -184,7 +195,7 @@ bool AddChangedKeys(const Inner& root, const RangeHistoryOp& op, Revision revisi
 }  // namespace
 
 Error StoreImpl::LookUpHistory(const RangeHistoryOp& op, Revision to, std::size_t rows_max,
-                               RangeHistory& out) const {
+                               RangeHistory& out, const HistoryLimit& limit) const {
   const ViewTable::Guest guest = Visit();
   const ReadState state = StateOf(guest.view());
   out = {.next = op.from};
@@ -200,7 +211,7 @@ Error StoreImpl::LookUpHistory(const RangeHistoryOp& op, Revision to, std::size_
   }
 
   std::vector<std::shared_ptr<EventBatch>> batches;
-  Gatherer gatherer(rows_max, batches);
+  Gatherer gatherer(rows_max, limit, batches);
   const ReadFailure reads;
   std::uint64_t revision_rows = 0;  // a row lies in the middle of its revision, on average
   for (const Version& version : found.Sorted()) {
@@ -213,7 +224,7 @@ Error StoreImpl::LookUpHistory(const RangeHistoryOp& op, Revision to, std::size_
     revision_rows += 2 * std::uint64_t{version.id.sub} + 1;
   }
   out.next = gatherer.stopped_at() != 0 ? gatherer.stopped_at() : found.limit();
-  if (op.with_prev) out.next = std::min(out.next, AddPredecessors(state, batches));
+  if (op.with_prev) out.next = std::min(out.next, AddPredecessors(state, batches, limit));
   if (!reads.status().ok()) return reads.Or(Error::kNone);
   out.scan_rows = static_cast<std::uint64_t>(out.next - op.from) *
                   (out.rows == 0 ? 1 : revision_rows / out.rows);
@@ -222,7 +233,8 @@ Error StoreImpl::LookUpHistory(const RangeHistoryOp& op, Revision to, std::size_
 }
 
 Error StoreImpl::ScanHistory(Revision from, Revision to, std::size_t rows_max, bool with_prev,
-                             std::vector<EventBatchPtr>& out, Revision& next) const {
+                             std::vector<EventBatchPtr>& out, Revision& next,
+                             const HistoryLimit& limit) const {
   const ViewTable::Guest guest = Visit();
   const ReadState state = StateOf(guest.view());
   if (from < state.compact_revision) return Error::kCompacted;
@@ -231,7 +243,7 @@ Error StoreImpl::ScanHistory(Revision from, Revision to, std::size_t rows_max, b
   if (from > to) return Error::kNone;
 
   std::vector<std::shared_ptr<EventBatch>> batches;
-  Gatherer gatherer(std::max<std::size_t>(rows_max, 1), batches);
+  Gatherer gatherer(std::max<std::size_t>(rows_max, 1), limit, batches);
   bool malformed = false;
   const Status status =
       guest.view().rows->Scan(KvEngine::Family::kRev, RowKey({from, 0}), RowKey({to + 1, 0}),
@@ -250,13 +262,14 @@ Error StoreImpl::ScanHistory(Revision from, Revision to, std::size_t rows_max, b
   }
   if (gatherer.stopped_at() != 0) next = gatherer.stopped_at();
   const ReadFailure reads;
-  if (with_prev) next = std::min(next, AddPredecessors(state, batches));
+  if (with_prev) next = std::min(next, AddPredecessors(state, batches, limit));
   if (!reads.status().ok()) return reads.Or(Error::kNone);
   for (auto& batch : batches) out.push_back(discarded_.Share(std::move(batch)));
   return Error::kNone;
 }
 
-Error StoreImpl::LoadPredecessors(std::vector<EventBatchPtr>& batches) const {
+Error StoreImpl::LoadPredecessors(std::vector<EventBatchPtr>& batches,
+                                  const HistoryLimit& limit) const {
   // As long as the visit takes, nothing is erased that its view has not compacted.
   const ViewTable::Guest guest = Visit();
   const ReadState state = StateOf(guest.view());
@@ -264,11 +277,12 @@ Error StoreImpl::LoadPredecessors(std::vector<EventBatchPtr>& batches) const {
   std::size_t bytes = 0;
   for (std::size_t i = 0; i < batches.size(); ++i) {
     if (!batches[i]->lacks_values) continue;
-    if (bytes >= kStepBytesMax) {
+    if (bytes >= limit.step) {
       batches.resize(i);
       break;
     }
-    batches[i] = discarded_.Share(WithPredecessors(state, *batches[i]));
+    if (Exceeds(*batches[i], limit) && limit.exceeded != nullptr) break;
+    batches[i] = discarded_.Share(WithPredecessors(state, *batches[i], limit));
     bytes += batches[i]->bytes;
   }
   return reads.Or(Error::kNone);

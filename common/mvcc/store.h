@@ -38,6 +38,14 @@ struct EventBatch {
 };
 using EventBatchPtr = std::shared_ptr<const EventBatch>;
 
+// HistoryLimit bounds the memory of one read of history, in bytes.
+struct HistoryLimit {
+  std::size_t step = 4U << 20;      // the read ends with the revision that passes this
+  std::size_t revision = SIZE_MAX;  // beyond this, a revision's predecessors lack their values
+  // If set, a revision beyond `revision` sets it and may be incomplete: discard the result.
+  bool* exceeded = nullptr;
+};
+
 // The question and the answer of Store::LookUpHistory.
 struct RangeHistoryOp {
   KeyRange range{};
@@ -394,16 +402,18 @@ class Store {
   // predecessors if `with_prev`; sets `next` to the revision to go on with (to + 1 when done).
   // kCompacted if `from` is compacted. May read the disk.
   virtual Error ScanHistory(Revision from, Revision to, std::size_t rows_max, bool with_prev,
-                            std::vector<EventBatchPtr>& out, Revision& next) const = 0;
+                            std::vector<EventBatchPtr>& out, Revision& next,
+                            const HistoryLimit& limit = {}) const = 0;
   // ScanHistory for one key range. It finds the rows through the index, so its cost follows the
   // range's own changes and not the length of the history. Any thread.
   virtual Error LookUpHistory(const RangeHistoryOp& op, Revision to, std::size_t rows_max,
-                              RangeHistory& out) const = 0;
+                              RangeHistory& out, const HistoryLimit& limit = {}) const = 0;
 
   // Reads the values of predecessors that batches of the ring lack. Those that a compaction has
   // released are left out, as etcd leaves them out. Drops batches from the end if they are too much
   // at once; one revision that is too much by itself still lacks values. Reads the disk.
-  virtual Error LoadPredecessors(std::vector<EventBatchPtr>& batches) const = 0;
+  virtual Error LoadPredecessors(std::vector<EventBatchPtr>& batches,
+                                 const HistoryLimit& limit = {}) const = 0;
 
   // The hash of all keys' history that an etcd with the same history gives for HashKV, whatever
   // this replica has erased. Reads every row: seconds for millions of them. Of no use if `effort`,

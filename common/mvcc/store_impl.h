@@ -73,10 +73,12 @@ class StoreImpl final : public Store {
     return Visit().view().generation->ring.From(from, max, out);
   }
   Error ScanHistory(Revision from, Revision to, std::size_t rows_max, bool with_prev,
-                    std::vector<EventBatchPtr>& out, Revision& next) const override;
+                    std::vector<EventBatchPtr>& out, Revision& next,
+                    const HistoryLimit& limit) const override;
   Error LookUpHistory(const RangeHistoryOp& op, Revision to, std::size_t rows_max,
-                      RangeHistory& out) const override;
-  Error LoadPredecessors(std::vector<EventBatchPtr>& batches) const override;
+                      RangeHistory& out, const HistoryLimit& limit) const override;
+  Error LoadPredecessors(std::vector<EventBatchPtr>& batches,
+                         const HistoryLimit& limit) const override;
   Error HashKv(const HashOp& op, Effort* effort, HistoryHash& out) const override;
   bool HasUnhashedCompactions() const override { return hashes_.HasPending(); }
   void HashCompactions(Effort* effort) override;

@@ -46,7 +46,8 @@ WatchService::Options WatchOptions(int index, const IoSettings& settings, links:
           settings.watch_progress_interval,
           &rules,
           settings.frontend.load.limits,
-          &meter};
+          &meter,
+          settings.events};
 }
 
 // Of the time, what reads must leave. Writes come first at a voter, and all rounds of the cluster

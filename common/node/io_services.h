@@ -39,6 +39,7 @@ struct IoSettings {
   bool authenticates_peers = false;  // process::AuthenticatesPeers
   NodeTracing* tracing = nullptr;
   api::HighWaterMarks* marks = nullptr;
+  mvcc::EventMemory events;
 };
 
 // Of the view that this loop answers from, and of what proxies and other nodes asked of it, as of

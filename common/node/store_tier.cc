@@ -122,6 +122,9 @@ IoSettings StoreTier::Settings() {
   settings.authenticates_peers = process::AuthenticatesPeers(options_.flags);
   settings.tracing = tracing();
   settings.marks = &marks_;
+  const auto limits = mvcc::EventLimits::For(runtime_.memory().limit(), runtime_.io_count());
+  settings.events = {options_.tuning.event_limits.value_or(limits), runtime_.memory()};
+  settings.events.AddMetrics(metrics_);
   settings.watch_progress_interval = options_.flags.watch_progress_interval;
   return settings;
 }

@@ -99,5 +99,6 @@ coppice_test(watch_test
     watch/watch_hub_test.cc
     watch/watch_index_test.cc
     watch/watch_lookup_test.cc
+    watch/watch_memory_test.cc
     watch/watch_wire_test.cc
   DEPS watch mvcc_testing)

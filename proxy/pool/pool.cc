@@ -26,7 +26,7 @@ Pool::Pool(io::Loop& loop, io::Transport& transport, const Options& options, Rng
       discovery_(options.zone, Rng(rng.Next())),
       plan_(options.connections),
       dialer_(loop, transport, router_, *this, rng),
-      placement_(dialer_, router_, plan_) {
+      placement_(dialer_, router_, plan_, options.self) {
   for (const api::Url& url : options.upstreams)
     upstreams_.emplace(Address{url.host, url.port}, NodeId());
   if (options.metrics == nullptr) return;
@@ -369,7 +369,7 @@ void Pool::Tick() {
   UpdatePlan();
   if (std::exchange(reconcile_, false)) Reconcile();
   for (auto& [address, entry] : dialer_.entries()) UpdateStatus(entry);
-  placement_.Tick(*watches_);
+  if (watches_ != &no_watches_) placement_.Tick(loop_.now(), registry(), *watches_);
   GiveUpHung();
   // After a pause of this process, what others said meanwhile may be unread.
   if (lateness < kTick) GiveUpDeposed();

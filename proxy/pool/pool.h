@@ -70,6 +70,7 @@ class Pool final : public links::Backend::Observer {
     metrics::Registry* metrics = nullptr;  // null: nothing is counted
     // Called when another cluster is at the upstreams' addresses. The pool stays with its own.
     std::function<void(std::uint64_t cluster_id)> on_replaced{};
+    NodeId self{};
   };
 
   Pool(io::Loop& loop, io::Transport& transport, const Options& options, Rng rng, Owner& owner);
@@ -94,6 +95,7 @@ class Pool final : public links::Backend::Observer {
 
   // WatchPlacement::Find; the learner is dialed if need be.
   WatchHome FindWatchHome(std::uint64_t range, std::optional<BackendId> avoid, bool served);
+  std::size_t watch_place() const { return placement_.place(); }
 
   // Null if that one is not up.
   io::Connection* ConnectionOf(BackendId id) const { return dialer_.ConnectionOf(id); }

@@ -1,12 +1,20 @@
 #include "proxy/pool/watch_placement.h"
 
+#include <algorithm>
+#include <utility>
+
 namespace coppice::proxy {
+namespace {
+
+constexpr Micros kReviewInterval = 5 * kSecond;  // longer than WatchMuxOptions::rebalance_after
+
+}  // namespace
 
 WatchHome WatchPlacement::Find(Time now, std::uint64_t range, std::optional<BackendId> avoid,
                                bool served) {
   if (plan_.all()) return {};
   const NodeId except = avoid ? dialer_.At(*avoid).node : NodeId();
-  const auto choice = plan_.ChooseForWatch(now, range, except, served);
+  const auto choice = plan_.ChooseForWatch(now, range + place_, except, served);
   if (choice.learner == NodeId()) return {};
   WatchHome home{std::nullopt, true, choice.wait};
   if (const auto id = dialer_.FindNode(choice.learner)) {
@@ -27,9 +35,40 @@ void WatchPlacement::Update(const Dialer::Entry& entry, WatchEvents& watches) {
   }
 }
 
-void WatchPlacement::Tick(WatchEvents& watches) {
+bool WatchPlacement::UpdatePlace(const replica::Registry& registry) {
+  if (std::exchange(registry_version_, registry.version()) == registry.version()) return false;
+  const replica::Registry::Node* const self = registry.Find(self_);
+  if (self == nullptr) return false;
+  std::size_t place = 0;
+  for (const auto& [id, node] : registry.nodes()) {
+    const replica::Registration& other = node.registration;
+    if (other.role != NodeRole::kProxy || other.zone != self->registration.zone) continue;
+    place += other.name < self->registration.name ? 1 : 0;
+  }
+  return std::exchange(place_, place) != place;
+}
+
+// Whether a voter serves watches although a new one would go to a learner.
+bool WatchPlacement::Misplaced(const WatchEvents& watches) {
+  const auto is_voter = [this](BackendId id) {
+    const replica::NodeState* const state = router_.StateOf(id);
+    return state != nullptr && state->role == NodeRole::kVoter;
+  };
+  const std::optional<BackendId> best = router_.Choose({.watch = 0});
+  return best && !is_voter(*best) &&
+         std::any_of(dialer_.entries().begin(), dialer_.entries().end(), [&](const auto& each) {
+           return is_voter(each.second.id) && watches.HasWatches(each.second.connection);
+         });
+}
+
+void WatchPlacement::Tick(Time now, const replica::Registry& registry, WatchEvents& watches) {
   const bool reordered = router_.TakeOrderChanged();
-  if (plan_.TakeWatchesMoved() || reordered) watches.OnWatchHomesMoved();
+  const bool shifted = UpdatePlace(registry);
+  if (plan_.TakeWatchesMoved() || reordered || shifted ||
+      (now >= review_at_ && Misplaced(watches))) {
+    review_at_ = now + kReviewInterval;
+    watches.OnWatchHomesMoved();
+  }
   // Stale connections are reported again, because a fresher one may have appeared.
   for (const auto& [address, entry] : dialer_.entries()) {
     if (entry.connection == 0 || fresh_.contains(entry.connection)) continue;

@@ -4,6 +4,7 @@
 #include <optional>
 #include <unordered_set>
 
+#include "common/replica/registry/registry.h"
 #include "proxy/pool/connection_plan.h"
 #include "proxy/pool/dialer.h"
 #include "proxy/routing/router.h"
@@ -36,10 +37,10 @@ class WatchEvents {
 // watches when a connection stops or starts being fit to serve them. Thread: its loop's.
 class WatchPlacement {
  public:
-  WatchPlacement(const Dialer& dialer, Router& router, ConnectionPlan& plan)
-      : dialer_(dialer), router_(router), plan_(plan) {}
+  WatchPlacement(const Dialer& dialer, Router& router, ConnectionPlan& plan, NodeId self)
+      : dialer_(dialer), router_(router), plan_(plan), self_(self) {}
 
-  // The learner that all proxies choose for the range, by its hash. None while there are few
+  // The learner for the range, by its hash and place(). None while there are few
   // learners: then the router chooses among the connected ones. `served`: the watch is open, and
   // only moves to where it is to stay.
   WatchHome Find(Time now, std::uint64_t range, std::optional<BackendId> avoid, bool served);
@@ -48,12 +49,21 @@ class WatchPlacement {
   void Update(const Dialer::Entry& entry, WatchEvents& watches);
   void Lost(std::uint64_t connection) { fresh_.erase(connection); }
   // Call it every 100 ms, after the plan's update.
-  void Tick(WatchEvents& watches);
+  void Tick(Time now, const replica::Registry& registry, WatchEvents& watches);
+  // This proxy's position among the proxies of its zone, ordered by name: Want::watch_place.
+  std::size_t place() const { return place_; }
 
  private:
+  bool UpdatePlace(const replica::Registry& registry);
+  bool Misplaced(const WatchEvents& watches);
+
   const Dialer& dialer_;
   Router& router_;
   ConnectionPlan& plan_;
+  const NodeId self_;
+  std::size_t place_ = 0;
+  std::uint64_t registry_version_ = 0;  // of place_
+  Time review_at_ = 0;
   std::unordered_set<std::uint64_t> fresh_;  // connections, as told to the watches
 };
 

@@ -63,6 +63,7 @@ class ProxyNode final : public api::Node,
 
   const TermFloor& term_floor() const { return term_floor_; }
   api::HighWaterMarks& marks() { return term_floor_.marks(); }
+  SharedReadCheck& check() { return check_; }
   Pool& pool() { return pool_; }
   const Pool& pool() const { return pool_; }
   bool ready() const { return pool_.router().AnyReady(); }

@@ -27,6 +27,11 @@ class SharedReadCheck {
   bool enabled() const { return auth::IsEnabled(rules()); }
   // Returns false if the update is malformed.
   bool TakeRules(std::uint64_t connection, std::string_view update);
+  // Events that another loop has received come with that loop's rules.
+  const auth::RulesPtr& shared_rules() const { return rules_; }
+  void AdoptRules(const auth::RulesPtr& rules) {
+    if (rules != nullptr && (rules_ == nullptr || rules->index > rules_->index)) rules_ = rules;
+  }
   void ConnectionLost(std::uint64_t connection) { sent_rules_.erase(connection); }
 
   // The rest is only for use while enabled().

@@ -340,6 +340,25 @@ bool Router::Before(const Backend& a, const Backend& b, const Want& want) {
   return Mix64(*want.watch ^ a.state.id.value()) > Mix64(*want.watch ^ b.state.id.value());
 }
 
+// Counts `watch_place` nodes along the range's hash order. Full nodes are counted too, and then
+// skipped, so that their load moves no watch between the others.
+BackendId Router::PlaceWatch(const Want& want, std::optional<BackendId> avoid,
+                             BackendId best) const {
+  const std::uint32_t rank = RankForRead(best, want);
+  std::vector<BackendId> order;
+  for (BackendId id = 0; id < backends_.size(); ++id) {
+    if (MayServe(id, want) && (RankForRead(id, want) | kFull) == (rank | kFull))
+      order.push_back(id);
+  }
+  std::sort(order.begin(), order.end(),
+            [&](BackendId a, BackendId b) { return Before(backends_[a], backends_[b], want); });
+  for (std::size_t i = 0; i < order.size(); ++i) {
+    const BackendId id = order[(want.watch_place + i) % order.size()];
+    if (avoid != id && RankForRead(id, want) == rank) return id;
+  }
+  return best;
+}
+
 std::optional<BackendId> Router::ChooseForRead(const Want& want, std::optional<BackendId> avoid) {
   struct Candidate {
     BackendId id = 0;
@@ -361,7 +380,7 @@ std::optional<BackendId> Router::ChooseForRead(const Want& want, std::optional<B
     take({id, rank & ~kFull}, first);
   }
   if (best.rank == kUnusable) return std::nullopt;
-  if (want.watch) return best.id;
+  if (want.watch) return PlaceWatch(want, avoid, best.id);
   const bool spills = best.id != first.id;
   if (spills) ++spilled_;
   if ((best.rank & kFull) == 0 && std::exchange(spilling_, spills) && !spills) ++came_back_;

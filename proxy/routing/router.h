@@ -31,6 +31,8 @@ struct Want {
   Micros max_staleness = -1;  // -1 = unbounded
   Revision min_revision = 0;
   std::optional<std::uint64_t> watch{};  // HashOfWatched of its range
+  // Proxies with consecutive places watch a range at different nodes.
+  std::size_t watch_place = 0;
   // Only one that is fresher than this one, on which a watch is and which is no longer fresh.
   std::optional<BackendId> fresher_than{};
   NodeId node{};  // this node and no other; 0: any
@@ -203,6 +205,7 @@ class Router {
   void Reorder();
   void MarkFar();
   std::uint32_t ReadsMax(const Backend& backend) const;
+  BackendId PlaceWatch(const Want& want, std::optional<BackendId> avoid, BackendId best) const;
   std::uint32_t RankForRead(BackendId id, const Want& want) const;
   static bool Before(const Backend& a, const Backend& b, const Want& want);
   static bool Talks(const Backend& backend);

@@ -18,8 +18,8 @@ using testing::ElementsAre;
 class BackendCancelsTest : public testing::Test {
  protected:
   Backend& AddBackend() {
-    world_.backends.push_back(
-        std::make_unique<Backend>(replica::WatchHubOptions{.revision_bytes_max = 1000}));
+    world_.backends.push_back(std::make_unique<Backend>(
+        replica::WatchHubOptions{.memory = {{.revision = 1000}, budget_}}));
     world_.Connect(world_.backends.size() - 1);
     return *world_.backends.back();
   }
@@ -38,6 +38,7 @@ class BackendCancelsTest : public testing::Test {
     world_.model.Commit({{"b", large}, {"c", large}, {"d", large}});
   }
 
+  Budget budget_{SIZE_MAX};
   std::deque<TestSink> sinks_;
   World world_{0, {.near_revisions = 0}};
 };
@@ -57,6 +58,19 @@ TEST_F(BackendCancelsTest, AnOversizedRevisionEndsOnlyTheWatchesThatNeedIt) {
   EXPECT_THAT(later.Values(), ElementsAre("3"));
   EXPECT_THAT(untouched.Values(), ElementsAre("3"));
   EXPECT_EQ(touched.events.size(), 1U);
+}
+
+TEST_F(BackendCancelsTest, AProxyStopsReceivingARevisionBeyondItsOwnLimit) {
+  TestSink sink;
+  World world(1, {.memory = {{.revision = 1000}, budget_}});
+  sink.watcher = world.mux.Prepare({.range = mvcc::KeyRange::FromWire("a", "z")}, sink);
+  world.Settle();
+  ASSERT_TRUE(world.mux.TryOpen(*sink.watcher));
+  const std::string large(800, 'v');
+  world.model.Commit({{"b", large}, {"c", large}, {"d", large}});
+  world.Settle();
+  EXPECT_EQ(sink.reason, replica::kWatchTooLarge);
+  EXPECT_EQ(world.backends[0]->hub.watchers(), 0U);
 }
 
 TEST_F(BackendCancelsTest, AnOversizedRevisionInHistoryLeavesLiveWatchesAlone) {

@@ -81,18 +81,8 @@ std::size_t InnerRanges::Match(const mvcc::EncodedEvents& events, std::size_t i)
     }
     Cut& cut = cuts_[inner.cut - 1];
     work += kMatchWork;
-    if (cut.part == nullptr && cut.whole == i) {
-      ++cut.whole;
-      return;
-    }
-    if (cut.part == nullptr) {
-      cut.part = std::make_shared<mvcc::EncodedEvents>();
-      cut.part->revision = events.revision;
-      replica::CopyEvents(events, 0, cut.whole, *cut.part);
-      work += cut.part->bytes.size();
-    }
-    replica::CopyEvents(events, i, i + 1, *cut.part);
-    work += events.end(i) - events.begin(i);
+    if (cut.runs.empty() || cut.runs.back().second != i) cut.runs.emplace_back(i, i);
+    ++cut.runs.back().second;
   });
   return work;
 }
@@ -101,13 +91,11 @@ std::size_t InnerRanges::Give(const Cut& cut, const mvcc::EncodedEventsPtr& even
   Subscription& inner = *cut.inner;
   inner.cut = 0;
   std::size_t work = kGiveWork + kWatcherWork * inner.watchers();
-  mvcc::EncodedEventsPtr wanted = cut.part;
-  if (wanted == nullptr && cut.whole == events->size()) {
-    wanted = events;
-  } else if (wanted == nullptr) {
+  mvcc::EncodedEventsPtr wanted = events;
+  if (cut.runs.front().second - cut.runs.front().first != events->size()) {
     auto part = std::make_shared<mvcc::EncodedEvents>();
     part->revision = events->revision;
-    replica::CopyEvents(*events, 0, cut.whole, *part);
+    for (const auto& [first, last] : cut.runs) replica::CopyEvents(*events, first, last, *part);
     work += part->bytes.size();
     wanted = std::move(part);
   }

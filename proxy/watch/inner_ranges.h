@@ -3,9 +3,10 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <memory>
+#include <utility>
 #include <vector>
 
+#include "absl/container/inlined_vector.h"
 #include "common/mvcc/types/watch_source.h"
 #include "common/replica/watch/range_index.h"
 #include "proxy/watch/sink_marks.h"
@@ -49,9 +50,8 @@ class InnerRanges {
  private:
   // What an inner subscription gets of the revision in hand.
   struct Cut {
-    Subscription* inner = nullptr;                // null: it has left
-    std::size_t whole = 0;                        // it gets the events before this one, all of them
-    std::shared_ptr<mvcc::EncodedEvents> part{};  // and these too, once it has missed one
+    Subscription* inner = nullptr;                                       // null: it has left
+    absl::InlinedVector<std::pair<std::size_t, std::size_t>, 1> runs{};  // events [first, second)
   };
   std::size_t Match(const mvcc::EncodedEvents& events, std::size_t i);
   static std::size_t Give(const Cut& cut, const mvcc::EncodedEventsPtr& events);

@@ -42,6 +42,10 @@ class Nesting {
   // Hands events on, as InnerRanges::HandOn does. One whose inner ranges have all that it has had,
   // or null: no work or nothing to do is left.
   Subscription* HandOn(std::size_t& work);
+  // There is no memory for copies: the inner ranges that wait for events go on by themselves.
+  void StopHandingOn() {
+    while (!handing_on_.empty()) Leave(*handing_on_.front());
+  }
 
   bool busy() const { return !handing_on_.empty() || !left_.empty(); }
   std::size_t feeding() const { return feeding_; }  // subscriptions that feed others

@@ -18,7 +18,7 @@ MuxWatcher& Of(mvcc::Watcher& watcher) {
 WatchMux::WatchMux(const WatchMuxOptions& options, WatchBackends& backends)
     : options_(options),
       backends_(backends),
-      shared_{.ring_bytes_max = options.ring_bytes},
+      shared_{.ring_bytes_max = options.ring_bytes, .memory = options.memory},
       nesting_(options.feeding_max) {}
 
 WatchMux::~WatchMux() = default;
@@ -40,6 +40,17 @@ bool WatchMux::TryOpen(mvcc::Watcher& watcher) {
   if (!s.TryOpen(Of(watcher), shared_.compact_revision)) return false;
   Touch(s);
   return true;
+}
+
+std::optional<Revision> WatchMux::OpensAt(const mvcc::Watcher& watcher) {
+  const Subscription& s = *static_cast<const MuxWatcher&>(watcher).subscription;
+  return s.can_open() ? std::optional(s.complete()) : std::nullopt;
+}
+
+void WatchMux::StartAfter(mvcc::Watcher& watcher, Revision at) {
+  if (Of(watcher).next != 0) return;
+  Of(watcher).next = at + 1;
+  Of(watcher).begun = true;
 }
 
 void WatchMux::Close(mvcc::Watcher& watcher) {
@@ -92,8 +103,12 @@ bool WatchMux::OnFrame(Time now, ConnectionId connection, const io::Frame& frame
       return OnCreated(s, *u, frame.payload);
     case io::FrameType::kWatchEvents:
       return OnEvents(s, *u, frame);
-    case io::FrameType::kWatchCanceled:
-      return OnCanceled(s, *u, frame.payload);
+    case io::FrameType::kWatchCanceled: {
+      replica::WatchCanceledFrame canceled;
+      if (!replica::DecodeWatchCanceled(frame.payload, canceled)) return false;
+      OnCanceled(s, *u, canceled, /*tell=*/false);
+      return true;
+    }
     default:
       return false;
   }
@@ -135,13 +150,14 @@ bool WatchMux::OnCreated(Subscription& s, Upstream& u, std::string_view payload)
 
 bool WatchMux::OnEvents(Subscription& s, Upstream& u, const io::Frame& frame) {
   if (u.state != Upstream::State::kOpen) return false;
+  if (!HasMemory(s, u, frame.payload.size())) return true;
   if (u.partial == nullptr) u.partial = std::make_shared<mvcc::EncodedEvents>();
   if (!replica::DecodeWatchEvents(frame.payload, *u.partial)) return false;
   // The first parts of a revision need no credit back: the backend finishes it regardless.
   u.partial_bytes += frame.payload.size();
   if ((frame.flags & io::kFlagMore) != 0) return true;
   const std::size_t wire_bytes = std::exchange(u.partial_bytes, 0);
-  const mvcc::EncodedEventsPtr events = std::exchange(u.partial, nullptr);
+  const mvcc::EncodedEventsPtr events = options_.memory.Intern(std::exchange(u.partial, nullptr));
   revision_ = std::max(revision_, events->revision);
   shared_.more_follows = frame.followed;
   if (IsMain(s, u)) {
@@ -155,34 +171,12 @@ bool WatchMux::OnEvents(Subscription& s, Upstream& u, const io::Frame& frame) {
   return true;
 }
 
-// The largest rings become as large as each other, and an eighth stays free, so that this is done
-// once in many events. Whoever falls off its ring is caught up.
-void WatchMux::TrimRings() {
-  std::vector<Subscription*> smallest_first;
-  for (const auto& [key, s] : subscriptions_) {
-    if (s->ring_bytes() != 0) smallest_first.push_back(s.get());
-  }
-  // Stable: a run does not depend on addresses.
-  std::stable_sort(smallest_first.begin(), smallest_first.end(),
-                   [](const Subscription* a, const Subscription* b) {
-                     return a->ring_bytes() < b->ring_bytes();
-                   });
-  std::size_t left = options_.rings_bytes - options_.rings_bytes / 8 - queued_bytes_;
-  std::size_t rings = smallest_first.size();
-  for (Subscription* s : smallest_first) {
-    s->TrimRing(left / rings--);
-    left -= s->ring_bytes();
-    if (s->behind() != 0) Touch(*s);
-  }
-}
-
-bool WatchMux::OnCanceled(Subscription& s, Upstream& u, std::string_view payload) {
-  replica::WatchCanceledFrame canceled;
-  if (!replica::DecodeWatchCanceled(payload, canceled)) return false;
+void WatchMux::OnCanceled(Subscription& s, Upstream& u, replica::WatchCanceledFrame canceled,
+                          bool tell) {
   Learn(0, canceled.compact_revision);
   if (canceled.compact_revision != 0) canceled.compact_revision = shared_.compact_revision;
   const ConnectionId from = u.connection;
-  Drop(s, u, /*tell=*/false);
+  Drop(s, u, tell);
   if (!IsMain(s, u)) {
     const auto gap = s.catch_up_cancellations.Add(canceled, s.catch_up_next());
     gap ? s.FailCatchUp(*gap) : DelayCatchUp(s);
@@ -195,7 +189,6 @@ bool WatchMux::OnCanceled(Subscription& s, Upstream& u, std::string_view payload
   } else {
     Fail(u, from);
   }
-  return true;
 }
 
 bool WatchMux::OnWatermark(ConnectionId id, std::string_view payload) {
@@ -426,7 +419,7 @@ void WatchMux::Maintain(Subscription& s) {
   Leave(s, s.main);
   if (s.catch_up != nullptr) Leave(s, *s.catch_up);
   const bool idle = s.main.state == Upstream::State::kIdle && s.fed_by == nullptr;
-  if (idle && !Join(s)) {
+  if (idle && !WaitsForMemory(s, s.main.paused) && !Join(s)) {
     if (now_ >= s.main.retry_at) Open(s, s.main, ResumesAt(s));
     if (s.main.state == Upstream::State::kIdle) RetryAt(s, s.main.retry_at);
   }
@@ -449,7 +442,7 @@ void WatchMux::MaintainCatchUp(Subscription& s) {
   if (s.catch_up != nullptr) DeliverCatchUp(s);
   if (s.catch_up != nullptr && s.CatchUpDone()) EndCatchUp(s);
   if (s.catch_up == nullptr && now_ < s.catch_up_retry_at) return RetryAt(s, s.catch_up_retry_at);
-  if (s.catch_up == nullptr && !HasTurn(s)) return;
+  if (s.catch_up == nullptr && (WaitsForMemory(s, s.catch_up_paused) || !HasTurn(s))) return;
   const std::optional<Revision> from = s.BeginCatchUp(options_.cohort_revisions);
   if (!from.has_value()) return;
   s.catch_up = std::make_unique<Upstream>();

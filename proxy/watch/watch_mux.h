@@ -32,7 +32,7 @@ enum class Opening : std::uint8_t {
 class WatchBackends {
  public:
   virtual ~WatchBackends() = default;
-  // The connection on which to open a subscription of `range`: the same learner for all proxies, or
+  // The connection on which to open a subscription of `range`: a learner, or
   // a voter if no learner is fresh; kNoConnection if nobody serves, or if it is better asked again
   // soon. Another one than `except`, unless that is the only one.
   virtual ConnectionId Choose(const mvcc::KeyRange& range, ConnectionId except,
@@ -63,9 +63,11 @@ struct WatchMuxOptions {
   Micros rebalance_after = 3 * kSecond;
   std::size_t feeding_max = 1000;           // subscriptions that feed others
   std::size_t inner_work_max = 512U << 10;  // Nesting::HandOn, in one Poll
+  Micros pause_min = 0;  // that a catch-up waits for full sinks, which may be on other loops
+  mvcc::EventMemory memory{};
 };
 
-// A proxy loop's watches: many watchers, one upstream per canonical range (two with prev_kv), whose
+// A proxy's watches: many watchers, one upstream per canonical range (two with prev_kv), whose
 // events it encodes no second time. Upstreams come and go beneath without a watcher noticing: a
 // lost one resumes elsewhere at its complete() + 1.
 //
@@ -101,6 +103,8 @@ class WatchMux final : public mvcc::WatchSource {
   void OnBackendUp(Time now);
   // A revision and a compaction that are committed. Watchers that open from now on know of them.
   void Learn(Revision revision, Revision compact_revision);
+  // A client waits for progress: asks the backends to send their watermarks without delay.
+  void HastenWatermarks();
   // At the end of each turn with any input, sessions' calls included, and at NextDeadline.
   void Poll(Time now);
   Time NextDeadline() const;
@@ -115,6 +119,11 @@ class WatchMux final : public mvcc::WatchSource {
   Revision CompleteAll(const mvcc::WatchSink& sink) const override;
   bool MoreFollows() const override { return shared_.more_follows; }
   Revision revision() const override { return revision_; }
+
+  // TryOpen in two steps, for a watcher on another loop. OpensAt returns the lowest revision at
+  // which it could open now, if any. StartAfter fixes the start of one that asked for none.
+  static std::optional<Revision> OpensAt(const mvcc::Watcher& watcher);
+  static void StartAfter(mvcc::Watcher& watcher, Revision at);
 
   Revision compact_revision() const { return shared_.compact_revision; }
   std::size_t subscriptions() const { return subscriptions_.size(); }
@@ -147,7 +156,9 @@ class WatchMux final : public mvcc::WatchSource {
   static bool IsMain(const Subscription& s, const Upstream& u) { return &u == &s.main; }
   bool OnCreated(Subscription& s, Upstream& u, std::string_view payload);
   bool OnEvents(Subscription& s, Upstream& u, const io::Frame& frame);
-  bool OnCanceled(Subscription& s, Upstream& u, std::string_view payload);
+  void OnCanceled(Subscription& s, Upstream& u, replica::WatchCanceledFrame canceled, bool tell);
+  bool HasMemory(Subscription& s, Upstream& u, std::size_t bytes);
+  bool WaitsForMemory(Subscription& s, bool& paused);
   bool OnWatermark(ConnectionId connection, std::string_view payload);
   void CaughtUp(Subscription& s, Upstream& u, const Connection& connection);
   void TrimRings();

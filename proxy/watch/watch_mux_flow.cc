@@ -14,6 +14,7 @@ namespace {
 constexpr std::size_t kWaitingShare = 4;
 // Reopening a catch-up and regrowing its window takes about so many round trips.
 constexpr int kPauseRoundTrips = 4;
+constexpr Micros kMemoryRetry = 50 * kMillisecond;
 
 }  // namespace
 
@@ -32,6 +33,63 @@ void WatchMux::GrantCredit(const Subscription& s, Upstream& u, std::size_t bytes
   const std::string payload = replica::EncodeCredit(credit);
   backends_.Send(u.connection,
                  {.type = io::FrameType::kCredit, .stream = u.stream, .payload = payload});
+}
+
+// The largest rings become as large as each other, and an eighth stays free, so that this is done
+// once in many events. Whoever falls off its ring is caught up.
+void WatchMux::TrimRings() {
+  std::vector<Subscription*> smallest_first;
+  for (const auto& [key, s] : subscriptions_) {
+    if (s->ring_bytes() != 0) smallest_first.push_back(s.get());
+  }
+  // Stable: a run does not depend on addresses.
+  std::stable_sort(smallest_first.begin(), smallest_first.end(),
+                   [](const Subscription* a, const Subscription* b) {
+                     return a->ring_bytes() < b->ring_bytes();
+                   });
+  std::size_t left = options_.rings_bytes - options_.rings_bytes / 8 - queued_bytes_;
+  std::size_t rings = smallest_first.size();
+  for (Subscription* s : smallest_first) {
+    s->TrimRing(left / rings--);
+    left -= s->ring_bytes();
+    if (s->behind() != 0) Touch(*s);
+  }
+}
+
+// Returns false, and has closed the stream, if `bytes` more of its revision do not fit. Withholding
+// credit would not bound memory, because every stream may overdraw it by a whole revision.
+bool WatchMux::HasMemory(Subscription& s, Upstream& u, std::size_t bytes) {
+  const mvcc::EventMemory& memory = options_.memory;
+  if (u.partial != nullptr) {
+    if (u.partial->bytes.size() <= memory.limits().revision) return true;
+    OnCanceled(s, u, {0, replica::kWatchTooLarge, u.partial->revision}, /*tell=*/true);
+    return false;
+  }
+  if (!memory.is_short() || (!memory.exhausted() && bytes <= memory.Allowance())) return true;
+  memory.CountPause();
+  if (IsMain(s, u)) {
+    u.paused = true;
+    Drop(s, u, /*tell=*/true);
+  } else {
+    s.catch_up_paused = true;
+    EndCatchUp(s);
+  }
+  return false;
+}
+
+bool WatchMux::WaitsForMemory(Subscription& s, bool& paused) {
+  paused = paused ? options_.memory.is_short() : s.created() && options_.memory.exhausted();
+  if (paused) RetryAt(s, now_ + kMemoryRetry);
+  return paused;
+}
+
+void WatchMux::HastenWatermarks() {
+  const std::string none = replica::EncodeCredit(0);
+  for (const auto& [id, connection] : connections_) {
+    if (connection.upstreams == 0) continue;
+    backends_.Send(id,
+                   {.type = io::FrameType::kCredit, .stream = {.slot = kSlotBit}, .payload = none});
+  }
 }
 
 void WatchMux::QueueCatchUp(Subscription& s, mvcc::EncodedEventsPtr events,
@@ -65,7 +123,8 @@ void WatchMux::DeliverCatchUp(Subscription& s) {
 bool WatchMux::MayPause(Subscription& s) {
   Upstream& u = *s.catch_up;
   if (u.pause_until == kNever) {
-    u.pause_until = now_ + kPauseRoundTrips * connections_.at(u.connection).round_trip;
+    const Micros reopening = kPauseRoundTrips * connections_.at(u.connection).round_trip;
+    u.pause_until = now_ + std::max(reopening, options_.pause_min);
   }
   if (now_ >= u.pause_until || queued_bytes_ > options_.rings_bytes / kWaitingShare) return false;
   RetryAt(s, u.pause_until);

@@ -38,7 +38,9 @@ void WatchMux::OnBackendUp(Time now) {
   now_ = now;
   for (const auto& [at, s] : retries_) Touch(*s);
   for (Subscription* s : touched_) s->main.retry_at = now;
-  rebalance_ = {.at = now + options_.rebalance_after};
+  // A backend that keeps coming and going must not postpone the walk for ever.
+  rebalance_.again = rebalance_.at != kNever;
+  if (!rebalance_.again) rebalance_.at = now + options_.rebalance_after;
 }
 
 template <typename Visit>
@@ -118,6 +120,7 @@ void WatchMux::FeedInner() {
     Touch(*left);  // and so another one feeds it, or it opens a stream that resumes
     if (COPPICE_MUTANT(kResumeInnerNow)) Open(*left, left->main, 0);
   }
+  if (options_.memory.exhausted()) nesting_.StopHandingOn();
   shared_.more_follows = true;
   std::size_t work = options_.inner_work_max;
   while (Subscription* const wider = nesting_.HandOn(work)) {

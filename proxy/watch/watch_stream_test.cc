@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <deque>
 #include <map>
 #include <memory>
 #include <set>
@@ -12,8 +13,11 @@
 #include "common/api/watch/watch_session.h"
 #include "common/base/coding.h"
 #include "common/base/rng.h"
+#include "common/mvcc/testing/event_ballast.h"
 #include "common/mvcc/testing/watch_model.h"
 #include "proxy/testing/watch_world.h"
+#include "proxy/watch/mux_client.h"
+#include "proxy/watch/mux_server.h"
 
 namespace coppice::proxy {
 namespace {
@@ -41,14 +45,15 @@ std::string CreateBytes(const api::WatchCreate& create, const std::string& range
 // A client: checks each message as it comes.
 class Client final : public api::WatchOut {
  public:
-  Client(World& world, std::uint64_t seed)
+  Client(World& world, mvcc::WatchSource& source, std::uint64_t seed)
       : world_(world),
         rng_(seed, 9),
         session_({.response_bytes_max = 150,
                   .unsent_bytes_max = 600,
                   .progress_interval = 300 * kMillisecond,
-                  .seed = seed},
-                 world.mux, header_, *this, world.now) {}
+                  .seed = seed,
+                  .shared_bytes_min = 100},
+                 source, header_, *this, world.now) {}
 
   void Step() {
     switch (rng_.Below(6)) {
@@ -177,6 +182,10 @@ class Client final : public api::WatchOut {
   }
   std::size_t unsent_bytes() const override { return unsent_; }
   void WantPoll() override {}
+  bool ProbeRevision() override {
+    session_.OnProgressRequest(world_.model.revision());
+    return true;
+  }
 
   static Message Decode(std::string_view bytes) {
     Message m;
@@ -281,25 +290,55 @@ class Client final : public api::WatchOut {
   api::WatchSession session_;  // last: its end may still write
 };
 
+// Another loop of the proxy. Each direction is delayed by itself.
+struct OtherLoop {
+  explicit OtherLoop(World& the_world) : world(the_world) {}
+  void Send() { server.OnRequests(world.now, client.TakeRequests()); }
+  void Serve() {
+    world.mux.Poll(world.now);
+    for (MuxReply& reply : server.Poll(world.now)) replies.push_back(std::move(reply));
+  }
+  void Receive() {
+    client.OnReplies(std::exchange(replies, {}), world.mux.revision());
+    client.Poll();
+  }
+
+  World& world;
+  MuxServer server{world.mux, 2000};
+  MuxClient client{2000};
+  std::vector<MuxReply> replies;
+};
+
 class RandomStreams {
  public:
-  explicit RandomStreams(std::uint64_t seed)
+  // With `other_loops`, the clients are on those, and memory is short at times.
+  RandomStreams(std::uint64_t seed, std::size_t other_loops)
       : rng_(seed),
         world_(3, {.ring_bytes = 1000,
                    .rings_bytes = 3000,
                    .credit = 200,
                    .cohort_revisions = 10,
-                   .rebalance_after = 20 * kMillisecond}) {
+                   .rebalance_after = 20 * kMillisecond,
+                   .memory = memory_}) {
+    while (loops_.size() < other_loops) loops_.emplace_back(world_);
     world_.scatter = seed << 32;
     for (std::uint64_t i = 0; i < 4; ++i) {
-      clients_.push_back(std::make_unique<Client>(world_, seed * 10 + i));
+      mvcc::WatchSource* source = &world_.mux;
+      if (other_loops != 0) source = &loops_[i % other_loops].client;
+      clients_.push_back(std::make_unique<Client>(world_, *source, seed * 10 + i));
     }
   }
   ~RandomStreams() { clients_.clear(); }
 
   void Run(int steps) {
     for (int i = 0; i < steps && !testing::Test::HasFailure(); ++i) Step();
-    for (int round = 0; round < 100; ++round) {
+    ballast_ = nullptr;
+    for (int round = 0; round < 1000; ++round) {
+      for (OtherLoop& loop : loops_) {
+        loop.Send();
+        loop.Serve();
+        loop.Receive();
+      }
       if (world_.links.empty()) world_.Connect(0);
       world_.mux.OnBackendUp(world_.now);
       bool done = true;
@@ -325,6 +364,13 @@ class RandomStreams {
  private:
   void Step() {
     world_.now += static_cast<Micros>(rng_.Below(10'000));
+    for (OtherLoop& loop : loops_) {
+      if (rng_.Chance(0.3)) loop.Send();
+      if (rng_.Chance(0.5)) loop.Serve();
+      if (rng_.Chance(0.3)) loop.Receive();
+      if (rng_.Chance(0.003)) ballast_ = mvcc::Ballast(memory_, rng_.Below(250'000));
+      if (rng_.Chance(0.01)) ballast_ = nullptr;
+    }
     const std::uint64_t pick = rng_.Below(100);
     if (pick < 15) {
       Commit();
@@ -374,18 +420,22 @@ class RandomStreams {
   }
 
   Rng rng_;
+  Budget budget_{SIZE_MAX};
+  const mvcc::EventMemory memory_{{.held = 100'000, .step = 100, .shared = 1}, budget_};
+  mvcc::EncodedEventsPtr ballast_;
   World world_;
+  std::deque<OtherLoop> loops_;
   std::vector<std::unique_ptr<Client>> clients_;
   int values_ = 0;
 };
 
-TEST(WatchStreamRandom, ClientsSeeTheModelThroughEverything) {
+void RunRandomStreams(std::size_t other_loops) {
   int progress = 0;
   int fragments = 0;
   int shared = 0;
   for (std::uint64_t seed = 1; seed <= 40; ++seed) {
     SCOPED_TRACE(seed);
-    RandomStreams run(seed);
+    RandomStreams run(seed, other_loops);
     run.Run(2500);
     if (testing::Test::HasFailure()) return;
     progress += run.progress_seen;
@@ -395,6 +445,14 @@ TEST(WatchStreamRandom, ClientsSeeTheModelThroughEverything) {
   EXPECT_GT(progress, 100);
   EXPECT_GT(fragments, 100);
   EXPECT_GT(shared, 100);
+}
+
+TEST(WatchStreamRandom, ClientsSeeTheModelThroughEverything) {
+  RunRandomStreams(0);
+}
+
+TEST(WatchStreamRandom, SoTheyDoOnOtherLoopsAndWithLittleMemory) {
+  RunRandomStreams(2);
 }
 
 }  // namespace

@@ -16,12 +16,6 @@ using replica::Filter;
 using replica::kWatchCompacted;
 using replica::kWatchTooSlow;
 
-std::size_t CostOf(const mvcc::EncodedEvents& events) {
-  constexpr std::size_t kAround = 48;
-  return sizeof(events) + kAround + events.bytes.size() +
-         events.ends.size() * sizeof(events.ends.front());
-}
-
 Subscription::Subscription(mvcc::KeyRange range, bool prev_kv, MuxShared& shared)
     : RangeEntry(std::move(range)), prev_kv_(prev_kv), shared_(shared) {}
 
@@ -87,8 +81,9 @@ bool Subscription::BringUp(Subscription& inner) const {
   return true;
 }
 
-void Subscription::OnEvents(const EncodedEventsPtr& events) {
-  if (events->revision <= complete() && !COPPICE_MUTANT(kResumeWatchEarly)) return;
+void Subscription::OnEvents(const EncodedEventsPtr& received) {
+  if (received->revision <= complete() && !COPPICE_MUTANT(kResumeWatchEarly)) return;
+  const EncodedEventsPtr events = shared_.memory.Intern(received);
   mark_.complete = events->revision;
   ring_.push_back(events);
   ring_bytes_ += CostOf(*events);
@@ -109,8 +104,8 @@ EncodedEventsPtr Subscription::Visible(const EncodedEventsPtr& events,
   EncodedEventsPtr wanted = Filter(events, filters);
   const bool compacted =
       events->revision <= shared_.compact_revision && !COPPICE_MUTANT(kCompactedPrevKv);
-  if (wanted != nullptr && prev_kv_ && compacted) return replica::WithoutPrevKv(*wanted);
-  return wanted;
+  if (wanted != nullptr && prev_kv_ && compacted) wanted = replica::WithoutPrevKv(*wanted);
+  return shared_.memory.Intern(std::move(wanted));
 }
 
 void Subscription::DeliverLive(std::vector<MuxWatcher*>& list, const EncodedEventsPtr& events) {
@@ -334,14 +329,14 @@ MuxWatcher* Subscription::Add(const mvcc::WatchSpec& spec, mvcc::WatchSink& sink
 }
 
 bool Subscription::TryOpen(MuxWatcher& watcher, Revision compact_revision) {
-  if (!created() && !refusal_) return false;
+  if (!can_open()) return false;
   const Revision start = watcher.next;
   // It opens at a revision that was committed, whether the upstream has reached it or not; "now" is
   // not below what the stream has seen.
   Revision at = std::max(complete(), watcher.floor);
   if (start == 0) at = std::max(at, watcher.sink->floor);
   Unlist(watcher);
-  watcher.begun = start == 0;
+  watcher.begun = watcher.begun || start == 0;
   watcher.next = start == 0 ? at + 1 : start;
   if (watcher.next > complete()) {
     List(watcher, State::kLive);
@@ -349,7 +344,7 @@ bool Subscription::TryOpen(MuxWatcher& watcher, Revision compact_revision) {
     ListBehind(watcher);
   }
   watcher.sink->OnOpened(watcher, at);
-  if (start != 0 && start < compact_revision) {
+  if (!watcher.begun && start < compact_revision) {
     Cancel(watcher, compact_revision, kWatchCompacted);
   } else if (refusal_) {
     Cancel(watcher, 0, *refusal_);

@@ -47,9 +47,6 @@ class MuxWatcher final : public mvcc::Watcher {
   Revision next = 0;  // as in HubWatcher
 };
 
-// The memory that a revision's events take in a ring or queue, the allocator's overhead included.
-std::size_t CostOf(const mvcc::EncodedEvents& events);
-
 // A stream of events from a backend.
 struct Upstream {
   struct Queued {
@@ -71,6 +68,7 @@ struct Upstream {
   Time pause_until = kNever;    // ...and how long it waits for them
   std::uint64_t lagged_at = 0;  // the last watermark that named it
   bool leaving = false;         // its backend is not fresh any more
+  bool paused = false;          // it was closed because memory is short
   int failures = 0;
   Time retry_at = 0;
 };
@@ -83,6 +81,7 @@ struct MuxShared {
   SinkMarks marks{};
   bool more_follows = false;      // WatchSource::MoreFollows
   Revision compact_revision = 0;  // the highest that a backend has reported
+  mvcc::EventMemory memory{};
 };
 
 // Everything that a proxy's watchers of one range (with or without prev_kv) share: the events of
@@ -113,7 +112,7 @@ class Subscription final : public replica::RangeEntry {
   bool created() const { return mark_.complete != 0; }
   // It is open for the first time (or after Reset) and gives what follows `at`.
   void OnCreated(Revision at);
-  void OnEvents(const mvcc::EncodedEventsPtr& events);
+  void OnEvents(const mvcc::EncodedEventsPtr& received);
   // From now on complete() follows `mark`, its connection's or a wider subscription's; null: it
   // stands still.
   void Follow(const Mark* mark);
@@ -131,6 +130,7 @@ class Subscription final : public replica::RangeEntry {
   // --- The catch-up upstream, at most one.
   std::unique_ptr<Upstream> catch_up;
   Time catch_up_retry_at = 0;
+  bool catch_up_paused = false;
   ConnectionId catch_up_avoid = kNoConnection;  // it canceled the last one
   Cancellations catch_up_cancellations;
   // The revision from which one is needed, if so; marks the watchers that will share it.
@@ -154,6 +154,7 @@ class Subscription final : public replica::RangeEntry {
   // False only before the main upstream is created: that one may be far behind what the watcher's
   // stream has seen, but it brings all that follows.
   bool TryOpen(MuxWatcher& watcher, Revision compact_revision);
+  bool can_open() const { return created() || refusal_.has_value(); }
   void Remove(MuxWatcher& watcher);
   Revision Complete(const MuxWatcher& watcher) const;
   // Gives those behind what the ring has.

@@ -12,12 +12,12 @@ import sys
 
 import harness
 from cluster import is_paused
-from support import auth_cluster
+from support import auth_client, auth_cluster, stubs
 from support.auth_client import (BAD_TOKEN, DENIED, NO_USER, OK, UNAVAILABLE, UNKNOWN, cancel_reason, expect,
                                  password_of, prefix, status_of)
 from support.auth_cluster import case
 
-ONE_LOOP = "--threads=1"  # a proxy shares reads and subscriptions within one event loop
+ONE_LOOP = "--threads=1"  # a proxy shares reads within one event loop
 USERS = 100
 KEY = b"a/k"
 # Ways to take a/ from the user and role of that name.
@@ -264,6 +264,24 @@ def nested_watches(loser, cluster):
     expect(watch.next_values(), [b"later"], name)
 
 
+def revocation_reaches_all_loops(cluster):
+    """Events reach the other loops through the first, and must not overtake the rules."""
+    root, proxy = cluster.enable(), cluster.front()
+    cluster.config["extra"]["proxy"] = ["--threads=4", "--connections-per-thread=1"]
+    cluster.kill(proxy)
+    cluster.start(proxy)
+    harness.eventually(lambda: cluster.log_text(proxy).count("ready to serve client requests") == 2)
+    root.add_user("reader", "READ", b"a/")
+    token = cluster.login(proxy, "reader").token
+    channels = [stubs.channel(cluster.node(proxy).client) for _ in range(4)]
+    watches = [auth_client.Client(channel, token).watch(**prefix(b"a/")) for channel in channels]
+    root.call("RoleRevokePermission", role="reader", **prefix(b"a/"))
+    root.put(KEY, b"after")
+    for watch, channel in zip(watches, channels):
+        is_canceled(watch, "reader")
+        channel.close()
+
+
 def one_subscription(cluster):
     """It also outlives the rights of the user who opened it."""
     root, proxy = cluster.enable(), cluster.front()
@@ -317,6 +335,7 @@ CASES = [
     case("a proxy shares reads between the tokens of a user", shares_between_tokens, ONE_LOOP, ours=True, voters=1),
     *(case(f"nested watches at a proxy: the {loser} one loses its right", functools.partial(nested_watches, loser),
            ONE_LOOP, ours=True, voters=1) for loser in ("narrow", "wide")),
+    case("a revocation reaches all loops of a proxy", revocation_reaches_all_loops, ours=True, voters=1),
     case(f"{USERS} users share one subscription", one_subscription, ONE_LOOP, ours=True, voters=1),
 ]
 

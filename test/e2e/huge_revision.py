@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A revision with over 512 MiB of events cancels only the watches that need it. The voter takes about 2 GiB."""
+"""A revision with over 512 MiB of events cancels only the watches that need it. The voter takes up to 2 GiB."""
 
 import sys
 

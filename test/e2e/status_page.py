@@ -98,7 +98,7 @@ def calls_are_counted_and_keys_stay_private(cluster):
     figures = nodes["p1"]["figures"]
     counts = {kind: sum(buckets) for kind, buckets in figures["latency"].items()}
     assert counts == {"write": 1, "linearizable": 2, "bounded": 3, "serializable": 4, "leased": 0}, counts
-    assert 1 <= figures["subscriptions"] <= 2, figures  # one for each of its loops
+    assert figures["subscriptions"] == 1, figures
     assert sum(node["figures"]["forwarded_reads"] for node in nodes.values()) >= 9
     assert key not in json.dumps(nodes) and "private-key" not in json.dumps(nodes)
 

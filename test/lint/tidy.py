@@ -81,6 +81,7 @@ LINES_NEVER = 800
 FUNCTION_LINES_MAX = 70
 # Files over 500 lines, each with its reason.
 LONG_FILES = {
+    "common/api/watch/watch_edge.cc": "the edge and its private streams call each other throughout",
     "common/links/request_server.cc": "the server, its peers and their repliers share one state",
     "proto/rpc.proto": "etcd's one file of messages, in etcd's order",
     "proto/etcd/rpc.proto": "etcd's one file of messages, in etcd's order",

@@ -85,6 +85,7 @@ constexpr CoverageLine kLines[] = {
     {"watches-shared", "watch subscriptions of proxies"},
     {"joined-a-wider-subscription",
      "a watched range of a proxy was fed by a wider one from then on"},
+    {"events-paused-by-a-proxy", "a proxy closed a subscription until it had memory"},
     {"watches-upstream-canceled", "a subscription of a proxy was canceled"},
     {"watch-streams-full", "a process held for a watch stream as much as it may"},
     {"registry-changes", "a proxy was sent the registry, or what changed"},

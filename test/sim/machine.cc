@@ -42,6 +42,9 @@ constexpr std::pair<const char*, const char*> kProxyCounters[] = {
 void CountProxy(proxy::Proxy& proxy, Coverage& coverage) {
   for (const auto& [line, metric] : kProxyCounters)
     coverage.Add(line, proxy.metrics().Total(metric));
+  coverage.Add(
+      "events-paused-by-a-proxy",
+      static_cast<std::uint64_t>(proxy.metrics().Gauge("coppice_watch_memory_pauses_total")));
   for (int i = 0; i < proxy.runtime().io_count(); ++i) {
     coverage.Add("joined-a-wider-subscription", proxy.loop(i).watches().nesting().joined());
   }
@@ -292,6 +295,8 @@ void Machine::StartProxy() {
   options.flags = Flags();
   for (const std::string& name : names_.voters) options.upstreams.push_back(PeerUrl(name));
   options.watch_buffer_bytes = plan_.tuning.event_ring_bytes;
+  options.event_limits = plan_.tuning.event_limits;
+  if (options.event_limits) options.event_limits->reserved = options.watch_buffer_bytes;
   options.connections = plan_.connections;
   proxy_ = std::make_unique<proxy::Proxy>(options, *process_);
   proxy_->Start();

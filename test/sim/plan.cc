@@ -52,6 +52,7 @@ enum Stream : std::uint64_t {
   kFocus,
   kVolumeLoss,
   kRejoinTimes,
+  kEventMemory,
 };
 
 void DrawTree(Plan& plan, double share_at_voters) {
@@ -123,6 +124,15 @@ void DrawValues(Plan& plan) {
   if (!rng.Chance(0.33)) return;
   plan.value_cache = rng.Chance(0.5) ? 1 : rng.Between(20, 2000);
   plan.tuning.value_min = 1;
+}
+
+// In a third of the worlds most revisions count as large, and a few of them make memory short.
+void DrawEventMemory(Plan& plan) {
+  Rng rng(plan.seed, kEventMemory);
+  if (!rng.Chance(0.33)) return;
+  plan.tuning.event_limits =
+      mvcc::EventLimits{.held = 200 + rng.Below(4000), .step = 20 + rng.Below(1000), .shared = 1};
+  if (rng.Chance(0.5)) plan.threads = 3;
 }
 
 void DrawReads(Plan& plan) {
@@ -367,6 +377,7 @@ Plan MakePlan(std::uint64_t seed, const PlanChanges& changes) {
   DrawStores(plan);
   DrawLogKept(plan);
   DrawValues(plan);
+  DrawEventMemory(plan);
   DrawReads(plan);
   DrawConnections(plan);
   DrawFaults(plan);

@@ -9,6 +9,7 @@
 #include "common/api/leader_monitor.h"
 #include "common/api/load/meter.h"
 #include "common/api/metadata.h"
+#include "common/base/log.h"
 
 namespace coppice::api {
 namespace {
@@ -49,20 +50,42 @@ class WatchEdge::Stream final : public WatchOut,
                   .progress_interval = edge.options_.progress_interval,
                   .min_revision = consistency_.min_revision,
                   .seed = number,
-                  .rights = edge.options_.authenticator == nullptr ? nullptr : this},
+                  .rights = edge.options_.authenticator == nullptr ? nullptr : this,
+                  .shared_bytes_min = edge.options_.events.limits().shared},
                  edge.source_, edge.header_, *this, edge.loop_.now()) {
     if (edge.options_.memory != nullptr) held_ = Held(*edge.options_.memory);
   }
 
   void Write(std::span<const std::string_view> pieces) override {
+    for (const std::string_view piece : pieces) written_ += piece.size();
     if (!finished_) call_.Write(pieces);
   }
   void BeginParts(std::size_t total) override {
     if (!finished_) call_.BeginParts(total);
   }
   void AppendPart(std::string_view part) override {
+    written_ += part.size();
     if (!finished_) call_.AppendPart(part);
   }
+  void AppendShared(const SharedBytes& part) override {
+    written_ += part.size();
+    if (!finished_) call_.AppendShared(part);
+  }
+  bool ProbeRevision() override {
+    if (!edge_.admitter_.HastenProgress()) return false;
+    wants_probe = true;
+    return true;
+  }
+  // Whether the client has taken less than a send buffer of what was unsent kEventHoldMax ago.
+  bool Stalled(Time now) {
+    const std::uint64_t unsent = std::min<std::uint64_t>(unsent_bytes(), written_);
+    const std::uint64_t sent = written_ - unsent;
+    if (sent < due_) return now >= due_at_;
+    due_ = unsent == 0 ? 0 : sent + std::min<std::uint64_t>(unsent, rpc::Call::kHighWater);
+    due_at_ = now + mvcc::kEventHoldMax;
+    return false;
+  }
+  rpc::Call& call() { return call_; }
   std::size_t unsent_bytes() const override { return finished_ ? 0 : call_.unsent_bytes(); }
   void WantPoll() override {
     if (finished_ || std::exchange(queued, true)) return;
@@ -115,6 +138,8 @@ class WatchEdge::Stream final : public WatchOut,
   const std::uint64_t number;
   const bool asks_for_freshness;
   const bool has_token;
+  bool wants_probe = false;
+  bool probing = false;
   bool queued = false;     // in to_poll_
   bool driving = false;    // its effects are being taken
   Time deadline = kNever;  // in deadlines_
@@ -130,6 +155,9 @@ class WatchEdge::Stream final : public WatchOut,
   rpc::Call& call_;
   Identity identity_;
   bool finished_ = false;
+  std::uint64_t written_ = 0;  // bytes
+  std::uint64_t due_ = 0;      // of those, to be sent by due_at_
+  Time due_at_ = 0;
   WatchSession session_;
   Held held_;
 };
@@ -183,8 +211,47 @@ void WatchEdge::OnMessage(rpc::Call& call, std::string_view message) {
   stream->FindRoom();
   if (options_.refresh_source) options_.refresh_source();
   stream->session().OnMessage(loop_.now(), message);
+  Probe(*stream);
   Drive(*stream);
   WakeSource();
+}
+
+// The marks cover what was read through this process, and the probe what was read elsewhere.
+void WatchEdge::Probe(Stream& stream) {
+  if (stream.probing || !std::exchange(stream.wants_probe, false)) return;
+  stream.probing = true;
+  Consistency any;
+  any.mode = ReadMode::kSerializable;
+  const Revision returned = header_.marks().revision.get();
+  admitter_.Admit(
+      {}, any, [this, weak = stream.weak_from_this(), returned](const Status&, Revision revision) {
+        const std::shared_ptr<Stream> found = weak.lock();
+        if (found == nullptr || found->finished()) return;
+        found->probing = false;
+        found->session().OnProgressRequest(std::max(returned, revision));
+        Probe(*found);
+        WakeSource();
+      });
+}
+
+// Producers wait for the memory that these streams hold. Their clients resume after Unavailable.
+void WatchEdge::EndStalled(Time now) {
+  if (now < stalls_at_ || !options_.events.is_short()) return;
+  stalls_at_ = now + kSecond;
+  std::size_t ended = 0;
+  for (auto it = streams_.begin(); it != streams_.end() && options_.events.is_short();) {
+    Stream& stream = **it++;
+    if (!stream.finished()) {
+      if (!stream.Stalled(now)) continue;
+      stream.Finish(
+          MakeStatus(StatusCode::kUnavailable,
+                     "the watch stream is read too slowly while memory is short: resume it"));
+      ++ended;
+    }
+    OnDone(stream.call());  // the call itself lasts until the client reads its status
+  }
+  if (ended != 0)
+    COPPICE_LOG(kWarn, "memory for events is short: ended {} stalled watch streams", ended);
 }
 
 void WatchEdge::OnDrained(rpc::Call& call) {
@@ -430,6 +497,7 @@ void WatchEdge::Tick() {
     stream->WantPoll();
   }
   RecheckSome();
+  EndStalled(now);
   Poll(now);
   WakeSource();
   ArmTimer();

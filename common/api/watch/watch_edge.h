@@ -45,6 +45,9 @@ class WatchAdmitter {
   // Whether this loop already meets `consistency`, so that a watch with a start revision needs no
   // call of Admit. If so, the source now knows the compaction in the process's marks.
   virtual bool AdmitsAtOnce(const Consistency& /*consistency*/) { return false; }
+  // Whether the source may lag behind what clients have read. If so, a progress request first
+  // learns the current revision by a serializable Admit, and the source is now hurrying.
+  virtual bool HastenProgress() { return false; }
 };
 
 struct WatchEdgeOptions {
@@ -61,6 +64,7 @@ struct WatchEdgeOptions {
   HighWaterMarks* marks = nullptr;                  // of the process; null: of this edge alone
   std::shared_ptr<load::RateLimits> rate_limits{};  // on creating watches; or null
   Meter* meter = nullptr;                           // outlives the edge; or null
+  mvcc::EventMemory events{};
 };
 
 // etcdserverpb.Watch/Watch on one loop: joins each call to a WatchSession. Outlives the server;
@@ -115,6 +119,8 @@ class WatchEdge final : public StreamHandler {
                                      const WatchSession::Admission& admission);
   Micros RulesAgeMax(const Stream& stream);
   void RecheckSome();
+  void Probe(Stream& stream);
+  void EndStalled(Time now);
   void Schedule(Stream& stream);
   void CloseSome();
   void WakeSource();
@@ -140,6 +146,7 @@ class WatchEdge final : public StreamHandler {
   io::Loop::TimerId closing_timer_ = 0;  // 0: none
   io::Loop::TimerId timer_ = 0;
   bool armed_ = false;
+  Time stalls_at_ = 0;     // of the next EndStalled
   bool replaced_ = false;  // the cluster
   bool diverged_ = false;
   // Idle streams are polled some at a time after the rules change.

@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "absl/container/inlined_vector.h"
 #include "common/base/check.h"
 #include "common/base/coding.h"
 #include "common/base/mutant.h"
@@ -20,6 +21,13 @@ constexpr std::uint32_t kCancelReasonField = 6;
 constexpr std::uint32_t kFragmentField = 7;
 
 constexpr std::size_t kPartBytes = 64U << 10;
+
+// Begins a message in which `bytes` follow `head`.
+void BeginResponse(WatchOut& out, std::initializer_list<std::string_view> head, std::size_t bytes) {
+  for (const std::string_view piece : head) bytes += piece.size();
+  out.BeginParts(bytes);
+  for (const std::string_view piece : head) out.AppendPart(piece);
+}
 
 }  // namespace
 
@@ -56,12 +64,17 @@ void WatchSession::OnMessage(Time now, std::string_view message) {
       }
       break;
     case WatchRequest::Kind::kProgress:
-      progress_asked_ = true;
-      out_.WantPoll();
+      if (!out_.ProbeRevision()) OnProgressRequest(0);
       break;
     case WatchRequest::Kind::kNone:
       break;
   }
+}
+
+void WatchSession::OnProgressRequest(Revision least) {
+  if (!std::exchange(progress_asked_, true)) progress_first_ = least;
+  progress_last_ = least;
+  out_.WantPoll();
 }
 
 // The first event after a start in the future, or its end.
@@ -157,20 +170,29 @@ void WatchSession::OnEvents(mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr
     gathered_.revisions.push_back(events);
     return out_.WantPoll();
   }
-  const WatchIdField id(watcher.id);
-  const std::array<std::string_view, 3> pieces{HeaderOf(events->revision), id.bytes(),
-                                               events->bytes};
-  out_.Write(pieces);
-  CheckUnsent();
+  SendEvents(watcher.id, {&events, 1}, events->bytes.size());
 }
 
 void WatchSession::SendGathered() {
   if (gathered_.revisions.empty()) return;
   const Gathered gathered = std::exchange(gathered_, {});
-  const WatchIdField id(gathered.watch_id);
-  std::vector<std::string_view> pieces{HeaderOf(gathered.revisions.back()->revision), id.bytes()};
-  for (const mvcc::EncodedEventsPtr& events : gathered.revisions) pieces.push_back(events->bytes);
-  out_.Write(pieces);
+  SendEvents(gathered.watch_id, gathered.revisions, gathered.bytes);
+}
+
+void WatchSession::SendEvents(std::int64_t watch_id,
+                              std::span<const mvcc::EncodedEventsPtr> revisions,
+                              std::size_t bytes) {
+  const WatchIdField id(watch_id);
+  const std::string_view header = HeaderOf(revisions.back()->revision);
+  if (bytes < options_.shared_bytes_min * revisions.size()) {
+    absl::InlinedVector<std::string_view, 4> pieces{header, id.bytes()};
+    for (const mvcc::EncodedEventsPtr& events : revisions) pieces.emplace_back(events->bytes);
+    out_.Write({pieces.data(), pieces.size()});
+  } else {
+    BeginResponse(out_, {header, id.bytes()}, bytes);
+    for (const mvcc::EncodedEventsPtr& events : revisions)
+      out_.AppendShared({events, events->bytes});
+  }
   CheckUnsent();
 }
 
@@ -179,10 +201,7 @@ void WatchSession::BeginLarge(const mvcc::Watcher& watcher, const mvcc::EncodedE
       .watch_id = watcher.id, .fragments = (watcher.flags & kFragment) != 0, .events = events};
   if (!large_->fragments) {
     const WatchIdField id(watcher.id);
-    const std::string_view header = HeaderOf(events->revision);
-    out_.BeginParts(header.size() + id.bytes().size() + events->bytes.size());
-    out_.AppendPart(header);
-    out_.AppendPart(id.bytes());
+    BeginResponse(out_, {HeaderOf(events->revision), id.bytes()}, events->bytes.size());
   }
   if (ContinueLarge()) EndLarge();
   CheckUnsent();
@@ -200,7 +219,7 @@ bool WatchSession::ContinueLarge() {
     }
     const std::string_view part =
         std::string_view(large.events->bytes).substr(large.next, kPartBytes);
-    out_.AppendPart(part);
+    out_.AppendShared({large.events, part});
     large.next += part.size();
   }
   return true;
@@ -221,12 +240,10 @@ void WatchSession::SendFragment(Large& large) {
     ++last;
   }
   const bool more = last + 1 < events.size();
-  const std::array<std::string_view, 4> pieces{
-      HeaderOf(more ? events.revision - 1 : events.revision),
-      id.bytes(),
-      {kFlag.data(), more ? kFlag.size() : 0},
-      std::string_view(events.bytes).substr(begin, events.end(last) - begin)};
-  out_.Write(pieces);
+  const std::string_view header = HeaderOf(more ? events.revision - 1 : events.revision);
+  const std::size_t size = events.end(last) - begin;
+  BeginResponse(out_, {header, id.bytes(), {kFlag.data(), more ? kFlag.size() : 0}}, size);
+  out_.AppendShared({large.events, std::string_view(events.bytes).substr(begin, size)});
   large.next = last + 1;
 }
 
@@ -254,6 +271,7 @@ void WatchSession::OnDrained(Time now) {
   if (writable || finish_.has_value()) return;
   if (large_.has_value()) {
     blocked_since = now_;  // it reads
+    source_.StillReading(*this);
     if (!ContinueLarge()) return;
     EndLarge();
     if (out_.unsent_bytes() >= options_.unsent_bytes_max) return;
@@ -287,14 +305,33 @@ void WatchSession::TryStreamProgress() {
     return;
   }
   const bool ahead = COPPICE_MUTANT(kProgressAhead);
-  const Revision least = ahead ? source_.revision() : source_.CompleteAll(*this);
-  const bool begun = future_.empty() || future_.rbegin()->first - 1 <= least;
-  if (!pending_.empty() || !writable || least == 0 || least < floor || !begun) {
-    out_.WantPoll();
-    return;
+  SendProgress(nullptr, ahead ? source_.revision() : source_.CompleteAll(*this));
+  if (!progress_asked_) return;
+  if (pending_.empty() && writable) source_.AskProgress(*this, ProgressNeeded());
+  out_.WantPoll();
+}
+
+Revision WatchSession::ProgressNeeded() const {
+  const Revision begun = future_.empty() ? 0 : future_.rbegin()->first - 1;
+  return std::max({Revision{1}, floor, begun, progress_first_});
+}
+
+// For one watcher, or for the stream if that answers a request.
+void WatchSession::SendProgress(mvcc::Watcher* watcher, Revision complete) {
+  if (watcher != nullptr) {
+    if ((watcher->flags & kFuture) != 0) Started(*watcher);
+    watcher->floor = complete;
+    return Send(complete, {.watch_id = watcher->id});
   }
-  progress_asked_ = false;
-  Send(least, {.watch_id = kNoWatchId});
+  if (!progress_asked_ || !pending_.empty() || !writable || complete < ProgressNeeded()) return;
+  progress_first_ = progress_last_;
+  progress_asked_ = complete < progress_last_;
+  Send(complete, {.watch_id = kNoWatchId});
+}
+
+// A watcher that has lost its right may have been denied events.
+void WatchSession::OnProgress(mvcc::Watcher* watcher, Revision complete) {
+  if (!closed_ && !finish_.has_value() && revoked_.empty()) SendProgress(watcher, complete);
 }
 
 void WatchSession::ScheduleProgress() {
@@ -312,12 +349,11 @@ void WatchSession::NotifySome() {
     mvcc::Watcher& watcher = *it->second;
     notify_from_ = it->first + 1;
     if ((watcher.flags & kNotify) == 0) continue;
-    const Revision revision = (watcher.flags & kQuiet) == 0 ? 0 : source_.Complete(watcher);
+    const bool quiet = (watcher.flags & kQuiet) != 0;
     watcher.flags |= kQuiet;
-    if (revision == 0) continue;
-    if ((watcher.flags & kFuture) != 0) Started(watcher);
-    watcher.floor = revision;
-    Send(revision, {.watch_id = it->first});
+    if (!quiet) continue;
+    const Revision complete = source_.Complete(watcher);
+    complete == 0 ? source_.AskProgress(watcher) : SendProgress(&watcher, complete);
   }
   if (it != watchers_.end()) return;
   notify_from_ = INT64_MIN;

@@ -16,6 +16,7 @@
 #include "common/api/watch/watch_request.h"
 #include "common/base/ids.h"
 #include "common/base/rng.h"
+#include "common/base/shared_bytes.h"
 #include "common/base/status.h"
 #include "common/base/time.h"
 #include "common/mvcc/types/ops.h"
@@ -31,6 +32,10 @@ class WatchOut {
   // One message of `total` bytes, which follow by AppendPart before anything else is written.
   virtual void BeginParts(std::size_t total) = 0;
   virtual void AppendPart(std::string_view part) = 0;
+  virtual void AppendShared(const SharedBytes& part) { AppendPart(part.view()); }
+  // The client asks for progress. True: the driver finds out the current revision, and then calls
+  // WatchSession::OnProgressRequest.
+  virtual bool ProbeRevision() { return false; }
   virtual std::size_t unsent_bytes() const = 0;
   virtual void WantPoll() = 0;  // call Poll before the turn ends
   // For accounting: these events are about to be written for a watch of `range`.
@@ -62,6 +67,7 @@ struct WatchSessionOptions {
   Revision min_revision = 0;                 // coppice-min-revision
   std::uint64_t seed = 0;                    // of the jitter
   WatchRights* rights = nullptr;             // outlives the session; null: no checks
+  std::size_t shared_bytes_min = 1U << 10;   // smaller events are copied
 };
 
 // One Watch stream of a client: requests in, response bytes out, as etcd's
@@ -113,6 +119,8 @@ class WatchSession final : public mvcc::WatchSink {
   void OnMessage(Time now, std::string_view message);
   // The answer to an Admission: the revision of the read round (0 if none was asked), or why not.
   void OnAdmitted(Time now, std::uint64_t ticket, const Status& status, Revision revision);
+  // The answer will not be below `least`, a committed revision.
+  void OnProgressRequest(Revision least);
   void OnDrained(Time now);  // unsent_bytes is low again
   void Poll(Time now);       // asked for by WantPoll, or NextDeadline passed
   // What held_bytes may come to, if that is less than the options say.
@@ -143,6 +151,7 @@ class WatchSession final : public mvcc::WatchSink {
   void OnEvents(mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr& events) override;
   void OnCanceled(mvcc::Watcher& watcher, Revision compact_revision,
                   std::string_view reason) override;
+  void OnProgress(mvcc::Watcher* watcher, Revision complete) override;
 
  private:
   static constexpr std::int64_t kNoWatchId = -1;
@@ -199,12 +208,16 @@ class WatchSession final : public mvcc::WatchSink {
   // `revision`: of its header.
   void Send(Revision revision, const Response& response);
   void SendGathered();
+  void SendEvents(std::int64_t watch_id, std::span<const mvcc::EncodedEventsPtr> revisions,
+                  std::size_t bytes);
   void BeginLarge(const mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr& events);
   bool ContinueLarge();
   void SendFragment(Large& large);
   void EndLarge();
   void Forget(mvcc::Watcher& watcher);
   void TryStreamProgress();
+  Revision ProgressNeeded() const;
+  void SendProgress(mvcc::Watcher* watcher, Revision complete);
   void NotifySome();
   void ScheduleProgress();
   void CheckUnsent();
@@ -245,6 +258,8 @@ class WatchSession final : public mvcc::WatchSink {
   std::optional<Large> large_;
   std::vector<std::string> after_large_;  // responses that wait for its end
   bool progress_asked_ = false;
+  Revision progress_first_ = 0;  // what the oldest unanswered request needs
+  Revision progress_last_ = 0;   // and the newest
   bool closed_ = false;
   Time progress_at_ = kNever;
   std::int64_t notify_from_ = INT64_MIN;    // the id with which this round of notifications goes on

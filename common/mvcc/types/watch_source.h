@@ -8,6 +8,7 @@
 
 #include "common/base/ids.h"
 #include "common/base/time.h"
+#include "common/mvcc/types/event_memory.h"
 #include "common/mvcc/types/key_range.h"
 
 // What stands between a client's watch stream and the place its events come from: the hub of a
@@ -22,6 +23,7 @@ struct EncodedEvents {
   Revision revision = 0;
   std::string bytes;
   std::vector<std::uint32_t> ends;  // where each event ends; kDeleteMark is set for a delete
+  mutable EventMemory::Charge charge{};
 
   static constexpr std::uint32_t kDeleteMark = 1U << 31;
   std::size_t size() const { return ends.size(); }
@@ -29,7 +31,6 @@ struct EncodedEvents {
   std::uint32_t begin(std::size_t i) const { return i == 0 ? 0 : end(i - 1); }
   bool is_delete(std::size_t i) const { return (ends[i] & kDeleteMark) != 0; }
 };
-using EncodedEventsPtr = std::shared_ptr<const EncodedEvents>;
 
 // Which events of a range a watcher wants. Watchers with the same filters, prev_kv and range share
 // their encodings.
@@ -67,6 +68,8 @@ class WatchSink {
   // The watcher cannot go on, and is gone when this returns. `compact_revision` is 0 if compaction
   // was not the reason.
   virtual void OnCanceled(Watcher& watcher, Revision compact_revision, std::string_view reason) = 0;
+  // Answers AskProgress with what Complete, or without a watcher CompleteAll, is at this point.
+  virtual void OnProgress(Watcher* /*watcher*/, Revision /*complete*/) {}
 
   // The sink takes events. The sink clears it when it holds too much unsent, and once it set it
   // again tells the source by Drained.
@@ -129,6 +132,13 @@ class WatchSource {
   // All of the sink's open watchers are complete up to this revision, those aside that start later;
   // 0: one of them is behind. Does not look at each of them.
   virtual Revision CompleteAll(const WatchSink& sink) const = 0;
+  // A source whose state is on another loop returns 0 from those two, and answers these by
+  // OnProgress: for a watcher unless it is behind, and for a sink once it has reached `least`. An
+  // answer is dropped if the sink opens a watcher meanwhile, so a sink asks until it has one.
+  virtual void AskProgress(Watcher& /*watcher*/) {}
+  virtual void AskProgress(WatchSink& /*sink*/, Revision /*least*/) {}
+  // The sink is still full, but its client reads: `blocked_since` has changed.
+  virtual void StillReading(WatchSink& /*sink*/) {}
   // While the source gives a sink events: others may follow in the same turn.
   virtual bool MoreFollows() const = 0;
   // The newest revision known here, for headers that promise nothing.

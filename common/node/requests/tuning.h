@@ -2,9 +2,11 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 
 #include "common/base/memory_plan.h"
 #include "common/base/time.h"
+#include "common/mvcc/types/event_memory.h"
 #include "common/node/requests/read_grant.h"
 
 namespace coppice::node {
@@ -26,6 +28,8 @@ struct Tuning {
   std::size_t state_part_bytes = 1U << 20;        // of a node's whole state, for one that lags
   ReadGrant::Options read_grant{};                // of each io loop
   std::uint64_t (*fragmented_bytes)() = nullptr;  // as in mvcc::StoreOptions
+
+  std::optional<mvcc::EventLimits> event_limits{};  // none: they follow the budget
 
   void Follow(const MemoryPlan& plan) {
     flush_bytes = unapplied_bytes = tail_window_bytes = event_ring_bytes = plan.buffer_bytes;

@@ -13,6 +13,7 @@ namespace coppice::node {
 namespace {
 
 constexpr Micros kHubTick = 1 * kSecond;
+constexpr Micros kHubPause = 2 * kMillisecond;
 constexpr std::size_t kHubStepBytes = 1U << 20;  // of events encoded in a turn: about 2 ms
 constexpr std::size_t kClosedAtOnce = 2000;      // subscriptions: about 1 ms
 
@@ -24,6 +25,7 @@ api::WatchEdgeOptions EdgeOptions(const WatchService::Options& options, StateAcc
   out.listener_defaults = options.listener_defaults;
   out.progress_interval = options.progress_interval;
   out.memory = options.memory;
+  out.events = options.events;
   out.response_bytes_max = options.tuning.watch_response_bytes;
   out.authenticator = &state.authenticator();
   out.marks = &state.marks();
@@ -52,7 +54,9 @@ class AdmissionReplier final : public api::Replier {
 // A proxy's connection: where its frames go, and the state of its subscriptions.
 struct WatchService::Peer final : replica::FrameOut {
   Peer(io::Connection& connection, replica::WatchHub& hub, links::RulesSender* rules, Time now)
-      : connection(connection), rules(rules), watches({}, hub, *this, now) {}
+      : connection(connection),
+        rules(rules),
+        watches({.unsent_bytes_max = hub.memory().limits().link}, hub, *this, now) {}
 
   void Send(const io::Frame& frame, std::span<const std::string_view> pieces) override {
     if (rules != nullptr && !COPPICE_MUTANT(kRulesAfterEvents)) rules->Update(connection);
@@ -76,8 +80,8 @@ WatchService::WatchService(io::Loop& loop, Options options, mvcc::Store& store, 
       store_(store),
       core_(core),
       state_(state),
-      hub_({.step_bytes = kHubStepBytes}, store.View(options.index).revision,
-           store.View(options.index).compact_revision),
+      hub_({.step_bytes = kHubStepBytes, .memory = options.events},
+           store.View(options.index).revision, store.View(options.index).compact_revision),
       edge_(loop, hub_, *this,
             EdgeOptions(
                 options, state, [this] { turns_.Now(); }, [this] { FollowView(); })),
@@ -175,6 +179,7 @@ void WatchService::ReadBeside(const replica::NeedHistory& need) {
 
 Time WatchService::NextTurn() const {
   Time next = hub_.watchers() > 0 ? ticked_at_ + kHubTick : kNever;
+  if (hub_.paused()) next = loop_.now() + kHubPause;
   if (state_.facts()->rules_in_doubt()) return next;
   for (const auto& [id, peer] : peers_) next = std::min(next, peer->watches.NextDeadline());
   return next;

@@ -39,6 +39,7 @@ class WatchService final : public links::WatchServer,
     links::RulesSender* rules = nullptr;       // null: of a test without proxies
     std::shared_ptr<load::RateLimits> rate_limits{};
     api::Meter* meter = nullptr;
+    mvcc::EventMemory events{};
   };
 
   WatchService(io::Loop& loop, Options options, mvcc::Store& store, CorePort& core,

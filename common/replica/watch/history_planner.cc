@@ -38,6 +38,10 @@ void HistoryPlanner::Remove(HubWatcher& watcher) {
   if (watcher.group->behind.empty()) Dequeue(*watcher.group);
 }
 
+bool HistoryPlanner::MustScan(const HubWatcher& watcher) {
+  return watcher.scans_left > kScansIfCheaper;
+}
+
 void HistoryPlanner::ParkFull() {
   for (std::size_t i = scanners_.size(); i-- > 0;) {
     if (!scanners_[i]->sink->writable) park_(*scanners_[i]);

@@ -22,6 +22,10 @@ struct NeedHistory {
   bool with_prev = false;
   // If there are any, only these ranges are wanted. A scan from `from` answers them too.
   std::vector<mvcc::RangeHistoryOp> lookups{};
+  bool lookup_only = false;  // a scan had no room for their events, and is no answer
+  std::size_t step_bytes = SIZE_MAX;
+  // Of one revision. 0: the hub has no ticket, and a revision beyond `step_bytes` ends the read.
+  std::size_t revision_bytes = 0;
 };
 
 // Its answer, from either a scan or lookups.
@@ -32,6 +36,7 @@ struct History {
   std::vector<mvcc::EventBatchPtr> batches{};
   // One for each of the first lookups. The others are asked for again.
   std::vector<mvcc::RangeHistory> lookups{};
+  bool needs_ticket = false;  // nothing was read: the hub asks again with `revision_bytes`
 };
 
 // HistoryPlanner decides what a hub reads next for its watchers that are behind.
@@ -64,6 +69,8 @@ class HistoryPlanner {
   std::size_t size() const { return size_; }
   // Parks the full ones among those that scan. Not while a read is out.
   void ParkFull();
+  // The watcher scans because a lookup of its range gave up.
+  static bool MustScan(const HubWatcher& watcher);
 
   // Begins a read up to `to`, and sets `scanning` in its watchers. It ends with Fail, or with
   // OnAnswer and Finish.

@@ -46,10 +46,12 @@ std::size_t SharedEvents::Extend(const Ptr& from, bool prev, const mvcc::Event& 
   from->next_[slot] = next;
   changed_.push_back(from);
   next->revision = revision;
-  next->cut = from->cut || bytes_ > bytes_max_;
-  next->lacks_value = from->lacks_value || (prev && !event.prev->has_value());
-  if (next->cut || next->lacks_value) {
-    next->bytes.clear();
+  next->oversized = from->oversized || from->bytes.size() > bytes_max_;
+  next->cut = from->cut || next->oversized || stopped_ || bytes_ / 3 > bytes_max_ / 2 ||
+              (prev && !event.prev->has_value());
+  if (next->cut) {
+    bytes_ -= before;
+    std::string().swap(next->bytes);
     next->ends.clear();
     return 0;
   }

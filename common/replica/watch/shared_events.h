@@ -18,10 +18,10 @@ namespace coppice::replica {
 class SharedEvents {
  public:
   struct Encoded final : mvcc::EncodedEvents {
-    // Good for nothing: there was no room for all of them, or one that belongs to them has its
-    // predecessor's value not in memory.
+    // Incomplete: there was no room for all of them, or a predecessor's value is not in memory.
     bool cut = false;
-    bool lacks_value = false;
+    bool oversized = false;             // cut, and would be even without other groups
+    mvcc::EncodedEventsPtr original{};  // an equal encoding that is sent instead
 
    private:
     friend class SharedEvents;
@@ -38,13 +38,20 @@ class SharedEvents {
     bool prev_kv;
   };
 
-  // `bytes_max`: of what is encoded for all groups between two calls of Clear.
+  // `bytes_max`: of one encoding. Those between two calls of Clear may take half as much again.
   explicit SharedEvents(std::size_t bytes_max);
 
   // Adds `event` to each of `places`. Returns how many bytes that took.
   std::size_t Add(const mvcc::Event& event, Revision revision, std::span<const Place> places);
   // The next event is another revision's.
-  void Clear() { bytes_ = 0; }
+  void Clear() {
+    bytes_ = 0;
+    stopped_ = false;
+  }
+  // Until Clear, an encoding that gets another event is cut.
+  void Stop() { stopped_ = true; }
+  bool stopped() const { return stopped_; }
+  std::size_t bytes() const { return bytes_; }
   std::uint64_t encoded() const { return encoded_; }  // events so far
 
  private:
@@ -54,6 +61,7 @@ class SharedEvents {
   const Ptr none_;            // the beginning of all
   std::vector<Ptr> changed_;  // during Add
   std::size_t bytes_ = 0;
+  bool stopped_ = false;
   std::uint64_t encoded_ = 0;
 };
 

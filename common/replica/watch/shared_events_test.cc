@@ -87,7 +87,7 @@ TEST_F(SharedEventsTest, BeyondTheBoundGroupsAreCut) {
   Add({1, 2});
   EXPECT_FALSE(groups[0]->cut);
   EXPECT_TRUE(groups[1]->cut);
-  EXPECT_TRUE(groups[2]->cut);
+  EXPECT_FALSE(groups[1]->oversized) << "it would fit by itself";
   events.Clear();
   groups.assign(4, nullptr);
   Commit({"d"});

@@ -79,6 +79,9 @@ bool WatchConnection::OnFrame(Time now, const io::Frame& frame) {
   if (frame.type == io::FrameType::kWatchCreate) return Create(frame);
   std::uint32_t bytes = 0;
   if (frame.type == io::FrameType::kCredit && !DecodeCredit(frame.payload, bytes)) return false;
+  if (frame.type == io::FrameType::kCredit && bytes == 0) {
+    eager_until_ = now + options_.watermark_busy;
+  }
   const auto it = streams_.find(Key(frame.stream));
   if (it == streams_.end()) return true;
   if (frame.type == io::FrameType::kCredit) {
@@ -175,6 +178,7 @@ void WatchConnection::SendPart(Stream& stream) {
   stream.next = last;
   if (last == events.size()) stream.rest = nullptr;
   sent_events_ = true;
+  sent_at_ = now_;
 }
 
 void WatchConnection::Send(io::FrameType type, io::StreamId stream, std::string_view payload) {
@@ -183,9 +187,24 @@ void WatchConnection::Send(io::FrameType type, io::StreamId stream, std::string_
   out_.Send({.type = type, .stream = stream, .payload = {}}, pieces);
 }
 
+// A proxy that does not read must not hold events while memory is short. It opens the streams
+// again.
+void WatchConnection::ReleaseStalled() {
+  if (full_.empty() || now_ - sent_at_ < mvcc::kEventHoldMax || !hub_.memory().is_short()) return;
+  sent_at_ = now_;
+  for (const std::uint64_t key : full_) {
+    const auto it = streams_.find(key);
+    if (it == streams_.end() || it->second->rest == nullptr) continue;
+    mvcc::Watcher& watcher = *it->second->watcher;
+    it->second->OnCanceled(watcher, 0, kWatchTooSlow);
+    hub_.Close(watcher);
+  }
+}
+
 void WatchConnection::OnTurn(Time now, std::uint64_t auth_revision) {
   now_ = now;
   TryOpenAll();
+  ReleaseStalled();
   for (const std::uint64_t key : std::exchange(ended_, {})) streams_.erase(key);
   if (WatermarkDue()) SendWatermark(auth_revision);
 }
@@ -200,7 +219,7 @@ Time WatchConnection::NextDeadline() const {
   const bool caught_up = !lagging_.empty() && hub_.caught_up() != caught_up_;
   Micros interval = options_.watermark_idle;
   if (hub_.revision() > watermark_ || caught_up) interval = options_.watermark_busy;
-  if (sent_events_) interval = 0;
+  if (sent_events_ || (now_ < eager_until_ && hub_.revision() > watermark_)) interval = 0;
   // A watermark names every lagging stream, so long ones are sent less often.
   const auto pause = static_cast<Micros>(named_ / kNamedPerPause) * options_.watermark_busy;
   return watermark_at_ + std::max(interval, std::min(pause, options_.watermark_idle));

@@ -70,6 +70,7 @@ class WatchConnection {
   void Credit(Stream& stream, std::uint32_t bytes);
   void GoOn(Stream& stream);
   void TryOpenAll();
+  void ReleaseStalled();
   void SendEvents(Stream& stream);
   void SendPart(Stream& stream);
   void NoteLagging(Stream& stream);
@@ -91,6 +92,8 @@ class WatchConnection {
   bool closed_ = false;
   Revision watermark_ = 0;  // the last one sent
   Time watermark_at_ = 0;
+  Time eager_until_ = 0;         // a client of the proxy waits for progress
+  Time sent_at_ = 0;             // of the last events
   std::size_t named_ = 0;        // lagging streams in it
   std::uint64_t caught_up_ = 0;  // WatchHub::caught_up then
 };

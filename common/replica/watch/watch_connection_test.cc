@@ -68,6 +68,18 @@ class WatchConnectionTest : public testing::Test {
   const mvcc::KeyRange range_ = mvcc::KeyRange::FromWire("a", "");
 };
 
+TEST_F(WatchConnectionTest, ACreditOfZeroHastensTheWatermark) {
+  Create({1, 1}, {.range = range_, .credit = 1000});
+  Put("other", "1");
+  Turn();
+  EXPECT_EQ(LastWatermark().complete, 1);
+  const std::string none = EncodeCredit(0);
+  ASSERT_TRUE(
+      connection_.OnFrame(now_, {.type = FrameType::kCredit, .stream = {}, .payload = none}));
+  Turn();
+  EXPECT_EQ(LastWatermark().complete, 2);
+}
+
 TEST_F(WatchConnectionTest, EventsComeBeforeTheWatermarkThatCoversThem) {
   Create({1, 1}, {.range = range_, .credit = 1000});
   EXPECT_THAT(out_.Types(), ElementsAre(FrameType::kWatchCreated, FrameType::kWatermark));

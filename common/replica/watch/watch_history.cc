@@ -27,14 +27,13 @@ bool TakeShortRest(const mvcc::Store& store, const NeedHistory& need, History& o
 
 // Stops after about the work of one scan. A lookup that fails is left for the next step, where it
 // is the first.
-History LookUp(const mvcc::Store& store, const NeedHistory& need) {
-  constexpr std::size_t kBytesMax = 4U << 20;
+History LookUp(const mvcc::Store& store, const NeedHistory& need, const mvcc::HistoryLimit& limit) {
   History out;
   std::size_t rows = 0;
   std::size_t bytes = 0;
   for (const mvcc::RangeHistoryOp& op : need.lookups) {
     mvcc::RangeHistory found;
-    const mvcc::Error error = store.LookUpHistory(op, need.to, need.rows_max, found);
+    const mvcc::Error error = store.LookUpHistory(op, need.to, need.rows_max, found, limit);
     if (error == mvcc::Error::kCompacted) {
       found.scan_instead = true;  // the ring may still have what the index has released
     } else if (error != mvcc::Error::kNone) {
@@ -44,7 +43,7 @@ History LookUp(const mvcc::Store& store, const NeedHistory& need) {
     rows += found.rows + found.keys / HistoryPlanner::kKeysPerRow;
     for (const mvcc::EventBatchPtr& batch : found.batches) bytes += batch->bytes;
     out.lookups.push_back(std::move(found));
-    if (rows >= need.rows_max || bytes >= kBytesMax) break;
+    if (rows >= need.rows_max || bytes >= limit.step) break;
   }
   return out;
 }
@@ -52,6 +51,7 @@ History LookUp(const mvcc::Store& store, const NeedHistory& need) {
 }  // namespace
 
 bool ReadRing(const mvcc::Store& store, const NeedHistory& need, History& out) {
+  if (need.lookup_only) return false;
   const bool taken =
       need.lookups.empty() ? TakeFromRing(store, need, out) : TakeShortRest(store, need, out);
   if (!taken) return false;
@@ -62,15 +62,20 @@ bool ReadRing(const mvcc::Store& store, const NeedHistory& need, History& out) {
 }
 
 History ReadHistory(const mvcc::Store& store, const NeedHistory& need) {
-  if (!need.lookups.empty()) return LookUp(store, need);
+  bool exceeded = false;
+  mvcc::HistoryLimit limit{need.step_bytes, need.revision_bytes};
+  if (need.revision_bytes == 0) limit = {need.step_bytes, need.step_bytes, &exceeded};
   History out;
-  if (TakeFromRing(store, need, out)) {
-    if (need.with_prev) out.error = store.LoadPredecessors(out.batches);
+  if (!need.lookups.empty()) {
+    out = LookUp(store, need, limit);
+  } else if (TakeFromRing(store, need, out)) {
+    if (need.with_prev) out.error = store.LoadPredecessors(out.batches, limit);
     out.next = out.batches.back()->revision + 1;
-    return out;
+  } else {
+    out.error = store.ScanHistory(need.from, need.to, need.rows_max, need.with_prev, out.batches,
+                                  out.next, limit);
   }
-  out.error =
-      store.ScanHistory(need.from, need.to, need.rows_max, need.with_prev, out.batches, out.next);
+  if (exceeded) return {.needs_ticket = true};
   return out;
 }
 

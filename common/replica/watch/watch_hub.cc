@@ -60,7 +60,7 @@ void WatchHub::Skip(Revision last) {
 bool WatchHub::Continue() {
   step_left_ = options_.step_bytes;
   if (Match(fresh_) && answered_) MatchHistory();
-  return !fresh_.batches.empty() || answered_;
+  return !fresh_.batches.empty() || (answered_ && !paused());
 }
 
 void WatchHub::WakePrepared() {
@@ -85,61 +85,83 @@ bool WatchHub::Match(Matching& matching, bool more) {
   while (!matching.batches.empty()) {
     const mvcc::EventBatchPtr batch = matching.batches.front();
     for (; watchers_ > 0 && matching.event < batch->events.size(); ++matching.event) {
-      if (step_left_ == 0) return false;
+      if (step_left_ == 0 || !MayEncode(matching)) return false;
       const std::size_t bytes =
           AddToGroups(batch->events[matching.event], batch->revision, matching);
       step_left_ -= std::min(step_left_, bytes);
       if (COPPICE_MUTANT(kSplitRevision)) DeliverTouched(matching);
     }
+    // What is already encoded needs no ticket unless memory is short.
+    if (memory().is_short() && !MayEncode(matching)) return false;
     matching.event = 0;
     matching.batches.pop_front();
-    if (!matching.targets.empty()) matching.targets.pop_front();
     if (!matching.history) revision_ = batch->revision;
     more_follows_ = more || !matching.batches.empty();
     DeliverTouched(matching);
+    if (!matching.targets.empty()) matching.targets.pop_front();
     if (!matching.history) WakePrepared();
   }
   return true;
 }
 
+// Returns false if history has to wait. The encoding of a new revision is stopped instead.
+bool WatchHub::MayEncode(Matching& matching) {
+  const std::size_t bytes = matching.encoded.bytes();
+  if (bytes == 0 || matching.encoded.stopped()) return true;
+  if (!matching.large && bytes <= memory().Allowance()) return true;
+  matching.large = true;
+  if (ticket_.Acquire()) return true;
+  if (matching.history) return false;
+  matching.encoded.Stop();
+  matching.large = false;
+  ReleaseTicket();
+  return true;
+}
+
+void WatchHub::ReleaseTicket() {
+  const bool reads = scan_out_ && need_.revision_bytes != 0;
+  if (!fresh_.large && !past_.large && !reads) ticket_.Release();
+}
+
 void WatchHub::DeliverTouched(Matching& matching) {
   for (WatchGroup* group : matching.touched) {
-    const SharedEvents::Ptr events =
+    const SharedEvents::Ptr built =
         std::exchange(group->building[matching.history ? 1 : 0], nullptr);
-    const bool readable = events->lacks_value && !matching.history;
-    if (readable) {
-      SendToHistory(*group, events->revision);
-    } else if (events->cut || events->lacks_value) {
-      CancelCut(*group, matching, events->revision);
-    } else if (matching.history) {
-      DeliverHistory(*group, events);
+    if (built->cut || matching.encoded.stopped()) {
+      OnCut(*group, matching, *built);
     } else {
-      DeliverLive(*group, events);
+      const auto events = built->original != nullptr ? built->original : memory().Intern(built);
+      if (events != built) built->original = events;
+      matching.history ? DeliverHistory(*group, events) : DeliverLive(*group, events);
     }
     if (group->idle()) index_.Remove(group);
   }
   matching.touched.clear();
   matching.encoded.Clear();
+  if (std::exchange(matching.large, false)) ReleaseTicket();
 }
 
-// Its watchers want values that are not in memory. They get this revision as those do that are
-// behind, with the values read.
-void WatchHub::SendToHistory(WatchGroup& group, Revision revision) {
-  for (std::size_t i = group.live.size(); i-- > 0;) {
-    HubWatcher& watcher = *group.live[i];
-    if (watcher.next <= revision) GoBehind(watcher, revision);
-  }
-}
-
-// Whoever was to get events for which there was no room.
-void WatchHub::CancelCut(WatchGroup& group, const Matching& matching, Revision revision) {
-  oversized_ = revision;
+// The group's watchers get a new revision from history, with the values read. If a scan had no room
+// for it, they get it from a lookup, which holds only their own events. Otherwise it can never fit.
+void WatchHub::OnCut(WatchGroup& group, const Matching& matching,
+                     const SharedEvents::Encoded& events) {
   ++group.prepared;  // the group stays
-  std::vector<HubWatcher*>& watchers = matching.history ? group.behind : group.live;
-  for (std::size_t i = watchers.size(); i-- > 0;) {
-    HubWatcher& watcher = *watchers[i];
-    const bool gets = watcher.next <= revision && (!matching.history || watcher.scanning);
-    if (gets) Cancel(watcher, 0, kWatchTooLarge);
+  const std::vector<HubWatcher*> watchers = matching.history ? group.behind : group.live;
+  for (HubWatcher* watcher : watchers) {
+    if (watcher->next > events.revision || (matching.history && !watcher->scanning)) continue;
+    const bool last_try = !matching.targets.empty() || HistoryPlanner::MustScan(*watcher);
+    if (events.oversized || (matching.history && last_try)) {
+      oversized_ = events.revision;
+      Cancel(*watcher, 0, kWatchTooLarge);
+      continue;
+    }
+    if (matching.history) {
+      Unlist(*watcher);
+      watcher->scanning = false;
+      watcher->scans_left = 0;
+      lookup_only_ = true;
+    }
+    GoBehind(*watcher, events.revision);
   }
   --group.prepared;
 }
@@ -153,6 +175,8 @@ void WatchHub::Abandon(Matching& matching) {
   matching.encoded.Clear();
   matching.batches.clear();
   matching.event = 0;
+  matching.large = false;
+  ReleaseTicket();
 }
 
 // Returns how many bytes that took, or as much work.
@@ -205,15 +229,28 @@ void WatchHub::DeliverHistory(WatchGroup& group, const mvcc::EncodedEventsPtr& e
 }
 
 std::optional<NeedHistory> WatchHub::PollHistory() {
+  if (read_again_ && ticket_.Acquire()) {
+    read_again_ = false;
+    return need_;
+  }
   if (scan_out_ || !may_scan_ || scan_failed_) return std::nullopt;
   ResumeDrained();
   std::optional<NeedHistory> need = planner_.Plan(revision_);
   may_scan_ = scan_out_ = need.has_value();
+  if (!scan_out_) return std::nullopt;
+  need->step_bytes = memory().limits().step;
+  need->lookup_only = !need->lookups.empty() && std::exchange(lookup_only_, false);
+  need_ = *need;
   return need;
 }
 
 void WatchHub::OnHistory(const History& history) {
   COPPICE_CHECK(scan_out_ && !answered_, "history comes only when it was asked for");
+  if (history.needs_ticket) {
+    need_.revision_bytes = memory().limits().revision;
+    read_again_ = true;
+    return;
+  }
   if (history.error != mvcc::Error::kNone) return ScanFailed(history.error);
   planner_.OnAnswer(history);
   for (const mvcc::EventBatchPtr& batch : history.batches) {
@@ -233,6 +270,7 @@ void WatchHub::OnHistory(const History& history) {
 // change: then those who did not ask for it go on without them.
 void WatchHub::ScanFailed(mvcc::Error error) {
   scan_out_ = false;
+  ReleaseTicket();
   may_scan_ = false;  // until OnView says what changed: asking at once would spin
   scan_failed_ = error == mvcc::Error::kUnreadable;
   const std::vector<HubWatcher*> readers = planner_.Fail();
@@ -253,6 +291,7 @@ void WatchHub::ScanFailed(mvcc::Error error) {
 void WatchHub::MatchHistory() {
   if (!fresh_.batches.empty() || !Match(past_)) return;
   scan_out_ = answered_ = false;
+  ReleaseTicket();
   FinishScan();
 }
 

@@ -25,8 +25,7 @@ struct WatchHubOptions {
   Micros stall_max = 60 * kSecond;     // blocked for so long and off the ring: canceled
   // Of events encoded between two calls of Continue. Whoever sets it calls that in every turn.
   std::size_t step_bytes = SIZE_MAX;
-  // Encoded of one revision, for all watchers: those for whom there is no room are canceled.
-  std::size_t revision_bytes_max = 512U << 20;
+  mvcc::EventMemory memory{};
 };
 
 // The watch hub of one loop of a voter or learner: gives the applied revisions to the watchers
@@ -41,6 +40,9 @@ struct WatchHubOptions {
 //
 // A revision may have hundreds of thousands of events: they are matched and encoded a step at a
 // time, and delivered at once. Until then revision() is the one before, and later ones wait.
+//
+// A revision beyond the EventMemory's allowance needs its ticket. History waits for that. A new
+// revision does not: its watchers fall behind, and the others go on.
 //
 // Invariant: between calls, a live watcher has been given all events in [start, revision()]; one
 // that is behind, all in [start, next), and next <= revision().
@@ -59,6 +61,8 @@ class WatchHub final : public mvcc::WatchSource {
   void OnHistory(const History& history);
   // Goes on with what takes more than one step; true if there is still more.
   bool Continue();
+  // It waits for memory or for another loop: call Continue and PollHistory again soon.
+  bool paused() const { return ticket_.waits(); }
   // About once a second: cancels who has been blocked for too long. `ring_first` is the oldest
   // revision of the ring.
   void Tick(Time now, Revision ring_first);
@@ -79,6 +83,7 @@ class WatchHub final : public mvcc::WatchSource {
   bool MoreFollows() const override { return more_follows_; }
   Revision revision() const override { return revision_; }
 
+  const mvcc::EventMemory& memory() const { return options_.memory; }
   Revision compact_revision() const { return compact_; }
   std::size_t watchers() const { return watchers_; }
   std::size_t behind() const { return planner_.size() + waiting_.size(); }
@@ -99,14 +104,16 @@ class WatchHub final : public mvcc::WatchSource {
     std::size_t event = 0;               // of the first batch: the next to be matched
     std::vector<WatchGroup*> touched{};  // by the first batch
     SharedEvents encoded;
+    bool large = false;  // the first batch has the ticket, or waits for it
   };
 
   bool Match(Matching& matching, bool more = false);
   void ScanFailed(mvcc::Error error);
   void MatchHistory();
   void DeliverTouched(Matching& matching);
-  void SendToHistory(WatchGroup& group, Revision revision);
-  void CancelCut(WatchGroup& group, const Matching& matching, Revision revision);
+  bool MayEncode(Matching& matching);
+  void ReleaseTicket();
+  void OnCut(WatchGroup& group, const Matching& matching, const SharedEvents::Encoded& events);
   void Abandon(Matching& matching);
   void Skip(Revision last);
   std::size_t AddToGroups(const mvcc::Event& event, Revision revision, Matching& matching);
@@ -135,8 +142,12 @@ class WatchHub final : public mvcc::WatchSource {
   mvcc::WaitingWatchers waiting_;
   std::vector<HubWatcher*> prepared_;
   std::vector<HubWatcher*> refused_;  // of those: to be told when it is worth another try
-  Matching fresh_{.encoded = SharedEvents(options_.revision_bytes_max)};  // above revision_
-  Matching past_{.history = true, .encoded = SharedEvents(options_.revision_bytes_max)};
+  Matching fresh_{.encoded = SharedEvents(memory().limits().revision)};  // above revision_
+  Matching past_{.history = true, .encoded = SharedEvents(memory().limits().revision)};
+  mvcc::EventMemory::Ticket ticket_{options_.memory};
+  NeedHistory need_;                          // the read that is out
+  bool read_again_ = false;                   // once the ticket is granted
+  bool lookup_only_ = false;                  // for the next lookups
   bool answered_ = false;                     // past_ has the answer to the read that is out
   std::size_t step_left_;                     // bytes
   std::vector<SharedEvents::Place> getting_;  // in AddToGroups

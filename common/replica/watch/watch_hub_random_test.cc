@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/base/rng.h"
+#include "common/mvcc/testing/event_ballast.h"
 #include "common/mvcc/testing/watch_model.h"
 #include "common/replica/testing/model_history.h"
 #include "common/replica/testing/test_sink.h"
@@ -26,8 +27,9 @@ using mvcc::WatchSpec;
 class RandomHub {
  public:
   // `step_bytes`: WatchHubOptions's.
-  RandomHub(std::uint64_t seed, std::size_t step_bytes)
-      : rng_(seed), hub_({.cohort_revisions = 20, .step_bytes = step_bytes}, 1, 0) {}
+  RandomHub(std::uint64_t seed, std::size_t step_bytes, const mvcc::EventMemory& memory = {})
+      : rng_(seed),
+        hub_({.cohort_revisions = 20, .step_bytes = step_bytes, .memory = memory}, 1, 0) {}
 
   void Run(int steps) {
     for (int i = 0; i < steps; ++i) Step();
@@ -43,6 +45,7 @@ class RandomHub {
   };
 
   void Step() {
+    if (hub_.memory().used() != 0) Compete();
     if (rng_.Chance(0.3)) hub_.Continue();
     switch (rng_.Below(10)) {
       case 0:
@@ -69,6 +72,13 @@ class RandomHub {
     }
     OpenReady();
     CheckProgress();
+  }
+
+  // As other loops would.
+  void Compete() {
+    if (rng_.Chance(0.05)) other_.Acquire();
+    if (rng_.Chance(0.1)) other_.Release();
+    if (rng_.Chance(0.05)) ballast_ = mvcc::Ballast(hub_.memory(), rng_.Below(250'000));
   }
 
   std::string RandomKey() { return std::string(1, static_cast<char>('a' + rng_.Below(6))); }
@@ -145,6 +155,8 @@ class RandomHub {
     if (need_->from < compact_ && rng_.Chance(0.5)) {  // else the ring had it
       hub_.OnView(model_.revision(), compact_);
       history.error = mvcc::Error::kCompacted;
+    } else if (need_->step_bytes < 100 && need_->revision_bytes == 0 && rng_.Chance(0.3)) {
+      history.needs_ticket = true;
     } else if (!need_->lookups.empty() && rng_.Chance(0.8)) {
       history = LookUpInModel(model_, *need_, 1 + rng_.Below(8));
     } else {
@@ -166,6 +178,8 @@ class RandomHub {
   }
 
   void Heal() {
+    other_.Release();
+    ballast_ = nullptr;
     for (int round = 0; round < 10'000; ++round) {
       const bool more = hub_.Continue();
       OpenReady();
@@ -197,6 +211,8 @@ class RandomHub {
   Rng rng_;
   WatchModel model_;
   WatchHub hub_;
+  mvcc::EventMemory::Ticket other_{hub_.memory()};
+  mvcc::EncodedEventsPtr ballast_;
   std::vector<std::unique_ptr<Watched>> watched_;
   std::optional<NeedHistory> need_;
   Revision compact_ = 0;
@@ -216,6 +232,16 @@ TEST(WatchHubRandom, SoTheyDoWhereRevisionsTakeManySteps) {
     SCOPED_TRACE(seed);
     RandomHub(seed, 100 + seed * 5).Run(800);
     if (testing::Test::HasFailure()) return;
+  }
+}
+
+TEST(WatchHubRandom, SoTheyDoWhileOtherLoopsTakeTheMemory) {
+  for (std::uint64_t seed = 1; seed <= 60 && !testing::Test::HasFailure(); ++seed) {
+    SCOPED_TRACE(seed);
+    Budget budget(SIZE_MAX);
+    const mvcc::EventMemory memory({.held = 100'000, .step = seed, .shared = 1}, budget);
+    RandomHub(seed, seed % 2 == 0 ? SIZE_MAX : 300, memory).Run(800);
+    EXPECT_EQ(budget.used(), 0U);
   }
 }
 

@@ -81,7 +81,8 @@ TEST_F(WatchHubTest, ManyRangesAroundOneKeyCostOneEncoding) {
 }
 
 TEST_F(WatchHubTest, WatchersForWhoseEventsThereIsNoRoomAreCanceled) {
-  WatchHub hub({.revision_bytes_max = 1000}, 1, 0);
+  Budget budget(SIZE_MAX);
+  WatchHub hub({.memory = {{.revision = 1000}, budget}}, 1, 0);
   TestSink all;
   all.watcher = hub.Prepare(Range("a", "z"), all);
   TestSink one;

@@ -66,7 +66,7 @@ struct WatermarkFrame {
 std::string EncodeWatermark(const WatermarkFrame& frame);
 bool DecodeWatermark(std::string_view payload, WatermarkFrame& out);
 
-// kCredit
+// kCredit. From 0.10 on, a credit of 0 on any stream asks for the next watermarks without delay.
 std::string EncodeCredit(std::uint32_t bytes);
 bool DecodeCredit(std::string_view payload, std::uint32_t& bytes);
 

@@ -1,0 +1,145 @@
+#include "common/mvcc/types/event_memory.h"
+
+#include <algorithm>
+#include <atomic>
+#include <map>
+#include <mutex>
+#include <set>
+#include <tuple>
+#include <utility>
+
+#include "common/base/crc32c.h"
+#include "common/base/metrics.h"
+#include "common/mvcc/types/watch_source.h"
+
+namespace coppice::mvcc {
+
+std::size_t CostOf(const EncodedEvents& events) {
+  constexpr std::size_t kAround = 48;
+  return sizeof(events) + kAround + events.bytes.size() +
+         events.ends.size() * sizeof(events.ends.front());
+}
+
+// A revision's rows and their growing encoding take up to three times `revision`, and a read of
+// history up to four times `step`.
+EventLimits EventLimits::For(std::size_t budget, int loops, std::size_t reserved) {
+  EventLimits out{.reserved = reserved, .held = budget / 2};
+  const std::size_t per_loop = budget / static_cast<std::size_t>(loops);
+  out.revision = std::clamp<std::size_t>(budget / 4 + reserved / 4, 8U << 20, out.revision);
+  out.step = std::clamp<std::size_t>(per_loop / 16, 256U << 10, out.step);
+  out.link = std::clamp<std::size_t>(budget / 128, 512U << 10, out.link);
+  return out;
+}
+
+struct EventMemory::State {
+  State(const EventLimits& the_limits, Budget& the_budget)
+      : limits(the_limits), budget(the_budget) {}
+
+  std::size_t Unreserved(std::size_t bytes) const {
+    return bytes - std::min(bytes, limits.reserved);
+  }
+  // The budget is raised first, or another thread's Return could take it below zero.
+  void Add(std::size_t bytes) {
+    budget.Add(bytes);
+    const std::size_t before = used.fetch_add(bytes);
+    if (before < limits.reserved) budget.Return(bytes - Unreserved(before + bytes));
+  }
+  void Return(std::size_t bytes) {
+    const std::size_t before = used.fetch_sub(bytes);
+    if (before > limits.reserved) budget.Return(Unreserved(before) - Unreserved(before - bytes));
+  }
+  bool is_short() const { return Unreserved(used) > limits.held; }
+
+  // Returns events that are probably equal, or else lists `events` and returns null.
+  EncodedEventsPtr FindOrList(const EncodedEventsPtr& events) {
+    const Key key{events->revision, events->bytes.size(),
+                  Crc32c(0, std::string_view(events->bytes).substr(0, 256))};
+    const std::lock_guard lock(mutex);
+    if (listed.size() >= sweep_at) {
+      std::erase_if(listed, [](const auto& entry) { return entry.second.expired(); });
+      sweep_at = 2 * listed.size() + 64;
+    }
+    std::weak_ptr<const EncodedEvents>& entry = listed[key];
+    EncodedEventsPtr found = entry.lock();
+    if (found == nullptr) entry = events;
+    return found;
+  }
+
+  using Key = std::tuple<Revision, std::size_t, std::uint32_t>;
+  const EventLimits limits;
+  Budget& budget;
+  std::atomic<std::size_t> used{0};
+  std::atomic<std::uint64_t> pauses{0};
+
+  std::mutex mutex;  // protects the rest
+  std::map<Key, std::weak_ptr<const EncodedEvents>> listed;
+  std::size_t sweep_at = 0;
+  std::set<std::uint64_t> tickets;
+  std::uint64_t last_ticket = 0;
+};
+
+EventMemory::Charge::~Charge() {
+  if (state_ != nullptr) state_->Return(bytes_);
+}
+
+bool EventMemory::Ticket::Acquire() {
+  if (granted_ || state_ == nullptr) return true;
+  const std::lock_guard lock(state_->mutex);
+  if (number_ == 0) {
+    state_->tickets.insert(number_ = ++state_->last_ticket);
+    if (state_->is_short()) ++state_->pauses;
+  }
+  granted_ = *state_->tickets.begin() == number_ && !state_->is_short();
+  return granted_;
+}
+
+void EventMemory::Ticket::Release() {
+  if (number_ == 0) return;
+  const std::lock_guard lock(state_->mutex);
+  state_->tickets.erase(std::exchange(number_, 0));
+  granted_ = false;
+}
+
+EventMemory::EventMemory(const EventLimits& limits, Budget& budget)
+    : limits_(limits), state_(std::make_shared<State>(limits, budget)) {}
+
+EncodedEventsPtr EventMemory::Intern(EncodedEventsPtr events) const {
+  if (state_ == nullptr || events == nullptr || events->charge.state_ != nullptr) return events;
+  events->charge.state_ = state_;
+  events->charge.bytes_ = CostOf(*events);
+  state_->Add(events->charge.bytes_);
+  if (events->bytes.size() < limits_.shared) return events;
+  EncodedEventsPtr found = state_->FindOrList(events);
+  return found != nullptr && found->bytes == events->bytes ? found : events;
+}
+
+std::size_t EventMemory::used() const {
+  return state_ == nullptr ? 0 : state_->used.load();
+}
+
+void EventMemory::CountPause() const {
+  ++state_->pauses;
+}
+
+void EventMemory::AddMetrics(metrics::Registry& registry) const {
+  registry.AddGauge("coppice_watch_event_bytes", "Memory taken by encoded events", {},
+                    [state = state_] { return static_cast<double>(state->used.load()); });
+  registry.AddCounterFunction(
+      "coppice_watch_memory_pauses_total", "Times that events had to wait for memory", {},
+      [state = state_] { return static_cast<double>(state->pauses.load()); });
+}
+
+bool EventMemory::is_short() const {
+  return state_ != nullptr && state_->is_short();
+}
+
+bool EventMemory::exhausted() const {
+  return state_ != nullptr && state_->Unreserved(used()) / 2 > limits_.held;
+}
+
+std::size_t EventMemory::Allowance() const {
+  if (!is_short()) return limits_.step;
+  return exhausted() ? limits_.shared : std::min<std::size_t>(limits_.step, 64U << 10);
+}
+
+}  // namespace coppice::mvcc

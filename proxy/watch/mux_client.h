@@ -1,0 +1,77 @@
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "proxy/watch/mux_messages.h"
+
+namespace coppice::proxy {
+
+// MuxClient is the WatchSource of a proxy loop that does not have the WatchMux. Its watchers are
+// registered there through a MuxServer, and get the same buffers by reference (ADR 0048).
+//
+// Up to a window of events is queued for a full sink. Then its watchers fall behind at the mux.
+// Cancellations and progress take the same queue, so they never overtake events.
+//
+// Pure. Thread: its loop's.
+class MuxClient final : public mvcc::WatchSource {
+ public:
+  explicit MuxClient(std::int64_t window = kMuxWindow) : window_(window) {}
+
+  // `revision` is the mux's.
+  void OnReplies(std::vector<MuxReply> replies, Revision revision);
+  // Delivers what is queued. Call it after any input.
+  void Poll();
+  std::vector<MuxRequest> TakeRequests() { return std::exchange(requests_, {}); }
+
+  mvcc::Watcher* Prepare(const mvcc::WatchSpec& spec, mvcc::WatchSink& sink) override;
+  bool TryOpen(mvcc::Watcher& watcher) override;
+  void Close(mvcc::Watcher& watcher) override;
+  void Drained(mvcc::WatchSink& sink) override;
+  const mvcc::KeyRange& RangeOf(const mvcc::Watcher& watcher) const override;
+  Revision Complete(const mvcc::Watcher& /*watcher*/) const override { return 0; }
+  Revision CompleteAll(const mvcc::WatchSink& /*sink*/) const override { return 0; }
+  void AskProgress(mvcc::Watcher& watcher) override;
+  void AskProgress(mvcc::WatchSink& sink, Revision least) override;
+  void StillReading(mvcc::WatchSink& sink) override;
+  bool MoreFollows() const override { return more_follows_; }
+  Revision revision() const override { return revision_; }
+
+ private:
+  struct Sink {
+    mvcc::WatchSink* target = nullptr;
+    std::uint64_t number = 0;
+    std::size_t watchers = 0;
+    std::deque<MuxReply> queue;
+    std::int64_t consumed = 0;  // and not yet credited
+    std::uint64_t opened = 0;   // watchers so far
+    Revision asked = 0;         // the `least` of an unanswered AskProgress
+  };
+  struct Watcher final : mvcc::Watcher {
+    using mvcc::Watcher::Watcher;
+    std::uint64_t number = 0;
+    std::shared_ptr<const mvcc::WatchSpec> spec;
+    std::optional<Revision> ready;
+  };
+
+  Sink* Find(const mvcc::WatchSink& sink);
+  bool DeliverNext(Sink& sink);
+
+  const std::int64_t window_;
+  // Looked up only: no order shows. A sink is known while it has watchers.
+  std::unordered_map<std::uint64_t, Watcher> watchers_;
+  std::unordered_map<std::uint64_t, Sink> sinks_;
+  std::unordered_map<const mvcc::WatchSink*, Sink*> by_target_;
+  std::vector<std::uint64_t> due_;  // sinks for Poll
+  std::vector<MuxRequest> requests_;
+  std::uint64_t last_number_ = 0;
+  Revision revision_ = 0;
+  bool more_follows_ = false;
+};
+
+}  // namespace coppice::proxy

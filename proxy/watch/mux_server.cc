@@ -1,0 +1,132 @@
+#include "proxy/watch/mux_server.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace coppice::proxy {
+namespace {
+
+// Watcher::flags: what the watcher waits for at the mux.
+constexpr std::uint8_t kAwaitsReady = 1;
+constexpr std::uint8_t kAwaitsOpen = 2;
+
+std::uint64_t NumberOf(const mvcc::Watcher& watcher) {
+  return static_cast<std::uint64_t>(watcher.id);
+}
+
+}  // namespace
+
+struct MuxServer::Sink final : mvcc::WatchSink {
+  Sink(MuxServer& the_server, std::uint64_t the_number) : server(the_server), number(the_number) {}
+
+  MuxReply& Reply(MuxReply::Kind kind, std::uint64_t watcher, Revision revision) {
+    return server.replies_.emplace_back(MuxReply{kind, number, watcher, revision});
+  }
+  void OnReady(mvcc::Watcher& watcher) override { server.ready_.push_back(NumberOf(watcher)); }
+  void OnOpened(mvcc::Watcher& watcher, Revision /*at*/) override {
+    watcher.flags = 0;
+    --opening;
+  }
+  void OnEvents(mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr& events) override {
+    Reply(MuxReply::Kind::kEvents, NumberOf(watcher), 0).events = events;
+    floor = std::max(floor, events->revision);
+    credit -= static_cast<std::int64_t>(CostOf(*events));
+    writable = credit > 0;
+    blocked_since = server.now_;
+  }
+  void OnCanceled(mvcc::Watcher& watcher, Revision compact_revision,
+                  std::string_view reason) override {
+    Reply(MuxReply::Kind::kCanceled, NumberOf(watcher), compact_revision).reason =
+        std::make_unique<const std::string>(reason);
+    server.watchers_.erase(NumberOf(watcher));
+  }
+
+  MuxServer& server;
+  const std::uint64_t number;
+  std::int64_t credit = server.window_;
+  std::size_t watchers = 0;  // that the client has not closed
+  std::uint64_t opened = 0;  // by the client, so far
+  std::size_t opening = 0;   // of those, not yet at the mux
+};
+
+MuxServer::MuxServer(WatchMux& mux, std::int64_t window) : mux_(mux), window_(window) {}
+
+MuxServer::~MuxServer() {
+  for (const auto& [number, watcher] : watchers_) mux_.Close(*watcher);
+}
+
+void MuxServer::OnRequests(Time now, std::span<const MuxRequest> requests) {
+  now_ = now;
+  for (const MuxRequest& request : requests) {
+    std::unique_ptr<Sink>& sink = sinks_[request.sink];
+    if (sink == nullptr) sink = std::make_unique<Sink>(*this, request.sink);
+    Handle(*sink, request);
+    if (sink->watchers != 0) continue;
+    asking_.erase(request.sink);
+    sinks_.erase(request.sink);
+  }
+}
+
+void MuxServer::Handle(Sink& sink, const MuxRequest& request) {
+  const auto it = watchers_.find(request.watcher);
+  switch (request.kind) {
+    case MuxRequest::Kind::kPrepare: {
+      mvcc::Watcher* const watcher = mux_.Prepare(*request.spec, sink);
+      watcher->id = static_cast<std::int64_t>(request.watcher);
+      watcher->flags = kAwaitsReady;
+      watchers_.emplace(request.watcher, watcher);
+      ++sink.watchers;
+      return Advance(*watcher);
+    }
+    case MuxRequest::Kind::kOpen:  // the mux cancels no watcher before it is open
+      ++sink.opened;
+      ++sink.opening;
+      it->second->flags = kAwaitsOpen;
+      WatchMux::StartAfter(*it->second, request.value);
+      return Advance(*it->second);
+    case MuxRequest::Kind::kClose:
+      --sink.watchers;
+      if (it == watchers_.end()) return;
+      if (it->second->flags == kAwaitsOpen) --sink.opening;
+      mux_.Close(*it->second);
+      watchers_.erase(it);
+      return;
+    case MuxRequest::Kind::kCredit:
+      sink.credit += request.value;
+      sink.blocked_since = now_;
+      if (sink.credit > 0 && !std::exchange(sink.writable, true)) mux_.Drained(sink);
+      return;
+    case MuxRequest::Kind::kProgress:
+      if (request.watcher == 0) asking_[sink.number] = request.value;
+      if (it == watchers_.end()) return;
+      if (const Revision complete = mux_.Complete(*it->second); complete != 0) {
+        sink.Reply(MuxReply::Kind::kProgress, request.watcher, complete);
+      }
+  }
+}
+
+void MuxServer::Advance(mvcc::Watcher& watcher) {
+  if (watcher.flags == kAwaitsOpen) {
+    mux_.TryOpen(watcher);
+  } else if (const auto at = WatchMux::OpensAt(watcher); at && watcher.flags == kAwaitsReady) {
+    watcher.flags = 0;
+    static_cast<Sink*>(watcher.sink)->Reply(MuxReply::Kind::kReady, NumberOf(watcher), *at);
+  }
+}
+
+std::vector<MuxReply> MuxServer::Poll(Time now) {
+  now_ = now;
+  for (const std::uint64_t number : std::exchange(ready_, {})) {
+    if (const auto it = watchers_.find(number); it != watchers_.end()) Advance(*it->second);
+  }
+  std::erase_if(asking_, [this](const auto& asked) {
+    Sink& sink = *sinks_.at(asked.first);
+    const Revision complete = sink.opening == 0 ? mux_.CompleteAll(sink) : 0;
+    if (complete < std::max(asked.second, sink.floor)) return false;
+    sink.Reply(MuxReply::Kind::kSinkProgress, sink.opened, complete);
+    return true;
+  });
+  return std::exchange(replies_, {});
+}
+
+}  // namespace coppice::proxy

@@ -1,0 +1,44 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <span>
+#include <unordered_map>
+#include <vector>
+
+#include "proxy/watch/mux_messages.h"
+#include "proxy/watch/watch_mux.h"
+
+namespace coppice::proxy {
+
+// MuxServer represents the sinks and watchers of one MuxClient at the WatchMux, which outlives it.
+// Pure. Thread: the mux's loop.
+class MuxServer {
+ public:
+  explicit MuxServer(WatchMux& mux, std::int64_t window = kMuxWindow);
+  ~MuxServer();
+  MuxServer(const MuxServer&) = delete;
+  MuxServer& operator=(const MuxServer&) = delete;
+
+  void OnRequests(Time now, std::span<const MuxRequest> requests);
+  // Call it after the mux's Poll. It may give the mux more to do.
+  std::vector<MuxReply> Poll(Time now);
+
+ private:
+  struct Sink;
+
+  void Handle(Sink& sink, const MuxRequest& request);
+  void Advance(mvcc::Watcher& watcher);
+
+  WatchMux& mux_;
+  const std::int64_t window_;
+  Time now_ = 0;
+  std::unordered_map<std::uint64_t, std::unique_ptr<Sink>> sinks_;
+  std::unordered_map<std::uint64_t, mvcc::Watcher*> watchers_;  // Watcher::id is the number
+  std::vector<std::uint64_t> ready_;                            // watchers to advance
+  std::map<std::uint64_t, Revision> asking_;                    // sinks that wait for progress
+  std::vector<MuxReply> replies_;
+};
+
+}  // namespace coppice::proxy
