@@ -19,7 +19,9 @@ namespace coppice::voter {
 // entry takes its place in the log, the outcome is unknown. Thread: the core loop's.
 class Proposals {
  public:
-  explicit Proposals(int loops) : outcomes_(static_cast<std::size_t>(loops)) {}
+  // `budget_bytes` is the memory budget for clients.
+  explicit Proposals(int loops, std::uint64_t budget_bytes = UINT64_MAX)
+      : budget_bytes_(budget_bytes), outcomes_(static_cast<std::size_t>(loops)) {}
 
   // Whether there is room for one more that costs so much, beside all that is not applied yet.
   bool HasRoom(const mvcc::CommandCost& cost) const;
@@ -64,6 +66,7 @@ class Proposals {
   std::vector<std::uint64_t> free_;
   mvcc::CommandCost cost_;                                 // of all askers
   std::deque<Pending> pending_;                            // by index
+  const std::uint64_t budget_bytes_;
   std::vector<std::vector<node::WriteOutcome>> outcomes_;  // by loop
   metrics::Counter added_;
   metrics::Counter ended_;
