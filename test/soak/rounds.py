@@ -83,7 +83,7 @@ class Rounds:
         for storm in storms:
             with self.fault("storm", str(storm)):
                 self.client.do(storm.command, nodes=storm.nodes, count=storm.clients, bytes=storm.size_bytes)
-            self.prove(str(storm), f"every client was served; peak MiB {self.cluster.peak_mib}")
+            self.prove(str(storm), f"peak MiB {self.cluster.peak_mib}")
 
     def wait(self, what: str, condition: Callable[[], Any]) -> Any:
         deadline = time.monotonic() + PATIENCE_S

@@ -138,7 +138,7 @@ def storm_round(program: str, args: argparse.Namespace, results: harness.Results
     planned = storms.SIZES[args.storms]
     # TMPDIR may be a tmpfs.
     with running(program, setup, args.seed, args.out / "storms", data=args.out.resolve()) as rounds:
-        passed = results.case("storms serve every client within the memory limit", rounds.run_storm_round, planned)
+        passed = results.case("nodes withstand storms within their memory limit", rounds.run_storm_round, planned)
     if not rounds.cluster.groups:
         results.skip("kernel-enforced memory limits", "no memory cgroups; peak resident memory was checked instead")
     lines = ["", f"## Storm round, {storms.THREADS} threads", "",

@@ -24,5 +24,6 @@ SIZES = {
               Storm("slow watchers", NODES, 7, 16 * MB), Storm("prev_kv delete", ["p1"], 1, 24 * MB)],
     "full": [Storm("relist", ["p1"], 3000, MB), Storm("relist", ["v1", LEARNER], 1000, MB),
              Storm("fan-out", ["p1"], 2000, MB // 10), Storm("fan-out", [LEARNER], 1000, MB // 10),
-             Storm("slow watchers", NODES, 7, 300 * MB), Storm("prev_kv delete", ["p1", "v1"], 2, 300 * MB)],
+             Storm("slow watchers", NODES, 7, 300 * MB), Storm("prev_kv delete", NODES, 7, 24 * MB),
+             Storm("oversized prev_kv delete", ["p1", "v1"], 2, 300 * MB)],
 }

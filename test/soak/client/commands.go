@@ -46,7 +46,9 @@ func (w *workload) run(c command) error {
 	case "slow watchers":
 		return w.outrunWatchers(nodes, c.Count, c.Bytes)
 	case "prev_kv delete":
-		return w.deleteWatched(nodes, c.Count, c.Bytes)
+		return w.deleteWatched(nodes, c.Count, c.Bytes, prompt)
+	case "oversized prev_kv delete":
+		return w.deleteWatched(nodes, c.Count, c.Bytes, oversized)
 	case "fill":
 		return w.fill(nodes, c.Bytes)
 	case "clear":

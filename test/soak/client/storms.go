@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand"
+	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -16,6 +17,14 @@ const (
 	callsPerConnection = 4
 	fanOutPuts         = 10
 	listedValueBytes   = 4000
+)
+
+type watchKind int
+
+const (
+	prompt    watchKind = iota
+	stalled             // reads only after the writes
+	oversized           // may be canceled, with the documented reason
 )
 
 // storm runs f with new connections for `calls` calls, and then deletes the keys that it wrote.
@@ -74,29 +83,29 @@ func (w *workload) relist(nodes []*node, count, size int) error {
 // fanOut sends a few values of `size` bytes to each of `count` watchers.
 func (w *workload) fanOut(nodes []*node, count, size int) error {
 	return w.storm(nodes, count, func(crowd []*node) error {
-		return w.watchStorm(crowd, count, false, func() error { return w.putStorm(fanOutPuts, size) })
+		return w.watchStorm(crowd, count, prompt, func() error { return w.putStorm(fanOutPuts, size) })
 	})
 }
 
 // outrunWatchers writes `size` bytes while `count` watchers do not read. They then catch up.
 func (w *workload) outrunWatchers(nodes []*node, count, size int) error {
 	return w.storm(nodes, count, func(crowd []*node) error {
-		return w.watchStorm(crowd, count, true, func() error { return w.putStorm(size/ballastBytes, ballastBytes) })
+		return w.watchStorm(crowd, count, stalled, func() error { return w.putStorm(size/ballastBytes, ballastBytes) })
 	}, grpc.WithInitialWindowSize(64<<10))
 }
 
 // deleteWatched deletes `size` bytes with one request, under `count` watches with prev_kv.
-func (w *workload) deleteWatched(nodes []*node, count, size int) error {
+func (w *workload) deleteWatched(nodes []*node, count, size int, kind watchKind) error {
 	return w.storm(nodes, count, func(crowd []*node) error {
 		if err := w.putStorm(size/ballastBytes, ballastBytes); err != nil {
 			return err
 		}
-		return w.watchStorm(crowd, count, false, w.clearStorm)
+		return w.watchStorm(crowd, count, kind, w.clearStorm)
 	})
 }
 
 // watchStorm opens `count` watches, calls write, and requires every watch to get all events.
-func (w *workload) watchStorm(crowd []*node, count int, stalled bool, write func() error) error {
+func (w *workload) watchStorm(crowd []*node, count int, kind watchKind, write func() error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
 	defer cancel()
 	after, last := w.check.floor(), stormPrefix+"last"
@@ -109,7 +118,7 @@ func (w *workload) watchStorm(crowd []*node, count int, stalled bool, write func
 				return err
 			}
 			go func() {
-				if stalled {
+				if kind == stalled {
 					<-written
 				}
 				results <- n.receiveUntil(stream, after, last)
@@ -126,6 +135,9 @@ func (w *workload) watchStorm(crowd []*node, count int, stalled bool, write func
 	}
 	for i := 0; i < count && err == nil; i++ {
 		err = <-results
+		if kind == oversized && err != nil && strings.Contains(err.Error(), "one revision exceed the memory limit") {
+			err = nil
+		}
 	}
 	return err
 }
