@@ -3,6 +3,7 @@
 
 #include <array>
 #include <string>
+#include <utility>
 
 #include "common/base/coding.h"
 #include "proxy/routing/read_costs.h"
@@ -109,6 +110,22 @@ TEST_F(CostlyReadsTest, VotersHelpOnlyWhileAllLearnersAreBusy) {
   SetBusy(1, 7);
   Read(14, kSecond);
   EXPECT_EQ(AtVoters(), 0) << "they keep their reserve";
+}
+
+TEST_F(CostlyReadsTest, AnEjectedLearnerHelpsBeforeVoters) {
+  Node(4).round = 120 * kMillisecond;
+  Start();
+  const auto lists = std::exchange(request_of, [](int) { return RangeBytes("k", ""); });
+  Read(1, kSecond);
+  ASSERT_EQ(Total("ejections"), 1U);
+  request_of = lists;
+  SetBusy(5, 6);
+  Read(8, kSecond);
+  EXPECT_EQ(Node(4).asked, 0);
+  SetBusy(5, 7);
+  Read(8, kSecond);
+  EXPECT_GT(Node(4).asked, 0);
+  EXPECT_EQ(AtVoters(), 0);
 }
 
 TEST_F(CostlyReadsTest, TheyLeaveTheZoneOnlyWhileItsLearnersAreBusy) {

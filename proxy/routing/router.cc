@@ -417,6 +417,10 @@ std::optional<BackendId> Router::ChooseForCostly(const Want& want, std::optional
     spare_learner = spare_learner || (rank < kFollower && !Busy(id));
   }
   if (candidates_.empty()) return ChooseForRead(want, avoid);
+  // An ejected learner relieves busy ones before voters do. Under that load it passes no probes.
+  for (SpreadCandidate& each : candidates_) {
+    if (!each.voter && first_rank < kFollower) each.rank = std::min(each.rank, kFollower - 1);
+  }
   draw_ = Mix64(draw_ + static_cast<std::uint64_t>(now_));
   const SpreadCandidate& chosen = Spread(candidates_, draw_);
   if (chosen.rank != first_rank) ++spilled_;

@@ -59,7 +59,7 @@ PURE = [
     "common/raft/", "common/replica/", "common/auth/", "common/api/watch/watch_session",
     *(f"client/{stem}" for stem in ("core", "credentials", "types", "endpoints", "keep_alive", "key_ledger", "retry",
                                     "session_revision", "watch_resume")),
-    *(f"proxy/routing/{stem}" for stem in ("router", "distance", "hedge_policy", "outlier")),
+    *(f"proxy/routing/{stem}" for stem in ("router", "distance", "hedge_policy", "outlier", "read_costs", "spread")),
     *(f"common/load/{stem}" for stem in ("accounting", "limiter", "sketch", "slow_log", "usage")),
     "proxy/pool/connection_plan", "proxy/requests/coalescer", "proxy/requests/waiting_groups", "proxy/watch/",
     *(f"voter/attach/{stem}" for stem in ("barrier", "calls", "copier", "cutover", "feed", "fence", "follower",
@@ -81,6 +81,7 @@ LINES_NEVER = 800
 FUNCTION_LINES_MAX = 70
 # Files over 500 lines, each with its reason.
 LONG_FILES = {
+    "proxy/routing/router.cc": "reads, writes and watches are routed from one table of backends",
     "common/api/watch/watch_edge.cc": "the edge and its private streams call each other throughout",
     "common/links/request_server.cc": "the server, its peers and their repliers share one state",
     "proto/rpc.proto": "etcd's one file of messages, in etcd's order",
