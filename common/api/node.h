@@ -148,7 +148,7 @@ class Replier {
   virtual void OnHeld() {}
   // A rate limit delays the request by `wait`, or refuses it after that time.
   virtual void OnLimited(Micros /*wait*/) {}
-  // The read is queued behind responses that are making progress. Restarts its default timeout and
+  // The read is queued behind other responses. Restarts its default timeout and
   // returns the new deadline, or returns 0 if the deadline is fixed.
   virtual Time ExtendDeadline() { return 0; }
   // Ok follows at once with these bytes, which may be kept by reference.

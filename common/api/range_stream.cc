@@ -116,7 +116,7 @@ class RangeStream::Pages final : private OwnAnswers {
     }
     const std::size_t wanted = std::max<std::size_t>(bytes, 2 * kPageBytes);  // pages grow
     if (!reservation_ || !reservation_->TryResize(wanted)) {
-      reservation_.emplace(owner_.loop_, call_->Hold(0).budget());
+      reservation_.emplace(owner_.loop_, call_->Hold(0).budget(), call_->origin());
       asking_ = reservation_->Acquire(wanted, [this] { Ask(); });
       reservation_->EvictIfStalled([this] { return Progress(); },
                                    [this](const Status& status) { call_->Evict(status); });
@@ -126,7 +126,7 @@ class RangeStream::Pages final : private OwnAnswers {
 
   std::optional<std::uint64_t> Progress() const {
     if (asking_ || call_->unsent_bytes() == 0) return std::nullopt;
-    return written_ - call_->unsent_bytes();
+    return call_->delivered_bytes();
   }
 
   Time ExtendDeadline() override {
@@ -168,7 +168,6 @@ class RangeStream::Pages final : private OwnAnswers {
   void Write(const etcdserverpb::RangeStreamResponse& chunk) {
     const std::string bytes = chunk.SerializeAsString();
     const std::string_view piece = bytes;
-    written_ += bytes.size();
     call_->Write({&piece, 1});
   }
 
@@ -234,7 +233,6 @@ class RangeStream::Pages final : private OwnAnswers {
   Micros round_trip_ = kNever;  // the shortest time that a page took
   io::Loop::TimerId retry_ = 0;
   std::optional<io::Reservation> reservation_;
-  std::uint64_t written_ = 0;
   bool asking_ = false;
   bool waits_for_client_ = false;
 };

@@ -2,11 +2,11 @@
 
 #include <gtest/gtest.h>
 
+#include <cstdint>
 #include <optional>
+#include <vector>
 
 #include "common/base/shared_bytes.h"
-
-#include <cstdint>
 
 namespace coppice {
 namespace {
@@ -70,6 +70,22 @@ TEST(ByteSemaphore, GrantsAnySizeInOrderAndSkipsThoseThatLeft) {
   permits[2].reset();
   EXPECT_EQ(woken, "huge small");
   EXPECT_EQ(semaphore.waiting(), 0U);
+}
+
+TEST(ByteSemaphore, AFullFlowDelaysNeitherOtherSizesNorOtherNetworks) {
+  constexpr std::size_t kList = 1U << 20;
+  ByteSemaphore semaphore(8 * kList);
+  std::list<ByteSemaphore::Permit> slow;
+  std::vector<int> woken;
+  for (int i = 0; i < 100; ++i) {
+    slow.emplace_back(semaphore).Acquire(kList, [&woken, i] { woken.push_back(i); });
+  }
+  EXPECT_EQ(semaphore.waiting(), 92U);
+  EXPECT_TRUE(ByteSemaphore::Permit(semaphore).Acquire(kList / 10, [] {}));
+  EXPECT_TRUE(ByteSemaphore::Permit(semaphore, /*network=*/1).Acquire(kList, [] {}));
+  for (int i = 0; i < 4; ++i) slow.pop_front();
+  EXPECT_EQ(woken, (std::vector<int>{8, 9, 10, 99}));
+  slow.clear();
 }
 
 }  // namespace

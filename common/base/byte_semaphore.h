@@ -1,21 +1,35 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <list>
-#include <mutex>
+#include <memory>
 
 namespace coppice {
 
-// ByteSemaphore grants bytes in the order of the requests. It grants any size while less than the
-// limit is in use, so a large request cannot starve, and the total exceeds the limit by at most one
-// permit. Thread: any.
+// ByteSemaphore shares bytes among flows. A flow is one network's requests of one size class.
+//
+// Below the limit it grants any size, so a large request cannot starve. Beyond it, it still grants
+// to a size class or a flow that holds little, so slow holders delay only their own kind. The flow
+// that holds the least is served first. Its oldest request is next, but every fourth time its
+// newest, which thus passes a backlog of clients that have stopped. Thread: any.
 class ByteSemaphore {
+  struct Flow;
+  struct State;
+
  public:
+  static constexpr std::size_t kClasses = 3;
+  static std::size_t ClassOf(std::size_t bytes) {
+    if (bytes <= 512U << 10) return 0;
+    return bytes < 4U << 20 ? 1 : 2;
+  }
+
   // A holder or a waiter. The semaphore outlives it. Thread: one at a time.
   class Permit {
    public:
-    explicit Permit(ByteSemaphore& semaphore) : semaphore_(semaphore) {}
+    explicit Permit(ByteSemaphore& semaphore, std::uint64_t network = 0)
+        : state_(*semaphore.state_), network_(network) {}
     ~Permit();
     Permit(const Permit&) = delete;
     Permit& operator=(const Permit&) = delete;
@@ -23,31 +37,34 @@ class ByteSemaphore {
     // On a new permit. If this returns false, `wake` runs when the bytes are granted: on any
     // thread, and under the semaphore's lock.
     bool Acquire(std::size_t bytes, std::function<void()> wake);
-    // Not while waiting. Growing fails if the others hold the whole limit.
+    // Not while waiting. Growing fails where a new request would wait.
     bool TryResize(std::size_t bytes);
     std::size_t bytes() const { return bytes_; }
 
-   private:
-    friend class ByteSemaphore;
+    // How many permits its flow has returned, other than revoked ones.
+    std::uint64_t completions() const;
+    void MarkRevoked() { revoked_ = true; }
 
-    ByteSemaphore& semaphore_;
+   private:
+    friend struct State;
+
+    State& state_;
+    const std::uint64_t network_;
+    Flow* flow_ = nullptr;  // null until it asks for bytes
     std::size_t bytes_ = 0;
+    bool revoked_ = false;
     std::function<void()> wake_;  // null unless it waits
     std::list<Permit*>::iterator place_;
   };
 
-  explicit ByteSemaphore(std::size_t limit) : limit_(limit > 0 ? limit : 1) {}
+  explicit ByteSemaphore(std::size_t limit);
+  ~ByteSemaphore();
 
-  std::size_t limit() const { return limit_; }
+  std::size_t limit() const;
   std::size_t waiting() const;
 
  private:
-  void GrantWaiting();
-
-  const std::size_t limit_;
-  mutable std::mutex mutex_;
-  std::size_t used_ = 0;
-  std::list<Permit*> waiting_;  // empty while used_ < limit_
+  const std::unique_ptr<State> state_;
 };
 
 }  // namespace coppice

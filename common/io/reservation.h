@@ -8,6 +8,7 @@
 
 #include "common/base/budget.h"
 #include "common/base/status.h"
+#include "common/io/activity.h"
 #include "common/io/loop.h"
 
 namespace coppice::io {
@@ -24,13 +25,16 @@ class Reservation {
   static constexpr std::size_t kWholeBytesMax = 4U << 20;
 
   // Without a budget, everything is granted.
-  Reservation(Loop& loop, Budget* budget, Budget::Pool pool = Budget::Pool::kSending);
+  Reservation(Loop& loop, Budget* budget, const Origin& client,
+              Budget::Pool pool = Budget::Pool::kSending);
   ~Reservation();
   Reservation(const Reservation&) = delete;
   Reservation& operator=(const Reservation&) = delete;
 
-  // At most once. If this returns false, `on_granted` follows.
-  bool Acquire(std::size_t bytes, std::function<void()> on_granted);
+  // At most once. If this returns false, `on_granted` follows, and until then `on_waiting`
+  // each second.
+  bool Acquire(std::size_t bytes, std::function<void()> on_granted,
+               std::function<void()> on_waiting = nullptr);
   bool waiting() const { return on_granted_ != nullptr; }
   // As ByteSemaphore::Permit's. A worker thread may call it.
   bool TryResize(std::size_t bytes) { return !permit_ || permit_->TryResize(bytes); }
@@ -38,7 +42,8 @@ class Reservation {
     if (permit_ && bytes_max < permit_->bytes()) permit_->TryResize(bytes_max);
   }
 
-  // Returns a figure that changes as the reader takes bytes, or nothing if it has none to take.
+  // Returns the bytes that the reader has taken, plus any constant, or nothing if it has none to
+  // take.
   using Progress = std::function<std::optional<std::uint64_t>()>;
   // Calls `evict` once if the reader stops for seconds while other responses wait for memory.
   void EvictIfStalled(Progress progress, std::function<void(const Status&)> evict);
@@ -51,9 +56,12 @@ class Reservation {
   Budget* const budget_;
   std::optional<ByteSemaphore::Permit> permit_;
   std::shared_ptr<std::function<void()>> on_granted_;
+  std::function<void()> on_waiting_;
   Progress progress_;
   std::function<void(const Status&)> evict_;
   std::optional<std::uint64_t> last_progress_;
+  const bool forwarded_;
+  std::uint64_t completions_ = 0;  // as of the last progress
   int stalled_checks_ = 0;
   Loop::TimerId timer_ = 0;
 };

@@ -220,6 +220,7 @@ void Backend::OnFrame(Link& /*link*/, const io::Frame& frame) {
 void Backend::OnHeld(io::StreamId stream) {
   if (stream.slot >= slots_.size()) return;
   const Slot& slot = slots_[stream.slot];
+  if (!slot.used || slot.request.counts_as_read) bulk_at_ = received_at_;  // it waits for memory
   if (slot.generation == stream.generation && slot.replier != nullptr) slot.replier->OnHeld();
 }
 

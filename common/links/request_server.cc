@@ -68,6 +68,11 @@ void PutError(io::Connection& connection, io::Frame frame, const Status& status,
   out.append(message);
 }
 
+void SendHeld(io::Connection& connection, io::Frame frame) {
+  frame.type = io::FrameType::kHeld;
+  if (connection.peer().version >= kHeldFrameVersion) connection.Send(frame);
+}
+
 // More than the whole limit fits as soon as half of the limit is free.
 bool Fits(std::size_t held, std::size_t bytes, std::size_t max) {
   return held + bytes <= max || held <= max / 2;
@@ -85,6 +90,7 @@ struct RequestServer::Sending {
     std::string bytes;
     while (next == Next::kMore && bytes.size() < kPartBytes) next = source->Take(bytes);
     if (next == Next::kLost) return false;
+    if (reservation != nullptr) reservation->TryResize(std::max(bytes.capacity(), kPartBytesMax));
     buffer = SharedBytes(std::move(bytes), memory);
     if (next == Next::kEnd) {
       served = source->served();
@@ -111,8 +117,8 @@ struct RequestServer::Sending {
 // One connection, and the requests that came over it.
 struct RequestServer::Peer {
   using Repliers = std::deque<std::unique_ptr<StreamReplier>>;
-  // Limits the answers to reads that wait for the connection. Small ones have their own lane, so
-  // they do not queue behind lists.
+  // Limits the answers to reads that wait for the connection. Each size class has a lane, so
+  // small ones do not queue behind lists.
   struct Lane {
     const std::shared_ptr<Account> admitted =
         std::make_shared<Account>(std::make_shared<Share>(nullptr, 0));  // not in memory yet
@@ -129,7 +135,14 @@ struct RequestServer::Peer {
 
   void Await(StreamReplier& replier);
   void Cancel(io::StreamId stream);
-  Lane& LaneOf(std::size_t bytes) { return lanes[bytes > io::Reservation::kExemptBytes ? 1 : 0]; }
+  Lane& LaneOf(std::size_t bytes) {
+    return lanes[bytes > io::Reservation::kExemptBytes ? 1 + ByteSemaphore::ClassOf(bytes) : 0];
+  }
+  std::size_t queued() const {
+    std::size_t count = reserving.size();
+    for (const Lane& lane : lanes) count += lane.postponed.size();
+    return count;
+  }
   bool HasRoom(std::size_t bytes) {
     return Fits(LaneOf(bytes).admitted->held() + backlog.bytes(), bytes, replies->max());
   }
@@ -147,7 +160,7 @@ struct RequestServer::Peer {
   Charge backlog{replies, 0};
   std::unordered_map<std::uint64_t, Sending> sending;
   std::vector<StreamReplier*> waiting;  // for their answer, by the stream's slot; null: none
-  std::array<Lane, 2> lanes;
+  std::array<Lane, 1 + ByteSemaphore::kClasses> lanes;
   Repliers reserving;        // admitted to their lane, and waiting for memory
   std::size_t canceled = 0;  // since those of them that nobody awaits were dropped
   std::uint64_t places = 0;  // given out so far
@@ -214,11 +227,13 @@ class RequestServer::StreamReplier final : public api::Replier, public Recycled<
   bool Admit(Peer& peer) {
     admitted_ = Charge(peer.LaneOf(answer_size_).admitted, answer_size_);
     if (answer_size_ <= io::Reservation::kExemptBytes) return true;
-    reservation_ = std::make_unique<io::Reservation>(server_.loop_, server_.share_->budget());
-    return reservation_->Acquire(answer_size_,
-                                 [&server = server_, &peer] { server.WakePostponed(peer); });
+    reservation_ =
+        std::make_unique<io::Reservation>(server_.loop_, server_.share_->budget(), request_.origin);
+    return reservation_->Acquire(
+        answer_size_, [&server = server_, &peer] { server.WakePostponed(peer); },
+        [&peer, frame = Reply(0)] { SendHeld(*peer.connection, frame); });
   }
-  bool reserving() const { return reservation_->waiting(); }
+  bool reserving() const { return reservation_ != nullptr && reservation_->waiting(); }
 
   bool Postpone(std::uint64_t bytes) override {
     Peer* const peer = awaited_ ? server_.Find(connection_id_) : nullptr;
@@ -240,11 +255,11 @@ class RequestServer::StreamReplier final : public api::Replier, public Recycled<
   void OnHeld() override {
     if (held_.bytes() == 0) return;  // a small write has no place in its sender's window either
     Hold(std::make_shared<Account>(server_.share_), held_.bytes());
-    Peer* const peer = awaited_ ? server_.Find(connection_id_) : nullptr;
-    if (peer == nullptr || peer->connection->peer().version < kHeldFrameVersion) return;
-    io::Frame frame = Reply(0);
-    frame.type = io::FrameType::kHeld;
-    peer->connection->Send(frame);
+    TellHeld();
+  }
+  Time ExtendDeadline() override {
+    TellHeld();
+    return 0;
   }
 
   void Ok(std::span<const std::string_view> pieces, const api::Served& served) override {
@@ -283,6 +298,11 @@ class RequestServer::StreamReplier final : public api::Replier, public Recycled<
   void FailNotProposed(const Status& status) override { SendError(status, true); }
 
  private:
+  void TellHeld() {
+    Peer* const peer = awaited_ ? server_.Find(connection_id_) : nullptr;
+    if (peer != nullptr) SendHeld(*peer->connection, Reply(0));
+  }
+
   // The peer, for the one answer; null if nobody waits for it.
   Peer* TakePeer() {
     if (!std::exchange(awaited_, false)) return nullptr;
@@ -375,11 +395,11 @@ void RequestServer::Peer::Cancel(io::StreamId stream) {
   if (waiting[stream.slot]->stream().generation != stream.generation) return;
   std::exchange(waiting[stream.slot], nullptr)->Cancel();
   // A look at all of them for as many cancellations.
-  if (++canceled < (lanes[0].postponed.size() + lanes[1].postponed.size()) / 2) return;
+  if (++canceled < queued() / 2) return;
   canceled = 0;
-  for (Lane& lane : lanes) {
-    std::erase_if(lane.postponed, [](const auto& replier) { return !replier->IsAwaited(); });
-  }
+  const auto gone = [](const auto& replier) { return !replier->IsAwaited(); };
+  for (Lane& lane : lanes) std::erase_if(lane.postponed, gone);
+  std::erase_if(reserving, gone);
 }
 
 RequestServer::RequestServer(io::Loop& loop, api::Node& node, WatchServer* watches, Budget* memory)
@@ -492,9 +512,7 @@ api::Request RequestServer::RequestOf(const Peer& peer, const io::Frame& frame,
 
 // Not from within: whoever is answered may be in the middle of others.
 void RequestServer::WakePostponed(Peer& peer) {
-  const bool idle =
-      peer.lanes[0].postponed.empty() && peer.lanes[1].postponed.empty() && peer.reserving.empty();
-  if (idle || std::exchange(peer.waking, true)) return;
+  if (peer.queued() == 0 || std::exchange(peer.waking, true)) return;
   loop_.Post([this, alive = alive_, id = peer.connection->id()] {
     if (!*alive) return;
     if (Peer* found = Find(id); found != nullptr) ServePostponed(*found);
@@ -504,31 +522,26 @@ void RequestServer::WakePostponed(Peer& peer) {
 void RequestServer::ServePostponed(Peer& peer) {
   peer.waking = false;
   share_->Refresh();
-  const auto pop = [](Peer::Repliers& queue) {
-    std::unique_ptr<StreamReplier> first = std::move(queue.front());
-    queue.pop_front();
-    return first;
-  };
-  while (!peer.reserving.empty() && !peer.reserving.front()->reserving()) {
-    ServeAgain(pop(peer.reserving));
+  for (std::unique_ptr<StreamReplier>& replier : std::exchange(peer.reserving, {})) {
+    ServeAgain(peer, std::move(replier));
   }
   peer.CountBacklog();
   for (Peer::Lane& lane : peer.lanes) {
     while (!lane.postponed.empty() && peer.HasRoom(lane.postponed.front()->answer_size())) {
-      std::unique_ptr<StreamReplier> replier = pop(lane.postponed);
+      std::unique_ptr<StreamReplier> replier = std::move(lane.postponed.front());
+      lane.postponed.pop_front();
       if (!replier->IsAwaited()) continue;
-      if (replier->Admit(peer)) {
-        ServeAgain(std::move(replier));
-      } else {
-        peer.reserving.push_back(std::move(replier));
-      }
+      replier->Admit(peer);
+      ServeAgain(peer, std::move(replier));
     }
   }
 }
 
-void RequestServer::ServeAgain(std::unique_ptr<StreamReplier> replier) {
+void RequestServer::ServeAgain(Peer& peer, std::unique_ptr<StreamReplier> replier) {
+  if (!replier->IsAwaited()) return;
+  if (replier->reserving()) return peer.reserving.push_back(std::move(replier));
   const api::Request request = replier->Resume();
-  if (replier->IsAwaited()) node_.Serve(request, std::move(replier));
+  node_.Serve(request, std::move(replier));
 }
 
 void RequestServer::HandleCredit(Peer& peer, const io::Frame& frame) {

@@ -100,7 +100,7 @@ class RequestServer final : public io::ConnectionHandler {
   void PumpAll(Peer& peer);
   void WakePostponed(Peer& peer);
   void ServePostponed(Peer& peer);
-  void ServeAgain(std::unique_ptr<StreamReplier> replier);
+  void ServeAgain(Peer& peer, std::unique_ptr<StreamReplier> replier);
   static void Abort(Peer& peer, std::uint64_t key, const Status& status);
   void CutSlow();
   Peer* Find(std::uint64_t connection_id);

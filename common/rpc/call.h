@@ -41,6 +41,7 @@ class ServerCall final : public Call,
   void SetReading(bool reading) override;
   Charge Hold(std::size_t bytes) override;
   bool Postpone(std::size_t bytes, bool shared) override;
+  std::uint64_t delivered_bytes() const override;
   void Evict(const Status& status) override;
 
   // --- For the session and the core.

@@ -57,6 +57,7 @@ class ServerConnection final : public Socket::User,
   io::Origin origin() const override { return origin_; }
   Micros round_trip() const override { return socket_->stream().round_trip(); }
   std::size_t unsent_bytes() const override { return socket_->unsent_bytes(); }
+  std::uint64_t delivered_bytes() const override { return socket_->delivered_bytes(); }
   Charge Hold(std::size_t bytes) override { return {account_, bytes}; }
   bool encrypted() const override { return socket_->stream().filter() != nullptr; }
   std::string_view common_name() const override {

@@ -175,17 +175,16 @@ void ServerCall::DropUnsent() {
   reservation_.reset();
 }
 
+// gRPC clients report this reset as Unavailable, and retry the read. Trailers in the middle of a
+// message would reach them as Internal.
 void ServerCall::Evict(const Status& status) {
-  if (plain_) {
-    StopWaiting();
-    finished_ = true;
-    nghttp2_submit_rst_stream(session_->raw(), NGHTTP2_FLAG_NONE, stream_id_, NGHTTP2_CANCEL);
-    session_->WakeFlush();
-  } else if (!finished_ || out_.size() > promised_) {  // the trailers are not submitted yet
-    finished_ = false;
-    trailers_.clear();
-    Finish(status, {});
-  }
+  StopWaiting();
+  finished_ = true;
+  room_ = 0;
+  code_ = status.code();
+  ReportEnd(code_);
+  nghttp2_submit_rst_stream(session_->raw(), NGHTTP2_FLAG_NONE, stream_id_, NGHTTP2_REFUSED_STREAM);
+  session_->WakeFlush();
   DropUnsent();
   NotifyDone();
 }

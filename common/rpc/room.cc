@@ -74,18 +74,23 @@ bool ServerCall::Postpone(std::size_t bytes, bool shared) {
 // A shared answer takes no more memory, but a reader that stops keeps it from being freed.
 bool ServerCall::Reserve(std::size_t bytes, bool shared) {
   if (reservation_ == nullptr) {
-    reservation_ = std::make_unique<io::Reservation>(core().loop, core().options.memory);
+    reservation_ = std::make_unique<io::Reservation>(core().loop, core().options.memory, origin());
     if (!shared && !reservation_->Acquire(bytes, [this] { Dispatch(); })) return false;
   }
   reservation_->TryResize(shared ? 0 : bytes);
   reservation_->EvictIfStalled(
       [this]() -> std::optional<std::uint64_t> {
-        if (want_ == Want::kDrained && out_.size() == 0) return session_->bytes_moved();
-        if (out_.size() == 0 && !finished_) return std::nullopt;
-        return parts_left_ + out_.size();
+        if (out_.size() == 0 && !finished_ && want_ != Want::kDrained) return std::nullopt;
+        // A paced answer needs only this buffer, and as much again at its source.
+        reservation_->Shrink(std::max(out_.size(), kHighWater) + kHighWater);
+        return delivered_bytes();
       },
       [this](const Status& status) { Evict(status); });
   return true;
+}
+
+std::uint64_t ServerCall::delivered_bytes() const {
+  return session_->delivered_bytes();
 }
 
 std::size_t ServerCall::unsent_bytes() const {

@@ -124,6 +124,8 @@ class Call {
   // again once there is room. False: the room is kept for it. A `shared` answer is in memory
   // anyway.
   virtual bool Postpone(std::size_t /*bytes*/, bool /*shared*/ = false) { return false; }
+  // What has reached the client over the whole connection, plus any constant. Makes a system call.
+  virtual std::uint64_t delivered_bytes() const { return 0; }
   // Ends the call and frees its unsent bytes, even after Finish. OnDone may come from within.
   virtual void Evict(const Status& status) { Finish(status); }
 

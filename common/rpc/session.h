@@ -31,7 +31,8 @@ class ServerSession {
    public:
     virtual ~Host() = default;
     virtual void WakeFlush() = 0;  // Produce has something to say at the end of this turn
-    virtual io::Origin origin() const { return {}; }  // the client
+    virtual io::Origin origin() const { return {}; }             // the client
+    virtual std::uint64_t delivered_bytes() const { return 0; }  // as Call's
     virtual bool encrypted() const { return false; }
     virtual std::string_view common_name() const { return {}; }  // as Call's
     virtual Micros round_trip() const { return 0; }              // 0: unknown
@@ -76,6 +77,7 @@ class ServerSession {
   nghttp2_session* raw() { return session_; }
   int listener() const { return listener_; }
   io::Origin origin() const { return host_.origin(); }
+  std::uint64_t delivered_bytes() const { return host_.delivered_bytes(); }
   std::uint32_t stream_window() const { return stream_window_; }
   bool encrypted() const { return host_.encrypted(); }
   std::string_view common_name() const { return common_name_; }

@@ -146,6 +146,7 @@ bool Socket::SendPending() {
     return false;
   }
   pending_sent_ += *sent;
+  written_ += *sent;
   if (*sent > 0) refused_since_ = loop_.now();
   if (pending_sent_ == pending_.size()) {
     FreeMemory(pending_);
@@ -167,6 +168,7 @@ bool Socket::Send(std::string_view out, const Insertions& insertions) {
     Fail(stream_.end_reason());
     return false;
   }
+  written_ += *sent;
   const std::size_t refused = out.size() + insertions.bytes() - *sent;
   if (refused == 0) return true;
   pending_.reserve(refused);

@@ -60,6 +60,7 @@ class Socket final : public io::TurnTask, public std::enable_shared_from_this<So
   // Memory for what the kernel refused, and of the stream.
   std::size_t held_bytes() const { return pending_.capacity() + stream_.held_bytes(); }
   std::size_t unsent_bytes() const { return pending_.size() - pending_sent_; }
+  std::uint64_t delivered_bytes() const { return written_ - stream_.unacknowledged_bytes(); }
   Time refused_since() const { return refused_since_; }  // kNever: it takes what it is given
 
  private:
@@ -85,6 +86,7 @@ class Socket final : public io::TurnTask, public std::enable_shared_from_this<So
   User* finished_user_ = nullptr;  // while it awaits delivery
   std::string pending_;
   std::size_t pending_sent_ = 0;
+  std::uint64_t written_ = 0;
   Time refused_since_ = kNever;
   bool behind_ = false;     // the last turn left input over
   bool yielded_ = false;    // it reads no more in this turn

@@ -47,9 +47,9 @@ def tls_context(cluster, protocol):
     return context
 
 
-async def connect(cluster, name, protocol):
+async def connect(cluster, name, protocol, source="127.0.0.1"):
     context = tls_context(cluster, protocol) if cluster.authority else None
-    return await asyncio.open_connection(*cluster.node(name).client.split(":"), ssl=context)
+    return await asyncio.open_connection(*cluster.node(name).client.split(":"), ssl=context, local_addr=(source, 0))
 
 
 class Call:
@@ -59,14 +59,17 @@ class Call:
         self.reader, self.writer = streams
         self.writer.write(http2.PREFACE + frame(http2.SETTINGS, 0, 0, struct.pack(">HI", 4, 0)))
 
-    def start(self, rpc, request):
-        head = http2.call_headers(b"/etcdserverpb.KV/" + rpc, [(b"grpc-timeout", b"%dS" % PATIENCE_S)])
+    def start(self, rpc, request, deadline=True):
+        head = http2.call_headers(b"/etcdserverpb.KV/" + rpc, [(b"grpc-timeout", b"%dS" % PATIENCE_S)] * deadline)
         self.writer.write(frame(http2.HEADERS, http2.END_HEADERS, 1, head)
                           + frame(http2.DATA, http2.END_STREAM, 1, http2.message(request)))
 
+    def grant(self, size):
+        self.writer.write(b"".join(frame(http2.WINDOW_UPDATE, 0, each, struct.pack(">I", size)) for each in (0, 1)))
+
     async def finish(self):
         """Returns the size of the response."""
-        self.writer.write(b"".join(frame(http2.WINDOW_UPDATE, 0, each, struct.pack(">I", WIDE)) for each in (0, 1)))
+        self.grant(WIDE)
         size = 0
         with contextlib.closing(self.writer):
             while True:
@@ -171,19 +174,59 @@ async def json_lists_fit(cluster):
 
 async def stopped_readers_give_way(cluster):
     for name in LIMITS_MIB:
-        stopped = await start_all(cluster, name, b"Range", [newest_first(number) for number in range(24)])
+        stopped = await start_all(cluster, name, b"Range", [listing(number) for number in range(300)])
         harness.eventually(lambda: cluster.scrape(name).sum("coppice_responses_waiting") > 0)
         await storm(cluster, name, b"Range", [listing()])
+        assert cluster.scrape(name).sum("coppice_responses_waiting") > 100, "it waited for the backlog"
+        harness.eventually(lambda: "stopped reading" in cluster.log_text(name))
         assert min(await asyncio.gather(*(call.finish() for call in stopped))) < LIST_BYTES
+
+
+async def trickle(calls):
+    """Each takes 20 KB/s."""
+    while True:
+        for call in calls:
+            call.grant(5000)
+        await asyncio.sleep(0.25)
+
+
+async def slow_readers_delay_only_their_own_kind(cluster):
+    for name in LIMITS_MIB:
+        slow = await start_all(cluster, name, b"Range", [listing(number) for number in range(100)])
+        reading = asyncio.create_task(trickle(slow))
+        await asyncio.sleep(5)
+        five_keys = listing() + bytes([3 << 3, 5])
+        for source, request, size in (("127.0.0.1", five_keys, LIST_BYTES // 10), ("127.0.1.1", listing(), LIST_BYTES)):
+            call = Call(await connect(cluster, name, "h2", source))
+            call.start(b"Range", request)
+            assert await asyncio.wait_for(call.finish(), 10) > size
+        reading.cancel()
+        assert min(await asyncio.gather(*(call.finish() for call in slow))) > LIST_BYTES
+
+
+async def waiting_for_memory_outlasts_the_default_timeout(cluster):
+    await fill(cluster, b"b", 5, LIST_BYTES)
+    holders = await start_all(cluster, "v1", b"Range", [newest_first(0, b"b")] * 5)
+    holders += await start_all(cluster, "p1", b"Range", [newest_first(0, b"b")])
+    reading = asyncio.create_task(trickle(holders))
+    await asyncio.sleep(1)
+    calls = [Call(await connect(cluster, name, "h2")) for name in LIMITS_MIB]
+    for call in calls:
+        call.start(b"Range", newest_first(1, b"b"), deadline=False)
+    await asyncio.sleep(9)
+    assert cluster.scrape("v1").sum("coppice_responses_waiting") >= 2
+    reading.cancel()
+    assert min(await asyncio.gather(*(call.finish() for call in holders + calls))) > 5 * LIST_BYTES
 
 
 async def stopped_json_and_stream_readers_give_way(cluster):
     await fill(cluster, b"b", 10, LIST_BYTES)
     stopped = await post(cluster, "v1", b"range", json_listing(b"b"))
     await stopped[0].readline()
-    streams = await start_all(cluster, "v1", b"RangeStream", [listing()] * 12)
-    harness.eventually(lambda: cluster.scrape("v1").sum("coppice_responses_waiting") == 12)
+    streams = await start_all(cluster, "v1", b"RangeStream", [listing()] * 24)
+    harness.eventually(lambda: cluster.scrape("v1").sum("coppice_responses_waiting") > 0)
     await storm(cluster, "v1", b"Range", [listing()])
+    await asyncio.sleep(1)
     assert (await response(stopped))[1] < 10 * LIST_BYTES
     assert min(await asyncio.gather(*(call.finish() for call in streams))) < LIST_BYTES
 
@@ -219,7 +262,8 @@ def main():
     short = (identical_lists_share_reads, distinct_lists_fit_through_many_threads, sorted_lists_wait_for_memory,
              stopped_readers_give_way, what_can_never_fit_names_the_limit)
     long = (lists_fit_with_tls, transactions_fit, range_streams_fit, a_range_stream_fits_when_its_values_grow,
-            json_lists_fit, stopped_json_and_stream_readers_give_way)
+            json_lists_fit, stopped_json_and_stream_readers_give_way, slow_readers_delay_only_their_own_kind,
+            waiting_for_memory_outlasts_the_default_timeout)
     results.each(long if "long" in sys.argv[1:] else short, through=run)
     return results.close()
 

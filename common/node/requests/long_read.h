@@ -23,16 +23,17 @@ class LongEffort final : public mvcc::Effort {
  public:
   // Without a budget, memory is not counted.
   explicit LongEffort(std::nullptr_t) : Effort(kStepsPerLook, true), reserved_(SIZE_MAX) {}
-  LongEffort(io::Loop& loop, Budget* budget)
+  LongEffort(io::Loop& loop, Budget* budget, const io::Origin& client)
       : Effort(kStepsPerLook, true),
         bytes_max_(budget == nullptr ? SIZE_MAX : budget->limit()),
-        memory_{std::make_unique<io::Reservation>(loop, budget, Budget::Pool::kWhole),
+        memory_{std::make_unique<io::Reservation>(loop, budget, client, Budget::Pool::kWhole),
                 budget == nullptr ? Held() : Held(*budget)} {}
 
   // Before the read, as io::Reservation::Acquire.
-  bool Reserve(std::size_t bytes, std::function<void()> on_granted) {
+  bool Reserve(std::size_t bytes, std::function<void()> on_granted,
+               std::function<void()> on_waiting) {
     reserved_ = bytes;
-    return memory_.reservation->Acquire(bytes, std::move(on_granted));
+    return memory_.reservation->Acquire(bytes, std::move(on_granted), std::move(on_waiting));
   }
   void Cancel() { canceled_.store(true, std::memory_order_relaxed); }  // any thread
 

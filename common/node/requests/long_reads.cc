@@ -29,7 +29,7 @@ class Reads::LongRead final : public SideJob {
       : reads_(reads),
         read_(std::move(read)),
         steps_(steps),
-        effort_(reads.io_loop_, reads.options_.memory) {}
+        effort_(reads.io_loop_, reads.options_.memory, read_->activity.origin) {}
 
   LongEffort& effort() { return effort_; }
   bool IsAwaited() const override { return read_->replier->IsAwaited(); }
@@ -185,6 +185,7 @@ void Reads::ServeBeside(PendingPtr read, std::int64_t steps, std::size_t reserve
   COPPICE_CHECK(options_.host != nullptr, "long reads need a thread");
   const io::Origin client = read->activity.origin;
   SideWork& side = steps < kLongSteps ? side_ : long_side_;
+  api::Replier& replier = *read->replier;
   auto job = std::make_unique<LongRead>(*this, std::move(read), steps);
   if (reserve == 0) return side.Add(std::move(job), client, steps);
   while (!reserving_.empty() && !reserving_.front()->IsAwaited()) reserving_.pop_front();
@@ -194,7 +195,7 @@ void Reads::ServeBeside(PendingPtr read, std::int64_t steps, std::size_t reserve
     side.Add(std::move(*it), client, steps);
     reserving_.erase(it);
   };
-  if (effort.Reserve(reserve, start)) start();
+  if (effort.Reserve(reserve, start, [&replier] { replier.ExtendDeadline(); })) start();
 }
 
 }  // namespace coppice::node

@@ -71,6 +71,7 @@ class Http1Session final : private PlainCall::Client {
   std::size_t unsent_bytes() const override {
     return answer_.size() - produced_ + host_->unsent_bytes();
   }
+  std::uint64_t delivered_bytes() const override { return host_->delivered_bytes(); }
   int listener() const override { return host_->listener(); }
   io::Origin origin() const override { return host_->origin(); }
 

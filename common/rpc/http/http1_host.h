@@ -15,6 +15,7 @@ class Http1Host {
   virtual void WakeFlush() = 0;                // the session's Produce is to be called in this turn
   virtual Charge Hold(std::size_t bytes) = 0;  // as Call's
   virtual std::size_t unsent_bytes() const = 0;  // produced, but not yet taken by the kernel
+  virtual std::uint64_t delivered_bytes() const { return 0; }  // as Call's
   virtual int listener() const = 0;
   virtual io::Origin origin() const = 0;
   virtual bool encrypted() const = 0;

@@ -106,16 +106,14 @@ bool PlainCall::Postpone(std::size_t bytes, bool /*shared*/) {
     return true;
   }
   if (reservation_ == nullptr) {
-    reservation_ = std::make_unique<io::Reservation>(loop_, budget);
+    reservation_ = std::make_unique<io::Reservation>(loop_, budget, origin());
     if (!reservation_->Acquire(kJsonCopies * bytes, [this] { Begin(); })) {
       client_->Postpone(0);  // gives up the connection's room meanwhile
       return true;
     }
   }
   reservation_->EvictIfStalled(
-      [this] {
-        return ended_ && client_ != nullptr ? std::optional(client_->unsent_bytes()) : std::nullopt;
-      },
+      [this] { return ended_ ? std::optional(delivered_bytes()) : std::nullopt; },
       [this](const Status& status) { Evict(status); });
   return false;
 }

@@ -54,6 +54,7 @@ class PlainCall final : public Call, public std::enable_shared_from_this<PlainCa
     virtual bool Postpone(std::size_t /*bytes*/) { return false; }  // as Call's; Begin comes again
     virtual void ResumeReading() {}  // wants_request() may have become true
     virtual std::size_t unsent_bytes() const = 0;
+    virtual std::uint64_t delivered_bytes() const { return 0; }  // as Call's
     virtual int listener() const = 0;
     virtual io::Origin origin() const = 0;
   };
@@ -106,6 +107,9 @@ class PlainCall final : public Call, public std::enable_shared_from_this<PlainCa
     return client_ == nullptr ? Charge() : client_->Hold(bytes);
   }
   bool Postpone(std::size_t bytes, bool shared) override;
+  std::uint64_t delivered_bytes() const override {
+    return client_ == nullptr ? 0 : client_->delivered_bytes();
+  }
   void Evict(const Status& status) override;
   // Has no effect on a POST, whose requests have all arrived before the call begins.
   void SetReading(bool reading) override;

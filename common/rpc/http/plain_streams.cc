@@ -105,6 +105,7 @@ class PlainStream final : private PlainCall::Client {
   bool Postpone(std::size_t bytes) override { return call_.Postpone(bytes, /*shared=*/false); }
   void Evict(const Status& status) override { call_.Evict(status); }
   std::size_t unsent_bytes() const override { return call_.unsent_bytes(); }
+  std::uint64_t delivered_bytes() const override { return call_.delivered_bytes(); }
   int listener() const override { return call_.listener(); }
   io::Origin origin() const override { return call_.origin(); }
 
