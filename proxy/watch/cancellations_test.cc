@@ -73,6 +73,27 @@ TEST_F(BackendCancelsTest, AProxyStopsReceivingARevisionBeyondItsOwnLimit) {
   EXPECT_EQ(world.backends[0]->hub.watchers(), 0U);
 }
 
+TEST_F(BackendCancelsTest, LargeRevisionsFromSeveralBackendsTakeTurns) {
+  World world(4, {.memory = {{.revision = 2000}, budget_}});
+  world.scatter = 1;
+  std::vector<WatchModel::Write> writes;
+  for (const std::string key : {"a", "b", "c", "d", "e", "f"}) {
+    TestSink& sink = sinks_.emplace_back();
+    sink.watcher = world.mux.Prepare({.range = mvcc::KeyRange::FromWire(key, key + "9")}, sink);
+    world.Settle();
+    ASSERT_TRUE(world.mux.TryOpen(*sink.watcher));
+    for (const char* last : {"1", "2", "3"}) writes.push_back({key + last, std::string(800, 'v')});
+  }
+  world.model.Commit(writes);
+  for (const auto& backend : world.backends) world.Apply(*backend, 2);
+  for (int part = 0; part < 2; ++part) {
+    for (const auto& [id, link] : world.links) world.ProxyTurn(id);
+  }
+  EXPECT_LT(world.mux.upstreams(), sinks_.size());
+  world.Settle();
+  for (const TestSink& sink : sinks_) EXPECT_EQ(sink.events.size(), 3U);
+}
+
 TEST_F(BackendCancelsTest, AnOversizedRevisionInHistoryLeavesLiveWatchesAlone) {
   AddBackend();
   Put("2");

@@ -155,8 +155,10 @@ bool WatchMux::OnEvents(Subscription& s, Upstream& u, const io::Frame& frame) {
   if (!replica::DecodeWatchEvents(frame.payload, *u.partial)) return false;
   // The first parts of a revision need no credit back: the backend finishes it regardless.
   u.partial_bytes += frame.payload.size();
+  partial_bytes_ += frame.payload.size();
   if ((frame.flags & io::kFlagMore) != 0) return true;
   const std::size_t wire_bytes = std::exchange(u.partial_bytes, 0);
+  partial_bytes_ -= wire_bytes;
   const mvcc::EncodedEventsPtr events = options_.memory.Intern(std::exchange(u.partial, nullptr));
   revision_ = std::max(revision_, events->revision);
   shared_.more_follows = frame.followed;
@@ -303,7 +305,7 @@ void WatchMux::Drop(Subscription& s, Upstream& u, bool tell) {
   u.state = Upstream::State::kIdle;
   u.connection = kNoConnection;
   u.partial = nullptr;
-  u.partial_bytes = 0;
+  partial_bytes_ -= std::exchange(u.partial_bytes, 0);
   for (const Upstream::Queued& each : u.queued) queued_bytes_ -= CostOf(*each.events);
   u.queued.clear();
   u.lagging = false;

@@ -211,6 +211,7 @@ class WatchMux final : public mvcc::WatchSource {
   std::uint64_t turns_ = 0;                                // numbers of both
   std::uint64_t watermarks_ = 0;                           // seen so far
   std::size_t queued_bytes_ = 0;                           // in Upstream::queued
+  std::size_t partial_bytes_ = 0;                          // of all upstreams
   bool drained_ = false;  // a sink has room again, for which a catch-up may have paused
   std::uint32_t last_slot_ = 0;
   std::uint32_t generation_ = 0;

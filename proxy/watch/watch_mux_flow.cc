@@ -60,12 +60,16 @@ void WatchMux::TrimRings() {
 // credit would not bound memory, because every stream may overdraw it by a whole revision.
 bool WatchMux::HasMemory(Subscription& s, Upstream& u, std::size_t bytes) {
   const mvcc::EventMemory& memory = options_.memory;
-  if (u.partial != nullptr) {
-    if (u.partial->bytes.size() <= memory.limits().revision) return true;
+  if (u.partial != nullptr && u.partial->bytes.size() > memory.limits().revision) {
     OnCanceled(s, u, {0, replica::kWatchTooLarge, u.partial->revision}, /*tell=*/true);
     return false;
   }
-  if (!memory.is_short() || (!memory.exhausted() && bytes <= memory.Allowance())) return true;
+  if (u.partial != nullptr) {
+    // Of the revisions that arrive in parts at the same time, the furthest is the last to yield.
+    if (partial_bytes_ - u.partial_bytes <= memory.limits().revision / 2) return true;
+  } else if (!memory.is_short() || (!memory.exhausted() && bytes <= memory.Allowance())) {
+    return true;
+  }
   memory.CountPause();
   if (IsMain(s, u)) {
     u.paused = true;
@@ -78,7 +82,9 @@ bool WatchMux::HasMemory(Subscription& s, Upstream& u, std::size_t bytes) {
 }
 
 bool WatchMux::WaitsForMemory(Subscription& s, bool& paused) {
-  paused = paused ? options_.memory.is_short() : s.created() && options_.memory.exhausted();
+  const mvcc::EventMemory& memory = options_.memory;
+  paused = paused ? memory.is_short() || partial_bytes_ > memory.limits().revision / 4
+                  : s.created() && memory.exhausted();
   if (paused) RetryAt(s, now_ + kMemoryRetry);
   return paused;
 }

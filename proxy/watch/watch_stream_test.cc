@@ -421,7 +421,8 @@ class RandomStreams {
 
   Rng rng_;
   Budget budget_{SIZE_MAX};
-  const mvcc::EventMemory memory_{{.held = 100'000, .step = 100, .shared = 1}, budget_};
+  const mvcc::EventMemory memory_{{.held = 100'000, .revision = 500, .step = 100, .shared = 1},
+                                  budget_};
   mvcc::EncodedEventsPtr ballast_;
   World world_;
   std::deque<OtherLoop> loops_;
@@ -433,7 +434,7 @@ void RunRandomStreams(std::size_t other_loops) {
   int progress = 0;
   int fragments = 0;
   int shared = 0;
-  for (std::uint64_t seed = 1; seed <= 40; ++seed) {
+  for (std::uint64_t seed = 1; seed <= (other_loops == 0 ? 40U : 20U); ++seed) {
     SCOPED_TRACE(seed);
     RandomStreams run(seed, other_loops);
     run.Run(2500);

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Watches share one subscription per proxy, stay within the memory limit, and report progress that is current.
 
-  test/e2e/watch_scale.py [WORD...]     runs the cases whose names contain a word
+  test/e2e/watch_scale.py [WORD...]     runs the cases whose names contain a word; by default all but `stalled`
 """
 
 import concurrent.futures
@@ -166,7 +166,7 @@ def run(learners, proxies, case, *args):
 def main():
     results = harness.Results()
     for name, *case in CASES:
-        if any(word in name for word in sys.argv[1:] or [""]):
+        if any(word in name for word in sys.argv[1:]) if sys.argv[1:] else "stalled" not in name:
             results.case(name, run, *case)
     return results.close()
 

@@ -16,7 +16,7 @@ PARALLEL_MAX = 4
 HEAVY = [["chaos.py"], ["members.py"], ["new_cluster.py"], ["catch_up.py"], ["ctl.py"], ["ctl_auth.py"],
          ["peer_changes.py"], ["faults.py"], ["large.py"], ["nginx.py"], ["join.py"], ["bursts.py"],
          ["auth_jwt.py"], ["backup_safety.py"], ["read_leases_faults.py"], ["restarts.py"], ["lost_disks.py"],
-         ["huge_revision.py"], ["proxy_links.py", "long"]]
+         ["huge_revision.py"], ["proxy_links.py", "long"], ["watch_scale.py", "stalled"]]
 # CI leaves these to the step `consumers`: they need PostgreSQL, or download and compile client libraries.
 CONSUMERS = [["clients.py", "python", "etcdctl", "go", "java", "rust"], ["patroni.py"]]
 # CI leaves these to the step `deployment`: they are slow, or need packaging tools, Kubernetes, Prometheus or a browser.

@@ -118,7 +118,7 @@ std::size_t EventMemory::used() const {
 }
 
 void EventMemory::CountPause() const {
-  ++state_->pauses;
+  if (state_ != nullptr) ++state_->pauses;
 }
 
 void EventMemory::AddMetrics(metrics::Registry& registry) const {
