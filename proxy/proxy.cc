@@ -76,6 +76,7 @@ rpc::HttpHandler ProxyLoop::Http() {
     condition.has_leader = pool().HasLeader();
     condition.alarms = pool().alarms();
     condition.hang = settings_.host->hang();
+    if (pool().CommitStalled()) condition.no_quorum = api::kCommitStalled;
     if (draining_) {
       condition.not_serving = "stopping";
     } else if (!pool().router().AnySpokeLately()) {
@@ -138,6 +139,7 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host)
   settings.node.pool.connections = options_.connections;
   settings.node.pool.metrics = settings.node.metrics = &metrics_;
   settings.node.term_floor = &term_floor_;
+  settings.node.memory = &runtime_.memory();
   settings.node.auth = options_.flags.auth;
   settings.node.clock = &host.clock();
   settings.frontend = process::FrontendOptions(options_.flags, runtime_);

@@ -44,7 +44,7 @@ RaftLog::RaftLog(const Environment& environment, Options options, Rng rng,
     : options_(std::move(options)),
       env_(environment),
       cluster_(ClusterAsOf(environment.cluster, core->configuration())),
-      proposals_(options_.loops),
+      proposals_(options_.loops, options_.commands.space.memory.client_bytes),
       peers_(env_.turns, env_.transport, cluster_.Others(), env_.directories, Rng(rng.Next())),
       leader_link_(env_.turns, env_.transport, Rng(rng.Next())),
       driver_(env_.turns, env_.host, peers_, options_.driver, std::move(core), std::move(wal)),
@@ -456,7 +456,8 @@ node::Log::Standing RaftLog::standing() const {
           driver_.stalled(),
           commands_.space().state().low_on_disk,
           commands_.keeps_memory_limit(),
-          budget_.flush_through()};
+          budget_.flush_through(),
+          leads() ? driver_.commit_stalled() : leader_link_.commit_stalled()};
 }
 
 void RaftLog::Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& out) {

@@ -24,7 +24,7 @@ class Frontend {
   // The same for all loops of a process.
   struct Options {
     EdgeOptions edge;           // without `observer`
-    rpc::ServerOptions server;  // without `transcoder` and `auth_enabled`
+    rpc::ServerOptions server;  // without `transcoder`, `healthy` and `auth_enabled`
     load::Settings load;
   };
   // What the loop's tier provides.
@@ -51,8 +51,8 @@ class Frontend {
   io::Loop& loop_;
   rpc::ServerOptions server_options_;
   Throttle throttle_;
-  MeteredNode limited_;
-  MeteredNode unlimited_;
+  MeteredNode<Throttle> limited_;
+  MeteredNode<Node> unlimited_;
   LockService locks_;
   RangeStream range_stream_;
   SnapshotStream snapshot_stream_;

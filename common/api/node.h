@@ -6,9 +6,11 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "common/api/part_source.h"
 #include "common/base/consistency.h"
+#include "common/base/shared_bytes.h"
 #include "common/base/status.h"
 #include "common/base/time.h"
 #include "common/io/activity.h"
@@ -142,10 +144,15 @@ class Replier {
   // This replier is spent then, and the read is served anew once there is room.
   virtual bool Postpone(std::uint64_t /*bytes*/) { return false; }
   // The write has begun to wait for read lease holders, and must give up any capacity that it
-  // shares with other clients. May be called repeatedly. A replier that wraps another passes it on.
+  // shares with other clients. May be called repeatedly.
   virtual void OnHeld() {}
   // A rate limit delays the request by `wait`, or refuses it after that time.
   virtual void OnLimited(Micros /*wait*/) {}
+  // The read is queued behind responses that are making progress. Restarts its default timeout and
+  // returns the new deadline, or returns 0 if the deadline is fixed.
+  virtual Time ExtendDeadline() { return 0; }
+  // Ok follows at once with these bytes, which may be kept by reference.
+  virtual void OnShared(const SharedBytes& /*response*/) {}
   // The response message is the concatenation of `pieces`.
   virtual void Ok(std::span<const std::string_view> pieces, const Served& served) = 0;
   virtual void Fail(const Status& status) = 0;
@@ -153,6 +160,31 @@ class Replier {
   virtual void Parts(std::uint64_t total, std::unique_ptr<PartSource> source) = 0;
   // The mutation was certainly not proposed: it may be sent elsewhere. Otherwise as Fail.
   virtual void FailNotProposed(const Status& status) = 0;
+};
+
+// ForwardingReplier is the base of every replier that wraps another. It passes all calls on, so a
+// wrapper overrides only those that it observes.
+class ForwardingReplier : public Replier {
+ public:
+  bool IsAwaited() const override { return replier_->IsAwaited(); }
+  bool Postpone(std::uint64_t bytes) override { return replier_->Postpone(bytes); }
+  void OnHeld() override { replier_->OnHeld(); }
+  void OnLimited(Micros wait) override { replier_->OnLimited(wait); }
+  Time ExtendDeadline() override { return replier_->ExtendDeadline(); }
+  void OnShared(const SharedBytes& response) override { replier_->OnShared(response); }
+  void Ok(std::span<const std::string_view> pieces, const Served& served) override {
+    replier_->Ok(pieces, served);
+  }
+  void Fail(const Status& status) override { replier_->Fail(status); }
+  void Parts(std::uint64_t total, std::unique_ptr<PartSource> source) override {
+    replier_->Parts(total, std::move(source));
+  }
+  void FailNotProposed(const Status& status) override { replier_->FailNotProposed(status); }
+
+ protected:
+  explicit ForwardingReplier(std::unique_ptr<Replier> replier) : replier_(std::move(replier)) {}
+
+  std::unique_ptr<Replier> replier_;
 };
 
 // What a tier does with requests: voters and learners serve them from the store or forward them,

@@ -22,9 +22,9 @@ class SharedBytes {
     view_ = buffer->bytes;
     buffer_ = std::move(buffer);
   }
-  // A slice of an immutable object that carries its own charge.
-  SharedBytes(std::shared_ptr<const void> owner, std::string_view view)
-      : buffer_(std::move(owner)), view_(view) {}
+  // For bytes inside an object that charges itself to the budget.
+  SharedBytes(std::shared_ptr<const void> owner, std::string_view bytes)
+      : buffer_(std::move(owner)), view_(bytes) {}
 
   std::string_view view() const { return view_; }
   std::size_t size() const { return view_.size(); }

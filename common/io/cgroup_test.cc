@@ -36,8 +36,20 @@ TEST_F(Cgroups, TheLowestLimitOfAnyAncestorCounts) {
   Append("fs/slice/cpu.max", "125000 50000");
   Append("fs/slice/pod/memory.max", "1000");
   Append("fs/memory.max", "2000");
+  EXPECT_EQ(ReadCpuQuota(top), 2.5);
   EXPECT_EQ(ReadCgroupLimits(top).cpus, 3U);
   EXPECT_EQ(ReadCgroupLimits(top).memory_bytes, 1000U);
+}
+
+TEST_F(Cgroups, MemoryHighCountsIfItIsLower) {
+  Append("cgroup", "0::/slice/app");
+  Mount("/", "fs", "cgroup2 cgroup2 rw");
+  Append("fs/slice/app/memory.max", "2000");
+  Append("fs/slice/app/memory.high", "max");
+  Append("fs/memory.high", "3000");
+  EXPECT_EQ(ReadCgroupLimits(top).memory_bytes, 2000U);
+  Append("fs/slice/memory.high", "1500");
+  EXPECT_EQ(ReadCgroupLimits(top).memory_bytes, 1500U);
 }
 
 TEST_F(Cgroups, AVersion1ContainerSeesOnlyItsOwnSubtree) {

@@ -1,5 +1,6 @@
 #include "common/io/stream.h"
 
+#include <linux/sock_diag.h>
 #include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -308,12 +309,32 @@ std::size_t Stream::unacknowledged_bytes() const {
   return static_cast<std::size_t>(queued) + (filtered_ == nullptr ? 0 : filtered_->held.size());
 }
 
+std::size_t Stream::send_room() const {
+  std::array<std::uint32_t, SK_MEMINFO_VARS> info{};
+  socklen_t size = sizeof info;
+  if (::getsockopt(descriptor_, SOL_SOCKET, SO_MEMINFO, info.data(), &size) != 0) return SIZE_MAX;
+  // TCP counts the former, and unix sockets the latter.
+  const std::uint32_t used = std::max(info[SK_MEMINFO_WMEM_QUEUED], info[SK_MEMINFO_WMEM_ALLOC]);
+  return info[SK_MEMINFO_SNDBUF] - std::min(used, info[SK_MEMINFO_SNDBUF]);
+}
+
 tcp::endpoint Stream::local() const {
   return EndpointOf(descriptor_, ::getsockname);
 }
 
 tcp::endpoint Stream::remote() const {
   return EndpointOf(descriptor_, ::getpeername);
+}
+
+Origin Stream::origin() const {
+  const tcp::endpoint peer = remote();
+  if (peer.port() == 0) return {};
+  const auto from = [&peer](const auto& bytes) {
+    return Origin::FromBytes({reinterpret_cast<const char*>(bytes.data()), bytes.size()},
+                             peer.port());
+  };
+  const boost::asio::ip::address address = peer.address();
+  return address.is_v4() ? from(address.to_v4().to_bytes()) : from(address.to_v6().to_bytes());
 }
 
 }  // namespace coppice::io

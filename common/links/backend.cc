@@ -27,6 +27,7 @@ constexpr int kPartTimeoutRoundTrips = 4;
 // Windows grow until their client holds one in so many bytes of what it may. That leaves room for
 // its other calls, which wait beyond a half.
 constexpr std::size_t kWindowsShare = 3;
+constexpr std::size_t kBulkFrameBytes = 4U << 10;
 constexpr int kExpiredAtOnceMax = 1000;
 constexpr std::size_t kLookedAtOnceMax = 4096;
 
@@ -145,7 +146,8 @@ Backend::~Backend() {
   }
 }
 
-void Backend::Send(const api::Request& request, std::unique_ptr<api::Replier> replier, Keep keep) {
+void Backend::Send(const api::Request& request, std::unique_ptr<api::Replier> replier, Keep keep,
+                   bool costly) {
   std::uint32_t index = 0;
   if (free_.empty()) {
     index = static_cast<std::uint32_t>(slots_.size());
@@ -158,6 +160,8 @@ void Backend::Send(const api::Request& request, std::unique_ptr<api::Replier> re
   slot.used = true;
   slot.request = request;
   reads_ += request.counts_as_read ? 1 : 0;
+  slot.costly = costly;
+  costly_ += costly ? 1 : 0;
   if (keep == Keep::kYes) {
     slot.request.CopyTo(slot.kept);
   } else {
@@ -207,6 +211,7 @@ void Backend::OnFrame(Link& /*link*/, const io::Frame& frame) {
   // A loop that has slept reads its clock only after its first event. Latencies and windows need
   // the time of arrival, which is read once for each packet.
   if (!std::exchange(in_packet_, frame.followed)) received_at_ = loop_.Refresh();
+  if (frame.payload.size() > kBulkFrameBytes) bulk_at_ = received_at_;
   if (frame.type == io::FrameType::kReply) return OnReply(frame);
   if (frame.type == io::FrameType::kHeld) return OnHeld(frame.stream);
   observer_.OnFrame(*this, frame);
@@ -403,6 +408,11 @@ void Backend::ExpireSlot(std::uint32_t index, Time now) {
     SendCancel(index);
     return Lose(index, api::ToStatus(api::EtcdError::kTimeout));
   }
+  // A proxy extends the default timeout of such a read, and cancels the read when its clients
+  // leave.
+  if (slot.request.counts_as_read && bulk_at_ > slot.sent_at && now < bulk_at_ + PartTimeout()) {
+    return due_.Add(index, bulk_at_ + PartTimeout());
+  }
   const auto replier = std::move(slot.replier);
   SendCancel(index);
   Free(index);
@@ -456,6 +466,7 @@ void Backend::Free(std::uint32_t index) {
   Slot& slot = slots_[index];
   slot.used = false;
   reads_ -= slot.request.counts_as_read ? 1 : 0;
+  costly_ -= slot.costly ? 1 : 0;
   ++slot.generation;
   slot.replier.reset();
   slot.incoming.reset();

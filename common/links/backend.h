@@ -66,19 +66,22 @@ class Backend final : private Link::Observer {
   const std::string& host() const { return link_.options().host; }
   std::uint16_t port() const { return link_.options().port; }
   std::size_t outstanding() const { return slots_.size() - free_.size(); }
-  std::size_t reads_outstanding() const { return reads_; }  // Request::counts_as_read
+  std::size_t reads_outstanding() const { return reads_; }    // Request::counts_as_read
+  std::size_t costly_outstanding() const { return costly_; }  // as Send was told
   // The shortest time that an answer took on this connection; 0 before the first. Unlike the
   // kernel's figure, it includes the way beyond a TCP proxy.
   Micros round_trip() const { return round_trip_; }
   // When the Hello, a frame or a part of one last arrived; 0: never.
   Time received_at() const { return received_at_; }
+  // The same for large frames, behind which answers can queue for long.
+  Time bulk_at() const { return bulk_at_; }
 
   // Whether what the request's views point to is kept for Unanswered, or the caller has it.
   enum class Keep : bool { kNo, kYes };
   // Only while up(). The bytes are copied. The observer hears what comes of it unless it is
   // answered.
   void Send(const api::Request& request, std::unique_ptr<api::Replier> replier,
-            Keep keep = Keep::kYes);
+            Keep keep = Keep::kYes, bool costly = false);
   // Takes back what is outstanding, has no part of its answer yet, and `which` says true of (by its
   // replier); an answer that comes all the same is dropped.
   std::vector<Unanswered> Withdraw(const std::function<bool(const api::Replier&)>& which);
@@ -96,6 +99,7 @@ class Backend final : private Link::Observer {
   struct Slot {
     std::uint32_t generation = 1;
     bool used = false;
+    bool costly = false;
     api::Request request;
     std::string kept;  // what the request's views point to
     std::unique_ptr<api::Replier> replier;
@@ -108,7 +112,7 @@ class Backend final : private Link::Observer {
     observer_.OnUp(*this);
   }
   void OnFrame(Link& link, const io::Frame& frame) override;
-  void OnPartialFrame(Link& /*link*/) override { received_at_ = loop_.Refresh(); }
+  void OnPartialFrame(Link& /*link*/) override { bulk_at_ = received_at_ = loop_.Refresh(); }
   void OnDown(Link& /*link*/, const Status& reason) override { Down(reason); }
   void OnFailed(Link& /*link*/, const Status& reason) override { Down(reason); }
   void OnWritable(Link& /*link*/) override { observer_.OnWritable(*this); }
@@ -137,8 +141,10 @@ class Backend final : private Link::Observer {
   std::vector<Slot> slots_;
   std::vector<std::uint32_t> free_;
   std::size_t reads_ = 0;
+  std::size_t costly_ = 0;
   Micros round_trip_ = 0;
   Time received_at_ = 0;
+  Time bulk_at_ = 0;
   bool in_packet_ = false;  // the last frame had another behind it
   DueQueue due_;  // the used slots: a request's deadline, or when its answer may have stopped
   std::uint32_t looked_ = 0;  // CancelUnawaited goes on at this slot

@@ -93,7 +93,8 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
                  [this] { return facts_->ready && !facts_->draining && host_.hang().empty(); },
                  settings.host->MakeOffload(loop, "json")},
                 metrics),
-      grant_(settings.tuning.read_grant) {
+      grant_(settings.tuning.read_grant),
+      quota_time_(loop, *settings.host, settings.cpu_quota, index == 0) {
   node_.state().reads().SetMeter(meter_);
   requests_.SetRegistry(&registry_);
   requests_.SetRules(&rules_);
@@ -163,6 +164,7 @@ void IoServices::UpdateFigures() {
   figures_.fresh_as_of.store(view.fresh_as_of, std::memory_order_relaxed);
   figures_.received.store(requests_.received(), std::memory_order_relaxed);
   figures_.granted.store(ReadsMax(), std::memory_order_relaxed);
+  figures_.busy.store(grant_.busy(), std::memory_order_relaxed);
   figures_.watchers.store(watches_.hub().watchers(), std::memory_order_relaxed);
   figures_.slow_watchers.store(watches_.hub().behind(), std::memory_order_relaxed);
   if (facts_->ready) figures_.ready.store(true, std::memory_order_release);
@@ -214,10 +216,12 @@ void IoServices::UpdateGrant() {
   const Micros length = now - std::exchange(granted_at_, now);
   const std::uint64_t answered = requests_.answered();
   Reads& reads = node_.state().reads();
-  // Reads beside the loop neither keep it busy nor take the room of others.
+  // Reads on workers count as busy time, but not against the grant: small reads would queue
+  // behind them at the proxies.
   const std::size_t most = requests_.TakeMostOutstanding();
   grant_.Observe({length, TakeIdle(length), most - std::min(most, reads.beside()),
-                  answered - std::exchange(answered_before_, answered), reads.TakeShortestRound()},
+                  answered - std::exchange(answered_before_, answered), reads.TakeShortestRound(),
+                  std::max(reads.TakeWorkerTime(), quota_time_.Take())},
                  ReserveOf(*facts_));
   if (grant_.overloaded()) overloaded_until_ = now + kOverloadedFor;
 }
@@ -241,8 +245,10 @@ std::string IoServices::StateBytes() {
   state.revision = view.revision;
   state.staleness = view.fresh_as_of == 0 ? -1 : loop_.Refresh() - view.fresh_as_of;
   state.registry_version = registry_.version();
+  state.commit_stalled = facts_->commit_stalled;
   state.alarms = AlarmBitsOf(*facts_);
   state.reads_max = ReadsMax();
+  state.busy = grant_.busy();
   state.has_state = facts_->has_readable_state();
   state.overloaded = loop_.now() < overloaded_until_;
   return replica::EncodeNodeState(state);

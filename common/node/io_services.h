@@ -18,6 +18,7 @@
 #include "common/mvcc/store.h"
 #include "common/node/io_node.h"
 #include "common/node/ports.h"
+#include "common/node/quota_time.h"
 #include "common/node/requests/leader_forwarder.h"
 #include "common/node/requests/read_grant.h"
 #include "common/node/requests/tuning.h"
@@ -34,6 +35,7 @@ struct IoSettings {
   io::TransportOptions transport;
   api::Frontend::Options frontend;
   Tuning tuning;
+  std::shared_ptr<QuotaTime::Cores> cpu_quota = std::make_shared<QuotaTime::Cores>(0);
   Micros watch_progress_interval = 600 * kSecond;
   auth::Settings auth;
   bool authenticates_peers = false;  // process::AuthenticatesPeers
@@ -51,6 +53,7 @@ struct ViewFigures {
   std::atomic<Time> fresh_as_of{0};  // 0: no read round was completed yet
   std::atomic<std::uint64_t> received{0};
   std::atomic<std::uint32_t> granted{0};  // reads in flight, to each proxy
+  std::atomic<std::uint32_t> busy{0};     // ReadGrant::busy
   std::atomic<std::uint64_t> watchers{0};
   std::atomic<std::uint64_t> slow_watchers{0};
 };
@@ -130,6 +133,7 @@ class IoServices final : public IoPort {
   WatchService watches_;
   api::Frontend frontend_;
   ReadGrant grant_;
+  QuotaTime quota_time_;
   Time granted_at_ = 0;
   Micros idle_before_ = 0;                    // the loop's idle time as of then
   std::optional<io::RunnableTime> runnable_;  // of the loop's thread; a driven loop has none

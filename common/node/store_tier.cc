@@ -20,7 +20,7 @@ constexpr Micros kReadLeasesCheck = 10 * kMillisecond;
 
 ReplicaCore::Options CoreOptions(const process::Runtime& runtime, const StoreTier::Options& options,
                                  std::shared_ptr<io::PeerGate> gate, NodeTracing* tracing,
-                                 std::function<void()> reopen) {
+                                 std::function<void(const char*)> reopen) {
   const Tuning& tuning = options.tuning;
   ReplicaCore::Options core = options.core;
   core.cluster_id = options.hello.cluster_id;
@@ -72,7 +72,8 @@ StoreTier::StoreTier(process::Runtime& runtime, std::unique_ptr<mvcc::Store> sto
       peer_gate_(std::make_shared<io::PeerGate>(options_.flags.allow_unverified_peers ||
                                                 process::AuthenticatesPeers(options_.flags))),
       core_(runtime, *store_,
-            CoreOptions(runtime, options_, peer_gate_, tracing(), [this] { Reopen(); })),
+            CoreOptions(runtime, options_, peer_gate_, tracing(),
+                        [this](const char* why) { Reopen(why); })),
       core_transport_(
           runtime.host().MakeTransport(runtime.core(), PeerTransport(),
                                        [this](const io::Hello& hello) -> io::ConnectionHandler* {
@@ -202,6 +203,14 @@ void StoreTier::AddGauges() {
 }
 
 void StoreTier::AddIoGauges() {
+  metrics_.AddGauge("coppice_busy_ratio",
+                    "Recent utilization of the busiest I/O loop, read worker or the CPU quota", {},
+                    [this] {
+                      std::uint32_t percent = 0;
+                      for (const auto& io : ios_)
+                        percent = std::max(percent, io->figures().busy.load());
+                      return percent / 100.0;
+                    });
   for (const auto& io : ios_) {
     const ViewFigures& figures = io->figures();
     metrics_.AddGauge("etcd_debugging_mvcc_watcher_total",
@@ -260,12 +269,10 @@ void StoreTier::Shutdown() {
   if (!std::exchange(stopping_, true)) EndClientsAfterDelay();
 }
 
-void StoreTier::Reopen() {
+void StoreTier::Reopen(const char* why) {
   if (std::exchange(stopping_, true)) return;
   reopens_ = true;
-  COPPICE_LOG(kInfo,
-              "the snapshot's index does not fit in memory beside the current one: this node "
-              "closes its connections, frees the old index and loads the snapshot");
+  COPPICE_LOG(kInfo, "{}", why);
   runtime_.core().Post([this] { EndClientsAfterDelay(); });
 }
 

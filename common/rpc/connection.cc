@@ -1,7 +1,11 @@
 #include "common/rpc/connection.h"
 
+#include <algorithm>
+
 #include "common/base/free_memory.h"
 #include "common/base/log.h"
+#include "common/base/rng.h"
+#include "common/rpc/connection_census.h"
 
 namespace coppice::rpc {
 namespace {
@@ -14,50 +18,43 @@ constexpr Micros kEndWithin = 2 * kSecond;
 constexpr Micros kSayRefusedEvery = 10 * kSecond;
 // Of an idle connection: nghttp2's session and ours, the socket.
 constexpr std::size_t kConnectionBytes = 28U << 10;
-
-io::Origin OriginOf(const io::Stream& stream) {
-  using boost::asio::ip::address_v6;
-  const auto endpoint = stream.remote();
-  if (endpoint.port() == 0) return {};
-  const boost::asio::ip::address address = endpoint.address();
-  const address_v6 wide = address.is_v4()
-                              ? make_address_v6(boost::asio::ip::v4_mapped, address.to_v4())
-                              : address.to_v6();
-  io::Origin origin;
-  const auto bytes = wide.to_bytes();
-  for (std::size_t i = 0; i < 8; ++i) {
-    origin.high = origin.high << 8 | bytes[i];
-    origin.low = origin.low << 8 | bytes[i + 8];
-  }
-  origin.port = endpoint.port();
-  return origin;
-}
+constexpr std::size_t kOutputMin = 16U << 10;  // produced even if the kernel has no room
 
 }  // namespace
 
-ServerConnection::ServerConnection(ServerCore& core, Owner& owner, io::Stream stream, int listener)
+ServerConnection::ServerConnection(ServerCore& core, Owner& owner, io::Stream stream, int listener,
+                                   const io::Origin& origin)
     : core_(core),
       owner_(owner),
       listener_(listener),
-      origin_(OriginOf(stream)),
+      origin_(origin),
       socket_(std::make_shared<Socket>(core.loop, std::move(stream), *this, Socket::Side::kServer)),
       account_(std::make_shared<Account>(core.share)),
       last_received_(core.loop.now()) {
   Count();
+  const Micros age = core_.options.connection.age_max;
+  if (age == 0) return;
+  core_.options.census->Add(origin_);
+  Rng jitter(static_cast<std::uint64_t>(core_.loop.now()), Mix64(origin_.low) + origin_.port);
+  age_timer_ = core_.loop.RunAt(core_.loop.now() + age + jitter.Between(-age / 10, age / 10),
+                                [this] { OnAged(); });
 }
 
 ServerConnection::~ServerConnection() {
+  if (age_timer_ != 0) core_.loop.Cancel(age_timer_);
+  if (core_.options.connection.age_max != 0) core_.options.census->Remove(origin_, retired_);
   session_.reset();
   socket_->Leave();
-  account_->Change(counted_, 0);
+  core_.share->Change(counted_, 0);
 }
 
-// What the session's calls hold they count themselves.
+// The session's calls count themselves, in the account. This stays out of it: with TLS it can
+// exceed what a connection may hold under a full budget, and no call would ever start.
 void ServerConnection::Count() {
   const std::size_t page = http1_ == nullptr ? 0 : http1_->held_bytes();
   const std::size_t now =
       kConnectionBytes + socket_->held_bytes() + first_bytes_.size() + http1_out_.size() + page;
-  if (now != counted_) account_->Change(std::exchange(counted_, now), now);
+  if (now != counted_) core_.share->Change(std::exchange(counted_, now), now);
 }
 
 bool ServerConnection::OnBytes(std::string_view bytes) {
@@ -98,6 +95,10 @@ bool ServerConnection::ChooseProtocol() {
 
 void ServerConnection::Produce(std::string& out, std::size_t size_max, Insertions* insertions) {
   if (session_ != nullptr) {
+    // What the kernel refuses is copied, even if thousands of connections share it.
+    if (session_->queued_bytes() > kOutputMin && size_max > kOutputMin) {
+      size_max = std::clamp(socket_->stream().send_room(), kOutputMin, size_max);
+    }
     const std::uint64_t before = session_->bytes_moved();
     session_->Produce(out, size_max, insertions);
     delivery_.Produced(core_.loop.now(), session_->bytes_moved() - before);
@@ -105,7 +106,7 @@ void ServerConnection::Produce(std::string& out, std::size_t size_max, Insertion
     out.append(http1_out_);
     FreeMemory(http1_out_);
     const bool busy = http1_->busy();
-    http1_->Produce(out);
+    http1_->Produce(out, size_max);
     // What the client sent meanwhile.
     if (busy && !http1_->busy() && http1_->unread_bytes() > 0) OnBytes({});
     if (http1_->upgraded()) socket_->ReadOn();
@@ -142,6 +143,37 @@ void ServerConnection::Drain() {
   if (session_ != nullptr) session_->Drain();
   if (http1_ != nullptr) http1_->Drain();
   socket_->WakeFlush();
+}
+
+void ServerConnection::OnAged() {
+  age_timer_ = 0;
+  const ConnectionOptions& options = core_.options.connection;
+  Micros next = options.age_max / 10;
+  if (core_.options.healthy()) {
+    if (!retired_) {
+      if (Retire()) next = options.age_grace;
+    } else if (session_ != nullptr) {
+      return session_->ShutDownCalls();
+    } else {
+      http1_->Drain();  // repeatedly, as an idle connection may still begin one stream
+    }
+  }
+  if (next != 0) age_timer_ = core_.loop.RunAt(core_.loop.now() + next, [this] { OnAged(); });
+}
+
+bool ServerConnection::Retire() {
+  if (session_ == nullptr && http1_ == nullptr) return false;
+  const bool lingers = session_ != nullptr && !session_->announced_goaway() &&
+                       core_.options.connection.age_grace == 0 && session_->HasLongCall();
+  // A client that begins no calls has no load to move, and would only gain a connection.
+  if (lingers && std::exchange(stream_seen_, session_->last_stream()) >= session_->last_stream()) {
+    return false;
+  }
+  if (!core_.options.census->Retire(origin_, lingers)) return false;
+  retired_ = true;
+  if (http1_ != nullptr) http1_->CloseAfterNextResponse();
+  if (session_ != nullptr && !session_->announced_goaway()) session_->AskToReconnect();
+  return true;
 }
 
 void ServerConnection::End() {

@@ -25,6 +25,7 @@
 namespace coppice::rpc {
 
 class CallObserver;
+class ConnectionCensus;
 class Transcoder;
 
 // The headers of a call that Coppice looks at; others are accepted and dropped.
@@ -118,10 +119,13 @@ class Call {
 
   // Counts `bytes` that the handler keeps for the client against what the client may hold.
   virtual Charge Hold(std::size_t /*bytes*/) { return {}; }
-  // Asked by a unary method that has its answer and could make it again. True: the client holds too
-  // much already, mostly answers that it does not take, for `bytes` more. The answer is to be
-  // dropped, and OnMessage comes again once there is room. False: the room is kept for it.
-  virtual bool Postpone(std::size_t /*bytes*/) { return false; }
+  // Asked by a unary method that has its answer and could make it again. True: the connection or
+  // the process has no room for `bytes` more. The answer is to be dropped, and OnMessage comes
+  // again once there is room. False: the room is kept for it. A `shared` answer is in memory
+  // anyway.
+  virtual bool Postpone(std::size_t /*bytes*/, bool /*shared*/ = false) { return false; }
+  // Ends the call and frees its unsent bytes, even after Finish. OnDone may come from within.
+  virtual void Evict(const Status& status) { Finish(status); }
 
   void* context = nullptr;  // the handler's own; freed by it in OnDone
 };
@@ -172,6 +176,10 @@ struct ServerOptions {
   std::uint64_t reset_burst = 20'000;
   std::uint64_t reset_per_second = 2'000;
   ConnectionOptions connection = {};
+  // Both are required if `connection.age_max` is set. A node that is not healthy retires nothing:
+  // if the whole cluster is in trouble, a load balancer would refuse the new connections.
+  std::shared_ptr<ConnectionCensus> census = nullptr;
+  std::function<bool()> healthy = nullptr;
 };
 
 // gRPC over HTTP/2 (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md) on one loop:
@@ -202,7 +210,7 @@ class Server {
   friend class Acceptor;
   // Counts a connection that is on its way here, so that the next one goes elsewhere. Any thread.
   void Expect();
-  void AdoptExpected(io::Stream stream, int listener);
+  void AdoptExpected(io::Stream stream, int listener, const io::Origin& origin);
   // From now on, measures once a second how busy the loop is. Any thread.
   void MeasureLoad();
   LoopLoad load() const;  // any thread
@@ -226,6 +234,8 @@ class Acceptor {
     // If set, a connection that begins with a TLS handshake gets this filter instead.
     io::MakeStreamFilter filter_if_tls = nullptr;
     io::ListenOptions sockets = {};
+    // If set, each connection must come from a trusted peer and begin with a PROXY protocol header.
+    std::function<bool(const io::Origin& peer)> trusts_balancer = nullptr;
   };
 
   // `loop` is where accepting happens; `servers[i]` runs on `loops[i]`.

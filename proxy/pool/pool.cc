@@ -52,24 +52,25 @@ std::size_t Pool::BeginTurn(Time now) {
   std::size_t total = 0;
   for (const auto& [address, entry] : dialer_.entries()) {
     router_.SetOutstanding(entry.id, entry.backend->outstanding(),
-                           entry.backend->reads_outstanding());
+                           entry.backend->reads_outstanding(), entry.backend->costly_outstanding());
     total += entry.backend->outstanding();
   }
   return total;
 }
 
-void Pool::Send(BackendId id, const api::Request& request, std::unique_ptr<api::Replier> replier) {
+void Pool::Send(BackendId id, const api::Request& request, std::unique_ptr<api::Replier> replier,
+                bool costly) {
   if (COPPICE_MUTANT(kSpillWithoutRound) && request.counts_as_read &&
       request.consistency.mode == ReadMode::kLinearizable &&
       router_.StateOf(id)->role == NodeRole::kVoter) {
     api::Request unconfirmed = request;
     unconfirmed.consistency.mode = ReadMode::kSerializable;
-    return Send(id, unconfirmed, std::move(replier));
+    return Send(id, unconfirmed, std::move(replier), costly);
   }
   Entry& entry = dialer_.At(id);
   entry.read = entry.read || request.counts_as_read;
-  entry.backend->Send(request, std::move(replier), links::Backend::Keep::kNo);
-  router_.Sent(id, request.counts_as_read);
+  entry.backend->Send(request, std::move(replier), links::Backend::Keep::kNo, costly);
+  router_.Sent(id, request.counts_as_read, costly);
 }
 
 void Pool::Withdraw(BackendId id, const std::function<bool(const api::Replier&)>& which) {
@@ -81,6 +82,14 @@ bool Pool::Expire(Time now) {
   bool more = false;
   for (auto& [address, entry] : dialer_.entries()) more = entry.backend->Expire(now) || more;
   return more;
+}
+
+std::vector<BackendId> Pool::SendingBulk(Time since) const {
+  std::vector<BackendId> ids;
+  for (const auto& [address, entry] : dialer_.entries()) {
+    if (entry.backend->bulk_at() > since) ids.push_back(entry.id);
+  }
+  return ids;
 }
 
 std::optional<BackendId> Pool::FindBackend(std::uint64_t connection) const {
@@ -107,6 +116,17 @@ std::uint32_t Pool::alarms() const {
     if (newest == nullptr || state->applied > newest->applied) newest = state;
   }
   return newest == nullptr ? 0 : newest->alarms;
+}
+
+bool Pool::CommitStalled() const {
+  bool stalled = false;
+  for (const auto& [address, entry] : dialer_.entries()) {
+    const replica::NodeState* state = router_.StateOf(entry.id);
+    if (state == nullptr || !state->ready) continue;
+    if (!state->commit_stalled) return false;
+    stalled = true;
+  }
+  return stalled;
 }
 
 std::size_t Pool::up() const {

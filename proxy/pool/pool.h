@@ -87,11 +87,14 @@ class Pool final : public links::Backend::Observer {
   const Router& router() const { return router_; }
   // Before a turn's choices; returns the number of requests outstanding.
   std::size_t BeginTurn(Time now);
-  void Send(BackendId id, const api::Request& request, std::unique_ptr<api::Replier> replier);
+  void Send(BackendId id, const api::Request& request, std::unique_ptr<api::Replier> replier,
+            bool costly = false);
   // Cancels the backend's unanswered requests that `which` selects, and gives them to OnLost.
   void Withdraw(BackendId id, const std::function<bool(const api::Replier&)>& which);
   // Ends what is past its deadline; true if there is more than was ended at once.
   bool Expire(Time now);
+  // The backends from which large frames have arrived after `since`.
+  std::vector<BackendId> SendingBulk(Time since) const;
 
   // WatchPlacement::Find; the learner is dialed if need be.
   WatchHome FindWatchHome(std::uint64_t range, std::optional<BackendId> avoid, bool served);
@@ -110,6 +113,7 @@ class Pool final : public links::Backend::Observer {
   // Those raised by any member, a bit for each mvcc::AlarmType, as the node that has applied most
   // reports.
   std::uint32_t alarms() const;
+  bool CommitStalled() const;                  // every ready backend says so
   bool diverged() const { return diverged_; }  // from the attached etcd, which is final
   std::uint64_t cluster_id() const { return guard_.cluster_id(); }  // 0 before the first connection
   Term term() const { return term_; }                               // the highest reported

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "common/api/authenticator.h"
-#include "common/api/errors.h"
 #include "common/api/load/subject.h"
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
@@ -49,22 +48,18 @@ bool IsSubjectToLimits(const Request& request) {
 }  // namespace
 
 // Settling corrects the byte limits once the size of the response is known.
-class Throttle::Settling final : public Replier {
+class Throttle::Settling final : public ForwardingReplier {
  public:
   Settling(Throttle& throttle, load::Buckets buckets, double estimate,
            std::unique_ptr<Replier> replier)
-      : throttle_(throttle.self_),
+      : ForwardingReplier(std::move(replier)),
+        throttle_(throttle.self_),
         buckets_(std::move(buckets)),
-        estimate_(estimate),
-        replier_(std::move(replier)) {}
+        estimate_(estimate) {}
   ~Settling() override { Settle(std::nullopt); }
   Settling(const Settling&) = delete;
   Settling& operator=(const Settling&) = delete;
 
-  bool IsAwaited() const override { return replier_->IsAwaited(); }
-  bool Postpone(std::uint64_t bytes) override { return replier_->Postpone(bytes); }
-  void OnHeld() override { replier_->OnHeld(); }
-  void OnLimited(Micros wait) override { replier_->OnLimited(wait); }
   void Ok(std::span<const std::string_view> pieces, const Served& served) override {
     std::uint64_t bytes = 0;
     for (const std::string_view piece : pieces) bytes += piece.size();
@@ -77,8 +72,6 @@ class Throttle::Settling final : public Replier {
     Settle(total);
     replier_->Parts(total, std::move(source));
   }
-  void Fail(const Status& status) override { replier_->Fail(status); }
-  void FailNotProposed(const Status& status) override { replier_->FailNotProposed(status); }
 
  private:
   void Settle(std::optional<std::uint64_t> bytes) {
@@ -91,24 +84,21 @@ class Throttle::Settling final : public Replier {
   std::weak_ptr<Throttle*> throttle_;  // empty once settled
   const load::Buckets buckets_;
   const double estimate_;
-  const std::unique_ptr<Replier> replier_;
 };
 
 // A JWT names its user only once its signature has been checked.
 void Throttle::Identify(Request request, std::unique_ptr<Replier> replier) {
-  if (!IsSubjectToLimits(request)) return node_.Serve(request, std::move(replier));
+  if (!IsSubjectToLimits(request)) return window_.Serve(request, std::move(replier));
   Authenticator* const users = authenticator();
   if (users == nullptr || users->Screen(request.principal)) {
     return Admit(request, std::move(replier));
   }
-  if (!users->CanScreenLater(request.origin)) {
-    return replier->FailNotProposed(ToStatus(EtcdError::kRequestTooManyRequests));
-  }
   const auto awaited = [waiting = replier.get()] { return waiting->IsAwaited(); };
   users->ScreenLater(request.principal.token, request.origin, awaited,
                      [weak = std::weak_ptr(self_), request,
-                      to = std::move(replier)](const Principal& screened) mutable {
-                       request.principal = screened;
+                      to = std::move(replier)](const StatusOr<Principal>& screened) mutable {
+                       if (!screened.ok()) return to->FailNotProposed(screened.status());
+                       request.principal = *screened;
                        if (const auto self = weak.lock()) (*self)->Admit(request, std::move(to));
                      });
 }
@@ -118,7 +108,7 @@ void Throttle::Admit(const Request& request, std::unique_ptr<Replier> replier) {
   const load::Buckets buckets = limits_.Match(
       users == nullptr ? auth::Access() : users->AccessOf(users->rules(), request.principal),
       {request.origin.high, request.origin.low});
-  if (buckets.empty()) return node_.Serve(request, std::move(replier));
+  if (buckets.empty()) return window_.Serve(request, std::move(replier));
 
   const Time now = turns_.loop().now();
   // The other half of the client's time is left for the work and the answer.
@@ -140,24 +130,15 @@ void Throttle::Admit(const Request& request, std::unique_ptr<Replier> replier) {
                   [](const auto& bucket) { return bucket->limit.bytes != 0; })) {
     replier = std::make_unique<Settling>(*this, buckets, verdict.estimate, std::move(replier));
   }
-  if (verdict.wait == 0) return node_.Serve(request, std::move(replier));
+  if (verdict.wait == 0) return window_.Serve(request, std::move(replier));
   Enqueue(delayed_, verdict.wait, {request, std::move(replier), OkStatus()});
 }
 
 void Throttle::Enqueue(Queue& queue, Micros wait, Waiting waiting) {
   waiting.replier->OnLimited(wait);
-  if (waiting.request.method != Method::kRange) waiting.replier->OnHeld();
   const Time due = turns_.loop().now() + wait;
   queue.emplace_hint(queue.end(), due, std::move(waiting));
   turns_.At(due);
-}
-
-void Throttle::Release(const Request& request, std::unique_ptr<Replier> replier) {
-  if (request.bytes.size() > WriteWindow::kSmallBytes &&
-      !OnlyReads(request.method, request.bytes)) {
-    return large_writes_.Serve(request, std::move(replier));
-  }
-  node_.Serve(request, std::move(replier));
 }
 
 void Throttle::OnTurn(Time now) {
@@ -167,7 +148,7 @@ void Throttle::OnTurn(Time now) {
       if (!next.refusal.ok()) {
         next.replier->FailNotProposed(next.refusal);
       } else if (next.replier->IsAwaited()) {
-        Release(next.request, std::move(next.replier));
+        window_.Serve(next.request, std::move(next.replier));
       }
     }
     if (!queue->empty()) turns_.At(queue->begin()->first);

@@ -226,7 +226,7 @@ void Http1Session::Begin(int status, std::string_view content_type, const PlainC
                          std::optional<std::size_t> size) {
   // HTTP/1.0 has no chunks: a body of unknown length ends with the connection.
   chunked_ = !size && !http10_;
-  if (!size && http10_) closing_ = true;
+  if (last_response_ || (!size && http10_)) closing_ = true;
   answer_ += fmt::format("HTTP/1.{} {} {}\r\nContent-Type: {}\r\n", http10_ ? 0 : 1, status,
                          ReasonPhrase(status), content_type);
   if (route_) AppendHeaderLines(route_->headers, answer_);
@@ -256,16 +256,30 @@ void Http1Session::End() {
   host_->WakeFlush();
 }
 
-void Http1Session::Produce(std::string& out) {
+void Http1Session::Evict(const Status& /*status*/) {
+  FreeMemory(answer_);
+  produced_ = 0;
+  closing_ = true;
+  host_->WakeFlush();
+  std::exchange(call_, nullptr)->Leave();
+}
+
+void Http1Session::Produce(std::string& out, std::size_t size_max) {
   if (upgraded()) {
     websocket_->Produce(out);
     if (websocket_->closed()) websocket_.reset();
   }
   if (call_ == nullptr) return;
   if (call_->unsent_bytes() >= Call::kLowWater) above_low_ = true;
-  out += answer_;
-  FreeMemory(answer_);
-  if (answered_) {
+  const std::string_view piece =
+      std::string_view(answer_).substr(produced_, size_max - std::min(size_max, out.size()));
+  out += piece;
+  produced_ += piece.size();
+  if (2 * produced_ >= answer_.size()) {
+    answer_.erase(0, std::exchange(produced_, 0));
+    answer_.shrink_to_fit();
+  }
+  if (answered_ && answer_.empty()) {
     route_.reset();
     return std::exchange(call_, nullptr)->Leave();
   }
