@@ -10,8 +10,8 @@
 namespace coppice::mvcc {
 namespace {
 
-bool Exceeds(const EventBatch& batch, const HistoryLimit& limit) {
-  if (batch.bytes <= limit.revision) return false;
+bool Exceeds(std::size_t bytes, const HistoryLimit& limit) {
+  if (bytes <= limit.revision) return false;
   if (limit.exceeded != nullptr) *limit.exceeded = true;
   return true;
 }
@@ -27,7 +27,8 @@ class Gatherer {
   bool StopsBefore(Revision revision) {
     const bool full = rows_ >= rows_max_ || bytes_ >= limit_.step;
     if (full && out_.back()->revision != revision) stopped_at_ = revision;
-    if (full && stopped_at_ == 0 && limit_.exceeded != nullptr && Exceeds(*out_.back(), limit_)) {
+    if (full && stopped_at_ == 0 && limit_.exceeded != nullptr &&
+        Exceeds(out_.back()->bytes, limit_)) {
       stopped_at_ = revision;
     }
     return stopped_at_ != 0;
@@ -72,6 +73,7 @@ void SetPrev(EventBatch& batch, Event& event, RecordPtr prev) {
 // delete, the last ones come without their values.
 void AddPredecessors(const ReadState& state, EventBatch& batch, const HistoryLimit& limit) {
   if (MayBeErased(state, batch)) return;
+  const std::size_t rows_bytes = batch.bytes;
   for (Event& event : batch.events) {
     if (Creates(*event.record)) continue;
     const Slot* slot = Find(*state.root, event.record->key());
@@ -79,7 +81,7 @@ void AddPredecessors(const ReadState& state, EventBatch& batch, const HistoryLim
     // Before the transaction, whatever else it did with the key.
     const Version before = VersionBefore(*slot, {batch.revision, 0});
     if (!before.exists) continue;
-    const bool full = Exceeds(batch, limit);
+    const bool full = Exceeds(batch.bytes - rows_bytes, limit);
     if (full && limit.exceeded != nullptr) return;
     RecordPtr loaded;
     const Record* const prev = Fetch(state, before, loaded);
@@ -117,7 +119,7 @@ std::shared_ptr<EventBatch> WithPredecessors(const ReadState& state, const Event
     if (event.prev == nullptr || event.prev->has_value()) continue;
     if (erased) {
       event.prev = nullptr;
-    } else if (Exceeds(*whole, limit)) {
+    } else if (Exceeds(whole->bytes - batch.bytes, limit)) {
       whole->lacks_values = true;
     } else {
       SetPrev(*whole, event, state.rows.Get(event.prev->id()));
@@ -281,7 +283,7 @@ Error StoreImpl::LoadPredecessors(std::vector<EventBatchPtr>& batches,
       batches.resize(i);
       break;
     }
-    if (Exceeds(*batches[i], limit) && limit.exceeded != nullptr) break;
+    if (Exceeds(batches[i]->bytes, limit) && limit.exceeded != nullptr) break;
     batches[i] = discarded_.Share(WithPredecessors(state, *batches[i], limit));
     bytes += batches[i]->bytes;
   }

@@ -20,6 +20,7 @@ constexpr std::size_t kAdmittedAtOnce = 1000;   // of one stream; the rest wait 
 constexpr std::size_t kRecheckedAtOnce = 4000;  // streams and watchers, in one tick
 // What a stream's watches hold is counted in steps, and so much is always let in.
 constexpr std::size_t kHeldStep = 64U << 10;
+constexpr Micros kMotionlessMax = 30 * kSecond;  // then its age protects no stalled stream
 constexpr Micros kRulesAgeMax = kSecond;
 // Admissions share a read only if their bounds are equal.
 constexpr Micros kRulesAgeStep = 100 * kMillisecond;
@@ -76,15 +77,18 @@ class WatchEdge::Stream final : public WatchOut,
     wants_probe = true;
     return true;
   }
-  // Whether the client has taken less than a send buffer of what was unsent kEventHoldMax ago.
-  bool Stalled(Time now) {
+  // Returns for how long the client has been taking one send buffer's worth of its backlog.
+  Micros MeasureStall(Time now) {
     const std::uint64_t unsent = std::min<std::uint64_t>(unsent_bytes(), written_);
     const std::uint64_t sent = written_ - unsent;
-    if (sent < due_) return now >= due_at_;
-    due_ = unsent == 0 ? 0 : sent + std::min<std::uint64_t>(unsent, rpc::Call::kHighWater);
-    due_at_ = now + mvcc::kEventHoldMax;
-    return false;
+    if (std::exchange(sent_, sent) != sent) moved_at_ = now;
+    if (sent >= due_) {
+      due_ = unsent == 0 ? 0 : sent + std::min<std::uint64_t>(unsent, rpc::Call::kHighWater);
+      due_since_ = now;
+    }
+    return now - due_since_;
   }
+  Time moved_at() const { return moved_at_; }
   rpc::Call& call() { return call_; }
   std::size_t unsent_bytes() const override { return finished_ ? 0 : call_.unsent_bytes(); }
   void WantPoll() override {
@@ -156,8 +160,10 @@ class WatchEdge::Stream final : public WatchOut,
   Identity identity_;
   bool finished_ = false;
   std::uint64_t written_ = 0;  // bytes
-  std::uint64_t due_ = 0;      // of those, to be sent by due_at_
-  Time due_at_ = 0;
+  std::uint64_t sent_ = 0;     // of those, at the last MeasureStall
+  std::uint64_t due_ = 0;      // what sent_ has to reach
+  Time due_since_ = 0;
+  Time moved_at_ = 0;
   WatchSession session_;
   Held held_;
 };
@@ -235,23 +241,28 @@ void WatchEdge::Probe(Stream& stream) {
 }
 
 // Producers wait for the memory that these streams hold. Their clients resume after Unavailable.
+// Only the newer half is ended at a time, so that the oldest finishes even on a narrow link.
 void WatchEdge::EndStalled(Time now) {
   if (now < stalls_at_ || !options_.events.is_short()) return;
   stalls_at_ = now + kSecond;
-  std::size_t ended = 0;
-  for (auto it = streams_.begin(); it != streams_.end() && options_.events.is_short();) {
-    Stream& stream = **it++;
-    if (!stream.finished()) {
-      if (!stream.Stalled(now)) continue;
-      stream.Finish(
-          MakeStatus(StatusCode::kUnavailable,
-                     "the watch stream is read too slowly while memory is short: resume it"));
-      ++ended;
-    }
-    OnDone(stream.call());  // the call itself lasts until the client reads its status
+  std::vector<Stream*> slow;
+  std::vector<Stream*> ending;
+  for (const std::shared_ptr<Stream>& stream : streams_) {
+    if (!stream->finished() && stream->MeasureStall(now) < mvcc::kEventHoldMax) continue;
+    const bool dead = stream->finished() || now - stream->moved_at() >= kMotionlessMax;
+    (dead ? ending : slow).push_back(stream.get());
   }
-  if (ended != 0)
-    COPPICE_LOG(kWarn, "memory for events is short: ended {} stalled watch streams", ended);
+  const bool last_moves = slow.size() == 1 && now - slow[0]->moved_at() < mvcc::kEventHoldMax;
+  for (std::size_t i = slow.size() / 2; i < slow.size() && !last_moves; ++i)
+    ending.push_back(slow[i]);
+  if (ending.empty()) return;
+  COPPICE_LOG(kWarn, "memory for events is short: ending {} stalled watch streams", ending.size());
+  for (Stream* stream : ending) {
+    stream->Finish(
+        MakeStatus(StatusCode::kUnavailable,
+                   "the watch stream is read too slowly while memory is short: resume it"));
+    OnDone(stream->call());  // the call itself lasts until the client reads its status
+  }
 }
 
 void WatchEdge::OnDrained(rpc::Call& call) {

@@ -20,12 +20,12 @@ std::size_t CostOf(const EncodedEvents& events) {
          events.ends.size() * sizeof(events.ends.front());
 }
 
-// A revision's rows and their growing encoding take up to three times `revision`, and a read of
+// A revision's rows and their encoding take up to twice `revision`, and a read of
 // history up to four times `step`.
 EventLimits EventLimits::For(std::size_t budget, int loops, std::size_t reserved) {
   EventLimits out{.reserved = reserved, .held = budget / 2};
   const std::size_t per_loop = budget / static_cast<std::size_t>(loops);
-  out.revision = std::clamp<std::size_t>(budget / 4 + reserved / 4, 8U << 20, out.revision);
+  out.revision = std::clamp<std::size_t>(budget / 2 + reserved / 8, 8U << 20, out.revision);
   out.step = std::clamp<std::size_t>(per_loop / 16, 256U << 10, out.step);
   out.link = std::clamp<std::size_t>(budget / 128, 512U << 10, out.link);
   return out;

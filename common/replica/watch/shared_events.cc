@@ -59,6 +59,8 @@ std::size_t SharedEvents::Extend(const Ptr& from, bool prev, const mvcc::Event& 
     next->bytes = from->bytes;
     next->ends = from->ends;
   }
+  // Doubling would hold a large encoding twice. Pages that stay untouched take no memory.
+  if (before > bytes_max_ / 4) next->bytes.reserve(bytes_max_ + bytes_max_ / 4);
   ++encoded_;
   AppendEvent(*next, event.record->tombstone(), event.record->encoded(),
               prev ? event.prev->encoded() : std::string_view());
