@@ -127,6 +127,7 @@ def large_delete(tier):
     assert all(len(next(call).events[0].prev_kv.value) == 1 << 20 for call in narrow)
     tier.check_peaks()
     assert all("exceed the memory limit" in reason for reason in reasons), reasons
+    harness.eventually(lambda: "canceled watches" in tier.cluster.log_text("v1"))
 
 
 def progress(tier):

@@ -5,6 +5,7 @@
 
 #include "common/base/check.h"
 #include "common/base/coding.h"
+#include "common/mvcc/types/event_memory.h"
 #include "test/sim/streams.h"
 
 namespace coppice::sim {
@@ -85,6 +86,7 @@ class GrpcPort::ServerCall final : public rpc::Call {
   bool end_sent_ = false;
   std::string end_;
   LifetimeChecker::Id checked_ = 0;
+  Time backlog_since_ = kNever;  // no turn since has ended with everything sent
 };
 
 // One connection of a client. Thread: its loop's, but for SocketHandler.
@@ -194,6 +196,8 @@ class GrpcPort::Channel final : public SocketHandler,
   void OnTurn(Time /*now*/) override {
     for (auto& [number, call] : calls_) {
       call->Flush();
+      call->backlog_since_ =
+          call->out_.empty() ? kNever : std::min(call->backlog_since_, loop().wake_time());
       if (call->above_low_ && call->unsent_bytes() <= rpc::Call::kLowWater) DrainedLater(number);
     }
     Process& process = target_.slot->process();
@@ -268,6 +272,10 @@ void GrpcPort::ServerCall::AppendPart(std::string_view part) {
 void GrpcPort::ServerCall::Finish(
     const Status& status, std::span<const std::pair<std::string_view, std::string_view>> trailers) {
   if (std::exchange(finished_, true)) return;
+  // Only a client that has really left a backlog may be told that it is too slow.
+  const bool stalled = backlog_since_ <= channel_.loop().now() - mvcc::kEventHoldMax &&
+                       MessageOf(status).starts_with("the watch stream is read too slowly");
+  if (checker() != nullptr && stalled) checker()->Closed(checked_);
   if (checker() != nullptr) checker()->Ended(checked_, status);
   if (!status.ok()) out_.clear();
   end_.push_back(static_cast<char>(status.code()));

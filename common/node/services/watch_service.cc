@@ -98,7 +98,7 @@ WatchService::~WatchService() = default;
 void WatchService::OnEvents(Revision revision, const std::vector<mvcc::EventBatchPtr>& events) {
   published_ = std::max(published_, revision);
   for (const mvcc::EventBatchPtr& batch : events) hub_.OnBatch(batch, batch != events.back());
-  if (hub_.watchers() > 0 || !peers_.empty()) turns_.Now();
+  if (hub_.watchers() > 0 || !peers_.empty() || oversized_ != hub_.oversized()) turns_.Now();
 }
 
 void WatchService::SetFacts(const FactsPtr& facts) {
@@ -151,6 +151,13 @@ void WatchService::OnTurn(Time now) {
     for (auto& [id, peer] : peers_) peer->watches.OnTurn(now, view.rules->revision);
   }
   ReadHistory();
+  // etcd's Go client hides the reason of a cancellation.
+  if (std::exchange(oversized_, hub_.oversized()) != hub_.oversized()) {
+    COPPICE_LOG(kWarn,
+                "canceled watches: the events of revision {} exceed {}; raise --memory-budget, or "
+                "change fewer keys at once",
+                oversized_, FormatMiB(hub_.memory().limits().revision));
+  }
   const bool wants = hub_.watchers() > 0;
   if (wants != wants_events_) core_.WantEvents(index_, wants_events_ = wants);
   turns_.At(NextTurn());

@@ -89,6 +89,7 @@ class WatchService final : public links::WatchServer,
   bool wants_events_ = false;
   Revision published_;  // the loop was told of all up to it; its view may be ahead of that
   Time ticked_at_ = 0;
+  Revision oversized_ = 0;  // as last logged
   io::Turns turns_;
   // Reads history that is no longer in memory. Dies first: its work uses the rest.
   const std::unique_ptr<process::Host::Worker> reader_;
