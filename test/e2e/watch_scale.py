@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Watches share one subscription per proxy, stay within the memory limit, and report progress that is current.
 
-  test/e2e/watch_scale.py [WORD...]     runs the cases whose names contain a word
+  test/e2e/watch_scale.py [WORD...]     runs the cases whose names contain a word; by default all but `stalled`
 """
 
 import concurrent.futures
@@ -127,6 +127,7 @@ def large_delete(tier):
     assert all(len(next(call).events[0].prev_kv.value) == 1 << 20 for call in narrow)
     tier.check_peaks()
     assert all("exceed the memory limit" in reason for reason in reasons), reasons
+    harness.eventually(lambda: "canceled watches" in tier.cluster.log_text("v1"))
 
 
 def progress(tier):
@@ -166,7 +167,7 @@ def run(learners, proxies, case, *args):
 def main():
     results = harness.Results()
     for name, *case in CASES:
-        if any(word in name for word in sys.argv[1:] or [""]):
+        if any(word in name for word in sys.argv[1:]) if sys.argv[1:] else "stalled" not in name:
             results.case(name, run, *case)
     return results.close()
 

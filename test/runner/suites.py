@@ -14,6 +14,7 @@ SUITE_LIMIT_S = 1200
 PARALLEL_MAX = 4
 # CI leaves these to the step `e2e-long`: they keep both cores busy with a load, large values or process starts.
 HEAVY = [["chaos.py"], ["members.py"], ["new_cluster.py"], ["catch_up.py"], ["ctl.py"], ["ctl_auth.py"],
+         ["watch_scale.py", "stalled"],
          ["peer_changes.py"], ["faults.py"], ["large.py"], ["nginx.py"], ["join.py"], ["bursts.py"],
          ["auth_jwt.py"], ["backup_safety.py"], ["read_leases_faults.py"], ["restarts.py"], ["lost_disks.py"],
          ["huge_revision.py"], ["proxy_links.py", "long"], ["list_storms.py", "long"]]
