@@ -223,11 +223,11 @@ async def stopped_json_and_stream_readers_give_way(cluster):
     await fill(cluster, b"b", 10, LIST_BYTES)
     stopped = await post(cluster, "v1", b"range", json_listing(b"b"))
     await stopped[0].readline()
+    await storm(cluster, "v1", b"Range", [listing(0, b"b")])
+    assert (await response(stopped))[1] < 10 * LIST_BYTES
     streams = await start_all(cluster, "v1", b"RangeStream", [listing()] * 24)
     harness.eventually(lambda: cluster.scrape("v1").sum("coppice_responses_waiting") > 0)
     await storm(cluster, "v1", b"Range", [listing()])
-    await asyncio.sleep(1)
-    assert (await response(stopped))[1] < 10 * LIST_BYTES
     assert min(await asyncio.gather(*(call.finish() for call in streams))) < LIST_BYTES
 
 
