@@ -1,4 +1,4 @@
-"""Forwards the benchmark scripts of earlier releases to benchmarks.py, or says what to use instead."""
+"""Forwards the benchmark scripts of earlier releases to benchmarks.py."""
 
 import os
 import sys
@@ -20,19 +20,10 @@ NEAREST = {
     "thread_sweep": "loops",
     "upkeep": "large",
 }
-REMOVED = {
-    "auth_costs": "`coppice-loadgen run range --user NAME:PASSWORD --cpu-of ...` measures a cluster with users",
-    "capacity_model": "docs/internals/benchmark-scripts.md says how to estimate cores from the CPU per request",
-    "hostile_latency": "deploy/chaos.sh runs the hostile clients",
-    "kube_control_plane": "test/e2e/kube_store.py runs its workload, and `coppice-loadgen run kube` simulates one",
-    "scale_costs": "docs/operating/sizing.md gives the cost of learners and proxies",
-}
 
 
 def forward(script: str) -> NoReturn:
     path = Path(script)
-    if path.stem in REMOVED:
-        sys.exit(f"{path.name} was removed: {REMOVED[path.stem]}. loadgen/benchmarks.py has the other benchmarks.")
     arguments = ["--only", NEAREST[path.stem], *sys.argv[1:]]
     print(f"{path.name} was replaced; running loadgen/benchmarks.py {' '.join(arguments)}", file=sys.stderr, flush=True)
     os.execv(sys.executable, [sys.executable, str(path.with_name("benchmarks.py")), *arguments])

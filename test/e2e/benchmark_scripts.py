@@ -88,7 +88,7 @@ def earlier_scripts_forward_and_leave_the_manual_alone(out):
     for script in LOADGEN.glob("*.py"):
         if "replaced.forward" in script.read_text():
             done = subprocess.run([script, "--help"], capture_output=True, text=True, check=False)
-            assert "usage: benchmarks.py" in done.stdout or " was removed: " in done.stderr, done.stderr
+            assert "usage: benchmarks.py" in done.stdout, done.stderr
     assert "short" in run("scale-out.sh", "--help").stdout
 
 
