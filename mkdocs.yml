@@ -68,6 +68,4 @@ nav:
       - internals/fuzzing.md
       - internals/integration-tests.md
       - internals/benchmark-scripts.md
-      - internals/minor-changes.md
-      - internals/details.md
       - internals/adr/README.md

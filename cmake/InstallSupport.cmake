@@ -10,6 +10,9 @@ set(share "${prefix}/share/coppice")
 
 file(INSTALL "${source}/deploy/packaging/coppice-local" DESTINATION "${prefix}/bin" TYPE PROGRAM)
 file(INSTALL "${source}/LICENSE" DESTINATION "${prefix}/share/doc/coppice")
+file(INSTALL "${source}/CHANGELOG.md" DESTINATION "${share}")
+file(INSTALL "${source}/client/examples/go/session.go" "${source}/client/examples/python/coppice_session.py"
+     DESTINATION "${share}/examples")
 
 # The local cluster and the read-scale-out benchmark. They keep the layout of the checkout.
 file(GLOB library RELATIVE "${source}" "${source}/deploy/cluster/*.py"

@@ -15,6 +15,7 @@ from .setups import ROUND_TRIP_MS
 
 RESULTS = Path("results", "benchmarks")
 README_PART = re.compile(r"(?<=<!-- loadgen/benchmarks.py writes from here -->\n).*?(?=<!-- to here -->)", re.S)
+README_TEMPLATES = ("README.md.in", "README-scale-out.md.in")  # one for each part, in order
 LEFT_OUT = "The section `attach` is left out: it needs etcd 3.5.18 or newer, and the peer is {peer}."
 FIGURES = {"cpu_us": "Server CPU, µs", "voter_us": "- voters", "learner_us": "- learners", "proxy_us": "- proxies",
            "client_us": "Client CPU, µs", "per_s": "Per second", "p50_ms": "p50, ms", "p99_ms": "p99, ms",
@@ -23,8 +24,7 @@ FIGURES = {"cpu_us": "Server CPU, µs", "voter_us": "- voters", "learner_us": "-
            "alone_ms": "p99 alone, ms", "slowdown": "p99 over p99 alone"}
 SUMMARY = (("Server CPU per linearizable read, µs", "read-spread", "cpu_us"),
            ("Linearizable reads/s", "read-spread", "per_s"),
-           ("Server CPU per put, µs", "put", "cpu_us"), ("Puts/s", "put", "per_s"),
-           *((ROWS[name].label, name, ROWS[name].value) for name in ("outage", "cold-start", "idle-memory")))
+           (ROWS["outage"].label, "outage", ROWS["outage"].value))
 
 
 def rounds_of(run: Json, name: str) -> Rounds:
@@ -74,17 +74,27 @@ def compared(run: Json, name: str, value: str) -> list[str]:
     return [figure(run, name, "coppice", value), figure(run, name, "peer", value), ratio(run, name, value)]
 
 
+def p50_seconds(result: Json) -> float:
+    return float(result["series"][0]["latency_us"]["p50"]) / 1e6
+
+
 def scale_out_fields(run: Json) -> Json:
     report = run.get(SCALE_OUT, {"samples": [], "args": run["plan"]})
     counts = sorted({sample["learners"] for sample in report["samples"]})
-    gains = [number(median(costs.gains(report, count, part="reads"))) for count in counts]
+    medians = [costs.median_of(report, costs.rate, learners=count) for count in counts]
+    rates = [number(rate) for rate in medians]
+    gains = [number(rate / medians[0] if rate and medians[0] else None) for rate in medians]  # as in the plot
+    delays = [number(costs.median_of(report, p50_seconds, learners=count), 2) for count in counts]
     fronts = [number(costs.median_of(report, costs.front_ratio, learners=count), 2) for count in counts]
     curve = table(
         ["Learners", *(f"{count}{costs.mark(report, learners=count)}" for count in counts)],
-        [["Reads/s, relative to no learners", *gains], ["Proxy cores per core of voters and learners", *fronts],
+        [["Reads/s", *rates], ["Relative to no learners", *gains], ["Median latency, s", *delays],
+         ["Proxy cores per core of voters and learners", *fronts],
          ["Reads/s per core, proxies included",
           *(number(costs.median_of(report, costs.rate_per_core, learners=count)) for count in counts)]])
     return {"gain": gains[-1] if counts else "-", "front": fronts[-1] if counts else "-", "scale_out": curve,
+            "rate_first": rates[0] if counts else "-", "rate_last": rates[-1] if counts else "-",
+            "p50_first": delays[0] if counts else "-", "p50_last": delays[-1] if counts else "-",
             "cap": f"{100 * report['args']['cap']:g}%"}
 
 
@@ -135,8 +145,8 @@ def fields(run: Json) -> Json:
         "read_leases": table(["Latency, ms", "Leased", "Linearizable", "etcd"], [
             [text, both(run, "far-reader", value, "leased")[0], *both(run, "far-reader", value)]
             for text, value in (("Read, p50", "p50_ms"), ("Read, p99", "p99_ms"), ("Write, p50", "write_ms"))]),
-        "summary": table(["Measurement", "Coppice", run["peer"], "Ratio"],
-                         [[text, *compared(run, name, value)] for text, name, value in SUMMARY])}
+        "summary": table(["Measurement", "Coppice", run["peer"]],
+                         [[text, *both(run, name, value)] for text, name, value in SUMMARY])}
 
 
 def details_of(run: Json, name: str) -> str:
@@ -171,6 +181,6 @@ def publish(run: Json, root: Path) -> bool:
         found, readme = fields(run), root / "README.md"
         results.write(root / "docs" / "benchmarks.md", filled("benchmarks.md.in", found))
         if readme.exists():
-            results.write(readme, README_PART.sub(lambda _: f"\n{filled('README.md.in', found)}\n",
-                                                  readme.read_text(encoding="utf-8")))
+            parts = (f"\n{filled(template, found)}\n" for template in README_TEMPLATES)
+            results.write(readme, README_PART.sub(lambda _: next(parts), readme.read_text(encoding="utf-8")))
     return SCALE_OUT not in run or benchmark.draw(run[SCALE_OUT], "reads", root / "docs" / "scale-out.png")

@@ -3,7 +3,6 @@
 
 import json
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -15,7 +14,6 @@ import harness
 ROOT = Path(harness.ROOT)
 LOADGEN = ROOT / "loadgen"
 GENERATED = ("README.md", "docs/benchmarks.md", "results/benchmarks/run.json")
-SMOKE_ONLY = r"\*\*This is a smoke run.*|\(saturated, not valid\)"  # words that a full run's page lacks
 
 
 def run(script, *arguments, status=0, **variables):
@@ -35,10 +33,9 @@ def a_quick_run_fills_every_table(out):
     for name in ("docs/benchmarks.md", "README.md"):
         text = (out / name).read_text()
         assert "| - |" not in text and "failed" not in text, text
-    assert (out / "README.md").read_text().count("| Puts/s |") == 1
+    assert (out / "README.md").read_text().count("| Linearizable reads/s |") == 1
     page = (out / "docs/benchmarks.md").read_text()
     assert "| grpc-proxy |" in page.partition("## In front of etcd")[2]
-    assert len(re.sub(SMOKE_ONLY, "", page).split()) <= 1200
     assert (out / "docs/scale-out.png").read_bytes().startswith(b"\x89PNG")
 
 

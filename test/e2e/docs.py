@@ -14,7 +14,7 @@ import sys
 
 import docs_reference
 from harness import Results, etcd, eventually, skip_suite
-from support.docs_pages import Page, assert_none, manual
+from support.docs_pages import ROOT, Page, assert_none, manual
 from support.network import namespaces
 from support.shell import Shell, for_voters, start_voters
 
@@ -85,8 +85,9 @@ def one_voter(block, shell):
     assert "bounded" in shell.run("coppicectl --endpoints=localhost:2481 get colour --show-served"), "the default"
     response = shell.run_all(block("clients", "curl"))
     assert '"kvs"' in response and "bounded" in response, response
-    python, = Page("docs/using/clients.md").code("python")
-    assert "blue" in shell.run("/usr/bin/python3 -c " + shlex.quote(python)), "the Python example prints the value"
+    for python in Page("docs/using/clients.md").code("python"):
+        command = ["env", f"PYTHONPATH={ROOT}/client/examples/python", "/usr/bin/python3", "-c", python]
+        assert "blue" in shell.run(shlex.join(command)), "the Python example prints the value"
 
     assert "services/web" in shell.run_all(block("leases-and-locks", "lease grant")), "the lease has its key"
     assert "locked" in shell.run_all(block("leases-and-locks", "lock")), "the command runs under the lock"

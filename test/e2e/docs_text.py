@@ -86,7 +86,7 @@ def bad_structure(page):
         if "\nStatus: " not in page.text:
             yield "no status"
     elif page.name.startswith("docs/") and page.name != "docs/index.md":
-        index = Page("README.md")
+        index = Page("docs/index.md")
         if page.name.removeprefix("docs/") not in (ROOT / "mkdocs.yml").read_text(encoding="utf-8").split():
             yield "not listed in mkdocs.yml"
     else:

@@ -56,7 +56,7 @@ def pages_in(directory):
 
 
 def manual():
-    return [Page("README.md"), Page("CONTRIBUTING.md"), *pages_in("docs")]
+    return [*map(Page, ("README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md")), *pages_in("docs")]
 
 
 def assert_none(problems):
