@@ -64,8 +64,8 @@ class Proposals {
 
   std::vector<Asker> askers_;  // by token
   std::vector<std::uint64_t> free_;
-  mvcc::CommandCost cost_;                                 // of all askers
-  std::deque<Pending> pending_;                            // by index
+  mvcc::CommandCost cost_;       // of all askers
+  std::deque<Pending> pending_;  // by index
   const std::uint64_t budget_bytes_;
   std::vector<std::vector<node::WriteOutcome>> outcomes_;  // by loop
   metrics::Counter added_;

@@ -6,7 +6,7 @@
 
 #include "client/ctl/printer.h"
 
-// Scripts parse this output. A change to it needs a row in docs/operating/upgrades.md.
+// Scripts parse this output. A change to it needs an entry in CHANGELOG.md.
 namespace coppice::ctl {
 namespace {
 
