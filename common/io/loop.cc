@@ -129,7 +129,6 @@ void Loop::Forget(TurnTask& task) {
 void Loop::Turn() {
   const std::size_t collected = AwaitEvents();
   watch_->Begin();
-  Woke();
   HandleEvents(collected);
   FinishTurn();
   ArmTimer();
@@ -151,7 +150,14 @@ std::size_t Loop::AwaitEvents() {
 
 // A turn never leaves a small batch behind. The next turn would take it for a new one, and fire its
 // timers without having polled.
+//
+// After a long turn, input gets half as long. Otherwise a small request would wait for one long
+// turn per few ready sockets ahead of it, while a crowd takes large responses.
 void Loop::HandleEvents(std::size_t collected) {
+  const Time began_before = blocked_at_ == kNever ? wake_time_ : kNever;
+  Woke();
+  const Micros before = wake_time_ - std::min(began_before, wake_time_);
+  const Micros time_max = before < kLongTurn / 2 ? kTurnMax : std::min(before / 2, kLongTurn);
   bool time_is_up = false;
   for (int events = 0; collected > 0; collected = poller_->Collect(/*block=*/false)) {
     for (std::size_t left = collected; left > 0; --left) {
@@ -159,7 +165,7 @@ void Loop::HandleEvents(std::size_t collected) {
       poller_->DispatchOne();
       if ((++events & 1) != 0 || time_is_up) continue;
       time_is_up = events >= kEventsPerTurnMax ||
-                   clock_.Now() - wake_time_ > ((events & 15) == 0 ? kTurnMax : kLongTurn);
+                   clock_.Now() - wake_time_ > ((events & 15) == 0 ? time_max : kLongTurn);
     }
     if (time_is_up || collected < kCollectAgainFrom) return;
   }
