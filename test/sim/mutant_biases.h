@@ -93,6 +93,7 @@ inline void OneLateLearner(Plan& plan) {
 
 // Watchers that do not read, in every seed.
 inline void FullWatchers(Plan& plan) {
+  plan.tuning.event_limits.reset();
   Only(plan, {}, 0);
   plan.stalled_watchers = 2;
   plan.healed_for = 22 * kSecond;

@@ -320,7 +320,9 @@ WorkloadOptions Plan::OptionsOfWorkload() const {
 Micros Plan::DeliveryMax() const {
   constexpr int kHops = 3 + kDepthMax;
   const Micros one_way = latency + jitter + regions.Widest() / 2;
-  return kSecond + 2 * heartbeat + kHops * (one_way + 2 * hesitation_max);
+  // While memory is short, events wait until stalled streams have been ended, half at a time.
+  const Micros paused = tuning.event_limits ? 3 * mvcc::kEventHoldMax : 0;
+  return paused + kSecond + 2 * heartbeat + kHops * (one_way + 2 * hesitation_max);
 }
 
 bool Plan::Faultless() const {
