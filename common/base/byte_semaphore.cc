@@ -21,6 +21,10 @@ struct ByteSemaphore::Flow {
 };
 
 struct ByteSemaphore::State {
+  // A permit that can fill the pool alone has a further class, or it would block all large ones.
+  std::size_t Classify(std::size_t bytes) const {
+    return ClassOf(bytes) == kClasses - 1 && bytes > limit / 2 ? kClasses : ClassOf(bytes);
+  }
   Flow& Join(std::uint64_t network, std::size_t size_class) {
     const auto [it, is_new] = flows.try_emplace({network, size_class});
     if (is_new) it->second.served_at = grants;
@@ -67,7 +71,7 @@ struct ByteSemaphore::State {
   std::mutex mutex;
   std::size_t limit = 0;
   std::size_t used = 0;
-  std::array<std::size_t, kClasses> used_by_class{};
+  std::array<std::size_t, kClasses + 1> used_by_class{};
   std::size_t waiting = 0;
   std::uint64_t grants = 0;
   std::map<std::pair<std::uint64_t, std::size_t>, Flow> flows;  // those that have permits
@@ -105,7 +109,7 @@ ByteSemaphore::Permit::~Permit() {
 bool ByteSemaphore::Permit::Acquire(std::size_t bytes, std::function<void()> wake) {
   const std::lock_guard lock(state_.mutex);
   bytes_ = bytes;
-  flow_ = &state_.Join(network_, ClassOf(bytes));
+  flow_ = &state_.Join(network_, state_.Classify(bytes));
   if (state_.Admits(*flow_, bytes)) {
     state_.Count(flow_, 0, bytes);
     return true;
@@ -118,7 +122,8 @@ bool ByteSemaphore::Permit::Acquire(std::size_t bytes, std::function<void()> wak
 
 bool ByteSemaphore::Permit::TryResize(std::size_t bytes) {
   const std::lock_guard lock(state_.mutex);
-  const std::size_t size_class = std::max(ClassOf(bytes), flow_ == nullptr ? 0 : flow_->size_class);
+  const std::size_t size_class =
+      std::max(state_.Classify(bytes), flow_ == nullptr ? 0 : flow_->size_class);
   Flow* other = &state_.Join(network_, size_class);
   state_.Count(flow_, bytes_, 0);
   const bool granted = bytes <= bytes_ || state_.Admits(*other, bytes);

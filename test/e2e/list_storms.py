@@ -204,6 +204,17 @@ async def slow_readers_delay_only_their_own_kind(cluster):
         assert min(await asyncio.gather(*(call.finish() for call in slow))) > LIST_BYTES
 
 
+async def slow_readers_of_huge_sorted_lists_delay_no_smaller_one(cluster):
+    await fill(cluster, b"b", 30, LIST_BYTES)
+    await fill(cluster, b"c", 5, LIST_BYTES)
+    slow = await start_all(cluster, "v1", b"Range", [newest_first(0, b"b")] * 2)
+    reading = asyncio.create_task(trickle(slow))
+    harness.eventually(lambda: cluster.scrape("v1").sum("coppice_responses_waiting") > 0)
+    await asyncio.wait_for(storm(cluster, "v1", b"Range", [newest_first(0, b"c")]), 10)
+    reading.cancel()
+    assert min(await asyncio.gather(*(call.finish() for call in slow))) > 30 * LIST_BYTES
+
+
 async def waiting_for_memory_outlasts_the_default_timeout(cluster):
     await fill(cluster, b"b", 5, LIST_BYTES)
     holders = await start_all(cluster, "v1", b"Range", [newest_first(0, b"b")] * 5)
@@ -223,7 +234,7 @@ async def stopped_json_and_stream_readers_give_way(cluster):
     await fill(cluster, b"b", 10, LIST_BYTES)
     stopped = await post(cluster, "v1", b"range", json_listing(b"b"))
     await stopped[0].readline()
-    await storm(cluster, "v1", b"Range", [listing(0, b"b")])
+    assert (await response(await post(cluster, "v1", b"range", json_listing(b"b"))))[1] > 10 * LIST_BYTES
     assert (await response(stopped))[1] < 10 * LIST_BYTES
     streams = await start_all(cluster, "v1", b"RangeStream", [listing()] * 24)
     harness.eventually(lambda: cluster.scrape("v1").sum("coppice_responses_waiting") > 0)
@@ -263,7 +274,7 @@ def main():
              stopped_readers_give_way, what_can_never_fit_names_the_limit)
     long = (lists_fit_with_tls, transactions_fit, range_streams_fit, a_range_stream_fits_when_its_values_grow,
             json_lists_fit, stopped_json_and_stream_readers_give_way, slow_readers_delay_only_their_own_kind,
-            waiting_for_memory_outlasts_the_default_timeout)
+            waiting_for_memory_outlasts_the_default_timeout, slow_readers_of_huge_sorted_lists_delay_no_smaller_one)
     results.each(long if "long" in sys.argv[1:] else short, through=run)
     return results.close()
 
