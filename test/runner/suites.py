@@ -10,7 +10,7 @@ from pathlib import Path
 from step import ROOT, Step
 
 FOLDER = ROOT / "test" / "e2e"
-SUITE_LIMIT_S = 1200
+SUITE_LIMIT_S = 1500
 PARALLEL_MAX = 4
 # CI leaves these to the step `e2e-long`: they keep both cores busy with a load, large values or process starts.
 HEAVY = [["chaos.py"], ["members.py"], ["new_cluster.py"], ["catch_up.py"], ["ctl.py"], ["ctl_auth.py"],

@@ -6,6 +6,7 @@ Runs in a thread of its own; the methods may be called from any other.
 """
 
 import asyncio
+import contextlib
 import os
 import socket
 import struct
@@ -135,7 +136,7 @@ class FaultProxy:
     # --- The proxy's thread.
 
     async def _accept(self, target, port, reader, writer):
-        source = await asyncio.to_thread(self._who, writer.get_extra_info("peername")[1])
+        source = await asyncio.to_thread(self._who, writer.get_extra_info("peername")[1], port)
         try:
             far = await asyncio.open_connection(HOST, port + self.offset, limit=CHUNK)
         except OSError:
@@ -148,20 +149,21 @@ class FaultProxy:
         for _, end in connection.streams:
             end.close()
 
-    def _who(self, port):
-        """The name of the process whose socket has this local port; "" if it is none of ours."""
+    def _who(self, port, remote_port):
+        """The name of the process whose socket has these ports; "" if it is none of ours."""
         inode = None
         with open("/proc/net/tcp", encoding="utf-8") as f:
             for line in list(f)[1:]:
                 fields = line.split()
-                if int(fields[1].split(":")[1], 16) == port and fields[3] == "01":
+                if [int(end.split(":")[1], 16) for end in fields[1:3]] == [port, remote_port] and fields[3] == "01":
                     inode = fields[9]
         for name in self.cluster.config["names"]:
             folder = f"/proc/{self.cluster.pid(name)}/fd"
             try:
                 for fd in os.listdir(folder):
-                    if os.readlink(f"{folder}/{fd}") == f"socket:[{inode}]":
-                        return name
+                    with contextlib.suppress(FileNotFoundError):  # it was closed meanwhile
+                        if os.readlink(f"{folder}/{fd}") == f"socket:[{inode}]":
+                            return name
             except OSError:
                 continue
         return ""
