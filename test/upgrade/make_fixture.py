@@ -18,6 +18,7 @@ Run it with the programs of the release in question. test/e2e/old_data.py opens 
     183ecd95-attached    --leases --auth --attach
     ef3b59c2             --leases --auth --members --restore --read-leases
     sync-mark            --leases --auth
+    release-0.10         --leases --auth --members --read-leases
 """
 
 import argparse
