@@ -54,6 +54,13 @@ inline void DyingInSync(Plan& plan) {
   plan.operations_per_second = 150;
 }
 
+// The same at the very start of a lone voter's sync: a simulated sync is durable once it has begun.
+inline void AloneDyingInSync(Plan& plan) {
+  DyingInSync(plan);
+  Only(plan, {FaultKind::kSlowDisk, FaultKind::kDieInDisk}, 600 * kMillisecond);
+  plan.voters = 1;
+}
+
 // Processes that stand still between reading their clock and taking their input.
 inline void Pauses(Plan& plan) {
   Only(plan, {FaultKind::kPause}, 300 * kMillisecond);
