@@ -112,7 +112,6 @@ struct Request {
   Principal principal;
   Consistency consistency;
   Time deadline = kNever;     // local clock
-  std::uint64_t attempt = 0;  // names this try of a mutation, for de-duplication; 0 = none
   std::uint8_t hops = 0;      // forwards so far; refused above 4
   // A proxy's own: the request is a read, and counts as one against what a node takes at a time.
   bool counts_as_read = false;

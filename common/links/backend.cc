@@ -184,7 +184,6 @@ void Backend::Send(const api::Request& request, std::unique_ptr<api::Replier> re
   if (link_.connection()->peer().version < kReadLeasesVersion) {
     envelope.consistency.mode = WithoutLease(request.consistency.mode);
   }
-  envelope.attempt = request.attempt;
   envelope.hops = request.hops;
   envelope.client = TagOf(request.origin);
   if (request.span) {

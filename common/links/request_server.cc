@@ -504,7 +504,6 @@ api::Request RequestServer::RequestOf(const Peer& peer, const io::Frame& frame,
   const Time now = envelope.deadline_left > 0 ? loop_.Refresh() : 0;
   const bool bounded = envelope.deadline_left > 0 && envelope.deadline_left < kNever - now;
   request.deadline = bounded ? now + envelope.deadline_left : kNever;
-  request.attempt = envelope.attempt;
   request.hops = static_cast<std::uint8_t>(envelope.hops + 1);
   request.origin = {envelope.client, peer.connection->peer().node_id, 0};
   return request;
