@@ -13,11 +13,9 @@ FOLDER = ROOT / "test" / "e2e"
 SUITE_LIMIT_S = 1500
 PARALLEL_MAX = 4
 # CI leaves these to the step `e2e-long`: they keep both cores busy with a load, large values or process starts.
-HEAVY = [["chaos.py"], ["members.py"], ["new_cluster.py"], ["catch_up.py"], ["ctl.py"], ["ctl_auth.py"],
-         ["watch_scale.py", "stalled"],
-         ["peer_changes.py"], ["faults.py"], ["large.py"], ["nginx.py"], ["join.py"], ["bursts.py"],
-         ["auth_jwt.py"], ["backup_safety.py"], ["read_leases_faults.py"], ["restarts.py"], ["lost_disks.py"],
-         ["huge_revision.py"], ["proxy_links.py", "long"], ["list_storms.py", "long"]]
+# Suites about keeping data and members do not belong here.
+HEAVY = [["chaos.py"], ["ctl.py"], ["ctl_auth.py"], ["watch_scale.py", "stalled"], ["large.py"], ["nginx.py"],
+         ["bursts.py"], ["auth_jwt.py"], ["huge_revision.py"], ["proxy_links.py", "long"], ["list_storms.py", "long"]]
 # CI leaves these to the step `consumers`: they need PostgreSQL, or download and compile client libraries.
 CONSUMERS = [["clients.py", "python", "etcdctl", "go", "java", "rust"], ["patroni.py"]]
 # CI leaves these to the step `deployment`: they are slow, or need packaging tools, Kubernetes, Prometheus or a browser.
