@@ -4,15 +4,16 @@ find_package(OpenSSL REQUIRED)
 coppice_library(io
   SOURCES
     activity.cc
+    asio_context.cc
     cgroup.cc
     cpus.cc
+    descriptor_waits.cc
     fair_order.cc
     fair_queue.cc
     hang_detector.cc
     hang_finder.cc
     listen.cc
     loop.cc
-    poller.cc
     settings_file.cc
     reservation.cc
     stream.cc
@@ -46,12 +47,12 @@ set_source_files_properties(net/srv.cc transport/round_trip.cc PROPERTIES
 coppice_test(io_test
   SOURCES
     cgroup_test.cc
+    descriptor_waits_test.cc
     fair_order_test.cc
     fair_queue_test.cc
     hang_finder_test.cc
     listen_test.cc
     loop_test.cc
-    poller_test.cc
     stream_test.cc
     thread_cpu_test.cc
     watchdog_test.cc

@@ -138,9 +138,9 @@ int ListenSocket::Accept() const {
   return ::accept4(descriptor_, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
 }
 
-void ListenSocket::AwaitConnection(Poller& poller, Poller::Task task) {
+void ListenSocket::AwaitConnection(AsioContext& context, DescriptorWaits::Task task) {
   if (!is_open()) return;
-  if (waits_ == nullptr) waits_ = std::make_unique<DescriptorWaits>(poller, descriptor_);
+  if (waits_ == nullptr) waits_ = std::make_unique<DescriptorWaits>(context, descriptor_);
   waits_->AwaitReadable(std::move(task));
 }
 

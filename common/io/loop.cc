@@ -9,6 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
+#include "common/io/asio_context.h"
 
 namespace coppice::io {
 namespace {
@@ -47,7 +48,7 @@ struct Loop::Timers {
 };
 
 Loop::Loop(std::string name) : name_(std::move(name)), timers_(std::make_unique<Timers>()) {
-  poller_.emplace([this] {
+  context_ = AsioContext::Create([this] {
     timers_->armed_for = kNever;
     if (failpoint::Armed()) failpoint::Pass("loop." + name_);
   });
@@ -60,7 +61,7 @@ Loop::Loop(std::string name, const Clock& clock)
 }
 
 Loop::~Loop() {
-  // Connections that only pending operations hold die with the poller, after these lists.
+  // Connections that only pending operations hold die with the context, after these lists.
   for (auto* list : {&cores_, &flushers_, &running_}) {
     for (TurnTask* task : *list) {
       if (task != nullptr) task->queued_ = false;
@@ -96,7 +97,7 @@ void Loop::Stop() {
 // The caller has set a flag that AwaitEvents reads after it sets may_block_. All four operations
 // are sequentially consistent, so one of the two threads sees the other's flag.
 void Loop::Interrupt() {
-  if (may_block_.load()) poller_->Interrupt();
+  if (may_block_.load()) context_->Interrupt();
 }
 
 void Loop::Post(Task task) {
@@ -143,7 +144,7 @@ std::size_t Loop::AwaitEvents() {
     if (quiesce_) quiesce_(true);
     blocked_at_ = clock_.Now();
   }
-  const std::size_t collected = poller_->Collect(block);
+  const std::size_t collected = context_->Collect(block);
   may_block_.store(false, std::memory_order_relaxed);
   return collected;
 }
@@ -159,10 +160,10 @@ void Loop::HandleEvents(std::size_t collected) {
   const Micros before = wake_time_ - std::min(began_before, wake_time_);
   const Micros time_max = before < kLongTurn / 2 ? kTurnMax : std::min(before / 2, kLongTurn);
   bool time_is_up = false;
-  for (int events = 0; collected > 0; collected = poller_->Collect(/*block=*/false)) {
+  for (int events = 0; collected > 0; collected = context_->Collect(/*block=*/false)) {
     for (std::size_t left = collected; left > 0; --left) {
       if (time_is_up && left >= kCollectAgainFrom) return;
-      poller_->DispatchOne();
+      context_->DispatchOne();
       if ((++events & 1) != 0 || time_is_up) continue;
       time_is_up = events >= kEventsPerTurnMax ||
                    clock_.Now() - wake_time_ > ((events & 15) == 0 ? time_max : kLongTurn);
@@ -237,7 +238,7 @@ Loop::TimerId Loop::RunAt(Time when, Task task) {
   const TimerId id = ++timers_->last_id;
   timers_->by_time.emplace(std::pair(when, id), std::move(task));
   timers_->when.emplace(id, when);
-  if (poller_ && when < timers_->armed_for && OnThisThread()) ArmTimer();
+  if (context_ && when < timers_->armed_for && OnThisThread()) ArmTimer();
   return id;
 }
 
@@ -272,7 +273,7 @@ void Loop::ArmTimer() {
   if (timers_->armed_for != kNever && next > timers_->armed_for && timers_->armed_for > now_)
     return;
   timers_->armed_for = next;
-  poller_->SetTimer(std::max<Micros>(next - now_, 0));
+  context_->SetTimer(std::max<Micros>(next - now_, 0));
 }
 
 }  // namespace coppice::io

@@ -14,9 +14,10 @@
 #include "common/base/clock.h"
 #include "common/base/time.h"
 #include "common/io/activity.h"
-#include "common/io/poller.h"
 
 namespace coppice::io {
+
+class AsioContext;
 
 // The machine's clock: CLOCK_BOOTTIME and the wall clock.
 class SystemClock final : public Clock {
@@ -43,7 +44,7 @@ class TurnTask {
 // cores, and the turn ends when none is left. Thread: everything but Post and Stop is called on the
 // loop's own thread (or before Run).
 //
-// A driven loop has no thread, descriptors or poller of its own: its time comes from a given
+// A driven loop has no thread, descriptors or io_context of its own: its time comes from a given
 // clock, and its owner turns it (DriveWake, DriveTurn). The simulator's loops are such.
 class Loop {
  public:
@@ -58,7 +59,7 @@ class Loop {
   Loop(const Loop&) = delete;
   Loop& operator=(const Loop&) = delete;
 
-  Poller& poller() { return *poller_; }  // not of a driven loop
+  AsioContext& context() { return *context_; }  // not of a driven loop
   const std::string& name() const { return name_; }
 
   void Run();   // until Stop; may run again after it
@@ -116,8 +117,8 @@ class Loop {
   const std::string name_;
   const std::shared_ptr<LoopWatch> watch_ = std::make_shared<LoopWatch>();
   const SystemClock clock_{};
-  const Clock* const driver_ = nullptr;  // of a driven loop; otherwise there is poller_
-  std::optional<Poller> poller_;
+  const Clock* const driver_ = nullptr;  // of a driven loop; otherwise there is context_
+  std::unique_ptr<AsioContext> context_;
   std::atomic<bool> stop_{false};
   Time wake_time_ = 0;
   Time now_ = 0;
@@ -134,7 +135,7 @@ class Loop {
   std::mutex mutex_;  // protects posted_
   std::vector<Task> posted_;
   std::atomic<bool> has_posted_{false};
-  std::atomic<bool> may_block_{false};  // other threads must interrupt the poller to be heard
+  std::atomic<bool> may_block_{false};  // other threads must interrupt the context to be heard
 };
 
 }  // namespace coppice::io

@@ -104,9 +104,9 @@ bool Stream::refuses() const {
   return filtered_ != nullptr && filtered_->state == State::kFailed;
 }
 
-void Stream::Attach(Poller& poller) {
+void Stream::Attach(AsioContext& context) {
   if (!is_open() || waits_ != nullptr) return;
-  waits_ = std::make_unique<DescriptorWaits>(poller, descriptor_);
+  waits_ = std::make_unique<DescriptorWaits>(context, descriptor_);
   SetOption(descriptor_, IPPROTO_TCP, TCP_NODELAY, 1);
 }
 

@@ -12,7 +12,7 @@
 
 #include "common/base/time.h"
 #include "common/io/activity.h"
-#include "common/io/poller.h"
+#include "common/io/descriptor_waits.h"
 #include "common/io/stream_filter.h"
 
 namespace coppice::io {
@@ -48,7 +48,7 @@ class Stream {
   const StreamFilter* filter() const;
   bool refuses() const;  // the filter has ended the connection: end_reason() says what the peer did
 
-  void Attach(Poller& poller);  // unless it has a loop
+  void Attach(AsioContext& context);  // unless it has a loop
   // Leaves the loop and this object, which is closed then. Waits that are out end without a word.
   Stream Detach();
   // Gives back bytes that were read and not used: the next Read brings them.

@@ -51,7 +51,7 @@ void ExitOnStopSignals() {
 }
 
 StopSignals::StopSignals(io::Loop& loop, std::function<void()> on_signal)
-    : waits_(loop.poller(), StopEvent()) {
+    : waits_(loop.context(), StopEvent()) {
   eventfd_t stale = 0;
   eventfd_read(g_stop_event, &stale);
   g_stop_signal = 0;

@@ -7,6 +7,7 @@
 #include <functional>
 #include <memory>
 
+#include "common/io/descriptor_waits.h"
 #include "common/io/loop.h"
 
 namespace coppice::process {

@@ -59,7 +59,7 @@ class HttpProbe : public std::enable_shared_from_this<HttpProbe> {
  private:
   void Ask(io::Stream connected, bool with_tls) {
     io::Stream& stream = stream_.emplace(std::move(connected));
-    stream.Attach(loop_.poller());
+    stream.Attach(loop_.context());
     if (with_tls) {
       stream.SetFilter(HttpProbeTls(address_.ServerName()));
     } else if (!stream.Write("GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n")) {

@@ -77,7 +77,7 @@ class Acceptor::Impl {
   };
 
   void Wait(const std::shared_ptr<Door>& door) {
-    door->socket->AwaitConnection(loop_.poller(), [this, door] { AcceptSome(door); });
+    door->socket->AwaitConnection(loop_.context(), [this, door] { AcceptSome(door); });
   }
 
   void AcceptSome(const std::shared_ptr<Door>& door) {
@@ -117,7 +117,7 @@ class Acceptor::Impl {
     if (!proxied && !options.filter_if_tls) {
       return Assign(std::move(stream), peer, options.listener, options.filter);
     }
-    stream.Attach(loop_.poller());
+    stream.Attach(loop_.context());
     const std::uint64_t id = ++last_sniffing_;
     const auto timer = loop_.RunAt(loop_.now() + kSniffTimeout, [this, id] {
       const Sniffing& late = *sniffing_.at(id);

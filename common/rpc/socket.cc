@@ -37,7 +37,7 @@ std::string& ThreadOut() {
 
 Socket::Socket(io::Loop& loop, io::Stream stream, User& user, Side side)
     : loop_(loop), side_(side), stream_(std::move(stream)), user_(&user) {
-  stream_.Attach(loop.poller());
+  stream_.Attach(loop.context());
 }
 
 Socket::~Socket() = default;

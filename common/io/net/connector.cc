@@ -64,7 +64,8 @@ class Connector::Race : public std::enable_shared_from_this<Race> {
     std::string cause = "the handshake failed";
   };
   struct Connecting {
-    Connecting(Poller& poller, int descriptor) : stream(descriptor), waits(poller, descriptor) {}
+    Connecting(AsioContext& context, int descriptor)
+        : stream(descriptor), waits(context, descriptor) {}
     Stream stream;
     DescriptorWaits waits;
   };
@@ -132,7 +133,7 @@ class Connector::Race : public std::enable_shared_from_this<Race> {
     const int socket = ::socket(address->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     const auto size = static_cast<socklen_t>(attempt.endpoint.size());
     const int error = socket >= 0 && ::connect(socket, address, size) == 0 ? 0 : errno;
-    attempt.socket = std::make_unique<Connecting>(loop_.poller(), socket);
+    attempt.socket = std::make_unique<Connecting>(loop_.context(), socket);
     auto finish = [self, &attempt, socket, error] {
       self->OnConnect(attempt, error == EINPROGRESS ? PendingErrorOf(socket) : error);
     };

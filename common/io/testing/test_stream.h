@@ -30,7 +30,7 @@ inline std::array<int, 2> NarrowPair() {
 class TestStream final : public std::enable_shared_from_this<TestStream> {
  public:
   TestStream(Loop& loop, Stream connected) : stream(std::move(connected)) {
-    stream.Attach(loop.poller());
+    stream.Attach(loop.context());
   }
 
   void Start() {

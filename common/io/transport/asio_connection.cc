@@ -62,7 +62,7 @@ AsioConnection::AsioConnection(Loop& loop, Stream stream, const TransportOptions
       options_(options),
       events_(std::move(events)),
       id_(++g_last_id) {
-  stream_.Attach(loop.poller());
+  stream_.Attach(loop.context());
   stream_.NoticeLoss();
 }
 

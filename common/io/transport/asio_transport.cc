@@ -163,7 +163,7 @@ void PeerListener::Close() {
 }
 
 void PeerListener::AcceptNext(std::size_t index) {
-  acceptors_[index]->AwaitConnection(loop_.poller(), [this, index] {
+  acceptors_[index]->AwaitConnection(loop_.context(), [this, index] {
     for (int i = 0; i < kAcceptedAtOnceMax; ++i) {
       const int descriptor = acceptors_[index]->Accept();
       if (descriptor >= 0) {

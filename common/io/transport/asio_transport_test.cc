@@ -104,7 +104,7 @@ struct Pair : ::testing::Test {
     boost::asio::write(raw, boost::asio::buffer(bytes));
     char byte = 0;
     boost::system::error_code error;
-    DescriptorWaits waits(loop.poller(), raw.native_handle());
+    DescriptorWaits waits(loop.context(), raw.native_handle());
     waits.AwaitReadable([&] {
       raw.read_some(boost::asio::buffer(&byte, 1), error);
       loop.Stop();

@@ -1,0 +1,60 @@
+#include "common/io/asio_context.h"
+
+#include <boost/asio/post.hpp>
+#include <chrono>
+
+#include "common/base/check.h"
+#include "common/base/log.h"
+#include "common/io/descriptor_waits.h"
+
+namespace coppice::io {
+
+std::unique_ptr<AsioContext> AsioContext::Create(Event on_timer) {
+  std::unique_ptr<AsioContext> context;
+  try {
+    // The timer makes Asio open all of its descriptors now, so no later call can throw for them.
+    context.reset(new AsioContext(std::move(on_timer)));
+  } catch (const boost::system::system_error& error) {
+    COPPICE_LOG(kError, "Boost.Asio: {}", error.what());
+  }
+  COPPICE_CHECK(context != nullptr,
+                "cannot create an event loop: raise the limit of open files (ulimit -n)");
+  return context;
+}
+
+AsioContext::~AsioContext() {
+  while (!waits_.empty()) (*waits_.begin())->Cancel();
+}
+
+std::size_t AsioContext::Collect(bool block) {
+  if (dispatched_ < batch_.size()) return batch_.size() - dispatched_;
+  batch_.clear();
+  dispatched_ = 0;
+  // run_one also returns for a replaced timer, and for input that nothing waits for.
+  while (block && batch_.empty() && due_.empty()) io_.run_one();
+  // This ends, because no handler starts another wait. Nothing may stay in Asio's queue: timers
+  // would overtake that input, and Asio would report a closed socket's event to the next new one.
+  io_.poll();
+  for (Event& event : due_) batch_.push_back(std::move(event));
+  due_.clear();
+  return batch_.size();
+}
+
+bool AsioContext::DispatchOne() {
+  if (dispatched_ == batch_.size()) return false;
+  std::exchange(batch_[dispatched_++], nullptr)();
+  return true;
+}
+
+void AsioContext::SetTimer(Micros delay) {
+  timer_.expires_after(std::chrono::microseconds(delay));
+  timer_.async_wait([this](const boost::system::error_code& replaced) {
+    if (!replaced) batch_.emplace_back([this] { on_timer_(); });
+  });
+}
+
+void AsioContext::Interrupt() {
+  boost::asio::post(io_, [this] { batch_.emplace_back([] {}); });
+}
+
+}  // namespace coppice::io
