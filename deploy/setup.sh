@@ -30,7 +30,7 @@ BUILD=(
 PACKAGING=(git dpkg-dev patchelf)
 TEST=(git clang-format-14 flake8 mypy shellcheck)
 CI_ONLY=(
-  clang-14 libclang-rt-14-dev clang-tidy-14 lld-14 mkdocs
+  clang-14 libclang-rt-14-dev clang-tidy-14 lld-14 mkdocs eslint
   # The end-to-end suites.
   etcd-server curl ca-certificates procps iproute2 mount
   python3-etcd3 python3-grpcio python3-protobuf python3-websocket python3-yaml

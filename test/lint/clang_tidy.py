@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""clang-tidy over the production sources, fast enough for every test run.
+"""clang-tidy over the C++ sources, fast enough for every test run.
 
     test/lint/clang_tidy.py [--build build] [--jobs N] [FILE...]
 
 A file that was clean is not looked at again until it, a header of ours that it includes (through
 others too), its compile command or .clang-tidy changes: what was clean is kept by content hash
-under BUILD/clang-tidy/. Tests, fuzz targets and benchmarks are left out: google-benchmark names its
-functions otherwise. So are the files that test/lint/lint_exempt.txt lists.
+under BUILD/clang-tidy/. Tests, fuzz targets and benchmarks get only the bugprone checks.
+The files that test/lint/lint_exempt.txt lists are left out.
 Exit 1 if any file has a finding.
 
 Most of the time goes into the headers that sources include. So many sources are looked at together, as
@@ -30,6 +30,8 @@ from lint import exempt_files
 from tidy_source import Tree
 
 BATCH_MAX = 100
+# Speed does not matter in tests, their frameworks dictate names, and their loops wait for callbacks.
+TEST_CHECKS = "--checks=-performance-*,-readability-identifier-naming,-bugprone-infinite-loop"
 
 
 def cleaned_command(command):
@@ -126,7 +128,7 @@ def batches(todo, commands, tree):
     groups = {}
     for path in sorted(todo):
         alone = path if "#include <linux/" in tree.text(path) else ""
-        group = groups.setdefault((*arguments(commands[path])[0], alone), [])
+        group = groups.setdefault((*arguments(commands[path])[0], alone, is_test(tree, path)), [])
         names = own_names(tree.text(path))
         for files, taken in group:
             if len(files) < BATCH_MAX and not names & taken:
@@ -193,11 +195,26 @@ def lint_batch(tool, folder, batch, commands, headers):
     return [result for part in parts for result in lint_batch(tool, folder, part, commands, headers)]
 
 
+def is_test(tree, path):
+    return tree.is_test(path) or path.startswith(("bench/", "fuzz/", "test/"))
+
+
 def is_wanted(tree, path, exempt):
     """Whether to analyze a file. An exempt source is analyzed only to reach a header in client/ that is not exempt."""
-    if not path.endswith(".cc") or tree.is_test(path) or path.startswith(("bench/", "fuzz/", "test/")):
+    if not path.endswith(".cc") or (path in exempt and is_test(tree, path)):
         return False
     return path not in exempt or any(h.startswith("client/") and h not in exempt for h in tree.closure(path))
+
+
+def header_users(tree, wanted, exempt, commands):
+    """One exempt source for each header that is not exempt and that no wanted source includes."""
+    missing = {f for f in tree.cpp() if f.endswith(".h")}.difference(exempt, *map(tree.closure, wanted))
+    users = []
+    for path in sorted(exempt.intersection(commands, tree.cpp())):
+        if missing.intersection(tree.closure(path)):
+            missing.difference_update(tree.closure(path))
+            users.append(path)
+    return users
 
 
 def check(args, tree, tool):
@@ -208,9 +225,11 @@ def check(args, tree, tool):
     config = tree.text(".clang-tidy")
     exempt = exempt_files(Path(tree.root))
     wanted = [f for f in (args.files or tree.cpp()) if is_wanted(tree, f, exempt)]
+    if not args.files:
+        wanted += header_users(tree, wanted, exempt, commands)
     # clang-tidy 14 cannot exclude files, so the filter names all the others.
     tool = [tool, "--line-filter=" + json.dumps([{"name": "/" + f} for f in tree.cpp() if f not in exempt])]
-    rules = "\n".join([config, *sorted(exempt.intersection(tree.cpp()))])
+    rules = "\n".join([config, TEST_CHECKS, *sorted(exempt.intersection(tree.cpp()))])
     stamps = {}
     for path in wanted:
         if path in commands:
@@ -223,8 +242,8 @@ def check(args, tree, tool):
     failed = 0
     with tempfile.TemporaryDirectory(prefix="together-", dir=folder) as together, \
             concurrent.futures.ThreadPoolExecutor(args.jobs) as pool:
-        runs = [pool.submit(lint_batch, tool, folder, Batch(os.path.join(together, str(i)), tree.root, files),
-                            commands, headers)
+        runs = [pool.submit(lint_batch, [*tool, TEST_CHECKS] if is_test(tree, files[0]) else tool, folder,
+                            Batch(os.path.join(together, str(i)), tree.root, files), commands, headers)
                 for i, files in enumerate(groups)]
         for done in concurrent.futures.as_completed(runs):
             for path, good, output in done.result():

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Runs flake8, mypy and shellcheck on every script that test/lint/lint_exempt.txt does not list.
+With --ci it also runs gofmt, go vet and ESLint. go vet checks whole packages, and downloads their modules.
 
 Tests (*_test.py, and test/ except the runner and the linters) need no type annotations.
 The last line is `N passed, N failed`.
@@ -8,14 +9,24 @@ The last line is `N passed, N failed`.
 import argparse
 import os
 import re
+import shutil
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 PYTHON = "/usr/bin/python3"  # it has Debian's linters, which the python3 on PATH may lack
 IMPORT_FOLDERS = ["deploy", "loadgen", "test"]  # scripts add these to sys.path
 TYPED_TEST_FOLDERS = ("test/lint/", "test/runner/")
+ESLINT = ["/usr/bin/eslint", "--no-eslintrc", "--format=unix", f"--config={ROOT}/test/lint/eslint.json"]
+# gofmt exits with 0 when it lists files.
+GOFMT = ["sh", "-c", 'files=$(gofmt -l "$@") && [ -z "$files" ] || ! printf "%s: run gofmt -w\\n" $files', "gofmt"]
+ENVIRONMENT = {
+    "MYPYPATH": ":".join(IMPORT_FOLDERS),
+    "NODE_PATH": "/usr/share/nodejs",  # only Debian's own Node.js looks there by default
+    "CGO_ENABLED": "0",  # as the tests build, so that they share Go's cache
+}
 
 
 def exempt_files(root: Path) -> set[str]:
@@ -34,13 +45,45 @@ def language(path: Path) -> str:
     return ".py" if found[1].startswith(b"python") else ".sh"
 
 
-def commands(root: Path) -> dict[str, list[str]]:
+def go_version(text: str) -> tuple[int, ...]:
+    """Returns the version in a go.mod or in the output of `go version`."""
+    found = re.search(r"\bgo ?(\d+)\.(\d+)", text)
+    return tuple(map(int, found.groups())) if found else ()
+
+
+def vet_commands(root: Path, sources: list[str], scratch: Path) -> dict[str, list[str]]:
+    """Returns a run of go vet for each package of these sources."""
+    runs = {}
+    for package in sorted({Path(name).parent for name in sources}):
+        command = ["env", f"--chdir={package}", "go", "vet"]
+        module = next((root / up for up in (package, *package.parents) if (root / up / "go.mod").exists()), None)
+        if module is None:
+            runs[f"go vet {package}"] = command + sorted(path.name for path in (root / package).glob("*.go"))
+            continue
+        installed = subprocess.check_output(["go", "version"], text=True)
+        if go_version((module / "go.mod").read_text(encoding="utf-8")) > go_version(installed):
+            print(f"skip go vet {package}: its go.mod needs a newer Go", flush=True)
+            continue
+        if not (module / "go.sum").exists():
+            # Go must complete the requirements, and does so in a copy.
+            copy = shutil.copy(module / "go.mod", scratch / f"{len(runs)}.mod")
+            command += ["-mod=mod", f"-modfile={copy}"]
+        runs[f"go vet {package}"] = command
+    return runs
+
+
+def commands(root: Path, ci: bool, scratch: Path) -> dict[str, list[str]]:
     """Returns the linter runs that the checkout needs, by name."""
     listed = subprocess.run(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], cwd=root,
                             stdout=subprocess.PIPE, text=True, check=True).stdout.split("\0")
     runs: dict[str, list[str]] = {}
+    go_sources = []
     for name in sorted(set(listed) - exempt_files(root)):
         kind = language(root / name) if (root / name).is_file() else ""
+        if ci and kind == ".go":
+            go_sources.append(name)
+        if ci and kind in (".js", ".mjs"):
+            runs.setdefault("eslint", list(ESLINT)).append(name)
         if kind == ".sh":
             runs.setdefault("shellcheck", ["/usr/bin/shellcheck", "--format=gcc"]).append(name)
         if kind == ".py":
@@ -51,22 +94,26 @@ def commands(root: Path) -> dict[str, list[str]]:
             runs.setdefault(f"mypy {Path(name).parent}", [
                 PYTHON, "-m", "mypy", "--strict", "--follow-imports=silent", "--ignore-missing-imports",
                 "--scripts-are-modules", "--cache-dir=build/mypy"]).append(name)
+    if go_sources:
+        runs |= {"gofmt": GOFMT + go_sources, **vet_commands(root, go_sources, scratch)}
     return runs
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--root", type=Path, default=ROOT, help="the checkout to examine")
-    root = parser.parse_args().root
-    runs = commands(root)
+    parser.add_argument("--ci", action="store_true", help="also check Go and JavaScript")
+    args = parser.parse_args()
     failed = 0
-    for name, command in runs.items():
-        try:
-            code = subprocess.call(command, cwd=root, env={**os.environ, "MYPYPATH": ":".join(IMPORT_FOLDERS)})
-        except FileNotFoundError:
-            sys.exit(f"lint: {command[0]} is missing; deploy/setup.sh installs it")
-        failed += code != 0
-        print("FAIL" if code else "ok  ", name, flush=True)
+    try:
+        with tempfile.TemporaryDirectory() as scratch:
+            runs = commands(args.root, args.ci, Path(scratch))
+            for name, command in runs.items():
+                code = subprocess.call(command, cwd=args.root, env={**os.environ, **ENVIRONMENT})
+                failed += code != 0
+                print("FAIL" if code else "ok  ", name, flush=True)
+    except FileNotFoundError as error:
+        sys.exit(f"lint: {error.filename} is missing; deploy/setup.sh{' --ci' if args.ci else ''} installs it")
     print(f"{len(runs) - failed} passed, {failed} failed")
     return 1 if failed else 0
 

@@ -37,6 +37,28 @@ class LintTest(unittest.TestCase):
         self.assertEqual(reported, {"deploy/new.py", "test/unused.py", "new.sh", "hook"}, done)
         self.assertEqual((done.returncode, done.stdout.splitlines()[-1]), (1, "0 passed, 3 failed"))
 
+    def assert_ci_reports(self, tool, good, bad):
+        """The good files pass, and each bad one fails beside them."""
+        if not shutil.which(tool):
+            self.skipTest(f"deploy/setup.sh --ci installs {tool}")
+        for added in [{}, *({name: text} for name, text in bad.items())]:
+            done = subprocess.run([lint.__file__, "--ci", "--root", self.checkout({**good, **added})],
+                                  capture_output=True, text=True, check=False)
+            self.assertEqual(done.returncode, len(added), done)
+            for name in added:
+                self.assertIn(Path(name).name + ":", done.stdout + done.stderr)
+
+    def test_new_go_must_pass_gofmt_and_vet(self):
+        self_assignment = "package p\n\nfunc F(x int) { x = x }\n"
+        self.assert_ci_reports("go", {
+            "m/go.mod": "module m\n\ngo 1.19\n", "m/good.go": "package p\n", "m/a/old.go": " " + self_assignment,
+            "future/go.mod": "module future\n\ngo 1.999\n", "future/good.go": "package p\n",
+        }, {"m/spaces.go": "package  p\n", "m/b/vet.go": self_assignment, "no_module/vet.go": self_assignment})
+
+    def test_new_javascript_must_pass_eslint(self):
+        modern = "export class A {\n  n = 0;\n  #a() {}\n  #b() { return window.a?.b ?? this.#a(); }\n}\n"
+        self.assert_ci_reports("eslint", {"good.js": modern, "old.js": "missing();\n"}, {"new.js": "missing();\n"})
+
     def run_clang_tidy(self, files):
         if not shutil.which("clang-tidy-14"):
             self.skipTest("deploy/setup.sh --ci installs clang-tidy")
@@ -57,6 +79,19 @@ class LintTest(unittest.TestCase):
         for name in ("InNewHeader", "InNewSource", "InSubfolder"):
             self.assertIn(name, printed)
         self.assertNotIn("InOldSource", printed)
+
+    def test_clang_tidy_finds_bugs_in_new_tests_but_ignores_their_names(self):
+        new = ["common/new_test.cc", "common/testing/new.h", "test/sim/new.cc", "fuzz/new.cc"]
+        files = {name: f"inline double Half{i}(int n) {{ return 1.5 * (n / 2); }}\n"
+                 for i, name in enumerate([*new, "common/old_test.cc"])}
+        files["common/old_test.cc"] += '#include "common/testing/new.h"\n'
+        code, printed = self.run_clang_tidy({**files, "common/names_test.cc": "int InTest;\n",
+                                             "common/server.cc": "int InServer;\n"})
+        self.assertEqual(code, 1)
+        for name in [*new, "common/server.cc"]:
+            self.assertIn(f"{name}:1:", printed)
+        for name in ("old_test.cc", "names_test.cc"):
+            self.assertNotIn(f"{name}:1:", printed)
 
     def test_clang_tidy_ignores_an_exempt_header_of_a_new_source(self):
         code, printed = self.run_clang_tidy({"client/new.cc": '#include "client/old.h"\n',

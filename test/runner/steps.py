@@ -90,8 +90,8 @@ def tidy(step: Step) -> None:
 
 
 def lint(step: Step) -> None:
-    """flake8, mypy and shellcheck"""
-    step.suite("test/lint/lint.py")
+    """flake8, mypy and shellcheck; with --ci also gofmt, go vet and ESLint"""
+    step.suite("test/lint/lint.py", *([] if step.options.short else ["--ci"]))
 
 
 def docs(step: Step) -> None:

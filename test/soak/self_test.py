@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Checks the soak test itself: lints the Go client, and plants faults for the history checker and the growth check."""
+"""Checks the soak test itself: plants faults for the history checker and the growth check."""
 
 import contextlib
 import subprocess
@@ -8,7 +8,7 @@ import sys
 import harness
 from memory_groups import memory_groups
 from samples import Sample, levels
-from support.go_clients import CLIENT_SOURCE, go
+from support.go_clients import go
 
 ROUNDS = 18
 FLAT = Sample(0, "v1", pid=1, at_rest=1, memory_mib=400, descriptors=60, threads=12, store_mib=600, log_mib=300,
@@ -49,17 +49,10 @@ def the_kernel_kills_a_process_above_its_limit() -> None:
             assert bool(done.returncode) == bool(groups.kills("v1")) == killed, done
 
 
-def the_client_is_formatted() -> None:
-    done = subprocess.run(["gofmt", "-l", CLIENT_SOURCE], capture_output=True, text=True, check=True)
-    assert not done.stdout, f"run gofmt -w on {done.stdout}"
-
-
 def main() -> int:
     results = harness.Results()
     results.each((a_leak_of_each_resource_is_found, warming_up_a_spike_and_a_sawtooth_are_no_leaks,
-                  restarts_do_not_hide_a_growing_disk, the_kernel_kills_a_process_above_its_limit,
-                  the_client_is_formatted))
-    results.case("go vet", go, "vet", "./...")
+                  restarts_do_not_hide_a_growing_disk, the_kernel_kills_a_process_above_its_limit))
     results.case("the history checker finds planted faults", go, "test", "-vet=off", ".")
     return results.close()
 
