@@ -12,6 +12,7 @@ coppice_library(voter
     voter.cc
     attach/barrier.cc
     attach/calls.cc
+    attach/connections.cc
     attach/copier.cc
     attach/cutover.cc
     attach/download.cc
@@ -84,6 +85,7 @@ coppice_test(voter_test
 
 coppice_test(attach_test
   SOURCES attach/checks_test.cc attach/copier_test.cc attach/fence_test.cc attach/unreadable_test.cc
+    attach/connections_test.cc
   DEPS voter mvcc_testing)
 
 coppice_test(outdated_test

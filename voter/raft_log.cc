@@ -190,7 +190,7 @@ void RaftLog::TakeInput(Time now, Input input) {
   for (const ReadGate::SendRound& round : input.rounds) SendRound(round);
   if (!input.renewals.empty()) leader_link_.SendRenewals(input.renewals);
   for (const replica::ToGrantor& message : input.read_leases) leader_link_.SendReadLease(message);
-  driver_.SetCondition(commands_.condition());
+  driver_.SetCondition(attach_.ConditionWith(commands_.condition()));
 }
 
 void RaftLog::NoteSenders(Time now, const std::vector<raft::Input>& arrived) {
@@ -457,7 +457,8 @@ node::Log::Standing RaftLog::standing() const {
           commands_.space().state().low_on_disk,
           commands_.keeps_memory_limit(),
           budget_.flush_through(),
-          leads() ? driver_.commit_stalled() : leader_link_.commit_stalled()};
+          leads() ? driver_.commit_stalled() : leader_link_.commit_stalled(),
+          attach_.cut_off()};
 }
 
 void RaftLog::Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& out) {

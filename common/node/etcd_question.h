@@ -17,7 +17,6 @@ struct EtcdQuestion {
   api::Method method = api::Method::kUnknown;
   std::string request{};
   Time deadline = kNever;
-  Time confirmed_at = 0;  // for calls that read or renew leases, as in replica::Lessor::Question
 };
 
 struct EtcdAnswer {

@@ -174,7 +174,10 @@ void IoServices::UpdateFigures() {
 void IoServices::UpdateHealth() {
   // etcd's clients require a leader for keep-alives, which a detour can still deliver.
   const bool lost_leader = !facts_->confirmed && !facts_->learner && figures_.ready.load();
-  const bool detour = lost_leader && forwarder_.FindDetour(0);
+  // They also reach an attached etcd during a load, when no ReadIndex round completes.
+  const bool awaits_etcd = !facts_->confirmed && facts_->attached && facts_->parent != NodeId() &&
+                           facts_->leader != NodeId();
+  const bool detour = awaits_etcd || (lost_leader && forwarder_.FindDetour(0));
   // A learner reports the loss only after three election timeouts without a ReadIndex round.
   frontend_.leader().Update(facts_->confirmed || detour, facts_->learner ? 0 : kNever,
                             detour || facts_->stalled != nullptr || !host_.hang().empty());
@@ -246,6 +249,7 @@ std::string IoServices::StateBytes() {
   state.staleness = view.fresh_as_of == 0 ? -1 : loop_.Refresh() - view.fresh_as_of;
   state.registry_version = registry_.version();
   state.commit_stalled = facts_->commit_stalled;
+  state.attached = facts_->attached;
   state.alarms = AlarmBitsOf(*facts_);
   state.reads_max = ReadsMax();
   state.busy = grant_.busy();

@@ -275,6 +275,7 @@ std::string EncodeNodeState(const NodeState& m) {
   PutIntField(out, 16, m.has_state ? 1 : 0);
   PutIntField(out, 17, m.busy);
   if (m.commit_stalled) PutIntField(out, 18, 1);
+  if (m.attached) PutIntField(out, 19, 1);
   return out;
 }
 
@@ -298,6 +299,7 @@ bool DecodeNodeState(std::string_view bytes, NodeState& out) {
     if (field == 16) out.has_state = value != 0;
     if (field == 17) out.busy = static_cast<std::uint32_t>(value);
     if (field == 18) out.commit_stalled = value != 0;
+    if (field == 19) out.attached = value != 0;
     return true;
   });
   if (!ok || role < 1 || role > 3) return false;

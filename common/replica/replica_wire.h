@@ -93,6 +93,7 @@ struct NodeState {
   bool has_state = false;       // it serves serializable reads even if it was never confirmed
   std::uint32_t busy = 0;       // percent of its recent time (node::ReadGrant::busy); 0 before 0.10
   bool commit_stalled = false;  // as in ReadRoundReply
+  bool attached = false;        // writes go to an etcd, so they may work although no node is ready
 };
 
 // kRegistryFollow: proxy -> learner or voter, which from then on sends what changes in the

@@ -170,6 +170,14 @@ void ClientConnection::Cancel(CallHandle call) {
   impl_->session.Cancel(call);
 }
 
+void ClientConnection::SetWindow(std::int32_t bytes) {
+  impl_->session.SetWindow(bytes);
+}
+
+Status ClientConnection::Refused() {
+  return StatusOfReset(NGHTTP2_REFUSED_STREAM);
+}
+
 void ClientConnection::PauseReading(CallHandle call, bool paused) {
   impl_->session.PauseReading(call, paused);
 }

@@ -47,6 +47,10 @@ class ClientConnection {
   void Adopt(io::Stream stream, const std::string& name,
              std::function<void(const Status&)> on_state);
   bool connected() const;
+  // Sets the flow-control window of each stream, which is 1 MiB by default.
+  void SetWindow(std::int32_t bytes);
+  // The status of a call that the server has certainly not processed.
+  static Status Refused();
 
   // A set of request headers prepared once: path, content type, metadata.
   using Template = std::uint32_t;

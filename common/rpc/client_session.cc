@@ -231,6 +231,14 @@ void ClientSession::Reset(ClientCall& call) {
   host_.WakeFlush();
 }
 
+void ClientSession::SetWindow(std::int32_t bytes) {
+  const nghttp2_settings_entry window{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE,
+                                      static_cast<std::uint32_t>(bytes)};
+  nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, &window, 1);
+  nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0, kClientWindow + bytes);
+  host_.WakeFlush();
+}
+
 void ClientSession::PauseReading(CallHandle id, bool paused) {
   ClientCall* call = Find(id);
   if (call == nullptr) return;

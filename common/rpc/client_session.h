@@ -45,6 +45,7 @@ class ClientSession {
   void Send(CallHandle call, std::string_view message);
   void HalfClose(CallHandle call);
   void Cancel(CallHandle call);
+  void SetWindow(std::int32_t bytes);
   void PauseReading(CallHandle call, bool paused);
 
   bool Receive(std::string_view bytes);  // false: the connection is beyond repair

@@ -221,6 +221,10 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
   }
   Trip& trip = TripOf(id);
   std::optional<BackendId> backend = pool_.router().Choose(trip.want, trip.avoid);
+  // An attached cluster serves logins while it loads, as it does writes.
+  if (!backend && request->method == api::Method::kAuthenticate) {
+    backend = pool_.router().Choose({.leader = true}, trip.avoid);
+  }
   if (!backend) {
     if (trip.parked_at == 0) trip.parked_at = now;
     const Time give_up_at = trip.hurried ? trip.parked_at + HurriedWait(trip.want) : kNever;

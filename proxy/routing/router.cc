@@ -499,11 +499,12 @@ std::optional<BackendId> Router::ChooseForLeader(std::optional<BackendId> avoid)
     const Backend& backend = backends_[id];
     // A leader whose log is stalled is not ready, but still renews leases.
     const bool renews = Talks(backend) && SaysItLeads(backend.state) && Fresh(id);
-    if (!(Usable(id) || renews) || backend.state.leader == NodeId(0)) continue;
+    const bool relays = Talks(backend) && backend.state.attached && !Silent(backend);
+    if (!(Usable(id) || renews || relays) || backend.state.leader == NodeId(0)) continue;
     std::uint32_t rank = backend.state.role == NodeRole::kVoter ? 0 : 1;
     if (Silent(backend)) rank += 2;
     if (avoid == id) rank += 4;
-    if (!Usable(id)) rank += 8;
+    if (!Usable(id)) rank += SaysItLeads(backend.state) ? 8 : 9;
     if (rank > found_rank) continue;
     if (rank == found_rank && backend.requests >= backends_[*found].requests) continue;
     found = id;

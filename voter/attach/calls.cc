@@ -47,6 +47,10 @@ bool IsError(const Status& status, api::EtcdError error) {
   return MessageOf(status).ends_with(api::EtcdErrors()[static_cast<std::size_t>(error)].message);
 }
 
+bool IsLost(const Status& status) {
+  return status.code() == StatusCode::kUnavailable && !MessageOf(status).starts_with("etcdserver:");
+}
+
 std::string Printable(std::string text) {
   std::ranges::replace_if(
       text, [](char c) { return c < ' ' || c > '~'; }, '?');
@@ -70,22 +74,30 @@ CallId Calls::Start(Call call, Micros timeout, Done done) {
   const CallId id = Add({.call = std::move(call), .timeout = timeout, .done = std::move(done)});
   Pending& pending = pending_[id];
   pending.call.id = id;
+  pending.call.link = link_;
   Send(pending);
   return id;
 }
 
 void Calls::Send(Pending& pending) {
   if (pending.call.method != api::Method::kAuthenticate) pending.call.token = token_;
-  if (CountsAsRequest(pending.call)) ++started_;
+  pending.counted = CountsAsRequest(pending.call);
+  if (pending.counted) ++context_.requests_started;
   context_.out.calls.push_back(pending.call);
 }
 
 void Calls::Cancel(CallId id) {
   const auto at = pending_.find(id);
   if (at == pending_.end()) return;
-  context_.out.cancels.push_back(id);
+  if (at->second.counted) ++context_.requests_ended;
+  context_.out.cancels.emplace_back(link_, id);
   deadlines_.erase({at->second.deadline, id});
   pending_.erase(at);
+}
+
+void Calls::CancelAll() {
+  std::erase_if(context_.out.calls, [this](const Call& call) { return Has(call.id); });
+  while (!pending_.empty()) Cancel(pending_.begin()->first);
 }
 
 void Calls::Run(std::function<void()> work, std::function<void()> done) {
@@ -133,13 +145,15 @@ void Calls::Diverge(std::string why) {
 // etcd has not executed a request whose token it refuses.
 bool Calls::Repeat(Pending& pending, const Status& status) {
   if (status.ok() || pending.call.id == 0 || pending.call.kind != Call::Kind::kUnary) return false;
-  if (pending.repeats > 0 && IsError(status, api::EtcdError::kLeaderChanged)) {
+  const bool timed_out = MessageOf(status).starts_with("etcdserver: request timed out");
+  if (pending.repeats > 0 && (timed_out || IsError(status, api::EtcdError::kLeaderChanged))) {
+    Arm(pending.call.id, pending);
     --pending.repeats;
     Send(pending);
     return true;
   }
   if (options_.user.empty() || pending.call.method == api::Method::kAuthenticate ||
-      !RefusesToken(status) || std::exchange(pending.logged_in_again, true)) {
+      !RefusesToken(status) || ++pending.logins > kLoginsPerCallMax) {
     return false;
   }
   const auto send = [this, id = pending.call.id] {
@@ -158,7 +172,7 @@ void Calls::Take(Reply reply) {
     const Done done = pending.done;  // it may cancel the call
     return done(reply);
   }
-  if (CountsAsRequest(pending.call)) ++ended_;
+  if (std::exchange(pending.counted, false)) ++context_.requests_ended;
   if (Repeat(pending, reply.status)) return;
   const Done done = std::move(pending.done);
   deadlines_.erase({pending.deadline, reply.id});
@@ -170,7 +184,7 @@ void Calls::Expire() {
   while (failure_.empty() && NextDeadline() <= context_.now) {
     const CallId id = deadlines_.begin()->second;
     const Pending& pending = pending_[id];
-    if (pending.call.id != 0) context_.out.cancels.push_back(id);
+    if (pending.call.id != 0) context_.out.cancels.emplace_back(link_, id);
     Take({.id = id,
           .status = MakeStatus(StatusCode::kDeadlineExceeded,
                                fmt::format("no answer within {} s", pending.timeout / kSecond))});

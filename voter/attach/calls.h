@@ -15,23 +15,29 @@
 namespace coppice::attach {
 
 bool IsError(const Status& status, api::EtcdError error);
+// Whether the connection has failed, as opposed to etcd returning an error.
+bool IsLost(const Status& status);
 
 // Replaces all but printable ASCII, as etcd's texts end up in logs and responses.
 std::string Printable(std::string text);
 
-// Calls has the outstanding calls, jobs and timers of one connection to etcd, each with the code
+// Calls has the outstanding calls, jobs and timers of a Connection or Session, each with the code
 // that takes its result. It logs in again when etcd refuses the token. After the first Fail no
-// result is delivered any more, and the owner ends the connection. Pure.
+// result is delivered any more, and its owner is ended. Pure.
 class Calls {
  public:
   using Done = std::function<void(Reply& reply)>;
-  static constexpr Micros kTimeout = 5 * kSecond;
+  static constexpr Micros kTimeout = 10 * kSecond;  // etcd gives up on a request after 7 s
 
-  Calls(Context& context, const Options& options) : context_(context), options_(options) {}
+  Calls(Context& context, const Options& options, LinkId link = 0)
+      : context_(context), options_(options), link_(link) {}
 
   // `timeout` counts from the start, and from each reply.
   CallId Start(Call call, Micros timeout, Done done);
   void Cancel(CallId id);
+  void CancelAll();
+  bool Has(CallId id) const { return pending_.contains(id); }
+  bool idle() const { return pending_.empty() || !failure_.empty(); }
   // A call that may be repeated. An error goes to `otherwise`, and fails the connection unless that
   // returns true.
   template <typename Response, typename Request>
@@ -66,19 +72,21 @@ class Calls {
   void Take(Reply reply);
   void Expire();
   Time NextDeadline() const { return deadlines_.empty() ? kNever : deadlines_.begin()->first; }
-  // Calls of the KV and Lease services.
-  std::uint64_t requests_started() const { return started_; }
-  std::uint64_t requests_ended() const { return ended_; }
+  // Calls of the KV and Lease services, on all connections.
+  std::uint64_t requests_started() const { return context_.requests_started; }
+  std::uint64_t requests_ended() const { return context_.requests_ended; }
 
  private:
   static constexpr int kRepeatsMax = 3;
+  static constexpr int kLoginsPerCallMax = 10;  // each change of the rules outdates a JWT
   struct Pending {
     Call call{};  // its ID is 0 for a job or timer
     Micros timeout = kNever;
     Time deadline = kNever;
     Done done{};
-    int repeats = 0;  // that are left, after elections in etcd
-    bool logged_in_again = false;
+    int repeats = 0;  // that are left, after elections and timeouts in etcd
+    int logins = 0;
+    bool counted = false;  // as started, and not as ended
   };
 
   CallId Add(Pending pending);
@@ -88,14 +96,13 @@ class Calls {
 
   Context& context_;
   const Options& options_;
+  const LinkId link_;
   std::map<CallId, Pending> pending_;
   std::set<std::pair<Time, CallId>> deadlines_;
   std::string token_;
   std::vector<std::function<void()>> awaiting_login_;
   std::string failure_;
   bool diverged_ = false;
-  std::uint64_t started_ = 0;
-  std::uint64_t ended_ = 0;
 };
 
 }  // namespace coppice::attach

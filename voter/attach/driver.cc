@@ -16,14 +16,15 @@ Driver::Driver(const Environment& environment, Options options, std::uint64_t ow
     : env_(environment),
       options_(std::move(options)),
       own_cluster_(own_cluster),
-      election_timeout_(election_timeout) {
+      connections_(std::make_unique<Connections>(context_, options_)),
+      relay_(std::make_unique<Relay>(context_, election_timeout)) {
   ReadStore();
 }
 
 Driver::~Driver() = default;
 
 void Driver::Stop() {
-  link_.reset();
+  links_.clear();
   worker_.reset();
 }
 
@@ -102,28 +103,65 @@ void Driver::StepAttached(Time now, voter::RaftDriver::Output& done, node::Log::
   if (stale_ || (attached_ && !replica_.memory_shortage.empty())) ReadStore();
   const raft::Status& status = env_.raft.status();
   const bool leads = status.role == raft::Role::kLeader && !refused_;
+  context_.now = now;
   if (follower_ != nullptr && (!leads || status.term != term_)) {
-    Perform(follower_->Stop(), output);
-    last_id_ = std::exchange(follower_, nullptr)->last_id();
+    std::exchange(follower_, nullptr)->Stop();
     input_.proposed.reset();
   }
   Input input = std::exchange(input_, {});
   if (leads && follower_ == nullptr && (attached_ || !input.questions.empty())) {
     term_ = status.term;
     follower_ = std::make_unique<Follower>(
-        now, Follower::Config{own_cluster_, election_timeout_, last_id_}, options_, env_.store);
+        Follower::Environment{context_, options_, env_.store, *connections_, *relay_},
+        own_cluster_);
   }
   if (attached_) {
     for (const raft::ReadReady& read : done.reads) input.confirmed.push_back({read.id, read.index});
     done.reads.clear();
   }
+  connections_->Take(input.replies);
   if (follower_ == nullptr) {
     for (const node::EtcdQuestion& question : input.questions) {
       output.etcd.push_back({question.loop, question.token, /*again=*/true});
     }
     shown_.connected = shown_.lag_us = shown_.lag_revisions = 0;
-    return;
+  } else {
+    StepFollower(std::move(input), done);
   }
+  connections_->Step(leads, follower_ == nullptr ? 0 : follower_->link());
+  for (const LinkId link : context_.out.disconnect) relay_->Disconnected(link);
+  CheckReach(leads);
+  Perform(std::exchange(context_.out, {}), output);
+}
+
+// When etcd fails or recovers, the voters notice within a probe interval of each other. The leader
+// waits that out. This sets no timer, as heartbeats wake a voter that has peers.
+void Driver::CheckReach(bool leads) {
+  constexpr Micros kYieldAfter = Connections::kProbeInterval * 3 / 2;
+  cut_off_ = attached_ && mode_ < mvcc::AttachMode::kOwn && connections_->cut_off();
+  const raft::Core& core = env_.raft.core();
+  const auto could_lead = [&](NodeId id) {
+    const auto condition = core.ConditionOf(id, context_.now);
+    return id != env_.raft.status().leader && condition && *condition < raft::Condition::kStuck;
+  };
+  const bool replaceable =
+      cut_off_ && leads && std::ranges::any_of(core.configuration().voters, could_lead);
+  replaceable_since_ = replaceable ? std::min(replaceable_since_, context_.now) : kNever;
+  const bool unfit = leads ? context_.now - kYieldAfter >= replaceable_since_ : cut_off_;
+  if (std::exchange(unfit_, unfit) == unfit) return;
+  stale_ = true;  // Raft is told in the next step
+  if (leads && unfit)
+    COPPICE_LOG(kWarn, "attach: cannot reach etcd; handing over to a voter that can");
+}
+
+raft::Condition Driver::ConditionWith(raft::Condition storage) const {
+  using raft::Condition;
+  if (!unfit_) return storage;
+  return storage == Condition::kShortOfSpace ? Condition::kOutOfSpace
+                                             : std::max(storage, Condition::kStuck);
+}
+
+void Driver::StepFollower(Input input, const voter::RaftDriver::Output& done) {
   for (const raft::ProposeResult& result : done.proposed) {
     if (result.token != kToken) continue;
     const auto* const accepted = std::get_if<raft::Accepted>(&result.outcome);
@@ -131,16 +169,15 @@ void Driver::StepAttached(Time now, voter::RaftDriver::Output& done, node::Log::
   }
   replica_.caught_up = applied_term_ == term_;
   replica_.voters = env_.raft.core().configuration().voters.size();
-  const Follower::Figures before = follower_->figures();
-  Perform(follower_->Step(now, replica_, std::move(input)), output);
+  follower_->Step(std::move(input));
   const Follower::Figures figures = follower_->figures();
   shown_.connected = figures.connected ? 1 : 0;
   shown_.lag_us = figures.lag;
   shown_.lag_revisions = std::max<Revision>(figures.etcd_revision - replica_.revision, 0);
-  shown_.barriers += static_cast<std::int64_t>(figures.barriers - before.barriers);
-  shown_.loads += static_cast<std::int64_t>(figures.loads - before.loads);
-  shown_.writes += static_cast<std::int64_t>(figures.writes - before.writes);
-  if (!attached_ && follower_->finished()) last_id_ = std::exchange(follower_, nullptr)->last_id();
+  shown_.barriers = static_cast<std::int64_t>(figures.barriers);
+  shown_.loads = static_cast<std::int64_t>(figures.loads);
+  shown_.writes = static_cast<std::int64_t>(figures.writes);
+  if (!attached_ && follower_->finished()) follower_.reset();
 }
 
 void Driver::Perform(Output effects, node::Log::Output& output) {
@@ -148,10 +185,18 @@ void Driver::Perform(Output effects, node::Log::Output& output) {
     input_.replies.push_back(std::move(reply));
     env_.turns.Now();
   };
-  if (effects.disconnect) link_.reset();
-  if (effects.connect) link_ = options_.connect(env_.turns.loop(), *effects.connect, arrive);
-  for (Call& call : effects.calls) link_->Start(std::move(call));
-  for (const CallId id : effects.cancels) link_->Cancel(id);
+  for (const auto& [link, endpoint] : effects.connect) {
+    links_[link] = options_.connect(env_.turns.loop(), endpoint, [arrive, id = link](Reply reply) {
+      reply.link = id;
+      arrive(std::move(reply));
+    });
+  }
+  for (Call& call : effects.calls) {
+    Link& link = *links_.at(call.link);
+    link.Start(std::move(call));
+  }
+  for (const auto& [link, id] : effects.cancels) links_.at(link)->Cancel(id);
+  for (const LinkId link : effects.disconnect) links_.erase(link);
   for (Job& job : effects.jobs) {
     if (worker_ == nullptr) {
       worker_ =
@@ -170,11 +215,12 @@ void Driver::Perform(Output effects, node::Log::Output& output) {
     output.rounds.emplace_back(replica::ReadGate::UpstreamAnswer{round.id, round.index});
   }
   std::move(effects.answers.begin(), effects.answers.end(), std::back_inserter(output.etcd));
-  if (effects.resign) env_.raft.Input(raft::ResignLeadership{});
+  if (effects.confirm) env_.raft.Input(raft::ReadRoundRequest{*effects.confirm, false, {}, {}});
 }
 
 Time Driver::NextDeadline() const {
-  return follower_ == nullptr ? kNever : follower_->NextDeadline();
+  return std::min(connections_->NextDeadline(),
+                  follower_ == nullptr ? kNever : follower_->NextDeadline());
 }
 
 }  // namespace coppice::attach

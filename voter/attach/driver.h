@@ -2,6 +2,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -16,11 +17,13 @@
 
 namespace coppice::attach {
 
+class Connections;
 class Follower;
+class Relay;
 
-// Driver connects a Follower to a voter's Raft log, store, link and worker thread, while the voter
-// leads. In a cluster that is not attached, each of its methods only tests a flag.
-// Thread: the core loop's.
+// Driver connects a Follower to a voter's Raft log, store, links and worker thread, while the voter
+// leads. The connections and the writes in flight outlast its terms. In a cluster that is not
+// attached, each of its methods only tests a flag. Thread: the core loop's.
 class Driver {
  public:
   // All of it outlives the driver.
@@ -44,6 +47,11 @@ class Driver {
   bool starting() const { return attached_ && mode_ == mvcc::AttachMode::kNone; }
   // The voter is to attach, but its cluster has data of its own. That was logged.
   bool refused() const { return refused_; }
+  // The voter is attached, and no member of etcd answers it.
+  bool cut_off() const { return cut_off_; }
+  // Returns the condition to report to Raft, given that of the voter's storage. One that is cut off
+  // counts as stuck, so a leader hands over, and only to a voter that reaches etcd.
+  raft::Condition ConditionWith(raft::Condition storage) const;
 
   // These entries replace the log from the first one's index on.
   void Appended(std::span<const EntryPtr> entries);
@@ -56,7 +64,9 @@ class Driver {
   void Ask(std::vector<node::EtcdQuestion> questions);
   // After each step of Raft. While attached, it takes the confirmed rounds out of `done`.
   void Step(Time now, voter::RaftDriver::Output& done, node::Log::Output& output) {
-    if (HasWork() || attached_ || follower_ != nullptr) StepAttached(now, done, output);
+    if (HasWork() || attached_ || follower_ != nullptr || !links_.empty()) {
+      StepAttached(now, done, output);
+    }
   }
   bool HasWork() const { return stale_ || !input_.replies.empty() || !input_.questions.empty(); }
   Time NextDeadline() const;
@@ -64,25 +74,31 @@ class Driver {
 
  private:
   void StepAttached(Time now, voter::RaftDriver::Output& done, node::Log::Output& output);
+  void StepFollower(Input input, const voter::RaftDriver::Output& done);
+  void CheckReach(bool leads);
   void ReadStore();
   void Perform(Output effects, node::Log::Output& output);
 
   const Environment env_;
   const Options options_;
   const std::uint64_t own_cluster_;
-  const Micros election_timeout_;
   bool stale_ = true;  // `replica_` is
   bool attached_ = false;
   bool refused_ = false;
   mvcc::AttachMode mode_ = mvcc::AttachMode::kNone;
   Index newest_change_;  // no later entry of the log is an mvcc::AttachOp
-  Replica replica_;
+  Context context_;
+  Replica& replica_ = context_.replica;
   Term applied_term_;
   Term term_;  // of the follower
   Input input_;
+  std::unique_ptr<Connections> connections_;
+  std::unique_ptr<Relay> relay_;
   std::unique_ptr<Follower> follower_;
-  std::unique_ptr<Link> link_;
-  CallId last_id_ = 0;
+  std::map<LinkId, std::unique_ptr<Link>> links_;
+  bool cut_off_ = false;
+  bool unfit_ = false;               // to lead
+  Time replaceable_since_ = kNever;  // it leads and is cut off, and another voter is not
 
   // For any thread.
   struct Shown {

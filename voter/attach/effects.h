@@ -5,6 +5,7 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/auth/rules.h"
@@ -41,7 +42,7 @@ struct Round {
 struct Input {
   std::vector<std::uint64_t> rounds;  // ReadIndex rounds that have arrived
   std::vector<Round> confirmed;       // by Raft
-  std::vector<Reply> replies;         // of the current link, and the ends of jobs
+  std::vector<Reply> replies;         // of the links, and the ends of jobs
   std::vector<node::EtcdQuestion> questions;
   // Raft's answer to the last proposal: its index, or 0 if it was not appended.
   std::optional<Index> proposed;
@@ -55,23 +56,25 @@ struct Job {
 
 // To be carried out in this order.
 struct Output {
-  bool disconnect = false;             // no reply of the old link may follow
-  std::optional<std::size_t> connect;  // to this endpoint
+  std::vector<std::pair<LinkId, std::size_t>> connect;  // to these endpoints
   std::vector<Call> calls;
-  std::vector<CallId> cancels;
+  std::vector<std::pair<LinkId, CallId>> cancels;
+  std::vector<LinkId> disconnect;
   std::vector<Job> jobs;
   std::optional<std::string> proposal;  // an encoded command
   std::vector<Round> rounds;            // that may be served at this index
   std::vector<node::EtcdAnswer> answers;
-  bool resign = false;
+  std::optional<std::uint64_t> confirm;  // a ReadIndex round that needs no barrier
 };
 
-// Context is what all parts of a Follower see during a step.
+// Context is what all pure parts see during a step. It outlives the terms.
 struct Context {
   Time now = 0;
   Replica replica;
   Output out;
   CallId last_id = 0;
+  std::uint64_t requests_started = 0;  // calls of the KV and Lease services
+  std::uint64_t requests_ended = 0;
   bool gap_too_large = false;  // for the last watch that tried to close it
   std::uint64_t barriers = 0;  // sent so far
   std::uint64_t loads = 0;     // begun so far

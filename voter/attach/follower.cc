@@ -18,32 +18,35 @@ constexpr Micros kReconnectMax = 2 * kSecond;
 constexpr Micros kReloadMin = kSecond;  // each load costs etcd a snapshot
 constexpr int kReloadDoublings = 7;
 constexpr Micros kSettledAfter = 10 * kSecond;
-constexpr Micros kWritesWaitMax = 3 * kSecond;  // for a usable member
+constexpr Micros kHungAfter = 500 * kMillisecond;
+constexpr Micros kHungLoadAfter = 2 * kSecond;        // leaving the member wastes a snapshot
+constexpr Micros kWritesWaitMax = 15 * kSecond;       // for a usable member
+constexpr Micros kTimeToRefuse = 500 * kMillisecond;  // so that the client learns the cause
 constexpr std::size_t kSurveysMax = 64;
 constexpr const char* kNoFlag =
     "the leader was started without --attach-etcd; give it to all voters";
 
 }  // namespace
 
-Follower::Follower(Time now, const Config& config, const Options& options, const mvcc::Store& store)
-    : config_(config),
-      options_(options),
-      store_(store),
-      relay_(context_, config.election_timeout),
-      cutover_(context_, store),
-      logged_(options.endpoints.size()),
-      unhealthy_since_(now) {
-  context_.last_id = config.first_id;
-}
+Follower::Follower(const Environment& environment, std::uint64_t own_cluster)
+    : own_cluster_(own_cluster),
+      options_(environment.options),
+      store_(environment.store),
+      context_(environment.context),
+      connections_(environment.connections),
+      relay_(environment.relay),
+      cutover_(context_, store_),
+      relayed_at_(context_.now),
+      logged_(options_.endpoints.size()),
+      unhealthy_since_(context_.now) {}
 
-Output Follower::Step(Time now, Replica replica, Input input) {
-  context_.now = now;
-  context_.replica = std::move(replica);
+void Follower::Step(Input input) {
   log_.Step(input.proposed);
   rounds_.Take(input);
   if (session_) {
     for (Reply& reply : input.replies) session_->calls.Take(std::move(reply));
     session_->calls.Expire();
+    CheckConnection(*session_);
     if (!session_->calls.failure().empty()) EndSession();
   }
   if (context_.replica.caught_up) {
@@ -53,18 +56,31 @@ Output Follower::Step(Time now, Replica replica, Input input) {
   for (node::EtcdQuestion& question : input.questions) Take(std::move(question));
   if (session_) StepSession(*session_);
   if (session_ && !session_->calls.failure().empty()) EndSession();
-  if (ShouldConnect() && now >= connect_at_ && options_.endpoints.empty()) {
-    if (std::exchange(failure_, kNoFlag).empty()) COPPICE_LOG(kError, "attach: {}", kNoFlag);
-    context_.out.resign = true;
-    connect_at_ = now + config_.election_timeout;
-  } else if (ShouldConnect() && now >= connect_at_) {
-    context_.out.connect = next_endpoint_;
-    loads_before_ = context_.loads;
-    session_.emplace(context_, options_, store_, config_.own_cluster, next_endpoint_);
+  // The back-off of an outage must not outlast it.
+  if (std::exchange(cut_off_, connections_.cut_off()) && !cut_off_) {
+    connect_at_ = 0;
+    failures_ = 0;
   }
+  if (ShouldConnect() && options_.endpoints.empty()) {
+    if (std::exchange(failure_, kNoFlag).empty()) COPPICE_LOG(kError, "attach: {}", kNoFlag);
+    connect_at_ = kNever;
+  } else if (ShouldConnect() && context_.now >= connect_at_) {
+    loads_before_ = context_.loads;
+    session_.emplace(context_, options_, store_, own_cluster_, connections_.Choose(next_endpoint_));
+  }
+  relay_.Step(input.confirmed);
   rounds_.Release(session_ && session_->usable() &&
                   context_.replica.mode() != mvcc::AttachMode::kLoading);
-  return std::exchange(context_.out, {});
+}
+
+void Follower::CheckConnection(Session& session) {
+  if (!session.connection.lost.empty()) return session.calls.Fail(session.connection.lost);
+  const bool loads =
+      context_.loads > loads_before_ && session.copier && !session.copier->caught_up();
+  const bool has_snapshot = loads || (cutover_.running() && !cutover_.holds_writes());
+  if (connections_.Overtaken(session.connection, has_snapshot ? kHungLoadAfter : kHungAfter)) {
+    session.calls.Fail("it does not answer, and another member does");
+  }
 }
 
 // A session starts from the applied state, so nothing may be on its way into the log.
@@ -86,7 +102,9 @@ void Follower::StepSession(Session& session) {
     session.inspector.Step(log_);
     if (replica.mode() != mvcc::AttachMode::kNone) session.users.Step(log_);
     if (session.inspector.TakeAlarmHint()) session.fence.ClearAborted();
-    if (!session.copier && session.users.fresh()) {
+    session.admitted = session.admitted || session.users.fresh();
+    if (session.relays()) relayed_at_ = context_.now;
+    if (!session.copier && session.relays() && context_.now >= copy_at_) {
       session.copier.emplace(context_, session.calls, session.barrier, store_, options_.limits);
     }
   }
@@ -141,17 +159,19 @@ void Follower::EndSession() {
   const auto passes = std::min<std::size_t>(failures_++ / options_.endpoints.size(), 10);
   connect_at_ = context_.now + std::min(kReconnectMin << passes, kReconnectMax);
   if (context_.loads > loads_before_ && !session.copier->caught_up()) {
-    connect_at_ = context_.now + (kReloadMin << std::min(failed_loads_++, kReloadDoublings));
+    copy_at_ = context_.now + (kReloadMin << std::min(failed_loads_++, kReloadDoublings));
   }
   next_endpoint_ = (session.endpoint + 1) % options_.endpoints.size();
-  session_.reset();
-  context_.out.disconnect = true;
-  context_.out.calls.clear();
-  context_.out.cancels.clear();
-  relay_.ConnectionEnded(api::ToStatus(api::EtcdError::kTimeoutDueToConnectionLost));
+  DropSession();
   rounds_.ConnectionEnded();
   cutover_.ConnectionEnded(why);
   AnswerSurveys({});
+}
+
+void Follower::DropSession() {
+  relay_.SessionEnded();
+  if (session_) session_->calls.CancelAll();
+  session_.reset();
 }
 
 void Follower::LogDivergence() {
@@ -178,14 +198,15 @@ void Follower::Take(node::EtcdQuestion question) {
   // Leases must outlast a cutover that is aborted.
   const bool renews = question.method == api::Method::kLeaseKeepAlive;
   const bool held = mode == mvcc::AttachMode::kOwn || (cutover_.holds_writes() && !renews);
-  if (!held && session_ && session_->usable()) {
+  if (!held && session_ && (renews ? session_->renews() : session_->relays())) {
     const std::uint64_t id = VarintFieldOf(question.request, 2);
     if (question.method == api::Method::kLeaseGrant && id != 0) {
       cutover_.Regranted(static_cast<std::int64_t>(id));
     }
     return relay_.Pass(*session_, std::move(question));
   }
-  if (held || failure_.empty() || context_.now - unhealthy_since_ < kWritesWaitMax) {
+  const Time refuse_at = std::min(relayed_at_ + kWritesWaitMax, question.deadline - kTimeToRefuse);
+  if (held || failure_.empty() || context_.now < std::max(refuse_at, relayed_at_ + kSecond)) {
     return Answer(context_, question, {.again = true});
   }
   Answer(context_, question,
@@ -282,15 +303,13 @@ Follower::Figures Follower::figures() const {
   return figures;
 }
 
-Output Follower::Stop() {
-  relay_.ConnectionEnded(api::ToStatus(api::EtcdError::kLeaderChanged));
+void Follower::Stop() {
+  DropSession();
   for (const node::EtcdQuestion& question : surveys_) Answer(context_, question, {.again = true});
-  context_.out.disconnect = true;
-  return std::exchange(context_.out, {});
 }
 
 Time Follower::NextDeadline() const {
-  Time next = std::min(log_.NextDeadline(), cutover_.NextDeadline());
+  Time next = std::min({log_.NextDeadline(), cutover_.NextDeadline(), relay_.NextDeadline()});
   if (!divergence_.empty() && log_.idle()) return 0;
   if (ShouldConnect()) next = std::min(next, connect_at_);
   if (!session_) return next;

@@ -16,13 +16,16 @@ namespace coppice::attach {
 // Follower is all that the leader of an attached cluster does, for one term (ADR 0044). It keeps a
 // Session with one etcd member at a time, and tries the next when that fails.
 //
-// Pure: inputs and `now` in, effects out. Only its jobs read the store. Thread: the core loop's.
+// Pure: its effects go to the Context. Only its jobs read the store. Thread: the core loop's.
 class Follower {
  public:
-  struct Config {
-    std::uint64_t own_cluster = 0;
-    Micros election_timeout = kSecond;
-    CallId first_id = 0;  // above the IDs of earlier terms' jobs
+  // All of it outlives the follower, and `store` also its jobs.
+  struct Environment {
+    Context& context;
+    const Options& options;
+    const mvcc::Store& store;
+    Connections& connections;
+    Relay& relay;
   };
   struct Figures {
     bool connected = false;
@@ -33,23 +36,24 @@ class Follower {
     std::uint64_t writes = 0;
   };
 
-  // `options` and `store` outlive this and its jobs.
-  Follower(Time now, const Config& config, const Options& options, const mvcc::Store& store);
+  Follower(const Environment& environment, std::uint64_t own_cluster);
 
-  Output Step(Time now, Replica replica, Input input);
-  // The term has ended: answers what is in flight.
-  Output Stop();
+  void Step(Input input);
+  // The term has ended.
+  void Stop();
   Time NextDeadline() const;
   // Whether it has nothing left to do or tell in a cluster that is not attached.
   bool finished() const { return !session_ && cutover_.pause() == 0 && !cutover_.running(); }
   Figures figures() const;
-  CallId last_id() const { return context_.last_id; }
+  LinkId link() const { return session_ ? session_->connection.link : 0; }
 
  private:
   bool ShouldConnect() const;
   void StepSession(Session& session);
   void WatchOldEtcd(const Session& session);
+  void CheckConnection(Session& session);
   void EndSession();
+  void DropSession();
   void LogDivergence();
   void Take(node::EtcdQuestion question);
   void TakeAdmin(node::EtcdQuestion question);
@@ -57,21 +61,25 @@ class Follower {
   std::string Problem() const;
   coppice::AttachStatusResponse Report() const;
 
-  const Config config_;
+  const std::uint64_t own_cluster_;
   const Options& options_;
   const mvcc::Store& store_;
-  Context context_;
+  Context& context_;
+  Connections& connections_;
   Proposer log_{context_};
   Rounds rounds_{context_};
-  Relay relay_;
+  Relay& relay_;
   Cutover cutover_;
   std::optional<Session> session_;
   std::vector<node::EtcdQuestion> surveys_;  // that wait for the one in progress
 
   Time connect_at_ = 0;
+  Time copy_at_ = 0;
+  Time relayed_at_;  // when writes could last be passed on
   std::size_t next_endpoint_ = 0;
   std::size_t failures_ = 0;  // of sessions, since one was healthy for a while
   std::size_t foreign_ = 0;   // sessions in a row that found another cluster
+  bool cut_off_ = false;
   int failed_loads_ = 0;
   std::uint64_t loads_before_ = 0;   // the session
   std::vector<std::string> logged_;  // the last failure of each endpoint

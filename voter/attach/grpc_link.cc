@@ -13,6 +13,9 @@ namespace coppice::attach {
 namespace {
 
 constexpr std::size_t kWriteBytes = 1U << 20;
+// It covers the bandwidth-delay product of a snapshot, or of a busy watch, from another region.
+constexpr std::int32_t kEtcdWindowBytes = 16 << 20;
+constexpr Micros kProgressInterval = 200 * kMillisecond;
 constexpr int kWritesQueuedMax = 8;
 constexpr std::uint32_t kRemainingField = 2;  // of SnapshotResponse
 constexpr std::uint32_t kBlobField = 3;
@@ -30,6 +33,7 @@ class GrpcLink final : public Link, private rpc::ClientConnection::Observer {
     const auto note = [this](const Status& status) {
       if (!status.ok()) lost_ = status;
     };
+    connection_.SetWindow(kEtcdWindowBytes);
     connection_.Connect(url.host, url.port, note, url.tls ? addresses_.grpc_tls : nullptr);
   }
 
@@ -40,7 +44,7 @@ class GrpcLink final : public Link, private rpc::ClientConnection::Observer {
     const bool stream = call.kind == Call::Kind::kStream;
     const auto handle = stream ? connection_.Stream(headers, call.id, *this)
                                : connection_.Unary(headers, call.request, call.id, *this);
-    if (handle < 0) return sink_({.id = call.id, .status = lost_});
+    if (handle < 0) return sink_({.id = call.id, .status = lost_, .unsent = true});
     if (stream) connection_.Send(handle, call.request);
     Open& open = open_[call.id] = {.kind = call.kind, .handle = handle};
     if (call.kind != Call::Kind::kDownload) return;
@@ -61,7 +65,8 @@ class GrpcLink final : public Link, private rpc::ClientConnection::Observer {
     std::string bytes{};  // the response, or what is not written to the file yet
     std::shared_ptr<Download> file{};
     std::uint64_t downloaded = 0;
-    int writes = 0;  // that the worker has
+    Time write_at = 0;  // a slow download must show that it is alive
+    int writes = 0;     // that the worker has
   };
   struct Scraping {
     std::unique_ptr<Scrape> scrape;
@@ -98,8 +103,9 @@ class GrpcLink final : public Link, private rpc::ClientConnection::Observer {
       open.bytes = message;
     } else {
       open.bytes += BytesFieldOf(message, kBlobField);
-      if (open.bytes.size() >= kWriteBytes)
-        Write(id, open, VarintFieldOf(message, kRemainingField));
+      if (open.bytes.size() < kWriteBytes && loop_.now() < open.write_at) return;
+      open.write_at = loop_.now() + kProgressInterval;
+      Write(id, open, VarintFieldOf(message, kRemainingField));
     }
   }
 
@@ -124,7 +130,10 @@ class GrpcLink final : public Link, private rpc::ClientConnection::Observer {
   void OnFinish(std::uint64_t id, const Status& status) override {
     Open open = std::move(open_.extract(id).mapped());
     if (open.file == nullptr) {
-      return sink_({.id = id, .status = status, .message = std::move(open.bytes)});
+      // A server has not processed a stream above the last ID of its GOAWAY (RFC 9113 section 8.7).
+      const bool unsent = !status.ok() && status == rpc::ClientConnection::Refused();
+      return sink_(
+          {.id = id, .status = status, .message = std::move(open.bytes), .unsent = unsent});
     }
     const auto finish = [file = open.file, bytes = std::move(open.bytes)] {
       file->Append(bytes, 0);

@@ -14,6 +14,7 @@
 namespace coppice::attach {
 
 using CallId = std::uint64_t;
+using LinkId = std::uint64_t;
 
 struct Call {
   enum class Kind : std::uint8_t {
@@ -28,6 +29,7 @@ struct Call {
   std::string request{};
   std::string token{};
   std::size_t endpoint = 0;
+  LinkId link = 0;
 };
 
 // SnapshotFile keeps a downloaded snapshot readable. Thread: any.
@@ -44,6 +46,8 @@ struct Reply {
   std::string message{};
   std::shared_ptr<const SnapshotFile> file{};
   std::uint64_t downloaded = 0;  // bytes so far; a download reports them in Replies before the last
+  bool unsent = false;  // the connection is closing or closed, and etcd has not seen the call
+  LinkId link = 0;      // set by the Driver; 0 for a job
 };
 
 // Link is one connection to one etcd member. It connects by itself and never reconnects: once it is

@@ -2,7 +2,9 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <map>
+#include <span>
 #include <string>
 
 #include "voter/attach/session.h"
@@ -12,33 +14,58 @@ namespace coppice::attach {
 // Appends the answer to `question`.
 void Answer(Context& context, const node::EtcdQuestion& question, node::EtcdAnswer answer);
 
-// Relay passes clients' writes, lease calls and logins to etcd. It never repeats a write whose
-// outcome is unknown. Pure.
+// Relay passes clients' writes, lease calls and logins to etcd, whatever the state of the copy.
+//
+// A write outlives its session and its term, because etcd's answer is true whoever leads. It is
+// repeated only if etcd certainly did not execute it. A fenced etcd still answers the other calls,
+// so their answers wait for proof that no cutover had completed when they arrived. Pure.
 class Relay {
  public:
   Relay(Context& context, Micros election_timeout)
       : context_(context), election_timeout_(election_timeout) {}
 
+  // `session` stays valid until SessionEnded.
   void Pass(Session& session, node::EtcdQuestion question);
-  // Answers all that are in flight. Writes fail with `unknown`.
-  void ConnectionEnded(const Status& unknown);
+  // Releases held answers. `confirmed` are the rounds that Raft has confirmed in this step.
+  void Step(std::span<const Round> confirmed);
+  Time NextDeadline() const;
+  // All but the writes are to be asked again.
+  void SessionEnded();
+  // The writes in flight on that link have unknown outcomes.
+  void Disconnected(LinkId link);
 
  private:
   struct Passed {
     node::EtcdQuestion question;  // without the request
     std::size_t bytes = 0;
+    LinkId link = 0;
+    CallId call = 0;
+  };
+  struct Held {
+    std::uint64_t number = 0;
+    Time arrived = 0;
+    CallId after = 0;       // rounds with higher IDs began after it arrived
+    Revision revision = 0;  // of a write
+    std::string response;
   };
 
-  void Take(Session& session, std::uint64_t number, Reply& reply);
+  void Take(std::uint64_t number, Reply& reply);
+  void Hold(std::uint64_t number, std::string response);
+  void ReleaseWrites();
   void Finish(std::uint64_t number, node::EtcdAnswer answer);
-  bool RoundHolds(const node::EtcdQuestion& question) const;
 
   Context& context_;
   const Micros election_timeout_;
+  Session* session_ = nullptr;  // of all that is passed, except writes
   std::map<std::uint64_t, Passed> passed_;
+  std::deque<Held> held_;
+  std::deque<Held> written_;  // until the store has them
   std::uint64_t last_number_ = 0;
   std::size_t bytes_ = 0;
   std::size_t logins_ = 0;
+  CallId round_ = 0;  // the last one that Raft was asked for
+  Time round_at_ = 0;
+  CallId confirmed_ = 0;
 };
 
 }  // namespace coppice::attach

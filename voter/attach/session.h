@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 
+#include "voter/attach/connections.h"
 #include "voter/attach/copier.h"
 #include "voter/attach/fence.h"
 #include "voter/attach/inspector.h"
@@ -11,28 +12,33 @@
 
 namespace coppice::attach {
 
-// Session is all that belongs to one connection to one etcd member. Any failure ends it, and the
+// Session is the leader's use of one connection to follow etcd. Any failure ends it, and the
 // next one starts from the applied state.
 struct Session {
   Session(Context& context, const Options& options, const mvcc::Store& store,
-          std::uint64_t own_cluster, std::size_t at)
-      : endpoint(at),
-        calls(context, options),
+          std::uint64_t own_cluster, Connection& on)
+      : connection(on),
+        endpoint(on.endpoint),
+        calls(context, options, on.link),
         barrier(context, calls),
         inspector(context, calls, barrier, store, own_cluster),
         users(context, calls),
         fence(context, calls, own_cluster) {}
 
-  // Whether clients' requests may rely on this member.
-  bool usable() const { return copier.has_value() && users.fresh() && calls.failure().empty(); }
+  // Whether this member may be relied on for keep-alives, for writes too, and for reads too.
+  bool renews() const { return admitted && calls.failure().empty(); }
+  bool relays() const { return renews() && users.fresh(); }
+  bool usable() const { return relays() && copier.has_value(); }
 
+  Connection& connection;
   const std::size_t endpoint;
   Calls calls;
   Barrier barrier;
   Inspector inspector;
   Users users;
   Fence fence;
-  std::optional<Copier> copier;  // once the checks have passed and the users are copied
+  bool admitted = false;         // the checks have passed and the users are copied
+  std::optional<Copier> copier;  // from then on, unless a load has just failed
 };
 
 }  // namespace coppice::attach

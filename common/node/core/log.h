@@ -90,6 +90,7 @@ class Log {
     bool keeps_memory_limit = true;  // false: the cluster depends on this voter to apply entries
     Index flush_through{};           // a flush of the store up to here would let the log shrink
     bool commit_stalled = false;     // the leader has entries that it cannot commit
+    bool etcd_unreachable = false;   // from this attached voter
   };
   virtual Standing standing() const = 0;
   // Signs of life can be sent towards the leader, or this node is it.

@@ -18,8 +18,9 @@ class StallTimer {
 };
 
 // ProgressCheck decides whether a voter or learner is stalled: it has entries to apply, and applies
-// none. A known error counts at once. Any other cause counts after kPatience, so that a slow disk
-// does not. Every health signal but liveness, and `hasleader`, follow its verdict. Pure.
+// none, or the same holds for the revisions of an attached etcd. A known error counts at once. Any
+// other cause counts after kPatience, so that a slow disk does not. Every health signal but
+// liveness, and `hasleader`, follow its verdict. Pure.
 class ProgressCheck {
  public:
   // A flush of the store holds up apply for several syncs, each of which may take seconds.
@@ -31,6 +32,8 @@ class ProgressCheck {
     bool needs_snapshot = false;
     bool apply_fails = false;
     bool log_full = false;
+    bool awaits_etcd = false;  // an attached cluster has a leader, but completes no ReadIndex round
+    bool etcd_unreachable = false;
   };
 
   // Returns why the node is stalled, as a string literal, or null. Call it about once a second or
@@ -39,6 +42,7 @@ class ProgressCheck {
 
  private:
   StallTimer timer_;
+  StallTimer etcd_timer_;
 };
 
 }  // namespace coppice::node

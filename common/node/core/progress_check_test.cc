@@ -22,6 +22,18 @@ TEST(ProgressCheck, AnUnknownCauseCountsAfterAWhile) {
   EXPECT_EQ(check.Step(now, {.applied = Index(1), .pending = true}), nullptr);
 }
 
+TEST(ProgressCheck, WaitingForEtcdCountsAlthoughOtherEntriesAreApplied) {
+  ProgressCheck check;
+  EXPECT_EQ(check.Step(0, {.etcd_unreachable = true}), nullptr);  // the leader may reach it
+  EXPECT_NE(check.Step(0, {.awaits_etcd = true, .etcd_unreachable = true}), nullptr);
+  Index applied;
+  for (Time now = 0; now <= ProgressCheck::kPatience; now += kSecond) {
+    applied = applied + 1;
+    EXPECT_EQ(check.Step(now, {.applied = applied, .awaits_etcd = true}) != nullptr,
+              now == ProgressCheck::kPatience);
+  }
+}
+
 TEST(ProgressCheck, ASlowIdleOrPausedNodeIsNotStalled) {
   ProgressCheck check;
   Time now = 0;

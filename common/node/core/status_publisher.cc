@@ -84,12 +84,15 @@ const char* StatusPublisher::CheckProgress(Time now, const Log::Standing& standi
                       from_.gate.last_confirmed() > from_.gate.fresh_as_of() + kRoundUnapplied;
   // The hang detector watches a long command on the worker thread.
   const bool working = applier.lent() && !applier.stuck();
+  const bool awaits_etcd = standing.attached && board_.cut_off() && HasLeader(standing);
   const char* const stalled =
       progress_.Step(now, {.applied = applier.applied(),
                            .pending = behind && !working && HasLeader(standing),
                            .needs_snapshot = needs_snapshot,
                            .apply_fails = applier.failing(),
-                           .log_full = standing.log_full});
+                           .log_full = standing.log_full,
+                           .awaits_etcd = awaits_etcd,
+                           .etcd_unreachable = standing.etcd_unreachable && had_round_});
   if (stalled == board_.facts().stalled) return stalled;
   if (stalled != nullptr) {
     COPPICE_LOG(kWarn, "refusing calls that require a leader: {}", stalled);

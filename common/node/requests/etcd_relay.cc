@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -9,6 +10,7 @@
 #include "common/api/methods.h"
 #include "common/api/relayed.h"
 #include "common/api/wire/parse.h"
+#include "common/base/coding.h"
 #include "common/node/requests/state_access.h"
 #include "common/node/services/response.h"
 
@@ -70,6 +72,22 @@ StatusOr<std::string> CanonicalRequest(const api::Request& request) {
   }
 }
 
+// `lease` is a LeaseTimeToLiveResponse.
+mvcc::Error CheckKeysOf(std::string_view lease, const auth::Access& access, auth::Right right) {
+  std::vector<std::string_view> keys;
+  const auto add = [&keys](std::uint32_t field, std::uint64_t, std::string_view key) {
+    if (field == etcdserverpb::LeaseTimeToLiveResponse::kKeysFieldNumber) keys.push_back(key);
+    return true;
+  };
+  if (!VisitFields(lease, add)) return mvcc::Error::kPermissionDenied;
+  std::ranges::sort(keys);
+  return access.CheckLease(right, 0, [&keys](auto, std::string_view from, std::string_view& key) {
+    const auto at = std::ranges::lower_bound(keys, from);
+    if (at != keys.end()) key = *at;
+    return at != keys.end();
+  });
+}
+
 }  // namespace
 
 EtcdRelay::EtcdRelay(io::Loop& loop, int index, StateAccess& state, CorePort& core)
@@ -95,12 +113,30 @@ void EtcdRelay::Admin(const api::Request& request, std::unique_ptr<api::Replier>
 }
 
 void EtcdRelay::Pass(const api::Request& request, std::unique_ptr<api::Replier> replier,
-                     Time confirmed_at, Then then) {
+                     Then then) {
   if (!state_.facts()->is_leader) return state_.Forward(request, std::move(replier));
   StatusOr<std::string> bytes = CanonicalRequest(request);
   if (!bytes.ok()) return replier->Fail(bytes.status());
   questions_.push_back({index_, pending_.Add({std::move(replier), request, std::move(then)}),
-                        request.method, *std::move(bytes), request.deadline, confirmed_at});
+                        request.method, *std::move(bytes), request.deadline});
+  turns_.Now();
+}
+
+void EtcdRelay::PassIfPermitted(const api::Request& request, std::unique_ptr<api::Replier> replier,
+                                auth::Right right, std::set<std::int64_t> leases) {
+  if (leases.empty()) return Pass(request, std::move(replier));
+  etcdserverpb::LeaseTimeToLiveRequest lookup;
+  lookup.set_id(leases.extract(leases.begin()).value());
+  lookup.set_keys(true);
+  Then check = [this, request, right, leases](std::string_view lease,
+                                              std::unique_ptr<api::Replier> to) {
+    const mvcc::Error refusal = CheckKeysOf(lease, state_.AccessOf(state_.view(), request), right);
+    if (refusal != mvcc::Error::kNone) return state_.Refuse(refusal, request, *to);
+    PassIfPermitted(request, std::move(to), right, leases);
+  };
+  questions_.push_back({index_, pending_.Add({std::move(replier), request, std::move(check), true}),
+                        api::Method::kLeaseTimeToLive, lookup.SerializeAsString(),
+                        request.deadline});
   turns_.Now();
 }
 
@@ -112,6 +148,8 @@ void EtcdRelay::Answered(const std::vector<EtcdAnswer>& answers) {
       state_.Park(pending.request, std::move(pending.replier));
     } else if (!answer.status.ok()) {
       pending.replier->Fail(answer.status);
+    } else if (pending.lookup) {
+      pending.then(answer.response, std::move(pending.replier));
     } else {
       Respond(std::move(pending), answer.response);
     }

@@ -2,10 +2,12 @@
 
 #include <functional>
 #include <memory>
+#include <set>
 #include <string_view>
 #include <vector>
 
 #include "common/api/node.h"
+#include "common/auth/access.h"
 #include "common/io/loop.h"
 #include "common/io/turns.h"
 #include "common/node/ports.h"
@@ -31,7 +33,11 @@ class EtcdRelay final : private io::TurnTask {
   using Then = std::function<void(std::string_view response, std::unique_ptr<api::Replier>)>;
   // The caller has checked the client's rights. A node that does not lead forwards the request.
   void Pass(const api::Request& request, std::unique_ptr<api::Replier> replier,
-            Time confirmed_at = 0, Then then = nullptr);
+            Then then = nullptr);
+  // Passes the request if the client has `right` on all keys of these leases. It asks etcd for the
+  // keys, so it does not wait for the copy. Only at the leader.
+  void PassIfPermitted(const api::Request& request, std::unique_ptr<api::Replier> replier,
+                       auth::Right right, std::set<std::int64_t> leases);
   void Answered(const std::vector<EtcdAnswer>& answers);
   bool idle() const { return pending_.size() == 0; }
 
@@ -40,6 +46,7 @@ class EtcdRelay final : private io::TurnTask {
     std::unique_ptr<api::Replier> replier;
     api::Request request;
     Then then;
+    bool lookup = false;  // `then` gets the response to another request than the client's
   };
 
   void Admin(const api::Request& request, std::unique_ptr<api::Replier> replier);

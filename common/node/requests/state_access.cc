@@ -144,16 +144,21 @@ void StateAccess::Write(const api::Request& request, const mvcc::Command& comman
 }
 
 // etcd gets the write from root, and checks nothing. Rights on a lease depend on its keys, which
-// this node must therefore know as of a ReadIndex round.
+// this node must therefore know as of a ReadIndex round. While rounds are held up, etcd is asked.
 void StateAccess::WriteToEtcd(const api::Request& request, const mvcc::Command& command,
                               std::unique_ptr<api::Replier> replier) {
-  bool uses_lease = false;
-  AccessOf(view(), request).CheckCommand(command, [&uses_lease](auto, auto, auto&) {
-    uses_lease = true;
+  constexpr Micros kRoundsHeldAfter = 2 * kSecond;
+  if (request.rules_confirmed) return etcd_.Pass(request, std::move(replier));
+  const mvcc::ReadView& newest = view();
+  std::set<std::int64_t> leases;
+  AccessOf(newest, request).CheckCommand(command, [&leases](std::int64_t id, auto, auto&) {
+    leases.insert(id);
     return false;
   });
-  if (uses_lease && !request.rules_confirmed) return ConfirmRules(request, std::move(replier));
-  etcd_.Pass(request, std::move(replier));
+  const bool current =
+      mvcc::IsReadable(newest.attachment) && loop_.now() - newest.fresh_as_of < kRoundsHeldAfter;
+  if (!leases.empty() && current) return ConfirmRules(request, std::move(replier));
+  etcd_.PassIfPermitted(request, std::move(replier), auth::Right::kWrite, std::move(leases));
 }
 
 // What a write returns is made when it is applied, and cannot be refused any more. Nobody's may

@@ -127,10 +127,30 @@ void LeaseService::TimeToLive(const api::Request& request, std::unique_ptr<api::
   AskLessor({std::move(replier), request, parsed.id(), parsed.keys()});
 }
 
+// It takes no read round, which would wait for the copy of etcd's keys.
+void LeaseService::AskEtcd(Pending pending) {
+  const api::Request& request = pending.request;
+  // A new leader may not have applied the last change to the rules yet.
+  if (state_.view().term < state_.facts()->term)
+    return state_.Park(request, std::move(pending.replier));
+  const bool renews = request.method == api::Method::kLeaseKeepAlive;
+  const auth::Right right = renews ? auth::Right::kWrite : auth::Right::kRead;
+  std::set<std::int64_t> leases;
+  const auto note = [&](std::int64_t id, auto, auto&) {
+    if (renews || pending.keys) leases.insert(id);
+    return false;
+  };
+  const mvcc::Error refusal =
+      state_.AccessOf(state_.view(), request).CheckLease(right, pending.id, note);
+  if (refusal != mvcc::Error::kNone) return state_.Refuse(refusal, request, *pending.replier);
+  state_.etcd().PassIfPermitted(request, std::move(pending.replier), right, std::move(leases));
+}
+
 // First a read round, then the lessor.
 void LeaseService::AskLessor(Pending pending) {
   const api::Request request = pending.request;
   if (!state_.facts()->is_leader) return state_.Forward(request, std::move(pending.replier));
+  if (state_.facts()->attached) return AskEtcd(std::move(pending));
   Question ask = [this, request, id = pending.id, keys = pending.keys](
                      const mvcc::ReadView& view, std::unique_ptr<api::Replier> replier,
                      const api::Served& /*served*/) {
@@ -138,14 +158,12 @@ void LeaseService::AskLessor(Pending pending) {
     question.loop = options_.loop;
     question.id = id;
     question.renew = request.method == api::Method::kLeaseKeepAlive;
-    const bool attached = mvcc::IsAttached(view.attachment);
-    if (question.renew || (attached && keys)) {
-      const auth::Right right = question.renew ? auth::Right::kWrite : auth::Right::kRead;
-      const mvcc::Error refusal =
-          state_.AccessOf(view, request).CheckLease(right, id, mvcc::LeaseKeysOf(view));
+    if (mvcc::IsAttached(view.attachment)) return AskEtcd({std::move(replier), request, id, keys});
+    if (question.renew) {
+      const mvcc::Error refusal = state_.AccessOf(view, request)
+                                      .CheckLease(auth::Right::kWrite, id, mvcc::LeaseKeysOf(view));
       if (refusal != mvcc::Error::kNone) return state_.Refuse(refusal, request, *replier);
     }
-    if (attached) return state_.etcd().Pass(request, std::move(replier), view.fresh_as_of);
     question.confirmed_at = view.fresh_as_of;
     question.deadline = request.deadline;
     question.token = pending_.Add({std::move(replier), request, id, keys});
@@ -212,7 +230,7 @@ void LeaseService::Leases(const api::Request& request, std::unique_ptr<api::Repl
   Question list = [this, request](const mvcc::ReadView& newest, std::unique_ptr<api::Replier> to,
                                   const api::Served& /*served*/) {
     if (mvcc::IsAttached(newest.attachment)) {
-      return ListEtcds(request, newest.fresh_as_of, std::move(to));
+      return ListEtcds(request, std::move(to));
     }
     Survey all = [actor = ActorOf(request)](const mvcc::ReadView& view,
                                             const api::ResponseHeader& header, mvcc::Effort& effort,
@@ -224,8 +242,7 @@ void LeaseService::Leases(const api::Request& request, std::unique_ptr<api::Repl
   state_.Read(Strict(request), std::move(list), std::move(replier));
 }
 
-void LeaseService::ListEtcds(const api::Request& request, Time confirmed_at,
-                             std::unique_ptr<api::Replier> replier) {
+void LeaseService::ListEtcds(const api::Request& request, std::unique_ptr<api::Replier> replier) {
   const auto check = [this, request](std::string_view response, std::unique_ptr<api::Replier> to) {
     const mvcc::ReadView& view = state_.view();
     const auth::Access& access = state_.AccessOf(view, request);
@@ -240,7 +257,7 @@ void LeaseService::ListEtcds(const api::Request& request, Time confirmed_at,
     if (refusal != mvcc::Error::kNone) return state_.Refuse(refusal, request, *to);
     to->Ok({&response, 1}, ServedBy(*state_.facts()));
   };
-  state_.etcd().Pass(request, std::move(replier), confirmed_at, check);
+  state_.etcd().Pass(request, std::move(replier), check);
 }
 
 mvcc::Actor LeaseService::ActorOf(const api::Request& request) {

@@ -48,8 +48,8 @@ class LeaseService final : private io::TurnTask {
   void TimeToLive(const api::Request& request, std::unique_ptr<api::Replier> replier);
   void Leases(const api::Request& request, std::unique_ptr<api::Replier> replier);
   void AskLessor(Pending pending);
-  void ListEtcds(const api::Request& request, Time confirmed_at,
-                 std::unique_ptr<api::Replier> replier);
+  void AskEtcd(Pending pending);
+  void ListEtcds(const api::Request& request, std::unique_ptr<api::Replier> replier);
   void ReplyTimeToLive(Pending pending, const replica::Lessor::Answer& answer);
   mvcc::Actor ActorOf(const api::Request& request);  // for checks on a worker thread
   void OnTurn(Time now) override;

@@ -49,6 +49,9 @@ void LoginService::Authenticate(const api::Request& request,
   const auto attempt = std::make_shared<Attempt>(
       Attempt{parsed.name().substr(0, auth::kNameBytesMax + 1),
               parsed.password().substr(0, kComparedPasswordBytes), api::ActivityOf(request)});
+  if (state_.facts()->attached) {
+    return AskEtcd(request, attempt, *state_.view().rules, std::move(replier));
+  }
   api::Request round = request;
   round.principal = api::kClusterPrincipal;  // a token that comes with a login is ignored
   round.consistency.mode = ReadMode::kLinearizable;
@@ -78,7 +81,7 @@ void LoginService::AskEtcd(const api::Request& request, const AttemptPtr& attemp
     attempt->by_etcd = true;
     Verify(attempt, newest, std::move(to));
   };
-  state_.etcd().Pass(request, std::move(replier), 0, issue);
+  state_.etcd().Pass(request, std::move(replier), issue);
 }
 
 void LoginService::Verify(const AttemptPtr& attempt, const auth::Rules& rules,

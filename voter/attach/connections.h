@@ -1,0 +1,67 @@
+#pragma once
+
+#include <cstddef>
+#include <list>
+#include <string>
+#include <vector>
+
+#include "voter/attach/calls.h"
+
+namespace coppice::attach {
+
+// Connection is a Link to one etcd member, and what its probes have found.
+struct Connection {
+  Connection(Context& context, const Options& options, std::size_t at)
+      : endpoint(at), link(++context.last_id), calls(context, options, link) {}
+
+  const std::size_t endpoint;
+  const LinkId link;
+  Calls calls;       // probes and clients' requests; a Session has its own
+  std::string lost;  // why it takes no new calls; those in flight may finish until `close_at`
+  Time close_at = kNever;
+  Time probe_at = kNever;
+  Time silent_since = kNever;  // while a probe is in flight: its start, or any later response
+  bool works = false;          // the last probe succeeded
+  Time worked_at = 0;          // when that probe was sent
+  Micros round_trip = 0;
+};
+
+// Connections keeps a voter connected to every etcd member, whether it leads or not, and probes
+// each with a linearizable MemberList, which costs etcd no log entry. So a leader has a standby for
+// a member that hangs, and every voter knows whether it could lead. Pure.
+class Connections {
+ public:
+  static constexpr Micros kProbeInterval = 500 * kMillisecond;  // half of it at the leader
+
+  Connections(Context& context, const Options& options)
+      : context_(context), options_(options), open_at_(options.endpoints.size()) {}
+
+  // At the start of a step. Removes the replies that are not a session's.
+  void Take(std::vector<Reply>& replies);
+  // At its end. `in_use` is the session's link, or 0. It alone stays open after the cutover.
+  void Step(bool leads, LinkId in_use);
+  Time NextDeadline() const;
+
+  // Returns the first member from `endpoint` on that answers. If none does, it returns that one.
+  Connection& Choose(std::size_t endpoint);
+  // Whether another member has answered a probe that was sent `margin` after this one fell silent.
+  // A timeout would also fire when all members are slow.
+  bool Overtaken(const Connection& connection, Micros margin) const;
+  // No member answers. This may be briefly true when etcd slows down.
+  bool cut_off() const;
+
+ private:
+  bool wanted() const { return context_.replica.mode() < mvcc::AttachMode::kOwn; }
+  bool Answers(const Connection& connection) const;
+  Connection& Open(std::size_t endpoint);
+  void Probe(Connection& connection);
+  void Retire(Connection& connection, std::string why);
+
+  Context& context_;
+  const Options& options_;
+  std::list<Connection> all_;
+  std::vector<Time> open_at_;  // by endpoint; kNever while it has a connection that is not lost
+  Micros interval_ = kProbeInterval;
+};
+
+}  // namespace coppice::attach
