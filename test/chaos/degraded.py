@@ -17,8 +17,8 @@ from pathlib import Path
 
 import harness
 from cluster import etcd
-from degraded_rows import ROWS
-from degraded_score import TIMEOUT_S, Score, losses, violations
+from degraded_rows import ATTACHED_ROWS, ROWS
+from degraded_score import TIMEOUT_S, Score, attached_losses, losses, violations
 from namespaces import why_unavailable
 from support.go_clients import go
 
@@ -33,6 +33,7 @@ def parse_args():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("patterns", nargs="*", metavar="ROW", help="such as narrow/all, narrow or '*/lone'")
     parser.add_argument("--list", action="store_true", help="describe the rows")
+    parser.add_argument("--attached", action="store_true", help="attach to etcd, with direct clients as the control")
     parser.add_argument("--jobs", type=int, default=5, help="rows that run at once; default 5")
     parser.add_argument("--seconds", type=int, default=22, help="that a condition lasts; default 22")
     parser.add_argument("--threads", type=int, help="of each Coppice node")
@@ -42,11 +43,13 @@ def parse_args():
     mode.add_argument("--without-etcd", action="store_true", help="compare with a flawless run instead")
     mode.add_argument("--update", action="store_true", help="replace the measured rows on the page")
     args = parser.parse_args()
-    args.rows = {}
+    if args.attached and args.without_etcd:
+        parser.error("--attached needs etcd")
+    args.rows, known = {}, ATTACHED_ROWS if args.attached else ROWS
     for pattern in args.patterns or ["*"]:
-        if not (found := fnmatch.filter(ROWS, pattern if "/" in pattern else pattern + "/*")):
+        if not (found := fnmatch.filter(known, pattern if "/" in pattern else pattern + "/*")):
             parser.error(f"no row matches {pattern}; --list names them")
-        args.rows |= {name: ROWS[name] for name in found}
+        args.rows |= {name: known[name] for name in found}
     if args.seconds <= TIMEOUT_S or args.jobs < 1:
         parser.error(f"--seconds must exceed the request timeout of {TIMEOUT_S} s, and --jobs must be positive")
     if args.keep and args.keep.exists():
@@ -60,7 +63,10 @@ class Trials:
     def __init__(self, args, scratch, etcd_program):
         self.folder = (args.keep or scratch).resolve()
         self.stores = {"coppice": {"threads": args.threads}}
-        if etcd_program:
+        self.attached = args.attached
+        if args.attached:
+            self.stores["coppice"]["attach"] = etcd_program
+        elif etcd_program:
             self.stores["etcd"] = {"etcd": etcd_program}
         self.options = {"client": str(scratch / "client"), "seconds": args.seconds}
         self._lock, self._processes, self._stopped = threading.Lock(), [], False
@@ -79,13 +85,13 @@ class Trials:
     def run(self, row, attempt):
         """Returns Coppice's score and etcd's."""
         processes = [self._start(row, attempt, store) for store in self.stores]
-        scores = {}
+        scores = []
         for store, (output, errors) in zip(self.stores, [process.communicate() for process in processes]):
             assert output, f"the run on {store} broke off:\n{errors}"
             if "skip" in (result := json.loads(output)):
                 raise harness.Skip(result["skip"])
-            scores[store] = Score(**result)
-        return scores["coppice"], scores.get("etcd", Score())
+            scores += [Score(**each) for each in result]
+        return [*scores, Score()][:2]
 
     def stop(self):
         with self._lock:
@@ -107,18 +113,22 @@ def judge(trials, row, once):
     """Returns the table's line, the losses and the errors. After a loss, the majority of three runs decides."""
     for attempt in (1, 2, 3):
         ours, theirs = trials.run(row, attempt)
-        worse = losses(ours, theirs, sum(row.layout), leader_affected="leader" in row.roles)
+        worse = (attached_losses(ours, theirs) if trials.attached else
+                 losses(ours, theirs, sum(row.layout), leader_affected="leader" in row.roles))
         if once or violations(ours) or bool(worse) == (attempt > 1):
             break
     verdict = f"**{', '.join(worse)}**" if worse else "no" if attempt == 1 else "no, in 2 of 3 runs"
+    if trials.attached and not worse and not row.covered(["any"], ["any"]) and row.where in ("all", "lone"):
+        verdict = "not covered"
     return table_line(row, (ours, theirs), verdict), worse, ours.errors
 
 
-def update_page(lines):
-    before, _, rest = PAGE.read_text(encoding="utf-8").partition(HEADER)
+def update_page(lines, attached):
+    """The page's last table is that of the attached cluster."""
+    before, _, rest = (str.rpartition if attached else str.partition)(PAGE.read_text(encoding="utf-8"), HEADER)
     table = re.match(r"(\|.*\n)*", rest)[0]
     lines = {line.split("`")[1]: line for line in table.splitlines(keepends=True)} | lines
-    PAGE.write_text(before + HEADER + "".join(lines.get(name, "") for name in ROWS) + rest[len(table):],
+    PAGE.write_text(before + HEADER + "".join(lines.get(name, "") for name in ATTACHED_ROWS) + rest[len(table):],
                     encoding="utf-8")
 
 
@@ -142,7 +152,7 @@ def run_rows(args, trials, results):
 def main():
     args = parse_args()
     if args.list:
-        print(*(f"{name:<24}{row.label}" for name, row in args.rows.items()), sep="\n")
+        print(*(f"{name:<28}{row.label}" for name, row in args.rows.items()), sep="\n")
         return 0
     if reason := why_unavailable():
         return harness.skip_suite(f"network namespaces are unavailable: {reason}")
@@ -155,7 +165,7 @@ def main():
         lines = run_rows(args, Trials(args, Path(scratch), program), results)
     print(f"\nCoppice / {control}\n\n{HEADER}{''.join(lines.values())}")
     if args.update:
-        update_page(lines)
+        update_page(lines, args.attached)
     return results.close()
 
 

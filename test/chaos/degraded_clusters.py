@@ -10,6 +10,7 @@ import harness
 from cluster import Cluster, ClusterError, Node
 from cluster.etcd import Member
 from namespaces import Namespaces
+from support import attached
 
 RESTART_INTERVAL_S = 2
 
@@ -29,6 +30,10 @@ class Coppice(Cluster):
 
     def names(self, role=None):
         return [node.name for node in self.nodes(role)]
+
+    def stores(self):
+        """The clusters whose nodes get a client."""
+        return [self]
 
     def make_node(self, name):
         return Node(name, self.config["base_port"], self.network.host(name))
@@ -93,3 +98,25 @@ class Etcd(Coppice):
     def upstream(self, _name):
         """A gRPC proxy uses every member."""
         return harness.follower(self)
+
+
+class Attached(Coppice):
+    """Attached follows an etcd on the same network, whose members are v11, v12 and v13."""
+
+    def __init__(self, folder, program):
+        super().__init__(folder)
+        self.etcd = Etcd(os.path.join(folder, "etcd"), program)
+        self.etcd.network = self.network
+
+    def create(self, voters, learners, proxies, base_port, extra):
+        self.etcd.create(3, 0, 0, base_port, {"voter": []})
+        self.etcd.config["names"] = ["v11", "v12", "v13"]
+        flags = extra["voter"] + attached.flags(self.etcd.endpoints("voter"))
+        super().create(voters, learners, proxies, base_port, extra | {"voter": flags})
+
+    def stores(self):
+        return [self.etcd, self]
+
+    def member_in_use(self):
+        url = harness.eventually(lambda: attached.status(self).get("endpoint"))
+        return next(node.name for node in self.etcd.nodes() if url.endswith(node.client))

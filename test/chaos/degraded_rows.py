@@ -22,6 +22,9 @@ sys.path.append(os.path.join(harness.ROOT, "loadgen"))
 
 from scale_out.caps import Caps  # noqa: E402
 
+# These conditions stop a node, or take it out of the quorum.
+DISABLING = {"full", "no-input", "no-output", "no-dial", "paused", "absent", "behind"}
+
 
 @contextlib.contextmanager
 def healthy(_cluster, _names):
@@ -84,6 +87,16 @@ def one_way(cluster, names, outgoing=False, peer_port=False):
 def cut(cluster, names):
     cluster.network.block(*names)
     cluster.network.block(*reversed(names))
+    yield
+    cluster.network.heal()
+
+
+@contextlib.contextmanager
+def cut_from_etcd(cluster, names, one_member=False):
+    for member in [cluster.member_in_use()] if one_member else cluster.etcd.names():
+        for name in names:
+            cluster.network.block(name, member)
+            cluster.network.block(member, name)
     yield
     cluster.network.heal()
 
@@ -162,9 +175,22 @@ class Row:
         """The numbers of voters, learners and proxies."""
         if self.where == "lone":
             return 1, 0, 0
-        return (3, 1, 1) if {"learner", "proxy", "tiers"} & set(self.roles) else (3, 0, 0)
+        return (3, 1, 1) if "etcd" in self.name or {"learner", "proxy", "tiers"} & set(self.roles) else (3, 0, 0)
+
+    def target(self, cluster):
+        return cluster.etcd if self.where.startswith("etcd") else cluster
+
+    def covered(self, names, affected):
+        """The nodes of an attached cluster that must serve as well as etcd: those that run and reach a quorum."""
+        if self.condition == "no-etcd":
+            return [] if self.where in ("all", "lone") else names
+        return [name for name in names if name not in affected or self.condition not in DISABLING]
 
     def affected(self, cluster):
+        if self.where == "etcd-all":
+            return cluster.etcd.names()
+        if self.where.startswith("etcd"):
+            return [harness.leader(cluster.etcd) if self.where == "etcd-leader" else cluster.member_in_use()]
         if self.where in ("all", "lone", "tiers"):
             return cluster.names()
         leader = harness.leader(cluster)
@@ -203,4 +229,12 @@ ROWS = {row.name: row for row in [
     *rows("absent", "Killed, and restarted at the end", absent, "all lone"),
     *rows("behind", "Absent while 100 MiB are rewritten under a 64 MiB quota", absent, "leader follower learner",
           churn=True),
+]}
+
+ATTACHED_ROWS = ROWS | {row.name: row for row in [
+    *rows("no-etcd", "No packets to or from etcd", cut_from_etcd, "leader follower leader+follower all lone"),
+    *rows("no-member", "No packets to or from the member in use", partial(cut_from_etcd, one_member=True), "all lone"),
+    *(dataclasses.replace(ROWS[f"{condition}/all"], where=where)
+      for condition in "sync-1.2 sync-2.5 stalled slow-link narrow no-input starved paused absent".split()
+      for where in ("etcd-used", "etcd-leader", "etcd-all")),
 ]}

@@ -9,6 +9,7 @@ INTERVAL_S = 0.5  # each node gets a put, a linearizable read and a readiness pr
 TIMEOUT_S = 8  # of a request; etcd itself gives up after 7 s
 HEAL_LIMIT_S = 60
 HEAL_MARGIN_S = 10  # TCP's retransmission backoff alone varies the time to heal by seconds
+HAND_OVER_S = 3  # writes that go into a dead connection to etcd meanwhile have unknown outcomes
 REQUESTS = ("put", "read", "large put", "churn")
 
 
@@ -73,6 +74,30 @@ def score(events, nodes, began, cutoff, ended, healed):
         lost_writes=len({e.error for e in events if e.kind == "write lost"}),
         heal_s=max(back.values()) - ended if healed else None,
         errors=dict(collections.Counter(f"{e.kind} at {e.node}: {e.error[:120]}" for e in failed)))
+
+
+def score_attached(events, nodes, covered, members, *times):
+    """Returns the counts of the worst client of the `covered` nodes, and those of the best direct client of etcd.
+
+    Elections, readiness, lost writes and healing are those of the whole cluster.
+    """
+    def of(names):
+        return score([e for e in events if e.node in names], names, *times)
+
+    def pick(choose, names, among):
+        scores = [of([name]) for name in among]
+        return dataclasses.replace(of(names), **{
+            field: choose((getattr(each, field) for each in scores), default=0)
+            for field in ("failed_writes", "failed_reads", "sessions", "leases")})
+    return pick(max, nodes, covered), pick(min, members, members)
+
+
+def attached_losses(ours, direct):
+    """Returns the measures in which a client of an attached cluster is worse off than a direct one."""
+    worse = {"writes": ours.failed_writes > direct.failed_writes + HAND_OVER_S / INTERVAL_S,
+             "sessions": ours.sessions > direct.sessions,
+             "leases": ours.leases > direct.leases}
+    return violations(ours) or [measure for measure, found in worse.items() if found]
 
 
 def violations(ours):

@@ -2,7 +2,7 @@
 
 import unittest
 
-from degraded_score import Event, Score, losses, score
+from degraded_score import Event, Score, attached_losses, losses, score, score_attached
 
 
 def scored(*extra, **failing):
@@ -10,6 +10,15 @@ def scored(*extra, **failing):
     events = [Event(kind, "v1", at, at, "failed" * (at in failing.get(kind, ())), term=2)
               for at in range(60) for kind in ("put", "read", "probe")]
     return score([*events, *extra], ["v1"], began=10, cutoff=30, ended=40, healed=True)
+
+
+class Attached(unittest.TestCase):
+    def test_a_lease_counts_if_its_node_is_covered_and_any_direct_client_keeps_its_own(self):
+        def verdict(*expired):
+            events = [Event(kind, node, at, at) for at in range(60) for kind in ("put", "read", "probe")
+                      for node in ("v1", "v2", "e1", "e2")] + [Event("lease expired", node, 0, 0) for node in expired]
+            return attached_losses(*score_attached(events, ["v1", "v2"], ["v1"], ["e1", "e2"], 10, 30, 40, True))
+        self.assertEqual([verdict("v1", "e1"), verdict("v2"), verdict("v1", "e1", "e2")], [["leases"], [], []])
 
 
 class Counts(unittest.TestCase):

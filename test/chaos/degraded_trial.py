@@ -1,4 +1,4 @@
-"""Runs one row on one store, in namespaces of its own, and prints the score as JSON. degraded.py starts it."""
+"""Runs one row on one store, in namespaces of its own, and prints the scores as JSON. degraded.py starts it."""
 
 import contextlib
 import dataclasses
@@ -12,9 +12,9 @@ from pathlib import Path
 
 import harness
 from cluster.wait import becomes_true
-from degraded_clusters import Coppice, Etcd
-from degraded_rows import ROWS
-from degraded_score import HEAL_LIMIT_S, INTERVAL_S, TIMEOUT_S, Event, score, serving_at
+from degraded_clusters import Attached, Coppice, Etcd
+from degraded_rows import ATTACHED_ROWS
+from degraded_score import HEAL_LIMIT_S, INTERVAL_S, TIMEOUT_S, Event, score, score_attached, serving_at
 from support import namespaces
 from sync_delay import SyncDelay
 
@@ -30,8 +30,9 @@ class Workload:
     def __init__(self, program, cluster, row):
         self.cluster, self.events = cluster, []
         config = {"IntervalS": INTERVAL_S, "TimeoutS": TIMEOUT_S, "LargePutsPerS": row.large_puts_per_s,
-                  "Nodes": [{"Name": node.name, "Endpoint": node.client, "ReadyURL": cluster.ready_url(node)}
-                            for node in cluster.nodes()]}
+                  "Nodes": [{"Name": node.name, "Endpoint": node.client, "ReadyURL": store.ready_url(node)}
+                            for store in cluster.stores() for node in store.nodes()]}
+        self.names = [node["Name"] for node in config["Nodes"]]
         cluster.network.add("c1")
         self.process = subprocess.Popen([*cluster.network.before("c1"), program, json.dumps(config)], text=True,
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=cluster.environment)
@@ -51,7 +52,8 @@ class Workload:
         """Keeps the nodes running for that long, or until the condition holds. Returns whether it does."""
         def step():
             assert self.process.poll() is None, "the workload exited"
-            self.cluster.supervise()
+            for store in self.cluster.stores():
+                store.supervise()
             return until()
         return becomes_true(step, seconds, every_s=0.25)
 
@@ -61,7 +63,7 @@ class Workload:
 
     def all_serve(self, seconds):
         since = time.time()
-        return self.run(seconds, lambda: all(serving_at(self.events, name, since) for name in self.cluster.names()))
+        return self.run(seconds, lambda: all(serving_at(self.events, name, since) for name in self.names))
 
 
 def measure(row, cluster, workload, seconds):
@@ -69,7 +71,7 @@ def measure(row, cluster, workload, seconds):
     workload.run(WARM_UP_S)
     names = row.affected(cluster)
     leader, began = cluster.leader(), time.time()
-    with row.fault(cluster, names):
+    with row.fault(row.target(cluster), names):
         if row.large_puts_per_s:
             workload.command("start-large")
         if row.churn:
@@ -84,27 +86,33 @@ def measure(row, cluster, workload, seconds):
         workload.run(AFTERMATH_S)
         healed = workload.all_serve(HEAL_LIMIT_S)
     if healed:
-        workload.command(*(f"verify {name}" for name in cluster.names()))
-    return score(list(workload.events), cluster.names(), began, began + seconds - TIMEOUT_S, ended, healed)
+        workload.command(*(f"verify {name}" for name in workload.names))
+    events, nodes = list(workload.events), cluster.names()
+    times = began, began + seconds - TIMEOUT_S, ended, healed
+    if isinstance(cluster, Attached):
+        return score_attached(events, nodes, row.covered(nodes, names), cluster.etcd.names(), *times)
+    return [score(events, nodes, *times)]
 
 
-def trial(name, folder, client, seconds, etcd=None, threads=None):
+def trial(name, folder, client, seconds, etcd=None, threads=None, attach=None):
     if not namespaces.enter("--mount"):
         raise harness.Skip("network and mount namespaces are not permitted")
     subprocess.run(["mount", "-t", "tmpfs", "chaos", "/run"], check=True)  # for `ip netns`
-    row = ROWS[name]
-    cluster = Etcd(folder, etcd) if etcd else Coppice(folder)
+    row = ATTACHED_ROWS[name]
+    cluster = Etcd(folder, etcd) if etcd else Attached(folder, attach) if attach else Coppice(folder)
     flags = [f"--threads={threads}"] if threads and not etcd else []
     quota = [f"--quota-backend-bytes={64 << 20}"] if row.churn else []
     cluster.create(*row.layout, BASE_PORT, {"voter": flags + quota, "learner": flags, "proxy": flags})
-    cluster.network.start(cluster)
-    for node in cluster.names():
-        cluster.mount(node)
-        if row.delays_syncs:
-            cluster.syncs[node] = SyncDelay()
-    with contextlib.closing(cluster):
-        cluster.supervise()
-        cluster.wait_ready(cluster.names("voter"))
+    with contextlib.ExitStack() as running:
+        for store in cluster.stores():
+            store.network.start(store)
+            for node in store.names():
+                store.mount(node)
+                if row.delays_syncs and store is row.target(cluster):
+                    store.syncs[node] = SyncDelay()
+            running.callback(store.close)
+            store.supervise()
+            store.wait_ready(store.names("voter"))
         with contextlib.closing(Workload(client, cluster, row)) as workload:
             return measure(row, cluster, workload, seconds)
 
@@ -112,6 +120,6 @@ def trial(name, folder, client, seconds, etcd=None, threads=None):
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped by SIGTERM"))  # unwinding stops the cluster
     try:
-        print(json.dumps(dataclasses.asdict(trial(**json.loads(sys.argv[1])))))
+        print(json.dumps(list(map(dataclasses.asdict, trial(**json.loads(sys.argv[1]))))))
     except harness.Skip as reason:
         print(json.dumps({"skip": str(reason)}))

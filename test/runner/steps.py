@@ -206,6 +206,7 @@ def degraded(step: Step) -> None:
     """slow and full disks, bad links and little CPU, compared with etcd"""
     compile_programs(step)
     step.suite("test/chaos/degraded.py")
+    step.suite("test/chaos/degraded.py", "--attached")
 
 
 def soak(step: Step) -> None:
