@@ -14,6 +14,7 @@ coppice_library(voter
     attach/calls.cc
     attach/copier.cc
     attach/cutover.cc
+    attach/cutover_machine.cc
     attach/download.cc
     attach/driver.cc
     attach/feed.cc
@@ -83,7 +84,8 @@ coppice_test(voter_test
   DEPS voter)
 
 coppice_test(attach_test
-  SOURCES attach/checks_test.cc attach/copier_test.cc attach/fence_test.cc attach/unreadable_test.cc
+  SOURCES attach/checks_test.cc attach/copier_test.cc attach/cutover_machine_test.cc
+          attach/fence_test.cc attach/unreadable_test.cc
   DEPS voter mvcc_testing)
 
 coppice_test(outdated_test

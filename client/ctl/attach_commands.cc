@@ -64,7 +64,10 @@ Outcome GetAttachStatus(Context& context, bool survey, coppice::AttachStatusResp
 
 Failure UnknownCutoverOutcome(Failure cause) {
   cause.code = kExitError;
-  cause.message += "\nThe outcome is unknown; see coppicectl attach status.";
+  cause.message +=
+      "\nThe outcome is unknown; see coppicectl attach status.\n"
+      "etcd may be fenced, and refuse all writes, until a quorum of voters runs. If you cannot\n"
+      "restore one, stop every Coppice node for good, and then run `etcdctl alarm disarm` at etcd.";
   return cause;
 }
 
@@ -201,6 +204,7 @@ class AttachAbortCommand final : public Command {
     fmt::print("{}: the mode is {}.\n",
                pending ? "The cutover is aborted" : "No cutover is running",
                AttachModeName(status));
+    if (!status.problem().empty()) fmt::print("Problem: {}\n", EscapeControls(status.problem()));
     return {};
   }
 };

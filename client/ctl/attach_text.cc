@@ -58,6 +58,16 @@ std::string MemberUseText(const coppice::EtcdMemberUse& use) {
                      use.requests() == 1 ? "" : "s");
 }
 
+// Releases before 0.11 gave this reason, without comparing the keys.
+std::string RemedyLine(const AttachReply& status) {
+  if (status.mode() != AttachReply::DIVERGED) return "";
+  const bool unconfirmed = status.problem().find("etcd's hash at revision") != std::string::npos;
+  return fmt::format("Remedy: recreate this cluster with empty data directories{}\n",
+                     unconfirmed ? "; before 0.11, this was also reported falsely for an etcd that "
+                                   "was once restored with --bump-revision"
+                                 : "");
+}
+
 // The failure `what`, with the server's reason if it gives one.
 Failure ErrorWithCause(const std::string& what, const std::string& cause) {
   return Error(cause.empty() ? what : what + ": " + EscapeControls(cause));
@@ -76,7 +86,7 @@ std::string AttachStatusText(const AttachReply& status) {
   const bool attached = status.mode() != AttachReply::NONE && status.mode() != AttachReply::OWN;
   return NamedLine("Mode", AttachModeName(status)) + (attached ? CopyLines(status) : "") +
          PauseLine(status) + NamedLine("Activity", status.activity()) +
-         NamedLine("Problem", status.problem()) +
+         NamedLine("Problem", status.problem()) + RemedyLine(status) +
          NamedLine("Last cutover error", status.cutover_error()) + DirectUseText(status);
 }
 
@@ -119,9 +129,12 @@ Outcome CheckCutoverCompleted(const AttachReply& status) {
     return ErrorWithCause("the cutover failed, because the cluster has diverged from etcd",
                           status.problem());
   }
-  return ErrorWithCause(
+  Failure failure = ErrorWithCause(
       "the cutover did not complete, and the cluster is still attached to etcd",
       status.cutover_error().empty() ? "a leader change interrupted it" : status.cutover_error());
+  if (!status.problem().empty())
+    failure.message += "\nProblem: " + EscapeControls(status.problem());
+  return failure;
 }
 
 std::string AfterCutoverText(const AttachReply& status) {

@@ -1,83 +1,68 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 #include <set>
 #include <string>
-#include <utility>
-#include <vector>
 
+#include "voter/attach/cutover_machine.h"
 #include "voter/attach/session.h"
 
 namespace coppice::attach {
 
-// Cutover makes the cluster independent of etcd (ADR 0044). It compares a snapshot with the store
-// and copies the passwords, logs kFencing, fences etcd, copies what is left, and logs the leases
-// with kOwn. A leader that finds kFencing in the log goes on from there. Pure.
+// Cutover makes the cluster independent of etcd (ADR 0044), by doing the work of CutoverMachine's
+// phases. Replies only fill in the Work that asked for them, so late ones have no effect. Pure.
 class Cutover {
  public:
-  static constexpr Micros kFencingMax = 5 * kSecond;
+  Cutover(Context& context, const mvcc::Store& store, std::uint64_t own_cluster)
+      : context_(context), store_(store), own_cluster_(own_cluster) {}
 
-  Cutover(Context& context, const mvcc::Store& store) : context_(context), store_(store) {}
-
-  // `session` may be null. Starting a cutover that is running changes nothing.
+  // `session` may be null.
   Status Start(Session* session, bool force);
-  Status Abort(Session* session);
+  Status Abort() { return machine_.Abort(context_.replica); }
   // A client grants a lease with an ID of its own choice, which the snapshot may have with another
   // TTL.
   void Regranted(std::int64_t id);
   void ConnectionEnded(const std::string& why);
   void Step(Session* session, Proposer& log);
-  Time NextDeadline() const { return phase_ == Phase::kFencing ? held_at_ + kFencingMax : kNever; }
+  Time NextDeadline() const { return machine_.NextDeadline(); }
 
-  bool running() const { return phase_ != Phase::kIdle; }
-  bool holds_writes() const { return phase_ >= Phase::kEntering; }
-  const std::string& activity() const { return activity_; }
-  const std::string& error() const { return error_; }  // of this leader's last attempt
-  // Of a cutover that this leader has completed; else 0.
-  Micros pause() const { return pause_; }
-  Revision final_revision() const { return pause_ == 0 ? 0 : final_revision_; }
+  // Says what to do if the fence of an aborted attempt may remain; else empty.
+  std::string Warning() const;
+  bool running() const { return machine_.phase() != Phase::kIdle; }
+  bool holds_writes() const { return machine_.holds_writes(); }
+  std::string activity() const;
+  const std::string& error() const { return machine_.error(); }
+  Micros pause() const { return machine_.pause(); }
+  Revision final_revision() const { return machine_.final_revision(); }
 
  private:
-  enum class Phase : std::uint8_t {
-    kIdle,
-    kPreparing,
-    kEntering,  // kFencing is to be logged
-    kFencing,
-    kCommitting,  // kOwn is proposed
-    kAborting,
-  };
-  // What one connection has found out. Continuations do nothing once it is not the current one.
-  struct Attempt;
-  using AttemptPtr = std::shared_ptr<Attempt>;
+  using Phase = CutoverMachine::Phase;
+  using Ttls = std::map<std::int64_t, std::int64_t>;  // by lease ID
+  struct Work;
 
-  void CheckEtcd(Session& session, const AttemptPtr& attempt, bool force);
-  void CheckQuota(Session& session, const AttemptPtr& attempt, double size, double quota,
-                  bool force);
+  void BeginWork(Session& session);
+  void CheckEtcd(Session& session);
   void Compare(Session& session);
-  void StepPreparing(Session& session, Proposer& log);
-  void RaiseFence(Session& session);
-  void ListLeases(Session& session, const AttemptPtr& attempt);
-  void AskTtl(Session& session, const AttemptPtr& attempt);
-  void StepFencing(Session& session, Proposer& log);
-  void Fail(std::string why);
-  void End();
+  void Collect(Session& session);
+  void ContinueWork(Session& session);
+  void AskTtl(Session& session, std::int64_t lease);
+  bool FenceMayRemain() const;
 
   Context& context_;
   const mvcc::Store& store_;
-  Phase phase_ = Phase::kIdle;
-  AttemptPtr attempt_;
-  CallId download_ = 0;
-  std::map<std::int64_t, std::int64_t> ttls_;  // by lease ID, from the snapshot
+  const std::uint64_t own_cluster_;
+  CutoverMachine machine_;
+  bool force_ = false;
+  std::shared_ptr<Work> work_;
+  std::optional<Comparison> comparison_;
+  Ttls ttls_;  // from the snapshot
   std::set<std::int64_t> regranted_;
-  Time held_at_ = 0;
-  Revision final_revision_ = 0;
-  Micros pause_ = 0;
-  std::string activity_;
-  std::string error_;
+  std::uint64_t lifted_ = 0;  // Fence::lifted, of the last connection that knew
+  bool tried_ = false;        // this leader has run a cutover or lost a connection
+  bool warned_ = false;
 };
 
 }  // namespace coppice::attach

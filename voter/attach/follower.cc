@@ -30,7 +30,7 @@ Follower::Follower(Time now, const Config& config, const Options& options, const
       options_(options),
       store_(store),
       relay_(context_, config.election_timeout),
-      cutover_(context_, store),
+      cutover_(context_, store, config.own_cluster),
       logged_(options.endpoints.size()),
       unhealthy_since_(now) {
   context_.last_id = config.first_id;
@@ -62,8 +62,9 @@ Output Follower::Step(Time now, Replica replica, Input input) {
     loads_before_ = context_.loads;
     session_.emplace(context_, options_, store_, config_.own_cluster, next_endpoint_);
   }
-  rounds_.Release(session_ && session_->usable() &&
-                  context_.replica.mode() != mvcc::AttachMode::kLoading);
+  rounds_.Release(
+      session_ ? &session_->fence : nullptr,
+      session_ && session_->usable() && context_.replica.mode() != mvcc::AttachMode::kLoading);
   return std::exchange(context_.out, {});
 }
 
@@ -160,10 +161,6 @@ void Follower::LogDivergence() {
   if (state.mode >= mvcc::AttachMode::kOwn) return divergence_.clear();
   COPPICE_LOG(kError, "attach: this cluster has diverged from etcd, and stops serving: {}",
               divergence_);
-  if (state.mode == mvcc::AttachMode::kFencing) {
-    COPPICE_LOG(kError, "attach: etcd may still have the cutover's alarm; disarm it by hand");
-    divergence_.insert(0, "disarm the cutover's alarm in etcd; ");
-  }
   state.mode = mvcc::AttachMode::kDiverged;
   state.reason = divergence_;
   log_.Propose(std::move(state));
@@ -201,7 +198,7 @@ void Follower::TakeAdmin(node::EtcdQuestion question) {
   Status outcome = changes ? api::ParseMessage(question.request, cutover)
                            : api::ParseMessage(question.request, status);
   if (outcome.ok() && changes) {
-    outcome = cutover.abort() ? cutover_.Abort(session) : cutover_.Start(session, cutover.force());
+    outcome = cutover.abort() ? cutover_.Abort() : cutover_.Start(session, cutover.force());
   }
   if (!outcome.ok() || !status.survey() || session == nullptr) {
     return Answer(context_, question,
@@ -228,6 +225,7 @@ std::string Follower::Problem() const {
   if (!replica.memory_shortage.empty()) return "copying is paused: " + replica.memory_shortage;
   const bool stale = session_->copier && !session_->users.fresh();
   if (stale) return "etcd has not confirmed its users and roles for two seconds";
+  if (std::string fenced = session_->fence.Problem(); !fenced.empty()) return fenced;
   const std::string& error = session_->inspector.error();
   if (error.empty() || cutover_.running()) return {};
   const bool corrupt = error.find("CORRUPT") != std::string::npos;
@@ -253,7 +251,9 @@ coppice::AttachStatusResponse Follower::Report() const {
   report.set_lag_us(now.lag);
   report.set_verified_revision(state.verified_revision);
   report.set_verified_hash(state.verified_hash);
-  report.set_problem(Problem());
+  const std::string fenced = cutover_.Warning();
+  const std::string problem = Problem();
+  report.set_problem(fenced + (fenced.empty() || problem.empty() ? "" : "; ") + problem);
   const bool loads = session_ && session_->copier && !cutover_.running();
   report.set_activity(loads ? session_->copier->activity() : cutover_.activity());
   report.set_cutover_running(cutover_.running());

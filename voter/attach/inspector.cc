@@ -16,6 +16,7 @@ namespace {
 
 constexpr Micros kStatusInterval = 5 * kSecond;
 constexpr Micros kLogLeadInterval = 60 * kSecond;
+constexpr Micros kComparisonInterval = 24 * (3600 * kSecond);
 constexpr std::size_t kVersionBytesMax = 32;
 
 using EtcdVersion = std::array<int, 3>;
@@ -83,11 +84,10 @@ void Inspector::CheckIsMember(std::uint64_t member, std::uint64_t applied_index)
   calls_.Ask<etcdserverpb::MemberListResponse>(
       api::Method::kMemberList, etcdserverpb::MemberListRequest(),
       [this, member, applied_index](auto& list) {
-        if (std::none_of(list.members().begin(), list.members().end(),
-                         [member](const auto& each) { return each.id() == member; })) {
+        for (const auto& each : list.members()) members_.push_back(each.id());
+        if (std::ranges::count(members_, member) == 0) {
           return calls_.Fail("it is a gRPC proxy; list the members' own client URLs");
         }
-        members_ = static_cast<std::uint32_t>(list.members_size());
         AwaitCurrent(applied_index);
       });
 }
@@ -166,21 +166,44 @@ void Inspector::CompareHash(Revision compaction) {
       if (!*ours || (*ours)->compact_revision != std::max<Revision>(theirs.compact_revision(), 0)) {
         return;  // hashes are comparable only after the same compaction
       }
-      if ((*ours)->hash != theirs.hash()) {
-        return calls_.Diverge(fmt::format("etcd's hash at revision {} is {}, and this cluster's {}",
-                                          (*ours)->revision, theirs.hash(), (*ours)->hash));
-      }
-      verified_ = *ours;
+      mismatch_ = (*ours)->hash != theirs.hash();
+      if (!mismatch_) verified_ = *ours;
     });
   };
   calls_.Ask<etcdserverpb::HashKVResponse>(api::Method::kHashKv, request, compare,
                                            [](const Status& /*status*/) { return true; });
 }
 
+// A restore with --bump-revision leaves a row without a key, which is in all of etcd's later
+// hashes. A snapshot after each compaction would burden etcd, and a restore ends the connection
+// anyway.
+void Inspector::ConfirmMismatch() {
+  if (mismatch_ && !comparison_ && !resting_) {
+    COPPICE_LOG(kInfo, "attach: etcd's hash differs from this cluster's; comparing all keys");
+    comparison_.emplace(calls_, store_);
+  }
+  const auto failure = comparison_ ? comparison_->Step(context_.replica) : std::nullopt;
+  if (!failure) return;
+  comparison_.reset();
+  mismatch_ = !failure->empty();
+  resting_ = true;
+  calls_.After(mismatch_ ? rest_ : kComparisonInterval, [this] { resting_ = false; });
+  if (mismatch_) {
+    COPPICE_LOG(kWarn, "attach: the hash mismatch is unexplained; comparing again in {} s: {}",
+                rest_ / kSecond, Printable(*failure));
+    rest_ = std::min(4 * rest_, kComparisonInterval);
+  } else {
+    COPPICE_LOG(kInfo,
+                "attach: all keys equal etcd's; its hashes differ if it was ever restored with "
+                "--bump-revision");
+  }
+}
+
 void Inspector::Step(Proposer& log) {
   const Replica& replica = context_.replica;
   const Revision previous = barrier_.previous_compaction();
   if (previous > compared_ && replica.compaction > previous) CompareHash(previous);
+  ConfirmMismatch();
   const bool first = replica.mode() == mvcc::AttachMode::kNone;
   const bool lead_due = context_.now >= log_lead_at_ && index_lead_ > replica.state.index_lead;
   if (!log.idle() || !(first || lead_due || verified_)) return;

@@ -10,7 +10,7 @@ void Rounds::Take(const Input& input) {
   constexpr std::size_t kHeldMax = 64;  // the read gate has repeated older ones under new IDs
   for (const std::uint64_t id : input.rounds) {
     if (held_.size() == kHeldMax) held_.pop_front();
-    held_.push_back({.id = id});
+    held_.push_back({.id = id, .arrived = context_.now});
     if (COPPICE_MUTANT(kNoBarrier)) held_.back().mark.emplace();
     if (COPPICE_MUTANT(kNoRaftConfirmation)) held_.back().confirmed.emplace();
   }
@@ -41,11 +41,12 @@ void Rounds::ConnectionEnded() {
 }
 
 // After the cutover the log has everything. In a diverged cluster the reads are refused.
-void Rounds::Release(bool serving) {
+void Rounds::Release(Fence* fence, bool serving) {
   const Replica& replica = context_.replica;
   const bool detached = replica.mode() >= mvcc::AttachMode::kOwn;
   for (auto held = held_.begin(); held != held_.end();) {
-    const bool covered = detached || (serving && held->mark && held->mark->ReachedBy(replica));
+    const bool covered = detached || (serving && fence->ClearAt(held->arrived) && held->mark &&
+                                      held->mark->ReachedBy(replica));
     if (!covered || !held->confirmed) {
       ++held;
       continue;

@@ -4,7 +4,7 @@
 #include <deque>
 #include <optional>
 
-#include "voter/attach/barrier.h"
+#include "voter/attach/fence.h"
 
 namespace coppice::attach {
 
@@ -20,11 +20,12 @@ class Rounds {
   void Ask(Barrier& barrier);
   void ConnectionEnded();
   // `serving`: the store and its rules may be read as etcd's.
-  void Release(bool serving);
+  void Release(Fence* fence, bool serving);
 
  private:
   struct Held {
     std::uint64_t id = 0;
+    Time arrived = 0;
     std::uint64_t barrier = 0;  // the number of the one that it waits for; 0: none is asked for
     std::optional<Mark> mark{};
     std::optional<Index> confirmed{};

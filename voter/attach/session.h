@@ -21,7 +21,7 @@ struct Session {
         barrier(context, calls),
         inspector(context, calls, barrier, store, own_cluster),
         users(context, calls),
-        fence(context, calls, own_cluster) {}
+        fence(context, calls, barrier, inspector.member_ids(), own_cluster) {}
 
   // Whether clients' requests may rely on this member.
   bool usable() const { return copier.has_value() && users.fresh() && calls.failure().empty(); }

@@ -184,4 +184,36 @@ StatusOr<auth::RulesPtr> Snapshot::Rules() const {
   });
 }
 
+Comparison::Comparison(Calls& calls, const mvcc::Store& store, Reader reader)
+    : calls_(calls), store_(store), reader_(std::move(reader)) {
+  download_ = Snapshot::Fetch(calls, progress_->activity, [progress = progress_](auto fetched) {
+    if (fetched.ok()) {
+      progress->snapshot = *std::move(fetched);
+      progress->activity = "comparing all keys with etcd's";
+    } else {
+      progress->outcome = fmt::format("Snapshot failed: {}", MessageOf(fetched.status()));
+    }
+  });
+}
+
+std::optional<std::string> Comparison::Step(const Replica& replica) {
+  if (progress_->snapshot == nullptr || replica.revision < progress_->snapshot->revision()) {
+    return std::exchange(progress_->outcome, std::nullopt);
+  }
+  const auto found = std::make_shared<StatusOr<std::string>>();
+  const auto compare = [found, snapshot = std::move(progress_->snapshot), reader = reader_,
+                        &store = store_] {
+    *found = snapshot->Compare(store);
+    if (!reader || !found->ok() || !(*found)->empty()) return;
+    if (const Status status = reader(*snapshot); !status.ok()) *found = status;
+  };
+  calls_.Run(compare, [found, progress = progress_, &calls = calls_] {
+    if (found->ok() && !(*found)->empty()) return calls.Diverge(**found);
+    progress->outcome =
+        found->ok() ? ""
+                    : fmt::format("the keys could not be compared: {}", MessageOf(found->status()));
+  });
+  return std::nullopt;
+}
+
 }  // namespace coppice::attach

@@ -1,7 +1,9 @@
 #pragma once
 
 #include <cstddef>
+#include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -41,6 +43,34 @@ class Snapshot {
   const std::shared_ptr<const SnapshotFile> file_;
   const backup::EtcdReader reader_;
   backup::EtcdReader::Revisions revisions_;
+};
+
+// Comparison downloads a snapshot, and compares all keys once the store has reached its revision. A
+// difference ends the connection as diverged. It may be destroyed at any time. Pure.
+class Comparison {
+ public:
+  using Reader = std::function<Status(const Snapshot&)>;
+
+  // `reader`, if any, runs on the worker thread after the comparison.
+  Comparison(Calls& calls, const mvcc::Store& store, Reader reader = nullptr);
+
+  // Returns a string once, at the end: empty if the keys are equal, or why that is unknown.
+  std::optional<std::string> Step(const Replica& replica);
+  CallId download() const { return download_; }
+  const std::string& activity() const { return progress_->activity; }
+
+ private:
+  struct Progress {
+    std::string activity;
+    Snapshot::Ptr snapshot;  // that waits for the store
+    std::optional<std::string> outcome;
+  };
+
+  Calls& calls_;
+  const mvcc::Store& store_;
+  const Reader reader_;
+  const std::shared_ptr<Progress> progress_ = std::make_shared<Progress>();
+  CallId download_ = 0;
 };
 
 mvcc::MirrorRow RowOf(const mvcc::Record& record);
