@@ -42,6 +42,13 @@ TEST(AttachStatusText, HasALagOnlyWhileTheClusterCopies) {
   EXPECT_EQ(AttachStatusText(status), "Mode: own\nWrite pause: 31ms\n");
 }
 
+TEST(AttachStatusText, SaysThatAnOldReleasesHashMismatchMayBeFalse) {
+  Attached status = InMode(Attached::DIVERGED);
+  EXPECT_TRUE(AttachStatusText(status).ends_with("empty data directories\n"));
+  status.set_problem("etcd's hash at revision 5 is 1, and this cluster's 2");
+  EXPECT_TRUE(AttachStatusText(status).ends_with("--bump-revision\n"));
+}
+
 TEST(DirectUseText, NamesWhatTheSurveyMissed) {
   Attached status = InMode(Attached::FOLLOWING);
   status.set_etcd_members(3);
@@ -87,6 +94,9 @@ TEST(Cutover, NamesWhyItDidNotComplete) {
       FailureText(CheckCutoverCompleted(status)).ends_with(": a leader change interrupted it"));
   status.set_cutover_error("too slow");
   EXPECT_TRUE(FailureText(CheckCutoverCompleted(status)).ends_with(": too slow"));
+  status.set_problem("etcd may still be fenced");
+  EXPECT_TRUE(
+      FailureText(CheckCutoverCompleted(status)).ends_with("\nProblem: etcd may still be fenced"));
   status.set_mode(Attached::DIVERGED);
   status.set_problem("a key differs");
   EXPECT_TRUE(

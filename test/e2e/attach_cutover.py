@@ -20,10 +20,10 @@ SHORT_TTL_S = 4
 
 
 @contextlib.contextmanager
-def tapped(program):
-    """Yields three voters, a learner and a proxy. Their `etcd` is behind their `tap`."""
+def tapped(program, shape=(3, 1, 1)):
+    """Yields a cluster whose `etcd` is behind its `tap`."""
     with rig.source(program) as etcd, contextlib.closing(rig.FenceTap(etcd.node("v1").client)) as tap, \
-            rig.coppice(attached.flags(tap.address), (3, 1, 1)) as cluster:
+            rig.coppice(attached.flags(tap.address), shape) as cluster:
         cluster.etcd, cluster.tap = etcd, tap
         yield cluster
 
@@ -31,7 +31,7 @@ def tapped(program):
 def stall_in_fencing(cluster):
     direct, client = cluster.etcd.client("v1"), cluster.client("p1")
     cluster.tap.hold()
-    client.call("AttachCutover")
+    client.call("AttachCutover", force=True)
     eventually(lambda: alarms(direct) == ["CORRUPT"])
     expect(attach_status(client)["mode"], "FENCING")
     expect(direct.status("Put", key=b"direct"), FENCED)
@@ -46,8 +46,9 @@ def check_abort(cluster):
     held.result()
     expect((direct.get(b"held"), alarms(direct)), (b"1", []))
     direct.put(b"direct")
+    eventually(lambda: "cutover_running" not in attach_status(client))
     status = attach_status(client)
-    assert status["mode"] == "FOLLOWING" and status["cutover_error"] and "cutover_running" not in status, status
+    assert status["mode"] == "FOLLOWING" and status["cutover_error"] and "be fenced" not in status["problem"], status
     rig.check_equal(cluster.etcd, cluster)
 
 
@@ -130,9 +131,68 @@ def the_next_leader_completes_a_cutover(program):
         cluster.client(leader).put(b"also leased", lease=lease)
 
 
+def a_second_cluster_stops_at_the_fence_and_resumes_after_an_abort(program):
+    with tapped(program, (1, 0, 1)) as cluster, rig.attached_to(cluster.etcd, (1, 0, 0)) as second:
+        client, other = cluster.client("p1"), second.client("v1")
+        lease, reads = other.lease(b"k"), []
+
+        def stopped():
+            reads.append(other.start("Range", key=b"k"))
+            return "move the clients" in attach_status(other)["problem"]
+
+        stall_in_fencing(cluster)
+        eventually(stopped)
+        client.status("AttachCutover", abort=True)
+        cluster.tap.release()
+        eventually(lambda: other.status("Put", key=b"k") == OK and other.status("Range", key=b"k") == OK)
+        eventually(lambda: not {"problem", "cutover_running"} & set(client.call("AttachStatus")))
+        client.call("AttachCutover", force=True)
+        eventually(lambda: attach_status(client)["mode"] == "OWN")
+        client.put(b"k", b"own")
+        read, renewals = other.start("Range", key=b"k"), other.stream("LeaseKeepAlive", ID=lease)
+        eventually(stopped)
+        expect(other.status("Range", key=b"k", serializable=True), OK)
+        other.status("AttachCutover", force=True)
+        eventually(lambda: "cutover_running" not in attach_status(other))
+        expect(attach_status(other)["mode"], "FOLLOWING")
+        second.kill("v1")
+        assert read.exception() and renewals.next() is None, "the second cluster answered behind the fence"
+
+
+def only_one_of_two_concurrent_cutovers_can_complete(program):
+    with rig.source(program) as etcd, rig.attached_to(etcd, (1, 0, 0)) as a, rig.attached_to(etcd, (1, 0, 0)) as b:
+        clients = [a.client("v1"), b.client("v1")]
+        for client in clients:
+            client.put(b"k", b"v" * 500_000)  # so that the comparisons overlap
+        for call in [client.start("AttachCutover", force=True) for client in clients]:
+            call.exception()
+        eventually(lambda: all("cutover_running" not in attach_status(client) for client in clients))
+        winners = [attach_status(client)["mode"] for client in clients].count("OWN")
+        assert winners <= 1, "both clusters took over"
+        eventually(lambda: alarms(etcd.client("v1")) == ["CORRUPT"] * winners)
+
+
+def a_fence_that_cannot_be_lifted_is_reported(program):
+    with tapped(program, (1, 0, 1)) as cluster:
+        stall_in_fencing(cluster)
+        member = cluster.etcd.client("v1").call("Alarm", action="GET")["alarms"][0]["memberID"]
+        remedy = f"member ID {member}, run `etcdctl alarm disarm`"
+        said = cluster.coppicectl(harness.WAIT_S)(cluster.node("v1").client, "attach", "abort")
+        assert remedy in said, said
+        eventually(lambda: remedy in cluster.last_lines("v1", 50))
+        cluster.kill("v1")
+        cluster.start("v1")
+        client = cluster.client("v1")
+        eventually(lambda: client.status("AttachStatus") == OK and remedy in attach_status(client)["problem"])
+        cluster.tap.release()
+        eventually(lambda: not attach_status(client)["problem"])
+        expect(alarms(cluster.etcd.client("v1")), [])
+
+
 def cutover(results, program):
-    results.each((an_abort_lifts_the_fence_and_a_cutover_disturbs_no_client, the_next_leader_completes_a_cutover),
-                 program)
+    results.each((an_abort_lifts_the_fence_and_a_cutover_disturbs_no_client, the_next_leader_completes_a_cutover,
+                  a_second_cluster_stops_at_the_fence_and_resumes_after_an_abort,
+                  only_one_of_two_concurrent_cutovers_can_complete, a_fence_that_cannot_be_lifted_is_reported), program)
 
 
 def login_status(cluster, user, password):

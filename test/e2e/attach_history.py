@@ -1,11 +1,14 @@
-"""The case of attach.py that checks one history of direct and attached clients while members of both clusters die."""
+"""The cases of attach.py that compare the histories of both clusters: by hashes, and by what their clients saw."""
 
 import os
+import pathlib
 import re
+import shutil
 import subprocess
 
 import attach_rig as rig
 import harness
+from cluster.etcd import find_etcdutl
 from harness import LOADGEN, eventually
 from support.auth_client import OK
 
@@ -74,6 +77,45 @@ def one_history_is_linearizable_while_members_of_both_clusters_die(program):
         rig.check_equal(etcd, cluster)
 
 
+def compact(etcd, cluster):
+    direct = etcd.client("v1")
+    direct.call("Compact", revision=direct.put(b"k"), physical=True)
+    return cluster.client("v1").status("Range", key=b"k")
+
+
+def restore_with_a_bump(etcd, program):
+    backup, folder, peer = f"{etcd.folder}/backup.db", f"{etcd.folder}/v1", f"http://{etcd.node('v1').peer}"
+    harness.coppicectl(etcd.node("v1").client, "snapshot", "save", backup)
+    etcd.kill("v1")
+    shutil.rmtree(folder)
+    subprocess.run([find_etcdutl(program), "snapshot", "restore", backup, f"--data-dir={folder}", "--name=v1",
+                    f"--initial-cluster=v1={peer}", f"--initial-advertise-peer-urls={peer}", "--bump-revision=1000000",
+                    "--mark-compacted"], check=True, capture_output=True)
+    etcd.start_all()
+
+
+def other_hashes_are_a_divergence_only_if_a_key_differs(program):
+    with rig.source(program) as etcd:
+        etcd.client("v1").put(b"old", b"the original")
+        restore_with_a_bump(etcd, program)
+        with rig.attached_to(etcd, (1, 0, 0)) as cluster:
+            eventually(lambda: compact(etcd, cluster) != OK or "hash differs" in cluster.last_lines("v1", 1000))
+            assert cluster.client("v1").status("Range", key=b"k") == OK, "it has diverged"
+            eventually(lambda: "all keys equal" in cluster.last_lines("v1", 1000))
+            comparisons = cluster.last_lines("v1", 1000).count("hash differs")
+            assert all(compact(etcd, cluster) == OK for _ in range(10))
+            assert cluster.last_lines("v1", 1000).count("hash differs") == comparisons, "etcd sent more snapshots"
+
+            etcd.kill("v1")
+            database = pathlib.Path(etcd.folder, "v1/member/snap/db")
+            database.write_bytes(database.read_bytes().replace(b"the original", b"a bad sector"))
+            etcd.start_all()
+            eventually(lambda: compact(etcd, cluster) and
+                       cluster.last_lines("v1", 1000).count("hash differs") > comparisons)
+            eventually(lambda: rig.attach_status(cluster.client("v1"))["mode"] == "DIVERGED")
+
+
 def history(results, program):
     if program:
-        results.each((one_history_is_linearizable_while_members_of_both_clusters_die,), program)
+        results.each((other_hashes_are_a_divergence_only_if_a_key_differs,
+                      one_history_is_linearizable_while_members_of_both_clusters_die), program)

@@ -12,6 +12,7 @@ coppice_library(sim
           lifetime_checker.cc read_lease_faults.cc regions.cc safety.cc scheduler.cc shrink.cc snapshots.cc streams.cc traffic.cc transport.cc run.cc world.cc
           trace_file.cc volume_loss.cc world_settle.cc
           attach/clients.cc attach/etcd.cc attach/etcd_ports.cc attach/history.cc attach/world.cc
+          attach/etcd_users.cc attach/rival.cc attach/tenant.cc
   DEPS backup sim_clients sim_coverage voter learner proxy disk mvcc mvcc_rocksdb base)
 
 coppice_binary(coppice-sim

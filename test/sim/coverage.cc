@@ -189,6 +189,15 @@ constexpr CoverageLine kAttachLines[] = {
     {"attached-watches-compacted", "a client's watch ended as compacted"},
     {"watches-across-a-cutover", "a client's watch went on after the cutover"},
     {"leases-expired-after-a-cutover", "the cluster itself expired a lease"},
+    {"attached-rights-revoked", "a read was denied after a revocation in etcd"},
+    {"logins-after-a-cutover", "the cluster itself checked a password of etcd's"},
+    {"etcd-tokens-refused", "etcd refused a voter's token"},
+    {"slow-etcd-endured", "no request could fail while all of etcd's calls were slow"},
+    {"etcd-hashes-skewed", "etcd's hash differed although its keys did not"},
+    {"cutovers-raced", "two clusters were in mode fencing at once"},
+    {"rivals-took-over", "the second attached cluster completed its cutover"},
+    {"rivals-stopped", "... or was left at the first's fence"},
+    {"rivals-resumed", "... or served again after the first had aborted"},
 };
 
 }  // namespace

@@ -15,7 +15,6 @@
 namespace coppice::sim {
 namespace {
 
-constexpr Micros kAttachTimeout = 5 * kSecond;
 constexpr int kAttachHolders = 4;  // of leases
 
 // In the order of OpKind.
@@ -70,17 +69,24 @@ std::string TrueAnswer(const mvcc::testing::Model& model, const OpRecord& read, 
 
 }  // namespace
 
+bool EndsLogin(const Status& status) {
+  return status == api::ToStatus(api::EtcdError::kInvalidAuthToken) ||
+         status == api::ToStatus(api::EtcdError::kAuthOldRevision);
+}
+
 struct AttachClients::Pending final : CallEvents {
   Pending(AttachClients& clients, Done on_end) : owner(clients), done(std::move(on_end)) {}
   void OnMessage(std::string_view message) override { response = message; }
   void OnEnd(const CallEnd& end) override {
     owner.succeeded_ += end.status.ok() ? 1 : 0;
+    if (EndsLogin(end.status) && token == owner.token_) owner.token_.clear();
     done(end.status, response);
     owner.pending_.remove_if([this](const Pending& each) { return &each == this; });
   }
 
   AttachClients& owner;
   const Done done;
+  std::string token;
   std::string response;
   std::unique_ptr<Call> call;
 };
@@ -100,6 +106,7 @@ struct AttachClients::Watcher final : CallEvents {
     request.mutable_create_request()->set_progress_notify(true);
     CallOptions options;
     options.path = api::FindMethod(api::Method::kWatch)->path;
+    options.token = owner.token_;
     call = owner.world_.Open(endpoint, options, *this);
     call->Send(request.SerializeAsString());
   }
@@ -186,16 +193,29 @@ AttachClients::AttachClients(Fabric& fabric, ClientWorld& world, ModelEtcd& etcd
       etcd_(etcd),
       history_(history),
       rng_(world.rng()),
-      draw_(Rng(fabric.seed, 0xa77ac0), 0) {}
+      draw_(Rng(fabric.seed, 0xa77ac0 + 16 * static_cast<std::uint64_t>(world.index())),
+            world.index()) {}
 
 AttachClients::~AttachClients() = default;
 
+void AttachClients::LogIn() {
+  const auto again = [this] { world_.After(100 * kMillisecond, [this] { LogIn(); }); };
+  if (!token_.empty() || history_.mode(other_cluster()) == mvcc::AttachMode::kOwn) return again();
+  Ask(AnyEndpoint(), api::Method::kAuthenticate, LoginRequest("root", kFirstPassword),
+      [this, again](const Status& status, std::string_view response) {
+        if (status.ok()) token_ = BytesFieldOf(response, 2);
+        again();
+      });
+}
+
 void AttachClients::Start(Micros pause) {
+  if (etcd_.rules().enabled) LogIn();
   Every(pause, [this] { Request(); });
   Every(2 * pause, [this] { WriteDirectly(direct_ ? 1 : 0); });
   Every(rng_.Between(1, 8) * kSecond, [this] {
     const Revision revision = etcd_.model().revision() - rng_.Between(0, 30);
-    if (revision > 0) etcd_.Answer(0, api::Method::kCompact, Numbers(revision)).IgnoreError();
+    if (revision <= 0 || world_.index() == TrueHistory::kRival) return;
+    etcd_.Answer(0, api::Method::kCompact, Numbers(revision)).IgnoreError();
   });
   for (int i = 0; i < kAttachHolders; ++i) Grant();
   watchers_.emplace_back(*this, std::string(1, '\0'), 1).Open();
@@ -229,8 +249,10 @@ void AttachClients::WriteDirectly(std::int64_t count) {
 void AttachClients::Ask(int endpoint, api::Method method, std::string request, Done done,
                         CallOptions options) {
   options.path = api::FindMethod(method)->path;
-  options.timeout = kAttachTimeout;
+  options.timeout = timeout;
+  if (options.token.empty() && method != api::Method::kAuthenticate) options.token = token_;
   Pending& pending = pending_.emplace_back(*this, std::move(done));
+  pending.token = options.token;
   pending.call = world_.Open(endpoint, options, pending);
   pending.call->Send(std::move(request));
   pending.call->HalfClose();
@@ -306,6 +328,8 @@ void AttachClients::CheckRead(const OpRecord& read, Revision compacted, const St
     fail("S2", "that was compacted");
   } else if (BodyIn(response) != TrueAnswer(history_.model(), read, revision)) {
     fail("U1", fmt::format("it did not get the state at {}", revision));
+  } else if (linearizable) {
+    read_at_ = read.invoke;
   }
 }
 
@@ -315,6 +339,7 @@ void AttachClients::Failed(std::string_view what, Time sent, const Status& statu
     if (status == api::ToStatus(refusal)) return;
   }
   const bool fenced = status == api::ToStatus(kCorrupt) || status == api::ToStatus(kNoSpace);
+  if (fenced && history_.state(other_cluster()).attempts > 0) return;
   if (!fenced && sent < healthy_since_) return;
   history_.Violated(fenced ? "held" : "live", fmt::format("{} of {} us ago failed: {}", what,
                                                           now() - sent, status.ToString()));
@@ -346,6 +371,12 @@ void AttachClients::Renew(std::int64_t lease) {
           if (!status.ok()) Failed("a keep-alive", sent, status);
           if (!status.ok() || response.empty()) return Renew(lease);
           const auto ttl = static_cast<std::int64_t>(VarintFieldOf(response, 3));
+          if (sent > history_.taken_over_at() &&
+              history_.mode(other_cluster()) == mvcc::AttachMode::kOwn) {
+            history_.Violated("rival",
+                              "a keep-alive was answered after the other cluster's cutover");
+          }
+          renewed_at_ = sent;
           history_.Renewed(lease, sent, ttl);
           return ttl > 0 ? Renew(lease) : Grant();
         });

@@ -14,8 +14,12 @@
 
 namespace coppice::sim {
 
+// Whether a client has to log in again after this error.
+bool EndsLogin(const Status& status);
+
 // AttachClients write to etcd directly, and read, write, watch and hold leases through random
 // nodes of the cluster. They check each answer against the true history as it arrives.
+// They are root if etcd has authentication. The world's index is the cluster's number.
 // Thread: the world's.
 class AttachClients {
  public:
@@ -36,15 +40,21 @@ class AttachClients {
   // What is still awaited after Stop; empty if nothing is.
   std::string Unsettled() const;
   std::uint64_t succeeded() const { return succeeded_; }
+  // Whether a linearizable read and a keep-alive have succeeded that were sent after `time`.
+  bool ServedSince(Time time) const { return read_at_ > time && renewed_at_ > time; }
+  int AnyEndpoint() { return static_cast<int>(rng_.Below(world_.endpoints().size())); }
+  void Every(Micros pause, std::function<void()> act);  // until Stop
+
+  Micros timeout = 5 * kSecond;
 
  private:
   struct Pending;
   struct Watcher;
 
   Time now() const { return world_.TrueNow(); }
-  int AnyEndpoint() { return static_cast<int>(rng_.Below(world_.endpoints().size())); }
   Known known() const { return {.highest = history_.model().revision()}; }
-  void Every(Micros pause, std::function<void()> act);
+  int other_cluster() const { return TrueHistory::kRival - world_.index(); }
+  void LogIn();
   void Request();
   void Write(api::Method method, const std::string& request, Done done = nullptr);
   void Read(api::Method method, Drawn drawn);
@@ -62,7 +72,10 @@ class AttachClients {
   RequestDraw draw_;
   std::list<Pending> pending_;
   std::list<Watcher> watchers_;
-  std::int64_t last_lease_ = 0;
+  std::int64_t last_lease_ = world_.index() * std::int64_t{1'000'000};
+  std::string token_;
+  Time read_at_ = 0;
+  Time renewed_at_ = 0;
   std::uint64_t succeeded_ = 0;
   Time healthy_since_ = kNever;
   bool direct_ = true;

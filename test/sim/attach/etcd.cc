@@ -1,5 +1,7 @@
 #include "test/sim/attach/etcd.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
 #include "common/api/errors.h"
@@ -76,6 +78,7 @@ void ModelEtcd::Lag(std::size_t member, Micros time) {
 ModelEtcd::Applied ModelEtcd::Newest() const {
   Applied applied{index_, model().revision(), model().compact_revision()};
   for (const auto& [id, deadline] : deadlines_) applied.leases.push_back(id);
+  applied.alarms = alarms_;
   return applied;
 }
 
@@ -119,17 +122,32 @@ StatusOr<std::string> ModelEtcd::Answer(std::size_t member, api::Method method,
     case kSnapshot:
       CatchUp(member);
       return Snapshot();
-    case kAuthStatus:
-      ++index_;
-      CatchUp(member);
-      return Describe(member, method);
     case kStatus:
     case kMemberList:
     case kLeaseLeases:
       return Describe(member, method);
     default:
-      return MakeStatus(StatusCode::kUnimplemented, "the model of etcd lacks this call");
+      break;
   }
+  ++index_;  // each call of the Auth service is a log entry
+  CatchUp(member);
+  COPPICE_ASSIGN_OR_RETURN(const std::string body,
+                           AnswerAuthCall(*rules_, method, request, token_));
+  return Header(member) + body;
+}
+
+void ModelEtcd::Administer(const auth::Change& change) {
+  ++index_;
+  keys_->Apply(auth::EncodeChange(change));
+  keys_->store().Visit([this](const mvcc::ReadView& view) { rules_ = view.rules; });
+}
+
+Status ModelEtcd::CheckToken(api::Method method, std::string_view token) {
+  if (!rules_->enabled || method == api::Method::kAuthenticate || token == token_)
+    return OkStatus();
+  fabric_.coverage.Add("etcd-tokens-refused");
+  return api::ToStatus(token.empty() ? api::EtcdError::kUserEmpty
+                                     : api::EtcdError::kInvalidAuthToken);
 }
 
 StatusOr<std::string> ModelEtcd::Write(std::size_t member, const mvcc::Command& command) {
@@ -160,7 +178,8 @@ StatusOr<std::string> ModelEtcd::HashKv(std::size_t member, Revision revision) {
   const mvcc::Error error = keys_->store().HashKv(op, nullptr, hash);
   if (error != mvcc::Error::kNone) return api::ToStatus(error);
   etcdserverpb::HashKVResponse response;
-  response.set_hash(hash.hash);
+  if (skews_hashes) fabric_.coverage.Add("etcd-hashes-skewed");
+  response.set_hash(hash.hash + (skews_hashes ? 1 : 0));
   response.set_hash_revision(hash.revision);
   response.set_compact_revision(hash.compact_revision == 0 ? -1 : hash.compact_revision);
   return Header(member) + response.SerializeAsString();
@@ -202,20 +221,19 @@ std::string ModelEtcd::Describe(std::size_t member, api::Method method) {
     status.set_raftappliedindex(AppliedAt(member).index);
     status.set_dbsize(1 << 20);
     status.set_dbsizequota(1 << 30);
-    if (alarmed()) status.add_errors("an alarm is active");
+    for (const auto& [id, type] : AppliedAt(member).alarms) {
+      status.add_errors(fmt::format("memberID:{} alarm:{} ", id.value(),
+                                    type == mvcc::AlarmType::kCorrupt ? "CORRUPT" : "NOSPACE"));
+    }
     status.AppendToString(&out);
   } else if (method == api::Method::kMemberList) {
     etcdserverpb::MemberListResponse list;
     for (std::size_t i = 0; i < members(); ++i) list.add_members()->set_id(kEtcdFirstMember + i);
     list.AppendToString(&out);
-  } else if (method == api::Method::kLeaseLeases) {
+  } else {
     etcdserverpb::LeaseLeasesResponse list;
     for (const std::int64_t id : AppliedAt(member).leases) list.add_leases()->set_id(id);
     list.AppendToString(&out);
-  } else {
-    etcdserverpb::AuthStatusResponse auth;
-    auth.set_authrevision(1);
-    auth.AppendToString(&out);
   }
   return out;
 }

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "test/sim/attach/etcd_users.h"
 #include "test/sim/attach/history.h"
 
 namespace coppice::sim {
@@ -24,6 +25,7 @@ class ModelEtcd {
     Revision revision = 0;
     Revision compacted = 0;
     std::vector<std::int64_t> leases{};
+    std::set<std::pair<NodeId, mvcc::AlarmType>> alarms{};
   };
 
   ModelEtcd(Fabric& fabric, TrueHistory& history, std::size_t members);
@@ -39,6 +41,11 @@ class ModelEtcd {
   std::size_t members() const { return lags_.size(); }
   bool alarmed() const { return !alarms_.empty(); }
 
+  const auth::Rules& rules() const { return *rules_; }
+  void Administer(const auth::Change& change);
+  Status CheckToken(api::Method method, std::string_view token);
+  void EndLogins() { token_ += '+'; }
+
   // For `time`, the member applies only what a linearizable call makes it wait for.
   void Lag(std::size_t member, Micros time);
   // Goes back to a random earlier state, as `etcdutl snapshot restore` does: with the same IDs and
@@ -46,6 +53,7 @@ class ModelEtcd {
   void Restore();
 
   std::function<void()> on_revision = [] {};
+  bool skews_hashes = false;
 
  private:
   struct Lagging {
@@ -75,6 +83,8 @@ class ModelEtcd {
   std::vector<Lagging> lags_;               // by member
   std::map<std::int64_t, Time> deadlines_;  // of leases
   std::set<std::pair<NodeId, mvcc::AlarmType>> alarms_;
+  auth::RulesPtr rules_ = std::make_shared<const auth::Rules>();
+  std::string token_ = "token";  // of all logins
 };
 
 }  // namespace coppice::sim

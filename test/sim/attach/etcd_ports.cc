@@ -16,7 +16,15 @@ namespace coppice::sim {
 namespace {
 
 // The fields of a packet, which is one call, cancellation or reply.
-enum PacketField : std::uint32_t { kCallId = 1, kCallKind, kCallMethod, kPayload, kCode, kMore };
+enum PacketField : std::uint32_t {
+  kCallId = 1,
+  kCallKind,
+  kCallMethod,
+  kPayload,
+  kCode,
+  kMore,
+  kCallToken
+};
 
 class SnapshotInMemory final : public attach::SnapshotFile {
  public:
@@ -52,6 +60,7 @@ class EtcdPorts::Dialed final : public attach::Link, private SocketHandler {
     PutIntField(packet, kCallKind, static_cast<std::uint64_t>(call.kind));
     PutIntField(packet, kCallMethod, static_cast<std::uint64_t>(call.method));
     PutBytesField(packet, kPayload, call.request);
+    PutBytesField(packet, kCallToken, call.token);
     PutIntField(packet, kMore, 1);
     Send(std::move(packet));
     calls_.emplace(call.id, std::move(call));
@@ -155,7 +164,7 @@ class EtcdPorts::Accepted final : public SocketHandler {
   }
   Micros Delay() {
     const bool slow = now() < ports_.trouble.slow_until && rng_.Chance(0.3);
-    return rng_.Between(0, slow ? 2 * kSecond : ports_.trouble.delay_max);
+    return ports_.trouble.slowness + rng_.Between(0, slow ? 2 * kSecond : ports_.trouble.delay_max);
   }
   void Send(attach::CallId id, const StatusOr<std::string>& answer, bool more) {
     std::string packet;
@@ -176,6 +185,8 @@ class EtcdPorts::Accepted final : public SocketHandler {
                       .method = static_cast<api::Method>(VarintFieldOf(packet, kCallMethod)),
                       .request = std::string(BytesFieldOf(packet, kPayload))};
     if (VarintFieldOf(packet, kMore) == 0) return static_cast<void>(watches_.erase(call.id));
+    const Status allowed = etcd_.CheckToken(call.method, BytesFieldOf(packet, kCallToken));
+    if (!allowed.ok()) return Send(call.id, allowed, false);
     ports_.on_call(call);
     if (call.method == api::Method::kWatch) return Watch(call);
     Later(Delay(), [this, call = std::move(call)] { Serve(call); });

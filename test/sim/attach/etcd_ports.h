@@ -19,6 +19,7 @@ class EtcdPorts {
   // How the members misbehave. The world changes it at any time.
   struct Trouble {
     Micros delay_max = 500;  // of a call, before and again after it takes effect
+    Micros slowness = 0;     // is added to both
     Time slow_until = 0;     // till then, some calls take seconds
     Time watches_wait_until = 0;
     double slow_renewals = 0;    // the share of keep-alives whose answer takes seconds

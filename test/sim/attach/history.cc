@@ -7,6 +7,7 @@
 
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
+#include "common/auth/rules.h"
 #include "common/base/check.h"
 #include "common/base/coding.h"
 #include "common/mvcc/memory_engine.h"
@@ -29,6 +30,12 @@ std::unique_ptr<mvcc::Store> OpenMemoryStore(std::size_t compaction_hashes) {
 void ApplyEntry(mvcc::Store& store, const EntryPtr& entry) {
   mvcc::ApplyOutput output;
   COPPICE_CHECK(store.Apply({.entries = {&entry, 1}}, output).ok(), "a store takes the entry");
+}
+
+// Of the users, only root may write, and only with a login that has not ended.
+bool MayWriteAttached(const auth::Rules& rules, const mvcc::Actor& actor) {
+  return actor.kind != mvcc::Actor::Kind::kUser ||
+         (actor.user == auth::kRoot && actor.epoch == rules.EpochOf(*rules.FindUser(auth::kRoot)));
 }
 
 }  // namespace
@@ -68,13 +75,13 @@ Keyspace::Keyspace() : store_(OpenMemoryStore(10)) {}
 
 mvcc::CommandResult Keyspace::Apply(const mvcc::Command& command) {
   index_ = index_ + 1;
-  ApplyEntry(*store_,
-             Entry::Make(Term(1), index_, RecordKind::kCommand, mvcc::EncodeCommand(command)));
+  ApplyEntry(*store_, Entry::Make(Term(1), index_, RecordKind::kCommand,
+                                  mvcc::EncodeCommand(command, {mvcc::Actor::Kind::kCluster})));
   return model_.Apply(command, index_);
 }
 
 TrueHistory::TrueHistory(Fabric& fabric, std::vector<Violation>& violations)
-    : fabric_(fabric), violations_(violations), replica_(OpenMemoryStore(0)) {}
+    : fabric_(fabric), violations_(violations), replicas_{OpenMemoryStore(0), OpenMemoryStore(0)} {}
 
 void TrueHistory::Violated(std::string property, std::string_view what) {
   if (violations_.size() >= kViolationsMax) return;
@@ -88,29 +95,38 @@ Revision TrueHistory::RevisionAt(Time time) const {
 
 void TrueHistory::AppliedByEtcd(const mvcc::Command& command, bool expiry) {
   if (restored_at_ != kNever) return;
-  if (mode() == mvcc::AttachMode::kOwn) return Violated("fence", "etcd changed after the cutover");
+  if (taken_over()) return Violated("fence", "etcd changed after the cutover");
   Apply(command, expiry);
 }
 
-void TrueHistory::Committed(const EntryPtr& entry) {
-  const bool own = mode() == mvcc::AttachMode::kOwn;
-  ApplyEntry(*replica_, entry);
+void TrueHistory::Committed(const EntryPtr& entry, int cluster) {
+  const bool own = mode(cluster) == mvcc::AttachMode::kOwn;
+  const auto at = static_cast<std::size_t>(cluster);
+  ApplyEntry(*replicas_.at(at), entry);
   Revision revision = 0;
-  replica_->Visit([&](const mvcc::ReadView& view) {
-    attachment_ = view.attachment;
+  auth::RulesPtr rules;
+  replicas_.at(at)->Visit([&](const mvcc::ReadView& view) {
+    if (view.attachment != nullptr) states_.at(at) = *view.attachment;
     revision = view.revision;
+    rules = view.rules;
   });
   mvcc::Command command;
+  mvcc::Actor actor;
   if (own && entry->kind() == RecordKind::kCommand &&
-      mvcc::DecodeCommand(entry->payload(), command)) {
+      mvcc::DecodeCommand(entry->payload(), command, &actor) &&
+      !std::holds_alternative<mvcc::AuthOp>(command) && MayWriteAttached(*rules, actor)) {
     auto* const revoke = std::get_if<mvcc::LeaseRevokeOp>(&command);
     // IDs are never reused, and the model has other indexes.
     Apply(command, revoke != nullptr && std::exchange(revoke->granted, Index()) != Index());
   }
-  if (mode() == mvcc::AttachMode::kDiverged && restored_at_ == kNever) {
-    Violated("diverged", "etcd was not restored, and yet: " + attachment_->reason);
+  if (mode(cluster) == mvcc::AttachMode::kDiverged && restored_at_ == kNever) {
+    Violated("diverged", "etcd was not restored, and yet: " + state(cluster).reason);
   }
-  if (mode() != mvcc::AttachMode::kOwn) return;
+  if (mode() == mvcc::AttachMode::kFencing && mode(kRival) == mode())
+    fabric_.coverage.Add("cutovers-raced");
+  if (mode(cluster) != mvcc::AttachMode::kOwn) return;
+  if (mode() == mode(kRival)) return Violated("rival", "both clusters have taken over");
+  if (!own) taken_over_at_ = now();
   if (restored_at_ != kNever) return Violated("diverged", "a restored etcd was taken over");
   if (revision == model().revision()) return;
   Violated("fence", fmt::format("entry {} leaves the cluster at revision {} instead of {}",
@@ -125,7 +141,7 @@ void TrueHistory::Apply(const mvcc::Command& command, bool expiry) {
     LeaseLife& life = leases_[revoke->id];
     life.ended_at = now();
     life.expired = expiry;
-    life.ended_own = mode() == mvcc::AttachMode::kOwn;
+    life.ended_own = taken_over();
     if (expiry && life.ended_own) fabric_.coverage.Add("leases-expired-after-a-cutover");
     CheckLease(revoke->id);
   }

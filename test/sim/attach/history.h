@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -44,18 +45,25 @@ class TrueHistory {
  public:
   // Of all machines' clocks against true time (Plan::ClockOf), in percent.
   static constexpr int kSkew = 2;
+  static constexpr int kRival = 1;  // the number of the second attached cluster; the first has 0
 
   TrueHistory(Fabric& fabric, std::vector<Violation>& violations);
 
   void AppliedByEtcd(const mvcc::Command& command, bool expiry);
-  void Committed(const EntryPtr& entry);
+  void Committed(const EntryPtr& entry, int cluster = 0);
   void Restored() { restored_at_ = now(); }
 
   const mvcc::testing::Model& model() const { return keys_.model(); }
   mvcc::Store& store() { return keys_.store(); }
-  mvcc::AttachMode mode() const { return mvcc::ModeOf(attachment_); }  // as committed
-  Time restored_at() const { return restored_at_; }                    // or kNever
-  Revision RevisionAt(Time time) const;                                // the newest before it
+  // As committed.
+  const mvcc::Attachment& state(int cluster) const {
+    return states_.at(static_cast<std::size_t>(cluster));
+  }
+  mvcc::AttachMode mode(int cluster = 0) const { return state(cluster).mode; }
+  bool taken_over() const { return taken_over_at_ != kNever; }  // by either cluster
+  Time taken_over_at() const { return taken_over_at_; }
+  Time restored_at() const { return restored_at_; }  // or kNever
+  Revision RevisionAt(Time time) const;              // the newest before it
 
   // A client was told that the command succeeded.
   void Acknowledged(const mvcc::Command& command, Revision revision, std::string_view body);
@@ -87,8 +95,10 @@ class TrueHistory {
   Fabric& fabric_;
   std::vector<Violation>& violations_;
   Keyspace keys_;
-  std::unique_ptr<mvcc::Store> replica_;  // applies the log, to tell the mode at each entry
-  mvcc::AttachmentPtr attachment_;
+  // They apply each cluster's log, to tell the mode at each entry.
+  std::array<std::unique_ptr<mvcc::Store>, 2> replicas_;
+  std::array<mvcc::Attachment, 2> states_;
+  Time taken_over_at_ = kNever;
   Time restored_at_ = kNever;
   std::vector<Time> made_at_;               // of revision 2, 3, ...
   std::map<std::string, Written> written_;  // by the encoded command, which has a unique tag

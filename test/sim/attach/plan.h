@@ -51,6 +51,11 @@ struct AttachPlan {
     if (rng.Chance(0.5) && !calm) limits.spool_bytes = 64U << 10;
     if (rng.Chance(0.4) && !calm)
       limits.revision_bytes = std::max<std::size_t>(4000, limits.entry_bytes);
+    auth = !restores && rng.Chance(0.3);
+    bumped = rng.Chance(0.2);
+    rival = !restores && rng.Chance(0.35);
+    races = rival && !calm && rng.Chance(0.5);
+    if (rng.Chance(calm ? 0.6 : 0.3)) slowness = rng.Between(100, 400) * kMillisecond;
   }
 
   std::size_t members = 1;
@@ -59,6 +64,11 @@ struct AttachPlan {
   bool restores = false;
   bool aborts = false;  // the operator aborts cutovers while there are faults
   AttachStep target{};  // is struck most often
+  bool auth = false;
+  bool bumped = false;  // etcd's hashes differ, as after a restore with --bump-revision
+  bool rival = false;   // a second cluster is attached
+  bool races = false;   // ...and starts cutovers together with the first
+  Micros slowness = 0;  // for a while, of each call to etcd and of each answer
   Micros cutover_after = 0;
   Micros fault_pause = 0;
   attach::Limits limits;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -15,6 +16,8 @@
 #include "test/sim/attach/clients.h"
 #include "test/sim/attach/etcd_ports.h"
 #include "test/sim/attach/plan.h"
+#include "test/sim/attach/rival.h"
+#include "test/sim/attach/tenant.h"
 #include "test/sim/client.h"
 #include "test/sim/committed_log.h"
 #include "test/sim/machine.h"
@@ -50,6 +53,12 @@ class AttachWorld {
     client_ = std::make_unique<SimClient>(fabric_, SimClient::Options{.host = network_.AddHost()},
                                           endpoints_, addresses);
     clients_ = std::make_unique<AttachClients>(fabric_, *client_, etcd_, history_);
+    if (attach_.rival) Attach(rival_.emplace(fabric_, plan_, etcd_, history_).machine());
+    if (attach_.auth) {
+      tenant_.emplace(fabric_, *clients_, etcd_, history_,
+                      attach_.calm ? 4 * kSecond + 40 * attach_.slowness : kNever);
+    }
+    etcd_.skews_hashes = attach_.bumped;
     network_.SetDelays(plan_.jitter, [this](HostId, HostId) { return plan_.latency; });
     ports_.on_call = [this](const attach::Call& call) { Called(call); };
   }
@@ -59,14 +68,13 @@ class AttachWorld {
     for (const auto& machine : machines_) StartLater(*machine, rng_.Between(0, kAttachLook));
     clients_->Start(rng_.Between(10, 40) * kMillisecond);
     ports_.trouble.delay_max = rng_.Chance(0.5) ? 500 : 10 * kMillisecond;
-    if (attach_.calm) {
-      Await("the first load", [this] { return Unready(AttachMode::kFollowing); });
-      RunFor(kSecond);
-      clients_->ExpectSuccess();
-      RunFor(2 * kSecond);
-    } else {
-      RunFaults();
+    if (tenant_) clients_->Every(kAttachLook, [this] { tenant_->Request(); });
+    if (rival_) {
+      StartLater(rival_->machine(), 0);
+      rival_->clients().StopDirectWrites();
+      rival_->clients().Start(40 * kMillisecond);
     }
+    attach_.calm ? RunCalm() : RunFaults();
     Finish();
     RunResult result;
     result.violations = violations_;
@@ -80,6 +88,9 @@ class AttachWorld {
         plan_.voters, plan_.learners, attach_.members, plan_.election_timeout / kMillisecond,
         plan_.latency, attach_.calm ? "no faults" : kStepLines[static_cast<int>(attach_.target)],
         attach_.aborts ? ", aborts" : "", attach_.restores ? ", a restore" : "");
+    result.plan += fmt::format("{}{}{}, slowness {} ms", attach_.auth ? ", auth" : "",
+                               attach_.rival ? ", a rival" : "", attach_.races ? " that races" : "",
+                               attach_.slowness / kMillisecond);
     return result;
   }
 
@@ -100,10 +111,17 @@ class AttachWorld {
     };
     machines_.push_back(std::make_unique<Machine>(fabric_, plan_, role, name, host, names, hooks));
     endpoints_.push_back({name, role});
-    Machine& machine = *machines_.back();
+    Attach(*machines_.back());
+  }
+
+  void Attach(Machine& machine) {
     attach::Options& options = machine.attach_options;
     for (std::size_t i = 1; i <= attach_.members; ++i) {
       options.endpoints.push_back(fmt::format("http://etcd{}:2379", i));
+    }
+    if (attach_.auth) {
+      options.user = "root";
+      options.password = kFirstPassword;
     }
     options.limits = attach_.limits;
     options.connect = [this, &machine](io::Loop& loop, std::size_t member,
@@ -147,7 +165,35 @@ class AttachWorld {
     }
   }
 
+  void AwaitServed(AttachClients& clients, std::string_view who) {
+    Await(who, [&, since = now()] {
+      return history_.taken_over() || clients.ServedSince(since) ? "" : "it does not serve";
+    });
+  }
+
+  void RunCalm() {
+    Await("the first load", [this] { return Unready(AttachMode::kFollowing); });
+    AwaitServed(*clients_, "the cluster");
+    RunFor(kSecond);
+    clients_->ExpectSuccess();
+    if (attach_.slowness > 0) {
+      clients_->timeout = 30 * kSecond;
+      coverage_.Add("slow-etcd-endured");
+    }
+    ports_.trouble.slowness = attach_.slowness;
+    for (int i = 0; i < (tenant_ || attach_.slowness > 0 ? 8 : 2); ++i, RunFor(kSecond)) {
+      if (tenant_) tenant_->Administer(/*may_change_password=*/false);
+    }
+    ports_.trouble.slowness /= 2;  // so that fencing stays within its limit
+  }
+
   void RunFaults() {
+    clients_->Every(2 * kSecond, [this] {
+      if (now() >= heals_at_) return;
+      ports_.trouble.slowness = rng_.Chance(0.5) ? attach_.slowness : 0;
+      if (tenant_) tenant_->Administer(/*may_change_password=*/true);
+      if (rng_.Chance(0.2)) etcd_.EndLogins();
+    });
     heals_at_ = now() + kAttachFaultsFor;
     ports_.trouble.slow_renewals = rng_.Chance(0.3) ? 0.5 : 0;
     scheduler_.After(attach_.fault_pause, [this] { Fault(); });
@@ -161,6 +207,7 @@ class AttachWorld {
     clients_->StopDirectWrites();
     for (; now() < heals_at_ && violations_.empty(); RunFor(rng_.Between(1, 15) * kAttachLook)) {
       Operate(false);
+      if (attach_.races) rival_->CutOver();
     }
     ports_.trouble = {.delay_max = ports_.trouble.delay_max};
   }
@@ -168,17 +215,26 @@ class AttachWorld {
   // Blows end by themselves, so this waits for the cluster to recover.
   void Finish() {
     const AttachMode end = attach_.restores ? AttachMode::kDiverged : AttachMode::kOwn;
-    if (attach_.aborts && history_.mode() != end) {
+    if ((attach_.aborts || rival_) && history_.mode() != end) {
       Await("after an abort", [this] {
-        const bool over = history_.mode() == AttachMode::kOwn || !etcd_.alarmed();
+        const bool over = history_.taken_over() || !etcd_.alarmed();
         return over && history_.mode() != AttachMode::kFencing ? "" : "etcd is fenced";
       });
     }
     clients_->StopDirectWrites();
+    if (rival_) AwaitServed(rival_->clients(), "the rival");
+    if (rival_ && !history_.taken_over() && history_.state(0).attempts > 0)
+      coverage_.Add("rivals-resumed");
     Await("the end", [this, end] {
       if (history_.mode() != end) Operate(false);
-      return Unready(end);
+      return RivalWon() ? "" : Unready(end);
     });
+    if (rival_) {
+      coverage_.Add(RivalWon() ? "rivals-took-over" : "rivals-stopped");
+      RunFor(3 * kSecond);
+      rival_->clients().Stop();
+      if (RivalWon()) return;
+    }
     coverage_.Add(attach_.restores ? "restores-detected" : "cutovers-completed");
     RunFor(attach_.restores ? kSecond : 2 * kSecond);
     clients_->Stop();
@@ -195,6 +251,8 @@ class AttachWorld {
     });
     CompareHashes();
   }
+
+  bool RivalWon() const { return history_.mode(TrueHistory::kRival) == AttachMode::kOwn; }
 
   void Operate(bool abort) {
     if (history_.mode() == AttachMode::kOwn || Leader() < 0) return;
@@ -320,12 +378,11 @@ class AttachWorld {
     if (plan_.voters >= 3 && rng_.Chance(0.25)) return Depose(Leader());
     const Micros delay =
         rng_.Chance(0.5) ? 0 : rng_.Between(0, 4 * plan_.latency + ports_.trouble.delay_max);
-    scheduler_.After(delay,
-                     [this, leader = Leader()] { Strike(static_cast<std::size_t>(leader)); });
+    scheduler_.After(
+        delay, [this, leader = Leader()] { Strike(*machines_[static_cast<std::size_t>(leader)]); });
   }
 
-  void Strike(std::size_t index) {
-    Machine& machine = *machines_[index];
+  void Strike(Machine& machine) {
     const auto blow = static_cast<Blow>(rng_.Below(6));
     const Micros time =
         rng_.Between(0, rng_.Chance(0.15) ? 7 * kSecond : 4 * plan_.election_timeout);
@@ -392,7 +449,8 @@ class AttachWorld {
       case 5:
         return clients_->WriteDirectly(cutting_over_ ? 0 : rng_.Between(10, 100));
       default:
-        return Strike(rng_.Below(machines_.size()));
+        if (rival_ && rng_.Chance(0.3)) return Strike(rival_->machine());
+        return Strike(*machines_[rng_.Below(machines_.size())]);
     }
   }
 
@@ -416,6 +474,8 @@ class AttachWorld {
   std::vector<Endpoint> endpoints_;
   std::unique_ptr<SimClient> client_;
   std::unique_ptr<AttachClients> clients_;
+  std::optional<Rival> rival_;
+  std::optional<Tenant> tenant_;
   Machine* deposed_ = nullptr;  // is handing over
   Time heals_at_ = 0;
   Time spared_until_ = 0;
@@ -428,6 +488,7 @@ class AttachWorld {
 
 RunResult RunAttached(Plan plan, const RunOptions& options) {
   plan.faults = {};
+  plan.auth = {};
   plan.rocksdb = false;
   // With the small limit, a large write alone can make the leader refuse the next.
   if (AttachPlan(plan.seed).calm) plan.tuning.unapplied_bytes = node::Tuning().unapplied_bytes;
