@@ -83,6 +83,7 @@ void Relay::Hold(std::uint64_t number, std::string response) {
   passed.link = 0;
   passed.bytes += response.size();
   bytes_ += response.size();
+  if (!IsWrite(passed.question)) session_->fence.ClearAt(context_.now);  // starts its check
   api::ResponseHeader header;
   api::ReadResponseHeader(passed.question.method, response, header);
   (IsWrite(passed.question) ? written_ : held_)
@@ -116,7 +117,7 @@ void Relay::Step(std::span<const Round> confirmed) {
   ReleaseWrites();
   for (; !held_.empty(); held_.pop_front()) {
     Held& held = held_.front();
-    const bool proven = held.after < confirmed_;
+    const bool proven = session_->fence.ClearAt(held.arrived) && held.after < confirmed_;
     if (!proven && context_.now < passed_.at(held.number).question.deadline) break;
     Finish(held.number, {.again = !proven, .response = std::move(held.response)});
   }

@@ -23,7 +23,7 @@ struct Session {
         barrier(context, calls),
         inspector(context, calls, barrier, store, own_cluster),
         users(context, calls),
-        fence(context, calls, own_cluster) {}
+        fence(context, calls, barrier, inspector.member_ids(), own_cluster) {}
 
   // Whether this member may be relied on for keep-alives, for writes too, and for reads too.
   bool renews() const { return admitted && calls.failure().empty(); }
