@@ -23,8 +23,10 @@ coppice_library(voter
     attach/grpc_link.cc
     attach/inspector.cc
     attach/loader.cc
+    attach/monitor.cc
     attach/relay.cc
     attach/rounds.cc
+    attach/rules_reader.cc
     attach/scrape.cc
     attach/snapshot.cc
     attach/survey.cc
@@ -84,6 +86,7 @@ coppice_test(voter_test
 
 coppice_test(attach_test
   SOURCES attach/checks_test.cc attach/copier_test.cc attach/fence_test.cc attach/unreadable_test.cc
+          attach/users_test.cc
   DEPS voter mvcc_testing)
 
 coppice_test(outdated_test

@@ -117,7 +117,8 @@ void RaftLog::Step(Time now, Input input, Output& output) {
   if (now >= departure_.due()) return departure_.ExitRemoved();
   if (attach_.refused()) return departure_.Exit(EX_CONFIG);
   if (now >= sample_at_) SampleMetrics(now);
-  const bool keep_log = input.keep_log;
+  const bool keep_log = input.version < kLeasesVersion;  // some node cannot install a snapshot
+  attach_.SetClusterVersion(input.version);
   TakeInput(now, std::move(input));
   std::vector<raft::Input> from_peers = peers_.TakeArrived();
   NoteSenders(now, from_peers);

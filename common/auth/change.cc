@@ -136,7 +136,9 @@ class Editor {
       User user;
       if (!DecodeUser(bytes, user)) return Error::kInvalidAuthChange;
       const User* const old = next.FindUser(user.name);
-      user.epoch = old != nullptr ? old->epoch : change_.revision;
+      // Here `used` numbers the users whose logins end, from 1. Releases before 0.11 ignore it.
+      const bool ends = std::ranges::binary_search(change_.used, users->size() + 1);
+      user.epoch = old != nullptr && !ends ? old->epoch : change_.revision;
       if (old != nullptr && change_.no_password) {
         user.password = old->password;
         user.no_password = old->no_password;

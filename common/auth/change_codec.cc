@@ -172,7 +172,10 @@ std::string Describe(const Change& change) {
       return fmt::format("copied {} users{} and {} roles from etcd, with authentication {}{}",
                          change.users.size(), change.no_password ? "" : ", their passwords",
                          change.roles.size(), change.enabled ? "enabled" : "disabled",
-                         change.ends_logins ? ", and ended all logins" : "");
+                         change.ends_logins ? ", and ended all logins"
+                         : change.used.empty()
+                             ? ""
+                             : ", and ended the logins whose password may have changed");
     case Change::Kind::kTick:
       break;
   }

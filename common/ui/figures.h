@@ -67,6 +67,9 @@ struct Figures {
   std::uint64_t attach_connected = 0;  // 1 if it is connected to etcd
   std::uint64_t attach_lag_us = 0;
   std::uint64_t attach_lag_revisions = 0;
+  std::uint64_t attach_etcd_alarms = 0;  // as NodeState::alarms
+  std::uint64_t attach_etcd_size_bytes = 0;
+  std::uint64_t attach_etcd_quota_bytes = 0;
 
   std::uint64_t resident_bytes = 0;
   std::uint64_t memory_limit_bytes = 0;
@@ -93,7 +96,7 @@ struct FigureField {
   std::string_view name;
   std::uint64_t Figures::*member;
 };
-constexpr std::array<FigureField, 25> kFigureFields = {{
+constexpr std::array<FigureField, 28> kFigureFields = {{
     {16, "started_us", &Figures::started_us},
     {17, "clock_us", &Figures::clock_us},
     {18, "own_alarms", &Figures::own_alarms},
@@ -113,6 +116,9 @@ constexpr std::array<FigureField, 25> kFigureFields = {{
     {32, "attach_connected", &Figures::attach_connected},
     {33, "attach_lag_us", &Figures::attach_lag_us},
     {34, "attach_lag_revisions", &Figures::attach_lag_revisions},
+    {61, "attach_etcd_alarms", &Figures::attach_etcd_alarms},
+    {62, "attach_etcd_size_bytes", &Figures::attach_etcd_size_bytes},
+    {63, "attach_etcd_quota_bytes", &Figures::attach_etcd_quota_bytes},
     {35, "resident_bytes", &Figures::resident_bytes},
     {36, "memory_limit_bytes", &Figures::memory_limit_bytes},
     {37, "quota_used_bytes", &Figures::quota_used_bytes},

@@ -31,6 +31,9 @@ void AddGaugeFigures(const metrics::Registry& metrics, Figures& own) {
   own.attach_connected = whole("coppice_attach_connected");
   own.attach_lag_us = whole("coppice_attach_lag_seconds", kSecond);
   own.attach_lag_revisions = whole("coppice_attach_lag_revisions");
+  own.attach_etcd_alarms = whole("coppice_attach_etcd_alarms");
+  own.attach_etcd_size_bytes = whole("coppice_attach_etcd_size_bytes");
+  own.attach_etcd_quota_bytes = whole("coppice_attach_etcd_quota_bytes");
 }
 
 }  // namespace

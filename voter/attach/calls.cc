@@ -35,9 +35,16 @@ const char* RemedyFor(api::Method method, const Status& status) {
   if (first && MessageOf(status).starts_with("connection to")) {
     return "; check the URL's scheme and port, --attach-cacert and --attach-cert";
   }
-  const bool refused =
-      method == api::Method::kAuthenticate && IsError(status, api::EtcdError::kAuthFailed);
-  return refused ? "; check --attach-user and --attach-password-file" : "";
+  return "";
+}
+
+// These can be part of a password, so they are named only once etcd has refused it.
+const char* OddityOf(std::string_view password) {
+  if (password.find_first_of("\r\n") != password.npos) return ", which has several lines";
+  if (password.ends_with(' ') || password.ends_with('\t')) return ", which has trailing spaces";
+  if (password.starts_with(' ') || password.starts_with('\t')) return ", which has leading spaces";
+  const bool ascii = Printable(std::string(password)) == password;
+  return ascii ? "" : ", which has control or non-ASCII characters; is it UTF-8?";
 }
 
 }  // namespace
@@ -100,10 +107,13 @@ void Calls::After(Micros delay, std::function<void()> done) {
 void Calls::LogIn(std::function<void()> done) {
   if (options_.user.empty()) return done();
   awaiting_login_.push_back(std::move(done));
-  if (awaiting_login_.size() > 1) return;
+  if (awaiting_login_.size() == 1) Authenticate();
+}
+
+void Calls::Authenticate() {
   etcdserverpb::AuthenticateRequest request;
   request.set_name(options_.user);
-  request.set_password(options_.password);
+  request.set_password(context_.password.empty() ? options_.password : context_.password);
   const auto take = [this](const std::string& token) {
     token_ = token;
     for (const auto& waiting : std::exchange(awaiting_login_, {})) waiting();
@@ -111,9 +121,31 @@ void Calls::LogIn(std::function<void()> done) {
   };
   Ask<etcdserverpb::AuthenticateResponse>(
       api::Method::kAuthenticate, request, [take](auto& response) { take(response.token()); },
-      [take](const Status& status) {
-        return IsError(status, api::EtcdError::kAuthNotEnabled) && take("");
+      [this, take, tried = request.password()](const Status& status) {
+        const bool refused = IsError(status, api::EtcdError::kAuthFailed);
+        if (refused) RereadPassword(tried, status);
+        return refused || (IsError(status, api::EtcdError::kAuthNotEnabled) && take(""));
       });
+}
+
+// The old password is used until etcd refuses it, so the file may change first.
+void Calls::RereadPassword(const std::string& tried, const Status& refusal) {
+  const auto found = std::make_shared<StatusOr<std::string>>(tried);
+  const auto read = [found, read_password = options_.read_password] {
+    if (read_password) *found = read_password();
+  };
+  Run(read, [this, found, tried, refusal] {
+    if (found->ok() && **found != tried) {
+      context_.password = **found;
+      return Authenticate();
+    }
+    const std::string remedy =
+        found->ok()
+            ? std::string("check --attach-user and --attach-password-file") + OddityOf(tried)
+            : std::string(MessageOf(found->status()));
+    Fail(fmt::format("Authenticate failed: {}; {}", MessageOf(refusal).substr(0, kCauseBytesMax),
+                     remedy));
+  });
 }
 
 void Calls::Fail(std::string why) {

@@ -81,6 +81,8 @@ class Calls {
     bool logged_in_again = false;
   };
 
+  void Authenticate();
+  void RereadPassword(const std::string& tried, const Status& refusal);
   CallId Add(Pending pending);
   void Arm(CallId id, Pending& pending);
   void Send(Pending& pending);

@@ -1,7 +1,5 @@
 #include <gtest/gtest.h>
 
-#include <vector>
-
 #include "common/auth/testing/test_rules.h"
 #include "voter/attach/survey.h"
 
@@ -9,25 +7,6 @@ namespace coppice::attach {
 namespace {
 
 using auth::Change;
-
-bool MayHidePassword(const std::vector<Change>& changes) {
-  auth::TestRules rules;
-  rules.Apply(auth::RootAndAlice());
-  const auth::RulesPtr before = rules.now;
-  rules.Apply(changes);
-  return MayHidePasswordChange(*before, *rules.now);
-}
-
-TEST(AttachedUsers, LoginsEndOnlyIfAPasswordMayHaveChanged) {
-  const Change password{.kind = Change::Kind::kSetPassword, .user = "alice", .password = "new"};
-  const Change remove{Change::Kind::kDeleteUser, "alice"};
-  EXPECT_FALSE(MayHidePassword({auth::AddUser("bob"), auth::GrantRole("bob", "a")}));
-  EXPECT_FALSE(MayHidePassword({auth::Grant("a", {auth::Right::kRead, "a", "b"})}));
-  EXPECT_FALSE(MayHidePassword({{.kind = Change::Kind::kDeleteRole, .role = "a"}}));
-  EXPECT_TRUE(MayHidePassword({password}));
-  EXPECT_TRUE(MayHidePassword({password, {.kind = Change::Kind::kDeleteRole, .role = "a"}}));
-  EXPECT_TRUE(MayHidePassword({remove, auth::AddUser("alice")}));
-}
 
 TEST(AttachedUsers, TheCutoversPasswordsKeepTheLogins) {
   auth::TestRules etcd;

@@ -14,6 +14,9 @@ namespace coppice::attach {
 namespace {
 
 constexpr Micros kWatchSilenceMax = 10 * kSecond;
+// Watchers read a staged revision from history, which a compaction would take from them. Reads wait
+// for that compaction, so it cannot be held for long.
+constexpr Micros kCompactionHold = 2 * kSecond;
 
 // A compaction at that revision may have left etcd with only some of its rows.
 StatusOr<bool> StoreHasRows(const mvcc::Store& store, const Feed::Spooled& theirs) {
@@ -96,6 +99,11 @@ void Copier::Step(Proposer& log, bool may_copy) {
   CheckSilence();
   if (!log.idle()) return;
   proposed_since_ = kNever;
+  if (hold_ == Hold::kStaged) {
+    hold_ = Hold::kHolding;
+    calls_.After(kCompactionHold,
+                 [this] { hold_ = hold_ == Hold::kHolding ? Hold::kNone : hold_; });
+  }
   if (!began_ && received() != 0) Begin();
   if (overlap_ == Overlap::kAwaited && !gap_->empty()) CheckOverlap();
   if (!began_ || overlap_ != Overlap::kNone || !calls_.failure().empty()) return;
@@ -141,13 +149,17 @@ void Copier::Copy(Feed& feed, Proposer& log) {
 
 // Returns etcd's compaction if the store lacks it and can take it at revision `reached`; else 0.
 Revision Copier::CompactionDue(Revision reached) const {
+  if (hold_ != Hold::kNone) return 0;
   const Revision compaction = barrier_.newest().compaction;
   return compaction > context_.replica.compaction && compaction <= reached ? compaction : 0;
 }
 
 void Copier::Stage(Feed& feed, Proposer& log) {
   std::deque<mvcc::MirrorRow>& rows = feed.front().rows;
-  if (rows.empty()) return log.Propose(EndOfLoad(context_.replica, feed.Pop().revision));
+  if (rows.empty()) {
+    hold_ = Hold::kStaged;
+    return log.Propose(EndOfLoad(context_.replica, feed.Pop().revision));
+  }
   mvcc::AttachOp op = StagingOp(context_.replica);
   for (std::size_t bytes = 0; !rows.empty() && bytes < limits_.entry_bytes; rows.pop_front()) {
     bytes += op.rows.emplace_back(std::move(rows.front())).bytes();

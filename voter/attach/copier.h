@@ -53,6 +53,8 @@ class Copier {
   std::optional<Loader> loader_;
   // The gap's watch repeats the store's last revision, which is to be compared first.
   enum class Overlap : std::uint8_t { kNone, kAwaited, kComparing } overlap_ = Overlap::kNone;
+  // Compactions wait for a while once a staged revision is applied.
+  enum class Hold : std::uint8_t { kNone, kStaged, kHolding } hold_ = Hold::kNone;
   Time proposed_since_ = kNever;  // the arrival of what is being proposed
   Time behind_since_ = kNever;    // since when the watch has lacked a revision that etcd has
   Time silent_at_ = kNever;

@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "common/api/http/http.h"
 #include "common/base/log.h"
 #include "common/mvcc/leases.h"
 #include "common/state/machine.h"
@@ -44,6 +45,13 @@ void Driver::AddMetrics(metrics::Registry& registry) {
                     read(shown_.lag_us, kSecond));
   registry.AddGauge("coppice_attach_lag_revisions", "Known revisions of etcd that are not copied",
                     {}, read(shown_.lag_revisions));
+  registry.AddGauge("coppice_attach_etcd_alarms",
+                    "etcd's alarms: 2 for NOSPACE, plus 4 for CORRUPT", {},
+                    read(shown_.etcd_alarms));
+  registry.AddGauge("coppice_attach_etcd_size_bytes", "The size of etcd's database, at the leader",
+                    {}, read(shown_.etcd_bytes));
+  registry.AddGauge("coppice_attach_etcd_quota_bytes", "etcd's quota, at the leader; 0 if unknown",
+                    {}, read(shown_.etcd_quota_bytes));
   registry.AddCounterFunction("coppice_attach_barriers_total",
                               "Reads of etcd's revision for ReadIndex rounds", {},
                               read(shown_.barriers));
@@ -82,6 +90,11 @@ void Driver::ReadStore() {
   });
   replica_.value_bytes = env_.store.ValueBytes() / (env_.store.KeyCount() + 1);
   replica_.has_alarm = !env_.store.Alarms().empty();
+  replica_.etcd_alarms = 0;
+  for (const auto& [member, type] : env_.store.Alarms()) {
+    if (member == kEtcdAlarmId) replica_.etcd_alarms |= api::BitOf(type);
+  }
+  shown_.etcd_alarms = replica_.etcd_alarms;
   replica_.memory_shortage = env_.store.MemoryShortage();
   mode_ = replica_.mode();
   const bool never = mode_ == mvcc::AttachMode::kNone;
@@ -122,6 +135,7 @@ void Driver::StepAttached(Time now, voter::RaftDriver::Output& done, node::Log::
       output.etcd.push_back({question.loop, question.token, /*again=*/true});
     }
     shown_.connected = shown_.lag_us = shown_.lag_revisions = 0;
+    shown_.etcd_bytes = shown_.etcd_quota_bytes = 0;
     return;
   }
   for (const raft::ProposeResult& result : done.proposed) {
@@ -136,6 +150,8 @@ void Driver::StepAttached(Time now, voter::RaftDriver::Output& done, node::Log::
   const Follower::Figures figures = follower_->figures();
   shown_.connected = figures.connected ? 1 : 0;
   shown_.lag_us = figures.lag;
+  shown_.etcd_bytes = figures.space.bytes;
+  shown_.etcd_quota_bytes = figures.space.quota_bytes;
   shown_.lag_revisions = std::max<Revision>(figures.etcd_revision - replica_.revision, 0);
   shown_.barriers += static_cast<std::int64_t>(figures.barriers - before.barriers);
   shown_.loads += static_cast<std::int64_t>(figures.loads - before.loads);

@@ -53,6 +53,7 @@ class Driver {
   void RoundBegan(std::uint64_t id) {
     if (attached_) input_.rounds.push_back(id);
   }
+  void SetClusterVersion(MinorVersion version) { replica_.version = version; }
   void Ask(std::vector<node::EtcdQuestion> questions);
   // After each step of Raft. While attached, it takes the confirmed rounds out of `done`.
   void Step(Time now, voter::RaftDriver::Output& done, node::Log::Output& output) {
@@ -91,6 +92,9 @@ class Driver {
     std::atomic<std::int64_t> connected{0};
     std::atomic<std::int64_t> lag_us{0};
     std::atomic<std::int64_t> lag_revisions{0};
+    std::atomic<std::int64_t> etcd_alarms{0};
+    std::atomic<std::int64_t> etcd_bytes{0};
+    std::atomic<std::int64_t> etcd_quota_bytes{0};
     std::atomic<std::int64_t> barriers{0};
     std::atomic<std::int64_t> loads{0};
     std::atomic<std::int64_t> writes{0};

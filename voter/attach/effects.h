@@ -10,9 +10,11 @@
 #include "common/auth/rules.h"
 #include "common/base/ids.h"
 #include "common/base/time.h"
+#include "common/base/version.h"
 #include "common/mvcc/types/attachment.h"
 #include "common/node/etcd_question.h"
 #include "voter/attach/link.h"
+#include "voter/attach/logins.h"
 
 // The inputs and effects of attach::Follower.
 namespace coppice::attach {
@@ -28,7 +30,9 @@ struct Replica {
   std::uint64_t value_bytes = 0;  // on average
   std::size_t voters = 0;
   bool has_alarm = false;
-  std::string memory_shortage;  // mvcc::Store::MemoryShortage
+  std::uint32_t etcd_alarms = 0;           // api::AlarmBits that the Monitor has repeated
+  MinorVersion version = kUnknownVersion;  // of the cluster
+  std::string memory_shortage;             // mvcc::Store::MemoryShortage
 
   mvcc::AttachMode mode() const { return state.mode; }
 };
@@ -66,11 +70,21 @@ struct Output {
   bool resign = false;
 };
 
+// EtcdSpace is the database of the etcd member in use. 0 means unknown.
+struct EtcdSpace {
+  std::int64_t bytes = 0;
+  std::int64_t quota_bytes = 0;
+};
+
 // Context is what all parts of a Follower see during a step.
 struct Context {
   Time now = 0;
   Replica replica;
   Output out;
+  EtcdSpace etcd;
+  Logins logins;
+  std::string password;     // that replaces Options::password; empty: none does
+  int sessions_behind = 0;  // that have found etcd's users or roles changed since the last import
   CallId last_id = 0;
   bool gap_too_large = false;  // for the last watch that tried to close it
   std::uint64_t barriers = 0;  // sent so far

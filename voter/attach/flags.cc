@@ -1,6 +1,8 @@
 #include "voter/attach/flags.h"
 
 #include <algorithm>
+#include <filesystem>
+#include <system_error>
 #include <utility>
 
 #include "common/io/settings_file.h"
@@ -11,6 +13,20 @@ namespace {
 
 Status BadAttachFlags(std::string_view why) {
   return MakeStatus(StatusCode::kInvalidArgument, why);
+}
+
+StatusOr<std::string> ReadAttachPassword(const std::string& path) {
+  StatusOr<std::string> contents = io::ReadSettingsFile(path);
+  if (!contents.ok()) return Annotate(contents.status(), "--attach-password-file");
+  std::string password = *std::move(contents);
+  if (password.starts_with("\xff\xfe") || password.starts_with("\xfe\xff") ||
+      password.find('\0') < 2) {
+    return BadAttachFlags("--attach-password-file: the file is UTF-16; save it as UTF-8");
+  }
+  if (password.starts_with("\xef\xbb\xbf")) password.erase(0, 3);
+  while (password.ends_with('\n') || password.ends_with('\r')) password.pop_back();
+  if (password.empty()) return BadAttachFlags("--attach-password-file: the file is empty");
+  return password;
 }
 
 }  // namespace
@@ -41,12 +57,7 @@ Status Flags::Resolve() {
     return BadAttachFlags("--attach-cert and --attach-key must be given together");
   }
   if (!password_file_.empty()) {
-    StatusOr<std::string> contents = io::ReadSettingsFile(password_file_);
-    if (!contents.ok()) return Annotate(contents.status(), "--attach-password-file");
-    password_ = *std::move(contents);
-    if (password_.starts_with("\xef\xbb\xbf")) password_.erase(0, 3);
-    while (password_.ends_with('\n') || password_.ends_with('\r')) password_.pop_back();
-    if (password_.empty()) return BadAttachFlags("--attach-password-file: the file is empty");
+    COPPICE_ASSIGN_OR_RETURN(password_, ReadAttachPassword(password_file_));
   }
   if (std::ranges::any_of(urls, &api::Url::tls)) return OpenTls();
   if (!has_tls_files) return OkStatus();
@@ -73,6 +84,10 @@ Options Flags::OptionsFor(process::Host& host, const std::string& directory) con
   for (const api::Url& url : addresses_.urls) options.endpoints.push_back(url.ToString());
   options.user = user_;
   options.password = password_;
+  // A pipe can be read only once.
+  if (std::error_code error; std::filesystem::is_regular_file(password_file_, error)) {
+    options.read_password = [path = password_file_] { return ReadAttachPassword(path); };
+  }
   EtcdAddresses addresses = addresses_;
   addresses.download_directory = directory;
   options.connect = [&host, addresses](io::Loop& loop, std::size_t endpoint, Link::Sink sink) {

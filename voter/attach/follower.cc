@@ -85,6 +85,7 @@ void Follower::StepSession(Session& session) {
   if (session.inspector.passed()) {
     session.inspector.Step(log_);
     if (replica.mode() != mvcc::AttachMode::kNone) session.users.Step(log_);
+    if (replica.mode() != mvcc::AttachMode::kNone) session.monitor.Step(log_);
     if (session.inspector.TakeAlarmHint()) session.fence.ClearAborted();
     if (!session.copier && session.users.fresh()) {
       session.copier.emplace(context_, session.calls, session.barrier, store_, options_.limits);
@@ -227,7 +228,7 @@ std::string Follower::Problem() const {
   if (!failure_.empty() || !session_ || replica.mode() == mvcc::AttachMode::kOwn) return failure_;
   if (!replica.memory_shortage.empty()) return "copying is paused: " + replica.memory_shortage;
   const bool stale = session_->copier && !session_->users.fresh();
-  if (stale) return "etcd has not confirmed its users and roles for two seconds";
+  if (stale) return "requests wait until etcd's users and roles are read";
   const std::string& error = session_->inspector.error();
   if (error.empty() || cutover_.running()) return {};
   const bool corrupt = error.find("CORRUPT") != std::string::npos;
@@ -271,6 +272,7 @@ Follower::Figures Follower::figures() const {
   if (replica.mode() >= mvcc::AttachMode::kOwn) return figures;
   figures.connected = session_ && session_->usable();
   figures.etcd_revision = replica.revision;
+  figures.space = context_.etcd;
   if (session_ && session_->copier) {
     figures.etcd_revision = std::max(
         {replica.revision, session_->barrier.newest().revision, session_->copier->received()});

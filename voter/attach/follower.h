@@ -31,6 +31,7 @@ class Follower {
     std::uint64_t barriers = 0;
     std::uint64_t loads = 0;
     std::uint64_t writes = 0;
+    EtcdSpace space{};
   };
 
   // `options` and `store` outlive this and its jobs.

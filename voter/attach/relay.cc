@@ -41,7 +41,8 @@ void Relay::Pass(Session& session, node::EtcdQuestion question) {
   logins_ += IsLogin(question) ? 1 : 0;
   context_.writes += IsWrite(question) ? 1 : 0;
   const Micros timeout = std::clamp<Micros>(question.deadline - context_.now, 0, kPassTimeoutMax);
-  session.calls.Start({.method = question.method, .request = std::move(question.request)}, timeout,
+  std::string request = IsLogin(question) ? question.request : std::move(question.request);
+  session.calls.Start({.method = question.method, .request = std::move(request)}, timeout,
                       [this, &session, number](Reply& reply) { Take(session, number, reply); });
   passed_.emplace(number, Passed{std::move(question), bytes});
 }
@@ -58,7 +59,7 @@ void Relay::Take(Session& session, std::uint64_t number, Reply& reply) {
   const node::EtcdQuestion& question = passed_.at(number).question;
   const Status& status = reply.status;
   if (status.ok() && IsLogin(question)) {
-    return session.users.Refresh([this, number] {
+    return session.users.LoggedIn(question.request, [this, number] {
       Finish(number, {.again = context_.replica.mode() == mvcc::AttachMode::kOwn});
     });
   }

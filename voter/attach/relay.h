@@ -25,7 +25,7 @@ class Relay {
 
  private:
   struct Passed {
-    node::EtcdQuestion question;  // without the request
+    node::EtcdQuestion question;  // without the request, except for a login
     std::size_t bytes = 0;
   };
 

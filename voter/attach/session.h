@@ -7,6 +7,7 @@
 #include "voter/attach/copier.h"
 #include "voter/attach/fence.h"
 #include "voter/attach/inspector.h"
+#include "voter/attach/monitor.h"
 #include "voter/attach/users.h"
 
 namespace coppice::attach {
@@ -21,6 +22,7 @@ struct Session {
         barrier(context, calls),
         inspector(context, calls, barrier, store, own_cluster),
         users(context, calls),
+        monitor(context, calls, at),
         fence(context, calls, own_cluster) {}
 
   // Whether clients' requests may rely on this member.
@@ -31,6 +33,7 @@ struct Session {
   Barrier barrier;
   Inspector inspector;
   Users users;
+  Monitor monitor;
   Fence fence;
   std::optional<Copier> copier;  // once the checks have passed and the users are copied
 };

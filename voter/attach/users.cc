@@ -1,12 +1,7 @@
 #include "voter/attach/users.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
-#include <set>
-#include <tuple>
-#include <utility>
-#include <vector>
+#include <memory>
 
 #include "common/auth/rows.h"
 #include "etcd/rpc.pb.h"
@@ -14,26 +9,12 @@
 namespace coppice::attach {
 namespace {
 
-constexpr int kReadsInFlight = 16;
-
-// One fact about the rules that a single change can add: a user, a role, a grant or a permission.
-using RuleFact = std::tuple<char, std::string_view, std::string_view, std::string_view, int>;
-
-std::set<RuleFact> RuleFactsOf(const auth::Rules& rules, bool with_rights) {
-  std::set<RuleFact> facts;
-  for (const auto& [name, user] : *rules.users) {
-    facts.emplace('u', name, "", "", 0);
-    for (const std::string& role : user->roles) facts.emplace('g', name, role, "", 0);
-  }
-  for (const auto& [name, role] : *rules.roles) {
-    facts.emplace('r', name, "", "", 0);
-    for (const auth::Permission& each : role->permissions) {
-      facts.emplace('p', name, each.key, each.range_end,
-                    with_rights ? static_cast<int>(each.right) : 0);
-    }
-  }
-  return facts;
-}
+constexpr MinorVersion kEndsSomeLoginsVersion = 11;
+constexpr int kQuickPassesMax = 3;
+constexpr int kSessionsBehindMax = 3;
+constexpr std::size_t kRememberedUsersMax = 1000;
+constexpr std::size_t kHashedPasswordBytes = 72;  // bcrypt ignores the rest
+constexpr Micros kLoginWaitMax = kSecond;
 
 }  // namespace
 
@@ -46,40 +27,43 @@ auth::Change ImportOf(const auth::Rules& rules) {
   return change;
 }
 
-// Each addition took a change of its own. One deletion can remove any number of facts.
-bool MayHidePasswordChange(const auth::Rules& before, const auth::Rules& after) {
-  const std::set<RuleFact> had = RuleFactsOf(before, /*with_rights=*/true);
-  std::uint64_t visible = 0;
-  for (const RuleFact& fact : RuleFactsOf(after, /*with_rights=*/true)) {
-    visible += had.contains(fact) ? 0 : 1;
+void Users::LoggedIn(const std::string& request, std::function<void()> done) {
+  auto& known = context_.logins.by_user;
+  etcdserverpb::AuthenticateRequest parsed;
+  if (parsed.ParseFromString(request) &&
+      (known.size() < kRememberedUsersMax || known.contains(parsed.name()))) {
+    const Logins::Login login{parsed.password().substr(0, kHashedPasswordBytes), context_.now};
+    Logins::Login& last = known.try_emplace(parsed.name(), login).first->second;
+    if (last.password != login.password) last = login;
   }
-  if (!std::ranges::includes(RuleFactsOf(after, false), RuleFactsOf(before, false))) ++visible;
-  return before.revision + visible != after.revision;
+  const auto once = [left = std::make_shared<std::function<void()>>(std::move(done))] {
+    if (*left) std::exchange(*left, nullptr)();
+  };
+  Refresh(once);
+  calls_.After(kLoginWaitMax, once);
 }
 
-struct Users::Reading {
-  auth::Rules rules;
-  std::shared_ptr<auth::Table<auth::User>> users = std::make_shared<auth::Table<auth::User>>();
-  std::shared_ptr<auth::Table<auth::Role>> roles = std::make_shared<auth::Table<auth::Role>>();
-  std::vector<std::string> user_names;  // that are left to read
-  std::vector<std::string> role_names;
-  int readers = kReadsInFlight;
-  std::size_t bytes = 0;
-};
-
 // A poll does not wait for the one before, as etcd loses requests when its leader fails.
+Time Users::PollDue() const {
+  if (importing_) return kNever;
+  const bool wanted = !reader_ && answered_ == polls_ && (behind_ || !waiting_.empty());
+  return wanted ? std::min(poll_at_, behind_ ? pass_at_ : 0) : poll_at_;
+}
+
 Time Users::NextDeadline() const {
-  if (phase_ != Phase::kPolling) return kNever;
-  return !waiting_.empty() && answered_ == polls_ ? 0 : poll_at_;
+  return std::min(PollDue(), reader_ ? reader_->NextDeadline() : kNever);
 }
 
 void Users::Step(Proposer& log) {
-  if (phase_ == Phase::kImporting && log.idle()) {
-    if (import_) return log.Propose(auth::EncodeChange(*std::exchange(import_, std::nullopt)));
-    phase_ = Phase::kPolling;
-    poll_at_ = 0;
+  if (importing_ && log.idle()) {
+    importing_ = behind_ = false;
+    context_.sessions_behind = 0;
+    poll_at_ = fresh_ ? poll_at_ : 0;
+    Release(cause_.number);
   }
-  if (context_.now >= NextDeadline()) Poll();
+  if (reader_) reader_->Step();
+  if (reader_ && reader_->outcome() != RulesReader::Outcome::kRunning && log.idle()) EndPass(log);
+  if (context_.now >= PollDue()) Poll();
 }
 
 void Users::Release(std::uint64_t number) {
@@ -94,99 +78,70 @@ void Users::Poll() {
   calls_.Ask<etcdserverpb::AuthStatusResponse>(
       api::Method::kAuthStatus, etcdserverpb::AuthStatusRequest(),
       [this, number, sent_at = context_.now](auto& status) {
-        TakePoll(number, sent_at, status.enabled(),
-                 std::max<std::uint64_t>(status.authrevision(), 1));
+        TakePoll(
+            {number, sent_at, status.enabled(), std::max<std::uint64_t>(status.authrevision(), 1)});
       },
       [this, number](const Status& /*status*/) { return number <= answered_; });
 }
 
-void Users::TakePoll(std::uint64_t number, Time sent_at, bool enabled, std::uint64_t revision) {
-  if (number <= answered_ || context_.replica.mode() == mvcc::AttachMode::kOwn) return;
-  answered_ = number;
+void Users::TakePoll(const Polled& polled) {
+  if (polled.number <= answered_ || context_.replica.mode() == mvcc::AttachMode::kOwn) return;
+  answered_ = polled.number;
   const auth::Rules& ours = *context_.replica.rules;
-  if (revision == ours.revision && enabled == ours.enabled) {
-    fresh_until_ = sent_at + kAgeMax;
-    return Release(number);
+  if (polled.revision < ours.revision) return calls_.Diverge("etcd's auth revision went back");
+  const bool switched = polled.enabled != ours.enabled;
+  if (polled.revision == ours.revision && !switched) {
+    if (reader_) return;
+    fresh_ = true;
+    behind_ = false;
+    context_.sessions_behind = 0;
+    context_.logins.settled_at = polled.sent_at;
+    return Release(polled.number);
   }
-  if (revision < ours.revision) return calls_.Diverge("etcd's auth revision went back");
-  answered_ = polls_;
-  phase_ = Phase::kReading;
-  const auto reading = std::make_shared<Reading>();
-  reading->rules.enabled = enabled;
-  reading->rules.revision = revision;
-  Read(reading);
+  if (!std::exchange(behind_, true)) ++context_.sessions_behind;
+  fresh_ = !switched && (!ours.enabled || context_.sessions_behind <= kSessionsBehindMax);
+  if (reader_ || context_.now < pass_at_) return;
+  cause_ = polled;
+  // Only while authentication is off can the role root be deleted, which a quick pass overlooks.
+  const bool full = failed_passes_ >= kQuickPassesMax || (switched && polled.enabled);
+  reader_.emplace(context_, calls_,
+                  RulesReader::Plan{polled.enabled, polled.revision, full, recent_});
 }
 
-void Users::Read(const std::shared_ptr<Reading>& reading) {
-  const auto take_roles = [this, reading](etcdserverpb::AuthRoleListResponse& list) {
-    reading->role_names.assign(list.roles().begin(), list.roles().end());
-    for (int i = 0; i < kReadsInFlight; ++i) ReadNext(reading);
-  };
-  calls_.Ask<etcdserverpb::AuthUserListResponse>(
-      api::Method::kUserList, etcdserverpb::AuthUserListRequest(),
-      [this, reading, take_roles](auto& list) {
-        reading->user_names.assign(list.users().begin(), list.users().end());
-        calls_.Ask<etcdserverpb::AuthRoleListResponse>(
-            api::Method::kRoleList, etcdserverpb::AuthRoleListRequest(), take_roles);
-      });
-}
-
-// One that is deleted meanwhile is left out; Finish then finds a newer revision.
-void Users::ReadNext(const std::shared_ptr<Reading>& reading) {
-  std::vector<std::string>& names =
-      reading->user_names.empty() ? reading->role_names : reading->user_names;
-  if (names.empty()) return --reading->readers == 0 ? Finish(*reading) : void();
-  const std::string name = std::move(names.back());
-  names.pop_back();
-  const auto gone = [this, reading](const Status& status) {
-    const bool deleted = IsError(status, api::EtcdError::kUserNotFound) ||
-                         IsError(status, api::EtcdError::kRoleNotFound);
-    if (deleted) ReadNext(reading);
-    return deleted;
-  };
-  const auto add = [this, reading](auto& table, auto entry) {
-    reading->bytes += entry->bytes + auth::kRowOverhead;
-    auth::PutEntry(table, std::move(entry));
-    if (reading->bytes <= auth::kRulesBytesMax) return ReadNext(reading);
-    calls_.Fail(fmt::format("its users and roles exceed {} MiB", auth::kRulesBytesMax >> 20));
-  };
-  if (&names == &reading->user_names) {
-    etcdserverpb::AuthUserGetRequest request;
-    request.set_name(name);
-    const auto take = [reading, add, name](etcdserverpb::AuthUserGetResponse& user) {
-      add(*reading->users,
-          auth::MakeUser({.name = name, .roles = {user.roles().begin(), user.roles().end()}}));
-    };
-    return calls_.Ask<etcdserverpb::AuthUserGetResponse>(api::Method::kUserGet, request, take,
-                                                         gone);
+void Users::EndPass(Proposer& log) {
+  using Outcome = RulesReader::Outcome;
+  const Outcome outcome = reader_->outcome();
+  if (outcome == Outcome::kRaced || outcome == Outcome::kMissed) {
+    failed_passes_ += outcome == Outcome::kRaced ? 1 : kQuickPassesMax;
+  } else if (reader_->before().revision == context_.replica.rules->revision) {
+    const auth::Rules& rules = reader_->rules();
+    auth::Change change = ImportOf(rules);
+    change.no_password = true;
+    if (outcome == Outcome::kUnexplained && rules.enabled) EndLogins(rules, change);
+    Logins& logins = context_.logins;
+    logins.settled_at = outcome == Outcome::kUnexplained ? context_.now : cause_.sent_at;
+    std::erase_if(logins.by_user,
+                  [&rules](const auto& each) { return rules.FindUser(each.first) == nullptr; });
+    log.Propose(auth::EncodeChange(change));
+    importing_ = true;
+    answered_ = polls_;
+    failed_passes_ = 0;
+    recent_ = reader_->difference();
+    if (recent_.changes > RulesReader::kBatchEntries / 2) recent_ = {};
   }
-  etcdserverpb::AuthRoleGetRequest request;
-  request.set_role(name);
-  const auto take = [reading, add, name](etcdserverpb::AuthRoleGetResponse& response) {
-    auth::Role role{.name = name};
-    if (name == auth::kRoot) response.clear_perm();  // etcd makes one up
-    for (const authpb::Permission& each : response.perm()) {
-      role.permissions.push_back(
-          {static_cast<auth::Right>(each.permtype()), each.key(), each.range_end()});
-    }
-    add(*reading->roles, auth::MakeRole(std::move(role)));
-  };
-  calls_.Ask<etcdserverpb::AuthRoleGetResponse>(api::Method::kRoleGet, request, take, gone);
+  reader_.reset();
+  pass_at_ = context_.now + RulesReader::kBatchInterval;
 }
 
-// What was read is one state of etcd's only if the revision has stayed the same.
-void Users::Finish(const Reading& reading) {
-  auth::Rules read = reading.rules;
-  read.users = reading.users;
-  read.roles = reading.roles;
-  calls_.Ask<etcdserverpb::AuthStatusResponse>(
-      api::Method::kAuthStatus, etcdserverpb::AuthStatusRequest(), [this, read](auto& status) {
-        phase_ = Phase::kImporting;
-        if (std::max<std::uint64_t>(status.authrevision(), 1) != read.revision) return;
-        import_ = ImportOf(read);
-        import_->no_password = true;
-        import_->ends_logins = read.enabled && MayHidePasswordChange(*context_.replica.rules, read);
-      });
+// Any password may have changed, except those that etcd has just accepted again.
+void Users::EndLogins(const auth::Rules& rules, auth::Change& change) {
+  change.ends_logins = context_.replica.version < kEndsSomeLoginsVersion;
+  if (change.ends_logins) return;
+  std::uint64_t position = 0;
+  for (const auto& [name, user] : *rules.users) {
+    ++position;
+    if (!context_.logins.Vouches(name)) change.used.push_back(position);
+  }
 }
 
 }  // namespace coppice::attach

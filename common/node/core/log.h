@@ -50,8 +50,8 @@ class Log {
     bool registry_changed = false;  // since the last step
     bool stuck = false;             // the store cannot take what is committed
     bool failing = false;           // and not only because it stalls (Applier::failing)
-    bool behind = false;    // so much waits for the store that a part of it is in the log alone
-    bool keep_log = false;  // some node is too old to install a snapshot
+    bool behind = false;  // so much waits for the store that a part of it is in the log alone
+    MinorVersion version = kOwnVersion;  // of the cluster
   };
   // What the log has for the turn.
   struct Output {

@@ -290,7 +290,7 @@ void ReplicaCore::StepLog(Time now) {
   enrollment_.StepVersion(now, board_.facts(), published_term_, to_log_);
   StepLessor(now);
   StepSessions(now);
-  to_log_.keep_log = board_.cluster_version() < kLeasesVersion;
+  to_log_.version = board_.cluster_version();
   to_log_.stuck = applier_.stuck();
   to_log_.failing = applier_.failing();
   to_log_.behind = applier_.behind();

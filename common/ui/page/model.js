@@ -17,6 +17,7 @@ const ALARMS = [
   {bit: 2, name: 'NOSPACE', effect: 'Writes that need space are refused.'},
   {bit: 4, name: 'CORRUPT', effect: 'A voter\'s data differs from the others\'.'},
 ];
+const ETCD_NEARLY_FULL = 0.8;  // of its quota
 const DIVERGED_BIT = 256;  // among the alarms
 // By the value of `attach_mode`. In the other modes, the cluster does not depend on etcd.
 const ATTACH_MODES = {1: 'loading', 2: 'following', 3: 'fencing', 5: 'diverged'};
@@ -185,6 +186,8 @@ function sourceOf(nodes) {
     level: SOURCE_PROBLEMS[status]?.level ?? (leader ? 'ok' : 'quiet'),
     lagUs: leader?.attach_lag_us ?? null,
     lagRevisions: leader?.attach_lag_revisions ?? null,
+    alarms: newest?.figures.attach_etcd_alarms ?? 0,
+    quotaShare: leader?.attach_etcd_quota_bytes ? leader.attach_etcd_size_bytes / leader.attach_etcd_quota_bytes : 0,
   };
 }
 
@@ -220,10 +223,14 @@ export function findBottleneck(nodes, totals, hasLeader) {
   return verdict(null, 'None', 'Every tier has spare capacity.');
 }
 
-function findAlarms(nodes) {
+function findAlarms(nodes, source) {
   // The node that has applied most knows best. Proxies repeat what their backends say.
   const [newest] = nodes.filter((node) => node.state).sort((a, b) => b.state.applied - a.state.applied);
   return ALARMS.filter(({bit}) => newest?.state.alarms & bit).map(({bit, name, effect}) => {
+    if (source?.alarms & bit) {
+      const text = 'etcd refuses writes. Resolve the alarm at its own endpoints.';
+      return {level: 'error', title: `Alarm ${name} in etcd`, text};
+    }
     const members = nodes.filter((node) => node.figures?.own_alarms & bit);
     const text = members.length ? `Raised for ${names(members)}. ${effect}` : effect;
     return {level: 'error', title: `Alarm ${name}`, text};
@@ -239,7 +246,11 @@ function findSourceProblems(source) {
 }
 
 function findProblems({nodes, source, quorum, space, lost}, hasLeader, omitted) {
-  const problems = [...findSourceProblems(source), ...findAlarms(nodes)];
+  const problems = [...findSourceProblems(source), ...findAlarms(nodes, source)];
+  if (source?.quotaShare > ETCD_NEARLY_FULL) {
+    problems.push({level: 'warning', title: `etcd at ${percent(source.quotaShare)} of its quota`,
+      text: 'Compact and defragment etcd, or raise its quota.'});
+  }
   if (!hasLeader) {
     const text = quorum.voters === 0 ? 'This node has not reached any voter.' :
       `${quorum.up} of ${plural(quorum.voters, 'voter')} answering; a quorum is ${quorum.needed}.`;
