@@ -89,6 +89,8 @@ class Calls {
     bool counted = false;  // as started, and not as ended
   };
 
+  void Authenticate();
+  void RereadPassword(const std::string& tried, const Status& refusal);
   CallId Add(Pending pending);
   void Arm(CallId id, Pending& pending);
   void Send(Pending& pending);

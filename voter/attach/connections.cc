@@ -53,26 +53,22 @@ void Connections::Retire(Connection& connection, std::string why) {
   if (!connection.lost.empty()) return;
   connection.lost = why.empty() ? "the connection was lost" : std::move(why);
   connection.close_at = context_.now + Calls::kTimeout;
-  open_at_[connection.endpoint] = context_.now + interval_;
+  const bool refused = connection.lost.find("authentication failed") != std::string::npos;
+  open_at_[connection.endpoint] = context_.now + (refused ? kRefusedLoginPause : interval_);
 }
 
 void Connections::Take(std::vector<Reply>& replies) {
   std::vector<Reply> others;
   for (Reply& reply : replies) {
-    const auto at = std::ranges::find(all_, reply.link, &Connection::link);
+    const auto at = std::ranges::find_if(all_, [&reply](const Connection& each) {
+      return each.link == reply.link || each.calls.Has(reply.id);
+    });
     const bool open = at != all_.end();
     // A probe may queue behind a snapshot or behind clients' requests.
     if (open && reply.status.ok() && at->silent_since != kNever) at->silent_since = context_.now;
     if (open && reply.unsent) Retire(*at, Printable(std::string(MessageOf(reply.status))));
-    if (!open || !at->calls.Has(reply.id)) {
-      others.push_back(std::move(reply));
-      continue;
-    }
-    const bool refused = IsError(reply.status, api::EtcdError::kAuthFailed);
-    at->calls.Take(std::move(reply));
-    if (!refused || at->calls.failure().empty() || !at->lost.empty()) continue;
-    Retire(*at, at->calls.failure());
-    open_at_[at->endpoint] = context_.now + kRefusedLoginPause;
+    open && at->calls.Has(reply.id) ? at->calls.Take(std::move(reply))
+                                    : others.push_back(std::move(reply));
   }
   replies = std::move(others);
   for (Connection& connection : all_) {

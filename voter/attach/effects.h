@@ -11,9 +11,11 @@
 #include "common/auth/rules.h"
 #include "common/base/ids.h"
 #include "common/base/time.h"
+#include "common/base/version.h"
 #include "common/mvcc/types/attachment.h"
 #include "common/node/etcd_question.h"
 #include "voter/attach/link.h"
+#include "voter/attach/logins.h"
 
 // The inputs and effects of attach::Follower.
 namespace coppice::attach {
@@ -29,7 +31,9 @@ struct Replica {
   std::uint64_t value_bytes = 0;  // on average
   std::size_t voters = 0;
   bool has_alarm = false;
-  std::string memory_shortage;  // mvcc::Store::MemoryShortage
+  std::uint32_t etcd_alarms = 0;           // api::AlarmBits that the Monitor has repeated
+  MinorVersion version = kUnknownVersion;  // of the cluster
+  std::string memory_shortage;             // mvcc::Store::MemoryShortage
 
   mvcc::AttachMode mode() const { return state.mode; }
 };
@@ -67,11 +71,21 @@ struct Output {
   std::optional<std::uint64_t> confirm;  // a ReadIndex round that needs no barrier
 };
 
+// EtcdSpace is the database of the etcd member in use. 0 means unknown.
+struct EtcdSpace {
+  std::int64_t bytes = 0;
+  std::int64_t quota_bytes = 0;
+};
+
 // Context is what all pure parts see during a step. It outlives the terms.
 struct Context {
   Time now = 0;
   Replica replica;
   Output out;
+  EtcdSpace etcd;
+  Logins logins;
+  std::string password;     // that replaces Options::password; empty: none does
+  int sessions_behind = 0;  // that have found etcd's users or roles changed since the last import
   CallId last_id = 0;
   std::uint64_t requests_started = 0;  // calls of the KV and Lease services
   std::uint64_t requests_ended = 0;

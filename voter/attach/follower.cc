@@ -102,8 +102,8 @@ void Follower::StepSession(Session& session) {
   if (session.inspector.passed()) {
     session.inspector.Step(log_);
     if (replica.mode() != mvcc::AttachMode::kNone) session.users.Step(log_);
+    if (replica.mode() != mvcc::AttachMode::kNone) session.monitor.Step(log_);
     if (session.inspector.TakeAlarmHint()) session.fence.ClearAborted();
-    session.admitted = session.admitted || session.users.fresh();
     if (session.relays()) relayed_at_ = context_.now;
     if (!session.copier && session.relays() && context_.now >= copy_at_) {
       session.copier.emplace(context_, session.calls, session.barrier, store_, options_.limits);
@@ -195,7 +195,7 @@ void Follower::Take(node::EtcdQuestion question) {
   // Leases must outlast a cutover that is aborted.
   const bool renews = question.method == api::Method::kLeaseKeepAlive;
   const bool held = mode == mvcc::AttachMode::kOwn || (cutover_.holds_writes() && !renews);
-  if (!held && session_ && (renews ? session_->renews() : session_->relays())) {
+  if (!held && session_ && session_->relays()) {
     const std::uint64_t id = VarintFieldOf(question.request, 2);
     if (question.method == api::Method::kLeaseGrant && id != 0) {
       cutover_.Regranted(static_cast<std::int64_t>(id));
@@ -243,9 +243,10 @@ std::string Follower::Problem() const {
   const Replica& replica = context_.replica;
   if (replica.mode() == mvcc::AttachMode::kDiverged) return replica.state.reason;
   if (!failure_.empty() || !session_ || replica.mode() == mvcc::AttachMode::kOwn) return failure_;
+  if (cut_off_ && session_->relays()) return "no member of etcd answers";
   if (!replica.memory_shortage.empty()) return "copying is paused: " + replica.memory_shortage;
   const bool stale = session_->copier && !session_->users.fresh();
-  if (stale) return "etcd has not confirmed its users and roles for two seconds";
+  if (stale) return "requests wait until etcd's users and roles are read";
   if (std::string fenced = session_->fence.Problem(); !fenced.empty()) return fenced;
   const std::string& error = session_->inspector.error();
   if (error.empty() || cutover_.running()) return {};
@@ -290,8 +291,9 @@ Follower::Figures Follower::figures() const {
   Figures figures{
       .barriers = context_.barriers, .loads = context_.loads, .writes = context_.writes};
   if (replica.mode() >= mvcc::AttachMode::kOwn) return figures;
-  figures.connected = session_ && session_->usable();
+  figures.connected = session_ && session_->usable() && !cut_off_;
   figures.etcd_revision = replica.revision;
+  figures.space = context_.etcd;
   if (session_ && session_->copier) {
     figures.etcd_revision = std::max(
         {replica.revision, session_->barrier.newest().revision, session_->copier->received()});
@@ -304,6 +306,7 @@ Follower::Figures Follower::figures() const {
 }
 
 void Follower::Stop() {
+  context_.logins = {};
   DropSession();
   for (const node::EtcdQuestion& question : surveys_) Answer(context_, question, {.again = true});
 }

@@ -34,6 +34,7 @@ class Follower {
     std::uint64_t barriers = 0;
     std::uint64_t loads = 0;
     std::uint64_t writes = 0;
+    EtcdSpace space{};
   };
 
   Follower(const Environment& environment, std::uint64_t own_cluster);

@@ -44,8 +44,9 @@ void Relay::Pass(Session& session, node::EtcdQuestion question) {
   context_.writes += IsWrite(question) ? 1 : 0;
   const Micros timeout = std::clamp<Micros>(question.deadline - context_.now, 0, kPassTimeoutMax);
   session_ = &session;
+  std::string request = IsLogin(question) ? question.request : std::move(question.request);
   const CallId call = session.connection.calls.Start(
-      {.method = question.method, .request = std::move(question.request)}, timeout,
+      {.method = question.method, .request = std::move(request)}, timeout,
       [this, number](Reply& reply) { Take(number, reply); });
   passed_.emplace(number, Passed{std::move(question), bytes, session.connection.link, call});
 }
@@ -54,7 +55,7 @@ void Relay::Take(std::uint64_t number, Reply& reply) {
   const node::EtcdQuestion& question = passed_.at(number).question;
   const Status& status = reply.status;
   if (status.ok() && IsLogin(question)) {
-    return session_->users.Refresh([this, number] { Hold(number, {}); });
+    return session_->users.LoggedIn(question.request, [this, number] { Hold(number, {}); });
   }
   if (status.ok() && session_ != nullptr && !COPPICE_MUTANT(kLateKeepAlive)) {
     return Hold(number, std::move(reply.message));
@@ -118,6 +119,11 @@ void Relay::Step(std::span<const Round> confirmed) {
   for (; !held_.empty(); held_.pop_front()) {
     Held& held = held_.front();
     const bool proven = session_->fence.ClearAt(held.arrived) && held.after < confirmed_;
+    if (!proven && !session_->fence.MayBeOurs() && !session_->fence.Problem().empty()) {
+      const std::string why = "coppice: " + session_->fence.Problem();
+      Finish(held.number, {.status = MakeStatus(StatusCode::kUnavailable, why)});
+      continue;
+    }
     if (!proven && context_.now < passed_.at(held.number).question.deadline) break;
     Finish(held.number, {.again = !proven, .response = std::move(held.response)});
   }

@@ -8,6 +8,7 @@
 #include "voter/attach/copier.h"
 #include "voter/attach/fence.h"
 #include "voter/attach/inspector.h"
+#include "voter/attach/monitor.h"
 #include "voter/attach/users.h"
 
 namespace coppice::attach {
@@ -23,11 +24,11 @@ struct Session {
         barrier(context, calls),
         inspector(context, calls, barrier, store, own_cluster),
         users(context, calls),
+        monitor(context, calls, endpoint),
         fence(context, calls, barrier, inspector.member_ids(), own_cluster) {}
 
-  // Whether this member may be relied on for keep-alives, for writes too, and for reads too.
-  bool renews() const { return admitted && calls.failure().empty(); }
-  bool relays() const { return renews() && users.fresh(); }
+  // Whether writes and lease calls may rely on this member, and whether reads may too.
+  bool relays() const { return users.fresh() && calls.failure().empty(); }
   bool usable() const { return relays() && copier.has_value(); }
 
   Connection& connection;
@@ -36,9 +37,9 @@ struct Session {
   Barrier barrier;
   Inspector inspector;
   Users users;
+  Monitor monitor;
   Fence fence;
-  bool admitted = false;         // the checks have passed and the users are copied
-  std::optional<Copier> copier;  // from then on, unless a load has just failed
+  std::optional<Copier> copier;  // once it relays, unless a load has just failed
 };
 
 }  // namespace coppice::attach
