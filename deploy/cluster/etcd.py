@@ -5,12 +5,13 @@
   python3 -m cluster.etcd up [--voters N] [--dir D]   starts it; prints endpoints and pids
   python3 -m cluster.etcd down [--dir D]    stops it and removes D
 
-The binary is kept in ${XDG_CACHE_HOME:-~/.cache}/coppice. Without a Go new enough, Debian's etcd is
+The binary is kept in ${XDG_CACHE_HOME:-~/.cache}/coppice. Without Go or its module proxy, Debian's etcd is
 taken, and its version says so.
 """
 
 import argparse
 import dataclasses
+import fcntl
 import json
 import os
 import re
@@ -18,7 +19,9 @@ import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import weakref
+from pathlib import Path
 
 from .ctl import Tool
 from .gateway import http_get
@@ -28,6 +31,7 @@ from .wait import becomes_true
 
 VERSION = "v3.7.1"
 RELEASES = {"3.5": "v3.5.37", "3.6": "v3.6.18", "3.7": VERSION}  # those that Coppice can attach to
+GO_VERSION = "go1.26.8"
 READY_TIMEOUT_S = 60
 BENCHMARK_FLAGS = ("--log-level=warn", f"--quota-backend-bytes={8 << 30}")
 
@@ -68,16 +72,51 @@ def path_of(program, version=VERSION):
     return os.path.join(cache_dir(), f"etcd-{version}", program)
 
 
-def build(program="etcd", version=VERSION):
-    """The path of that program, built if it is not there yet; None if it cannot be built."""
-    binary = path_of(program, version)
-    folder = os.path.dirname(binary)
-    if os.access(binary, os.X_OK):
-        return binary
+def recent_go() -> str | None:
+    """Returns a Go that can build etcd. From 1.21 on, Go fetches a newer toolchain by itself; Debian 12 has 1.19."""
     go = shutil.which("go")
     if go is None:
         return None
-    os.makedirs(folder, exist_ok=True)
+    version, system, machine = subprocess.check_output([go, "env", "GOVERSION", "GOOS", "GOARCH"],
+                                                       text=True).splitlines()
+    if not re.match(r"go1\.(1\d|20)\b", version):
+        return go
+    root = Path(cache_dir(), GO_VERSION)
+    if not root.exists():
+        module = f"golang.org/toolchain@v0.0.1-{GO_VERSION}.{system}-{machine}"
+        done = subprocess.run([go, "mod", "download", "-json", module], cwd=root.parent, capture_output=True,
+                              text=True, check=False)
+        if done.returncode != 0:
+            print(f"cannot download {module}: {done.stdout}{done.stderr}", file=sys.stderr)
+            return None
+        with tempfile.TemporaryDirectory(dir=root.parent) as scratch:
+            shutil.unpack_archive(json.loads(done.stdout)["Zip"], scratch)
+            unpacked = Path(scratch, module)
+            # A module can contain neither executables nor other modules.
+            for path in (*unpacked.glob("bin/*"), *unpacked.glob("pkg/tool/*/*")):
+                path.chmod(0o755)
+            for path in list(unpacked.rglob("_go.mod")):
+                path.rename(path.with_name("go.mod"))
+            unpacked.rename(root)
+    return str(root / "bin" / "go")
+
+
+def build(program="etcd", version=VERSION):
+    """The path of that program, built if it is not there yet; None if it cannot be built."""
+    binary = path_of(program, version)
+    if os.access(binary, os.X_OK):
+        return binary
+    os.makedirs(os.path.dirname(binary), exist_ok=True)
+    with open(os.path.join(cache_dir(), "etcd.lock"), "w", encoding="utf-8") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # suites run side by side
+        return binary if os.access(binary, os.X_OK) else _compile(program, version)
+
+
+def _compile(program: str, version: str) -> str | None:
+    binary, go = path_of(program, version), recent_go()
+    folder = os.path.dirname(binary)
+    if go is None:
+        return None
     for name, text in (("main.go", MAIN_GO), ("go.mod", GO_MOD.format(version=version))):
         with open(os.path.join(folder, name), "w", encoding="utf-8") as f:
             f.write(text)
@@ -95,7 +134,7 @@ def find(binary=None):
     """$COPPICE_ETCD, else etcd VERSION, else Debian's."""
     binary = binary or os.environ.get("COPPICE_ETCD") or build() or shutil.which("etcd")
     if binary is None:
-        raise PeerError("no etcd: install Go 1.26, or Debian's package etcd-server")
+        raise PeerError("no etcd: install Go, or Debian's package etcd-server")
     return binary
 
 
@@ -136,7 +175,7 @@ class Member:
         """Replaces the data directory, using the tool that goes with this etcd's version."""
         tool = "etcdctl" if version_of(self.program).startswith(("3.4.", "3.5.")) else find_etcdutl(self.program)
         if tool is None:
-            raise PeerError("no etcdutl: install Go 1.26")
+            raise PeerError("no etcdutl: install Go")
         shutil.rmtree(self.data_dir, ignore_errors=True)
         Tool(tool, wait_s=None)(None, "snapshot", "restore", backup, *self._identity(), timeout_s=3600)
 
@@ -260,7 +299,7 @@ def main():
         if args.verb == "build" and args.release:
             paths = [build(program, RELEASES[args.release]) for program in ("etcdutl", "etcd")]
             if None in paths:
-                raise PeerError(f"cannot build etcd {args.release}: it needs Go 1.26 and the Go module proxy")
+                raise PeerError(f"cannot build etcd {args.release}: it needs Go and the Go module proxy")
             print(paths[-1])
         elif args.verb == "build":
             build("etcdutl")

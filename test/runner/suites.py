@@ -32,10 +32,11 @@ DEPLOYMENT: list[list[str]] = [
     ["ctl_etcdctl.py"],
     ["benchmark_scripts.py"],
 ]
-# CI attaches to a second Coppice cluster. The step `attach` builds these releases of etcd, and attaches to them.
+# CI attaches to etcd 3.5. The step `attach` builds these releases of etcd, and attaches to them.
 ATTACH = [["attach.py", release] for release in ("3.5", "3.6", "3.7")]
 # CI runs a part of these, and another step the whole.
-CI_ARGUMENTS = {"clients.py": ["python"], "chaos.py": ["kill-points", "partition", "io-errors", "hostile-http2"]}
+CI_ARGUMENTS = {"clients.py": ["python"], "chaos.py": ["kill-points", "partition", "io-errors", "hostile-http2"],
+                "attach.py": ["3.5"]}
 # These start first, so that the step does not end with one long suite running alone.
 LONGEST = {"attach.py", "auth_table.py", "chaos.py", "conformance.py", "docs.py", "old_data.py"}
 # Chaos expects elections and should see real syncs. Consumers run programs from their folders, as does packages.py.

@@ -14,7 +14,7 @@ def etcd_program(release="3.7"):
     """Returns the path of that etcd, which is built on first use together with its etcdutl."""
     paths = [etcd.build(program, etcd.RELEASES[release]) for program in ("etcd", "etcdutl")]
     if None in paths:
-        raise harness.Skip(f"etcd {release} cannot be built: it needs Go 1.26 and the Go module proxy")
+        raise harness.Skip(f"etcd {release} cannot be built: it needs Go and the Go module proxy")
     return paths[0]
 
 
