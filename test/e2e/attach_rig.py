@@ -38,11 +38,12 @@ def print_logs(cluster):
 
 
 @contextlib.contextmanager
-def source(program, members=1, **options):
+def source(program, members=1, start=True, **options):
     """Yields a ready cluster of the etcd at `program`. If that is None, it is a cluster of Coppice voters."""
     system = type("Etcd", (auth_cluster.Etcd,), {"program": program}) if program else auth_cluster.Coppice
     with _created(system, (members, 0, 0), **options) as cluster:
-        cluster.start_all()
+        if start:
+            cluster.start_all()
         yield cluster
 
 
