@@ -229,6 +229,19 @@ groups:
         annotations:
           summary: The leader {{ $labels.instance }} is more than 5 s behind etcd.
           description: Check the voters' disks, CPU and memory, and the network to etcd.
+      - alert: CoppiceEtcdAlarmRaised
+        expr: coppice_attach_etcd_alarms > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Voter {{ $labels.instance }} reports an alarm in etcd, which refuses writes.
+          description: Resolve it at etcd's own endpoints. coppicectl attach status names it.
+      - alert: CoppiceEtcdQuotaNearlyFull
+        expr: coppice_attach_etcd_size_bytes / (coppice_attach_etcd_quota_bytes > 0) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The etcd behind {{ $labels.instance }} is over 80% of its quota.
+          description: Compact and defragment etcd, or raise its quota.
       - alert: CoppiceCutoverStuck
         expr: coppice_attach_mode == 3
         for: 1m

@@ -524,6 +524,32 @@ tests:
               summary: The leader a is more than 5 s behind etcd.
               description: Check the voters' disks, CPU and memory, and the network to etcd.
 
+  - name: an etcd that fills up, but not one whose quota is unknown
+    interval: 1m
+    input_series:
+      - {series: 'coppice_attach_etcd_alarms{job="coppice", instance="a"}', values: '0x6 2x2'}
+      - {series: 'coppice_attach_etcd_size_bytes{job="coppice", instance="a"}', values: '70 90x8'}
+      - {series: 'coppice_attach_etcd_quota_bytes{job="coppice", instance="a"}', values: '100x9'}
+      - {series: 'coppice_attach_etcd_size_bytes{job="coppice", instance="b"}', values: '90x9'}
+      - {series: 'coppice_attach_etcd_quota_bytes{job="coppice", instance="b"}', values: '0x9'}
+    alert_rule_test:
+      - {alertname: CoppiceEtcdAlarmRaised, eval_time: 5m}
+      - {alertname: CoppiceEtcdQuotaNearlyFull, eval_time: 5m}
+      - alertname: CoppiceEtcdAlarmRaised
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: coppice, instance: a, severity: critical}
+            exp_annotations:
+              summary: Voter a reports an alarm in etcd, which refuses writes.
+              description: Resolve it at etcd's own endpoints. coppicectl attach status names it.
+      - alertname: CoppiceEtcdQuotaNearlyFull
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: coppice, instance: a, severity: warning}
+            exp_annotations:
+              summary: The etcd behind a is over 80% of its quota.
+              description: Compact and defragment etcd, or raise its quota.
+
   - name: a cutover that hangs, but not one that completes
     interval: 1m
     input_series:

@@ -208,11 +208,17 @@ def attach(block, shell):
     """Another Coppice stands in for etcd, because Debian's is too old to attach to."""
     old, = shell.serve("coppice-voter --name old --data-dir old")
     shell.run("ETCD=http://localhost:2379; etcdctl put first one")
-    tried = shell.run_all(block("attach", "--attach-etcd"))
+    shell.serve(*block("attach", "--name v1"))
+    tried = shell.run_all(block("attach", "--keys-only"))
     assert "Mode: following" in tried and "first" in tried, tried
     assert "two" in shell.run("coppicectl put second two && etcdctl get second"), "the write reaches etcd"
+    add, voter = block("attach", "member add")
+    shell.retry(add)
+    shell.serve(voter)
+    shell.retry(add.replace("v2", "v3").replace("0.0.2", "0.0.3"))
+    shell.serve(voter.replace("v2", "v3").replace("0.0.2", "0.0.3") + ",v2=http://10.0.0.2:2380")
     assert "Direct use of http://localhost:2379" in shell.run_all(block("attach", "--direct-use"))
-    assert "the mode is own" in shell.run_all(block("attach", "cutover"))
+    assert "the mode is own" in shell.retry(*block("attach", "cutover"))
     assert "corrupt cluster" in shell.run("! etcdctl put third three"), "etcd is fenced"
     shell.stop(old)
     assert "two" in shell.run("coppicectl put third three && coppicectl get second"), "Coppice serves alone"

@@ -79,6 +79,9 @@ async () => {
   expect('only the leader knows the lag', etcd(attached('a', 2), attached('v', 2, {connected: 1, lagUs: 900})),
       ['following following ok 900']);
   expect('loading', etcd(attached('v', 1, {connected: 1})), ['loading loading warning 0', 'Loading from etcd']);
+  const full = attached('v', 2, {connected: 1, alarms: 2});
+  Object.assign(full.figures, {attach_etcd_alarms: 2, attach_etcd_size_bytes: 95, attach_etcd_quota_bytes: 100});
+  expect('etcd is full', etcd(full).slice(1), ['Alarm NOSPACE in etcd', 'etcd at 95% of its quota']);
   expect('etcd is down', etcd(attached('v', 2, {lagUs: 4e6})),
       ['following unreachable error 4000000', 'etcd unreachable']);
   expect('etcd is not blamed without a leader', etcd(attached('a', 2, {leader: null})),
