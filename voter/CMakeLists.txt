@@ -12,8 +12,10 @@ coppice_library(voter
     voter.cc
     attach/barrier.cc
     attach/calls.cc
+    attach/connections.cc
     attach/copier.cc
     attach/cutover.cc
+    attach/cutover_machine.cc
     attach/download.cc
     attach/driver.cc
     attach/feed.cc
@@ -85,7 +87,8 @@ coppice_test(voter_test
   DEPS voter)
 
 coppice_test(attach_test
-  SOURCES attach/checks_test.cc attach/copier_test.cc attach/fence_test.cc attach/unreadable_test.cc
+  SOURCES attach/checks_test.cc attach/copier_test.cc attach/cutover_machine_test.cc
+          attach/connections_test.cc attach/fence_test.cc attach/unreadable_test.cc
           attach/users_test.cc
   DEPS voter mvcc_testing)
 
