@@ -4,7 +4,6 @@
 #include <iterator>
 #include <utility>
 
-#include "common/api/http/http.h"
 #include "common/base/log.h"
 #include "common/mvcc/leases.h"
 #include "common/state/machine.h"
@@ -93,7 +92,7 @@ void Driver::ReadStore() {
   replica_.has_alarm = !env_.store.Alarms().empty();
   replica_.etcd_alarms = 0;
   for (const auto& [member, type] : env_.store.Alarms()) {
-    if (member == kEtcdAlarmId) replica_.etcd_alarms |= api::BitOf(type);
+    if (member == kEtcdAlarmId) replica_.etcd_alarms |= AlarmBit(type);
   }
   shown_.etcd_alarms = replica_.etcd_alarms;
   replica_.memory_shortage = env_.store.MemoryShortage();

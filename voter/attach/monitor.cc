@@ -19,8 +19,8 @@ void Monitor::Poll() {
     alarms_before_ = alarms_.value_or(0);
     alarms_ = 0;
     for (const std::string& error : status.errors()) {
-      if (error.find("NOSPACE") != error.npos) *alarms_ |= api::BitOf(mvcc::AlarmType::kNoSpace);
-      if (error.find("CORRUPT") != error.npos) *alarms_ |= api::BitOf(mvcc::AlarmType::kCorrupt);
+      if (error.find("NOSPACE") != error.npos) *alarms_ |= AlarmBit(mvcc::AlarmType::kNoSpace);
+      if (error.find("CORRUPT") != error.npos) *alarms_ |= AlarmBit(mvcc::AlarmType::kCorrupt);
     }
     context_.etcd.bytes = status.dbsize();
     if (status.dbsizequota() != 0) {
@@ -53,8 +53,8 @@ void Monitor::Step(Proposer& log) {
   if (replica.mode() >= mvcc::AttachMode::kFencing) alarms_ = 0;
   if (!alarms_ || !log.idle()) return;
   for (const mvcc::AlarmType type : {mvcc::AlarmType::kNoSpace, mvcc::AlarmType::kCorrupt}) {
-    const bool raised = (replica.etcd_alarms & api::BitOf(type)) != 0;
-    const bool wanted = (*alarms_ & (replica.etcd_alarms | alarms_before_) & api::BitOf(type)) != 0;
+    const bool raised = (replica.etcd_alarms & AlarmBit(type)) != 0;
+    const bool wanted = (*alarms_ & (replica.etcd_alarms | alarms_before_) & AlarmBit(type)) != 0;
     if (raised != wanted) return log.Propose(mvcc::AlarmOp{wanted, kEtcdAlarmId, type});
   }
 }

@@ -1,9 +1,9 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 
-#include "common/api/http/http.h"
 #include "voter/attach/calls.h"
 #include "voter/attach/proposer.h"
 
@@ -11,6 +11,11 @@ namespace coppice::attach {
 
 // The member ID under which the cluster repeats etcd's alarms.
 constexpr NodeId kEtcdAlarmId{0xe7cd};
+
+// As in replica::NodeState::alarms.
+constexpr std::uint32_t AlarmBit(mvcc::AlarmType type) {
+  return 1U << static_cast<unsigned>(type);
+}
 
 // Monitor polls the member's status, which costs etcd no log entry, and puts its size and quota in
 // Context::etcd. It repeats etcd's alarms as the cluster's own, so that every node's health checks
@@ -34,8 +39,8 @@ class Monitor {
   bool started_ = false;
   Time scrape_at_ = 0;
   // In the last two statuses, the newest first.
-  std::optional<api::AlarmBits> alarms_;
-  api::AlarmBits alarms_before_ = 0;
+  std::optional<std::uint32_t> alarms_;
+  std::uint32_t alarms_before_ = 0;
 };
 
 }  // namespace coppice::attach
