@@ -2,7 +2,6 @@ find_package(Boost 1.74 REQUIRED)
 find_package(OpenSSL REQUIRED)
 find_package(PkgConfig REQUIRED)
 find_package(ZLIB REQUIRED)
-find_library(WSLAY_LIBRARY NAMES wslay REQUIRED)
 pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
 
 coppice_library(rpc
@@ -36,7 +35,7 @@ coppice_library(rpc
     http/websocket_codec.cc
     http/websocket_handshake.cc
   DEPS io base ZLIB::ZLIB PkgConfig::NGHTTP2 Boost::headers absl::flat_hash_map fmt::fmt
-       absl::strings OpenSSL::Crypto ${WSLAY_LIBRARY})
+       absl::strings OpenSSL::Crypto)
 # In a larger source, g++ inlines less of what every request runs.
 set_target_properties(rpc PROPERTIES UNITY_BUILD_BATCH_SIZE 8)
 

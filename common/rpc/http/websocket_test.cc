@@ -1,6 +1,7 @@
 #include <gmock/gmock.h>
 
 #include "common/base/budget.h"
+#include "common/rpc/http/websocket_codec.h"
 #include "common/rpc/testing/http1_fixture.h"
 #include "common/rpc/testing/raw_client.h"
 #include "common/rpc/testing/websocket_frames.h"
@@ -73,6 +74,67 @@ TEST_F(WebSocket, AnUnmaskedFrameIsAProtocolError) {
   Open("Bidi");
   EXPECT_EQ(Turn(Frame("{}")), CloseFrame(1002));
   EXPECT_TRUE(Closed());
+}
+
+TEST_F(WebSocket, FramingIsCheckedWhereverTheInputIsSplit) {
+  using std::string_literals::operator""s;
+  const std::string mask(4, '\0');
+  const std::string violation = CloseFrame(1002);
+  const struct {
+    std::string in;
+    std::string out;
+    std::string lines{};
+  } cases[] = {
+      {"\x81\x85\x01\x02\x03\x04````d", "", "abcde\n"},
+      {ClientFrame("\xc3", 0x01) + ClientFrame("", 0x8a) + ClientFrame("\xa9", 0x80), "",
+       "\xc3\xa9\n"},
+      {ClientFrame("\xff", 0x82), "", "\xff\n"},
+      {ClientFrame("\xc3"), CloseFrame(1007)},
+      {ClientFrame("\xed\xa0\x80"), CloseFrame(1007)},
+      {ClientFrame("reserved bit", 0xc1), violation},
+      {ClientFrame("reserved opcode", 0x83), violation},
+      {ClientFrame("reserved opcode", 0x8b), violation},
+      {ClientFrame("continues nothing", 0x80), violation},
+      {ClientFrame("", 0x01) + ClientFrame("interrupts a message"), violation},
+      {ClientFrame("fragmented ping", 0x09), violation},
+      {ClientFrame(std::string(126, 'p'), 0x89), violation},
+      {"\x81\xfe\0\x7d"s + mask, violation},
+      {"\x81\xff\0\0\0\0\0\0\xff\xff"s + mask, violation},
+      {"\x81\xff\x80\0\0\0\0\0\0\0"s + mask, violation},
+      {"\x81\xff\0\0\0\x01\0\0\0\0"s + mask, too_big},
+      {ClientFrame("", 0x88) + ClientFrame("ignored"), Frame("", '\x88')},
+      {ClientFrame("\x0f\xa0why", 0x88), CloseFrame(4000, "why")},
+      {ClientFrame("\x03", 0x88), violation},
+      {ClientFrame("\x03\xed", 0x88), violation},
+      {ClientFrame("\x03\xe8\xff", 0x88), CloseFrame(1007)},
+  };
+  for (const auto& expected : cases) {
+    SCOPED_TRACE(::testing::PrintToString(expected.in));
+    for (std::size_t split = 0; split < expected.in.size(); ++split) {
+      WebSocketCodec codec(kBodyMax);
+      std::string lines;
+      std::string out;
+      codec.Receive(expected.in.substr(0, split), lines);
+      codec.Receive(expected.in.substr(split), lines);
+      codec.Produce(out);
+      EXPECT_EQ(lines, expected.lines);
+      EXPECT_EQ(out, expected.out);
+      EXPECT_EQ(codec.closed(), !out.empty());
+    }
+  }
+}
+
+TEST_F(WebSocket, SentFramesHaveTheShortestLength) {
+  for (const std::size_t size : {125U, 126U, 65'535U, 65'536U}) {
+    const std::string text(size, 'x');
+    std::string expected = ClientFrame(text);
+    expected.erase(expected.size() - size - 4, 4)[1] &= 0x7f;  // without the mask
+    WebSocketCodec codec(kBodyMax);
+    std::string out;
+    codec.SendText(text);
+    codec.Produce(out);
+    EXPECT_EQ(out, expected) << size;
+  }
 }
 
 TEST_F(WebSocket, AMalformedFirstRequestIsReported) {
