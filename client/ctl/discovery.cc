@@ -1,6 +1,7 @@
 #include "client/ctl/discovery.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <cstdio>
 #include <string>

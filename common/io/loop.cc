@@ -9,6 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
+#include "common/io/thread_id.h"
 
 namespace coppice::io {
 namespace {
@@ -79,8 +80,8 @@ bool Loop::OnThisThread() const {
 void Loop::Run() {
   t_current_loop = this;
   // The main thread's name is the process's, which ps, top and journald show.
-  if (gettid() != getpid()) prctl(PR_SET_NAME, name_.c_str());
-  watch_->SetThread(gettid());
+  if (ThreadId() != getpid()) prctl(PR_SET_NAME, name_.c_str());
+  watch_->SetThread(ThreadId());
   ArmTimer();  // for what was set before the thread ran
   while (!stop_.load(std::memory_order_acquire)) Turn();
   stop_.store(false, std::memory_order_relaxed);

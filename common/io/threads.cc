@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -27,7 +28,7 @@ bool ForEachThread(absl::FunctionRef<void(pid_t)> visit) {
   if (directory < 0) return false;
   std::array<char, 4096> entries{};
   ssize_t size = 0;
-  while ((size = getdents64(directory, entries.data(), entries.size())) > 0) {
+  while ((size = syscall(SYS_getdents64, directory, entries.data(), entries.size())) > 0) {
     for (const char* entry = entries.data(); entry < entries.data() + size;) {
       const long thread = std::strtol(entry + offsetof(dirent64, d_name), nullptr, 10);
       if (thread > 0) visit(static_cast<pid_t>(thread));

@@ -1,6 +1,7 @@
 #include "common/process/allocator.h"
 
 #include <jemalloc/jemalloc.h>
+#include <malloc.h>
 #include <pthread.h>
 #include <sys/prctl.h>
 
@@ -9,6 +10,7 @@
 #include <chrono>
 #include <csignal>
 #include <cstdint>
+#include <cstdlib>
 #include <string>
 #include <thread>
 
@@ -21,6 +23,12 @@
 // process.
 // Do not install extent hooks: with any, jemalloc 5.3 deadlocks in a thread that only frees memory.
 const char* malloc_conf = "narenas:4,background_thread:true,max_background_threads:1,thp:always";
+
+// conda-forge's jemalloc leaves this function to glibc, whose blocks jemalloc's free cannot take.
+// Debian's archive overrides this definition.
+extern "C" [[gnu::weak]] void* aligned_alloc(std::size_t alignment, std::size_t size) noexcept {
+  return memalign(alignment, size);
+}
 
 namespace coppice::process {
 namespace {

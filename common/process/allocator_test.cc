@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstdio>
+#include <cstdlib>
 #include <fstream>
 #include <memory>
 #include <string>
@@ -43,6 +44,13 @@ TEST(Allocator, TheHeapIsMarkedForHugePagesWhichStartDisabled) {
   const Block block(4096);
   // In the other modes, a mark makes no difference and jemalloc sets none.
   EXPECT_EQ(Advised(block.data()), mode.find("[madvise]") != std::string::npos);
+}
+
+TEST(Allocator, AlignedBlocksComeFromItToo) {
+  const std::size_t before = AllocatedByThread();
+  void* const block = std::aligned_alloc(4096, 4096);
+  ASSERT_EQ(AllocatedByThread() - before, 4096U);
+  std::free(block);
 }
 
 [[noreturn]] void FreeOnNewThreads() {

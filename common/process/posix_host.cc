@@ -23,6 +23,7 @@
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
 #include "common/io/cpus.h"
+#include "common/io/thread_id.h"
 #include "common/io/transport/asio_transport.h"
 #include "common/process/log_writers.h"
 #include "common/process/logging.h"
@@ -36,7 +37,7 @@ class Thread final : public Host::Background {
  public:
   Thread(std::function<void()> work, std::shared_ptr<io::LoopWatch> watch)
       : thread_([work = std::move(work), watch = std::move(watch)] {
-          watch->SetThread(gettid());
+          watch->SetThread(io::ThreadId());
           watch->Begin();
           work();
           watch->End();
@@ -83,7 +84,7 @@ class ThreadWorker final : public Host::Worker {
     prctl(PR_SET_NAME, name_.c_str());
     // Of this thread alone, as Linux has it.
     if (urgency_ == Host::Urgency::kOneWaits) setpriority(PRIO_PROCESS, 0, kNice);
-    watch_->SetThread(gettid());
+    watch_->SetThread(io::ThreadId());
     std::unique_lock lock(mutex_);
     for (;;) {
       watch_->End();

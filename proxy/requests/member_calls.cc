@@ -1,6 +1,7 @@
 #include "proxy/requests/member_calls.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <functional>

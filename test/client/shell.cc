@@ -6,6 +6,7 @@
 // their order. Lease IDs are decimal, times are milliseconds, and a timeout of -1 means none.
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <atomic>
 #include <chrono>

@@ -94,27 +94,31 @@ std::vector<std::string_view> Split(std::string_view text) {
   return values;
 }
 
+// Protobuf 22 replaced its own status type with Abseil's.
+using ResolverStatus =
+    decltype(std::declval<pb::util::TypeResolver&>().ResolveEnumType({}, nullptr));
+
 // Remembers what protobuf's own resolver makes anew for each message: that took longer than all the
 // rest of a translation. Thread: any.
 class Remembering final : public pb::util::TypeResolver {
  public:
-  pb::util::Status ResolveMessageType(const std::string& url, pb::Type* type) override {
+  ResolverStatus ResolveMessageType(const std::string& url, pb::Type* type) override {
     return Resolve(url, types_, *type,
                    [this, &url](pb::Type& made) { return made_->ResolveMessageType(url, &made); });
   }
-  pb::util::Status ResolveEnumType(const std::string& url, pb::Enum* type) override {
+  ResolverStatus ResolveEnumType(const std::string& url, pb::Enum* type) override {
     return Resolve(url, enums_, *type,
                    [this, &url](pb::Enum& made) { return made_->ResolveEnumType(url, &made); });
   }
 
  private:
   template <typename T, typename Make>
-  pb::util::Status Resolve(const std::string& url, std::map<std::string, T>& known, T& out,
-                           const Make& make) {
+  ResolverStatus Resolve(const std::string& url, std::map<std::string, T>& known, T& out,
+                         const Make& make) {
     const std::lock_guard<std::mutex> lock(mutex_);
     const auto [found, is_new] = known.try_emplace(url);
     if (is_new) {
-      const pb::util::Status status = make(found->second);
+      const ResolverStatus status = make(found->second);
       if (!status.ok()) {
         known.erase(found);
         return status;

@@ -1,6 +1,7 @@
 #include "common/node/services/auth_peers.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <string>
 #include <vector>

@@ -1,6 +1,7 @@
 #include "common/process/flags/auth_flags.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <map>

@@ -106,6 +106,11 @@ class Http1Parser::Impl final : public beast::http::basic_parser<true> {
     request.http10 = version == 10;
   }
 
+  // Only newer versions of Beast have this callback, hence no `override`.
+  // NOLINTNEXTLINE(readability-identifier-naming)
+  void on_trailer_field_impl(beast::http::field /*field*/, Text /*name*/, Text /*value*/,
+                             Code& /*code*/) {}
+
   void on_field_impl(beast::http::field field, Text name, Text value, Code& /*code*/) override {
     using Field = beast::http::field;
     if (is_header_done()) return;  // trailers are ignored
