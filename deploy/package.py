@@ -2,7 +2,8 @@
 """Builds a .deb and a relocatable tarball, each with a CycloneDX SBOM, and their SHA256SUMS.
 
 The .deb depends on the system's shared libraries, so that apt updates them. The tarball has its own
-copies and needs only glibc. `deploy/setup.sh --package` installs the tools; root is not needed.
+copies and needs only glibc. With the conda-forge toolchain there is no .deb, and the tarball runs on glibc 2.28.
+`deploy/setup.sh --package` installs the tools; root is not needed.
 """
 
 import argparse
@@ -11,6 +12,7 @@ import email.utils
 import gzip
 import hashlib
 import os
+import platform
 import re
 import shutil
 import subprocess
@@ -20,6 +22,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import optimized_build
+import package_conda
 import package_sbom
 from cluster import ClusterError
 from package_sbom import Library, Linkage, PackageError, output_of, sha256
@@ -27,6 +30,7 @@ from package_sbom import Library, Linkage, PackageError, output_of, sha256
 ROOT = Path(__file__).resolve().parents[1]
 DEBIAN = ROOT / "deploy" / "packaging" / "debian"
 PROGRAMS = ["coppice-voter", "coppice-learner", "coppice-proxy", "coppicectl", "coppice-loadgen"]
+ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}  # as Debian and Docker name them
 DOC = "share/doc/coppice"
 
 
@@ -38,6 +42,7 @@ class Release:
     architecture: str
     epoch_s: int  # the time of every file, which makes the packages reproducible
     libraries: Sequence[Library]
+    toolchain: Path | None  # the conda environment that built them
 
     @property
     def version(self) -> str:
@@ -52,6 +57,8 @@ def last_commit(placeholders: str) -> str:
 
 
 def build_programs(optimize: bool) -> Path:
+    if (ROOT / "build" / "toolchain" / ".installed").exists() and "CMAKE_TOOLCHAIN_FILE" not in os.environ:
+        raise PackageError("this checkout uses the conda-forge toolchain; run `. deploy/toolchain.sh` first")
     if optimize and shutil.which("cmake"):
         return optimized_build.build()
     for command in (["cmake", "--preset", "release"], ["cmake", "--build", "build", "--target", "product"]):
@@ -64,9 +71,15 @@ def describe(bin_dir: Path) -> Release:
     if missing := [name for name in PROGRAMS if not (bin_dir / name).is_file()]:
         raise PackageError(f"{bin_dir} has no {', '.join(missing)}")
     epoch = os.environ.get("SOURCE_DATE_EPOCH") or last_commit("%ct") or (bin_dir / PROGRAMS[0]).stat().st_mtime
-    return Release(output_of(bin_dir / "coppice-voter", "--version").split()[-1],
-                   output_of("dpkg", "--print-architecture").strip(), int(epoch),
-                   package_sbom.find_libraries([bin_dir / name for name in PROGRAMS]))
+    shared = package_sbom.shared_objects([bin_dir / name for name in PROGRAMS])
+    if toolchain := package_conda.prefix_of(shared):
+        architecture = ARCHITECTURES.get(platform.machine(), platform.machine())
+        libraries = package_conda.find_libraries(toolchain, shared)
+    else:
+        architecture = output_of("dpkg", "--print-architecture").strip()
+        libraries = package_sbom.find_libraries(shared)
+    return Release(output_of(bin_dir / "coppice-voter", "--version").split()[-1], architecture, int(epoch), libraries,
+                   toolchain)
 
 
 def stage(bin_dir: Path, prefix: Path) -> None:
@@ -84,7 +97,7 @@ def add_notices(prefix: Path, release: Release, libraries: Sequence[Library]) ->
     folder.mkdir()
     for library in libraries:
         if library.linkage is not Linkage.SYSTEM:
-            shutil.copyfile(Path("/usr/share/doc", library.package, "copyright"), folder / f"{library.source}.txt")
+            (folder / f"{library.source}.txt").write_bytes(b"\n".join(path.read_bytes() for path in library.notices))
     sbom = package_sbom.document(release.build, release.epoch_s, libraries)
     (prefix / DOC / "sbom.cdx.json").write_text(sbom, encoding="utf-8")
     return sbom
@@ -98,22 +111,29 @@ def add_common_licenses(folder: Path) -> None:
             shutil.copyfile(text, folder / text.name)
 
 
+def bundle(library: Library, folder: Path, toolchain: Path | None) -> Library:
+    """Copies the library's shared objects into `folder`, and returns the library with the copies as its files."""
+    if not library.files or library.source == "glibc":
+        return library
+    copies = tuple(shutil.copyfile(file, folder / file.name) for file in library.files)
+    if toolchain:
+        for copy in copies:
+            package_conda.relocate(copy, toolchain)
+    return dataclasses.replace(library, linkage=Linkage.BUNDLED, files=copies)
+
+
 def make_tarball(staged: Path, release: Release, out: Path) -> list[Path]:
     name = f"coppice-{release.version}-linux-{release.architecture}"
     prefix = shutil.copytree(staged, staged.parent / name)
-    libraries = [dataclasses.replace(library, linkage=Linkage.BUNDLED)
-                 if library.linkage is Linkage.SYSTEM and library.project != "glibc" else library
-                 for library in release.libraries]
     (prefix / "lib" / "coppice").mkdir(parents=True)
-    for library in libraries:
-        for file in library.files if library.linkage is Linkage.BUNDLED else ():
-            shutil.copyfile(file, prefix / "lib" / "coppice" / file.name)
+    libraries = [bundle(library, prefix / "lib" / "coppice", release.toolchain) for library in release.libraries]
     for program in PROGRAMS:
-        # Unlike RUNPATH, RPATH also applies to the libraries' own dependencies, so the libraries stay unmodified.
+        # Unlike RUNPATH, RPATH also applies to the libraries' own dependencies.
         output_of("patchelf", "--force-rpath", "--set-rpath", "$ORIGIN/../lib/coppice", prefix / "bin" / program)
     tarball, sbom = out / f"{name}.tar.gz", out / f"{name}.cdx.json"
     sbom.write_text(add_notices(prefix, release, libraries), encoding="utf-8")
-    add_common_licenses(prefix / DOC / "licenses")
+    if not release.toolchain:
+        add_common_licenses(prefix / DOC / "licenses")
     output_of("tar", "--create", "--file", tarball, "--use-compress-program=gzip -n", "--sort=name", "--format=gnu",
               f"--mtime=@{release.epoch_s}", "--owner=0", "--group=0", "--numeric-owner", "-C", prefix.parent, name)
     return [tarball, sbom]
@@ -179,6 +199,8 @@ def package(args: argparse.Namespace) -> list[Path]:
         raise PackageError("the .deb needs --maintainer 'NAME <ADDRESS>'")
     bin_dir = Path(args.bin_dir).resolve() if args.bin_dir else build_programs(not args.quick)
     release = describe(bin_dir)
+    if release.toolchain and args.only == "deb":
+        raise PackageError("the .deb needs programs that were built with Debian's packages")
     out = args.out.resolve()
     out.mkdir(parents=True, exist_ok=True)
     made = []
@@ -187,7 +209,7 @@ def package(args: argparse.Namespace) -> list[Path]:
         stage(bin_dir, staged)
         if args.only != "deb":
             made += make_tarball(staged, release, out)
-        if args.only != "tarball":
+        if args.only != "tarball" and not release.toolchain:
             made += make_deb(staged, release, out, maintainer)
     (out / "SHA256SUMS").write_text("".join(f"{sha256(path)}  {path.name}\n" for path in made), encoding="utf-8")
     return [*made, out / "SHA256SUMS"]

@@ -1,6 +1,6 @@
 """Finds the third-party code in Coppice's programs, and describes it as a CycloneDX 1.5 document.
 
-Versions come from the dpkg database, so this must run on the machine that built the programs.
+Versions come from the package database, so this must run on the machine that built the programs.
 """
 
 import dataclasses
@@ -40,7 +40,6 @@ LICENSES = {
     "re2": "BSD-3-Clause",
     "rocksdb": "Apache-2.0 OR GPL-2.0-only",
     "snappy": "BSD-3-Clause",
-    "wslay": "MIT",
     "yaml-cpp": "MIT",
     "zlib": "Zlib",
 }
@@ -61,19 +60,17 @@ class Linkage(enum.Enum):
 
 @dataclasses.dataclass(frozen=True)
 class Library:
-    """Library is one Debian binary package whose code the programs use."""
+    """Library is one Debian or conda-forge package whose code the programs use."""
 
     package: str
     version: str
-    architecture: str
+    purl: str
     source: str
     source_version: str
+    license: str  # an SPDX expression
+    notices: tuple[Path, ...]  # the copyright and license texts
     linkage: Linkage
     files: tuple[Path, ...] = ()  # shared objects, named by their sonames
-
-    @property
-    def project(self) -> str:
-        return re.sub(r"^(gcc|boost)[-.\d]+$", r"\1", self.source)
 
 
 def output_of(*command: str | Path, cwd: Path | None = None) -> str:
@@ -108,31 +105,35 @@ def _libraries_of(files: Iterable[Path], linkage: Linkage) -> list[Library]:
         name, version, architecture, source, source_version = output_of(
             "dpkg-query", "--show", "--showformat",
             "${Package} ${Version} ${Architecture} ${source:Package} ${source:Version}", package).split()
-        library = Library(name, version, architecture, source, source_version, linkage,
-                          () if linkage is Linkage.STATIC else tuple(sorted(paths)))
-        if library.project not in LICENSES:
+        project = re.sub(r"^(gcc|boost)[-.\d]+$", r"\1", source)
+        if project not in LICENSES:
             raise PackageError(f"the license of {source} is unknown; add it to deploy/package_sbom.py")
-        libraries.append(library)
+        purl = (f"pkg:deb/{platform.freedesktop_os_release()['ID']}/{urllib.parse.quote(name)}"
+                f"@{urllib.parse.quote(version, safe='')}?arch={architecture}")
+        libraries.append(Library(name, version, purl, source, source_version, LICENSES[project],
+                                 (Path("/usr/share/doc", name, "copyright"),), linkage,
+                                 () if linkage is Linkage.STATIC else tuple(sorted(paths))))
     return libraries
 
 
-def find_libraries(programs: Sequence[Path]) -> list[Library]:
-    """Returns the libraries in and below the programs. Shared ones are marked SYSTEM."""
+def shared_objects(programs: Sequence[Path]) -> set[Path]:
     listing = output_of("ldd", *programs)
     if missing := sorted(set(re.findall(r"(\S+) => not found", listing))):
         raise PackageError(f"the programs need libraries that are not installed: {', '.join(missing)}")
-    shared = {Path(path) for path in re.findall(r"=> (/\S+)", listing)}
+    return {Path(os.path.normpath(path)) for path in re.findall(r"=> (/\S+)", listing)}
+
+
+def find_libraries(shared: Iterable[Path]) -> list[Library]:
+    """Returns the Debian packages whose code is in the programs, and those of `shared`, marked SYSTEM."""
     return (_libraries_of(shared, Linkage.SYSTEM)
             + _libraries_of((Path("/usr/include", header) for header in COMPILED_IN), Linkage.STATIC))
 
 
 def _component(library: Library) -> dict[str, Any]:
-    vendor = platform.freedesktop_os_release()["ID"]
-    version = urllib.parse.quote(library.version, safe="")
-    purl = f"pkg:deb/{vendor}/{urllib.parse.quote(library.package)}@{version}?arch={library.architecture}"
+    purl = library.purl
     component: dict[str, Any] = {
         "type": "library", "bom-ref": purl, "name": library.package, "version": library.version, "purl": purl,
-        "licenses": [{"expression": LICENSES[library.project]}],
+        "licenses": [{"expression": library.license}],
         "properties": [{"name": "coppice:linkage", "value": library.linkage.value},
                        {"name": "coppice:source", "value": f"{library.source} {library.source_version}"}]}
     if library.linkage is Linkage.BUNDLED:

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# From a bare Debian 12 or 13 to a running Coppice on loopback, 5 voters, 5 learners and 2 proxies, and a
+# From a bare Linux to a running Coppice on loopback, 5 voters, 5 learners and 2 proxies, and a
 # short demonstration of what it does that others do not. Under 15 minutes on two cores, nearly all
 # of it the build; a second run takes seconds.
 #
@@ -40,6 +40,7 @@ logged() {
 
 title "Packages and build"
 "$here/setup.sh" --build
+. "$here/toolchain.sh"
 logged "configuring" cmake --preset release
 note "building (some minutes the first time)"
 NINJA_STATUS='[%f/%t, %e s] ' CCACHE_DEPEND=1 cmake --build build --parallel "$(nproc)" \
@@ -125,11 +126,13 @@ show "${ctl[@]}" cluster
 show deploy/local.sh start l1
 
 title "Next steps"
+etcdctl=etcdctl
+[ ! -x build/toolchain/bin/etcdctl ] || etcdctl=build/toolchain/bin/etcdctl
 cat <<END
 Any etcd client works:
   export ETCDCTL_API=3
-  etcdctl --endpoints=$proxies put hello world
-  etcdctl --endpoints=$proxies get hello
+  $etcdctl --endpoints=$proxies put hello world
+  $etcdctl --endpoints=$proxies get hello
 Status:   $(sed -n 's/^status page: //p' <<<"$state")
 Voters:   $(deploy/local.sh endpoints voter)
 Learners: $(deploy/local.sh endpoints learner)

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Installs what Coppice is built, tested and shown with, on Debian 12 or 13. As root or through sudo;
-# safe to run again: when everything is there it asks dpkg only and touches nothing.
+# Installs what Coppice is built, tested and shown with. On Debian 12 or 13, as root or through sudo, it installs
+# Debian's packages. Otherwise it puts a toolchain from conda-forge into build/toolchain, and the checkout uses that
+# until `build` is deleted. When everything is there, it changes nothing.
 #
 #   deploy/setup.sh --build    what the release build and deploy/quickstart.sh need
 #   deploy/setup.sh --package  that, and what deploy/package.py needs
@@ -9,7 +10,8 @@
 #   deploy/setup.sh --ci       that, and what `deploy/test.sh --ci` and the sanitizer presets need
 #   deploy/setup.sh --all      that, and what `deploy/test.sh --all` and the benchmarks need
 #
-# --ci and --all need Debian 12, because Debian 13 has no LLVM 14.
+# --ci and --all need Debian 12, because Debian 13 has no LLVM 14. --scale-out needs either.
+# With --conda it takes the conda-forge toolchain on Debian too.
 # With --check it installs nothing, and exits with 1 if a package is missing.
 set -euo pipefail
 
@@ -19,7 +21,7 @@ BUILD=(
   # Libraries of the servers.
   libboost-dev libnghttp2-dev librocksdb-dev libabsl-dev libfmt-dev libssl-dev
   libprotobuf-dev protobuf-compiler libcli11-dev nlohmann-json3-dev libyaml-cpp-dev
-  zlib1g-dev libbz2-dev liblz4-dev libsnappy-dev libzstd-dev libjemalloc-dev libwslay-dev libcrypt-dev
+  zlib1g-dev libbz2-dev liblz4-dev libsnappy-dev libzstd-dev libjemalloc-dev libcrypt-dev
   # coppicectl and the client library.
   libgrpc++-dev protobuf-compiler-grpc
   # The presets build the tests, so they need these to configure.
@@ -41,6 +43,10 @@ EXTRA=(patroni postgresql python3-matplotlib python3-venv prometheus chromium sp
 EXTRA+=(haproxy nginx libnginx-mod-stream)
 EXTRA+=("${PACKAGING[@]}" buildah lintian mmdebstrap systemd-container)
 EXTRA+=(zsh fish)  # for coppicectl's completion scripts
+
+checkout=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
+TOOLCHAIN=$checkout/build/toolchain
+GLIBC=2.28  # the oldest on which programs from that toolchain run
 
 say() { printf 'setup: %s\n' "$*"; }
 die() { printf 'setup: %s\n' "$*" >&2; exit 1; }
@@ -87,21 +93,60 @@ install_packages() {
   done
 }
 
+# Installs the conda-forge toolchain unless it is current, and exits. $1 says why Debian's packages are not used.
+use_conda() {
+  [ -z "$debian_only" ] || die "$debian_only needs Debian's packages, but $1"
+  local specs installer log
+  mapfile -t specs < <(grep '^[a-z]' "$checkout/deploy/conda-packages.txt")
+  specs+=("sysroot_linux-$(uname -m | sed s/x86_//)=$GLIBC")
+  local stamp="$TOOLCHAIN ${specs[*]}"  # an environment works only where it was created
+  [ "$(cat "$TOOLCHAIN/.installed" 2>/dev/null)" != "$stamp" ] || exit 0
+  if "$check"; then die "missing or outdated: $TOOLCHAIN"; fi
+  [[ $TOOLCHAIN != *[[:space:]]* ]] || die "conda-forge's compiler cannot run in a path with spaces: $checkout"
+  # A shell that was set up for one of them may have only a function and one of these variables.
+  installer=$(type -P micromamba mamba "${MAMBA_EXE:-}" conda "${CONDA_EXE:-}" | sed -n 1p) || true
+  [ -n "$installer" ] || die "$1, so the toolchain comes from conda-forge. That takes micromamba, mamba or conda.
+Install micromamba, a single program that needs no root, and run this command again:
+  https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html"
+
+  say "$1; installing a toolchain from conda-forge into build/toolchain (400 MB to download)"
+  rm -rf "$TOOLCHAIN"
+  mkdir -p "$checkout/build"
+  log=$(mktemp)
+  if ! CONDA_OVERRIDE_GLIBC=$GLIBC CONDA_PKGS_DIRS=${CONDA_PKGS_DIRS:-$TOOLCHAIN-downloads} \
+      "$installer" create --yes --prefix "$TOOLCHAIN" --override-channels --channel conda-forge "${specs[@]}" \
+      >"$log" 2>&1; then
+    tail -n 20 "$log" >&2
+    die "$installer failed; its whole output is in $log"
+  fi
+  # CMake remembers the previous compiler and libraries. Without its log, Ninja rebuilds everything.
+  rm -rf "$log" "$checkout"/build{,-debug,-optimized}/{CMakeCache.txt,CMakeFiles,.ninja_log}
+  printf '%s\n' "$stamp" >"$TOOLCHAIN/.installed"
+  say "done"
+  exit 0
+}
+
 PACKAGES=("${BUILD[@]}" "${TEST[@]}")
-check=false
+check=false conda=false debian_only=''
 for option in "$@"; do
+  case "$option" in --ci | --all | --scale-out) debian_only=$option ;; esac
   case "$option" in
     --build) PACKAGES=("${BUILD[@]}") ;;
     --package) PACKAGES=("${BUILD[@]}" "${PACKAGING[@]}") ;;
     --ci) PACKAGES=("${BUILD[@]}" "${TEST[@]}" "${CI_ONLY[@]}") ;;
     --scale-out) PACKAGES=("${BUILD[@]}" haproxy python3-matplotlib) ;;
     --all) PACKAGES=("${BUILD[@]}" "${TEST[@]}" "${CI_ONLY[@]}" "${EXTRA[@]}") ;;
+    --conda) conda=true ;;
     --check) check=true ;;
-    *) die "unknown option '$option'; the options are --build, --package, --scale-out, --ci, --all and --check" ;;
+    *) die "unknown option '$option'; the options are --build, --package, --scale-out, --ci, --all, --conda and --check" ;;
   esac
 done
 
-command -v dpkg-query >/dev/null || die "this is not Debian (no dpkg-query); see the list in $0"
+[ "$(uname -s)" = Linux ] || die "Coppice needs Linux; docs/operating/containers.md shows how to build an image"
+if "$conda"; then use_conda "--conda was given"; fi
+[ ! -e "$TOOLCHAIN/.installed" ] || use_conda "this checkout uses build/toolchain"
+# Ubuntu 24.04 says trixie/sid, and has the same packages.
+grep -qsE '^(12|13|trixie)\b' /etc/debian_version || use_conda "this is not Debian 12 or 13"
 # Other versions of LLVM format and warn differently, so they cannot stand in for version 14.
 if grep -qsx 'VERSION_CODENAME=trixie' /etc/os-release; then
   case " ${PACKAGES[*]} " in
@@ -115,7 +160,7 @@ if "$check"; then die "missing: ${wanted[*]}"; fi
 
 AS_ROOT=()
 if [ "$(id -u)" -ne 0 ]; then
-  command -v sudo >/dev/null || die "needs root to install: ${wanted[*]}; run it as root or get sudo"
+  sudo apt-get --version >/dev/null 2>&1 || use_conda "apt-get needs root or sudo"
   AS_ROOT=(sudo)
 fi
 install_packages

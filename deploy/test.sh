@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs the packages that the chosen tests need on Debian 12, then runs them. `--help` lists the
-# options and steps. Debian 13 runs only the form without options.
+# Installs the packages that the chosen tests need, then runs them. `--help` lists the
+# options and steps. Systems other than Debian 12 run only the form without options.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 case " $* " in
@@ -9,4 +9,6 @@ case " $* " in
   *" --all "* | *" --extra "* | *" --only"*) "$here/setup.sh" --all ;;
   *) "$here/setup.sh" ;;
 esac
+# shellcheck source=deploy/toolchain.sh
+. "$here/toolchain.sh"
 exec python3 "$here/../test/runner/run_tests.py" "$@"

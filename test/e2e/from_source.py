@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Builds Coppice from a git URL as docs/operating/install.md describes, without optimization.
 
-Arguments select cases: fetch (the default: the client, with FetchContent) and clone (everything, installed).
+Arguments select cases: fetch (the default: the client, with FetchContent), clone (everything, installed) and
+image (the Dockerfile's build from source, which is optimized).
 """
 
 import os
@@ -11,27 +12,14 @@ import sys
 from pathlib import Path
 
 from harness import BIN_DIR, ROOT, Results, Skip, coppice
-from support import minimal_root
-from support.install_support import PROGRAMS, build_consumer, example, run
+from support import image, minimal_root
+from support.install_support import PROGRAMS, build_consumer, example, publish, run
 from support.minimal_root import TIERED_CLUSTER, USER, MinimalRoot
 
 # The path is fixed so that ccache speeds up the next run.
 FOLDER = Path(ROOT, "build", "from-source")
 SERVER_PACKAGES = ["Boost", "CLI11", "GTest", "benchmark", "nlohmann_json", "yaml-cpp"]
 BUILD_LIMIT_S = 1800
-
-
-def publish():
-    """Commits the working tree to a new repository, and returns its URL."""
-    repository = FOLDER / "repository"
-    for name in run("git", "ls-files", "--cached", "--others", "--exclude-standard", cwd=ROOT).splitlines():
-        if Path(ROOT, name).is_file():
-            (repository / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(Path(ROOT, name), repository / name)
-    settings = ["-c", "user.name=test", "-c", "user.email=", "-c", "commit.gpgsign=false"]
-    for words in (["init", "--initial-branch=main"], ["add", "."], ["commit", "--message=test"]):
-        run("git", *settings, *words, cwd=repository)
-    return repository.as_uri()
 
 
 def fetch(url):
@@ -74,13 +62,26 @@ def runs_in_a_minimal_root(prefix):
     assert "\ngreen\n" in root.run(path, *example("coppice-local up"), user=USER)
 
 
+def container_image(url):
+    if reason := image.obstacle() or minimal_root.unavailable():
+        raise Skip(reason)
+    checkout = FOLDER / "image" / "clone"
+    run("git", "clone", url, checkout)
+    tree = image.build_from_source(checkout, minimal_root.archive())
+    assert not (tree / "src").exists() and not (tree / "usr/bin/g++").exists(), "the image has the build stage"
+    with coppice(1, 1, 1, bin_dir=tree / "usr/local/bin") as cluster:
+        cluster.coppicectl()(cluster.endpoints("proxy"), "put", "colour", "green")
+        assert "green" in cluster.coppicectl()(cluster.endpoints("learner"), "get", "colour")
+
+
 def main():
     cases = {"fetch": ("FetchContent builds only the client, which reads a key", fetch),
-             "clone": ("a clone, installed and then deleted, runs a cluster", clone)}
+             "clone": ("a clone, installed and then deleted, runs a cluster", clone),
+             "image": ("the Dockerfile builds a clone, and its programs run a cluster", container_image)}
     results = Results()
     shutil.rmtree(FOLDER, ignore_errors=True)
     try:
-        url = publish()
+        url = publish(FOLDER / "repository")
         for name in sys.argv[1:] or ["fetch"]:
             results.case(*cases[name], url)
     finally:

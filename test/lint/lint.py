@@ -13,7 +13,10 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-PYTHON = "/usr/bin/python3"  # it has Debian's linters, which the python3 on PATH may lack
+TOOLCHAIN = ROOT / "build" / "toolchain"
+# Where deploy/setup.sh installed the linters. The python3 on PATH may lack them.
+TOOLS = TOOLCHAIN / "bin" if (TOOLCHAIN / ".installed").exists() else Path("/usr/bin")
+PYTHON = str(TOOLS / "python3")
 IMPORT_FOLDERS = ["deploy", "loadgen", "test"]  # scripts add these to sys.path
 TYPED_TEST_FOLDERS = ("test/lint/", "test/runner/")
 
@@ -42,7 +45,7 @@ def commands(root: Path) -> dict[str, list[str]]:
     for name in sorted(set(listed) - exempt_files(root)):
         kind = language(root / name) if (root / name).is_file() else ""
         if kind == ".sh":
-            runs.setdefault("shellcheck", ["/usr/bin/shellcheck", "--format=gcc"]).append(name)
+            runs.setdefault("shellcheck", [str(TOOLS / "shellcheck"), "--format=gcc"]).append(name)
         if kind == ".py":
             runs.setdefault("flake8", [PYTHON, "-m", "flake8", "--isolated", "--max-line-length=120"]).append(name)
         is_test = name.endswith("_test.py") or (name.startswith("test/") and not name.startswith(TYPED_TEST_FOLDERS))

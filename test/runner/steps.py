@@ -186,8 +186,14 @@ def deployment(step: Step) -> None:
 
 
 def clone(step: Step) -> None:
-    """a clone that is built without a preset, installed and deleted"""
-    step.suite(suites.FOLDER / "from_source.py", "clone")
+    """a clone that is built without a preset, installed and deleted; the image, built from source"""
+    step.suite(suites.FOLDER / "from_source.py", "clone", "image")
+
+
+def conda_forge(step: Step) -> None:
+    """the README's commands without root or Debian's packages, their tarball, and data from both builds"""
+    compile_programs(step)
+    step.suite(suites.FOLDER / suites.CONDA_FORGE)
 
 
 def hostile(step: Step) -> None:
@@ -306,7 +312,8 @@ STEPS = [
     Definition("consumers", consumers, Level.EXTRA, waits=True),
     Definition("attach", attach, Level.EXTRA, waits=True),
     Definition("deployment", deployment, Level.EXTRA, 60, waits=True),
-    Definition("clone", clone, Level.EXTRA),
+    Definition("clone", clone, Level.EXTRA, 60),
+    Definition("conda-forge", conda_forge, Level.EXTRA, 60),
     Definition("hostile", hostile, Level.EXTRA, waits=True),
     Definition("chaos", chaos, Level.EXTRA, 60, waits=True),
     Definition("degraded", degraded, Level.EXTRA),

@@ -48,9 +48,23 @@ def run(*words, **options):
     return done.stdout.strip()
 
 
+def _example(text):
+    return next(block for block in Page("docs/operating/containers.md").shell_blocks() if text in block[0])
+
+
+def build_from_source(checkout, base_archive):
+    """Runs the manual's command in `checkout`, on a base that has apt. Returns the image's tree, which is beside it."""
+    docker = shlex.split(_example("TARBALL=source")[0])
+    cache = Path(run("ccache", "--get-config", "cache_dir"))
+    cache.mkdir(parents=True, exist_ok=True)
+    tree = checkout.with_name("root")
+    _build_tree(checkout, [f"--volume={cache}:/root/.cache/ccache", *docker[2:]], base_archive, tree)
+    return tree
+
+
 def build():
     """Runs the manual's two build commands, unless their inputs are the same as last time."""
-    package, docker = map(shlex.split, Page("docs/operating/containers.md").shell_blocks()[0])
+    package, docker = map(shlex.split, _example("deploy/package.py"))
     assert docker[:2] == ["docker", "build"], docker
     files = [DOCKERFILE, *(ROOT / "deploy").rglob("*.py"), *Path(BIN_DIR).iterdir()]
     inputs = hashlib.sha256(repr([package, docker, sorted(file.stat().st_mtime_ns for file in files)]).encode())
@@ -64,27 +78,28 @@ def build():
         # Buildah copies the whole tree several times, which is much quicker on a tmpfs, and runs programs in it.
         forbids_programs = os.statvfs(tempfile.gettempdir()).f_flag & os.ST_NOEXEC
         with tempfile.TemporaryDirectory(dir=FOLDER if forbids_programs else None) as scratch:
-            checkout = Path(scratch)
+            checkout = Path(scratch, "checkout")
             run(*package, "--bin-dir", BIN_DIR, "--out", checkout / "build" / "packages", cwd=ROOT)
             (checkout / "deploy").symlink_to(ROOT / "deploy")
             name = docker[docker.index("-t") + 1]
-            config = _build_tree(checkout, docker[2:], name)
+            config = _build_tree(checkout, docker[2:], _debian(), FOLDER / "root")
         record.write_text(json.dumps({"inputs": inputs.hexdigest(), "name": name, "config": config}))
 
 
-def _build_tree(checkout, arguments, name):
-    """Builds the image, copies its files to FOLDER/root and returns its configuration."""
+def _build_tree(checkout, arguments, base_archive, tree):
+    """Builds the image, copies its files to `tree` and returns its configuration."""
     def buildah(*words):
-        return run("buildah", "--storage-driver=vfs", "--root", checkout / "storage", "--runroot", checkout / "run",
-                   *words, cwd=checkout)
+        return run("buildah", "--storage-driver=vfs", "--root", checkout.with_name("storage"),
+                   "--runroot", checkout.with_name("run"), *words, cwd=checkout)
 
+    name = arguments[arguments.index("-t") + 1]
     base = buildah("from", "scratch")
-    buildah("add", base, _debian())
+    buildah("add", base, base_archive)
     buildah("config", "--env", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", base)
     buildah("commit", "--rm", base, re.search(r"^ARG BASE=(.*)", DOCKERFILE.read_text(), re.M)[1])
     buildah("build", "--isolation=chroot", "--pull-never", *arguments)
-    shutil.rmtree(FOLDER / "root", ignore_errors=True)
-    run("cp", "-a", buildah("mount", buildah("from", "--pull-never", name)), FOLDER / "root")
+    shutil.rmtree(tree, ignore_errors=True)
+    run("cp", "-a", buildah("mount", buildah("from", "--pull-never", name)), tree)
     return json.loads(buildah("inspect", "--type=image", name))["OCIv1"]["config"]
 
 

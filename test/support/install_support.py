@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -53,6 +54,18 @@ def run(*command, timeout_s=300, **options):
 def example(text):
     """Returns the commands of the install page's first shell block that contains `text`."""
     return next(block for block in PAGE.shell_blocks() if text in "\n".join(block))
+
+
+def publish(repository):
+    """Commits the working tree to a new repository, and returns its URL."""
+    for name in run("git", "ls-files", "--cached", "--others", "--exclude-standard", cwd=ROOT).splitlines():
+        if Path(ROOT, name).is_file():
+            (repository / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(Path(ROOT, name), repository / name)
+    settings = ["-c", "user.name=test", "-c", "user.email=", "-c", "commit.gpgsign=false"]
+    for words in (["init", "--initial-branch=main"], ["add", "."], ["commit", "--message=test"]):
+        run("git", *settings, *words, cwd=repository)
+    return repository.as_uri()
 
 
 def without_checkout():

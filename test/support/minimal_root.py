@@ -49,7 +49,7 @@ def unavailable():
     return None
 
 
-def _archive():
+def archive():
     """Returns the root's archive, which is downloaded once with this machine's apt settings."""
     ARCHIVE.parent.mkdir(exist_ok=True)
     with open(ARCHIVE.with_suffix(".lock"), "w", encoding="utf-8") as lock:
@@ -71,7 +71,7 @@ class MinimalRoot:
         self.home = path / "home" / USER
         self.init_pid = None  # of systemd, while the root is booted
         path.mkdir(mode=0o755)
-        run("tar", "-xf", _archive(), "-C", path)
+        run("tar", "-xf", archive(), "-C", path)
         for name in ("etc/hosts", "etc/resolv.conf"):
             shutil.copyfile("/" + name, path / name)
         assert not self.run(f"useradd --create-home {USER}", "type -P cc c++ make cmake git python3 || true")
@@ -79,7 +79,7 @@ class MinimalRoot:
     def receive(self, file):
         shutil.copyfile(file, self.path / DOWNLOADS.lstrip("/") / file.name).chmod(0o644)
 
-    def run(self, *commands, user="root", network=False):
+    def run(self, *commands, user="root", network=False, timeout_s=600):
         """Runs shell commands until one fails, and returns their output. Without `network` there is only loopback."""
         if self.init_pid:
             enter = ["nsenter", f"--target={self.init_pid}", "--all", "--root", "--wd"]
@@ -89,7 +89,7 @@ class MinimalRoot:
                      *([] if network else ["--net"]), "sh", "-c", setup, "sh", self.path]
         return run(*enter, "setpriv", f"--reuid={user}", f"--regid={user}", "--init-groups", "--reset-env",
                    "env", "DEBIAN_FRONTEND=noninteractive", "bash", "-e", "-o", "pipefail", "-c",
-                   "\n".join([f"cd {DOWNLOADS}", *commands]), timeout_s=600)
+                   "\n".join([f"cd {DOWNLOADS}", *commands]), timeout_s=timeout_s)
 
     def apt_install(self, *packages):
         self.run("apt-get update", "apt-get install --yes --no-install-recommends " + " ".join(packages), network=True)

@@ -1,0 +1,210 @@
+#!/usr/bin/env python3
+"""Runs the README's two commands as an ordinary user in a root without our Debian packages, and tests that build.
+
+It needs root and micromamba. Downloads and the compiler's cache stay in build/conda-forge/cache for the next run.
+"""
+
+import base64
+import hashlib
+import json
+import os
+import re
+import shlex
+import shutil
+import sys
+from pathlib import Path
+
+from harness import BIN_DIR, ROOT, Results, coppice, skip_suite
+from support import minimal_root
+from support.docs_pages import Page
+from support.install_support import PROGRAMS, example, publish, run
+from support.minimal_root import DOWNLOADS, USER, MinimalRoot
+
+FOLDER = Path(ROOT, "build", "conda-forge")
+TARBALL = FOLDER / "run" / "tarball"
+GLIBC = FOLDER / "run" / "glibc"
+ON_OLD_GLIBC = FOLDER / "run" / "bin"  # scripts that start the tarball's programs with GLIBC
+CHECKOUT = f"{DOWNLOADS}/coppice"
+CA_FILE = "/etc/ssl/certs/ca-certificates.crt"
+BUILD_LIMIT_S = 2400
+
+
+def inside(root, path):
+    return root.path / path.lstrip("/")
+
+
+def as_user(root, *commands, network=False):
+    return root.run("export CCACHE_DIR=/cache/ccache CCACHE_COMPILERCHECK=content CCACHE_DEPEND=1",
+                    "export CONDA_PKGS_DIRS=/cache/pkgs", f"cd {CHECKOUT}", *commands,
+                    user=USER, network=network, timeout_s=BUILD_LIMIT_S)
+
+
+def readme_command(name):
+    return next(line for line in Page("README.md").shell_blocks()[0] if line.startswith(name))
+
+
+def one_message_says_how_to_get_micromamba(root):
+    for command in ("deploy/quickstart.sh", "deploy/test.sh"):
+        output = as_user(root, f"! {command}")
+        assert output.count("setup:") == 1 and "needs root or sudo" in output and "Install micromamba" in output, output
+    # Ubuntu 22.04, and a system that is not derived from Debian.
+    for change in ("echo bookworm/sid >", "rm"):
+        output = root.run("cp /etc/debian_version .", f"{change} /etc/debian_version",
+                          f"{CHECKOUT}/deploy/setup.sh || mv debian_version /etc")
+        assert "not Debian 12 or 13" in output and "Install micromamba" in output, output
+
+
+def the_toolchain_installs(root):
+    """Only this first action of the quickstart gets the network, where the cluster's ports may be taken."""
+    shutil.copy(shutil.which("micromamba"), inside(root, "/usr/local/bin"))
+    inside(root, CA_FILE).parent.mkdir(parents=True, exist_ok=True)
+    shutil.copyfile(CA_FILE, inside(root, CA_FILE))
+    as_user(root, "deploy/setup.sh --build", network=True)
+    assert as_user(root, "deploy/setup.sh --check") == ""
+    assert "needs Debian's packages" in as_user(root, "! deploy/test.sh --ci")
+
+
+def the_quickstart_passes(root):
+    assert "Next steps" in as_user(root, readme_command("deploy/quickstart.sh"), "deploy/local.sh down")
+
+
+def the_quick_tests_pass(root):
+    output = as_user(root, readme_command("deploy/test.sh"))
+    assert re.search(r"^[1-9]\d+ passed, 0 failed$", output, re.M), output
+
+
+def the_tarball_builds(root):
+    *setup, package = example("--conda")
+    as_user(root, *setup, f"{package} --quick")
+    build = inside(root, CHECKOUT) / "build"
+    TARBALL.mkdir()
+    run("tar", "-xzf", *build.glob("packages/*.tar.gz"), "--strip-components=1", "-C", TARBALL)
+    loader, = {path.resolve() for path in build.glob("toolchain/*/sysroot/lib64/ld-2.28.so")}
+    GLIBC.mkdir()
+    for name in ("c", "dl", "m", "nss_dns", "nss_files", "pthread", "resolv", "rt"):
+        shutil.copy(*loader.parent.glob(f"lib{name}.so.?"), GLIBC)
+    start = [shutil.copy(loader, GLIBC), "--library-path", str(GLIBC)]
+    ON_OLD_GLIBC.mkdir()
+    for name in PROGRAMS:
+        (ON_OLD_GLIBC / name).write_text(f'#!/bin/sh\nexec {shlex.join([*start, str(TARBALL / "bin" / name)])} "$@"\n')
+        (ON_OLD_GLIBC / name).chmod(0o755)
+
+
+def the_sbom_lists_every_library():
+    components = json.loads((TARBALL / "share/doc/coppice/sbom.cdx.json").read_text())["components"]
+    assert {"rocksdb", "libboost-headers", "openssl"} <= {one["name"] for one in components}
+    assert all((TARBALL / f"share/doc/coppice/licenses/{one['name']}.txt").stat().st_size for one in components)
+    listed = {file["name"]: file["hashes"][0]["content"] for one in components for file in one.get("components", [])}
+    assert listed == {str(path.relative_to(TARBALL)): hashlib.sha256(path.read_bytes()).hexdigest()
+                      for path in TARBALL.glob("lib/coppice/*")}
+
+
+def no_library_reads_from_the_checkout():
+    assert not [path.name for path in TARBALL.glob("lib/coppice/*") if CHECKOUT.encode() in path.read_bytes()]
+    assert b"/etc/ssl/certs\0" in (TARBALL / "lib/coppice/libcrypto.so.3").read_bytes()
+
+
+def the_tarball_serves_tls_on_the_oldest_glibc():
+    with coppice(3, 1, 1, tls=True, bin_dir=ON_OLD_GLIBC) as cluster:
+        cluster.coppicectl()(cluster.endpoints("proxy"), "put", "colour", "green")
+        assert "green" in cluster.coppicectl()(cluster.endpoints("learner"), "get", "colour")
+        for name in cluster.config["names"]:
+            loaded = re.findall(r" (/.*\.so\b.*)", Path(f"/proc/{cluster.pid(name)}/maps").read_text())
+            assert {Path(path).parent for path in loaded} == {GLIBC.resolve(), (TARBALL / "lib/coppice").resolve()}
+
+
+def assert_serves(cluster, expected):
+    for name in cluster.config["names"]:
+        rows = cluster.coppicectl().json(cluster.node(name).client, "get", "", "--prefix").get("kvs", [])
+        found = {base64.b64decode(row["key"]).decode(): base64.b64decode(row["value"]).decode() for row in rows}
+        assert found == expected, f"{name} serves other data"
+
+
+def restart(cluster):
+    for name in cluster.config["names"]:
+        cluster.start(name)
+    cluster.wait_ready(cluster.config["names"])
+
+
+def write_every_kind_of_file(cluster, expected, turn):
+    """Leaves compacted tables, a flushed table and writes that are only in the log, and kills the nodes."""
+    ctl, voter, names = cluster.coppicectl(), cluster.endpoints("voter"), cluster.config["names"]
+
+    def write(kind):
+        for key, size in ((f"{kind}/{turn}", 50_000), (kind, 10)):
+            expected[key] = os.urandom(size // 10).hex() * 5
+            revision = ctl.json(voter, "put", key, expected[key])["header"]["revision"]
+        assert_serves(cluster, expected)
+        return revision
+
+    def tables():
+        return {path.relative_to(cluster.folder) for path in Path(cluster.folder).rglob("*.sst")}
+
+    inherited = tables()
+    ctl(voter, "compaction", "--physical", str(write("compacted")))
+    for name in names:
+        ctl(cluster.node(name).client, "defrag")
+    compacted = tables()
+    assert not inherited or inherited - compacted, "none of the other build's tables was compacted"
+    write("flushed")
+    assert not cluster.stop(names)
+    assert {path.parts[0] for path in tables() - compacted} == set(names), "a node flushed no table"
+    restart(cluster)
+    write("logged")
+    ctl(voter, "snapshot", "save", os.path.join(cluster.folder, f"{turn}.db"))
+    for name in names:
+        cluster.kill(name)
+
+
+def data_moves_between_the_builds():
+    for compression, builds in (("lz4", (BIN_DIR, ON_OLD_GLIBC)), ("zstd", (ON_OLD_GLIBC, BIN_DIR)),
+                                ("none", (ON_OLD_GLIBC, BIN_DIR))):
+        flags = {role: [f"--store-compression={compression}"] for role in ("voter", "learner")}
+        expected = {}
+        with coppice(1, 1, extra=flags, bin_dir=builds[0]) as cluster:
+            for turn in (1, 2, 3):
+                write_every_kind_of_file(cluster, expected, turn)
+                cluster.bin_dir = os.path.abspath(builds[turn % 2])
+                restart(cluster)
+                assert_serves(cluster, expected)
+                with coppice(backup=os.path.join(cluster.folder, f"{turn}.db"), bin_dir=cluster.bin_dir) as restored:
+                    assert_serves(restored, expected)
+
+
+def build_in_a_minimal_root(results):
+    """Returns whether the tarball was built. The root is gone afterwards."""
+    root = MinimalRoot(FOLDER / "run" / "root")
+    run("git", "clone", publish(FOLDER / "run" / "repository"), inside(root, CHECKOUT))
+    (FOLDER / "cache").mkdir(exist_ok=True)
+    cache = (FOLDER / "cache").rename(inside(root, "/cache"))
+    try:
+        root.run(f"chown -R {USER}: {CHECKOUT} /cache")
+        results.each([one_message_says_how_to_get_micromamba], root)
+        if not (results.case("the toolchain installs", the_toolchain_installs, root)
+                and results.case("the quickstart passes", the_quickstart_passes, root)):
+            return False
+        results.each([the_quick_tests_pass], root)
+        return results.case("the tarball builds", the_tarball_builds, root)
+    finally:
+        cache.rename(FOLDER / "cache")
+        shutil.rmtree(root.path)
+
+
+def main():
+    if reason := minimal_root.unavailable() or (not shutil.which("micromamba") and "micromamba is missing"):
+        return skip_suite(reason)
+    results = Results()
+    shutil.rmtree(FOLDER / "run", ignore_errors=True)
+    (FOLDER / "run").mkdir(parents=True)
+    try:
+        if build_in_a_minimal_root(results):
+            results.each([the_sbom_lists_every_library, no_library_reads_from_the_checkout,
+                          the_tarball_serves_tls_on_the_oldest_glibc, data_moves_between_the_builds])
+    finally:
+        shutil.rmtree(FOLDER / "run")
+    return results.close()
+
+
+if __name__ == "__main__":
+    os.umask(0o022)
+    sys.exit(main())
