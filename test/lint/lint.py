@@ -16,7 +16,10 @@ import tempfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-PYTHON = "/usr/bin/python3"  # it has Debian's linters, which the python3 on PATH may lack
+TOOLCHAIN = ROOT / "build" / "toolchain"
+# Where deploy/setup.sh installed the linters. The python3 on PATH may lack them.
+TOOLS = TOOLCHAIN / "bin" if (TOOLCHAIN / ".installed").exists() else Path("/usr/bin")
+PYTHON = str(TOOLS / "python3")
 IMPORT_FOLDERS = ["deploy", "loadgen", "test"]  # scripts add these to sys.path
 TYPED_TEST_FOLDERS = ("test/lint/", "test/runner/")
 ESLINT = ["/usr/bin/eslint", "--no-eslintrc", "--format=unix", f"--config={ROOT}/test/lint/eslint.json"]
@@ -85,7 +88,7 @@ def commands(root: Path, ci: bool, scratch: Path) -> dict[str, list[str]]:
         if ci and kind in (".js", ".mjs"):
             runs.setdefault("eslint", list(ESLINT)).append(name)
         if kind == ".sh":
-            runs.setdefault("shellcheck", ["/usr/bin/shellcheck", "--format=gcc"]).append(name)
+            runs.setdefault("shellcheck", [str(TOOLS / "shellcheck"), "--format=gcc"]).append(name)
         if kind == ".py":
             runs.setdefault("flake8", [PYTHON, "-m", "flake8", "--isolated", "--max-line-length=120"]).append(name)
         is_test = name.endswith("_test.py") or (name.startswith("test/") and not name.startswith(TYPED_TEST_FOLDERS))
