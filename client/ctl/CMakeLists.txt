@@ -14,6 +14,9 @@ coppice_library(ctl STUBS
     catalog.cc completion_command.cc help_commands.cc discovery.cc printer_protobuf.cc progress_bar.cc
     check_commands.cc maintenance_commands.cc server_memory.cc tls_probe.cc write_load.cc
     du_command.cc
+    history/diff_command.cc history/extract.cc history/history_command.cc history/plan.cc
+    history/reader.cc history/recovery.cc history/replay.cc history/span_flags.cc history/spool.cc
+    history/undo_command.cc history/writer.cc
   DEPS client backup process mvcc_rocksdb disk base nlohmann_json::nlohmann_json absl::strings
        io OpenSSL::SSL)
 # The commands wait for servers, so more optimization only lengthens the build.
@@ -27,5 +30,5 @@ coppice_test(ctl_test
   SOURCES flags_test.cc printer_test.cc requests_test.cc text_test.cc unused_flags_test.cc
           catalog_test.cc discovery_test.cc progress_bar_test.cc watch_test.cc write_load_test.cc
           attach_text_test.cc printer_output_test.cc
-          top_text_test.cc
+          top_text_test.cc history/plan_test.cc
   DEPS ctl)

@@ -21,7 +21,8 @@ std::vector<std::string> MatchingNames(const Commands& commands, const std::stri
   if (names.size() > 1) {
     // etcdctl lacks these, so `snapshot s` has to mean `snapshot save`, `r` `role`, and `t` `txn`.
     std::erase_if(names, [&](const std::string& name) {
-      return name == "read-lease" || name == "top" || IsOffline(ExtendPath(path, name));
+      return name == "read-lease" || name == "top" || name == "history" || name == "undo" ||
+             IsOffline(ExtendPath(path, name));
     });
   }
   return names;
@@ -51,12 +52,12 @@ void AddConnectionFlags(FlagSet& flags, Options& options) {
 Commands AllCommands() {
   Commands out;
   for (const auto add :
-       {AddKvCommands,          AddTxnCommand,        AddWatchCommand,    AddLeaseCommands,
-        AddLockCommands,        AddEndpointCommands,  AddClusterCommands, AddTopCommand,
-        AddMemberCommands,      AddReadLeaseCommands, AddDuCommand,       AddAttachCommands,
-        AddMaintenanceCommands, AddSnapshotCommands,  AddMirrorCommand,   AddCheckCommands,
-        AddAuthCommands,        AddUserCommands,      AddRoleCommands,    AddCompletionCommand,
-        AddHelpCommands}) {
+       {AddKvCommands,        AddTxnCommand,      AddWatchCommand,      AddHistoryCommand,
+        AddDiffCommand,       AddUndoCommand,     AddLeaseCommands,     AddLockCommands,
+        AddEndpointCommands,  AddClusterCommands, AddTopCommand,        AddMemberCommands,
+        AddReadLeaseCommands, AddDuCommand,       AddAttachCommands,    AddMaintenanceCommands,
+        AddSnapshotCommands,  AddMirrorCommand,   AddCheckCommands,     AddAuthCommands,
+        AddUserCommands,      AddRoleCommands,    AddCompletionCommand, AddHelpCommands}) {
     add(out);
   }
   return out;

@@ -38,6 +38,8 @@ TEST(SelectCommand, AcceptsUniquePrefixes) {
   EXPECT_EQ(Selected("end stat"), "endpoint status");
   EXPECT_EQ(Selected("compact 5"), "compaction|5");
   EXPECT_EQ(Selected("snap s file"), "snapshot save|file");
+  EXPECT_EQ(Selected("u add name"), "user add|name");
+  EXPECT_EQ(Selected("h get"), "help|get");
   EXPECT_EQ(Selected("snap st file"), "snapshot status|file");
   EXPECT_EQ(Selected("r list"), "role list");
   EXPECT_EQ(Selected("re list"), "read-lease list");

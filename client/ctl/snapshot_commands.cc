@@ -1,12 +1,18 @@
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <boost/interprocess/file_mapping.hpp>
 #include <boost/interprocess/mapped_region.hpp>
+#include <cerrno>
 #include <chrono>
+#include <cstdio>
+#include <functional>
 #include <memory>
 #include <optional>
+#include <system_error>
 
 #include "client/ctl/command.h"
+#include "client/ctl/history/extract.h"
 #include "client/ctl/progress_bar.h"
 #include "client/ctl/restore.h"
 #include "client/ctl/unused_flags.h"
@@ -77,19 +83,12 @@ class Download {
   Download(const Download&) = delete;
   Download& operator=(const Download&) = delete;
 
-  // The last piece is the hash of all before.
   Status Add(std::string_view piece) {
-    sum_.Add(last_);
-    last_ = piece;
     COPPICE_RETURN_IF_ERROR(file_->WriteAt(size_, piece));
     size_ += piece.size();
     return OkStatus();
   }
   Status Finish() {
-    if (last_ != sum_.Finish()) {
-      return MakeStatus(StatusCode::kDataLoss,
-                        "the download is incomplete or corrupt (SHA-256 mismatch): try again");
-    }
     COPPICE_RETURN_IF_ERROR(file_->Sync());
     COPPICE_RETURN_IF_ERROR(disk_.Rename(part_, path_));
     file_ = nullptr;
@@ -106,18 +105,29 @@ class Download {
   const std::string part_;
   std::unique_ptr<io::File> file_;  // null once it has its name
   std::uint64_t size_ = 0;
-  std::string last_;
-  backup::Sha256 sum_;
 };
+
+Status WriteToStdout(std::string_view piece) {
+  if (std::fwrite(piece.data(), 1, piece.size(), stdout) == piece.size() &&
+      std::fflush(stdout) == 0) {
+    return OkStatus();
+  }
+  return MakeStatus(StatusCode::kUnavailable, std::generic_category().message(errno));
+}
 
 class SaveCommand final : public Command {
  public:
   std::string name() const override { return "snapshot save"; }
   std::string usage() const override { return "<filename>"; }
   std::string summary() const override { return "Saves a backup of all data, in etcd's format"; }
+  void AddFlags(FlagSet& flags) override {
+    flags.Bool("stdout", &to_stdout_, "write the backup to standard output instead of a file");
+  }
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    std::string path;
-    if (Outcome failed = FileOf(arguments, "save", path)) return failed;
+    std::string path = "standard output";
+    if (Outcome failed = to_stdout_ ? CheckStdout(arguments) : FileOf(arguments, "save", path)) {
+      return failed;
+    }
     for (const std::string& endpoint : context.session.endpoints()) {
       const Stubs stubs(endpoint, context.options.tls);
       if (!stubs.Connected(context.options.dial_timeout)) continue;
@@ -125,8 +135,11 @@ class SaveCommand final : public Command {
       const auto login = client.LogIn();
       if (!login.ok()) return context.session.Report(login);
       std::string version;
-      const Status saved = Save(stubs, context.options, login.reply, path, version);
+      const Status saved = to_stdout_
+                               ? Fetch(stubs, context.options, login.reply, WriteToStdout, version)
+                               : Save(stubs, context.options, login.reply, path, version);
       if (!saved.ok()) return Failure{kExitInterrupted, Named(path, saved)->message};
+      if (to_stdout_) return {};
       fmt::print("Snapshot saved at {}\n", path);
       if (!version.empty()) fmt::print("Server version {}\n", version);
       return {};
@@ -135,10 +148,23 @@ class SaveCommand final : public Command {
   }
 
  private:
+  static Outcome CheckStdout(const std::vector<std::string>& arguments) {
+    if (!arguments.empty()) return BadArgs("snapshot save takes a filename or --stdout, not both");
+    if (isatty(STDOUT_FILENO) != 1) return {};
+    return BadArgs("a backup is binary and standard output is a terminal: redirect it");
+  }
+
   static Status Save(const Stubs& stubs, const Options& options, const std::string& token,
                      const std::string& path, std::string& version) {
     io::PosixDisk disk;
     COPPICE_ASSIGN_OR_RETURN(const auto download, Download::Begin(disk, path));
+    const auto add = [&](std::string_view piece) { return download->Add(piece); };
+    COPPICE_RETURN_IF_ERROR(Fetch(stubs, options, token, add, version));
+    return download->Finish();
+  }
+
+  static Status Fetch(const Stubs& stubs, const Options& options, const std::string& token,
+                      const std::function<Status(std::string_view)>& add, std::string& version) {
     grpc::ClientContext call;
     if (!token.empty()) call.AddMetadata(std::string(client::kTokenKey), token);
     // The default timeout is too short for a backup, so only an explicit one applies.
@@ -150,11 +176,15 @@ class SaveCommand final : public Command {
     etcdserverpb::SnapshotResponse response;
     ProgressBar bar("Saving", ProgressUnit::kBytes);
     std::uint64_t received = 0;
+    backup::Sha256 sum;
+    std::string last;  // The last piece is the hash of all before.
     while (stream->Read(&response)) {
+      sum.Add(last);
+      last = response.blob();
       if (version.empty()) version = response.version();
       received += response.blob().size();
       bar.Update(received, received + response.remaining_bytes());
-      if (const Status added = download->Add(response.blob()); !added.ok()) {
+      if (const Status added = add(last); !added.ok()) {
         call.TryCancel();
         (void)stream->Finish();
         return added;
@@ -166,8 +196,12 @@ class SaveCommand final : public Command {
           MakeStatus(static_cast<StatusCode>(ended.error_code()), ended.error_message());
       return MakeStatus(status.code(), Explain(status));
     }
-    return download->Finish();
+    if (last == sum.Finish()) return OkStatus();
+    return MakeStatus(StatusCode::kDataLoss,
+                      "the download is incomplete or corrupt (SHA-256 mismatch): try again");
   }
+
+  bool to_stdout_ = false;
 };
 
 class SnapshotStatusCommand final : public Command {
@@ -285,12 +319,47 @@ class RestoreCommand final : public Command {
   std::int64_t bump_ = 0;
 };
 
+class ExtractCommand final : public Command {
+ public:
+  std::string name() const override { return "snapshot extract"; }
+  std::string usage() const override { return "<filename>"; }
+  std::string summary() const override {
+    return "Puts keys that a running cluster lacks back from a backup";
+  }
+  void AddFlags(FlagSet& flags) override {
+    flags_.Add(flags);
+    flags.Int("rev", &revision_, "take the keys as of this revision (default: the backup's last)");
+    flags.Bool("skip-hash-check", &skip_hash_, "for a copy of an etcd server's member/snap/db");
+  }
+  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
+    std::string path;
+    if (Outcome failed = FileOf(arguments, "extract", path)) return failed;
+    if (Outcome failed = flags_.Check()) return failed;
+    if (revision_ < 0) return BadArgs("--rev must be positive");
+    const auto file =
+        Backup::Open(path, skip_hash_ ? EtcdReader::Hash::kIgnored : EtcdReader::Hash::kNeeded);
+    if (!file.ok()) return Named(path, file.status());
+    Recovery recovery(context, flags_);
+    if (Outcome failed = recovery.reader().Refresh()) return failed;
+    const Status planned = PlanExtraction((*file)->reader(), flags_.prefix, revision_, recovery);
+    if (!planned.ok()) return Named(path, planned);
+    if (Outcome failed = recovery.Check()) return failed;
+    return recovery.Run();
+  }
+
+ private:
+  RecoveryFlags flags_;
+  std::int64_t revision_ = 0;
+  bool skip_hash_ = false;
+};
+
 }  // namespace
 
 void AddSnapshotCommands(Commands& out) {
   out.push_back(std::make_unique<SaveCommand>());
   out.push_back(std::make_unique<SnapshotStatusCommand>());
   out.push_back(std::make_unique<RestoreCommand>());
+  out.push_back(std::make_unique<ExtractCommand>());
 }
 
 }  // namespace coppice::ctl

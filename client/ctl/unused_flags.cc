@@ -13,6 +13,10 @@ bool IsOneOf(std::string_view name, std::initializer_list<std::string_view> name
   return std::find(names.begin(), names.end(), name) != names.end();
 }
 
+bool ReadsHistory(std::string_view command) {
+  return IsOneOf(command, {"history", "diff", "undo", "snapshot extract"});
+}
+
 bool IsUnusedBy(std::string_view command, std::string_view write_out, std::string_view flag) {
   const bool offline = IsOffline(command);
   if (IsOneOf(flag,
@@ -23,7 +27,12 @@ bool IsUnusedBy(std::string_view command, std::string_view write_out, std::strin
     return offline;
   }
   if (IsOneOf(flag, {"max-staleness", "min-revision"})) return !UsesConsistencyFlags(command);
-  if (flag == "show-served") return offline || IsOneOf(command, {"snapshot save", "watch"});
+  if (flag == "show-served") {
+    return offline || ReadsHistory(command) || IsOneOf(command, {"snapshot save", "watch"});
+  }
+  if (IsOneOf(command, {"undo", "snapshot extract"})) {
+    return flag == "write-out" && write_out != "simple";
+  }
   const bool fixed_output = IsOneOf(
       command, {"snapshot save", "snapshot restore", "compaction", "make-mirror", "auth enable",
                 "auth disable", "defrag", "check perf", "check datascale", "read-lease add",
@@ -70,7 +79,8 @@ bool IsOffline(std::string_view command) {
 }
 
 bool UsesConsistencyFlags(std::string_view command) {
-  return !IsOffline(command) && !IsOneOf(command, {"snapshot save", "lock", "elect", "du", "top"});
+  return !IsOffline(command) && !ReadsHistory(command) &&
+         !IsOneOf(command, {"snapshot save", "lock", "elect", "du", "top"});
 }
 
 void WarnOfUnusedFlag(std::string_view flag, std::string_view reason) {

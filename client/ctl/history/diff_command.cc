@@ -1,0 +1,110 @@
+#include <fmt/format.h>
+
+#include <memory>
+#include <nlohmann/json.hpp>
+#include <optional>
+#include <utility>
+
+#include "client/ctl/history/plan.h"
+#include "client/ctl/history/span_flags.h"
+#include "client/ctl/text.h"
+
+namespace coppice::ctl {
+namespace {
+
+constexpr std::size_t kDiffBatchKeys = 5000;
+constexpr std::size_t kDiffHeldBytes = 8U << 20;
+
+class DiffCommand final : public Command {
+ public:
+  std::string name() const override { return "diff"; }
+  std::string usage() const override { return "[key] [range_end] --rev <revision>"; }
+  std::string summary() const override { return "Shows how keys differ from an earlier revision"; }
+  void AddFlags(FlagSet& flags) override {
+    span_.Add(flags);
+    flags.Int("rev", &from_, "the revision to compare from");
+    flags.Int("to-rev", &to_, "the revision to compare to (default: the current one)");
+    flags.Bool("keys-only", &keys_only_, "do not print values");
+  }
+
+  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
+    if (from_ < 1 || to_ < 0) return BadArgs("diff needs --rev, and revisions must be positive");
+    KeySpan span;
+    if (Outcome failed = span_.Build(arguments, span)) return failed;
+    if (Outcome failed = RequireSimpleOrJson(context.options)) return failed;
+    HistoryReader reader(context, span);
+    if (Outcome failed = reader.Refresh()) return failed;
+    if (to_ == 0) to_ = reader.current();
+    if (Outcome failed = reader.RequireReadable(from_)) return failed;
+    if (Outcome failed = reader.RequireReadable(to_)) return failed;
+    std::vector<std::string> keys;
+    const auto collect = [&](const std::string& key, bool /*deleted*/) -> Outcome {
+      keys.push_back(key);
+      if (keys.size() < kDiffBatchKeys) return {};
+      return PrintKeys(reader, std::exchange(keys, {}), context.options);
+    };
+    if (Outcome failed = reader.Compare(span, from_, to_, collect)) return failed;
+    return PrintKeys(reader, keys, context.options);
+  }
+
+ private:
+  Outcome PrintKeys(HistoryReader& reader, const std::vector<std::string>& names,
+                    const Options& options) const {
+    const std::vector<std::string_view> keys(names.begin(), names.end());
+    std::vector<std::optional<mvccpb::KeyValue>> held;  // old versions that await the new ones
+    std::size_t held_bytes = 0;
+    const auto print = [&](std::size_t index, const mvccpb::KeyValue* after) {
+      const std::optional<mvccpb::KeyValue>& before = held[index];
+      Print(before ? &*before : nullptr, after, options);
+      return Outcome();
+    };
+    return reader.Lookup(keys, from_, [&](std::size_t index, const mvccpb::KeyValue* before) {
+      held.emplace_back();
+      if (before != nullptr) held_bytes += held.back().emplace(*before).value().size();
+      if (held_bytes < kDiffHeldBytes && index + 1 < keys.size()) return Outcome();
+      Outcome failed =
+          reader.Lookup(std::span(keys).first(index + 1).last(held.size()), to_, print);
+      held.clear();
+      held_bytes = 0;
+      return failed;
+    });
+  }
+
+  void Print(const mvccpb::KeyValue* before, const mvccpb::KeyValue* after,
+             const Options& options) const {
+    if (before != nullptr && after != nullptr && before->value() == after->value() &&
+        before->lease() == after->lease()) {
+      return;
+    }
+    nlohmann::ordered_json json;
+    for (const mvccpb::KeyValue* pair : {before, after}) {
+      if (pair == nullptr) continue;
+      if (options.write_out == "json") {
+        json["key"] = Base64(pair->key());
+        nlohmann::ordered_json& side = json[pair == before ? "before" : "after"];
+        side["mod_revision"] = pair->mod_revision();
+        side["lease"] = pair->lease();
+        if (!keys_only_) side["value"] = Base64(pair->value());
+        continue;
+      }
+      fmt::print("{} {}", pair == before ? '-' : '+', ShownBytes(pair->key(), options.hex));
+      if (!keys_only_) fmt::print(" {}", ShownBytes(pair->value(), options.hex));
+      if (pair->lease() != 0) fmt::print(" (lease {:016x})", pair->lease());
+      fmt::print("\n");
+    }
+    if (!json.is_null()) fmt::print("{}\n", json.dump());
+  }
+
+  SpanFlags span_;
+  std::int64_t from_ = 0;
+  std::int64_t to_ = 0;
+  bool keys_only_ = false;
+};
+
+}  // namespace
+
+void AddDiffCommand(Commands& out) {
+  out.push_back(std::make_unique<DiffCommand>());
+}
+
+}  // namespace coppice::ctl

@@ -1,0 +1,66 @@
+#include "client/ctl/history/plan.h"
+
+#include <gtest/gtest.h>
+
+#include <vector>
+
+namespace coppice::ctl {
+namespace {
+
+TEST(RepairPlan, AKeyIsWrittenOnlyIfUnchangedAndDifferent) {
+  using State = KeyRepair::State;
+  mvccpb::KeyValue now;
+  now.set_value("new");
+  now.set_mod_revision(7);
+  EXPECT_EQ(JudgeRepair({.key = "k"}, "old", nullptr), State::kPending);
+  EXPECT_EQ(JudgeRepair({.key = "k"}, "old", &now), State::kChanged);
+  EXPECT_EQ(JudgeRepair({.key = "k"}, "new", &now), State::kUnneeded);
+  EXPECT_EQ(JudgeRepair({.key = "k", .expected = 7, .lease = 1}, "new", &now), State::kPending);
+  EXPECT_EQ(JudgeRepair({.key = "k", .expected = 7}, "old", nullptr), State::kChanged);
+  EXPECT_EQ(JudgeRepair({.key = "k", .expected = 7, .remove = true}, "", nullptr),
+            State::kUnneeded);
+  now.clear_value();
+  EXPECT_EQ(JudgeRepair({.key = "k", .expected = 7, .remove = true}, "", &now), State::kPending);
+}
+
+TEST(RepairPlan, ABatchCountsPendingRepairsAndHoldsAtLeastOne) {
+  std::vector<KeyRepair> repairs(5, {.key = "k", .value = {0, 1000}});
+  repairs[0].state = KeyRepair::State::kChanged;
+  EXPECT_EQ(NextBatch(repairs, {4, 10'000}).size(), 5U);
+  EXPECT_EQ(NextBatch(repairs, {3, 10'000}).size(), 4U);
+  EXPECT_EQ(NextBatch(repairs, {4, 2500}).size(), 3U);
+  EXPECT_EQ(NextBatch(repairs, {0, 0}).size(), 2U);
+}
+
+TEST(RepairPlan, TheSizeEstimateIsAnUpperBound) {
+  const KeyRepair repair{std::string(3U << 20, 'k'), INT64_MAX, {0, 3U << 20}, -1};
+  etcdserverpb::TxnRequest txn;
+  AddRepair(repair, std::string(repair.value.bytes, 'v'), txn);
+  EXPECT_LE(txn.ByteSizeLong(), repair.request_bytes());
+}
+
+TEST(RepairPlan, RevisionsArePositiveAndInOrder) {
+  Revision first = 0;
+  Revision last = 0;
+  EXPECT_TRUE(ParseRevisions("7", first, last) && first == 7 && last == 7);
+  EXPECT_TRUE(ParseRevisions("7..9", first, last) && first == 7 && last == 9);
+  for (const char* bad :
+       {"", "0", "-1", "9..7", "7..", "..7", "7...9", "7x", "99999999999999999999"}) {
+    EXPECT_FALSE(ParseRevisions(bad, first, last)) << bad;
+  }
+}
+
+TEST(Spool, ReturnsValuesFromMemoryAndFromItsFile) {
+  Spool spool(5);
+  const std::vector<std::string> values = {"", "abc", "", "defg", "h", ""};
+  std::vector<Spool::Place> places;
+  for (const std::string& value : values) ASSERT_FALSE(spool.Add(value, places.emplace_back()));
+  std::string value;
+  for (std::size_t i = 0; i < values.size(); ++i) {
+    ASSERT_FALSE(spool.Read(places[i], value));
+    EXPECT_EQ(value, values[i]);
+  }
+}
+
+}  // namespace
+}  // namespace coppice::ctl

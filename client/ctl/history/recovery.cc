@@ -1,0 +1,179 @@
+#include "client/ctl/history/recovery.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <iostream>
+
+#include "client/ctl/progress_bar.h"
+#include "client/ctl/text.h"
+
+namespace coppice::ctl {
+namespace {
+
+constexpr std::size_t kPlanLines = 10;  // of each kind
+constexpr Micros kLogProgressEvery = 2 * kSecond;
+
+Outcome AskToProceed() {
+  if (isatty(STDIN_FILENO) != 1) {
+    return Error("nothing was written: standard input is not a terminal, so confirm with --yes");
+  }
+  fmt::print(stderr, "Proceed? [y/N] ");
+  std::string answer;
+  std::getline(std::cin, answer);
+  if (Upper(answer) == "Y" || Upper(answer) == "YES") return {};
+  return Error("canceled; nothing was written");
+}
+
+}  // namespace
+
+void RecoveryFlags::Add(FlagSet& flags) {
+  flags.Text("prefix", &prefix, "only keys with this prefix");
+  flags.Bool("yes", &yes, "do not ask for confirmation", 'y');
+  flags.Bool("dry-run", &dry_run, "list the whole plan, and write nothing");
+  flags.Bool("force", &force, "go on even if that may stall etcd or exceed the quota");
+  flags.Int("max-txn-ops", &txn_ops_max, "as the server allows (default 128)");
+}
+
+Outcome RecoveryFlags::Check() const {
+  if (txn_ops_max < 1) return BadArgs("--max-txn-ops must be positive");
+  // Elsewhere --prefix has no value, so `--prefix --yes` is an easy mistake.
+  if (prefix == "--yes" || prefix == "--dry-run") return BadArgs("--prefix needs a value here");
+  return {};
+}
+
+Recovery::Recovery(Context& context, const RecoveryFlags& flags)
+    : options_(context.options),
+      flags_(flags),
+      reader_(context, KeySpan::OfPrefix(flags.prefix),
+              static_cast<std::size_t>(flags.txn_ops_max)),
+      writer_(reader_, spool_,
+              static_cast<std::size_t>(std::max<std::int64_t>(options_.request_bytes_max, 0))) {}
+
+Outcome Recovery::SetTarget(KeyRepair& repair, const mvccpb::KeyValue* target) {
+  repair.remove = target == nullptr;
+  if (target == nullptr) return {};
+  repair.lease = target->lease();
+  return spool_.Add(target->value(), repair.value);
+}
+
+Outcome Recovery::Run(const std::function<void()>& after_prompt) {
+  if (Count(KeyRepair::State::kPending) == 0) {
+    PrintResult();
+    return {};
+  }
+  const bool anonymous = options_.credentials.user.empty() && options_.credentials.token.empty() &&
+                         options_.cert.empty();
+  if (!flags_.dry_run) {
+    if (Outcome failed = CheckQuota()) return failed;
+    if (Outcome failed = anonymous ? Outcome() : writer_.CheckRights(repairs_)) return failed;
+  }
+  const std::size_t transactions = writer_.CountTransactions(repairs_);
+  PrintPlan(transactions);
+  if (flags_.dry_run) return {};
+  if (!flags_.yes) {
+    if (Outcome failed = AskToProceed()) return failed;
+    if (after_prompt) after_prompt();
+  }
+  Outcome failed = Write(transactions == 1);
+  PrintResult();
+  if (failed) {
+    failed->message += fmt::format(". Run the command again for the remaining {}",
+                                   CountOf(Count(KeyRepair::State::kPending), "key"));
+  } else if (const std::size_t large = Count(KeyRepair::State::kTooLarge); large > 0) {
+    return Error(fmt::format("{} did not fit in the server's --max-request-bytes with a comparison",
+                             CountOf(large, "key")));
+  }
+  return failed;
+}
+
+std::size_t Recovery::Count(KeyRepair::State state) const {
+  return static_cast<std::size_t>(std::ranges::count(repairs_, state, &KeyRepair::state));
+}
+
+std::uint64_t Recovery::PendingBytes() const {
+  std::uint64_t bytes = 0;
+  for (const KeyRepair& repair : repairs_) {
+    if (repair.pending() && !repair.remove) bytes += repair.key.size() + repair.value.bytes;
+  }
+  return bytes;
+}
+
+// The deleted values still take their space, and a NOSPACE alarm stops every client's writes.
+Outcome Recovery::CheckQuota() const {
+  const etcdserverpb::StatusResponse& status = reader_.status();
+  if (flags_.force || status.dbsizequota() <= 0) return {};
+  const auto left = static_cast<std::uint64_t>(
+      std::max<std::int64_t>(status.dbsizequota() - status.dbsizeinuse(), 0));
+  const std::uint64_t bytes = PendingBytes();
+  if (bytes + bytes / 2 <= left) return {};  // Stored rows are larger than their contents.
+  return Error(
+      fmt::format("writing {} could raise the NOSPACE alarm: {} of the quota is left. Raise the "
+                  "quota, narrow the plan with --prefix, or repeat with --force",
+                  HumanBytes(bytes), HumanBytes(left)));
+}
+
+void Recovery::List(const std::function<bool(const KeyRepair&)>& wanted, std::string_view heading,
+                    bool all) const {
+  const auto count = static_cast<std::size_t>(std::ranges::count_if(repairs_, wanted));
+  if (count == 0) return;
+  fmt::print("{}: {}\n", heading, CountOf(count, "key"));
+  std::size_t shown = 0;
+  for (const KeyRepair& repair : repairs_) {
+    if (!wanted(repair)) continue;
+    if (!all && shown++ == kPlanLines) {
+      return fmt::print("  ... and {} more, which --dry-run lists\n", count - kPlanLines);
+    }
+    fmt::print("{}\n", RepairLine(repair, options_.hex));
+  }
+}
+
+void Recovery::PrintPlan(std::size_t transactions) const {
+  const bool all = flags_.dry_run;
+  List([](const KeyRepair& r) { return r.pending() && r.expected == 0; }, "To restore", all);
+  List([](const KeyRepair& r) { return r.pending() && r.expected != 0 && !r.remove; }, "To revert",
+       all);
+  List([](const KeyRepair& r) { return r.pending() && r.remove; }, "To delete", all);
+  List(&KeyRepair::left_alone, "To leave alone", all);
+  fmt::print("This writes {} in {}.\n", HumanBytes(PendingBytes()),
+             CountOf(transactions, "transaction"));
+  if (transactions > 1) {
+    fmt::print("Clients will see it in parts. It is safe to interrupt and repeat.\n");
+  }
+  std::fflush(stdout);
+}
+
+Outcome Recovery::Write(bool atomic) {
+  ProgressBar bar("Writing", ProgressUnit::kKeys);
+  Time logged_at = client::Now();
+  for (std::span<KeyRepair> rest = repairs_; !rest.empty();) {
+    if (Outcome failed = writer_.WriteNext(rest, atomic)) return failed;
+    const std::size_t done = repairs_.size() - rest.size();
+    if (!atomic) bar.Update(done, repairs_.size());
+    if (!bar.visible() && client::Now() - logged_at >= kLogProgressEvery) {
+      logged_at = client::Now();
+      fmt::print(stderr, "{}\n",
+                 ProgressLine("Writing", ProgressUnit::kKeys, done, repairs_.size()));
+    }
+  }
+  return {};
+}
+
+void Recovery::PrintResult() const {
+  List(&KeyRepair::left_alone, "Left alone", true);
+  if (const std::size_t same = Count(KeyRepair::State::kUnneeded); same > 0) {
+    fmt::print("Already in place: {}\n", CountOf(same, "key"));
+  }
+  const Revision first = writer_.first_revision();
+  const Revision last = writer_.last_revision();
+  std::string where;
+  if (first != 0) {
+    where = first == last ? fmt::format(" at revision {}", first)
+                          : fmt::format(" at revisions {}..{}", first, last);
+  }
+  fmt::print("Wrote {}{}.\n", CountOf(Count(KeyRepair::State::kWritten), "key"), where);
+}
+
+}  // namespace coppice::ctl

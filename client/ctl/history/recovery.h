@@ -1,0 +1,57 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "client/ctl/history/writer.h"
+
+namespace coppice::ctl {
+
+// The flags that `undo` and `snapshot extract` share.
+struct RecoveryFlags {
+  std::string prefix;
+  bool yes = false;
+  bool dry_run = false;
+  bool force = false;
+  std::int64_t txn_ops_max = HistoryReader::kTxnOpsDefault;
+
+  void Add(FlagSet& flags);
+  Outcome Check() const;
+};
+
+// Recovery holds a plan, shows it, asks, writes it and reports. The plan has all its values before
+// the first write, so a compaction cannot stop it halfway. Thread: one; calls block.
+class Recovery {
+ public:
+  Recovery(Context& context, const RecoveryFlags& flags);
+
+  HistoryReader& reader() { return reader_; }
+  std::vector<KeyRepair>& repairs() { return repairs_; }  // in key order
+  // Sets the state that the repair returns its key to. Null: the key did not exist.
+  Outcome SetTarget(KeyRepair& repair, const mvccpb::KeyValue* target);
+  // Compares the repairs with the cluster. Call it before Run.
+  Outcome Check() { return writer_.Check(repairs_); }
+  // `after_prompt`, if set, may withdraw repairs that became outdated while the user was reading.
+  Outcome Run(const std::function<void()>& after_prompt = nullptr);
+
+ private:
+  std::size_t Count(KeyRepair::State state) const;
+  std::uint64_t PendingBytes() const;
+  Outcome CheckQuota() const;
+  void List(const std::function<bool(const KeyRepair&)>& wanted, std::string_view heading,
+            bool all) const;
+  void PrintPlan(std::size_t transactions) const;
+  Outcome Write(bool atomic);
+  void PrintResult() const;
+
+  const Options& options_;
+  const RecoveryFlags& flags_;
+  HistoryReader reader_;
+  Spool spool_;
+  RepairWriter writer_;
+  std::vector<KeyRepair> repairs_;
+};
+
+}  // namespace coppice::ctl

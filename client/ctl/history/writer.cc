@@ -1,0 +1,172 @@
+#include "client/ctl/history/writer.h"
+
+#include <algorithm>
+#include <chrono>
+#include <thread>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+namespace coppice::ctl {
+namespace {
+
+constexpr std::size_t kServerRequestBytes = 3U << 19;  // the default --max-request-bytes
+constexpr std::size_t kRequestHeaderBytes = 2048;      // etcd counts the user's name, for example
+constexpr int kFruitlessAttemptsMax = 5;
+constexpr std::chrono::milliseconds kRepairPause(200);
+
+bool RefusesSize(const Status& status) {
+  return Mentions(status, "request is too large") || Mentions(status, "larger than max");
+}
+
+void SettleRepairs(std::span<KeyRepair> batch, KeyRepair::State state) {
+  for (KeyRepair& repair : batch) {
+    if (repair.pending()) repair.state = state;
+  }
+}
+
+}  // namespace
+
+RepairWriter::RepairWriter(HistoryReader& reader, const Spool& spool, std::size_t request_bytes_max)
+    : reader_(reader),
+      spool_(spool),
+      limits_{reader.txn_ops_max(),
+              request_bytes_max > 0 ? request_bytes_max : kServerRequestBytes} {
+  limits_.bytes -= std::min(limits_.bytes, kRequestHeaderBytes);
+}
+
+TxnLimits RepairWriter::limits() const {
+  return {std::min(limits_.ops, reader_.txn_ops_max()), limits_.bytes};
+}
+
+Outcome RepairWriter::Check(std::span<KeyRepair> repairs, Revision revision) {
+  std::vector<KeyRepair*> pending;
+  std::vector<std::string_view> keys;
+  for (KeyRepair& repair : repairs) {
+    if (!repair.pending()) continue;
+    pending.push_back(&repair);
+    keys.emplace_back(repair.key);
+  }
+  std::string value;
+  const auto judge = [&](std::size_t index, const mvccpb::KeyValue* current) -> Outcome {
+    KeyRepair& repair = *pending[index];
+    if (current != nullptr) {
+      if (Outcome failed = spool_.Read(repair.value, value)) return failed;
+    }
+    repair.state = JudgeRepair(repair, value, current);
+    return {};
+  };
+  if (Outcome failed = reader_.Lookup(keys, revision, judge)) return failed;
+  return CheckLeases(repairs);
+}
+
+Outcome RepairWriter::CheckLeases(std::span<KeyRepair> repairs) {
+  std::unordered_map<std::int64_t, bool> ended;
+  for (KeyRepair& repair : repairs) {
+    if (!repair.pending() || repair.lease == 0) continue;
+    if (!ended.contains(repair.lease)) {
+      etcdserverpb::LeaseTimeToLiveRequest request;
+      request.set_id(repair.lease);
+      const auto result = reader_.client().Call<etcdserverpb::LeaseTimeToLiveResponse>(
+          Kind::kRead, {}, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+            return stubs.lease->LeaseTimeToLive(&call, request, &out);
+          });
+      if (!result.ok()) return reader_.Report(result);
+      ended[repair.lease] = result.reply.ttl() < 0;
+    }
+    if (ended[repair.lease]) repair.state = KeyRepair::State::kLeaseEnded;
+  }
+  return {};
+}
+
+Outcome RepairWriter::CheckRights(std::span<KeyRepair> repairs) {
+  while (!repairs.empty()) {
+    // A server checks the rights for both branches, and without a comparison this one never runs.
+    const std::span<KeyRepair> batch = NextBatch(repairs, limits());
+    etcdserverpb::TxnRequest txn;
+    for (const KeyRepair& repair : batch) {
+      if (!repair.pending()) continue;
+      etcdserverpb::PutRequest& put = *txn.add_failure()->mutable_request_put();
+      put.set_key(repair.key);
+      put.set_ignore_value(true);
+      put.set_ignore_lease(true);
+    }
+    const auto result = reader_.client().Txn(txn);
+    if (txn.failure_size() > 1 && Shrink(result.status, txn)) continue;
+    if (Mentions(result.status, "permission denied")) {
+      return Error(Explain(result.status) +
+                   ": the user may not write all of these keys; narrow them with --prefix");
+    }
+    if (!result.ok()) return reader_.Report(result);
+    repairs = repairs.subspan(batch.size());
+  }
+  return {};
+}
+
+std::size_t RepairWriter::CountTransactions(std::span<KeyRepair> repairs) const {
+  std::size_t count = 0;
+  for (; !repairs.empty(); ++count) repairs = repairs.subspan(NextBatch(repairs, limits()).size());
+  return count;
+}
+
+Outcome RepairWriter::Build(std::span<const KeyRepair> batch, etcdserverpb::TxnRequest& txn) const {
+  for (const KeyRepair& repair : batch) {
+    if (!repair.pending()) continue;
+    std::string value;
+    if (Outcome failed = spool_.Read(repair.value, value)) return failed;
+    AddRepair(repair, std::move(value), txn);
+  }
+  return {};
+}
+
+bool RepairWriter::Shrink(const Status& refusal, const etcdserverpb::TxnRequest& txn) {
+  if (RefusesSize(refusal)) {
+    limits_.bytes = txn.ByteSizeLong() / 2;
+    return true;
+  }
+  if (!Mentions(refusal, "too many operations")) return false;
+  limits_.ops = static_cast<std::size_t>(txn.success_size() + txn.failure_size()) / 2;
+  return true;
+}
+
+Outcome RepairWriter::WriteNext(std::span<KeyRepair>& rest, bool atomic) {
+  std::span<KeyRepair> batch = atomic ? rest : NextBatch(rest, limits());
+  for (int fruitless = 0;;) {
+    etcdserverpb::TxnRequest txn;
+    if (Outcome failed = Build(batch, txn)) return failed;
+    if (txn.success().empty()) break;
+    const auto result = reader_.client().Txn(txn);
+    if (result.ok() && result.reply.succeeded()) {
+      last_revision_ = result.reply.header().revision();
+      if (first_revision_ == 0) first_revision_ = last_revision_;
+      SettleRepairs(batch, KeyRepair::State::kWritten);
+    } else if (txn.success_size() > 1 && Shrink(result.status, txn)) {
+      if (atomic) {
+        return Error(Explain(result.status) +
+                     "; set --max-txn-ops and --max-request-bytes to the server's limits");
+      }
+      batch = NextBatch(batch, limits());
+    } else if (RefusesSize(result.status)) {
+      SettleRepairs(batch, KeyRepair::State::kTooLarge);
+    } else if (result.outcome == client::Outcome::kNotDone &&
+               !Mentions(result.status, "lease not found")) {
+      return Error(Explain(result.status));
+    } else {
+      // At its own revision, a failed guard shows even if the key has been deleted again. That
+      // revision may be compacted by now.
+      if (!result.ok() || Check(batch, result.reply.header().revision()).has_value()) {
+        if (Outcome failed = Check(batch)) return failed;
+      }
+      if (std::ranges::count_if(batch, &KeyRepair::pending) < txn.success_size()) continue;
+      if (++fruitless == kFruitlessAttemptsMax) {
+        return Error(result.ok() ? "another client keeps creating and deleting these keys"
+                                 : Explain(result.status));
+      }
+      std::this_thread::sleep_for(kRepairPause);
+    }
+  }
+  rest = rest.subspan(batch.size());
+  return {};
+}
+
+}  // namespace coppice::ctl
