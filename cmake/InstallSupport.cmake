@@ -9,6 +9,8 @@ get_filename_component(prefix "${CMAKE_INSTALL_PREFIX}/" ABSOLUTE)
 set(share "${prefix}/share/coppice")
 
 file(INSTALL "${source}/deploy/packaging/coppice-local" DESTINATION "${prefix}/bin" TYPE PROGRAM)
+file(INSTALL "${source}/deploy/helm/coppice/files/backup.sh" DESTINATION "${prefix}/bin" TYPE PROGRAM
+     RENAME coppice-backup)
 file(INSTALL "${source}/LICENSE" DESTINATION "${prefix}/share/doc/coppice")
 file(INSTALL "${source}/CHANGELOG.md" DESTINATION "${share}")
 file(INSTALL "${source}/client/examples/go/session.go" "${source}/client/examples/python/coppice_session.py"

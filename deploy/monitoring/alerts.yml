@@ -237,7 +237,7 @@ groups:
           summary: Voter {{ $labels.instance }} is stuck in a cutover, and etcd may refuse all writes.
           description: Restore the voters' quorum. Disarm etcd's alarm only after stopping Coppice for good.
 
-  # The Helm chart's backups. kube-state-metrics exports these series.
+  # kube-state-metrics exports the series of the Helm chart's job, and node_exporter those of the packages' timer.
   - name: coppice-backups
     rules:
       - alert: CoppiceBackupTooOld
@@ -249,3 +249,10 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.cronjob }} has saved no backup for three hours."
           description: Read the log of its last job, and check the size of its volume.
+      - alert: CoppiceTimerBackupTooOld
+        expr: time() - coppice_backup_last_success_timestamp_seconds > 3 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has saved no backup for three hours."
+          description: Run journalctl -u coppice-backup, and check that the timer is active.

@@ -539,6 +539,21 @@ tests:
               summary: Voter a is stuck in a cutover, and etcd may refuse all writes.
               description: Restore the voters' quorum. Disarm etcd's alarm only after stopping Coppice for good.
 
+  - name: a backup timer that stopped, but not one that works
+    interval: 1m
+    input_series:
+      - {series: 'coppice_backup_last_success_timestamp_seconds{instance="stopped"}', values: '60x300'}
+      - {series: 'coppice_backup_last_success_timestamp_seconds{instance="good"}', values: '0+60x300'}
+    alert_rule_test:
+      - {alertname: CoppiceTimerBackupTooOld, eval_time: 179m}
+      - alertname: CoppiceTimerBackupTooOld
+        eval_time: 200m
+        exp_alerts:
+          - exp_labels: {instance: stopped, severity: warning}
+            exp_annotations:
+              summary: stopped has saved no backup for three hours.
+              description: Run journalctl -u coppice-backup, and check that the timer is active.
+
   - name: backups that stopped or never succeeded, but not hourly ones or other jobs
     interval: 1m
     input_series:

@@ -18,7 +18,7 @@ BUILD = Path(BIN_DIR).parent
 def installs(prefix):
     run("cmake", "--install", BUILD, "--prefix", prefix.with_name("first"))
     prefix.with_name("first").rename(prefix)
-    assert sorted(path.name for path in (prefix / "bin").iterdir()) == sorted([*PROGRAMS, "coppice-local"])
+    assert {path.name for path in (prefix / "bin").iterdir()} == {*PROGRAMS, "coppice-backup", "coppice-local"}
     for path in prefix.rglob("*.cmake"):
         assert ROOT + "/" not in path.read_text(), f"{path.name} refers to the checkout"
 

@@ -143,14 +143,14 @@ def without_exceptions(expression):
 
 
 def every_alert_has_series():
-    selectors = {selector for rule in rules() for selector in SELECTOR.findall(rule["query"])}
+    # The backups' series come from kube-state-metrics and node_exporter.
+    of_servers = [rule for rule in rules() if not rule["name"].endswith("BackupTooOld")]
+    selectors = {selector for rule in of_servers for selector in SELECTOR.findall(rule["query"])}
     assert len(selectors) > len(rules()) > 0, selectors
     eventually_none(lambda: (f"no series {selector}" for selector in selectors if not query(selector)))
     eventually_none(lambda: (f"{rule['name']}: {rule.get('lastError')}" for rule in rules() if rule["health"] != "ok"))
     # Without its threshold a rule must return something, or the labels of its operands do not match.
-    for rule in rules():
-        if "kube_cronjob_" in rule["query"]:  # These series come from kube-state-metrics.
-            continue
+    for rule in of_servers:
         relaxed = without_exceptions(re.sub(r"(>|==) -?[\d.e+]+", "> -Inf", rule["query"]))
         eventually_none(lambda: [] if query(relaxed) else [f"{rule['name']}: no result for {relaxed}"])
 

@@ -106,8 +106,8 @@ def deb_installs(root):
 
 def units_are_valid_and_hardened(root):
     root.apt_install("systemd")
-    files = " ".join(f"/lib/systemd/system/{unit}.service" for unit in UNITS)
-    assert root.run(f"systemd-analyze verify {files}") == ""
+    files = " ".join(f"/lib/systemd/system/{unit}.service" for unit in [*UNITS, "coppice-backup"])
+    assert root.run(f"systemd-analyze verify {files} /lib/systemd/system/coppice-backup.timer") == ""
     root.run(f"systemd-analyze security --offline=true --threshold=20 {files}")  # an exposure of 2.0 out of 10
 
 
@@ -130,6 +130,12 @@ def services_run(root):
     root.run("systemctl restart " + " ".join(UNITS))
     assert "green" in root.run(READ_COLOUR), "the data survives a restart"
     assert root.run("systemctl show --value --property=NRestarts " + " ".join(UNITS)).split() == ["0"] * 3
+
+
+def timer_backs_up(root):
+    root.run(*example("coppice-backup.timer"), "systemctl is-active coppice-backup.timer")
+    metrics = root.run("cd /var/lib/coppice/backup", "test ! -r latest.db", "cat coppice-backup.prom", user=USER)
+    assert int(metrics.split()[-1]) > 0, metrics
 
 
 def removal_keeps_the_data(root):
@@ -165,6 +171,7 @@ def with_the_deb(results, root):
     try:
         with root.booted():
             results.case("systemd runs the three tiers", services_run, root)
+            results.case("the timer's service saves a private backup", timer_backs_up, root)
             results.case("remove and purge stop them and keep the data", removal_keeps_the_data, root)
             results.case("the tarball's units serve that data", tarball_takes_over, root)
     except NoBoot as reason:

@@ -1,7 +1,22 @@
 #!/usr/bin/env bash
 # Saves a backup in the current directory, links latest.db to it, and keeps the newest $KEEP, or as many as fit.
+# With $METRICS_FILE, it records the time of the last success there, for node_exporter's textfile collector.
+# The chart's CronJob runs this script, and the packages install it as coppice-backup.
 set -euo pipefail
 shopt -s nullglob
+
+if (($# > 0)) || [[ ! ${KEEP-} =~ ^[1-9][0-9]{0,8}$ ]]; then
+  echo "usage: KEEP=N coppice-backup   saves a backup in the current directory, and keeps the newest N (at least 1)" >&2
+  exit 2
+fi
+
+record_success_at() {
+  [ -n "${METRICS_FILE-}" ] || return 0
+  local name=coppice_backup_last_success_timestamp_seconds
+  printf '%s\n' "# HELP $name When the last backup was saved; 0 if none was." "# TYPE $name gauge" "$name $1" \
+    > "$METRICS_FILE.new" && chmod 644 "$METRICS_FILE.new" && mv -f "$METRICS_FILE.new" "$METRICS_FILE" && return
+  echo "warning: cannot write $METRICS_FILE" >&2
+}
 
 revision_in() { sed -n 's/.*"revision": *\([0-9]*\).*/\1/p'; }
 
@@ -40,6 +55,7 @@ make_room() {
   return $status
 }
 
+[ -e "${METRICS_FILE-}" ] || record_success_at 0
 rm -f -- backup-*.db.part  # left by a job that was killed
 file=backup-$(date -u +%Y%m%dT%H%M%SZ).db
 if [ -e latest.db ]; then make_room $(($(stat -L -c %s latest.db) * 11 / 10)) || true; fi
@@ -52,6 +68,7 @@ done
 echo "$output"
 
 revision=$(revision_of "$file")
+record_success_at "$(date +%s)"
 files=(backup-*.db)
 expired=("${files[@]:0:${#files[@]} > KEEP ? ${#files[@]} - KEEP : 0}")
 # Reading a revision reads the whole file, so this checks only latest.db, which has the highest, and the files to be deleted.
