@@ -42,6 +42,7 @@ nav:
       - operating/upgrades.md
       - operating/backup-and-restore.md
       - operating/disaster-recovery.md
+      - operating/undo.md
       - operating/attach.md
       - operating/migration.md
       - operating/kubernetes-store.md

@@ -32,6 +32,8 @@ NOT_RUN = {
     "build/bin/coppice-sim --seed 42 --shrink": "needs a failing seed",
     "build-debug/": "covered by the unit step, with another preset",
     "prom": "monitoring.py runs prometheus and promtool",
+    **{f"coppicectl {words}": "undo.py runs it"
+       for words in ("snapshot save incident.db", "history", "diff", "undo", "snapshot extract")},
     "deploy/fuzz.py": "covered by the fuzz step",
     "deploy/chaos.sh": "covered by the e2e and hostile steps",
 }
@@ -135,7 +137,7 @@ def maintain_and_restore(block, shell):
     assert "version 0.11" in shell.run_all(block("upgrades", "cancel")), "canceling raises it again"
     for text in ("hashkv", "compaction", "defrag"):
         shell.run_all(block("maintenance", text))
-    shell.run_all(block("backup-and-restore", "snapshot save"))
+    shell.run_all(block("backup-and-restore", "snapshot save") + block("backup-and-restore", "--stdout"))
     shell.stop(*voters)
     shell.run_all(for_voters(*block("backup-and-restore", "snapshot restore")))
     start_voters(shell, block("backup-and-restore", "coppice-voter"))

@@ -17,6 +17,7 @@ HEAVY = [["chaos.py"], ["members.py"], ["new_cluster.py"], ["catch_up.py"], ["ct
          ["watch_scale.py", "stalled"],
          ["peer_changes.py"], ["faults.py"], ["large.py"], ["nginx.py"], ["join.py"], ["bursts.py"],
          ["auth_jwt.py"], ["backup_safety.py"], ["read_leases_faults.py"], ["restarts.py"], ["lost_disks.py"],
+         ["undo.py", "long"],
          ["huge_revision.py"], ["proxy_links.py", "long"], ["list_storms.py", "long"]]
 # CI leaves these to the step `consumers`: they need PostgreSQL, or download and compile client libraries.
 CONSUMERS = [["clients.py", "python", "etcdctl", "go", "java", "rust"], ["patroni.py"]]

@@ -1,0 +1,371 @@
+#!/usr/bin/python3
+"""coppicectl's history, diff, undo and snapshot extract, against Coppice and etcd. `long` runs the large cases."""
+
+import base64
+import concurrent.futures
+import contextlib
+import json
+import os
+import re
+import shlex
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from pathlib import Path
+
+import harness
+from cluster.ctl import environment
+from cluster.etcd import Etcd
+from cluster.gateway import b64
+from harness import coppicectl
+from support import stubs
+from support.docs_pages import Page
+from support.terminal import Terminal
+
+
+def under(prefix):
+    return {"key": b64(prefix), "range_end": b64(prefix[:-1] + "0")}
+
+
+def numbered(prefix, count, padding=0):
+    return {f"{prefix}{n:06}".encode(): b"value %d" % n + bytes(padding) for n in range(count)}
+
+
+class Store:
+    """Store talks to either server. Writes return their revision."""
+
+    def __init__(self, endpoint, channel, is_etcd):
+        self.endpoint, self.channel, self.is_etcd = endpoint, channel, is_etcd
+
+    def ask(self, rpc, **request):
+        return stubs.ask(self.channel, stubs.SERVICES[rpc], rpc, request, 60)
+
+    def put(self, key, value="", **fields):
+        return self.ask("Put", key=b64(key), value=b64(value), **fields).header.revision
+
+    def fill(self, pairs, each=128):
+        puts = [{"request_put": {"key": b64(key), "value": b64(value)}} for key, value in pairs.items()]
+        return [self.ask("Txn", success=puts[at:at + each]) for at in range(0, len(puts), each)][-1].header.revision
+
+    def delete(self, key):
+        return self.ask("DeleteRange", **(under(key) if key.endswith("/") else {"key": b64(key)})).header.revision
+
+    def read(self, prefix):
+        return {pair.key: pair.value for pair in self.ask("Range", **under(prefix)).kvs}
+
+    def revision(self):
+        return self.ask("Range", key=b64("any")).header.revision
+
+    def ctl(self, *words, **options):
+        return coppicectl(self.endpoint, *map(str, words), **options)
+
+    def refuses(self, cause, *words, **options):
+        error = coppicectl.fails(self.endpoint, *map(str, words), **options)
+        assert cause in error, error
+
+    def answer(self, words, answer="y", meanwhile=lambda: None):
+        """Runs a command on a terminal, and returns its output after the question."""
+        with contextlib.closing(Terminal()) as terminal:
+            terminal.type(shlex.join(coppicectl.command(self.endpoint, *map(str, words))) + "; echo status=$?\n")
+            terminal.await_output(b"Proceed?")
+            meanwhile()
+            terminal.type(answer + "\n")
+            terminal.await_output(b"status=0" if answer == "y" else b"status=1")
+            return terminal.output.decode()
+
+
+@contextlib.contextmanager
+def serve(kind, *flags):
+    with contextlib.ExitStack() as stack:
+        if kind == "etcd":
+            server = Etcd(stack.enter_context(tempfile.TemporaryDirectory()), 1, flags=flags)
+            stack.callback(server.stop)
+            endpoint = server.endpoints
+        else:
+            cluster = stack.enter_context(harness.coppice(1, 0 if flags else 1, 1, {"voter": list(flags)}))
+            endpoint = cluster.node("p1").client
+        yield Store(endpoint, stack.enter_context(stubs.channel(endpoint)), kind == "etcd")
+
+
+@contextlib.contextmanager
+def writing(store, keys, expected):
+    """Overwrites some of the keys and adds others, and records that in `expected`."""
+    stop = threading.Event()
+
+    def write():
+        count = 0
+        while not stop.wait(0.01):
+            count += 1
+            for key in (keys[count * 37 % len(keys)], b"/app/new/%d" % count):
+                expected[key] = b"later %d" % count
+                store.put(key, expected[key])
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        writer = pool.submit(write)
+        try:
+            yield
+        finally:
+            stop.set()
+        writer.result()
+
+
+def the_manual_recovers_keys_under_concurrent_writes(store):
+    page = Page("docs/operating/disaster-recovery.md")
+    assert re.search(r"^## (.*)", page.prose, re.M)[1] == "Someone deleted keys"
+    for compacted in (False, True):
+        store.delete("/app/")
+        expected = numbered("/app/", 1002)
+        store.fill(expected)
+        revision = store.delete("/app/")
+        save, history, diff, undo, extract = (
+            re.sub(r"471[01]", lambda found: str(int(found[0]) - 4711 + revision), command).split()[1:]
+            for command, in page.shell_blocks()[:5])
+        with writing(store, list(expected)[1::2], expected):
+            store.ctl(*save)
+            assert f'Revision {revision}: 0 put, 1002 deleted\n  delete "/app/000000"' in store.ctl(*history)
+            assert len(re.findall(r'^- "/app/\d+" "value \d+"$', store.ctl(*diff), re.M)) == 1002
+            if compacted:
+                store.ask("Compact", revision=revision)
+                store.refuses("has been compacted", *undo)
+            store.answer(extract if compacted else undo)
+        assert store.read("/app/") == expected
+
+
+def a_small_undo_is_one_revision_and_can_be_undone(store):
+    store.fill({"/one/kept": "old", "/one/gone": ""})
+    before = store.read("/one/")
+    revision = store.ask("Txn", success=[
+        {"request_delete_range": {"key": b64("/one/gone")}},
+        *({"request_put": {"key": b64(key)}} for key in ("/one/kept", "/one/new", "/one0"))]).header.revision
+    after = store.read("/one/")
+    assert f"Wrote 3 keys at revision {revision + 1}." in store.ctl("undo", revision, "--prefix=/one/", "--yes")
+    assert store.read("/one/") == before and store.ctl("diff", f"--rev={revision - 1}") == '+ "/one0" ""\n'
+    assert "Already in place: 3 keys\nWrote 0 keys" in store.ctl("undo", revision, "--prefix=/one/")
+    store.ctl("undo", revision + 1, "--yes")
+    assert store.read("/one/") == after
+    store.ctl("undo", f"{revision}..{store.delete('/one/')}", "--yes")
+    assert store.read("/one/") == before
+
+
+def later_changes_and_ended_leases_are_left_alone(store):
+    for lease, name in enumerate(("leased", "early-lease", "late-lease"), 1):
+        store.ask("LeaseGrant", ID=lease, TTL=600)
+        store.put(f"/later/{name}", "old", lease=lease)
+    store.fill({f"/later/{when}-{what}": "old" for when in ("early", "late") for what in ("put", "again")})
+    revision = store.delete("/later/")
+
+    def change(when, lease):
+        store.ask("LeaseRevoke", ID=lease)
+        store.fill({f"/later/{when}-put": "new", f"/later/{when}-again": "new"})
+        store.delete(f"/later/{when}-again")
+    change("early", 2)
+    report = store.answer(["undo", revision], meanwhile=lambda: change("late", 3))
+    assert (report.count("changed since"), report.count("has ended")) == (4, 2), report
+    assert store.read("/later/") == {b"/later/leased": b"old", b"/later/early-put": b"new", b"/later/late-put": b"new"}
+    assert store.ask("Range", key=b64("/later/leased")).kvs[0].lease == 1
+
+
+def large_values_survive_a_compaction_after_the_plan(store):
+    pairs = numbered("/large/", 6, 700_000)
+    store.fill(pairs, 1)
+    revision = store.delete("/large/")
+    store.answer(["undo", revision], meanwhile=lambda: store.ask("Compact", revision=max(map(store.put, "abc"))))
+    assert store.read("/large/") == pairs
+
+
+def an_interrupted_undo_can_be_repeated(store):
+    pairs = numbered("/twice/", 1000)
+    store.fill(pairs)
+    revision = store.delete("/twice/")
+    with coppicectl.start(store.endpoint, "undo", str(revision), "--yes", "--max-txn-ops=1",
+                          stdout=subprocess.PIPE) as first:
+        harness.eventually(lambda: store.revision() > revision, every_s=0.01)
+        first.kill()
+        assert b"in 1000 transactions" in first.stdout.read()
+    store.ctl("undo", revision, "--yes")
+    assert store.read("/twice/") == pairs
+    assert {pair.version for pair in store.ask("Range", **under("/twice/")).kvs} == {1}
+
+
+def binary_keys_and_values_stay_text(store):
+    raw = b"\x1b]0;title\x07\n\x00\xff\xc2\x9b\xe2\x80\xae{}"
+    put = store.put(b"/raw/" + raw, raw)
+    store.delete("/raw/")
+    difference = json.loads(store.ctl("diff", f"--rev={put}", "-w", "json"))
+    assert base64.b64decode(difference["before"]["value"]) == raw and "after" not in difference
+    for words in (["history", "--limit=2"], ["diff", f"--rev={put}"], ["undo", put + 1, "--yes"]):
+        text = store.ctl(*words)
+        assert r"/raw/\x1b]0;title\x07" in text and re.fullmatch(r"[ -~\n]*", text), text
+    assert store.read("/raw/") == {b"/raw/" + raw: raw}
+
+
+def history_lists_the_newest_or_from_a_revision(store):
+    revisions = [store.put("/list/rare" if n % 10 == 0 else "/list/busy") for n in range(100)][::10]
+
+    def listed(*flags):
+        lines = store.ctl("history", "/list/rare", "-w", "json", *flags).splitlines()
+        return [json.loads(line)["revision"] for line in lines]
+    assert listed("--limit=7") == revisions[-7:]
+    assert listed(f"--rev={revisions[1]}", "--limit=2") == revisions[1:3]
+    store.ask("Compact", revision=revisions[6] - 1)
+    assert listed() == revisions[6:]
+
+
+def refusals_name_the_cause_and_write_nothing(store):
+    store.fill(numbered("/no/", 200))
+    backup = store.ctl("snapshot", "save", "--stdout").encode(errors="surrogateescape")
+    revision = store.delete("/no/")
+    store.refuses("in the future", "undo", revision + 1, "--yes")
+    store.refuses("in the future", "diff", f"--rev={revision + 1}")
+    store.refuses("changed no key", "undo", revision, "--prefix=/other/", "--yes")
+    store.refuses("not a terminal", "undo", revision, stdin="y\n")
+    store.refuses("--max-txn-ops", "undo", revision, "--yes", "--max-txn-ops=200")
+    assert "nothing was written" in store.answer(["undo", revision], "")
+    assert store.ctl("undo", revision, "--dry-run", "--yes").count("  restore ") == 200
+    extract = ["snapshot", "extract", "saved.db", "--yes", "--prefix=/no/"]
+    for cause, content in (("truncated", backup[:-100]), ("SHA-256 mismatch", backup.replace(b"value 7", b"value 8"))):
+        Path("saved.db").write_bytes(content)
+        store.refuses(cause, *extract)
+    Path("saved.db").write_bytes(backup)
+    store.refuses("in the future", *extract, f"--rev={revision}")
+    with open("/dev/full", "wb") as full:
+        done = coppicectl.run(store.endpoint, "snapshot", "save", "--stdout", stdout=full)
+    assert done.returncode and "No space left" in done.stderr, done
+    assert store.revision() == revision
+    assert "Wrote 200 keys" in store.ctl(*extract)
+
+
+def the_backup_script_records_its_last_success(store):
+    def run(**variables):
+        settings = {"KEEP": "1", "METRICS_FILE": "backup.prom", "COPPICECTL_ENDPOINTS": store.endpoint,
+                    "PATH": f"{harness.BIN_DIR}:{os.environ['PATH']}", **variables}
+        done = subprocess.run(["bash", Path(harness.ROOT, "deploy/helm/coppice/files/backup.sh")],
+                              env=environment(**settings), capture_output=True, check=False)
+        return done.returncode, int(Path("backup.prom").read_text().split()[-1])
+    assert run(COPPICECTL_CACERT="missing") == (1, 0)
+    status, saved_at = run()
+    assert status == 0 and saved_at > 0
+    assert run(COPPICECTL_CACERT="missing") == (1, saved_at)
+    assert run(KEEP="0") == (2, saved_at) and Path("latest.db").exists()
+
+
+def rights_to_one_prefix_suffice(store):
+    """Leaves authentication enabled."""
+    store.fill(numbered("/team/a/", 200) | {"/team/b/read-only": ""})
+    revision = store.delete("/team/")
+    for command in ("user add root:secret", "user add ann:secret", "role add team", "user grant-role ann team",
+                    "role grant-permission team read /team/ --prefix",
+                    "role grant-permission team readwrite /team/a/ --prefix", "auth enable"):
+        store.ctl(*command.split())
+    undo = ["--user=ann:secret", "undo", revision, "--yes"]
+    store.refuses("may not read all keys", *undo)
+    store.refuses("may not write", *undo, "--prefix=/team/")
+    store.refuses("may not read", undo[0], "history", "/team/", "/u")
+    assert "201 deleted" in store.ctl(undo[0], "history", "/team/", "--prefix", "--limit=1")
+    assert f"Wrote 200 keys at revisions {revision + 1}.." in store.ctl(*undo, "--prefix=/team/a/")
+
+
+def lower_server_limits_split_the_plan(kind):
+    with serve(kind, "--max-txn-ops=10", "--max-request-bytes=20000") as store:
+        pairs = numbered("/low/", 60, 4000)
+        store.fill(pairs | {"/low/" + "k" * 12_000: ""}, 1)
+        store.refuses("1 key did not fit", "undo", store.delete("/low/"), "--yes")
+        assert store.read("/low/") == pairs
+
+
+def a_plan_must_fit_in_the_quota(kind):
+    with serve(kind, "--quota-backend-bytes=8000000") as store:
+        if not store.ask("Status").dbSizeQuota:
+            raise harness.Skip("this etcd does not report its quota")
+        store.fill({f"/quota/{n}": os.urandom(500_000) for n in range(11)}, 1)
+        store.refuses("NOSPACE", "undo", store.delete("/quota/"), "--yes")
+        assert not store.read("/quota/")
+
+
+def a_revision_too_large_for_a_watch():
+    with serve("Coppice", f"--memory-budget={16 << 20}") as store:
+        pairs = numbered("/huge/" + "k" * 1000, 10_000)
+        store.fill(pairs)
+        store.put("elsewhere")
+        revision = store.delete("/huge/")
+        watch = store.ask("Watch", create_request={**under("/huge/"), "start_revision": revision})
+        assert "exceed the memory limit" in next(reply for reply in watch if not reply.created).cancel_reason
+        store.ctl("undo", revision, "--yes")
+        assert store.read("/huge/") == pairs
+        again = store.delete("/huge/")
+        listed = store.ctl("history", "/huge/", "--prefix", "--min-deletes=1")
+        assert re.findall(r"Revision (\d+): 0 put, 10000 deleted", listed) == [str(revision), str(again)], listed
+        assert "Wrote 0 keys" in store.ctl("undo", revision, "--yes")
+
+
+def an_undo_outlives_its_leader():
+    with harness.coppice(3) as cluster, stubs.channel(cluster.node(harness.follower(cluster)).client) as channel:
+        leader, pairs = harness.leader(cluster), numbered("/fault/", 3000)
+        store = Store(f"{cluster.node(leader).client},{cluster.endpoints('voter')}", channel, False)
+        store.fill(pairs)
+        revision = store.delete("/fault/")
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            undo = pool.submit(store.ctl, "undo", revision, "--yes", "--max-txn-ops=3")
+            harness.eventually(lambda: store.revision() > revision, every_s=0.01)
+            os.kill(cluster.pid(leader), signal.SIGKILL)
+            undo.result()
+        assert store.read("/fault/") == pairs and store.revision() == revision + 1000
+
+
+def undo_in_bounded_memory(store, prefix, count, padding, each):
+    store.fill(numbered(prefix, count, padding), each)
+    revision, begun, peak_kib = store.delete(prefix), time.monotonic(), 0
+    with coppicectl.start(store.endpoint, "undo", str(revision), "--yes", stdout=subprocess.DEVNULL) as undo:
+        while found := re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{undo.pid}/status").read_text()):
+            peak_kib = int(found[1])
+            time.sleep(0.05)
+    print(f"     {count} keys: {time.monotonic() - begun:.1f} s, {peak_kib >> 10} MiB")
+    assert undo.returncode == 0 and peak_kib < 150 << 10
+    assert store.ctl("diff", prefix, "--prefix", f"--rev={revision - 1}", "--keys-only") == ""
+
+
+def many_keys(store):
+    undo_in_bounded_memory(store, "/many/", 100_000, 100, 128)
+
+
+def many_bytes(store):
+    undo_in_bounded_memory(store, "/bytes/", 300, 1_000_000, 1)
+    store.refuses("set TMPDIR", "undo", store.delete("/bytes/"), "--yes", env=environment(TMPDIR="missing"))
+
+
+def only_etcd_needs_force_for_old_revisions(store):
+    store.put("/old/key")
+    revision = store.delete("/old/")
+    with concurrent.futures.ThreadPoolExecutor(32) as pool:
+        list(pool.map(store.put, ["other"] * 20_001))
+    assert bool(store.ctl("history", "/old/key")) != store.is_etcd
+    if store.is_etcd:
+        store.refuses("--force", "undo", revision, "--yes")
+    assert "Wrote 1 key" in store.ctl("undo", revision, "--yes", f"--force={str(store.is_etcd).lower()}")
+
+
+CASES = [the_manual_recovers_keys_under_concurrent_writes, a_small_undo_is_one_revision_and_can_be_undone,
+         later_changes_and_ended_leases_are_left_alone, an_interrupted_undo_can_be_repeated,
+         binary_keys_and_values_stay_text, history_lists_the_newest_or_from_a_revision,
+         refusals_name_the_cause_and_write_nothing, the_backup_script_records_its_last_success,
+         large_values_survive_a_compaction_after_the_plan, rights_to_one_prefix_suffice]
+LONG_CASES = [only_etcd_needs_force_for_old_revisions, many_keys, many_bytes]
+
+
+def main():
+    results, long = harness.Results(), "long" in sys.argv
+    for kind in [kind for kind in ("Coppice", "etcd") if kind in sys.argv] or ("Coppice", "etcd"):
+        with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder), serve(kind) as store:
+            for case in LONG_CASES if long else CASES:
+                results.case(f"{kind}: {case.__name__.replace('_', ' ')}", case, store)
+        for case in [] if long else [lower_server_limits_split_the_plan, a_plan_must_fit_in_the_quota]:
+            results.case(f"{kind}: {case.__name__.replace('_', ' ')}", case, kind)
+        if long and kind == "Coppice":
+            results.each([a_revision_too_large_for_a_watch, an_undo_outlives_its_leader])
+    return results.close()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
