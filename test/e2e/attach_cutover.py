@@ -146,7 +146,7 @@ def a_second_cluster_stops_at_the_fence_and_resumes_after_an_abort(program):
         cluster.tap.release()
         eventually(lambda: other.status("Put", key=b"k") == OK and other.status("Range", key=b"k") == OK)
         eventually(lambda: not {"problem", "cutover_running"} & set(client.call("AttachStatus")))
-        client.call("AttachCutover", force=True)
+        eventually(lambda: client.status("AttachCutover", force=True) == OK)
         eventually(lambda: attach_status(client)["mode"] == "OWN")
         client.put(b"k", b"own")
         read, renewals = other.start("Range", key=b"k"), other.stream("LeaseKeepAlive", ID=lease)

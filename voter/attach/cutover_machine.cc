@@ -168,6 +168,7 @@ void CutoverMachine::ProposeFencing(const Replica& replica, Effects& out) {
 
 void CutoverMachine::ProposeOwn(const Replica& replica, const Work& work, Effects& out) {
   if (now_ < entered_at_ + Fence::kNotice || !work.mark.ReachedBy(replica)) return;
+  if (replica.etcd_alarms != 0) return;  // Monitor clears these copies, but only while attached
   if (replica.revision > work.mark.revision)
     return Fail("etcd took a write although it was fenced");
   if (replica.rules->revision != replica.state.auth_revision) return Fail(kUsersChanged);

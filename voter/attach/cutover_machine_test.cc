@@ -114,6 +114,9 @@ TEST(CutoverMachine, OwnWaitsForTheCopyAndCarriesTheLeases) {
   rig.replica.revision = 9;
   EXPECT_EQ(rig.Step(), kCollecting);
   rig.replica.compaction = 5;
+  rig.replica.etcd_alarms = 1;
+  EXPECT_EQ(rig.Step(), kCollecting);
+  rig.replica.etcd_alarms = 0;
   ASSERT_EQ(rig.Step(), kCommitting);
   EXPECT_EQ(std::get<mvcc::AttachOp>(*rig.proposal).leases.size(), 2U);
 }
