@@ -79,7 +79,7 @@ void WebSocketCodec::Receive(std::string_view bytes, std::string& lines) {
       if (!HeaderIsComplete()) continue;
       BeginFrame();
     }
-    if (closed_ || received_bytes_ < payload_bytes_) return;
+    if (closed_ || received_bytes_ < payload_bytes_) continue;
     EndFrame(lines);
     header_.clear();
     control_.clear();
