@@ -80,8 +80,9 @@ target_include_directories(coppice_flags INTERFACE "${PROJECT_SOURCE_DIR}")
 target_compile_options(coppice_flags INTERFACE -Wall -Wextra $<$<BOOL:${COPPICE_WERROR}>:-Werror>
                                                -fno-omit-frame-pointer)
 # CI does not build with a newer g++, so a warning that only it gives must not stop the quickstart.
+# Newer libraries deprecate calls that have no replacement in Debian 12.
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13)
-  target_compile_options(coppice_flags INTERFACE -Wno-error)
+  target_compile_options(coppice_flags INTERFACE -Wno-error -Wno-deprecated-declarations)
 endif()
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   target_compile_options(coppice_flags INTERFACE -msse4.2)
