@@ -71,7 +71,7 @@ class DuCommand final : public Command {
     flags.Text("separator", &separator_, "the byte that separates the parts of a key (default /)");
     flags.Int("limit", &limit_, "show this many groups, and sum the others (default 20)");
     flags.Text("sort", &sort_,
-               "bytes: by current size; history: by estimated history (default bytes)");
+               "bytes: by current size; history: by old versions' size (default bytes)");
     flags.Suggest({"bytes", "history"});
   }
 

@@ -90,7 +90,6 @@ class KeyUsageWalk {
         compacted_(view.compact_revision),
         op_(op),
         effort_(effort),
-        store_(Total(root_)),
         largest_(op) {}
 
   KeyUsageResult Run() {
@@ -120,8 +119,6 @@ class KeyUsageWalk {
   struct OpenGroup {
     std::string_view prefix;
     KeyUsage usage{};
-    std::int64_t unsized = 0;        // superseded puts of deleted keys
-    std::int64_t unsized_floor = 0;  // their size without values
   };
 
   // `found` are those of a prefix of `key`.
@@ -154,22 +151,12 @@ class KeyUsageWalk {
   }
 
   [[gnu::noinline]] void CloseGroup() {
-    if (Finish(open_.back())) largest_.Add(open_.back().prefix, open_.back().usage);
+    if (HasAny(open_.back())) largest_.Add(open_.back().prefix, open_.back().usage);
     open_.pop_back();
   }
 
-  // Returns whether the group has anything.
-  bool Finish(OpenGroup& group) const {
-    KeyUsage& usage = group.usage;
-    if (group.unsized > 0) {
-      usage.history_bytes += std::max(group.unsized * MeanSize(usage), group.unsized_floor);
-    }
-    return usage.keys > 0 || usage.history_versions > 0;
-  }
-
-  std::int64_t MeanSize(const KeyUsage& group) const {
-    if (group.keys > 0) return group.bytes / group.keys;
-    return store_.live > 0 ? static_cast<std::int64_t>(store_.bytes) / store_.live : 0;
+  static bool HasAny(const OpenGroup& group) {
+    return group.usage.keys > 0 || group.usage.history_versions > 0;
   }
 
   // `group`: as in a Part.
@@ -265,7 +252,7 @@ class KeyUsageWalk {
       if (found.count == 0) {
         OpenGroup alone{key};
         CountSlot(leaf, i, alone);
-        if (Finish(alone)) largest_.AddLast(key, alone.usage);
+        if (HasAny(alone)) largest_.AddLast(key, alone.usage);
         continue;
       }
       const bool is_shared = found.count == shared.count;
@@ -279,39 +266,35 @@ class KeyUsageWalk {
   void CountSlot(const Leaf& leaf, int i, OpenGroup& group) {
     group.usage.keys += leaf.bytes[i] != 0 ? 1 : 0;
     group.usage.bytes += leaf.bytes[i];
-    if (MayHaveHistory(leaf, i)) AddHistory(leaf.slots[i], leaf.bytes[i], group);
+    if (MayHaveHistory(leaf, i)) AddHistory(leaf.slots[i], group);
   }
 
   // Ignores what is compacted but still in the index, so that all replicas give the same answer.
-  void AddHistory(const Slot& slot, std::int64_t live_bytes, OpenGroup& group) {
+  void AddHistory(const Slot& slot, OpenGroup& group) {
     const Record& newest = *slot.record;
     if (newest.mod_revision() <= compacted_) return;
-    std::int64_t puts = 0;
-    std::int64_t deletions = newest.tombstone() ? 1 : 0;
+    std::int64_t versions = newest.tombstone() ? 1 : 0;
+    std::size_t bytes = newest.tombstone() ? newest.encoded_size() : 0;
     if (slot.older != nullptr) {
       const auto older = slot.older->items();
       for (auto it = older.rbegin(); it != older.rend(); ++it) {
         if (it->id() >= newest.id()) continue;  // appended after this view
         const bool last = it->id().main <= compacted_;
-        puts += it->tombstone() ? 0 : 1;
-        deletions += it->tombstone() && !last ? 1 : 0;
+        if (last && it->tombstone()) break;
+        ++versions;
+        bytes += it->encoded_size();
         if (last) break;
       }
-      effort_.Spend((puts + deletions) / 32);
+      effort_.Spend(versions / 32);
     }
-    const auto key_bytes = static_cast<std::int64_t>(newest.key().size());
-    group.usage.history_versions += puts + deletions;
-    group.usage.history_bytes += puts * live_bytes + deletions * key_bytes;
-    if (!newest.tombstone()) return;
-    group.unsized += puts;
-    group.unsized_floor += puts * key_bytes;
+    group.usage.history_versions += versions;
+    group.usage.history_bytes += static_cast<std::int64_t>(bytes);
   }
 
   const Inner& root_;
   const Revision compacted_;
   const KeyUsageOp& op_;
   Effort& effort_;
-  const Rank store_;
   std::vector<OpenGroup> open_;  // each one's prefix begins with that of the one before
   LargestGroups largest_;
   Part due_;   // its records are prefetched

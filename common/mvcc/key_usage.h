@@ -27,9 +27,7 @@ struct KeyUsage {
   // Superseded versions and deletions that are newer than the last compaction, or were current
   // then.
   std::int64_t history_versions = 0;
-  // An estimate, because the index lacks their sizes. A superseded version counts as much as its
-  // key does now. If the key is deleted, it counts as the group's mean key, else as the store's.
-  std::int64_t history_bytes = 0;
+  std::int64_t history_bytes = 0;  // their keys, values and metadata, uncompressed
 
   bool operator==(const KeyUsage&) const = default;
 };

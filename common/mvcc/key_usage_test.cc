@@ -164,16 +164,15 @@ TEST_F(KeyUsageTest, AddsCompactedSubtreesBetweenChangedLeaves) {
   ExpectModel({});
 }
 
-TEST_F(KeyUsageTest, EstimatesHistory) {
-  for (int i = 0; i < 3; ++i) Put("hot/a", 1000);
-  Put("hot/b", 10);
-  Put("gone/a", 10);
+TEST_F(KeyUsageTest, CountsOldVersionsAtTheirOwnSize) {
+  Put("shrunk/a", 1000);
+  Put("shrunk/a", 1);
+  Put("gone/a", 5000);
   Delete(testing::Key("gone/a"));
   const KeyUsageResult result = Measure({.limit = 2, .by_history = true});
-  const auto hot = static_cast<std::int64_t>(h.Range(testing::Get("hot/a")).kvs.size());
   ASSERT_EQ(result.groups.size(), 2U);
-  EXPECT_EQ(result.groups[0].usage, (KeyUsage{2, result.total.bytes, 2, 2 * hot}));
-  EXPECT_EQ(result.groups[1].usage, (KeyUsage{0, 0, 2, result.total.bytes / 2 + 6}));
+  EXPECT_EQ(result.groups[0].usage, (KeyUsage{0, 0, 2, 5017 + 10}));
+  EXPECT_EQ(result.groups[1].usage, (KeyUsage{1, result.total.bytes, 1, 1019}));
 }
 
 TEST_F(KeyUsageTest, IgnoresWritesAfterItsView) {

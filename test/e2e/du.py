@@ -58,12 +58,12 @@ def shows_history(cluster):
     for _ in range(10):
         client.put(b"h/hot/1", b"v" * 5000)
     client.put(b"h/cold/1", b"v" * 6000)
-    client.put(b"h/gone/1")
+    client.put(b"h/gone/1", b"v" * 90_000)
     tool.ok("del h/gone/1")
     await_replicas(cluster)
-    expect(groups(tool, "h/ --sort history"), [(b"h/hot/", 1, 9), (b"h/gone/", 0, 2), (b"h/cold/", 1, 0)])
+    expect(groups(tool, "h/ --sort history"), [(b"h/gone/", 0, 2), (b"h/hot/", 1, 9), (b"h/cold/", 1, 0)])
     total = tool.json("du h/hot/")["total"]
-    expect(total["history_bytes"], 9 * total["bytes"])
+    assert 9 * 5000 < total["history_bytes"] <= 9 * total["bytes"], total
     tool.ok(f"compaction {tool.revision()}")
     await_replicas(cluster)
     expect(groups(tool, "h/"), [(b"h/cold/", 1, 0), (b"h/hot/", 1, 0)])
