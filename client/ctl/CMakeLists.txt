@@ -8,7 +8,7 @@ coppice_library(ctl STUBS
     attach_commands.cc attach_text.cc mirror_command.cc read_lease_commands.cc
     printer.cc printer_fields.cc
     printer_json.cc printer_simple.cc requests.cc restore.cc session.cc snapshot_commands.cc text.cc
-    top_command.cc top_screen.cc top_text.cc
+    cluster_problems.cc top_command.cc top_screen.cc top_text.cc
     txn_command.cc unused_flags.cc
     watch_command.cc watch_interactive.cc server_probe.cc child.cc
     catalog.cc completion_command.cc help_commands.cc discovery.cc printer_protobuf.cc progress_bar.cc
@@ -26,6 +26,6 @@ coppice_binary(coppicectl STUBS
 coppice_test(ctl_test
   SOURCES flags_test.cc printer_test.cc requests_test.cc text_test.cc unused_flags_test.cc
           catalog_test.cc discovery_test.cc progress_bar_test.cc watch_test.cc write_load_test.cc
-          attach_text_test.cc printer_output_test.cc
+          attach_text_test.cc cluster_problems_test.cc printer_output_test.cc
           top_text_test.cc
   DEPS ctl)

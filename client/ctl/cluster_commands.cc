@@ -1,7 +1,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
+#include <cstdio>
+#include <thread>
 
+#include "client/ctl/cluster_problems.h"
 #include "client/ctl/command.h"
 #include "client/ctl/requests.h"
 #include "client/ctl/unused_flags.h"
@@ -52,7 +56,7 @@ class ClusterCommand final : public Command {
   std::string name() const override { return "cluster"; }
   std::string usage() const override { return ""; }
   std::string summary() const override {
-    return "Shows all tiers: role, term, revision, lag, staleness, load, whom learners follow";
+    return "Shows all tiers: role, term, revision, lag, staleness, load, upstreams and problems";
   }
   Outcome Run(Context& context, const std::vector<std::string>&) override {
     coppice::ClusterStatusResponse reply;
@@ -67,10 +71,57 @@ class ClusterCommand final : public Command {
     if (failed) return failed;
     if (!unknown) AskOthers(context, reply);
     Sort(reply);
-    return context.printer.Cluster(reply);
+    AddProblems(context, reply);
+    failed = context.printer.Cluster(reply);
+    if (failed || context.options.write_out == "json") return failed;
+    // Programs take every line of the standard output for a node.
+    std::fflush(stdout);
+    for (const std::string& problem : reply.problems()) fmt::print(stderr, "{}\n", problem);
+    return {};
   }
 
  private:
+  // The server takes three seconds to tell a silent node from one that it is still connecting to.
+  // Empty if the server has no report.
+  static std::string FetchReport(Context& context) {
+    constexpr int kPollsMax = 5;
+    coppice::ClusterStatusRequest request;
+    request.set_report_only(true);
+    for (int polls = 1;; ++polls) {
+      coppice::ClusterStatusResponse reply;
+      const Outcome failed = context.session.Call(
+          Kind::kRead, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+            return stubs.admin->ClusterStatus(&call, request, &out);
+          });
+      if (failed) return "";
+      const bool settled = reply.report().find(R"("contact":"connecting")") == std::string::npos;
+      if (settled || polls == kPollsMax) return reply.report();
+      std::this_thread::sleep_for(std::chrono::milliseconds(850));
+    }
+  }
+
+  static void AddProblems(Context& context, coppice::ClusterStatusResponse& reply) {
+    const bool is_etcd = reply.member_id() == 0;
+    if (const auto problems = ClusterProblems(is_etcd ? "" : FetchReport(context)); problems.ok()) {
+      for (const std::string& problem : *problems) reply.add_problems(problem);
+      return;
+    }
+    if (!is_etcd)
+      reply.add_problems(
+          "Only alarms were checked: the server sent no report, which needs Coppice 0.11.");
+    etcdserverpb::AlarmResponse alarms;
+    const Outcome failed = context.session.Call(
+        Kind::kRead, alarms, [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+          return stubs.maintenance->Alarm(&call, {}, &out);
+        });
+    if (failed) reply.add_problems("Alarms unknown: \"coppicectl alarm list\" shows the cause.");
+    for (const auto& alarm : alarms.alarms()) {
+      reply.add_problems(fmt::format("Alarm {}: Raised for {:x}.",
+                                     etcdserverpb::AlarmType_Name(alarm.alarm()),
+                                     alarm.memberid()));
+    }
+  }
+
   // A node knows its own figures alone, so each row is what its node says of itself. A proxy passes
   // the call on: of it we learn that it answers. One that does not answer stays as unhealthy.
   static void AskOthers(Context& context, coppice::ClusterStatusResponse& reply) {

@@ -345,10 +345,12 @@ class JsonPrinter final : public Printer {
   Outcome Cluster(const coppice::ClusterStatusResponse& reply) override {
     Json nodes = Json::array();
     for (const auto& node : reply.nodes()) nodes.push_back(ToJson(node));
-    return Show({{"cluster_id", reply.cluster_id()},
-                 {"nodes", nodes},
-                 {"cluster_version", reply.cluster_version()},
-                 {"storage_version", reply.storage_version()}});
+    return Show(
+        {{"cluster_id", reply.cluster_id()},
+         {"nodes", nodes},
+         {"cluster_version", reply.cluster_version()},
+         {"storage_version", reply.storage_version()},
+         {"problems", std::vector<std::string>(reply.problems().begin(), reply.problems().end())}});
   }
   Outcome ReadLeases(const coppice::ReadLeaseListResponse& reply) override {
     Json prefixes = Json::array();

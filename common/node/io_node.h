@@ -65,6 +65,7 @@ class IoNode final : public api::Node {
   LeaseService leases_;
   ClusterService cluster_;
   MaintenanceService maintenance_;
+  TopService top_;
   AdminService admin_;
   PasswordWork passwords_;
   AuthService auth_;
@@ -72,7 +73,6 @@ class IoNode final : public api::Node {
   DowngradeService downgrade_;
   ReadLeaseService read_leases_;
   KeyUsageService key_usage_;
-  TopService top_;
   StateSender sender_;
   BackupService backups_;
   HashService hashes_;

@@ -104,7 +104,7 @@ void StatusPage::PollForTop(int index) {
     if (!*alive) return;
     gatherer_.Get([alive, &asker](const ui::Gatherer::RoundPtr& round) {
       asker.loop().Post([alive, &asker, round] {
-        if (*alive) asker.node().top().Answer(round->usage);
+        if (*alive) asker.node().top().Answer(round->usage, round->json);
       });
     });
   });

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "common/base/coding.h"
 #include "common/node/services/response.h"
 #include "coppice.pb.h"
 
@@ -13,8 +14,11 @@ void AdminService::Register(MethodTable& table) {
   table.Add<&AdminService::ClusterStatus>(api::Method::kClusterStatus, *this);
 }
 
-void AdminService::ClusterStatus(const api::Request& /*request*/,
+void AdminService::ClusterStatus(const api::Request& request,
                                  std::unique_ptr<api::Replier> replier) {
+  if (VarintFieldOf(request.bytes, coppice::ClusterStatusRequest::kReportOnlyFieldNumber) != 0) {
+    return top_.Top(request, std::move(replier));
+  }
   const Facts& facts = *state_.facts();
   const mvcc::ReadView& view = state_.view();
   coppice::ClusterStatusResponse response;

@@ -7,6 +7,7 @@
 #include "common/io/loop.h"
 #include "common/node/requests/state_access.h"
 #include "common/node/services/method_table.h"
+#include "common/node/services/top_service.h"
 
 namespace coppice::node {
 
@@ -15,8 +16,12 @@ namespace coppice::node {
 class AdminService {
  public:
   // `requests_per_second`: how busy this loop is; null: not counted.
-  AdminService(io::Loop& loop, StateAccess& state, std::function<double()> requests_per_second)
-      : loop_(loop), state_(state), requests_per_second_(std::move(requests_per_second)) {}
+  AdminService(io::Loop& loop, StateAccess& state, TopService& top,
+               std::function<double()> requests_per_second)
+      : loop_(loop),
+        state_(state),
+        top_(top),
+        requests_per_second_(std::move(requests_per_second)) {}
   void Register(MethodTable& table);
 
  private:
@@ -24,6 +29,7 @@ class AdminService {
 
   io::Loop& loop_;
   StateAccess& state_;
+  TopService& top_;
   const std::function<double()> requests_per_second_;
 };
 

@@ -34,16 +34,16 @@ void TopService::Register(MethodTable& table) {
   table.Add<&TopService::Top>(api::Method::kTop, *this);
 }
 
-void TopService::Top(const api::Request& /*request*/, std::unique_ptr<api::Replier> replier) {
+void TopService::Top(const api::Request& request, std::unique_ptr<api::Replier> replier) {
   if (!poll_) return replier->Fail(api::NotImplemented("/coppice.Admin/Top"));
   if (waiting_.size() == kTopCallsMax) {
     return replier->Fail(api::ToStatus(api::EtcdError::kRequestTooManyRequests));
   }
-  waiting_.push_back(std::move(replier));
+  waiting_.emplace_back(request.method, std::move(replier));
   if (waiting_.size() == 1) poll_();
 }
 
-void TopService::Answer(const ui::ClusterUsage& cluster) {
+void TopService::Answer(const ui::ClusterUsage& cluster, const std::string& report) {
   const auto& rankings = cluster.usage.rankings;
   coppice::TopResponse response;
   SetLoad(cluster.usage.total, *response.mutable_total());
@@ -53,8 +53,12 @@ void TopService::Answer(const ui::ClusterUsage& cluster) {
   SetTopList(rankings[load::kPrefixes], *response.mutable_prefixes());
   response.set_nodes(cluster.nodes);
   for (const std::string& name : cluster.missing) response.add_missing_nodes(name);
-  for (const auto& replier : std::exchange(waiting_, {})) {
-    Reply(*replier, response, ServedBy(*state_.facts()));
+  coppice::ClusterStatusResponse status;
+  status.set_report(report);
+  const api::Served served = ServedBy(*state_.facts());
+  for (const auto& [method, replier] : std::exchange(waiting_, {})) {
+    method == api::Method::kTop ? Reply(*replier, response, served)
+                                : Reply(*replier, status, served);
   }
 }
 

@@ -12,8 +12,8 @@
 
 namespace coppice::node {
 
-// TopService answers coppice.Admin/Top. Calls that overlap share one poll of the cluster, which
-// needs no leader. Thread: its I/O loop's.
+// TopService answers coppice.Admin/Top, and ClusterStatus with `report_only`. Calls that overlap
+// share one poll of the cluster, which needs no leader. Thread: its I/O loop's.
 class TopService {
  public:
   explicit TopService(StateAccess& state) : state_(state) {}
@@ -21,14 +21,13 @@ class TopService {
   void Register(MethodTable& table);
   // Before the loop runs. Each call of `poll` is followed by one of Answer.
   void SetPoll(std::function<void()> poll) { poll_ = std::move(poll); }
-  void Answer(const ui::ClusterUsage& cluster);
-
- private:
+  void Answer(const ui::ClusterUsage& cluster, const std::string& report);
   void Top(const api::Request& request, std::unique_ptr<api::Replier> replier);
 
+ private:
   StateAccess& state_;
   std::function<void()> poll_;
-  std::vector<std::unique_ptr<api::Replier>> waiting_;
+  std::vector<std::pair<api::Method, std::unique_ptr<api::Replier>>> waiting_;
 };
 
 }  // namespace coppice::node
