@@ -166,7 +166,7 @@ std::string LimitLine(const load::Limit& limit) {
   std::string out = limit.name;
   if (!limit.user.empty()) {
     out += " user=\"";
-    for (const char c : limit.user) out += {'\\', c};
+    for (const char c : limit.user) out += fmt::format("\\x{:02x}", static_cast<unsigned char>(c));
     out += '"';
   }
   if (limit.network) {

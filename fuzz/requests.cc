@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "common/api/limits.h"
+#include "common/api/load/deleted.h"
 #include "common/api/watch/watch_request.h"
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
@@ -249,6 +250,10 @@ void World::Delete(std::string_view bytes) {
 }
 
 void World::Txn(std::string_view bytes) {
+  const std::size_t half = bytes.size() / 2;
+  COPPICE_CHECK(
+      api::DeletedBy(api::Method::kTxn, bytes.substr(0, half), bytes.substr(half)).largest.size() <=
+      half);
   constexpr int kOpsMax = 16;
   mvcc::TxnOp op;
   const Status status = api::ParseTxn(bytes, {.txn_ops_max = kOpsMax}, op);

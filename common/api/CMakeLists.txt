@@ -26,7 +26,9 @@ coppice_library(api
     urls.cc
     write_window.cc
     http/http.cc
+    load/deleted.cc
     load/meter.cc
+    load/stream_limit.cc
     load/subject.cc
     load/throttle.cc
     wire/encode.cc

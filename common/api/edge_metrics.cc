@@ -11,9 +11,10 @@ EdgeMetrics::EdgeMetrics(metrics::Registry& registry) {
     if (!info.to_node) continue;
     const std::string labels = "method=\"" + std::string(info.name) + "\"";
     PerMethod& method = methods_[static_cast<std::size_t>(info.method)];
-    method.requests = &registry.AddCounter("coppice_requests_total", "Answered calls.", labels);
+    method.requests =
+        &registry.AddCounter("coppice_requests_total", "Calls answered or timed out.", labels);
     method.errors = &registry.AddCounter("coppice_request_errors_total",
-                                         "Calls answered with an error.", labels);
+                                         "Calls that failed or timed out.", labels);
     method.duration = &registry.AddHistogram(
         "coppice_request_seconds",
         "From a call's arrival to its answer, less a rate limit's delay.", labels);

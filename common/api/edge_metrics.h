@@ -9,7 +9,7 @@
 namespace coppice::api {
 
 // What one loop's edge counts in the process's registry:
-//   coppice_requests_total{method}         answered calls
+//   coppice_requests_total{method}         calls answered or timed out
 //   coppice_request_errors_total{method}   of these, with an error
 //   coppice_request_seconds{method}        from arrival to answer, less a rate limit's delay
 //   coppice_read_staleness_seconds{consistency}  how stale reads were, by how they were served

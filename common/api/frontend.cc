@@ -22,7 +22,8 @@ Frontend::Frontend(const Options& options, Tier tier, metrics::Registry& metrics
       limited_(tier.meter, throttle_),
       unlimited_(tier.meter, tier.arena.node),
       locks_({loop_, unlimited_, tier.arena.events, tier.arena.wake_events, &tier.arena.node}),
-      range_stream_(loop_, limited_, options.edge.listener_defaults),
+      range_stream_(loop_, limited_, unlimited_, options.load.limits,
+                    options.edge.listener_defaults),
       snapshot_stream_(unlimited_),
       edge_(limited_, loop_, WithObserver(options.edge, tier.observer)),
       health_(tier.serving),
@@ -33,7 +34,7 @@ Frontend::Frontend(const Options& options, Tier tier, metrics::Registry& metrics
                                                 {Method::kHealthWatch, &health_.watch()}},
                                                locks_.methods()))),
       gateway_(std::move(tier.json_worker)),
-      grpc_metrics_(metrics) {
+      grpc_metrics_(metrics, tier.observer) {
   server_options_.message_bytes_max = options.edge.limits.request_bytes_max + rpc::kMessageSlack;
   server_options_.healthy = [this, serving = std::move(tier.serving)] {
     return serving() && leader().has_leader();

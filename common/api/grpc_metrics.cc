@@ -35,12 +35,20 @@ std::string GrpcLabelsOf(const MethodInfo& info) {
                      path.substr(0, path.find('/')), GrpcTypeOf(info));
 }
 
+// A client cancels at its deadline, which comes a little before the server's. HTTP clients do not
+// send theirs, so one that has waited for about a second is taken to have timed out.
+bool ClientTimedOut(Micros waited, Micros timeout) {
+  return waited >= (timeout == kNever ? 900 * kMillisecond : timeout - timeout / 4);
+}
+
 // A method that is never called has only two series, which keeps scrapes small.
 class GrpcMethodMetrics final : public rpc::CallObserver {
  public:
   GrpcMethodMetrics(metrics::Registry& registry, const MethodInfo& info, metrics::Counter& received,
-                    metrics::Counter& sent)
+                    metrics::Counter& sent, EdgeObserver& edge)
       : registry_(registry),
+        info_(info),
+        edge_(edge),
         labels_(GrpcLabelsOf(info)),
         started_(registry.AddCounter("grpc_server_started_total", "Calls started", labels_)),
         received_(received),
@@ -62,6 +70,15 @@ class GrpcMethodMetrics final : public rpc::CallObserver {
     handled_[number]->Add();
     handling_->Record(duration);
   }
+  // Leaving is the normal end of a stream, or of a wait for a lock.
+  void OnUnanswered(StatusCode code, Micros duration, Micros timeout) override {
+    if (info_.to_node && !info_.client_streams && !info_.server_streams &&
+        ClientTimedOut(duration, timeout)) {
+      code = StatusCode::kDeadlineExceeded;
+      edge_.OnAnswered(info_.method, code, duration, nullptr);
+    }
+    OnEnded(code, duration);
+  }
 
  private:
   // The failure codes begin at 0, because PromQL's rate misses the increment that creates a series.
@@ -77,6 +94,8 @@ class GrpcMethodMetrics final : public rpc::CallObserver {
   }
 
   metrics::Registry& registry_;
+  const MethodInfo& info_;
+  EdgeObserver& edge_;
   const std::string labels_;
   metrics::Counter& started_;
   metrics::Counter& received_;
@@ -96,7 +115,8 @@ std::vector<rpc::MethodSpec> GrpcMetrics::Observe(std::vector<rpc::MethodSpec> m
     const auto spec = std::find_if(methods.begin(), methods.end(),
                                    [&info](const auto& each) { return each.path == info.path; });
     if (spec == methods.end()) continue;
-    observers_.push_back(std::make_unique<GrpcMethodMetrics>(registry_, info, received, sent));
+    observers_.push_back(
+        std::make_unique<GrpcMethodMetrics>(registry_, info, received, sent, edge_));
     spec->observer = observers_.back().get();
   }
   return methods;

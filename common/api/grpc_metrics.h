@@ -3,6 +3,7 @@
 #include <memory>
 #include <vector>
 
+#include "common/api/edge_call.h"
 #include "common/base/metrics.h"
 #include "common/rpc/call_observer.h"
 #include "common/rpc/server.h"
@@ -16,13 +17,15 @@ namespace coppice::api {
 // the loop's.
 class GrpcMetrics {
  public:
-  explicit GrpcMetrics(metrics::Registry& registry) : registry_(registry) {}
+  // `edge` is told of the unary calls that time out at their clients, and outlives the server.
+  GrpcMetrics(metrics::Registry& registry, EdgeObserver& edge) : registry_(registry), edge_(edge) {}
 
   // Returns `methods` with an observer on each that api::Methods lists.
   std::vector<rpc::MethodSpec> Observe(std::vector<rpc::MethodSpec> methods);
 
  private:
   metrics::Registry& registry_;
+  EdgeObserver& edge_;
   std::vector<std::unique_ptr<rpc::CallObserver>> observers_;
 };
 

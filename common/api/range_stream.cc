@@ -8,6 +8,7 @@
 #include "common/api/errors.h"
 #include "common/api/identity.h"
 #include "common/api/leader_monitor.h"
+#include "common/api/load/stream_limit.h"
 #include "common/api/metadata.h"
 #include "common/api/methods.h"
 #include "common/api/own_request.h"
@@ -76,9 +77,20 @@ class RangeStream::Pages final : private OwnAnswers {
  private:
   ~Pages() = default;
 
+  void AskAt(Time when) {
+    retry_ = owner_.loop_.RunAt(when, [this] {
+      retry_ = 0;
+      Ask();
+    });
+  }
+
   void Ask() {
     waits_for_client_ = call_->unsent_bytes() >= rpc::Call::kHighWater;
     if (waits_for_client_) return;
+    if (const Time now = owner_.loop_.now(); limit_.Pauses(now)) {
+      reservation_.reset();  // other clients must not wait for this one's limit
+      return AskAt(limit_.NextCheck(now));
+    }
     next_.set_limit(std::min(page_, left_) == INT64_MAX ? 0 : std::min(page_, left_));
     ExtendDeadline();
     Send();
@@ -94,7 +106,8 @@ class RangeStream::Pages final : private OwnAnswers {
     request.consistency.require_leader = false;  // LeaderMonitor enforces it
     request.deadline = deadline_;
     asking_ = true;
-    MakeOwnRequest(owner_.node_, request, next_.SerializeAsString(), *this);
+    MakeOwnRequest(begun_ ? owner_.node_ : owner_.limited_, request, next_.SerializeAsString(),
+                   *this);
   }
 
   // The first large page reserves memory for the rest of the stream, so the oldest stream ends
@@ -108,10 +121,7 @@ class RangeStream::Pages final : private OwnAnswers {
     if (bytes > kPageBytesMax && page_ > 1) {
       page_ = std::max<std::int64_t>(page_ / static_cast<std::int64_t>(bytes / kPageBytes), 1);
       asking_ = false;
-      retry_ = owner_.loop_.RunAt(owner_.loop_.now(), [this] {
-        retry_ = 0;
-        Ask();
-      });
+      AskAt(owner_.loop_.now());
       return true;
     }
     const std::size_t wanted = std::max<std::size_t>(bytes, 2 * kPageBytes);  // pages grow
@@ -147,10 +157,12 @@ class RangeStream::Pages final : private OwnAnswers {
     etcdserverpb::RangeResponse& page = *out.mutable_range_response();
     const Status parsed = status.ok() ? ParseMessage(response, page) : status;
     if (!parsed.ok()) return call_->Finish(StreamStatusOf(parsed));
+    const std::size_t uncharged = begun_ ? response.size() : 0;
     if (!begun_) Pin(page);
     round_trip_ = std::min(round_trip_, owner_.loop_.now() - sent_at_);
     left_ -= std::min<std::int64_t>(left_, page.kvs_size());
     const bool last = !page.more() || left_ == 0;
+    limit_.Spend(owner_.loop_.now(), last ? 0 : 1, uncharged);
     if (!last) Advance(page, response.size());
     page.clear_header();
     page.clear_count();
@@ -221,6 +233,7 @@ class RangeStream::Pages final : private OwnAnswers {
   RangeStream& owner_;
   rpc::Call* call_;  // null once it is over
   Identity identity_;
+  StreamLimit limit_{owner_.limits_, identity_};
   Consistency consistency_;
   etcdserverpb::RangeRequest next_;
   std::int64_t left_ = 0;  // keys that may still be sent

@@ -9,6 +9,7 @@
 #include "common/api/stream_handler.h"
 #include "common/base/consistency.h"
 #include "common/io/loop.h"
+#include "common/load/rate_limits.h"
 
 namespace coppice::api {
 
@@ -18,9 +19,15 @@ namespace coppice::api {
 // works the same on every tier. Thread: one loop's. Outlives the server.
 class RangeStream final : public StreamHandler {
  public:
-  // `listener_defaults`: as of the Edge.
-  RangeStream(io::Loop& loop, Node& node, std::vector<Consistency> listener_defaults)
-      : loop_(loop), node_(node), listener_defaults_(std::move(listener_defaults)) {}
+  // `listener_defaults`: as of the Edge. The first page is asked of `limited`, which may refuse it.
+  // Later ones are asked of `node`, at the pace of `limits`, which may be null.
+  RangeStream(io::Loop& loop, Node& limited, Node& node, std::shared_ptr<load::RateLimits> limits,
+              std::vector<Consistency> listener_defaults)
+      : loop_(loop),
+        limited_(limited),
+        node_(node),
+        limits_(std::move(limits)),
+        listener_defaults_(std::move(listener_defaults)) {}
 
   void OnMessage(rpc::Call& call, std::string_view message) override;
   void OnDrained(rpc::Call& call) override;
@@ -30,7 +37,9 @@ class RangeStream final : public StreamHandler {
   class Pages;
 
   io::Loop& loop_;
+  Node& limited_;
   Node& node_;
+  load::LimitsView limits_;
   const std::vector<Consistency> listener_defaults_;
 };
 

@@ -73,7 +73,7 @@ class RangeStreamTest : public testing::Test, public Clock {
   io::Loop loop_{"test", *this};
   FakeNode node_;
   FakeCall call_;
-  RangeStream stream_{loop_, node_, {}};
+  RangeStream stream_{loop_, node_, node_, nullptr, {}};
   int served_ = 0;
 };
 

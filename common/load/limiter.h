@@ -1,10 +1,12 @@
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/container/inlined_vector.h"
@@ -27,6 +29,9 @@ struct Network {
   bool operator==(const Network&) const = default;
 };
 
+// What `coppicectl top` calls the clients without a user.
+constexpr std::string_view kAnonymousUser = "(anonymous)";
+
 // One budget, which all clients that match share.
 struct Limit {
   std::string name;
@@ -35,19 +40,24 @@ struct Limit {
   double requests = 0;             // per second; 0: unlimited
   std::uint64_t bytes = 0;         // of requests and responses, likewise
 
-  bool Matches(std::string_view caller, const Address& address) const {
-    return (user.empty() || user == caller) && (!network || network->Contains(address));
-  }
+  // Also by the name that `coppicectl top` shows for `caller`, which is empty if anonymous.
+  bool Matches(std::string_view caller, const Address& address) const;
   bool operator==(const Limit&) const = default;
 };
 
 // A limit and what has been spent of it. A time says when all that was charged is paid off; it is
 // a double because a request may cost a fraction of a microsecond.
+// Thread: any. Requests that race may share a slot, but each is charged, so the rate holds.
 struct Bucket {
+  explicit Bucket(Limit its_limit) : limit(std::move(its_limit)) {}
+
   const Limit limit;
-  double requests_paid_at = 0;
-  double bytes_paid_at = 0;
-  double response_bytes = 0;  // a moving average
+  std::atomic<double> requests_paid_at{0};
+  std::atomic<double> bytes_paid_at{0};
+  std::atomic<double> urgent_paid_at{0};
+  std::atomic<double> response_bytes{0};  // a moving average
+  std::atomic<bool> matched{false};       // any client
+  std::atomic<int> checks_failed{0};      // in a row; see LimitsView::CheckUsers
 };
 using Buckets = absl::InlinedVector<std::shared_ptr<Bucket>, 2>;
 
@@ -62,6 +72,12 @@ struct Verdict {
 
 // Charges a request to all buckets, unless one of them would delay it by more than `wait_max`.
 Verdict Reserve(const Buckets& buckets, Time now, std::uint64_t request_bytes, Micros wait_max);
+// Charges work that cannot be refused, and returns how long its stream must pause. Bytes without a
+// request wait only for the byte limits.
+Micros Spend(const Buckets& buckets, Time now, int requests, std::uint64_t bytes);
+// Charges a request that cannot be refused, and returns its delay. It queues only behind others of
+// its kind, so that one passes at once whatever the debt, while many are slowed to the limits.
+Micros SpendUrgently(const Buckets& buckets, Time now, std::uint64_t request_bytes);
 // Replaces the estimate with the size of the response, if there was one.
 void Settle(const Buckets& buckets, Time now, double estimate,
             std::optional<std::uint64_t> response_bytes);

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <thread>
+
 namespace coppice::load {
 namespace {
 
@@ -58,6 +60,30 @@ TEST(Limiter, OnlyUnchangedLimitsKeepTheirBuckets) {
   const Buckets rebuilt = Rebuild(old, {RateOf("b", 1), RateOf("a", 2)});
   EXPECT_EQ(rebuilt[0], old[1]);
   EXPECT_NE(rebuilt[1], old[0]);
+}
+
+TEST(Limiter, EventsWaitOnlyForTheByteLimit) {
+  const Buckets buckets = Rebuild({}, {RateOf("a", 0.1, 1000)});
+  EXPECT_EQ(Spend(buckets, kLimiterStart, 1, 0), 0);
+  EXPECT_EQ(Spend(buckets, kLimiterStart, 0, 3000), 2 * kSecond);
+  EXPECT_EQ(Spend(buckets, kLimiterStart, 1, 0), 10 * kSecond);
+}
+
+TEST(Limiter, UrgentRequestsSkipTheDebtButKeepTheRate) {
+  const Buckets buckets = Rebuild({}, {RateOf("a", 1, 1000)});
+  Spend(buckets, kLimiterStart, 1, 1'000'000);
+  for (int i = 0; i < 5; ++i) EXPECT_EQ(SpendUrgently(buckets, kLimiterStart, 10), i * kSecond);
+}
+
+TEST(Limiter, ThreadsLoseNoCharge) {
+  const Buckets buckets = Rebuild({}, {RateOf("a", 0, 10'000)});
+  const auto spend = [&buckets] {
+    for (int i = 0; i < 100'000; ++i) Spend(buckets, kLimiterStart, 0, 1);
+  };
+  std::thread other(spend);
+  spend();
+  other.join();
+  EXPECT_EQ(Spend(buckets, kLimiterStart, 0, 0), 19 * kSecond);
 }
 
 }  // namespace

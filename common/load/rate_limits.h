@@ -4,7 +4,8 @@
 #include <cstdint>
 #include <memory>
 #include <mutex>
-#include <optional>
+#include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -22,11 +23,11 @@ constexpr Micros kRefusalDelay = kSecond;
 class RateLimits {
  public:
   void Set(const std::vector<Limit>& limits);
-  // As in limiter.h, under the mutex.
-  Verdict Reserve(const Buckets& buckets, Time now, std::uint64_t request_bytes, Micros wait_max);
-  void Settle(const Buckets& buckets, Time now, double estimate,
-              std::optional<std::uint64_t> response_bytes);
+  // True for the first caller only, whose loop then calls LimitsView::CheckUsers.
+  bool ClaimChecks() { return !checked_.exchange(true); }
 
+  void CountDelayed() { ++delayed_; }
+  void CountRefused() { ++refused_; }
   std::uint64_t delayed() const { return delayed_.load(std::memory_order_relaxed); }
   std::uint64_t refused() const { return refused_.load(std::memory_order_relaxed); }
 
@@ -36,7 +37,8 @@ class RateLimits {
   std::atomic<std::uint64_t> version_{0};
   std::atomic<std::uint64_t> delayed_{0};
   std::atomic<std::uint64_t> refused_{0};
-  std::mutex mutex_;  // protects buckets_, and what each bucket has spent
+  std::atomic<bool> checked_{false};
+  std::mutex mutex_;  // protects buckets_
   Buckets buckets_;
 };
 
@@ -53,7 +55,13 @@ class LimitsView {
     return !buckets_.empty();
   }
   // Only a limit that names the user applies to root, who must be able to clean up.
-  Buckets Match(const auth::Access& caller, const Address& address) const;
+  // `certified` is the name in the caller's certificate, which counts if it is no user.
+  Buckets Match(const auth::Access& caller, std::string_view certified,
+                const Address& address) const;
+  // Returns a warning for each limit whose user is unknown for the second call in a row. `rules`
+  // may be null.
+  std::vector<std::string> CheckUsers(const auth::Rules* rules) const;
+  std::uint64_t version() const { return version_; }  // as of the last Refresh
   const std::shared_ptr<RateLimits>& shared() const { return limits_; }
 
  private:

@@ -11,11 +11,6 @@
 namespace coppice::load {
 namespace {
 
-std::string InQuotes(std::string_view text) {
-  return fmt::format("\"{}\"{}", Printable(text.substr(0, kNameBytesMax)),
-                     text.size() > kNameBytesMax ? "..." : "");
-}
-
 std::string Elapsed(Micros time) {
   if (time < kSecond) return fmt::format("{}ms", time / kMillisecond);
   return fmt::format("{:.3f}s", static_cast<double>(time) / kSecond);
@@ -35,16 +30,24 @@ std::string Phases(const SlowRequest& request) {
 
 }  // namespace
 
-std::string Describe(const SlowRequest& request) {
+std::string InQuotes(std::string_view text) {
+  return fmt::format("\"{}\"{}", Printable(text.substr(0, kNameBytesMax)),
+                     text.size() > kNameBytesMax ? "..." : "");
+}
+
+std::string DescribeCall(const SlowRequest& request) {
   const bool on_unix_socket = request.origin.port == 0 && request.origin.low == 0;
-  std::string out = fmt::format("slow request: {}", request.method);
+  std::string out(request.method);
   if (request.operations > 1) out += fmt::format(" with {} operations, one", request.operations);
   if (request.key) out += " of " + InQuotes(*request.key);
   if (!request.range_end.empty()) out += " to " + InQuotes(request.range_end);
   if (!request.user.empty()) out += " by user " + InQuotes(request.user);
-  out +=
-      fmt::format(" from {} took {}", on_unix_socket ? "a Unix socket" : request.origin.ToString(),
-                  Elapsed(request.took));
+  return out + " from " + (on_unix_socket ? "a Unix socket" : request.origin.ToString());
+}
+
+std::string Describe(const SlowRequest& request) {
+  std::string out =
+      fmt::format("slow request: {} took {}", DescribeCall(request), Elapsed(request.took));
   // A failure does not tell whether the request had waited or worked.
   const bool phases_known = request.error.empty() || request.work > 0 || request.sending > 0;
   out += phases_known ? fmt::format(" ({}): ", Phases(request)) : ": ";

@@ -32,6 +32,10 @@ struct SlowRequest {
   std::string_view error{};
 };
 
+// Returns a user's bytes for a log line: quoted, escaped and shortened.
+std::string InQuotes(std::string_view text);
+// Returns the method, keys, user and client.
+std::string DescribeCall(const SlowRequest& request);
 // Returns the log line, in which users' bytes are escaped and shortened.
 std::string Describe(const SlowRequest& request);
 

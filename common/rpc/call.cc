@@ -222,6 +222,7 @@ void ServerCall::Expire() {
     nghttp2_submit_rst_stream(session_->raw(), NGHTTP2_FLAG_NONE, stream_id_, NGHTTP2_CANCEL);
     session_->WakeFlush();
   } else {
+    ReportUnanswered(StatusCode::kDeadlineExceeded);
     Fail(StatusCode::kDeadlineExceeded, "deadline exceeded");
   }
   NotifyDone();
@@ -240,6 +241,12 @@ void ServerCall::ReportEnd(StatusCode code) {
   method_->observer->OnEnded(code, session_->core().loop.now() - opened_at_);
 }
 
+void ServerCall::ReportUnanswered(StatusCode code) {
+  if (!std::exchange(observed_, false)) return;
+  method_->observer->OnUnanswered(code, session_->core().loop.now() - opened_at_,
+                                  due == kNever ? kNever : due - opened_at_);
+}
+
 void ServerCall::ReleaseRequest() {
   backlog_ = 0;
   reader_.Release(session_->core().buffers);
@@ -250,7 +257,7 @@ void ServerCall::Close() {
   ServerCore& core = session_->core();
   Deadlines::Remove(*this);
   finished_ = true;
-  ReportEnd(StatusCode::kCancelled);
+  ReportUnanswered(StatusCode::kCancelled);
   NotifyDone();
   Uncount();
   core.open_calls.Remove(*this);

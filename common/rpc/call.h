@@ -127,6 +127,7 @@ class ServerCall final : public Call,
   void Resume();
   void DropUnsent();
   void NotifyDone();
+  void ReportUnanswered(StatusCode code);
   void ReportEnd(StatusCode code);
   void ReleaseRequest();
   void SubmitTrailersOnly();

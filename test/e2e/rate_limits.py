@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """Rate limits by network and by user on every tier, and the reloading of their file."""
 
 import json
@@ -6,12 +6,15 @@ import os
 import pathlib
 import subprocess
 import sys
+import threading
+import time
 
 import harness
 from harness import etcdctl
 from cluster import gateway
+from cluster.certificates import Authority
 from cluster.metrics import Scrape
-from support import network
+from support import network, stubs
 from support.network import AS_ROOT, await_log, log_of, url
 
 ROLES = ("voter", "learner", "proxy")
@@ -77,9 +80,6 @@ def a_network_is_limited_at_each_node(nodes):
         assert from_elsewhere(client) == 0
         for words in (["endpoint", "health"], ["member", "list"], ["lease", "keep-alive", "--once", lease]):
             etcdctl(client, *words)
-    for client, _ in (tiers["voter"], tiers["proxy"]):
-        with gateway.stream(client, "/v3/watch", {"create_request": {"key": "aw=="}}) as watch:
-            assert REFUSED in json.loads(watch.readline())["result"]["cancel_reason"]
 
     set_limits("slow network=127.0.0.1 bytes=1\nbad user\n", "keeping the previous rate limits", "line 2")
     assert metric(voter_metrics, "reload_failed") == 1
@@ -121,6 +121,77 @@ def a_user_is_limited(nodes, tokens):
     hurried(voter, "--user=plain:pw", "get", "k")
     assert REFUSED in hurried(voter, "--user=plain:pw", "get", "k").stderr
     etcdctl(voter, AS_ROOT, "del", "--prefix", "k")  # root can clean up
+    for role in ROLES:
+        await_log(role, "matches no user: there is no user", "other")
+        assert log_of(role).count("matches no user") == 1
+
+
+def a_lock_is_released_above_the_limit(nodes):
+    pathlib.Path("limits").write_text("slow network=127.0.0.1 bytes=1KiB\n")
+    voter, key = nodes.start("voter", "voter", limits_file="limits"), gateway.b64("k")
+    network.serves(voter)
+    etcdctl(voter, "put", "large", 60 * LARGE)
+    held, delete = {"key": key, "target": "VALUE", "value": "dg=="}, {"request_delete_range": {"key": key}}
+    for other in ({"request_put": {"key": "eA=="}}, delete, {"request_range": {"key": key, "range_end": "AA=="}}):
+        reply = gateway.request(voter, "/v3/kv/txn", {"success": [delete, other]}, {"Grpc-Timeout": "1S"})
+        assert reply.status in (429, 504), reply
+    # These are the requests of Go's Campaign and Resign.
+    gateway.call(voter, "kv/range", {"key": key, "range_end": "bA==", "sort_target": "CREATE", "limit": 1})
+    assert gateway.call(voter, "kv/txn", {"compare": [held], "success": [delete]})["succeeded"]
+
+
+def collect(address, service, rpc, request, count):
+    """Returns a list that a thread fills with the stream's keys, or with how it failed."""
+    keys = []
+
+    def read():
+        with stubs.channel(address.removeprefix("http://")) as channel:
+            try:
+                for answer in stubs.ask(channel, service, rpc, request, 120):
+                    assert not getattr(answer, "canceled", False), answer
+                    kvs = [event.kv for event in answer.events] if rpc == "Watch" else answer.range_response.kvs
+                    keys.extend(kv.key.decode() for kv in kvs)
+                    if len(keys) >= count:
+                        return
+            except Exception as error:
+                keys.append(error)
+    threading.Thread(target=read, daemon=True).start()
+    return keys
+
+
+def streams_are_slowed_and_never_fail(nodes):
+    tiers = start_tiers(nodes, threads=3)
+    keys, span = [f"s{i:02}" for i in range(40)], {"key": gateway.b64("s"), "range_end": gateway.b64("t")}
+    for key in keys:
+        gateway.call(tiers["voter"][0], "kv/put", {"key": gateway.b64(key), "value": gateway.b64(100 * LARGE)})
+    watch = ("Watch", "Watch", {"create_request": {**span, "start_revision": 1}}, len(keys))
+    set_limits("slow network=127.0.0.1 bytes=1KiB\n", "rate limits in force", ": 1")
+    begun = [collect(tiers[role][0], *watch) for role in ("voter", "proxy")]
+    begun.append(collect(tiers["learner"][0], "KV", "RangeStream", span, len(keys)))
+    harness.eventually(lambda: all(begun))
+    resumed = [collect(client, *watch) for client, _ in tiers.values()]
+    time.sleep(2)  # a refusal takes one second
+    assert begun + resumed == [keys[:1], keys[:1], keys[:10], [], [], []], begun + resumed
+    set_limits("slow network=127.0.0.1 bytes=4MiB\n", "rate limits in force")
+    harness.eventually(lambda: all(got == keys for got in begun + resumed))
+
+
+def whoever_top_names_is_limited(nodes):
+    authority, secure, plain = Authority("tls"), url(scheme="https"), url()
+    certificate, key = authority.certify("reporter", address=harness.HOST)
+    wrong = ("*", "Reporter", "\u2018reporter\u2019")
+    rules = ["slow user=reporter", "local user=(anonymous) network=unix"]
+    rules += [f"wrong{i} user={name}" for i, name in enumerate(wrong)]
+    pathlib.Path("limits").write_text("".join(f"{rule} requests=0.02\n" for rule in rules), encoding="utf-8")
+    nodes.start("voter", "voter", limits_file="limits", listen_client_urls=f"{plain},{secure},unix://socket:0",
+                cert_file=certificate, key_file=key, trusted_ca_file=authority.path("ca.pem"), client_cert_auth="true")
+    network.serves(plain)
+    read = (f"--cert={certificate}", f"--key={key}", f"--cacert={authority.path('ca.pem')}", "get", "k")
+    etcdctl(secure, *read)
+    assert REFUSED in etcdctl.run(secure, *read).stderr
+    assert [network.request("unix://socket:0", "/v3/kv/range", '{"key": "aw=="}')[0] for _ in "12"] == [200, 429]
+    for i in range(len(wrong)):
+        await_log("voter", f"wrong{i}", "matches no user: authentication is off")
 
 
 def a_bad_file_stops_the_start(nodes):
@@ -142,7 +213,8 @@ def a_user_with_a_jwt_is_limited(nodes):
 def main():
     results = harness.Results()
     results.each((a_network_is_limited_at_each_node, a_user_with_a_simple_token_is_limited,
-                  a_user_with_a_jwt_is_limited, a_bad_file_stops_the_start), through=network.run)
+                  a_user_with_a_jwt_is_limited, a_lock_is_released_above_the_limit, streams_are_slowed_and_never_fail,
+                  whoever_top_names_is_limited, a_bad_file_stops_the_start), through=network.run)
     return results.close()
 
 

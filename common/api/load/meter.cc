@@ -7,8 +7,10 @@
 
 #include "common/api/authenticator.h"
 #include "common/api/identity.h"
+#include "common/api/load/deleted.h"
 #include "common/api/load/subject.h"
 #include "common/api/load/throttle.h"
+#include "common/api/relayed.h"
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
 #include "common/base/log.h"
@@ -53,6 +55,9 @@ struct Meter::Ticket : PendingCalls::Link {
   }
   void Finish(const Served* served, std::string_view error) {
     if (meter != nullptr) meter->Finish(*this, served, error);
+  }
+  bool MayDelete() const {
+    return meter != nullptr && (method == Method::kDeleteRange || method == Method::kTxn);
   }
 
   Meter* meter;  // null once it is counted, or the meter is gone
@@ -136,6 +141,7 @@ class Meter::TrackedReplier final : public ForwardingReplier, public Recycled<Tr
   void Ok(std::span<const std::string_view> pieces, const Served& served) override {
     for (const std::string_view piece : pieces) ticket_.bytes_out += piece.size();
     if (ticket_.bytes_out > kNeverPostponedBytes && Postpone(ticket_.bytes_out)) return;
+    if (ticket_.MayDelete()) ticket_.meter->LogDelete(ticket_, pieces);
     ticket_.Finish(&served, {});
     replier_->Ok(pieces, served);
   }
@@ -149,6 +155,10 @@ class Meter::TrackedReplier final : public ForwardingReplier, public Recycled<Tr
   }
   void Parts(std::uint64_t total, std::unique_ptr<PartSource> source) override {
     if (total <= kAnswerBytesMax && Postpone(total)) return;
+    if (ticket_.MayDelete()) {
+      const std::string_view start = source->Peek();
+      ticket_.meter->LogDelete(ticket_, {&start, 1});
+    }
     if (ticket_.meter != nullptr) {
       source = std::make_unique<TrackedParts>(ticket_, std::move(source));
     }
@@ -254,6 +264,27 @@ void Meter::LogSlow(const Ticket& ticket, const Served* served, std::string_view
       .served_by = known.by,
       .error = error,
   }));
+}
+
+// A write's response is one piece.
+void Meter::LogDelete(const Ticket& ticket, std::span<const std::string_view> response) {
+  if (response.empty()) return;
+  const Deleted deleted = DeletedBy(ticket.method, ticket.bytes, response.front());
+  if (deleted.keys < load::DeleteLog::kKeysMin) return;
+  ResponseHeader header;
+  ReadResponseHeader(ticket.method, response.front(), header);
+  const Subject subject = SubjectOf(Method::kDeleteRange, deleted.largest);
+  std::string details =
+      load::DescribeCall({.method = FindMethod(ticket.method)->name,
+                          .key = subject.key,
+                          .range_end = subject.range_end,
+                          .operations = SubjectOf(ticket.method, ticket.bytes).operations,
+                          .user = UserOf(ticket.principal),
+                          .origin = ticket.origin});
+  if (deleted.partial) details += "; its later operations are not counted";
+  if (const auto line = delete_log_.Add(loop_.now(), header.revision, deleted.keys, details)) {
+    COPPICE_LOG(kInfo, "{}", *line);
+  }
 }
 
 void Meter::LogAbandoned(load::SlowRequest read, const Principal& principal) {

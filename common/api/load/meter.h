@@ -9,6 +9,7 @@
 #include "common/base/metrics.h"
 #include "common/io/loop.h"
 #include "common/load/accounting.h"
+#include "common/load/delete_log.h"
 #include "common/load/settings.h"
 #include "common/load/slow_log.h"
 
@@ -17,7 +18,8 @@ namespace coppice::api {
 class Identity;
 
 // Meter accounts for the requests and watch events of one loop's own clients, and logs their slow
-// requests (ADR 0045). What other nodes forward is counted there, before any merging.
+// requests and large deletes (ADR 0045). What other nodes forward is counted there, before any
+// merging.
 //
 // A request is counted when it ends. The 1,000 oldest are also charged each second for their time
 // and bytes so far. Thread: the loop's. The repliers that it makes may outlive it.
@@ -57,6 +59,8 @@ class Meter {
   std::string_view PrefixOf(std::string_view key) const;
   std::string_view UserOf(const Principal& principal);
   void LogSlow(const Ticket& ticket, const Served* served, std::string_view error);
+  [[gnu::noinline]] void LogDelete(const Ticket& ticket,
+                                   std::span<const std::string_view> response);
   void ArmTimer();
   void Tick();
 
@@ -66,6 +70,7 @@ class Meter {
   metrics::Counter& slow_requests_;
   load::Accounting accounting_;
   load::SlowLog slow_log_;
+  load::DeleteLog delete_log_;
   PendingCalls::Link tickets_;  // the head of the ring of requests in progress, oldest first
   io::Loop::TimerId timer_ = 0;
 };

@@ -5,6 +5,7 @@
 
 #include <string>
 
+#include "common/api/load/deleted.h"
 #include "common/api/load/subject.h"
 #include "common/api/testing/driven_loop.h"
 #include "common/base/coding.h"
@@ -16,6 +17,21 @@ std::string FieldOf(std::uint32_t number, std::string_view value) {
   std::string out;
   PutBytesField(out, number, value);
   return out;
+}
+
+TEST(Deleted, SumsTheBranchThatRanAlsoInACutResponse) {
+  const auto op = [](std::uint32_t list, const std::string& body) {
+    return FieldOf(list, FieldOf(3, body));
+  };
+  const std::string request = op(2, "then") + op(3, "small") + op(3, "large");
+  const std::string response = op(3, "\x10\x05" + FieldOf(3, "previous")) + op(3, "\x10\x07");
+  const Deleted whole = DeletedBy(Method::kTxn, request, response);
+  EXPECT_EQ(whole.keys, 12U);
+  EXPECT_EQ(whole.largest, "large");
+  EXPECT_FALSE(whole.partial);
+  const Deleted cut = DeletedBy(Method::kTxn, request, response.substr(0, 10));
+  EXPECT_EQ(cut.keys, 5U);
+  EXPECT_TRUE(cut.partial);
 }
 
 TEST(Subject, AValueIsNeverARangeEnd) {

@@ -29,16 +29,20 @@ void AddTxnSubject(std::string_view txn, int depth, Subject& out);
 void AddOpSubject(std::string_view op, int depth, Subject& out) {
   for (FieldScanner fields(op); fields.Next();) {
     switch (fields.tag()) {
+      case WireTag(3, WireType::kBytes):
+        ++out.deletes;
+        [[fallthrough]];
       case WireTag(1, WireType::kBytes):  // a range
-      case WireTag(3, WireType::kBytes):  // a delete
         ++out.operations;
         Prefer(KeysIn(fields.bytes(), 1, 2), out);
         break;
       case WireTag(2, WireType::kBytes):  // a put
+        out.may_put = true;
         ++out.operations;
         Prefer(KeysIn(fields.bytes(), 1, kNoField), out);
         break;
       case WireTag(4, WireType::kBytes):
+        out.may_put = out.may_put || depth == kSubjectDepthMax;
         if (depth < kSubjectDepthMax) AddTxnSubject(fields.bytes(), depth + 1, out);
         break;
       default:

@@ -13,6 +13,8 @@ struct Subject {
   std::optional<std::string_view> key{};
   std::string_view range_end{};
   std::uint32_t operations = 0;  // of a transaction, in both branches
+  std::uint32_t deletes = 0;     // of those
+  bool may_put = false;
 };
 
 // A transaction is about its first operation on a range, or else its first operation, or else its

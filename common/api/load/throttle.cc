@@ -7,7 +7,9 @@
 #include "common/api/authenticator.h"
 #include "common/api/load/subject.h"
 #include "common/api/wire/encode.h"
+#include "common/api/wire/ownership.h"
 #include "common/api/wire/parse.h"
+#include "common/base/log.h"
 
 namespace coppice::api {
 namespace {
@@ -20,12 +22,17 @@ bool ReadsHealthKey(const Request& request) {
   return subject.key == "health" && subject.range_end.empty();
 }
 
-// Client libraries unlock with these. A refusal would block the next holder, who is not limited.
-bool MayReleaseALock(const Request& request) {
-  return request.method == Method::kLeaseRevoke ||
-         (request.method == Method::kDeleteRange &&
-          request.bytes.size() <= WriteWindow::kSmallBytes &&
-          SubjectOf(request.method, request.bytes).range_end.empty());
+// A refusal of these would leave a key in a lock's queue, and block successors who are not limited.
+// Libraries unlock by a revocation or a delete, which may be guarded. Go's Campaign abandons its
+// key if its read of the queue fails.
+bool MayHoldUpALock(const Request& request) {
+  if (request.bytes.size() > WriteWindow::kSmallBytes) return false;
+  if (request.method == Method::kLeaseRevoke) return true;
+  if (request.method == Method::kRange) return RangeDecidesOwnership(request.bytes);
+  const Subject subject = SubjectOf(request.method, request.bytes);
+  return subject.range_end.empty() &&
+         (request.method == Method::kDeleteRange ||
+          (subject.deletes == 1 && subject.operations <= 2 && !subject.may_put));
 }
 
 bool IsSubjectToLimits(const Request& request) {
@@ -77,14 +84,25 @@ class Throttle::Settling final : public ForwardingReplier {
   void Settle(std::optional<std::uint64_t> bytes) {
     const auto alive = std::exchange(throttle_, {}).lock();
     if (alive == nullptr) return;
-    Throttle& throttle = **alive;
-    throttle.limits_.shared()->Settle(buckets_, throttle.turns_.loop().now(), estimate_, bytes);
+    load::Settle(buckets_, (*alive)->turns_.loop().now(), estimate_, bytes);
   }
 
   std::weak_ptr<Throttle*> throttle_;  // empty once settled
   const load::Buckets buckets_;
   const double estimate_;
 };
+
+Throttle::Throttle(Node& node, io::Loop& loop, std::shared_ptr<load::RateLimits> limits,
+                   std::function<bool()> has_leader)
+    : node_(node),
+      turns_(loop, *this),
+      limits_(std::move(limits)),
+      has_leader_(std::move(has_leader)),
+      window_(node, loop, has_leader_) {
+  if (limits_.shared() == nullptr || !limits_.shared()->ClaimChecks()) return;
+  check_at_ = loop.now() + kSecond;
+  turns_.At(check_at_);
+}
 
 // A JWT names its user only once its signature has been checked.
 void Throttle::Identify(Request request, std::unique_ptr<Replier> replier) {
@@ -107,21 +125,25 @@ void Throttle::Admit(const Request& request, std::unique_ptr<Replier> replier) {
   Authenticator* const users = authenticator();
   const load::Buckets buckets = limits_.Match(
       users == nullptr ? auth::Access() : users->AccessOf(users->rules(), request.principal),
-      {request.origin.high, request.origin.low});
+      request.principal.name, {request.origin.high, request.origin.low});
   if (buckets.empty()) return window_.Serve(request, std::move(replier));
 
   const Time now = turns_.loop().now();
   // The other half of the client's time is left for the work and the answer.
   const Micros patience = std::max<Micros>(request.deadline - now, 0) / 2;
-  const load::Verdict verdict = limits_.shared()->Reserve(
-      buckets, now, request.bytes.size(),
-      delayed_.size() < kWaitingMax ? std::min(patience, load::kLimitWaitMax) : 0);
-  if (verdict.refused_by != nullptr) {
+  load::Verdict verdict =
+      load::Reserve(buckets, now, request.bytes.size(),
+                    delayed_.size() < kWaitingMax ? std::min(patience, load::kLimitWaitMax) : 0);
+  const bool over = verdict.refused_by != nullptr;
+  if (over && MayHoldUpALock(request)) {
+    const Micros wait = load::SpendUrgently(buckets, now, request.bytes.size());
+    verdict.wait = refused_.size() < kWaitingMax ? std::min(wait, patience) : 0;
+  } else if (over) {
+    limits_.shared()->CountRefused();
     const Status refusal = load::RefusalBy(*verdict.refused_by);
     if (refused_.size() < kWaitingMax) {
-      return Enqueue(
-          refused_, std::min(patience, load::kRefusalDelay),
-          {request, std::move(replier), MayReleaseALock(request) ? OkStatus() : refusal});
+      return Enqueue(refused_, std::min(patience, load::kRefusalDelay),
+                     {request, std::move(replier), refusal});
     }
     replier->OnLimited(0);
     return replier->FailNotProposed(refusal);
@@ -131,7 +153,8 @@ void Throttle::Admit(const Request& request, std::unique_ptr<Replier> replier) {
     replier = std::make_unique<Settling>(*this, buckets, verdict.estimate, std::move(replier));
   }
   if (verdict.wait == 0) return window_.Serve(request, std::move(replier));
-  Enqueue(delayed_, verdict.wait, {request, std::move(replier), OkStatus()});
+  limits_.shared()->CountDelayed();
+  Enqueue(over ? refused_ : delayed_, verdict.wait, {request, std::move(replier), OkStatus()});
 }
 
 void Throttle::Enqueue(Queue& queue, Micros wait, Waiting waiting) {
@@ -141,7 +164,18 @@ void Throttle::Enqueue(Queue& queue, Micros wait, Waiting waiting) {
   turns_.At(due);
 }
 
+// A node that has not found the leader may not know the users yet.
+void Throttle::CheckUsers(Time now) {
+  check_at_ = now + kSecond;
+  if (!limits_.Refresh() || authenticator() == nullptr || !has_leader_()) return;
+  for (const std::string& warning : limits_.CheckUsers(authenticator()->rules())) {
+    COPPICE_LOG(kWarn, "{}", warning);
+  }
+}
+
 void Throttle::OnTurn(Time now) {
+  if (now >= check_at_) CheckUsers(now);
+  turns_.At(check_at_);
   for (Queue* const queue : {&delayed_, &refused_}) {
     for (int i = 0; i < kReleasedPerTurn && !queue->empty() && queue->begin()->first <= now; ++i) {
       Waiting next = std::move(queue->extract(queue->begin()).mapped());

@@ -13,22 +13,18 @@
 namespace coppice::api {
 
 // Throttle applies the rate limits to the requests of one loop's own clients (ADR 0046). A request
-// above a limit waits for its slot, or is refused without reaching the node. One that may release
-// a lock is delayed instead of refused, unless the queue is full. Admitted requests pass the
-// loop's WriteWindow, so a delayed write takes no part of it.
-// Thread: the loop's. The node may hold repliers longer than this lives.
+// above a limit waits for its slot, or is refused without reaching the node. One that a lock's
+// successor depends on is never refused. Admitted requests pass the loop's WriteWindow, so a
+// delayed write takes no part of it. Thread: the loop's. The node may hold repliers longer than
+// this lives.
 class Throttle final : public Node, private io::TurnTask {
  public:
-  // Of delayed requests, and of delayed refusals. Beyond it, requests are refused at once.
+  // Of delayed requests, and of delayed refusals. Beyond it, requests do not wait.
   static constexpr std::size_t kWaitingMax = 10'000;
 
   // `limits` may be null.
   Throttle(Node& node, io::Loop& loop, std::shared_ptr<load::RateLimits> limits,
-           std::function<bool()> has_leader)
-      : node_(node),
-        turns_(loop, *this),
-        limits_(std::move(limits)),
-        window_(node, loop, std::move(has_leader)) {}
+           std::function<bool()> has_leader);
 
   void Serve(const Request& request, std::unique_ptr<Replier> replier) override {
     if (!limits_.Refresh()) return window_.Serve(request, std::move(replier));
@@ -49,11 +45,14 @@ class Throttle final : public Node, private io::TurnTask {
   [[gnu::noinline]] void Identify(Request request, std::unique_ptr<Replier> replier);
   void Admit(const Request& request, std::unique_ptr<Replier> replier);
   void Enqueue(Queue& queue, Micros wait, Waiting waiting);
+  void CheckUsers(Time now);
   void OnTurn(Time now) override;
 
   Node& node_;
   io::Turns turns_;
   load::LimitsView limits_;
+  const std::function<bool()> has_leader_;
+  Time check_at_ = kNever;
   WriteWindow window_;
   const std::shared_ptr<Throttle*> self_ = std::make_shared<Throttle*>(this);
   // Apart, so that one client's refusals leave room for another's delays.

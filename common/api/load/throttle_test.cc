@@ -108,6 +108,9 @@ TEST_F(ThrottleTest, ChargesResponses) {
 TEST_F(ThrottleTest, RefusesAtOnceWhenTooManyWait) {
   for (std::size_t i = 0; i < Throttle::kWaitingMax + 3; ++i) ASSERT_TRUE(Send()->refusal.ok());
   EXPECT_FALSE(Send()->refusal.ok());
+  served_.clear();
+  for (int i = 0; i < 3; ++i) Send(Method::kLeaseRevoke);
+  EXPECT_EQ(served_.size(), 3U);
 }
 
 TEST_F(ThrottleTest, AnUnlockIsDelayedButNotRefused) {
@@ -117,8 +120,8 @@ TEST_F(ThrottleTest, AnUnlockIsDelayedButNotRefused) {
   const auto one = Send(Method::kDeleteRange, 7 * kSecond, 7, "\x0a\x01k");
   const auto many = Send(Method::kDeleteRange, 7 * kSecond, 7, "\x0a\x01k\x12\x01l");
   const auto revoke = Send(Method::kLeaseRevoke);
-  EXPECT_EQ(served_.size(), 1U);
-  driven_.Turn(kSecond);
+  EXPECT_EQ(served_.size(), 2U);
+  driven_.Turn(3500 * kMillisecond);  // half the timeout
   EXPECT_EQ(served_.size(), 3U);
   EXPECT_TRUE(one->refusal.ok() && revoke->refusal.ok());
   EXPECT_FALSE(put->refusal.ok() || many->refusal.ok());

@@ -1,6 +1,7 @@
 #include "common/api/watch/watch_edge.h"
 
 #include <algorithm>
+#include <list>
 #include <string>
 #include <utility>
 
@@ -8,6 +9,7 @@
 #include "common/api/identity.h"
 #include "common/api/leader_monitor.h"
 #include "common/api/load/meter.h"
+#include "common/api/load/stream_limit.h"
 #include "common/api/metadata.h"
 #include "common/base/log.h"
 
@@ -86,7 +88,8 @@ class WatchEdge::Stream final : public WatchOut,
       due_ = unsent == 0 ? 0 : sent + std::min<std::uint64_t>(unsent, rpc::Call::kHighWater);
       due_since_ = now;
     }
-    return now - due_since_;
+    // A paused stream can hold events too, at a proxy.
+    return now - (session_.paused() ? std::min(due_since_, paused_at_) : due_since_);
   }
   Time moved_at() const { return moved_at_; }
   rpc::Call& call() { return call_; }
@@ -100,13 +103,36 @@ class WatchEdge::Stream final : public WatchOut,
     load::Cost cost{};
     cost[load::kBytes] = static_cast<double>(events.bytes.size());
     cost[load::kEvents] = static_cast<double>(events.size());
+    if (const Time now = edge_.loop_.now();
+        !finished_ && events_limit_.Spend(now, 0, events.bytes.size())) {
+      cost[load::kLimited] = 1;
+      paused_at_ = now;
+      session_.Pause(now);
+      WantPoll();
+    }
     Charge(range, cost);
   }
-  void CountCreation(const mvcc::KeyRange& range, bool limited) {
-    load::Cost cost{};
-    cost[load::kRequests] = 1;
-    cost[load::kLimited] = limited ? 1 : 0;
-    Charge(range, cost);
+  // Charges the first of `unadmitted` once, and returns whether its delay is over.
+  bool MayCreate(Time now) {
+    if (!charged_) {
+      load::Cost cost{};
+      cost[load::kRequests] = 1;
+      cost[load::kLimited] = creations_limit_.Spend(now, 1, 0) ? 1 : 0;
+      Charge(unadmitted.front().range, cost);
+    }
+    charged_ = creations_limit_.Pauses(now);
+    return !charged_;
+  }
+  // Only from the edge's timer, which steps the source afterwards.
+  void CheckPause(Time now) {
+    if (finished_ || !session_.paused()) return;
+    checked_at_ = now;
+    if (!events_limit_.Pauses(now)) session_.Unpause();
+    if (unsent_bytes() < rpc::Call::kHighWater) session_.OnDrained(now);
+  }
+  Time NextDeadline(Time now) const {
+    return std::min({session_.NextDeadline(), charged_ ? creations_limit_.NextCheck(now) : kNever,
+                     session_.paused() ? events_limit_.NextCheck(checked_at_) : kNever});
   }
 
   std::uint64_t version() const override {
@@ -127,7 +153,6 @@ class WatchEdge::Stream final : public WatchOut,
     if (held != held_.bytes()) (void)held_.Resize(held);
   }
   void ApplyBackPressure() { call_.SetReading(!session_.backlogged()); }
-  io::Origin origin() const { return call_.origin(); }
   Identity& identity() { return identity_; }
   WatchSession& session() { return session_; }
   const Consistency& consistency() const { return consistency_; }
@@ -142,6 +167,8 @@ class WatchEdge::Stream final : public WatchOut,
   const std::uint64_t number;
   const bool asks_for_freshness;
   const bool has_token;
+  std::list<WatchSession::Admission> unadmitted;  // the first may wait for a rate limit
+  bool screening = false;
   bool wants_probe = false;
   bool probing = false;
   bool queued = false;     // in to_poll_
@@ -158,6 +185,11 @@ class WatchEdge::Stream final : public WatchOut,
   WatchEdge& edge_;
   rpc::Call& call_;
   Identity identity_;
+  StreamLimit creations_limit_{edge_.limits_, identity_};
+  StreamLimit events_limit_{edge_.limits_, identity_};
+  Time paused_at_ = 0;
+  Time checked_at_ = 0;   // by CheckPause
+  bool charged_ = false;  // the first of `unadmitted`
   bool finished_ = false;
   std::uint64_t written_ = 0;  // bytes
   std::uint64_t sent_ = 0;     // of those, at the last MeasureStall
@@ -317,21 +349,15 @@ void WatchEdge::Drive(Stream& stream) {
   if (std::exchange(stream.driving, true)) return;
   const std::shared_ptr<Stream> keep = stream.shared_from_this();
   std::size_t count = 0;
-  for (auto admissions = stream.session().TakeAdmissions(); !admissions.empty();
-       admissions = stream.session().TakeAdmissions()) {
-    for (WatchSession::Admission& admission : admissions) {
-      if (!limits_.Refresh()) {
-        stream.CountCreation(admission.range, /*limited=*/false);
-      } else if (Limit(stream, admission)) {
-        if (stream.finished()) return;
-        continue;
-      }
-      if (++count <= kAdmittedAtOnce && AdmitAtOnce(stream, admission)) continue;
-      const Consistency consistency = Relaxed(stream, admission).value_or(stream.consistency());
-      Admit(stream, std::move(admission), consistency);
-      if (stream.finished()) return;
-    }
+  while (PassesLimits(stream)) {
+    WatchSession::Admission admission = std::move(stream.unadmitted.front());
+    stream.unadmitted.pop_front();
+    if (++count <= kAdmittedAtOnce && AdmitAtOnce(stream, admission)) continue;
+    const Consistency consistency = Relaxed(stream, admission).value_or(stream.consistency());
+    Admit(stream, std::move(admission), consistency);
+    if (stream.finished()) return;
   }
+  if (stream.finished()) return;
   stream.driving = false;
   stream.CountHeld();
   stream.ApplyBackPressure();
@@ -339,50 +365,19 @@ void WatchEdge::Drive(Stream& stream) {
   Schedule(stream);
 }
 
-// Charges a new watch to the rate limits. Returns true if it waits, and then calls Resume.
-bool WatchEdge::Limit(Stream& stream, const WatchSession::Admission& admission) {
-  if (!stream.identity().screened()) {
-    // The stream owns the identity, and so outlives the callback.
-    stream.identity().AfterScreening([this, &stream, admission](const Status& status) {
-      if (stream.finished() || (status.ok() && Limit(stream, admission))) return;
-      Resume(*stream.shared_from_this(), admission, status);
-    });
-    return true;
-  }
-  const load::Buckets buckets =
-      limits_.Match(stream.identity().access(), {stream.origin().high, stream.origin().low});
-  if (buckets.empty()) {
-    stream.CountCreation(admission.range, /*limited=*/false);
-    return false;
-  }
-  const load::Verdict verdict =
-      limits_.shared()->Reserve(buckets, loop_.now(), 0, load::kLimitWaitMax);
-  stream.CountCreation(admission.range, verdict.refused_by != nullptr || verdict.wait > 0);
-  Status status;
-  if (verdict.refused_by != nullptr) {
-    // ResourceExhausted would end the stream with all its other watches.
-    status = MakeStatus(StatusCode::kFailedPrecondition,
-                        MessageOf(load::RefusalBy(*verdict.refused_by)));
-  } else {
-    limits_.shared()->Settle(buckets, loop_.now(), verdict.estimate, std::nullopt);
-    if (verdict.wait == 0) return false;
-  }
-  loop_.RunAt(loop_.now() + (status.ok() ? verdict.wait : load::kRefusalDelay),
-              [this, weak = stream.weak_from_this(), admission, status] {
-                const std::shared_ptr<Stream> found = weak.lock();
-                if (found != nullptr && !found->finished()) Resume(*found, admission, status);
-              });
-  return true;
-}
-
-void WatchEdge::Resume(Stream& stream, const WatchSession::Admission& admission,
-                       const Status& status) {
-  if (status.ok()) {
-    return Admit(stream, admission, Relaxed(stream, admission).value_or(stream.consistency()));
-  }
-  stream.session().OnAdmitted(loop_.now(), admission.ticket, status, 0);
-  Drive(stream);
-  WakeSource();
+// Returns whether the stream has a new watch that the rate limits let through now. They refuse
+// none, because it may be a resumed one, which its client would give up.
+bool WatchEdge::PassesLimits(Stream& stream) {
+  std::ranges::move(stream.session().TakeAdmissions(), std::back_inserter(stream.unadmitted));
+  if (stream.unadmitted.empty()) return false;
+  if (stream.identity().screened() || !limits_.Refresh()) return stream.MayCreate(loop_.now());
+  if (std::exchange(stream.screening, true)) return false;
+  // The stream owns the identity, and so outlives the callback.
+  stream.identity().AfterScreening([this, &stream](const Status& status) {
+    status.ok() ? stream.WantPoll() : stream.Finish(status);
+    WakeSource();
+  });
+  return false;
 }
 
 // Returns how long ago the last round may have begun for the rules to admit a watch; kNever if they
@@ -479,7 +474,7 @@ void WatchEdge::RecheckSome() {
 }
 
 void WatchEdge::Schedule(Stream& stream) {
-  const Time deadline = stream.session().NextDeadline();
+  const Time deadline = stream.NextDeadline(loop_.now());
   if (deadline == stream.deadline) return;
   deadlines_.erase({stream.deadline, stream.number});
   stream.deadline = deadline;
@@ -505,6 +500,7 @@ void WatchEdge::Tick() {
   const Time now = loop_.now();
   for (const auto& [at, stream] : deadlines_) {
     if (at.first > now) break;
+    stream->CheckPause(now);
     stream->WantPoll();
   }
   RecheckSome();

@@ -62,7 +62,7 @@ struct WatchEdgeOptions {
   std::function<void()> refresh_source{};           // called before each request is read
   Authenticator* authenticator = nullptr;           // outlives the edge; null: no checks
   HighWaterMarks* marks = nullptr;                  // of the process; null: of this edge alone
-  std::shared_ptr<load::RateLimits> rate_limits{};  // on creating watches; or null
+  std::shared_ptr<load::RateLimits> rate_limits{};  // or null
   Meter* meter = nullptr;                           // outlives the edge; or null
   mvcc::EventMemory events{};
 };
@@ -109,8 +109,7 @@ class WatchEdge final : public StreamHandler {
   class Stream;
 
   void Drive(Stream& stream);
-  bool Limit(Stream& stream, const WatchSession::Admission& admission);
-  void Resume(Stream& stream, const WatchSession::Admission& admission, const Status& status);
+  bool PassesLimits(Stream& stream);
   bool AdmitAtOnce(Stream& stream, const WatchSession::Admission& admission);
   void Admit(Stream& stream, WatchSession::Admission admission, const Consistency& consistency);
   void OnAdmitted(Stream& stream, const WatchSession::Admission& admission, ReadMode mode,

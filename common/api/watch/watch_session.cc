@@ -266,16 +266,25 @@ void WatchSession::Block() {
   blocked_since = now_;
 }
 
+void WatchSession::Pause(Time now) {
+  now_ = now;
+  paused_ = true;
+  Block();
+}
+
 void WatchSession::OnDrained(Time now) {
   now_ = now;
   if (writable || finish_.has_value()) return;
-  if (large_.has_value()) {
+  if (large_.has_value() || paused_) {
     blocked_since = now_;  // it reads
     source_.StillReading(*this);
+  }
+  if (large_.has_value()) {
     if (!ContinueLarge()) return;
     EndLarge();
     if (out_.unsent_bytes() >= options_.unsent_bytes_max) return;
   }
+  if (paused_) return;
   writable = true;
   source_.Drained(*this);
   Pump();

@@ -123,6 +123,11 @@ class WatchSession final : public mvcc::WatchSink {
   void OnProgressRequest(Revision least);
   void OnDrained(Time now);  // unsent_bytes is low again
   void Poll(Time now);       // asked for by WantPoll, or NextDeadline passed
+  // While paused, it finishes the revision that it has begun, and its watchers fall behind.
+  // OnDrained keeps them from being canceled as stalled, and resumes them after Unpause.
+  void Pause(Time now);  // also from within WatchOut::Count
+  void Unpause() { paused_ = false; }
+  bool paused() const { return paused_; }
   // What held_bytes may come to, if that is less than the options say.
   void SetRoom(std::size_t bytes) { held_max_ = std::min(bytes, options_.held_bytes_max); }
 
@@ -261,6 +266,7 @@ class WatchSession final : public mvcc::WatchSink {
   Revision progress_first_ = 0;  // what the oldest unanswered request needs
   Revision progress_last_ = 0;   // and the newest
   bool closed_ = false;
+  bool paused_ = false;
   Time progress_at_ = kNever;
   std::int64_t notify_from_ = INT64_MIN;    // the id with which this round of notifications goes on
   std::uint64_t rules_version_ = 0;         // as last seen

@@ -9,6 +9,7 @@
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
+#include "common/load/slow_log.h"
 #include "common/node/core/store_upkeep.h"
 #include "common/node/tracing/node_tracing.h"
 
@@ -285,6 +286,7 @@ bool Applier::Took(Time now, const Status& status, state::Machine::Output& out,
   applied_ = left[count - 1]->index();
   applied_term_ = left[count - 1]->term();
   replica::RegistryChangesPtr registry = machine_.Took(out);
+  for (const mvcc::EventBatchPtr& events : out.store.events) LogLargeDelete(now, *events);
   applied.push_back({{left.begin(), left.begin() + static_cast<std::ptrdiff_t>(count)},
                      std::move(out.store),
                      std::move(registry)});
@@ -294,6 +296,24 @@ bool Applier::Took(Time now, const Status& status, state::Machine::Output& out,
   waiting_bytes_ -= batch.bytes;
   batches_.pop_front();
   return true;
+}
+
+// api::Meter names the client, but sees neither a lease's keys nor an attached etcd's own clients.
+void Applier::LogLargeDelete(Time now, const mvcc::EventBatch& batch) {
+  const std::vector<mvcc::Event>& events = batch.events;
+  if (events.size() < load::DeleteLog::kKeysMin) return;
+  const auto deletes = [](const mvcc::Event& event) { return event.record->tombstone(); };
+  const auto keys =
+      static_cast<std::uint64_t>(std::count_if(events.begin(), events.end(), deletes));
+  if (keys < load::DeleteLog::kKeysMin) return;
+  const mvcc::Event& first = *std::find_if(events.begin(), events.end(), deletes);
+  const mvcc::Event& last = *std::find_if(events.rbegin(), events.rend(), deletes);
+  const std::int64_t lease = first.prev == nullptr ? 0 : first.prev->lease();
+  const std::string details = fmt::format(
+      "first {}{}, last {}", load::InQuotes(first.record->key()),
+      lease == 0 ? "" : fmt::format(" of lease {:x}", lease), load::InQuotes(last.record->key()));
+  if (const auto line = delete_log_.Add(now, batch.revision, keys, details))
+    COPPICE_LOG(kInfo, "{}", *line);
 }
 
 void Applier::CannotApply(Time now, Index index, const Status& status) {

@@ -10,6 +10,7 @@
 
 #include "common/base/entry.h"
 #include "common/io/turns.h"
+#include "common/load/delete_log.h"
 #include "common/node/core/log.h"
 #include "common/process/data_dir/rules_floor.h"
 #include "common/process/host.h"
@@ -116,6 +117,7 @@ class Applier {
   void RefreshFloor();
   bool Took(Time now, const Status& status, state::Machine::Output& out,
             std::vector<Applied>& applied);
+  void LogLargeDelete(Time now, const mvcc::EventBatch& batch);
   void CannotApply(Time now, Index index, const Status& status);
 
   io::Turns& turns_;
@@ -134,6 +136,7 @@ class Applier {
   Time retry_at_ = 0;  // of the first one
   std::optional<Time> stalled_since_;
   Status stuck_reason_;
+  load::DeleteLog delete_log_;
   bool keeps_memory_limit_ = false;
   std::shared_ptr<Work> work_;
   std::size_t turn_entries_ = 0;                   // applied in this turn

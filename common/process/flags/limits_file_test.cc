@@ -41,6 +41,19 @@ TEST(LimitsFile, ReadsUsersAndNetworks) {
   EXPECT_FALSE((*limits)[3].Matches("", {0, 0}));
 }
 
+TEST(LimitsFile, TakesTheNamesThatTopShows) {
+  const std::string cut(128, 'n');
+  const auto limits = ParseLimits(
+      "a user=(anonymous) network=unix bytes=1\nb user=\"\\xffa\\xy\" bytes=1\nc bytes=1 user=" +
+      cut);
+  ASSERT_TRUE(limits.ok()) << limits.status();
+  EXPECT_TRUE((*limits)[0].Matches("", {}));
+  EXPECT_FALSE((*limits)[0].Matches("etl", {}));
+  EXPECT_FALSE((*limits)[0].Matches("", {0, 1}));
+  EXPECT_EQ((*limits)[1].user, "\377axy");
+  EXPECT_TRUE((*limits)[2].Matches(cut + "more", {}));
+}
+
 TEST(LimitsFile, ErrorsNameTheLineAndTheCause) {
   const std::pair<std::string, std::string> cases[] = {
       {"user=a requests=1", "\"user=a\" is not a limit's name"},

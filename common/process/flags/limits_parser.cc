@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
 #include "common/base/printable.h"
 #include "common/process/flags/flag_values.h"
@@ -40,7 +41,8 @@ bool StartsWithUnicodeSpace(std::string_view text) {
          three == "\u202f" || three == "\u3000";
 }
 
-// Double quotes keep spaces and '#'. Within them, a backslash keeps the next character.
+// Double quotes keep spaces and '#'. Within them, \xNN is a byte, as `coppicectl top` prints
+// it, and any other backslash keeps the next character.
 StatusOr<std::vector<std::string>> SplitLimitWords(std::string_view line) {
   std::vector<std::string> words;
   bool in_word = false;
@@ -63,6 +65,12 @@ StatusOr<std::vector<std::string>> SplitLimitWords(std::string_view line) {
     if (!quoted && StartsWithUnicodeSpace(line.substr(i))) {
       return BadLimit("a no-break or other Unicode space must be within double quotes");
     }
+    if (std::string byte; quoted && line.substr(i).starts_with("\\x") &&
+                          absl::CUnescape(ToAbsl(line.substr(i, 4)), &byte) && byte.size() == 1) {
+      words.back() += byte;
+      i += 3;
+      continue;
+    }
     if (quoted && line[i] == '\\' && i + 1 < line.size()) ++i;
     words.back() += line[i];
   }
@@ -82,7 +90,7 @@ Status SetLimitField(std::string_view key, std::string_view value, load::Limit& 
     limit.user = value;
     if (value.empty()) return BadLimit("user= needs a name");
   } else if (key == "network") {
-    limit.network = ParseNetwork(value);
+    limit.network = value == "unix" ? load::Network() : ParseNetwork(value);
     if (!limit.network) return BadLimitWord(value, "is not an IP address or a CIDR network");
   } else if (key == "requests") {
     if (!absl::SimpleAtod(ToAbsl(value), &limit.requests) || !std::isfinite(limit.requests) ||

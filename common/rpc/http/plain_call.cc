@@ -83,6 +83,12 @@ void PlainCall::ReportEnd(StatusCode code) {
   if (std::exchange(observed_, false)) method_.observer->OnEnded(code, loop_.now() - started_at_);
 }
 
+void PlainCall::ReportUnanswered(StatusCode code) {
+  if (!std::exchange(observed_, false)) return;
+  method_.observer->OnUnanswered(code, loop_.now() - started_at_,
+                                 deadline() == kNever ? kNever : deadline() - started_at_);
+}
+
 void PlainCall::Count(std::size_t before, std::size_t now) {
   held_ += now - before;  // modulo 2^64
   if (client_ != nullptr) client_->Held(held_);
@@ -129,6 +135,7 @@ void PlainCall::Start() {
   if (headers_.deadline != kNever && deadline_timer_ == 0) {
     deadline_timer_ = loop_.RunAt(headers_.deadline, [this] {
       deadline_timer_ = 0;
+      ReportUnanswered(StatusCode::kDeadlineExceeded);
       Abort(MakeStatus(StatusCode::kDeadlineExceeded, "context deadline exceeded"));
     });
   }
@@ -175,7 +182,7 @@ void PlainCall::Abort(const Status& status) {
 
 void PlainCall::Leave() {
   if (deadline_timer_ != 0) loop_.Cancel(std::exchange(deadline_timer_, 0));
-  ReportEnd(StatusCode::kCancelled);
+  ReportUnanswered(StatusCode::kCancelled);
   client_ = nullptr;
   texts_.clear();
   // A conversion that is under way keeps its memory, and this call.

@@ -121,6 +121,7 @@ class PlainCall final : public Call, public std::enable_shared_from_this<PlainCa
   };
 
   void Start();
+  void ReportUnanswered(StatusCode code);
   void ReportEnd(StatusCode code);
   void Count(std::size_t before, std::size_t now);
   void Translate(std::string message);

@@ -1,0 +1,120 @@
+#!/usr/bin/python3
+"""What the logs, the error counters and coppicectl cluster say after a large delete or during an outage."""
+
+import contextlib
+import signal
+import sys
+
+import grpc
+
+import harness
+from harness import coppicectl, etcdctl, eventually
+from cluster import gateway
+from cluster.gateway import b64
+from cluster.metrics import Scrape
+from support import network, stubs
+from support.ctl_tool import raise_alarm
+from support.network import await_log, log_of, url
+
+APP = {"key": b64("/app/"), "range_end": b64("/app0")}
+
+
+def start(nodes, **voter_flags):
+    """Returns the client URLs of the voter and the proxy, and the voter's peer URL."""
+    peer = url()
+    voter = nodes.start("voter", "voter", listen_peer_urls=peer, bcrypt_cost=4, **voter_flags)
+    proxy = nodes.start("proxy", "proxy", upstream=peer)
+    network.serves(voter, proxy)
+    return voter, proxy, peer
+
+
+def delete(address, method, request, headers=None, count=120, lease=0):
+    """Puts keys and deletes them, and returns how the log lines must begin."""
+    puts = [{"request_put": {"key": b64(f"/app/{i:03}"), "value": b64("secret" * 500), "lease": lease}}
+            for i in range(count)]
+    gateway.call(address, "kv/txn", {"success": puts}, headers)
+    revision = gateway.call(address, method, request, headers)["header"]["revision"]
+    return f"large delete: revision {revision} deleted {count} keys: "
+
+
+def large_deletes_are_logged(nodes):
+    voter, proxy, _ = start(nodes)
+    network.add_root(voter)
+    etcdctl(voter, "auth", "enable")
+    root = {"Authorization": gateway.call(proxy, "auth/authenticate", {"name": "root", "password": "pw"})["token"]}
+    small = delete(proxy, "kv/deleterange", APP, root, count=99)
+    nested = {"compare": [{"key": "eA==", "target": "VERSION", "version": 9}],
+              "success": [{"request_delete_range": {"key": "eA==", "range_end": "eQ=="}}],
+              "failure": [{"request_txn": {"success": [{"request_delete_range": {**APP, "prev_kv": True}}]}}]}
+    for name, address in (("voter", voter), ("proxy", proxy)):
+        for method, request in (("DeleteRange", APP), ("Txn", nested)):
+            line = delete(address, "kv/" + method.lower(), request, root)
+            await_log(name, line + method, r'of \"/app/\" to \"/app0\" by user \"root\" from 127.0.0.1:')
+    gateway.call(proxy, "lease/grant", {"ID": 255, "TTL": 600}, root)
+    line = delete(proxy, "lease/revoke", {"ID": 255}, root, lease=255)
+    await_log("voter", line + r'first \"/app/000\" of lease ff, last \"/app/119\"')
+    assert not any(text in log_of(name) for text in (small, "secret") for name in nodes.processes)
+
+
+def large_deletes_are_logged_while_attached(nodes):
+    """Another cluster stands in for etcd, because Debian's is too old to attach to."""
+    source = nodes.start("voter", "source")
+    network.serves(source)
+    _, proxy, _ = start(nodes, attach_etcd=source)
+    await_log("proxy", delete(proxy, "kv/deleterange", {**APP, "prev_kv": True}) + "DeleteRange")
+    await_log("voter", delete(source, "kv/deleterange", APP) + "first")
+
+
+def timeouts_count_as_errors(nodes):
+    proxy = start(nodes)[1].removeprefix("http://")
+
+    def counts():
+        scrape = Scrape(proxy)
+        return (scrape.sum("coppice_request_errors_total"),
+                sum(scrape.sum("grpc_server_handled_total", grpc_type="unary", grpc_code=code)
+                    for code in ("DeadlineExceeded", "Unavailable")))
+    expected = tuple(count + 11 for count in counts())
+    with stubs.channel(proxy) as channel:
+        watch = stubs.ask(channel, "Watch", "Watch", {"create_request": APP})
+        next(watch)
+        nodes.processes["voter"].send_signal(signal.SIGSTOP)
+        puts = [channel.unary_unary("/etcdserverpb.KV/Put").future(b"\n\x01k", timeout=2) for _ in range(10)]
+        with contextlib.suppress(TimeoutError):
+            gateway.request(proxy, "/v3/kv/put", {"key": "aw=="}, timeout_s=2)
+        assert all(put.code() != grpc.StatusCode.OK for put in puts)
+        watch.cancel()
+    eventually(lambda: Scrape(proxy).sum("grpc_server_handled_total", grpc_method="Watch", grpc_code="Canceled"))
+    eventually(lambda: counts() == expected, 10)
+
+
+def cluster_shows_problems(nodes):
+    voter, proxy, peer = start(nodes)
+    network.serves(*(nodes.start("learner", name, upstream=peer) for name in ("dead", "stopped")))
+    network.await_members(voter, 4)
+    eventually(lambda: coppicectl.run(proxy, "cluster").stderr == "")
+    nodes.stop("stopped")
+    nodes.processes["dead"].kill()
+    raise_alarm(voter, f"{coppicectl.json(voter, 'cluster')['nodes'][0]['id']:x}")
+    problems = ["Alarm NOSPACE: Raised for voter. Writes that need space are refused.",
+                "1 node lost: dead left without a clean stop and did not return."]
+    eventually(lambda: coppicectl.json(proxy, "cluster")["problems"] == problems, 60, every_s=0.5)
+    done = coppicectl.run(proxy, "cluster")
+    assert (done.returncode, done.stderr.splitlines()) == (0, problems), done
+    assert [line.split()[0] for line in done.stdout.splitlines()] == ["NAME", "voter", "proxy"], done
+
+
+def cluster_shows_the_alarms_of_etcd(_):
+    with harness.etcd() as etcd:
+        raise_alarm(etcd["client"], "ab")
+        assert coppicectl.json(etcd["client"], "cluster")["problems"] == ["Alarm NOSPACE: Raised for ab."]
+
+
+def main():
+    results = harness.Results()
+    results.each((large_deletes_are_logged, large_deletes_are_logged_while_attached, timeouts_count_as_errors,
+                  cluster_shows_problems, cluster_shows_the_alarms_of_etcd), through=network.run)
+    return results.close()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
