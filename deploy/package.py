@@ -163,6 +163,10 @@ def make_deb(staged: Path, release: Release, out: Path, maintainer: str) -> list
                                 ("usr/share/zsh/site-functions", "usr/share/zsh/vendor-completions")):
         if (tree / source).exists():
             os.renames(tree / source, tree / destination)
+    # The tarball's settings must also work outside /etc, where a missing limits file would stop the node.
+    for settings in (tree / "etc/coppice").glob("*.yml"):
+        with settings.open("a", encoding="utf-8") as file:
+            file.write("\n# Adding a rate limit there needs no restart.\nlimits-file: /etc/coppice/limits.conf\n")
     name = f"coppice_{release.version}_{release.architecture}"
     deb, sbom = out / f"{name}.deb", out / f"{name}.cdx.json"
     sbom.write_text(add_notices(tree / "usr", release, release.libraries), encoding="utf-8")
