@@ -112,7 +112,7 @@ Status ToOp(etcdserverpb::TxnRequest& in, mvcc::TxnOp& out) {
 Status ParseTxn(std::string_view bytes, const Limits& limits, mvcc::TxnOp& out) {
   alignas(8) char first_block[4096];
   google::protobuf::Arena arena(first_block, sizeof(first_block));
-  auto& request = *google::protobuf::Arena::CreateMessage<etcdserverpb::TxnRequest>(&arena);
+  auto& request = *etcdserverpb::TxnRequest::default_instance().New(&arena);
   out = {};
   COPPICE_RETURN_IF_ERROR(ParseMessage(bytes, request));
   COPPICE_RETURN_IF_ERROR(CheckTxn(request, limits.txn_ops_max));
