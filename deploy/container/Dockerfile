@@ -1,34 +1,15 @@
-# One image has all three servers and the tools. It is built from source, with the checkout as the context:
-#
-#   docker build -f deploy/container/Dockerfile --build-arg TARBALL=source -t coppice:0.11.0 .
-#
-# or from the output folder of deploy/package.py:
+# One image has all three servers and the tools. Its build context is the output folder of deploy/package.py:
 #
 #   deploy/package.py --only tarball
 #   docker build -f deploy/container/Dockerfile -t coppice:0.11.0 build/packages
 
-# The base needs the tarball's glibc, and bash and coreutils for health checks and backups.
+# The base needs glibc 2.36 or later, and bash and coreutils for health checks and backups.
 ARG BASE=debian:12-slim
-ARG BUILDER=debian:12-slim
-# The stage that provides the tarball. The other one is skipped.
-ARG TARBALL=prebuilt
 
-FROM $BUILDER AS source
-WORKDIR /src
-# The packages have their own layer, which a change to the sources does not invalidate.
-COPY deploy/setup.sh deploy/
-RUN bash deploy/setup.sh --package
-COPY . .
-RUN CCACHE_DEPEND=1 python3 deploy/package.py --quick --only tarball \
- && mv build/packages/*.tar.gz /coppice.tar.gz \
- && rm -r build
-
-FROM $BASE AS prebuilt
+FROM $BASE AS unpacked
 ARG VERSION=0.11.0
 ARG TARGETARCH
 COPY coppice-$VERSION-linux-$TARGETARCH.tar.gz /coppice.tar.gz
-
-FROM $TARBALL AS unpacked
 # The Python scripts are left out, because the image has no interpreter.
 RUN mkdir /tree \
  && tar -xzf /coppice.tar.gz -C /tree --strip-components=1 --exclude=bin/coppice-local --exclude=share/coppice

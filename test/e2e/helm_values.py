@@ -196,7 +196,8 @@ def the_reference_lists_every_value(_helm):
 
 def versions_match_the_project(_helm):
     version = re.search(r"project\(coppice VERSION (\S+)", (ROOT / "CMakeLists.txt").read_text(), re.I)[1]
-    for name in ("helm/coppice/Chart.yaml", "container/Dockerfile", "container/compose.yaml"):
+    for name in ("helm/coppice/Chart.yaml", "container/Dockerfile", "container/Dockerfile.source",
+                 "container/compose.yaml"):
         found = set(re.findall(r"(?:ersion: |VERSION=|coppice:)(\d[\d.]+)", (ROOT / "deploy" / name).read_text()))
         assert found == {version}, f"{name} has {found}, but the project is at {version}"
 

@@ -54,7 +54,9 @@ def _example(text):
 
 def build_from_source(checkout, base_archive):
     """Runs the manual's command in `checkout`, on a base that has apt. Returns the image's tree, which is beside it."""
-    docker = shlex.split(_example("TARBALL=source")[0])
+    last_stages = {file.read_text().rpartition("\nFROM ")[2] for file in DOCKERFILE.parent.glob("Dockerfile*")}
+    assert len(last_stages) == 1, "the Dockerfiles' last stages differ"
+    docker = shlex.split(_example("Dockerfile.source")[0])
     cache = Path(run("ccache", "--get-config", "cache_dir"))
     cache.mkdir(parents=True, exist_ok=True)
     tree = checkout.with_name("root")
