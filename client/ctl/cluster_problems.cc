@@ -1,6 +1,7 @@
 #include "client/ctl/cluster_problems.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <map>
