@@ -60,7 +60,8 @@ def build_from_source(checkout, base_archive):
     cache = Path(run("ccache", "--get-config", "cache_dir"))
     cache.mkdir(parents=True, exist_ok=True)
     tree = checkout.with_name("root")
-    _build_tree(checkout, [f"--volume={cache}:/root/.cache/ccache", *docker[2:]], base_archive, tree)
+    _build_tree(checkout, [f"--volume={cache}:{os.path.expanduser('~root')}/.cache/ccache", *docker[2:]],
+                base_archive, tree)
     return tree
 
 
