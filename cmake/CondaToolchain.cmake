@@ -8,3 +8,6 @@ list(APPEND CMAKE_PREFIX_PATH "${coppice_toolchain}")
 foreach(kind INCLUDE LIBRARY PACKAGE)
   set(CMAKE_FIND_ROOT_PATH_MODE_${kind} ONLY)
 endforeach()
+
+# A dependency sets this later. The second configuration would then add -pthread, and rebuild everything.
+set(THREADS_PREFER_PTHREAD_FLAG ON)
