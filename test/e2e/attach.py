@@ -2,7 +2,7 @@
 """Coppice attaches to etcd, follows it and takes over.
 
   test/e2e/attach.py [3.5] [3.6] [3.7] [follow] [diverge] [cutover] [users] [refusals] [history]
-                     [rules] [upkeep] [single]
+                     [rules] [upkeep] [single] [link]
 
 A release runs the cases against that etcd, which is built with Go on first use. Without one, or if it cannot be built,
 a second Coppice cluster takes etcd's place, and the slow cases and those that depend on etcd's own behaviour do not
@@ -15,13 +15,14 @@ import harness
 from attach_cutover import cutover, users
 from attach_follow import diverge, follow
 from attach_history import history
+from attach_link import link
 from attach_operate import rules, single, upkeep
 from attach_refusals import refusals
 from cluster.etcd import RELEASES
 from support import attached
 
 GROUPS = {group.__name__: group
-          for group in (follow, diverge, cutover, users, refusals, history, rules, upkeep, single)}
+          for group in (follow, diverge, cutover, users, refusals, history, rules, upkeep, single, link)}
 
 
 def main():

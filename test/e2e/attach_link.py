@@ -24,7 +24,7 @@ class Link:
 
     def __init__(self, server):
         self.delay_s, self.window = 0, 0  # one way; the largest stream window that a client has announced
-        self.stalls_snapshots = False  # drops the data of streams that carry more than 64 KiB
+        self.stalls_snapshots = False  # drops the rest of a stream that has carried 64 KiB
         self.cuts_at_fence = False
         self.flowing = threading.Event()
         self.flowing.set()
@@ -71,7 +71,7 @@ class Link:
             time.sleep(max(arrived + self.delay_s - time.monotonic(), 0))
             self.flowing.wait()
             carried[head[5:]] += len(body) * (head[3] == DATA)
-            if self.stalls_snapshots and head[3] == DATA and carried[head[5:]] > 1 << 16:
+            if self.stalls_snapshots and carried[head[5:]] > 1 << 16:
                 continue
             for i in range(0, len(body), 6) if requests and head[3] == SETTINGS else ():
                 if body[i:i + 2] == INITIAL_WINDOW_SIZE:
@@ -204,10 +204,11 @@ def leases_and_writes_pass_during_a_reload(program):
     with rig.source(program) as etcd:
         root = etcd.enable()
         root.add_user("app", "READWRITE", b"a/")
-        with linked(etcd, (1, 1, 1), attached.login_flags(etcd.folder, "root", password_of("root"))) as (cluster, links):
+        flags = attached.login_flags(etcd.folder, "root", password_of("root"))
+        with linked(etcd, (1, 1, 1), flags) as (cluster, links):
             cluster.stop(["v1"])
             own, foreign = root.lease(b"a/k"), root.lease(b"b/k")
-            root.call("Compact", revision=[root.put(b"large%d" % i, bytes(1 << 20)) for i in range(17)][-1])
+            root.call("Compact", revision=root.put(b"large", bytes(1 << 20)))
             links["v1"].stalls_snapshots = True
             cluster.start("v1")
             eventually(lambda: cluster.scrape("v1", required=False).count("coppice_attach_loads_total"))
