@@ -8,12 +8,15 @@ coppice_library(ctl STUBS
     attach_commands.cc attach_text.cc mirror_command.cc read_lease_commands.cc
     printer.cc printer_fields.cc
     printer_json.cc printer_simple.cc requests.cc restore.cc session.cc snapshot_commands.cc text.cc
-    top_command.cc top_screen.cc top_text.cc
+    cluster_problems.cc top_command.cc top_screen.cc top_text.cc
     txn_command.cc unused_flags.cc
     watch_command.cc watch_interactive.cc server_probe.cc child.cc
     catalog.cc completion_command.cc help_commands.cc discovery.cc printer_protobuf.cc progress_bar.cc
     check_commands.cc maintenance_commands.cc server_memory.cc tls_probe.cc write_load.cc
     du_command.cc
+    history/diff_command.cc history/extract.cc history/history_command.cc history/plan.cc
+    history/reader.cc history/recovery.cc history/replay.cc history/span_flags.cc history/spool.cc
+    history/undo_command.cc history/writer.cc
   DEPS client backup process mvcc_rocksdb disk base nlohmann_json::nlohmann_json absl::strings
        io OpenSSL::SSL)
 # The commands wait for servers, so more optimization only lengthens the build.
@@ -26,6 +29,6 @@ coppice_binary(coppicectl STUBS
 coppice_test(ctl_test
   SOURCES flags_test.cc printer_test.cc requests_test.cc text_test.cc unused_flags_test.cc
           catalog_test.cc discovery_test.cc progress_bar_test.cc watch_test.cc write_load_test.cc
-          attach_text_test.cc printer_output_test.cc
-          top_text_test.cc
+          attach_text_test.cc cluster_problems_test.cc printer_output_test.cc
+          top_text_test.cc history/plan_test.cc
   DEPS ctl)
