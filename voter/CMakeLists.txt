@@ -89,7 +89,7 @@ coppice_test(voter_test
 coppice_test(attach_test
   SOURCES attach/checks_test.cc attach/copier_test.cc attach/cutover_machine_test.cc
           attach/connections_test.cc attach/fence_test.cc attach/unreadable_test.cc
-          attach/monitor_test.cc attach/users_test.cc
+          attach/monitor_test.cc attach/barrier_test.cc attach/users_test.cc
   DEPS voter mvcc_testing)
 
 coppice_test(outdated_test

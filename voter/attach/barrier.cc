@@ -16,7 +16,7 @@ Barrier::Barrier(Context& context, Calls& calls) : context_(context), calls_(cal
 
 void Barrier::Ask(Done done) {
   const bool joins = COPPICE_MUTANT(kEarlyBarrier) && !sent_.empty();
-  (joins ? sent_ : waiting_).push_back(std::move(done));
+  (joins ? sent_.begin()->second.waiting : waiting_).push_back(std::move(done));
 }
 
 void Barrier::Probe(Revision revision, bool serializable, std::function<void(Revision)> done) {
@@ -34,15 +34,22 @@ void Barrier::Probe(Revision revision, bool serializable, std::function<void(Rev
       });
 }
 
+Time Barrier::NextDeadline() const {
+  if (waiting_.empty() || bisecting_) return kNever;
+  return sent_at_ + (sent_.empty() ? kInterval : kOverlapAfter);
+}
+
 // The read names the known compaction, so that a newer one makes it fail.
 void Barrier::Step() {
   if (context_.now < NextDeadline()) return;
-  sent_.swap(waiting_);
-  next_at_ = context_.now + kInterval;
-  ++context_.barriers;
+  const std::uint64_t number = ++context_.barriers;
+  sent_[number] = {newest_.revision, std::exchange(waiting_, {})};
+  sent_at_ = context_.now;
   const Revision known = std::max<Revision>(newest_.compaction, 1);
-  Probe(known, /*serializable=*/false, [this, known](Revision revision) {
-    if (revision != 0) return Finish(revision);
+  Probe(known, /*serializable=*/false, [this, known, number](Revision revision) {
+    if (bisecting_ || !sent_.contains(number)) return;
+    if (revision != 0) return Finish(number, revision);
+    bisecting_ = true;
     Probe(0, /*serializable=*/false,
           [this, known](Revision newest) { Bisect(known + 1, newest, newest); });
   });
@@ -53,7 +60,8 @@ void Barrier::Step() {
 void Barrier::Bisect(Revision low, Revision high, Revision revision) {
   if (low >= high) {
     previous_compaction_ = std::exchange(newest_.compaction, low);
-    return Finish(revision);
+    bisecting_ = false;
+    return Finish(sent_.rbegin()->first, revision);
   }
   const Revision middle = low + (high - low) / 2;
   Probe(middle, /*serializable=*/true, [this, low, middle, high, revision](Revision found) {
@@ -61,12 +69,16 @@ void Barrier::Bisect(Revision low, Revision high, Revision revision) {
   });
 }
 
-void Barrier::Finish(Revision revision) {
-  if (revision < std::max(newest_.revision, newest_.compaction)) {
+// A barrier also serves those that were sent before it.
+void Barrier::Finish(std::uint64_t number, Revision revision) {
+  if (revision < std::max(sent_.at(number).floor, newest_.compaction)) {
     return calls_.Fail("its revision went back");
   }
-  newest_.revision = revision;
-  for (const Done& done : std::exchange(sent_, {})) done(newest_);
+  newest_.revision = std::max(newest_.revision, revision);
+  while (!sent_.empty() && sent_.begin()->first <= number) {
+    const auto sent = sent_.extract(sent_.begin());
+    for (const Done& done : sent.mapped().waiting) done(newest_);
+  }
 }
 
 }  // namespace coppice::attach

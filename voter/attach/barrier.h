@@ -1,6 +1,8 @@
 #pragma once
 
+#include <cstdint>
 #include <functional>
+#include <map>
 #include <vector>
 
 #include "voter/attach/calls.h"
@@ -18,18 +20,20 @@ struct Mark {
 };
 
 // Barrier learns etcd's revision and compaction with one small linearizable read, which all who
-// wait for it share. One is in flight at a time. Pure.
+// wait for it share. One is in flight at a time, unless etcd is so slow that waiting for it would
+// double the latency. Pure.
 class Barrier {
  public:
   using Done = std::function<void(const Mark& mark)>;
   static constexpr Micros kInterval = 2 * kMillisecond;
+  static constexpr Micros kOverlapAfter = 100 * kMillisecond;
 
   Barrier(Context& context, Calls& calls);
 
   // The mark covers all that etcd had acknowledged before this call.
   void Ask(Done done);
   void Step();
-  Time NextDeadline() const { return waiting_.empty() || !sent_.empty() ? kNever : next_at_; }
+  Time NextDeadline() const;
   const Mark& newest() const { return newest_; }
   // The compaction before the newest one, if this connection has seen it superseded; else 0.
   Revision previous_compaction() const { return previous_compaction_; }
@@ -39,14 +43,20 @@ class Barrier {
   void Probe(Revision revision, bool serializable, std::function<void(Revision)> done);
 
  private:
+  struct Sent {
+    Revision floor = 0;  // that etcd had reached before
+    std::vector<Done> waiting;
+  };
+
   void Bisect(Revision low, Revision high, Revision revision);
-  void Finish(Revision revision);
+  void Finish(std::uint64_t number, Revision revision);
 
   Context& context_;
   Calls& calls_;
   std::vector<Done> waiting_;
-  std::vector<Done> sent_;
-  Time next_at_ = 0;
+  std::map<std::uint64_t, Sent> sent_;  // by number
+  Time sent_at_ = -kInterval;
+  bool bisecting_ = false;  // for all that were sent
   Mark newest_;
   Revision previous_compaction_ = 0;
 };

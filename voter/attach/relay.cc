@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "common/api/methods.h"
-#include "common/api/relayed.h"
+#include "common/base/coding.h"
 #include "common/base/mutant.h"
 
 namespace coppice::attach {
@@ -12,7 +12,9 @@ namespace {
 
 constexpr std::size_t kPassedMax = 10'000;
 constexpr std::size_t kPassedBytesMax = 64U << 20;
-constexpr std::size_t kLoginsMax = 32;  // each costs etcd a bcrypt hash
+constexpr std::size_t kLoginsMax = 32;     // each costs etcd a bcrypt hash
+constexpr std::uint32_t kHeaderField = 1;  // of every response
+constexpr std::uint32_t kHeaderRevisionField = 3;
 constexpr Micros kCopyWaitMax = kSecond;
 constexpr Micros kPassTimeoutMax = 600 * kSecond;
 
@@ -85,10 +87,10 @@ void Relay::Hold(std::uint64_t number, std::string response) {
   passed.bytes += response.size();
   bytes_ += response.size();
   if (!IsWrite(passed.question)) session_->fence.ClearAt(context_.now);  // starts its check
-  api::ResponseHeader header;
-  api::ReadResponseHeader(passed.question.method, response, header);
+  const auto revision = static_cast<Revision>(
+      VarintFieldOf(BytesFieldOf(response, kHeaderField), kHeaderRevisionField));
   (IsWrite(passed.question) ? written_ : held_)
-      .push_back({number, context_.now, context_.last_id, header.revision, std::move(response)});
+      .push_back({number, context_.now, context_.last_id, revision, std::move(response)});
 }
 
 // A serializable read after a write should find it, but a copy that lags must not hold up writes.
