@@ -182,7 +182,7 @@ class Row:
 
     def covered(self, names, affected):
         """The nodes of an attached cluster that must serve as well as etcd: those that run and reach a quorum."""
-        if self.condition == "no-etcd":
+        if self.condition in ("no-etcd", "no-accept"):
             return [] if self.where in ("all", "lone") else names
         return [name for name in names if name not in affected or self.condition not in DISABLING]
 

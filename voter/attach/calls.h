@@ -27,7 +27,7 @@ std::string Printable(std::string text);
 class Calls {
  public:
   using Done = std::function<void(Reply& reply)>;
-  static constexpr Micros kTimeout = 10 * kSecond;  // etcd gives up on a request after 7 s
+  static constexpr Micros kTimeout = 30 * kSecond;  // Connections notices a dead member sooner
 
   Calls(Context& context, const Options& options, LinkId link = 0)
       : context_(context), options_(options), link_(link) {}

@@ -8,6 +8,7 @@
 namespace coppice::attach {
 namespace {
 
+constexpr int kCallsPerSession = 8;  // in sequence, before it is usable
 constexpr Micros kSilenceMin = kSecond;
 constexpr Micros kRefusedLoginPause = 5 * kSecond;  // each costs etcd a bcrypt hash
 
@@ -17,23 +18,22 @@ Connection& Connections::Open(std::size_t endpoint) {
   Connection& connection = all_.emplace_back(context_, options_, endpoint);
   context_.out.connect.emplace_back(connection.link, endpoint);
   open_at_[endpoint] = kNever;
-  connection.silent_since = context_.now;
-  connection.calls.LogIn([this, &connection] { Probe(connection); });
+  connection.ping.silent_since = context_.now;
+  connection.calls.LogIn([&connection] { connection.ping.due = connection.read.due = 0; });
   return connection;
 }
 
-void Connections::Probe(Connection& connection) {
-  connection.probe_at = kNever;
-  connection.silent_since = context_.now;
-  const auto end = [this, &connection, sent_at = context_.now](bool works) {
-    connection.works = works;
-    connection.worked_at = sent_at;
-    connection.round_trip = context_.now - sent_at;
-    connection.silent_since = kNever;
-    connection.probe_at = sent_at + interval_;
+void Connections::Send(Connection& connection, Probe& probe) {
+  probe.due = kNever;
+  probe.silent_since = context_.now;
+  const auto end = [this, &probe, sent_at = context_.now](bool works) {
+    probe = {.due = sent_at + interval_,
+             .works = works,
+             .worked_at = sent_at,
+             .round_trip = std::max(context_.now - sent_at, probe.round_trip / 2)};
   };
   etcdserverpb::MemberListRequest request;
-  request.set_linearizable(true);
+  request.set_linearizable(&probe == &connection.read);
   connection.calls.Ask<etcdserverpb::MemberListResponse>(
       api::Method::kMemberList, request,
       [this, end](auto& list) {
@@ -42,9 +42,7 @@ void Connections::Probe(Connection& connection) {
       },
       [this, &connection, end](const Status& status) {
         end(false);
-        if (IsLost(status) || status.code() == StatusCode::kDeadlineExceeded) {
-          Retire(connection, Printable(std::string(MessageOf(status))));
-        }
+        if (IsLost(status)) Retire(connection, Printable(std::string(MessageOf(status))));
         return true;
       });
 }
@@ -52,7 +50,7 @@ void Connections::Probe(Connection& connection) {
 void Connections::Retire(Connection& connection, std::string why) {
   if (!connection.lost.empty()) return;
   connection.lost = why.empty() ? "the connection was lost" : std::move(why);
-  connection.close_at = context_.now + Calls::kTimeout;
+  connection.close_at = context_.now + kSilenceMax;
   const bool refused = connection.lost.find("authentication failed") != std::string::npos;
   open_at_[connection.endpoint] = context_.now + (refused ? kRefusedLoginPause : interval_);
 }
@@ -65,7 +63,9 @@ void Connections::Take(std::vector<Reply>& replies) {
     });
     const bool open = at != all_.end();
     // A probe may queue behind a snapshot or behind clients' requests.
-    if (open && reply.status.ok() && at->silent_since != kNever) at->silent_since = context_.now;
+    if (open && reply.status.ok() && at->ping.silent_since != kNever) {
+      at->ping.silent_since = context_.now;
+    }
     if (open && reply.unsent) Retire(*at, Printable(std::string(MessageOf(reply.status))));
     open && at->calls.Has(reply.id) ? at->calls.Take(std::move(reply))
                                     : others.push_back(std::move(reply));
@@ -73,6 +73,9 @@ void Connections::Take(std::vector<Reply>& replies) {
   replies = std::move(others);
   for (Connection& connection : all_) {
     connection.calls.Expire();
+    if (context_.now - kSilenceMax >= connection.ping.silent_since) {
+      Retire(connection, "no answer within 10 s");
+    }
     if (!connection.calls.failure().empty()) Retire(connection, connection.calls.failure());
   }
 }
@@ -81,8 +84,10 @@ void Connections::Step(bool leads, LinkId in_use) {
   interval_ = leads ? kProbeInterval / 2 : kProbeInterval;
   for (Connection& connection : all_) {
     if (!wanted() && connection.link != in_use) Retire(connection, "etcd is no longer followed");
-    if (!wanted() || !connection.lost.empty()) connection.probe_at = kNever;
-    if (context_.now >= connection.probe_at) Probe(connection);
+    if (!wanted() || !connection.lost.empty()) connection.ping.due = connection.read.due = kNever;
+    if (context_.now >= connection.ping.due) Send(connection, connection.ping);
+    const bool has_choice = leads && open_at_.size() > 1;
+    if (has_choice && context_.now >= connection.read.due) Send(connection, connection.read);
   }
   all_.remove_if([this, in_use](Connection& each) {
     const bool drained = each.calls.idle() || context_.now >= each.close_at;
@@ -99,14 +104,17 @@ void Connections::Step(bool leads, LinkId in_use) {
 Time Connections::NextDeadline() const {
   Time next = wanted() && !open_at_.empty() ? std::ranges::min(open_at_) : kNever;
   for (const Connection& each : all_) {
-    next = std::min({next, each.probe_at, each.close_at, each.calls.NextDeadline()});
+    next = std::min({next, each.ping.due, each.close_at, each.calls.NextDeadline()});
+    if (each.lost.empty() && each.ping.silent_since != kNever) {
+      next = std::min(next, each.ping.silent_since + kSilenceMax);
+    }
   }
   return next;
 }
 
 bool Connections::Answers(const Connection& connection) const {
-  return connection.lost.empty() && connection.works &&
-         context_.now - kSilenceMin - 2 * connection.round_trip < connection.silent_since;
+  return connection.lost.empty() && connection.ping.works &&
+         context_.now - kSilenceMin - 2 * connection.ping.round_trip < connection.ping.silent_since;
 }
 
 bool Connections::cut_off() const {
@@ -115,7 +123,12 @@ bool Connections::cut_off() const {
 
 bool Connections::Overtaken(const Connection& connection, Micros margin) const {
   return std::ranges::any_of(all_, [&](const Connection& other) {
-    return Answers(other) && other.worked_at - margin >= connection.silent_since;
+    if (!Answers(other)) return false;
+    if (other.ping.worked_at - margin >= connection.ping.silent_since) return true;
+    // A member that answers pings is left only if a new session would be quicker than waiting.
+    const Time proven = std::min(other.read.worked_at, connection.ping.worked_at);
+    return other.read.works && proven - margin - kCallsPerSession * other.read.round_trip >=
+                                   connection.read.silent_since;
   });
 }
 
@@ -124,7 +137,7 @@ Connection& Connections::Choose(std::size_t endpoint) {
   for (std::size_t i = 0; i < open_at_.size(); ++i) {
     for (Connection& each : all_) {
       if (each.endpoint != (endpoint + i) % open_at_.size() || !each.lost.empty()) continue;
-      if (Answers(each)) return each;
+      if (Answers(each) && !Overtaken(each, kProbeInterval)) return each;
       if (i == 0) fallback = &each;
     }
   }

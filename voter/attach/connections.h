@@ -9,6 +9,15 @@
 
 namespace coppice::attach {
 
+// Probe is the state of one kind of periodic call to a member.
+struct Probe {
+  Time due = kNever;
+  Time silent_since = kNever;  // while one is in flight
+  bool works = false;          // the last one succeeded
+  Time worked_at = 0;          // when that one was sent
+  Micros round_trip = 0;       // the recent maximum
+};
+
 // Connection is a Link to one etcd member, and what its probes have found.
 struct Connection {
   Connection(Context& context, const Options& options, std::size_t at)
@@ -19,19 +28,17 @@ struct Connection {
   Calls calls;       // probes and clients' requests; a Session has its own
   std::string lost;  // why it takes no new calls; those in flight may finish until `close_at`
   Time close_at = kNever;
-  Time probe_at = kNever;
-  Time silent_since = kNever;  // while a probe is in flight: its start, or any later response
-  bool works = false;          // the last probe succeeded
-  Time worked_at = 0;          // when that probe was sent
-  Micros round_trip = 0;
+  Probe ping;  // the member runs and has a leader; any response ends its silence
+  Probe read;  // it also applies entries, which depends on etcd's disks; only at the leader
 };
 
 // Connections keeps a voter connected to every etcd member, whether it leads or not, and probes
-// each with a linearizable MemberList, which costs etcd no log entry. So a leader has a standby for
+// each with MemberList, which costs etcd no log entry. So a leader has a standby for
 // a member that hangs, and every voter knows whether it could lead. Pure.
 class Connections {
  public:
   static constexpr Micros kProbeInterval = 500 * kMillisecond;  // half of it at the leader
+  static constexpr Micros kSilenceMax = 10 * kSecond;           // also limits draining
 
   Connections(Context& context, const Options& options)
       : context_(context), options_(options), open_at_(options.endpoints.size()) {}
@@ -54,7 +61,7 @@ class Connections {
   bool wanted() const { return context_.replica.mode() < mvcc::AttachMode::kOwn; }
   bool Answers(const Connection& connection) const;
   Connection& Open(std::size_t endpoint);
-  void Probe(Connection& connection);
+  void Send(Connection& connection, Probe& probe);
   void Retire(Connection& connection, std::string why);
 
   Context& context_;

@@ -27,7 +27,8 @@ class ConnectionsTest : public ::testing::Test {
       const Output out = std::exchange(context_.out, {});
       open_.insert(out.connect.begin(), out.connect.end());
       for (const Call& call : out.calls) {
-        due_.emplace(context_.now + latency_[open_.at(call.link)],
+        const std::size_t member = open_.at(call.link);
+        due_.emplace(context_.now + latency_[member] + (call.request.empty() ? 0 : disk_[member]),
                      Reply{.id = call.id, .link = call.link});
       }
       for (const LinkId link : out.disconnect) open_.erase(link);
@@ -44,6 +45,7 @@ class ConnectionsTest : public ::testing::Test {
   const Options options_ = TwoMembers();
   Connections connections_{context_, options_};
   std::array<Micros, 2> latency_{};
+  std::array<Micros, 2> disk_{};  // is added for linearizable calls
   std::map<LinkId, std::size_t> open_;
   std::multimap<Time, Reply> due_;
 };
@@ -68,12 +70,24 @@ TEST_F(ConnectionsTest, MembersThatAreAllSlowAreOnlySlow) {
   }
 }
 
+TEST_F(ConnectionsTest, ASlowDiskIsLeftOnlyForAMuchFasterOne) {
+  const Connection& used = connections_.Choose(0);
+  disk_ = {12 * kSecond, 2 * kSecond};
+  for (int i = 0; i < 150; ++i) {
+    RunFor(100 * kMillisecond);
+    ASSERT_FALSE(connections_.Overtaken(used, kMargin) || connections_.cut_off());
+  }
+  disk_[1] = 0;
+  RunFor(4 * kSecond);
+  EXPECT_TRUE(connections_.Overtaken(used, kMargin));
+}
+
 TEST_F(ConnectionsTest, SilentConnectionsAreReplaced) {
   latency_.fill(kHung);
   RunFor(2 * kSecond);
   EXPECT_TRUE(connections_.cut_off());
   latency_.fill(0);
-  RunFor(Calls::kTimeout);
+  RunFor(2 * Connections::kSilenceMax);
   EXPECT_FALSE(connections_.cut_off());
   EXPECT_EQ(open_.size(), 2U);
 }
