@@ -1,6 +1,7 @@
 #include "voter/attach/barrier.h"
 
 #include <algorithm>
+#include <memory>
 #include <string>
 #include <utility>
 
@@ -44,21 +45,33 @@ void Barrier::Step() {
   Probe(known, /*serializable=*/false, [this, known](Revision revision) {
     if (revision != 0) return Finish(revision);
     Probe(0, /*serializable=*/false,
-          [this, known](Revision newest) { Bisect(known + 1, newest, newest); });
+          [this, known](Revision newest) { Search(known + 1, newest, newest); });
   });
 }
 
 // Everything below `low` is compacted, and the compaction that failed the barrier is at most
-// `high`.
-void Barrier::Bisect(Revision low, Revision high, Revision revision) {
+// `high`. All reads wait meanwhile, so it takes few round trips: three for 32,000 revisions.
+void Barrier::Search(Revision low, Revision high, Revision revision) {
   if (low >= high) {
     previous_compaction_ = std::exchange(newest_.compaction, low);
     return Finish(revision);
   }
-  const Revision middle = low + (high - low) / 2;
-  Probe(middle, /*serializable=*/true, [this, low, middle, high, revision](Revision found) {
-    found == 0 ? Bisect(middle + 1, high, revision) : Bisect(low, middle, revision);
-  });
+  constexpr Revision kWays = 32;
+  struct Bounds {
+    Revision low = 0;
+    Revision high = 0;
+    int probes = 0;  // in flight
+  };
+  const auto bounds = std::make_shared<Bounds>(Bounds{low, high});
+  const Revision stride = (high - low) / kWays + 1;
+  for (Revision at = high - stride; at >= low; at -= stride) {
+    ++bounds->probes;
+    Probe(at, /*serializable=*/true, [this, bounds, at, revision](Revision found) {
+      if (found == 0) bounds->low = std::max(bounds->low, at + 1);
+      if (found != 0) bounds->high = std::min(bounds->high, at);
+      if (--bounds->probes == 0) Search(bounds->low, bounds->high, revision);
+    });
+  }
 }
 
 void Barrier::Finish(Revision revision) {

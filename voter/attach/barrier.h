@@ -39,7 +39,7 @@ class Barrier {
   void Probe(Revision revision, bool serializable, std::function<void(Revision)> done);
 
  private:
-  void Bisect(Revision low, Revision high, Revision revision);
+  void Search(Revision low, Revision high, Revision revision);
   void Finish(Revision revision);
 
   Context& context_;
