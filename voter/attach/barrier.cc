@@ -1,6 +1,7 @@
 #include "voter/attach/barrier.h"
 
 #include <algorithm>
+#include <memory>
 #include <string>
 #include <utility>
 
@@ -35,7 +36,7 @@ void Barrier::Probe(Revision revision, bool serializable, std::function<void(Rev
 }
 
 Time Barrier::NextDeadline() const {
-  if (waiting_.empty() || bisecting_) return kNever;
+  if (waiting_.empty() || searching_) return kNever;
   return sent_at_ + (sent_.empty() ? kInterval : kOverlapAfter);
 }
 
@@ -47,26 +48,38 @@ void Barrier::Step() {
   sent_at_ = context_.now;
   const Revision known = std::max<Revision>(newest_.compaction, 1);
   Probe(known, /*serializable=*/false, [this, known, number](Revision revision) {
-    if (bisecting_ || !sent_.contains(number)) return;
+    if (searching_ || !sent_.contains(number)) return;
     if (revision != 0) return Finish(number, revision);
-    bisecting_ = true;
+    searching_ = true;
     Probe(0, /*serializable=*/false,
-          [this, known](Revision newest) { Bisect(known + 1, newest, newest); });
+          [this, known](Revision newest) { Search(known + 1, newest, newest); });
   });
 }
 
 // Everything below `low` is compacted, and the compaction that failed the barrier is at most
-// `high`.
-void Barrier::Bisect(Revision low, Revision high, Revision revision) {
+// `high`. All reads wait meanwhile, so it takes few round trips: three for 32,000 revisions.
+void Barrier::Search(Revision low, Revision high, Revision revision) {
   if (low >= high) {
     previous_compaction_ = std::exchange(newest_.compaction, low);
-    bisecting_ = false;
+    searching_ = false;
     return Finish(sent_.rbegin()->first, revision);
   }
-  const Revision middle = low + (high - low) / 2;
-  Probe(middle, /*serializable=*/true, [this, low, middle, high, revision](Revision found) {
-    found == 0 ? Bisect(middle + 1, high, revision) : Bisect(low, middle, revision);
-  });
+  constexpr Revision kWays = 32;
+  struct Bounds {
+    Revision low = 0;
+    Revision high = 0;
+    int probes = 0;  // in flight
+  };
+  const auto bounds = std::make_shared<Bounds>(Bounds{low, high});
+  const Revision stride = (high - low) / kWays + 1;
+  for (Revision at = high - stride; at >= low; at -= stride) {
+    ++bounds->probes;
+    Probe(at, /*serializable=*/true, [this, bounds, at, revision](Revision found) {
+      if (found == 0) bounds->low = std::max(bounds->low, at + 1);
+      if (found != 0) bounds->high = std::min(bounds->high, at);
+      if (--bounds->probes == 0) Search(bounds->low, bounds->high, revision);
+    });
+  }
 }
 
 // A barrier also serves those that were sent before it.

@@ -48,7 +48,7 @@ class Barrier {
     std::vector<Done> waiting;
   };
 
-  void Bisect(Revision low, Revision high, Revision revision);
+  void Search(Revision low, Revision high, Revision revision);
   void Finish(std::uint64_t number, Revision revision);
 
   Context& context_;
@@ -56,7 +56,7 @@ class Barrier {
   std::vector<Done> waiting_;
   std::map<std::uint64_t, Sent> sent_;  // by number
   Time sent_at_ = -kInterval;
-  bool bisecting_ = false;  // for all that were sent
+  bool searching_ = false;  // for all that were sent
   Mark newest_;
   Revision previous_compaction_ = 0;
 };

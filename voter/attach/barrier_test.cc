@@ -49,7 +49,7 @@ TEST_F(SlowBarrierTest, ALaterReadServesBoth) {
   EXPECT_EQ(calls_.failure(), "");
 }
 
-TEST_F(SlowBarrierTest, OneBisectionServesBoth) {
+TEST_F(SlowBarrierTest, OneSearchServesBoth) {
   Respond(0, 0);
   Respond(1, 0);
   Respond(2, 2);
