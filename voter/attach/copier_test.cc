@@ -28,7 +28,8 @@ class CopierTest : public testing::Test {
     barrier_.Ask([](const Mark& /*mark*/) {});
     barrier_.Step();
     while (!context_.out.calls.empty()) {
-      const Call call = std::exchange(context_.out.calls, {}).at(0);
+      const Call call = context_.out.calls.back();
+      context_.out.calls.pop_back();
       etcdserverpb::RangeRequest request;
       ASSERT_TRUE(request.ParseFromString(call.request));
       etcdserverpb::RangeResponse response;
