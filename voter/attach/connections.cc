@@ -9,6 +9,8 @@ namespace coppice::attach {
 namespace {
 
 constexpr int kCallsPerSession = 8;  // in sequence, before it is usable
+constexpr Micros kHungCostMax = 2 * kSecond;
+constexpr std::size_t kRenewedMax = 10'000;  // a second
 constexpr Micros kSilenceMin = kSecond;
 constexpr Micros kRefusedLoginPause = 5 * kSecond;  // each costs etcd a bcrypt hash
 
@@ -123,13 +125,28 @@ bool Connections::cut_off() const {
 
 bool Connections::Overtaken(const Connection& connection, Micros margin) const {
   return std::ranges::any_of(all_, [&](const Connection& other) {
-    if (!Answers(other)) return false;
-    if (other.ping.worked_at - margin >= connection.ping.silent_since) return true;
-    // A member that answers pings is left only if a new session would be quicker than waiting.
-    const Time proven = std::min(other.read.worked_at, connection.ping.worked_at);
-    return other.read.works && proven - margin - kCallsPerSession * other.read.round_trip >=
-                                   connection.read.silent_since;
+    if (!Answers(other) || !other.read.works) return false;
+    // Leaving pays only if a new session would be quicker than waiting.
+    const Micros cost = kCallsPerSession * other.read.round_trip;
+    const Time proven = other.read.worked_at - margin;
+    return proven - std::min(cost, kHungCostMax) >= connection.ping.silent_since ||
+           std::min(proven, connection.ping.worked_at - margin) - cost >=
+               connection.read.silent_since;
   });
+}
+
+void Connections::Renew(const std::string& request) {
+  if (context_.now >= renewed_until_) {
+    renewed_.clear();
+    renewed_until_ = context_.now + kSecond;
+  }
+  const auto at = std::ranges::find_if(all_, [this](const Connection& each) {
+    return Answers(each) && !Overtaken(each, kProbeInterval);
+  });
+  if (at == all_.end() || renewed_.size() >= kRenewedMax || !renewed_.insert(request).second)
+    return;
+  at->calls.Start({.method = api::Method::kLeaseKeepAlive, .request = request}, kSilenceMax,
+                  [](const Reply& /*reply*/) {});
 }
 
 Connection& Connections::Choose(std::size_t endpoint) {

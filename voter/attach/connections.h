@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <list>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -54,6 +55,8 @@ class Connections {
   // Whether another member has answered a probe that was sent `margin` after this one fell silent.
   // A timeout would also fire when all members are slow.
   bool Overtaken(const Connection& connection, Micros margin) const;
+  // Sends a keep-alive to a member that answers, at most once a second, and ignores the response.
+  void Renew(const std::string& request);
   // No member answers. This may be briefly true when etcd slows down.
   bool cut_off() const;
 
@@ -68,6 +71,8 @@ class Connections {
   const Options& options_;
   std::list<Connection> all_;
   std::vector<Time> open_at_;  // by endpoint; kNever while it has a connection that is not lost
+  std::set<std::string> renewed_;
+  Time renewed_until_ = 0;
   Micros interval_ = kProbeInterval;
 };
 

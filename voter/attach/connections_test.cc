@@ -53,7 +53,7 @@ class ConnectionsTest : public ::testing::Test {
 TEST_F(ConnectionsTest, AHungMemberIsOvertakenAndAvoided) {
   const Connection& used = connections_.Choose(0);
   latency_[0] = kHung;
-  RunFor(kSecond);
+  RunFor(1100 * kMillisecond);
   EXPECT_TRUE(connections_.Overtaken(used, kMargin));
   RunFor(kSecond);
   EXPECT_EQ(connections_.Choose(0).endpoint, 1U);
@@ -113,6 +113,15 @@ TEST_F(ConnectionsTest, AWriteInFlightOutlivesAGoAway) {
   RunFor(2 * kSecond);
   EXPECT_TRUE(answered);
   EXPECT_FALSE(open_.contains(link));
+}
+
+TEST_F(ConnectionsTest, RenewalsArePacedAndGoOnlyToTheAttachedCluster) {
+  for (const char* lease : {"a", "a", "b"}) connections_.Renew(lease);
+  EXPECT_EQ(context_.out.calls.size(), 2U);
+  context_.replica.state.etcd_cluster = 7;
+  RunFor(kSecond);
+  connections_.Renew("c");
+  EXPECT_TRUE(context_.out.calls.empty());
 }
 
 TEST_F(ConnectionsTest, AllCloseAfterTheCutover) {

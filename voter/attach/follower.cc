@@ -202,6 +202,11 @@ void Follower::Take(node::EtcdQuestion question) {
     }
     return relay_.Pass(*session_, std::move(question));
   }
+  // Verifying a member of a struggling etcd can take longer than a TTL. The lease is renewed
+  // meanwhile, and only the answer waits. A store with revisions has etcd's rules.
+  if (renews && !held && divergence_.empty() && context_.replica.revision > 1) {
+    connections_.Renew(question.request);
+  }
   const Time refuse_at = std::min(relayed_at_ + kWritesWaitMax, question.deadline - kTimeToRefuse);
   if (held || failure_.empty() || context_.now < std::max(refuse_at, relayed_at_ + kSecond)) {
     return Answer(context_, question, {.again = true});
