@@ -2,12 +2,22 @@
 
 #include <cstddef>
 #include <list>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "voter/attach/calls.h"
 
 namespace coppice::attach {
+
+// Probe is the state of one kind of periodic call to a member.
+struct Probe {
+  Time due = kNever;
+  Time silent_since = kNever;  // while one is in flight
+  bool works = false;          // the last one succeeded
+  Time worked_at = 0;          // when that one was sent
+  Micros round_trip = 0;       // the recent maximum
+};
 
 // Connection is a Link to one etcd member, and what its probes have found.
 struct Connection {
@@ -19,19 +29,17 @@ struct Connection {
   Calls calls;       // probes and clients' requests; a Session has its own
   std::string lost;  // why it takes no new calls; those in flight may finish until `close_at`
   Time close_at = kNever;
-  Time probe_at = kNever;
-  Time silent_since = kNever;  // while a probe is in flight: its start, or any later response
-  bool works = false;          // the last probe succeeded
-  Time worked_at = 0;          // when that probe was sent
-  Micros round_trip = 0;
+  Probe ping;  // the member runs and has a leader; any response ends its silence
+  Probe read;  // it also applies entries, which depends on etcd's disks; only at the leader
 };
 
 // Connections keeps a voter connected to every etcd member, whether it leads or not, and probes
-// each with a linearizable MemberList, which costs etcd no log entry. So a leader has a standby for
+// each with MemberList, which costs etcd no log entry. So a leader has a standby for
 // a member that hangs, and every voter knows whether it could lead. Pure.
 class Connections {
  public:
   static constexpr Micros kProbeInterval = 500 * kMillisecond;  // half of it at the leader
+  static constexpr Micros kSilenceMax = 10 * kSecond;           // also limits draining
 
   Connections(Context& context, const Options& options)
       : context_(context), options_(options), open_at_(options.endpoints.size()) {}
@@ -47,6 +55,8 @@ class Connections {
   // Whether another member has answered a probe that was sent `margin` after this one fell silent.
   // A timeout would also fire when all members are slow.
   bool Overtaken(const Connection& connection, Micros margin) const;
+  // Sends a keep-alive to a member that answers, at most once a second, and ignores the response.
+  void Renew(const std::string& request);
   // No member answers. This may be briefly true when etcd slows down.
   bool cut_off() const;
 
@@ -54,13 +64,15 @@ class Connections {
   bool wanted() const { return context_.replica.mode() < mvcc::AttachMode::kOwn; }
   bool Answers(const Connection& connection) const;
   Connection& Open(std::size_t endpoint);
-  void Probe(Connection& connection);
+  void Send(Connection& connection, Probe& probe);
   void Retire(Connection& connection, std::string why);
 
   Context& context_;
   const Options& options_;
   std::list<Connection> all_;
   std::vector<Time> open_at_;  // by endpoint; kNever while it has a connection that is not lost
+  std::set<std::string> renewed_;
+  Time renewed_until_ = 0;
   Micros interval_ = kProbeInterval;
 };
 
