@@ -7,6 +7,7 @@
 
 #include "common/base/rng.h"
 #include "common/base/time.h"
+#include "test/sim/plan.h"
 #include "voter/attach/options.h"
 
 namespace coppice::sim {
@@ -56,6 +57,22 @@ struct AttachPlan {
     rival = !restores && rng.Chance(0.35);
     races = rival && !calm && rng.Chance(0.5);
     if (rng.Chance(calm ? 0.6 : 0.3)) slowness = rng.Between(100, 400) * kMillisecond;
+  }
+
+  // Fits the general plan to this scenario.
+  void Adjust(Plan& plan) const {
+    plan.faults = {};
+    plan.auth = {};
+    plan.rocksdb = false;
+    if (calm) {
+      // With the small limit, a large write alone can make the leader refuse the next.
+      plan.tuning.unapplied_bytes = node::Tuning().unapplied_bytes;
+      // A learner reports no leader after three election timeouts without a round, and a round can
+      // take six calls after a compaction.
+      plan.election_timeout = std::max(plan.election_timeout, 5 * slowness);
+    }
+    plan.latency = std::min<Micros>(plan.latency, 5 * kMillisecond);
+    plan.jitter = std::min(plan.jitter, plan.latency);
   }
 
   std::size_t members = 1;

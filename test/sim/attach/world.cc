@@ -487,18 +487,7 @@ class AttachWorld {
 }  // namespace
 
 RunResult RunAttached(Plan plan, const RunOptions& options) {
-  plan.faults = {};
-  plan.auth = {};
-  plan.rocksdb = false;
-  if (const AttachPlan attach(plan.seed); attach.calm) {
-    // With the small limit, a large write alone can make the leader refuse the next.
-    plan.tuning.unapplied_bytes = node::Tuning().unapplied_bytes;
-    // A learner reports no leader after three election timeouts without a round, and a round can
-    // take six calls after a compaction.
-    plan.election_timeout = std::max(plan.election_timeout, 5 * attach.slowness);
-  }
-  plan.latency = std::min<Micros>(plan.latency, 5 * kMillisecond);
-  plan.jitter = std::min(plan.jitter, plan.latency);
+  AttachPlan(plan.seed).Adjust(plan);
   if (options.voters < 0) plan.voters = std::min(plan.voters, 5);
   if (options.learners < 0) plan.learners = std::min(plan.learners, 2);
   plan.learner_parents.resize(static_cast<std::size_t>(plan.learners));
