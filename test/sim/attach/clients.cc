@@ -249,7 +249,7 @@ void AttachClients::WriteDirectly(std::int64_t count) {
 void AttachClients::Ask(int endpoint, api::Method method, std::string request, Done done,
                         CallOptions options) {
   options.path = api::FindMethod(method)->path;
-  options.timeout = timeout;
+  options.timeout = (patient ? 30 : 5) * kSecond;
   if (options.token.empty() && method != api::Method::kAuthenticate) options.token = token_;
   Pending& pending = pending_.emplace_back(*this, std::move(done));
   pending.token = options.token;
@@ -280,6 +280,7 @@ void AttachClients::Write(api::Method method, const std::string& request, Done d
 
 void AttachClients::Read(api::Method method, Drawn drawn) {
   drawn.options.min_revision.clear();
+  if (patient) drawn.options.has_leader = false;
   OpRecord& read = drawn.record;
   const int endpoint = AnyEndpoint();
   read.endpoint = world_.endpoints()[static_cast<std::size_t>(endpoint)].name;

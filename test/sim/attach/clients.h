@@ -45,7 +45,9 @@ class AttachClients {
   int AnyEndpoint() { return static_cast<int>(rng_.Below(world_.endpoints().size())); }
   void Every(Micros pause, std::function<void()> act);  // until Stop
 
-  Micros timeout = 5 * kSecond;
+  // Requests wait longer, and reads do not require a leader: a learner reports none after three
+  // election timeouts without a round, which frequent compactions of a slow etcd can cause.
+  bool patient = false;
 
  private:
   struct Pending;

@@ -177,7 +177,7 @@ class AttachWorld {
     RunFor(kSecond);
     clients_->ExpectSuccess();
     if (attach_.slowness > 0) {
-      clients_->timeout = 30 * kSecond;
+      clients_->patient = true;
       coverage_.Add("slow-etcd-endured");
     }
     ports_.trouble.slowness = attach_.slowness;
