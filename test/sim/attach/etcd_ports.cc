@@ -229,7 +229,7 @@ class EtcdPorts::Accepted final : public SocketHandler {
   bool Feed(attach::CallId id, Revision& next) {
     const ModelEtcd::Applied applied = etcd_.AppliedAt(member_);
     etcdserverpb::WatchResponse response;
-    if (next < applied.compacted) {
+    if (next < applied.compacted && !ports_.trouble.synced) {
       response.set_canceled(true);
       response.set_compact_revision(applied.compacted);
       ports_.fabric_.coverage.Add("etcd-watches-compacted");

@@ -21,6 +21,7 @@ class EtcdPorts {
     Micros delay_max = 500;  // of a call, before and again after it takes effect
     Micros slowness = 0;     // is added to both
     Time slow_until = 0;     // till then, some calls take seconds
+    bool synced = false;     // watchers keep up, so no compaction cancels them
     Time watches_wait_until = 0;
     double slow_renewals = 0;    // the share of keep-alives whose answer takes seconds
     bool skip_revision = false;  // the next watch to send one leaves it out

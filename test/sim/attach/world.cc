@@ -174,6 +174,7 @@ class AttachWorld {
   void RunCalm() {
     Await("the first load", [this] { return Unready(AttachMode::kFollowing); });
     AwaitServed(*clients_, "the cluster");
+    ports_.trouble.synced = true;
     RunFor(kSecond);
     clients_->ExpectSuccess();
     if (attach_.slowness > 0) {
