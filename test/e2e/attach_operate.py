@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import tarfile
+import time
 from pathlib import Path
 
 import attach_rig as rig
@@ -111,6 +112,15 @@ def rules(results, program):
                           a_rotated_attach_password_is_read), root, cluster)
 
 
+@contextlib.contextmanager
+def paused(cluster, name):
+    cluster.signal(name, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        cluster.signal(name, signal.SIGCONT)
+
+
 def a_serializable_read_sees_the_connections_own_put(_etcd, cluster):
     client = cluster.client("v1")
     for number in range(100):
@@ -123,18 +133,31 @@ def a_bulk_deletion_and_a_compaction_end_no_other_watch(etcd, cluster):
     direct = etcd.client("v1")
     for first in range(0, 6000, 100):
         direct.call("Txn", success=[{"request_put": {"key": b"bulk/%01000d" % (first + i)}} for i in range(100)])
-    watches = [cluster.client(node.name).watch(key=b"other") for node in cluster.nodes()]
-    cluster.signal("l1", signal.SIGSTOP)
-    try:
+    watches = [cluster.client(node.name).watch(key=b"other") for node in cluster.nodes() if node.role != "proxy"]
+    with paused(cluster, "l1"):
         direct.call("DeleteRange", **prefix(b"bulk/"))
         direct.call("Compact", revision=direct.put(b"last"))
         revision(cluster.client("v1"))
-    finally:
-        cluster.signal("l1", signal.SIGCONT)
     direct.put(b"other", b"seen")
     for watch in watches:
         with contextlib.closing(watch):
             expect(watch.next_values(), [b"seen"])
+
+
+def a_proxys_watch_waits_for_its_learner_after_all_nodes_were_stale(etcd, cluster):
+    """The voter recovers first, and has compacted by then."""
+    direct = etcd.client("v1")
+    with contextlib.closing(cluster.client("p1").watch(key=b"idle")) as watch:
+        with paused(cluster, "v1"):
+            eventually(lambda: cluster.not_ready("l1") and cluster.not_ready("p1"))
+            direct.put(b"last")
+            direct.call("Compact", revision=direct.put(b"last"))
+            cluster.signal("l1", signal.SIGSTOP)
+        with paused(cluster, "l1"):
+            cluster.wait_ready(["p1"])
+            time.sleep(0.3)  # in which the proxy must not move the watch
+        direct.put(b"idle", b"seen")
+        expect(watch.next_values(), [b"seen"])
 
 
 def etcds_alarm_and_quota_show_until_it_is_cleared(etcd, cluster):
@@ -161,6 +184,7 @@ def etcds_alarm_and_quota_show_until_it_is_cleared(etcd, cluster):
 def upkeep(results, program):
     with rig.source(program) as etcd, rig.attached_to(etcd) as cluster:
         results.each((a_serializable_read_sees_the_connections_own_put,
+                      a_proxys_watch_waits_for_its_learner_after_all_nodes_were_stale,
                       a_bulk_deletion_and_a_compaction_end_no_other_watch,
                       etcds_alarm_and_quota_show_until_it_is_cleared), etcd, cluster)
 
