@@ -145,7 +145,7 @@ def a_bulk_deletion_and_a_compaction_end_no_other_watch(etcd, cluster):
 
 
 def a_proxys_watch_waits_for_its_learner_after_all_nodes_were_stale(etcd, cluster):
-    """The voter recovers first, and has compacted by then."""
+    """The voter recovers first, and has compacted by then. The rebalancing that follows the start must be over."""
     direct = etcd.client("v1")
     with contextlib.closing(cluster.client("p1").watch(key=b"idle")) as watch:
         with paused(cluster, "v1"):
@@ -184,9 +184,9 @@ def etcds_alarm_and_quota_show_until_it_is_cleared(etcd, cluster):
 def upkeep(results, program):
     with rig.source(program) as etcd, rig.attached_to(etcd) as cluster:
         results.each((a_serializable_read_sees_the_connections_own_put,
+                      etcds_alarm_and_quota_show_until_it_is_cleared,
                       a_proxys_watch_waits_for_its_learner_after_all_nodes_were_stale,
-                      a_bulk_deletion_and_a_compaction_end_no_other_watch,
-                      etcds_alarm_and_quota_show_until_it_is_cleared), etcd, cluster)
+                      a_bulk_deletion_and_a_compaction_end_no_other_watch), etcd, cluster)
 
 
 def one_voter_per_site_restarts_grows_and_cuts_over(program):
