@@ -4,6 +4,8 @@
 
 #include <vector>
 
+#include "client/ctl/history/etcd_bugs.h"
+
 namespace coppice::ctl {
 namespace {
 
@@ -48,6 +50,15 @@ TEST(RepairPlan, RevisionsArePositiveAndInOrder) {
        {"", "0", "-1", "9..7", "7..", "..7", "7...9", "7x", "99999999999999999999"}) {
     EXPECT_FALSE(ParseRevisions(bad, first, last)) << bad;
   }
+}
+
+TEST(EtcdBugs, OnlyOldReleasesHaveThem) {
+  EXPECT_TRUE(EtcdBugs::Of("3.5.0-rc.1").fragile_read_txn);
+  EXPECT_TRUE(EtcdBugs::Of("3.5.6").fragile_read_txn);
+  EXPECT_FALSE(EtcdBugs::Of("3.5.7").fragile_read_txn);
+  EXPECT_TRUE(EtcdBugs::Of("3.4.23").early_progress);
+  EXPECT_FALSE(EtcdBugs::Of("3.5.13").early_progress);
+  EXPECT_FALSE(EtcdBugs::Of("3.6.0").early_progress);
 }
 
 TEST(Spool, ReturnsValuesFromMemoryAndFromItsFile) {

@@ -116,7 +116,7 @@ Outcome HistoryReader::Refresh() {
       [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
         return stubs.maintenance->Status(&call, {}, &out);
       });
-  status_ = std::move(status.reply);
+  if (status.ok()) status_ = std::move(status.reply);
   return {};
 }
 
@@ -149,18 +149,29 @@ Outcome HistoryReader::RequireReadable(Revision revision) {
                   revision, oldest));
 }
 
+client::Result<etcdserverpb::TxnResponse> HistoryReader::Get(std::span<const std::string_view> keys,
+                                                             Revision revision) {
+  etcdserverpb::TxnRequest txn;
+  for (const std::string_view key : keys) {
+    etcdserverpb::RangeRequest& get = *txn.add_success()->mutable_request_range();
+    get.set_key(std::string(key));
+    get.set_revision(revision);
+  }
+  if (keys.size() > 1) return client_.Txn(txn, Linearizable());
+  return client_.Call<etcdserverpb::TxnResponse>(
+      Kind::kRead, Linearizable(), [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+        return stubs.kv->Range(&call, txn.success(0).request_range(),
+                               out.add_responses()->mutable_response_range());
+      });
+}
+
 Outcome HistoryReader::Lookup(std::span<const std::string_view> keys, Revision revision,
                               const VisitValue& visit) {
   std::size_t batch = 4;  // follows the size of the values
   for (std::size_t at = 0; at < keys.size();) {
-    const std::size_t wanted = std::min({batch, txn_ops_max_, keys.size() - at});
-    etcdserverpb::TxnRequest txn;
-    for (const std::string_view key : keys.subspan(at, wanted)) {
-      etcdserverpb::RangeRequest& get = *txn.add_success()->mutable_request_range();
-      get.set_key(std::string(key));
-      get.set_revision(revision);
-    }
-    const auto result = client_.Txn(txn, Linearizable());
+    const std::size_t wanted =
+        bugs().fragile_read_txn ? 1 : std::min({batch, txn_ops_max_, keys.size() - at});
+    const auto result = Get(keys.subspan(at, wanted), revision);
     if (!result.ok()) {
       const bool too_long = Mentions(result.status, "too many operations");
       const bool too_large = result.status.code() == StatusCode::kResourceExhausted ||
@@ -169,7 +180,7 @@ Outcome HistoryReader::Lookup(std::span<const std::string_view> keys, Revision r
       (too_long ? txn_ops_max_ : batch) = wanted / 2;
       continue;
     }
-    if (result.reply.responses_size() != txn.success_size()) {
+    if (std::cmp_not_equal(result.reply.responses_size(), wanted)) {
       return Error("the server did not answer each read of a transaction");
     }
     for (const etcdserverpb::ResponseOp& response : result.reply.responses()) {

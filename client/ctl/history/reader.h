@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "client/ctl/command.h"
+#include "client/ctl/history/etcd_bugs.h"
 
 namespace coppice::ctl {
 
@@ -33,6 +34,7 @@ class HistoryReader {
   bool is_coppice() const { return is_coppice_; }
   // Empty if the user may not read it.
   const etcdserverpb::StatusResponse& status() const { return status_; }
+  EtcdBugs bugs() const { return is_coppice_ ? EtcdBugs() : EtcdBugs::Of(status_.version()); }
   const KeySpan& span() const { return span_; }
   // Falls when the server refuses a transaction as too long.
   std::size_t txn_ops_max() const { return txn_ops_max_; }
@@ -63,6 +65,9 @@ class HistoryReader {
   class Cursor;
   Outcome Range(const etcdserverpb::RangeRequest& request, etcdserverpb::RangeResponse& reply);
   client::Result<etcdserverpb::RangeResponse> Probe(Revision revision);
+  // A single key is read without a transaction.
+  client::Result<etcdserverpb::TxnResponse> Get(std::span<const std::string_view> keys,
+                                                Revision revision);
 
   Session& session_;
   client::Client client_;

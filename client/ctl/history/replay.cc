@@ -1,6 +1,5 @@
 #include "client/ctl/history/replay.h"
 
-#include <absl/strings/numbers.h>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -18,13 +17,6 @@ namespace {
 constexpr std::chrono::milliseconds kAskProgressEvery(50);
 constexpr Micros kOldEtcdQuiet = kSecond;
 
-// Before 3.4.31 and 3.5.13, etcd's answer to a progress request could overtake events.
-bool ReportsProgressEarly(const std::string& version) {
-  int patch = 0;
-  if (version.size() < 5 || !absl::SimpleAtoi(version.substr(4), &patch)) return false;
-  return (version.starts_with("3.4.") && patch < 31) || (version.starts_with("3.5.") && patch < 13);
-}
-
 // HistoryReplay is one replay. `options_.first` is the next revision to visit.
 class HistoryReplay {
  public:
@@ -32,7 +24,7 @@ class HistoryReplay {
       : reader_(reader),
         options_(std::move(options)),
         visit_(visit),
-        early_progress_(!reader.is_coppice() && ReportsProgressEarly(reader.status().version())) {}
+        early_progress_(reader.bugs().early_progress) {}
 
   Outcome Run() {
     while (!done()) {
