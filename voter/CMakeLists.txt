@@ -12,8 +12,10 @@ coppice_library(voter
     voter.cc
     attach/barrier.cc
     attach/calls.cc
+    attach/connections.cc
     attach/copier.cc
     attach/cutover.cc
+    attach/cutover_machine.cc
     attach/download.cc
     attach/driver.cc
     attach/feed.cc
@@ -23,8 +25,10 @@ coppice_library(voter
     attach/grpc_link.cc
     attach/inspector.cc
     attach/loader.cc
+    attach/monitor.cc
     attach/relay.cc
     attach/rounds.cc
+    attach/rules_reader.cc
     attach/scrape.cc
     attach/snapshot.cc
     attach/survey.cc
@@ -83,7 +87,9 @@ coppice_test(voter_test
   DEPS voter)
 
 coppice_test(attach_test
-  SOURCES attach/checks_test.cc attach/copier_test.cc attach/fence_test.cc attach/unreadable_test.cc
+  SOURCES attach/checks_test.cc attach/copier_test.cc attach/cutover_machine_test.cc
+          attach/connections_test.cc attach/fence_test.cc attach/unreadable_test.cc
+          attach/monitor_test.cc attach/users_test.cc
   DEPS voter mvcc_testing)
 
 coppice_test(outdated_test

@@ -117,7 +117,8 @@ void RaftLog::Step(Time now, Input input, Output& output) {
   if (now >= departure_.due()) return departure_.ExitRemoved();
   if (attach_.refused()) return departure_.Exit(EX_CONFIG);
   if (now >= sample_at_) SampleMetrics(now);
-  const bool keep_log = input.keep_log;
+  const bool keep_log = input.version < kLeasesVersion;  // some node cannot install a snapshot
+  attach_.SetClusterVersion(input.version);
   TakeInput(now, std::move(input));
   std::vector<raft::Input> from_peers = peers_.TakeArrived();
   NoteSenders(now, from_peers);
@@ -190,7 +191,7 @@ void RaftLog::TakeInput(Time now, Input input) {
   for (const ReadGate::SendRound& round : input.rounds) SendRound(round);
   if (!input.renewals.empty()) leader_link_.SendRenewals(input.renewals);
   for (const replica::ToGrantor& message : input.read_leases) leader_link_.SendReadLease(message);
-  driver_.SetCondition(commands_.condition());
+  driver_.SetCondition(attach_.ConditionWith(commands_.condition()));
 }
 
 void RaftLog::NoteSenders(Time now, const std::vector<raft::Input>& arrived) {
@@ -457,7 +458,8 @@ node::Log::Standing RaftLog::standing() const {
           commands_.space().state().low_on_disk,
           commands_.keeps_memory_limit(),
           budget_.flush_through(),
-          leads() ? driver_.commit_stalled() : leader_link_.commit_stalled()};
+          leads() ? driver_.commit_stalled() : leader_link_.commit_stalled(),
+          attach_.cut_off()};
 }
 
 void RaftLog::Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& out) {

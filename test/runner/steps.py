@@ -90,8 +90,8 @@ def tidy(step: Step) -> None:
 
 
 def lint(step: Step) -> None:
-    """flake8, mypy and shellcheck"""
-    step.suite("test/lint/lint.py")
+    """flake8, mypy and shellcheck; with --ci also gofmt, go vet and ESLint"""
+    step.suite("test/lint/lint.py", *([] if step.options.short else ["--ci"]))
 
 
 def docs(step: Step) -> None:
@@ -186,8 +186,14 @@ def deployment(step: Step) -> None:
 
 
 def clone(step: Step) -> None:
-    """a clone that is built without a preset, installed and deleted"""
-    step.suite(suites.FOLDER / "from_source.py", "clone")
+    """a clone that is built without a preset, installed and deleted; the image, built from source"""
+    step.suite(suites.FOLDER / "from_source.py", "clone", "image")
+
+
+def conda_forge(step: Step) -> None:
+    """the README's commands without root or Debian's packages, their tarball, and data from both builds"""
+    compile_programs(step)
+    step.suite(suites.FOLDER / suites.CONDA_FORGE)
 
 
 def hostile(step: Step) -> None:
@@ -206,6 +212,7 @@ def degraded(step: Step) -> None:
     """slow and full disks, bad links and little CPU, compared with etcd"""
     compile_programs(step)
     step.suite("test/chaos/degraded.py")
+    step.suite("test/chaos/degraded.py", "--attached")
 
 
 def soak(step: Step) -> None:
@@ -306,7 +313,8 @@ STEPS = [
     Definition("consumers", consumers, Level.EXTRA, waits=True),
     Definition("attach", attach, Level.EXTRA, waits=True),
     Definition("deployment", deployment, Level.EXTRA, 60, waits=True),
-    Definition("clone", clone, Level.EXTRA),
+    Definition("clone", clone, Level.EXTRA, 60),
+    Definition("conda-forge", conda_forge, Level.EXTRA, 60),
     Definition("hostile", hostile, Level.EXTRA, waits=True),
     Definition("chaos", chaos, Level.EXTRA, 60, waits=True),
     Definition("degraded", degraded, Level.EXTRA),

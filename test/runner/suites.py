@@ -13,12 +13,10 @@ FOLDER = ROOT / "test" / "e2e"
 SUITE_LIMIT_S = 1500
 PARALLEL_MAX = 4
 # CI leaves these to the step `e2e-long`: they keep both cores busy with a load, large values or process starts.
-HEAVY = [["chaos.py"], ["members.py"], ["new_cluster.py"], ["catch_up.py"], ["ctl.py"], ["ctl_auth.py"],
-         ["watch_scale.py", "stalled"],
-         ["peer_changes.py"], ["faults.py"], ["large.py"], ["nginx.py"], ["join.py"], ["bursts.py"],
-         ["auth_jwt.py"], ["backup_safety.py"], ["read_leases_faults.py"], ["restarts.py"], ["lost_disks.py"],
-         ["undo.py", "long"],
-         ["huge_revision.py"], ["proxy_links.py", "long"], ["list_storms.py", "long"]]
+# Suites about keeping data and members do not belong here.
+HEAVY = [["chaos.py"], ["ctl.py"], ["ctl_auth.py"], ["watch_scale.py", "stalled"], ["large.py"], ["nginx.py"],
+         ["bursts.py"], ["auth_jwt.py"], ["huge_revision.py"], ["proxy_links.py", "long"], ["list_storms.py", "long"],
+         ["undo.py", "long"]]
 # CI leaves these to the step `consumers`: they need PostgreSQL, or download and compile client libraries.
 CONSUMERS = [["clients.py", "python", "etcdctl", "go", "java", "rust"], ["patroni.py"]]
 # CI leaves these to the step `deployment`: they are slow, or need packaging tools, Kubernetes, Prometheus or a browser.
@@ -33,10 +31,12 @@ DEPLOYMENT: list[list[str]] = [
     ["ctl_etcdctl.py"],
     ["benchmark_scripts.py"],
 ]
-# CI attaches to a second Coppice cluster. The step `attach` builds these releases of etcd, and attaches to them.
+CONDA_FORGE = "conda_forge.py"  # it builds everything again, so it is a step of its own
+# CI attaches to etcd 3.5. The step `attach` builds these releases of etcd, and attaches to them.
 ATTACH = [["attach.py", release] for release in ("3.5", "3.6", "3.7")]
 # CI runs a part of these, and another step the whole.
-CI_ARGUMENTS = {"clients.py": ["python"], "chaos.py": ["kill-points", "partition", "io-errors", "hostile-http2"]}
+CI_ARGUMENTS = {"clients.py": ["python"], "chaos.py": ["kill-points", "partition", "io-errors", "hostile-http2"],
+                "attach.py": ["3.5"]}
 # These start first, so that the step does not end with one long suite running alone.
 LONGEST = {"attach.py", "auth_table.py", "chaos.py", "conformance.py", "docs.py", "old_data.py"}
 # Chaos expects elections and should see real syncs. Consumers run programs from their folders, as does packages.py.
@@ -51,7 +51,7 @@ TMPFS_FREE_BYTES_MIN = 8 << 30
 
 def for_ci(folder: Path = FOLDER) -> list[list[str]]:
     """Returns the name and arguments of each suite that CI runs beside WAITING. Every executable is a suite."""
-    elsewhere = HEAVY + CONSUMERS + DEPLOYMENT + WAITING
+    elsewhere = HEAVY + CONSUMERS + DEPLOYMENT + WAITING + [[CONDA_FORGE]]
     names = [path.name for path in folder.iterdir() if path.is_file() and os.access(path, os.X_OK)
              and (path.name in CI_ARGUMENTS or [path.name] not in elsewhere)]
     return [[name, *CI_ARGUMENTS.get(name, [])] for name in sorted(names, key=lambda n: (n not in LONGEST, n))]

@@ -35,9 +35,16 @@ const char* RemedyFor(api::Method method, const Status& status) {
   if (first && MessageOf(status).starts_with("connection to")) {
     return "; check the URL's scheme and port, --attach-cacert and --attach-cert";
   }
-  const bool refused =
-      method == api::Method::kAuthenticate && IsError(status, api::EtcdError::kAuthFailed);
-  return refused ? "; check --attach-user and --attach-password-file" : "";
+  return "";
+}
+
+// These can be part of a password, so they are named only once etcd has refused it.
+const char* OddityOf(std::string_view password) {
+  if (password.find_first_of("\r\n") != password.npos) return ", which has several lines";
+  if (password.ends_with(' ') || password.ends_with('\t')) return ", which has trailing spaces";
+  if (password.starts_with(' ') || password.starts_with('\t')) return ", which has leading spaces";
+  const bool ascii = Printable(std::string(password)) == password;
+  return ascii ? "" : ", which has control or non-ASCII characters; is it UTF-8?";
 }
 
 }  // namespace
@@ -45,6 +52,10 @@ const char* RemedyFor(api::Method method, const Status& status) {
 // A watch's cancel reason and some of etcd's errors have a prefix.
 bool IsError(const Status& status, api::EtcdError error) {
   return MessageOf(status).ends_with(api::EtcdErrors()[static_cast<std::size_t>(error)].message);
+}
+
+bool IsLost(const Status& status) {
+  return status.code() == StatusCode::kUnavailable && !MessageOf(status).starts_with("etcdserver:");
 }
 
 std::string Printable(std::string text) {
@@ -70,22 +81,30 @@ CallId Calls::Start(Call call, Micros timeout, Done done) {
   const CallId id = Add({.call = std::move(call), .timeout = timeout, .done = std::move(done)});
   Pending& pending = pending_[id];
   pending.call.id = id;
+  pending.call.link = link_;
   Send(pending);
   return id;
 }
 
 void Calls::Send(Pending& pending) {
   if (pending.call.method != api::Method::kAuthenticate) pending.call.token = token_;
-  if (CountsAsRequest(pending.call)) ++started_;
+  pending.counted = CountsAsRequest(pending.call);
+  if (pending.counted) ++context_.requests_started;
   context_.out.calls.push_back(pending.call);
 }
 
 void Calls::Cancel(CallId id) {
   const auto at = pending_.find(id);
   if (at == pending_.end()) return;
-  context_.out.cancels.push_back(id);
+  if (at->second.counted) ++context_.requests_ended;
+  context_.out.cancels.emplace_back(link_, id);
   deadlines_.erase({at->second.deadline, id});
   pending_.erase(at);
+}
+
+void Calls::CancelAll() {
+  std::erase_if(context_.out.calls, [this](const Call& call) { return Has(call.id); });
+  while (!pending_.empty()) Cancel(pending_.begin()->first);
 }
 
 void Calls::Run(std::function<void()> work, std::function<void()> done) {
@@ -100,10 +119,13 @@ void Calls::After(Micros delay, std::function<void()> done) {
 void Calls::LogIn(std::function<void()> done) {
   if (options_.user.empty()) return done();
   awaiting_login_.push_back(std::move(done));
-  if (awaiting_login_.size() > 1) return;
+  if (awaiting_login_.size() == 1) Authenticate();
+}
+
+void Calls::Authenticate() {
   etcdserverpb::AuthenticateRequest request;
   request.set_name(options_.user);
-  request.set_password(options_.password);
+  request.set_password(context_.password.empty() ? options_.password : context_.password);
   const auto take = [this](const std::string& token) {
     token_ = token;
     for (const auto& waiting : std::exchange(awaiting_login_, {})) waiting();
@@ -111,9 +133,31 @@ void Calls::LogIn(std::function<void()> done) {
   };
   Ask<etcdserverpb::AuthenticateResponse>(
       api::Method::kAuthenticate, request, [take](auto& response) { take(response.token()); },
-      [take](const Status& status) {
-        return IsError(status, api::EtcdError::kAuthNotEnabled) && take("");
+      [this, take, tried = request.password()](const Status& status) {
+        const bool refused = IsError(status, api::EtcdError::kAuthFailed);
+        if (refused) RereadPassword(tried, status);
+        return refused || (IsError(status, api::EtcdError::kAuthNotEnabled) && take(""));
       });
+}
+
+// The old password is used until etcd refuses it, so the file may change first.
+void Calls::RereadPassword(const std::string& tried, const Status& refusal) {
+  const auto found = std::make_shared<StatusOr<std::string>>(tried);
+  const auto read = [found, read_password = options_.read_password] {
+    if (read_password) *found = read_password();
+  };
+  Run(read, [this, found, tried, refusal] {
+    if (found->ok() && **found != tried) {
+      context_.password = **found;
+      return Authenticate();
+    }
+    const std::string remedy =
+        found->ok()
+            ? std::string("check --attach-user and --attach-password-file") + OddityOf(tried)
+            : std::string(MessageOf(found->status()));
+    Fail(fmt::format("Authenticate failed: {}; {}", MessageOf(refusal).substr(0, kCauseBytesMax),
+                     remedy));
+  });
 }
 
 void Calls::Fail(std::string why) {
@@ -133,13 +177,15 @@ void Calls::Diverge(std::string why) {
 // etcd has not executed a request whose token it refuses.
 bool Calls::Repeat(Pending& pending, const Status& status) {
   if (status.ok() || pending.call.id == 0 || pending.call.kind != Call::Kind::kUnary) return false;
-  if (pending.repeats > 0 && IsError(status, api::EtcdError::kLeaderChanged)) {
+  const bool timed_out = MessageOf(status).starts_with("etcdserver: request timed out");
+  if (pending.repeats > 0 && (timed_out || IsError(status, api::EtcdError::kLeaderChanged))) {
+    Arm(pending.call.id, pending);
     --pending.repeats;
     Send(pending);
     return true;
   }
   if (options_.user.empty() || pending.call.method == api::Method::kAuthenticate ||
-      !RefusesToken(status) || std::exchange(pending.logged_in_again, true)) {
+      !RefusesToken(status) || ++pending.logins > kLoginsPerCallMax) {
     return false;
   }
   const auto send = [this, id = pending.call.id] {
@@ -158,7 +204,7 @@ void Calls::Take(Reply reply) {
     const Done done = pending.done;  // it may cancel the call
     return done(reply);
   }
-  if (CountsAsRequest(pending.call)) ++ended_;
+  if (std::exchange(pending.counted, false)) ++context_.requests_ended;
   if (Repeat(pending, reply.status)) return;
   const Done done = std::move(pending.done);
   deadlines_.erase({pending.deadline, reply.id});
@@ -170,7 +216,7 @@ void Calls::Expire() {
   while (failure_.empty() && NextDeadline() <= context_.now) {
     const CallId id = deadlines_.begin()->second;
     const Pending& pending = pending_[id];
-    if (pending.call.id != 0) context_.out.cancels.push_back(id);
+    if (pending.call.id != 0) context_.out.cancels.emplace_back(link_, id);
     Take({.id = id,
           .status = MakeStatus(StatusCode::kDeadlineExceeded,
                                fmt::format("no answer within {} s", pending.timeout / kSecond))});
