@@ -26,6 +26,10 @@ struct ReportedNode {
   std::int64_t Number(const std::string& path) const {
     return At(path).is_null() ? 0 : At(path).get<std::int64_t>();
   }
+  double Percent(const std::string& used, const std::string& limit) const {
+    const auto whole = static_cast<double>(Number(limit));
+    return whole > 0 ? 100 * static_cast<double>(Number(used)) / whole : 0;
+  }
   std::string name() const { return Printable(json->value("name", "")); }
   bool voter() const { return At("role") == "voter"; }
 
@@ -98,6 +102,12 @@ class ProblemFinder {
       const std::int64_t mode = node.Number("figures/attach_mode");
       if (node.At("id") != node.At("state/leader") || mode < kLoading || mode > kFencing) continue;
       if (node.Number("figures/attach_connected") == 0) return Add("etcd unreachable", advice);
+      if (const double used =
+              node.Percent("figures/attach_etcd_size_bytes", "figures/attach_etcd_quota_bytes");
+          used > 80) {
+        Add(fmt::format("etcd at {:.0f}% of its quota", used),
+            "Compact and defragment etcd, or raise its quota.");
+      }
       if (mode == kLoading) return Add("Loading from etcd", advice);
       if (mode == kFencing) return Add("Cutting over from etcd", advice);
     }
@@ -105,6 +115,12 @@ class ProblemFinder {
 
   void FindAlarm(int bit, const std::string& name, const std::string& effect) {
     if ((nodes_.front().Number("state/alarms") & bit) == 0) return;
+    const auto in_etcd = [bit](auto node) {
+      return (node.Number("figures/attach_etcd_alarms") & bit) != 0;
+    };
+    if (std::ranges::any_of(nodes_, in_etcd)) {
+      return Add("Alarm " + name + " in etcd", "Resolve it at etcd's own endpoints.");
+    }
     const auto names =
         Names([bit](auto node) { return (node.Number("figures/own_alarms") & bit) != 0; });
     Add("Alarm " + name, names.empty() ? effect : "Raised for " + Listed(names) + ". " + effect);
@@ -162,10 +178,7 @@ class ProblemFinder {
   }
 
   void FindFull(const std::string& what, const std::string& used, const std::string& limit) {
-    const auto percent = [&](ReportedNode node) {
-      const auto bytes = static_cast<double>(node.Number(limit));
-      return bytes > 0 ? 100 * static_cast<double>(node.Number(used)) / bytes : 0;
-    };
+    const auto percent = [&](ReportedNode node) { return node.Percent(used, limit); };
     const ReportedNode node = std::ranges::max(nodes_, {}, percent);
     if (percent(node) < 90) return;
     Add(what + " nearly full",

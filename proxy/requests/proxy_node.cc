@@ -183,8 +183,10 @@ void ProxyNode::BeginTrip(GroupId id, const api::Request& request, bool read, bo
     trip.want = {.watch = Mix64(Crc32c(0, request.bytes))};
   }
   // Any node can answer these, so they go where reads go and need no leader.
-  if (request.method == api::Method::kKeyUsage || request.method == api::Method::kTop)
+  if (request.method == api::Method::kKeyUsage || request.method == api::Method::kTop ||
+      request.method == api::Method::kClusterStatus) {
     trip.want = {.mode = ReadMode::kSerializable};
+  }
   // While etcd is away no node is ready, but any of them can forward to the leader.
   if (request.method == api::Method::kAttachStatus || request.method == api::Method::kAttachCutover)
     trip.want = {.mode = ReadMode::kSerializable};

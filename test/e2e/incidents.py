@@ -103,6 +103,16 @@ def cluster_shows_problems(nodes):
     assert [line.split()[0] for line in done.stdout.splitlines()] == ["NAME", "voter", "proxy"], done
 
 
+def cluster_needs_no_leader(nodes):
+    voter, proxy, peer = start(nodes)
+    network.serves(nodes.start("learner", "learner", upstream=peer))
+    network.await_members(voter, 3)
+    eventually(lambda: Scrape(proxy.removeprefix("http://")).sum("coppice_proxy_backends") >= 2)
+    nodes.processes["voter"].kill()
+    wanted = ("No leader", "1 voter down: voter", "not ready")
+    eventually(lambda: (said := coppicectl.run(proxy, "cluster").stderr) and all(text in said for text in wanted))
+
+
 def cluster_shows_the_alarms_of_etcd(_):
     with harness.etcd() as etcd:
         raise_alarm(etcd["client"], "ab")
@@ -112,7 +122,8 @@ def cluster_shows_the_alarms_of_etcd(_):
 def main():
     results = harness.Results()
     results.each((large_deletes_are_logged, large_deletes_are_logged_while_attached, timeouts_count_as_errors,
-                  cluster_shows_problems, cluster_shows_the_alarms_of_etcd), through=network.run)
+                  cluster_shows_problems, cluster_needs_no_leader, cluster_shows_the_alarms_of_etcd),
+                 through=network.run)
     return results.close()
 
 

@@ -1,6 +1,6 @@
 // Turns the reports of /ui/data, whose counters run from each process's start, into what the page
 // shows: rates, shares, percentiles, the bottleneck and problems. It does not touch the document.
-// docs/operating/status-page.md states these rules.
+// docs/operating/status-page.md states these rules. client/ctl/cluster_problems.cc finds the same problems.
 
 import {compareText, duration, names, percent, plural} from './format.js';
 import {eventsOf, findHealthProblems, lostOf, quorumOf, spaceOf, spareText} from './health.js';
