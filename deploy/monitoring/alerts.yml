@@ -229,6 +229,19 @@ groups:
         annotations:
           summary: The leader {{ $labels.instance }} is more than 5 s behind etcd.
           description: Check the voters' disks, CPU and memory, and the network to etcd.
+      - alert: CoppiceEtcdAlarmRaised
+        expr: coppice_attach_etcd_alarms > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Voter {{ $labels.instance }} reports an alarm in etcd, which refuses writes.
+          description: Resolve it at etcd's own endpoints. coppicectl attach status names it.
+      - alert: CoppiceEtcdQuotaNearlyFull
+        expr: coppice_attach_etcd_size_bytes / (coppice_attach_etcd_quota_bytes > 0) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The etcd behind {{ $labels.instance }} is over 80% of its quota.
+          description: Compact and defragment etcd, or raise its quota.
       - alert: CoppiceCutoverStuck
         expr: coppice_attach_mode == 3
         for: 1m
@@ -237,7 +250,7 @@ groups:
           summary: Voter {{ $labels.instance }} is stuck in a cutover, and etcd may refuse all writes.
           description: Restore the voters' quorum. Disarm etcd's alarm only after stopping Coppice for good.
 
-  # The Helm chart's backups. kube-state-metrics exports these series.
+  # kube-state-metrics exports the series of the Helm chart's job, and node_exporter those of the packages' timer.
   - name: coppice-backups
     rules:
       - alert: CoppiceBackupTooOld
@@ -249,3 +262,10 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.cronjob }} has saved no backup for three hours."
           description: Read the log of its last job, and check the size of its volume.
+      - alert: CoppiceTimerBackupTooOld
+        expr: time() - coppice_backup_last_success_timestamp_seconds > 3 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has saved no backup for three hours."
+          description: Run journalctl -u coppice-backup, and check that the timer is active.

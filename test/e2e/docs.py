@@ -32,6 +32,8 @@ NOT_RUN = {
     "build/bin/coppice-sim --seed 42 --shrink": "needs a failing seed",
     "build-debug/": "covered by the unit step, with another preset",
     "prom": "monitoring.py runs prometheus and promtool",
+    **{f"coppicectl {words}": "undo.py runs it"
+       for words in ("snapshot save incident.db", "history", "diff", "undo", "snapshot extract")},
     "deploy/fuzz.py": "covered by the fuzz step",
     "deploy/chaos.sh": "covered by the e2e and hostile steps",
 }
@@ -135,7 +137,7 @@ def maintain_and_restore(block, shell):
     assert "version 0.11" in shell.run_all(block("upgrades", "cancel")), "canceling raises it again"
     for text in ("hashkv", "compaction", "defrag"):
         shell.run_all(block("maintenance", text))
-    shell.run_all(block("backup-and-restore", "snapshot save"))
+    shell.run_all(block("backup-and-restore", "snapshot save") + block("backup-and-restore", "--stdout"))
     shell.stop(*voters)
     shell.run_all(for_voters(*block("backup-and-restore", "snapshot restore")))
     start_voters(shell, block("backup-and-restore", "coppice-voter"))
@@ -208,11 +210,17 @@ def attach(block, shell):
     """Another Coppice stands in for etcd, because Debian's is too old to attach to."""
     old, = shell.serve("coppice-voter --name old --data-dir old")
     shell.run("ETCD=http://localhost:2379; etcdctl put first one")
-    tried = shell.run_all(block("attach", "--attach-etcd"))
+    shell.serve(*block("attach", "--name v1"))
+    tried = shell.run_all(block("attach", "--keys-only"))
     assert "Mode: following" in tried and "first" in tried, tried
     assert "two" in shell.run("coppicectl put second two && etcdctl get second"), "the write reaches etcd"
+    add, voter = block("attach", "member add")
+    shell.retry(add)
+    shell.serve(voter)
+    shell.retry(add.replace("v2", "v3").replace("0.0.2", "0.0.3"))
+    shell.serve(voter.replace("v2", "v3").replace("0.0.2", "0.0.3") + ",v2=http://10.0.0.2:2380")
     assert "Direct use of http://localhost:2379" in shell.run_all(block("attach", "--direct-use"))
-    assert "the mode is own" in shell.run_all(block("attach", "cutover"))
+    assert "the mode is own" in shell.retry(*block("attach", "cutover"))
     assert "corrupt cluster" in shell.run("! etcdctl put third three"), "etcd is fenced"
     shell.stop(old)
     assert "two" in shell.run("coppicectl put third three && coppicectl get second"), "Coppice serves alone"

@@ -50,8 +50,8 @@ class Log {
     bool registry_changed = false;  // since the last step
     bool stuck = false;             // the store cannot take what is committed
     bool failing = false;           // and not only because it stalls (Applier::failing)
-    bool behind = false;    // so much waits for the store that a part of it is in the log alone
-    bool keep_log = false;  // some node is too old to install a snapshot
+    bool behind = false;  // so much waits for the store that a part of it is in the log alone
+    MinorVersion version = kOwnVersion;  // of the cluster
   };
   // What the log has for the turn.
   struct Output {
@@ -90,6 +90,7 @@ class Log {
     bool keeps_memory_limit = true;  // false: the cluster depends on this voter to apply entries
     Index flush_through{};           // a flush of the store up to here would let the log shrink
     bool commit_stalled = false;     // the leader has entries that it cannot commit
+    bool etcd_unreachable = false;   // from this attached voter
   };
   virtual Standing standing() const = 0;
   // Signs of life can be sent towards the leader, or this node is it.
