@@ -15,11 +15,11 @@ from measure import clients, rounds, systems
 KEYS = "--keys=100000"
 ALONE = ("--connections=1", "--streams=1")
 CASES = {  # the scenario and its options; the default load is 256 requests in flight on 8 connections
-    "read, 1 client": ("range", *ALONE, "--operations=4000"),
-    "put, 1 client": ("put", *ALONE, "--operations=1000"),
-    "read, 8 x 32": ("range", "--operations=100000"),
-    "read, 256 x 1": ("range", "--connections=256", "--streams=1", "--operations=40000"),
-    "put, 8 x 32": ("put", "--operations=30000"),
+    "read, 1 client": ("range", *ALONE, "--operations=2000"),
+    "put, 1 client": ("put", *ALONE, "--operations=400"),
+    "read, 8 x 32": ("range", "--operations=60000"),
+    "read, 256 x 1": ("range", "--connections=256", "--streams=1", "--operations=20000"),
+    "put, 8 x 32": ("put", "--operations=20000"),
 }
 
 
