@@ -111,8 +111,8 @@ struct Request {
   std::string_view bytes;
   Principal principal;
   Consistency consistency;
-  Time deadline = kNever;     // local clock
-  std::uint8_t hops = 0;      // forwards so far; refused above 4
+  Time deadline = kNever;  // local clock
+  std::uint8_t hops = 0;   // forwards so far; refused above 4
   // A proxy's own: the request is a read, and counts as one against what a node takes at a time.
   bool counts_as_read = false;
   // A ReadIndex round has completed at this node since the request arrived, so a refusal is final.
