@@ -1,6 +1,7 @@
 #include "voter/attach/barrier.h"
 
 #include <algorithm>
+#include <memory>
 #include <string>
 #include <utility>
 
@@ -16,7 +17,7 @@ Barrier::Barrier(Context& context, Calls& calls) : context_(context), calls_(cal
 
 void Barrier::Ask(Done done) {
   const bool joins = COPPICE_MUTANT(kEarlyBarrier) && !sent_.empty();
-  (joins ? sent_ : waiting_).push_back(std::move(done));
+  (joins ? sent_.begin()->second.waiting : waiting_).push_back(std::move(done));
 }
 
 void Barrier::Probe(Revision revision, bool serializable, std::function<void(Revision)> done) {
@@ -34,39 +35,63 @@ void Barrier::Probe(Revision revision, bool serializable, std::function<void(Rev
       });
 }
 
+Time Barrier::NextDeadline() const {
+  if (waiting_.empty() || searching_) return kNever;
+  return sent_at_ + (sent_.empty() ? kInterval : kOverlapAfter);
+}
+
 // The read names the known compaction, so that a newer one makes it fail.
 void Barrier::Step() {
   if (context_.now < NextDeadline()) return;
-  sent_.swap(waiting_);
-  next_at_ = context_.now + kInterval;
-  ++context_.barriers;
+  const std::uint64_t number = ++context_.barriers;
+  sent_[number] = {newest_.revision, std::exchange(waiting_, {})};
+  sent_at_ = context_.now;
   const Revision known = std::max<Revision>(newest_.compaction, 1);
-  Probe(known, /*serializable=*/false, [this, known](Revision revision) {
-    if (revision != 0) return Finish(revision);
+  Probe(known, /*serializable=*/false, [this, known, number](Revision revision) {
+    if (searching_ || !sent_.contains(number)) return;
+    if (revision != 0) return Finish(number, revision);
+    searching_ = true;
     Probe(0, /*serializable=*/false,
-          [this, known](Revision newest) { Bisect(known + 1, newest, newest); });
+          [this, known](Revision newest) { Search(known + 1, newest, newest); });
   });
 }
 
 // Everything below `low` is compacted, and the compaction that failed the barrier is at most
-// `high`.
-void Barrier::Bisect(Revision low, Revision high, Revision revision) {
+// `high`. All reads wait meanwhile, so it takes few round trips: three for 32,000 revisions.
+void Barrier::Search(Revision low, Revision high, Revision revision) {
   if (low >= high) {
     previous_compaction_ = std::exchange(newest_.compaction, low);
-    return Finish(revision);
+    searching_ = false;
+    return Finish(sent_.rbegin()->first, revision);
   }
-  const Revision middle = low + (high - low) / 2;
-  Probe(middle, /*serializable=*/true, [this, low, middle, high, revision](Revision found) {
-    found == 0 ? Bisect(middle + 1, high, revision) : Bisect(low, middle, revision);
-  });
+  constexpr Revision kWays = 32;
+  struct Bounds {
+    Revision low = 0;
+    Revision high = 0;
+    int probes = 0;  // in flight
+  };
+  const auto bounds = std::make_shared<Bounds>(Bounds{low, high});
+  const Revision stride = (high - low) / kWays + 1;
+  for (Revision at = high - stride; at >= low; at -= stride) {
+    ++bounds->probes;
+    Probe(at, /*serializable=*/true, [this, bounds, at, revision](Revision found) {
+      if (found == 0) bounds->low = std::max(bounds->low, at + 1);
+      if (found != 0) bounds->high = std::min(bounds->high, at);
+      if (--bounds->probes == 0) Search(bounds->low, bounds->high, revision);
+    });
+  }
 }
 
-void Barrier::Finish(Revision revision) {
-  if (revision < std::max(newest_.revision, newest_.compaction)) {
+// A barrier also serves those that were sent before it.
+void Barrier::Finish(std::uint64_t number, Revision revision) {
+  if (revision < std::max(sent_.at(number).floor, newest_.compaction)) {
     return calls_.Fail("its revision went back");
   }
-  newest_.revision = revision;
-  for (const Done& done : std::exchange(sent_, {})) done(newest_);
+  newest_.revision = std::max(newest_.revision, revision);
+  while (!sent_.empty() && sent_.begin()->first <= number) {
+    const auto sent = sent_.extract(sent_.begin());
+    for (const Done& done : sent.mapped().waiting) done(newest_);
+  }
 }
 
 }  // namespace coppice::attach

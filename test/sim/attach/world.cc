@@ -174,10 +174,11 @@ class AttachWorld {
   void RunCalm() {
     Await("the first load", [this] { return Unready(AttachMode::kFollowing); });
     AwaitServed(*clients_, "the cluster");
+    ports_.trouble.synced = true;
     RunFor(kSecond);
     clients_->ExpectSuccess();
     if (attach_.slowness > 0) {
-      clients_->timeout = 30 * kSecond;
+      clients_->patient = true;
       coverage_.Add("slow-etcd-endured");
     }
     ports_.trouble.slowness = attach_.slowness;
@@ -487,13 +488,7 @@ class AttachWorld {
 }  // namespace
 
 RunResult RunAttached(Plan plan, const RunOptions& options) {
-  plan.faults = {};
-  plan.auth = {};
-  plan.rocksdb = false;
-  // With the small limit, a large write alone can make the leader refuse the next.
-  if (AttachPlan(plan.seed).calm) plan.tuning.unapplied_bytes = node::Tuning().unapplied_bytes;
-  plan.latency = std::min<Micros>(plan.latency, 5 * kMillisecond);
-  plan.jitter = std::min(plan.jitter, plan.latency);
+  AttachPlan(plan.seed).Adjust(plan);
   if (options.voters < 0) plan.voters = std::min(plan.voters, 5);
   if (options.learners < 0) plan.learners = std::min(plan.learners, 2);
   plan.learner_parents.resize(static_cast<std::size_t>(plan.learners));
