@@ -72,6 +72,7 @@ class MinimalRoot:
         self.init_pid = None  # of systemd, while the root is booted
         path.mkdir(mode=0o755)
         run("tar", "-xf", archive(), "-C", path)
+        (path / "dev" / "shm").chmod(0o1777)  # as when a tmpfs is mounted there
         for name in ("etc/hosts", "etc/resolv.conf"):
             shutil.copyfile("/" + name, path / name)
         assert not self.run(f"useradd --create-home {USER}", "type -P cc c++ make cmake git python3 || true")
