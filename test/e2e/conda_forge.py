@@ -34,8 +34,9 @@ def inside(root, path):
 
 
 def as_user(root, *commands, network=False):
+    # ccache hashes the locale, which Python would change for the builds that it starts.
     return root.run("export CCACHE_DIR=/cache/ccache CCACHE_COMPILERCHECK=content CCACHE_DEPEND=1",
-                    "export CONDA_PKGS_DIRS=/cache/pkgs", f"cd {CHECKOUT}", *commands,
+                    "export CONDA_PKGS_DIRS=/cache/pkgs PYTHONCOERCECLOCALE=0", f"cd {CHECKOUT}", *commands,
                     user=USER, network=network, timeout_s=BUILD_LIMIT_S)
 
 
