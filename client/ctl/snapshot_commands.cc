@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <chrono>
 #include <cstdio>
+#include <filesystem>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -42,10 +43,24 @@ Outcome Named(const std::string& path, const Status& status) {
   return Error(fmt::format("{}: {}", path, MessageOf(status)));
 }
 
+// Returns the format that the file's magic number names, or "". A backup starts with zeros.
+std::string_view CompressionOf(std::string_view file) {
+  if (file.starts_with("\x1f\x8b")) return "gzip";
+  if (file.starts_with("\x28\xb5\x2f\xfd")) return "zstd";
+  if (file.starts_with("\xfd\x37\x7a\x58\x5a")) return "xz";
+  if (file.starts_with("\x04\x22\x4d\x18")) return "lz4";
+  if (file.starts_with("BZh")) return "bzip2";
+  if (file.starts_with("PK\x03\x04")) return "zip";
+  return {};
+}
+
 // A backup that is mapped into memory.
 class Backup {
  public:
   static StatusOr<std::unique_ptr<Backup>> Open(const std::string& path, EtcdReader::Hash hash) {
+    if (std::error_code ignored; std::filesystem::file_size(path, ignored) == 0) {
+      return MakeStatus(StatusCode::kDataLoss, "cannot read it as a backup: the file is empty");
+    }
     std::unique_ptr<Backup> opened(new Backup());
     try {
       opened->region_ =
@@ -56,6 +71,10 @@ class Backup {
     }
     const std::string_view bytes(static_cast<const char*>(opened->region_.get_address()),
                                  opened->region_.get_size());
+    if (const std::string_view format = CompressionOf(bytes); !format.empty()) {
+      return MakeStatus(StatusCode::kFailedPrecondition,
+                        fmt::format("it is compressed with {}; decompress it first", format));
+    }
     COPPICE_ASSIGN_OR_RETURN(EtcdReader reader, EtcdReader::Open(bytes, hash));
     opened->reader_.emplace(std::move(reader));
     return opened;

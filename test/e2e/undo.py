@@ -4,11 +4,15 @@
 import base64
 import concurrent.futures
 import contextlib
+import gzip
 import json
+import lzma
 import os
 import re
+import select
 import shlex
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -189,6 +193,81 @@ def an_interrupted_undo_can_be_repeated(store):
     assert {pair.version for pair in store.ask("Range", **under("/twice/")).kvs} == {1}
 
 
+def undo_with_a_held_write(store, prefix, meanwhile):
+    """Undoes a delete in three transactions, and calls meanwhile(process) while a relay holds the second."""
+    store.fill({prefix + "a": "", prefix + "b": "hold this", prefix + "c": ""})
+    words = ["undo", str(store.delete(prefix)), "--yes", "--max-txn-ops=1"]
+    host, port = store.endpoint.removeprefix("http://").rsplit(":", 1)
+    with contextlib.ExitStack() as stack:
+        relay, peers, sent = stack.enter_context(socket.create_server(("127.0.0.1", 0))), {}, {}
+        undo = stack.enter_context(coppicectl.start(f"127.0.0.1:{relay.getsockname()[1]}", *words, text=True,
+                                                    stdout=subprocess.PIPE, stderr=subprocess.PIPE))
+        stack.callback(undo.kill)
+        while undo.poll() is None:
+            for ready in select.select([relay, *peers], [], [], 0.05)[0]:
+                if ready is relay:
+                    near, far = map(stack.enter_context, (relay.accept()[0], socket.create_connection((host, port))))
+                    peers[near], peers[far], sent[near] = far, near, b""
+                    continue
+                with contextlib.suppress(ConnectionError):
+                    data = ready.recv(65536)
+                    if ready in sent:
+                        sent[ready] += data
+                        if b"hold this" in sent[ready]:
+                            del sent[ready]
+                            meanwhile(undo)
+                    (peers[ready] if data else peers.pop(ready)).sendall(data)
+        return undo.returncode, *undo.communicate()
+
+
+def a_signal_ends_the_writes_with_a_summary(store):
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # A background job would pass on SIG_IGN.
+    status, out, error = undo_with_a_held_write(store, "/signal/", lambda undo: undo.send_signal(signal.SIGINT))
+    assert status == 5 and "Wrote 2 keys" in out and "remaining 1 key" in error, (status, out, error)
+    assert len(store.read("/signal/")) == 2
+
+
+def a_slow_undo_prints_no_progress_into_a_pipe(store):
+    status, out, error = undo_with_a_held_write(store, "/slow/", lambda _: time.sleep(2.1))
+    assert status == 0 and "Writing" not in out + error, (status, out, error)
+
+
+def each_key_is_guarded_separately(store):
+    store.put("/r/a", "old")
+    undo = ["undo", f"{store.put('/r/b', 'old')}..{store.delete('/r/a')}"]
+    assert "the others are still written" in store.ctl(*undo, "--dry-run")
+    assert "The result is partial" in store.answer(undo, meanwhile=lambda: store.put("/r/a", "new"))
+    assert store.read("/r/") == {b"/r/a": b"new"}
+
+
+def a_range_reaches_back_past_an_undo(store):
+    _, second, third = (store.put("/s/key", value) for value in "123")
+    store.ctl("undo", third, "--yes")
+    assert f"undo {second}..LAST" in store.ctl("undo", second, "--yes")
+    assert "LAST" not in store.ctl("undo", f"{second}..{third + 1}", "--yes")
+    assert store.read("/s/") == {b"/s/key": b"1"}
+
+
+def an_empty_or_repeated_prefix_is_refused(store):
+    for words in (["undo", store.put("/b/key")], ["snapshot", "extract", "unread.db"]):
+        store.refuses("--prefix is repeated", *words, "--yes", "--prefix", "/a/", "--prefix=/b/")
+        store.refuses("--prefix is empty", *words, "--yes", "--prefix=")
+        store.refuses("--prefix is empty", *words, "--yes", "--prefix", "")
+
+
+def a_compressed_or_empty_backup_is_named(store):
+    for cause, content in (("with gzip", gzip.compress(b"db")), ("with xz", lzma.compress(b"db")), ("is empty", b"")):
+        Path("packed.db").write_bytes(content)
+        store.refuses(cause, "snapshot", "extract", "packed.db", "--yes")
+
+
+def diff_says_that_a_single_key_did_not_change(store):
+    since = f"--rev={store.put('/p/key') - 1}"
+    done = coppicectl.run(store.endpoint, "diff", "/p/", since)
+    assert (done.returncode, done.stdout) == (0, "") and 'single key "/p/" did not change' in done.stderr, done
+    assert not coppicectl.run(store.endpoint, "diff", "/p/key", since).stderr
+
+
 def binary_keys_and_values_stay_text(store):
     raw = b"\x1b]0;title\x07\n\x00\xff\xc2\x9b\xe2\x80\xae{}"
     put = store.put(b"/raw/" + raw, raw)
@@ -265,6 +344,22 @@ def rights_to_one_prefix_suffice(store):
     store.refuses("may not read", undo[0], "history", "/team/", "/u")
     assert "201 deleted" in store.ctl(undo[0], "history", "/team/", "--prefix", "--limit=1")
     assert f"Wrote 200 keys at revisions {revision + 1}.." in store.ctl(*undo, "--prefix=/team/a/")
+
+
+def a_forbidden_lease_is_found_before_any_write(store):
+    """Needs the users of the case above."""
+    root, ann = "--user=root:secret", "--user=ann:secret"
+    lease = store.ctl(root, "lease", "grant", 600).split()[1]
+    for key in ("/team/a/leased", "/other"):
+        store.ctl(root, "put", key, "old", f"--lease={lease}")
+    revision = json.loads(store.ctl(root, "del", "/team/a/", "--prefix", "-w", "json"))["header"]["revision"]
+    done = coppicectl.run(store.endpoint, ann, "undo", str(revision), "--prefix=/team/a/", "--yes")
+    if store.is_etcd and "Wrote 201 keys" in done.stdout:
+        return  # This release does not check leases in transactions.
+    assert done.returncode == 1 and f'"/team/a/leased" needs lease {lease}' in done.stderr, done.stderr
+    assert not store.ctl(ann, "get", "/team/a/", "--prefix")
+    store.ctl(root, "del", "/other")
+    assert "Wrote 201 keys" in store.ctl(ann, "undo", revision, "--prefix=/team/a/", "--yes")
 
 
 def lower_server_limits_split_the_plan(kind):
@@ -348,9 +443,13 @@ def only_etcd_needs_force_for_old_revisions(store):
 
 CASES = [the_manual_recovers_keys_under_concurrent_writes, a_small_undo_is_one_revision_and_can_be_undone,
          later_changes_and_ended_leases_are_left_alone, an_interrupted_undo_can_be_repeated,
+         a_signal_ends_the_writes_with_a_summary, a_slow_undo_prints_no_progress_into_a_pipe,
+         each_key_is_guarded_separately, a_range_reaches_back_past_an_undo, an_empty_or_repeated_prefix_is_refused,
+         a_compressed_or_empty_backup_is_named, diff_says_that_a_single_key_did_not_change,
          binary_keys_and_values_stay_text, history_lists_the_newest_or_from_a_revision,
          refusals_name_the_cause_and_write_nothing, the_backup_script_records_its_last_success,
-         large_values_survive_a_compaction_after_the_plan, rights_to_one_prefix_suffice]
+         large_values_survive_a_compaction_after_the_plan, rights_to_one_prefix_suffice,
+         a_forbidden_lease_is_found_before_any_write]
 LONG_CASES = [only_etcd_needs_force_for_old_revisions, many_keys, many_bytes]
 
 

@@ -44,12 +44,19 @@ class DiffCommand final : public Command {
       return PrintKeys(reader, std::exchange(keys, {}), context.options);
     };
     if (Outcome failed = reader.Compare(span, from_, to_, collect)) return failed;
-    return PrintKeys(reader, keys, context.options);
+    if (Outcome failed = PrintKeys(reader, keys, context.options)) return failed;
+    if (span.end.empty() && !printed_) {
+      fmt::print(stderr,
+                 "The single key {} did not change from revision {} to {}. For the keys that begin "
+                 "with it, add --prefix.\n",
+                 ShownBytes(span.key, context.options.hex), from_, to_);
+    }
+    return {};
   }
 
  private:
   Outcome PrintKeys(HistoryReader& reader, const std::vector<std::string>& names,
-                    const Options& options) const {
+                    const Options& options) {
     const std::vector<std::string_view> keys(names.begin(), names.end());
     std::vector<std::optional<mvccpb::KeyValue>> held;  // old versions that await the new ones
     std::size_t held_bytes = 0;
@@ -71,11 +78,12 @@ class DiffCommand final : public Command {
   }
 
   void Print(const mvccpb::KeyValue* before, const mvccpb::KeyValue* after,
-             const Options& options) const {
+             const Options& options) {
     if (before != nullptr && after != nullptr && before->value() == after->value() &&
         before->lease() == after->lease()) {
       return;
     }
+    printed_ = true;
     nlohmann::ordered_json json;
     for (const mvccpb::KeyValue* pair : {before, after}) {
       if (pair == nullptr) continue;
@@ -99,6 +107,7 @@ class DiffCommand final : public Command {
   std::int64_t from_ = 0;
   std::int64_t to_ = 0;
   bool keys_only_ = false;
+  bool printed_ = false;
 };
 
 }  // namespace

@@ -4,17 +4,27 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
+#include <csignal>
 #include <cstdio>
 #include <iostream>
 
 #include "client/ctl/progress_bar.h"
 #include "client/ctl/text.h"
+#include "common/process/signals.h"
 
 namespace coppice::ctl {
 namespace {
 
 constexpr std::size_t kPlanLines = 10;  // of each kind
-constexpr Micros kLogProgressEvery = 2 * kSecond;
+
+std::atomic<bool> g_recovery_interrupted{false};
+
+// The first signal lets the current transaction finish. A second one ends the process.
+void InterruptRecovery(int number) {
+  g_recovery_interrupted = true;
+  std::signal(number, process::ExitBySignal);
+}
 
 Outcome AskToProceed() {
   if (isatty(STDIN_FILENO) != 1) {
@@ -139,6 +149,9 @@ void Recovery::PrintPlan(std::size_t transactions) const {
   List(&KeyRepair::left_alone, "To leave alone", all);
   fmt::print("This writes {} in {}.\n", HumanBytes(PendingBytes()),
              CountOf(transactions, "transaction"));
+  fmt::print(
+      "Each key is guarded separately: one that changes meanwhile is skipped, and the others are "
+      "still written.\n");
   if (transactions > 1) {
     fmt::print("Clients will see it in parts. It is safe to interrupt and repeat.\n");
   }
@@ -147,16 +160,14 @@ void Recovery::PrintPlan(std::size_t transactions) const {
 
 Outcome Recovery::Write(bool atomic) {
   ProgressBar bar("Writing", ProgressUnit::kKeys);
-  Time logged_at = client::Now();
+  for (const int number : {SIGINT, SIGTERM}) {
+    if (std::signal(number, InterruptRecovery) == SIG_IGN) std::signal(number, SIG_IGN);
+  }
   for (std::span<KeyRepair> rest = repairs_; !rest.empty();) {
+    if (g_recovery_interrupted) return Failure{kExitInterrupted, "interrupted"};
     if (Outcome failed = writer_.WriteNext(rest, atomic)) return failed;
     const std::size_t done = repairs_.size() - rest.size();
     if (!atomic) bar.Update(done, repairs_.size());
-    if (!bar.visible() && client::Now() - logged_at >= kLogProgressEvery) {
-      logged_at = client::Now();
-      fmt::print(stderr, "{}\n",
-                 ProgressLine("Writing", ProgressUnit::kKeys, done, repairs_.size()));
-    }
   }
   return {};
 }
@@ -174,6 +185,11 @@ void Recovery::PrintResult() const {
                           : fmt::format(" at revisions {}..{}", first, last);
   }
   fmt::print("Wrote {}{}.\n", CountOf(Count(KeyRepair::State::kWritten), "key"), where);
+  if (first != 0 && std::ranges::any_of(repairs_, &KeyRepair::left_alone)) {
+    fmt::print(
+        "The result is partial: check whether the written keys depend on the skipped ones.\n");
+  }
+  std::fflush(stdout);
 }
 
 }  // namespace coppice::ctl

@@ -35,9 +35,9 @@ class Recovery {
   Outcome Check() { return writer_.Check(repairs_); }
   // `after_prompt`, if set, may withdraw repairs that became outdated while the user was reading.
   Outcome Run(const std::function<void()>& after_prompt = nullptr);
+  std::size_t Count(KeyRepair::State state) const;
 
  private:
-  std::size_t Count(KeyRepair::State state) const;
   std::uint64_t PendingBytes() const;
   Outcome CheckQuota() const;
   void List(const std::function<bool(const KeyRepair&)>& wanted, std::string_view heading,

@@ -41,7 +41,7 @@ class UndoCommand final : public Command {
     checked_through_ = last_;
     // The first replay has passed the distance check, and the cluster has moved little since.
     if (Outcome failed = SkipDeletedAgain(recovery, true)) return failed;
-    return recovery.Run([&] {
+    Outcome outcome = recovery.Run([&] {
       // After a compaction the plan holds the only copy of the values, so this is no reason to
       // stop.
       if (const Outcome failed = SkipDeletedAgain(recovery, flags_.force)) {
@@ -49,6 +49,14 @@ class UndoCommand final : public Command {
                    failed->message);
       }
     });
+    if (!outcome && recovery.Count(KeyRepair::State::kChanged) > 0) {
+      fmt::print(
+          "To reverse a key's later changes too, even those of an undo, extend the range:\n"
+          "`undo {}..LAST`, where LAST is the newest revision in `history KEY`.\n"
+          "A range covers every client's writes, so narrow it with --prefix and read the plan.\n",
+          first_);
+    }
+    return outcome;
   }
 
  private:

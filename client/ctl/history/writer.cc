@@ -1,5 +1,7 @@
 #include "client/ctl/history/writer.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <thread>
@@ -23,6 +25,33 @@ void SettleRepairs(std::span<KeyRepair> batch, KeyRepair::State state) {
   for (KeyRepair& repair : batch) {
     if (repair.pending()) repair.state = state;
   }
+}
+
+// A server checks the rights for both branches, and without a comparison this one never runs.
+etcdserverpb::TxnRequest RightsProbe(std::span<const KeyRepair> batch) {
+  etcdserverpb::TxnRequest txn;
+  for (const KeyRepair& repair : batch) {
+    if (!repair.pending()) continue;
+    etcdserverpb::PutRequest& put = *txn.add_failure()->mutable_request_put();
+    put.set_key(repair.key);
+    put.set_ignore_value(true);
+    put.set_lease(repair.lease);
+    put.set_ignore_lease(repair.lease == 0);
+  }
+  return txn;
+}
+
+// Says whether the key or its lease caused the refusal of a probe with one put.
+std::string MissingRight(client::Client& client, etcdserverpb::TxnRequest probe) {
+  etcdserverpb::PutRequest& put = *probe.mutable_failure(0)->mutable_request_put();
+  const std::string key = ShownBytes(put.key(), false);
+  const std::int64_t lease = put.lease();
+  put.clear_lease();
+  if (lease == 0 || Mentions(client.Txn(probe).status, "permission denied")) {
+    return "the user may not write " + key;
+  }
+  return fmt::format("{} needs lease {:016x}, which also holds a key that the user may not write",
+                     key, lease);
 }
 
 }  // namespace
@@ -80,22 +109,19 @@ Outcome RepairWriter::CheckLeases(std::span<KeyRepair> repairs) {
 }
 
 Outcome RepairWriter::CheckRights(std::span<KeyRepair> repairs) {
+  std::size_t ops_max = limits().ops;  // halved to find a key that is denied
   while (!repairs.empty()) {
-    // A server checks the rights for both branches, and without a comparison this one never runs.
-    const std::span<KeyRepair> batch = NextBatch(repairs, limits());
-    etcdserverpb::TxnRequest txn;
-    for (const KeyRepair& repair : batch) {
-      if (!repair.pending()) continue;
-      etcdserverpb::PutRequest& put = *txn.add_failure()->mutable_request_put();
-      put.set_key(repair.key);
-      put.set_ignore_value(true);
-      put.set_ignore_lease(true);
-    }
+    const std::span<KeyRepair> batch =
+        NextBatch(repairs, {std::min(ops_max, limits().ops), limits().bytes});
+    const etcdserverpb::TxnRequest txn = RightsProbe(batch);
     const auto result = reader_.client().Txn(txn);
     if (txn.failure_size() > 1 && Shrink(result.status, txn)) continue;
-    if (Mentions(result.status, "permission denied")) {
-      return Error(Explain(result.status) +
-                   ": the user may not write all of these keys; narrow them with --prefix");
+    if (!txn.failure().empty() && Mentions(result.status, "permission denied")) {
+      ops_max = static_cast<std::size_t>(txn.failure_size()) / 2;
+      if (ops_max > 0) continue;
+      return Error(fmt::format(
+          "{}: {}. Nothing was written; narrow the plan with --prefix, or run it as another user",
+          Explain(result.status), MissingRight(reader_.client(), txn)));
     }
     if (!result.ok()) return reader_.Report(result);
     repairs = repairs.subspan(batch.size());

@@ -18,7 +18,7 @@ class RepairWriter {
 
   // Updates the state of the pending repairs from the leases, and the keys at `revision` or now.
   Outcome Check(std::span<KeyRepair> repairs, Revision revision = 0);
-  // Fails unless the user may write every pending key. Changes no key.
+  // Fails unless the user may write every pending key and use its lease. Changes no key.
   Outcome CheckRights(std::span<KeyRepair> repairs);
   std::size_t CountTransactions(std::span<KeyRepair> repairs) const;
 
