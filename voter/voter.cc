@@ -217,6 +217,12 @@ Status Voter::CheckNotRemoved(const raft::Configuration& configuration) const {
 Status Voter::Init() {
   COPPICE_ASSIGN_OR_RETURN(cluster_, ClusterOf(options_, *storage_.disk));
   boot_nonce_ = runtime_.host().RandomId();
+  // A lone attached voter may start again with an empty disk. Under the old cluster ID, learners
+  // would take its new log for the continuation of the old one. --rejoin needs the derived ID.
+  if (!options_.attach.endpoints.empty() && cluster_.voters.size() == 1 && !options_.rejoin &&
+      !HasIdentity(options_, *storage_.disk)) {
+    cluster_.id = cluster_.files_id = boot_nonce_;
+  }
   boot_time_ = runtime_.host().clock().UnixMicros();
   std::unique_ptr<mvcc::Store> store;
   std::unique_ptr<wal::Wal> wal;

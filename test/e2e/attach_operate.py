@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import shutil
 import signal
 import subprocess
 import tarfile
@@ -218,6 +219,25 @@ def one_voter_per_site_restarts_grows_and_cuts_over(program):
         eventually(lambda: cluster.client("v3").status("Put", key=b"k", lease=lease) == OK)
 
 
+def a_learner_starts_over_when_its_only_voter_has_lost_its_disk(program):
+    with rig.source(program) as etcd, rig.attached_to(etcd) as cluster:
+        direct = etcd.client("v1")
+        cluster.client("l1").put(b"k", b"old")
+        expect(cluster.client("l1").get(b"k"), b"old")
+        cluster.stop(["l1", "v1"])
+        shutil.rmtree(f"{cluster.folder}/v1")
+        direct.put(b"k", b"new")
+        cluster.start("v1")
+        cluster.wait_ready(["v1"])
+        for _ in range(50):  # the new log gets longer than the learner's
+            cluster.client("v1").put(b"other")
+        cluster.start("l1")
+        for name in ("l1", "p1"):
+            eventually(lambda: cluster.not_ready(name) is None and cluster.client(name).status("Range", key=b"k") == OK,
+                       90)
+            expect(cluster.client(name).get(b"k"), b"new")
+
+
 def data_attached_by_release_0_8_goes_on_following(program):
     """test/upgrade/make_following.py has written the fixture."""
     with rig.source(program, start=False) as etcd:
@@ -241,6 +261,7 @@ def data_attached_by_release_0_8_goes_on_following(program):
 
 
 def single(results, program):
-    results.each((one_voter_per_site_restarts_grows_and_cuts_over,), program)
+    results.each((one_voter_per_site_restarts_grows_and_cuts_over,
+                  a_learner_starts_over_when_its_only_voter_has_lost_its_disk), program)
     if program and version_of(program).startswith("3.5."):  # the fixture has that etcd's data
         results.each((data_attached_by_release_0_8_goes_on_following,), program)
