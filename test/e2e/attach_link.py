@@ -191,12 +191,14 @@ def without_etcd_watches_end_and_health_fails_on_every_tier(cluster, links):
         eventually(lambda: requiring_leader(cluster, name).status("Put", key=b"k") == OK)
 
 
-def a_leader_that_loses_etcd_at_the_fence_is_replaced(cluster, links):
-    leader = harness.leader(cluster)
-    links[leader].cuts_at_fence = True
-    eventually(lambda: cluster.client("p1").status("AttachCutover", force=True) == OK)
-    eventually(lambda: not links[leader].flowing.is_set())
-    eventually(lambda: cluster.client("p1").status("Put", key=b"k") == OK)
+def a_leader_that_loses_etcd_at_the_fence_is_replaced(program):
+    """It has its own cluster, because leadership may still move after the other cases' outages."""
+    with rig.source(program) as etcd, linked(etcd, (3, 1, 1)) as (cluster, links):
+        leader = harness.leader(cluster)
+        links[leader].cuts_at_fence = True
+        eventually(lambda: cluster.client("p1").status("AttachCutover", force=True) == OK)
+        eventually(lambda: not links[leader].flowing.is_set())
+        eventually(lambda: cluster.client("p1").status("Put", key=b"k") == OK)
 
 
 def leases_and_writes_pass_during_a_reload(program):
@@ -249,8 +251,7 @@ def link(results, program):
     with rig.source(program) as etcd, linked(etcd, (3, 1, 1)) as (cluster, links):
         results.each((the_window_lets_100_mb_a_second_pass_at_80_ms, a_slow_etcd_still_renews_leases,
                       restarting_the_leader_fails_no_write, the_only_voter_that_reaches_etcd_takes_over,
-                      without_etcd_watches_end_and_health_fails_on_every_tier,
-                      a_leader_that_loses_etcd_at_the_fence_is_replaced), cluster, links)
-    results.each((leases_and_writes_pass_during_a_reload,), program)
+                      without_etcd_watches_end_and_health_fails_on_every_tier), cluster, links)
+    results.each((a_leader_that_loses_etcd_at_the_fence_is_replaced, leases_and_writes_pass_during_a_reload), program)
     with rig.source(program, members=3) as etcd, rig.attached_to(etcd, (1, 0, 0)) as cluster:
         results.each((restarting_a_member_fails_no_write, a_hung_member_costs_no_lease), etcd, cluster)

@@ -16,6 +16,7 @@ OUTAGE_S = 5  # more than three default election timeouts
 
 
 def watch_outlasts_outage(cluster, name):
+    cluster.wait_ready([name])  # after the previous case's outage
     path, _, request, response = stubs.METHODS["Watch", "Watch"]
     requests = queue.Queue()
     requests.put(request(create_request={"key": b"k"}).SerializeToString())

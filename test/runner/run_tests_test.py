@@ -33,6 +33,7 @@ def planned(mode):
     plan = collections.defaultdict(list)
     args = run_tests.parse_args([mode])
     step = mock.Mock(options=args.options, **{"run.return_value": (0, ""), "must.return_value": ""})
+    step.suite.side_effect = lambda path, *words: plan["suites"].append([os.path.relpath(path, suites.FOLDER), *words])
 
     def tests(build, _step, label):
         return LABELS[label] | ({"release_only"} if (build, label) == (builds.RELEASE, "unit") else set())
@@ -68,7 +69,9 @@ class SelectionTest(unittest.TestCase):
     def test_every_suite_runs_whole_in_some_step(self):
         executables = {path.name for path in suites.FOLDER.glob("*.py") if os.access(path, os.X_OK)}
         in_ci, in_all = planned("--ci")["suites"], planned("--all")["suites"]
-        self.assertLessEqual(executables - {"clients.py"}, {suite[0] for suite in in_all if len(suite) == 1})
+        self.assertLessEqual(executables - {"attach.py", "clients.py"},
+                             {suite[0] for suite in in_all if len(suite) == 1})
+        self.assertIn(["attach.py", "3.5"], in_ci)
         self.assertIn(["clients.py", "python", "etcdctl", "go", "java", "rust"], in_all)
         self.assertIn(["clients.py", "python"], in_ci)
         self.assertNotIn(["patroni.py"], in_ci)
