@@ -7,6 +7,8 @@ import signal
 import sys
 import time
 
+import grpc
+
 import harness
 from cluster.gateway import b64
 from support import stubs
@@ -16,15 +18,19 @@ OUTAGE_S = 5  # more than three default election timeouts
 
 
 def watch_outlasts_outage(cluster, name):
-    cluster.wait_ready([name])  # after the previous case's outage
     path, _, request, response = stubs.METHODS["Watch", "Watch"]
-    requests = queue.Queue()
-    requests.put(request(create_request={"key": b"k"}).SerializeToString())
-    with stubs.channel(cluster.node(name).client) as channel, contextlib.ExitStack() as stack:
+
+    def open_watch():
+        requests = queue.Queue()
+        requests.put(request(create_request={"key": b"k"}).SerializeToString())
         stack.callback(requests.put, None)
-        watch = channel.stream_stream(path, response_deserializer=response.FromString)(
+        stream = channel.stream_stream(path, response_deserializer=response.FromString)(
             iter(requests.get, None), timeout=120, metadata=[("hasleader", "true")])
-        assert next(watch).created
+        with contextlib.suppress(grpc.RpcError):  # the previous case's outage may not be over at this node
+            return next(stream).created and stream
+
+    with stubs.channel(cluster.node(name).client) as channel, contextlib.ExitStack() as stack:
+        watch = harness.eventually(open_watch)
         cluster.signal("v1", signal.SIGSTOP)
         time.sleep(OUTAGE_S)
         cluster.signal("v1", signal.SIGCONT)
