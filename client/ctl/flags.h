@@ -32,6 +32,8 @@ class FlagSet {
   void Group(std::string heading) { headings_.emplace_back(flags_.size(), std::move(heading)); }
   // Gives the flag added last the values that a shell offers for it.
   void Suggest(std::vector<std::string> values) { flags_.back().suggestions = std::move(values); }
+  // Makes the flag added last refuse an empty or a second value.
+  void RequireSingleValue() { flags_.back().single_value = true; }
 
   // Appends what is no flag to `arguments`.
   Outcome Parse(std::span<const std::string> words, std::vector<std::string>& arguments) const;
@@ -48,6 +50,7 @@ class FlagSet {
     std::variant<bool*, std::int64_t*, std::string*> target;
     bool is_duration;
     bool is_list = false;
+    bool single_value = false;
     std::vector<std::string> suggestions{};
     mutable bool given = false;  // on the command line
 

@@ -76,22 +76,6 @@ Outcome PrepareClient(Command& command, const std::set<std::string>& given,
   return DiscoverEndpoints(options);
 }
 
-// A dropped prefix or an unset shell variable must not change which keys a recovery writes.
-Outcome CheckRecoveryPrefix(const Command& command, const FlagSet& flags,
-                            std::span<const std::string> words) {
-  if (command.name() != "undo" && command.name() != "snapshot extract") return {};
-  int count = 0;
-  for (std::size_t i = 0; i < words.size() && words[i] != "--"; ++i) {
-    if (words[i] == "--prefix" || words[i].starts_with("--prefix=")) ++count;
-    if (words[i].starts_with('-') && flags.TakesNext(words[i])) ++i;
-  }
-  if (count > 1) return BadArgs("--prefix is repeated; run the command once for each prefix");
-  if (count == 1 && flags.Find("prefix")->Value().empty()) {
-    return BadArgs("--prefix is empty; omit it to cover all keys");
-  }
-  return {};
-}
-
 // Handles a command line that names no command, or only a group.
 Outcome RunWithoutCommand(const Commands& commands, const Selection& selection, FlagSet& flags) {
   if (!selection.unknown.empty()) return PrintHelp(commands, selection);
@@ -129,7 +113,6 @@ Outcome RunCommandLine(const std::vector<std::string>& line) {
   std::vector<std::string> arguments;
   if (Outcome failed = flags.Parse(words, arguments)) return failed;
   if (options.help) return PrintHelp(commands, selection);
-  if (Outcome failed = CheckRecoveryPrefix(command, flags, words)) return failed;
   const auto printer = MakePrinter(options.write_out, options.hex);
   if (!printer) {
     return BadFeature("unsupported output format; there are simple, json, fields, protobuf, table");

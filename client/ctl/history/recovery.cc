@@ -41,6 +41,7 @@ Outcome AskToProceed() {
 
 void RecoveryFlags::Add(FlagSet& flags) {
   flags.Text("prefix", &prefix, "only keys with this prefix");
+  flags.RequireSingleValue();  // An unset shell variable must not select all keys.
   flags.Bool("yes", &yes, "do not ask for confirmation", 'y');
   flags.Bool("dry-run", &dry_run, "list the whole plan, and write nothing");
   flags.Bool("force", &force, "go on even if that may stall etcd or exceed the quota");
