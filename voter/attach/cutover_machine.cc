@@ -30,6 +30,11 @@ Status CutoverMachine::Start(const Replica& replica, bool usable, bool force) {
   if (replica.mode() != AttachMode::kFollowing || !usable) {
     return CannotCutOver("the cluster is not following etcd; see `coppicectl attach status`");
   }
+  if (replica.etcd_alarms != 0) {
+    return CannotCutOver(
+        "etcd has an alarm, which may be another cluster's fence; read `coppicectl attach status` "
+        "before you disarm it");
+  }
   if (replica.has_alarm) return CannotCutOver("this cluster has an alarm; resolve it first");
   if (replica.voters < kVotersMin && !force) {
     return CannotCutOver(

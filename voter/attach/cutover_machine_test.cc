@@ -92,6 +92,10 @@ TEST(CutoverMachine, StartNeedsEtcdThreeVotersAndNoAlarm) {
   EXPECT_FALSE(rig.machine.Start(rig.replica, false, true).ok());
   rig.replica.has_alarm = true;
   EXPECT_FALSE(rig.machine.Start(rig.replica, true, true).ok());
+  rig.replica.etcd_alarms = 1;
+  const std::string refusal = rig.machine.Start(rig.replica, true, true).ToString();
+  EXPECT_NE(refusal.find("another cluster's fence"), std::string::npos) << refusal;
+  rig.replica.etcd_alarms = 0;
   rig.replica.has_alarm = false;
   rig.replica.voters = 2;
   EXPECT_FALSE(rig.machine.Start(rig.replica, true, false).ok());
