@@ -29,7 +29,7 @@ struct Change {
     kRevokePermission,  // role, permission
     kSetTokenKey,       // token_key, cluster, ttl
     kTick,              // clock, ttl, used
-    kImport,            // users, roles, revision, enabled, ends_logins, no_password
+    kImport,            // users, roles, revision, enabled, ends_logins, no_password, used
   };
   Kind kind = Kind::kEnable;
   std::string user{};
@@ -39,9 +39,11 @@ struct Change {
   Permission permission{};
   std::string token_key{};
   std::uint64_t cluster = 0;
-  std::uint32_t ttl = 0;              // of simple tokens, in seconds
-  std::uint32_t clock = 0;            // a tick from any other clock is a duplicate, and is ignored
-  std::vector<std::uint64_t> used{};  // sessions, ascending
+  std::uint32_t ttl = 0;    // of simple tokens, in seconds
+  std::uint32_t clock = 0;  // a tick from any other clock is a duplicate, and is ignored
+  // Ascending. In a tick, sessions. In an import, the positions in `users`, from 1, of those whose
+  // logins end.
+  std::vector<std::uint64_t> used{};
   // All rules of the attached etcd, by EncodeUser and EncodeRole. With `no_password`, the users
   // come without their passwords.
   std::vector<std::string> users{};
