@@ -19,6 +19,7 @@ Run it with the programs of the release in question. test/e2e/old_data.py opens 
     ef3b59c2             --leases --auth --members --restore --read-leases
     sync-mark            --leases --auth
     release-0.10         --leases --auth --members --read-leases
+    release-0.11         --leases --auth --attach
 """
 
 import argparse
