@@ -331,6 +331,11 @@ void Voter::Wire(const raft::BootState& boot, std::unique_ptr<mvcc::Store> store
   config.heartbeat_interval = options_.heartbeat_interval;
   config.election_timeout = options_.election_timeout;
   config.window_bytes_max = options_.raft_window_bytes;
+  // Several founders derive the same cluster ID each time. Distinct terms let learners tell the log
+  // of a recreated attached cluster from the one that they followed.
+  if (!options_.attach.endpoints.empty() && cluster_.voters.size() > 1) {
+    config.first_term = Term(static_cast<std::uint64_t>(boot_time_ / kMillisecond));
+  }
   auto raft =
       std::make_unique<raft::Core>(config, boot, Rng(rng.Next()), runtime_.core().Refresh());
   const RaftLog::Environment environment{core.turns(),   runtime_.host(), tier_->transport(),

@@ -219,16 +219,18 @@ def one_voter_per_site_restarts_grows_and_cuts_over(program):
         eventually(lambda: cluster.client("v3").status("Put", key=b"k", lease=lease) == OK)
 
 
-def a_learner_starts_over_when_its_only_voter_has_lost_its_disk(program):
-    with rig.source(program) as etcd, rig.attached_to(etcd) as cluster:
+def check_recreation(program, voters):
+    with rig.source(program) as etcd, rig.attached_to(etcd, (len(voters), 1, 1)) as cluster:
         direct = etcd.client("v1")
         cluster.client("l1").put(b"k", b"old")
         expect(cluster.client("l1").get(b"k"), b"old")
-        cluster.stop(["l1", "v1"])
-        shutil.rmtree(f"{cluster.folder}/v1")
+        cluster.stop(["l1"])
+        cluster.stop(voters)
         direct.put(b"k", b"new")
-        cluster.start("v1")
-        cluster.wait_ready(["v1"])
+        for name in voters:
+            shutil.rmtree(f"{cluster.folder}/{name}")
+            cluster.start(name)
+        cluster.wait_ready(voters)
         for _ in range(50):  # the new log gets longer than the learner's
             cluster.client("v1").put(b"other")
         cluster.start("l1")
@@ -236,6 +238,14 @@ def a_learner_starts_over_when_its_only_voter_has_lost_its_disk(program):
             eventually(lambda: cluster.not_ready(name) is None and cluster.client(name).status("Range", key=b"k") == OK,
                        90)
             expect(cluster.client(name).get(b"k"), b"new")
+
+
+def a_learner_starts_over_when_its_only_voter_has_lost_its_disk(program):
+    check_recreation(program, ["v1"])
+
+
+def a_learner_starts_over_when_three_voters_are_recreated(program):
+    check_recreation(program, ["v1", "v2", "v3"])
 
 
 def data_attached_by_release_0_8_goes_on_following(program):
@@ -262,6 +272,7 @@ def data_attached_by_release_0_8_goes_on_following(program):
 
 def single(results, program):
     results.each((one_voter_per_site_restarts_grows_and_cuts_over,
-                  a_learner_starts_over_when_its_only_voter_has_lost_its_disk), program)
+                  a_learner_starts_over_when_its_only_voter_has_lost_its_disk,
+                  a_learner_starts_over_when_three_voters_are_recreated), program)
     if program and version_of(program).startswith("3.5."):  # the fixture has that etcd's data
         results.each((data_attached_by_release_0_8_goes_on_following,), program)

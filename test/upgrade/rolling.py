@@ -274,7 +274,8 @@ def from_a464c51():
 
 
 def main():
-    cases = {"ef72fa8f": ("upgrades in either order and rolls back", lambda: from_format_3("ef72fa8f", "0.10")),
+    cases = {"45f74892": ("upgrades in either order and rolls back", lambda: from_format_3("45f74892", "0.11")),
+             "ef72fa8f": ("upgrades in either order and rolls back", lambda: from_format_3("ef72fa8f", "0.10")),
              "29554f29": ("upgrades in either order and rolls back", lambda: from_format_3("29554f29", "0.9")),
              "ef3b59c2": ("upgrades in either order and rolls back", lambda: from_format_3("ef3b59c2", "0.8")),
              "183ecd95": ("upgrades in either order and rolls back", lambda: from_format_3("183ecd95", "0.7")),

@@ -59,7 +59,7 @@ void ReplicaCore::Start() {
     COPPICE_LOG(kError, "the store cannot be read, so this process exits: {}", MessageOf(status));
     runtime_.host().EndProcess(EX_IOERR);
   }
-  if (applier_.floor() == process::RulesFloor::kUnknown) {
+  if (applier_.floor() == process::RulesFloor::kUnknown && applied() != Index(0)) {
     COPPICE_LOG(kInfo,
                 "the data directory may have been last written by an older release: this node "
                 "serves clients once it has reached a leader");
