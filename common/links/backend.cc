@@ -213,7 +213,17 @@ void Backend::OnFrame(Link& /*link*/, const io::Frame& frame) {
   if (frame.payload.size() > kBulkFrameBytes) bulk_at_ = received_at_;
   if (frame.type == io::FrameType::kReply) return OnReply(frame);
   if (frame.type == io::FrameType::kHeld) return OnHeld(frame.stream);
+  if (frame.type == io::FrameType::kNodeState) phase_ = std::max(phase_, Phase::kAccepting);
+  if (frame.type == io::FrameType::kGoAway && phase_ != Phase::kGoingAway) {
+    phase_ = Phase::kGoingAway;
+    EchoGoAway();
+  }
   observer_.OnFrame(*this, frame);
+}
+
+void Backend::EchoGoAway() {
+  if (phase_ != Phase::kGoingAway || outstanding() > 0) return;
+  link_.connection()->Send({.type = io::FrameType::kGoAway, .stream = {}, .payload = {}});
 }
 
 void Backend::OnHeld(io::StreamId stream) {
@@ -354,6 +364,7 @@ void Backend::Grant(Incoming& incoming, std::size_t taken, std::size_t window_ma
 }
 
 void Backend::Down(const Status& reason) {
+  phase_ = Phase::kConnecting;
   round_trip_ = 0;
   in_packet_ = false;
   std::vector<Unanswered> left;
@@ -473,6 +484,7 @@ void Backend::Free(std::uint32_t index) {
   slot.request = {};
   if (slot.kept.capacity() > kKeptBytesMax || index >= kKeepingSlots) FreeMemory(slot.kept);
   free_.push_back(index);
+  EchoGoAway();
 }
 
 }  // namespace coppice::links

@@ -61,6 +61,9 @@ class Backend final : private Link::Observer {
 
   void Start() { link_.Start(); }
   bool up() const { return link_.connection() != nullptr; }
+  // The node has sent its first status and no kGoAway, so it will not stop gracefully before it has
+  // answered a request that is sent now. The kGoAway is echoed once nothing is outstanding.
+  bool accepting() const { return phase_ == Phase::kAccepting; }
   bool refused() const { return link_.refused(); }
   io::Connection* connection() const { return link_.connection(); }
   const std::string& host() const { return link_.options().host; }
@@ -94,6 +97,7 @@ class Backend final : private Link::Observer {
   std::uint64_t tag = 0;  // the observer's own
 
  private:
+  enum class Phase : std::uint8_t { kConnecting, kAccepting, kGoingAway };
   struct Incoming;
   class IncomingParts;
   struct Slot {
@@ -123,6 +127,7 @@ class Backend final : private Link::Observer {
   void OnWhole(std::uint32_t index, std::string_view payload);
   void OnError(std::uint32_t index, std::string_view payload);
   std::vector<Unanswered> WithdrawSlots(const std::function<bool(const Slot&)>& which);
+  void EchoGoAway();
   void Malformed();
   void CancelUnawaited();
   void ExpireSlot(std::uint32_t index, Time now);
@@ -145,6 +150,7 @@ class Backend final : private Link::Observer {
   Micros round_trip_ = 0;
   Time received_at_ = 0;
   Time bulk_at_ = 0;
+  Phase phase_ = Phase::kConnecting;
   bool in_packet_ = false;  // the last frame had another behind it
   DueQueue due_;  // the used slots: a request's deadline, or when its answer may have stopped
   std::uint32_t looked_ = 0;  // CancelUnawaited goes on at this slot

@@ -27,6 +27,39 @@ TEST_F(BackendTest, RequestAndAnswerTravelWithAllThatBelongsToThem) {
   EXPECT_EQ(backend->outstanding(), 0U);
 }
 
+TEST_F(BackendTest, AServerThatGoesAwayWaitsForARequestThatIsOnItsWay) {
+  Connect();
+  server.Broadcast(io::FrameType::kNodeState, "");
+  network.DeliverAll();
+  server.GoAway();
+  EXPECT_GT(server.outstanding(), 0U);
+  ASSERT_TRUE(backend->accepting());
+  const Outcome& outcome = Ask("late");
+  EXPECT_FALSE(backend->accepting());
+  Answer("reply");
+  EXPECT_EQ(outcome.body, "reply");
+  EXPECT_EQ(server.outstanding(), 0U);
+}
+
+TEST_F(BackendTest, ANewConnectionToAServerThatGoesAwayNeverAccepts) {
+  server.GoAway();
+  Connect();
+  server.Broadcast(io::FrameType::kNodeState, "");
+  network.DeliverAll();
+  EXPECT_FALSE(backend->accepting());
+  EXPECT_EQ(server.outstanding(), 0U);
+}
+
+TEST_F(BackendTest, AServerExpectsNoGoAwayFromAnOlderRelease) {
+  io::TransportOptions options;
+  options.hello.node_id = 3;
+  options.hello.version = 11;
+  near = network.Join(options);
+  Connect();
+  server.GoAway();
+  EXPECT_EQ(server.outstanding(), 0U);
+}
+
 class BackendHeldTest : public BackendTest {
  protected:
   // A sender of that release has more writes held than its connection has capacity for.

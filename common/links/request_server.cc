@@ -57,6 +57,7 @@ constexpr Micros kInUseFor = 10 * kSecond;     // after a request: longer than m
 constexpr std::uint32_t kSlotsMax = 1U << 18;  // streams whose cancellation is heard
 constexpr std::size_t kStatusBytesMax = 1024;  // in flight on a connection without replies
 constexpr MinorVersion kHeldFrameVersion = 5;
+constexpr MinorVersion kGoAwayEchoVersion = 12;
 
 void PutError(io::Connection& connection, io::Frame frame, const Status& status,
               bool not_proposed) {
@@ -135,6 +136,12 @@ struct RequestServer::Peer {
 
   void Await(StreamReplier& replier);
   void Cancel(io::StreamId stream);
+  void GoAway() {
+    const io::Hello& hello = connection->peer();
+    owes_echo = hello.version >= kGoAwayEchoVersion &&
+                hello.connection_class == io::ConnectionClass::kRequest;
+    if (owes_echo) connection->Send({.type = io::FrameType::kGoAway, .stream = {}, .payload = {}});
+  }
   Lane& LaneOf(std::size_t bytes) {
     return lanes[bytes > io::Reservation::kExemptBytes ? 1 + ByteSemaphore::ClassOf(bytes) : 0];
   }
@@ -166,6 +173,7 @@ struct RequestServer::Peer {
   std::uint64_t places = 0;  // given out so far
   Time asked_at = 0;         // when the last request came
   bool waking = false;       // ServePostponed is on its way
+  bool owes_echo = false;    // of kGoAway
 };
 
 // Answers one forwarded request.
@@ -433,6 +441,7 @@ void RequestServer::OnOpen(io::Connection& connection) {
     lane.admitted->SetOnLess([this, &peer = *peer] { WakePostponed(peer); });
   }
   peer->connection = &connection;
+  if (going_away_) peer->GoAway();  // before the greeting, which lets the peer send
   peers_.emplace(connection.id(), std::move(peer));
   if (greet_) greet_(connection);
   if (registry_ != nullptr) registry_->OnOpen(connection);
@@ -456,6 +465,9 @@ void RequestServer::OnFrame(io::Connection& connection, const io::Frame& frame) 
       return;
     case io::FrameType::kRegistryFollow:
       if (registry_ != nullptr) registry_->OnFollow(connection, frame.payload);
+      return;
+    case io::FrameType::kGoAway:
+      peer->owes_echo = false;
       return;
     case io::FrameType::kCancel:
       return peer->Cancel(frame.stream);
@@ -659,6 +671,11 @@ void RequestServer::Broadcast(io::FrameType type, std::string_view payload, To t
   }
 }
 
+void RequestServer::GoAway() {
+  going_away_ = true;
+  for (auto& [id, peer] : peers_) peer->GoAway();
+}
+
 bool RequestServer::InUse(const Peer& peer) const {
   return loop_.now() - peer.asked_at < kInUseFor ||
          (watches_ != nullptr && watches_->HasWatches(*peer.connection));
@@ -672,7 +689,7 @@ std::size_t RequestServer::outstanding() const {
   std::size_t count = outstanding_;
   for (const auto& [id, peer] : peers_) {
     count += peer->sending.size();
-    if (peer->connection->undelivered_bytes() > kStatusBytesMax) ++count;
+    if (peer->owes_echo || peer->connection->undelivered_bytes() > kStatusBytesMax) ++count;
   }
   return count;
 }

@@ -73,8 +73,10 @@ class RequestServer final : public io::ConnectionHandler {
   // they have watches, or have asked for something in the last 10 s.
   enum class To { kAll, kInUse };
   void Broadcast(io::FrameType type, std::string_view payload, To to = To::kAll);
+  // Asks all present and future peers to send no more requests. Those that arrive are still served.
+  void GoAway();
   // Counts requests that are not answered in full, and connections that are still delivering
-  // replies.
+  // replies or have yet to echo the GoAway.
   std::size_t outstanding() const;
   // The most of them at a time since this was last asked for.
   std::size_t TakeMostOutstanding();
@@ -118,6 +120,7 @@ class RequestServer final : public io::ConnectionHandler {
   const std::shared_ptr<Share> share_;
   std::unordered_map<std::uint64_t, std::unique_ptr<Peer>> peers_;
   io::Loop::TimerId timer_ = 0;  // while an answer leaves in parts
+  bool going_away_ = false;
   std::size_t outstanding_ = 0;
   std::size_t most_outstanding_ = 0;
   std::uint64_t received_ = 0;

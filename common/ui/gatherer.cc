@@ -160,6 +160,7 @@ void Gatherer::OnUp(links::Link& link, io::Connection& connection) {
 }
 
 void Gatherer::OnFrame(links::Link& link, const io::Frame& frame) {
+  if (frame.type == io::FrameType::kGoAway) return link.connection()->Send(frame);
   const NodeId id(link.tag);
   const io::Connection& connection = *link.connection();
   if (connection.peer().node_id != link.tag) return;

@@ -34,7 +34,8 @@ std::vector<api::Url> DetourCandidates(const Facts& facts, std::vector<api::Url>
 }  // namespace
 
 bool IsResponsive(const links::Backend* backend, Time now) {
-  return backend != nullptr && backend->up() && now - backend->received_at() <= kResponsiveWithin;
+  return backend != nullptr && backend->accepting() &&
+         now - backend->received_at() <= kResponsiveWithin;
 }
 
 std::unique_ptr<links::Backend> Detour::Search(const Facts& facts,

@@ -11,7 +11,7 @@
 
 namespace coppice::node {
 
-// Whether a connection is up and has delivered bytes within a second. Nodes report twice as often.
+// Whether a node accepts requests and has sent bytes within a second. Nodes report twice as often.
 bool IsResponsive(const links::Backend* backend, Time now);
 
 // Detour finds a node through which requests reach the leader while this node cannot reach it, or

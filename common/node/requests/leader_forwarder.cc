@@ -153,9 +153,7 @@ void LeaderForwarder::SetDown(bool down) {
 }
 
 void LeaderForwarder::OnUp(links::Backend& backend) {
-  if (&backend != backend_.get()) return;
-  SetDown(false);
-  if (SendWaiting()) TickAt(loop_.now());
+  if (&backend == backend_.get()) SetDown(false);
 }
 
 void LeaderForwarder::OnDown(links::Backend& backend, const Status& reason,
@@ -176,6 +174,7 @@ void LeaderForwarder::OnNotProposed(links::Backend& /*backend*/, links::Unanswer
 
 void LeaderForwarder::OnFrame(links::Backend& backend, const io::Frame& frame) {
   detour_.OnFrame(backend, frame);
+  if (&backend == backend_.get() && SendWaiting()) TickAt(loop_.now());
 }
 
 void LeaderForwarder::GiveUpSilent() {
