@@ -18,6 +18,7 @@ coppice_test(proxy_watch_test
     watch/nesting_test.cc
     watch/watch_fan_out_test.cc
     watch/watch_mux_flow_test.cc
+    watch/watch_mux_moves_test.cc
     watch/watch_mux_random_test.cc
     watch/watch_mux_test.cc
     watch/watch_replay_test.cc

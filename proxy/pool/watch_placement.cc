@@ -69,16 +69,9 @@ void WatchPlacement::Tick(Time now, const replica::Registry& registry, WatchEven
     review_at_ = now + kReviewInterval;
     watches.OnWatchHomesMoved();
   }
-  // A busy etcd makes all attached nodes stale at once. The first to recover may have compacted
-  // what a watch still needs, so the watch's own backend gets time to recover too.
-  constexpr Micros kRecoveryTime = 3 * kSecond;
-  if (fresh_.empty()) recovering_until_ = now + kRecoveryTime;
   // Stale connections are reported again, because a fresher one may have appeared.
   for (const auto& [address, entry] : dialer_.entries()) {
     if (entry.connection == 0 || fresh_.contains(entry.connection)) continue;
-    const replica::NodeState* const state = router_.StateOf(entry.id);
-    if (now < recovering_until_ && state != nullptr && state->attached && !state->draining)
-      continue;
     watches.OnConnectionStale(entry.connection);
   }
 }

@@ -63,7 +63,6 @@ class WatchPlacement {
   const NodeId self_;
   std::size_t place_ = 0;
   std::uint64_t registry_version_ = 0;  // of place_
-  Time recovering_until_ = 0;
   Time review_at_ = 0;
   std::unordered_set<std::uint64_t> fresh_;  // connections, as told to the watches
 };

@@ -95,7 +95,7 @@ bool WatchMux::OnFrame(Time now, ConnectionId connection, const io::Frame& frame
   now_ = now;
   if (frame.type == io::FrameType::kWatermark) return OnWatermark(connection, frame.payload);
   Upstream* const u = Find(connection, frame.stream);
-  if (u == nullptr) return true;
+  if (u == nullptr) return OnSuccessorFrame(connection, frame);
   Subscription& s = *upstreams_.at(frame.stream.slot).subscription;
   Touch(s);
   switch (frame.type) {
@@ -164,6 +164,7 @@ bool WatchMux::OnEvents(Subscription& s, Upstream& u, const io::Frame& frame) {
   shared_.more_follows = frame.followed;
   if (IsMain(s, u)) {
     GrantCredit(s, u, wire_bytes);
+    if (events->revision <= u.repeats_through) return true;
     nesting_.OnEvents(s, events);
     s.OnEvents(events);
   } else {
@@ -257,12 +258,17 @@ void WatchMux::OpenAt(ConnectionId connection, Subscription& s, Upstream& u, Rev
   do {
     last_slot_ = (last_slot_ + 1) & ~kSlotBit;
   } while (upstreams_.contains(last_slot_ | kSlotBit));
+  Adopt(s, u, SendCreate(connection, s, last_slot_ | kSlotBit, start));
+}
+
+void WatchMux::Adopt(Subscription& s, Upstream& u, const Upstream::Request& request) {
   u.state = Upstream::State::kOpening;
-  u.stream = {.slot = last_slot_ | kSlotBit, .generation = ++generation_};
-  u.connection = connection;
-  u.start = start;
+  u.stream = request.stream;
+  u.connection = request.connection;
+  u.start = request.start;
   u.window = ReceiveWindow(options_.credit);
-  u.opened_at = now_;
+  u.opened_at = request.sent_at;
+  u.repeats_through = u.stuck_at = 0;
   u.lagging = false;
   u.lagged_at = 0;
   upstreams_[u.stream.slot] = {&s, !IsMain(s, u)};
@@ -271,11 +277,17 @@ void WatchMux::OpenAt(ConnectionId connection, Subscription& s, Upstream& u, Rev
   } else {
     catch_ups_.insert(u.stream.slot);
   }
+}
+
+Upstream::Request WatchMux::SendCreate(ConnectionId connection, const Subscription& s,
+                                       std::uint32_t slot, Revision start) {
+  const io::StreamId stream{.slot = slot, .generation = ++generation_};
   ++connections_[connection].upstreams;
   const std::string payload = replica::EncodeWatchCreate(
       {.range = s.range, .prev_kv = s.prev_kv(), .start = start, .credit = options_.credit});
   backends_.Send(connection,
-                 {.type = io::FrameType::kWatchCreate, .stream = u.stream, .payload = payload});
+                 {.type = io::FrameType::kWatchCreate, .stream = stream, .payload = payload});
+  return {connection, stream, start, now_};
 }
 
 // The main upstream of one that has none.
@@ -294,6 +306,7 @@ Revision WatchMux::ResumesAt(const Subscription& s) const {
 
 void WatchMux::Drop(Subscription& s, Upstream& u, bool tell) {
   if (u.state == Upstream::State::kIdle) return;
+  AbortMove(u, /*tell=*/true);
   if (tell) {
     backends_.Send(u.connection,
                    {.type = io::FrameType::kWatchCancel, .stream = u.stream, .payload = {}});
@@ -338,6 +351,7 @@ void WatchMux::OnLost(Time now, ConnectionId connection) {
     return;
   }
   for (const auto& [key, s] : subscriptions_) {
+    if (s->main.successor.connection == connection) AbortMove(s->main, /*tell=*/false);
     if (s->main.connection == connection) {
       Drop(*s, s->main, /*tell=*/false);
       Touch(*s);

@@ -53,6 +53,9 @@ struct WatchMuxOptions {
   // saves a catch-up. Further back, the history would delay the watchers that join it.
   Revision near_revisions = 256;
   Micros stall_max = 60 * kSecond;  // blocked for so long and off the ring: canceled
+  // A subscription that no fresher backend accepts stays at its stale one until it has made no
+  // progress for so long.
+  Micros stale_wait_max = 5 * kSecond;
   Micros retry_min = 10 * kMillisecond;
   Micros retry_max = kSecond;
   std::size_t catch_ups_max = 256;      // at once
@@ -69,7 +72,8 @@ struct WatchMuxOptions {
 
 // A proxy's watches: many watchers, one upstream per canonical range (two with prev_kv), whose
 // events it encodes no second time. Upstreams come and go beneath without a watcher noticing: a
-// lost one resumes elsewhere at its complete() + 1.
+// lost one resumes elsewhere at its complete() + 1. An open one moves only once the other backend
+// has accepted that start, which it may have compacted.
 //
 // A range that lies inside another watched one needs no upstream: the wider subscription feeds it
 // (nesting.h). When that one ends, it goes on by itself at its complete() + 1.
@@ -171,12 +175,19 @@ class WatchMux final : public mvcc::WatchSource {
 
   bool Open(Subscription& s, Upstream& u, Revision start);
   void OpenAt(ConnectionId connection, Subscription& s, Upstream& u, Revision start);
+  Upstream::Request SendCreate(ConnectionId connection, const Subscription& s, std::uint32_t slot,
+                               Revision start);
+  void Adopt(Subscription& s, Upstream& u, const Upstream::Request& request);
   Revision ResumesAt(const Subscription& s) const;
   void Drop(Subscription& s, Upstream& u, bool tell);
   void Fail(Upstream& u, ConnectionId avoid);
   void RetryAt(Subscription& s, Time at);
   void Maintain(Subscription& s);
   void Leave(Subscription& s, Upstream& u);
+  void BeginMove(Subscription& s, ConnectionId to);
+  void AbortMove(Upstream& u, bool tell);
+  bool OnSuccessorFrame(ConnectionId connection, const io::Frame& frame);
+  void ScheduleRebalance();
   void End(Subscription& s);
   void MaintainCatchUp(Subscription& s);
   void DelayCatchUp(Subscription& s);

@@ -30,17 +30,65 @@ void WatchMux::Leave(Subscription& s, Upstream& u) {
   if (!std::exchange(u.leaving, false)) return;
   const ConnectionId fresher = backends_.ChooseFresher(s.range, u.connection);
   if (fresher == kNoConnection) return;
+  if (IsMain(s, u) && u.state == Upstream::State::kOpen) {
+    if (std::exchange(u.stuck_at, ResumesAt(s)) != ResumesAt(s)) u.stuck_since = now_;
+    if (now_ - u.stuck_since < options_.stale_wait_max) return BeginMove(s, fresher);
+  }
   Drop(s, u, /*tell=*/true);
   OpenAt(fresher, s, u, IsMain(s, u) ? ResumesAt(s) : s.catch_up_next());
+}
+
+void WatchMux::BeginMove(Subscription& s, ConnectionId to) {
+  if (s.main.successor.connection == to) return;
+  if (ResumesAt(s) < shared_.compact_revision) return ScheduleRebalance();
+  AbortMove(s.main, /*tell=*/true);
+  s.main.successor = SendCreate(to, s, s.main.stream.slot, ResumesAt(s));
+}
+
+void WatchMux::AbortMove(Upstream& u, bool tell) {
+  const Upstream::Request request = std::exchange(u.successor, {});
+  if (request.connection == kNoConnection) return;
+  --connections_.at(request.connection).upstreams;
+  if (!tell) return;
+  backends_.Send(request.connection,
+                 {.type = io::FrameType::kWatchCancel, .stream = request.stream, .payload = {}});
+}
+
+// A backend creates a stream even if it has compacted the start, and cancels it right afterwards.
+bool WatchMux::OnSuccessorFrame(ConnectionId connection, const io::Frame& frame) {
+  const auto it = upstreams_.find(frame.stream.slot);
+  if (it == upstreams_.end()) return true;
+  Subscription& s = *it->second.subscription;
+  const Upstream::Request request = s.main.successor;
+  if (request.connection != connection || request.stream != frame.stream) return true;
+  const bool opened = frame.type == io::FrameType::kWatchCreated;
+  replica::WatchCreatedFrame created;
+  if (opened && !replica::DecodeWatchCreated(frame.payload, created)) return false;
+  Learn(created.at, created.compact_revision);
+  if (!opened || request.start < shared_.compact_revision) {
+    AbortMove(s.main, /*tell=*/true);
+    ScheduleRebalance();
+    return true;
+  }
+  s.main.successor = {};
+  Drop(s, s.main, /*tell=*/true);
+  Adopt(s, s.main, request);
+  s.main.repeats_through = s.complete();
+  Touch(s);
+  return OnCreated(s, s.main, frame.payload);
 }
 
 void WatchMux::OnBackendUp(Time now) {
   now_ = now;
   for (const auto& [at, s] : retries_) Touch(*s);
   for (Subscription* s : touched_) s->main.retry_at = now;
-  // A backend that keeps coming and going must not postpone the walk for ever.
+  ScheduleRebalance();
+}
+
+// A backend that keeps coming and going must not postpone the walk for ever.
+void WatchMux::ScheduleRebalance() {
   rebalance_.again = rebalance_.at != kNever;
-  if (!rebalance_.again) rebalance_.at = now + options_.rebalance_after;
+  if (!rebalance_.again) rebalance_.at = now_ + options_.rebalance_after;
 }
 
 template <typename Visit>
@@ -62,9 +110,7 @@ void WatchMux::Rebalance() {
   GoOn(rebalance_, [this](Subscription& s) {
     if (s.main.state != Upstream::State::kOpen || s.main.lagging) return;
     const ConnectionId best = backends_.Choose(s.range, kNoConnection, Opening::kMoved);
-    if (best == kNoConnection || best == s.main.connection) return;
-    Drop(s, s.main, /*tell=*/true);
-    OpenAt(best, s, s.main, ResumesAt(s));
+    if (best != kNoConnection && best != s.main.connection) BeginMove(s, best);
   });
 }
 

@@ -213,9 +213,9 @@ TEST_F(WatchMuxTest, ACatchUpMovesFromAStaleBackendAndGoesOnWhereItWas) {
   world_.mux.Poll(world_.now);
   EXPECT_EQ(world_.mux.upstreams(), 2U);
   world_.ServerTurn(*world_.links.at(1));
-  world_.ServerTurn(*world_.links.at(1));
-  EXPECT_EQ(world_.backends[0]->hub.watchers(), 0U);
+  EXPECT_EQ(world_.backends[0]->hub.watchers(), 1U) << "the main upstream awaits its successor";
   world_.Settle();
+  EXPECT_EQ(world_.backends[0]->hub.watchers(), 0U);
   EXPECT_THAT(sink.Values(), ElementsAre("0", "1", "2", "3", "4", "5"));
 }
 

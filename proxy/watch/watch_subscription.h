@@ -53,6 +53,13 @@ struct Upstream {
     mvcc::EncodedEventsPtr events;
     std::size_t wire_bytes = 0;  // that are credited once the events are delivered
   };
+  // A kWatchCreate that was sent.
+  struct Request {
+    ConnectionId connection = kNoConnection;
+    io::StreamId stream{};
+    Revision start = 0;
+    Time sent_at = 0;
+  };
   enum class State : std::uint8_t { kIdle, kOpening, kOpen };
   State state = State::kIdle;
   bool lagging = false;  // the connection's watermark does not speak for it yet
@@ -71,6 +78,10 @@ struct Upstream {
   bool paused = false;          // it was closed because memory is short
   int failures = 0;
   Time retry_at = 0;
+  Request successor;  // replaces this stream once its backend accepts it; has the same slot
+  Revision repeats_through = 0;  // the stream that this one replaced has delivered these revisions
+  Revision stuck_at = 0;         // its next revision when its backend was last reported stale...
+  Time stuck_since = 0;          // ...and since when
 };
 
 // What the subscriptions of a mux share.
