@@ -4,10 +4,14 @@
 #include <string>
 
 #include "common/api/node.h"
+#include "common/base/ids.h"
 #include "common/base/status.h"
 #include "common/base/time.h"
 
 namespace coppice::node {
+
+// The member ID under which an attached cluster repeats etcd's alarms.
+constexpr NodeId kEtcdAlarmId{0xe7cd};
 
 // EtcdQuestion is a request that the leader's core loop passes to the attached etcd, or one of the
 // coppice.Admin calls about it.

@@ -134,11 +134,14 @@ def a_bulk_deletion_and_a_compaction_end_no_other_watch(etcd, cluster):
     direct = etcd.client("v1")
     for first in range(0, 6000, 100):
         direct.call("Txn", success=[{"request_put": {"key": b"bulk/%01000d" % (first + i)}} for i in range(100)])
-    watches = [cluster.client(node.name).watch(key=b"other") for node in cluster.nodes() if node.role != "proxy"]
+    watches = [cluster.client(node.name).watch(key=b"other") for node in cluster.nodes()]
+    eventually(lambda: cluster.metric("l1", "etcd_debugging_mvcc_watcher_total") == 2)  # one is the proxy's
     with paused(cluster, "l1"):
+        paused_at = time.monotonic()
         direct.call("DeleteRange", **prefix(b"bulk/"))
         direct.call("Compact", revision=direct.put(b"last"))
         revision(cluster.client("v1"))
+        time.sleep(max(paused_at + 2 - time.monotonic(), 0))  # the proxy tries to move its watch
     direct.put(b"other", b"seen")
     for watch in watches:
         with contextlib.closing(watch):
@@ -175,6 +178,11 @@ def etcds_alarm_and_quota_show_until_it_is_cleared(etcd, cluster):
         expect(cluster.metric("v1", "coppice_attach_etcd_quota_bytes"),
                etcd.metric("v1", "etcd_server_quota_backend_bytes"))
         client.call("DeleteRange", key=b"own")
+        client.call("Alarm", action="ACTIVATE", memberID=1 << 40, alarm="NOSPACE")
+        disarm = subprocess.run([f"{cluster.bin_dir}/coppicectl", "--endpoints", cluster.node("p1").client,
+                                 "alarm", "disarm"], capture_output=True, text=True, timeout=harness.WAIT_S)
+        assert disarm.returncode and "at etcd's own endpoints" in disarm.stderr, disarm
+        expect([alarm["memberID"] for alarm in client.call("Alarm", action="GET")["alarms"]], ["59341"])
         cluster.wait_ready(cluster.config["names"])
     finally:
         direct.call("Alarm", action="DEACTIVATE", memberID=7, alarm="NOSPACE")

@@ -4,13 +4,13 @@
 #include <cstdint>
 #include <optional>
 
+#include "common/node/etcd_question.h"
 #include "voter/attach/calls.h"
 #include "voter/attach/proposer.h"
 
 namespace coppice::attach {
 
-// The member ID under which the cluster repeats etcd's alarms.
-constexpr NodeId kEtcdAlarmId{0xe7cd};
+using node::kEtcdAlarmId;
 
 // As in replica::NodeState::alarms.
 constexpr std::uint32_t AlarmBit(mvcc::AlarmType type) {

@@ -146,6 +146,12 @@ void MaintenanceService::Alarm(const api::Request& request, std::unique_ptr<api:
     op.activate = parsed.action() == etcdserverpb::AlarmRequest::ACTIVATE;
     op.member = NodeId(parsed.memberid());
     op.type = known ? static_cast<mvcc::AlarmType>(parsed.alarm()) : mvcc::AlarmType::kNone;
+    if (!op.activate && op.member == kEtcdAlarmId && state_.facts()->attached) {
+      return replier->FailNotProposed(MakeStatus(
+          StatusCode::kFailedPrecondition,
+          "coppice: this alarm belongs to the attached etcd: check `coppicectl attach status`, and "
+          "disarm it at etcd's own endpoints unless it is a cutover's fence"));
+    }
     if (op.activate && !AdmitAlarm(op.member)) {
       return replier->FailNotProposed(MakeStatus(
           StatusCode::kResourceExhausted,
@@ -160,7 +166,11 @@ void MaintenanceService::Alarm(const api::Request& request, std::unique_ptr<api:
                                                     const api::Served& served) {
     etcdserverpb::AlarmResponse response;
     FillHeader(*state_.facts(), view, *response.mutable_header());
-    for (const auto& [member, type] : state_.facts()->alarms) {
+    // Clients disarm in this order and stop at the first error, which etcd's alarms cause.
+    auto alarms = state_.facts()->alarms;
+    std::stable_partition(alarms.begin(), alarms.end(),
+                          [](const auto& alarm) { return alarm.first != kEtcdAlarmId; });
+    for (const auto& [member, type] : alarms) {
       if (wanted != etcdserverpb::NONE && static_cast<int>(type) != wanted) continue;
       etcdserverpb::AlarmMember& alarm = *response.add_alarms();
       alarm.set_memberid(member.value());
