@@ -1,8 +1,12 @@
 #include "common/node/io_node.h"
 
+#include <string_view>
 #include <utility>
 
 #include "common/api/errors.h"
+#include "common/api/methods.h"
+#include "common/api/wire/parse.h"
+#include "common/node/core/progress_check.h"
 #include "common/node/services/response.h"
 
 namespace coppice::node {
@@ -21,6 +25,19 @@ bool NeedsState(api::Method method, const Facts& facts) {
   return method == api::Method::kSnapshot || method == api::Method::kHash ||
          method == api::Method::kHashKv || method == api::Method::kKeyUsage ||
          method == api::Method::kTop;
+}
+
+// Writes and logins reach an attached etcd even while a load holds up all ReadIndex rounds. The
+// request keeps `hasleader`, so a leader that cannot reach etcd still refuses it.
+bool HasLeaderFor(const api::Request& request, const Facts& facts) {
+  if (facts.serves_hasleader()) return true;
+  if (!facts.attached || facts.leader == NodeId()) return false;
+  if (facts.learner && facts.parent == NodeId()) return false;
+  if (facts.stalled != nullptr && std::string_view(facts.stalled) != ProgressCheck::kAwaitsEtcd)
+    return false;
+  const api::MethodInfo* const info = api::FindMethod(request.method);
+  return request.method == api::Method::kAuthenticate ||
+         (info != nullptr && info->writes && !api::OnlyReads(request.method, request.bytes));
 }
 
 }  // namespace
@@ -62,7 +79,7 @@ IoNode::IoNode(io::Loop& loop, const Options& options, mvcc::Store& store, CoreP
 
 void IoNode::Serve(const api::Request& request, std::unique_ptr<api::Replier> replier) {
   if (state_.authenticator().Intercept(request, replier)) return;
-  if (request.consistency.require_leader && !state_.facts()->serves_hasleader()) {
+  if (request.consistency.require_leader && !HasLeaderFor(request, *state_.facts())) {
     return replier->Fail(api::ToStatus(api::EtcdError::kNoLeader));
   }
   if (!state_.facts()->has_state && NeedsState(request.method, *state_.facts())) {

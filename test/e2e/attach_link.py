@@ -14,6 +14,7 @@ from cluster.gateway import http_get
 from harness import eventually
 from support import attached
 from support.auth_client import DENIED, OK, Client, expect, password_of
+from support.writers import no_write_fails
 
 NO_LEADER = (14, "etcdserver: no leader")
 DATA, SETTINGS, INITIAL_WINDOW_SIZE = 0, 4, b"\0\4"
@@ -107,31 +108,6 @@ def renew(client, lease):
 
 
 @contextlib.contextmanager
-def no_write_fails(*clients):
-    def write(client):
-        while not ended.wait(0.002):
-            outcomes.append(client.status("Put", key=b"busy"))
-
-    def progress():
-        count = len(outcomes)
-        eventually(lambda: len(outcomes) > count + 20)
-
-    outcomes, ended = [], threading.Event()
-    writers = [threading.Thread(target=write, args=(client,)) for client in clients for _ in range(4)]
-    for writer in writers:
-        writer.start()
-    try:
-        progress()
-        yield
-        progress()
-    finally:
-        ended.set()
-        for writer in writers:
-            writer.join()
-    assert set(outcomes) == {OK}, collections.Counter(outcomes)
-
-
-@contextlib.contextmanager
 def cut(*links):
     for each in links:
         each.flowing.clear()
@@ -184,6 +160,7 @@ def without_etcd_watches_end_and_health_fails_on_every_tier(cluster, links):
     with cut(*links.values()):
         for name, watch in watches.items():
             expect((watch.next(), watch.status()), (None, NO_LEADER), name)
+            eventually(lambda: requiring_leader(cluster, name).status("Put", key=b"k") == NO_LEADER)
             for path in ("/health", "/readyz"):
                 eventually(lambda: http_get(cluster.node(name).metrics, path)[0] == 503)
         assert harness.raft_term(cluster) <= term + 1, "the voters passed the leadership around"
@@ -215,11 +192,12 @@ def leases_and_writes_pass_during_a_reload(program):
             cluster.start("v1")
             eventually(lambda: cluster.scrape("v1", required=False).count("coppice_attach_loads_total"))
             eventually(lambda: cluster.not_ready("l1") and cluster.not_ready("p1"))
+            eventually(lambda: "etcd is not being followed" in cluster.last_lines("v1", 10), 40)
             for node in cluster.nodes():
                 app = cluster.login(node.name, "app")
+                app._options["metadata"].append(("hasleader", "true"))
                 app.put(b"a/k", lease=own)
                 expect(app.status("LeaseRevoke", ID=foreign), DENIED, node.name)
-                app._options["metadata"].append(("hasleader", "true"))
                 expect([renew(app, own), renew(app, foreign)], [OK, DENIED], node.name)
 
 

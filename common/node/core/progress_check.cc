@@ -19,8 +19,7 @@ const char* ProgressCheck::Step(Time now, const Input& input) {
   if (input.log_full) return "the disk of the Raft log is full";
   if (input.apply_fails) return "what is committed cannot be applied: the log says why";
   if (input.awaits_etcd && input.etcd_unreachable) return "the attached etcd cannot be reached";
-  if (awaited_etcd >= kPatience)
-    return "etcd is not being followed: see `coppicectl attach status`";
+  if (awaited_etcd >= kPatience) return kAwaitsEtcd;
   if (waited < kPatience) return nullptr;
   return input.needs_snapshot ? "this node is waiting for a snapshot: see its log"
                               : "this node is behind, and has stopped applying entries";

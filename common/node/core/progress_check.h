@@ -25,6 +25,9 @@ class ProgressCheck {
  public:
   // A flush of the store holds up apply for several syncs, each of which may take seconds.
   static constexpr Micros kPatience = 15 * kSecond;
+  // The only stall that does not hold up writes.
+  static constexpr const char* kAwaitsEtcd =
+      "etcd is not being followed: see `coppicectl attach status`";
 
   struct Input {
     Index applied{};
