@@ -88,6 +88,8 @@ void Inspector::CheckIsMember(std::uint64_t member, std::uint64_t applied_index)
         if (std::ranges::count(members_, member) == 0) {
           return calls_.Fail("it is a gRPC proxy; list the members' own client URLs");
         }
+        // A new cluster has no history to check, which saves four round trips.
+        if (context_.replica.mode() == mvcc::AttachMode::kNone) return Pass(applied_index);
         AwaitCurrent(applied_index);
       });
 }
@@ -113,25 +115,30 @@ void Inspector::CheckHistory(std::uint64_t applied_index) {
     if (revision < had) {
       return calls_.Diverge(fmt::format("etcd's revision went back from {} to {}", had, revision));
     }
-    index_lead_ = static_cast<std::int64_t>(applied_index) - revision;
     calls_.Ask<etcdserverpb::StatusResponse>(
-        api::Method::kStatus, etcdserverpb::StatusRequest(), [this, revision](auto& status) {
+        api::Method::kStatus, etcdserverpb::StatusRequest(),
+        [this, revision, applied_index](auto& status) {
           const mvcc::Attachment& state = context_.replica.state;
           const auto lead = static_cast<std::int64_t>(status.raftappliedindex()) - revision;
-          if (state.mode != mvcc::AttachMode::kNone && lead + 1 < state.index_lead) {
+          if (lead + 1 < state.index_lead) {
             return calls_.Diverge("etcd's applied index went back, as it does at a restore");
           }
-          if (MayReadStale(ParseEtcdVersion(version_))) {
-            COPPICE_LOG(kWarn,
-                        "attach: linearizable reads of etcd {} can be stale, and so can those "
-                        "through Coppice; upgrade it to 3.5.28, 3.6.9 or later",
-                        version_);
-          }
-          barrier_.Ask([this](const Mark& /*mark*/) {
-            passed_ = true;
-            MeasureLead();
-          });
+          Pass(applied_index);
         });
+  });
+}
+
+void Inspector::Pass(std::uint64_t applied_index) {
+  if (MayReadStale(ParseEtcdVersion(version_))) {
+    COPPICE_LOG(kWarn,
+                "attach: linearizable reads of etcd {} can be stale, and so can those "
+                "through Coppice; upgrade it to 3.5.28, 3.6.9 or later",
+                version_);
+  }
+  barrier_.Ask([this, applied_index](const Mark& mark) {
+    index_lead_ = static_cast<std::int64_t>(applied_index) - mark.revision;
+    passed_ = true;
+    MeasureLead();
   });
 }
 

@@ -47,6 +47,7 @@ class Inspector {
   void CheckIsMember(std::uint64_t member, std::uint64_t applied_index);
   void AwaitCurrent(std::uint64_t applied_index);
   void CheckHistory(std::uint64_t applied_index);
+  void Pass(std::uint64_t applied_index);
   void MeasureLead();
   void CompareHash(Revision compaction);
   void ConfirmMismatch();

@@ -7,6 +7,8 @@
 #include <memory>
 #include <utility>
 
+#include "common/base/log.h"
+
 namespace coppice::attach {
 
 mvcc::AttachOp StagingOp(const Replica& replica) {
@@ -40,6 +42,8 @@ void Loader::Opened(const Snapshot::Ptr& snapshot, Revision revision_min) {
     return calls_.Fail("its snapshot is older than what it has sent before");
   }
   snapshot_ = snapshot;
+  COPPICE_LOG(kInfo, "attach: downloaded and verified the snapshot of revision {}",
+              snapshot->revision());
   const mvcc::RowId after = std::max(mvcc::RowId{replica.revision, UINT32_MAX},
                                      mvcc::RowId{state.staged_revision, state.staged_sub});
   if (snapshot->compaction() <= replica.revision) return ReadRows(after);
