@@ -164,7 +164,6 @@ bool WatchMux::OnEvents(Subscription& s, Upstream& u, const io::Frame& frame) {
   shared_.more_follows = frame.followed;
   if (IsMain(s, u)) {
     GrantCredit(s, u, wire_bytes);
-    if (events->revision <= u.repeats_through) return true;
     nesting_.OnEvents(s, events);
     s.OnEvents(events);
   } else {
@@ -268,7 +267,7 @@ void WatchMux::Adopt(Subscription& s, Upstream& u, const Upstream::Request& requ
   u.start = request.start;
   u.window = ReceiveWindow(options_.credit);
   u.opened_at = request.sent_at;
-  u.repeats_through = u.stuck_at = 0;
+  u.stuck_at = 0;
   u.lagging = false;
   u.lagged_at = 0;
   upstreams_[u.stream.slot] = {&s, !IsMain(s, u)};

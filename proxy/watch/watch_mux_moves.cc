@@ -73,7 +73,6 @@ bool WatchMux::OnSuccessorFrame(ConnectionId connection, const io::Frame& frame)
   s.main.successor = {};
   Drop(s, s.main, /*tell=*/true);
   Adopt(s, s.main, request);
-  s.main.repeats_through = s.complete();
   Touch(s);
   return OnCreated(s, s.main, frame.payload);
 }

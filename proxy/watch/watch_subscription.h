@@ -78,10 +78,9 @@ struct Upstream {
   bool paused = false;          // it was closed because memory is short
   int failures = 0;
   Time retry_at = 0;
-  Request successor;  // replaces this stream once its backend accepts it; has the same slot
-  Revision repeats_through = 0;  // the stream that this one replaced has delivered these revisions
-  Revision stuck_at = 0;         // its next revision when its backend was last reported stale...
-  Time stuck_since = 0;          // ...and since when
+  Request successor;      // replaces this stream once its backend accepts it; has the same slot
+  Revision stuck_at = 0;  // its next revision when its backend was last reported stale...
+  Time stuck_since = 0;   // ...and since when
 };
 
 // What the subscriptions of a mux share.
