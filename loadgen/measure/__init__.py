@@ -3,6 +3,7 @@
   systems   the systems under test        clients   the programs that load them
   rounds    alternating rounds            tables    Markdown
   results   provenance and result files   regions   a relay that delays one process
+  stats     medians and their spread
 """
 
 import sys

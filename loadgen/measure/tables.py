@@ -24,3 +24,10 @@ def spread(values: Sequence[float], form: Callable[[float], str] = number) -> st
 def table(head: Sequence[object], rows: Iterable[Sequence[object]]) -> str:
     lines = ["| " + " | ".join(map(str, row)) + " |" for row in (head, *rows)]
     return "\n".join([lines[0], "|---" * len(head) + "|", *lines[1:]])
+
+
+def quotient(value: float | None, control: float | None) -> float | None:
+    """Divides two figures as `number` prints them, so that a reader gets the same ratio from the columns."""
+    if value is None or not control:
+        return None
+    return float(number(value).replace(",", "")) / float(number(control).replace(",", ""))
