@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Measures Coppice beside etcd, and regenerates the benchmarks page. It needs an idle machine for about 20 minutes.
+"""Measures Coppice beside etcd, and regenerates the benchmarks page. It needs an idle machine for about 45 minutes.
 
-Without options it replaces docs/benchmarks.md, its plot, the README's table and results/benchmarks. So do --redo and
---redraw. With any option that changes what is measured, it writes them to --out or to a new temporary folder.
+Without options it replaces docs/benchmarks.md, its plot, the README's table and results/benchmarks. So do --resume,
+--redo and --redraw. With any option that changes what is measured, it writes them to --out or a new temporary folder.
 It saves after each row, goes on after a failure, and then exits with status 1.
 
 COPPICE_BIN_DIR names Coppice's programs, and COPPICE_ETCD etcd's. Needs Go, and root for the section scale-out.
@@ -14,6 +14,7 @@ import dataclasses
 import functools
 import itertools
 import json
+import math
 import os
 import signal
 import subprocess
@@ -25,7 +26,7 @@ from pathlib import Path
 from typing import Any
 
 from measure import clients, results
-from measure.rounds import FAILURES, Json, alternate, failure, progress
+from measure.rounds import FAILURES, Json, compare, failure, progress
 from measure.systems import BIN, Store, etcd
 from scale_out import benchmark, costs
 from scenarios import pages
@@ -38,12 +39,10 @@ QUICK = Plan(rounds=2, seconds=0.2, scale=0.01, low_rate=100, high_rate=500, cap
 GROUPS = {section.name: [row.name for row in section.rows] or [SCALE_OUT] for section in SECTIONS}
 ORDER = [name for names in GROUPS.values() for name in names]
 GROUPS |= {"all": ORDER, **{name: [name] for name in ROWS}}
-EXPECTED_S = {name: section.seconds / len(GROUPS[section.name])
-              for section in SECTIONS for name in GROUPS[section.name]}
 
 
 class Runner:
-    """Runner measures rows into a run, and saves it after each."""
+    """Runner measures rows into a run, and saves it after each. The run's `pending` lists what --resume measures."""
 
     def __init__(self, run: Json, root: Path, names: Sequence[str], minutes: float, profiles: Path | None) -> None:
         self.run, self.root, self.names, self.profiles = run, root, list(names), profiles
@@ -53,17 +52,30 @@ class Runner:
     def save(self) -> None:
         results.write(self.root / pages.RESULTS / "run.json", results.to_json(self.run))
 
+    def finished(self, name: str) -> None:
+        """Ends the run as an interrupt does if its time is up, so that no row has fewer rounds."""
+        if not pages.incomplete(self.run, [name]):
+            self.run["pending"].remove(name)
+        self.save()
+        if time.monotonic() > self.end and name != self.names[-1]:
+            progress("reached --minutes")
+            raise KeyboardInterrupt
+
     def measure_all(self) -> None:
+        if self.names:
+            self.run["pending"] = [name for name in ORDER if name in (*self.names, *self.run.get("pending", ()))]
         self.save()
         for setup, group in itertools.groupby(self.names, lambda name: ROWS[name].setup if name in ROWS else None):
             if setup is None:
                 self.scale_out()
+                self.finished(SCALE_OUT)
                 continue
             left = list(group)
             try:
                 with setup(self.plan) as pair:
                     while left:
-                        self.measure_row(ROWS[left.pop(0)], pair)
+                        self.measure_row(ROWS[left[0]], pair)
+                        self.finished(left.pop(0))
             except Exception as error:
                 message = failure("the clusters", error)
                 self.run["rows"] |= {name: {"rounds": [], "failures": [message]} for name in left}
@@ -75,13 +87,11 @@ class Runner:
                  "peer": functools.partial(row.measure, pair[1], plan),
                  **{side: functools.partial(measure, pair[0], plan) for side, measure in row.beside.items()},
                  **{side: functools.partial(measure, pair[1], plan) for side, measure in row.at_peer.items()}}
-        # A late run shortens this row, so that the rows after it keep their time.
-        deadline = self.end - sum(EXPECTED_S[name] for name in self.names[self.names.index(row.name) + 1:])
         try:
             for store in pair:
                 if row.keys:
                     row.keys.prepare(store, plan)
-            found = alternate(row.name, sides, min(plan.rounds, row.rounds_max or plan.rounds), deadline)
+            found = compare(row.name, sides, 1 if row.exact else plan.rounds, row.value)
         except Exception as error:
             found = {"rounds": [], "failures": [failure(row.name, error)]}
         self.run["rows"][row.name] = found | {"took_s": round(time.monotonic() - began, 1)}
@@ -143,12 +153,13 @@ def parse() -> tuple[argparse.Namespace, Plan]:
     add, what = parser.add_argument, parser.add_mutually_exclusive_group().add_argument
     what("--only", "--rows", type=names_of, metavar="NAME[,NAME]", help="measure only these sections or rows")
     what("--redo", type=names_of, metavar="NAME[,NAME]", help="measure these again into the saved run, with its plan")
+    what("--resume", action="store_true", help="measure the saved run's missing and failed rows, with its plan")
     what("--redraw", action="store_true", help="write the pages from the saved run, without measuring")
     add("--out", type=Path, metavar="DIR", help="write below this folder, in the checkout's layout")
     add("--quick", action="store_true", help="tiny sizes, to test the setup")
     add("--against", metavar="BIN_DIR", help="compare with these Coppice programs, not etcd")
     add("--profile", type=Path, metavar="DIR", help="after each row, run it again under perf into DIR/ROW.data")
-    add("--minutes", type=float, default=22, help="a run that would take longer does fewer rounds; default 22")
+    add("--minutes", type=float, default=math.inf, help="start no row after this time; --resume continues")
     for flag, kind, text in (("rounds", int, "of each row"), ("seconds", float, "measured in each sample"),
                              ("low-rate", int, "reads/s of the latency rows"), ("high-rate", int, "their second rate"),
                              ("cap", float, "of a core at most, for each node of scale-out")):
@@ -161,9 +172,9 @@ def parse() -> tuple[argparse.Namespace, Plan]:
     plan = dataclasses.replace(QUICK if args.quick else Plan(), **given)
     if not (min(plan.rounds, plan.seconds, plan.low_rate, plan.high_rate, args.minutes) > 0 and 0 < plan.cap <= 1):
         parser.error("numbers must be positive, and --cap at most 1")
-    if (args.redo or args.redraw) and (args.quick or set(given) - {"cap"}):
-        parser.error("--redo and --redraw keep the plan of the saved run")
-    if args.cap and (args.redraw or args.redo and SCALE_OUT not in args.redo):
+    if (args.redo or args.resume or args.redraw) and (args.quick or set(given) - {"cap"}):
+        parser.error("--redo, --resume and --redraw keep the plan of the saved run")
+    if args.cap and (args.redraw or args.resume or args.redo and SCALE_OUT not in args.redo):
         parser.error("--cap needs the section scale-out")
     for folder in () if args.redraw else filter(None, (BIN, plan.against)):
         if not os.access(os.path.join(folder, "coppice-voter"), os.X_OK):
@@ -182,17 +193,17 @@ def open_run(args: argparse.Namespace, plan: Plan) -> tuple[Json, Path]:
     path = root / pages.RESULTS / "run.json"
     if args.only and args.out and path.exists() and set(json.loads(path.read_bytes())["rows"]) - set(args.only):
         raise RuntimeError(f"{path} has other rows, which would be lost; use --redo or another --out")
-    if not (args.redo or args.redraw):
+    if not (args.redo or args.resume or args.redraw):
         run: Json = {**results.provenance(), "peer": peer_of(plan), "plan": dataclasses.asdict(plan), "rows": {},
                      "known_rows": list(ROWS)}
         complete = plan == Plan() and not args.only
         return run, args.out or Path(ROOT if complete else tempfile.mkdtemp(prefix="coppice-benchmarks-"))
     run = json.loads(path.read_bytes())
-    if args.redo:
+    if not args.redraw:
         saved = (run["commit"], run["peer"], run["machine"]["cpu"])
         now = (results.commit(), peer_of(Plan(**run["plan"])), results.provenance()["machine"]["cpu"])
         if saved != now:
-            raise RuntimeError(f"--redo: the saved run is of {', '.join(saved)}, not of {', '.join(now)}")
+            raise RuntimeError(f"the saved run is of {', '.join(saved)}, not of {', '.join(now)}")
         run["plan"]["cap"] = args.cap or run["plan"]["cap"]
     return run, root
 
@@ -204,25 +215,28 @@ def main() -> int:
     names = [] if args.redraw else args.redo or args.only or ORDER
     try:
         run, root = open_run(args, plan)
+        if args.resume:
+            names = list(run.get("pending", ()))
         if absent := set(names) & set(pages.left_out(run)):
             progress(pages.LEFT_OUT.format(**run))
             names = [name for name in names if name not in absent]
         if set(names) - {SCALE_OUT}:  # builds before the clock starts
             clients.go_driver()
             clients.floor_program()
+        if any(name.startswith("tool") for name in names):
+            clients.etcd_benchmark()
     except (*FAILURES, ValueError) as error:
         sys.exit(f"benchmarks.py: {error}")
     try:
         Runner(run, root, names, args.minutes, args.profile).measure_all()
     except KeyboardInterrupt:
-        missing = ",".join(pages.incomplete(run, names))
-        sys.exit(f"benchmarks.py: interrupted; continue with --out {root} --redo {missing}")
+        sys.exit(f"benchmarks.py: interrupted; continue with --out {root} --resume")
     plotted = pages.publish(run, root)
     print(pages.details(run), flush=True)
     failed = pages.incomplete(run, names)
     progress(f"see {root / pages.RESULTS / 'README.md'}")
     if failed:
-        progress(f"incomplete; repeat with --out {root} --redo {','.join(failed)}")
+        progress(f"incomplete; repeat with --out {root} --resume")
     return 0 if plotted and not failed else 1
 
 

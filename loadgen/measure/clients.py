@@ -1,6 +1,6 @@
-"""Runs the clients: etcd's Go client (loadgen/go) and coppice-loadgen. Also starts the floor server.
+"""Runs the clients: etcd's Go client (loadgen/go), coppice-loadgen and etcd's `benchmark`. Also starts the floor.
 
-Both clients return a result in the format of `coppice-loadgen run --json`.
+The first two return a result in the format of `coppice-loadgen run --json`.
 """
 
 import contextlib
@@ -8,6 +8,7 @@ import functools
 import hashlib
 import json
 import os
+import re
 import resource
 import shutil
 import subprocess
@@ -61,6 +62,23 @@ def built(name: str, sources: Sequence[Path], command: Sequence[str]) -> str:
 def go_driver() -> str:
     sources = sorted(path for path in (SOURCES / "go").iterdir() if path.suffix in (".go", ".mod"))
     return built("go-driver", sources, ["go", "build", "-mod=mod", "-buildvcs=false", "-o", "out", "."])
+
+
+@functools.cache
+def etcd_benchmark() -> str:
+    return built("etcd-benchmark", [SOURCES / "go" / "benchmark" / "go.mod"],
+                 ["go", "build", "-mod=mod", "-buildvcs=false", "-o", "out", "go.etcd.io/etcd/v3/tools/benchmark"])
+
+
+def parse_benchmark(report: str) -> Sample:
+    """Returns the rate and latency in a report of etcd's `benchmark`, which exits with 0 even if requests fail."""
+    if errors := report.partition("Error distribution:")[2]:
+        raise RuntimeError(f"etcd's benchmark had errors: {errors}")
+    rate = re.search(r"Requests/sec:\s+([\d.]+)", report)
+    if rate is None:
+        raise RuntimeError(f"etcd's benchmark printed no rate: {report}")
+    latencies = re.findall(r" (50|99)% in ([\d.]+) secs", report)
+    return {"per_s": float(rate[1]), **{f"p{percent}_ms": 1000 * float(seconds) for percent, seconds in latencies}}
 
 
 @functools.cache

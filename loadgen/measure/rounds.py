@@ -1,6 +1,5 @@
 """Measures several sides of a comparison in alternating rounds."""
 
-import math
 import statistics
 import subprocess
 import sys
@@ -11,6 +10,8 @@ from typing import Any
 
 from cluster import ClusterError
 from cluster.etcd import PeerError
+
+from .stats import ROUNDS_MIN, summarize
 
 Json = dict[str, Any]
 Sample = dict[str, float]  # the values of one measurement, by name
@@ -33,14 +34,11 @@ def failure(what: str, error: Exception) -> str:
     return f"{what}: {message[:400]}"
 
 
-def alternate(what: str, sides: Mapping[str, Callable[[], Sample]], rounds: int, deadline: float = math.inf) -> Json:
+def alternate(what: str, sides: Mapping[str, Callable[[], Sample]], rounds: int) -> Json:
     """Measures each side once a round, in reverse order every other round, which cancels a steady drift. Returns
-    `rounds` and `failures`. After the deadline, of time.monotonic, it stops at two rounds."""
+    `rounds` and `failures`."""
     found: Json = {"rounds": [], "failures": []}
     for turn in range(rounds):
-        if turn >= 2 and time.monotonic() > deadline:
-            progress(f"{what}: no time for more than {turn} rounds")
-            break
         samples = {}
         for side in list(sides)[::-1 if turn % 2 else 1]:
             try:
@@ -49,6 +47,22 @@ def alternate(what: str, sides: Mapping[str, Callable[[], Sample]], rounds: int,
                 found["failures"].append(failure(f"{what}, round {turn + 1}, {side}", error))
         found["rounds"].append(samples)
     return found
+
+
+def compare(what: str, sides: Mapping[str, Callable[[], Sample]], rounds: int, name: str) -> Json:
+    """Like `alternate`, but repeats all rounds once if the value `name` is inconclusive. The second attempt counts,
+    whatever it shows, and the first is returned as `discarded`. A run too short to publish is not repeated."""
+    first = alternate(what, sides, rounds)
+    if rounds < ROUNDS_MIN or first["failures"] or not inconclusive(first["rounds"], name):
+        return first
+    progress(f"{what}: the control varied more than twofold; measuring again")
+    return alternate(what, sides, rounds) | {"discarded": first["rounds"]}
+
+
+def inconclusive(rounds: Rounds, name: str) -> bool:
+    """The control is the side `peer`."""
+    control = summarize(values(rounds, "peer", name))
+    return control is not None and control.inconclusive
 
 
 def values(rounds: Rounds, side: str, name: str) -> list[float]:

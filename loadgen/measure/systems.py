@@ -48,9 +48,9 @@ class System(abc.ABC):
     def pids(self) -> list[int]:
         return [pid for pids in self.tiers().values() for pid in pids]
 
-    def cpu_s(self) -> float:
+    def cpu_s(self, tier: str | None = None) -> float:
         """Returns the CPU time so far, from the clocks of clock_getcpuclockid(3). /proc counts in steps of 10 ms."""
-        return sum(time.clock_gettime(~pid << 3 | 2) for pid in self.pids())
+        return sum(time.clock_gettime(~pid << 3 | 2) for pid in (self.tiers()[tier] if tier else self.pids()))
 
     def await_idle(self, limit_s: float = 15, window_s: float = 0.25) -> None:
         """Waits for background work to end, but gives up silently."""

@@ -1,8 +1,9 @@
 """Formats figures as Markdown."""
 
 import math
-import statistics
 from collections.abc import Callable, Iterable, Sequence
+
+from .stats import summarize
 
 
 def number(value: float | None, digits: int = 3) -> str:
@@ -15,10 +16,10 @@ def number(value: float | None, digits: int = 3) -> str:
 
 def spread(values: Sequence[float], form: Callable[[float], str] = number) -> str:
     """Formats the median, and the range if there are several values."""
-    if not values:
+    found = summarize(values)
+    if found is None:
         return "-"
-    middle = form(statistics.median(values))
-    return f"{middle} ({form(min(values))} to {form(max(values))})" if len(values) > 1 else middle
+    return form(found.median) + (f" ({form(found.low)} to {form(found.high)})" if found.rounds > 1 else "")
 
 
 def table(head: Sequence[object], rows: Iterable[Sequence[object]]) -> str:

@@ -1,9 +1,12 @@
 """Takes the samples of Coppice in front of etcd."""
 
+import contextlib
+import os
 import time
 from collections.abc import Callable
 from dataclasses import replace
 
+from cluster import gateway
 from measure.clients import checked, run_go, run_go_during, sample_of
 from measure.rounds import Sample
 from measure.systems import Attached, Store, System, grpc_proxy
@@ -22,6 +25,7 @@ class Leases(Keys):
 
 
 LEASES = Leases("lease/", 10_000)
+GIGABYTE = Keys("gigabyte/", 100_000, 10_000)
 FAN_OUT = Load("fan-out", Keys("watched/", 1), connections=100, watchers=10_000)
 WATCH_DELAY = Load("watch-delay", Keys("delayed/", 10_000), rate="low_rate")
 
@@ -64,6 +68,7 @@ def watch_lag(system: System, plan: Plan) -> Sample:
 
 def puts_during(system: System, plan: Plan, action: Callable[[], object]) -> Sample:
     """Measures 200 puts/s for as long as the action takes. Fails if one of them does."""
+    os.sync()  # writing back the previous sample's files would delay the log's syncs
     system.await_idle()
     result = run_go_during(action, "put", system, "--keys=1000", "--connections=4", "--rate=200", warmup=plan.warmup)
     return {"p99_ms": sample_of(result)["p99_ms"], "max_ms": result["series"][0]["latency_us"]["max"] / 1000,
@@ -72,6 +77,19 @@ def puts_during(system: System, plan: Plan, action: Callable[[], object]) -> Sam
 
 def steady(store: Store, plan: Plan) -> Sample:
     return puts_during(store, plan, lambda: time.sleep(3 * plan.seconds))
+
+
+def attaching(store: Store, plan: Plan) -> Sample:
+    """Measures puts at etcd, from the start of a new voter until it has counted all keys in a linearizable read."""
+    keys = {"key": gateway.b64(GIGABYTE.prefix), "range_end": gateway.b64(GIGABYTE.prefix + "~"), "count_only": True}
+    with contextlib.ExitStack() as stack:
+        def attach() -> None:
+            count = stack.enter_context(Attached(store, 1, 0, 0)).call("kv/range", keys).get("count", 0)
+            if int(count) != plan.scaled(GIGABYTE.count):
+                raise RuntimeError(f"the copy has {count} keys")
+
+        sample = puts_during(store, plan, attach)
+    return sample
 
 
 def cutover(store: Store, plan: Plan) -> Sample:

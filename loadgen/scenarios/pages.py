@@ -6,8 +6,9 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from measure import results
-from measure.rounds import Json, Rounds, median, ratios, values
-from measure.tables import number, spread, table
+from measure.rounds import Json, Rounds, inconclusive, median, values
+from measure.stats import ROUNDS_MIN
+from measure.tables import number, quotient, spread, table
 from scale_out import benchmark, costs, results_page
 
 from .rows import ROWS, SCALE_OUT, SECTIONS
@@ -17,6 +18,7 @@ RESULTS = Path("results", "benchmarks")
 README_PART = re.compile(r"(?<=<!-- loadgen/benchmarks.py writes from here -->\n).*?(?=<!-- to here -->)", re.S)
 README_TEMPLATES = ("README.md.in", "README-scale-out.md.in")  # one for each part, in order
 LEFT_OUT = "The section `attach` is left out: it needs etcd 3.5.18 or newer, and the peer is {peer}."
+REPEATED = "This is the second attempt. In the first, the control varied more than twofold."
 FIGURES = {"cpu_us": "Server CPU, µs", "voter_us": "- voters", "learner_us": "- learners", "proxy_us": "- proxies",
            "client_us": "Client CPU, µs", "per_s": "Per second", "p50_ms": "p50, ms", "p99_ms": "p99, ms",
            "write_ms": "Write p50, ms", "cpu_ms": "Server CPU, ms", "seconds": "Seconds", "mib": "MiB",
@@ -51,23 +53,27 @@ def left_out(run: Json) -> list[str]:
 
 
 def figure(run: Json, name: str, side: str, value: str) -> str:
-    return number(median(values(rounds_of(run, name), side, value)))
+    return spread(values(rounds_of(run, name), side, value))
 
 
 def bold_if_worse(text: str, found: float | None, value: str) -> str:
     return f"**{text}**" if found is not None and (found < 1 if value == "per_s" else found > 1) else text
 
 
+def relative(run: Json, name: str, value: str, side: str = "coppice") -> float | None:
+    return quotient(*(median(values(rounds_of(run, name), each, value)) for each in (side, "peer")))
+
+
 def ratio(run: Json, name: str, value: str) -> str:
-    found = median(ratios(rounds_of(run, name), value))
-    return bold_if_worse(number(found, 3 if found and 0.95 < found < 1.05 else 2), found, value)
+    found = relative(run, name, value)
+    text = number(found, 3 if found and 0.95 < found < 1.05 else 2)
+    return bold_if_worse("inconclusive" if inconclusive(rounds_of(run, name), value) else text, found, value)
 
 
 def both(run: Json, name: str, value: str, side: str = "coppice") -> list[str]:
     """Returns the cells of a side and of the peer, for a table without ratios."""
-    ours, theirs = (median(values(rounds_of(run, name), each, value)) for each in (side, "peer"))
-    found = ours / theirs if ours is not None and theirs else None
-    return [bold_if_worse(figure(run, name, side, value), found, value), figure(run, name, "peer", value)]
+    return [bold_if_worse(figure(run, name, side, value), relative(run, name, value, side), value),
+            figure(run, name, "peer", value) + (", inconclusive" if inconclusive(rounds_of(run, name), value) else "")]
 
 
 def compared(run: Json, name: str, value: str) -> list[str]:
@@ -103,8 +109,9 @@ def attach_section(run: Json) -> str:
         return LEFT_OUT.format(**run)
     rows = [[label(run, name), *both(run, name, ROWS[name].value),
              figure(run, name, "proxied", ROWS[name].value) if "proxied" in ROWS[name].at_peer else ""]
-            for name in names_in("attach")]
+            for name in known(run, names_in("attach"))]
     return filled("attach.md.in", {"attach": table(["Measurement", "Coppice", "etcd alone", "grpc-proxy"], rows),
+                                   "notes": notes(run, names_in("attach")),
                                    "rates": ", ".join(figure(run, "attach-tenfold", side, "per_s")
                                                       for side in ("coppice", "peer", "proxied"))})
 
@@ -115,27 +122,39 @@ def incomplete(run: Json, names: Sequence[str]) -> list[str]:
     return [name for name in names if name not in left_out(run) and (not found.get(name) or found[name]["failures"])]
 
 
+def round_counts(run: Json) -> list[int]:
+    return sorted({len(row["rounds"]) for name, row in run["rows"].items() if not ROWS[name].exact} - {0}) or [0]
+
+
+def notes(run: Json, names: Sequence[str]) -> str:
+    return "".join(f"\n\n{ROWS[name].note}" for name in known(run, names) if ROWS[name].note)
+
+
 def warnings(run: Json) -> str:
     text = "\n**This is a smoke run at reduced sizes. Its figures mean nothing.**\n" if run["plan"]["scale"] < 1 else ""
     if missing := incomplete(run, [*known(run, list(ROWS)), SCALE_OUT]):
         text += f"\n**Measurements with failed or missing rounds: {len(missing)}.**\n"
+    if 0 < round_counts(run)[0] < ROUNDS_MIN:
+        text += f"\n**This run has fewer than {ROUNDS_MIN} rounds, so its ranges may understate the noise.**\n"
     return text
 
 
 def fields(run: Json) -> Json:
     """Returns what the templates may name."""
-    counts = sorted({len(row["rounds"]) for name, row in run["rows"].items() if ROWS[name].value != "mib"} - {0}) or [0]
+    counts, requests = round_counts(run), known(run, names_in("reads", "watches", "writes", "sustained", "tls"))
     head = ["Coppice", "etcd", "Ratio"]
     return {
         "warnings": warnings(run), "provenance": results.describe(run), "peer": run["peer"],
         "cores": run["machine"]["cores"], "seconds": f"{run['plan']['seconds']:g}", "round_trip": ROUND_TRIP_MS,
         "rounds": " to ".join(map(str, sorted({counts[0], counts[-1]}))),
-        "loops": ratio(run, "read-loops", "cpu_us").strip("*"), **scale_out_fields(run),
+        "loops": " against ".join(both(run, "read-loops", "cpu_us")).replace("*", ""), **scale_out_fields(run),
         "attach": attach_section(run),
-        "requests": table(["Server CPU per request, µs", *head, "Floor", "Ratio of rates"], [
+        "requests": table(["Server CPU per request, µs", *head, "Floor"], [
             [label(run, name), *compared(run, name, "cpu_us"),
-             figure(run, name, "floor", "cpu_us") if ROWS[name].beside else "", ratio(run, name, "per_s")]
-            for name in names_in("reads", "watches", "writes", "tls")]),
+             figure(run, name, "floor", "cpu_us") if ROWS[name].beside else ""]
+            for name in requests]) + notes(run, requests),
+        "request_rates": table(["Requests per second", *head],
+                               [[label(run, name), *compared(run, name, "per_s")] for name in requests]),
         "latency": table(["Reads/s", "Coppice p50", "etcd p50", "Coppice p99", "etcd p99"], [
             [label(run, name), *both(run, name, "p50_ms"), *both(run, name, "p99_ms")]
             for name in names_in("latency")]),
@@ -152,12 +171,12 @@ def fields(run: Json) -> Json:
 def details_of(run: Json, name: str) -> str:
     rounds = rounds_of(run, name)
     beside = [side for side in (*ROWS[name].beside, *ROWS[name].at_peer) if side != "peer"]
-    lines = [[text, *(spread(values(rounds, side, value)) for side in ("coppice", "peer")),
-              spread(ratios(rounds, value)), *(spread(values(rounds, side, value)) for side in beside)]
+    lines = [[text, *compared(run, name, value), *(figure(run, name, side, value) for side in beside)]
              for value, text in FIGURES.items() if values(rounds, "coppice", value) + values(rounds, "peer", value)]
     head = [f"{len(rounds)} rounds", "Coppice", "One loop" if name == "read-loops" else run["peer"], "Ratio",
             *map(str.capitalize, beside)]
     return "\n\n".join([f"## {name}: {label(run, name)}", table(head, lines),
+                        *([REPEATED] if "discarded" in run["rows"][name] else []),
                         *(f"**Failed:** {failure}" for failure in run["rows"][name]["failures"])])
 
 

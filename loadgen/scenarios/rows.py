@@ -2,12 +2,13 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 
 from measure.rounds import Sample
 from measure.systems import Store
 
 from . import attach, limits, samples
-from .samples import Keys, Load
+from .samples import WRITTEN, Keys, Load
 from .setups import Plan, Setup, in_front, many_loops, only_etcd, shaped, two_regions
 
 Measure = Callable[[Store, Plan], Sample]
@@ -22,8 +23,9 @@ class Row:
     keys: Keys | None = None  # written before the first round
     beside: Mapping[str, Measure] = field(default_factory=dict)  # further sides, which are given Coppice
     value: str = "cpu_us"  # the main figure of its samples
-    rounds_max: int | None = None
+    exact: bool = False  # its value cannot vary, so it has one round
     at_peer: Mapping[str, Measure] = field(default_factory=dict)  # sides that are given the peer, "peer" included
+    note: str = ""  # printed below its table
 
 
 @dataclass(frozen=True)
@@ -35,8 +37,6 @@ class Section:
 
 TIERS, TRIO, SINGLE, LARGE = shaped(5, 5, 2), shaped(3, 1, 2), shaped(1, 0, 0), shaped(1, 0, 0)
 HOT, SPREAD, WATCHED = Keys("hot/", 1), Keys("spread/", 10_000), Keys("watched/", 1)
-# The first 250,000 puts of a process mostly measure page faults.
-WRITTEN = Keys("put/", 100_000, writes=250_000)
 SPREAD_READS = Load("range", SPREAD, 1000, 100)
 PAGES = Load("pages", Keys("pages/", 50_000, 1024), operations=1)
 
@@ -54,10 +54,8 @@ def watch(name: str, label: str, keys: Keys, *flags: str) -> Row:
     return Row(name, label, TIERS, Load("watch-open", keys, connections=10, operations=1500, flags=flags).measure)
 
 
-def front(name: str, label: str, measure: attach.Measure, value: str, keys: Keys | None = None,
-          rounds_max: int = 3) -> Row:
-    return Row(name, label, in_front, measure, keys, value=value, rounds_max=rounds_max,
-               at_peer={"proxied": attach.proxied(measure)})
+def front(name: str, label: str, measure: attach.Measure, value: str, keys: Keys | None = None) -> Row:
+    return Row(name, label, in_front, measure, keys, value=value, at_peer={"proxied": attach.proxied(measure)})
 
 
 def paged_list(store: Store, plan: Plan) -> Sample:
@@ -65,71 +63,87 @@ def paged_list(store: Store, plan: Plan) -> Sample:
 
 
 SECTIONS = (
-    Section("reads", 225, (
+    Section("reads", 380, (
         read("read", "Read of one key", Load("range", HOT, 1000, 100)),
         read("read-learners", "Read of one key, directly at learners", Load("range", HOT, 1000, 100, tier="learner")),
+        Row("tool", "Read by etcd's `benchmark` tool, through proxies", TIERS, partial(samples.tool_reads, "proxy")),
+        Row("tool-learners", "Read by etcd's `benchmark` tool, directly at learners", TIERS,
+            partial(samples.tool_reads, "learner"),
+            note="etcd's `benchmark` tool reads one key 60,000 times and does not check the values. It opens 100 "
+                 "sockets to every endpoint:\n500 to etcd or the learners, and 200 to the proxies. Its rows include "
+                 "the cost of connecting."),
         read("read-connections", "Read of one key, 1,000 connections", Load("range", HOT, 1000, 1000)),
         read("read-one", "Read of one key, one client", Load("range", HOT)),
         read("read-spread", "Read among 10,000 keys", SPREAD_READS),
-        read("read-bounded", "Read among 10,000 keys, bounded (etcd: serializable)",
+        read("read-bounded", "Bounded read among 10,000 keys",
              Load("range", SPREAD, 1000, 100, ("--consistency", "bounded"))),
-        read("read-batch", "Transaction of 100 gets, per key (32 clients)", Load("batch", SPREAD, 32, 16)),
-        read("list", "List of 5 MB (4 clients)", Load("list", Keys("large/", 500, 10_000), 4, 4)))),
-    Section("latency", 70, (
+        read("read-batch", "One get in a transaction of 100", Load("batch", SPREAD, 32, 16)),
+        read("list", "List of 5 MB", Load("list", Keys("large/", 500, 10_000), 4, 4)))),
+    Section("latency", 85, (
         latency("latency-low", "{low_rate:,}, through proxies", "low_rate"),
         latency("latency-high", "{high_rate:,}, through proxies", "high_rate"),
         latency("latency-low-learners", "{low_rate:,}, at learners", "low_rate", "learner"),
         latency("latency-high-learners", "{high_rate:,}, at learners", "high_rate", "learner"))),
-    Section("watches", 50, (
-        watch("watch", "Open watches in turn, one key", WATCHED),
-        watch("watch-keys", "Open watches in turn, a key each", Keys("each/", 1500)),
-        watch("watch-now", "Open watches in turn, no start revision", WATCHED, "--from-now"),
-        Row("fan-out", "Event, to each of 1,000 watchers", TIERS,
+    Section("watches", 55, (
+        watch("watch", "Opening a watch on a shared key", WATCHED),
+        watch("watch-keys", "Opening a watch on its own key", Keys("each/", 1500)),
+        watch("watch-now", "Opening a watch without a start revision", WATCHED, "--from-now"),
+        Row("fan-out", "Delivering an event to one of 1,000 watchers", TIERS,
             Load("fan-out", WATCHED, connections=100, watchers=1000).measure))),
     # Writes are the last rows on these clusters, so that no other row pays for flushing them.
-    Section("writes", 105, (
+    Section("writes", 130, (
         Row("keepalive", "Lease keep-alive", TIERS, Load("keepalive", Keys("lease/", 500), 1000, 100).measure),
         Row("put-one", "Put, one client", TIERS, Load("put", WRITTEN).measure, WRITTEN),
-        Row("put", "Put", TIERS, Load("put", WRITTEN, 1000, 100).measure, WRITTEN))),
+        Row("put", "Put, in a short burst", TIERS, Load("put", WRITTEN, 1000, 100).measure, WRITTEN))),
     Section("scale-out", 230, ()),  # runs scale_out/benchmark.py instead of rows
-    Section("failover", 65, (
-        Row("outage", "Write outage when the leader hangs, s", TRIO, samples.outage, value="seconds", rounds_max=3),)),
-    Section("footprint", 15, (
+    Section("failover", 110, (
+        Row("outage", "Write outage when the leader hangs, s", TRIO, samples.outage, value="seconds"),)),
+    Section("sustained", 450, (
+        Row("put-sustained", "Put, sustained with flushes and compaction", shaped(3, 1, 1), samples.sustained_puts,
+            WRITTEN,
+            note="The sustained put compares three voters, a learner and a proxy with three etcd members. Each round "
+                 "has 300,000 puts\nto 100,000 keys and three compactions, and counts CPU until the background work "
+                 "has ended."),)),
+    Section("footprint", 20, (
         Row("cold-start", "Cold start to the first put, s", SINGLE, samples.cold_start, value="seconds"),
-        Row("idle-memory", "Idle memory, MiB", SINGLE, samples.idle_memory, value="mib", rounds_max=2),
+        Row("idle-memory", "Idle memory, MiB", SINGLE, samples.idle_memory, value="mib"),
         Row("program-size", "Stripped program and its libraries, MiB", SINGLE, samples.program_size, value="mib",
-            rounds_max=1))),
-    Section("large", 110, (
+            exact=True))),
+    Section("large", 210, (
         Row("compaction", "Compact 300,000 versions and defragment, CPU ms", LARGE, samples.compaction,
-            value="cpu_ms", rounds_max=3),
+            value="cpu_ms"),
         Row("pages", "List 50,000 values of 1 KiB in pages of 500, CPU ms", LARGE, paged_list, PAGES.keys,
             value="cpu_ms"),
         Row("restart", "Restart with a million keys, to the first read, s", LARGE, samples.restart,
-            samples.MILLION, value="seconds", rounds_max=3),
-        Row("du", "`du` of a million keys (etcd: count), CPU ms", LARGE, samples.key_usage, samples.MILLION,
-            value="cpu_ms", rounds_max=3))),
-    Section("loops", 25, (
+            samples.MILLION, value="seconds"),
+        Row("du", "Count a million keys, CPU ms", LARGE, samples.key_usage, samples.MILLION,
+            value="cpu_ms"))),
+    Section("loops", 30, (
         Row("read-loops", "Read with 32 event loops in each proxy, against one loop", many_loops,
             SPREAD_READS.measure, SPREAD),)),
-    Section("tls", 15, (
-        Row("handshake", "Mutual TLS handshake (one voter, OpenSSL)", shaped(1, 0, 0, tls=True), samples.handshakes),)),
-    Section("limits", 45, (
-        Row("noisy", "Read p99 beside a client at 100 times its limit (etcd: none), over p99 alone",
-            limits.one_limited_user, limits.beside_noisy, value="slowdown", rounds_max=3),)),
-    Section("read-leases", 45, (
-        Row("far-reader", "Far reader", two_regions, samples.far_reader, samples.LEASED,
-            {"leased": samples.leased_far_reader}, value="p50_ms", rounds_max=3),)),
-    Section("attach", 180, (
+    Section("tls", 20, (
+        Row("handshake", "Mutual TLS handshake", shaped(1, 0, 0, tls=True), samples.handshakes),)),
+    Section("limits", 70, (
+        Row("noisy", "Slowdown of reads beside a noisy client",
+            limits.one_limited_user, limits.beside_noisy, value="slowdown"),)),
+    Section("read-leases", 65, (
+        Row("far-reader", "Read from a distant region", two_regions, samples.far_reader, samples.LEASED,
+            {"leased": samples.leased_far_reader}, value="p50_ms"),)),
+    Section("attach", 430, (
         front("attach-reads", "etcd's cores at {low_rate:,} reads/s", attach.paced(SPREAD_READS, 1), "etcd_cores",
               SPREAD),
-        front("attach-tenfold", "etcd's cores at tenfold reads", attach.paced(SPREAD_READS, 10), "etcd_cores",
+        front("attach-tenfold", "etcd's cores at ten times that rate", attach.paced(SPREAD_READS, 10), "etcd_cores",
               SPREAD),
         front("attach-total", "Total CPU per read, µs", SPREAD_READS.measure, "cpu_us", SPREAD),
-        front("attach-watchers", "etcd's CPU per write, 10,000 watchers, ms", attach.fan_out, "etcd_ms", rounds_max=2),
+        front("attach-watchers", "etcd's CPU per write with 10,000 watchers, ms", attach.fan_out, "etcd_ms"),
         front("attach-delay", "Event delay at {low_rate:,} writes/s, p99, ms", attach.watch_delay, "p99_ms"),
         front("attach-lag", "Lag behind a direct watcher, p99, ms", attach.watch_lag, "p99_ms"),
-        Row("attach-cutover", "Longest put at cutover, 10,000 leases, ms", only_etcd(3), attach.cutover, attach.LEASES,
-            value="max_ms", rounds_max=3, at_peer={"peer": attach.steady}))),
+        Row("attach-load", "Direct put to etcd while Coppice attaches, p99, ms", only_etcd(1), attach.attaching,
+            attach.GIGABYTE, value="p99_ms", at_peer={"peer": attach.steady},
+            note="For the direct put, one voter copies 1 GB from one etcd member that takes 200 puts/s. They share "
+                 "a disk."),
+        Row("attach-cutover", "Longest put during a cutover with 10,000 leases, ms", only_etcd(3), attach.cutover,
+            attach.LEASES, value="max_ms", at_peer={"peer": attach.steady}))),
 )
 ROWS = {row.name: row for section in SECTIONS for row in section.rows}
 SCALE_OUT = "scale-out"

@@ -9,12 +9,14 @@ import signal
 import subprocess
 import tempfile
 import time
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from cluster import gateway
 from cluster.ctl import Tool
-from cluster.wait import eventually
-from measure.clients import checked, floor_of, output_of, run_go, sample_of
+from cluster.metrics import Scrape
+from cluster.wait import becomes_true, eventually
+from measure.clients import checked, etcd_benchmark, floor_of, output_of, parse_benchmark, run_go, sample_of
 from measure.results import proc_field
 from measure.rounds import Sample
 from measure.systems import BIN, Store, System
@@ -25,6 +27,7 @@ TXN_KEYS = 100  # in each request of the Go driver's `fill` and `batch`
 DETECTOR_S = 13  # Coppice's failure detector needs 10 s to learn the leader's rhythm
 PAUSE_S = 6
 START_LIMIT_S = 120
+IDLE_FLUSH_S = 12  # Coppice flushes after 10 s without writes
 GLIBC = re.compile(r"/lib(c|m|dl|rt|resolv|pthread)\.so")
 
 
@@ -58,6 +61,8 @@ class Keys:
 VERSIONS = Keys("versions/", 5000, 400, writes=300_000)
 MILLION = Keys("restart/", 1_000_000)
 LEASED = Keys("config/", 100)
+# The first 250,000 puts of a process mostly measure page faults.
+WRITTEN = Keys("put/", 100_000, writes=250_000)
 
 
 @dataclass(frozen=True)
@@ -90,6 +95,50 @@ class Load:
     def floor(self, store: Store, plan: Plan) -> Sample:
         with floor_of(store, self.scenario, *self.options(plan)) as server:
             return self.measure(server, replace(plan, seconds=plan.seconds * 2 / 3), "--canned")
+
+
+def with_cpu(store: Store, requests: int, load: Callable[[], Sample]) -> Sample:
+    """Adds the servers' CPU per request, in all and by tier, from the load's start to its end."""
+    store.await_idle()
+    before = {tier: store.cpu_s(tier) for tier in store.tiers()}
+    sample = load()
+    used = {f"{tier}_us": 1e6 * (store.cpu_s(tier) - began) / requests for tier, began in before.items()}
+    return sample | used | {"cpu_us": sum(used.values())}
+
+
+def tool_reads(tier: str, store: Store, plan: Plan) -> Sample:
+    """etcd's `benchmark` reads one key. Each of its --conns has a socket to every endpoint."""
+    store.call("kv/put", {"key": gateway.b64("tool"), "value": gateway.b64("v" * 256)})
+    requests = plan.scaled(60_000)
+    command = [etcd_benchmark(), "range", "tool", "--consistency=l", f"--endpoints={store.target(tier)}",
+               f"--clients={plan.scaled(1000)}", f"--conns={plan.scaled(100)}", f"--total={requests}"]
+    return with_cpu(store, requests, lambda: parse_benchmark(output_of(command)))
+
+
+def sustained_puts(store: Store, plan: Plan) -> Sample:
+    """Puts in cycles, each of which compacts the one before. The sample lasts until the background work has ended."""
+    cycles, puts = 3, plan.scaled(WRITTEN.count)
+    options = Load("put", WRITTEN, 1000, 100, operations=WRITTEN.count).options(plan)
+    work = ["etcd_debugging_mvcc_db_compaction_keys_total"]
+    if not store.is_etcd and plan.scale == 1:
+        work.append("coppice_rocksdb_flushed_bytes_total")
+
+    def counters() -> list[float]:
+        return [scrape.sum(name) for scrape in map(Scrape, store.nodes().values()) for name in work]
+
+    def load() -> Sample:
+        before, seconds = counters(), 0.0
+        for _ in range(cycles):
+            revision = store.call("kv/range", {"key": "AA=="})["header"]["revision"]
+            seconds += checked(run_go("put", store, *options))["seconds"]
+            store.call("kv/compaction", {"revision": revision})
+        time.sleep(IDLE_FLUSH_S * plan.scale)
+        store.await_idle()
+        if not becomes_true(lambda: all(new > old for old, new in zip(before, counters())), 30):
+            raise RuntimeError("a node did not compact or flush during the sample")
+        return {"per_s": cycles * puts / seconds}
+
+    return with_cpu(store, cycles * puts, load)
 
 
 def handshakes(store: Store, _plan: Plan) -> Sample:
@@ -159,6 +208,7 @@ def restart(store: Store, _plan: Plan) -> Sample:
 
 
 def idle_memory(store: Store, plan: Plan) -> Sample:
+    cold_start(store, plan)  # so that each round has its own process
     time.sleep(plan.seconds)
     return {"mib": int(proc_field(f"/proc/{store.pids()[0]}/status", "VmRSS").split()[0]) / 1024}
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from measure import regions
+from measure.stats import ROUNDS_MIN
 from measure.systems import BIN, Attached, Coppice, Etcd, Store
 
 ROUND_TRIP_MS = 60
@@ -15,7 +16,7 @@ ROUND_TRIP_MS = 60
 class Plan:
     """Plan says how much to measure, and against what."""
 
-    rounds: int = 4
+    rounds: int = ROUNDS_MIN
     seconds: float = 1.5  # measured in each sample
     scale: float = 1  # multiplies the numbers of keys, clients and watches
     low_rate: int = 1000  # reads per second in the latency rows

@@ -50,6 +50,17 @@ def a_row_is_redone_only_into_a_run_of_the_same_commit(out):
     assert "saved run is of 0000000" in run("benchmarks.py", "--redo", "cold-start", "--out", out, status=1).stderr
 
 
+def a_stopped_run_resumes_with_the_rows_that_it_lacks(out):
+    stopped = run("benchmarks.py", "--quick", "--only", "cold-start,program-size", "--minutes=1e-6", "--out", out,
+                  status=1)
+    before = saved(out)
+    assert "--resume" in stopped.stderr and before["pending"] == ["program-size"] and not (out / "docs").exists()
+    run("benchmarks.py", "--resume", "--out", out)
+    after = saved(out)
+    assert list(after["rows"]) == ["cold-start", "program-size"] and not after["pending"]
+    assert after["rows"]["cold-start"] == before["rows"]["cold-start"]
+
+
 def the_manual_is_what_the_saved_run_gives(out):
     shutil.copytree(ROOT / "results/benchmarks", out / "results/benchmarks")
     shutil.copy(ROOT / "README.md", out)
@@ -64,6 +75,7 @@ def a_failed_setup_is_recorded_and_the_run_goes_on(out):
     run("benchmarks.py", "--quick", "--only", "read,cold-start", "--against", out / "bin", "--out", out, status=1)
     rows = saved(out)["rows"]
     assert "coppice-learner" in rows["read"]["failures"][0], rows
+    assert saved(out)["pending"] == ["read"]
     assert [sorted(samples) for samples in rows["cold-start"]["rounds"]] == [["coppice", "peer"]] * 2, rows
     assert not (out / "docs").exists(), "the page is only about etcd"
 
@@ -102,6 +114,7 @@ def every_part_of_the_scale_out_benchmark_runs(out):
 def main():
     results = harness.Results()
     for case in (a_quick_run_fills_every_table, a_row_is_redone_only_into_a_run_of_the_same_commit,
+                 a_stopped_run_resumes_with_the_rows_that_it_lacks,
                  the_manual_is_what_the_saved_run_gives, a_failed_setup_is_recorded_and_the_run_goes_on,
                  an_old_etcd_leaves_out_the_section_that_attaches, earlier_scripts_forward_and_leave_the_manual_alone,
                  every_part_of_the_scale_out_benchmark_runs):

@@ -143,8 +143,9 @@ def model(step: Step) -> None:
 
 
 def scripts(step: Step) -> None:
-    """unit tests of the runner, the linters, the chaos verdict and deploy/local.py"""
-    for path in sorted(path for part in ("chaos", "lint", "runner") for path in ROOT.glob(f"test/{part}/*_test.py")):
+    """unit tests of the runner, the linters, the chaos verdict, the benchmarks and deploy/local.py"""
+    folders = ("loadgen", "test/chaos", "test/lint", "test/runner")
+    for path in sorted(path for folder in folders for path in ROOT.glob(f"{folder}/*_test.py")):
         code, output = step.run(sys.executable, path, "-v")
         step.count(len(re.findall(r"\.\.\. ok$", output, re.M)),
                    len(re.findall(r"\.\.\. (?:FAIL|ERROR)$", output, re.M)), code)

@@ -1,0 +1,82 @@
+"""Checks the benchmarks' statistics and their presentation on made-up samples."""
+
+import unittest
+
+from measure import clients, rounds, stats, tables
+from scenarios import pages
+
+STEADY, NOISY = [10, 11, 12, 13, 20], [10, 11, 12, 13, 21]
+
+
+def run_of(ours, theirs, value="cpu_us"):
+    found = [{"coppice": {value: a}, "peer": {value: b}} for a, b in zip(ours, theirs)]
+    return {"rows": {"read": {"rounds": found, "failures": []}}, "plan": {"scale": 1}, "peer": "etcd 3.7.1"}
+
+
+def compare(control):
+    left = iter(control)
+    return rounds.compare("row", {"coppice": lambda: {"x": 1}, "peer": lambda: {"x": float(next(left))}}, 5, "x")
+
+
+class Statistics(unittest.TestCase):
+    def test_an_outlier_moves_the_range_but_not_the_median(self):
+        self.assertEqual(stats.summarize([3, 900, 1, 2, 4]), stats.Summary(3, 1, 900, 5))
+
+    def test_only_more_than_twofold_is_inconclusive(self):
+        verdicts = [stats.summarize(found).inconclusive for found in (STEADY, NOISY, [0, 0], [0, 1])]
+        self.assertEqual(verdicts, [False, True, False, True])
+
+    def test_a_range_needs_two_samples(self):
+        self.assertEqual([tables.spread(found) for found in ([], [1], [1, 3])], ["-", "1.00", "2.00 (1.00 to 3.00)"])
+
+    def test_a_quotient_divides_the_printed_figures(self):
+        self.assertEqual(tables.quotient(1004, 1996), 0.5)
+        self.assertEqual([tables.quotient(*pair) for pair in ((None, 1), (1, None), (1, 0))], [None] * 3)
+
+
+class Repeats(unittest.TestCase):
+    def test_a_steady_control_is_measured_once(self):
+        self.assertNotIn("discarded", compare(STEADY))
+
+    def test_the_second_attempt_counts_even_if_it_is_noisier(self):
+        for second in (STEADY, [1, 2, 3, 4, 5]):
+            found = compare(NOISY + second)
+            self.assertEqual([rounds.values(found[part], "peer", "x") for part in ("discarded", "rounds")],
+                             [NOISY, second])
+
+    def test_a_repeat_does_not_hide_a_failure(self):
+        self.assertEqual(len(compare([1, 9, "no figure", 1, 1] + STEADY)["failures"]), 1)
+
+
+class Pages(unittest.TestCase):
+    def test_a_ratio_equals_its_columns(self):
+        self.assertEqual(pages.compared(run_of([10, 12, 19], [19, 11, 16]), "read", "cpu_us"),
+                         ["12.0 (10.0 to 19.0)", "16.0 (11.0 to 19.0)", "0.75"])  # the median ratio is 1.1
+
+    def test_a_noisy_control_is_marked_in_both_kinds_of_table(self):
+        run = run_of([52, 37], [4.59, 286])
+        self.assertEqual(pages.ratio(run, "read", "cpu_us"), "inconclusive")
+        self.assertEqual(pages.both(run, "read", "cpu_us")[1], "145 (4.59 to 286), inconclusive")
+
+    def test_our_own_noise_does_not_excuse_a_loss(self):
+        self.assertEqual(pages.ratio(run_of(NOISY, [6] * 5), "read", "cpu_us"), "**2.0**")
+        self.assertEqual(pages.ratio(run_of(NOISY, [24] * 5, "per_s"), "read", "per_s"), "**0.50**")
+
+    def test_too_few_rounds_are_disclosed(self):
+        self.assertIn("fewer than 5", pages.warnings(run_of([1] * 4, STEADY)))
+        self.assertNotIn("fewer than 5", pages.warnings(run_of([1] * 5, STEADY)))
+
+
+class EtcdBenchmark(unittest.TestCase):
+    REPORT = "  Requests/sec:\t4872.5\n  50% in 0.1250 secs.\n  99% in 0.5000 secs.\n  99.9% in 1.1182 secs.\n"
+
+    def test_a_report_gives_rate_and_latency(self):
+        self.assertEqual(clients.parse_benchmark(self.REPORT), {"per_s": 4872.5, "p50_ms": 125, "p99_ms": 500})
+
+    def test_errors_or_an_empty_report_fail_the_sample(self):
+        for report in ("", self.REPORT + "Error distribution:\n  [3]\tetcdserver: no leader\n"):
+            self.assertRaises(RuntimeError, clients.parse_benchmark, report)
+
+
+if __name__ == "__main__":
+    unittest.main(buffer=True)
