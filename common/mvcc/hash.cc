@@ -1,5 +1,7 @@
 #include <algorithm>
 #include <optional>
+#include <utility>
+#include <vector>
 
 #include "common/base/crc32c.h"
 #include "common/mvcc/etcd_row.h"
@@ -11,6 +13,9 @@ namespace {
 using Family = KvEngine::Family;
 
 constexpr std::int64_t kRowSteps = 20;  // of an Effort: to read a row and hash it
+// Bounds of the rows whose keys are looked up together.
+constexpr std::size_t kHashGroupRows = 32;
+constexpr std::size_t kHashGroupBytes = 64U << 10;
 
 std::uint32_t HashRow(std::uint32_t hash, std::string_view key, std::string_view value) {
   return Crc32c(Crc32c(hash, key), value);
@@ -73,6 +78,7 @@ class StoreImpl::Hashing {
     const Status status = rows_->Scan(
         Family::kRev, "", end, [&](auto key, auto value) { return Add(key, value, effort); });
     if (!status.ok()) return ReadErrorOf(status);
+    AddGroup();
     if (!any_shown_ && !left_) lost_ = true;
     out_.hash = any_shown_ ? shown_ : left_.value_or(0);
     return error_;
@@ -85,14 +91,35 @@ class StoreImpl::Hashing {
  private:
   bool Add(std::string_view key, std::string_view value, Effort* effort) {
     RowId id;
-    const RecordPtr record = ParseRowKey(key, id) ? ParseRow(id, value) : nullptr;
+    RecordPtr record = ParseRowKey(key, id) ? ParseRow(id, value) : nullptr;
     if (record == nullptr) {
       error_ = Error::kDamaged;
       return false;
     }
-    Add(*record);
+    if (!any_shown_ || id.main <= out_.compact_revision) lookups_.push_back(record->key());
+    group_.push_back(std::move(record));
+    group_bytes_ += value.size();
+    if (lookups_.empty() || group_.size() == kHashGroupRows || group_bytes_ >= kHashGroupBytes) {
+      AddGroup();
+    }
     const auto steps = kRowSteps + static_cast<std::int64_t>(value.size() / 1024);
     return !lost_ && (effort == nullptr || effort->Spend(steps));
+  }
+
+  // Rows are in revision order, so each lookup misses the CPU cache. A group's misses overlap.
+  void AddGroup() {
+    if (!lookups_.empty()) {
+      const ViewTable::Guest guest = store_.Visit();
+      const ReadView& view = held_ != nullptr ? *held_ : guest.view();
+      // Like a put, a lookup needs the key's older versions and not its value.
+      WarmForPut(*static_cast<const Inner*>(view.root), lookups_);
+    }
+    for (const RecordPtr& record : group_) {
+      if (!lost_) Add(*record);
+    }
+    lookups_.clear();
+    group_.clear();
+    group_bytes_ = 0;
   }
 
   void Add(const Record& record) {
@@ -136,6 +163,9 @@ class StoreImpl::Hashing {
   bool uncollected_ = false;  // the index still has what the compaction released
   ViewPtr held_;              // null: the newest view is asked
   HistoryHash out_;
+  std::vector<RecordPtr> group_;           // read, but not hashed yet
+  std::vector<std::string_view> lookups_;  // keys in group_
+  std::size_t group_bytes_ = 0;
   std::uint32_t shown_ = Crc32c(0, "key");
   std::optional<std::uint32_t> left_ = shown_;  // nothing once it is not needed, or forgotten
   bool any_shown_ = false;  // until it is, every row costs a lookup in the index

@@ -7,6 +7,8 @@
 #include <string>
 #include <utility>
 
+#include "common/base/crc32c.h"
+#include "common/mvcc/etcd_row.h"
 #include "common/mvcc/testing/harness.h"
 
 namespace coppice::mvcc {
@@ -72,6 +74,26 @@ TYPED_TEST(HashTest, IsEtcdsAfterACompactionWhateverIsErased) {
   // No key is left: etcd then hashes the rows that a compaction leaves.
   expect(9, 2029593305);
   expect(10, 1084519789);
+}
+
+TYPED_TEST(HashTest, CountsEachRowInOrderWhereverAGroupOfLookupsEnds) {
+  constexpr int kKeys = 90;
+  auto& h = this->h;
+  Revision newest = 0;
+  for (int i = 0; i < 150; ++i) {
+    newest = h.Put(std::to_string(i % kKeys), std::string(i % 70 == 0 ? 70'000 : 10, 'v'));
+  }
+  const auto history = h.History(2);
+  for (Revision compact = 2; compact <= newest; ++compact) {
+    std::uint32_t expected = Crc32c(0, "key");
+    for (const EventBatchPtr& batch : history) {
+      const bool superseded = batch->revision + kKeys <= newest;
+      if (superseded && batch->revision <= compact) continue;
+      const Record& record = *batch->events[0].record;
+      expected = Crc32c(Crc32c(expected, EtcdKey(record.id(), false)), record.encoded());
+    }
+    ASSERT_EQ(this->HashOf(h, {.compacted = compact}).hash, expected) << compact;
+  }
 }
 
 // Compacts at the newest revision whenever the hash has read a row.
