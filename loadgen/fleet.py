@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Runs several load generators as one, and merges their results.
 
-  loadgen/fleet.py put|range|mixed --ssh HOST --ssh HOST --target ADDR[,ADDR] [options of coppice-loadgen run]
+  loadgen/fleet.py put|range|mixed|list|watch --ssh HOST --ssh HOST --target ADDR[,ADDR] [generator options]
 
 Each generator connects, and all start on one signal, so their clocks need not agree. --rate and --operations are
-divided among them; --connections and --streams apply to each. Percentiles come from the sum of their histograms.
+divided among them; all other options apply to each. Percentiles come from the sum of their histograms.
 """
 
 import argparse
@@ -17,7 +17,8 @@ import shlex
 import subprocess
 import sys
 import tempfile
-from collections.abc import Sequence
+import threading
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -28,6 +29,8 @@ Json = dict[str, Any]
 LOADGEN = os.path.join(BIN, "coppice-loadgen")
 QUANTILES = {"p50": 0.5, "p90": 0.9, "p99": 0.99, "p99_9": 0.999}
 COUNTS = ("ok", "errors", "wrong", "missing", "by_lease")
+WATCH_COUNTS = ("watchers", "events", "gaps", "repeats", "wrong", "canceled", "behind", "resumed")
+SSH_OPTIONS = ("-T", "-oBatchMode=yes", "-oConnectTimeout=15", "-oServerAliveInterval=10")
 
 
 @dataclass(frozen=True)
@@ -46,6 +49,22 @@ class Generator:
         return RuntimeError(f"{shlex.join(self.prefix) or 'this host'}: {message.strip() or 'the generator failed'}")
 
 
+def over_ssh(host: str, program: str, config: str | None = None) -> Generator:
+    return Generator(("ssh", *SSH_OPTIONS, *(("-F", config) if config else ()), "--", host), True, program)
+
+
+@contextlib.contextmanager
+def after(seconds: float, action: Callable[[], object]) -> Iterator[None]:
+    """Calls the action on another thread if the block takes longer."""
+    timer = threading.Timer(seconds, action)
+    timer.daemon = True
+    timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()
+
+
 class Running:
     """Running is one generator's process, from its start to its result."""
 
@@ -60,6 +79,10 @@ class Running:
         self.process.kill()
         self.process.wait()
         self.log.close()
+
+    def time_out(self) -> None:
+        print("the generator did not finish in time", file=self.log, flush=True)
+        self.process.kill()
 
     def failure(self) -> RuntimeError:
         self.process.wait()
@@ -77,36 +100,40 @@ class Running:
             print(file=self.process.stdin)
             self.process.stdin.close()
 
-    def result(self) -> Json:
+    def result(self, strict: bool) -> Json:
         assert self.process.stdout
         output = self.process.stdout.read()
-        if self.process.wait() != 0:
+        if self.process.wait() != 0 and (strict or not output.endswith("\n}\n")):
             raise self.failure()
         return dict(json.loads(output))
 
 
-def run_together(generators: Sequence[Generator], arguments: Sequence[Sequence[str]]) -> list[Json]:
-    """Runs each generator with its arguments. None sends load unless all are connected."""
+def run_together(generators: Sequence[Generator], arguments: Sequence[Sequence[str]],
+                 meanwhile: Callable[[], object] = lambda: None, limit_s: float = 0, strict: bool = True) -> list[Json]:
+    """Runs each generator with its arguments. None sends load unless all are connected. Unless `strict`, it also
+    returns results without a reply or with failed watches."""
     with contextlib.ExitStack() as stack:
         running = [stack.enter_context(contextlib.closing(Running(*one))) for one in zip(generators, arguments)]
+        for one in running if limit_s else ():
+            stack.enter_context(after(limit_s, one.time_out))
         for one in running:
             one.await_ready()
         for one in running:
             one.start()
-        results = [one.result() for one in running]
+        meanwhile()
+        results = [one.result(strict) for one in running]
     return results
 
 
-def merge_series(parts: Sequence[Json], seconds: float) -> Json:
+def merge_latency(parts: Sequence[Json]) -> Json:
     buckets: collections.Counter[int] = collections.Counter()
     for part in parts:
         buckets.update(dict(part["histogram_us"]))
     histogram = sorted(buckets.items())
-    slowest = max(part["latency_us"]["max"] for part in parts)
-    counts = {name: sum(part.get(name, 0) for part in parts) for name in COUNTS}
+    slowest = max((part["latency_us"]["max"] for part in parts), default=0)
 
     def quantile(fraction: float) -> int:
-        left = math.ceil(fraction * counts["ok"])
+        left = math.ceil(fraction * sum(buckets.values()))
         for highest, count in histogram:
             left -= count
             if left <= 0:
@@ -114,8 +141,18 @@ def merge_series(parts: Sequence[Json], seconds: float) -> Json:
         return 0
 
     latency = {name: quantile(fraction) for name, fraction in QUANTILES.items()}
-    return {"name": parts[0]["name"], **counts, "per_s": counts["ok"] / seconds,
-            "latency_us": {**latency, "max": slowest}, "histogram_us": histogram}
+    return {"latency_us": {**latency, "max": slowest}, "histogram_us": histogram}
+
+
+def merge_series(parts: Sequence[Json], seconds: float) -> Json:
+    counts = {name: sum(part.get(name, 0) for part in parts) for name in COUNTS}
+    return {"name": parts[0]["name"], **counts, "per_s": counts["ok"] / seconds, **merge_latency(parts)}
+
+
+def merge_watches(parts: Sequence[Json], seconds: float) -> Json:
+    """A generator counts the events of all generators' puts, but times only those of its own."""
+    counts = {name: sum(part[name] for part in parts) for name in WATCH_COUNTS}
+    return {**counts, "per_s": counts["events"] / seconds, **merge_latency([part for part in parts if part["events"]])}
 
 
 def merge(results: Sequence[Json]) -> Json:
@@ -129,12 +166,18 @@ def merge(results: Sequence[Json]) -> Json:
         errors.update({error["message"]: error["count"] for error in result["errors"]})
     series = [merge_series(parts, seconds) for parts in by_name.values()]
     ok = sum(one["ok"] for one in series)
-    return {**results[0], "seconds": seconds, "requests_per_s": ok / seconds, "series": series,
+    watch = merge_watches([result["watch"] for result in results], seconds)
+    units = watch["events"] if results[0]["unit"] == "event" else ok
+    return {**results[0], "seconds": seconds, "requests_per_s": ok / seconds, "series": series, "watch": watch,
+            **{name: max(result.get(name, False) for result in results)  # absent before 0.12
+               for name in ("missed_rate", "generator_busy", "generator_saturated")},
+            "warnings": [f"generator {number}: {warning}" for number, result in enumerate(results, 1)
+                         for warning in result.get("warnings", [])],
             "run": {**results[0]["run"], "generators": len(results),
                     **{name: sum(result["run"][name] for result in results) for name in ("connections", "rate")}},
             **{name: sum(result[name] for result in results) for name in ("bad", "reconnects")},
             "errors": [{"message": message, "count": count} for message, count in errors.items()],
-            "cpu": [{**use, "us_per_request": use["cpu_us"] / max(ok, 1)}
+            "cpu": [{**use, "us_per_request": use["cpu_us"] / max(units, 1)}
                     for result in results for use in result["cpu"]]}
 
 
@@ -149,7 +192,7 @@ def arguments_of(args: argparse.Namespace, shared: Sequence[str], index: int, co
 def parse() -> tuple[argparse.Namespace, list[str], list[Generator]]:
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("scenario", choices=("put", "range", "mixed"))
+    parser.add_argument("scenario", choices=("put", "range", "mixed", "list", "watch"))
     parser.add_argument("--ssh", action="append", default=[], metavar="HOST", help="run a generator on this host")
     parser.add_argument("--on", action="append", default=[], metavar="COMMAND",
                         help="run a generator through this command, such as 'ip netns exec a'; 'env' is this host")
@@ -162,8 +205,7 @@ def parse() -> tuple[argparse.Namespace, list[str], list[Generator]]:
     parser.add_argument("--duration")
     parser.add_argument("--warmup")
     args, shared = parser.parse_known_args()
-    generators = [*(Generator(("ssh", "-T", "-o", "BatchMode=yes", "--", host), True, args.program)
-                    for host in args.ssh),
+    generators = [*(over_ssh(host, args.program) for host in args.ssh),
                   *(Generator(tuple(shlex.split(command)), False, args.program) for command in args.on)]
     if not generators:
         parser.error("name at least one generator with --ssh or --on")

@@ -6,7 +6,7 @@ coppice_library(loadgen_keys
 
 coppice_library(loadgen
   SOURCES channel.cc cpu.cc engine.cc histogram.cc kube_run.cc lease_run.cc login.cc options.cc report.cc run.cc watchers.cc wire.cc
-          workload.cc
+          threads.cc workload.cc
   DEPS checkers client_core loadgen_keys coppice_proto rpc tls io base Boost::headers)
 
 coppice_binary(coppice-loadgen
@@ -14,7 +14,7 @@ coppice_binary(coppice-loadgen
   DEPS loadgen check_log process_signals)
 
 coppice_test(loadgen_test
-  SOURCES histogram_test.cc login_test.cc
+  SOURCES histogram_test.cc login_test.cc report_test.cc threads_test.cc
   DEPS loadgen)
 
 # g++ 12 with sanitizers sees an uninitialized boost::optional in property_tree that is none.

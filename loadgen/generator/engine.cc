@@ -12,6 +12,8 @@ namespace {
 // How long a client that got an error waits: a cluster without a leader answers at once.
 constexpr Micros kRestAfterError = 10 * kMillisecond;
 constexpr Micros kTickMin = 200;
+// The loop rounds longer timers up, which would count as latency.
+constexpr Micros kTickMax = 10 * kMillisecond;
 
 // Spread evenly over the clients whatever their number: the golden ratio's multiples, modulo 1,
 // are.
@@ -22,19 +24,20 @@ bool KeepsSession(std::uint32_t client, double share) {
 
 }  // namespace
 
-Engine::Engine(io::Loop& loop, const Options& options, Values values)
+Engine::Engine(io::Loop& loop, const Options& options, Values values, PutLog& puts)
     : loop_(loop),
       options_(options),
       names_(options.prefix, options.keys, Distribution::kUniform, 0),
       values_(std::move(values)),
-      sent_at_(1U << 16) {
+      puts_(puts) {
   const auto connections = static_cast<std::uint32_t>(options.connections);
   const auto streams = static_cast<std::uint32_t>(options.streams);
   slots_.resize(std::size_t{connections} * streams);
   idle_.resize(connections);
   for (std::uint32_t i = 0; i < connections; ++i) {
-    channels_.push_back(std::make_unique<Channel>(
-        loop, options, i, [this, i](const Status& status) { OnChannel(i, status); }));
+    channels_.push_back(
+        std::make_unique<Channel>(loop, options, options.thread.first_connection + i,
+                                  [this, i](const Status& status) { OnChannel(i, status); }));
   }
   for (std::uint32_t i = 0; i < slots_.size(); ++i) {
     slots_[i].channel = i % connections;
@@ -97,7 +100,12 @@ void Engine::OnTurn(Time now) {
 bool Engine::Due(Time now, Time& intended) {
   if (rate_ <= 0) return true;
   intended = started_ + static_cast<Time>(static_cast<double>(issued_) * (1e6 / rate_));
-  return intended <= now;
+  return SendTime(intended) <= now;
+}
+
+Time Engine::SendTime(Time intended) const {
+  const Micros interval = std::max<Micros>(options_.send_interval, 1);
+  return started_ + (intended - started_ + interval - 1) / interval * interval;
 }
 
 // The next channel in turn that has a free place and stands.
@@ -129,15 +137,15 @@ bool Engine::Issue(std::uint32_t index, Time intended, Time now) {
   result.revision = result.mod_revision = result.min_revision = 0;
   result.found = result.by_lease = false;
   Channel& channel = *channels_[slot.channel];
+  const std::string range_end(op.kind == OpKind::kList ? names_.Name(op.end_key) : "");
   const std::string_view key = names_.Name(op.key);
   bool sent = false;
   if (op.kind == OpKind::kPut) {
-    op.sequence = sequence_++;
-    sent_at_[op.sequence % sent_at_.size()] = now;
+    op.sequence = puts_.Add(intended);
     EncodePut(request_, key, values_.Make(key, op.sequence));
     sent = channel.Put(request_, index, *this);
   } else {
-    EncodeGet(request_, key, options_.etcd && op.mode == ReadMode::kSerializable);
+    EncodeGet(request_, key, options_.etcd && op.mode == ReadMode::kSerializable, range_end);
     const Revision session = result.in_session ? slot.seen : 0;
     result.min_revision = std::max(options_.min_revision, session);
     sent = channel.Get(op.mode, session > 0 ? result.min_revision : 0, request_, index, *this);
@@ -168,6 +176,7 @@ void Engine::Scan(Slot& slot, std::string_view message) {
     }
     return;
   }
+  if (slot.op.kind == OpKind::kList) return ScanList(slot, message);
   RangeReply reply;
   if (!ScanRangeReply(message, reply) || reply.kvs > 1 || reply.revision == 0) {
     result.outcome = Outcome::kWrong;
@@ -183,6 +192,20 @@ void Engine::Scan(Slot& slot, std::string_view message) {
   } else if (!options_.record_path.empty()) {
     slot.value_id = Values::IdOf(reply.kv.value, key);
   }
+}
+
+// The keys must be of the range and in order. The list counts as found if none is absent.
+void Engine::ScanList(Slot& slot, std::string_view message) {
+  const Op& op = slot.op;
+  std::uint64_t next = op.key;
+  std::uint64_t count = 0;
+  const bool valid = ScanListReply(message, slot.result.revision, [&](const KeyValueView& kv) {
+    while (next < op.end_key && names_.Name(next) != kv.key) ++next;
+    ++count;
+    return next++ < op.end_key && Values::BelongsTo(kv.value, kv.key);
+  });
+  if (!valid || slot.result.revision == 0) slot.result.outcome = Outcome::kWrong;
+  slot.result.found = count == op.end_key - op.key;
 }
 
 void Engine::OnFinish(std::uint64_t tag, const Status& status) {
@@ -225,7 +248,7 @@ void Engine::ArmTick(Time now) {
   if (tick_ != 0) return;
   Time next = 0;
   Due(now, next);
-  tick_ = loop_.RunAt(std::max(next, now + kTickMin), [this] {
+  tick_ = loop_.RunAt(std::clamp(SendTime(next), now + kTickMin, now + kTickMax), [this] {
     tick_ = 0;
     loop_.Wake(*this, io::Loop::Phase::kCore);
   });

@@ -11,15 +11,17 @@
 #include "loadgen/generator/channel.h"
 #include "loadgen/generator/key_space.h"
 #include "loadgen/generator/options.h"
+#include "loadgen/generator/threads.h"
 
 namespace coppice::loadgen {
 
-enum class OpKind : std::uint8_t { kPut, kGet };
+enum class OpKind : std::uint8_t { kPut, kGet, kList };
 
 struct Op {
   OpKind kind = OpKind::kGet;
   ReadMode mode = ReadMode::kLinearizable;  // of a get
   std::uint64_t key = 0;
+  std::uint64_t end_key = 0;   // of a list; exclusive
   std::uint64_t sequence = 0;  // of a put: makes its value unique
   Time intended = 0;           // when it should have been sent: latencies count from here
   Time invoke = 0;             // just before it was sent
@@ -66,7 +68,7 @@ class OpListener {
 // reads ask for the highest revision that a reply has shown them. Thread: the loop's.
 class Engine final : public rpc::ClientConnection::Observer, public io::TurnTask {
  public:
-  Engine(io::Loop& loop, const Options& options, Values values);
+  Engine(io::Loop& loop, const Options& options, Values values, PutLog& puts);
   ~Engine() override;
 
   // `done`: OK when every connection stands, else why the first could not be made.
@@ -76,8 +78,6 @@ class Engine final : public rpc::ClientConnection::Observer, public io::TurnTask
   void Start(OpSource& source, OpListener& listener, double rate, std::function<void()> done);
   void Stop();
 
-  // When the put with this sequence number was sent: one of the last 65,536.
-  Time SentAt(std::uint64_t sequence) const { return sent_at_[sequence % sent_at_.size()]; }
   std::uint64_t reconnects() const { return reconnects_; }
 
   void OnMessage(std::uint64_t tag, std::string_view message) override;
@@ -97,9 +97,11 @@ class Engine final : public rpc::ClientConnection::Observer, public io::TurnTask
 
   void OnChannel(std::uint32_t channel, const Status& status);
   bool Due(Time now, Time& intended);
+  Time SendTime(Time intended) const;
   bool TakeIdle(std::uint32_t& slot);
   bool Issue(std::uint32_t slot, Time intended, Time now);
   void Scan(Slot& slot, std::string_view message);
+  void ScanList(Slot& slot, std::string_view message);
   void Rest(std::uint32_t slot);
   void Release(std::uint32_t slot);
   void ArmTick(Time now);
@@ -110,6 +112,7 @@ class Engine final : public rpc::ClientConnection::Observer, public io::TurnTask
   io::SystemClock clock_;
   KeySpace names_;
   Values values_;
+  PutLog& puts_;
   std::vector<std::unique_ptr<Channel>> channels_;
   std::vector<Slot> slots_;
   std::vector<std::vector<std::uint32_t>> idle_;  // of each channel
@@ -127,8 +130,6 @@ class Engine final : public rpc::ClientConnection::Observer, public io::TurnTask
   bool exhausted_ = false;
   std::size_t in_flight_ = 0;
   std::size_t resting_ = 0;
-  std::uint64_t sequence_ = 0;
-  std::vector<Time> sent_at_;
 
   double rate_ = 0;
   Time started_ = 0;

@@ -79,6 +79,10 @@ int Run(const std::vector<std::string>& args) {
     if (!(out << json << std::flush)) return Fail(1, "cannot write " + options->json_path);
   }
   fmt::print("{}", print_json ? json : TableOf(json).value());
+  if (print_json && !options->quiet) {  // the table includes them
+    for (const std::string& warning : Warnings(*options, *result))
+      fmt::print(stderr, "warning: {}\n", warning);
+  }
   if (result->ok() == 0) return Fail(1, "no request was answered");
   if (!result->watch.clean()) return Fail(1, "watches were not served right");
   return 0;

@@ -8,6 +8,7 @@
 #include <iterator>
 #include <map>
 #include <optional>
+#include <set>
 
 #include "common/base/duration.h"
 
@@ -16,6 +17,7 @@ namespace coppice::loadgen {
 const char kRunUsage[] = R"(usage: coppice-loadgen run SCENARIO --target ADDR[,ADDR] [options]
 scenarios
   put | range | mixed      puts, reads of single keys, both (--read-ratio)
+  list                     reads of --list-keys consecutive keys, each of them checked
   watch                    --watchers on --keys, written at --rate; order, gaps and repeats are checked
   grant | keepalive        leases: granted; --keys of them renewed, each reply checked
   kube                     what a kube-apiserver does, on --keys objects
@@ -23,6 +25,7 @@ scenarios
 what is asked for
   --keys N                 100000; --prefix P before each key (bench/)
   --value-size BYTES       256
+  --list-keys N            of list: 100
   --distribution D         uniform, zipf (0.99, scattered) or hot (one key)
   --read-ratio F           of mixed: 0.95
   --consistency M[,M]      linearizable, leased, bounded, serializable; several are used in turn
@@ -37,9 +40,11 @@ what is asked for
   --users N                with --user: N users, NAME0 to NAME(N-1), with that password;
                            connection i and watch connection i belong to user i modulo N
 how
+  --threads N              1; they divide the connections, the watchers and the rate
   --connections N          8, spread over the targets; a lost one is made anew
   --streams N              32 requests in flight on each
   --rate R                 open loop: R requests/s, latency from the intended start; else closed
+  --send-interval D        with --rate: send the due requests in a batch every D, to save CPU
   --duration D  --warmup D 10s, 2s
   --operations N           send N requests and measure all, instead of warm-up and duration
   --await-start            print "ready" once connected, and start after a line on standard input
@@ -208,6 +213,8 @@ const std::map<std::string_view, Setter>& Setters() {
          return SetName("--distribution", v, kDistributions, o.distribution);
        }},
       {"--keys", kNumber("--keys", std::uint64_t{1}, std::uint64_t{99'999'999}, &Options::keys)},
+      {"--list-keys", kNumber("--list-keys", 1, 1'000'000, &Options::list_keys)},
+      {"--threads", kNumber("--threads", 1, 256, &Options::threads)},
       {"--value-size",
        kNumber("--value-size", std::uint64_t{64}, std::uint64_t{1 << 20}, &Options::value_size)},
       {"--seed", kNumber("--seed", std::uint64_t{0}, kMany, &Options::seed)},
@@ -225,6 +232,7 @@ const std::map<std::string_view, Setter>& Setters() {
        kNumber("--watch-connections", 1, 10000, &Options::watch_connections)},
       {"--max-staleness", kDuration("--max-staleness", &Options::max_staleness)},
       {"--duration", kDuration("--duration", &Options::duration)},
+      {"--send-interval", kDuration("--send-interval", &Options::send_interval)},
       {"--warmup", kDuration("--warmup", &Options::warmup)},
       {"--timeout", kDuration("--timeout", &Options::timeout)},
       {"--user", SetUser},
@@ -249,6 +257,28 @@ const std::map<std::string_view, bool Options::*>& Flags() {
   return kFlags;
 }
 
+bool UsesEngine(Scenario scenario) {
+  return scenario != Scenario::kGrant && scenario != Scenario::kKeepAlive &&
+         scenario != Scenario::kKube;
+}
+
+Status ValidateThreads(const Options& options) {
+  const auto fail = [](std::string_view why) {
+    return MakeStatus(StatusCode::kInvalidArgument, fmt::format("--threads: {}", why));
+  };
+  if (options.threads == 1) return OkStatus();
+  if (!UsesEngine(options.scenario)) return fail("only with put, range, mixed, list or watch");
+  if (!options.record_path.empty()) return fail("--record needs a single thread");
+  if (options.threads > options.connections) return fail("at most --connections");
+  if (options.operations > 0 && static_cast<std::uint64_t>(options.threads) > options.operations) {
+    return fail("at most --operations");
+  }
+  if (options.watchers > 0 && options.threads > options.watch_connections) {
+    return fail("at most --watchers, --watch-streams and --watch-connections");
+  }
+  return OkStatus();
+}
+
 Status Validate(Options& options) {
   const auto fail = [](std::string_view why) {
     return MakeStatus(StatusCode::kInvalidArgument, why);
@@ -260,11 +290,12 @@ Status Validate(Options& options) {
   if (options.etcd && (extended || options.min_revision > 0 || options.sessions > 0)) {
     return fail("--etcd: etcd has no leased or bounded reads, --min-revision or --sessions");
   }
-  const bool single_keys = options.scenario == Scenario::kPut ||
-                           options.scenario == Scenario::kRange ||
-                           options.scenario == Scenario::kMixed;
-  if ((options.operations > 0 || options.await_start) && !single_keys) {
-    return fail("--operations and --await-start: only with put, range or mixed");
+  if ((options.await_start || options.send_interval > 0) && !UsesEngine(options.scenario)) {
+    return fail("--await-start and --send-interval: only with put, range, mixed, list or watch");
+  }
+  if (options.operations > 0 &&
+      (!UsesEngine(options.scenario) || options.scenario == Scenario::kWatch)) {
+    return fail("--operations: only with put, range, mixed or list");
   }
   if (options.prefix.empty()) return fail("--prefix: must not be empty");
   // The key and what makes the value unique stand in the value.
@@ -273,7 +304,8 @@ Status Validate(Options& options) {
   if (options.scenario != Scenario::kWatch && options.watchers > 0 && options.record_path.empty()) {
     return fail("--watchers: only with the scenario watch, or with --record");
   }
-  if (options.scenario == Scenario::kWatch && !options.record_path.empty()) {
+  if ((options.scenario == Scenario::kWatch || options.scenario == Scenario::kList) &&
+      !options.record_path.empty()) {
     return fail("--record: with put, range or mixed; there, --watchers adds watches");
   }
   options.watch_streams = std::min(options.watch_streams, std::max(options.watchers, 1));
@@ -284,7 +316,7 @@ Status Validate(Options& options) {
         "--users: each user needs a connection; raise --connections, or --watchers, "
         "--watch-streams and --watch-connections");
   }
-  return OkStatus();
+  return ValidateThreads(options);
 }
 
 }  // namespace
@@ -293,11 +325,11 @@ StatusOr<Options> ParseRun(const std::vector<std::string>& args) {
   static const std::map<std::string_view, Scenario> kScenarios = {
       {"put", Scenario::kPut},     {"range", Scenario::kRange}, {"mixed", Scenario::kMixed},
       {"watch", Scenario::kWatch}, {"grant", Scenario::kGrant}, {"keepalive", Scenario::kKeepAlive},
-      {"kube", Scenario::kKube}};
+      {"kube", Scenario::kKube},   {"list", Scenario::kList}};
   Options options;
   if (args.empty()) return MakeStatus(StatusCode::kInvalidArgument, "run: the scenario is missing");
   COPPICE_RETURN_IF_ERROR(SetName("run", args[0], kScenarios, options.scenario));
-  bool timed = false;
+  std::set<std::string> given;
   for (std::size_t i = 1; i < args.size(); ++i) {
     std::string name = args[i];
     std::optional<std::string> value;
@@ -318,9 +350,14 @@ StatusOr<Options> ParseRun(const std::vector<std::string>& args) {
       return MakeStatus(StatusCode::kInvalidArgument, name + ": a value is missing");
     }
     COPPICE_RETURN_IF_ERROR(setter->second(value ? *value : args[i], options));
-    timed = timed || name == "--duration" || name == "--warmup";
+    given.insert(name);
   }
-  if (timed && options.operations > 0) {
+  for (const auto& [name, count] : {std::pair{"--connections", &options.connections},
+                                    std::pair{"--watch-streams", &options.watch_streams},
+                                    std::pair{"--watch-connections", &options.watch_connections}}) {
+    if (!given.contains(name)) *count = std::max(*count, options.threads);
+  }
+  if ((given.contains("--duration") || given.contains("--warmup")) && options.operations > 0) {
     return MakeStatus(StatusCode::kInvalidArgument,
                       "--operations cannot be combined with --duration or --warmup");
   }
@@ -334,7 +371,7 @@ StatusOr<Options> ParseRun(const std::vector<std::string>& args) {
 
 const char* ScenarioName(Scenario scenario) {
   static constexpr const char* kNames[] = {"put",   "range",     "mixed", "watch",
-                                           "grant", "keepalive", "kube"};
+                                           "grant", "keepalive", "kube",  "list"};
   return kNames[static_cast<int>(scenario)];
 }
 

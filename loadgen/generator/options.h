@@ -12,7 +12,16 @@
 
 namespace coppice::loadgen {
 
-enum class Scenario : std::uint8_t { kPut, kRange, kMixed, kWatch, kGrant, kKeepAlive, kKube };
+enum class Scenario : std::uint8_t {
+  kPut,
+  kRange,
+  kMixed,
+  kWatch,
+  kGrant,
+  kKeepAlive,
+  kKube,
+  kList
+};
 enum class Distribution : std::uint8_t { kUniform, kZipf, kHot };
 
 struct Endpoint {
@@ -26,6 +35,14 @@ struct Endpoint {
 struct CpuGroup {
   std::string name;
   std::vector<int> pids;
+};
+
+// Where one thread's part of a run begins; see OptionsOfThread.
+struct ThreadOffsets {
+  int index = 0;
+  std::size_t first_connection = 0;
+  std::size_t first_watch_connection = 0;
+  std::size_t first_watcher = 0;
 };
 
 // What `coppice-loadgen run SCENARIO` was asked for. Invariant after ParseRun: the combination
@@ -45,6 +62,7 @@ struct Options {
   bool etcd = false;  // a plain etcd: its serializable flag instead of coppice-* metadata
 
   std::uint64_t keys = 100000;
+  std::uint64_t list_keys = 100;
   std::size_t value_size = 256;
   Distribution distribution = Distribution::kUniform;
   std::string prefix = "bench/";
@@ -56,9 +74,12 @@ struct Options {
   Revision min_revision = 0;
   double sessions = 0;  // the part of the clients that keep one
 
+  int threads = 1;
+  ThreadOffsets thread;
   int connections = 8;
-  int streams = 32;  // requests in flight per connection
-  double rate = 0;   // requests/s of an open loop; 0: closed loop
+  int streams = 32;          // requests in flight per connection
+  double rate = 0;           // requests/s of an open loop; 0: closed loop
+  Micros send_interval = 0;  // of an open loop; 0: each request leaves when it is due
   Micros duration = 10 * kSecond;
   Micros warmup = 2 * kSecond;
   std::uint64_t operations = 0;  // requests to send, instead of warm-up and duration; 0: no limit

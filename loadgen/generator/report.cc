@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <boost/property_tree/json_parser.hpp>
 #include <boost/property_tree/ptree.hpp>
 #include <sstream>
@@ -13,6 +14,21 @@ using Tree = boost::property_tree::ptree;
 
 constexpr std::pair<const char*, double> kQuantiles[] = {
     {"p50", 0.5}, {"p90", 0.9}, {"p99", 0.99}, {"p99_9", 0.999}};
+
+constexpr double kSaturatedFrom = 0.9;
+constexpr double kRateShareMin = 0.95;
+
+// Scenarios that do not time their loop have one thread, whose CPU use is the last entry.
+double BusyShare(const RunResult& result) {
+  if (result.busy > 0 || result.cpu.empty() || result.seconds <= 0) return result.busy;
+  return static_cast<double>(result.cpu.back().cpu) / 1e6 / result.seconds;
+}
+
+// At a low rate, the measured time can cut off one request of each thread.
+bool MissedRate(const Options& options, const RunResult& result) {
+  return options.scenario != Scenario::kKube && static_cast<double>(result.ok()) + options.threads <
+                                                    kRateShareMin * options.rate * result.seconds;
+}
 
 std::string Quoted(std::string_view text) {
   std::string out = "\"";
@@ -57,13 +73,13 @@ std::string CpuJson(const CpuUse& use, double seconds, double units) {
       use.incomplete);
 }
 
-std::string WatchJson(const WatchSummary& watch, double seconds) {
+std::string WatchJson(const WatchSummary& watch, double seconds, bool histogram) {
   return fmt::format(
       "{{\"watchers\": {}, \"events\": {}, \"per_s\": {:.1f}, \"gaps\": {}, \"repeats\": {}, "
-      "\"wrong\": {}, \"canceled\": {}, \"behind\": {}, \"resumed\": {}, \"latency_us\": {}}}",
+      "\"wrong\": {}, \"canceled\": {}, \"behind\": {}, \"resumed\": {}, \"latency_us\": {}{}}}",
       watch.watchers, watch.events, static_cast<double>(watch.events) / seconds, watch.gaps,
       watch.repeats, watch.wrong, watch.canceled, watch.behind, watch.resumed,
-      LatencyJson(watch.latency));
+      LatencyJson(watch.latency), histogram ? HistogramJson(watch.latency) : "");
 }
 
 std::string OptionsJson(const Options& options) {
@@ -78,10 +94,12 @@ std::string OptionsJson(const Options& options) {
   return fmt::format(
       "{{\"scenario\": \"{}\", \"targets\": {}, \"etcd\": {}, \"keys\": {}, \"value_size\": {}, "
       "\"distribution\": \"{}\", \"read_ratio\": {}, \"consistency\": \"{}\", \"connections\": {}, "
-      "\"streams\": {}, \"rate\": {}, \"seed\": {}, \"users\": {}}}",
+      "\"streams\": {}, \"rate\": {}, \"seed\": {}, \"users\": {}, \"threads\": {}, \"list_keys\": "
+      "{}}}",
       ScenarioName(options.scenario), Quoted(targets), options.etcd, options.keys,
       options.value_size, DistributionName(options.distribution), options.read_ratio, modes,
-      options.connections, options.streams, options.rate, options.seed, options.tokens.size());
+      options.connections, options.streams, options.rate, options.seed, options.tokens.size(),
+      options.threads, options.list_keys);
 }
 
 template <typename Items, typename Format>
@@ -149,10 +167,36 @@ std::string Table(const Tree& tree) {
                        cpu.get<double>("us_per_request"), cpu.get<double>("cores"),
                        cpu.get<bool>("incomplete") ? "  (a process ended)" : "");
   }
+  if (const auto warnings = tree.get_child_optional("warnings")) {  // since 0.12
+    for (const auto& [unused, warning] : *warnings) out += "warning: " + warning.data() + '\n';
+  }
   return out;
 }
 
 }  // namespace
+
+void RunResult::Merge(const RunResult& other) {
+  if (other.seconds > seconds) {  // every thread measures the CPU of whole processes
+    seconds = other.seconds;
+    cpu = other.cpu;
+  }
+  busy = std::max(busy, other.busy);
+  reconnects += other.reconnects;
+  for (const auto& [message, count] : other.errors) errors[message] += count;
+  for (std::size_t i = 0; i < series.size(); ++i) {
+    series[i].latency.Merge(other.series[i].latency);
+    for (const auto count :
+         {&Series::ok, &Series::errors, &Series::wrong, &Series::missing, &Series::by_lease}) {
+      series[i].*count += other.series[i].*count;
+    }
+  }
+  watch.latency.Merge(other.watch.latency);
+  for (const auto count : {&WatchSummary::watchers, &WatchSummary::events, &WatchSummary::gaps,
+                           &WatchSummary::repeats, &WatchSummary::wrong, &WatchSummary::canceled,
+                           &WatchSummary::behind, &WatchSummary::resumed}) {
+    watch.*count += other.watch.*count;
+  }
+}
 
 std::uint64_t RunResult::ok() const {
   std::uint64_t sum = 0;
@@ -164,6 +208,24 @@ std::uint64_t RunResult::bad() const {
   std::uint64_t sum = 0;
   for (const Series& one : series) sum += one.errors + one.wrong;
   return sum;
+}
+
+std::vector<std::string> Warnings(const Options& options, const RunResult& result) {
+  std::vector<std::string> warnings;
+  if (MissedRate(options, result)) {
+    warnings.push_back(
+        fmt::format("missed the requested rate: {:.0f} of {:.0f} requests/s succeeded, with at "
+                    "most {} x {} in flight (--connections, --streams)",
+                    static_cast<double>(result.ok()) / result.seconds, options.rate,
+                    options.connections, options.streams));
+  }
+  if (BusyShare(result) >= kSaturatedFrom) {
+    warnings.push_back(
+        fmt::format("the generator is saturated: a thread was busy {:.0f}% of the time; add "
+                    "--threads, cores or generators",
+                    100 * BusyShare(result)));
+  }
+  return warnings;
 }
 
 std::string ToJson(const Options& options, const RunResult& result) {
@@ -180,15 +242,21 @@ std::string ToJson(const Options& options, const RunResult& result) {
   return fmt::format(
       "{{\n  \"run\": {},\n  \"seconds\": {:.3f},\n  \"requests_per_s\": {:.1f},\n  \"bad\": {},\n"
       "  \"reconnects\": {},\n  \"unit\": \"{}\",\n  \"series\": [\n{}\n  ],\n"
-      "  \"watch\": {},\n  \"errors\": [\n{}\n  ],\n  \"cpu\": [\n{}\n  ]\n}}\n",
+      "  \"watch\": {},\n  \"errors\": [\n{}\n  ],\n  \"cpu\": [\n{}\n  ],\n"
+      "  \"missed_rate\": {},\n  \"generator_busy\": {:.3f},\n  \"generator_saturated\": {},\n"
+      "  \"warnings\": [\n{}\n  ]\n}}\n",
       OptionsJson(options), seconds, static_cast<double>(result.ok()) / seconds, result.bad(),
-      result.reconnects, events ? "event" : "request", series, WatchJson(result.watch, seconds),
+      result.reconnects, events ? "event" : "request", series,
+      WatchJson(result.watch, seconds, options.histograms),
       Joined(result.errors,
              [](const auto& error) {
                return fmt::format("    {{\"message\": {}, \"count\": {}}}", Quoted(error.first),
                                   error.second);
              }),
-      Joined(result.cpu, [&](const CpuUse& use) { return CpuJson(use, seconds, units); }));
+      Joined(result.cpu, [&](const CpuUse& use) { return CpuJson(use, seconds, units); }),
+      MissedRate(options, result), BusyShare(result), BusyShare(result) >= kSaturatedFrom,
+      Joined(Warnings(options, result),
+             [](const std::string& text) { return "    " + Quoted(text); }));
 }
 
 StatusOr<std::string> TableOf(const std::string& json) {

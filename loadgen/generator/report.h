@@ -37,7 +37,7 @@ struct WatchSummary {
   std::uint64_t canceled = 0;
   std::uint64_t behind = 0;   // watchers that had not seen the last event when the run ended
   std::uint64_t resumed = 0;  // streams made anew
-  Histogram latency;          // from the put's sending to the event's arrival
+  Histogram latency;          // from the put's scheduled start to the event's arrival
 
   bool clean() const { return gaps + repeats + wrong + canceled + behind == 0; }
 };
@@ -49,11 +49,16 @@ struct RunResult {
   std::uint64_t reconnects = 0;
   std::vector<CpuUse> cpu;
   WatchSummary watch;
+  double busy = 0;  // the largest share of the time in which one thread did not wait for events
 
+  // Adds the result of a thread that ran at the same time.
+  void Merge(const RunResult& other);
   std::uint64_t ok() const;
   std::uint64_t bad() const;  // errors and wrong replies
 };
 
+// Says why the result may not be what was asked for: a missed rate or a saturated generator.
+std::vector<std::string> Warnings(const Options& options, const RunResult& result);
 std::string ToJson(const Options& options, const RunResult& result);
 // The table of a result as ToJson wrote it.
 StatusOr<std::string> TableOf(const std::string& json);

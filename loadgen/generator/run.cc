@@ -8,13 +8,16 @@
 #include <iostream>
 #include <memory>
 #include <optional>
+#include <thread>
 #include <utility>
+#include <vector>
 
 #include "common/io/loop.h"
 #include "loadgen/generator/cpu.h"
 #include "loadgen/generator/engine.h"
 #include "loadgen/generator/kube_run.h"
 #include "loadgen/generator/lease_run.h"
+#include "loadgen/generator/threads.h"
 #include "loadgen/generator/watchers.h"
 #include "loadgen/generator/workload.h"
 #include "test/check/history.h"
@@ -38,22 +41,33 @@ std::uint64_t RunId() {
          0xffffffff;
 }
 
-// The phases of a run, one after the other: connect, preload, where the watches start, watches,
+// What the threads of a run have in common.
+struct SharedRun {
+  const std::uint64_t id;
+  Barrier barrier;
+  PutLog puts;
+};
+
+Status AwaitStartLine() {
+  std::cout << "ready\n" << std::flush;
+  if (std::string line; std::getline(std::cin, line)) return OkStatus();
+  return MakeStatus(StatusCode::kCancelled, "--await-start: standard input was closed");
+}
+
+// The phases of a thread, one after the other: connect, preload, where the watches start, watches,
 // warm-up, measured load, and for watches and histories: a fence that each watch must see, a read
 // of every key, the watches' end.
 class Run final : public OpListener, public Watchers::Listener {
  public:
-  Run(const Options& options, std::optional<HistoryWriter> history)
+  Run(const Options& options, SharedRun& shared, std::optional<HistoryWriter> history)
       : options_(options),
         loop_("loadgen"),
-        run_id_(RunId()),
-        engine_(loop_, options, Values(run_id_, options.value_size)),
+        shared_(shared),
+        engine_(loop_, options, Values(shared.id, options.value_size), shared.puts),
         names_(options.prefix, options.keys, Distribution::kUniform, 0),
         mixed_(options),
         meter_(options.cpu_of),
-        history_(std::move(history)) {
-    if (options.watchers > 0) acknowledged_.resize(options.keys + 1);
-  }
+        history_(std::move(history)) {}
 
   StatusOr<RunResult> Execute() {
     engine_.Connect([this](const Status& status) {
@@ -62,16 +76,15 @@ class Run final : public OpListener, public Watchers::Listener {
     });
     loop_.Run();
     if (history_) COPPICE_RETURN_IF_ERROR(history_->Close());
-    COPPICE_RETURN_IF_ERROR(failure_);
+    COPPICE_RETURN_IF_ERROR(shared_.barrier.status());
     return std::move(result_);
   }
 
   void OnOp(const Op& op, const OpResult& result) override {
     if (history_ && !preloading_) RecordOp(op, result);
-    if (op.kind == OpKind::kPut && result.outcome == Outcome::kOk && !acknowledged_.empty()) {
-      auto& last = acknowledged_[op.key];
-      last = std::max(last, result.revision);
-      acknowledged_max_ = std::max(acknowledged_max_, last);
+    if (op.kind == OpKind::kPut && result.outcome == Outcome::kOk) {
+      shared_.puts.Acknowledge(op.key, result.revision);
+      acknowledged_max_ = std::max(acknowledged_max_, result.revision);
     }
     if (sweep_) {
       if (result.outcome != Outcome::kOk) sweep_->Retry(op.key);
@@ -91,13 +104,13 @@ class Run final : public OpListener, public Watchers::Listener {
     if (dot == std::string_view::npos) return;
     std::from_chars(id.data(), id.data() + dot, run, 16);
     std::from_chars(id.data() + dot + 1, id.data() + id.size(), sequence, 16);
-    if (run != run_id_) return;
-    watchers_->summary().latency.Add(clock_.Now() - engine_.SentAt(sequence));
+    if (run != shared_.id) return;
+    watchers_->summary().latency.Add(clock_.Now() - shared_.puts.ScheduledAt(sequence));
   }
 
  private:
   void Fail(const Status& status) {
-    failure_ = status;
+    shared_.barrier.Fail(status);
     loop_.Stop();
   }
 
@@ -105,7 +118,7 @@ class Run final : public OpListener, public Watchers::Listener {
   void CheckSweep(const OpResult& result) {
     if (result.outcome == Outcome::kOk) {
       swept_ = result.end;
-    } else if (result.end - swept_ > kSweepStallMax && failure_.ok()) {
+    } else if (result.end - swept_ > kSweepStallMax) {
       Fail(result.status.ok() ? MakeStatus(StatusCode::kDataLoss, "replies are malformed")
                               : result.status);
     }
@@ -125,10 +138,15 @@ class Run final : public OpListener, public Watchers::Listener {
     if (!options_.preload) return FindStart();
     preloading_ = history_ == std::nullopt;
     if (!options_.quiet) fmt::print(stderr, "writing {} keys\n", options_.keys);
-    Sweep(OpKind::kPut, 0, options_.keys, [this] {
-      preloading_ = false;
-      FindStart();
-    });
+    const auto first_of = [this](int thread) {
+      return options_.keys * static_cast<std::uint64_t>(thread) /
+             static_cast<std::uint64_t>(options_.threads);
+    };
+    Sweep(OpKind::kPut, first_of(options_.thread.index), first_of(options_.thread.index + 1),
+          [this] {
+            preloading_ = false;
+            shared_.barrier.Wait([] { return OkStatus(); }).ok() ? FindStart() : loop_.Stop();
+          });
   }
 
   // The revision before the load, known to be complete: a linearizable read's.
@@ -146,13 +164,8 @@ class Run final : public OpListener, public Watchers::Listener {
 
   // Blocks the loop, which has nothing in flight yet.
   void AwaitStart() {
-    if (options_.await_start) {
-      std::cout << "ready\n" << std::flush;
-      if (std::string line; !std::getline(std::cin, line)) {
-        return Fail(MakeStatus(StatusCode::kCancelled, "--await-start: standard input was closed"));
-      }
-    }
-    StartLoad();
+    const auto signal = [this] { return options_.await_start ? AwaitStartLine() : OkStatus(); };
+    shared_.barrier.Wait(signal).ok() ? StartLoad() : loop_.Stop();
   }
 
   void StartLoad() {
@@ -179,12 +192,15 @@ class Run final : public OpListener, public Watchers::Listener {
     measuring_ = true;
     if (watchers_) watchers_->Measure();
     began_ = ticked_ = counted_ = loop_.Refresh();
+    idle_before_ = loop_.idle_time();
     meter_.Begin();
     loop_.RunAt(began_ + kSecond, [this] { Tick(); });
   }
 
   void EndMeasure() {
     result_.seconds = static_cast<double>(loop_.Refresh() - began_) / 1e6;
+    result_.busy =
+        1 - static_cast<double>(loop_.idle_time() - idle_before_) / 1e6 / result_.seconds;
     result_.cpu = meter_.End();
     result_.reconnects = engine_.reconnects();
     if (watchers_) result_.watch = watchers_->summary();
@@ -227,7 +243,7 @@ class Run final : public OpListener, public Watchers::Listener {
     std::uint64_t behind = 0;
     for (const auto& watcher : watchers_->watchers()) {
       const Revision wanted =
-          watchers_->single_keys() ? acknowledged_[watcher.key] : acknowledged_max_;
+          watchers_->single_keys() ? shared_.puts.LastRevision(watcher.key) : acknowledged_max_;
       behind += watcher.last < wanted && wanted > start_revision_;
     }
     return behind;
@@ -238,7 +254,7 @@ class Run final : public OpListener, public Watchers::Listener {
     Series& series = result_.series[SeriesOf(op)];
     if (result.outcome == Outcome::kOk) {
       ++series.ok;
-      series.missing += op.kind == OpKind::kGet && !result.found;
+      series.missing += op.kind != OpKind::kPut && !result.found;
       series.by_lease += result.by_lease;
       series.latency.Add(result.end - op.intended);
       second_.Add(result.end - op.intended);
@@ -264,6 +280,7 @@ class Run final : public OpListener, public Watchers::Listener {
 
   void Tick() {
     if (!measuring_) return;
+    if (!shared_.barrier.status().ok()) return loop_.Stop();
     const Time now = loop_.Refresh();
     if (Stalled(now)) {
       return Fail(MakeStatus(
@@ -281,6 +298,7 @@ class Run final : public OpListener, public Watchers::Listener {
         fmt::print(stderr, "  events {:.0f}/s",
                    static_cast<double>(events - events_before_) / seconds);
       }
+      if (options_.threads > 1) fmt::print(stderr, "  (thread 1 of {})", options_.threads);
       fmt::print(stderr, "\n");
     }
     events_before_ = events;
@@ -307,7 +325,7 @@ class Run final : public OpListener, public Watchers::Listener {
                                                                    : RecordOutcome::kFail;
     }
     if (is_put) {
-      record.value = Values(run_id_, 0).Id(op.sequence);
+      record.value = Values(shared_.id, 0).Id(op.sequence);
     } else {
       if (result.found) record.value = result.value_id;
       if (op.mode == ReadMode::kBounded) record.max_staleness = options_.max_staleness;
@@ -348,7 +366,7 @@ class Run final : public OpListener, public Watchers::Listener {
   const Options& options_;
   io::SystemClock clock_;
   io::Loop loop_;
-  const std::uint64_t run_id_;
+  SharedRun& shared_;
   Engine engine_;
   KeySpace names_;
   MixedSource mixed_;
@@ -358,14 +376,13 @@ class Run final : public OpListener, public Watchers::Listener {
   Time swept_ = 0;  // when a sweep last got on
   std::optional<Watchers> watchers_;
   Revision start_revision_ = 0;
-  std::vector<Revision> acknowledged_;  // of each key, if there are watches
   Revision acknowledged_max_ = 0;
 
   RunResult result_;
-  Status failure_;
   bool preloading_ = false;
   bool measuring_ = false;
   Time began_ = 0;
+  Micros idle_before_ = 0;
   Time ticked_ = 0;
   Time counted_ = 0;  // when a measured request last ended
   Time give_up_ = 0;
@@ -385,8 +402,26 @@ StatusOr<RunResult> Execute(const Options& options) {
     COPPICE_ASSIGN_OR_RETURN(HistoryWriter writer, HistoryWriter::Create(options.record_path));
     history.emplace(std::move(writer));
   }
-  const auto run = std::make_unique<Run>(options, std::move(history));
-  return run->Execute();
+  SharedRun shared{RunId(), Barrier(options.threads),
+                   PutLog(options.watchers > 0 ? options.keys : 0)};
+  std::vector<StatusOr<RunResult>> results(static_cast<std::size_t>(options.threads));
+  const auto run = [&](int thread, std::optional<HistoryWriter> writer) {
+    const Options own = OptionsOfThread(options, thread);
+    results[static_cast<std::size_t>(thread)] =
+        std::make_unique<Run>(own, shared, std::move(writer))->Execute();
+  };
+  std::vector<std::thread> others;
+  others.reserve(results.size());
+  for (int thread = 1; thread < options.threads; ++thread)
+    others.emplace_back(run, thread, std::nullopt);
+  run(0, std::move(history));
+  for (std::thread& other : others) other.join();
+  RunResult merged;
+  for (const auto& result : results) {
+    COPPICE_RETURN_IF_ERROR(result.status());
+    merged.Merge(*result);
+  }
+  return merged;
 }
 
 }  // namespace coppice::loadgen

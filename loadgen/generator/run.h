@@ -6,7 +6,7 @@
 
 namespace coppice::loadgen {
 
-// Runs the scenario on this thread until its end. Unavailable: a target cannot be reached.
+// Runs the scenario on --threads threads until its end. Unavailable: a target cannot be reached.
 StatusOr<RunResult> Execute(const Options& options);
 
 }  // namespace coppice::loadgen

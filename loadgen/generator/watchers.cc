@@ -22,7 +22,7 @@ Watchers::Watchers(io::Loop& loop, const Options& options, Revision start, Liste
       created_(watchers_.size()),
       missing_(watchers_.size()) {
   for (std::size_t i = 0; i < watchers_.size(); ++i) {
-    watchers_[i].key = i % options.keys;
+    watchers_[i].key = (options.thread.first_watcher + i) % options.keys;
     watchers_[i].next = start;
   }
   const auto streams = static_cast<std::size_t>(options.watch_streams);
@@ -35,8 +35,9 @@ Watchers::Watchers(io::Loop& loop, const Options& options, Revision start, Liste
     streams_.push_back(std::move(stream));
   }
   for (std::size_t i = 0; i < static_cast<std::size_t>(options.watch_connections); ++i) {
-    channels_.push_back(std::make_unique<Channel>(
-        loop, options, i, [this, i](const Status& status) { OnChannel(i, status); }));
+    channels_.push_back(
+        std::make_unique<Channel>(loop, options, options.thread.first_watch_connection + i,
+                                  [this, i](const Status& status) { OnChannel(i, status); }));
   }
 }
 

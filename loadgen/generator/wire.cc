@@ -47,9 +47,11 @@ void EncodePut(std::string& out, std::string_view key, std::string_view value) {
   PutBytesField(out, 2, value);
 }
 
-void EncodeGet(std::string& out, std::string_view key, bool serializable) {
+void EncodeGet(std::string& out, std::string_view key, bool serializable,
+               std::string_view range_end) {
   out.clear();
   PutBytesField(out, 1, key);
+  if (!range_end.empty()) PutBytesField(out, 2, range_end);
   PutIntField(out, 7, serializable ? 1 : 0);
 }
 
@@ -72,13 +74,19 @@ bool ScanPutReply(std::string_view message, Revision& revision) {
 
 bool ScanRangeReply(std::string_view message, RangeReply& reply) {
   reply = RangeReply();
-  return ForEach(message, [&](std::uint32_t number, std::uint64_t, std::string_view bytes) {
-    if (number == 1) return ScanHeader(bytes, reply.revision);
-    if (number == kKvsField) {
-      ++reply.kvs;
-      return ScanKeyValue(bytes, reply.kv);
-    }
+  return ScanListReply(message, reply.revision, [&reply](const KeyValueView& kv) {
+    ++reply.kvs;
+    reply.kv = kv;
     return true;
+  });
+}
+
+bool ScanListReply(std::string_view message, Revision& revision,
+                   absl::FunctionRef<bool(const KeyValueView&)> accept) {
+  return ForEach(message, [&](std::uint32_t number, std::uint64_t, std::string_view bytes) {
+    if (number == 1) return ScanHeader(bytes, revision);
+    KeyValueView kv;
+    return number != kKvsField || (ScanKeyValue(bytes, kv) && accept(kv));
   });
 }
 

@@ -4,6 +4,7 @@
 #include <string>
 #include <string_view>
 
+#include "absl/functional/function_ref.h"
 #include "common/base/ids.h"
 
 namespace coppice::loadgen {
@@ -16,7 +17,8 @@ extern const std::string_view kRangePath;
 extern const std::string_view kWatchPath;
 
 void EncodePut(std::string& out, std::string_view key, std::string_view value);
-void EncodeGet(std::string& out, std::string_view key, bool serializable);
+void EncodeGet(std::string& out, std::string_view key, bool serializable,
+               std::string_view range_end = {});
 
 struct WatchCreate {
   std::string_view key;
@@ -41,6 +43,9 @@ struct RangeReply {
 // False: malformed.
 bool ScanPutReply(std::string_view message, Revision& revision);
 bool ScanRangeReply(std::string_view message, RangeReply& reply);
+// Calls `accept` for each key of a range response. False: malformed, or one was not accepted.
+bool ScanListReply(std::string_view message, Revision& revision,
+                   absl::FunctionRef<bool(const KeyValueView&)> accept);
 
 struct WatchReply {
   Revision revision = 0;

@@ -1,5 +1,7 @@
 #include "loadgen/generator/workload.h"
 
+#include <algorithm>
+
 namespace coppice::loadgen {
 namespace {
 
@@ -9,6 +11,7 @@ double ReadRatio(const Options& options) {
     case Scenario::kWatch:
       return 0;
     case Scenario::kRange:
+    case Scenario::kList:
       return 1;
     case Scenario::kMixed:
     case Scenario::kGrant:
@@ -25,6 +28,7 @@ MixedSource::MixedSource(const Options& options)
     : keys_(options.prefix, options.keys, options.distribution, options.seed),
       rng_(options.seed, 1),
       read_ratio_(ReadRatio(options)),
+      list_keys_(options.scenario == Scenario::kList ? options.list_keys : 0),
       modes_(options.modes),
       remaining_(options.operations > 0 ? options.operations : UINT64_MAX) {}
 
@@ -37,6 +41,11 @@ bool MixedSource::Next(Op& op) {
     return true;
   }
   op.kind = OpKind::kGet;
+  if (list_keys_ > 0) {  // the ranges do not overlap, like prefixes
+    op.kind = OpKind::kList;
+    op.key -= op.key % list_keys_;
+    op.end_key = std::min(op.key + list_keys_, keys_.keys());
+  }
   op.mode = modes_[next_mode_];
   next_mode_ = (next_mode_ + 1) % modes_.size();
   return true;

@@ -17,6 +17,7 @@ class MixedSource final : public OpSource {
   KeySpace keys_;
   Rng rng_;
   double read_ratio_;
+  std::uint64_t list_keys_;  // 0: reads are of single keys
   std::vector<ReadMode> modes_;
   std::size_t next_mode_ = 0;
   std::uint64_t remaining_;

@@ -56,11 +56,11 @@ class Remote(Cluster):
 
 
 @contextlib.contextmanager
-def one_voter():
+def one_voter(isolated):
     with tempfile.TemporaryDirectory() as folder:
         with open(os.open(os.path.join(folder, "ssh"), os.O_WRONLY | os.O_CREAT, 0o700), "w") as ssh:
             ssh.write(MOCK_SSH)
-        cluster = Remote(folder, harness.BIN_DIR)
+        cluster = (Remote if isolated else Cluster)(folder, harness.BIN_DIR)
         cluster.create(1, 0, 0, harness.free_base_port())
         try:
             cluster.start("v1")
@@ -104,6 +104,39 @@ def no_generator_starts_if_one_cannot_connect(cluster):
     assert revision(cluster) == before
     done = run_fleet(cluster, "put", "--on", "ip netns exec a", "--operations", "10", "--duration", "1s")
     assert done.returncode == 1 and "--operations cannot be combined" in done.stderr, done.stderr
+
+
+def generate(cluster, *arguments):
+    done = subprocess.run([os.path.join(harness.BIN_DIR, "coppice-loadgen"), "run", *arguments, "--json=-", "--target",
+                           cluster.endpoints("voter")], capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode == 0, done.stderr
+    return json.loads(done.stdout), done.stderr
+
+
+def threads_divide_the_preload_and_the_operations(cluster):
+    before = revision(cluster)
+    result, _ = generate(cluster, "put", "--threads=16", "--operations=101", "--keys=10", "--preload")
+    assert (result["series"][0]["ok"], revision(cluster) - before) == (101, 111), result
+
+
+def lists_notice_absent_keys(cluster):
+    for flags, missing in ((["--keys=25", "--list-keys=10", "--preload"], 0), (["--keys=26"], 50)):
+        result, _ = generate(cluster, "list", "--prefix=list/", "--operations=50", "--rate=500", "--threads=2",
+                             "--send-interval=5ms", *flags)
+        assert [result["series"][0][name] for name in ("ok", "wrong", "missing")] == [50, 0, missing], result
+
+
+def watchers_time_the_puts_of_every_thread(cluster):
+    watch = generate(cluster, "watch", "--threads=3", "--watchers=10", "--keys=2", "--rate=100", "--warmup=0s",
+                     "--duration=2s", "--histograms")[0]["watch"]
+    assert watch["watchers"] == 10 and sum(count for _, count in watch["histogram_us"]) == watch["events"] > 0, watch
+
+
+def a_missed_rate_is_reported(cluster):
+    load = ("range", "--rate=600000", "--connections=1", "--streams=1", "--operations=200")
+    result, log = generate(cluster, *load)
+    assert result.get("missed_rate") and "warning: missed the requested rate" in log, result
+    assert "warning: generator 1: missed the requested rate" in run_fleet(cluster, *load, "--on=env").stdout
 
 
 def percentiles_come_from_the_summed_histograms():
@@ -153,9 +186,12 @@ def main():
     results = harness.Results()
     for case in (percentiles_come_from_the_summed_histograms, rounds_alternate_and_a_failed_one_is_left_out):
         results.case(case.__name__.replace("_", " "), case)
-    with one_voter() if isolated else contextlib.nullcontext() as cluster:
+    with one_voter(isolated) as cluster:
+        for case in (threads_divide_the_preload_and_the_operations, lists_notice_absent_keys,
+                     watchers_time_the_puts_of_every_thread, a_missed_rate_is_reported):
+            results.case(case.__name__.replace("_", " "), case, cluster)
         for case in (generators_on_two_hosts_send_the_operations_asked_for, no_generator_starts_if_one_cannot_connect):
-            if cluster:
+            if isolated:
                 results.case(case.__name__.replace("_", " "), case, cluster)
             else:
                 results.skip(case.__name__.replace("_", " "), "namespaces are not permitted here")
