@@ -31,6 +31,7 @@ nav:
       - operating/load-balancers.md
       - operating/zones.md
       - operating/sizing.md
+      - operating/scale-out.md
       - operating/security.md
       - operating/peer-changes.md
       - operating/users.md

@@ -40,7 +40,7 @@ CI_ONLY=(
   golang-go
 )
 EXTRA=(patroni postgresql python3-matplotlib python3-venv prometheus chromium spin)
-EXTRA+=(haproxy nginx libnginx-mod-stream)
+EXTRA+=(haproxy nginx libnginx-mod-stream openssh-client)
 EXTRA+=("${PACKAGING[@]}" buildah lintian mmdebstrap systemd-container)
 EXTRA+=(zsh fish)  # for coppicectl's completion scripts
 

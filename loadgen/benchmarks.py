@@ -9,7 +9,6 @@ COPPICE_BIN_DIR names Coppice's programs, and COPPICE_ETCD etcd's. Needs Go, and
 """
 
 import argparse
-import contextlib
 import dataclasses
 import functools
 import itertools
@@ -22,12 +21,11 @@ import tempfile
 import time
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
 from measure import clients, results
 from measure.rounds import FAILURES, Json, alternate, failure, progress
 from measure.systems import BIN, Store, etcd
-from scale_out import benchmark, costs
+from scale_out import benchmark, figures
 from scenarios import pages
 from scenarios.rows import ROWS, SCALE_OUT, SECTIONS, Row
 from scenarios.setups import Pair, Plan
@@ -106,26 +104,23 @@ class Runner:
         progress(f"see: perf report --no-children --sort comm,symbol --input {path}")
 
     def scale_out(self) -> None:
-        """Runs the short form of that benchmark, which always has all its rounds."""
-        plan = self.plan
-        argv = ["--only=linearizable", "--fit-cap", f"--cap={plan.cap:g}", f"--rounds={max(5, plan.rounds)}"]
+        """Runs that benchmark, or continues it if it was interrupted. Disturbed figures get a second attempt."""
+        def save(report: Json) -> None:
+            self.run[SCALE_OUT] = report
+            self.save()
+
+        plan, saved = self.plan, self.run.get(SCALE_OUT)
+        argv = ["--fit-cap", f"--cap={plan.cap:g}", f"--rounds={max(5, plan.rounds)}"]
         if plan.scale < 1:
-            argv += ["--rounds=1", f"--keys={plan.scaled(100_000)}", "--seconds=0.5", "--warmup=0.2", "--settle=0"]
-        scale_out: Any = benchmark  # it has no type annotations
-        args = scale_out.parse_args(argv)
-        report = scale_out.new_report(args, argv)
+            argv += ["--only=linearizable", "--learners=5", "--rounds=1", f"--keys={plan.scaled(100_000)}",
+                     "--seconds=0.3", "--warmup=0.1", "--settle=0", "--p99-ms=500"]
+        resumes = saved and saved["failures"] and saved["command"].endswith(" ".join(argv))
         try:
-            with contextlib.redirect_stdout(sys.stderr):  # standard output is for the report
-                scale_out.measure(args, report)
-        except Exception as error:
-            report["failures"].append(failure(SCALE_OUT, error))
-        if lost := [sample for sample in report["samples"] if not sample["result"] or sample["result"]["bad"]]:
-            report["failures"].append(f"{len(lost)} samples failed")
-        if plan.cap < 1 and any(costs.mark(report, learners=sample["learners"]) for sample in report["samples"]):
-            report["failures"].append("a process or the machine was saturated; repeat with a lower --cap")
-            progress(f"FAILED: {SCALE_OUT}: {report['failures'][-1]}")
-        self.run[SCALE_OUT] = report
-        self.save()
+            report = benchmark.measure(argv, saved if resumes else None, save)
+            if plan.scale >= 1 and not report["failures"] and any(one.disturbed for one in figures.of(report)):
+                benchmark.measure(argv, report, save)  # once; what is still disturbed is published as inconclusive
+        except FAILURES as error:
+            self.run.get(SCALE_OUT, {"failures": []})["failures"].append(failure(SCALE_OUT, error))
 
 
 def names_of(text: str) -> list[str]:

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs what the read scale-out benchmark needs on Debian 12 or 13, builds the programs, and runs its short
-# form: linearizable reads with 0 to 5 learners, in about five minutes. The CPU caps need root or sudo.
+# form: linearizable reads with 0 to 5 learners, in under ten minutes. The CPU caps need root or sudo.
 #
 #   loadgen/scale-out.sh [options of `coppice-loadgen run read-scale-out`]
 set -euo pipefail

@@ -58,6 +58,11 @@ void Engine::Connect(std::function<void(const Status&)> done) {
   for (auto& channel : channels_) channel->Connect();
 }
 
+bool Engine::AnyUsable() const {
+  return std::any_of(channels_.begin(), channels_.end(),
+                     [](const auto& channel) { return channel->usable(); });
+}
+
 void Engine::OnChannel(std::uint32_t, const Status& status) {
   if (connected_ && (!status.ok() || --connecting_ == 0)) {
     std::exchange(connected_, nullptr)(status);

@@ -78,6 +78,7 @@ class Engine final : public rpc::ClientConnection::Observer, public io::TurnTask
   void Start(OpSource& source, OpListener& listener, double rate, std::function<void()> done);
   void Stop();
 
+  bool AnyUsable() const;  // whether a connection takes requests
   std::uint64_t reconnects() const { return reconnects_; }
 
   void OnMessage(std::uint64_t tag, std::string_view message) override;

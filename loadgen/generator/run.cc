@@ -27,6 +27,7 @@ namespace {
 
 constexpr Micros kCatchUpMax = 30 * kSecond;  // for watches, once the load has ended
 constexpr Micros kSweepStallMax = 15 * kSecond;
+constexpr int kUnreachableSecondsMax = 60;
 constexpr std::size_t kErrorKindsMax = 20;
 
 std::size_t SeriesOf(const Op& op) {
@@ -72,6 +73,7 @@ class Run final : public OpListener, public Watchers::Listener {
   StatusOr<RunResult> Execute() {
     engine_.Connect([this](const Status& status) {
       if (!status.ok()) return Fail(status);
+      Supervise(0);
       Preload();
     });
     loop_.Run();
@@ -112,6 +114,18 @@ class Run final : public OpListener, public Watchers::Listener {
   void Fail(const Status& status) {
     shared_.barrier.Fail(status);
     loop_.Stop();
+  }
+
+  // Stops when another thread has failed. Sweeps and the creation of watches have no end time, so
+  // they also fail once all targets are gone.
+  void Supervise(int unreachable_s) {
+    if (!shared_.barrier.status().ok()) return loop_.Stop();
+    if (unreachable_s >= kUnreachableSecondsMax) {
+      return Fail(MakeStatus(StatusCode::kUnavailable,
+                             fmt::format("no --target was reachable for {} s", unreachable_s)));
+    }
+    const int next = (sweep_ || !started_) && !engine_.AnyUsable() ? unreachable_s + 1 : 0;
+    loop_.RunAt(loop_.now() + kSecond, [this, next] { Supervise(next); });
   }
 
   // A sweep that gets nothing but errors for long ends the run.
@@ -169,6 +183,7 @@ class Run final : public OpListener, public Watchers::Listener {
   }
 
   void StartLoad() {
+    started_ = true;
     if (options_.operations == 0) return WarmUp();
     Measure();
     engine_.Start(mixed_, *this, options_.rate, [this] {
@@ -280,7 +295,6 @@ class Run final : public OpListener, public Watchers::Listener {
 
   void Tick() {
     if (!measuring_) return;
-    if (!shared_.barrier.status().ok()) return loop_.Stop();
     const Time now = loop_.Refresh();
     if (Stalled(now)) {
       return Fail(MakeStatus(
@@ -380,6 +394,7 @@ class Run final : public OpListener, public Watchers::Listener {
 
   RunResult result_;
   bool preloading_ = false;
+  bool started_ = false;
   bool measuring_ = false;
   Time began_ = 0;
   Micros idle_before_ = 0;

@@ -57,13 +57,20 @@ class Caps:
                 (group / "cgroup.procs").write_text(str(pid))
 
     def set(self, on: bool) -> None:
-        period = max(PERIOD_MIN_US, int(QUOTA_MIN_US / self.share))
-        quota = max(QUOTA_MIN_US, round(period * self.share))
         for group in self.groups():
-            if self.v1:
-                (group / "cpu.cfs_quota_us").write_text("-1")
-                (group / "cpu.cfs_period_us").write_text(str(period))
-                if on:
-                    (group / "cpu.cfs_quota_us").write_text(str(quota))
-            else:
-                (group / "cpu.max").write_text(f"{quota if on else 'max'} {period}")
+            self.limit(int(group.name), self.share if on else 0)
+
+    def limit(self, pid: int, cores: float) -> None:
+        """Gives one process a cap of its own. 0 lifts it."""
+        if not self.root:
+            return
+        group = self.root / str(pid)
+        period = max(PERIOD_MIN_US, int(QUOTA_MIN_US / (cores or 1)))
+        quota = max(QUOTA_MIN_US, round(period * cores))
+        if self.v1:
+            (group / "cpu.cfs_quota_us").write_text("-1")
+            (group / "cpu.cfs_period_us").write_text(str(period))
+            if cores:
+                (group / "cpu.cfs_quota_us").write_text(str(quota))
+        else:
+            (group / "cpu.max").write_text(f"{quota if cores else 'max'} {period}")

@@ -1,65 +1,90 @@
-"""Plots one part of a read-scale-out report: python3 -m scale_out.plots PART FILE.png < run.json"""
+"""Draws one plot of a report: python3 -m scale_out.plots NAME FILE.png < run.json"""
 
 import json
-import statistics
 import sys
 from typing import Any
 
 from matplotlib import rcParams, ticker
 from matplotlib.figure import Figure
+from matplotlib.text import Text
 
 from measure.rounds import Json
+from measure.tables import number
 
-from .costs import mark, rate, samples, usable
+from . import figures
+from .plan import Layout
+from .results_page import PLOTS, caps_text
 
-TITLES = {"reads": "Reads per second as learners are added", "mixes": "Requests per second with writes",
-          "haproxy": "Reads per second of learners behind HAProxy"}
+COLOURS = {"proxy": "tab:green", "haproxy": "tab:blue", "etcd": "tab:orange"}
+THOUSANDS = "{x:,.0f}"
 
 
-def panel(axes: Any, report: Json, part: str, mix: str, mode: str) -> None:
-    wanted = {"part": part, "mix": mix, "mode": mode}
-    counts = sorted({sample["learners"] for sample in samples.matching(report, **wanted)})
-    rates = {count: [rate(result) for result in found.values()]
-             for count in counts if (found := usable(report, learners=count, **wanted))}
-    if not rates:
-        return
-    middle = {count: statistics.median(found) for count, found in rates.items()}
-    fewest, most = min(map(len, rates.values())), max(map(len, rates.values()))
-    rounds = f"{fewest} to {most}" if fewest < most else str(most)
-    axes.plot(list(middle), list(middle.values()), "o-", color="tab:green", linewidth=2.5, label="Coppice, median")
-    axes.fill_between(list(rates), [min(found) for found in rates.values()], [max(found) for found in rates.values()],
-                      color="tab:green", alpha=0.2, linewidth=0,
-                      label=f"Coppice, range of {rounds} round{'s' * (most > 1)}")
-    voters, first = 0 if part == "haproxy" else report["args"]["voters"], min(middle)  # behind HAProxy they serve none
-    axes.plot(list(middle), [middle[first] * (voters + count) / (voters + first) for count in middle], "--",
-              color="dimgray", label="Linear in the number of serving nodes")
-    axes.set_xticks(counts, [f"{count}{'*' * bool(mark(report, learners=count, **wanted))}" for count in counts])
-    saturated = any(mark(report, learners=count, **wanted) for count in counts)
-    axes.set_xlabel("Learners" + " (* a process or the machine was saturated)" * saturated)
-    axes.set_ylabel(f"{mode.capitalize()} reads/s" if mix == "read-only" else f"Requests/s, {mix}, {mode}")
-    axes.yaxis.set_major_formatter(ticker.StrMethodFormatter("{x:,.0f}"))
-    axes.set_ylim(0, 1.1 * axes.get_ylim()[1])
-    axes.spines[["top", "right"]].set_visible(False)
-    axes.grid(axis="y", alpha=0.3)
-    axes.legend(loc="lower right", edgecolor="white", framealpha=1)
+def ranges(found: list[figures.Figure]) -> list[list[float]]:
+    return [[one.rate.median - one.rate.low for one in found], [one.rate.high - one.rate.median for one in found]]
+
+
+def curve(axes: Any, report: Json) -> None:
+    found, voters = figures.curve(report), report["args"]["voters"]
+    counts = [one.cell.layout.learners for one in found]
+    axes.errorbar(counts, [one.rate.median for one in found], ranges(found), fmt="o-", color=COLOURS["proxy"],
+                  linewidth=2.5, elinewidth=1, capsize=4, label="Coppice, median and range")
+    for count, one in zip(counts, found):
+        axes.annotate(one.label, (count, one.rate.high), (0, 6), textcoords="offset points", ha="center")
+    axes.plot(counts, [found[0].rate.median * (voters + count) / (voters + counts[0]) for count in counts], "--",
+              color="dimgray", label="Linear in voters and learners")
+    if etcd := figures.rows(report)[found[0].cell.row].get(Layout("etcd")):
+        axes.axhline(etcd.rate.median, color=COLOURS["etcd"], label=f"etcd on {number(etcd.cores)} cores: {etcd.label}")
+        axes.axhspan(etcd.rate.low, etcd.rate.high, color=COLOURS["etcd"], alpha=0.2, linewidth=0)
+    axes.set_xticks(counts, [f"{count}\n{number(one.cores)} cores" for count, one in zip(counts, found)])
+    axes.set(xlabel="Learners, and the CPU of all servers", ylabel=found[0].cell.row, xmargin=0.08,
+             ylim=(0, 1.25 * axes.get_ylim()[1]))
+    axes.yaxis.set_major_formatter(ticker.StrMethodFormatter(THOUSANDS))
+    axes.legend(loc="upper left", frameon=False)
+
+
+def latency(axes: Any, report: Json) -> None:
+    for one in figures.curve(report):
+        trials = [trial for sample in one.samples for trial in sample["trials"] if trial["p99_ms"]]
+        axes.scatter([trial["rate"] for trial in trials], [trial["p99_ms"] for trial in trials], s=20,
+                     label=str(one.cell.layout.learners))
+        axes.set(xlabel=f"{one.cell.row} offered", ylabel="p99 of each trial, ms", yscale="log")
+    axes.axhline(report["args"]["p99_ms"], linestyle="--", color="dimgray")
+    axes.yaxis.set_major_locator(ticker.LogLocator(subs=(1, 2, 5)))
+    axes.yaxis.set_minor_formatter(ticker.NullFormatter())
+    for axis in (axes.xaxis, axes.yaxis):
+        axis.set_major_formatter(ticker.StrMethodFormatter(THOUSANDS))
+    axes.legend(title="Learners", loc="upper left", bbox_to_anchor=(1, 1), frameon=False)
+
+
+def bars(axes: Any, found: list[figures.Figure]) -> None:
+    drawn = axes.barh([f"{one.cell.layout.name}, {number(one.cores)} cores" for one in found],
+                      [one.rate.median for one in found], xerr=ranges(found), capsize=3,
+                      color=[COLOURS[one.cell.layout.front] for one in found])
+    axes.bar_label(drawn, [one.label for one in found], padding=4)
+    axes.invert_yaxis()
+    axes.set(xlabel=found[0].cell.row, xlim=(0, 1.2 * axes.get_xlim()[1]))
+    axes.locator_params(axis="x", nbins=4)
+    axes.xaxis.set_major_formatter(ticker.StrMethodFormatter(THOUSANDS))
 
 
 def main() -> None:
-    part, path = sys.argv[1:]
+    name, path = sys.argv[1:]
     report = json.load(sys.stdin)
-    args = report["args"]
-    panels = list(dict.fromkeys((one["mix"], one["mode"]) for one in samples.matching(report, part=part)))
-    rcParams["font.size"] = 12
-    figure = Figure(figsize=(8.5, 1 + 4 * len(panels)), layout="constrained")
-    figure.get_layout_engine().set(h_pad=0.1, w_pad=0.15)
-    figure.suptitle(TITLES[part], fontsize=16, fontweight="bold")
-    column = figure.subplots(len(panels), squeeze=False)[:, 0]
-    front = "HAProxy" if part == "haproxy" else f"{args['proxies']} proxies"
-    caps = f"each voter and learner capped at {100 * args['cap']:g}% of a core" if args["cap"] < 1 else "no CPU caps"
-    column[0].set_title(f"{args['voters']} voters and {front}; {caps}", fontsize=12, color="dimgray")
-    for axes, (mix, mode) in zip(column, panels):
-        panel(axes, report, part, mix, mode)
-    figure.savefig(path, dpi=110)
+    rcParams.update({"font.size": 11, "axes.spines.top": False, "axes.spines.right": False})
+    image = Figure(figsize=(8.5, 5.5), layout="constrained")
+    if name in ("reads", "latency"):
+        (curve if name == "reads" else latency)(image.subplots(), report)
+    else:
+        rows = [found for row in figures.rows(report).values()
+                if (found := list(row.values()))[0].cell.workload.part == name.replace("haproxy", "reads")]
+        image.set_figheight(1 + 2 * len(rows))
+        for axes, found in zip(image.subplots(len(rows), squeeze=False)[:, 0], rows):
+            bars(axes, found)
+    image.suptitle(f"{PLOTS[name]}, p99 limit {report['args']['p99_ms']:g} ms", fontsize=14, fontweight="bold")
+    notes = [caps_text(report)] * (name in ("reads", "latency"))
+    notes += ["† Inconclusive."] * any("†" in text.get_text() for text in image.findobj(Text))
+    image.supxlabel(" ".join(notes), fontsize=10, color="dimgray")
+    image.savefig(path, dpi=110)
 
 
 if __name__ == "__main__":

@@ -1,81 +1,145 @@
-"""The page of a read-scale-out run."""
+"""Formats a run as Markdown: its own page, and its sections of the manual and the README."""
 
 import collections
-import statistics
+from argparse import Namespace
+from collections.abc import Sequence
 
 from measure.results import describe
 from measure.rounds import Json
-from measure.tables import spread
+from measure.tables import number, spread, table
 
-from .costs import curve
-from .samples import matching, p99_ms, problems, rate, valid
+from . import figures, plan, search
+from .plan import Layout
 
-
-def median(values, form="{:,.0f}"):
-    return form.format(statistics.median(values)) if values else "-"
-
-
-def head(report):
-    args = report["args"]
-    caps = (f"Each voter and learner is capped to {args['cap']:.1%} of a core, which stands for a small machine of its "
-            "own; proxies and the load generator are not capped." if args["cap"] < 1 else "No process is capped.")
-    return [
-        "# Put latency under read load" if args["parts"] == ["puts"] else "# Read scale-out", "",
-        f"`{report['command']}` took {report['minutes']} minutes. {describe(report)}", "",
-        f"There are {args['voters']} voters, {args['proxies']} proxies and {args['keys']:,} keys of 256 bytes. {caps} "
-        "Every reply is checked. Figures are medians with their range. A ratio is taken within a round, because the "
-        "machine's speed varies. The raw data is in [run.json](run.json)."]
+PLOTS = {"reads": "Reads per second by number of learners", "latency": "Latency by offered rate",
+         "haproxy": "Reads by layout", "mixes": "Reads and writes by layout", "lists": "Lists by layout",
+         "watches": "Watch events by layout"}
 
 
-def puts_table(report):
-    lines = ["| reads are answered by | p99 of puts, ms | puts/s | reads/s |", "|---" * 4 + "|"]
-    for readers, who in (("all", "learners and voters"), ("learners", "learners alone")):
-        results = valid(matching(report, part="puts", readers=readers))
-        lines.append(f"| {who} | {spread([p99_ms(r) for r in results])} | "
-                     f"{median([rate(r) for r in results])} | {median([rate(r['reads']) for r in results])} |")
-    peak = median([r["peak"] for r in valid(matching(report, part="puts"))])
-    return lines + ["", f"The peak is {peak} puts/s, without reads."]
+def paragraphs(*parts: str) -> str:
+    return "\n\n".join(filter(None, parts))
 
 
-def validity(report: Json) -> list[str]:
-    """How many samples are left out, and why."""
-    reasons = collections.Counter()
-    left_out = 0
-    for sample in report["samples"]:
-        found = problems(sample["result"]) if sample["result"] else ["the load generator failed"]
-        left_out += bool(found)
-        reasons.update(set(found))
-    total = len(report["samples"])
-    results = [sample["result"] for sample in report["samples"] if sample["result"]]
-    results += [result["reads"] for result in results if "reads" in result]
-    errors, wrong = (sum(series[field] for result in results for series in result["series"])
-                     for field in ("errors", "wrong"))
-    lines = [f"The {total} samples had {errors:,} errors and {wrong:,} wrong replies."]
-    if left_out:
-        lines.append(f"**Samples excluded as invalid: {left_out}.** Reasons: "
-                     + "; ".join(f"{why} ({count})" for why, count in reasons.most_common()) + ".")
-    return lines
+def caps_text(report: Json, writes: bool = False) -> str:
+    if not (caps := plan.caps(Namespace(**report["args"]), Layout("proxy"), writes)):
+        return "No process is capped."
+    return f"Each voter and learner is capped at {caps['voter']:.3g} cores, and each proxy at {caps['proxy']:.3g}."
 
 
-def page(report, plotted):
-    """`plotted`: the parts that have a plot."""
-    args = report["args"]
-    texts = {
-        "reads": ("Reads only", "32,000 reads are in flight. The proxies are not capped, so the curve shows what the "
-                  "nodes can serve, not what a given machine can."),
-        "haproxy": ("Learners behind HAProxy", "Clients reach the learners through HAProxy in TCP mode, which is not "
-                    "capped. Voters serve no reads, and 1,536 reads per learner are in flight."),
-        "mixes": ("With writes", "Every node applies every write, so writes limit the throughput of a mixed load. "
-                  "8,192 requests are in flight. The clusters run side by side, and a sample lasts "
-                  f"{args['mix_seconds']:.0f} s."),
-        "puts": ("Put latency", f"{args['put_learners']} learners; a saturating load of linearizable reads, with "
-                 "clients at the proxies or at the learners; puts through the proxies at a third of their peak rate."),
-        "etcd": ("etcd", "etcd has the same voters and caps, but only 320 reads in flight, because more would time "
-                 "out. **These rates cannot be compared with Coppice's**, whose batches are far larger.")}
-    lines = [*head(report), "", *validity(report)]
-    for part, (title, text) in texts.items():
-        if matching(report, part=part):
-            plot = [f"![Requests per second by number of learners]({part}.png)", ""] if part in plotted else []
-            lines += ["", f"## {title}", "", text, "", *plot,
-                      *(puts_table(report) if part == "puts" else [curve(report, part)])]
-    return "\n".join(lines + [f"\n**Failed:** {failure}" for failure in report["failures"]]) + "\n"
+def method(report: Json) -> str:
+    args = Namespace(**report["args"])
+    writes = (f"\n\nWith writes or watches, a trial lasts {args.mix_seconds:g} s and includes a compaction of the "
+              f"store, which then has {args.mix_keys:,} keys. Rates are found to within {search.WRITE_STEP - 1:.0%}. "
+              + caps_text(report, writes=True))
+    return (f"Each figure is the highest open-loop rate with a p99 latency of at most {args.p99_ms:g} ms, found to "
+            f"within {search.STEP - 1:.0%}: the median of the rounds, with their range. There are {args.voters} "
+            f"voters, {args.proxies} proxies and {args.keys:,} keys of {args.value_size:,} bytes. {caps_text(report)} "
+            f"A generator has {args.connections} connections. A trial lasts {args.seconds:g} s."
+            + writes * any(one.cell.workload.writes for one in figures.of(report)))
+
+
+def headline(report: Json) -> str:
+    if len(curve := figures.curve(report)) < 2:
+        return "The curve was not measured."
+    first, last = curve[0], curve[-1]
+    text = (f"Within a p99 latency of {report['args']['p99_ms']:g} ms, the cluster serves {number(first.rate.median)} "
+            f"{first.cell.row.lower()} with {first.cell.layout.learners} learners and {number(last.rate.median)} with "
+            f"{last.cell.layout.learners} ({figures.ratio(last, first)}). {caps_text(report)}")
+    if etcd := figures.rows(report)[last.cell.row].get(Layout("etcd")):
+        cpu = "the same total CPU" if etcd.cores == last.cores else f"{etcd.cores:g} cores instead of {last.cores:g}"
+        text += f" With {cpu}, etcd serves {number(etcd.rate.median)}{' (inconclusive)' * bool(etcd.doubts)}."
+    return text
+
+
+def curve_table(report: Json) -> str:
+    if not (curve := figures.curve(report)):
+        return ""
+    voters = report["args"]["voters"]
+    return table(["Learners", curve[0].cell.row, "Gain", "Linear gain", "p50, ms", "p99, ms",
+                  "Cores used by voters and learners", "Cores used by proxies"], [
+        [one.cell.layout.learners, one.text, figures.ratio(one, curve[0]),
+         f"{number((voters + one.cell.layout.learners) / (voters + curve[0].cell.layout.learners))}x",
+         *map(number, (one.latency_ms("p50"), one.latency_ms("p99"), one.cores_used("voter", "learner"),
+                       one.cores_used("proxy")))] for one in curve])
+
+
+def layout_tables(report: Json) -> str:
+    if len(figures.of(report)) == len(figures.curve(report)):
+        return ""
+    rows = figures.rows(report)
+    found = [one for row in rows.values() for one in row.values()]
+    cores = {one.cell.layout: " or ".join(sorted({number(other.cores) for other in found
+                                                  if other.cell.layout == one.cell.layout})) for one in found}
+    most, etcd = max(report["args"]["learners"]), Layout("etcd")
+    pairs = {name: pair for name, pair in (("Gain from learners", (Layout("proxy", most), Layout("proxy"))),
+                                           ("Proxies against etcd", (Layout("proxy", most), etcd)),
+                                           ("HAProxy against etcd", (Layout("haproxy", most), etcd)))
+             if set(pair) <= set(cores)}
+    return paragraphs(
+        table(["Workload", *(f"{layout.name}, {total} cores" for layout, total in cores.items())],
+              [[name, *(row[layout].text if layout in row else "-" for layout in cores)]
+               for name, row in rows.items()]),
+        f"etcd {report['etcd']} has no bounded reads, so it gets serializable ones." if etcd in cores else "",
+        table(["Workload", *pairs, "Fastest"],
+              [[name, *(figures.ratio(row.get(one), row.get(control)) for one, control in pairs.values()),
+                figures.winner(row)] for name, row in rows.items()]))
+
+
+def caveats(report: Json) -> str:
+    counts = collections.Counter(doubt for one in figures.of(report) for doubt in one.doubts)
+    reasons = "; ".join(f"{doubt} ({count} of {len(figures.of(report))} figures)" for doubt, count in counts.items())
+    return paragraphs(reasons and f"† Inconclusive: {reasons}.",
+                      *(f"**Left out:** {note}" for note in report["left_out"]),
+                      *(f"**Failed:** {failure}" for failure in report["failures"]))
+
+
+def details(report: Json) -> str:
+    """Shows, for every figure, which tier reached its cap."""
+    def tiers(one: figures.Figure) -> str:
+        caps = plan.caps(args, one.cell.layout, one.cell.workload.writes)
+        return ", ".join(f"{role} {number(one.cores_used(role), 2)}" + (f" of {count * caps[role]:.2g}" if caps else "")
+                         for role, count in plan.processes(args, one.cell.layout).items() if count)
+
+    args = Namespace(**report["args"])
+    return table(["Workload", "Layout", "Rate", "Rounds", "p50, ms", "p99, ms", "Cores used", "Generators' cores",
+                  "Inconclusive because"],
+                 [[one.cell.row, one.cell.layout.name, one.text, one.rate.rounds, number(one.latency_ms("p50")),
+                   number(one.latency_ms("p99")), tiers(one), number(one.cores_used("loadgen"), 2),
+                   "; ".join(one.doubts)] for one in figures.of(report)])
+
+
+def puts_table(report: Json) -> str:
+    rows = []
+    for readers, name in (("all", "Learners and voters"), ("learners", "Learners alone")):
+        samples = [sample for sample in report["samples"] if sample.get("readers") == readers]
+        if found := [sample["result"] for sample in samples]:
+            rows.append([name,
+                         spread([series["latency_us"]["p99"] / 1000 for one in found for series in one["series"]]),
+                         spread([one["requests_per_s"] for one in found]),
+                         spread([one["reads"]["requests_per_s"] for one in found]),
+                         "; ".join(sorted({problem for sample in samples for problem in sample["problems"]}))])
+    head = ["Reads are served by", "p99 of puts, ms", "Puts/s", "Reads/s", "Problems"]
+    return paragraphs("Puts arrive at a third of their peak rate, beside a saturating load of reads.",
+                      table(head, rows)) if rows else ""
+
+
+def hosts_table(report: Json) -> str:
+    return table(["Host", "Roles", "CPU", "Cores", "fdatasync, µs"],
+                 [[host["name"], ", ".join(host["roles"]), host["cpu"], host["cores"], host["fdatasync_2k_us"]]
+                  for host in report["hosts"]])
+
+
+def page(report: Json, plotted: Sequence[str]) -> str:
+    def images(*names: str) -> list[str]:
+        return [f"![{PLOTS[name]}]({name}.png)" for name in names if name in plotted]
+
+    sections = {
+        "Adding learners": curve_table(report) and paragraphs(headline(report), curve_table(report),
+                                                              *images("reads", "latency")),
+        "Workloads and layouts": paragraphs(layout_tables(report), *images("haproxy", "mixes", "lists", "watches")),
+        "Put latency": puts_table(report), "Details": details(report),
+        "Hosts": hosts_table(report) if report["args"]["hosts"] else ""}
+    return paragraphs("# Read scale-out",
+                      f"`{report['command']}` took {report['minutes']:.1f} minutes. {describe(report)}",
+                      f"{method(report)} [run.json](run.json) has every trial.", caveats(report),
+                      *(f"## {title}\n\n{text}" for title, text in sections.items() if text))

@@ -8,8 +8,9 @@ from pathlib import Path
 from measure import results
 from measure.rounds import Json, Rounds, median, ratios, values
 from measure.tables import number, spread, table
-from scale_out import benchmark, costs, results_page
+from scale_out import benchmark
 
+from . import scale_out_sections
 from .rows import ROWS, SCALE_OUT, SECTIONS
 from .setups import ROUND_TRIP_MS
 
@@ -74,28 +75,8 @@ def compared(run: Json, name: str, value: str) -> list[str]:
     return [figure(run, name, "coppice", value), figure(run, name, "peer", value), ratio(run, name, value)]
 
 
-def p50_seconds(result: Json) -> float:
-    return float(result["series"][0]["latency_us"]["p50"]) / 1e6
-
-
 def scale_out_fields(run: Json) -> Json:
-    report = run.get(SCALE_OUT, {"samples": [], "args": run["plan"]})
-    counts = sorted({sample["learners"] for sample in report["samples"]})
-    medians = [costs.median_of(report, costs.rate, learners=count) for count in counts]
-    rates = [number(rate) for rate in medians]
-    gains = [number(rate / medians[0] if rate and medians[0] else None) for rate in medians]  # as in the plot
-    delays = [number(costs.median_of(report, p50_seconds, learners=count), 2) for count in counts]
-    fronts = [number(costs.median_of(report, costs.front_ratio, learners=count), 2) for count in counts]
-    curve = table(
-        ["Learners", *(f"{count}{costs.mark(report, learners=count)}" for count in counts)],
-        [["Reads/s", *rates], ["Relative to no learners", *gains], ["Median latency, s", *delays],
-         ["Proxy cores per core of voters and learners", *fronts],
-         ["Reads/s per core, proxies included",
-          *(number(costs.median_of(report, costs.rate_per_core, learners=count)) for count in counts)]])
-    return {"gain": gains[-1] if counts else "-", "front": fronts[-1] if counts else "-", "scale_out": curve,
-            "rate_first": rates[0] if counts else "-", "rate_last": rates[-1] if counts else "-",
-            "p50_first": delays[0] if counts else "-", "p50_last": delays[-1] if counts else "-",
-            "cap": f"{100 * report['args']['cap']:g}%"}
+    return scale_out_sections.fields(run.get(SCALE_OUT))
 
 
 def attach_section(run: Json) -> str:
@@ -164,9 +145,8 @@ def details_of(run: Json, name: str) -> str:
 def details(run: Json) -> str:
     parts = ["# Benchmarks in detail", f"{results.describe(run)} Figures are medians with their range over the rounds. "
              "[run.json](run.json) has every sample.", *(details_of(run, name) for name in ROWS if name in run["rows"])]
-    if report := run.get(SCALE_OUT):
-        parts += [f"## {SCALE_OUT}", " ".join(results_page.validity(report)), costs.curve(report, "reads"),
-                  *(f"**Failed:** {failure}" for failure in report["failures"])]
+    if SCALE_OUT in run:
+        parts += [f"## {SCALE_OUT}", scale_out_fields(run)["scale_out_details"]]
     return "\n\n".join(parts)
 
 
@@ -183,4 +163,6 @@ def publish(run: Json, root: Path) -> bool:
         if readme.exists():
             parts = (f"\n{filled(template, found)}\n" for template in README_TEMPLATES)
             results.write(readme, README_PART.sub(lambda _: next(parts), readme.read_text(encoding="utf-8")))
-    return SCALE_OUT not in run or benchmark.draw(run[SCALE_OUT], "reads", root / "docs" / "scale-out.png")
+    if SCALE_OUT not in run or scale_out_sections.closed_loop(run[SCALE_OUT]):
+        return True
+    return benchmark.draw(run[SCALE_OUT], "reads", root / "docs" / "scale-out.png")

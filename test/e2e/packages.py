@@ -94,7 +94,7 @@ def runs_the_benchmark(root):
     folder = root.home / "results" / "first"
     samples = json.loads((folder / "run.json").read_text())["samples"]
     assert [sample["learners"] for sample in samples if sample["result"]["requests_per_s"] > 0] == [1, 0]
-    assert "| read-only, linearizable | 1" in (folder / "README.md").read_text()
+    assert "| Linearizable reads/s | 1 learner" in (folder / "README.md").read_text()
 
 
 def deb_installs(root):

@@ -29,7 +29,7 @@ DEPLOYMENT: list[list[str]] = [
     ["status_browser.py"],
     ["packages.py"], ["from_source.py"],
     ["ctl_etcdctl.py"],
-    ["benchmark_scripts.py"],
+    ["benchmark_scripts.py"], ["scale_out_hosts.py"],
 ]
 CONDA_FORGE = "conda_forge.py"  # it builds everything again, so it is a step of its own
 # CI attaches to etcd 3.5. The step `attach` builds these releases of etcd, and attaches to them.
@@ -40,7 +40,7 @@ CI_ARGUMENTS = {"clients.py": ["python"], "chaos.py": ["kill-points", "partition
 # These start first, so that the step does not end with one long suite running alone.
 LONGEST = {"attach.py", "auth_table.py", "chaos.py", "conformance.py", "docs.py", "old_data.py"}
 # Chaos expects elections and should see real syncs. Consumers run programs from their folders, as does packages.py.
-ON_DISK = {"chaos.py", "clients.py", "packages.py", "patroni.py"}
+ON_DISK = {"chaos.py", "clients.py", "packages.py", "patroni.py", "scale_out_hosts.py"}
 # These mostly wait, so CI gives them a lane of their own.
 WAITING = [["../soak/soak.py", "--minutes", "3", "--keys", "20000", "--seed", "1"], ["../soak/self_test.py"],
            ["rejoin.py"], ["degraded.py"]]
