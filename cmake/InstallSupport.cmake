@@ -21,7 +21,7 @@ file(GLOB library RELATIVE "${source}" "${source}/deploy/cluster/*.py"
      "${source}/loadgen/measure/*.py" "${source}/loadgen/scale_out/*.py")
 foreach(script
     ${library} deploy/local.py
-    loadgen/fleet.py loadgen/read_scale_out.py)
+    loadgen/read_scale_out.py)
   get_filename_component(folder ${script} DIRECTORY)
   file(READ "${source}/${script}" start LIMIT 2)
   set(type FILE)

@@ -7,10 +7,9 @@ import time
 from argparse import Namespace
 from collections.abc import Callable, Iterator, Sequence
 
-import fleet
 from measure.rounds import Json, progress
 
-from . import plan, search
+from . import fleet, plan, search
 from .plan import Cell, Layout
 from .servers import Servers
 from .trials import Trials, check_replies, disturbances

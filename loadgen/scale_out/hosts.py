@@ -13,12 +13,11 @@ from argparse import Namespace
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, TypeVar
 
-import fleet
 from cluster import HOST
 from cluster.layout import ROOT
 from measure.rounds import Json
 
-from . import agent
+from . import agent, fleet
 from .hosts_file import Entry, is_ipv4
 
 T = TypeVar("T")

@@ -8,12 +8,11 @@ import time
 from argparse import Namespace
 from collections.abc import Sequence
 
-import fleet
 from cluster.gateway import b64
 from measure.clients import SETUP_LIMIT_S
 from measure.rounds import Json
 
-from . import plan
+from . import fleet, plan
 from .hosts import Host
 from .plan import Cell, Layout
 from .servers import Servers

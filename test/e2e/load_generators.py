@@ -20,8 +20,8 @@ from cluster import Cluster, Node
 LOADGEN = os.path.join(harness.ROOT, "loadgen")
 sys.path.append(LOADGEN)
 
-import fleet  # noqa: E402  (needs the path above)
 from measure import rounds  # noqa: E402
+from scale_out import fleet  # noqa: E402
 
 UNSHARE = ["unshare", "--mount", "--net", "--map-root-user"]
 SERVER = "10.78.0.1"

@@ -1,0 +1,172 @@
+"""Starts load generators on one signal, and merges their results. loadgen/fleet.py is its command line."""
+
+import collections
+import contextlib
+import json
+import math
+import os
+import shlex
+import subprocess
+import tempfile
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from measure.systems import BIN
+
+Json = dict[str, Any]
+
+LOADGEN = os.path.join(BIN, "coppice-loadgen")
+QUANTILES = {"p50": 0.5, "p90": 0.9, "p99": 0.99, "p99_9": 0.999}
+COUNTS = ("ok", "errors", "wrong", "missing", "by_lease")
+WATCH_COUNTS = ("watchers", "events", "gaps", "repeats", "wrong", "canceled", "behind", "resumed")
+SSH_OPTIONS = ("-T", "-oBatchMode=yes", "-oConnectTimeout=15", "-oServerAliveInterval=10")
+
+
+@dataclass(frozen=True)
+class Generator:
+    """Generator says where one coppice-loadgen runs."""
+
+    prefix: tuple[str, ...] = ()  # a command that runs its arguments there; empty for this host
+    through_shell: bool = False  # the prefix passes them to a shell, as ssh does
+    program: str = LOADGEN
+
+    def command(self, arguments: Sequence[str]) -> list[str]:
+        words = [self.program, "run", *arguments]
+        return [*self.prefix, *([shlex.join(words)] if self.through_shell else words)]
+
+    def failure(self, message: str) -> RuntimeError:
+        return RuntimeError(f"{shlex.join(self.prefix) or 'this host'}: {message.strip() or 'the generator failed'}")
+
+
+def over_ssh(host: str, program: str, config: str | None = None) -> Generator:
+    return Generator(("ssh", *SSH_OPTIONS, *(("-F", config) if config else ()), "--", host), True, program)
+
+
+@contextlib.contextmanager
+def after(seconds: float, action: Callable[[], object]) -> Iterator[None]:
+    """Calls the action on another thread if the block takes longer."""
+    timer = threading.Timer(seconds, action)
+    timer.daemon = True
+    timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()
+
+
+class Running:
+    """Running is one generator's process, from its start to its result."""
+
+    def __init__(self, generator: Generator, arguments: Sequence[str]) -> None:
+        self.generator = generator
+        self.log = tempfile.TemporaryFile("w+")
+        command = generator.command([*arguments, "--await-start", "--histograms", "--quiet", "--json", "-"])
+        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.log,
+                                        text=True)
+
+    def close(self) -> None:
+        self.process.kill()
+        self.process.wait()
+        self.log.close()
+
+    def time_out(self) -> None:
+        print("the generator did not finish in time", file=self.log, flush=True)
+        self.process.kill()
+
+    def failure(self) -> RuntimeError:
+        self.process.wait()
+        self.log.seek(0)
+        return self.generator.failure(self.log.read())
+
+    def await_ready(self) -> None:
+        assert self.process.stdout
+        if "ready\n" not in self.process.stdout:  # skips what a login script prints
+            raise self.failure()
+
+    def start(self) -> None:
+        assert self.process.stdin
+        with contextlib.suppress(BrokenPipeError):  # `result` reports why
+            print(file=self.process.stdin)
+            self.process.stdin.close()
+
+    def result(self, strict: bool) -> Json:
+        assert self.process.stdout
+        output = self.process.stdout.read()
+        if self.process.wait() != 0 and (strict or not output.endswith("\n}\n")):
+            raise self.failure()
+        return dict(json.loads(output))
+
+
+def run_together(generators: Sequence[Generator], arguments: Sequence[Sequence[str]],
+                 meanwhile: Callable[[], object] = lambda: None, limit_s: float = 0, strict: bool = True) -> list[Json]:
+    """Runs each generator with its arguments. None sends load unless all are connected. Unless `strict`, it also
+    returns results without a reply or with failed watches."""
+    with contextlib.ExitStack() as stack:
+        running = [stack.enter_context(contextlib.closing(Running(*one))) for one in zip(generators, arguments)]
+        for one in running if limit_s else ():
+            stack.enter_context(after(limit_s, one.time_out))
+        for one in running:
+            one.await_ready()
+        for one in running:
+            one.start()
+        meanwhile()
+        results = [one.result(strict) for one in running]
+    return results
+
+
+def merge_latency(parts: Sequence[Json]) -> Json:
+    buckets: collections.Counter[int] = collections.Counter()
+    for part in parts:
+        buckets.update(dict(part["histogram_us"]))
+    histogram = sorted(buckets.items())
+    slowest = max((part["latency_us"]["max"] for part in parts), default=0)
+
+    def quantile(fraction: float) -> int:
+        left = math.ceil(fraction * sum(buckets.values()))
+        for highest, count in histogram:
+            left -= count
+            if left <= 0:
+                return int(min(highest, slowest))
+        return 0
+
+    latency = {name: quantile(fraction) for name, fraction in QUANTILES.items()}
+    return {"latency_us": {**latency, "max": slowest}, "histogram_us": histogram}
+
+
+def merge_series(parts: Sequence[Json], seconds: float) -> Json:
+    counts = {name: sum(part.get(name, 0) for part in parts) for name in COUNTS}
+    return {"name": parts[0]["name"], **counts, "per_s": counts["ok"] / seconds, **merge_latency(parts)}
+
+
+def merge_watches(parts: Sequence[Json], seconds: float) -> Json:
+    """A generator counts the events of all generators' puts, but times only those of its own."""
+    counts = {name: sum(part[name] for part in parts) for name in WATCH_COUNTS}
+    return {**counts, "per_s": counts["events"] / seconds, **merge_latency([part for part in parts if part["events"]])}
+
+
+def merge(results: Sequence[Json]) -> Json:
+    """Returns one result, in the format of its parts. Rates are over the time of the generator that ran longest."""
+    seconds = max(result["seconds"] for result in results)
+    by_name = collections.defaultdict(list)
+    errors: collections.Counter[str] = collections.Counter()
+    for result in results:
+        for one in result["series"]:
+            by_name[one["name"]].append(one)
+        errors.update({error["message"]: error["count"] for error in result["errors"]})
+    series = [merge_series(parts, seconds) for parts in by_name.values()]
+    ok = sum(one["ok"] for one in series)
+    watch = merge_watches([result["watch"] for result in results], seconds)
+    units = watch["events"] if results[0]["unit"] == "event" else ok
+    return {**results[0], "seconds": seconds, "requests_per_s": ok / seconds, "series": series, "watch": watch,
+            **{name: max(result.get(name, False) for result in results)  # absent before 0.12
+               for name in ("missed_rate", "generator_busy", "generator_saturated")},
+            "warnings": [f"generator {number}: {warning}" for number, result in enumerate(results, 1)
+                         for warning in result.get("warnings", [])],
+            "run": {**results[0]["run"], "generators": len(results),
+                    **{name: sum(result["run"][name] for result in results) for name in ("connections", "rate")}},
+            **{name: sum(result[name] for result in results) for name in ("bad", "reconnects")},
+            "errors": [{"message": message, "count": count} for message, count in errors.items()],
+            "cpu": [{**use, "us_per_request": use["cpu_us"] / max(units, 1)}
+                    for result in results for use in result["cpu"]]}
