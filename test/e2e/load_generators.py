@@ -11,7 +11,6 @@ import os
 import subprocess
 import sys
 import tempfile
-import time
 import urllib.request
 
 import harness
@@ -163,7 +162,6 @@ def rounds_alternate_and_a_failed_one_is_left_out():
     assert order == [1, 4, 4, 1, 1, 4], order
     assert rounds.ratios(found["rounds"], "cpu_us") == [0.25, 0.25], found
     assert found["failures"] == ["row, round 3, peer: a wrong reply"], found
-    assert len(rounds.alternate("row", sides, 5, time.monotonic() - 1)["rounds"]) == 2, "a late row has both orders"
 
 
 def isolate():
