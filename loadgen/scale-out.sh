@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs what the read scale-out benchmark needs on Debian 12 or 13, builds the programs, and runs its short
-# form: linearizable reads with 0 to 5 learners, in about five minutes. The CPU caps need root or sudo.
+# form: linearizable reads with 0 to 5 learners, in under ten minutes. The CPU caps need root or sudo.
 #
 #   loadgen/scale-out.sh [options of `coppice-loadgen run read-scale-out`]
 set -euo pipefail
@@ -15,6 +15,7 @@ cmake --preset release >/dev/null
 CCACHE_DEPEND=1 cmake --build build --parallel "$(nproc)" \
   --target coppice-voter coppice-learner coppice-proxy coppice-loadgen
 
+[ $# -gt 0 ] || set -- --rounds 7 --minutes 8.3  # as many rounds as fit, for repeatable medians
 as_root=()
 [ "$(id -u)" -eq 0 ] || as_root=(sudo)
 name=read-scale-out-$(date +%Y%m%d-%H%M)

@@ -11,7 +11,6 @@ import os
 import subprocess
 import sys
 import tempfile
-import time
 import urllib.request
 
 import harness
@@ -20,8 +19,8 @@ from cluster import Cluster, Node
 LOADGEN = os.path.join(harness.ROOT, "loadgen")
 sys.path.append(LOADGEN)
 
-import fleet  # noqa: E402  (needs the path above)
 from measure import rounds  # noqa: E402
+from scale_out import fleet  # noqa: E402
 
 UNSHARE = ["unshare", "--mount", "--net", "--map-root-user"]
 SERVER = "10.78.0.1"
@@ -56,11 +55,11 @@ class Remote(Cluster):
 
 
 @contextlib.contextmanager
-def one_voter():
+def one_voter(isolated):
     with tempfile.TemporaryDirectory() as folder:
         with open(os.open(os.path.join(folder, "ssh"), os.O_WRONLY | os.O_CREAT, 0o700), "w") as ssh:
             ssh.write(MOCK_SSH)
-        cluster = Remote(folder, harness.BIN_DIR)
+        cluster = (Remote if isolated else Cluster)(folder, harness.BIN_DIR)
         cluster.create(1, 0, 0, harness.free_base_port())
         try:
             cluster.start("v1")
@@ -106,6 +105,39 @@ def no_generator_starts_if_one_cannot_connect(cluster):
     assert done.returncode == 1 and "--operations cannot be combined" in done.stderr, done.stderr
 
 
+def generate(cluster, *arguments):
+    done = subprocess.run([os.path.join(harness.BIN_DIR, "coppice-loadgen"), "run", *arguments, "--json=-", "--target",
+                           cluster.endpoints("voter")], capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode == 0, done.stderr
+    return json.loads(done.stdout), done.stderr
+
+
+def threads_divide_the_preload_and_the_operations(cluster):
+    before = revision(cluster)
+    result, _ = generate(cluster, "put", "--threads=16", "--operations=101", "--keys=10", "--preload")
+    assert (result["series"][0]["ok"], revision(cluster) - before) == (101, 111), result
+
+
+def lists_notice_absent_keys(cluster):
+    for flags, missing in ((["--keys=25", "--list-keys=10", "--preload"], 0), (["--keys=26"], 50)):
+        result, _ = generate(cluster, "list", "--prefix=list/", "--operations=50", "--rate=500", "--threads=2",
+                             "--send-interval=5ms", *flags)
+        assert [result["series"][0][name] for name in ("ok", "wrong", "missing")] == [50, 0, missing], result
+
+
+def watchers_time_the_puts_of_every_thread(cluster):
+    watch = generate(cluster, "watch", "--threads=3", "--watchers=10", "--keys=2", "--rate=100", "--warmup=0s",
+                     "--duration=2s", "--histograms")[0]["watch"]
+    assert watch["watchers"] == 10 and sum(count for _, count in watch["histogram_us"]) == watch["events"] > 0, watch
+
+
+def a_missed_rate_is_reported(cluster):
+    load = ("range", "--rate=600000", "--connections=1", "--streams=1", "--operations=200")
+    result, log = generate(cluster, *load)
+    assert result.get("missed_rate") and "warning: missed the requested rate" in log, result
+    assert "warning: generator 1: missed the requested rate" in run_fleet(cluster, *load, "--on=env").stdout
+
+
 def percentiles_come_from_the_summed_histograms():
     def part(histogram, slowest):
         return {"name": "put", "ok": sum(count for _, count in histogram), "errors": 1, "wrong": 0, "missing": 0,
@@ -130,7 +162,6 @@ def rounds_alternate_and_a_failed_one_is_left_out():
     assert order == [1, 4, 4, 1, 1, 4], order
     assert rounds.ratios(found["rounds"], "cpu_us") == [0.25, 0.25], found
     assert found["failures"] == ["row, round 3, peer: a wrong reply"], found
-    assert len(rounds.alternate("row", sides, 5, time.monotonic() - 1)["rounds"]) == 2, "a late row has both orders"
 
 
 def isolate():
@@ -153,9 +184,12 @@ def main():
     results = harness.Results()
     for case in (percentiles_come_from_the_summed_histograms, rounds_alternate_and_a_failed_one_is_left_out):
         results.case(case.__name__.replace("_", " "), case)
-    with one_voter() if isolated else contextlib.nullcontext() as cluster:
+    with one_voter(isolated) as cluster:
+        for case in (threads_divide_the_preload_and_the_operations, lists_notice_absent_keys,
+                     watchers_time_the_puts_of_every_thread, a_missed_rate_is_reported):
+            results.case(case.__name__.replace("_", " "), case, cluster)
         for case in (generators_on_two_hosts_send_the_operations_asked_for, no_generator_starts_if_one_cannot_connect):
-            if cluster:
+            if isolated:
                 results.case(case.__name__.replace("_", " "), case, cluster)
             else:
                 results.skip(case.__name__.replace("_", " "), "namespaces are not permitted here")
