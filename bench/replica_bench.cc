@@ -38,7 +38,7 @@ void BM_GateBatch(benchmark::State& state) {
       queue.Admit(now, {5, now}, read);
     }
     out.Clear();
-    gate.Step(now, ReadGate::LocalWaiting{0, queue.Close()}, out);
+    gate.Step(now, ReadGate::LocalWaiting{0, queue.Close(now)}, out);
     const std::uint64_t id = out.send.back().id;
     gate.Step(now + 50, ReadGate::UpstreamAnswer{id, applied}, out);
     for (const auto& serve : out.serve) {

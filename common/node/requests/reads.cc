@@ -181,17 +181,16 @@ void Reads::Pace(Time now, Pending& read) {
 }
 
 Time Reads::NextDeadline() const {
-  return std::min(queue_.NextDeadline(), paced_until_);
+  return std::min(queue_.NextDeadline(), paced_until_ == kNever ? queue_.CloseDue() : paced_until_);
 }
 
 void Reads::AskForRound(Time now) {
   const bool held = queue_.waiting() && !urgent_ && now < pacer_.Due();
   paced_until_ = held ? pacer_.Due() : kNever;
-  const int slot = held ? -1 : queue_.Close();
+  const int slot = held ? -1 : queue_.Close(now);
   if (slot < 0) return;
   pacer_.Sent(now);
   urgent_ = false;
-  asked_at_[static_cast<std::size_t>(slot)] = now;
   if (std::exchange(traced_waits_, false)) TraceRound(slot);
   core_.ReadsWait(options_.loop, slot);
 }
@@ -206,7 +205,7 @@ void Reads::TraceRound(int slot) {
 }
 
 void Reads::ServeAsked(Time now, int slot) {
-  const Micros round = std::max<Micros>(now - asked_at_[static_cast<std::size_t>(slot)], 1);
+  const Micros round = std::max<Micros>(now - queue_.closed_at(slot), 1);
   shortest_round_ = shortest_round_ == 0 ? round : std::min(shortest_round_, round);
   usual_round_ += (std::min(round, replica::Pacer::kPauseMax) - usual_round_) / 8;
   pacer_.SetLatency(usual_round_);

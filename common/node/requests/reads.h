@@ -1,7 +1,6 @@
 #pragma once
 
 #include <algorithm>
-#include <array>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -133,7 +132,6 @@ class Reads {
   api::Meter* meter_ = nullptr;
   FactsPtr facts_;
   replica::ReadQueue queue_;
-  std::array<Time, replica::ReadQueue::kSlots> asked_at_{};
   Micros shortest_round_ = 0;
   replica::Pacer pacer_;
   Micros usual_round_ = 0;     // a moving average

@@ -65,7 +65,7 @@ void RoundTracer::Observe(std::span<const ReadGate::Input> inputs, ReadGate::Out
     End(of({false, refuse.child, refuse.child_id}),
         {.code = StatusCode::kUnavailable, .leader = leads});
   }
-  // A step starts at most one round, after all that it repeats.
+  // A step starts at most one round.
   if (!out.send.empty() && !out.send.back().repeated) Attach(out.send.back());
 }
 

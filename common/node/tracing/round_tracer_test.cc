@@ -52,15 +52,16 @@ TEST_F(RoundTracerTest, OnlyTheRoundOfATracedReadCarriesItsContext) {
   EXPECT_TRUE(test_.TakeAll().empty());
 }
 
-TEST_F(RoundTracerTest, ARepeatedRoundDoesNotTakeTheContextsOfQueuedReads) {
+TEST_F(RoundTracerTest, ARetryTakesTheContextsOfQueuedReads) {
   Step(Gate::LocalWaiting{1, 0});
   Step(Gate::LocalWaiting{2, 0});
   const std::uint64_t in_flight = sent_.id;
   rounds_.AddLocal(0, 0, {kRead});
   EXPECT_EQ(Step(Gate::LocalWaiting{0, 0}), Contexts());
+  EXPECT_EQ(Step(Gate::Timer{}, kSecond), Contexts{kRead});
   EXPECT_EQ(Step(Gate::Timer{}, kSecond), Contexts());
   EXPECT_TRUE(sent_.repeated);
-  EXPECT_EQ(Step(Gate::UpstreamAnswer{in_flight, Index()}), Contexts{kRead});
+  EXPECT_EQ(Step(Gate::UpstreamAnswer{in_flight, Index()}), Contexts());
 }
 
 TEST_F(RoundTracerTest, ContextsFollowTheirReadsToTheNextUpstream) {

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "common/base/rng.h"
+#include "common/replica/read/overlap.h"
 #include "common/replica/read/read_gate.h"
 #include "common/replica/read/read_queue.h"
 
@@ -37,6 +38,7 @@ struct SimOptions {
   Micros switch_every = 0;  // upstream switches; 0 = none
   Micros duration = 2 * kSecond;
   Micros read_every = 50;
+  Micros leader_delay = 0;  // as with a slow attached etcd
 };
 
 class GateSim {
@@ -68,6 +70,7 @@ class GateSim {
 
   int leader_rounds() const { return leader_rounds_; }
   int leader_out_max() const { return leader_out_max_; }
+  Micros slowest() const { return slowest_; }
   int done() const { return done_; }
   int early() const { return bounded_; }
 
@@ -175,7 +178,11 @@ class GateSim {
     }
   }
   void EndTurn(int i, int loop) {
-    const int slot = At(i).queues[loop].Close();
+    ReadQueue& queue = At(i).queues[loop];
+    const int slot = queue.Close(Local(At(i)));
+    if (options_.leader_delay > 0 && queue.CloseDue() != kNever) {
+      At(queue.CloseDue() - At(i).clock_offset, [this, i, loop] { EndTurn(i, loop); });
+    }
     if (slot < 0) return;
     At(now_ + rng_.Between(0, 30), [this, i, loop, slot] {
       Step(i, ReadGate::LocalWaiting{loop, slot});
@@ -189,6 +196,9 @@ class GateSim {
 
   void Check(const Node& node, const Read& read, ReadVerdict verdict) {
     ++done_;
+    if (read.arrived > 2 * options_.leader_delay) {  // the pace has adapted
+      slowest_ = std::max(slowest_, now_ - read.arrived);
+    }
     const Consistency& wanted = read.node.consistency;
     const auto minimum = static_cast<std::uint64_t>(wanted.min_revision);
     if (verdict == ReadVerdict::kFutureRevision) {
@@ -257,13 +267,17 @@ class GateSim {
       return;
     }
     ++leader_rounds_;
-    leader_out_max_ = std::max(leader_out_max_, node.gate.rounds_out());
+    if (now_ > kMillisecond) {  // the first round is an idle one
+      leader_out_max_ = std::max(leader_out_max_, node.gate.rounds_out());
+    }
     if (!healed_ && rng_.Chance(options_.refuse)) {
       At(now_ + 1, [this, round] { Step(0, ReadGate::UpstreamRefused{round.id}); });
       return;
     }
     const std::uint64_t commit = CommitNow();  // noted when the quorum round begins
-    Send([this, round, commit] { Step(0, ReadGate::UpstreamAnswer{round.id, Index(commit)}); });
+    At(now_ + options_.leader_delay, [this, round, commit] {
+      Send([this, round, commit] { Step(0, ReadGate::UpstreamAnswer{round.id, Index(commit)}); });
+    });
   }
   void Arm(int i) {
     Node& node = At(i);
@@ -287,6 +301,7 @@ class GateSim {
   bool healed_ = false;
   int arrived_ = 0;
   int done_ = 0;
+  Micros slowest_ = 0;
   int bounded_ = 0;
   int leader_rounds_ = 0;
   int leader_out_max_ = 0;
@@ -323,6 +338,20 @@ TEST(GateSim, LossDuplicationReorderingRefusalsAndSwitchesNeverMakeAReadStale) {
   }
 }
 
+TEST(GateSim, ASlowLeaderAddsItsLatencyOnceAtAnyDepth) {
+  for (const Micros delay : {kSecond, 3 * kSecond}) {
+    SimOptions options;
+    options.parents = {-1, 0, 1, 2};
+    options.leader_delay = delay;
+    options.duration = 15 * kSecond;
+    options.read_every = 2 * kMillisecond;
+    GateSim sim(options);
+    sim.Run();
+    EXPECT_LT(sim.slowest(), delay * 3 / 2);
+    EXPECT_LT(sim.leader_rounds(), 400) << "in 20 s";
+  }
+}
+
 TEST(GateSim, TenLearnersBelowOneRelayCostTheLeaderOneRoundAtATime) {
   SimOptions options;
   options.parents = {-1, 0};
@@ -332,7 +361,7 @@ TEST(GateSim, TenLearnersBelowOneRelayCostTheLeaderOneRoundAtATime) {
   GateSim sim(options);
   sim.Run();
   EXPECT_GT(sim.done(), 90000);
-  EXPECT_LE(sim.leader_out_max(), kGateSlots);
+  EXPECT_LE(sim.leader_out_max(), kUnpacedRounds);
   EXPECT_LT(sim.leader_rounds(), 22000) << "rounds do not grow with reads or learners";
 }
 

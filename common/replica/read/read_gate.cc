@@ -1,19 +1,22 @@
 #include "common/replica/read/read_gate.h"
 
 #include <algorithm>
-#include <bit>
 #include <utility>
 
 #include "common/base/check.h"
 #include "common/base/mutant.h"
 #include "common/base/rng.h"
+#include "common/replica/read/overlap.h"
 
 namespace coppice::replica {
 namespace {
 
-constexpr int kChildRoundsMax = kGateRoundsMax + 2;  // what a child has out, and its retries
+// An idle round is in flight for a heartbeat, and a merge window for each hop above.
+constexpr int kUnpacedIdleRounds = 6;
+constexpr int kChildRoundsMax = kUnpacedIdleRounds + kUnpacedRounds;  // that wait to be sent
 constexpr std::size_t kAnsweredMax = 64;
 constexpr Micros kRetryMax = 1 * kSecond;
+constexpr int kRetryDoublingsMax = 10;
 constexpr Micros kFirstRoundInterval = 100 * kMillisecond;
 constexpr int kLostElectionTimeouts = 3;
 
@@ -28,14 +31,8 @@ void ReadGate::Output::Clear() {
   confirmed.reset();
 }
 
-void ReadGate::Members::Clear() {
-  loops = {};
-  children.clear();
-  urgent = false;
-}
-
 ReadGate::Witness ReadGate::Members::CommonWitness() const {
-  if (!urgent || children.empty() || loops[0] != 0 || loops[1] != 0) return {};
+  if (!urgent || children.empty() || !loops.empty()) return {};
   const Witness first = children.front().witness;
   const bool same = std::all_of(children.begin(), children.end(),
                                 [&first](const Child& child) { return child.witness == first; });
@@ -51,18 +48,15 @@ void ReadGate::Step(Time now, std::span<const Input> inputs, Output& out) {
   for (const Input& input : inputs) {
     std::visit([&](const auto& in) { On(now, in, out); }, input);
   }
-  Expire(now, out);
+  if (LostAt() <= now) out.confirmed = confirmed_ = false;
   if (SendDue() <= now) Send(now, out);
 }
 
 void ReadGate::On(Time /*now*/, const Timer& /*in*/, Output& /*out*/) {}
 
 void ReadGate::On(Time /*now*/, const LocalWaiting& in, Output& /*out*/) {
-  COPPICE_CHECK(in.loop >= 0 && in.loop < kGateLoopsMax && in.slot >= 0 && in.slot < kGateSlots);
-  const std::uint64_t bit = 1ULL << in.loop;
-  std::uint64_t& mask = waiting_.loops[static_cast<std::size_t>(in.slot)];
-  COPPICE_CHECK((mask & bit) == 0, "a slot is closed until it is served");
-  mask |= bit;
+  COPPICE_CHECK(in.loop >= 0 && in.loop < kGateLoopsMax);
+  waiting_.loops.push_back(in);
   waiting_.urgent = true;
 }
 
@@ -102,29 +96,22 @@ void ReadGate::On(Time /*now*/, const ChildGone& in, Output& /*out*/) {
   for (Round& round : rounds_) std::erase_if(round.members.children, is_gone);
 }
 
-ReadGate::Try* ReadGate::Round::Find(std::uint64_t id) {
-  if (!out || id == 0) return nullptr;
-  const auto it =
-      std::find_if(tries.begin(), tries.end(), [&](const Try& t) { return t.id == id; });
-  return it == tries.end() ? nullptr : &*it;
-}
-
 void ReadGate::On(Time now, const UpstreamAnswer& in, Output& out) {
-  const auto round = std::find_if(rounds_.begin(), rounds_.end(),
-                                  [&](Round& r) { return r.Find(in.id) != nullptr; });
+  const auto round = std::ranges::find(rounds_, in.id, &Round::id);
   if (round == rounds_.end()) return;
-  const Try answered = *round->Find(in.id);
-  if (!round->relaxed) LearnRoundTrip(now - answered.sent_at);
+  if (!round->relaxed) LearnRoundTrip(now - round->sent_at);
   lost_in_a_row_ = 0;
   last_confirmed_ = now;
   if (!confirmed_) out.confirmed = confirmed_ = true;
-  for (const Child& child : round->members.children) {
-    out.answer.push_back({child.child, child.child_id, in.index});
+  const auto first = round->witnessed ? round : rounds_.begin();
+  for (auto served = first; served <= round; ++served) {
+    for (const Child& child : served->members.children) {
+      out.answer.push_back({child.child, child.child_id, in.index});
+    }
+    const Time stamp = COPPICE_MUTANT(kStampAfterProbe) ? now : served->sent_at;
+    Remember({in.index, served->stamped ? stamp : 0, std::move(served->members.loops)});
   }
-  const Time stamp = COPPICE_MUTANT(kStampAfterProbe) ? now : answered.sent_at;
-  Remember({in.index, answered.stamped ? stamp : 0, round->members.loops});
-  round->out = false;
-  round->members.Clear();
+  rounds_.erase(first, round + 1);
   // Someone already waiting shows that rounds follow each other closely: gather a little more. The
   // gap shrinks slowly, since under load a big batch and a small one take turns.
   gap_ = waiting_.urgent ? std::min(config_.gap_max, std::max(gap_ * 2, config_.gap_max / 8))
@@ -133,29 +120,21 @@ void ReadGate::On(Time now, const UpstreamAnswer& in, Output& out) {
 }
 
 // Rounds without local readers matter for freshness only, so a long list of them may lose one.
-void ReadGate::Remember(const Answered& answered) {
-  if (answered_.size() >= kAnsweredMax && answered_.back().loops[0] == 0 &&
-      answered_.back().loops[1] == 0) {
-    answered_.back() = answered;
-  } else {
-    answered_.push_back(answered);
-  }
+void ReadGate::Remember(Answered answered) {
+  if (answered_.size() >= kAnsweredMax && answered_.back().loops.empty()) answered_.pop_back();
+  answered_.push_back(std::move(answered));
 }
 
 void ReadGate::On(Time now, const UpstreamRefused& in, Output& /*out*/) {
-  for (Round& round : rounds_) {
-    const Try* const refused = round.Find(in.id);
-    // An upstream refuses older ones of a child that asks too often.
-    if (refused == nullptr || refused != &round.tries[round.newest]) continue;
-    Requeue(now, round);
-    hold_until_ = now + config_.retry_min;
-  }
+  const auto round = std::ranges::find(rounds_, in.id, &Round::id);
+  // An upstream refuses older ones of a child that asks too often.
+  if (round == rounds_.end() || round->retry_at == kNever) return;
+  Requeue(now, round - rounds_.begin() + 1);
+  hold_until_ = now + config_.retry_min;
 }
 
 void ReadGate::On(Time now, const UpstreamUp& /*in*/, Output& /*out*/) {
-  for (Round& round : rounds_) {
-    if (round.out) Requeue(now, round);
-  }
+  Requeue(now, rounds_out());
   up_ = true;
   hold_until_ = 0;
   lost_in_a_row_ = 0;
@@ -165,9 +144,7 @@ void ReadGate::On(Time now, const UpstreamUp& /*in*/, Output& /*out*/) {
 
 void ReadGate::On(Time now, const UpstreamDown& /*in*/, Output& out) {
   up_ = false;
-  for (Round& round : rounds_) {
-    if (round.out) Requeue(now, round);
-  }
+  Requeue(now, rounds_out());
   for (const Child& child : waiting_.children) out.refuse.push_back({child.child, child.child_id});
   waiting_.children.clear();
   relaxed_since_ = kNever;
@@ -183,29 +160,28 @@ void ReadGate::On(Time /*now*/, const SetRefresh& in, Output& /*out*/) {
 }
 
 void ReadGate::On(Time /*now*/, const Resumed& /*in*/, Output& out) {
-  for (Round& round : rounds_) {
-    for (Try& sent : round.tries) sent.stamped = false;
-  }
+  for (Round& round : rounds_) round.stamped = false;
   for (Answered& answered : answered_) answered.sent_at = 0;
   fresh_ = 0;
   out.publish_fresh = 0;
   refresh_now_ = true;
 }
 
-// Whoever was in a round that failed waits again, in front of nobody: the next round takes all.
-void ReadGate::Requeue(Time now, Round& round) {
-  if (COPPICE_MUTANT(kReuseReadId)) next_id_ = round.tries[round.newest].id - 1;
-  for (std::size_t slot = 0; slot < kGateSlots; ++slot) {
-    waiting_.loops[slot] |= round.members.loops[slot];
+// Gives up the oldest `count` rounds. Their members wait for the next one.
+void ReadGate::Requeue(Time now, std::ptrdiff_t count) {
+  const auto end = rounds_.begin() + count;
+  for (auto round = rounds_.begin(); round != end; ++round) {
+    if (COPPICE_MUTANT(kReuseReadId)) next_id_ = round->id - 1;
+    const Members& members = round->members;
+    waiting_.loops.insert(waiting_.loops.end(), members.loops.begin(), members.loops.end());
+    for (const Child& child : members.children) {
+      waiting_.children.push_back(child);
+      if (child.relaxed) relaxed_since_ = std::min(relaxed_since_, now);
+    }
+    waiting_.urgent |= members.urgent;
+    refresh_now_ |= members.empty();
   }
-  for (const Child& child : round.members.children) {
-    waiting_.children.push_back(child);
-    if (child.relaxed) relaxed_since_ = std::min(relaxed_since_, now);
-  }
-  waiting_.urgent |= round.members.urgent;
-  refresh_now_ |= round.members.empty();
-  round.out = false;
-  round.members.Clear();
+  rounds_.erase(rounds_.begin(), end);
 }
 
 void ReadGate::LearnRoundTrip(Micros sample) {
@@ -220,11 +196,7 @@ void ReadGate::ServeApplied(Output& out) {
   if (fresh > fresh_) out.publish_fresh = fresh_ = fresh;
   std::erase_if(answered_, [&](const Answered& a) {
     if (a.index > applied_ && !COPPICE_MUTANT(kServeBeforeApplied)) return false;
-    for (std::size_t slot = 0; slot < kGateSlots; ++slot) {
-      for (std::uint64_t left = a.loops[slot]; left != 0; left &= left - 1) {
-        out.serve.push_back({std::countr_zero(left), static_cast<int>(slot), fresh_, a.index});
-      }
-    }
+    for (const auto& [loop, slot] : a.loops) out.serve.push_back({loop, slot, fresh_, a.index});
     return true;
   });
 }
@@ -235,35 +207,20 @@ Time ReadGate::LostAt() const {
              : kNever;
 }
 
-void ReadGate::Expire(Time now, Output& out) {
-  bool lost = false;
-  for (Round& round : rounds_) {
-    if (!round.out || round.retry_at > now) continue;
-    if (!std::exchange(lost, true)) ++lost_in_a_row_;
-    Ask(now, round, out);
-    out.send.back().repeated = true;
-  }
-  if (LostAt() <= now) out.confirmed = confirmed_ = false;
-}
-
-int ReadGate::rounds_out() const {
-  return static_cast<int>(
-      std::count_if(rounds_.begin(), rounds_.end(), [](const Round& round) { return round.out; }));
-}
-
 Time ReadGate::SendDue() const {
-  const int rounds = rounds_out();
-  const auto urgent = std::count_if(rounds_.begin(), rounds_.end(),
-                                    [](const Round& r) { return r.out && !r.relaxed; });
-  if (!up_ || (waiting_.urgent ? urgent == kGateSlots : rounds == kGateRoundsMax)) return kNever;
-  Time due = kNever;
+  if (!up_) return kNever;
+  Time due = RefreshDue();
   if (waiting_.urgent) {
-    due = last_sent_ + gap_;
+    due = std::min(due, last_sent_ + gap_);
   } else if (!waiting_.children.empty()) {
-    due = relaxed_since_ + config_.merge_window;
+    due = std::min(due, relaxed_since_ + config_.merge_window);
   }
-  if (rounds < kGateRoundsMax) due = std::min(due, RefreshDue());
-  return due == kNever ? kNever : std::max(due, hold_until_);
+  const auto urgent = std::ranges::count_if(rounds_, &Members::urgent, &Round::members);
+  if (waiting_.urgent ? urgent >= kUnpacedRounds : rounds_out() >= kUnpacedIdleRounds) {
+    due = std::max(due, NextOverlapAt(rounds_.front().sent_at, last_sent_));
+  }
+  for (const Round& round : rounds_) due = std::min(due, round.retry_at);
+  return std::max(due, hold_until_);
 }
 
 Time ReadGate::RefreshDue() const {
@@ -278,51 +235,49 @@ std::uint64_t ReadGate::FreshId() {
   return next_id_;
 }
 
-// Where none is free, an idle one ends, and who was in it joins the next.
-ReadGate::Round* ReadGate::FreeRound(Time now) {
-  const auto with = [this](auto&& is) { return std::find_if(rounds_.begin(), rounds_.end(), is); };
-  const auto free = with([](const Round& r) { return !r.out; });
-  if (free != rounds_.end()) return &*free;
-  const auto idle = with([](const Round& r) { return r.relaxed; });
-  COPPICE_CHECK(idle != rounds_.end(), "SendDue says when a round may leave");
-  Requeue(now, *idle);
-  return &*idle;
-}
-
 void ReadGate::Send(Time now, Output& out) {
-  const bool refreshes = refresh_now_ || RefreshDue() <= now;
-  Round& round = *FreeRound(now);
-  round.out = true;
-  round.tries = {};
-  round.relaxed = !waiting_.urgent;
-  std::swap(round.members, waiting_);
-  relaxed_since_ = kNever;
-  round.witness = refreshes ? Witness() : round.members.CommonWitness();
-  last_sent_ = now;
-  if (round.witness.voter == NodeId()) {
+  if (rounds_out() == kGateRoundsMax) {
+    // Children keep asking, so theirs would pile up during an outage.
+    for (const Child& child : std::exchange(rounds_.front().members.children, {})) {
+      out.refuse.push_back({child.child, child.child_id});
+    }
+    Requeue(now, 1);
+  }
+  bool retries = false;
+  bool relaxed = !waiting_.urgent;
+  for (const Round& round : rounds_) {
+    if (round.retry_at > now) continue;
+    retries = true;
+    relaxed = relaxed && round.relaxed;
+  }
+  if (retries) lost_in_a_row_ = std::min(lost_in_a_row_ + 1, kRetryDoublingsMax);
+  const bool for_all = retries || refresh_now_ || RefreshDue() <= now;
+  const Witness witness = for_all ? Witness() : waiting_.CommonWitness();
+  const bool witnessed = witness.voter != NodeId();
+  if (!witnessed) {
     last_refresh_ = now;
     refresh_now_ = false;
+    for (Round& round : rounds_) {
+      if (round.relaxed || !relaxed) round.retry_at = kNever;
+    }
   }
-  Ask(now, round, out);
-}
-
-void ReadGate::Ask(Time now, Round& round, Output& out) {
-  round.newest = (round.newest + 1) % round.tries.size();
-  round.tries[round.newest] = {
-      .id = FreshId(), .sent_at = now, .stamped = round.witness.voter == NodeId()};
-  const Micros base = std::max(2 * srtt_, config_.retry_min);
-  const Micros patience = round.relaxed ? config_.relaxed_patience : 0;
-  round.retry_at =
-      now + patience + std::min(base << std::min(lost_in_a_row_, 10), std::max(kRetryMax, base));
-  out.send.push_back({round.tries[round.newest].id, round.relaxed, round.witness});
+  const Micros patience =
+      (relaxed ? config_.relaxed_patience : 0) +
+      std::min(std::max(2 * srtt_, config_.retry_min) << lost_in_a_row_, kRetryMax);
+  out.send.push_back({FreshId(), relaxed, witness, retries && waiting_.empty()});
+  rounds_.push_back({.id = out.send.back().id,
+                     .sent_at = now,
+                     .stamped = !witnessed,
+                     .relaxed = relaxed,
+                     .witnessed = witnessed,
+                     .retry_at = now + patience,
+                     .members = std::exchange(waiting_, Members())});
+  relaxed_since_ = kNever;
+  last_sent_ = now;
 }
 
 Time ReadGate::NextDeadline() const {
-  Time next = std::min(SendDue(), LostAt());
-  for (const Round& round : rounds_) {
-    if (round.out) next = std::min(next, round.retry_at);
-  }
-  return next;
+  return std::min(SendDue(), LostAt());
 }
 
 }  // namespace coppice::replica

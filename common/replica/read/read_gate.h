@@ -1,6 +1,6 @@
 #pragma once
 
-#include <array>
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <span>
@@ -14,11 +14,7 @@
 namespace coppice::replica {
 
 constexpr int kGateLoopsMax = 64;
-constexpr int kGateSlots = 2;  // rounds out at once that somebody waits for; lists of an io loop
-// Rounds out at once, idle ones among them. These are out for a heartbeat and a merge window for
-// each hop above: one that had to wait for another's answer would wait a heartbeat more at each
-// hop.
-constexpr int kGateRoundsMax = 6;
+constexpr int kGateRoundsMax = 48;  // in flight
 
 struct ReadGateConfig {
   std::uint64_t boot_nonce = 0;  // random per process start: ids of two boots never meet
@@ -39,16 +35,16 @@ struct ReadGateConfig {
 // What it keeps:
 // - a round takes all that waits; what comes later is never attached to it
 // (docs/internals/architecture.md);
-// - ids are never reused: a round that is asked again has a new one (etcd 20418). The answer to any
-//   of its ids serves it, as whoever is in it came before the first. So a busy upstream that takes
-//   longer than this gate's patience is late, and not lost;
+// - ids are never reused (etcd 20418). An answer also serves all earlier rounds, whose members
+//   arrived before it was asked for. So a retry is just another round, and a slow upstream's answer
+//   to the first one still counts;
 // - a local batch is released only once applied >= the round's index, after fresh_as_of is out;
 // - fresh_as_of is the local time before the round left, never a relay's stamp, and never goes back
 //   but for Resumed;
-// - a round that only keeps this node fresh is in no hurry, and gives way to one that somebody
+// - a round that only keeps this node fresh is in no hurry, and holds up none that somebody
 //   waits for;
 // - a round has a witness only if all that is in it came from that voter. Such a round says nothing
-//   about this node's freshness, as the witness spoke before the round left.
+//   about this node's freshness or other rounds, as the witness spoke before the round left.
 //
 // Pure: inputs and `now` in, effects out. Thread: the core loop. Applied{i} is input only after the
 // view that has i is published.
@@ -98,7 +94,7 @@ class ReadGate {
     std::uint64_t id = 0;
     bool relaxed = false;  // nobody waits: only refreshes
     Witness witness{};
-    bool repeated = false;      // an unanswered round, sent again under a new id
+    bool repeated = false;      // only for the members of unanswered rounds
     std::string_view traces{};  // for ReadRound::traces; set by the gate's owner
   };
   struct ServeLoop {
@@ -137,7 +133,7 @@ class ReadGate {
   Time fresh_as_of() const { return fresh_; }  // 0 = no round has completed
   bool confirmed() const { return confirmed_; }
   Time last_confirmed() const { return last_confirmed_; }  // when its answer came; 0 = never
-  int rounds_out() const;
+  int rounds_out() const { return static_cast<int>(rounds_.size()); }
   Micros round_trip() const { return srtt_; }
 
  private:
@@ -148,32 +144,25 @@ class ReadGate {
     Witness witness;
   };
   struct Members {
-    std::array<std::uint64_t, kGateSlots> loops{};  // bit l of loops[s]: slot s of loop l
+    std::vector<LocalWaiting> loops;
     std::vector<Child> children;
     bool urgent = false;  // someone in it must not wait for `merge_window`
-    bool empty() const { return loops[0] == 0 && loops[1] == 0 && children.empty(); }
+    bool empty() const { return loops.empty() && children.empty(); }
     Witness CommonWitness() const;
-    void Clear();
-  };
-  struct Try {
-    std::uint64_t id = 0;  // 0 = none
-    Time sent_at = 0;
-    bool stamped = true;  // false: says nothing about freshness (a resume, a witness)
   };
   struct Round {
-    bool out = false;
-    std::array<Try, 8> tries;  // a ring: the last ones
-    std::size_t newest = 0;
-    Time retry_at = kNever;
+    std::uint64_t id = 0;
+    Time sent_at = 0;
+    bool stamped = true;  // false: says nothing about freshness (a resume, a witness)
     bool relaxed = false;
-    Witness witness;
+    bool witnessed = false;
+    Time retry_at = kNever;  // kNever: a later round is its retry
     Members members;
-    Try* Find(std::uint64_t id);
   };
   struct Answered {
     Index index;
     Time sent_at = 0;  // 0 = not stamped
-    std::array<std::uint64_t, kGateSlots> loops{};
+    std::vector<LocalWaiting> loops;
   };
 
   void On(Time now, const Timer&, Output& out);
@@ -189,15 +178,12 @@ class ReadGate {
   void On(Time now, const Resumed&, Output& out);
 
   std::uint64_t FreshId();
-  void Requeue(Time now, Round& round);
-  Round* FreeRound(Time now);
+  void Requeue(Time now, std::ptrdiff_t count);
   void DropOldest(std::uint64_t child, Output& out);
   void LearnRoundTrip(Micros sample);
-  void Remember(const Answered& answered);
+  void Remember(Answered answered);
   void ServeApplied(Output& out);
-  void Expire(Time now, Output& out);
   void Send(Time now, Output& out);
-  void Ask(Time now, Round& round, Output& out);
   Time SendDue() const;
   Time RefreshDue() const;
   Time LostAt() const;
@@ -208,7 +194,7 @@ class ReadGate {
   bool up_ = false;
   Members waiting_;
   Time relaxed_since_ = kNever;
-  std::array<Round, kGateRoundsMax> rounds_;
+  std::vector<Round> rounds_;       // in flight, oldest first
   std::vector<Answered> answered_;  // local batches that wait for apply
   Index applied_;
   Time last_sent_ = 0;       // of the newest round; 0 = none yet

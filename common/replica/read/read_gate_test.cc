@@ -82,7 +82,7 @@ TEST(ReadGate, WhatComesLaterIsNotAttachedToARoundAlreadySent) {
   EXPECT_EQ(f.out.serve[0].loop, 0);
 }
 
-TEST(ReadGate, AtMostTwoRoundsAreOut) {
+TEST(ReadGate, AtMostTwoRoundsAreOutAtAFastUpstream) {
   GateFixture f;
   f.Warm();
   const auto first = f.Ask(0);
@@ -312,18 +312,18 @@ TEST(ReadGate, AnIdleRoundDoesNotWaitForTheAnswerToAnother) {
   }
 }
 
-TEST(ReadGate, AnIdleRoundGivesWayToOneThatSomebodyWaitsFor) {
+TEST(ReadGate, IdleRoundsDoNotHoldUpOneThatSomebodyWaitsFor) {
   ReadGateConfig config = QuietConfig();
   config.refresh_interval = 100 * kMillisecond;
   GateFixture f(config);
   f.Warm();
   std::vector<std::uint64_t> idle;
-  while (idle.size() < kGateRoundsMax) {
+  while (idle.size() < 6) {
     f.now = f.gate.NextDeadline();
     for (const auto& send : f.Do(Gate::Timer{}).send) idle.push_back(send.id);
   }
   f.Do(Gate::ChildRound{1, 11, true});
-  EXPECT_TRUE(f.out.send.empty()) << "all rounds are out, and nobody is in a hurry";
+  EXPECT_TRUE(f.out.send.empty()) << "nobody is in a hurry";
   f.Do(Gate::LocalWaiting{0, 0});
   ASSERT_EQ(f.out.send.size(), 1U);
   EXPECT_FALSE(f.out.send[0].relaxed);
@@ -394,6 +394,33 @@ TEST(ReadGate, ARoundOfOneFollowerHasItsWitnessAndDoesNotMakeThisNodeFresh) {
   EXPECT_EQ(round.witness, kWitness);
   EXPECT_EQ(f.Do(Gate::UpstreamAnswer{round.id, Index(10)}).answer.size(), 1U);
   EXPECT_EQ(f.gate.fresh_as_of(), kStart);
+}
+
+TEST(ReadGate, AnAnswerServesEarlierRoundsUnlessItHasAWitness) {
+  GateFixture f;
+  f.Warm();
+  f.Ask(0);
+  const auto witnessed = f.Do(Gate::ChildRound{5, 77, false, kWitness}).send.at(0).id;
+  EXPECT_TRUE(f.Do(Gate::UpstreamAnswer{witnessed, Index(10)}).serve.empty());
+  EXPECT_LT(f.gate.NextDeadline(), kNever) << "the first is still to be retried";
+  EXPECT_EQ(f.Do(Gate::UpstreamAnswer{f.Ask(1), Index(10)}).serve.size(), 2U);
+}
+
+TEST(ReadGate, ALongOutageCostsARoundASecondAndLosesNoLocalRead) {
+  GateFixture f;
+  f.Warm();
+  std::uint64_t last = f.Ask(0);
+  int rounds = 0;
+  for (std::uint64_t i = 0; i < 10'000; ++i, f.now += 100 * kMillisecond) {
+    for (const auto& send : f.Do(Gate::ChildRound{5, i, false}).send) {
+      last = send.id;
+      ++rounds;
+    }
+    ASSERT_LE(f.gate.rounds_out(), kGateRoundsMax);
+  }
+  EXPECT_LT(rounds, 1100);
+  EXPECT_EQ(f.Do(Gate::UpstreamAnswer{last, Index(10)}).serve.size(), 1U);
+  EXPECT_LT(f.out.answer.size(), 400U);
 }
 
 TEST(ReadGate, ARoundWithAnybodyElseHasNoWitness) {

@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/base/mutant.h"
+#include "common/replica/read/overlap.h"
 
 namespace coppice::replica {
 namespace {
@@ -75,27 +76,36 @@ void ReadQueue::Remove(ReadNode& node) {
   if (node.queued()) Unlink(node);
 }
 
-int ReadQueue::Close() {
-  if (waiting_.empty()) return -1;
-  for (int slot = 0; slot < kSlots; ++slot) {
-    const auto i = static_cast<std::size_t>(slot);
-    if (in_use_[i]) continue;
-    in_use_[i] = true;
-    asked_[i].Take(waiting_);
-    return slot;
-  }
-  return -1;
+Time ReadQueue::CloseDue() const {
+  if (waiting_.empty() || std::countr_one(in_use_) == kSlots) return kNever;
+  if (std::popcount(in_use_) < kUnpacedRounds) return 0;
+  Time oldest = kNever;
+  ForEachBucket(*this, [&](const Bucket& bucket) { oldest = std::min(oldest, bucket.closed_at); });
+  return NextOverlapAt(oldest, last_closed_at_);
+}
+
+int ReadQueue::Close(Time now) {
+  if (now < CloseDue()) return -1;
+  const int slot = std::countr_one(in_use_);
+  in_use_ |= 1U << slot;
+  Bucket& asked = asked_[static_cast<std::size_t>(slot)];
+  asked.Take(waiting_);
+  asked.closed_at = last_closed_at_ = now;
+  return slot;
 }
 
 Time ReadQueue::NextDeadline() const {
-  const Time first =
-      std::min({waiting_.first_deadline, asked_[0].first_deadline, asked_[1].first_deadline});
+  Time first = kNever;
+  ForEachBucket(*this,
+                [&](const Bucket& bucket) { first = std::min(first, bucket.first_deadline); });
   if (first >= kNever - kDeadlineGrid) return kNever;
   return (first + kDeadlineGrid - 1) / kDeadlineGrid * kDeadlineGrid;
 }
 
 bool ReadQueue::empty() const {
-  return waiting_.empty() && asked_[0].empty() && asked_[1].empty();
+  bool all = true;
+  ForEachBucket(*this, [&](const Bucket& bucket) { all = all && bucket.empty(); });
+  return all;
 }
 
 }  // namespace coppice::replica

@@ -1,6 +1,8 @@
 #pragma once
 
 #include <array>
+#include <bit>
+#include <cstddef>
 #include <cstdint>
 #include <utility>
 
@@ -46,7 +48,7 @@ struct ReadNode {
 // and may admit others.
 class ReadQueue {
  public:
-  static constexpr int kSlots = 2;
+  static constexpr int kSlots = 32;
 
   explicit ReadQueue(std::uint64_t cluster_id) : cluster_id_(cluster_id) {}
 
@@ -54,15 +56,17 @@ class ReadQueue {
   ReadVerdict Admit(Time now, const ViewFacts& view, ReadNode& node);
   void Remove(ReadNode& node);  // its client is gone; not queued is fine
 
-  // End of turn: if reads wait and a slot is free, closes them into it and returns it, to be told
+  // End of turn: from CloseDue on, closes the waiting reads into a slot and returns it, to be told
   // to the gate (LocalWaiting). Else -1.
-  int Close();
+  int Close(Time now);
+  Time CloseDue() const;  // kNever: no read waits, or no slot is free
+  Time closed_at(int slot) const { return asked_[static_cast<std::size_t>(slot)].closed_at; }
 
   // The gate's ServeLoop: `view` is loaded after it and has the round's index applied.
   template <typename F>  // F(ReadNode&, ReadVerdict): kServe or kFutureRevision
   void Done(int slot, const ViewFacts& view, F&& answer) {
     Bucket& asked = asked_[static_cast<std::size_t>(slot)];
-    in_use_[static_cast<std::size_t>(slot)] = false;
+    in_use_ &= ~(1U << slot);
     Bucket done;
     done.Take(asked);
     for (List* list : {&done.strict, &done.early}) {
@@ -88,25 +92,25 @@ class ReadQueue {
   // round. Cheap when there are none.
   template <typename F>
   void OnView(Time now, const ViewFacts& view, F&& answer) {
-    for (Bucket* bucket : {&waiting_, &asked_[0], &asked_[1]}) {
-      Sweep(bucket->early, [&](ReadNode& node) {
+    ForEachBucket(*this, [&](Bucket& bucket) {
+      Sweep(bucket.early, [&](ReadNode& node) {
         if (!Meets(now, view, node)) return false;
         Unlink(node);
         answer(node, ReadVerdict::kServe);
         return true;
       });
-    }
+    });
   }
 
   template <typename F>
   void Expire(Time now, F&& answer) {
     if (now < NextDeadline()) return;
-    for (Bucket* bucket : {&waiting_, &asked_[0], &asked_[1]}) {
-      bucket->first_deadline = kNever;
-      for (List* list : {&bucket->strict, &bucket->early}) {
+    ForEachBucket(*this, [&](Bucket& bucket) {
+      bucket.first_deadline = kNever;
+      for (List* list : {&bucket.strict, &bucket.early}) {
         Sweep(*list, [&](ReadNode& node) {
           if (node.deadline > now) {
-            bucket->Note(node.deadline);
+            bucket.Note(node.deadline);
             return false;
           }
           Unlink(node);
@@ -114,7 +118,7 @@ class ReadQueue {
           return true;
         });
       }
-    }
+    });
   }
   // When Expire is due, rounded up to 10 ms so that a crowd of deadlines costs few sweeps.
   Time NextDeadline() const;
@@ -137,6 +141,7 @@ class ReadQueue {
     List strict;                   // linearizable: its own round only
     List early;                    // may be served by an earlier view that meets its bounds
     Time first_deadline = kNever;  // a lower bound
+    Time closed_at = kNever;       // of a slot
     bool empty() const { return strict.empty() && early.empty(); }
     void Note(Time deadline) {
       if (deadline < first_deadline) first_deadline = deadline;
@@ -144,6 +149,13 @@ class ReadQueue {
     void Take(Bucket& from);
   };
 
+  template <typename Queue, typename F>
+  static void ForEachBucket(Queue& queue, F&& visit) {
+    visit(queue.waiting_);
+    for (std::uint32_t left = queue.in_use_; left != 0; left &= left - 1) {
+      visit(queue.asked_[static_cast<std::size_t>(std::countr_zero(left))]);
+    }
+  }
   static bool Meets(Time now, const ViewFacts& view, const ReadNode& node);
   static ReadNode* Pop(List& list);
   static void Unlink(ReadNode& node);
@@ -164,7 +176,8 @@ class ReadQueue {
   const std::uint64_t cluster_id_;
   Bucket waiting_;
   std::array<Bucket, kSlots> asked_;
-  std::array<bool, kSlots> in_use_{};
+  std::uint32_t in_use_ = 0;  // a bit for each slot
+  Time last_closed_at_ = 0;
 };
 
 }  // namespace coppice::replica

@@ -40,7 +40,7 @@ TEST(ReadQueue, LinearizableWaitsForItsOwnRound) {
   ReadNode a = Linearizable();
   ReadNode b = Linearizable();
   EXPECT_EQ(f.queue.Admit(kNow, {5, kNow}, a), ReadVerdict::kQueued);
-  EXPECT_EQ(f.queue.Close(), 0);
+  EXPECT_EQ(f.queue.Close(kNow), 0);
   EXPECT_EQ(f.queue.Admit(kNow, {5, kNow}, b), ReadVerdict::kQueued);
   f.queue.OnView(kNow, {6, kNow + 1}, f.Collect());
   EXPECT_TRUE(f.got.empty());
@@ -51,16 +51,35 @@ TEST(ReadQueue, LinearizableWaitsForItsOwnRound) {
   f.queue.Remove(b);
 }
 
+TEST(ReadQueue, FurtherSlotsArePacedAndTheirReadsExpire) {
+  QueueFixture f;
+  std::array<ReadNode, ReadQueue::kSlots + 1> nodes;
+  Time now = kNow;
+  int slot = 0;
+  for (ReadNode& node : nodes) {
+    node.deadline = kNow + 60 * kSecond;
+    f.queue.Admit(now, {5, kNow}, node);
+    if (slot == ReadQueue::kSlots) break;
+    EXPECT_EQ(f.queue.CloseDue() >= now + 50 * kMillisecond, slot >= 2);
+    now = std::max(now, f.queue.CloseDue());
+    EXPECT_EQ(f.queue.Close(now), slot++);
+  }
+  EXPECT_EQ(f.queue.CloseDue(), kNever);
+  f.queue.Expire(f.queue.NextDeadline(), f.Collect());
+  EXPECT_EQ(f.got.size(), nodes.size());
+  EXPECT_TRUE(f.queue.empty());
+}
+
 TEST(ReadQueue, TwoSlotsAtMostAreClosedAtOnce) {
   QueueFixture f;
   std::array<ReadNode, 3> nodes;
   for (int i = 0; i < 3; ++i) {
     f.queue.Admit(kNow, {5, kNow}, nodes[static_cast<std::size_t>(i)]);
-    EXPECT_EQ(f.queue.Close(), i < 2 ? i : -1);
+    EXPECT_EQ(f.queue.Close(kNow), i < 2 ? i : -1);
   }
   f.queue.Done(1, {5, kNow}, f.Collect());
   EXPECT_EQ(f.got.at(0).first, &nodes[1]);
-  EXPECT_EQ(f.queue.Close(), 1);
+  EXPECT_EQ(f.queue.Close(kNow), 1);
   f.queue.Done(0, {5, kNow}, f.Collect());
   f.queue.Done(1, {5, kNow}, f.Collect());
   EXPECT_TRUE(f.queue.empty());
@@ -105,12 +124,12 @@ TEST(ReadQueue, MinRevisionWaitsAndIsAFutureRevisionAfterARoundThatDoesNotReachI
     a.consistency.mode = mode;
     a.consistency.min_revision = 9;
     EXPECT_EQ(f.queue.Admit(kNow, {8, kNow}, a), ReadVerdict::kQueued);
-    EXPECT_EQ(f.queue.Close(), 0);
+    EXPECT_EQ(f.queue.Close(kNow), 0);
     f.queue.Done(0, {8, kNow}, f.Collect());
     ASSERT_EQ(f.got.size(), 1U);
     EXPECT_EQ(f.got[0].second, ReadVerdict::kFutureRevision);
     EXPECT_EQ(f.queue.Admit(kNow, {8, kNow}, a), ReadVerdict::kQueued);
-    EXPECT_EQ(f.queue.Close(), 0);
+    EXPECT_EQ(f.queue.Close(kNow), 0);
     f.queue.Done(0, {9, kNow}, f.Collect());
     EXPECT_EQ(f.got.at(1).second, ReadVerdict::kServe);
   }
@@ -122,7 +141,7 @@ TEST(ReadQueue, MinRevisionAloneIsServedAsSoonAsAViewHasIt) {
   a.consistency.mode = ReadMode::kBounded;
   a.consistency.min_revision = 9;
   f.queue.Admit(kNow, {8, kNow}, a);
-  f.queue.Close();
+  f.queue.Close(kNow);
   f.queue.OnView(kNow, {9, kNow}, f.Collect());
   EXPECT_EQ(f.got.size(), 1U);
   f.queue.Done(0, {9, kNow}, f.Collect());
@@ -134,7 +153,7 @@ TEST(ReadQueue, AnExplicitRevisionAheadOfWhatIsAppliedGetsOneRoundExceptSerializ
   ReadNode a = Bounded(kSecond);
   a.revision = 9;
   EXPECT_EQ(f.queue.Admit(kNow, {8, kNow}, a), ReadVerdict::kQueued);
-  f.queue.Close();
+  f.queue.Close(kNow);
   f.queue.Done(0, {8, kNow}, f.Collect());
   EXPECT_EQ(f.got.at(0).second, ReadVerdict::kServe) << "the store says: future revision";
   ReadNode b = Serializable();
@@ -157,7 +176,7 @@ TEST(ReadQueue, DeadlinesExpireOnAGridInWhateverListTheReadIs) {
   for (std::size_t i = 0; i < nodes.size(); ++i) {
     nodes[i].deadline = kNow + 5 * kMillisecond + static_cast<Time>(i);
     f.queue.Admit(kNow, {8, kNow}, nodes[i]);
-    if (i < 2) f.queue.Close();
+    if (i < 2) f.queue.Close(kNow);
   }
   EXPECT_EQ(f.queue.NextDeadline(), kNow + 10 * kMillisecond);
   f.queue.Expire(kNow + 9 * kMillisecond, f.Collect());
@@ -176,7 +195,7 @@ TEST(ReadQueue, ARemovedReadIsNotAnswered) {
   ReadNode b = Linearizable();
   f.queue.Admit(kNow, {8, kNow}, a);
   f.queue.Admit(kNow, {8, kNow}, b);
-  f.queue.Close();
+  f.queue.Close(kNow);
   f.queue.Remove(a);
   f.queue.Done(0, {8, kNow}, f.Collect());
   ASSERT_EQ(f.got.size(), 1U);
@@ -190,7 +209,7 @@ TEST(ReadQueue, ACallbackMayAdmitAndRemoveOthers) {
   ReadNode c;
   f.queue.Admit(kNow, {8, kNow}, a);
   f.queue.Admit(kNow, {8, kNow}, b);
-  f.queue.Close();
+  f.queue.Close(kNow);
   int calls = 0;
   f.queue.Done(0, {8, kNow}, [&](ReadNode& node, ReadVerdict) {
     ++calls;
