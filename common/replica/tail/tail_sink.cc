@@ -113,9 +113,13 @@ bool TailSink::Wanted(Time now, const TailState& state) const {
   if (probe_.purpose == Purpose::kReturn) return MayReturn();
   if (state.round_age < 0) return false;
   const Micros newer_by = now - state.round_age - patience_.round_sent_at();
-  if (probe_.purpose == Purpose::kReplace) return now >= StuckAt() && newer_by > 0;
+  const Micros old = UpstreamPatience::kOldHeartbeats * config_.heartbeat;
+  if (probe_.purpose == Purpose::kReplace) {
+    // A switch restarts the rounds in flight, which is costly if they are slow there too.
+    return now >= StuckAt() && newer_by > 2 * std::max<Micros>(state.round_age - old, 0);
+  }
   const NodeId id = state.path.front();
-  if (newer_by <= -UpstreamPatience::kOldHeartbeats * config_.heartbeat) return false;
+  if (newer_by <= -old) return false;
   if (zone_.Tier(id, state.leader ? id : NodeId()) < zone_.Tier(upstream_id(), leader_))
     return true;
   return RelayAt() != kNever && std::any_of(peers_.begin(), peers_.end(), [&](const Peer& peer) {

@@ -289,6 +289,14 @@ TEST(TailSink, ItDoesNotGoToAndFroWhereAllUpstreamsAreSlow) {
   EXPECT_EQ(switches, 2) << "in 50 s";
 }
 
+TEST(TailSink, ItStaysWhereRoundsTakeSecondsEverywhere) {
+  SinkFixture f;
+  const auto link = f.Subscribed({Configured("a"), Configured("b")}, {NodeId(1)});
+  f.Do(Sink::RoundCompleted{f.now - 3 * kSecond});
+  f.Do(Sink::State{f.NextConnect(), f.StateOf({NodeId(2)}, false, 3 * kSecond)});
+  EXPECT_EQ(f.sink.upstream(), link);
+}
+
 // A sink that has caught up at "voter" after it lost its configured upstream "first".
 struct AwayFixture : SinkFixture {
   explicit AwayFixture(const std::vector<NodeId>& path_of_first) {
