@@ -280,7 +280,6 @@ void AttachClients::Write(api::Method method, const std::string& request, Done d
 
 void AttachClients::Read(api::Method method, Drawn drawn) {
   drawn.options.min_revision.clear();
-  if (patient) drawn.options.has_leader = false;
   OpRecord& read = drawn.record;
   const int endpoint = AnyEndpoint();
   read.endpoint = world_.endpoints()[static_cast<std::size_t>(endpoint)].name;

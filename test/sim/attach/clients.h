@@ -45,8 +45,7 @@ class AttachClients {
   int AnyEndpoint() { return static_cast<int>(rng_.Below(world_.endpoints().size())); }
   void Every(Micros pause, std::function<void()> act);  // until Stop
 
-  // Requests wait longer, and reads do not require a leader: a learner reports none after three
-  // election timeouts without a round, which frequent compactions of a slow etcd can cause.
+  // Requests wait longer.
   bool patient = false;
 
  private:

@@ -67,9 +67,6 @@ struct AttachPlan {
     if (calm) {
       // With the small limit, a large write alone can make the leader refuse the next.
       plan.tuning.unapplied_bytes = node::Tuning().unapplied_bytes;
-      // A learner reports no leader after three election timeouts without a round, and a round can
-      // take six calls after a compaction.
-      plan.election_timeout = std::max(plan.election_timeout, 5 * slowness);
     }
     plan.latency = std::min<Micros>(plan.latency, 5 * kMillisecond);
     plan.jitter = std::min(plan.jitter, plan.latency);
