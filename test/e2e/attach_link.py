@@ -163,6 +163,15 @@ def a_slow_etcd_still_renews_leases(cluster, links):
         expect(renew(requiring_leader(cluster, "p1"), lease), OK)
 
 
+def a_slow_etcd_fails_no_read_at_a_learner(cluster, links):
+    client, reads = requiring_leader(cluster, "l1"), []
+    with delayed(links, 2):
+        for _ in range(30):
+            reads.append(client.start("Range", key=b"k"))
+            time.sleep(0.2)
+        expect([read.exception().details() for read in reads if read.exception()], [])
+
+
 def restarting_the_leader_fails_no_write(cluster, links):
     leader = harness.leader(cluster)
     with delayed(links, 0.05), no_write_fails(*map(cluster.client, ("p1", "l1", harness.follower(cluster)))):
@@ -252,6 +261,8 @@ def link(results, program):
         results.each((the_window_lets_100_mb_a_second_pass_at_80_ms, a_slow_etcd_still_renews_leases,
                       restarting_the_leader_fails_no_write, the_only_voter_that_reaches_etcd_takes_over,
                       without_etcd_watches_end_and_health_fails_on_every_tier), cluster, links)
+    with rig.source(program) as etcd, linked(etcd, (1, 1, 0)) as (cluster, links):
+        results.each((a_slow_etcd_fails_no_read_at_a_learner,), cluster, links)
     results.each((a_leader_that_loses_etcd_at_the_fence_is_replaced, leases_and_writes_pass_during_a_reload), program)
     with rig.source(program, members=3) as etcd, rig.attached_to(etcd, (1, 0, 0)) as cluster:
         results.each((restarting_a_member_fails_no_write, a_hung_member_costs_no_lease), etcd, cluster)

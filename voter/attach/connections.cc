@@ -1,9 +1,11 @@
 #include "voter/attach/connections.h"
 
 #include <algorithm>
+#include <memory>
 #include <utility>
 
 #include "etcd/rpc.pb.h"
+#include "voter/attach/fence.h"
 
 namespace coppice::attach {
 namespace {
@@ -14,7 +16,20 @@ constexpr std::size_t kRenewedMax = 10'000;  // a second
 constexpr Micros kSilenceMin = kSecond;
 constexpr Micros kRefusedLoginPause = 5 * kSecond;  // each costs etcd a bcrypt hash
 
+std::set<std::uint64_t> MemberIdsOf(const etcdserverpb::MemberListResponse& list) {
+  std::set<std::uint64_t> ids;
+  for (const auto& member : list.members()) ids.insert(member.id());
+  return ids;
+}
+
 }  // namespace
+
+struct Connections::Poll {
+  Time began = 0;
+  std::set<std::uint64_t> members;
+  std::set<std::uint64_t> clear;     // those without a CORRUPT alarm
+  std::set<std::uint64_t> agreeing;  // those that still list `members`
+};
 
 Connection& Connections::Open(std::size_t endpoint) {
   Connection& connection = all_.emplace_back(context_, options_, endpoint);
@@ -38,7 +53,8 @@ void Connections::Send(Connection& connection, Probe& probe) {
   request.set_linearizable(&probe == &connection.read);
   connection.calls.Ask<etcdserverpb::MemberListResponse>(
       api::Method::kMemberList, request,
-      [this, end](auto& list) {
+      [this, &connection, end](auto& list) {
+        connection.members = MemberIdsOf(list);
         const std::uint64_t known = context_.replica.state.etcd_cluster;
         end(known == 0 || known == list.header().cluster_id());
       },
@@ -47,6 +63,54 @@ void Connections::Send(Connection& connection, Probe& probe) {
         if (IsLost(status)) Retire(connection, Printable(std::string(MessageOf(status))));
         return true;
       });
+}
+
+bool Connections::CanPoll() const {
+  const auto verified = std::ranges::find_if(
+      all_, [this](const Connection& each) { return each.verified && Responds(each); });
+  if (verified == all_.end() || verified->members.empty()) return false;
+  return std::ranges::count_if(all_, [&](const Connection& each) {
+           return Responds(each) && each.members == verified->members;
+         }) >= std::ssize(verified->members);
+}
+
+// The member that acknowledges a fence has applied it. So if no member has one, none was
+// acknowledged before the poll began. A majority would not do, as the others may apply it late.
+void Connections::StartPoll() {
+  const auto poll = std::make_shared<Poll>();
+  poll->began = context_.now;
+  for (Connection& connection : all_) {
+    if (!Responds(connection) || connection.members.empty()) continue;
+    if (connection.verified) poll->members = connection.members;
+    for (const api::Method method : {api::Method::kMemberList, api::Method::kStatus}) {
+      connection.calls.Start({.method = method, .needs_leader = false}, kSilenceMax,
+                             [this, poll, &connection, method](const Reply& reply) {
+                               if (reply.status.ok())
+                                 TakePolled(*poll, connection, method, reply.message);
+                             });
+    }
+  }
+}
+
+void Connections::TakePolled(Poll& poll, Connection& from, api::Method method,
+                             const std::string& response) {
+  if (method == api::Method::kMemberList) {
+    etcdserverpb::MemberListResponse list;
+    if (!list.ParseFromString(response)) return;
+    from.members = MemberIdsOf(list);
+    if (from.members == poll.members) poll.agreeing.insert(list.header().member_id());
+  } else {
+    etcdserverpb::StatusResponse status;
+    if (!status.ParseFromString(response)) return;
+    for (const std::string& error : status.errors()) {
+      if (!CorruptMemberIn(error)) continue;
+      context_.clearance.alarm_seen_at = context_.now;
+      return;
+    }
+    poll.clear.insert(status.header().member_id());
+  }
+  if (poll.members.empty() || poll.clear != poll.members || poll.agreeing != poll.members) return;
+  context_.clearance.Extend(poll.began + Fence::kClearFor);
 }
 
 void Connections::Retire(Connection& connection, std::string why) {
@@ -91,6 +155,11 @@ void Connections::Step(bool leads, LinkId in_use) {
     const bool has_choice = leads && open_at_.size() > 1;
     if (has_choice && context_.now >= connection.read.due) Send(connection, connection.read);
   }
+  const bool awaited = leads && wanted() && context_.clearance.wanted >= context_.clearance.until;
+  const bool due = context_.now >= poll_at_;
+  if (awaited && due && CanPoll()) StartPoll();
+  if (due || poll_at_ == kNever) poll_at_ = context_.now + Fence::kInterval;
+  if (!awaited) poll_at_ = kNever;
   all_.remove_if([this, in_use](Connection& each) {
     const bool drained = each.calls.idle() || context_.now >= each.close_at;
     if (each.lost.empty() || !drained || each.link == in_use) return false;
@@ -111,11 +180,15 @@ Time Connections::NextDeadline() const {
       next = std::min(next, each.ping.silent_since + kSilenceMax);
     }
   }
-  return next;
+  return std::min(next, poll_at_);
 }
 
 bool Connections::Answers(const Connection& connection) const {
-  return connection.lost.empty() && connection.ping.works &&
+  return connection.ping.works && Responds(connection);
+}
+
+bool Connections::Responds(const Connection& connection) const {
+  return connection.lost.empty() &&
          context_.now - kSilenceMin - 2 * connection.ping.round_trip < connection.ping.silent_since;
 }
 
@@ -135,16 +208,20 @@ bool Connections::Overtaken(const Connection& connection, Micros margin) const {
   });
 }
 
+Connection* Connections::AnyAnswering() {
+  const auto at = std::ranges::find_if(all_, [this](const Connection& each) {
+    return Answers(each) && !Overtaken(each, kProbeInterval);
+  });
+  return at == all_.end() ? nullptr : &*at;
+}
+
 void Connections::Renew(const std::string& request) {
   if (context_.now >= renewed_until_) {
     renewed_.clear();
     renewed_until_ = context_.now + kSecond;
   }
-  const auto at = std::ranges::find_if(all_, [this](const Connection& each) {
-    return Answers(each) && !Overtaken(each, kProbeInterval);
-  });
-  if (at == all_.end() || renewed_.size() >= kRenewedMax || !renewed_.insert(request).second)
-    return;
+  Connection* const at = AnyAnswering();
+  if (at == nullptr || renewed_.size() >= kRenewedMax || !renewed_.insert(request).second) return;
   at->calls.Start({.method = api::Method::kLeaseKeepAlive, .request = request}, kSilenceMax,
                   [](const Reply& /*reply*/) {});
 }

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <list>
 #include <set>
 #include <string>
@@ -31,11 +32,16 @@ struct Connection {
   Time close_at = kNever;
   Probe ping;  // the member runs and has a leader; any response ends its silence
   Probe read;  // it also applies entries, which depends on etcd's disks; only at the leader
+  std::set<std::uint64_t> members;  // of etcd, as this one last listed them
+  bool verified = false;  // a session has checked its history; a restore ends the connection
 };
 
 // Connections keeps a voter connected to every etcd member, whether it leads or not, and probes
 // each with MemberList, which costs etcd no log entry. So a leader has a standby for
-// a member that hangs, and every voter knows whether it could lead. Pure.
+// a member that hangs, and every voter knows whether it could lead.
+//
+// When Fence's linearizable checks are late, it polls all members for their alarms instead, which
+// needs neither etcd's log nor a session. Pure.
 class Connections {
  public:
   static constexpr Micros kProbeInterval = 500 * kMillisecond;  // half of it at the leader
@@ -55,16 +61,25 @@ class Connections {
   // Whether another member has answered a probe that was sent `margin` after this one fell silent.
   // A timeout would also fire when all members are slow.
   bool Overtaken(const Connection& connection, Micros margin) const;
+  // Returns a member that answers, or null.
+  Connection* AnyAnswering();
+  // Whether every member of the verified etcd responds, with a leader or without.
+  bool CanPoll() const;
   // Sends a keep-alive to a member that answers, at most once a second, and ignores the response.
   void Renew(const std::string& request);
   // No member answers. This may be briefly true when etcd slows down.
   bool cut_off() const;
 
  private:
+  struct Poll;
+
   bool wanted() const { return context_.replica.mode() < mvcc::AttachMode::kOwn; }
+  bool Responds(const Connection& connection) const;
   bool Answers(const Connection& connection) const;
   Connection& Open(std::size_t endpoint);
   void Send(Connection& connection, Probe& probe);
+  void StartPoll();
+  void TakePolled(Poll& poll, Connection& from, api::Method method, const std::string& response);
   void Retire(Connection& connection, std::string why);
 
   Context& context_;
@@ -72,6 +87,7 @@ class Connections {
   std::list<Connection> all_;
   std::vector<Time> open_at_;  // by endpoint; kNever while it has a connection that is not lost
   std::set<std::string> renewed_;
+  Time poll_at_ = kNever;
   Time renewed_until_ = 0;
   Micros interval_ = kProbeInterval;
 };

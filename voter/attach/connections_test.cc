@@ -4,7 +4,11 @@
 
 #include <array>
 #include <map>
+#include <string>
 #include <utility>
+
+#include "etcd/rpc.pb.h"
+#include "voter/attach/relay.h"
 
 namespace coppice::attach {
 namespace {
@@ -23,16 +27,36 @@ class ConnectionsTest : public ::testing::Test {
         replies.push_back(due_.extract(due_.begin()).mapped());
       }
       connections_.Take(replies);
+      relay_.Step(std::exchange(confirmed_, {}), nullptr);
       connections_.Step(/*leads=*/true, 0);
       const Output out = std::exchange(context_.out, {});
+      if (out.confirm && has_quorum_) confirmed_.push_back({*out.confirm, Index()});
+      for (const auto& answer : out.answers) ++(answer.again ? repeated_ : renewed_);
       open_.insert(out.connect.begin(), out.connect.end());
       for (const Call& call : out.calls) {
         const std::size_t member = open_.at(call.link);
         due_.emplace(context_.now + latency_[member] + (call.request.empty() ? 0 : disk_[member]),
-                     Reply{.id = call.id, .link = call.link});
+                     Reply{.id = call.id, .message = ResponseOf(member, call), .link = call.link});
       }
       for (const LinkId link : out.disconnect) open_.erase(link);
     }
+  }
+  std::string ResponseOf(std::size_t member, const Call& call) {
+    etcdserverpb::MemberListResponse list;
+    list.mutable_header()->set_member_id(member + 1);
+    for (std::uint64_t id = 1; id <= members_[member]; ++id) list.add_members()->set_id(id);
+    if (call.method != api::Method::kStatus) return list.SerializeAsString();
+    ++polled_;
+    etcdserverpb::StatusResponse status;
+    *status.mutable_header() = list.header();
+    if (fenced_[member]) status.add_errors("memberID:77 alarm:CORRUPT");
+    return status.SerializeAsString();
+  }
+  // An empty request does not wait for the disk.
+  void Renew(std::string request = {}) {
+    Connection& connection = connections_.Choose(0);
+    connection.verified = true;
+    relay_.Renew(connection, {0, 0, api::Method::kLeaseKeepAlive, std::move(request), kNever});
   }
   static Options TwoMembers() {
     Options options;
@@ -46,6 +70,14 @@ class ConnectionsTest : public ::testing::Test {
   Connections connections_{context_, options_};
   std::array<Micros, 2> latency_{};
   std::array<Micros, 2> disk_{};  // is added for linearizable calls
+  std::array<bool, 2> fenced_{};
+  std::array<std::uint64_t, 2> members_{2, 2};  // that each lists
+  Relay relay_{context_, kSecond};
+  bool has_quorum_ = true;
+  std::vector<Round> confirmed_;
+  int polled_ = 0;
+  int renewed_ = 0;
+  int repeated_ = 0;
   std::map<LinkId, std::size_t> open_;
   std::multimap<Time, Reply> due_;
 };
@@ -122,6 +154,64 @@ TEST_F(ConnectionsTest, RenewalsArePacedAndGoOnlyToTheAttachedCluster) {
   RunFor(kSecond);
   connections_.Renew("c");
   EXPECT_TRUE(context_.out.calls.empty());
+}
+
+TEST_F(ConnectionsTest, OnePollAnswersAKeepAliveWhileLinearizableReadsHang) {
+  disk_.fill(kHung);
+  Renew();
+  RunFor(2 * kSecond);
+  EXPECT_EQ(renewed_, 1);
+  EXPECT_EQ(polled_, 2);
+}
+
+TEST_F(ConnectionsTest, AFenceThatOnlyAnotherMemberHasAppliedHoldsAKeepAlive) {
+  fenced_[1] = true;
+  Renew();
+  RunFor(2 * kSecond);
+  EXPECT_EQ(renewed_, 0);
+}
+
+TEST_F(ConnectionsTest, APollNeedsEveryMemberThatAnyMemberLists) {
+  EXPECT_FALSE(connections_.CanPoll()) << "none is verified";
+  Renew();
+  RunFor(100 * kMillisecond);
+  members_[1] = 3;
+  RunFor(2 * kSecond);
+  members_[1] = 2;
+  latency_[1] = kHung;
+  RunFor(2 * kSecond);
+  EXPECT_EQ(renewed_, 0);
+  EXPECT_FALSE(connections_.CanPoll());
+}
+
+TEST_F(ConnectionsTest, ASlowKeepAliveSettlesForProofAsOfItsRequest) {
+  disk_[0] = 2 * kSecond;
+  Renew("slow");
+  RunFor(kSecond);
+  latency_[1] = kHung;
+  RunFor(2 * kSecond);
+  EXPECT_EQ(renewed_, 1);
+}
+
+TEST_F(ConnectionsTest, ASlowKeepAliveIsHeldOnceAFenceIsSeen) {
+  disk_[0] = 2 * kSecond;
+  Renew("slow");
+  RunFor(kSecond);
+  fenced_[1] = true;
+  RunFor(3 * kSecond);
+  EXPECT_EQ(renewed_, 0);
+}
+
+TEST_F(ConnectionsTest, AKeepAliveThatOutlivesASessionStillNeedsRaft) {
+  has_quorum_ = false;
+  Renew();
+  RunFor(kSecond);
+  relay_.SessionEnded();
+  RunFor(kSecond);
+  EXPECT_EQ(renewed_ + repeated_, 0);
+  relay_.WithdrawRenewals();
+  RunFor(kSecond);
+  EXPECT_EQ(repeated_, 1);
 }
 
 TEST_F(ConnectionsTest, AllCloseAfterTheCutover) {

@@ -14,6 +14,7 @@
 #include "common/base/version.h"
 #include "common/mvcc/types/attachment.h"
 #include "common/node/etcd_question.h"
+#include "voter/attach/clearance.h"
 #include "voter/attach/link.h"
 #include "voter/attach/logins.h"
 
@@ -84,6 +85,7 @@ struct Context {
   Output out;
   EtcdSpace etcd;
   Logins logins;
+  Clearance clearance;
   std::string password;     // that replaces Options::password; empty: none does
   int sessions_behind = 0;  // that have found etcd's users or roles changed since the last import
   CallId last_id = 0;

@@ -107,7 +107,8 @@ void Fence::Take(const Alarms& alarms, Time began, std::uint64_t settled) {
     COPPICE_LOG(kWarn, "attach: {}",
                 alarms.foreign == 0 ? "the other cluster's fence is gone; resuming" : Problem());
   }
-  if (alarms.foreign == 0) clear_until_ = began + kClearFor;
+  if (alarms.foreign == 0) context_.clearance.Extend(began + kClearFor);
+  if (alarms.foreign != 0) context_.clearance.alarm_seen_at = context_.now;
   if (alarms.foreign != 0 || alarms.aborted != 0) ClearAborted();
   if (alarms.aborted == 0 || changing_ > 0) return;
   Change(/*activate=*/false, alarms.aborted,
@@ -127,7 +128,7 @@ void Fence::ClearAborted() {
 // Checks overlap, so that a slow etcd adds its latency only once.
 bool Fence::ClearAt(Time time) {
   if (time >= next_check_at_) ClearAborted();
-  return time < clear_until_;
+  return context_.clearance.Covers(time);
 }
 
 bool Fence::MayBeOurs() const {

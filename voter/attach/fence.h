@@ -29,6 +29,7 @@ class Fence {
   // Clusters of different releases rely on these two. The difference allows for clock rates.
   static constexpr Micros kClearFor = 250 * kMillisecond;
   static constexpr Micros kNotice = 300 * kMillisecond;
+  static constexpr Micros kInterval = kClearFor / 2;  // between checks
 
   // An alarm of one of etcd's `members` is real corruption, and no fence.
   Fence(Context& context, Calls& calls, Barrier& barrier, const std::vector<std::uint64_t>& members,
@@ -57,7 +58,6 @@ class Fence {
   std::optional<std::uint64_t> lifted() const { return lifted_; }
 
  private:
-  static constexpr Micros kInterval = kClearFor / 2;
   struct Alarms {
     bool current = false;       // of the attempt that is running or complete
     bool corrupt = false;       // etcd's own
@@ -78,7 +78,6 @@ class Fence {
   int changing_ = 0;  // Alarm calls in flight
   bool scheduled_ = false;
   Time next_check_at_ = 0;
-  Time clear_until_ = 0;
   Time found_at_ = 0;  // when the newest completed check began
   Alarms found_;
   Time foreign_since_ = 0;

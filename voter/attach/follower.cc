@@ -68,7 +68,10 @@ void Follower::Step(Input input) {
     loads_before_ = context_.loads;
     session_.emplace(context_, options_, store_, own_cluster_, connections_.Choose(next_endpoint_));
   }
-  relay_.Step(input.confirmed);
+  if (relay_.sessionless() && (!divergence_.empty() || !connections_.CanPoll()))
+    relay_.WithdrawRenewals();
+  relay_.Step(input.confirmed,
+              session_ && session_->inspector.passed() ? &session_->fence : nullptr);
   rounds_.Release(
       session_ ? &session_->fence : nullptr,
       session_ && session_->usable() && context_.replica.mode() != mvcc::AttachMode::kLoading);
@@ -100,6 +103,7 @@ void Follower::StepSession(Session& session) {
     return WatchOldEtcd(session);
   }
   if (session.inspector.passed()) {
+    session.connection.verified = true;
     session.inspector.Step(log_);
     if (replica.mode() != mvcc::AttachMode::kNone) session.users.Step(log_);
     if (replica.mode() != mvcc::AttachMode::kNone) session.monitor.Step(log_);
@@ -163,7 +167,9 @@ void Follower::EndSession() {
     copy_at_ = context_.now + (kReloadMin << std::min(failed_loads_++, kReloadDoublings));
   }
   next_endpoint_ = (session.endpoint + 1) % options_.endpoints.size();
+  const bool hung = connections_.Overtaken(session.connection, kHungAfter);
   DropSession();
+  if (hung) relay_.WithdrawRenewals();
   rounds_.ConnectionEnded();
   cutover_.ConnectionEnded(why);
   AnswerSurveys({});
@@ -203,8 +209,12 @@ void Follower::Take(node::EtcdQuestion question) {
     return relay_.Pass(*session_, std::move(question));
   }
   // Verifying a member of a struggling etcd can take longer than a TTL. The lease is renewed
-  // meanwhile, and only the answer waits. A store with revisions has etcd's rules.
+  // meanwhile, and the answer waits unless a poll can exclude a fence. A store with revisions has
+  // etcd's rules.
   if (renews && !held && divergence_.empty() && context_.replica.revision > 1) {
+    if (Connection* const member = connections_.CanPoll() ? connections_.AnyAnswering() : nullptr) {
+      return relay_.Renew(*member, std::move(question));
+    }
     connections_.Renew(question.request);
   }
   const Time refuse_at = std::min(relayed_at_ + kWritesWaitMax, question.deadline - kTimeToRefuse);
@@ -313,6 +323,7 @@ Follower::Figures Follower::figures() const {
 void Follower::Stop() {
   context_.logins = {};
   DropSession();
+  relay_.WithdrawRenewals();
   for (const node::EtcdQuestion& question : surveys_) Answer(context_, question, {.again = true});
 }
 

@@ -1,6 +1,7 @@
 #include "voter/attach/grpc_link.h"
 
 #include <map>
+#include <tuple>
 #include <utility>
 
 #include "common/api/methods.h"
@@ -75,9 +76,10 @@ class GrpcLink final : public Link, private rpc::ClientConnection::Observer {
 
   rpc::ClientConnection::Template HeadersOf(const Call& call) {
     const bool has_token = !call.token.empty();
-    const auto [at, added] = headers_.try_emplace({call.method, has_token});
+    const auto [at, added] = headers_.try_emplace({call.method, has_token, call.needs_leader});
     if (added) {
-      std::vector<rpc::Header> metadata = {{"hasleader", "true"}};
+      std::vector<rpc::Header> metadata;
+      if (call.needs_leader) metadata.emplace_back("hasleader", "true");
       if (has_token) metadata.emplace_back("token", "");
       at->second = connection_.Prepare(api::FindMethod(call.method)->path, metadata);
     }
@@ -149,7 +151,7 @@ class GrpcLink final : public Link, private rpc::ClientConnection::Observer {
   const EtcdAddresses addresses_;
   const Sink sink_;
   Status lost_ = MakeStatus(StatusCode::kUnavailable, "etcd is closing the connection");
-  std::map<std::pair<api::Method, bool>, rpc::ClientConnection::Template> headers_;
+  std::map<std::tuple<api::Method, bool, bool>, rpc::ClientConnection::Template> headers_;
   std::map<CallId, Open> open_;
   std::map<CallId, Scraping> scrapes_;
   std::unique_ptr<process::Host::Worker> writer_;

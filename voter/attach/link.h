@@ -30,6 +30,7 @@ struct Call {
   std::string token{};
   std::size_t endpoint = 0;
   LinkId link = 0;
+  bool needs_leader = true;  // sends `hasleader`
 };
 
 // SnapshotFile keeps a downloaded snapshot readable. Thread: any.
@@ -51,7 +52,7 @@ struct Reply {
 };
 
 // Link is one connection to one etcd member. It connects by itself and never reconnects: once it is
-// lost, all calls end as Unavailable. Calls require a leader (`hasleader`), and have no deadline.
+// lost, all calls end as Unavailable. Calls have no deadline.
 // Destroying it cancels them all. Thread: the core loop's.
 class Link {
  public:

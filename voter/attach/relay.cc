@@ -16,6 +16,7 @@ constexpr std::size_t kLoginsMax = 32;     // each costs etcd a bcrypt hash
 constexpr std::uint32_t kHeaderField = 1;  // of every response
 constexpr std::uint32_t kHeaderRevisionField = 3;
 constexpr Micros kCopyWaitMax = kSecond;
+constexpr Micros kClearanceWaitMax = 500 * kMillisecond;
 constexpr Micros kPassTimeoutMax = 600 * kSecond;
 
 bool IsWrite(const node::EtcdQuestion& question) {
@@ -35,6 +36,18 @@ void Answer(Context& context, const node::EtcdQuestion& question, node::EtcdAnsw
 }
 
 void Relay::Pass(Session& session, node::EtcdQuestion question) {
+  session_ = &session;
+  if (!IsWrite(question)) session.fence.ClearAt(context_.now);  // starts its check
+  Start(session.connection, std::move(question), /*has_session=*/true);
+}
+
+void Relay::Renew(Connection& connection, node::EtcdQuestion question) {
+  sessionless_ = true;
+  context_.clearance.Covers(context_.now);  // starts its poll
+  Start(connection, std::move(question), /*has_session=*/false);
+}
+
+void Relay::Start(Connection& connection, node::EtcdQuestion question, bool has_session) {
   if (passed_.size() >= kPassedMax || bytes_ >= kPassedBytesMax ||
       (IsLogin(question) && logins_ >= kLoginsMax)) {
     return Answer(context_, question, {.again = true});
@@ -45,12 +58,12 @@ void Relay::Pass(Session& session, node::EtcdQuestion question) {
   logins_ += IsLogin(question) ? 1 : 0;
   context_.writes += IsWrite(question) ? 1 : 0;
   const Micros timeout = std::clamp<Micros>(question.deadline - context_.now, 0, kPassTimeoutMax);
-  session_ = &session;
   std::string request = IsLogin(question) ? question.request : std::move(question.request);
-  const CallId call = session.connection.calls.Start(
-      {.method = question.method, .request = std::move(request)}, timeout,
-      [this, number](Reply& reply) { Take(number, reply); });
-  passed_.emplace(number, Passed{std::move(question), bytes, session.connection.link, call});
+  const CallId call =
+      connection.calls.Start({.method = question.method, .request = std::move(request)}, timeout,
+                             [this, number](Reply& reply) { Take(number, reply); });
+  passed_.emplace(number, Passed{std::move(question), bytes, context_.now, has_session, &connection,
+                                 connection.link, call});
 }
 
 void Relay::Take(std::uint64_t number, Reply& reply) {
@@ -59,7 +72,8 @@ void Relay::Take(std::uint64_t number, Reply& reply) {
   if (status.ok() && IsLogin(question)) {
     return session_->users.LoggedIn(question.request, [this, number] { Hold(number, {}); });
   }
-  if (status.ok() && session_ != nullptr && !COPPICE_MUTANT(kLateKeepAlive)) {
+  if (status.ok() && (session_ != nullptr || !IsWrite(question)) &&
+      !COPPICE_MUTANT(kLateKeepAlive)) {
     return Hold(number, std::move(reply.message));
   }
   if (IsError(status, api::EtcdError::kCorrupt) &&
@@ -83,10 +97,10 @@ void Relay::Take(std::uint64_t number, Reply& reply) {
 void Relay::Hold(std::uint64_t number, std::string response) {
   if (!passed_.contains(number)) return;  // a login that the cutover has overtaken
   Passed& passed = passed_.at(number);
+  passed.connection = nullptr;
   passed.link = 0;
   passed.bytes += response.size();
   bytes_ += response.size();
-  if (!IsWrite(passed.question)) session_->fence.ClearAt(context_.now);  // starts its check
   const auto revision = static_cast<Revision>(
       VarintFieldOf(BytesFieldOf(response, kHeaderField), kHeaderRevisionField));
   (IsWrite(passed.question) ? written_ : held_)
@@ -112,17 +126,30 @@ Time Relay::NextDeadline() const {
                   written_.empty() ? kNever : written_.front().arrived + kCopyWaitMax);
 }
 
-// A cutover gives each lease its full TTL, so it honours every renewal that came before it.
-void Relay::Step(std::span<const Round> confirmed) {
+// A cutover gives each lease its full TTL, so it honours every renewal that was asked for before
+// it. Some clients count the TTL from the response, so newer proof is worth a short wait. A long
+// one would leave that proof just as old.
+bool Relay::Unfenced(const Held& held, Fence* fence) {
+  Clearance& clearance = context_.clearance;
+  if (fence != nullptr ? fence->ClearAt(held.arrived) : clearance.Covers(held.arrived)) return true;
+  const Time asked = passed_.at(held.number).asked;
+  return context_.now >= held.arrived + kClearanceWaitMax && clearance.Covers(asked) &&
+         clearance.alarm_seen_at < asked;
+}
+
+void Relay::Step(std::span<const Round> confirmed, Fence* fence) {
   if (std::ranges::find(confirmed, round_, &Round::id) != confirmed.end()) confirmed_ = round_;
   const bool detached = context_.replica.mode() >= mvcc::AttachMode::kOwn;
-  if (detached && session_ != nullptr && !COPPICE_MUTANT(kLateKeepAlive)) SessionEnded();
+  if (detached && !COPPICE_MUTANT(kLateKeepAlive)) {
+    if (session_ != nullptr) SessionEnded();
+    WithdrawRenewals();
+  }
   ReleaseWrites();
   for (; !held_.empty(); held_.pop_front()) {
     Held& held = held_.front();
-    const bool proven = session_->fence.ClearAt(held.arrived) && held.after < confirmed_;
-    if (!proven && !session_->fence.MayBeOurs() && !session_->fence.Problem().empty()) {
-      const std::string why = "coppice: " + session_->fence.Problem();
+    const bool proven = Unfenced(held, fence) && held.after < confirmed_;
+    if (!proven && fence != nullptr && !fence->MayBeOurs() && !fence->Problem().empty()) {
+      const std::string why = "coppice: " + fence->Problem();
       Finish(held.number, {.status = MakeStatus(StatusCode::kUnavailable, why)});
       continue;
     }
@@ -142,15 +169,27 @@ void Relay::Finish(std::uint64_t number, node::EtcdAnswer answer) {
   Answer(context_, passed.mapped().question, std::move(answer));
 }
 
-void Relay::SessionEnded() {
+void Relay::Withdraw(bool renewals) {
   for (auto at = passed_.begin(); at != passed_.end();) {
     const auto& [number, passed] = *at++;
-    if (IsWrite(passed.question)) continue;
-    session_->connection.calls.Cancel(passed.call);
+    if (passed.has_session || IsWrite(passed.question)) continue;
+    if (!renewals && passed.question.method == api::Method::kLeaseKeepAlive) continue;
+    if (passed.connection != nullptr) passed.connection->calls.Cancel(passed.call);
     Finish(number, {.again = true});
   }
-  held_.clear();
-  confirmed_ = round_;
+  std::erase_if(held_, [this](const Held& held) { return !passed_.contains(held.number); });
+  // The last round may never be confirmed, and covers no answer that arrives from now on.
+  if (held_.empty()) confirmed_ = round_;
+}
+
+void Relay::WithdrawRenewals() {
+  if (std::exchange(sessionless_, false)) Withdraw(/*renewals=*/true);
+}
+
+void Relay::SessionEnded() {
+  for (auto& [number, passed] : passed_) passed.has_session = false;
+  sessionless_ = true;
+  Withdraw(/*renewals=*/false);
   session_ = nullptr;
   ReleaseWrites();
 }
@@ -159,7 +198,8 @@ void Relay::Disconnected(LinkId link) {
   for (auto at = passed_.begin(); at != passed_.end();) {
     const auto& [number, passed] = *at++;
     if (passed.link != link) continue;
-    Finish(number, {.status = api::ToStatus(api::EtcdError::kTimeoutDueToConnectionLost)});
+    Finish(number, {.again = !IsWrite(passed.question),
+                    .status = api::ToStatus(api::EtcdError::kTimeoutDueToConnectionLost)});
   }
 }
 

@@ -18,7 +18,8 @@ void Answer(Context& context, const node::EtcdQuestion& question, node::EtcdAnsw
 //
 // A write outlives its session and its term, because etcd's answer is true whoever leads. It is
 // repeated only if etcd certainly did not execute it. A fenced etcd still answers the other calls,
-// so their answers wait for proof that no cutover had completed when they arrived. Pure.
+// so their answers wait for proof that no cutover had completed before them. A keep-alive can do
+// without a session, which a struggling etcd may take longer than a TTL to establish. Pure.
 class Relay {
  public:
   Relay(Context& context, Micros election_timeout)
@@ -26,11 +27,17 @@ class Relay {
 
   // `session` stays valid until SessionEnded.
   void Pass(Session& session, node::EtcdQuestion question);
+  // Passes a keep-alive outside any session.
+  void Renew(Connection& connection, node::EtcdQuestion question);
   // Releases held answers. `confirmed` are the rounds that Raft has confirmed in this step.
-  void Step(std::span<const Round> confirmed);
+  // `fence` is that of a verified session, or null.
+  void Step(std::span<const Round> confirmed, Fence* fence);
   Time NextDeadline() const;
-  // All but the writes are to be asked again.
+  // All but the writes and keep-alives are to be asked again.
   void SessionEnded();
+  // So are the keep-alives that have no session.
+  void WithdrawRenewals();
+  bool sessionless() const { return sessionless_; }
   // The writes in flight on that link have unknown outcomes.
   void Disconnected(LinkId link);
 
@@ -38,6 +45,9 @@ class Relay {
   struct Passed {
     node::EtcdQuestion question;  // without the request, except for a login
     std::size_t bytes = 0;
+    Time asked = 0;
+    bool has_session = false;
+    Connection* connection = nullptr;  // this and `link` only until etcd has answered
     LinkId link = 0;
     CallId call = 0;
   };
@@ -49,6 +59,9 @@ class Relay {
     std::string response;
   };
 
+  void Start(Connection& connection, node::EtcdQuestion question, bool has_session);
+  void Withdraw(bool renewals);
+  bool Unfenced(const Held& held, Fence* fence);
   void Take(std::uint64_t number, Reply& reply);
   void Hold(std::uint64_t number, std::string response);
   void ReleaseWrites();
@@ -56,7 +69,8 @@ class Relay {
 
   Context& context_;
   const Micros election_timeout_;
-  Session* session_ = nullptr;  // of all that is passed, except writes
+  Session* session_ = nullptr;
+  bool sessionless_ = false;  // some keep-alives may have no session
   std::map<std::uint64_t, Passed> passed_;
   std::deque<Held> held_;
   std::deque<Held> written_;  // until the store has them
