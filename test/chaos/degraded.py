@@ -113,7 +113,7 @@ def judge(trials, row, once):
     """Returns the table's line, the losses and the errors. After a loss, the majority of three runs decides."""
     for attempt in (1, 2, 3):
         ours, theirs = trials.run(row, attempt)
-        worse = (attached_losses(ours, theirs) if trials.attached else
+        worse = (attached_losses(ours, theirs, row.where.startswith("etcd")) if trials.attached else
                  losses(ours, theirs, sum(row.layout), leader_affected="leader" in row.roles))
         if once or violations(ours) or bool(worse) == (attempt > 1):
             break

@@ -92,9 +92,10 @@ def score_attached(events, nodes, covered, members, *times):
     return pick(max, nodes, covered), pick(min, members, members)
 
 
-def attached_losses(ours, direct):
+def attached_losses(ours, direct, only_etcd_degraded=False):
     """Returns the measures in which a client of an attached cluster is worse off than a direct one."""
     worse = {"writes": ours.failed_writes > direct.failed_writes + HAND_OVER_S / INTERVAL_S,
+             "reads": only_etcd_degraded and not direct.failed_reads and ours.failed_reads > HAND_OVER_S / INTERVAL_S,
              "sessions": ours.sessions > direct.sessions,
              "leases": ours.leases > direct.leases}
     return violations(ours) or [measure for measure, found in worse.items() if found]

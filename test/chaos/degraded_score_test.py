@@ -20,6 +20,10 @@ class Attached(unittest.TestCase):
             return attached_losses(*score_attached(events, ["v1", "v2"], ["v1"], ["e1", "e2"], 10, 30, 40, True))
         self.assertEqual([verdict("v1", "e1"), verdict("v2"), verdict("v1", "e1", "e2")], [["leases"], [], []])
 
+    def test_reads_count_if_only_etcd_is_degraded_and_serves_all_of_its_own(self):
+        self.assertEqual([attached_losses(Score(failed_reads=7), Score(failed_reads=direct), only_etcd)
+                          for direct, only_etcd in ((0, True), (1, True), (0, False))], [["reads"], [], []])
+
 
 class Counts(unittest.TestCase):
     def test_a_flawless_run_has_the_default_score(self):
