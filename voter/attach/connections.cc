@@ -208,22 +208,26 @@ bool Connections::Overtaken(const Connection& connection, Micros margin) const {
   });
 }
 
-Connection* Connections::AnyAnswering() {
-  const auto at = std::ranges::find_if(all_, [this](const Connection& each) {
-    return Answers(each) && !Overtaken(each, kProbeInterval);
+Connection* Connections::AnyAnswering(LinkId except) {
+  const auto at = std::ranges::find_if(all_, [&](const Connection& each) {
+    return each.link != except && Answers(each) && !Overtaken(each, kProbeInterval);
   });
   return at == all_.end() ? nullptr : &*at;
 }
 
-void Connections::Renew(const std::string& request) {
+bool Connections::Renew(const std::string& request, LinkId except, Calls::Done done) {
   if (context_.now >= renewed_until_) {
     renewed_.clear();
     renewed_until_ = context_.now + kSecond;
   }
-  Connection* const at = AnyAnswering();
-  if (at == nullptr || renewed_.size() >= kRenewedMax || !renewed_.insert(request).second) return;
+  Connection* const at = AnyAnswering(except);
+  if (at == nullptr || renewed_.size() >= kRenewedMax || !renewed_.insert(request).second) {
+    return false;
+  }
+  if (!done) done = [](const Reply& /*reply*/) {};
   at->calls.Start({.method = api::Method::kLeaseKeepAlive, .request = request}, kSilenceMax,
-                  [](const Reply& /*reply*/) {});
+                  std::move(done));
+  return true;
 }
 
 Connection& Connections::Choose(std::size_t endpoint) {

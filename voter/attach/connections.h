@@ -62,11 +62,11 @@ class Connections {
   // A timeout would also fire when all members are slow.
   bool Overtaken(const Connection& connection, Micros margin) const;
   // Returns a member that answers, or null.
-  Connection* AnyAnswering();
+  Connection* AnyAnswering(LinkId except = 0);
   // Whether every member of the verified etcd responds, with a leader or without.
   bool CanPoll() const;
-  // Sends a keep-alive to a member that answers, at most once a second, and ignores the response.
-  void Renew(const std::string& request);
+  // Sends a keep-alive to a member that answers, at most once a second. Returns whether it did.
+  bool Renew(const std::string& request, LinkId except = 0, Calls::Done done = nullptr);
   // No member answers. This may be briefly true when etcd slows down.
   bool cut_off() const;
 

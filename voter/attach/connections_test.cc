@@ -214,6 +214,17 @@ TEST_F(ConnectionsTest, AKeepAliveThatOutlivesASessionStillNeedsRaft) {
   EXPECT_EQ(repeated_, 1);
 }
 
+TEST_F(ConnectionsTest, ALateKeepAliveIsAnsweredOnceByASecondMember) {
+  disk_[0] = 4 * kSecond;
+  Renew("slow");
+  RunFor(kSecond);
+  relay_.Hedge(connections_);
+  RunFor(kSecond);
+  EXPECT_EQ(renewed_, 1);
+  RunFor(4 * kSecond);
+  EXPECT_EQ(renewed_ + repeated_, 1);
+}
+
 TEST_F(ConnectionsTest, AllCloseAfterTheCutover) {
   context_.replica.state.mode = mvcc::AttachMode::kOwn;
   RunFor(kSecond);

@@ -70,6 +70,7 @@ void Follower::Step(Input input) {
   }
   if (relay_.sessionless() && (!divergence_.empty() || !connections_.CanPoll()))
     relay_.WithdrawRenewals();
+  relay_.Hedge(connections_);
   relay_.Step(input.confirmed,
               session_ && session_->inspector.passed() ? &session_->fence : nullptr);
   rounds_.Release(

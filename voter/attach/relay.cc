@@ -17,6 +17,7 @@ constexpr std::uint32_t kHeaderField = 1;  // of every response
 constexpr std::uint32_t kHeaderRevisionField = 3;
 constexpr Micros kCopyWaitMax = kSecond;
 constexpr Micros kClearanceWaitMax = 500 * kMillisecond;
+constexpr Micros kHedgeRenewalAfter = kSecond;
 constexpr Micros kPassTimeoutMax = 600 * kSecond;
 
 bool IsWrite(const node::EtcdQuestion& question) {
@@ -58,12 +59,36 @@ void Relay::Start(Connection& connection, node::EtcdQuestion question, bool has_
   logins_ += IsLogin(question) ? 1 : 0;
   context_.writes += IsWrite(question) ? 1 : 0;
   const Micros timeout = std::clamp<Micros>(question.deadline - context_.now, 0, kPassTimeoutMax);
-  std::string request = IsLogin(question) ? question.request : std::move(question.request);
+  if (question.method == api::Method::kLeaseKeepAlive) {
+    hedges_.emplace_back(context_.now + kHedgeRenewalAfter, number);
+  }
+  std::string request = IsWrite(question) ? std::move(question.request) : question.request;
   const CallId call =
       connection.calls.Start({.method = question.method, .request = std::move(request)}, timeout,
                              [this, number](Reply& reply) { Take(number, reply); });
   passed_.emplace(number, Passed{std::move(question), bytes, context_.now, has_session, &connection,
                                  connection.link, call});
+}
+
+// With a slow disk, etcd's leader makes its own clients' keep-alives wait for a linearizable read,
+// but not those that a follower forwards.
+void Relay::Hedge(Connections& connections) {
+  const auto unanswered = [this](std::uint64_t number) {
+    const auto at = passed_.find(number);
+    return at != passed_.end() && at->second.connection != nullptr ? &at->second : nullptr;
+  };
+  for (; !hedges_.empty() && hedges_.front().first <= context_.now; hedges_.pop_front()) {
+    const std::uint64_t number = hedges_.front().second;
+    const auto take = [this, unanswered, number](Reply& reply) {
+      const Passed* const first = unanswered(number);
+      if (first == nullptr || !reply.status.ok()) return;
+      first->connection->calls.Cancel(first->call);
+      Take(number, reply);
+    };
+    const Passed* const late = unanswered(number);
+    if (late == nullptr || connections.Renew(late->question.request, late->link, take)) continue;
+    hedges_.emplace_back(context_.now + kHedgeRenewalAfter, number);
+  }
 }
 
 void Relay::Take(std::uint64_t number, Reply& reply) {

@@ -6,6 +6,7 @@
 #include <map>
 #include <span>
 #include <string>
+#include <utility>
 
 #include "voter/attach/session.h"
 
@@ -29,6 +30,9 @@ class Relay {
   void Pass(Session& session, node::EtcdQuestion question);
   // Passes a keep-alive outside any session.
   void Renew(Connection& connection, node::EtcdQuestion question);
+  // Sends late keep-alives to a second member. It sets no timer, as that member's probes cause
+  // steps.
+  void Hedge(Connections& connections);
   // Releases held answers. `confirmed` are the rounds that Raft has confirmed in this step.
   // `fence` is that of a verified session, or null.
   void Step(std::span<const Round> confirmed, Fence* fence);
@@ -43,7 +47,7 @@ class Relay {
 
  private:
   struct Passed {
-    node::EtcdQuestion question;  // without the request, except for a login
+    node::EtcdQuestion question;  // without the request, if it is a write
     std::size_t bytes = 0;
     Time asked = 0;
     bool has_session = false;
@@ -72,6 +76,7 @@ class Relay {
   Session* session_ = nullptr;
   bool sessionless_ = false;  // some keep-alives may have no session
   std::map<std::uint64_t, Passed> passed_;
+  std::deque<std::pair<Time, std::uint64_t>> hedges_;  // when each keep-alive is late
   std::deque<Held> held_;
   std::deque<Held> written_;  // until the store has them
   std::uint64_t last_number_ = 0;
