@@ -180,8 +180,11 @@ void IoServices::UpdateHealth() {
                            facts_->leader != NodeId();
   const bool detour = awaits_etcd || (lost_leader && forwarder_.FindDetour(0));
   // A slow etcd can delay rounds for longer than this cluster's election timeouts.
-  const Time fresh_as_of = awaits_etcd ? store_.View(index_).fresh_as_of : 0;
-  const bool only_slow = fresh_as_of != 0 && loop_.now() - fresh_as_of < kSlowEtcdMax;
+  const Time fresh_as_of = figures_.fresh_as_of.load(std::memory_order_relaxed);
+  if (std::exchange(seen_fresh_, fresh_as_of) < fresh_as_of) {
+    only_slow_until_ = loop_.now() + kSlowEtcdMax;
+  }
+  const bool only_slow = awaits_etcd && loop_.now() < only_slow_until_;
   // A learner reports the loss only after three election timeouts without a ReadIndex round.
   frontend_.leader().Update(
       facts_->confirmed || detour, facts_->learner ? 0 : kNever,
