@@ -50,7 +50,10 @@ class Link:
 
     def _relay(self, client):
         with client, socket.create_connection(self._server) as server:
-            server.sendall(client.recv(24, socket.MSG_WAITALL))  # the preface
+            preface = client.recv(24, socket.MSG_WAITALL)
+            if not preface.startswith(b"PRI"):  # a scrape of /metrics would hang until its timeout
+                return
+            server.sendall(preface)
             self._spawn(self._copy, client, server, True)
             self._copy(server, client, False)
 
