@@ -15,7 +15,6 @@ constexpr Micros kStateInterval = 100 * kMillisecond;
 constexpr int kUnusedEvery = 5;  // intervals: who does not use this node hears of it less often
 // Long enough for all proxies to hear of it, and for what they open elsewhere to stay there.
 constexpr Micros kOverloadedFor = 10 * kSecond;
-constexpr Micros kSlowEtcdMax = 5 * kSecond;
 
 IoNode::Options NodeOptions(int index, const IoSettings& settings,
                             std::function<double()> requests_per_second) {
@@ -179,16 +178,9 @@ void IoServices::UpdateHealth() {
   const bool awaits_etcd = !facts_->confirmed && facts_->attached && facts_->parent != NodeId() &&
                            facts_->leader != NodeId();
   const bool detour = awaits_etcd || (lost_leader && forwarder_.FindDetour(0));
-  // A slow etcd can delay rounds for longer than this cluster's election timeouts.
-  const Time fresh_as_of = figures_.fresh_as_of.load(std::memory_order_relaxed);
-  if (std::exchange(seen_fresh_, fresh_as_of) < fresh_as_of) {
-    only_slow_until_ = loop_.now() + kSlowEtcdMax;
-  }
-  const bool only_slow = awaits_etcd && loop_.now() < only_slow_until_;
   // A learner reports the loss only after three election timeouts without a ReadIndex round.
-  frontend_.leader().Update(
-      facts_->confirmed || detour, facts_->learner ? 0 : kNever,
-      (detour && !only_slow) || facts_->stalled != nullptr || !host_.hang().empty());
+  frontend_.leader().Update(facts_->confirmed || detour, facts_->learner ? 0 : kNever,
+                            detour || facts_->stalled != nullptr || !host_.hang().empty());
   frontend_.health().Update();
 }
 

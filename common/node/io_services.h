@@ -143,8 +143,6 @@ class IoServices final : public IoPort {
   io::Loop::TimerId timer_ = 0;
   // For requests per second: counts at the last full second.
   Time counted_at_ = 0;
-  Time seen_fresh_ = 0;
-  Time only_slow_until_ = 0;  // an attached etcd, after the last ReadIndex round
   std::uint64_t counted_ = 0;
   double per_second_ = 0;
   ViewFigures figures_;

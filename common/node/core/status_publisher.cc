@@ -10,6 +10,7 @@ namespace {
 
 constexpr Micros kTellCommit = 50 * kMillisecond;  // how far a learner is behind is told so often
 constexpr Micros kRoundUnapplied = 5 * kSecond;    // longer than any round takes
+constexpr Micros kSlowEtcdMax = 5 * kSecond;
 constexpr int kCutOffElectionTimeouts = 3;
 constexpr Micros kCutOffMin = 2 * kSecond;  // leaves time to repeat a lost ReadIndex round
 
@@ -119,13 +120,16 @@ bool StatusPublisher::Update(Time now, const Log& log, bool needs_snapshot) {
   const Term term = std::max(standing.term, from_.applier.applied_term());
   const char* const stalled = CheckProgress(now, standing, needs_snapshot);
   const std::uint64_t unerased = UnerasedIndexBytes();
-  const bool confirmed = HasLeader(standing);
+  const bool attached = standing.attached || mvcc::IsAttached(from_.machine.attachment());
+  // A slow etcd can delay a learner's rounds for longer than this cluster's election timeouts.
+  const bool only_slow = attached && had_round_ && standing.leader != NodeId() &&
+                         now < from_.gate.last_confirmed() + kSlowEtcdMax;
+  const bool confirmed = HasLeader(standing) || only_slow;
   const bool ready = stalled == nullptr && !needs_snapshot && IsReady(now, standing.leader);
   // Its own registration shows, even after a restart without a quorum, that it has caught up once.
   caught_up_once_ = caught_up_once_ || had_round_ || IsRegistered();
   const bool has_state = caught_up_once_ && !RulesInDoubt();
   const bool joining = !caught_up_once_ && !RulesInDoubt();
-  const bool attached = standing.attached || mvcc::IsAttached(from_.machine.attachment());
   if (!state_changed_ && now < NextDeadline(log) && told.leader == standing.leader &&
       told.is_leader == standing.leads && told.term == term && told.confirmed == confirmed &&
       told.ready == ready && told.has_state == has_state && told.joining == joining &&
