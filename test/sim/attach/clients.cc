@@ -280,6 +280,7 @@ void AttachClients::Write(api::Method method, const std::string& request, Done d
 
 void AttachClients::Read(api::Method method, Drawn drawn) {
   drawn.options.min_revision.clear();
+  if (!may_require_leader) drawn.options.has_leader = false;
   OpRecord& read = drawn.record;
   const int endpoint = AnyEndpoint();
   read.endpoint = world_.endpoints()[static_cast<std::size_t>(endpoint)].name;

@@ -47,6 +47,7 @@ class AttachClients {
 
   // Requests wait longer.
   bool patient = false;
+  bool may_require_leader = true;  // for reads
 
  private:
   struct Pending;

@@ -179,6 +179,8 @@ class AttachWorld {
     clients_->ExpectSuccess();
     if (attach_.slowness > 0) {
       clients_->patient = true;
+      // A learner allows 5 s between rounds. Two compactions and a new upstream can take ten calls.
+      clients_->may_require_leader = attach_.slowness <= 250 * kMillisecond;
       coverage_.Add("slow-etcd-endured");
     }
     ports_.trouble.slowness = attach_.slowness;
