@@ -6,6 +6,7 @@
 #include <map>
 #include <span>
 #include <string>
+#include <utility>
 
 #include "voter/attach/session.h"
 
@@ -18,7 +19,8 @@ void Answer(Context& context, const node::EtcdQuestion& question, node::EtcdAnsw
 //
 // A write outlives its session and its term, because etcd's answer is true whoever leads. It is
 // repeated only if etcd certainly did not execute it. A fenced etcd still answers the other calls,
-// so their answers wait for proof that no cutover had completed when they arrived. Pure.
+// so their answers wait for proof that no cutover had completed before them. A keep-alive can do
+// without a session, which a struggling etcd may take longer than a TTL to establish. Pure.
 class Relay {
  public:
   Relay(Context& context, Micros election_timeout)
@@ -26,18 +28,30 @@ class Relay {
 
   // `session` stays valid until SessionEnded.
   void Pass(Session& session, node::EtcdQuestion question);
+  // Passes a keep-alive outside any session.
+  void Renew(Connection& connection, node::EtcdQuestion question);
+  // Sends late keep-alives to a second member. It sets no timer, as that member's probes cause
+  // steps.
+  void Hedge(Connections& connections);
   // Releases held answers. `confirmed` are the rounds that Raft has confirmed in this step.
-  void Step(std::span<const Round> confirmed);
+  // `fence` is that of a verified session, or null.
+  void Step(std::span<const Round> confirmed, Fence* fence);
   Time NextDeadline() const;
-  // All but the writes are to be asked again.
+  // All but the writes and keep-alives are to be asked again.
   void SessionEnded();
+  // So are the keep-alives that have no session.
+  void WithdrawRenewals();
+  bool sessionless() const { return sessionless_; }
   // The writes in flight on that link have unknown outcomes.
   void Disconnected(LinkId link);
 
  private:
   struct Passed {
-    node::EtcdQuestion question;  // without the request, except for a login
+    node::EtcdQuestion question;  // without the request, if it is a write
     std::size_t bytes = 0;
+    Time asked = 0;
+    bool has_session = false;
+    Connection* connection = nullptr;  // this and `link` only until etcd has answered
     LinkId link = 0;
     CallId call = 0;
   };
@@ -49,6 +63,9 @@ class Relay {
     std::string response;
   };
 
+  void Start(Connection& connection, node::EtcdQuestion question, bool has_session);
+  void Withdraw(bool renewals);
+  bool Unfenced(const Held& held, Fence* fence);
   void Take(std::uint64_t number, Reply& reply);
   void Hold(std::uint64_t number, std::string response);
   void ReleaseWrites();
@@ -56,8 +73,10 @@ class Relay {
 
   Context& context_;
   const Micros election_timeout_;
-  Session* session_ = nullptr;  // of all that is passed, except writes
+  Session* session_ = nullptr;
+  bool sessionless_ = false;  // some keep-alives may have no session
   std::map<std::uint64_t, Passed> passed_;
+  std::deque<std::pair<Time, std::uint64_t>> hedges_;  // when each keep-alive is late
   std::deque<Held> held_;
   std::deque<Held> written_;  // until the store has them
   std::uint64_t last_number_ = 0;
