@@ -35,8 +35,12 @@ def commit(bin_dir: str = BIN) -> str:
     return output_of([os.path.join(bin_dir, "coppice-voter"), "--version"]).strip().partition("+")[2] or "unknown"
 
 
+def release() -> str:
+    return output_of([os.path.join(BIN, "coppice-voter"), "--version"]).split()[-1].partition("+")[0]
+
+
 def provenance() -> Json:
-    return {"when": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()), "commit": commit(),
+    return {"when": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()), "commit": commit(), "release": release(),
             "optimized": os.path.realpath(BIN).endswith("/build-optimized/bin"),
             "machine": {"cpu": proc_field("/proc/cpuinfo", "model name"), "cores": len(os.sched_getaffinity(0)),
                         "memory": proc_field("/proc/meminfo", "MemTotal"), "kernel": platform.release(),

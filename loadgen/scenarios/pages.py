@@ -116,7 +116,7 @@ def warnings(run: Json) -> str:
     if missing := incomplete(run, [*known(run, list(ROWS)), SCALE_OUT]):
         text += f"\n**Measurements with failed or missing rounds: {len(missing)}.**\n"
     if 0 < round_counts(run)[0] < ROUNDS_MIN:
-        text += f"\n**This run has fewer than {ROUNDS_MIN} rounds, so its ranges may understate the noise.**\n"
+        text += f"\n**Figures were measured fewer than {ROUNDS_MIN} times, so their ranges may understate the noise.**\n"
     return text
 
 
@@ -124,12 +124,13 @@ def fields(run: Json) -> Json:
     """Returns what the templates may name."""
     counts, requests = round_counts(run), known(run, names_in("reads", "watches", "writes", "sustained", "tls"))
     head = ["Coppice", "etcd", "Ratio"]
+    product = f"Coppice {run.get('release', '')}".strip()
     return {
         "warnings": warnings(run), "provenance": results.describe(run), "peer": run["peer"],
         "cores": run["machine"]["cores"], "seconds": f"{run['plan']['seconds']:g}", "round_trip": ROUND_TRIP_MS,
         "rounds": " to ".join(map(str, sorted({counts[0], counts[-1]}))),
         "loops": " against ".join(both(run, "read-loops", "cpu_us")).replace("*", ""), **scale_out_fields(run),
-        "attach": attach_section(run),
+        "attach": attach_section(run), "product": product,
         "requests": table(["Server CPU per request, µs", *head, "Floor"], [
             [label(run, name), *compared(run, name, "cpu_us"),
              figure(run, name, "floor", "cpu_us") if ROWS[name].beside else ""]
@@ -145,7 +146,7 @@ def fields(run: Json) -> Json:
         "read_leases": table(["Latency, ms", "Leased", "Linearizable", "etcd"], [
             [text, both(run, "far-reader", value, "leased")[0], *both(run, "far-reader", value)]
             for text, value in (("Read, p50", "p50_ms"), ("Read, p99", "p99_ms"), ("Write, p50", "write_ms"))]),
-        "summary": table(["Measurement", "Coppice", run["peer"]],
+        "summary": table(["Measurement", product, run["peer"]],
                          [[text, *both(run, name, value)] for text, name, value in SUMMARY])}
 
 
