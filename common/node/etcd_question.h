@@ -21,6 +21,10 @@ struct EtcdQuestion {
   api::Method method = api::Method::kUnknown;
   std::string request{};
   Time deadline = kNever;
+  // A lookup of a lease's keys, to check rights before a keep-alive. No client sees its answer.
+  bool before_renewal = false;
+
+  bool renews() const { return before_renewal || method == api::Method::kLeaseKeepAlive; }
 };
 
 struct EtcdAnswer {

@@ -213,6 +213,21 @@ def leases_and_writes_pass_during_a_reload(program):
                 expect([renew(app, own), renew(app, foreign)], [OK, DENIED], node.name)
 
 
+def a_new_leader_renews_leases_before_it_has_verified_etcd(program):
+    with rig.source(program) as etcd:
+        root = etcd.enable()
+        root.add_user("app", "READWRITE", b"a/")
+        own, foreign = root.lease(b"a/k"), root.lease(b"b/k")
+        flags = attached.login_flags(etcd.folder, "root", password_of("root"))
+        with linked(etcd, (3, 0, 1), flags) as (cluster, links):
+            app = cluster.login("p1", "app")
+            expect(renew(app, own), OK)
+            with delayed(links, 1):
+                cluster.stop([harness.leader(cluster)])
+                expect([renew(app, own), renew(app, foreign)], [OK, DENIED])
+                expect(cluster.metric(harness.leader(cluster), "coppice_attach_connected"), 0)
+
+
 def follower_in_use(etcd, cluster):
     """Returns the member that Coppice uses, having made another one etcd's leader."""
     url = eventually(lambda: rig.attach_status(cluster.client("v1")).get("endpoint"))
@@ -244,6 +259,7 @@ def link(results, program):
                       without_etcd_watches_end_and_health_fails_on_every_tier), cluster, links)
     with rig.source(program) as etcd, linked(etcd, (1, 1, 0)) as (cluster, links):
         results.each((a_slow_etcd_fails_no_read_at_a_learner,), cluster, links)
-    results.each((a_leader_that_loses_etcd_at_the_fence_is_replaced, leases_and_writes_pass_during_a_reload), program)
+    results.each((a_leader_that_loses_etcd_at_the_fence_is_replaced, leases_and_writes_pass_during_a_reload,
+                  a_new_leader_renews_leases_before_it_has_verified_etcd), program)
     with rig.source(program, members=3) as etcd, rig.attached_to(etcd, (1, 0, 0)) as cluster:
         results.each((restarting_a_member_fails_no_write, a_hung_member_costs_no_lease), etcd, cluster)

@@ -54,9 +54,10 @@ void Connections::Send(Connection& connection, Probe& probe) {
   connection.calls.Ask<etcdserverpb::MemberListResponse>(
       api::Method::kMemberList, request,
       [this, &connection, end](auto& list) {
-        connection.members = MemberIdsOf(list);
         const std::uint64_t known = context_.replica.state.etcd_cluster;
-        end(known == 0 || known == list.header().cluster_id());
+        const bool ours = known == 0 || known == list.header().cluster_id();
+        connection.members = ours ? MemberIdsOf(list) : std::set<std::uint64_t>();
+        end(ours);
       },
       [this, &connection, end](const Status& status) {
         end(false);
@@ -65,13 +66,15 @@ void Connections::Send(Connection& connection, Probe& probe) {
       });
 }
 
-bool Connections::CanPoll() const {
-  const auto verified = std::ranges::find_if(
-      all_, [this](const Connection& each) { return each.verified && Responds(each); });
-  if (verified == all_.end() || verified->members.empty()) return false;
-  return std::ranges::count_if(all_, [&](const Connection& each) {
-           return Responds(each) && each.members == verified->members;
-         }) >= std::ssize(verified->members);
+// Takes the longest list, since a gRPC proxy or a member that has missed an addition lists fewer.
+const std::set<std::uint64_t>* Connections::PollableMembers() const {
+  const auto longest = std::ranges::max_element(
+      all_, {}, [](const Connection& each) { return each.members.size(); });
+  if (longest == all_.end() || longest->members.empty()) return nullptr;
+  const auto agreeing = std::ranges::count_if(all_, [&](const Connection& each) {
+    return Responds(each) && each.members == longest->members;
+  });
+  return agreeing >= std::ssize(longest->members) ? &longest->members : nullptr;
 }
 
 // The member that acknowledges a fence has applied it. So if no member has one, none was
@@ -79,9 +82,9 @@ bool Connections::CanPoll() const {
 void Connections::StartPoll() {
   const auto poll = std::make_shared<Poll>();
   poll->began = context_.now;
+  poll->members = *PollableMembers();
   for (Connection& connection : all_) {
     if (!Responds(connection) || connection.members.empty()) continue;
-    if (connection.verified) poll->members = connection.members;
     for (const api::Method method : {api::Method::kMemberList, api::Method::kStatus}) {
       connection.calls.Start({.method = method, .needs_leader = false}, kSilenceMax,
                              [this, poll, &connection, method](const Reply& reply) {
@@ -109,7 +112,7 @@ void Connections::TakePolled(Poll& poll, Connection& from, api::Method method,
     }
     poll.clear.insert(status.header().member_id());
   }
-  if (poll.members.empty() || poll.clear != poll.members || poll.agreeing != poll.members) return;
+  if (poll.clear != poll.members || poll.agreeing != poll.members) return;
   context_.clearance.Extend(poll.began + Fence::kClearFor);
 }
 

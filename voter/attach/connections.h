@@ -32,8 +32,8 @@ struct Connection {
   Time close_at = kNever;
   Probe ping;  // the member runs and has a leader; any response ends its silence
   Probe read;  // it also applies entries, which depends on etcd's disks; only at the leader
-  std::set<std::uint64_t> members;  // of etcd, as this one last listed them
-  bool verified = false;  // a session has checked its history; a restore ends the connection
+  // etcd's members, as this one last listed them. Empty if it belongs to another cluster.
+  std::set<std::uint64_t> members;
 };
 
 // Connections keeps a voter connected to every etcd member, whether it leads or not, and probes
@@ -63,8 +63,8 @@ class Connections {
   bool Overtaken(const Connection& connection, Micros margin) const;
   // Returns a member that answers, or null.
   Connection* AnyAnswering(LinkId except = 0);
-  // Whether every member of the verified etcd responds, with a leader or without.
-  bool CanPoll() const;
+  // Whether every member of etcd responds, with a leader or without.
+  bool CanPoll() const { return PollableMembers() != nullptr; }
   // Sends a keep-alive to a member that answers, at most once a second. Returns whether it did.
   bool Renew(const std::string& request, LinkId except = 0, Calls::Done done = nullptr);
   // No member answers. This may be briefly true when etcd slows down.
@@ -78,6 +78,7 @@ class Connections {
   bool Answers(const Connection& connection) const;
   Connection& Open(std::size_t endpoint);
   void Send(Connection& connection, Probe& probe);
+  const std::set<std::uint64_t>* PollableMembers() const;
   void StartPoll();
   void TakePolled(Poll& poll, Connection& from, api::Method method, const std::string& response);
   void Retire(Connection& connection, std::string why);

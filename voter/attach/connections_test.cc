@@ -55,7 +55,6 @@ class ConnectionsTest : public ::testing::Test {
   // An empty request does not wait for the disk.
   void Renew(std::string request = {}) {
     Connection& connection = connections_.Choose(0);
-    connection.verified = true;
     relay_.Renew(connection, {0, 0, api::Method::kLeaseKeepAlive, std::move(request), kNever});
   }
   static Options TwoMembers() {
@@ -171,8 +170,14 @@ TEST_F(ConnectionsTest, AFenceThatOnlyAnotherMemberHasAppliedHoldsAKeepAlive) {
   EXPECT_EQ(renewed_, 0);
 }
 
+TEST_F(ConnectionsTest, AnotherClusterIsNotPolled) {
+  context_.replica.state.etcd_cluster = 7;
+  RunFor(kSecond);
+  EXPECT_FALSE(connections_.CanPoll());
+}
+
 TEST_F(ConnectionsTest, APollNeedsEveryMemberThatAnyMemberLists) {
-  EXPECT_FALSE(connections_.CanPoll()) << "none is verified";
+  EXPECT_TRUE(connections_.CanPoll());
   Renew();
   RunFor(100 * kMillisecond);
   members_[1] = 3;

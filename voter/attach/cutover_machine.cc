@@ -32,8 +32,8 @@ Status CutoverMachine::Start(const Replica& replica, bool usable, bool force) {
   }
   if (replica.etcd_alarms != 0) {
     return CannotCutOver(
-        "etcd has an alarm, which may be another cluster's fence; read `coppicectl attach status` "
-        "before you disarm it");
+        "etcd has an alarm; read `coppicectl attach status` before you disarm it, as a CORRUPT "
+        "alarm may be another cluster's fence");
   }
   if (replica.has_alarm) return CannotCutOver("this cluster has an alarm; resolve it first");
   if (replica.voters < kVotersMin && !force) {

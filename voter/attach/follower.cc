@@ -104,7 +104,6 @@ void Follower::StepSession(Session& session) {
     return WatchOldEtcd(session);
   }
   if (session.inspector.passed()) {
-    session.connection.verified = true;
     session.inspector.Step(log_);
     if (replica.mode() != mvcc::AttachMode::kNone) session.users.Step(log_);
     if (replica.mode() != mvcc::AttachMode::kNone) session.monitor.Step(log_);
@@ -200,7 +199,7 @@ void Follower::Take(node::EtcdQuestion question) {
     return Answer(context_, question, {.status = api::ToStatus(mvcc::Error::kDiverged)});
   }
   // Leases must outlast a cutover that is aborted.
-  const bool renews = question.method == api::Method::kLeaseKeepAlive;
+  const bool renews = question.renews();
   const bool held = mode == mvcc::AttachMode::kOwn || (cutover_.holds_writes() && !renews);
   if (!held && session_ && session_->relays()) {
     const std::uint64_t id = VarintFieldOf(question.request, 2);
@@ -216,7 +215,7 @@ void Follower::Take(node::EtcdQuestion question) {
     if (Connection* const member = connections_.CanPoll() ? connections_.AnyAnswering() : nullptr) {
       return relay_.Renew(*member, std::move(question));
     }
-    connections_.Renew(question.request);
+    if (!question.before_renewal) connections_.Renew(question.request);
   }
   const Time refuse_at = std::min(relayed_at_ + kWritesWaitMax, question.deadline - kTimeToRefuse);
   if (held || failure_.empty() || context_.now < std::max(refuse_at, relayed_at_ + kSecond)) {

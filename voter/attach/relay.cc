@@ -97,7 +97,7 @@ void Relay::Take(std::uint64_t number, Reply& reply) {
   if (status.ok() && IsLogin(question)) {
     return session_->users.LoggedIn(question.request, [this, number] { Hold(number, {}); });
   }
-  if (status.ok() && (session_ != nullptr || !IsWrite(question)) &&
+  if (status.ok() && (session_ != nullptr || !IsWrite(question)) && !question.before_renewal &&
       !COPPICE_MUTANT(kLateKeepAlive)) {
     return Hold(number, std::move(reply.message));
   }
@@ -198,7 +198,7 @@ void Relay::Withdraw(bool renewals) {
   for (auto at = passed_.begin(); at != passed_.end();) {
     const auto& [number, passed] = *at++;
     if (passed.has_session || IsWrite(passed.question)) continue;
-    if (!renewals && passed.question.method == api::Method::kLeaseKeepAlive) continue;
+    if (!renewals && passed.question.renews()) continue;
     if (passed.connection != nullptr) passed.connection->calls.Cancel(passed.call);
     Finish(number, {.again = true});
   }

@@ -135,8 +135,8 @@ void EtcdRelay::PassIfPermitted(const api::Request& request, std::unique_ptr<api
     PassIfPermitted(request, std::move(to), right, leases);
   };
   questions_.push_back({index_, pending_.Add({std::move(replier), request, std::move(check), true}),
-                        api::Method::kLeaseTimeToLive, lookup.SerializeAsString(),
-                        request.deadline});
+                        api::Method::kLeaseTimeToLive, lookup.SerializeAsString(), request.deadline,
+                        request.method == api::Method::kLeaseKeepAlive});
   turns_.Now();
 }
 
