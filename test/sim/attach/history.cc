@@ -164,6 +164,8 @@ void TrueHistory::Acknowledged(const mvcc::Command& command, Revision revision,
 }
 
 void TrueHistory::Renewed(std::int64_t lease, Time sent, std::int64_t ttl) {
+  // Until the divergence is found, the restored etcd answers, and its leases are not recorded here.
+  if (restored_at_ != kNever) return;
   LeaseLife& life = leases_[lease];
   if (ttl <= 0) {
     if (life.ended_at == kNever) Violated("E1", fmt::format("lease {} is said to be gone", lease));
