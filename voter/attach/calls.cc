@@ -87,6 +87,7 @@ CallId Calls::Start(Call call, Micros timeout, Done done) {
 }
 
 void Calls::Send(Pending& pending) {
+  if (outlasts_elections_) pending.call.needs_leader = false;
   if (pending.call.method != api::Method::kAuthenticate) pending.call.token = token_;
   pending.counted = CountsAsRequest(pending.call);
   if (pending.counted) ++context_.requests_started;

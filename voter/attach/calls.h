@@ -36,6 +36,8 @@ class Calls {
   CallId Start(Call call, Micros timeout, Done done);
   void Cancel(CallId id);
   void CancelAll();
+  // Later calls wait for an election in etcd, instead of failing with "no leader".
+  void OutlastElections() { outlasts_elections_ = true; }
   bool Has(CallId id) const { return pending_.contains(id); }
   bool idle() const { return pending_.empty() || !failure_.empty(); }
   // A call that may be repeated. An error goes to `otherwise`, and fails the connection unless that
@@ -105,6 +107,7 @@ class Calls {
   std::vector<std::function<void()>> awaiting_login_;
   std::string failure_;
   bool diverged_ = false;
+  bool outlasts_elections_ = false;
 };
 
 }  // namespace coppice::attach

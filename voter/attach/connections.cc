@@ -47,7 +47,8 @@ void Connections::Send(Connection& connection, Probe& probe) {
     probe = {.due = sent_at + interval_,
              .works = works,
              .worked_at = sent_at,
-             .round_trip = std::max(context_.now - sent_at, probe.round_trip / 2)};
+             .round_trip = std::max(context_.now - sent_at, probe.round_trip / 2),
+             .since = works == probe.works && probe.since != 0 ? probe.since : context_.now};
   };
   etcdserverpb::MemberListRequest request;
   request.set_linearizable(&probe == &connection.read);
@@ -205,7 +206,11 @@ bool Connections::Overtaken(const Connection& connection, Micros margin) const {
     // Leaving pays only if a new session would be quicker than waiting.
     const Micros cost = kCallsPerSession * other.read.round_trip;
     const Time proven = other.read.worked_at - margin;
-    return proven - std::min(cost, kHungCostMax) >= connection.ping.silent_since ||
+    // After an election, members learn of the leader one after the other.
+    const bool refuses = !connection.ping.works && connection.ping.since != 0;
+    const Time behind_since = refuses ? std::max(connection.ping.since, other.ping.since) : kNever;
+    return proven - std::min(cost, kHungCostMax) >=
+               std::min(connection.ping.silent_since, behind_since) ||
            std::min(proven, connection.ping.worked_at - margin) - cost >=
                connection.read.silent_since;
   });

@@ -18,6 +18,7 @@ struct Probe {
   bool works = false;          // the last one succeeded
   Time worked_at = 0;          // when that one was sent
   Micros round_trip = 0;       // the recent maximum
+  Time since = 0;              // when `works` last changed; 0 before the first response
 };
 
 // Connection is a Link to one etcd member, and what its probes have found.
@@ -58,8 +59,8 @@ class Connections {
 
   // Returns the first member from `endpoint` on that answers. If none does, it returns that one.
   Connection& Choose(std::size_t endpoint);
-  // Whether another member has answered a probe that was sent `margin` after this one fell silent.
-  // A timeout would also fire when all members are slow.
+  // Whether another member has answered a probe that was sent `margin` after this one fell silent
+  // or lost its leader. A timeout would also fire when all members are slow.
   bool Overtaken(const Connection& connection, Micros margin) const;
   // Returns a member that answers, or null.
   Connection* AnyAnswering(LinkId except = 0);

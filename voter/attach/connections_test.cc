@@ -35,6 +35,12 @@ class ConnectionsTest : public ::testing::Test {
       open_.insert(out.connect.begin(), out.connect.end());
       for (const Call& call : out.calls) {
         const std::size_t member = open_.at(call.link);
+        if (leaderless_[member] && call.needs_leader) {
+          due_.emplace(context_.now, Reply{.id = call.id,
+                                           .status = api::ToStatus(api::EtcdError::kNoLeader),
+                                           .link = call.link});
+          continue;
+        }
         due_.emplace(context_.now + latency_[member] + (call.request.empty() ? 0 : disk_[member]),
                      Reply{.id = call.id, .message = ResponseOf(member, call), .link = call.link});
       }
@@ -70,6 +76,7 @@ class ConnectionsTest : public ::testing::Test {
   std::array<Micros, 2> latency_{};
   std::array<Micros, 2> disk_{};  // is added for linearizable calls
   std::array<bool, 2> fenced_{};
+  std::array<bool, 2> leaderless_{};
   std::array<std::uint64_t, 2> members_{2, 2};  // that each lists
   Relay relay_{context_, kSecond};
   bool has_quorum_ = true;
@@ -168,6 +175,21 @@ TEST_F(ConnectionsTest, AFenceThatOnlyAnotherMemberHasAppliedHoldsAKeepAlive) {
   Renew();
   RunFor(2 * kSecond);
   EXPECT_EQ(renewed_, 0);
+}
+
+TEST_F(ConnectionsTest, AMemberWithoutALeaderIsOvertakenOnlyIfAnotherHasOne) {
+  const Connection& used = connections_.Choose(0);
+  leaderless_.fill(true);
+  RunFor(5 * kSecond);
+  EXPECT_FALSE(connections_.Overtaken(used, kMargin));
+  leaderless_[1] = false;
+  RunFor(kMargin);
+  EXPECT_FALSE(connections_.Overtaken(used, kMargin));
+  RunFor(2 * kSecond);
+  EXPECT_TRUE(connections_.Overtaken(used, kMargin));
+  leaderless_[0] = false;
+  RunFor(kSecond);
+  EXPECT_FALSE(connections_.Overtaken(used, kMargin));
 }
 
 TEST_F(ConnectionsTest, AnotherClusterIsNotPolled) {

@@ -104,6 +104,8 @@ void Follower::StepSession(Session& session) {
     return WatchOldEtcd(session);
   }
   if (session.inspector.passed()) {
+    // CheckConnection leaves a member that alone has no leader.
+    session.calls.OutlastElections();
     session.inspector.Step(log_);
     if (replica.mode() != mvcc::AttachMode::kNone) session.users.Step(log_);
     if (replica.mode() != mvcc::AttachMode::kNone) session.monitor.Step(log_);
