@@ -203,7 +203,10 @@ void Follower::Take(node::EtcdQuestion question) {
   // Leases must outlast a cutover that is aborted.
   const bool renews = question.renews();
   const bool held = mode == mvcc::AttachMode::kOwn || (cutover_.holds_writes() && !renews);
-  if (!held && session_ && session_->relays()) {
+  // A member without a leader would refuse the keep-alive, while another may take it.
+  const bool elsewhere = renews && session_ && !session_->connection.ping.works &&
+                         connections_.CanPoll() && connections_.AnyAnswering() != nullptr;
+  if (!held && !elsewhere && session_ && session_->relays()) {
     const std::uint64_t id = VarintFieldOf(question.request, 2);
     if (question.method == api::Method::kLeaseGrant && id != 0) {
       cutover_.Regranted(static_cast<std::int64_t>(id));
