@@ -116,7 +116,7 @@ def warnings(run: Json) -> str:
     if missing := incomplete(run, [*known(run, list(ROWS)), SCALE_OUT]):
         text += f"\n**Measurements with failed or missing rounds: {len(missing)}.**\n"
     if 0 < round_counts(run)[0] < ROUNDS_MIN:
-        text += f"\n**Figures were measured fewer than {ROUNDS_MIN} times, so their ranges may understate the noise.**\n"
+        text += f"\n**Figures were measured fewer than {ROUNDS_MIN} times, so the ranges may understate the noise.**\n"
     return text
 
 
