@@ -28,7 +28,8 @@ class Relay {
 
   // `session` stays valid until SessionEnded.
   void Pass(Session& session, node::EtcdQuestion question);
-  // Passes a keep-alive outside any session.
+  // Passes a keep-alive, or the lookup before one, outside any session. `connection` stays valid
+  // until Disconnected.
   void Renew(Connection& connection, node::EtcdQuestion question);
   // Sends late keep-alives to a second member. It sets no timer, as that member's probes cause
   // steps.
@@ -39,7 +40,7 @@ class Relay {
   Time NextDeadline() const;
   // All but the writes and keep-alives are to be asked again.
   void SessionEnded();
-  // So are the keep-alives that have no session.
+  // So are the keep-alives that have no session, and their lookups.
   void WithdrawRenewals();
   bool sessionless() const { return sessionless_; }
   // The writes in flight on that link have unknown outcomes.
