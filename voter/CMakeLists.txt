@@ -25,6 +25,7 @@ coppice_library(voter
     attach/grpc_link.cc
     attach/inspector.cc
     attach/loader.cc
+    attach/member_check.cc
     attach/monitor.cc
     attach/relay.cc
     attach/rounds.cc
@@ -90,6 +91,7 @@ coppice_test(attach_test
   SOURCES attach/checks_test.cc attach/copier_test.cc attach/cutover_machine_test.cc
           attach/connections_test.cc attach/fence_test.cc attach/unreadable_test.cc
           attach/monitor_test.cc attach/barrier_test.cc attach/users_test.cc
+          attach/member_check_test.cc
   DEPS voter mvcc_testing)
 
 coppice_test(outdated_test

@@ -213,8 +213,9 @@ def leases_and_writes_pass_during_a_reload(program):
                 expect([renew(app, own), renew(app, foreign)], [OK, DENIED], node.name)
 
 
-def a_new_leader_renews_leases_before_it_has_verified_etcd(program):
-    with rig.source(program) as etcd:
+def a_new_leader_serves_although_etcd_is_far(program):
+    """It reaches one member of three, so it cannot poll for fences."""
+    with rig.source(program, members=3) as etcd:
         root = etcd.enable()
         root.add_user("app", "READWRITE", b"a/")
         own, foreign = root.lease(b"a/k"), root.lease(b"b/k")
@@ -222,10 +223,12 @@ def a_new_leader_renews_leases_before_it_has_verified_etcd(program):
         with linked(etcd, (3, 0, 1), flags) as (cluster, links):
             app = cluster.login("p1", "app")
             expect(renew(app, own), OK)
-            with delayed(links, 1):
+            with delayed(links, 2):
+                app.put(b"a/before")
                 cluster.stop([harness.leader(cluster)])
+                calls = [app.start(rpc, key=b"a/after") for rpc in ("Put", "Range")]
                 expect([renew(app, own), renew(app, foreign)], [OK, DENIED])
-                expect(cluster.metric(harness.leader(cluster), "coppice_attach_connected"), 0)
+                expect([call.exception().details() for call in calls if call.exception()], [])
 
 
 def follower_in_use(etcd, cluster):
@@ -260,6 +263,6 @@ def link(results, program):
     with rig.source(program) as etcd, linked(etcd, (1, 1, 0)) as (cluster, links):
         results.each((a_slow_etcd_fails_no_read_at_a_learner,), cluster, links)
     results.each((a_leader_that_loses_etcd_at_the_fence_is_replaced, leases_and_writes_pass_during_a_reload,
-                  a_new_leader_renews_leases_before_it_has_verified_etcd), program)
+                  a_new_leader_serves_although_etcd_is_far), program)
     with rig.source(program, members=3) as etcd, rig.attached_to(etcd, (1, 0, 0)) as cluster:
         results.each((restarting_a_member_fails_no_write, a_hung_member_costs_no_lease), etcd, cluster)

@@ -63,7 +63,8 @@ PURE = [
     *(f"common/load/{stem}" for stem in ("accounting", "limiter", "sketch", "slow_log", "usage")),
     "proxy/pool/connection_plan", "proxy/requests/coalescer", "proxy/requests/waiting_groups", "proxy/watch/",
     *(f"voter/attach/{stem}" for stem in ("barrier", "calls", "copier", "cutover", "feed", "fence", "follower",
-                                          "inspector", "loader", "relay", "rounds", "snapshot", "survey", "users")),
+                                          "inspector", "loader", "member_check", "relay", "rounds", "snapshot",
+                                          "survey", "users")),
 ]
 # These parts take only a data type (io::Origin, trace::SpanRef) from a header that also has impure classes.
 PURE_MAY_INCLUDE = {"proxy/requests/coalescer": ("common/io/activity.h", "common/trace/active_span.h"),

@@ -63,6 +63,8 @@ class Calls {
   void After(Micros delay, std::function<void()> done);
   // Does nothing without a user, or if etcd has no authentication.
   void LogIn(std::function<void()> done);
+  // Saves a login, which is an entry in etcd's log. Only unary calls replace a refused token.
+  void TakeTokenOf(const Calls& other) { token_ = other.token_; }
 
   void Fail(std::string why);
   void Fail(api::Method method, const Status& status);

@@ -10,7 +10,7 @@
 namespace coppice::attach {
 namespace {
 
-constexpr int kCallsPerSession = 8;  // in sequence, before it is usable
+constexpr int kCallsPerSession = 4;  // in sequence, before it has caught up
 constexpr Micros kHungCostMax = 2 * kSecond;
 constexpr std::size_t kRenewedMax = 10'000;  // a second
 constexpr Micros kSilenceMin = kSecond;
@@ -58,6 +58,7 @@ void Connections::Send(Connection& connection, Probe& probe) {
         const std::uint64_t known = context_.replica.state.etcd_cluster;
         const bool ours = known == 0 || known == list.header().cluster_id();
         connection.members = ours ? MemberIdsOf(list) : std::set<std::uint64_t>();
+        connection.member = list.header().member_id();
         end(ours);
       },
       [this, &connection, end](const Status& status) {
@@ -214,6 +215,20 @@ bool Connections::Overtaken(const Connection& connection, Micros margin) const {
            std::min(proven, connection.ping.worked_at - margin) - cost >=
                connection.read.silent_since;
   });
+}
+
+// A follower adds its own syncs to the leader's. Moves in one direction cannot oscillate, so this
+// needs less evidence than Overtaken.
+const Connection* Connections::FasterLeader(const Connection& connection, Micros margin) const {
+  const auto latency = [this](const Probe& probe) {
+    return std::max(probe.round_trip, context_.now - probe.silent_since);
+  };
+  const auto at = std::ranges::find_if(all_, [&](const Connection& each) {
+    return each.member == context_.etcd_leader && each.member != connection.member &&
+           Answers(each) && each.read.works &&
+           latency(each.read) + margin <= latency(connection.read);
+  });
+  return at == all_.end() ? nullptr : &*at;
 }
 
 Connection* Connections::AnyAnswering(LinkId except) {

@@ -35,6 +35,7 @@ struct Connection {
   Probe read;  // it also applies entries, which depends on etcd's disks; only at the leader
   // etcd's members, as this one last listed them. Empty if it belongs to another cluster.
   std::set<std::uint64_t> members;
+  std::uint64_t member = 0;  // this one's ID
 };
 
 // Connections keeps a voter connected to every etcd member, whether it leads or not, and probes
@@ -62,6 +63,8 @@ class Connections {
   // Whether another member has answered a probe that was sent `margin` after this one fell silent
   // or lost its leader. A timeout would also fire when all members are slow.
   bool Overtaken(const Connection& connection, Micros margin) const;
+  // Returns etcd's leader if it answers linearizable probes at least `margin` sooner; else null.
+  const Connection* FasterLeader(const Connection& connection, Micros margin) const;
   // Returns a member that answers, or null.
   Connection* AnyAnswering(LinkId except = 0);
   // Whether every member of etcd responds, with a leader or without.

@@ -110,7 +110,7 @@ TEST_F(ConnectionsTest, MembersThatAreAllSlowAreOnlySlow) {
 
 TEST_F(ConnectionsTest, ASlowDiskIsLeftOnlyForAMuchFasterOne) {
   const Connection& used = connections_.Choose(0);
-  disk_ = {12 * kSecond, 2 * kSecond};
+  disk_ = {8 * kSecond, 2 * kSecond};
   for (int i = 0; i < 150; ++i) {
     RunFor(100 * kMillisecond);
     ASSERT_FALSE(connections_.Overtaken(used, kMargin) || connections_.cut_off());
@@ -118,6 +118,20 @@ TEST_F(ConnectionsTest, ASlowDiskIsLeftOnlyForAMuchFasterOne) {
   disk_[1] = 0;
   RunFor(4 * kSecond);
   EXPECT_TRUE(connections_.Overtaken(used, kMargin));
+}
+
+TEST_F(ConnectionsTest, EtcdsLeaderIsPreferredOnlyWhileItIsClearlyFaster) {
+  const Connection& follower = connections_.Choose(0);
+  const Connection& leader = connections_.Choose(1);
+  context_.etcd_leader = leader.member;
+  EXPECT_EQ(connections_.FasterLeader(follower, kMargin), nullptr);
+  disk_ = {3 * kSecond, 2 * kSecond};
+  RunFor(3 * kSecond);
+  EXPECT_EQ(connections_.FasterLeader(follower, kMargin), &leader);
+  disk_[1] = kHung;
+  RunFor(6 * kSecond);
+  EXPECT_EQ(connections_.FasterLeader(follower, kMargin), nullptr);
+  EXPECT_EQ(connections_.FasterLeader(leader, kMargin), nullptr);
 }
 
 TEST_F(ConnectionsTest, SilentConnectionsAreReplaced) {

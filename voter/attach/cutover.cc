@@ -55,7 +55,7 @@ void Cutover::ConnectionEnded(const std::string& why) {
 }
 
 void Cutover::Step(Session* session, Proposer& log) {
-  if (session != nullptr && session->inspector.passed()) {
+  if (session != nullptr && session->check.passed()) {
     lifted_ = session->fence.lifted().value_or(lifted_);
     if (FenceMayRemain()) session->fence.ClearAborted();
     if (machine_.working()) ContinueWork(*session);

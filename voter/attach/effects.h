@@ -84,6 +84,7 @@ struct Context {
   Replica replica;
   Output out;
   EtcdSpace etcd;
+  std::uint64_t etcd_leader = 0;  // its member ID, as last reported; 0: unknown
   Logins logins;
   Clearance clearance;
   std::string password;     // that replaces Options::password; empty: none does

@@ -65,17 +65,29 @@ void Follower::Step(Input input) {
     if (std::exchange(failure_, kNoFlag).empty()) COPPICE_LOG(kError, "attach: {}", kNoFlag);
     connect_at_ = kNever;
   } else if (ShouldConnect() && context_.now >= connect_at_) {
-    loads_before_ = context_.loads;
-    session_.emplace(context_, options_, store_, own_cluster_, connections_.Choose(next_endpoint_));
+    BeginSession();
   }
-  if (relay_.sessionless() && (!divergence_.empty() || !connections_.CanPoll()))
+  if (relay_.sessionless() && (!divergence_.empty() || !CanExcludeFence()))
     relay_.WithdrawRenewals();
   relay_.Hedge(connections_);
-  relay_.Step(input.confirmed,
-              session_ && session_->inspector.passed() ? &session_->fence : nullptr);
+  relay_.Step(input.confirmed, session_ && session_->check.passed() ? &session_->fence : nullptr);
   rounds_.Release(
       session_ ? &session_->fence : nullptr,
       session_ && session_->usable() && context_.replica.mode() != mvcc::AttachMode::kLoading);
+}
+
+void Follower::BeginSession() {
+  loads_before_ = context_.loads;
+  Connection& connection = connections_.Choose(next_endpoint_);
+  Session& session = session_.emplace(context_, options_, store_, own_cluster_, connection);
+  // After an outage, the rules may have been out of date for long.
+  if (!cut_off_ && connection.ping.works && context_.replica.mode() != mvcc::AttachMode::kNone) {
+    session.users.Resume(rules_trusted_until_);
+  }
+}
+
+bool Follower::CanExcludeFence() const {
+  return (session_ && session_->check.passed()) || connections_.CanPoll();
 }
 
 void Follower::CheckConnection(Session& session) {
@@ -85,6 +97,9 @@ void Follower::CheckConnection(Session& session) {
   const bool has_snapshot = loads || (cutover_.running() && !cutover_.holds_writes());
   if (connections_.Overtaken(session.connection, has_snapshot ? kHungLoadAfter : kHungAfter)) {
     session.calls.Fail("it does not answer, and another member does");
+  } else if (!loads && !cutover_.running() &&
+             connections_.FasterLeader(session.connection, kHungAfter) != nullptr) {
+    session.calls.Fail("it is slow, and etcd's leader is faster");
   }
 }
 
@@ -103,7 +118,7 @@ void Follower::StepSession(Session& session) {
     session.users.Stop();
     return WatchOldEtcd(session);
   }
-  if (session.inspector.passed()) {
+  if (session.check.passed()) {
     // CheckConnection leaves a member that alone has no leader.
     session.calls.OutlastElections();
     session.inspector.Step(log_);
@@ -111,15 +126,17 @@ void Follower::StepSession(Session& session) {
     if (replica.mode() != mvcc::AttachMode::kNone) session.monitor.Step(log_);
     if (session.inspector.TakeAlarmHint()) session.fence.ClearAborted();
     if (session.relays()) relayed_at_ = context_.now;
-    if (!session.copier && session.relays() && context_.now >= copy_at_) {
+    if (!session.copier && session.relays() && session.inspector.has_mark() &&
+        context_.now >= copy_at_) {
       session.copier.emplace(context_, session.calls, session.barrier, store_, options_.limits);
     }
   }
   if (session.copier) {
     const bool may_copy = session.users.fresh() && replica.memory_shortage.empty();
     session.copier->Step(log_, may_copy);
-    if (replica.mode() != mvcc::AttachMode::kLoading) rounds_.Ask(session.barrier);
   }
+  if (session.relays() && replica.mode() != mvcc::AttachMode::kLoading)
+    rounds_.Ask(session.barrier, session.fence);
   session.barrier.Step();
   if (!session.usable() || !session.copier->caught_up()) {
     if (std::exchange(healthy_since_, kNever) != kNever) unhealthy_since_ = context_.now;
@@ -128,9 +145,8 @@ void Follower::StepSession(Session& session) {
     failure_.clear();
     failed_loads_ = 0;
     if (std::exchange(logged_[session.endpoint], "following") == "following") return;
-    COPPICE_LOG(kInfo, "attach: following etcd {} at {}, from revision {}",
-                session.inspector.version(), options_.endpoints[session.endpoint],
-                replica.revision);
+    COPPICE_LOG(kInfo, "attach: following etcd {} at {}, from revision {}", session.check.version(),
+                options_.endpoints[session.endpoint], replica.revision);
   }
 }
 
@@ -150,7 +166,7 @@ void Follower::EndSession() {
   const std::string why =
       fmt::format("etcd at {}: {}", options_.endpoints[session.endpoint], session.calls.failure());
   const bool attached = context_.replica.mode() < mvcc::AttachMode::kOwn;
-  foreign_ = session.inspector.foreign() ? foreign_ + 1 : 0;
+  foreign_ = session.check.foreign() ? foreign_ + 1 : 0;
   // One wrong URL among right ones is a mistake in the flags, and not a replaced etcd.
   if (foreign_ == options_.endpoints.size()) divergence_ = why;
   if (session.calls.diverged()) divergence_ = session.calls.failure();
@@ -168,7 +184,10 @@ void Follower::EndSession() {
   if (context_.loads > loads_before_ && !session.copier->caught_up()) {
     copy_at_ = context_.now + (kReloadMin << std::min(failed_loads_++, kReloadDoublings));
   }
-  next_endpoint_ = (session.endpoint + 1) % options_.endpoints.size();
+  const Connection* const faster = connections_.FasterLeader(session.connection, kHungAfter);
+  next_endpoint_ =
+      faster != nullptr ? faster->endpoint : (session.endpoint + 1) % options_.endpoints.size();
+  rules_trusted_until_ = session.users.trusted_until();
   const bool hung = connections_.Overtaken(session.connection, kHungAfter);
   DropSession();
   if (hung) relay_.WithdrawRenewals();
@@ -213,11 +232,12 @@ void Follower::Take(node::EtcdQuestion question) {
     }
     return relay_.Pass(*session_, std::move(question));
   }
-  // Verifying a member of a struggling etcd can take longer than a TTL. The lease is renewed
-  // meanwhile, and the answer waits unless a poll can exclude a fence. A store with revisions has
+  // A struggling etcd can take longer than a TTL to confirm the rules. The lease is renewed
+  // meanwhile, and the answer waits unless a fence can be excluded. A store with revisions has
   // etcd's rules.
   if (renews && !held && divergence_.empty() && context_.replica.revision > 1) {
-    if (Connection* const member = connections_.CanPoll() ? connections_.AnyAnswering() : nullptr) {
+    if (Connection* const member = CanExcludeFence() ? connections_.AnyAnswering() : nullptr) {
+      if (session_ && session_->check.passed()) session_->fence.ClearAt(context_.now);
       return relay_.Renew(*member, std::move(question));
     }
     if (!question.before_renewal) connections_.Renew(question.request);
@@ -282,10 +302,10 @@ coppice::AttachStatusResponse Follower::Report() const {
   const bool connecting = state.mode == mvcc::AttachMode::kNone && !options_.endpoints.empty();
   report.set_mode(static_cast<coppice::AttachStatusResponse::Mode>(
       connecting ? mvcc::AttachMode::kLoading : state.mode));
-  if (session_ && session_->inspector.passed()) {
+  if (session_ && session_->check.passed()) {
     report.set_endpoint(options_.endpoints[session_->endpoint]);
-    report.set_etcd_version(session_->inspector.version());
-    report.set_etcd_members(session_->inspector.members());
+    report.set_etcd_version(session_->check.version());
+    report.set_etcd_members(static_cast<std::uint32_t>(session_->check.members().size()));
   }
   report.set_etcd_cluster_id(state.etcd_cluster);
   report.set_etcd_revision(now.etcd_revision);
@@ -340,7 +360,7 @@ Time Follower::NextDeadline() const {
   next = std::min(next, session_->calls.NextDeadline());
   if (context_.replica.mode() == mvcc::AttachMode::kOwn) return next;
   next = std::min(next, session_->barrier.NextDeadline());
-  if (!session_->inspector.passed()) return next;
+  if (!session_->check.passed()) return next;
   if (context_.replica.mode() != mvcc::AttachMode::kNone) {
     next = std::min(next, session_->users.NextDeadline());
   }

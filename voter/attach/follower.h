@@ -50,6 +50,8 @@ class Follower {
 
  private:
   bool ShouldConnect() const;
+  void BeginSession();
+  bool CanExcludeFence() const;
   void StepSession(Session& session);
   void WatchOldEtcd(const Session& session);
   void CheckConnection(Session& session);
@@ -76,7 +78,8 @@ class Follower {
 
   Time connect_at_ = 0;
   Time copy_at_ = 0;
-  Time relayed_at_;  // when writes could last be passed on
+  Time rules_trusted_until_ = 0;  // by the last session
+  Time relayed_at_;               // when writes could last be passed on
   std::size_t next_endpoint_ = 0;
   std::size_t failures_ = 0;  // of sessions, since one was healthy for a while
   std::size_t foreign_ = 0;   // sessions in a row that found another cluster

@@ -1,10 +1,6 @@
 #include "voter/attach/inspector.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
-#include <array>
-#include <charconv>
 #include <memory>
 
 #include "common/auth/change.h"
@@ -17,127 +13,15 @@ namespace {
 constexpr Micros kStatusInterval = 5 * kSecond;
 constexpr Micros kLogLeadInterval = 60 * kSecond;
 constexpr Micros kComparisonInterval = 24 * (3600 * kSecond);
-constexpr std::size_t kVersionBytesMax = 32;
-
-using EtcdVersion = std::array<int, 3>;
-
-// What does not parse is 0.
-EtcdVersion ParseEtcdVersion(std::string_view text) {
-  EtcdVersion version{};
-  const char* at = text.data();
-  const char* const end = at + text.size();
-  for (int& part : version) {
-    at = std::from_chars(at, end, part).ptr;
-    if (at != end && *at == '.') ++at;
-  }
-  return version;
-}
-
-// etcd issue 20418.
-bool MayReadStale(const EtcdVersion& version) {
-  return version < EtcdVersion{3, 5, 28} ||
-         (version >= EtcdVersion{3, 6, 0} && version < EtcdVersion{3, 6, 9});
-}
 
 }  // namespace
 
-// Before 3.5.18 a watch can lose part of a revision without a gap (etcd issue 19179).
-std::string WhyUnsupported(std::string_view version) {
-  const EtcdVersion parsed = ParseEtcdVersion(version);
-  if (parsed >= EtcdVersion{3, 5, 18} && parsed < EtcdVersion{3, 8, 0}) return {};
-  return fmt::format("its version {} is too {}: Coppice attaches to etcd 3.5.18 to 3.7",
-                     auth::Quoted(version), parsed < EtcdVersion{3, 8, 0} ? "old" : "new");
-}
-
-Inspector::Inspector(Context& context, Calls& calls, Barrier& barrier, const mvcc::Store& store,
-                     std::uint64_t own_cluster)
-    : context_(context),
-      calls_(calls),
-      barrier_(barrier),
-      store_(store),
-      own_cluster_(own_cluster) {
-  calls_.LogIn([this] { CheckMember(); });
-}
-
-void Inspector::CheckMember() {
-  calls_.Ask<etcdserverpb::StatusResponse>(
-      api::Method::kStatus, etcdserverpb::StatusRequest(), [this](auto& status) {
-        cluster_ = status.header().cluster_id();
-        const std::uint64_t known = context_.replica.state.etcd_cluster;
-        if (std::string why = WhyUnsupported(status.version()); !why.empty()) {
-          return calls_.Fail(std::move(why));
-        }
-        if (cluster_ == own_cluster_) return calls_.Fail("it is a node of this very cluster");
-        if (status.islearner())
-          return calls_.Fail("it is a Raft learner; list only voting members");
-        foreign_ = known != 0 && known != cluster_;
-        if (foreign_) {
-          return calls_.Fail(fmt::format("its cluster ID is {:x}, not {:x}", cluster_, known));
-        }
-        version_ = Printable(status.version().substr(0, kVersionBytesMax));
-        CheckIsMember(status.header().member_id(), status.raftappliedindex());
-      });
-}
-
-// A gRPC proxy passes Status on, but lists only itself as a member.
-void Inspector::CheckIsMember(std::uint64_t member, std::uint64_t applied_index) {
-  calls_.Ask<etcdserverpb::MemberListResponse>(
-      api::Method::kMemberList, etcdserverpb::MemberListRequest(),
-      [this, member, applied_index](auto& list) {
-        for (const auto& each : list.members()) members_.push_back(each.id());
-        if (std::ranges::count(members_, member) == 0) {
-          return calls_.Fail("it is a gRPC proxy; list the members' own client URLs");
-        }
-        // A new cluster has no history to check, which saves four round trips.
-        if (context_.replica.mode() == mvcc::AttachMode::kNone) return Pass(applied_index);
-        AwaitCurrent(applied_index);
-      });
-}
-
-// AuthStatus is a log entry. Once the member has applied it, neither its reads nor its applied
-// index, which a Raft snapshot does not raise, can be out of date. The read before it waits out an
-// election, which would lose the entry.
-void Inspector::AwaitCurrent(std::uint64_t applied_index) {
-  barrier_.Probe(0, /*serializable=*/false, [this, applied_index](Revision /*revision*/) {
-    calls_.Ask<etcdserverpb::AuthStatusResponse>(
-        api::Method::kAuthStatus, etcdserverpb::AuthStatusRequest(),
-        [this, applied_index](auto& /*status*/) { CheckHistory(applied_index); });
-  });
-}
-
-// An index that is read before a revision gives a lower bound of the lead, and one that is read
-// after it an upper bound. etcd raises the index just after the revision, hence the slack.
-void Inspector::CheckHistory(std::uint64_t applied_index) {
-  barrier_.Probe(0, /*serializable=*/false, [this, applied_index](Revision revision) {
-    const Replica& replica = context_.replica;
-    const Revision had = std::max(
-        {replica.revision, replica.state.staged_revision, replica.state.staged_compaction});
-    if (revision < had) {
-      return calls_.Diverge(fmt::format("etcd's revision went back from {} to {}", had, revision));
-    }
-    calls_.Ask<etcdserverpb::StatusResponse>(
-        api::Method::kStatus, etcdserverpb::StatusRequest(),
-        [this, revision, applied_index](auto& status) {
-          const mvcc::Attachment& state = context_.replica.state;
-          const auto lead = static_cast<std::int64_t>(status.raftappliedindex()) - revision;
-          if (lead + 1 < state.index_lead) {
-            return calls_.Diverge("etcd's applied index went back, as it does at a restore");
-          }
-          Pass(applied_index);
-        });
-  });
-}
-
-void Inspector::Pass(std::uint64_t applied_index) {
-  if (MayReadStale(ParseEtcdVersion(version_))) {
-    COPPICE_LOG(kWarn,
-                "attach: linearizable reads of etcd {} can be stale, and so can those "
-                "through Coppice; upgrade it to 3.5.28, 3.6.9 or later",
-                version_);
-  }
-  barrier_.Ask([this, applied_index](const Mark& mark) {
-    index_lead_ = static_cast<std::int64_t>(applied_index) - mark.revision;
-    passed_ = true;
+// An index that is read before a revision gives a lower bound of the lead.
+void Inspector::Start() {
+  const auto index = static_cast<std::int64_t>(member_.applied_index());
+  barrier_.Ask([this, index](const Mark& mark) {
+    index_lead_ = index - mark.revision;
+    has_mark_ = true;
     MeasureLead();
   });
 }
@@ -207,6 +91,8 @@ void Inspector::ConfirmMismatch() {
 }
 
 void Inspector::Step(Proposer& log) {
+  if (!std::exchange(started_, true)) Start();
+  if (!has_mark_) return;
   const Replica& replica = context_.replica;
   const Revision previous = barrier_.previous_compaction();
   if (previous > compared_ && replica.compaction > previous) CompareHash(previous);
@@ -219,7 +105,7 @@ void Inspector::Step(Proposer& log) {
   log_lead_at_ = context_.now + kLogLeadInterval;
   if (first) {
     state.mode = mvcc::AttachMode::kLoading;
-    state.etcd_cluster = cluster_;
+    state.etcd_cluster = member_.cluster();
   }
   if (const auto verified = std::exchange(verified_, std::nullopt)) {
     state.verified_revision = verified->revision;

@@ -23,6 +23,7 @@ void Monitor::Poll() {
       if (error.find("CORRUPT") != error.npos) *alarms_ |= AlarmBit(mvcc::AlarmType::kCorrupt);
     }
     context_.etcd.bytes = status.dbsize();
+    context_.etcd_leader = status.leader();
     if (status.dbsizequota() != 0) {
       context_.etcd.quota_bytes = std::max<std::int64_t>(status.dbsizequota(), 0);
     } else if (context_.now >= scrape_at_) {

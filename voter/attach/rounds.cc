@@ -21,11 +21,12 @@ void Rounds::Take(const Input& input) {
   }
 }
 
-void Rounds::Ask(Barrier& barrier) {
+void Rounds::Ask(Barrier& barrier, Fence& fence) {
   bool any = false;
   for (Held& held : held_) {
     if (held.barrier != 0 || held.mark) continue;
     held.barrier = barriers_ + 1;
+    fence.ClearAt(held.arrived);
     any = true;
   }
   if (!any) return;

@@ -16,8 +16,8 @@ class Rounds {
   explicit Rounds(Context& context) : context_(context) {}
 
   void Take(const Input& input);
-  // Asks for the barriers that are missing.
-  void Ask(Barrier& barrier);
+  // Asks for the barriers and fence checks that are missing.
+  void Ask(Barrier& barrier, Fence& fence);
   void ConnectionEnded();
   // `serving`: the store and its rules may be read as etcd's.
   void Release(Fence* fence, bool serving);

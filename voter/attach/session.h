@@ -22,24 +22,26 @@ struct Session {
         endpoint(on.endpoint),
         calls(context, options, on.link),
         barrier(context, calls),
-        inspector(context, calls, barrier, store, own_cluster),
+        check(context, calls, barrier, on, own_cluster),
+        inspector(context, calls, barrier, store, check),
         users(context, calls),
         monitor(context, calls, endpoint),
-        fence(context, calls, barrier, inspector.member_ids(), own_cluster) {}
+        fence(context, calls, barrier, check.members(), own_cluster) {}
 
   // Whether writes and lease calls may rely on this member, and whether reads may too.
-  bool relays() const { return users.fresh() && calls.failure().empty(); }
+  bool relays() const { return check.passed() && users.fresh() && calls.failure().empty(); }
   bool usable() const { return relays() && copier.has_value(); }
 
   Connection& connection;
   const std::size_t endpoint;
   Calls calls;
   Barrier barrier;
+  MemberCheck check;
   Inspector inspector;
   Users users;
   Monitor monitor;
   Fence fence;
-  std::optional<Copier> copier;  // once it relays, unless a load has just failed
+  std::optional<Copier> copier;  // once it relays and has a mark, unless a load has just failed
 };
 
 }  // namespace coppice::attach

@@ -27,6 +27,11 @@ auth::Change ImportOf(const auth::Rules& rules) {
   return change;
 }
 
+void Users::Resume(Time trusted_until) {
+  trusted_until_ = trusted_until;
+  Poll();
+}
+
 void Users::LoggedIn(const std::string& request, std::function<void()> done) {
   auto& known = context_.logins.by_user;
   etcdserverpb::AuthenticateRequest parsed;
@@ -55,6 +60,8 @@ Time Users::NextDeadline() const {
 }
 
 void Users::Step(Proposer& log) {
+  verified_ = true;
+  if (const auto early = std::exchange(early_, std::nullopt)) TakePoll(*early);
   if (importing_ && log.idle()) {
     importing_ = behind_ = false;
     context_.sessions_behind = 0;
@@ -81,12 +88,17 @@ void Users::Poll() {
         TakePoll(
             {number, sent_at, status.enabled(), std::max<std::uint64_t>(status.authrevision(), 1)});
       },
-      [this, number](const Status& /*status*/) { return number <= answered_; });
+      [this, number](const Status& /*status*/) { return !verified_ || number <= answered_; });
 }
 
 void Users::TakePoll(const Polled& polled) {
+  if (!verified_) {
+    early_ = polled;
+    return;
+  }
   if (polled.number <= answered_ || context_.replica.mode() == mvcc::AttachMode::kOwn) return;
   answered_ = polled.number;
+  trusted_until_ = polled.sent_at + Calls::kTimeout;
   const auth::Rules& ours = *context_.replica.rules;
   if (polled.revision < ours.revision) return calls_.Diverge("etcd's auth revision went back");
   const bool switched = polled.enabled != ours.enabled;

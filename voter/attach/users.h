@@ -27,14 +27,21 @@ class Users {
 
   Users(Context& context, Calls& calls) : context_(context), calls_(calls) {}
 
-  // Whether clients may be served under the applied rules. They may not before the first poll,
+  // Sends the first poll while the member is still being checked. Its answer waits for Step.
+  // `trusted_until` is that of the session that this one directly follows, or 0.
+  void Resume(Time trusted_until);
+
+  // Whether clients may be served under the applied rules. They may not without a recent poll,
   // while only one side has authentication enabled, or if connections keep ending before a change
   // is read.
-  bool fresh() const { return fresh_; }
+  bool fresh() const { return answered_ == 0 ? context_.now < trusted_until_ : fresh_; }
+  // A change of member extends no trust: this session would wait as long for its next poll.
+  Time trusted_until() const { return fresh() ? trusted_until_ : 0; }
   // Calls `done` once the applied rules have all that etcd had acknowledged before this call.
   void Refresh(std::function<void()> done) { waiting_.emplace(polls_ + 1, std::move(done)); }
   // etcd has accepted this AuthenticateRequest. Calls `done` as Refresh does, or after a second.
   void LoggedIn(const std::string& request, std::function<void()> done);
+  // The member has passed its check.
   void Step(Proposer& log);
   Time NextDeadline() const;
   // The cutover has found the rules equal, and they are the cluster's own now. Ends all waiting.
@@ -61,6 +68,9 @@ class Users {
   Context& context_;
   Calls& calls_;
   bool fresh_ = false;
+  Time trusted_until_ = 0;
+  bool verified_ = false;        // Step has been called
+  std::optional<Polled> early_;  // the answer that arrived before that
   Time poll_at_ = 0;
   std::uint64_t polls_ = 0;     // sent so far, which numbers them
   std::uint64_t answered_ = 0;  // answers to this poll and earlier ones are out of date
