@@ -178,7 +178,8 @@ void Calls::Diverge(std::string why) {
 // etcd has not executed a request whose token it refuses.
 bool Calls::Repeat(Pending& pending, const Status& status) {
   if (status.ok() || pending.call.id == 0 || pending.call.kind != Call::Kind::kUnary) return false;
-  const bool timed_out = MessageOf(status).starts_with("etcdserver: request timed out");
+  const bool timed_out = MessageOf(status).starts_with("etcdserver: request timed out") ||
+                         MessageOf(status) == "context deadline exceeded";
   if (pending.repeats > 0 && (timed_out || IsError(status, api::EtcdError::kLeaderChanged))) {
     Arm(pending.call.id, pending);
     --pending.repeats;

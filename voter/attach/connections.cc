@@ -12,7 +12,7 @@ namespace {
 
 constexpr int kCallsPerSession = 4;  // in sequence, before it has caught up
 constexpr Micros kHungCostMax = 2 * kSecond;
-constexpr std::size_t kRenewedMax = 10'000;  // a second
+constexpr std::size_t kRenewedMax = 15'000;  // calls a second
 constexpr Micros kSilenceMin = kSecond;
 constexpr Micros kRefusedLoginPause = 5 * kSecond;  // each costs etcd a bcrypt hash
 
@@ -231,9 +231,9 @@ const Connection* Connections::FasterLeader(const Connection& connection, Micros
   return at == all_.end() ? nullptr : &*at;
 }
 
-Connection* Connections::AnyAnswering(LinkId except) {
+Connection* Connections::AnyAnswering() {
   const auto at = std::ranges::find_if(all_, [&](const Connection& each) {
-    return each.link != except && Answers(each) && !Overtaken(each, kProbeInterval);
+    return Answers(each) && !Overtaken(each, kProbeInterval);
   });
   return at == all_.end() ? nullptr : &*at;
 }
@@ -243,14 +243,15 @@ bool Connections::Renew(const std::string& request, LinkId except, Calls::Done d
     renewed_.clear();
     renewed_until_ = context_.now + kSecond;
   }
-  Connection* const at = AnyAnswering(except);
-  if (at == nullptr || renewed_.size() >= kRenewedMax || !renewed_.insert(request).second) {
-    return false;
-  }
+  if (renewed_.size() * open_at_.size() >= kRenewedMax || renewed_.contains(request)) return false;
   if (!done) done = [](const Reply& /*reply*/) {};
-  at->calls.Start({.method = api::Method::kLeaseKeepAlive, .request = request}, kSilenceMax,
-                  std::move(done));
-  return true;
+  for (Connection& each : all_) {
+    if (each.link == except || !Answers(each)) continue;
+    renewed_.insert(request);
+    each.calls.Start({.method = api::Method::kLeaseKeepAlive, .request = request}, kSilenceMax,
+                     done);
+  }
+  return renewed_.contains(request);
 }
 
 Connection& Connections::Choose(std::size_t endpoint) {

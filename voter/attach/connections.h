@@ -66,10 +66,10 @@ class Connections {
   // Returns etcd's leader if it answers linearizable probes at least `margin` sooner; else null.
   const Connection* FasterLeader(const Connection& connection, Micros margin) const;
   // Returns a member that answers, or null.
-  Connection* AnyAnswering(LinkId except = 0);
+  Connection* AnyAnswering();
   // Whether every member of etcd responds, with a leader or without.
   bool CanPoll() const { return PollableMembers() != nullptr; }
-  // Sends a keep-alive to a member that answers, at most once a second. Returns whether it did.
+  // Sends a keep-alive to all members that answer, at most once a second. Returns whether it did.
   bool Renew(const std::string& request, LinkId except = 0, Calls::Done done = nullptr);
   // No member answers. This may be briefly true when etcd slows down.
   bool cut_off() const;

@@ -169,7 +169,7 @@ TEST_F(ConnectionsTest, AWriteInFlightOutlivesAGoAway) {
 
 TEST_F(ConnectionsTest, RenewalsArePacedAndGoOnlyToTheAttachedCluster) {
   for (const char* lease : {"a", "a", "b"}) connections_.Renew(lease);
-  EXPECT_EQ(context_.out.calls.size(), 2U);
+  EXPECT_EQ(context_.out.calls.size(), 4U);
   context_.replica.state.etcd_cluster = 7;
   RunFor(kSecond);
   connections_.Renew("c");
@@ -255,15 +255,22 @@ TEST_F(ConnectionsTest, AKeepAliveThatOutlivesASessionStillNeedsRaft) {
   EXPECT_EQ(repeated_, 1);
 }
 
-TEST_F(ConnectionsTest, ALateKeepAliveIsAnsweredOnceByASecondMember) {
+TEST_F(ConnectionsTest, AnotherMemberAnswersALateKeepAliveAndItsEarlierCopiesOnce) {
   disk_[0] = 4 * kSecond;
-  Renew("slow");
+  Connection& slow = connections_.Choose(0);
+  const auto renew = [&](const char* lease) {
+    relay_.Renew(slow, {0, 0, api::Method::kLeaseKeepAlive, lease, kNever});
+  };
+  renew("a");
   RunFor(kSecond);
+  renew("a");
+  renew("b");
   relay_.Hedge(connections_);
+  renew("a");
   RunFor(kSecond);
-  EXPECT_EQ(renewed_, 1);
+  EXPECT_EQ(renewed_, 2);
   RunFor(4 * kSecond);
-  EXPECT_EQ(renewed_ + repeated_, 1);
+  EXPECT_EQ(renewed_ + repeated_, 4);
 }
 
 TEST_F(ConnectionsTest, AllCloseAfterTheCutover) {

@@ -86,10 +86,6 @@ void Follower::BeginSession() {
   }
 }
 
-bool Follower::CanExcludeFence() const {
-  return (session_ && session_->check.passed()) || connections_.CanPoll();
-}
-
 void Follower::CheckConnection(Session& session) {
   if (!session.connection.lost.empty()) return session.calls.Fail(session.connection.lost);
   const bool loads =
@@ -224,7 +220,7 @@ void Follower::Take(node::EtcdQuestion question) {
   const bool held = mode == mvcc::AttachMode::kOwn || (cutover_.holds_writes() && !renews);
   // A member without a leader would refuse the keep-alive, while another may take it.
   const bool elsewhere = renews && session_ && !session_->connection.ping.works &&
-                         connections_.CanPoll() && connections_.AnyAnswering() != nullptr;
+                         connections_.AnyAnswering() != nullptr;
   if (!held && !elsewhere && session_ && session_->relays()) {
     const std::uint64_t id = VarintFieldOf(question.request, 2);
     if (question.method == api::Method::kLeaseGrant && id != 0) {

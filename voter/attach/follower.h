@@ -51,7 +51,8 @@ class Follower {
  private:
   bool ShouldConnect() const;
   void BeginSession();
-  bool CanExcludeFence() const;
+  // By a poll, or by a fence check once the session's member has passed.
+  bool CanExcludeFence() const { return session_ || connections_.CanPoll(); }
   void StepSession(Session& session);
   void WatchOldEtcd(const Session& session);
   void CheckConnection(Session& session);

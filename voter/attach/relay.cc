@@ -60,6 +60,7 @@ void Relay::Start(Connection& connection, node::EtcdQuestion question, bool has_
   context_.writes += IsWrite(question) ? 1 : 0;
   const Micros timeout = std::clamp<Micros>(question.deadline - context_.now, 0, kPassTimeoutMax);
   if (question.method == api::Method::kLeaseKeepAlive) {
+    renewals_.emplace(question.request, number);
     hedges_.emplace_back(context_.now + kHedgeRenewalAfter, number);
   }
   std::string request = IsWrite(question) ? std::move(question.request) : question.request;
@@ -70,24 +71,34 @@ void Relay::Start(Connection& connection, node::EtcdQuestion question, bool has_
                                  connection.link, call});
 }
 
-// With a slow disk, etcd's leader makes its own clients' keep-alives wait for a linearizable read,
-// but not those that a follower forwards.
+// With slow disks, each member holds up keep-alives during its own commits, and etcd's leader also
+// until it has confirmed its leadership.
 void Relay::Hedge(Connections& connections) {
-  const auto unanswered = [this](std::uint64_t number) {
-    const auto at = passed_.find(number);
-    return at != passed_.end() && at->second.connection != nullptr ? &at->second : nullptr;
-  };
   for (; !hedges_.empty() && hedges_.front().first <= context_.now; hedges_.pop_front()) {
-    const std::uint64_t number = hedges_.front().second;
-    const auto take = [this, unanswered, number](Reply& reply) {
-      const Passed* const first = unanswered(number);
-      if (first == nullptr || !reply.status.ok()) return;
-      first->connection->calls.Cancel(first->call);
-      Take(number, reply);
+    const auto at = passed_.find(hedges_.front().second);
+    if (at == passed_.end() || at->second.connection == nullptr) continue;
+    const auto& [number, late] = *at;
+    const auto take = [this, request = late.question.request,
+                       through = last_number_](const Reply& reply) {
+      if (reply.status.ok()) TakeRenewal(request, through, reply.message);
     };
-    const Passed* const late = unanswered(number);
-    if (late == nullptr || connections.Renew(late->question.request, late->link, take)) continue;
+    if (connections.Renew(late.question.request, late.link, take)) continue;
     hedges_.emplace_back(context_.now + kHedgeRenewalAfter, number);
+  }
+}
+
+// A client repeats a late keep-alive, and its stream ends if any copy times out. One renewal
+// answers all that were asked for before it was sent.
+void Relay::TakeRenewal(const std::string& request, std::uint64_t through,
+                        const std::string& response) {
+  const auto end = renewals_.upper_bound({request, through});
+  for (auto at = renewals_.lower_bound({request, 0}); at != end;) {
+    const std::uint64_t number = (at++)->second;
+    const Passed& passed = passed_.at(number);
+    if (passed.connection == nullptr) continue;
+    passed.connection->calls.Cancel(passed.call);
+    Reply reply{.message = response};
+    Take(number, reply);
   }
 }
 
@@ -189,6 +200,7 @@ void Relay::Step(std::span<const Round> confirmed, Fence* fence) {
 
 void Relay::Finish(std::uint64_t number, node::EtcdAnswer answer) {
   const auto passed = passed_.extract(number);
+  renewals_.erase({passed.mapped().question.request, number});
   bytes_ -= passed.mapped().bytes;
   logins_ -= IsLogin(passed.mapped().question) ? 1 : 0;
   Answer(context_, passed.mapped().question, std::move(answer));

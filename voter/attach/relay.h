@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -31,8 +32,7 @@ class Relay {
   // Passes a keep-alive, or the lookup before one, outside any session. `connection` stays valid
   // until Disconnected.
   void Renew(Connection& connection, node::EtcdQuestion question);
-  // Sends late keep-alives to a second member. It sets no timer, as that member's probes cause
-  // steps.
+  // Sends late keep-alives to the other members. It sets no timer, as their probes cause steps.
   void Hedge(Connections& connections);
   // Releases held answers. `confirmed` are the rounds that Raft has confirmed in this step.
   // `fence` is that of a verified session, or null.
@@ -68,6 +68,7 @@ class Relay {
   void Withdraw(bool renewals);
   bool Unfenced(const Held& held, Fence* fence);
   void Take(std::uint64_t number, Reply& reply);
+  void TakeRenewal(const std::string& request, std::uint64_t through, const std::string& response);
   void Hold(std::uint64_t number, std::string response);
   void ReleaseWrites();
   void Finish(std::uint64_t number, node::EtcdAnswer answer);
@@ -77,7 +78,8 @@ class Relay {
   Session* session_ = nullptr;
   bool sessionless_ = false;  // some keep-alives may have no session
   std::map<std::uint64_t, Passed> passed_;
-  std::deque<std::pair<Time, std::uint64_t>> hedges_;  // when each keep-alive is late
+  std::set<std::pair<std::string, std::uint64_t>> renewals_;  // its keep-alives, by request
+  std::deque<std::pair<Time, std::uint64_t>> hedges_;         // when each keep-alive is late
   std::deque<Held> held_;
   std::deque<Held> written_;  // until the store has them
   std::uint64_t last_number_ = 0;
