@@ -12,7 +12,8 @@ namespace {
 
 constexpr int kCallsPerSession = 4;  // in sequence, before it has caught up
 constexpr Micros kHungCostMax = 2 * kSecond;
-constexpr std::size_t kRenewedMax = 15'000;  // calls a second
+constexpr std::size_t kRenewedMax = 15'000;          // calls a second
+constexpr Micros kRulesProbeInterval = 5 * kSecond;  // each is an entry in etcd's log
 constexpr Micros kSilenceMin = kSecond;
 constexpr Micros kRefusedLoginPause = 5 * kSecond;  // each costs etcd a bcrypt hash
 
@@ -66,6 +67,21 @@ void Connections::Send(Connection& connection, Probe& probe) {
         if (IsLost(status)) Retire(connection, Printable(std::string(MessageOf(status))));
         return true;
       });
+}
+
+// This lets a voter serve as soon as it is elected, even if etcd's log is congested by then. It
+// leaves a new connection alone, because each entry makes a restore harder to detect.
+void Connections::ProbeRules() {
+  probe_rules_at_ = context_.now + kRulesProbeInterval;
+  Connection* const at = AnyAnswering();
+  if (at == nullptr || context_.now < at->ping.since + kRulesProbeInterval) return;
+  at->calls.Ask<etcdserverpb::AuthStatusResponse>(
+      api::Method::kAuthStatus, etcdserverpb::AuthStatusRequest(),
+      [this, sent_at = context_.now](auto& status) {
+        const bool switched = status.enabled() != context_.replica.rules->enabled;
+        context_.rules_trusted_until = switched ? 0 : sent_at + Calls::kTimeout;
+      },
+      [](const Status& /*status*/) { return true; });
 }
 
 // Takes the longest list, since a gRPC proxy or a member that has missed an addition lists fewer.
@@ -160,6 +176,8 @@ void Connections::Step(bool leads, LinkId in_use) {
     const bool has_choice = leads && open_at_.size() > 1;
     if (has_choice && context_.now >= connection.read.due) Send(connection, connection.read);
   }
+  const bool follows = context_.replica.mode() == mvcc::AttachMode::kFollowing;
+  if (!leads && follows && context_.now >= probe_rules_at_) ProbeRules();
   const bool awaited = leads && wanted() && context_.clearance.wanted >= context_.clearance.until;
   const bool due = context_.now >= poll_at_;
   if (awaited && due && CanPoll()) StartPoll();

@@ -82,6 +82,7 @@ class Connections {
   bool Answers(const Connection& connection) const;
   Connection& Open(std::size_t endpoint);
   void Send(Connection& connection, Probe& probe);
+  void ProbeRules();
   const std::set<std::uint64_t>* PollableMembers() const;
   void StartPoll();
   void TakePolled(Poll& poll, Connection& from, api::Method method, const std::string& response);
@@ -93,6 +94,7 @@ class Connections {
   std::vector<Time> open_at_;  // by endpoint; kNever while it has a connection that is not lost
   std::set<std::string> renewed_;
   Time poll_at_ = kNever;
+  Time probe_rules_at_ = 0;
   Time renewed_until_ = 0;
   Micros interval_ = kProbeInterval;
 };

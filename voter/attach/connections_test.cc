@@ -7,6 +7,7 @@
 #include <string>
 #include <utility>
 
+#include "common/auth/testing/test_rules.h"
 #include "etcd/rpc.pb.h"
 #include "voter/attach/relay.h"
 
@@ -28,7 +29,7 @@ class ConnectionsTest : public ::testing::Test {
       }
       connections_.Take(replies);
       relay_.Step(std::exchange(confirmed_, {}), nullptr);
-      connections_.Step(/*leads=*/true, 0);
+      connections_.Step(leads_, 0);
       const Output out = std::exchange(context_.out, {});
       if (out.confirm && has_quorum_) confirmed_.push_back({*out.confirm, Index()});
       for (const auto& answer : out.answers) ++(answer.again ? repeated_ : renewed_);
@@ -48,6 +49,7 @@ class ConnectionsTest : public ::testing::Test {
     }
   }
   std::string ResponseOf(std::size_t member, const Call& call) {
+    if (call.method == api::Method::kAuthStatus) return {};
     etcdserverpb::MemberListResponse list;
     list.mutable_header()->set_member_id(member + 1);
     for (std::uint64_t id = 1; id <= members_[member]; ++id) list.add_members()->set_id(id);
@@ -79,6 +81,7 @@ class ConnectionsTest : public ::testing::Test {
   std::array<bool, 2> leaderless_{};
   std::array<std::uint64_t, 2> members_{2, 2};  // that each lists
   Relay relay_{context_, kSecond};
+  bool leads_ = true;
   bool has_quorum_ = true;
   std::vector<Round> confirmed_;
   int polled_ = 0;
@@ -132,6 +135,19 @@ TEST_F(ConnectionsTest, EtcdsLeaderIsPreferredOnlyWhileItIsClearlyFaster) {
   RunFor(6 * kSecond);
   EXPECT_EQ(connections_.FasterLeader(follower, kMargin), nullptr);
   EXPECT_EQ(connections_.FasterLeader(leader, kMargin), nullptr);
+}
+
+TEST_F(ConnectionsTest, AFollowerTrustsItsRulesWhileAuthenticationIsAsInEtcd) {
+  auth::TestRules ours;
+  leads_ = false;
+  context_.replica.state.mode = mvcc::AttachMode::kFollowing;
+  context_.replica.rules = ours.now;
+  RunFor(6 * kSecond);
+  EXPECT_GT(context_.rules_trusted_until, context_.now);
+  ours.Apply(auth::RootAndAlice());
+  context_.replica.rules = ours.now;
+  RunFor(6 * kSecond);
+  EXPECT_EQ(context_.rules_trusted_until, 0);
 }
 
 TEST_F(ConnectionsTest, SilentConnectionsAreReplaced) {

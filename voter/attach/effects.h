@@ -89,6 +89,7 @@ struct Context {
   Clearance clearance;
   std::string password;     // that replaces Options::password; empty: none does
   int sessions_behind = 0;  // that have found etcd's users or roles changed since the last import
+  Time rules_trusted_until = 0;  // by a session that has not had its first poll answered
   CallId last_id = 0;
   std::uint64_t requests_started = 0;  // calls of the KV and Lease services
   std::uint64_t requests_ended = 0;

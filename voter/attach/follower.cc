@@ -80,9 +80,8 @@ void Follower::BeginSession() {
   loads_before_ = context_.loads;
   Connection& connection = connections_.Choose(next_endpoint_);
   Session& session = session_.emplace(context_, options_, store_, own_cluster_, connection);
-  // After an outage, the rules may have been out of date for long.
-  if (!cut_off_ && connection.ping.works && context_.replica.mode() != mvcc::AttachMode::kNone) {
-    session.users.Resume(rules_trusted_until_);
+  if (connection.ping.works && context_.replica.mode() != mvcc::AttachMode::kNone) {
+    session.users.PollEarly();
   }
 }
 
@@ -183,7 +182,6 @@ void Follower::EndSession() {
   const Connection* const faster = connections_.FasterLeader(session.connection, kHungAfter);
   next_endpoint_ =
       faster != nullptr ? faster->endpoint : (session.endpoint + 1) % options_.endpoints.size();
-  rules_trusted_until_ = session.users.trusted_until();
   const bool hung = connections_.Overtaken(session.connection, kHungAfter);
   DropSession();
   if (hung) relay_.WithdrawRenewals();

@@ -79,8 +79,7 @@ class Follower {
 
   Time connect_at_ = 0;
   Time copy_at_ = 0;
-  Time rules_trusted_until_ = 0;  // by the last session
-  Time relayed_at_;               // when writes could last be passed on
+  Time relayed_at_;  // when writes could last be passed on
   std::size_t next_endpoint_ = 0;
   std::size_t failures_ = 0;  // of sessions, since one was healthy for a while
   std::size_t foreign_ = 0;   // sessions in a row that found another cluster

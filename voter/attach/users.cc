@@ -27,11 +27,6 @@ auth::Change ImportOf(const auth::Rules& rules) {
   return change;
 }
 
-void Users::Resume(Time trusted_until) {
-  trusted_until_ = trusted_until;
-  Poll();
-}
-
 void Users::LoggedIn(const std::string& request, std::function<void()> done) {
   auto& known = context_.logins.by_user;
   etcdserverpb::AuthenticateRequest parsed;
@@ -98,13 +93,13 @@ void Users::TakePoll(const Polled& polled) {
   }
   if (polled.number <= answered_ || context_.replica.mode() == mvcc::AttachMode::kOwn) return;
   answered_ = polled.number;
-  trusted_until_ = polled.sent_at + Calls::kTimeout;
   const auth::Rules& ours = *context_.replica.rules;
   if (polled.revision < ours.revision) return calls_.Diverge("etcd's auth revision went back");
   const bool switched = polled.enabled != ours.enabled;
   if (polled.revision == ours.revision && !switched) {
     if (reader_) return;
     fresh_ = true;
+    context_.rules_trusted_until = polled.sent_at + Calls::kTimeout;
     behind_ = false;
     context_.sessions_behind = 0;
     context_.logins.settled_at = polled.sent_at;
@@ -112,6 +107,7 @@ void Users::TakePoll(const Polled& polled) {
   }
   if (!std::exchange(behind_, true)) ++context_.sessions_behind;
   fresh_ = !switched && (!ours.enabled || context_.sessions_behind <= kSessionsBehindMax);
+  context_.rules_trusted_until = fresh_ ? polled.sent_at + Calls::kTimeout : 0;
   if (reader_ || context_.now < pass_at_) return;
   cause_ = polled;
   // Only while authentication is off can the role root be deleted, which a quick pass overlooks.

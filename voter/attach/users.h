@@ -28,15 +28,14 @@ class Users {
   Users(Context& context, Calls& calls) : context_(context), calls_(calls) {}
 
   // Sends the first poll while the member is still being checked. Its answer waits for Step.
-  // `trusted_until` is that of the session that this one directly follows, or 0.
-  void Resume(Time trusted_until);
+  void PollEarly() { Poll(); }
 
   // Whether clients may be served under the applied rules. They may not without a recent poll,
   // while only one side has authentication enabled, or if connections keep ending before a change
   // is read.
-  bool fresh() const { return answered_ == 0 ? context_.now < trusted_until_ : fresh_; }
-  // A change of member extends no trust: this session would wait as long for its next poll.
-  Time trusted_until() const { return fresh() ? trusted_until_ : 0; }
+  bool fresh() const {
+    return answered_ == 0 ? context_.now < context_.rules_trusted_until : fresh_;
+  }
   // Calls `done` once the applied rules have all that etcd had acknowledged before this call.
   void Refresh(std::function<void()> done) { waiting_.emplace(polls_ + 1, std::move(done)); }
   // etcd has accepted this AuthenticateRequest. Calls `done` as Refresh does, or after a second.
@@ -68,7 +67,6 @@ class Users {
   Context& context_;
   Calls& calls_;
   bool fresh_ = false;
-  Time trusted_until_ = 0;
   bool verified_ = false;        // Step has been called
   std::optional<Polled> early_;  // the answer that arrived before that
   Time poll_at_ = 0;

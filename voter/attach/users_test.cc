@@ -204,17 +204,16 @@ TEST_F(UsersTest, ClientsWaitIfConnectionsKeepEndingBeforeAChangeIsRead) {
 TEST_F(UsersTest, ChangesOfMemberStopNobodyUntilTheLastAnsweredPollIsTooOld) {
   latency_ = 1000 * kSecond;
   for (const bool fresh : {true, true, false}) {
-    const Time trusted_until = users_->trusted_until();
-    users_.emplace(context_, calls_.emplace(context_, options_)).Resume(trusted_until);
+    users_.emplace(context_, calls_.emplace(context_, options_));
     Pass(12 * kSecond);
     EXPECT_EQ(stopped_ == 0, fresh);
   }
 }
 
 TEST_F(UsersTest, TheAnswerOfAnUncheckedMemberWaits) {
-  users_.emplace(context_, calls_.emplace(context_, options_)).Resume(0);
+  users_.emplace(context_, calls_.emplace(context_, options_)).PollEarly();
   calls_->Take({.id = context_.out.calls.back().id});  // it has no users
-  EXPECT_FALSE(users_->fresh() || calls_->diverged());
+  EXPECT_FALSE(calls_->diverged());
   users_->Step(log_);
   EXPECT_TRUE(calls_->diverged());
 }
