@@ -33,6 +33,7 @@ constexpr std::size_t kLine = 64;
 void PrefetchLines(const void* begin, std::size_t bytes) {
   const auto* at = static_cast<const char*>(begin);
   for (std::size_t i = 0; i < bytes; i += kLine) __builtin_prefetch(at + i);
+  asm volatile("");  // g++ drops the calls of a function that only prefetches
 }
 
 // Walks one group level by level; all its leaves are at the same depth.
@@ -247,10 +248,8 @@ void Iterator::Seek(std::string_view key) {
 
 // A walk's time is waiting for records to come from memory: ask for them ahead.
 void Iterator::Prefetch(int pos) const {
-  constexpr int kLines = 4;
   if (pos >= leaf_->count || (live_only_ && leaf_->bytes[pos] == 0)) return;
-  const char* record = reinterpret_cast<const char*>(leaf_->slots[pos].record);
-  for (int line = 0; line < kLines; ++line) __builtin_prefetch(record + line * 64);
+  PrefetchLines(leaf_->slots[pos].record, 4 * kLine);
 }
 
 void Iterator::Next() {
