@@ -47,7 +47,8 @@ int main(int argc, char** argv) {
     return 1;
   }
   process::WarnIfAccessibleToOthers(options.data_dir);
-  process::PosixHost host(options.flags.hang_timeout);
+  process::PosixHost host(options.flags.hang_timeout, process::TakeArena);
+  process::PlanArenas(host.ThreadsFor(options.flags.threads));
   const process::UpstreamCheck upstream_check(options.flags, NodeRole::kLearner, options.upstream);
   io::PosixDisk disk;
   const auto store = mvcc::ServerOptions(options.store_compression, options.flags.memory);

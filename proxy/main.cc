@@ -17,7 +17,8 @@ int main(int argc, char** argv) {
   process::KeepResidentBelow(options.flags.memory.flags.limit);
   process::BeginLog(options.flags);
   process::ChooseIpStacks(options.flags, {});
-  process::PosixHost host(options.flags.hang_timeout);
+  process::PosixHost host(options.flags.hang_timeout, process::TakeArena);
+  process::PlanArenas(host.ThreadsFor(options.flags.threads));
   const process::UpstreamCheck upstream_check(options.flags, NodeRole::kProxy, options.upstreams);
   auto end = proxy::Proxy::End::kReplaced;
   while (end == proxy::Proxy::End::kReplaced) {

@@ -53,7 +53,8 @@ int main(int argc, char** argv) {
     COPPICE_LOG(kError, "cannot start: {}", MessageOf(free));
     return 1;
   }
-  process::PosixHost host(options.flags.hang_timeout);
+  process::PosixHost host(options.flags.hang_timeout, process::TakeArena);
+  process::PlanArenas(host.ThreadsFor(options.flags.threads));
   options.attach = options.attach_flags.OptionsFor(host, options.data_dir);
   io::PosixDisk disk;
   const auto store = mvcc::ServerOptions(options.store_compression, options.flags.memory);

@@ -13,6 +13,7 @@
 #include <cstdlib>
 #include <string>
 #include <thread>
+#include <vector>
 
 #include "common/process/huge_page_policy.h"
 
@@ -36,7 +37,13 @@ namespace {
 bool g_parent_allows_huge_pages = false;  // written before there are threads
 std::atomic<std::uint64_t> g_resident_limit{UINT64_MAX};
 std::atomic<std::uint64_t> g_fragmented{0};
+// PlanArenas writes these two before any loop runs.
+std::vector<unsigned> g_loop_arenas;
+std::thread::id g_main_thread;
+std::atomic<std::size_t> g_arenas_taken{0};
 
+constexpr unsigned kSharedArenas = 4;  // as in malloc_conf; the main thread has the first
+constexpr std::uint64_t kLimitPerArena = 512U << 20;
 constexpr std::uint64_t kHugePagesLimitMin = 1U << 30;
 constexpr std::uint64_t kGrowthPerMillisecond = 1U << 20;  // of a heap that grows at full speed
 
@@ -102,6 +109,25 @@ void UseHugePages() {
 
 void KeepResidentBelow(std::uint64_t limit_bytes) {
   g_resident_limit = limit_bytes;
+}
+
+void PlanArenas(int loops) {
+  const std::uint64_t arenas = std::min(static_cast<std::uint64_t>(loops),
+                                        kSharedArenas + g_resident_limit / kLimitPerArena);
+  if (arenas <= kSharedArenas) return;
+  g_main_thread = std::this_thread::get_id();
+  for (unsigned i = 1; i < arenas; ++i) {
+    unsigned arena = i;
+    std::size_t size = sizeof(arena);
+    if (i >= kSharedArenas && mallctl("arenas.create", &arena, &size, nullptr, 0) != 0) return;
+    g_loop_arenas.push_back(arena);
+  }
+}
+
+void TakeArena() {
+  if (g_loop_arenas.empty() || std::this_thread::get_id() == g_main_thread) return;
+  unsigned arena = g_loop_arenas[g_arenas_taken++ % g_loop_arenas.size()];
+  (void)mallctl("thread.arena", nullptr, nullptr, &arena, sizeof(arena));
 }
 
 std::uint64_t FragmentedBytes() {

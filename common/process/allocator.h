@@ -17,6 +17,14 @@ void UseHugePages();
 // resident memory is near `limit_bytes`. Any thread.
 void KeepResidentBelow(std::uint64_t limit_bytes);
 
+// Plans an arena for each of `loops` event loops, if the four shared ones are too few. It adds at
+// most one for every 512 MiB of the limit. Thread: main, once, after KeepResidentBelow.
+void PlanArenas(int loops);
+
+// Moves the calling loop's thread to the next planned arena. The main thread keeps its own, which
+// holds the store that it has loaded.
+void TakeArena();
+
 // Bytes in partly used pages that no allocation occupies, as of that thread's last sample. Any
 // thread.
 std::uint64_t FragmentedBytes();

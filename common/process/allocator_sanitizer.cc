@@ -6,6 +6,10 @@ void UseHugePages() {}
 
 void KeepResidentBelow(std::uint64_t /*limit_bytes*/) {}
 
+void PlanArenas(int /*loops*/) {}
+
+void TakeArena() {}
+
 std::uint64_t FragmentedBytes() {
   return 0;
 }

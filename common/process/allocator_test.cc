@@ -1,6 +1,7 @@
 #include "common/process/allocator.h"
 
 #include <gtest/gtest.h>
+#include <jemalloc/jemalloc.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 
@@ -10,6 +11,7 @@
 #include <cstdlib>
 #include <fstream>
 #include <memory>
+#include <set>
 #include <string>
 #include <thread>
 #include <vector>
@@ -67,6 +69,27 @@ TEST(Allocator, AlignedBlocksComeFromItToo) {
 TEST(Allocator, AThreadThatOnlyFreesDoesNotDeadlock) {
   GTEST_FLAG_SET(death_test_style, "threadsafe");
   EXPECT_EXIT(FreeOnNewThreads(), testing::ExitedWithCode(0), "");
+}
+
+[[noreturn]] void ExitWithArenasUsed(int loops, std::uint64_t limit_mib) {
+  KeepResidentBelow(limit_mib << 20);
+  PlanArenas(loops);
+  std::set<unsigned> used;
+  const auto start_loop = [&used] {
+    TakeArena();
+    unsigned arena = 0;
+    std::size_t size = sizeof(arena);
+    if (mallctl("thread.arena", &arena, &size, nullptr, 0) == 0) used.insert(arena);
+  };
+  start_loop();
+  for (int loop = 1; loop < loops; ++loop) std::thread(start_loop).join();
+  _exit(static_cast<int>(used.size()));
+}
+
+TEST(Allocator, EachLoopHasAnArenaIfTheLimitAllows) {
+  GTEST_FLAG_SET(death_test_style, "threadsafe");
+  EXPECT_EXIT(ExitWithArenasUsed(64, 32768), testing::ExitedWithCode(64), "");
+  EXPECT_EXIT(ExitWithArenasUsed(64, 1024), testing::ExitedWithCode(6), "");
 }
 
 TEST(Allocator, CountsWhatAThreadHas) {

@@ -118,8 +118,9 @@ class ThreadWorker final : public Host::Worker {
 
 }  // namespace
 
-PosixHost::PosixHost(Micros hang_timeout)
-    : hangs_({.timeout = hang_timeout, .engine_prefix = "rocksdb:", .log = &LogWithoutAllocating}) {
+PosixHost::PosixHost(Micros hang_timeout, void (*on_loop_start)())
+    : on_loop_start_(on_loop_start),
+      hangs_({.timeout = hang_timeout, .engine_prefix = "rocksdb:", .log = &LogWithoutAllocating}) {
   rlimit files{};
   if (getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_cur == files.rlim_max) return;
   const rlim_t before = std::exchange(files.rlim_cur, files.rlim_max);
@@ -160,6 +161,7 @@ std::unique_ptr<io::Loop> PosixHost::MakeLoop(const std::string& name) {
   auto loop = std::make_unique<io::Loop>(name);
   watchdog_.Watch(name, loop->watch());
   hangs_.Watch(name, io::ThreadKind::kLoop, loop->watch());
+  if (on_loop_start_ != nullptr) loop->Post(on_loop_start_);
   return loop;
 }
 

@@ -15,8 +15,9 @@ namespace coppice::process {
 class PosixHost : public Host {
  public:
   PosixHost() : PosixHost(0) {}
-  // The process exits when a thread is hung for `hang_timeout`; 0: never.
-  explicit PosixHost(Micros hang_timeout);
+  // The process exits when a thread is hung for `hang_timeout`; 0: never. Each loop calls
+  // `on_loop_start` in its first turn.
+  explicit PosixHost(Micros hang_timeout, void (*on_loop_start)() = nullptr);
   const Clock& clock() override { return clock_; }
   std::uint64_t RandomId() override;
   int ThreadsFor(int threads) override;
@@ -37,6 +38,7 @@ class PosixHost : public Host {
  private:
   std::shared_ptr<io::LoopWatch> WatchWorker(const std::string& name, Urgency urgency);
 
+  void (*const on_loop_start_)();
   const io::SystemClock clock_{};
   io::HangDetector hangs_;  // outlives the watchdog, which may hang when it is joined
   io::Watchdog watchdog_;
