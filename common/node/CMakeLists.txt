@@ -58,6 +58,7 @@ coppice_library(node
     tracing/write_timeline.cc
     services/key_usage_service.cc
     services/top_service.cc
+    event_feed.cc
   DEPS ui backup links process api state replica read_lease lessor watch api_frontend api_watch_edge mvcc trace io base)
 
 coppice_test(node_test
@@ -85,6 +86,7 @@ coppice_test(node_test
     services/watch_service_test.cc
     snapshot/state_fetcher_test.cc
     snapshot/state_rows_test.cc
+    event_feed_test.cc
   DEPS node disk mvcc_testing)
 
 coppice_test(node_tracing_test

@@ -20,6 +20,7 @@
 // post per turn and direction; in the one-loop form it is a plain call.
 namespace coppice::node {
 
+class EventFeed;
 struct NodeTracing;
 class ReadLeaseBoard;
 
@@ -133,6 +134,8 @@ class CorePort {
   virtual void AwaitErased() = 0;
   // The loop has watchers (or none any more): whether it wants Events.
   virtual void WantEvents(int loop, bool wanted) = 0;
+  // Where the loops take their events. Null in the one-loop form: they come with ViewPublished.
+  virtual std::shared_ptr<EventFeed> event_feed() { return nullptr; }
   // About leases, of which only the leader knows when they end. LeasesAnswered follows.
   virtual void AskLessor(std::vector<replica::Lessor::Question> questions) = 0;
   // For the attached etcd, if this process leads. EtcdAnswered follows.
@@ -154,7 +157,7 @@ class IoPort {
   // The reads in asked[slot] may be served: what they wait for is applied and published.
   virtual void ServeAsked(int slot) = 0;
   // A newer view is out: `revision` is the newest that it added (0: none), `events` the batches, if
-  // this loop wants them. The view itself may be seen before.
+  // this loop wants them and there is no EventFeed. The view itself may be seen before.
   virtual void ViewPublished(Revision revision, const std::vector<mvcc::EventBatchPtr>& events) = 0;
   virtual void WritesDone(std::vector<WriteOutcome> outcomes) = 0;
   virtual void Defragmented(const Status& status) = 0;

@@ -244,10 +244,10 @@ void WatchEdge::OnStart(rpc::Call& call) {
 }
 
 void WatchEdge::OnMessage(rpc::Call& call, std::string_view message) {
+  if (options_.refresh_source) options_.refresh_source();
   auto* const stream = static_cast<Stream*>(call.context);
   if (stream == nullptr || stream->finished()) return;
   stream->FindRoom();
-  if (options_.refresh_source) options_.refresh_source();
   stream->session().OnMessage(loop_.now(), message);
   Probe(*stream);
   Drive(*stream);
@@ -497,6 +497,7 @@ void WatchEdge::Poll(Time now) {
 
 void WatchEdge::Tick() {
   armed_ = false;
+  if (options_.refresh_source) options_.refresh_source();
   const Time now = loop_.now();
   for (const auto& [at, stream] : deadlines_) {
     if (at.first > now) break;

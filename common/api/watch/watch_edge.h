@@ -59,7 +59,7 @@ struct WatchEdgeOptions {
   Budget* memory = nullptr;  // of all that clients make the process hold; null: no limit in all
   // A client changed something: step the source before this turn ends. Not called from Poll.
   std::function<void()> wake_source{};
-  std::function<void()> refresh_source{};           // called before each request is read
+  std::function<void()> refresh_source{};           // called before each request and tick
   Authenticator* authenticator = nullptr;           // outlives the edge; null: no checks
   HighWaterMarks* marks = nullptr;                  // of the process; null: of this edge alone
   std::shared_ptr<load::RateLimits> rate_limits{};  // or null

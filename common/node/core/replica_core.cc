@@ -11,6 +11,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/mutant.h"
+#include "common/node/event_feed.h"
 #include "common/node/tracing/node_tracing.h"
 
 namespace coppice::node {
@@ -32,6 +33,7 @@ ReplicaCore::ReplicaCore(process::Runtime& runtime, mvcc::Store& store, const Op
       turns_(runtime.core(), *this),
       machine_(store),
       audience_(runtime.io_count()),
+      feed_(runtime.one_loop() ? nullptr : std::make_shared<EventFeed>(runtime.io_count())),
       applier_(turns_, runtime.host(), machine_, options.apply),
       upkeep_(turns_, runtime.host(), store, options.upkeep),
       gate_(options.gate),
@@ -162,7 +164,8 @@ void ReplicaCore::ForwardingDown(int loop, Time since) {
 
 void ReplicaCore::WantEvents(int loop, bool wanted) {
   OnCore(loop, [this, loop, wanted] {
-    if (audience_.SetWatching(loop, wanted)) TellView(loop, {});
+    const bool left_over = feed_ != nullptr && feed_->Holds(loop);
+    if (audience_.SetWatching(loop, wanted) || left_over) TellView(loop, {});
   });
 }
 
@@ -369,11 +372,15 @@ void ReplicaCore::Publish(Time now, Applier::Applied& batch) {
   for (const EntryPtr& entry : batch.entries) written += entry->record().size();
   for (const mvcc::EventBatchPtr& each : events) written += each->bytes;
   idle_.Wrote(now, written);
-  for (int loop = 0; loop < static_cast<int>(ios_.size()); ++loop) {
-    if (&runtime_.io(loop) != &turns_.loop() && !audience_.Published(loop)) continue;
-    TellView(loop, audience_.watching(loop) ? events : std::vector<mvcc::EventBatchPtr>());
-  }
+  TellAudience(events, batch.out.loaded != 0);
   to_gate_.emplace_back(ReadGate::Applied{batch.entries.back()->index()});
+}
+
+void ReplicaCore::TellAudience(const std::vector<mvcc::EventBatchPtr>& events, bool loaded) {
+  const EventFeed::Loops watching = audience_.watching();
+  if (feed_ == nullptr) return TellView(0, watching.any() ? events : EventFeed::Batches());
+  const EventFeed::Loops woken = feed_->Push(watching, events);
+  for (const int loop : audience_.Published(loaded ? watching : woken)) TellView(loop, {});
 }
 
 void ReplicaCore::TellView(int loop, std::vector<mvcc::EventBatchPtr> events) {

@@ -76,6 +76,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void Defragment() override;
   void AwaitErased() override;
   void WantEvents(int loop, bool wanted) override;
+  std::shared_ptr<EventFeed> event_feed() override { return feed_; }
   void AskLessor(std::vector<replica::Lessor::Question> questions) override;
   void AskEtcd(std::vector<EtcdQuestion> questions) override;
   void SessionsUsed(std::vector<std::uint64_t> sessions) override;
@@ -106,6 +107,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void StepSessions(Time now);
   void Apply(Time now);
   void Publish(Time now, Applier::Applied& batch);
+  void TellAudience(const std::vector<mvcc::EventBatchPtr>& events, bool loaded);
   void TellView(int loop, std::vector<mvcc::EventBatchPtr> events);
   void StepGate(Time now);
   ReadLeases::Progress LeaseProgress() const { return {applied(), gate_.fresh_as_of()}; }
@@ -128,6 +130,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   CatchUp* catch_up_ = nullptr;
   std::vector<IoPort*> ios_;
   ViewAudience audience_;
+  const std::shared_ptr<EventFeed> feed_;
   Revision published_ = 0;  // the newest revision that a batch added
   Applier applier_;
   StoreUpkeep upkeep_;

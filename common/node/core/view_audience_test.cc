@@ -5,13 +5,12 @@
 namespace coppice::node {
 namespace {
 
-TEST(ViewAudience, OnlyLoopsWithWatchersOrQueuedReadsAreTold) {
+TEST(ViewAudience, OnlyLoopsWithConcernedWatchersOrQueuedReadsAreTold) {
   ViewAudience audience(3);
   EXPECT_FALSE(audience.SetWatching(0, true));
   EXPECT_FALSE(audience.ReadsQueued(1));
-  EXPECT_TRUE(audience.Published(0));
-  EXPECT_TRUE(audience.Published(1));
-  EXPECT_FALSE(audience.Published(2));
+  EXPECT_EQ(audience.Published(audience.watching()), (std::vector{0, 1}));
+  EXPECT_EQ(audience.Published({}), std::vector{1});
 }
 
 TEST(ViewAudience, ALoopIsToldUntilItsLastBatchIsServed) {
@@ -19,16 +18,15 @@ TEST(ViewAudience, ALoopIsToldUntilItsLastBatchIsServed) {
   audience.ReadsQueued(0);
   audience.ReadsQueued(0);
   audience.ReadsServed(0);
-  EXPECT_TRUE(audience.Published(0));
+  EXPECT_EQ(audience.Published({}), std::vector{0});
   audience.ReadsServed(0);
-  EXPECT_FALSE(audience.Published(0));
+  EXPECT_TRUE(audience.Published({}).empty());
 }
 
 // The view may have been published while the loop's message was on its way.
 TEST(ViewAudience, ALoopThatBecomesInterestedHearsOnceOfWhatItMissed) {
   ViewAudience audience(2);
-  audience.Published(0);
-  audience.Published(1);
+  audience.Published({});
   EXPECT_FALSE(audience.SetWatching(0, false));
   EXPECT_TRUE(audience.SetWatching(0, true));
   EXPECT_FALSE(audience.ReadsQueued(0));

@@ -1,12 +1,14 @@
 #include "common/node/services/watch_service.h"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "common/api/methods.h"
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/mutant.h"
+#include "common/node/event_feed.h"
 #include "common/replica/watch/watch_history.h"
 
 namespace coppice::node {
@@ -80,11 +82,14 @@ WatchService::WatchService(io::Loop& loop, Options options, mvcc::Store& store, 
       store_(store),
       core_(core),
       state_(state),
-      hub_({.step_bytes = kHubStepBytes, .memory = options.events},
+      feed_(core.event_feed()),
+      hub_({.step_bytes = kHubStepBytes,
+            .memory = options.events,
+            .on_range = std::bind_front(&WatchService::OnRange, this)},
            store.View(options.index).revision, store.View(options.index).compact_revision),
       edge_(loop, hub_, *this,
             EdgeOptions(
-                options, state, [this] { turns_.Now(); }, [this] { FollowView(); })),
+                options, state, [this] { turns_.Now(); }, [this] { Refresh(); })),
       published_(hub_.revision()),
       turns_(loop, *this),
       reader_(options.host == nullptr
@@ -96,6 +101,7 @@ WatchService::WatchService(io::Loop& loop, Options options, mvcc::Store& store, 
 WatchService::~WatchService() = default;
 
 void WatchService::OnEvents(Revision revision, const std::vector<mvcc::EventBatchPtr>& events) {
+  TakeEvents();
   published_ = std::max(published_, revision);
   for (const mvcc::EventBatchPtr& batch : events) hub_.OnBatch(batch, batch != events.back());
   if (hub_.watchers() > 0 || !peers_.empty() || oversized_ != hub_.oversized()) turns_.Now();
@@ -117,19 +123,46 @@ void WatchService::Admit(const mvcc::KeyRange& /*range*/, const Consistency& con
                                  const api::Served&) {
     // The watch knows of the view's compaction, and of a later one that the leader has confirmed
     // to a client of this process.
-    FollowView();
+    Refresh();
     hub_.OnView(published_, std::max(view.compact_revision, state_.marks().compaction.get()));
     done(OkStatus(), view.revision);
   };
   state_.Read(round, std::move(answer), std::make_unique<AdmissionReplier>(std::move(done)));
 }
 
-// The core does not tell a loop without watchers of new views (ViewAudience).
+void WatchService::OnRange(const mvcc::KeyRange& range, bool added) {
+  if (feed_ == nullptr) return;
+  feed_->CountRange(index_, range, added);
+  if (added) turns_.Now();
+}
+
+void WatchService::TakeEvents() {
+  if (feed_ == nullptr) return;
+  const EventFeed::Batches events = feed_->Take(index_);
+  if (events.empty()) return;
+  published_ = std::max(published_, events.back()->revision);
+  for (const mvcc::EventBatchPtr& batch : events) hub_.OnBatch(batch, batch != events.back());
+}
+
+// The core tells a loop only of the views that concern it (ViewAudience).
 void WatchService::FollowView() {
-  if (wants_events_) return;
   const mvcc::ReadView& view = store_.View(index_);
-  published_ = std::max(published_, view.revision);
+  TakeEvents();
+  // The view's batches may still be on their way, and watchers would be sent to read the history.
+  if (!wants_events_) published_ = std::max(published_, view.revision);
   hub_.OnView(published_, view.compact_revision);
+}
+
+// Before a request. Events that this delivers need a turn to follow.
+void WatchService::Refresh() {
+  FollowView();
+  turns_.Now();
+}
+
+bool WatchService::AwaitsRevision() const {
+  return hub_.AwaitsRevision() || std::any_of(peers_.begin(), peers_.end(), [](const auto& peer) {
+           return peer.second->watches.AwaitsRevision();
+         });
 }
 
 void WatchService::OnTurn(Time now) {
@@ -137,8 +170,6 @@ void WatchService::OnTurn(Time now) {
   if (hub_.Continue()) loop_.Post([this] { turns_.Now(); });
   CloseSome();
   const mvcc::ReadView& view = store_.View(index_);
-  // Not the view's own revision: with a core loop apart, its batches may be on their way still, and
-  // everybody would be sent to read the history.
   hub_.OnView(published_, view.compact_revision);
   if (now - ticked_at_ >= kHubTick) {
     ticked_at_ = now;
@@ -160,6 +191,9 @@ void WatchService::OnTurn(Time now) {
   }
   const bool wants = hub_.watchers() > 0;
   if (wants != wants_events_) core_.WantEvents(index_, wants_events_ = wants);
+  if (feed_ != nullptr && AwaitsRevision() && !feed_->AwaitNext(index_)) {
+    loop_.Post([this] { turns_.Now(); });
+  }
   turns_.At(NextTurn());
 }
 
@@ -193,19 +227,18 @@ Time WatchService::NextTurn() const {
 }
 
 void WatchService::OnWatchFrame(io::Connection& connection, const io::Frame& frame) {
-  FollowView();
   auto it = peers_.find(connection.id());
   if (it == peers_.end()) {
     if (frame.type != io::FrameType::kWatchCreate) return;  // late credit for a forwarded answer
     auto peer = std::make_unique<Peer>(connection, hub_, rules_, loop_.now());
     it = peers_.emplace(connection.id(), std::move(peer)).first;
   }
+  Refresh();
   if (!it->second->watches.OnFrame(loop_.now(), frame)) {
     COPPICE_LOG(kError, "a malformed watch frame of type {}: closing the connection",
                 static_cast<int>(frame.type));
     return connection.Close(MakeStatus(StatusCode::kDataLoss, "malformed watch frame"));
   }
-  turns_.Now();
 }
 
 void WatchService::OnWatchWritable(io::Connection& connection) {

@@ -70,7 +70,11 @@ class WatchService final : public links::WatchServer,
 
   void OnTurn(Time now) override;
   void Admit(const mvcc::KeyRange& range, const Consistency& consistency, Done done) override;
+  void OnRange(const mvcc::KeyRange& range, bool added);
+  void TakeEvents();
   void FollowView();
+  void Refresh();
+  bool AwaitsRevision() const;
   void ReadHistory();
   void ReadBeside(const replica::NeedHistory& need);
   void CloseSome();
@@ -82,6 +86,7 @@ class WatchService final : public links::WatchServer,
   mvcc::Store& store_;
   CorePort& core_;
   StateAccess& state_;
+  const std::shared_ptr<EventFeed> feed_;  // may be null
   replica::WatchHub hub_;
   api::WatchEdge edge_;
   std::unordered_map<std::uint64_t, std::unique_ptr<Peer>> peers_;  // by connection

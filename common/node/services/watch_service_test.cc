@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "common/mvcc/memory_engine.h"
+#include "common/node/event_feed.h"
 #include "common/node/testing/test_ports.h"
 #include "common/replica/watch/watch_wire.h"
 
@@ -51,9 +52,9 @@ class WatchServiceTest : public testing::Test {
     store->Quiesce(0, true);
   }
   // Applies a put: from here on the view has it. Returns what the loop is to be told.
-  std::vector<mvcc::EventBatchPtr> Put(const std::string& value) {
+  std::vector<mvcc::EventBatchPtr> Put(const std::string& value, const std::string& key = "key") {
     mvcc::PutOp put;
-    put.key = "key";
+    put.key = key;
     put.value = value;
     const std::vector<EntryPtr> entries{Entry::Make(Term(1), ++index, RecordKind::kCommand,
                                                     mvcc::EncodeCommand(mvcc::Command(put)))};
@@ -62,9 +63,12 @@ class WatchServiceTest : public testing::Test {
     return out.events;
   }
 
+  // Returns whether a put wakes the loop.
+  bool Push(const std::string& key) { return core.feed->Push(1, Put("v", key)).any(); }
+
   io::Loop loop{"test"};
   std::unique_ptr<mvcc::Store> store;
-  NoCore core;
+  NoCore core{std::make_shared<EventFeed>(1)};
   NoForwarder forwarder;
   NotingConnection connection;
   StateAccess state;
@@ -104,6 +108,58 @@ TEST_F(WatchServiceTest, RevisionsThatCameWithoutEventsAreReadFromHistory) {
   watches.OnEvents(events.back()->revision, {});
   Turn();
   EXPECT_EQ(connection.Count(io::FrameType::kWatchEvents), 1U);
+}
+
+TEST_F(WatchServiceTest, OtherKeysWakeTheLoopOnlyOnceForAWatermark) {
+  EXPECT_TRUE(Push("other"));
+  EXPECT_FALSE(Push("other"));
+  EXPECT_TRUE(Push("key"));
+  Turn();
+  EXPECT_EQ(connection.Count(io::FrameType::kWatchEvents), 1U);
+  EXPECT_EQ(watches.hub().caught_up(), 0U);
+}
+
+TEST_F(WatchServiceTest, ANewWatchStartsAfterTheQueuedBatches) {
+  Push("key");
+  NotingConnection late(2);
+  Watch(late, 1);
+  Turn();
+  EXPECT_EQ(connection.Count(io::FrameType::kWatchEvents), 1U);
+  EXPECT_EQ(late.Count(io::FrameType::kWatchEvents), 0U);
+  watches.OnWatchClosed(late);
+}
+
+struct IgnoringSink final : mvcc::WatchSink {
+  void OnReady(mvcc::Watcher& /*watcher*/) override {}
+  void OnOpened(mvcc::Watcher& /*watcher*/, Revision /*at*/) override {}
+  void OnEvents(mvcc::Watcher& /*watcher*/, const mvcc::EncodedEventsPtr& /*events*/) override {}
+  void OnCanceled(mvcc::Watcher& /*watcher*/, Revision /*compact*/,
+                  std::string_view /*reason*/) override {}
+};
+
+TEST_F(WatchServiceTest, AnyKeyWakesTheLoopWhileACreationOrAProgressRequestWaits) {
+  const auto is_woken = [this] {
+    watches.Wake();
+    Turn();
+    return Push("other");
+  };
+  watches.OnWatchClosed(connection);
+  Push("other");
+  IgnoringSink sink;
+  mvcc::WatchSource& source = watches.source();
+  mvcc::Watcher& watcher = *source.Prepare(
+      {.range = mvcc::KeyRange::FromWire("key", ""), .min_revision = source.revision() + 3}, sink);
+  EXPECT_FALSE(is_woken());
+  watches.OnEvents(0, {});
+  EXPECT_FALSE(source.TryOpen(watcher));
+  EXPECT_TRUE(is_woken());
+  EXPECT_FALSE(is_woken());
+  EXPECT_TRUE(source.TryOpen(watcher));
+  watches.OnEvents(0, {});
+  source.AskProgress(sink, source.revision() + 1);
+  EXPECT_TRUE(is_woken());
+  EXPECT_FALSE(is_woken());
+  source.Close(watcher);
 }
 
 // Their subscriptions are freed some in each turn.

@@ -16,6 +16,7 @@ namespace coppice::node {
 
 // A core that does nothing, for tests of what is asked of it.
 struct NoCore final : CorePort {
+  explicit NoCore(std::shared_ptr<EventFeed> its_feed = nullptr) : feed(std::move(its_feed)) {}
   void ReadsWait(int /*loop*/, int /*slot*/) override { ++rounds; }
   void ReadLeaseWanted() override { ++leases_wanted; }
   void Propose(int /*loop*/, std::vector<WriteIntent> intents) override {
@@ -31,6 +32,8 @@ struct NoCore final : CorePort {
   void WantEvents(int /*loop*/, bool wants) override { wanted = wants; }
   void AskLessor(std::vector<replica::Lessor::Question> /*questions*/) override {}
   void Renewals(int /*loop*/, replica::RenewBundle /*bundle*/) override {}
+  std::shared_ptr<EventFeed> event_feed() override { return feed; }
+  std::shared_ptr<EventFeed> feed;
   bool wanted = false;
   int awaited = 0;
   int rounds = 0;

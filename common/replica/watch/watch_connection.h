@@ -55,6 +55,8 @@ class WatchConnection {
   // At the end of each turn in which the hub stepped, and at NextDeadline.
   void OnTurn(Time now, std::uint64_t auth_revision);
   Time NextDeadline() const;
+  // Whether any new revision would bring the next watermark forward.
+  bool AwaitsRevision() const { return !streams_.empty() && hub_.revision() <= watermark_; }
   // The connection is gone: ends up to `max` streams, and sends nothing more. False: there are
   // more.
   bool Close(std::size_t max);

@@ -26,6 +26,7 @@ struct WatchHubOptions {
   // Of events encoded between two calls of Continue. Whoever sets it calls that in every turn.
   std::size_t step_bytes = SIZE_MAX;
   mvcc::EventMemory memory{};
+  WatchIndex::OnRange on_range{};
 };
 
 // The watch hub of one loop of a voter or learner: gives the applied revisions to the watchers
@@ -63,6 +64,8 @@ class WatchHub final : public mvcc::WatchSource {
   bool Continue();
   // It waits for memory or for another loop: call Continue and PollHistory again soon.
   bool paused() const { return ticket_.waits(); }
+  // Whether the next revision matters even if it touches no watched range.
+  bool AwaitsRevision() const { return !refused_.empty() || progress_asked_at_ == revision_; }
   // About once a second: cancels who has been blocked for too long. `ring_first` is the oldest
   // revision of the ring.
   void Tick(Time now, Revision ring_first);
@@ -80,6 +83,10 @@ class WatchHub final : public mvcc::WatchSource {
   }
   Revision Complete(const mvcc::Watcher& watcher) const override;
   Revision CompleteAll(const mvcc::WatchSink& sink) const override;
+  using WatchSource::AskProgress;
+  void AskProgress(mvcc::WatchSink& /*sink*/, Revision /*least*/) override {
+    progress_asked_at_ = revision_;
+  }
   bool MoreFollows() const override { return more_follows_; }
   Revision revision() const override { return revision_; }
 
@@ -135,7 +142,8 @@ class WatchHub final : public mvcc::WatchSource {
   const WatchHubOptions options_;
   Revision revision_;
   Revision compact_;
-  WatchIndex index_;
+  Revision progress_asked_at_ = -1;  // a sink that still waits asks again at each revision
+  WatchIndex index_{options_.on_range};
   // Holds those behind whose sinks take events, or did when last looked at.
   HistoryPlanner planner_{index_, options_.rows_max, options_.cohort_revisions,
                           [this](HubWatcher& watcher) { Park(watcher); }};

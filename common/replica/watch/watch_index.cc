@@ -24,6 +24,7 @@ WatchGroup* WatchIndex::FindOrAdd(const mvcc::KeyRange& range, mvcc::WatchFilter
   if (entry == nullptr) {
     entry = new WatchedRange(range);
     ranges_.Insert(*entry);
+    if (on_range_) on_range_(range, true);
   }
   for (WatchGroup* group = entry->groups; group != nullptr; group = group->next) {
     if (group->filters == filters && group->prev_kv == prev_kv) return group;
@@ -43,6 +44,7 @@ void WatchIndex::Remove(WatchGroup* group) {
   delete group;
   if (entry->groups != nullptr) return;
   ranges_.Erase(*entry);
+  if (on_range_) on_range_(entry->range, false);
   delete entry;
 }
 

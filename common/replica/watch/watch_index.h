@@ -3,8 +3,10 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "common/mvcc/types/key_range.h"
@@ -48,7 +50,10 @@ struct WatchedRange : RangeEntry {
 // Finds the groups whose range holds a key. Owns ranges and groups.
 class WatchIndex {
  public:
-  WatchIndex() = default;
+  // Is called when a range gets its first group or loses its last, but not by the destructor.
+  using OnRange = std::function<void(const mvcc::KeyRange& range, bool added)>;
+
+  explicit WatchIndex(OnRange on_range = {}) : on_range_(std::move(on_range)) {}
   WatchIndex(const WatchIndex&) = delete;
   WatchIndex& operator=(const WatchIndex&) = delete;
   ~WatchIndex();
@@ -77,6 +82,7 @@ class WatchIndex {
     }
   }
 
+  const OnRange on_range_;
   RangeIndex ranges_;
 };
 
