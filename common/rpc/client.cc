@@ -174,6 +174,10 @@ void ClientConnection::SetWindow(std::int32_t bytes) {
   impl_->session.SetWindow(bytes);
 }
 
+void ClientConnection::PreferSmallMessages() {
+  impl_->session.PreferSmallMessages();
+}
+
 Status ClientConnection::Refused() {
   return StatusOfReset(NGHTTP2_REFUSED_STREAM);
 }

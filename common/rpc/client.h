@@ -49,6 +49,10 @@ class ClientConnection {
   bool connected() const;
   // Sets the flow-control window of each stream, which is 1 MiB by default.
   void SetWindow(std::int32_t bytes);
+  // Lets small messages overtake large ones, which also leave some of the server's connection
+  // window unused. Otherwise calls are sent in order, and a large one can hold up the rest for many
+  // round trips.
+  void PreferSmallMessages();
   // The status of a call that the server has certainly not processed.
   static Status Refused();
 

@@ -13,6 +13,9 @@ constexpr std::int32_t kClientWindow = 16 << 20;
 constexpr std::size_t kClientFrameHeaderSize = 9;
 constexpr std::size_t kAuthority = 3;  // its place among a template's fields
 constexpr std::size_t kMessageMax = UINT32_MAX;
+constexpr std::size_t kSmallMessageMax = 1024;
+// grpc-go enlarges its window of 64 KiB only if two thirds of it are used.
+constexpr std::int32_t kWindowForSmallMessages = 8 << 10;
 
 std::string_view BufferView(nghttp2_rcbuf* buffer) {
   const nghttp2_vec vec = nghttp2_rcbuf_get_buf(buffer);
@@ -273,6 +276,7 @@ void ClientSession::Produce(std::string& out, std::size_t size_max) {
     const std::uint8_t* data = nullptr;
     const ssize_t size = nghttp2_session_mem_send(session_, &data);
     if (size < 0) broken_ = true;
+    if (size == 0 && ResumeLarge()) continue;
     if (size <= 0) break;
     out.append(reinterpret_cast<const char*>(data), static_cast<std::size_t>(size));
   }
@@ -285,11 +289,29 @@ bool ClientSession::finished() const {
          (nghttp2_session_want_read(session_) == 0 && nghttp2_session_want_write(session_) == 0);
 }
 
+std::size_t ClientSession::RoomForLarge() const {
+  const std::int32_t window = nghttp2_session_get_remote_window_size(session_);
+  return static_cast<std::size_t>(std::max(window - kWindowForSmallMessages, 0));
+}
+
+bool ClientSession::ResumeLarge() {
+  if (waiting_large_.empty() || RoomForLarge() == 0) return false;
+  nghttp2_session_resume_data(session_, waiting_large_.extract(waiting_large_.begin()).value());
+  return true;
+}
+
 ssize_t ClientSession::Read(ClientCall& call, std::size_t size, std::uint32_t& flags) {
   const std::size_t ready = call.out.size();
   if (ready == 0 && !call.half_closed) {
     call.deferred = true;
     return NGHTTP2_ERR_DEFERRED;
+  }
+  if (prefers_small_ && ready > kSmallMessageMax) {
+    size = std::min(size, RoomForLarge());
+    if (size == 0 || (!waiting_large_.empty() && *waiting_large_.begin() < call.stream_id)) {
+      waiting_large_.insert(call.stream_id);
+      return NGHTTP2_ERR_DEFERRED;
+    }
   }
   const std::size_t take = std::min(size, ready);
   if (take > 0) flags |= NGHTTP2_DATA_FLAG_NO_COPY;
@@ -379,6 +401,7 @@ void ClientSession::Finish(ClientCall& call, const Status& status) {
   const std::uint64_t tag = call.tag;
   Deadlines::Remove(call);
   by_id_.erase(call.stream_id);
+  waiting_large_.erase(call.stream_id);
   nghttp2_session_set_stream_user_data(session_, call.stream_id, nullptr);
   call.out.Clear(buffers_);
   call.reader.Release(buffers_);

@@ -3,6 +3,7 @@
 #include <nghttp2/nghttp2.h>
 
 #include <deque>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -46,6 +47,7 @@ class ClientSession {
   void HalfClose(CallHandle call);
   void Cancel(CallHandle call);
   void SetWindow(std::int32_t bytes);
+  void PreferSmallMessages() { prefers_small_ = true; }
   void PauseReading(CallHandle call, bool paused);
 
   bool Receive(std::string_view bytes);  // false: the connection is beyond repair
@@ -92,6 +94,8 @@ class ClientSession {
   void OnHeader(const nghttp2_frame& frame, std::string_view name, std::string_view value);
   void OnData(std::int32_t stream_id, std::string_view data);
   void OnFrame(const nghttp2_frame& frame);
+  std::size_t RoomForLarge() const;
+  bool ResumeLarge();
   ssize_t Read(ClientCall& call, std::size_t size, std::uint32_t& flags);
 
   io::Loop& loop_;
@@ -108,6 +112,8 @@ class ClientSession {
   ClientCall* head_call_ = nullptr;  // whose header block is arriving
   std::string* frames_ = nullptr;    // during Produce
   std::size_t frames_max_ = 0;
+  std::set<std::int32_t> waiting_large_;  // streams that are deferred for lack of RoomForLarge
+  bool prefers_small_ = false;
   bool going_away_ = false;
   bool broken_ = false;
 };

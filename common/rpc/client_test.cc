@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "common/io/testing/test_stream.h"
+#include "common/rpc/client_session.h"
 #include "common/rpc/testing/test_client.h"
 #include "common/rpc/testing/test_service.h"
 
@@ -102,6 +103,32 @@ TEST(Client, LargeCallsBothWaysDoNotWaitForEachOther) {
   std::vector<std::uint64_t> keys;
   for (int i = 0; i < 10; ++i) keys.push_back(client.Unary("Unary", message));
   for (const auto key : keys) ASSERT_EQ(client.Wait(key).bytes, message.size());
+}
+
+TEST(Client, APreferredSmallMessageNeedsNoCreditWhileLargeOnesWaitInOrder) {
+  struct Nobody : ClientSession::Host, ClientSession::Observer {
+    void WakeFlush() override {}
+    void OnMessage(std::uint64_t, std::string_view) override {}
+    void OnFinish(std::uint64_t, const Status&) override {}
+  } nobody;
+  io::Loop loop("client");
+  ClientSession session(loop, nobody);
+  session.PreferSmallMessages();
+  const auto headers = session.Prepare("/call", {}, 0);
+  const auto sent_after = [&](std::string_view message) {
+    session.Start(headers, &message, 0, nobody);
+    std::string out;
+    session.Produce(out, SIZE_MAX);
+    return out;
+  };
+  using ::testing::HasSubstr;
+  EXPECT_THAT(sent_after(std::string(60'000, 'l') + "first"), Not(HasSubstr("first")));
+  EXPECT_THAT(sent_after("second" + std::string(60'000, 'l')), Not(HasSubstr("second")));
+  EXPECT_THAT(sent_after("small"), HasSubstr("small"));
+  // Empty SETTINGS, and a WINDOW_UPDATE of 16 KiB for the connection.
+  ASSERT_TRUE(session.Receive({"\0\0\0\4\0\0\0\0\0\0\0\4\10\0\0\0\0\0\0\0\100\0", 22}));
+  EXPECT_THAT(sent_after("third" + std::string(60'000, 'l')),
+              AllOf(HasSubstr("first"), HasSubstr("second"), Not(HasSubstr("third"))));
 }
 
 TEST(Client, PausedReaderHoldsBackOnlyItsOwnStream) {

@@ -151,6 +151,18 @@ def a_slow_etcd_fails_no_read_at_a_learner(cluster, links):
         expect([read.exception().details() for read in reads if read.exception()], [])
 
 
+def a_large_put_holds_up_no_keep_alive(cluster, links):
+    """etcd's window has not grown yet, so the put takes several round trips."""
+    client = cluster.client("v1")
+    lease, passed = client.lease(), lambda: cluster.metric("v1", "coppice_attach_writes_total")
+    with delayed(links, 1):
+        before, put = passed(), client.start("Put", key=b"large", value=bytes(1 << 20))
+        eventually(lambda: passed() > before)
+        small = client.start("Put", key=b"small")
+        expect(renew(client, lease), OK)
+    assert small.result().header.revision < put.result().header.revision
+
+
 def restarting_the_leader_fails_no_write(cluster, links):
     leader = harness.leader(cluster)
     with delayed(links, 0.05), no_write_fails(*map(cluster.client, ("p1", "l1", harness.follower(cluster)))):
@@ -261,7 +273,8 @@ def link(results, program):
                       restarting_the_leader_fails_no_write, the_only_voter_that_reaches_etcd_takes_over,
                       without_etcd_watches_end_and_health_fails_on_every_tier), cluster, links)
     with rig.source(program) as etcd, linked(etcd, (1, 1, 0)) as (cluster, links):
-        results.each((a_slow_etcd_fails_no_read_at_a_learner,), cluster, links)
+        of_etcd = (a_large_put_holds_up_no_keep_alive,) if program else ()
+        results.each((*of_etcd, a_slow_etcd_fails_no_read_at_a_learner), cluster, links)
     results.each((a_leader_that_loses_etcd_at_the_fence_is_replaced, leases_and_writes_pass_during_a_reload,
                   a_new_leader_serves_although_etcd_is_far), program)
     with rig.source(program, members=3) as etcd, rig.attached_to(etcd, (1, 0, 0)) as cluster:

@@ -35,6 +35,7 @@ class GrpcLink final : public Link, private rpc::ClientConnection::Observer {
       if (!status.ok()) lost_ = status;
     };
     connection_.SetWindow(kEtcdWindowBytes);
+    connection_.PreferSmallMessages();  // keep-alives, barriers and probes
     connection_.Connect(url.host, url.port, note, url.tls ? addresses_.grpc_tls : nullptr);
   }
 
