@@ -158,6 +158,7 @@ def a_large_put_holds_up_no_keep_alive(cluster, links):
     with delayed(links, 1):
         before, put = passed(), client.start("Put", key=b"large", value=bytes(1 << 20))
         eventually(lambda: passed() > before)
+        client.put(b"first")  # etcd has now opened the large put's stream window
         small = client.start("Put", key=b"small")
         expect(renew(client, lease), OK)
     assert small.result().header.revision < put.result().header.revision

@@ -12,8 +12,9 @@ namespace {
 
 constexpr int kCallsPerSession = 4;  // in sequence, before it has caught up
 constexpr Micros kHungCostMax = 2 * kSecond;
-constexpr std::size_t kRenewedMax = 15'000;          // calls a second
-constexpr Micros kRulesProbeInterval = 5 * kSecond;  // each is an entry in etcd's log
+constexpr std::size_t kRenewedMax = 15'000;                 // calls a second
+constexpr Micros kRulesProbeInterval = 5 * kSecond;         // each is an entry in etcd's log
+constexpr Micros kListAlarmsInterval = 500 * kMillisecond;  // likewise
 constexpr Micros kSilenceMin = kSecond;
 constexpr Micros kRefusedLoginPause = 5 * kSecond;  // each costs etcd a bcrypt hash
 
@@ -113,6 +114,24 @@ void Connections::StartPoll() {
   }
 }
 
+// This is a log entry, so it follows every fence that was acknowledged before.
+void Connections::ListAlarms() {
+  Connection* const at = AnyAnswering();
+  if (at == nullptr || context_.now < list_alarms_at_) return;
+  list_alarms_at_ = context_.now + kListAlarmsInterval;
+  const auto take = [this, began = context_.now](const Reply& reply) {
+    etcdserverpb::AlarmResponse list;
+    if (!reply.status.ok() || !list.ParseFromString(reply.message)) return;
+    if (std::ranges::count(list.alarms(), etcdserverpb::CORRUPT,
+                           &etcdserverpb::AlarmMember::alarm) > 0) {
+      context_.clearance.alarm_seen_at = context_.now;
+    } else {
+      context_.clearance.Extend(began + Fence::kClearFor);
+    }
+  };
+  at->calls.Start({.method = api::Method::kAlarm}, kSilenceMax, take);
+}
+
 void Connections::TakePolled(Poll& poll, Connection& from, api::Method method,
                              const std::string& response) {
   if (method == api::Method::kMemberList) {
@@ -180,7 +199,7 @@ void Connections::Step(bool leads, LinkId in_use) {
   if (!leads && follows && context_.now >= probe_rules_at_) ProbeRules();
   const bool awaited = leads && wanted() && context_.clearance.wanted >= context_.clearance.until;
   const bool due = context_.now >= poll_at_;
-  if (awaited && due && CanPoll()) StartPoll();
+  if (awaited && due) CanPoll() ? StartPoll() : ListAlarms();
   if (due || poll_at_ == kNever) poll_at_ = context_.now + Fence::kInterval;
   if (!awaited) poll_at_ = kNever;
   all_.remove_if([this, in_use](Connection& each) {
@@ -235,7 +254,7 @@ bool Connections::Overtaken(const Connection& connection, Micros margin) const {
   });
 }
 
-// A follower adds its own syncs to the leader's. Moves in one direction cannot oscillate, so this
+// A follower adds its own syncs to the leader's. Its lag is thus likely to last, and this
 // needs less evidence than Overtaken.
 const Connection* Connections::FasterLeader(const Connection& connection, Micros margin) const {
   const auto latency = [this](const Probe& probe) {
@@ -244,7 +263,7 @@ const Connection* Connections::FasterLeader(const Connection& connection, Micros
   const auto at = std::ranges::find_if(all_, [&](const Connection& each) {
     return each.member == context_.etcd_leader && each.member != connection.member &&
            Answers(each) && each.read.works &&
-           latency(each.read) + margin <= latency(connection.read);
+           latency(each.read) + each.ping.round_trip + margin <= latency(connection.read);
   });
   return at == all_.end() ? nullptr : &*at;
 }

@@ -43,7 +43,8 @@ struct Connection {
 // a member that hangs, and every voter knows whether it could lead.
 //
 // When Fence's linearizable checks are late, it polls all members for their alarms instead, which
-// needs neither etcd's log nor a session. Pure.
+// needs neither etcd's log nor a session. If one is missing, it lists the alarms through the log.
+// Pure.
 class Connections {
  public:
   static constexpr Micros kProbeInterval = 500 * kMillisecond;  // half of it at the leader
@@ -63,7 +64,8 @@ class Connections {
   // Whether another member has answered a probe that was sent `margin` after this one fell silent
   // or lost its leader. A timeout would also fire when all members are slow.
   bool Overtaken(const Connection& connection, Micros margin) const;
-  // Returns etcd's leader if it answers linearizable probes at least `margin` sooner; else null.
+  // Returns etcd's leader if it answers linearizable probes sooner by `margin` plus a round trip;
+  // else null.
   const Connection* FasterLeader(const Connection& connection, Micros margin) const;
   // Returns a member that answers, or null.
   Connection* AnyAnswering();
@@ -85,6 +87,7 @@ class Connections {
   void ProbeRules();
   const std::set<std::uint64_t>* PollableMembers() const;
   void StartPoll();
+  void ListAlarms();
   void TakePolled(Poll& poll, Connection& from, api::Method method, const std::string& response);
   void Retire(Connection& connection, std::string why);
 
@@ -94,6 +97,7 @@ class Connections {
   std::vector<Time> open_at_;  // by endpoint; kNever while it has a connection that is not lost
   std::set<std::string> renewed_;
   Time poll_at_ = kNever;
+  Time list_alarms_at_ = 0;
   Time probe_rules_at_ = 0;
   Time renewed_until_ = 0;
   Micros interval_ = kProbeInterval;

@@ -42,7 +42,8 @@ class ConnectionsTest : public ::testing::Test {
                                            .link = call.link});
           continue;
         }
-        due_.emplace(context_.now + latency_[member] + (call.request.empty() ? 0 : disk_[member]),
+        const bool uses_disk = !call.request.empty() || call.method == api::Method::kAlarm;
+        due_.emplace(context_.now + latency_[member] + (uses_disk ? disk_[member] : 0),
                      Reply{.id = call.id, .message = ResponseOf(member, call), .link = call.link});
       }
       for (const LinkId link : out.disconnect) open_.erase(link);
@@ -50,6 +51,11 @@ class ConnectionsTest : public ::testing::Test {
   }
   std::string ResponseOf(std::size_t member, const Call& call) {
     if (call.method == api::Method::kAuthStatus) return {};
+    if (call.method == api::Method::kAlarm) {
+      etcdserverpb::AlarmResponse alarms;
+      if (fenced_[0] || fenced_[1]) alarms.add_alarms()->set_alarm(etcdserverpb::CORRUPT);
+      return alarms.SerializeAsString();
+    }
     etcdserverpb::MemberListResponse list;
     list.mutable_header()->set_member_id(member + 1);
     for (std::uint64_t id = 1; id <= members_[member]; ++id) list.add_members()->set_id(id);
@@ -230,6 +236,7 @@ TEST_F(ConnectionsTest, AnotherClusterIsNotPolled) {
 
 TEST_F(ConnectionsTest, APollNeedsEveryMemberThatAnyMemberLists) {
   EXPECT_TRUE(connections_.CanPoll());
+  disk_.fill(kHung);
   Renew();
   RunFor(100 * kMillisecond);
   members_[1] = 3;
@@ -239,6 +246,19 @@ TEST_F(ConnectionsTest, APollNeedsEveryMemberThatAnyMemberLists) {
   RunFor(2 * kSecond);
   EXPECT_EQ(renewed_, 0);
   EXPECT_FALSE(connections_.CanPoll());
+}
+
+TEST_F(ConnectionsTest, WithAMemberDownAListOfAlarmsAnswersAKeepAliveUnlessItHasAFence) {
+  latency_ = {2 * kSecond, kHung};
+  RunFor(5 * kSecond);
+  Renew();
+  RunFor(3 * kSecond);
+  EXPECT_EQ(renewed_, 1);
+  fenced_[1] = true;
+  RunFor(Fence::kNotice);
+  Renew();
+  RunFor(10 * kSecond);
+  EXPECT_EQ(renewed_, 1);
 }
 
 TEST_F(ConnectionsTest, ASlowKeepAliveSettlesForProofAsOfItsRequest) {

@@ -22,6 +22,7 @@ constexpr Micros kHungAfter = 500 * kMillisecond;
 constexpr Micros kHungLoadAfter = 2 * kSecond;        // leaving the member wastes a snapshot
 constexpr Micros kWritesWaitMax = 15 * kSecond;       // for a usable member
 constexpr Micros kTimeToRefuse = 500 * kMillisecond;  // so that the client learns the cause
+constexpr Micros kMoveInterval = 60 * kSecond;  // to etcd's leader; each move restarts the watch
 constexpr std::size_t kSurveysMax = 64;
 constexpr const char* kNoFlag =
     "the leader was started without --attach-etcd; give it to all voters";
@@ -67,7 +68,7 @@ void Follower::Step(Input input) {
   } else if (ShouldConnect() && context_.now >= connect_at_) {
     BeginSession();
   }
-  if (relay_.sessionless() && (!divergence_.empty() || !CanExcludeFence()))
+  if (relay_.sessionless() && (!divergence_.empty() || (cut_off_ && !connections_.CanPoll())))
     relay_.WithdrawRenewals();
   relay_.Hedge(connections_);
   relay_.Step(input.confirmed, session_ && session_->check.passed() ? &session_->fence : nullptr);
@@ -92,8 +93,9 @@ void Follower::CheckConnection(Session& session) {
   const bool has_snapshot = loads || (cutover_.running() && !cutover_.holds_writes());
   if (connections_.Overtaken(session.connection, has_snapshot ? kHungLoadAfter : kHungAfter)) {
     session.calls.Fail("it does not answer, and another member does");
-  } else if (!loads && !cutover_.running() &&
+  } else if (!loads && !cutover_.running() && context_.now >= may_move_at_ &&
              connections_.FasterLeader(session.connection, kHungAfter) != nullptr) {
+    may_move_at_ = context_.now + kMoveInterval;
     session.calls.Fail("it is slow, and etcd's leader is faster");
   }
 }
@@ -227,14 +229,11 @@ void Follower::Take(node::EtcdQuestion question) {
     return relay_.Pass(*session_, std::move(question));
   }
   // A struggling etcd can take longer than a TTL to confirm the rules. The lease is renewed
-  // meanwhile, and the answer waits unless a fence can be excluded. A store with revisions has
-  // etcd's rules.
+  // meanwhile. A store with revisions has etcd's rules.
   if (renews && !held && divergence_.empty() && context_.replica.revision > 1) {
-    if (Connection* const member = CanExcludeFence() ? connections_.AnyAnswering() : nullptr) {
-      if (session_ && session_->check.passed()) session_->fence.ClearAt(context_.now);
+    if (Connection* const member = connections_.AnyAnswering()) {
       return relay_.Renew(*member, std::move(question));
     }
-    if (!question.before_renewal) connections_.Renew(question.request);
   }
   const Time refuse_at = std::min(relayed_at_ + kWritesWaitMax, question.deadline - kTimeToRefuse);
   if (held || failure_.empty() || context_.now < std::max(refuse_at, relayed_at_ + kSecond)) {
@@ -283,7 +282,8 @@ std::string Follower::Problem() const {
   if (stale) return "requests wait until etcd's users and roles are read";
   if (std::string fenced = session_->fence.Problem(); !fenced.empty()) return fenced;
   const std::string& error = session_->inspector.error();
-  if (error.empty() || cutover_.running()) return {};
+  const bool own_fence = CorruptMemberIn(error) == FenceId(own_cluster_, replica.state.attempts);
+  if (error.empty() || own_fence || cutover_.running()) return {};
   const bool corrupt = error.find("CORRUPT") != std::string::npos;
   return fmt::format("etcd reports {}; resolve that at etcd's own endpoints{}", error,
                      corrupt ? ", unless another cluster's cutover has fenced this etcd" : "");

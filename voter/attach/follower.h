@@ -51,8 +51,6 @@ class Follower {
  private:
   bool ShouldConnect() const;
   void BeginSession();
-  // By a poll, or by a fence check once the session's member has passed.
-  bool CanExcludeFence() const { return session_ || connections_.CanPoll(); }
   void StepSession(Session& session);
   void WatchOldEtcd(const Session& session);
   void CheckConnection(Session& session);
@@ -79,6 +77,7 @@ class Follower {
 
   Time connect_at_ = 0;
   Time copy_at_ = 0;
+  Time may_move_at_ = 0;
   Time relayed_at_;  // when writes could last be passed on
   std::size_t next_endpoint_ = 0;
   std::size_t failures_ = 0;  // of sessions, since one was healthy for a while

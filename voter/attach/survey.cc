@@ -12,7 +12,7 @@ namespace coppice::attach {
 namespace {
 
 constexpr Micros kSurveyTime = 2 * kSecond;
-constexpr Micros kScrapeTimeout = kSecond;
+constexpr Micros kScrapeTimeout = 2400 * kMillisecond;  // both scrapes fit a request's 7 s
 
 // Responses, as newer etcd versions count the end of a stream as a received message.
 std::int64_t ResponsesIn(std::string_view metrics) {

@@ -127,8 +127,10 @@ void LeaseService::TimeToLive(const api::Request& request, std::unique_ptr<api::
   AskLessor({std::move(replier), request, parsed.id(), parsed.keys()});
 }
 
-// It takes no read round, which would wait for the copy of etcd's keys.
+// It takes no read round, which would wait for the copy of etcd's keys. Asking etcd for them
+// doubles a keep-alive's latency, so a recent copy may allow one if it has keys of the lease.
 void LeaseService::AskEtcd(Pending pending) {
+  constexpr Micros kCopyAgeMax = 15 * kSecond;
   const api::Request& request = pending.request;
   // A new leader may not have applied the last change to the rules yet.
   if (state_.view().term < state_.facts()->term)
@@ -140,9 +142,19 @@ void LeaseService::AskEtcd(Pending pending) {
     if (renews || pending.keys) leases.insert(id);
     return false;
   };
-  const mvcc::Error refusal =
-      state_.AccessOf(state_.view(), request).CheckLease(right, pending.id, note);
+  const mvcc::ReadView& view = state_.view();
+  const auth::Access access = state_.AccessOf(view, request);
+  const mvcc::Error refusal = access.CheckLease(right, pending.id, note);
   if (refusal != mvcc::Error::kNone) return state_.Refuse(refusal, request, *pending.replier);
+  const bool recent = mvcc::IsReadable(view.attachment) && view.fresh_as_of != 0 &&
+                      turns_.loop().now() - view.fresh_as_of < kCopyAgeMax;
+  if (renews && recent && !leases.empty()) {
+    const auth::LeaseKeys keys = mvcc::LeaseKeysOf(view);
+    std::string_view first;
+    if (keys(pending.id, {}, first) &&
+        access.CheckLease(right, pending.id, keys) == mvcc::Error::kNone)
+      leases.clear();
+  }
   state_.etcd().PassIfPermitted(request, std::move(pending.replier), right, std::move(leases));
 }
 
