@@ -158,10 +158,9 @@ def a_large_put_holds_up_no_keep_alive(cluster, links):
     with delayed(links, 1):
         before, put = passed(), client.start("Put", key=b"large", value=bytes(1 << 20))
         eventually(lambda: passed() > before)
-        client.put(b"first")  # etcd has now opened the large put's stream window
-        small = client.start("Put", key=b"small")
-        expect(renew(client, lease), OK)
-    assert small.result().header.revision < put.result().header.revision
+        expect([renew(client, lease) for _ in range(3)], [OK] * 3)
+        small = client.put(b"small")
+    assert small < put.result().header.revision, "the small calls waited for the large put"
 
 
 def restarting_the_leader_fails_no_write(cluster, links):

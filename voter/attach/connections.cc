@@ -275,13 +275,12 @@ Connection* Connections::AnyAnswering() {
   return at == all_.end() ? nullptr : &*at;
 }
 
-bool Connections::Renew(const std::string& request, LinkId except, Calls::Done done) {
+bool Connections::Renew(const std::string& request, LinkId except, const Calls::Done& done) {
   if (context_.now >= renewed_until_) {
     renewed_.clear();
     renewed_until_ = context_.now + kSecond;
   }
   if (renewed_.size() * open_at_.size() >= kRenewedMax || renewed_.contains(request)) return false;
-  if (!done) done = [](const Reply& /*reply*/) {};
   for (Connection& each : all_) {
     if (each.link == except || !Answers(each)) continue;
     renewed_.insert(request);

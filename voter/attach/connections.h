@@ -71,8 +71,9 @@ class Connections {
   Connection* AnyAnswering();
   // Whether every member of etcd responds, with a leader or without.
   bool CanPoll() const { return PollableMembers() != nullptr; }
-  // Sends a keep-alive to all members that answer, at most once a second. Returns whether it did.
-  bool Renew(const std::string& request, LinkId except = 0, Calls::Done done = nullptr);
+  // Sends a keep-alive to all other members that answer, at most once a second. Returns whether it
+  // did.
+  bool Renew(const std::string& request, LinkId except, const Calls::Done& done);
   // No member answers. This may be briefly true when etcd slows down.
   bool cut_off() const;
 

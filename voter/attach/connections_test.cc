@@ -190,11 +190,12 @@ TEST_F(ConnectionsTest, AWriteInFlightOutlivesAGoAway) {
 }
 
 TEST_F(ConnectionsTest, RenewalsArePacedAndGoOnlyToTheAttachedCluster) {
-  for (const char* lease : {"a", "a", "b"}) connections_.Renew(lease);
+  const auto ignore = [](const Reply& /*reply*/) {};
+  for (const char* lease : {"a", "a", "b"}) connections_.Renew(lease, 0, ignore);
   EXPECT_EQ(context_.out.calls.size(), 4U);
   context_.replica.state.etcd_cluster = 7;
   RunFor(kSecond);
-  connections_.Renew("c");
+  connections_.Renew("c", 0, ignore);
   EXPECT_TRUE(context_.out.calls.empty());
 }
 
@@ -298,7 +299,7 @@ TEST_F(ConnectionsTest, AnotherMemberAnswersALateKeepAliveAndItsEarlierCopiesOnc
     relay_.Renew(slow, {0, 0, api::Method::kLeaseKeepAlive, lease, kNever});
   };
   renew("a");
-  RunFor(kSecond);
+  RunFor(1100 * kMillisecond);
   renew("a");
   renew("b");
   relay_.Hedge(connections_);

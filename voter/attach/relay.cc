@@ -61,7 +61,8 @@ void Relay::Start(Connection& connection, node::EtcdQuestion question, bool has_
   const Micros timeout = std::clamp<Micros>(question.deadline - context_.now, 0, kPassTimeoutMax);
   if (question.method == api::Method::kLeaseKeepAlive) {
     renewals_.emplace(question.request, number);
-    hedges_.emplace_back(context_.now + kHedgeRenewalAfter, number);
+    const Micros distance = std::min(connection.ping.round_trip, 2 * kHedgeRenewalAfter);
+    hedges_.emplace_back(context_.now + distance + kHedgeRenewalAfter, number);
   }
   std::string request = IsWrite(question) ? std::move(question.request) : question.request;
   const CallId call =
