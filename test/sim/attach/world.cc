@@ -314,6 +314,7 @@ class AttachWorld {
     const auto hash_of = [](const mvcc::Store& store) {
       mvcc::HistoryHash hash;
       store.HashKv({}, nullptr, hash);
+      if (hash.compact_revision == 1) hash.compact_revision = 0;  // no read can reveal that one
       return fmt::format("{:08x} of {}..{}", hash.hash, hash.compact_revision, hash.revision);
     };
     const std::string expected = hash_of(history_.store());
@@ -321,8 +322,7 @@ class AttachWorld {
       node::StoreTier* const tier = machine->tier_of_store();
       const std::string found = tier == nullptr ? expected : hash_of(tier->core().store());
       if (found == expected) continue;
-      history_.Violated("U4",
-                        fmt::format("{} has {} instead of {}", machine->name(), found, expected));
+      history_.Violated("U4", fmt::format("{} has {}, not {}", machine->name(), found, expected));
     }
   }
 
