@@ -15,6 +15,7 @@ constexpr Micros kHungCostMax = 2 * kSecond;
 constexpr std::size_t kRenewedMax = 15'000;                 // calls a second
 constexpr Micros kRulesProbeInterval = 5 * kSecond;         // each is an entry in etcd's log
 constexpr Micros kListAlarmsInterval = 500 * kMillisecond;  // likewise
+constexpr Micros kNearTimeout = 5 * kSecond;                // etcd's is 7 s by default
 constexpr Micros kSilenceMin = kSecond;
 constexpr Micros kRefusedLoginPause = 5 * kSecond;  // each costs etcd a bcrypt hash
 
@@ -254,12 +255,13 @@ bool Connections::Overtaken(const Connection& connection, Micros margin) const {
   });
 }
 
-// A follower adds its own syncs to the leader's. Its lag is thus likely to last, and this
-// needs less evidence than Overtaken.
+// With slow disks everywhere, a follower adds its own syncs to the leader's. If only the leader's
+// is slow, it still wins some probes, so a member that serves in time is kept.
 const Connection* Connections::FasterLeader(const Connection& connection, Micros margin) const {
   const auto latency = [this](const Probe& probe) {
     return std::max(probe.round_trip, context_.now - probe.silent_since);
   };
+  if (latency(connection.read) < kNearTimeout) return nullptr;
   const auto at = std::ranges::find_if(all_, [&](const Connection& each) {
     return each.member == context_.etcd_leader && each.member != connection.member &&
            Answers(each) && each.read.works &&

@@ -64,8 +64,8 @@ class Connections {
   // Whether another member has answered a probe that was sent `margin` after this one fell silent
   // or lost its leader. A timeout would also fire when all members are slow.
   bool Overtaken(const Connection& connection, Micros margin) const;
-  // Returns etcd's leader if it answers linearizable probes sooner by `margin` plus a round trip;
-  // else null.
+  // If this member's linearizable probes are close to timing out, returns etcd's leader if that
+  // answers sooner by `margin` plus a round trip. Otherwise null.
   const Connection* FasterLeader(const Connection& connection, Micros margin) const;
   // Returns a member that answers, or null.
   Connection* AnyAnswering();

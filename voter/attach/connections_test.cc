@@ -129,16 +129,17 @@ TEST_F(ConnectionsTest, ASlowDiskIsLeftOnlyForAMuchFasterOne) {
   EXPECT_TRUE(connections_.Overtaken(used, kMargin));
 }
 
-TEST_F(ConnectionsTest, EtcdsLeaderIsPreferredOnlyWhileItIsClearlyFaster) {
+TEST_F(ConnectionsTest, OnlyAMemberNearItsTimeoutIsLeftForAFasterLeader) {
   const Connection& follower = connections_.Choose(0);
   const Connection& leader = connections_.Choose(1);
   context_.etcd_leader = leader.member;
+  disk_ = {6 * kSecond, 2 * kSecond};
+  RunFor(4 * kSecond);
   EXPECT_EQ(connections_.FasterLeader(follower, kMargin), nullptr);
-  disk_ = {3 * kSecond, 2 * kSecond};
-  RunFor(3 * kSecond);
+  RunFor(2 * kSecond);
   EXPECT_EQ(connections_.FasterLeader(follower, kMargin), &leader);
   disk_[1] = kHung;
-  RunFor(6 * kSecond);
+  RunFor(9 * kSecond);
   EXPECT_EQ(connections_.FasterLeader(follower, kMargin), nullptr);
   EXPECT_EQ(connections_.FasterLeader(leader, kMargin), nullptr);
 }
