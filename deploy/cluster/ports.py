@@ -40,6 +40,14 @@ def free_base_port(span: int = PORT_SPAN) -> int:
     return _reserve(range(10000, SINGLE_PORTS.start - span, span), range(span))
 
 
+def take_base_port(first: int) -> bool:
+    """Reserves the block of ports that begins at `first`. Returns False if it is in use."""
+    try:
+        return _reserve([first], range(PORT_SPAN)) == first
+    except RuntimeError:
+        return False
+
+
 def give_back(*first_ports: int) -> None:
     for port in first_ports:
         _reserved.pop(port).close()

@@ -14,6 +14,7 @@ import attach_rig as rig
 import harness
 from attach_rig import attach_status, check_equal, revision
 from cluster.etcd import version_of
+from cluster.ports import take_base_port
 from harness import eventually
 from support import attached
 from support.auth_client import BAD_TOKEN, DENIED, OK, expect, password_of, prefix
@@ -258,6 +259,8 @@ def a_learner_starts_over_when_three_voters_are_recreated(program):
 
 def data_attached_by_release_0_8_goes_on_following(program):
     """test/upgrade/make_following.py has written the fixture."""
+    # Its nodes dial the ports that they have stored, where another suite's cluster would have the same ID.
+    eventually(lambda: take_base_port(29500), 600)
     with rig.source(program, start=False) as etcd:
         login = attached.login_flags(etcd.folder, "root", password_of("root"))
         with rig.coppice(attached.flags(etcd.endpoints("voter")) + login, start=False) as cluster:
