@@ -43,8 +43,9 @@ struct Connection {
 // a member that hangs, and every voter knows whether it could lead.
 //
 // When Fence's linearizable checks are late, it polls all members for their alarms instead, which
-// needs neither etcd's log nor a session. If one is missing, it lists the alarms through the log.
-// Pure.
+// needs neither etcd's log nor a session. If a member is missing, it lists the alarms through the
+// log. While the voter does not lead, it also checks whether authentication was turned on or off,
+// and sets Context::rules_trusted_until. Pure.
 class Connections {
  public:
   static constexpr Micros kProbeInterval = 500 * kMillisecond;  // half of it at the leader
@@ -72,7 +73,7 @@ class Connections {
   // Whether every member of etcd responds, with a leader or without.
   bool CanPoll() const { return PollableMembers() != nullptr; }
   // Sends a keep-alive to all other members that answer, at most once a second. Returns whether it
-  // did.
+  // did. `done` is called for each of them, unless its connection closes first.
   bool Renew(const std::string& request, LinkId except, const Calls::Done& done);
   // No member answers. This may be briefly true when etcd slows down.
   bool cut_off() const;

@@ -40,7 +40,7 @@ class Users {
   void Refresh(std::function<void()> done) { waiting_.emplace(polls_ + 1, std::move(done)); }
   // etcd has accepted this AuthenticateRequest. Calls `done` as Refresh does, or after a second.
   void LoggedIn(const std::string& request, std::function<void()> done);
-  // The member has passed its check.
+  // Requires that the member has passed its MemberCheck.
   void Step(Proposer& log);
   Time NextDeadline() const;
   // The cutover has found the rules equal, and they are the cluster's own now. Ends all waiting.
