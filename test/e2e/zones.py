@@ -4,6 +4,7 @@
 import sys
 
 import harness
+from cluster.wait import becomes_true
 from harness import coppicectl
 
 ZONES = {"voter": ["--zone=home"], "learner": ["--zone=far"], "proxy": ["--zone=edge"]}
@@ -16,8 +17,11 @@ def rows(cluster):
 
 
 def wait_for_upstreams(cluster, **wanted):
-    harness.eventually(lambda: wanted.items() <= {name: row["UPSTREAM"] for name, row in rows(cluster).items()}.items(),
-                       timeout_s=120, every_s=0.2)  # a stall of the machine can suspend a relay
+    def upstreams():
+        return {name: row["UPSTREAM"] for name, row in rows(cluster).items() if name in wanted}
+
+    # A stall of the machine can suspend a relay.
+    assert becomes_true(lambda: upstreams() == wanted, 120, 0.2), f"the upstreams are {upstreams()}, not {wanted}"
 
 
 def lists_zones(cluster):

@@ -30,9 +30,11 @@ ZonePlan PlanZone(const Registry::Nodes& nodes, const Registration& self) {
     const Registration& other = node.registration;
     if (id == self.id || other.zone != self.zone || other.peer_urls.empty()) continue;
     if (other.role == NodeRole::kVoter) voters.push_back(id);
-    if (other.role == NodeRole::kLearner &&
-        std::pair(other.boot, id) < std::pair(self.boot, self.id)) {
+    if (other.role != NodeRole::kLearner) continue;
+    if (std::pair(other.boot, id) < std::pair(self.boot, self.id)) {
       older.emplace_back(other.boot, id);
+    } else {
+      plan.younger.push_back(id);
     }
   }
   const int voter_tier = older.size() < kZoneFanOut ? kVoterFirstTier : kVoterLastTier;
@@ -57,6 +59,7 @@ void ZonePreference::SetPlan(const ZonePlan& plan) {
     next.back().upstream = upstream;
   }
   preferred_ = std::move(next);
+  younger_ = plan.younger;
   oldest_ = plan.oldest;
 }
 
@@ -84,6 +87,10 @@ Time ZonePreference::BetterAt(NodeId current, NodeId leader) const {
     if (TierOf(p, leader) < tier) at = std::min(at, p.suspended_until);
   }
   return at;
+}
+
+bool ZonePreference::IsYounger(NodeId id) const {
+  return std::binary_search(younger_.begin(), younger_.end(), id);
 }
 
 void ZonePreference::Rejected(Time now, NodeId id, bool unreachable) {

@@ -21,7 +21,8 @@ struct ZonePlan {
     int tier = 0;  // lower is better
   };
   std::vector<Upstream> upstreams{};
-  bool oldest = false;  // of its zone's learners; only this one may follow the leader
+  bool oldest = false;            // of its zone's learners; only this one may follow the leader
+  std::vector<NodeId> younger{};  // the learners of its zone that started later, sorted by ID
 };
 
 // Plans for the learner `self`, which need not be registered. The zone's kZoneFanOut oldest
@@ -47,6 +48,7 @@ class ZonePreference {
   int TierAt(Time now, NodeId id, NodeId leader) const;
   // Returns when an upstream of a better tier than `current` may be tried; kNever if there is none.
   Time BetterAt(NodeId current, NodeId leader) const;
+  bool IsYounger(NodeId id) const;
 
   // A connection attempt did not lead to a subscription.
   void Rejected(Time now, NodeId id, bool unreachable);
@@ -63,6 +65,7 @@ class ZonePreference {
   int TierOf(const Preferred& preferred, NodeId leader) const;
 
   std::vector<Preferred> preferred_;
+  std::vector<NodeId> younger_;
   bool oldest_ = false;
 };
 

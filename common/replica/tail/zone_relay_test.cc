@@ -78,6 +78,19 @@ TEST(ZoneRelay, TheNextOldestTakesOverFromARelayThatHangs) {
   EXPECT_EQ(c.Crossing("far"), Learners({11}));
 }
 
+TEST(ZoneRelay, TheNextOldestTakesOverEvenIfAYoungerOneReachedTheOnlyVoterFirst) {
+  ZoneCluster c({"home"});
+  c.SetHealth(12, Health::kHangs);
+  c.Kill(11);
+  c.Run(3 * kSecond);
+  ASSERT_EQ(c.Crossing("far").size(), 1U);
+  c.SetHealth(12, Health::kRuns);
+  c.Run(12 * kSecond);
+  EXPECT_EQ(c.Crossing("far"), Learners({12}));
+  for (const int id : {13, 14}) EXPECT_EQ(c.UpstreamOf(id), 12);
+  c.ExpectSteady();
+}
+
 TEST(ZoneRelay, ARestartedRelayFollowsItsSuccessor) {
   ZoneCluster c;
   c.Start(11, NodeRole::kLearner, "far");
