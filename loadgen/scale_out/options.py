@@ -6,7 +6,7 @@ machines, over ssh and without caps. The parts:
   reads    single keys, behind proxies; the first consistency with every number of learners
   mixes    the same with 5% and 20% writes, including flushes and compaction
   lists    ranges of 100 keys
-  watches  events for 200 watchers of each key
+  watches  events for 1,000 watchers of each key
   haproxy  reads and the other chosen workloads, on learners behind HAProxy
   etcd     reads and the other chosen workloads, on etcd with the same total of caps
   puts     put latency beside a saturating load of reads; runs only if --only names it

@@ -9,7 +9,7 @@ MODES = ("linearizable", "bounded", "serializable")
 PARTS = ("reads", "mixes", "lists", "watches", "puts", "haproxy", "etcd")
 LIST_KEYS = 100
 WATCHED_KEYS = 10
-FAN_OUT = 200  # watchers of each key, for each generator
+FAN_OUT = 1000  # watchers of each key, for each generator; with 200, the leader's puts limit the rate
 PROXY_SHARE_WITH_WRITES = 1 / 2  # of --proxy-cap; the nodes, which all apply every write, get the rest
 HAPROXY_SHARE = 1 / 4  # of --proxy-cap; the learners behind HAProxy get the rest
 
@@ -29,7 +29,7 @@ WORKLOADS = {
     "80/20": Workload("mixes", "requests/s, {mode} reads with 20% writes", ("mixed", "--read-ratio=0.8"), 6000, True),
     "lists": Workload("lists", f"lists/s of {LIST_KEYS} keys", ("list", f"--list-keys={LIST_KEYS}"), 5000),
     "watches": Workload("watches", "watch events/s", ("watch", f"--keys={WATCHED_KEYS}",
-                                                      f"--watchers={WATCHED_KEYS * FAN_OUT}"), 200_000, True),
+                                                      f"--watchers={WATCHED_KEYS * FAN_OUT}"), 500_000, True),
 }
 
 
