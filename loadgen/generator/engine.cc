@@ -104,7 +104,10 @@ void Engine::OnTurn(Time now) {
 
 bool Engine::Due(Time now, Time& intended) {
   if (rate_ <= 0) return true;
-  intended = started_ + static_cast<Time>(static_cast<double>(issued_) * (1e6 / rate_));
+  // Threads take turns, so that requests do not arrive in bursts. Counted runs must end together.
+  const double offset =
+      options_.operations > 0 ? 0 : static_cast<double>(options_.thread.index) / options_.threads;
+  intended = started_ + static_cast<Time>((static_cast<double>(issued_) + offset) * (1e6 / rate_));
   return SendTime(intended) <= now;
 }
 

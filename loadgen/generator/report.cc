@@ -24,10 +24,12 @@ double BusyShare(const RunResult& result) {
   return static_cast<double>(result.cpu.back().cpu) / 1e6 / result.seconds;
 }
 
-// At a low rate, the measured time can cut off one request of each thread.
+// At a low rate, the measured time can cut off one request of each thread. It can also cut off the
+// last batch of --send-interval.
 bool MissedRate(const Options& options, const RunResult& result) {
+  const double seconds = result.seconds - static_cast<double>(options.send_interval) / kSecond;
   return options.scenario != Scenario::kKube && static_cast<double>(result.ok()) + options.threads <
-                                                    kRateShareMin * options.rate * result.seconds;
+                                                    kRateShareMin * options.rate * seconds;
 }
 
 std::string Quoted(std::string_view text) {

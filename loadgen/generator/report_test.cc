@@ -13,9 +13,10 @@ RunResult OneSecond(std::uint64_t answered, double busy) {
   return result;
 }
 
-std::string WarningsAt(double rate, const RunResult& result) {
+std::string WarningsAt(double rate, const RunResult& result, Micros send_interval = 0) {
   Options options;
   options.rate = rate;
+  options.send_interval = send_interval;
   const std::string table = TableOf(ToJson(options, result)).value();
   const std::size_t at = table.find("warning");
   return at == std::string::npos ? "" : table.substr(at);
@@ -25,6 +26,7 @@ TEST(Report, WarnsOfAMissedRate) {
   EXPECT_TRUE(WarningsAt(600000, OneSecond(6529, 0.1))
                   .starts_with("warning: missed the requested rate: 6529 of 600000"));
   EXPECT_EQ(WarningsAt(1000, OneSecond(990, 0.1)), "");
+  EXPECT_EQ(WarningsAt(1000, OneSecond(800, 0.1), 200 * kMillisecond), "");
   EXPECT_EQ(WarningsAt(3, OneSecond(2, 0.1)), "");
   EXPECT_EQ(WarningsAt(0, OneSecond(2, 0.1)), "");
 }

@@ -118,6 +118,12 @@ def threads_divide_the_preload_and_the_operations(cluster):
     assert (result["series"][0]["ok"], revision(cluster) - before) == (101, 111), result
 
 
+def threads_take_turns_at_a_low_rate(cluster):
+    before = revision(cluster)
+    generate(cluster, "put", "--threads=16", "--rate=1", "--warmup=0s", "--duration=2s")
+    assert 0 < revision(cluster) - before < 16  # the last thread's turn is after 15 s
+
+
 def lists_notice_absent_keys(cluster):
     for flags, missing in ((["--keys=25", "--list-keys=10", "--preload"], 0), (["--keys=26"], 50)):
         result, _ = generate(cluster, "list", "--prefix=list/", "--operations=50", "--rate=500", "--threads=2",
@@ -186,7 +192,8 @@ def main():
         results.case(case.__name__.replace("_", " "), case)
     with one_voter(isolated) as cluster:
         for case in (threads_divide_the_preload_and_the_operations, lists_notice_absent_keys,
-                     watchers_time_the_puts_of_every_thread, a_missed_rate_is_reported):
+                     watchers_time_the_puts_of_every_thread, a_missed_rate_is_reported,
+                     threads_take_turns_at_a_low_rate):
             results.case(case.__name__.replace("_", " "), case, cluster)
         for case in (generators_on_two_hosts_send_the_operations_asked_for, no_generator_starts_if_one_cannot_connect):
             if isolated:
