@@ -39,6 +39,8 @@ class Agent:
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
 
     def open(self, data: str, base_port: int, capped: bool) -> Json:
+        if data and not (os.path.isdir(data) and os.access(data, os.W_OK)):
+            raise RuntimeError(f"data={data} is not a writable folder")
         tempfile.tempdir = data or None  # the sync time is also measured there
         self.folder = Path(self.stack.enter_context(tempfile.TemporaryDirectory(prefix="coppice-bench-")))
         self.caps = self.stack.enter_context(Caps(0.5 if capped else 1))  # `cap` sets the shares
@@ -53,7 +55,10 @@ class Agent:
         return clients.output_of([program, "--version"]).splitlines()[0].split()[-1]
 
     def listen(self, address: str, port: int) -> None:
-        self.stack.enter_context(socket.create_server((address, port), backlog=1024))
+        try:
+            self.stack.enter_context(socket.create_server((address, port), backlog=1024))
+        except OSError as error:
+            raise RuntimeError(f"cannot listen; check address= and --base-port: {error.strerror}") from error
 
     def connect(self, address: str, port: int) -> None:
         socket.create_connection((address, port), timeout=5).close()

@@ -117,6 +117,13 @@ def draw(report: Json, name: str, path: Path) -> bool:
     return False
 
 
+def back_up(path: Path) -> None:
+    """Copies a saved run that a new one will replace, in case --resume was forgotten."""
+    copy = path.with_name(time.strftime("run-%Y%m%d-%H%M%S.json", time.localtime(path.stat().st_mtime)))
+    shutil.copy2(path, copy)
+    progress(f"starting again; to continue the earlier run, rename {copy} to {path.name} and add --resume")
+
+
 def main() -> None:
     argv = sys.argv[1:]
     if argv == ["--agent"]:
@@ -131,6 +138,8 @@ def main() -> None:
     if args.resume and not path.exists():
         sys.exit(f"read-scale-out: cannot resume: there is no {path}; name the run with --name")
     try:
+        if path.exists() and not (args.resume or args.check):
+            back_up(path)
         report = measure(argv, json.loads(path.read_bytes()) if args.resume else None,
                          lambda report: results.write(path, results.to_json(report)))
     except (*FAILURES, ValueError) as error:

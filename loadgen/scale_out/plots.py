@@ -53,7 +53,7 @@ def latency(axes: Any, report: Json) -> None:
     axes.yaxis.set_minor_formatter(ticker.NullFormatter())
     for axis in (axes.xaxis, axes.yaxis):
         axis.set_major_formatter(ticker.StrMethodFormatter(THOUSANDS))
-    axes.legend(title="Learners", loc="upper left", bbox_to_anchor=(1, 1), frameon=False)
+    axes.legend(title="Learners", loc="upper left", bbox_to_anchor=(1, 1))
 
 
 def bars(axes: Any, found: list[figures.Figure]) -> None:

@@ -55,11 +55,11 @@ def curve_table(report: Json) -> str:
     if not (curve := figures.curve(report)):
         return ""
     voters = report["args"]["voters"]
-    return table(["Learners", curve[0].cell.row, "Gain", "Linear gain", "p50, ms", "p99, ms",
+    return table(["Learners", curve[0].cell.row, "Gain", "Gain if linear", "p50, ms", "p99, ms", "Cores available",
                   "Cores used by voters and learners", "Cores used by proxies"], [
         [one.cell.layout.learners, one.text, figures.ratio(one, curve[0]),
          f"{number((voters + one.cell.layout.learners) / (voters + curve[0].cell.layout.learners))}x",
-         *map(number, (one.latency_ms("p50"), one.latency_ms("p99"), one.cores_used("voter", "learner"),
+         *map(number, (one.latency_ms("p50"), one.latency_ms("p99"), one.cores, one.cores_used("voter", "learner"),
                        one.cores_used("proxy")))] for one in curve])
 
 

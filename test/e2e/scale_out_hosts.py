@@ -101,6 +101,8 @@ def mistakes_are_named_before_anything_starts():
             ({"extra": "lerner 10.79.0.9"}, 2, ["hosts:5: 'lerner' is not a role"]),
             ({"extra": "learner 10.79.0.9\nproxy 10.79.0.100"}, 1, ["10.79.0.9: ssh: ", "10.79.0.100: ssh: "]),
             ({"second": "bin=/absent"}, 1, ["root@10.79.0.2: ", "install this release"]),
+            ({"second": "address=10.79.0.3"}, 1, ["root@10.79.0.2: cannot listen; check address="]),
+            ({"extra": "learner 10.79.0.4 data=/absent"}, 1, ["data=/absent is not a writable folder"]),
             ({"second": "address=127.0.0.2"}, 1, ["cannot reach root@10.79.0.2"])):
         write_hosts(**change)
         error = run("--name=bad", status=status).stderr
@@ -112,7 +114,10 @@ def mistakes_are_named_before_anything_starts():
 def two_generators_measure_every_layout():
     write_hosts()
     others = [name for name in ("haproxy", "etcd") if shutil.which(name, path="/usr/bin:/usr/sbin")]
+    os.makedirs("results/all")
+    Path("results/all/run.json").write_text("an earlier run")
     run("--name=all", f"--only={','.join(['reads', 'linearizable', *others])}")
+    assert [path.read_text() for path in Path("results/all").glob("run-*.json")] == ["an earlier run"]
     assert {sample["part"] for sample in samples("all")} == {"reads", *others}
     for sample in samples("all"):
         assert sample["result"]["run"]["generators"] == 2 and abs(sample["result"]["run"]["rate"] - sample["rate"]) < 1
