@@ -414,7 +414,7 @@ int TailSink::Rank(Time now, const Peer& peer) const {
   if (peer.unrooted) return 45;
   if (peer.leader) return 40;
   if (peer.candidate.configured) return 0;
-  if (zone_.IsYounger(peer.candidate.id)) return 42;  // it could then never follow us, as planned
+  if (zone_.IsYounger(peer.candidate.id)) return 42;  // following it would stop it following us
   return peer.candidate.voter ? 10 : 20;
 }
 

@@ -48,6 +48,7 @@ class ZonePreference {
   int TierAt(Time now, NodeId id, NodeId leader) const;
   // Returns when an upstream of a better tier than `current` may be tried; kNever if there is none.
   Time BetterAt(NodeId current, NodeId leader) const;
+  // Returns whether `id` is a learner of this zone that started after this one.
   bool IsYounger(NodeId id) const;
 
   // A connection attempt did not lead to a subscription.
