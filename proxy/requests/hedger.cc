@@ -13,6 +13,7 @@ namespace {
 constexpr Micros kLateRoundTrips = 3;  // a read at a far backend is not late sooner
 constexpr Micros kKeepAliveLate = 500 * kMillisecond;
 constexpr Micros kReportLate = 250 * kMillisecond;  // a backend in use reports every 100 ms
+constexpr Micros kQueuedLate = 250 * kMillisecond;  // a grant allows a queue of 100 ms
 constexpr Micros kCostlyLate = 1 * kSecond;
 
 // Costly reads queue behind each other, so an idle node would win most races, and the backend that
@@ -93,6 +94,9 @@ std::optional<BackendId> Hedger::Hedge(Time now, std::uint32_t slot, const Want&
   if (want.costly && !SeemsStuck(now, router, attempt)) return postpone(later);
   const std::optional<BackendId> second = router.ChooseForHedge(want, attempt.backend);
   if (!second || (answers && !router.HasRoom(*second))) return postpone(later);
+  // A backend with room would win against any queue.
+  const bool queued = router.Crowded(attempt.backend) && router.HasRoom(*second);
+  if (queued && now < attempt.sent_at + kQueuedLate) return postpone(attempt.sent_at + kQueuedLate);
   // A distant backend is worth asking only once the read has waited longer than the trip there.
   const Time worthwhile = attempt.sent_at + router.RoundTrip(*second) * 3 / 2;
   if (now < worthwhile) return postpone(worthwhile);

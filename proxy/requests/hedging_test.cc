@@ -129,6 +129,49 @@ TEST_F(HedgingTest, StallsOfACpuQuotaAreNotHedged) {
   EXPECT_EQ(Total("hedged"), 0U);
 }
 
+// 100 clients fill the three learners and spill to a follower.
+class CrowdedTest : public HedgingTest {
+ protected:
+  CrowdedTest() {
+    for (TimedNode& node : nodes) node.state.reads_max = 30;
+  }
+};
+
+TEST_F(CrowdedTest, ThrottledLearnersAreNotEjectedOneAfterAnother) {
+  Start();
+  for (std::size_t id = 4; id <= 6; ++id) Node(id).Stutter(80 * kMs, 100 * kMs);
+  Read(100, 1500 * kMs, ReadMode::kLinearizable, [this] {
+    network.RunFor(300 * kMs);
+    for (std::size_t id = 4; id <= 6; ++id) Node(id).state.busy = 100;
+  });
+  EXPECT_EQ(Total("ejections"), 0U);
+}
+
+TEST_F(CrowdedTest, ABusyLearnerThatHangsIsEjected) {
+  first.state.busy = 100;
+  Start();
+  first.StopFor(kForEver);
+  EXPECT_LT(Read(100, 300 * kMs).Max(), 300 * kMs);
+  EXPECT_EQ(Total("ejections"), 1U);
+}
+
+TEST_F(CrowdedTest, ASlowLearnerWithSpareTimeIsEjectedAndStaysOut) {
+  first.round = 150 * kMs;
+  Start();
+  Read(100, 2 * kSecond);
+  EXPECT_EQ(Total("ejections"), 1U);
+  EXPECT_EQ(Total("readmissions"), 0U);
+}
+
+TEST_F(CrowdedTest, ARecoveredLearnerReturnsAfterAFewProbes) {
+  Start();
+  first.StopFor(100 * kMs);
+  Read(4, 50 * kMs);
+  ASSERT_EQ(Total("ejections"), 1U);
+  Read(100, 600 * kMs);
+  EXPECT_EQ(Total("readmissions"), 1U);
+}
+
 TEST_F(HedgingTest, AnEjectedLearnerStillTakesWhatTheOthersHaveNoRoomFor) {
   for (TimedNode& node : nodes) node.state.reads_max = 4;
   first.round = 100 * kMs;

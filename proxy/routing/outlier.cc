@@ -32,11 +32,11 @@ bool Outlier::TakeProbe(Time now) {
   return true;
 }
 
-bool Outlier::Probed(Time now, bool timely) {
+bool Outlier::Probed(Time now, bool timely, bool needed) {
   if (!std::exchange(probing_, false)) return false;
   timely_probes_ = timely ? timely_probes_ + 1 : 0;
-  probe_at_ = now + (timely ? kProbePause : kProbeTimeout);
-  if (timely_probes_ < kProbesToReadmit << doublings_) return false;
+  probe_at_ = now + (timely || needed ? kProbePause : kProbeTimeout);
+  if (timely_probes_ < (needed ? kProbesIfNeeded : kProbesToReadmit << doublings_)) return false;
   ejected_ = false;
   doublings_until_ = now + kDoublingsKept;
   return true;

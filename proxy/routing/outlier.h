@@ -18,6 +18,7 @@ class Outlier {
   static constexpr int kLossesToEject = 3;
   static constexpr Micros kLossesKept = 5 * kSecond;  // after the latest one
   static constexpr int kProbesToReadmit = 10;
+  static constexpr int kProbesIfNeeded = 3;
   static constexpr int kDoublingsMax = 5;
   static constexpr Micros kDoublingsKept = 60 * kSecond;  // after a readmission
   static constexpr Micros kProbePause = 50 * kMillisecond;
@@ -28,8 +29,8 @@ class Outlier {
   bool LostRace(Time now, ReadMode mode);
   // Whether a probe is to be sent now. One whose result is not reported counts as late.
   bool TakeProbe(Time now);
-  // True if that readmits it.
-  bool Probed(Time now, bool timely);
+  // True if that readmits it. `needed`: other backends are full, so a short run is enough.
+  bool Probed(Time now, bool timely, bool needed = false);
 
   bool ejected() const { return ejected_; }
   // Linearizable if it lost such a read, because the delay may be in its ReadIndex rounds.

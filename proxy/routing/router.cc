@@ -157,7 +157,7 @@ std::vector<Router::Probe> Router::TakeProbes(Time now) {
 }
 
 bool Router::Probed(BackendId id, bool timely, Time now) {
-  if (!backends_[id].outlier.Probed(now, timely)) return false;
+  if (!backends_[id].outlier.Probed(now, timely, crowding_.Active(now))) return false;
   order_changed_ = true;
   Reorder();
   return true;
@@ -393,11 +393,22 @@ std::optional<BackendId> Router::ChooseForRead(const Want& want, std::optional<B
   if (want.watch) return PlaceWatch(want, avoid, best.id);
   const bool spills = best.id != first.id;
   if (spills) ++spilled_;
+  if (!HasRoom(first.id)) NoteCrowding();
   if ((best.rank & kFull) == 0 && std::exchange(spilling_, spills) && !spills) ++came_back_;
   const bool past_learners = backends_[best.id].state.role == NodeRole::kVoter &&
                              backends_[first.id].state.role == NodeRole::kLearner;
   lacks_room_ = lacks_room_ || past_learners || (best.rank & kFull) != 0;
   return best.id;
+}
+
+void Router::NoteCrowding() {
+  int full = 0;
+  int ejected = 0;
+  for (BackendId id = 0; id < backends_.size(); ++id) {
+    full += HasRoom(id) ? 0 : 1;
+    ejected += HasRoom(id) && Ejected(id) ? 1 : 0;
+  }
+  crowding_.Observe(now_, full, ejected);
 }
 
 std::optional<BackendId> Router::ChooseForCostly(const Want& want, std::optional<BackendId> avoid) {

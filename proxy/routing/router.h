@@ -12,6 +12,7 @@
 #include "common/base/time.h"
 #include "common/mvcc/types/key_range.h"
 #include "common/replica/replica_wire.h"
+#include "proxy/routing/crowding.h"
 #include "proxy/routing/hedge_policy.h"
 #include "proxy/routing/outlier.h"
 #include "proxy/routing/spread.h"
@@ -161,6 +162,8 @@ class Router {
   bool Saturated(BackendId id) const;
   // Its event loop or a read worker has no time to spare. Nodes before 0.10 do not report that.
   bool Busy(BackendId id) const;
+  // Its reads are expected to queue, because the load needs several backends.
+  bool Crowded(BackendId id) const { return crowding_.Explains(now_, backends_[id].state.busy); }
 
   // These three are Outlier's, for a backend.
   bool LostRace(BackendId id, ReadMode mode, Time now);
@@ -226,6 +229,7 @@ class Router {
   std::optional<BackendId> ChooseHealthy(const Want& want, const Filter& eligible) const;
   void Reorder();
   void MarkFar();
+  void NoteCrowding();
   std::uint32_t ReadsMax(const Backend& backend) const;
   BackendId PlaceWatch(const Want& want, std::optional<BackendId> avoid, BackendId best) const;
   std::uint32_t RankForRead(BackendId id, const Want& want) const;
@@ -242,6 +246,7 @@ class Router {
   std::vector<Backend> backends_;
   std::optional<BackendId> turns_choice_;    // for plain linearizable reads, this turn
   std::vector<SpreadCandidate> candidates_;  // kept for its memory
+  Crowding crowding_;
   std::uint64_t draw_ = 0;
   std::uint64_t spilled_ = 0;
   std::uint64_t came_back_ = 0;
