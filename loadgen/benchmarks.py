@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures Coppice beside etcd, and regenerates the benchmarks page. It needs an idle machine for about 85 minutes.
+"""Measures Coppice beside etcd, and regenerates the benchmarks page. It needs an idle machine for about two hours.
 
 Without options it replaces docs/benchmarks.md, its plot, the README's table and results/benchmarks. So do --resume,
 --redo and --redraw. With any option that changes what is measured, it writes them to --out or a new temporary folder.

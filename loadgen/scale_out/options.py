@@ -12,7 +12,7 @@ machines, over ssh and without caps. The parts:
   puts     put latency beside a saturating load of reads; runs only if --only names it
 
 It writes run.json, README.md and plots to results/NAME, in the checkout or, if installed, in the current folder.
-The default run needs idle machines for about 45 minutes. The curve alone takes under ten minutes:
+The default run needs idle machines for about an hour. The curve alone takes under ten minutes:
 
   coppice-loadgen run read-scale-out --only linearizable
 """
@@ -30,7 +30,7 @@ from .hosts_file import Entry
 from .plan import MODES, PARTS
 
 CAP = 0.04
-PROXY_CAPS = 20  # all proxies together, in caps of a node: enough not to limit the curve
+PROXY_CAPS = 20  # all proxies together, in caps of a node
 LIMIT_MS, CAPPED_LIMIT_MS = 100, 250
 FIT_SHARE = 0.6  # of the machine, for all servers
 NUMBERS = (

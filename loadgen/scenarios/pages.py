@@ -183,6 +183,6 @@ def publish(run: Json, root: Path) -> bool:
         if readme.exists():
             parts = (f"\n{filled(template, found)}\n" for template in README_TEMPLATES)
             results.write(readme, README_PART.sub(lambda _: next(parts), readme.read_text(encoding="utf-8")))
-    if SCALE_OUT not in run or scale_out_sections.closed_loop(run[SCALE_OUT]):
+    if SCALE_OUT not in run:
         return True
     return benchmark.draw(run[SCALE_OUT], "reads", root / "docs" / "scale-out.png")

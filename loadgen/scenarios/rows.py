@@ -95,7 +95,7 @@ SECTIONS = (
         Row("keepalive", "Lease keep-alive", TIERS, Load("keepalive", Keys("lease/", 500), 1000, 100).measure),
         Row("put-one", "Put, one client", TIERS, Load("put", WRITTEN).measure, WRITTEN),
         Row("put", "Put, in a short burst", TIERS, Load("put", WRITTEN, 1000, 100).measure, WRITTEN))),
-    Section("scale-out", 2700, ()),  # runs scale_out/benchmark.py instead of rows
+    Section("scale-out", 5100, ()),  # runs scale_out/benchmark.py instead of rows
     Section("failover", 110, (
         Row("outage", "Write outage when the leader hangs, s", TRIO, samples.outage, value="seconds"),)),
     Section("sustained", 450, (
@@ -141,7 +141,8 @@ SECTIONS = (
         Row("attach-load", "Direct put to etcd while Coppice attaches, p99, ms", only_etcd(1), attach.attaching,
             attach.GIGABYTE, value="p99_ms", at_peer={"peer": attach.steady},
             note="For the direct put, one voter copies 1 GB from one etcd member that takes 200 puts/s. They share "
-                 "a disk."),
+                 "a disk. Attaching cannot speed etcd up: its samples alone are shorter, so one stall weighs more in "
+                 "their p99."),
         Row("attach-cutover", "Longest put during a cutover with 10,000 leases, ms", only_etcd(3), attach.cutover,
             attach.LEASES, value="max_ms", at_peer={"peer": attach.steady}))),
 )
