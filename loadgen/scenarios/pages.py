@@ -81,8 +81,13 @@ def compared(run: Json, name: str, value: str) -> list[str]:
     return [figure(run, name, "coppice", value), figure(run, name, "peer", value), ratio(run, name, value)]
 
 
+def has_scale_out(run: Json) -> bool:
+    """Runs saved before 0.12 hold a different experiment, without a latency limit."""
+    return SCALE_OUT in run and "p99_ms" in run[SCALE_OUT]["args"]
+
+
 def scale_out_fields(run: Json) -> Json:
-    return scale_out_sections.fields(run.get(SCALE_OUT))
+    return scale_out_sections.fields(run[SCALE_OUT] if has_scale_out(run) else None)
 
 
 def attach_section(run: Json) -> str:
@@ -183,6 +188,6 @@ def publish(run: Json, root: Path) -> bool:
         if readme.exists():
             parts = (f"\n{filled(template, found)}\n" for template in README_TEMPLATES)
             results.write(readme, README_PART.sub(lambda _: next(parts), readme.read_text(encoding="utf-8")))
-    if SCALE_OUT not in run:
+    if not has_scale_out(run):
         return True
     return benchmark.draw(run[SCALE_OUT], "reads", root / "docs" / "scale-out.png")
