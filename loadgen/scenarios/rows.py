@@ -141,8 +141,8 @@ SECTIONS = (
         Row("attach-load", "Direct put to etcd while Coppice attaches, p99, ms", only_etcd(1), attach.attaching,
             attach.GIGABYTE, value="p99_ms", at_peer={"peer": attach.steady},
             note="For the direct put, one voter copies 1 GB from one etcd member that takes 200 puts/s. They share "
-                 "a disk. Attaching cannot speed etcd up: its samples alone are shorter, so one stall weighs more in "
-                 "their p99."),
+                 "a disk. The two p99 figures are not comparable: samples of etcd alone are shorter, so one stall "
+                 "affects a larger share of their puts."),
         Row("attach-cutover", "Longest put during a cutover with 10,000 leases, ms", only_etcd(3), attach.cutover,
             attach.LEASES, value="max_ms", at_peer={"peer": attach.steady}))),
 )

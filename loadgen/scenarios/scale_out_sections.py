@@ -13,8 +13,8 @@ def fields(report: Json | None) -> dict[str, str]:
         "scale_out": text.paragraphs(
             text.method(report),
             "The caps imitate separate machines, and cause most of the latency. Proxies near their cap flatten the "
-            "curve, and they, not learners, limit watch fan-out. A search starts at the linear estimate, so a point "
-            "within its resolution of the line can fall exactly on it. "
+            "curve and limit watch fan-out. Searches start at the linear estimate, so a nearly linear gain can "
+            "appear exactly linear. "
             "[Measure scale-out](operating/scale-out.md) explains the method, and how to repeat it on your machines.",
             PLOT.format(""), text.curve_table(report), text.layout_tables(report), text.caveats(report)),
         "scale_out_summary": text.paragraphs(

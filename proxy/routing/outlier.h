@@ -22,7 +22,7 @@ class Outlier {
   static constexpr int kDoublingsMax = 5;
   static constexpr Micros kDoublingsKept = 60 * kSecond;  // after a readmission
   static constexpr Micros kProbePause = 50 * kMillisecond;
-  // Also the pause after a late probe, so a node that stays slow gets one probe a second.
+  // Also the pause after a late probe, unless the backend is needed (see Probed).
   static constexpr Micros kProbeTimeout = 1 * kSecond;
 
   // It lost a race for a read of `mode`. True if that ejects it.
