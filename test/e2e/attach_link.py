@@ -192,6 +192,18 @@ def without_etcd_watches_end_and_health_fails_on_every_tier(cluster, links):
         eventually(lambda: requiring_leader(cluster, name).status("Put", key=b"k") == OK)
 
 
+def followers_that_lose_etcd_a_second_time_do_not_take_over(program):
+    with rig.source(program) as etcd, linked(etcd, (3, 0, 0)) as (cluster, links):
+        leader = harness.leader(cluster)
+        with cut(*(links[name] for name in links if name != leader)):
+            time.sleep(8)
+        time.sleep(0.2)  # a probe ends that took as long as the outage
+        with cut(*links.values()):
+            eventually(lambda: http_get(cluster.node(leader).metrics, "/health")[0] == 503)
+            time.sleep(2)
+            assert "handing over" not in cluster.log_text(leader), "the leader resigned"
+
+
 def a_leader_that_loses_etcd_at_the_fence_is_replaced(program):
     """It has its own cluster, because leadership may still move after the other cases' outages."""
     with rig.source(program) as etcd, linked(etcd, (3, 1, 1)) as (cluster, links):
@@ -276,6 +288,7 @@ def link(results, program):
         of_etcd = (a_large_put_holds_up_no_keep_alive,) if program else ()
         results.each((*of_etcd, a_slow_etcd_fails_no_read_at_a_learner), cluster, links)
     results.each((a_leader_that_loses_etcd_at_the_fence_is_replaced, leases_and_writes_pass_during_a_reload,
-                  a_new_leader_serves_although_etcd_is_far), program)
+                  a_new_leader_serves_although_etcd_is_far, followers_that_lose_etcd_a_second_time_do_not_take_over),
+                 program)
     with rig.source(program, members=3) as etcd, rig.attached_to(etcd, (1, 0, 0)) as cluster:
         results.each((restarting_a_member_fails_no_write, a_hung_member_costs_no_lease), etcd, cluster)

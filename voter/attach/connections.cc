@@ -47,10 +47,13 @@ void Connections::Send(Connection& connection, Probe& probe) {
   probe.due = kNever;
   probe.silent_since = context_.now;
   const auto end = [this, &probe, sent_at = context_.now](bool works) {
+    const Micros took = context_.now - sent_at;
     probe = {.due = sent_at + interval_,
              .works = works,
              .worked_at = sent_at,
-             .round_trip = std::max(context_.now - sent_at, probe.round_trip / 2),
+             .round_trip = std::max(took, probe.round_trip / 2),
+             .last_round_trip = took,
+             .usual_round_trip = std::min(took, probe.last_round_trip),
              .since = works == probe.works && probe.since != 0 ? probe.since : context_.now};
   };
   etcdserverpb::MemberListRequest request;
@@ -237,6 +240,13 @@ bool Connections::Responds(const Connection& connection) const {
 
 bool Connections::cut_off() const {
   return std::ranges::none_of(all_, [this](const Connection& each) { return Answers(each); });
+}
+
+bool Connections::AnyPrompt() const {
+  return std::ranges::any_of(all_, [this](const Connection& each) {
+    return Answers(each) &&
+           context_.now - kSilenceMin - 2 * each.ping.usual_round_trip < each.ping.silent_since;
+  });
 }
 
 bool Connections::Overtaken(const Connection& connection, Micros margin) const {

@@ -18,7 +18,9 @@ struct Probe {
   bool works = false;          // the last one succeeded
   Time worked_at = 0;          // when that one was sent
   Micros round_trip = 0;       // the recent maximum
-  Time since = 0;              // when `works` last changed; 0 before the first response
+  Micros last_round_trip = 0;
+  Micros usual_round_trip = 0;  // the shorter of the last two, which one outage does not raise
+  Time since = 0;               // when `works` last changed; 0 before the first response
 };
 
 // Connection is a Link to one etcd member, and what its probes have found.
@@ -77,6 +79,9 @@ class Connections {
   bool Renew(const std::string& request, LinkId except, const Calls::Done& done);
   // No member answers. This may be briefly true when etcd slows down.
   bool cut_off() const;
+  // A member answers in its usual time. After an outage, cut_off() is slow to notice the next one,
+  // so it cannot tell whether this voter would make a better leader.
+  bool AnyPrompt() const;
 
  private:
   struct Poll;

@@ -114,7 +114,19 @@ TEST_F(ConnectionsTest, MembersThatAreAllSlowAreOnlySlow) {
     RunFor(100 * kMillisecond);
     ASSERT_FALSE(connections_.Overtaken(used, kMargin));
     ASSERT_FALSE(i > 35 && connections_.cut_off());
+    ASSERT_TRUE(i < 65 || connections_.AnyPrompt());
   }
+}
+
+TEST_F(ConnectionsTest, AnOutageDoesNotHideTheNextOne) {
+  latency_.fill(4 * kSecond);
+  RunFor(kSecond);
+  latency_.fill(kHung);
+  RunFor(3500 * kMillisecond);
+  EXPECT_TRUE(connections_.AnyPrompt());
+  RunFor(kSecond);
+  EXPECT_FALSE(connections_.AnyPrompt());
+  EXPECT_FALSE(connections_.cut_off());
 }
 
 TEST_F(ConnectionsTest, ASlowDiskIsLeftOnlyForAMuchFasterOne) {

@@ -151,7 +151,8 @@ void Driver::StepAttached(Time now, voter::RaftDriver::Output& done, node::Log::
 // waits that out. This sets no timer, as heartbeats wake a voter that has peers.
 void Driver::CheckReach(bool leads) {
   constexpr Micros kYieldAfter = Connections::kProbeInterval * 3 / 2;
-  cut_off_ = attached_ && mode_ < mvcc::AttachMode::kOwn && connections_->cut_off();
+  const bool needs_etcd = attached_ && mode_ < mvcc::AttachMode::kOwn;
+  cut_off_ = needs_etcd && connections_->cut_off();
   const raft::Core& core = env_.raft.core();
   const auto could_lead = [&](NodeId id) {
     const auto condition = core.ConditionOf(id, context_.now);
@@ -160,7 +161,8 @@ void Driver::CheckReach(bool leads) {
   const bool replaceable =
       cut_off_ && leads && std::ranges::any_of(core.configuration().voters, could_lead);
   replaceable_since_ = replaceable ? std::min(replaceable_since_, context_.now) : kNever;
-  const bool unfit = leads ? context_.now - kYieldAfter >= replaceable_since_ : cut_off_;
+  const bool unfit = leads ? context_.now - kYieldAfter >= replaceable_since_
+                           : needs_etcd && !connections_->AnyPrompt();
   if (std::exchange(unfit_, unfit) == unfit) return;
   stale_ = true;  // Raft is told in the next step
   if (leads && unfit)
