@@ -120,6 +120,7 @@ class RunTest(unittest.TestCase):
         self.script("empty", "echo '0 passed, 0 failed'")
         suites.run(self.step, [["missing"], ["silent"], ["crashes"], ["empty"], ["good"]], self.folder)
         self.assertEqual(self.counts(), (5, 4))
+        self.assertRegex(self.step.log_path.read_text(), "FAIL .*crashes exited with 1")
 
     def test_the_summary_counts_and_names_skipped_suites_and_cases(self):
         def suite(name, code):

@@ -120,6 +120,8 @@ class Step:
             skips = re.findall(r"^skip (.*)$", output, re.M)
             if not totals or (totals[-1] == ("0", "0") and not skips):
                 raise Failure(f"{command[0]} exited with {code} and did not report its cases")
+            if code != 0 and totals[-1][1] == "0":
+                self.log(f"FAIL {command[0]} exited with {code} after its cases had passed: {output[-300:]!r}")
             self.count(int(totals[-1][0]), int(totals[-1][1]), code)
             for what in skips:
                 self.skip(f"{Path(command[0]).name}: {what}")
