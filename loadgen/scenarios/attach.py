@@ -4,7 +4,7 @@ import contextlib
 import os
 import time
 from collections.abc import Callable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from cluster import gateway
 from measure.clients import checked, run_go, run_go_during, sample_of
@@ -75,8 +75,23 @@ def puts_during(system: System, plan: Plan, action: Callable[[], object]) -> Sam
             "seconds": result["seconds"]}
 
 
-def steady(store: Store, plan: Plan) -> Sample:
-    return puts_during(store, plan, lambda: time.sleep(3 * plan.seconds))
+@dataclass
+class Disturbance:
+    """Disturbance measures puts during an event, and then for as long without it. Tail latencies are comparable only
+    between samples of the same length."""
+
+    event: Callable[[Store, Plan], Sample]
+    seconds: float = 0  # of the latest event
+
+    def during(self, store: Store, plan: Plan) -> Sample:
+        sample = self.event(store, plan)
+        self.seconds = sample["seconds"]
+        return sample
+
+    def without(self, store: Store, plan: Plan) -> Sample:
+        if not self.seconds:
+            raise RuntimeError("no sample of Coppice has succeeded, so the control has no length")
+        return puts_during(store, plan, lambda: time.sleep(self.seconds))
 
 
 def attaching(store: Store, plan: Plan) -> Sample:

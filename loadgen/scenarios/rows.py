@@ -39,6 +39,7 @@ TIERS, TRIO, SINGLE, LARGE = shaped(5, 5, 2), shaped(3, 1, 2), shaped(1, 0, 0), 
 HOT, SPREAD, WATCHED = Keys("hot/", 1), Keys("spread/", 10_000), Keys("watched/", 1)
 SPREAD_READS = Load("range", SPREAD, 1000, 100)
 PAGES = Load("pages", Keys("pages/", 50_000, 1024), operations=1)
+ATTACHING, CUTOVER = attach.Disturbance(attach.attaching), attach.Disturbance(attach.cutover)
 
 
 def read(name: str, label: str, load: Load) -> Row:
@@ -138,13 +139,12 @@ SECTIONS = (
         front("attach-watchers", "etcd's CPU per write with 10,000 watchers, ms", attach.fan_out, "etcd_ms"),
         front("attach-delay", "Event delay at {low_rate:,} writes/s, p99, ms", attach.watch_delay, "p99_ms"),
         front("attach-lag", "Lag behind a direct watcher, p99, ms", attach.watch_lag, "p99_ms"),
-        Row("attach-load", "Direct put to etcd while Coppice attaches, p99, ms", only_etcd(1), attach.attaching,
-            attach.GIGABYTE, value="p99_ms", at_peer={"peer": attach.steady},
+        Row("attach-load", "Direct put to etcd while Coppice attaches, p99, ms", only_etcd(1), ATTACHING.during,
+            attach.GIGABYTE, value="p99_ms", at_peer={"peer": ATTACHING.without},
             note="For the direct put, one voter copies 1 GB from one etcd member that takes 200 puts/s. They share "
-                 "a disk. The two p99 figures are not comparable: samples of etcd alone are shorter, so one stall "
-                 "affects a larger share of their puts."),
-        Row("attach-cutover", "Longest put during a cutover with 10,000 leases, ms", only_etcd(3), attach.cutover,
-            attach.LEASES, value="max_ms", at_peer={"peer": attach.steady}))),
+                 "a disk. In that row and the cutover's, etcd alone is measured for as long as Coppice took."),
+        Row("attach-cutover", "Longest put during a cutover with 10,000 leases, ms", only_etcd(3), CUTOVER.during,
+            attach.LEASES, value="max_ms", at_peer={"peer": CUTOVER.without}))),
 )
 ROWS = {row.name: row for section in SECTIONS for row in section.rows}
 SCALE_OUT = "scale-out"
