@@ -202,6 +202,13 @@ def check_backup_restores_with(old, backup):
         assert ctl(cluster, "v1", "get", "first")["count"] == 1
 
 
+def from_same_minor(commit):
+    old = build(commit, "coppicectl")
+    with cluster_of(old) as cluster:
+        roll_with_leases(cluster, ORDER, BIN_DIR)
+        roll_with_leases(cluster, ORDER, old)
+
+
 def from_format_3(commit, version):
     old = build(commit, "coppicectl")
     with cluster_of(old) as cluster:
@@ -275,7 +282,8 @@ def from_a464c51():
 
 
 def main():
-    cases = {"94745eac": ("upgrades in either order and rolls back", lambda: from_format_3("94745eac", "0.12")),
+    cases = {"7818b73e": ("upgrades and rolls back without a downgrade", lambda: from_same_minor("7818b73e")),
+             "94745eac": ("upgrades in either order and rolls back", lambda: from_format_3("94745eac", "0.12")),
              "45f74892": ("upgrades in either order and rolls back", lambda: from_format_3("45f74892", "0.11")),
              "ef72fa8f": ("upgrades in either order and rolls back", lambda: from_format_3("ef72fa8f", "0.10")),
              "29554f29": ("upgrades in either order and rolls back", lambda: from_format_3("29554f29", "0.9")),
