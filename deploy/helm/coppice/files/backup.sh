@@ -5,8 +5,12 @@
 set -euo pipefail
 shopt -s nullglob
 
-if (($# > 0)) || [[ ! ${KEEP-} =~ ^[1-9][0-9]{0,8}$ ]]; then
-  echo "usage: KEEP=N coppice-backup   saves a backup in the current directory, and keeps the newest N (at least 1)" >&2
+usage="usage: KEEP=N coppice-backup   saves a backup in the current directory, and keeps the newest N (at least 1)"
+if [[ $* == --help || $* == -h ]]; then
+  echo "$usage"
+  exit 0
+elif (($# > 0)) || [[ ! ${KEEP-} =~ ^[1-9][0-9]{0,8}$ ]]; then
+  echo "$usage" >&2
   exit 2
 fi
 
