@@ -15,7 +15,7 @@ cmake --preset release >/dev/null
 CCACHE_DEPEND=1 cmake --build build --parallel "$(nproc)" \
   --target coppice-voter coppice-learner coppice-proxy coppice-loadgen
 
-[ $# -gt 0 ] || set -- --rounds 7 --minutes 8.3  # as many rounds as fit, for repeatable medians
+[ $# -gt 0 ] || set -- --rounds 7 --minutes 8  # as many rounds as fit, for repeatable medians
 as_root=()
 [ "$(id -u)" -eq 0 ] || as_root=(sudo)
 name=read-scale-out-$(date +%Y%m%d-%H%M)

@@ -64,14 +64,17 @@ def conditions(report: Json) -> Json:
 
 
 def resume(report: Json, saved: Json) -> None:
-    """Takes over the saved samples. A complete but disturbed figure loses all its rounds, not just the worst."""
+    """Takes over the saved samples. All rounds of a complete but disturbed figure move to `discarded`."""
     before = conditions(saved)
     for name, value in conditions(report).items():
         if before.get(name) != value:
             raise RuntimeError(f"cannot resume: the saved run has {name} {before.get(name)}, not {value}")
     again = [sample for one in figures.of(saved) if one.disturbed and one.rate.rounds >= report["args"]["rounds"]
              for sample in one.samples]
-    report.update(minutes=saved["minutes"], samples=[sample for sample in saved["samples"] if sample not in again])
+    report.update(minutes=saved["minutes"], samples=[sample for sample in saved["samples"] if sample not in again],
+                  discarded=saved.get("discarded", []) + again)
+    if again:
+        progress(f"measuring {len(again)} samples of disturbed figures again; run.json keeps them as `discarded`")
 
 
 def measure(argv: Sequence[str], saved: Json | None, save: Callable[[Json], None]) -> Json:

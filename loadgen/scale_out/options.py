@@ -12,7 +12,7 @@ machines, over ssh and without caps. The parts:
   puts     put latency beside a saturating load of reads; runs only if --only names it
 
 It writes run.json, README.md and plots to results/NAME, in the checkout or, if installed, in the current folder.
-The default run needs idle machines for about an hour. The curve alone takes under ten minutes:
+The default run needs idle machines for about 90 minutes. The curve alone takes under ten minutes:
 
   coppice-loadgen run read-scale-out --only linearizable
 """
@@ -61,7 +61,7 @@ def make_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="coppice-loadgen run read-scale-out", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     add = parser.add_argument
-    add("--name", default=time.strftime("read-scale-out-%Y%m%d-%H%M"), help="of the folder in results/")
+    add("--name", default=time.strftime("read-scale-out-%Y%m%d-%H%M"), help="a folder in results/, or a full path")
     add("--resume", action="store_true", help="continue the run --name, and measure its disturbed figures again")
     add("--hosts", metavar="FILE", help="lines of ROLE[,ROLE] [USER@]HOST [address=IP] [bin=DIR] [data=DIR]; the roles "
                                         f"are {', '.join(hosts_file.ROLES)}")

@@ -29,14 +29,15 @@ def curve(axes: Any, report: Json) -> None:
     axes.errorbar(counts, [one.rate.median for one in found], ranges(found), fmt="o-", color=COLOURS["proxy"],
                   linewidth=2.5, elinewidth=1, capsize=4, label="Coppice, median and range")
     for count, one in zip(counts, found):
-        axes.annotate(one.label, (count, one.rate.high), (0, 6), textcoords="offset points", ha="center")
+        axes.annotate(one.label, (count, one.rate.median), (6, -17), textcoords="offset points",
+                      bbox={"color": "white", "pad": 0})
     axes.plot(counts, [found[0].rate.median * (voters + count) / (voters + counts[0]) for count in counts], "--",
               color="dimgray", label="Linear in voters and learners")
     if etcd := figures.rows(report)[found[0].cell.row].get(Layout("etcd")):
         axes.axhline(etcd.rate.median, color=COLOURS["etcd"], label=f"etcd on {number(etcd.cores)} cores: {etcd.label}")
         axes.axhspan(etcd.rate.low, etcd.rate.high, color=COLOURS["etcd"], alpha=0.2, linewidth=0)
     axes.set_xticks(counts, [f"{count}\n{number(one.cores)} cores" for count, one in zip(counts, found)])
-    axes.set(xlabel="Learners, and the CPU of all servers", ylabel=found[0].cell.row, xmargin=0.08,
+    axes.set(xlabel="Learners, and the CPU of all servers", ylabel=found[0].cell.row, xmargin=0.12,
              ylim=(0, 1.25 * axes.get_ylim()[1]))
     axes.yaxis.set_major_formatter(ticker.StrMethodFormatter(THOUSANDS))
     axes.legend(loc="upper left", frameon=False)

@@ -20,6 +20,10 @@ def paragraphs(*parts: str) -> str:
     return "\n\n".join(filter(None, parts))
 
 
+def counted(count: int, singular: str, plural: str) -> str:
+    return f"{count} {singular if count == 1 else plural}"
+
+
 def caps_text(report: Json, writes: bool = False) -> str:
     if not (caps := plan.caps(Namespace(**report["args"]), Layout("proxy"), writes)):
         return "No process is capped."
@@ -29,11 +33,12 @@ def caps_text(report: Json, writes: bool = False) -> str:
 def method(report: Json) -> str:
     args = Namespace(**report["args"])
     writes = (f"\n\nWith writes or watches, a trial lasts {args.mix_seconds:g} s and includes a compaction of the "
-              f"store, which then has {args.mix_keys:,} keys. Rates are found to within {search.WRITE_STEP - 1:.0%}. "
+              f"store, which then has {args.mix_keys:,} keys. The search's step is {search.WRITE_STEP - 1:.0%}. "
               + caps_text(report, writes=True))
-    return (f"Each figure is the highest open-loop rate with a p99 latency of at most {args.p99_ms:g} ms, found to "
-            f"within {search.STEP - 1:.0%}: the median of the rounds, with their range. There are {args.voters} "
-            f"voters, {args.proxies} proxies and {args.keys:,} keys of {args.value_size:,} bytes. {caps_text(report)} "
+    return (f"Each figure is the highest open-loop rate with a p99 latency of at most {args.p99_ms:g} ms, searched "
+            f"in steps of {search.STEP - 1:.0%}: the median of the rounds, with their range. The cluster has "
+            f"{counted(args.voters, 'voter', 'voters')}, {counted(args.proxies, 'proxy', 'proxies')} and "
+            f"{args.keys:,} keys of {args.value_size:,} bytes. {caps_text(report)} "
             f"A generator has {args.connections} connections. A trial lasts {args.seconds:g} s."
             + writes * any(one.cell.workload.writes for one in figures.of(report)))
 
@@ -45,8 +50,12 @@ def headline(report: Json) -> str:
     text = (f"Within a p99 latency of {report['args']['p99_ms']:g} ms, the cluster serves {number(first.rate.median)} "
             f"{first.cell.row.lower()} with {first.cell.layout.learners} learners and {number(last.rate.median)} with "
             f"{last.cell.layout.learners} ({figures.ratio(last, first)}). {caps_text(report)}")
+    if (peak := max(curve, key=lambda one: one.rate.median)).rate.median > last.rate.median:
+        text += (f" The highest median is {peak.label}, with "
+                 f"{counted(peak.cell.layout.learners, 'learner', 'learners')}.")
     if etcd := figures.rows(report)[last.cell.row].get(Layout("etcd")):
-        cpu = "the same total CPU" if etcd.cores == last.cores else f"{etcd.cores:g} cores instead of {last.cores:g}"
+        cpu = "the largest cluster's total CPU" if etcd.cores == last.cores else \
+            f"{etcd.cores:g} cores instead of {last.cores:g}"
         text += f" With {cpu}, etcd serves {number(etcd.rate.median)}{' (inconclusive)' * bool(etcd.doubts)}."
     return text
 
@@ -63,6 +72,12 @@ def curve_table(report: Json) -> str:
                        one.cores_used("proxy")))] for one in curve])
 
 
+def layout_cell(figure: figures.Figure | None, etcd: figures.Figure | None) -> str:
+    if not figure:
+        return "-"
+    return f"**{figure.text}**" if etcd and etcd.rate.median > figure.rate.median else figure.text
+
+
 def layout_tables(report: Json) -> str:
     if len(figures.of(report)) == len(figures.curve(report)):
         return ""
@@ -77,9 +92,12 @@ def layout_tables(report: Json) -> str:
              if set(pair) <= set(cores)}
     return paragraphs(
         table(["Workload", *(f"{layout.name}, {total} cores" for layout, total in cores.items())],
-              [[name, *(row[layout].text if layout in row else "-" for layout in cores)]
+              [[name, *(layout_cell(row.get(layout), row.get(etcd)) for layout in cores)]
                for name, row in rows.items()]),
-        f"etcd {report['etcd']} has no bounded reads, so it gets serializable ones." if etcd in cores else "",
+        "A layout with two CPU totals has other caps with writes or watches than without."
+        * any(" or " in total for total in cores.values()),
+        f"etcd {report['etcd']} has no bounded reads, so it gets serializable ones. Bold marks a median below etcd's."
+        if etcd in cores else "",
         table(["Workload", *pairs, "Fastest"],
               [[name, *(figures.ratio(row.get(one), row.get(control)) for one, control in pairs.values()),
                 figures.winner(row)] for name, row in rows.items()]))

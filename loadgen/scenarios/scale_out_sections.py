@@ -13,13 +13,15 @@ def fields(report: Json | None) -> dict[str, str]:
         "scale_out": text.paragraphs(
             text.method(report),
             "The caps imitate separate machines, and cause most of the latency. Proxies near their cap flatten the "
-            "curve and limit watch fan-out. Searches start at the linear estimate, so a nearly linear gain can "
-            "appear exactly linear. "
+            "curve and limit watch fan-out. The caps also penalize etcd's garbage collection, which raises the "
+            "ratios to etcd. A first search starts at the linear estimate, and later ones at earlier "
+            "results, so rounds are not independent and a nearly linear gain can appear exactly linear. "
             "[Measure scale-out](operating/scale-out.md) explains the method, and how to repeat it on your machines.",
             PLOT.format(""), text.curve_table(report), text.layout_tables(report), text.caveats(report)),
         "scale_out_summary": text.paragraphs(
             PLOT.format("docs/"), text.headline(report),
-            "The caps imitate separate machines. The table at the top has other rates, because it has no caps or "
+            "The caps imitate separate machines, but widen the gap to etcd, as they penalize its garbage collection. "
+            "The table at the top has other rates, because it has no caps or "
             "latency limit, and uses etcd's costlier Go client. [Benchmarks](docs/benchmarks.md#read-scale-out) adds "
             "writes, lists, watches and HAProxy."),
         "scale_out_details": text.paragraphs(text.details(report), text.caveats(report))}

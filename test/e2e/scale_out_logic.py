@@ -94,6 +94,8 @@ def resuming_keeps_sound_samples_and_refuses_other_conditions():
     saved, report = report_of([400] + [1000] * 4, [2000] * 3), report_of()
     benchmark.resume(report, saved)
     assert [sample["rate"] for sample in report["samples"]] == [2000] * 3
+    benchmark.resume(later := report_of(), report)
+    assert [sample["rate"] for sample in later["discarded"]] == [400] + [1000] * 4
     other = copy.deepcopy(saved)
     other["args"]["keys"] = 7
     assert "has keys 7, not 100000" in error_of(benchmark.resume, report, other)
