@@ -151,7 +151,7 @@ def every_alert_has_series():
     eventually_none(lambda: (f"{rule['name']}: {rule.get('lastError')}" for rule in rules() if rule["health"] != "ok"))
     # Without its threshold a rule must return something, or the labels of its operands do not match.
     for rule in of_servers:
-        relaxed = without_exceptions(re.sub(r"(>|==) -?[\d.e+]+", "> -Inf", rule["query"]))
+        relaxed = without_exceptions(re.sub(r"(>|==) -?[\d.e+]+", "!= -Inf", rule["query"]))  # 0/0 passes too
         eventually_none(lambda: [] if query(relaxed) else [f"{rule['name']}: no result for {relaxed}"])
 
 
