@@ -152,7 +152,7 @@ def every_alert_has_series():
     # Without its threshold a rule must return something, or the labels of its operands do not match.
     for rule in of_servers:
         relaxed = without_exceptions(re.sub(r"(>|==) -?[\d.e+]+", "!= -Inf", rule["query"]))  # 0/0 passes too
-        eventually_none(lambda: [] if query(relaxed) else [f"{rule['name']}: no result for {relaxed}"])
+        eventually_none(lambda: [] if query(f"count({relaxed})") else [f"{rule['name']}: no result for {relaxed}"])
 
 
 def exposition_is_valid(cluster):
