@@ -69,7 +69,7 @@ def build():
     """Runs the manual's two build commands, unless their inputs are the same as last time."""
     package, docker = map(shlex.split, _example("deploy/package.py"))
     assert docker[:2] == ["docker", "build"], docker
-    files = [DOCKERFILE, *(ROOT / "deploy").rglob("*.py"), *Path(BIN_DIR).iterdir()]
+    files = [DOCKERFILE, *ROOT.glob("deploy/**/*.py"), *ROOT.glob("deploy/**/*.sh"), *Path(BIN_DIR).iterdir()]
     inputs = hashlib.sha256(repr([package, docker, sorted(file.stat().st_mtime_ns for file in files)]).encode())
     FOLDER.mkdir(parents=True, exist_ok=True)
     record = FOLDER / "image.json"
