@@ -171,7 +171,6 @@ void ReadGate::On(Time /*now*/, const Resumed& /*in*/, Output& out) {
 void ReadGate::Requeue(Time now, std::ptrdiff_t count) {
   const auto end = rounds_.begin() + count;
   for (auto round = rounds_.begin(); round != end; ++round) {
-    if (COPPICE_MUTANT(kReuseReadId)) next_id_ = round->id - 1;
     const Members& members = round->members;
     waiting_.loops.insert(waiting_.loops.end(), members.loops.begin(), members.loops.end());
     for (const Child& child : members.children) {
@@ -251,6 +250,10 @@ void ReadGate::Send(Time now, Output& out) {
     relaxed = relaxed && round.relaxed;
   }
   if (retries) lost_in_a_row_ = std::min(lost_in_a_row_ + 1, kRetryDoublingsMax);
+  if (COPPICE_MUTANT(kReuseReadId) && retries) {
+    next_id_ = rounds_.front().id - 1;
+    Requeue(now, rounds_out());
+  }
   const bool for_all = retries || refresh_now_ || RefreshDue() <= now;
   const Witness witness = for_all ? Witness() : waiting_.CommonWitness();
   const bool witnessed = witness.voter != NodeId();
