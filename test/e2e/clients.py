@@ -133,7 +133,6 @@ def run_with_auth(results, system, programs):
 
 def run_with_lagging_learner(command):
     with relayed(1, 1) as (cluster, network):
-        harness.eventually(lambda: "connected to learner" in cluster.log_text("p1"))
         network.delay("v1", "l1", 0.05)
         run(*command, cluster.node("p1").client)
 

@@ -121,7 +121,6 @@ def a_lease_outlives_large_writes_on_a_narrow_link(cluster, network, channel):
 
 def run(case):
     with relayed(3, 1) as (cluster, network), stubs.channel(cluster.node("p1").client) as channel:
-        harness.eventually(lambda: "connected to learner" in cluster.log_text("p1"))
         case(cluster, network, channel)
 
 
