@@ -43,6 +43,7 @@ EXTRA=(patroni postgresql python3-matplotlib python3-venv prometheus chromium sp
 EXTRA+=(haproxy nginx libnginx-mod-stream openssh-client)
 EXTRA+=("${PACKAGING[@]}" buildah lintian mmdebstrap systemd-container)
 EXTRA+=(zsh fish)  # for coppicectl's completion scripts
+EXTRA+=(libwslay-dev)  # the upgrade test builds releases 0.3 to 0.10, which need it
 
 checkout=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 TOOLCHAIN=$checkout/build/toolchain
