@@ -67,6 +67,7 @@ class RaftDriverTest : public testing::Test, public io::TurnTask {
       applied_ = entry->index();
       if (entry->kind() == RecordKind::kCommand) commands_.emplace_back(entry->payload());
     }
+    if (!commands_.empty() && on_applied_) std::exchange(on_applied_, nullptr)();
     for (const raft::ReadRefused& read : output.reads_refused) refused_reads_.push_back(read.id);
     // The term's first entry is applied, so no sync is running.
     if (applied_ > Index(0) && on_lead_) std::exchange(on_lead_, nullptr)();
@@ -98,6 +99,7 @@ class RaftDriverTest : public testing::Test, public io::TurnTask {
   std::unique_ptr<RaftDriver> driver_;
   std::function<void()> on_lead_;
   std::function<void()> on_proposed_;
+  std::function<void()> on_applied_;
   std::vector<std::string> commands_;
   std::vector<raft::ProposeResult> results_;
   std::vector<std::uint64_t> refused_reads_;
@@ -155,10 +157,10 @@ TEST_F(RaftDriverTest, AFullDiskHoldsBackNothingThatIsDurableAlready) {
   on_proposed_ = [&] {  // of the first: it is written, and not committed yet
     disk_.SetCapacity(disk_.UsedBytes());
     Propose(2, std::string(8U << 20, 'x'));
-    loop_.RunAt(loop_.now() + 50 * kMillisecond, [this] {
-      EXPECT_EQ(commands_, std::vector<std::string>{"first"});
-      disk_.SetCapacity(UINT64_MAX);
-    });
+  };
+  on_applied_ = [&] {
+    EXPECT_EQ(commands_, std::vector<std::string>{"first"});
+    disk_.SetCapacity(UINT64_MAX);
   };
   on_lead_ = [&] { Propose(1, "first"); };
   Run(2);
