@@ -175,6 +175,9 @@ class Core::Impl {
   std::uint64_t silent_leaders_ = 0;
   OwnHealth own_;
   Time resumed_at_ = 0;  // of the last pause that extended a timeout
+  // Until then, a request to fetch a snapshot may have been sent before the leader heard of the one
+  // just installed. A leader that does need a newer one asks again.
+  Time fetch_again_at_ = 0;
   Invariants invariants_;
 
   Time now_;

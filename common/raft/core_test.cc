@@ -351,6 +351,19 @@ TEST_F(CoreTest, ALateSnapshotDoesNotUndoWhatWasAcknowledged) {
   EXPECT_EQ(core_->status().last_index, Index(3));
 }
 
+TEST_F(CoreTest, RequestsThatCrossedAnInstalledSnapshotFetchNoSecondOne) {
+  Start(3);
+  From(2, InstallSnapshot{Term(1), Index(10), Term(1)});
+  ASSERT_TRUE(Take().fetch_snapshot.has_value());
+  Step(SnapshotSaved{Index(12), Term(1), core_->configuration()});
+  From(2, InstallSnapshot{Term(1), Index(20), Term(1)});
+  From(2, InstallSnapshot{Term(1), Index(30), Term(1)});
+  EXPECT_FALSE(Take().fetch_snapshot.has_value());
+  now_ += Config().election_timeout;
+  From(2, InstallSnapshot{Term(1), Index(40), Term(1)});
+  EXPECT_TRUE(Take().fetch_snapshot.has_value()) << "the first one was too old for the leader";
+}
+
 TEST_F(CoreTest, CommittedWindowHasNothingThatIsNotCommitted) {
   Lead(3);
   Propose(3);

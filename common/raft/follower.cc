@@ -148,7 +148,7 @@ void Core::Impl::On(NodeId from, const InstallSnapshot& m) {
   } else if (log_.Matches(m.index, m.index_term)) {
     AdvanceFollowerCommit(m.index);
     SendNow(from, SnapshotReply{term_, std::min(m.index, durable_), true});
-  } else {
+  } else if (now_ >= fetch_again_at_) {
     out_->fetch_snapshot = FetchSnapshot{from, m.index};
   }
 }
@@ -165,6 +165,7 @@ void Core::Impl::On(SnapshotSaved& input) {
   if (input.term > term_) BecomeFollower(input.term, NodeId(0));
   log_.Restart(input.index, input.term);
   commit_ = durable_ = handed_ = applied_ = input.index;
+  fetch_again_at_ = now_ + config_.election_timeout;
   configurations_.clear();
   configurations_.emplace_back(input.index, std::move(input.configuration));
   Follower* follows = follower();
