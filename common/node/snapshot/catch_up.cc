@@ -25,19 +25,21 @@ CatchUp::CatchUp(io::Turns& turns, process::Host& host, io::Transport& transport
       place_(std::move(options.place)),
       bytes_per_s_(options.bytes_per_s),
       cleaner_(host.MakeWorker(turns.loop(), "cleaner", process::Host::Urgency::kOneWaits)),
-      fetcher_(
-          turns, host, transport, store,
-          [this]() -> StatusOr<std::unique_ptr<mvcc::KvEngine>> {
-            const std::string path = place_.next_path();
-            COPPICE_RETURN_IF_ERROR(storage_.remove_engine(path));
-            return storage_.open_engine(path);
-          },
-          Rng(host.RandomId())) {}
+      fetcher_(turns, host, transport, store, NextDirectory(), Rng(host.RandomId())) {}
+
+StateFetcher::Directory CatchUp::NextDirectory() {
+  const auto open_empty = [this]() -> StatusOr<std::unique_ptr<mvcc::KvEngine>> {
+    const std::string path = place_.next_path();
+    COPPICE_RETURN_IF_ERROR(storage_.remove_engine(path));
+    return storage_.open_engine(path);
+  };
+  return {open_empty, [this] { Remove(place_.next_path()); }};
+}
 
 void CatchUp::Want(Time now, const std::vector<api::Url>& sources, Index at_least,
                    SnapshotRoom room) {
   if (busy()) return;
-  if (closing_old_ || dropping_ || now < retry_at_) {
+  if (closing_old_ || now < retry_at_) {
     look_at_ = std::max(retry_at_, now + kLookAgain);
     return;
   }
@@ -106,7 +108,8 @@ void CatchUp::BeginMove(std::function<Status()> discard_log) {
 StatusOr<std::unique_ptr<mvcc::Generation>> CatchUp::EndMove() {
   moving_ = false;
   if (Status status = *std::exchange(move_status_, std::nullopt); !status.ok()) {
-    Drop();
+    // After Internal, the snapshot's directory may be the one that the next start opens.
+    if (status.code() != StatusCode::kInternal) Drop();
     return status;
   }
   closing_old_ = true;
@@ -115,11 +118,15 @@ StatusOr<std::unique_ptr<mvcc::Generation>> CatchUp::EndMove() {
 }
 
 void CatchUp::Drop() {
-  dropping_ = true;
-  cleaner_->Run([state = std::shared_ptr<mvcc::Generation>(
-                     std::move(fetched_->state))]() mutable { state = nullptr; },
-                [this] { dropping_ = false; });
+  fetcher_.Discard(std::move(fetched_->state));
   fetched_.reset();
+}
+
+void CatchUp::Remove(const std::string& path) const {
+  if (const Status removed = storage_.remove_engine(path); !removed.ok()) {
+    COPPICE_LOG(kWarn, "{} is of no use any more, and cannot be removed: {}", path,
+                MessageOf(removed));
+  }
 }
 
 // Once nobody reads it. To close an engine and to free its index take long.
@@ -130,10 +137,7 @@ void CatchUp::CloseOld() {
   cleaner_->Run(
       [this, old = std::move(old), path = place_.old_path()]() mutable {
         old = nullptr;
-        if (const Status removed = storage_.remove_engine(path); !removed.ok()) {
-          COPPICE_LOG(kWarn, "{} is of no use any more, and cannot be removed: {}", path,
-                      MessageOf(removed));
-        }
+        Remove(path);
       },
       [] {});
 }

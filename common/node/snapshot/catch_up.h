@@ -59,12 +59,14 @@ class CatchUp {
   Status Move(bool keeps_log);
   // The next start removes the store and begins with an empty one.
   Status MoveToEmpty();
-  // It is of no use any more.
+  // Removes the fetched snapshot.
   void Drop();
   int moved() const { return moved_; }  // how often, since the start
   const StateFetcher& fetcher() const { return fetcher_; }
 
  private:
+  StateFetcher::Directory NextDirectory();
+  void Remove(const std::string& path) const;
   void CloseOld();
 
   io::Turns& turns_;
@@ -82,7 +84,6 @@ class CatchUp {
   bool moving_ = false;
   std::optional<Status> move_status_;
   bool closing_old_ = false;
-  bool dropping_ = false;  // an engine is still open where the next state will go
   int moved_ = 0;
 };
 

@@ -17,10 +17,10 @@ static_assert(FetchDepth::kPartsMax <= StateQuestion::kSkipMax);
 }  // namespace
 
 StateFetcher::StateFetcher(io::Turns& turns, process::Host& host, io::Transport& transport,
-                           const mvcc::Store& store, OpenEngine open, Rng rng)
+                           const mvcc::Store& store, Directory directory, Rng rng)
     : turns_(turns),
       store_(store),
-      open_(std::move(open)),
+      directory_(std::move(directory)),
       race_(turns, transport, rng),
       worker_(host.MakeWorker(turns.loop(), "state", process::Host::Urgency::kOneWaits)) {}
 
@@ -166,12 +166,13 @@ void StateFetcher::Pace(Time asked_at) {
 
 void StateFetcher::Write(StatePart part) {
   ++writing_;
+  wrote_ = true;
   auto written = std::make_shared<StatePart>(std::move(part));
   worker_->Run(
       [this, target = target_, written] {
         if (!target->status.ok()) return;
         if (target->engine == nullptr) {
-          auto engine = open_();
+          auto engine = directory_.open_empty();
           target->status = engine.status();
           if (!engine.ok()) return;
           target->engine = *std::move(engine);
@@ -218,7 +219,17 @@ void StateFetcher::End(StatusOr<Fetched> result) {
   race_.Reset({});
   result_ = std::move(result);
   Abandon();
+  if (std::exchange(wrote_, false) && !result_->ok()) Discard(nullptr);
   turns_.Now();
+}
+
+void StateFetcher::Discard(std::shared_ptr<mvcc::Generation> state) {
+  worker_->Run(
+      [this, state = std::move(state)]() mutable {
+        state = nullptr;
+        directory_.remove();
+      },
+      [] {});
 }
 
 }  // namespace coppice::node

@@ -27,8 +27,11 @@ namespace coppice::node {
 // Thread: the core loop's.
 class StateFetcher {
  public:
-  // Makes an empty engine. Called on the worker's thread, after the engine before is closed.
-  using OpenEngine = std::function<StatusOr<std::unique_ptr<mvcc::KvEngine>>()>;
+  // Where a snapshot goes. Both run on the worker thread, while no engine is open there.
+  struct Directory {
+    std::function<StatusOr<std::unique_ptr<mvcc::KvEngine>>()> open_empty;
+    std::function<void()> remove;
+  };
   struct Fetched {
     // Null if its index does not fit beside the store's. Its engine is then verified and closed.
     std::unique_ptr<mvcc::Generation> state;
@@ -46,7 +49,7 @@ class StateFetcher {
 
   // `turns` are those of whoever steps it.
   StateFetcher(io::Turns& turns, process::Host& host, io::Transport& transport,
-               const mvcc::Store& store, OpenEngine open, Rng rng);
+               const mvcc::Store& store, Directory directory, Rng rng);
   ~StateFetcher();
 
   // From the best of `sources` that answers (SourceRace) and has a state as of `at_least` or later.
@@ -65,6 +68,8 @@ class StateFetcher {
   }
   // How it ended, once it has.
   std::optional<StatusOr<Fetched>> Take() { return std::exchange(result_, std::nullopt); }
+  // Closes a fetched state, which may be null, and removes its directory. Not while busy().
+  void Discard(std::shared_ptr<mvcc::Generation> state);
 
  private:
   // What the worker writes to. Only its thread touches it while it works.
@@ -89,9 +94,10 @@ class StateFetcher {
 
   io::Turns& turns_;
   const mvcc::Store& store_;
-  const OpenEngine open_;
+  const Directory directory_;
   SourceRace race_;
   bool busy_ = false;
+  bool wrote_ = false;  // since Begin
   Index at_least_;
   std::uint64_t bytes_per_s_ = 0;
   std::size_t part_bytes_ = 0;  // of the latest part

@@ -60,7 +60,8 @@ class StateFetcherTest : public testing::Test, public api::Node, public io::Turn
     const auto open = [this]() -> StatusOr<std::unique_ptr<mvcc::KvEngine>> {
       return place_.Open();
     };
-    fetcher_.emplace(turns_, host_, dialer_, target_.store(), open, Rng(1));
+    fetcher_.emplace(turns_, host_, dialer_, target_.store(), StateFetcher::Directory{open, [] {}},
+                     Rng(1));
   }
   ~StateFetcherTest() override {
     while (host_.Work()) {
@@ -336,6 +337,52 @@ TEST_F(StateFetcherTest, PartsMayBeRequestedInAnyOrder) {
   StatePart beyond;
   ASSERT_TRUE(DecodeStatePart(Ask({.snapshot = third.snapshot, .from = "", .skip = 9}), beyond));
   EXPECT_TRUE(beyond.last && beyond.rows.empty());
+}
+
+class CatchUpTest : public StateFetcherTest {
+ protected:
+  process::Storage Storage() {
+    process::Storage storage;
+    storage.open_engine = [this](const std::string&) -> StatusOr<std::unique_ptr<mvcc::KvEngine>> {
+      on_disk_ = true;
+      if (disk_full_) return MakeStatus(StatusCode::kResourceExhausted, "no space");
+      return place_.Open();
+    };
+    storage.remove_engine = [this](const std::string&) {
+      on_disk_ = false;
+      return OkStatus();
+    };
+    return storage;
+  }
+  void Fetch() {
+    Fill(1);
+    catch_up_.Want(clock_.now, UrlsOf({"far"}), Index(1), {});
+    while (catch_up_.fetcher().busy()) {
+      Step();
+      catch_up_.Step(clock_.now);
+    }
+    Step();
+  }
+
+  bool on_disk_ = false;
+  bool disk_full_ = false;
+  CatchUp catch_up_{turns_, host_, dialer_, target_.store(), {Storage(), {}, 128U << 20}};
+};
+
+TEST_F(CatchUpTest, ASnapshotThatIsNoLongerNeededLeavesTheDisk) {
+  Fetch();
+  ASSERT_NE(catch_up_.fetched(), nullptr);
+  EXPECT_TRUE(on_disk_);
+  catch_up_.Drop();
+  Step();
+  EXPECT_FALSE(on_disk_);
+}
+
+TEST_F(CatchUpTest, AFailedTransferLeavesNothingOnTheDisk) {
+  disk_full_ = true;
+  Fetch();
+  EXPECT_EQ(catch_up_.fetcher().counts().disks_full, 1);
+  EXPECT_FALSE(on_disk_);
 }
 
 TEST(FetchDepth, ShrinksWhenPartsOnlyQueue) {
