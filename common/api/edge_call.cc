@@ -40,10 +40,11 @@ class PartsSender final : public CallState {
     Time arrived;
     Method method;
   };
-  PartsSender(std::unique_ptr<PartSource> source, rpc::Call& call, bool trailers,
+  PartsSender(std::unique_ptr<PartSource> source, rpc::Call& call, bool trailers, bool read,
               const Counting& counting)
       : source_(std::move(source)),
         trailers_(trailers),
+        read_(read),
         counting_(counting),
         pace_(counting.loop.now()) {
     source_->SetReady([this, &call] { Send(call); });
@@ -70,8 +71,10 @@ class PartsSender final : public CallState {
     if (const std::unique_ptr<PartSource> source = std::move(source_)) {
       if (next == PartSource::Next::kLost) {
         finished_ = true;
-        Count(source->status().code(), nullptr);
-        return call.Finish(source->status());
+        const Status lost = source->status();
+        Count(lost.code(), nullptr);
+        const bool retry = read_ && lost.code() == StatusCode::kUnavailable;
+        return retry ? call.AbortRead(lost) : call.Finish(lost);
       }
       served_ = source->served();
     }
@@ -108,6 +111,7 @@ class PartsSender final : public CallState {
 
   std::unique_ptr<PartSource> source_;  // null once its last part is taken
   const bool trailers_;
+  const bool read_;
   const Counting counting_;
   io::Loop::TimerId timer_ = 0;
   Pace pace_;
@@ -228,7 +232,8 @@ void PendingCall::Parts(std::uint64_t total, std::unique_ptr<PartSource> source)
   rpc::Call* const call = Take();
   if (call == nullptr) return;
   auto* const sender =
-      new PartsSender(std::move(source), *call, trailers_, {observer_, loop_, arrived_, method_});
+      new PartsSender(std::move(source), *call, trailers_, OnlyReads(method_, bytes_),
+                      {observer_, loop_, arrived_, method_});
   call->context = static_cast<CallState*>(sender);
   call->BeginParts(total);
   sender->Send(*call);

@@ -19,6 +19,7 @@
 #include "common/api/wire/parse.h"
 #include "common/base/check.h"
 #include "common/base/coding.h"
+#include "common/rpc/testing/raw_client.h"
 #include "common/rpc/testing/test_service.h"
 #include "coppice.grpc.pb.h"
 #include "etcd/election.grpc.pb.h"
@@ -31,6 +32,17 @@ namespace {
 
 using testing::HasSubstr;
 
+class LostParts final : public PartSource {
+ public:
+  Next Take(std::string& out) override {
+    out.append("begun");
+    return Next::kLost;
+  }
+  void SetReady(std::function<void()> /*ready*/) override {}
+  Served served() const override { return {}; }
+  Status status() const override { return MakeStatus(StatusCode::kUnavailable, "backend lost"); }
+};
+
 // Puts, gets and compactions of a map; the key "never" has no answer, "large" one in parts.
 class MapNode final : public Node {
  public:
@@ -39,6 +51,7 @@ class MapNode final : public Node {
 
   void Serve(const Request& request, std::unique_ptr<Replier> replier) override {
     last_ = request.consistency;
+    if (request.bytes.ends_with("lost")) return replier->Parts(100, std::make_unique<LostParts>());
     switch (request.method) {
       case Method::kRange:
         return Range(request, std::move(replier));
@@ -142,6 +155,7 @@ class EdgeEndToEnd : public testing::Test {
         std::vector<std::pair<io::Loop*, rpc::Server*>>{{&thread_.loop(), server_.get()}});
     const auto port = acceptor_->Listen("127.0.0.1", 0, 0);
     COPPICE_CHECK(port.ok());
+    port_ = *port;
     thread_.Start();
     channel_ = grpc::CreateChannel("127.0.0.1:" + std::to_string(*port),
                                    grpc::InsecureChannelCredentials());
@@ -168,6 +182,7 @@ class EdgeEndToEnd : public testing::Test {
   }
 
   rpc::LoopThread thread_;
+  std::uint16_t port_ = 0;
   MapNode node_;
   Health health_{[] { return true; }};
   std::unique_ptr<Edge> edge_;
@@ -252,6 +267,21 @@ TEST_F(EdgeEndToEnd, ACanceledCallLeavesTheConnectionAlive) {
   canceler.join();
   EXPECT_FALSE(status.ok());
   EXPECT_TRUE(Get("k", response).ok());
+}
+
+TEST_F(EdgeEndToEnd, OnlyAReadIsResetForARetryWhenItsResponseIsLost) {
+  rpc::RawClient client(port_);
+  client.Handshake();
+  std::string request;
+  PutBytesField(request, 1, "lost");
+  client.SendRequest(1, "/etcdserverpb.KV/Range", false);
+  client.SendMessage(1, request, true);
+  EXPECT_EQ(client.AwaitAnswer(1)["rst"], std::to_string(NGHTTP2_REFUSED_STREAM));
+  client.SendRequest(3, "/etcdserverpb.KV/DeleteRange", false);
+  client.SendMessage(3, request, true);
+  EXPECT_EQ(client.AwaitAnswer(3)["grpc-status"], "14");
+  etcdserverpb::RangeResponse response;
+  EXPECT_EQ(Get("lost", response).error_code(), grpc::StatusCode::UNAVAILABLE);
 }
 
 TEST_F(EdgeEndToEnd, ALargeAnswerComesInParts) {

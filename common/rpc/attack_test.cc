@@ -146,6 +146,21 @@ TEST_F(Attack, OtherEncodingsAreUnimplementedAndTheAcceptedOneIsNamed) {
   EXPECT_TRUE(client.Alive());
 }
 
+TEST_F(Attack, AClientHasTimeToNoticeItsDeadlineInTheMiddleOfAReply) {
+  for (const char* path : {"/test.Echo/Parts", "/test.Echo/Large"}) {
+    RawClient client(server_.port());
+    client.Handshake();
+    client.Cork();
+    client.SendRequest(1, path, false, {{"grpc-timeout", "50m"}});
+    client.SendRequest(3, "/test.Echo/Never", false, {{"grpc-timeout", "100m"}});
+    client.SendMessage(1, "1000000", true);
+    client.SendMessage(3, "", true);
+    client.Uncork();
+    EXPECT_EQ(client.AwaitAnswer(3)["grpc-status"], "4");
+    EXPECT_EQ(client.AwaitAnswer(1)["rst"], std::to_string(NGHTTP2_CANCEL)) << path;
+  }
+}
+
 TEST_F(Attack, MessagesThatDoNotFitTheirPrefixFailTheCall) {
   RawClient client(server_.port());
   client.Handshake();

@@ -11,6 +11,9 @@ namespace {
 
 constexpr std::size_t kTextKept = 512;
 constexpr std::size_t kPathShown = 200;
+// Go clients report a stream that ends in the middle of a message as Internal. After its deadline,
+// such a stream stays silent for this long, so that the client's own timer ends the call.
+constexpr Micros kExpiredSilence = kSecond;
 
 }  // namespace
 
@@ -34,7 +37,7 @@ void ServerCall::Open(ServerSession& session, std::int32_t stream_id) {
   ++id_.generation;
   stream_id_ = stream_id;
   replied_ = finished_ = half_closed_ = deferred_ = incremental_ = heard_ = above_low_ = false;
-  admitted_ = working_ = false;
+  admitted_ = working_ = expired_ = false;
   code_ = StatusCode::kOk;
   session_ = &session;
   method_ = nullptr;
@@ -217,13 +220,19 @@ void ServerCall::Dispatch() {
 
 void ServerCall::Expire() {
   if (session_ == nullptr) return;
-  if (finished_) {
+  const bool falls_silent = !plain_ && !expired_ && (parts_left_ > 0 || out_.size() > 0);
+  if (!finished_) {
+    ReportUnanswered(StatusCode::kDeadlineExceeded);
+    Fail(StatusCode::kDeadlineExceeded, "deadline exceeded");
+  } else if (!falls_silent) {
     // The client does not take its answer.
     nghttp2_submit_rst_stream(session_->raw(), NGHTTP2_FLAG_NONE, stream_id_, NGHTTP2_CANCEL);
     session_->WakeFlush();
-  } else {
-    ReportUnanswered(StatusCode::kDeadlineExceeded);
-    Fail(StatusCode::kDeadlineExceeded, "deadline exceeded");
+  }
+  if (falls_silent) {
+    expired_ = true;
+    DropUnsent();
+    core().deadlines.Add(*this, core().loop.now() + kExpiredSilence);
   }
   NotifyDone();
 }

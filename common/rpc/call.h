@@ -42,6 +42,7 @@ class ServerCall final : public Call,
   Charge Hold(std::size_t bytes) override;
   bool Postpone(std::size_t bytes, bool shared) override;
   std::uint64_t delivered_bytes() const override;
+  void AbortRead(const Status& status) override;
   void Evict(const Status& status) override;
 
   // --- For the session and the core.
@@ -139,6 +140,7 @@ class ServerCall final : public Call,
   void Uncount();
   void AwaitRoom(Want want, std::size_t room);
   void StopWaiting();
+  void ResetForRetry(const Status& status);
 
   static constexpr std::uint64_t kNoProgress = UINT64_MAX;
   static constexpr char kTooMuch[] =
@@ -152,6 +154,7 @@ class ServerCall final : public Call,
   bool replied_ = false;      // response headers are submitted
   bool finished_ = false;     // by Finish, or by an answer of our own
   bool half_closed_ = false;  // by the client
+  bool expired_ = false;      // in the middle of a message: nothing more is sent
   bool deferred_ = false;     // nghttp2 waits for bytes
   bool incremental_ = false;  // shares the connection round-robin
   bool heard_ = false;        // the handler knows of the call

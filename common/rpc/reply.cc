@@ -175,9 +175,18 @@ void ServerCall::DropUnsent() {
   reservation_.reset();
 }
 
-// gRPC clients report this reset as Unavailable, and retry the read. Trailers in the middle of a
-// message would reach them as Internal.
+void ServerCall::AbortRead(const Status& status) {
+  if (writable()) ResetForRetry(status);
+}
+
 void ServerCall::Evict(const Status& status) {
+  ResetForRetry(status);
+  NotifyDone();
+}
+
+// gRPC clients report this reset as Unavailable, and retry the read. Trailers in the middle of a
+// message would reach Go clients as Internal.
+void ServerCall::ResetForRetry(const Status& status) {
   StopWaiting();
   finished_ = true;
   room_ = 0;
@@ -186,7 +195,7 @@ void ServerCall::Evict(const Status& status) {
   nghttp2_submit_rst_stream(session_->raw(), NGHTTP2_FLAG_NONE, stream_id_, NGHTTP2_REFUSED_STREAM);
   session_->WakeFlush();
   DropUnsent();
-  NotifyDone();
+  Count();
 }
 
 void ServerCall::SubmitTrailersOnly() {
@@ -269,7 +278,7 @@ void ServerCall::SubmitTrailers() {
 
 ssize_t ServerCall::Read(std::size_t size, std::uint32_t& flags) {
   const std::size_t ready = out_.size();
-  if (ready == 0 && !finished_) {
+  if (expired_ || (ready == 0 && !finished_)) {
     deferred_ = true;
     return NGHTTP2_ERR_DEFERRED;
   }

@@ -126,6 +126,9 @@ class Call {
   virtual bool Postpone(std::size_t /*bytes*/, bool /*shared*/ = false) { return false; }
   // What has reached the client over the whole connection, plus any constant. Makes a system call.
   virtual std::uint64_t delivered_bytes() const { return 0; }
+  // As Finish, for a call that changed nothing and whose message cannot be completed. The client
+  // sees Unavailable, and its gRPC library may repeat the call unasked.
+  virtual void AbortRead(const Status& status) { Finish(status); }
   // Ends the call and frees its unsent bytes, even after Finish. OnDone may come from within.
   virtual void Evict(const Status& status) { Finish(status); }
 
