@@ -7,7 +7,7 @@
 namespace coppice {
 
 // Our own release.
-constexpr std::string_view kVersion = "0.13.1";
+constexpr std::string_view kVersion = "0.13.2";
 // The etcd whose behaviour this is. Clients switch features by it: kube-apiserver its progress
 // requests.
 constexpr std::string_view kEtcdVersion = "3.7.0";

@@ -282,7 +282,8 @@ def from_a464c51():
 
 
 def main():
-    cases = {"7818b73e": ("upgrades and rolls back without a downgrade", lambda: from_same_minor("7818b73e")),
+    cases = {"e46c1b23": ("upgrades and rolls back without a downgrade", lambda: from_same_minor("e46c1b23")),
+             "7818b73e": ("upgrades and rolls back without a downgrade", lambda: from_same_minor("7818b73e")),
              "94745eac": ("upgrades in either order and rolls back", lambda: from_format_3("94745eac", "0.12")),
              "45f74892": ("upgrades in either order and rolls back", lambda: from_format_3("45f74892", "0.11")),
              "ef72fa8f": ("upgrades in either order and rolls back", lambda: from_format_3("ef72fa8f", "0.10")),
