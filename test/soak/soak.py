@@ -6,6 +6,7 @@ for their data.
 
 import argparse
 import contextlib
+import ctypes
 import os
 import random
 import shutil
@@ -27,6 +28,7 @@ ROUND_S, ROUND_S_PER_KEY = 180, 120e-6  # which keeps the average load well belo
 FREE_BYTES_MIN, FREE_BYTES_PER_KEY = 3 << 30, 2000
 LIMIT_MIB_MIN, KEYS_PER_MIB = 4096, 500  # from 4 GiB on, a node's buffers have their full size
 FULL_STORMS_MINUTES = 9
+PR_SET_THP_DISABLE = 41
 
 
 def parse_args() -> argparse.Namespace:
@@ -39,6 +41,8 @@ def parse_args() -> argparse.Namespace:
                         help="the folder for the report, samples, plot and logs; default build/soak")
     parser.add_argument("--storms", choices=list(storms.SIZES),
                         help=f"their size in the storm round; default full from {FULL_STORMS_MINUTES} minutes on")
+    parser.add_argument("--no-huge-pages", action="store_true",
+                        help="steadies resident memory, so that three rounds can show a leak")
     args = parser.parse_args()
     args.storms = args.storms or ("full" if args.minutes >= FULL_STORMS_MINUTES else "small")
     if args.keys < 1000 or args.minutes < 0:
@@ -148,9 +152,18 @@ def storm_round(program: str, args: argparse.Namespace, results: harness.Results
     return "\n".join(lines) + "\n"
 
 
+def disable_huge_pages() -> None:
+    """The servers inherit this setting, and keep it."""
+    if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_THP_DISABLE, *map(ctypes.c_ulong, (1, 0, 0, 0))) != 0:
+        raise OSError(ctypes.get_errno(), "cannot disable huge pages")
+
+
 def main() -> int:
     args, results = parse_args(), harness.Results()
     title = f"Soak test: {args.minutes:g} minutes, {args.keys:,} keys, seed {args.seed}"
+    if args.no_huge_pages:
+        disable_huge_pages()
+        title += ", no huge pages"
     print(f"{title}; results go to {args.out}", flush=True)
     with tempfile.TemporaryDirectory(prefix="coppice-soak-") as folder:
         program = os.path.join(folder, "client")
