@@ -3,6 +3,7 @@ memory."""
 
 import contextlib
 import random
+import resource
 import socket
 import struct
 import subprocess
@@ -118,7 +119,7 @@ def descriptors(rig, until):
 
 def little_memory(rig):
     for name in ("p1", "l1"):
-        rig.cluster.before[name] = ["prlimit", f"--data={256 << 20}"]
+        rig.cluster.before[name] = ["prlimit", f"--data={256 << 20}:"]
 
 
 def memory(rig, until):
@@ -139,6 +140,11 @@ def memory(rig, until):
             rig.did("ended for lack of memory", name)
         rig.cluster.start(name)
         rig.back([name])
+    # The limit counts address space, which is never returned, and the final hash check needs some for a thread.
+    for name in ("p1", "l1"):
+        del rig.cluster.before[name]
+        if (pid := rig.cluster.pid(name)) is not None:
+            resource.prlimit(pid, resource.RLIMIT_DATA, resource.getrlimit(resource.RLIMIT_DATA))
 
 
 # --- Hostile HTTP/2.
