@@ -67,7 +67,7 @@ class ServerCall final : public Call,
   void TakeInto(std::string& frame, std::size_t size, Insertions* insertions);
   void Drained();   // tells the handler
   void Shutdown();  // as above: the server drains
-  void Expire();    // the deadline has passed
+  void Expire();    // the deadline has passed; runs again later if a message was cut short
   void Close();     // the stream is gone; gives the slot back
 
   // --- The answer to a plain HTTP client (plain_streams.h), as PlainCall::Client has it.

@@ -130,6 +130,7 @@ class Call {
   // sees Unavailable, and its gRPC library may repeat the call unasked.
   virtual void AbortRead(const Status& status) { Finish(status); }
   // Ends the call and frees its unsent bytes, even after Finish. OnDone may come from within.
+  // Only for reads: as after AbortRead, the client's library may repeat the call.
   virtual void Evict(const Status& status) { Finish(status); }
 
   void* context = nullptr;  // the handler's own; freed by it in OnDone
