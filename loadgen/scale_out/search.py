@@ -8,15 +8,16 @@ from measure.rounds import Json
 STEP = 1.07  # the highest rate that passed and the lowest that failed differ by this factor at most
 WRITE_STEP = STEP ** 2  # trials with writes are longer and noisier
 STEP_MAX = STEP ** 8
+SMALL_STEPS = 4  # from a near start; larger ones would amplify a few seconds of noise
 LATE_MAX = 0.01
 
 
 def highest_rate(passes: Callable[[float], bool], start: float, bounds: tuple[float, float], near: bool,
                  resolution: float = STEP) -> float:
-    """Moves away from `start` in growing steps until the outcome changes, and then bisects. A start within the
-    resolution of the result takes two trials if it is `near`. Returns 0 if the lower bound fails."""
+    """Moves away from `start` in growing steps until the outcome changes, and then bisects. If the start is `near`,
+    the first steps equal the resolution. Returns 0 if the lower bound fails."""
     passed, failed = 0.0, math.inf
-    rate, step = start, resolution if near else STEP ** 4
+    rate, step, trials = start, resolution if near else STEP ** 4, 0
     while failed > passed * resolution * 1.001 and failed > bounds[0] and passed < bounds[1]:
         rate = min(max(rate, bounds[0]), bounds[1])
         if passes(rate):
@@ -24,7 +25,9 @@ def highest_rate(passes: Callable[[float], bool], start: float, bounds: tuple[fl
         else:
             failed = rate
         rate = passed * step if failed == math.inf else math.sqrt(passed * failed) if passed else failed / step
-        step = min(step * step, STEP_MAX)
+        trials += 1
+        if not near or trials >= SMALL_STEPS:
+            step = min(step * step, STEP_MAX)
     return passed
 
 

@@ -33,9 +33,17 @@ def the_search_finds_any_capacity_from_any_start():
         for start in (1, 1000, 1e9):
             for near in (False, True):
                 found, trials = searched(capacity, start, near)
-                assert found <= capacity < found * search.STEP * 1.002 and trials < 32, (capacity, start, found)
+                assert found <= capacity < found * search.STEP * 1.002 and trials < 35, (capacity, start, found)
     assert [searched(capacity, 1000, True)[0] for capacity in (19, math.inf)] == [0, 1e7]
     assert [searched(capacity, 1000, True)[1] for capacity in (950, 1050)] == [2, 2]
+
+
+def a_brief_change_of_speed_moves_a_search_by_one_step_for_each_trial():
+    for outcome in (False, True):
+        for trials in (1, 2, 3):
+            outcomes = iter([outcome] * trials + [not outcome] + [outcome] * 9)
+            found = search.highest_rate(lambda _: next(outcomes), 1000, (20, 1e7), True)
+            assert math.isclose(found, 1000 * search.STEP ** (trials - 1 if outcome else -trials)), (trials, found)
 
 
 def slow_failed_and_unanswered_requests_all_count():
@@ -124,6 +132,7 @@ def a_malformed_hosts_file_is_named_with_its_line():
 def main():
     results = harness.Results()
     for case in (the_search_finds_any_capacity_from_any_start, slow_failed_and_unanswered_requests_all_count,
+                 a_brief_change_of_speed_moves_a_search_by_one_step_for_each_trial,
                  every_server_is_capped_and_the_compared_layouts_have_equal_cpu,
                  a_ratio_equals_its_columns_or_is_inconclusive, a_search_starts_from_its_neighbour,
                  resuming_keeps_sound_samples_and_refuses_other_conditions, a_hosts_file_is_read_however_it_was_saved,
