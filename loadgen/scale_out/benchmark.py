@@ -68,7 +68,8 @@ def resume(report: Json, saved: Json) -> None:
     before = conditions(saved)
     for name, value in conditions(report).items():
         if before.get(name) != value:
-            raise RuntimeError(f"cannot resume: the saved run has {name} {before.get(name)}, not {value}")
+            old, new = ("unset" if one is None else one for one in (before.get(name), value))
+            raise RuntimeError(f"cannot resume: the saved run has {name} {old}, not {new}")
     again = [sample for one in figures.of(saved) if one.disturbed and one.rate.rounds >= report["args"]["rounds"]
              for sample in one.samples]
     report.update(minutes=saved["minutes"], samples=[sample for sample in saved["samples"] if sample not in again],

@@ -107,6 +107,8 @@ def resuming_keeps_sound_samples_and_refuses_other_conditions():
     other = copy.deepcopy(saved)
     other["args"]["keys"] = 7
     assert "has keys 7, not 100000" in error_of(benchmark.resume, report, other)
+    threaded = {**report, "args": {**report["args"], "threads": 2}}
+    assert "has threads unset, not 2" in error_of(benchmark.resume, threaded, saved)
     assert "has commit def" in error_of(benchmark.resume, report, {**saved, "commit": "def"})
 
 
