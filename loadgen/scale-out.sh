@@ -15,10 +15,17 @@ cmake --preset release >/dev/null
 CCACHE_DEPEND=1 cmake --build build --parallel "$(nproc)" \
   --target coppice-voter coppice-learner coppice-proxy coppice-loadgen
 
-[ $# -gt 0 ] || set -- --rounds 15 --minutes 8  # as many rounds as fit, for repeatable medians
+rounds=(--rounds 15 --minutes 8)  # as many as fit, for repeatable medians
+name=read-scale-out-$(date +%Y%m%d-%H%M)
+for word in "$@"; do
+  case $word in
+    --name | --name=*) name= ;;
+    --resume) ;;
+    --*) rounds=() ;;
+  esac
+done
 as_root=()
 [ "$(id -u)" -eq 0 ] || as_root=(sudo)
-name=read-scale-out-$(date +%Y%m%d-%H%M)
 mkdir -p "results/$name"  # before sudo, so that the user can delete the results
-"${as_root[@]}" build/bin/coppice-loadgen run read-scale-out --name "$name" --only linearizable --fit-cap \
-  --settle 0 "$@"
+"${as_root[@]}" build/bin/coppice-loadgen run read-scale-out ${name:+--name "$name"} --only linearizable --fit-cap \
+  --settle 0 "${rounds[@]}" "$@"

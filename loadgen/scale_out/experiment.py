@@ -78,6 +78,7 @@ class Experiment:
     def rounds(self) -> Iterator[int]:
         for number in range(self.args.rounds):
             if number and self.args.minutes and time.monotonic() - self.began > 60 * self.args.minutes:
+                progress(f"--minutes {self.args.minutes:g} has passed; starting no further round")
                 return
             yield number
 
