@@ -113,6 +113,10 @@ void Watches::OnHalfClose(rpc::Call& call) {
 void Watches::OnDrained(rpc::Call& call) {
   if (call.context != nullptr) edge_->OnDrained(call);
 }
+SharedBytes Watches::RestOfMessage(rpc::Call& call) {
+  return call.context == nullptr ? SharedBytes() : edge_->RestOfMessage(call);
+}
+
 void Watches::OnShutdown(rpc::Call& call) {
   if (call.context != nullptr) edge_->OnShutdown(call);
 }

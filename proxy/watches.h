@@ -70,6 +70,7 @@ class Watches final : public api::StreamHandler,
   void OnHalfClose(rpc::Call& call) override;
   void OnDrained(rpc::Call& call) override;
   void OnShutdown(rpc::Call& call) override;
+  SharedBytes RestOfMessage(rpc::Call& call) override;
   void OnDone(rpc::Call& call) override;
 
   // Backends.

@@ -9,6 +9,7 @@ coppice_library(api
     duration.cc
     edge.cc
     edge_call.cc
+    gathered_parts.cc
     edge_metrics.cc
     errors.cc
     grpc_metrics.cc
@@ -50,6 +51,7 @@ coppice_test(api_test
     relayed_test.cc
     request_stream_test.cc
     urls_test.cc
+    gathered_parts_test.cc
     write_window_test.cc
     http/http_test.cc
     watch/watch_request_test.cc

@@ -75,6 +75,7 @@ class Edge::Stream final : public rpc::CallHandler {
   void OnHalfClose(rpc::Call& call) override { handler_.OnHalfClose(call); }
   void OnDrained(rpc::Call& call) override { handler_.OnDrained(call); }
   void OnShutdown(rpc::Call& call) override { handler_.OnShutdown(call); }
+  SharedBytes RestOfMessage(rpc::Call& call) override { return handler_.RestOfMessage(call); }
   void OnDone(rpc::Call& call) override {
     edge_.leader_.Remove(call);
     handler_.OnDone(call);

@@ -8,6 +8,7 @@
 
 #include "common/api/duration.h"
 #include "common/api/errors.h"
+#include "common/api/gathered_parts.h"
 #include "common/api/metadata.h"
 #include "common/api/pace.h"
 #include "common/api/wire/encode.h"
@@ -40,11 +41,10 @@ class PartsSender final : public CallState {
     Time arrived;
     Method method;
   };
-  PartsSender(std::unique_ptr<PartSource> source, rpc::Call& call, bool trailers, bool read,
+  PartsSender(std::unique_ptr<PartSource> source, rpc::Call& call, bool trailers,
               const Counting& counting)
       : source_(std::move(source)),
         trailers_(trailers),
-        read_(read),
         counting_(counting),
         pace_(counting.loop.now()) {
     source_->SetReady([this, &call] { Send(call); });
@@ -58,6 +58,8 @@ class PartsSender final : public CallState {
   void OnDrained(rpc::Call& call) override { Send(call); }
   void OnDone() override { delete this; }
 
+  void BeginWithFirstPart(std::uint64_t total) { unannounced_ = total; }
+
   void Send(rpc::Call& call) {
     auto next = PartSource::Next::kMore;
     while (source_ != nullptr && next == PartSource::Next::kMore) {
@@ -65,7 +67,9 @@ class PartsSender final : public CallState {
       std::string part;
       next = source_->Take(part);
       given_ += part.size();
-      if (!part.empty()) call.AdoptPart(std::move(part));
+      if (part.empty()) continue;
+      if (unannounced_ != 0) call.BeginParts(std::exchange(unannounced_, 0));
+      call.AdoptPart(std::move(part));
     }
     if (source_ != nullptr && next == PartSource::Next::kWait) return;
     if (const std::unique_ptr<PartSource> source = std::move(source_)) {
@@ -73,8 +77,7 @@ class PartsSender final : public CallState {
         finished_ = true;
         const Status lost = source->status();
         Count(lost.code(), nullptr);
-        const bool retry = read_ && lost.code() == StatusCode::kUnavailable;
-        return retry ? call.AbortRead(lost) : call.Finish(lost);
+        return call.Finish(lost);
       }
       served_ = source->served();
     }
@@ -111,7 +114,7 @@ class PartsSender final : public CallState {
 
   std::unique_ptr<PartSource> source_;  // null once its last part is taken
   const bool trailers_;
-  const bool read_;
+  std::uint64_t unannounced_ = 0;  // the size of a message that has not begun
   const Counting counting_;
   io::Loop::TimerId timer_ = 0;
   Pace pace_;
@@ -231,11 +234,12 @@ void PendingCall::Parts(std::uint64_t total, std::unique_ptr<PartSource> source)
   if (Postpone(total)) return;
   rpc::Call* const call = Take();
   if (call == nullptr) return;
+  const bool gathered = call->NeedsWholeMessages() && total > 0 &&
+                        GatherParts(loop_, call->Hold(0).budget(), total, source);
   auto* const sender =
-      new PartsSender(std::move(source), *call, trailers_, OnlyReads(method_, bytes_),
-                      {observer_, loop_, arrived_, method_});
+      new PartsSender(std::move(source), *call, trailers_, {observer_, loop_, arrived_, method_});
   call->context = static_cast<CallState*>(sender);
-  call->BeginParts(total);
+  gathered ? sender->BeginWithFirstPart(total) : call->BeginParts(total);
   sender->Send(*call);
 }
 

@@ -269,14 +269,14 @@ TEST_F(EdgeEndToEnd, ACanceledCallLeavesTheConnectionAlive) {
   EXPECT_TRUE(Get("k", response).ok());
 }
 
-TEST_F(EdgeEndToEnd, OnlyAReadIsResetForARetryWhenItsResponseIsLost) {
+TEST_F(EdgeEndToEnd, ALostResponseEndsWithUnavailable) {
   rpc::RawClient client(port_);
   client.Handshake();
   std::string request;
   PutBytesField(request, 1, "lost");
   client.SendRequest(1, "/etcdserverpb.KV/Range", false);
   client.SendMessage(1, request, true);
-  EXPECT_EQ(client.AwaitAnswer(1)["rst"], std::to_string(NGHTTP2_REFUSED_STREAM));
+  EXPECT_EQ(client.AwaitAnswer(1)["grpc-status"], "14");
   client.SendRequest(3, "/etcdserverpb.KV/DeleteRange", false);
   client.SendMessage(3, request, true);
   EXPECT_EQ(client.AwaitAnswer(3)["grpc-status"], "14");

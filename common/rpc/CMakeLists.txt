@@ -61,6 +61,7 @@ coppice_test(rpc_test
     reply_queue_test.cc
     room_test.cc
     socket_test.cc
+    truncation_test.cc
     http/http1_call_test.cc
     http/http1_test.cc
     http/plain_streams_test.cc

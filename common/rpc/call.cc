@@ -37,7 +37,7 @@ void ServerCall::Open(ServerSession& session, std::int32_t stream_id) {
   ++id_.generation;
   stream_id_ = stream_id;
   replied_ = finished_ = half_closed_ = deferred_ = incremental_ = heard_ = above_low_ = false;
-  admitted_ = working_ = expired_ = false;
+  admitted_ = working_ = silent_ = false;
   code_ = StatusCode::kOk;
   session_ = &session;
   method_ = nullptr;
@@ -220,7 +220,8 @@ void ServerCall::Dispatch() {
 
 void ServerCall::Expire() {
   if (session_ == nullptr) return;
-  const bool falls_silent = !plain_ && !expired_ && (parts_left_ > 0 || out_.size() > 0);
+  const bool falls_silent = !plain_ && !silent_ && (parts_left_ > 0 || out_.size() > 0);
+  if (falls_silent) silent_ = true;
   if (!finished_) {
     ReportUnanswered(StatusCode::kDeadlineExceeded);
     Fail(StatusCode::kDeadlineExceeded, "deadline exceeded");
@@ -230,7 +231,6 @@ void ServerCall::Expire() {
     session_->WakeFlush();
   }
   if (falls_silent) {
-    expired_ = true;
     DropUnsent();
     core().deadlines.Add(*this, core().loop.now() + kExpiredSilence);
   }

@@ -42,7 +42,8 @@ class ServerCall final : public Call,
   Charge Hold(std::size_t bytes) override;
   bool Postpone(std::size_t bytes, bool shared) override;
   std::uint64_t delivered_bytes() const override;
-  void AbortRead(const Status& status) override;
+  bool NeedsWholeMessages() const override;
+  void DropBacklog() override;
   void Evict(const Status& status) override;
 
   // --- For the session and the core.
@@ -53,6 +54,7 @@ class ServerCall final : public Call,
   bool writable() const { return session_ != nullptr && !finished_; }
   bool half_closed() const { return half_closed_; }
   bool replied() const { return replied_; }
+  bool silent() const { return silent_; }
   bool with_handler() const { return heard_ && !finished_ && !queued(); }
   Time opened_at() const { return opened_at_; }
   // The header block is complete: checks it, and starts the method or answers with an error.
@@ -140,7 +142,8 @@ class ServerCall final : public Call,
   void Uncount();
   void AwaitRoom(Want want, std::size_t room);
   void StopWaiting();
-  void ResetForRetry(const Status& status);
+  void AddStatusMessage(const Status& status);
+  void Truncate();
 
   static constexpr std::uint64_t kNoProgress = UINT64_MAX;
   static constexpr char kTooMuch[] =
@@ -154,7 +157,7 @@ class ServerCall final : public Call,
   bool replied_ = false;      // response headers are submitted
   bool finished_ = false;     // by Finish, or by an answer of our own
   bool half_closed_ = false;  // by the client
-  bool expired_ = false;      // in the middle of a message: nothing more is sent
+  bool silent_ = false;       // a message was truncated: no more data is sent
   bool deferred_ = false;     // nghttp2 waits for bytes
   bool incremental_ = false;  // shares the connection round-robin
   bool heard_ = false;        // the handler knows of the call

@@ -144,6 +144,10 @@ void ServerCall::Finish(const Status& status,
                         std::span<const std::pair<std::string_view, std::string_view>> trailers) {
   if (!writable()) return;
   if (plain_) return FailPlain(status);
+  if (parts_left_ > 0 && heard_) {
+    const SharedBytes rest = method_->handler->RestOfMessage(*this);
+    if (rest.size() == parts_left_) AppendShared(rest);
+  }
   StopWaiting();
   finished_ = working_ = true;
   above_low_ = false;
@@ -159,12 +163,8 @@ void ServerCall::Finish(const Status& status,
     trailers_.append(name).push_back('\0');
     trailers_.append(value).push_back('\0');
   }
-  if (!status.ok() && !status.message().empty()) {
-    trailers_.append("grpc-message").push_back('\0');
-    AppendPercentEncoded(trailers_, MessageOf(status));
-    trailers_.push_back('\0');
-  }
-  if (code_ != StatusCode::kOk) DropUnsent();
+  if (!status.ok()) AddStatusMessage(status);
+  if (parts_left_ > 0) return Truncate();
   Count();
   if (!replied_) return SubmitTrailersOnly();
   Resume();
@@ -175,27 +175,47 @@ void ServerCall::DropUnsent() {
   reservation_.reset();
 }
 
-void ServerCall::AbortRead(const Status& status) {
-  if (writable()) ResetForRetry(status);
+void ServerCall::AddStatusMessage(const Status& status) {
+  if (status.message().empty()) return;
+  trailers_.append("grpc-message").push_back('\0');
+  AppendPercentEncoded(trailers_, MessageOf(status));
+  trailers_.push_back('\0');
+}
+
+bool ServerCall::NeedsWholeMessages() const {
+  return session_->peer_kind() == PeerKind::kProxiedGo;
+}
+
+void ServerCall::DropBacklog() {
+  if (out_.size() > promised_) Truncate();
 }
 
 void ServerCall::Evict(const Status& status) {
-  ResetForRetry(status);
+  if (!finished_) {
+    Finish(status, {});
+  } else if (code_ == StatusCode::kOk && out_.size() > promised_) {
+    code_ = status.code();
+    trailers_.clear();
+    AddStatusMessage(status);
+  }
+  DropBacklog();
+  reservation_.reset();
   NotifyDone();
 }
 
-// gRPC clients report this reset as Unavailable, and retry the read. Trailers in the middle of a
-// message would reach Go clients as Internal.
-void ServerCall::ResetForRetry(const Status& status) {
-  StopWaiting();
-  finished_ = true;
-  room_ = 0;
-  code_ = status.code();
-  ReportEnd(code_);
-  nghttp2_submit_rst_stream(session_->raw(), NGHTTP2_FLAG_NONE, stream_id_, NGHTTP2_REFUSED_STREAM);
-  session_->WakeFlush();
+// Ends a failed call without the rest of its data. Trailers need no window, so they leave at once.
+void ServerCall::Truncate() {
   DropUnsent();
   Count();
+  if (std::exchange(silent_, true)) return;
+  if (plain_) {
+    nghttp2_submit_rst_stream(session_->raw(), NGHTTP2_FLAG_NONE, stream_id_, NGHTTP2_CANCEL);
+  } else if (session_->peer_kind() == PeerKind::kDirectGo && !method_->client_streams) {
+    session_->CloseSoon();  // not for a watch, which etcd's client also resumes after Internal
+  } else {
+    SubmitTrailers();
+  }
+  session_->WakeFlush();
 }
 
 void ServerCall::SubmitTrailersOnly() {
@@ -278,7 +298,7 @@ void ServerCall::SubmitTrailers() {
 
 ssize_t ServerCall::Read(std::size_t size, std::uint32_t& flags) {
   const std::size_t ready = out_.size();
-  if (expired_ || (ready == 0 && !finished_)) {
+  if (silent_ || (ready == 0 && !finished_)) {
     deferred_ = true;
     return NGHTTP2_ERR_DEFERRED;
   }

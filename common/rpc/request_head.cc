@@ -14,6 +14,11 @@ std::string_view View(nghttp2_rcbuf* buffer) {
   return {reinterpret_cast<const char*>(vec.base), vec.len};
 }
 
+// grpc-go appends its own name to the application's.
+bool IsGoAgent(std::string_view agent) {
+  return agent.substr(agent.rfind(' ') + 1).starts_with("grpc-go/");
+}
+
 }  // namespace
 
 RequestHead::~RequestHead() {
@@ -57,6 +62,9 @@ void RequestHead::Add(nghttp2_rcbuf* name_buffer, nghttp2_rcbuf* value_buffer, s
       break;
     case 'h':
       name == "host" ? AddHost(value) : AddOwn(name, value, text);
+      break;
+    case 'u':
+      if (!seen_go_ && name == "user-agent") seen_go_ = IsGoAgent(value);
       break;
     case 'g':
       AddGrpc(name, value, text);

@@ -35,6 +35,8 @@ class RequestHead {
   bool head() const { return std::string_view(other_method_) == "HEAD"; }
   bool post() const { return post_; }
   bool grpc() const { return grpc_; }
+  // Whether any request on the connection came from grpc-go.
+  bool seen_go() const { return seen_go_; }
   bool gzip() const { return encoding_ == Encoding::kGzip; }
   bool unknown_encoding() const { return encoding_ == Encoding::kOther; }
   bool too_large() const { return bytes_ > core_.options.header_list_bytes_max; }
@@ -74,6 +76,7 @@ class RequestHead {
   std::size_t bytes_ = 0;
   bool post_ = false;
   bool grpc_ = false;
+  bool seen_go_ = false;
   enum class Encoding : std::uint8_t { kIdentity, kGzip, kOther };
   Encoding encoding_ = Encoding::kIdentity;
   bool bad_timeout_ = false;

@@ -72,6 +72,9 @@ class CallHandler {
   // The server drains (Server::Drain), and waits for this call: one that has no end of its own is
   // to be finished. Also right after OnStart, for a call that a client began before it knew.
   virtual void OnShutdown(Call& /*call*/) {}
+  // The call is failing between BeginParts and the last part. Returns the missing bytes if they are
+  // in memory. Called from within Call::Finish.
+  virtual SharedBytes RestOfMessage(Call& /*call*/) { return {}; }
   // The call is over: finished, canceled by the client, timed out, or its connection is gone. The
   // last use of `call`.
   virtual void OnDone(Call& /*call*/) {}
@@ -103,8 +106,8 @@ class Call {
   virtual void AdoptPart(std::string&& part) { AppendPart(part); }
   // As AppendPart, by reference. The part counts as unsent, but is not charged to the budget again.
   virtual void AppendShared(const SharedBytes& part) { AppendPart(part.view()); }
-  // Ends the call. `trailers` are names (lower case) and values. After an error nothing more is
-  // sent than the status. OnDone follows, not from within. Later writes and Finish are ignored.
+  // Ends the call. `trailers` are names (lower case) and values. Queued messages precede the
+  // status, also an error. OnDone follows, not from within. Later writes and Finish are ignored.
   virtual void Finish(
       const Status& status,
       std::span<const std::pair<std::string_view, std::string_view>> trailers = {}) = 0;
@@ -126,11 +129,11 @@ class Call {
   virtual bool Postpone(std::size_t /*bytes*/, bool /*shared*/ = false) { return false; }
   // What has reached the client over the whole connection, plus any constant. Makes a system call.
   virtual std::uint64_t delivered_bytes() const { return 0; }
-  // As Finish, for a call that changed nothing and whose message cannot be completed. The client
-  // sees Unavailable, and its gRPC library may repeat the call unasked.
-  virtual void AbortRead(const Status& status) { Finish(status); }
+  // Whether the client cannot be told of a failure in the middle of a message (PeerKind).
+  virtual bool NeedsWholeMessages() const { return false; }
+  // After Finish with an error: frees the queued messages, even if that truncates one.
+  virtual void DropBacklog() {}
   // Ends the call and frees its unsent bytes, even after Finish. OnDone may come from within.
-  // Only for reads: as after AbortRead, the client's library may repeat the call.
   virtual void Evict(const Status& status) { Finish(status); }
 
   void* context = nullptr;  // the handler's own; freed by it in OnDone

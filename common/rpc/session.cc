@@ -16,6 +16,8 @@ constexpr std::int32_t kStreamIdMax = 1 << 30;
 constexpr int kPingStrikesMax = 3;
 constexpr std::size_t kDataHeaderSize = 9;
 constexpr Micros kRetryRoom = 100 * kMillisecond;
+constexpr Micros kCloseGrace = kSecond;
+constexpr Micros kCloseCheckInterval = 10 * kMillisecond;
 constexpr int kTurnsAtOnce = 256;
 constexpr Micros kLongLivedAfter = kSecond;
 
@@ -131,6 +133,7 @@ ServerSession::~ServerSession() {
   nghttp2_session_del(session_);
   if (retry_ != 0) core_.loop.Cancel(retry_);
   if (limit_timer_ != 0) core_.loop.Cancel(limit_timer_);
+  if (close_timer_ != 0) core_.loop.Cancel(close_timer_);
   account_->SetOnLess(nullptr);
 }
 
@@ -236,6 +239,7 @@ void ServerSession::EndForHeaders() {
 }
 
 bool ServerSession::finished() const {
+  if (closed_) return true;
   if (draining_ == Draining::kFinal && calls_ == nullptr &&
       nghttp2_session_want_write(session_) == 0) {
     return true;
@@ -286,6 +290,7 @@ void ServerSession::OnFrame(const nghttp2_frame& frame) {
       return;
     case NGHTTP2_SETTINGS:
       if ((frame.hd.flags & NGHTTP2_FLAG_ACK) != 0) OnSettingsAck();
+      push_disabled_ = push_disabled_ || DisablesPush(frame.settings);
       return;
     case NGHTTP2_PING:
       OnPing(frame);
@@ -443,6 +448,25 @@ void ServerSession::AskToReconnect() {
     GoAway(NGHTTP2_NO_ERROR, "");
   }
   host_.WakeFlush();
+}
+
+void ServerSession::CloseSoon() {
+  if (closed_ || close_timer_ != 0) return;
+  if (draining_ == Draining::kNo) AskToReconnect();
+  CloseWhenQuiet(core_.loop.now() + kCloseGrace);
+}
+
+void ServerSession::CloseWhenQuiet(Time latest) {
+  close_timer_ = core_.loop.RunAt(core_.loop.now() + kCloseCheckInterval, [this, latest] {
+    close_timer_ = 0;
+    bool busy = draining_ != Draining::kFinal;
+    for (const ServerCall* call = calls_; call != nullptr && !busy; call = call->session_next) {
+      busy = call->unary() && !call->silent();
+    }
+    if (busy && core_.loop.now() < latest) return CloseWhenQuiet(latest);
+    closed_ = true;
+    host_.WakeFlush();
+  });
 }
 
 bool ServerSession::Tick(Time now) {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/rpc/call.h"
+#include "common/rpc/peer_kind.h"
 #include "common/rpc/probe_ack.h"
 #include "common/rpc/request_head.h"
 #include "common/rpc/server_core.h"
@@ -63,6 +64,12 @@ class ServerSession {
   // Like Drain, but the calls are not told and may last. The client makes new calls on a new
   // connection.
   void AskToReconnect();
+  // Asks the client to reconnect, and finishes once its other unary calls have, or after a second.
+  void CloseSoon();
+  PeerKind peer_kind() const {
+    if (!head_.seen_go()) return PeerKind::kOther;
+    return push_disabled_ ? PeerKind::kProxiedGo : PeerKind::kDirectGo;
+  }
   void ShutDownCalls();      // the other half of Drain
   bool HasLongCall() const;  // a stream, or a call such as Lock that has been open for a while
   std::int32_t last_stream() const { return nghttp2_session_get_last_proc_stream_id(session_); }
@@ -158,6 +165,7 @@ class ServerSession {
   bool FramesAreFull() const;
   void GoAway(std::uint32_t error, std::string_view reason);
   void GiveTurns();
+  void CloseWhenQuiet(Time latest);
 
   ServerCore& core_;
   Host& host_;
@@ -196,6 +204,9 @@ class ServerSession {
   enum class Draining { kNo, kAnnounced, kFinal };
   Draining draining_ = Draining::kNo;
   bool calls_shut_down_ = false;
+  bool push_disabled_ = false;
+  bool closed_ = false;  // by CloseSoon
+  io::Loop::TimerId close_timer_ = 0;
   bool broken_ = false;
   int ticks_broken_ = 0;
   Time last_received_;

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """The HAProxy configurations of docs/operating/load-balancers.md, unchanged but for addresses: etcdctl puts, gets
 and watches through HAProxy while nodes are drained and killed, and a node that is not ready gets nothing.
 
@@ -24,7 +24,7 @@ import harness
 from cluster.certificates import Authority
 from cluster.metrics import Scrape
 from harness import etcdctl
-from support import commands, network
+from support import commands, lost_backend, network
 from support.docs_pages import Page
 from support.etcdctl_load import BACK_S, WRITERS, Clients, requests
 from support.operations import local
@@ -105,6 +105,16 @@ def goes_and_comes(cluster, balancer, names, number, failed_puts_max, puts_twice
                 harness.eventually(lambda name=name: cluster.pid(name) is None, BACK_S)
                 balancer.after(name, "UP", lambda name=name: cluster.start(name))
         clients.check(failed_puts_max, puts_twice)
+
+
+def proxy_loses_its_backend(recipe):
+    with lost_backend.filled_cluster() as cluster:
+        port = harness.free_port()
+        one_server = re.sub(r" *server p[23] .*\n", "", recipe)
+        # The proxy must get the retry although it was not ready a moment ago.
+        text = with_addresses(one_server.replace("/readyz", "/livez"), cluster.nodes("proxy"), port)
+        with HaProxy(text, port) as balancer:
+            lost_backend.check(cluster, balancer.endpoint)
 
 
 def only_ready_nodes(cluster, balancer):
@@ -251,6 +261,8 @@ def main():
                              signal.SIGTERM, 0)
                 results.case(f"{what}: killed, no error but of puts in flight", goes_and_comes, cluster, balancer,
                              names, signal.SIGKILL, WRITERS * len(names), what.startswith("HTTP/2"))
+    for mode, recipe in (("TCP", tcp), ("HTTP/2", http)):
+        results.case(f"{mode}: a proxy loses its backend during a list", proxy_loses_its_backend, recipe)
     results.case("learners are added behind it", grows, tcp)
     return results.close()
 

@@ -25,7 +25,7 @@ import grpc
 
 import harness
 from harness import etcdctl
-from support import commands, network, stubs
+from support import commands, lost_backend, network, stubs
 from support.docs_pages import Page
 from support.etcdctl_load import BACK_S, WRITERS, Clients, requests
 
@@ -292,10 +292,16 @@ def proxy_protocol(nodes, recipe):
         assert "127.0.0.2" not in harness.coppicectl(front.endpoint, "top")
 
 
+def proxy_loses_its_backend(recipe):
+    with lost_backend.filled_cluster() as cluster, Nginx(recipe, [cluster.node("p1").client] * 3) as front:
+        lost_backend.check(cluster, front.endpoint)
+
+
 def quick_cases(results, cluster, mode, recipe):
     backends = cluster.endpoints("proxy").split(",")
     if mode == "TCP":
         results.case("TCP: the PROXY protocol", network.run, proxy_protocol, recipe)
+    results.case(f"{mode}: a proxy loses its backend during a list", proxy_loses_its_backend, recipe)
     results.case(f"{mode}: idle streams survive", idle_streams_with_short_defaults, recipe, backends)
     results.case(f"{mode}: an unanswered write is not repeated", write_is_not_repeated, recipe, backends)
     with Nginx(recipe, backends) as front:

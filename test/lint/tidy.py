@@ -85,6 +85,7 @@ LONG_FILES = {
     "proxy/routing/router.cc": "reads, writes and watches are routed from one table of backends",
     "common/api/watch/watch_edge.cc": "the edge and its private streams call each other throughout",
     "common/links/request_server.cc": "the server, its peers and their repliers share one state",
+    "common/rpc/session.cc": "settings, pings and GOAWAY all act on one nghttp2 session",
     "proto/rpc.proto": "etcd's one file of messages, in etcd's order",
     "proto/etcd/rpc.proto": "etcd's one file of messages, in etcd's order",
 }

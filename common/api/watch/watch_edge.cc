@@ -293,6 +293,7 @@ void WatchEdge::EndStalled(Time now) {
     stream->Finish(
         MakeStatus(StatusCode::kUnavailable,
                    "the watch stream is read too slowly while memory is short: resume it"));
+    stream->call().DropBacklog();
     OnDone(stream->call());  // the call itself lasts until the client reads its status
   }
 }
@@ -303,6 +304,11 @@ void WatchEdge::OnDrained(rpc::Call& call) {
   stream->session().OnDrained(loop_.now());
   Drive(*stream);
   WakeSource();
+}
+
+SharedBytes WatchEdge::RestOfMessage(rpc::Call& call) {
+  auto* const stream = static_cast<Stream*>(call.context);
+  return stream == nullptr ? SharedBytes() : stream->session().RestOfMessage();
 }
 
 void WatchEdge::OnShutdown(rpc::Call& call) {

@@ -88,6 +88,7 @@ class WatchEdge final : public StreamHandler {
   void OnStart(rpc::Call& call) override;
   void OnMessage(rpc::Call& call, std::string_view message) override;
   void OnDrained(rpc::Call& call) override;
+  SharedBytes RestOfMessage(rpc::Call& call) override;
   // Ends the stream as Unavailable, so that its client goes on elsewhere.
   void OnShutdown(rpc::Call& call) override;
   void OnDone(rpc::Call& call) override;

@@ -225,6 +225,11 @@ bool WatchSession::ContinueLarge() {
   return true;
 }
 
+SharedBytes WatchSession::RestOfMessage() const {
+  if (!large_ || large_->fragments) return {};
+  return {large_->events, std::string_view(large_->events->bytes).substr(large_->next)};
+}
+
 // As etcd's sendFragments: as many events as stay below the limit, one at least; every response but
 // the last says `fragment`, and that only the revision before is complete.
 void WatchSession::SendFragment(Large& large) {

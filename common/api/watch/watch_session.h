@@ -122,7 +122,9 @@ class WatchSession final : public mvcc::WatchSink {
   // The answer will not be below `least`, a committed revision.
   void OnProgressRequest(Revision least);
   void OnDrained(Time now);  // unsent_bytes is low again
-  void Poll(Time now);       // asked for by WantPoll, or NextDeadline passed
+  // The bytes that a response in parts still lacks, for a stream that is ending.
+  SharedBytes RestOfMessage() const;
+  void Poll(Time now);  // asked for by WantPoll, or NextDeadline passed
   // While paused, it finishes the revision that it has begun, and its watchers fall behind.
   // OnDrained keeps them from being canceled as stalled, and resumes them after Unpause.
   void Pause(Time now);  // also from within WatchOut::Count
