@@ -21,6 +21,7 @@ namespace {
 
 constexpr std::uint64_t kNoToken = UINT64_MAX;  // nobody waits for the outcome
 constexpr Micros kLookAtJoining = 20 * kMillisecond;
+constexpr std::size_t kSmallCommandBytes = 8U << 10;
 constexpr std::uint64_t kCaughtUpEntries = 1000;
 
 // With the members of the newest configuration; one that has none is that of the first members.
@@ -172,9 +173,12 @@ void RaftLog::TakeInput(Time now, Input input) {
   ProposeOwnCommands(now, input);
   // While the store is behind, new writes would only queue.
   const bool busy = input.stuck || input.behind;
+  // A burst of large writes puts it behind only briefly, which must not fail the small ones.
+  behind_since_ = input.behind ? std::min(behind_since_, now) : kNever;
+  const bool brief = input.behind && !input.stuck && now - behind_since_ < kSecond;
   for (Input::Writes& writes : input.writes) {
     if (commands_.holds_writes()) writes.refusal = Input::Refusal::kNotLeader;  // they come again
-    Propose(std::move(writes), busy);
+    Propose(std::move(writes), brief ? kSmallCommandBytes : busy ? 0 : SIZE_MAX);
   }
   for (std::string& payload : input.registry) {
     // The registry does not know yet what was proposed before. The next sign of life brings it
@@ -329,8 +333,9 @@ std::vector<api::Url> RaftLog::Neighbors() const {
   return others;
 }
 
-void RaftLog::Propose(Input::Writes writes, bool busy) {
+void RaftLog::Propose(Input::Writes writes, std::size_t refused_from_bytes) {
   for (node::WriteIntent& intent : writes.intents) {
+    const bool busy = intent.payload.size() >= refused_from_bytes;
     const bool refused = busy || writes.refusal == Input::Refusal::kBusy;
     const bool has_room = !refused && proposals_.HasRoom(intent.cost) && FitsQuota(intent.cost);
     raft::Proposal proposal;

@@ -96,7 +96,7 @@ class RaftLog final : public node::Log {
  private:
   bool leads() const { return driver_.status().role == raft::Role::kLeader; }
   void TakeInput(Time now, Input input);
-  void Propose(Input::Writes writes, bool busy);
+  void Propose(Input::Writes writes, std::size_t refused_from_bytes);
   void ProposeOwnCommands(Time now, const Input& input);
   bool FitsQuota(const mvcc::CommandCost& cost);
   void NoteSenders(Time now, const std::vector<raft::Input>& arrived);
@@ -123,6 +123,7 @@ class RaftLog final : public node::Log {
   RaftDriver driver_;
   attach::Driver attach_;
   OwnCommands commands_;
+  Time behind_since_ = kNever;  // the store
   LogBudget budget_;
   MemberChanges changes_;
   Silence silence_;

@@ -31,6 +31,11 @@ class WriteWindowTest : public testing::Test {
     std::exchange(node_.repliers_.at(i), nullptr)->Ok({}, {});
     driver_.Turn();
   }
+  void Refuse(std::size_t i) {
+    std::exchange(node_.repliers_.at(i), nullptr)
+        ->FailNotProposed(ToStatus(EtcdError::kRequestTooManyRequests));
+    driver_.Turn();
+  }
 
   DrivenLoop driver_;
   std::deque<FakeCall> calls_;
@@ -56,6 +61,22 @@ TEST_F(WriteWindowTest, AWriteThatIsHeldForAReadLeaseGivesUpItsPlaceOnce) {
   Answer(0);
   EXPECT_TRUE(calls_[0].finished_ && calls_[0].status_.ok());
   EXPECT_EQ(node_.requests_.size(), kFit + 1);
+}
+
+TEST_F(WriteWindowTest, ARefusedWriteIsSentAgainAfterTheNextAnswer) {
+  Refuse(kFit - 1);
+  EXPECT_FALSE(calls_[kFit - 1].finished_);
+  EXPECT_EQ(node_.requests_.size(), kFit);
+  Answer(0);
+  Answer(kFit);
+  EXPECT_TRUE(calls_[kFit - 1].finished_ && calls_[kFit - 1].status_.ok());
+}
+
+TEST_F(WriteWindowTest, RefusalsReachTheClientOnceNothingSucceeds) {
+  Refuse(0);
+  driver_.Turn(3 * kSecond);
+  Refuse(1);
+  EXPECT_EQ(calls_[1].status_, ToStatus(EtcdError::kRequestTooManyRequests));
 }
 
 TEST_F(WriteWindowTest, SmallWritesDoNotQueue) {
