@@ -164,6 +164,7 @@ std::vector<rpc::MethodSpec> Edge::Methods(std::vector<StreamMethod> streams,
       handler = others_.emplace_back(std::make_unique<Unbuilt>(info)).get();
     }
     specs.push_back({std::string(info.path), info.client_streams, info.server_streams, handler});
+    specs.back().blocks = info.method == Method::kLock || info.method == Method::kCampaign;
   }
   return specs;
 }

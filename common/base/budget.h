@@ -11,15 +11,17 @@ namespace coppice {
 // Budget counts what clients make a process hold, in bytes, against a limit. Thread: any.
 class Budget {
  public:
-  // Large responses queue for a pool before they take memory. A pool ignores the rest of the
-  // budget, so they make progress even if connections have used that up. The holder of kSending
-  // may wait for kWhole, but never the reverse.
+  // Large messages queue for a pool before they take memory. A pool ignores the rest of the
+  // budget, so they make progress even if connections have used that up. The holder of one pool
+  // may wait for a later one, but never the reverse.
   enum class Pool {
-    kSending,  // the buffers between a response's source and its reader
-    kWhole,    // responses that are built in full before they are sent
+    kReceiving,  // requests, from their admission until they are answered
+    kSending,    // the buffers between a response's source and its reader
+    kWhole,      // responses that are built in full before they are sent
   };
 
-  explicit Budget(std::size_t limit) : limit_(limit), sending_(limit / 2), whole_(limit / 2) {}
+  explicit Budget(std::size_t limit)
+      : limit_(limit), receiving_(limit / 2), sending_(limit / 2), whole_(limit / 2) {}
   Budget(const Budget&) = delete;
   Budget& operator=(const Budget&) = delete;
 
@@ -42,12 +44,16 @@ class Budget {
   std::size_t used() const { return used_.load(std::memory_order_relaxed); }
   std::size_t limit() const { return limit_; }
 
-  ByteSemaphore& pool(Pool which) { return which == Pool::kSending ? sending_ : whole_; }
-  std::size_t waiting() const { return sending_.waiting() + whole_.waiting(); }
+  ByteSemaphore& pool(Pool which) {
+    if (which == Pool::kReceiving) return receiving_;
+    return which == Pool::kSending ? sending_ : whole_;
+  }
+  std::size_t waiting() const { return sending_.waiting() + whole_.waiting(); }  // responses
 
  private:
   const std::size_t limit_;
   std::atomic<std::size_t> used_{0};
+  ByteSemaphore receiving_;
   ByteSemaphore sending_;
   ByteSemaphore whole_;
 };

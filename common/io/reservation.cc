@@ -19,6 +19,9 @@ constexpr Micros kLogEvictionEvery = 10 * kSecond;
 constexpr char kEvicted[] =
     "response aborted: the client stopped reading while other responses waited for memory; read "
     "faster, or raise --memory-limit";
+constexpr char kRequestEvicted[] =
+    "request aborted: the client stopped sending while other requests waited for memory; send "
+    "faster, or raise --memory-limit";
 
 std::atomic<Time> g_log_eviction_at{0};
 
@@ -31,7 +34,10 @@ std::uint64_t FlowNetworkOf(const Origin& client) {
 }  // namespace
 
 Reservation::Reservation(Loop& loop, Budget* budget, const Origin& client, Budget::Pool pool)
-    : loop_(loop), budget_(budget), forwarded_(client.port == 0 && client.low != 0) {
+    : loop_(loop),
+      budget_(budget),
+      forwarded_(client.port == 0 && client.low != 0),
+      request_(pool == Budget::Pool::kReceiving) {
   if (budget != nullptr) permit_.emplace(budget->pool(pool), FlowNetworkOf(client));
 }
 
@@ -79,14 +85,17 @@ void Reservation::Check() {
   }
   const bool in_doubt = forwarded_ || permit_->completions() != completions_;
   const int checks_max = in_doubt ? kStalledChecksMaxInDoubt : kStalledChecksMax;
-  if (++stalled_checks_ < checks_max || budget_->waiting() == 0) return ScheduleCheck();
+  const std::size_t waiters =
+      request_ ? budget_->pool(Budget::Pool::kReceiving).waiting() : budget_->waiting();
+  if (++stalled_checks_ < checks_max || waiters == 0) return ScheduleCheck();
+  const char* const reason = request_ ? kRequestEvicted : kEvicted;
   if (loop_.now() >= g_log_eviction_at.load()) {
     g_log_eviction_at.store(loop_.now() + kLogEvictionEvery);
-    COPPICE_LOG(kWarn, "{}", kEvicted);
+    COPPICE_LOG(kWarn, "{}", reason);
   }
   permit_->MarkRevoked();
   const auto evict = std::move(evict_);
-  evict(MakeStatus(StatusCode::kUnavailable, kEvicted));
+  evict(MakeStatus(StatusCode::kUnavailable, reason));
 }
 
 }  // namespace coppice::io

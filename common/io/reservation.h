@@ -13,7 +13,7 @@
 
 namespace coppice::io {
 
-// Reservation is a large response's share of one of the budget's pools, or its place in the queue
+// Reservation is a large message's share of one of the budget's pools, or its place in the queue
 // for one (docs/internals/queues.md). Callbacks run on the loop, never from within a method, and
 // may destroy it. Thread: the loop's.
 class Reservation {
@@ -46,6 +46,7 @@ class Reservation {
   // take.
   using Progress = std::function<std::optional<std::uint64_t>()>;
   // Calls `evict` once if the reader stops for seconds while other responses wait for memory.
+  // In the receiving pool, the same holds for the sender and other requests.
   void EvictIfStalled(Progress progress, std::function<void(const Status&)> evict);
 
  private:
@@ -61,6 +62,7 @@ class Reservation {
   std::function<void(const Status&)> evict_;
   std::optional<std::uint64_t> last_progress_;
   const bool forwarded_;
+  const bool request_;
   std::uint64_t completions_ = 0;  // as of the last progress
   int stalled_checks_ = 0;
   Loop::TimerId timer_ = 0;

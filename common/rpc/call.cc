@@ -116,12 +116,17 @@ void ServerCall::Fail(StatusCode code, std::string_view message) {
 
 void ServerCall::Receive(std::string_view data) {
   if (finished_) return;
+  if (upload_ != nullptr) upload_->OnReceived(data.size());
   TakeMessages(data);
   Count();
   if (finished_) return;
-  if (!working_ && session_->Overfull()) {
+  if (!working_ && session_->Overfull(awaits_upload())) {
     Fail(StatusCode::kResourceExhausted, kTooMuch);
     return NotifyDone();  // its bytes go now, whenever the client takes the answer
+  }
+  if (plain_ && reading_ && !admitted_ && plain_bytes_ > Upload::kExemptBytes) {
+    reading_ = false;
+    AwaitRoom(Want::kWindow, core().options.message_bytes_max);  // its size is not known
   }
   if (!reading_) {
     withheld_ += data.size();
@@ -190,6 +195,7 @@ void ServerCall::HalfClose() {
   if (half_closed_) return;
   half_closed_ = true;
   if (finished_) return;
+  if (upload_ != nullptr) upload_->OnArrived();
   if (plain_) return AwaitRoom(Want::kTurn, 0);
   if (reader_.partial()) {
     return Fail(StatusCode::kInternal, "the request ends before the length of its message");
@@ -200,6 +206,7 @@ void ServerCall::HalfClose() {
     }
     if (want_ == Want::kWindow) StopWaiting();
     if (admitted_) {
+      if (method_->long_lived()) EndUpload();
       Count();
     } else if (!session_->HasRoom(*this, 0)) {
       return AwaitRoom(Want::kTurn, 0);
@@ -257,6 +264,7 @@ void ServerCall::ReportUnanswered(StatusCode code) {
 }
 
 void ServerCall::ReleaseRequest() {
+  EndUpload();
   backlog_ = 0;
   reader_.Release(session_->core().buffers);
   Count();

@@ -11,6 +11,7 @@
 #include "common/rpc/http/plain_call.h"
 #include "common/rpc/reply_queue.h"
 #include "common/rpc/server_core.h"
+#include "common/rpc/upload.h"
 
 namespace coppice::rpc {
 
@@ -110,6 +111,14 @@ class ServerCall final : public Call,
     std::size_t queued = 0;        // of `unsent`: ready to leave
   };
   const Counted& counted() const { return counted_; }
+  // It waits for the window of a request that needs an Upload.
+  bool awaits_upload() const {
+    return want_ == Want::kWindow && room_wanted_ > Upload::kExemptBytes;
+  }
+  // Queues that request for memory. Returns true once it is admitted.
+  bool StartUpload();
+  bool has_upload() const { return upload_ != nullptr; }
+  void EndUpload() { upload_.reset(); }
   void TakeTurn();  // there is room
   void AwaitDrained();
 
@@ -142,6 +151,7 @@ class ServerCall final : public Call,
   void Uncount();
   void AwaitRoom(Want want, std::size_t room);
   void StopWaiting();
+  void OpenWindow();
   void AddStatusMessage(const Status& status);
   void Truncate();
 
@@ -183,6 +193,7 @@ class ServerCall final : public Call,
   std::size_t room_wanted_ = 0;
   std::size_t room_ = 0;                          // kept for an answer whose length is known
   std::unique_ptr<io::Reservation> reservation_;  // of a large answer to a read
+  std::unique_ptr<Upload> upload_;
   Counted counted_;
   Time opened_at_ = 0;
   Time looked_at_ = 0;

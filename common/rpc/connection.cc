@@ -109,7 +109,7 @@ void ServerConnection::Produce(std::string& out, std::size_t size_max, Insertion
     http1_->Produce(out, size_max);
     // What the client sent meanwhile.
     if (busy && !http1_->busy() && http1_->unread_bytes() > 0) OnBytes({});
-    if (http1_->upgraded()) socket_->ReadOn();
+    socket_->ReadOn();
   }
   Count();
 }
@@ -185,7 +185,7 @@ void ServerConnection::End() {
 Time ServerConnection::idle_since() const {
   if (ends_at_ != kNever) return kNever;
   if (session_ != nullptr) return session_->idle_since();
-  return http1_ != nullptr && http1_->busy() ? kNever : last_received_;
+  return http1_ != nullptr && (http1_->busy() || http1_->awaits_memory()) ? kNever : last_received_;
 }
 
 bool ServerConnection::TakesTooLong(Time now) const {
@@ -193,8 +193,10 @@ bool ServerConnection::TakesTooLong(Time now) const {
   if (now - socket_->refused_since() >= 2 * core_.options.patience || now >= ends_at_) return true;
   if (session_ != nullptr) return false;
   if (http1_ == nullptr) return now - last_received_ >= kFirstBytesWithin;
-  if (http1_->busy() || socket_->unsent_bytes() > 0) return false;
-  if (http1_->unread_bytes() > 0) return now - page_asked_ >= kFirstBytesWithin;
+  if (http1_->busy() || http1_->awaits_memory() || socket_->unsent_bytes() > 0) return false;
+  if (http1_->unread_bytes() > 0) {
+    return now - std::max(page_asked_, http1_->admitted_at()) >= kFirstBytesWithin;
+  }
   return now - last_received_ >= kHttp1Idle;
 }
 

@@ -37,6 +37,7 @@ class MessageReader {
   // Part of a message has arrived.
   bool partial() const { return have_ != 0 && !complete_; }
   bool complete() const { return complete_; }  // and not released
+  bool compressed() const { return prefix_[0] != 0; }
   std::size_t buffered() const { return body_.size(); }
   std::string_view body() const { return body_; }
   std::uint32_t message_size() const { return size_; }

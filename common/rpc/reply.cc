@@ -118,6 +118,7 @@ void ServerCall::OpenReply(std::size_t message_size) {
     nghttp2_submit_response(session_->raw(), stream_id_, kHeaders.data(), kHeaders.size(),
                             &provider);
   }
+  EndUpload();  // a client that does not read must not keep others from sending
   room_ = 0;
   char prefix[kPrefixSize];
   WritePrefix(prefix, static_cast<std::uint32_t>(message_size));
@@ -219,6 +220,7 @@ void ServerCall::Truncate() {
 }
 
 void ServerCall::SubmitTrailersOnly() {
+  EndUpload();
   replied_ = true;
   std::vector<nghttp2_nv> headers = {Nv(":status", "200", kStatic),
                                      Nv("content-type", "application/grpc", kStatic),
@@ -240,6 +242,7 @@ void ServerCall::BeginPlain(int status, std::string_view content_type,
   if (!writable()) return;
   replied_ = true;
   room_ = 0;
+  EndUpload();
   const std::string code = std::to_string(status);
   const std::string length = std::to_string(size.value_or(0));
   std::vector<nghttp2_nv> headers = {Nv(":status", code, 0), Nv("content-type", content_type, 0)};

@@ -114,6 +114,7 @@ void ServerCall::AwaitRoom(Want want, std::size_t room) {
 void ServerCall::StopWaiting() {
   if (want_ == Want::kNothing) return;
   session_->Forget(*this);
+  if (!admitted_) EndUpload();
   want_ = Want::kNothing;
 }
 
@@ -123,6 +124,7 @@ void ServerCall::AwaitDrained() {
 
 void ServerCall::TakeTurn() {
   const Want want = want_;
+  if (want == Want::kWindow) admitted_ = true;
   StopWaiting();
   if (want == Want::kDrained) return Drained();
   working_ = true;
@@ -131,7 +133,26 @@ void ServerCall::TakeTurn() {
     Count();
     return Dispatch();
   }
-  admitted_ = true;
+  OpenWindow();
+}
+
+bool ServerCall::StartUpload() {
+  if (upload_ == nullptr) {
+    const std::size_t bytes =
+        reader_.compressed() ? core().options.message_bytes_max : room_wanted_;
+    upload_ = std::make_unique<Upload>(core(), origin(), bytes, session_->uploads());
+    upload_->Start([this] { session_->WakeFlush(); },
+                   [this](const Status& status) { Evict(status); });
+  }
+  return upload_->admitted();
+}
+
+void ServerCall::OpenWindow() {
+  // The time to send the request starts now.
+  looked_at_ = core().loop.now();
+  core().open_calls.Remove(*this);
+  core().open_calls.PushBack(*this);
+  if (plain_) return SetReading(true);
   reader_.Reserve();
   Count();
   const std::size_t window = reader_.message_size() + kPrefixSize + kWindowSlack;
@@ -146,7 +167,8 @@ void ServerCall::EndIfHanging(Time now) {
   const bool streams = method_ != nullptr && method_->client_streams && !plain_;
   const bool sends =
       !finished_ && !queued() && reading_ && (streams ? reader_.partial() : !half_closed_);
-  if (!finished_ && !queued() && !sends) {  // with its handler
+  const bool behind_uploads = awaits_upload() && session_->HasUploads();
+  if (behind_uploads || (!finished_ && !queued() && !sends)) {  // or with its handler
     progress_ = kNoProgress;
     return;
   }

@@ -145,6 +145,9 @@ struct MethodSpec {
   bool server_streams = false;
   CallHandler* handler = nullptr;    // outlives the server; null: Unimplemented
   CallObserver* observer = nullptr;  // outlives the server; null: calls are not counted
+  bool blocks = false;               // a call may wait for other clients, as Lock does
+
+  bool long_lived() const { return client_streams || server_streams || blocks; }
 };
 
 struct HttpResponse {

@@ -13,6 +13,7 @@ constexpr std::uint32_t kConnectionWindow = 16U << 20;
 constexpr std::uint32_t kThrottledWindow = 1024;
 // Far from the end of the ids, so that what is under way can end (gRPC servers do the same).
 constexpr std::int32_t kStreamIdMax = 1 << 30;
+constexpr std::size_t kWaitingUploadBytesMin = 128U << 10;
 constexpr int kPingStrikesMax = 3;
 constexpr std::size_t kDataHeaderSize = 9;
 constexpr Micros kRetryRoom = 100 * kMillisecond;
@@ -137,10 +138,17 @@ ServerSession::~ServerSession() {
   account_->SetOnLess(nullptr);
 }
 
+// Every connection can send its initial windows unasked, so a crowd gets smaller ones.
+bool ServerSession::Crowded() const {
+  const Budget* const budget = core_.options.memory;
+  return budget != nullptr && budget->used() > budget->limit() / 4;
+}
+
 void ServerSession::SubmitSettings() {
+  if (Crowded()) stream_window_ = usual_window_ = Upload::kExemptBytes;
   const nghttp2_settings_entry settings[] = {
       {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, static_cast<std::uint32_t>(streams_max_)},
-      {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, kStreamWindow},
+      {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, stream_window_},
       {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE,
        static_cast<std::uint32_t>(core_.options.header_list_bytes_max)},
       {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
@@ -187,19 +195,19 @@ void ServerSession::Produce(std::string& out, std::size_t size_max, Insertions* 
     if (ServerCall* call = core_.Find(drained_[i]); call != nullptr) call->Drained();
   }
   drained_.clear();
-  if (!waiting_.empty() || !muted_.empty()) GiveTurns();
+  if (AnyWaits()) GiveTurns();
   AdjustStreamWindow();
 }
 
 void ServerSession::Wait(ServerCall& call) {
-  if (waiting_.empty() && muted_.empty()) account_->SetOnLess([this] { host_.WakeFlush(); });
-  (call.queued() ? waiting_ : muted_).PushBack(call);
+  if (!AnyWaits()) account_->SetOnLess([this] { host_.WakeFlush(); });
+  (call.awaits_upload() ? uploading_ : call.queued() ? waiting_ : muted_).PushBack(call);
   host_.WakeFlush();
 }
 
 void ServerSession::Forget(ServerCall& call) {
   waiting_.Remove(call);
-  if (waiting_.empty() && muted_.empty()) account_->SetOnLess(nullptr);
+  if (!AnyWaits()) account_->SetOnLess(nullptr);
 }
 
 // Who sends goes first: what waits to be worked on may wait for the end of that.
@@ -215,18 +223,48 @@ void ServerSession::GiveTurns() {
     turns += call.turns();
     const std::size_t wanted = call.room_wanted();
     if (!HasRoom(call, wanted)) break;
-    // A request takes several times its size once it is complete, and is then served at once.
-    if (call.want() == ServerCall::Want::kWindow && arriving_ > account_->max() / 16) break;
+    const std::size_t arriving_max = account_->max() / 16 + uploads_.reserved_bytes;
+    if (call.want() == ServerCall::Want::kWindow && arriving_ > arriving_max) break;
     if (call.want() == ServerCall::Want::kTurn && !MayAnswer(call, wanted)) break;
     call.TakeTurn();
   }
-  if (retry_ != 0 || (waiting_.empty() && muted_.empty())) return;
+  AdmitUploads();
+  if (retry_ != 0 || !AnyWaits()) return;
   const Micros pause = turns < kTurnsAtOnce ? kRetryRoom : 0;
   retry_ = core_.loop.RunAt(core_.loop.now() + pause, [this] {
     retry_ = 0;
     core_.share->Refresh();
     host_.WakeFlush();
   });
+}
+
+void ServerSession::AdmitUploads() {
+  while (!uploading_.empty()) {
+    auto& call = static_cast<ServerCall&>(uploading_.front());
+    // A request takes several times its size once it is complete, and is then served at once.
+    const bool fits = HasRoom(call, call.room_wanted()) && arriving_ <= account_->max() / 16;
+    if ((!fits && !call.has_upload()) || !call.StartUpload()) return;
+    call.TakeTurn();
+  }
+}
+
+// The initial windows of waiting uploads fill the budget, which shrinks the account. They are
+// refused only once the budget is far exceeded, and always before the connection's other calls.
+std::size_t ServerSession::SentMaxWithUploads(bool for_upload) const {
+  std::size_t max = std::max(account_->max(), kWaitingUploadBytesMin);
+  if (const Budget* const budget = core_.options.memory; budget != nullptr) {
+    const std::size_t limit = budget->limit();
+    const std::size_t excess = std::max(budget->used(), limit) - limit;
+    if (excess < (for_upload ? limit / 2 : limit)) {
+      max = std::max(max, std::min(limit / 8, core_.options.client_bytes_max));
+    }
+  }
+  return for_upload ? max : max + kStreamWindow;
+}
+
+bool ServerSession::HasUploads() {
+  return uploads_.reserved_bytes > 0 ||
+         (!uploading_.empty() && static_cast<ServerCall&>(uploading_.front()).has_upload());
 }
 
 void ServerSession::AwaitDrained(CallId id) {
@@ -376,10 +414,10 @@ void ServerSession::RaiseStreamLimit(Time now) {
 // alone. So that window shrinks while much is queued (RFC 9113 section 6.9.2): requests then wait
 // at the client until GiveTurns lets them in.
 void ServerSession::AdjustStreamWindow() {
-  const bool throttled = stream_window_ != kStreamWindow;
+  const bool throttled = stream_window_ != usual_window_;
   const bool change = throttled ? sent_ < account_->max() / 8 : sent_ > account_->max() / 4;
   if (!change || settings_unacknowledged_ > 0) return;
-  stream_window_ = throttled ? kStreamWindow : kThrottledWindow;
+  stream_window_ = throttled ? usual_window_ : kThrottledWindow;
   SubmitSetting(NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, stream_window_);
 }
 
@@ -472,6 +510,7 @@ void ServerSession::CloseWhenQuiet(Time latest) {
 bool ServerSession::Tick(Time now) {
   // A client that does not take our last words has had its time.
   if (broken_) return ++ticks_broken_ < 2;
+  if (!Crowded()) usual_window_ = kStreamWindow;
   ReleaseProbeAck();
   const ConnectionOptions& options = core_.options.connection;
   if (!options.pings_clients()) return true;

@@ -109,10 +109,13 @@ class ServerSession {
   // Whether there is room for `bytes` more of `call` beside what the other calls have in work. More
   // than the whole limit has room as soon as half of the limit is free: else it would never have.
   // Neither streams that are only open nor requests that wait take any.
+  // Uploads have their own pool, and hold back only further uploads.
   bool HasRoom(const ServerCall& call, std::size_t bytes) const {
     const std::size_t others = account_->held() + shared_ - open_ - sent_ - call.counted().work;
     const std::size_t max = account_->max();
-    return others + bytes <= max || others <= max / 2;
+    if (others + bytes <= max) return true;
+    const std::size_t pooled = call.awaits_upload() ? 0 : uploads_.reserved_bytes;
+    return others + bytes <= max + pooled || others <= max / 2 + pooled;
   }
   // Whether an answer of `bytes` may wait to be sent beside those that do: more at a time would not
   // reach the client sooner, and copying it takes its time from others. A large one waits
@@ -132,10 +135,14 @@ class ServerSession {
   std::size_t queued_bytes() const { return queued_; }
   // So much waits to be worked on that more is refused; or, when memory is short, thousands of
   // streams are open.
-  bool Overfull() const {
+  bool Overfull(bool for_upload = false) const {
     constexpr std::size_t kOpenFree = 2U << 20;
-    return sent_ > account_->max() || (open_ > kOpenFree && open_ > account_->max());
+    const std::size_t max = account_->max();
+    if (open_ > kOpenFree && open_ > max) return true;
+    return sent_ > max && (uploading_.empty() || sent_ > SentMaxWithUploads(for_upload));
   }
+  UploadTotals& uploads() { return uploads_; }
+  bool HasUploads();  // that hold memory of the pool or wait for it
   // Calls `call.TakeTurn()` when there is room; those that wait longer go first.
   void Wait(ServerCall& call);
   void Forget(ServerCall& call);  // it waits no more
@@ -165,6 +172,10 @@ class ServerSession {
   bool FramesAreFull() const;
   void GoAway(std::uint32_t error, std::string_view reason);
   void GiveTurns();
+  void AdmitUploads();
+  std::size_t SentMaxWithUploads(bool for_upload) const;
+  bool AnyWaits() const { return !waiting_.empty() || !muted_.empty() || !uploading_.empty(); }
+  bool Crowded() const;
   void CloseWhenQuiet(Time latest);
 
   ServerCore& core_;
@@ -181,9 +192,11 @@ class ServerSession {
   std::vector<CallId> drained_;
 
   const std::shared_ptr<Account> account_;
-  CallList<WaitingCalls> waiting_;  // whose requests are to be worked on
-  CallList<WaitingCalls> muted_;    // that would send more
-  std::size_t open_ = 0;            // sums of ServerCall::Counted
+  CallList<WaitingCalls> waiting_;    // whose requests are to be worked on
+  CallList<WaitingCalls> muted_;      // that would send more
+  CallList<WaitingCalls> uploading_;  // with large requests; only the first queues for memory
+  UploadTotals uploads_;
+  std::size_t open_ = 0;  // sums of ServerCall::Counted
   std::size_t sent_ = 0;
   std::size_t unsent_ = 0;
   std::size_t unsent_large_ = 0;
@@ -197,6 +210,7 @@ class ServerSession {
   std::size_t streams_max_ =
       std::min(core_.options.streams_max, core_.options.connection.streams_cap);
   std::uint32_t stream_window_ = kStreamWindow;  // as last announced
+  std::uint32_t usual_window_ = kStreamWindow;   // unless it is throttled
   int settings_unacknowledged_ = 1;
   io::Loop::TimerId limit_timer_ = 0;
   Time resets_paid_at_ = 0;  // when the rate limit will have made up for all resets so far

@@ -94,7 +94,10 @@ std::size_t Http1Session::BodyMax() const {
 }
 
 bool Http1Session::wants_bytes() const {
-  return !upgraded() || websocket_->wants_bytes();
+  if (upgraded()) return websocket_->wants_bytes();
+  // Pipelined requests wait at the client too, but a long call has to notice a disconnect.
+  if (call_ != nullptr) return call_->long_lived() || unread_.size() <= Upload::kExemptBytes;
+  return !awaits_memory();
 }
 
 std::size_t Http1Session::held_bytes() const {
@@ -112,6 +115,7 @@ void Http1Session::Tick(Time now) {
 }
 
 bool Http1Session::Receive(std::string_view bytes, std::string& out) {
+  if (upload_ != nullptr) upload_->OnReceived(bytes.size());
   unread_.append(bytes);
   std::string_view input = unread_;
   for (int answers = 1; !busy() && !closing_; ++answers) {
@@ -152,6 +156,7 @@ bool Http1Session::ServeRequest(std::string_view& input) {
     Dispatch(request);
   } else if (result == Result::kNeedMore) {
     if (new_head && request.expects_continue) answer_ += "HTTP/1.1 100 Continue\r\n\r\n";
+    if (upload_ == nullptr && options().transcoder != nullptr) StartUpload(request);
     return false;
   } else if (result == Result::kError) {
     closing_ = true;
@@ -161,8 +166,29 @@ bool Http1Session::ServeRequest(std::string_view& input) {
     Dispatch(request);
   }
   parser_.reset();
+  if (call_ == nullptr || call_->long_lived() || awaits_memory()) upload_.reset();
+  if (upload_ != nullptr) upload_->OnArrived();
   if (call_ == nullptr) route_.reset();
   return true;
+}
+
+void Http1Session::StartUpload(const Http1Request& request) {
+  const bool declared = request.content_length > 0;
+  if ((declared ? request.content_length : request.body.size()) <= Upload::kExemptBytes) return;
+  upload_ = std::make_unique<Upload>(*core_, origin(),
+                                     declared ? request.content_length : BodyMax(), uploads_);
+  upload_->Start(
+      [this] {
+        admitted_at_ = core_->loop.now();
+        host_->WakeFlush();
+      },
+      [this](const Status& status) { AbortUpload(status); });
+}
+
+void Http1Session::AbortUpload(const Status& status) {
+  closing_ = true;
+  parser_.reset();
+  PlainCall::SendError(*options().transcoder, *this, status);
 }
 
 void Http1Session::ReadHead(const Http1Request& request) {
@@ -224,6 +250,7 @@ void Http1Session::Respond(const HttpResponse& response) {
 
 void Http1Session::Begin(int status, std::string_view content_type, const PlainCall::Fields& fields,
                          std::optional<std::size_t> size) {
+  upload_.reset();
   // HTTP/1.0 has no chunks: a body of unknown length ends with the connection.
   chunked_ = !size && !http10_;
   if (last_response_ || (!size && http10_)) closing_ = true;
@@ -269,7 +296,10 @@ void Http1Session::Produce(std::string& out, std::size_t size_max) {
     websocket_->Produce(out);
     if (websocket_->closed()) websocket_.reset();
   }
-  if (call_ == nullptr) return;
+  if (call_ == nullptr) {
+    out += std::exchange(answer_, {});  // from AbortUpload
+    return;
+  }
   if (call_->unsent_bytes() >= Call::kLowWater) above_low_ = true;
   const std::string_view piece =
       std::string_view(answer_).substr(produced_, size_max - std::min(size_max, out.size()));

@@ -11,10 +11,10 @@
 #include "common/rpc/http/plain_call.h"
 #include "common/rpc/http/route.h"
 #include "common/rpc/server.h"
+#include "common/rpc/upload.h"
 
 namespace coppice::rpc {
 
-class ServerCore;
 class WebSocketSession;
 
 // Http1Session serves HTTP/1.0 and HTTP/1.1 on a connection (RFC 9112), one request at a time:
@@ -44,6 +44,8 @@ class Http1Session final : private PlainCall::Client {
   bool upgraded() const { return websocket_ != nullptr; }
   bool closing() const { return closing_; }  // the connection ends once it is not busy
   bool wants_bytes() const;                  // false: stop reading, and ask again after Produce
+  bool awaits_memory() const { return upload_ != nullptr && !upload_->admitted(); }
+  Time admitted_at() const { return admitted_at_; }  // when such a wait last ended
   std::size_t held_bytes() const;
   // Held for requests that are incomplete or wait for their turn.
   std::size_t unread_bytes() const {
@@ -56,6 +58,8 @@ class Http1Session final : private PlainCall::Client {
   // Returns false if `input` ends within the request.
   bool ServeRequest(std::string_view& input);
   void ReadHead(const Http1Request& request);
+  void StartUpload(const Http1Request& request);
+  void AbortUpload(const Status& status);
   void Dispatch(const Http1Request& request);
   void StartCall(const Http1Request& request);
   void Upgrade(const Http1Request& request, PlainHeaders headers);
@@ -82,8 +86,11 @@ class Http1Session final : private PlainCall::Client {
   bool closing_ = false;
   bool last_response_ = false;
   std::unique_ptr<WebSocketSession> websocket_;
+  UploadTotals uploads_;
+  Time admitted_at_ = 0;
 
   // The current request.
+  std::unique_ptr<Upload> upload_;       // if its body is large
   std::unique_ptr<Http1Parser> parser_;  // until it is complete
   std::optional<HttpRoute> route_;       // from its head until it is answered
   bool http10_ = false;

@@ -50,7 +50,7 @@ class Http1Parser::Impl final : public beast::http::basic_parser<true> {
   Result ParseBody(std::string_view& input) {
     // The rest of a chunked body is never shorter, and Beast 1.74 asserts this of a last chunk.
     const std::size_t input_min = chunked() ? std::string_view("0\r\n\r\n").size() : 1;
-    CheckBodySize(declared_bytes_);
+    CheckBodySize(request.content_length);
     while (failure.status == 0 && !is_done() && input.size() >= input_min) {
       if (!Put(input)) break;
     }
@@ -133,7 +133,7 @@ class Http1Parser::Impl final : public beast::http::basic_parser<true> {
     ResolveAbsoluteTarget();
     request.keep_alive = keep_alive();
     request.websocket = request.websocket && upgrade();
-    declared_bytes_ = content_length().value_or(0);
+    request.content_length = content_length().value_or(0);
   }
 
   void on_chunk_header_impl(std::uint64_t size, Text /*extensions*/, Code& /*code*/) override {
@@ -153,7 +153,6 @@ class Http1Parser::Impl final : public beast::http::basic_parser<true> {
   void on_finish_impl(Code& /*code*/) override {}
 
   const std::size_t body_bytes_max_;
-  std::uint64_t declared_bytes_ = 0;  // Content-Length
   bool has_host_ = false;
   bool has_origin_ = false;
 };

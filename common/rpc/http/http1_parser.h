@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -21,6 +22,7 @@ struct Http1Request {
   std::string host;    // of an absolute target, otherwise the Host header
   std::vector<std::pair<std::string, std::string>> headers;  // names are in lower case
   std::string body;
+  std::uint64_t content_length = 0;  // 0 if the body is chunked
   bool http10 = false;
   bool keep_alive = false;
   bool expects_continue = false;

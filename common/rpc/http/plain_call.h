@@ -89,6 +89,7 @@ class PlainCall final : public Call, public std::enable_shared_from_this<PlainCa
     if (!finished_) method_.handler->OnShutdown(*this);
   }
   std::size_t held_bytes() const { return held_; }
+  bool long_lived() const { return method_.long_lived(); }
 
   CallId id() const override { return {}; }
   const Metadata& metadata() const override { return metadata_; }

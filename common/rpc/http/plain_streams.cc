@@ -47,6 +47,7 @@ class PlainStream final : private PlainCall::Client {
     Count();
     if (plain_ == nullptr) return;
     const std::shared_ptr<PlainCall> plain = plain_;
+    if (plain->long_lived()) call_.EndUpload();
     plain->Begin();
     if (drains_) plain->Shutdown();
   }
