@@ -18,7 +18,8 @@ Learner::Learner(const LearnerOptions& options, process::Host& host, process::St
       storage_(std::move(storage)),
       runtime_(host, {host.ThreadsFor(options.flags.threads), /*has_core=*/true,
                       options.flags.memory.client_bytes}),
-      floor_(std::make_unique<process::RulesFloor>(*storage_.disk, options.data_dir)) {}
+      floor_(std::make_unique<process::RulesFloor>(*storage_.disk, options.data_dir)),
+      mark_(std::make_unique<process::ServedMark>(*storage_.disk, options.data_dir)) {}
 
 Learner::~Learner() = default;
 
@@ -56,6 +57,7 @@ Status Learner::FindIdentity() {
   COPPICE_ASSIGN_OR_RETURN(lock_, disk.Lock(options_.data_dir + "/lock"));
   // Read again now that the directory is this process's: another may have had it meanwhile.
   COPPICE_ASSIGN_OR_RETURN(identity_, LoadIdentity(disk, options_.data_dir, known.id));
+  if (identity_.cluster_id != 0) mark_->Load();
   floor_->BeforeOpen(/*first_start=*/identity_.cluster_id == 0);
   if (identity_.cluster_id != 0) return OkStatus();
   identity_ = known;
@@ -66,6 +68,7 @@ StatusOr<std::unique_ptr<mvcc::Store>> Learner::OpenStore() {
   COPPICE_ASSIGN_OR_RETURN(place_, process::StorePlace::Load(*storage_.disk, options_.data_dir));
   COPPICE_RETURN_IF_ERROR(process::RemoveOtherStores(storage_, place_));
   COPPICE_ASSIGN_OR_RETURN(auto engine, storage_.open_engine(place_.path()));
+  mark_->Bind();
   floor_->AfterOpen();
   mvcc::StoreOptions options =
       node::StoreTier::StoreOptions(runtime_, options_.flags, options_.tuning);
@@ -84,6 +87,7 @@ void Learner::Wire(std::unique_ptr<mvcc::Store> store) {
   options.place = place_;
   options.core.ready_max_staleness = options_.ready_max_staleness;
   options.core.apply.floor = floor_.get();
+  options.core.apply.mark = mark_.get();
   options.core.gate.election_timeout = options_.election_timeout;
   tier_ = std::make_unique<node::StoreTier>(runtime_, std::move(store), std::move(options));
   for (int i = 0; i < tier_->io_count(); ++i) {
@@ -117,6 +121,7 @@ LogTail::Options Learner::TailOptions() const {
   options.sink.self = identity_.id;
   options.sink.buffer_bytes_max =
       std::min(options.sink.buffer_bytes_max, options_.flags.memory.buffer_bytes);
+  options.sink.served = mark_->recovered().index;
   options.upstreams = options_.upstream;
   options.data_dir = options_.data_dir;
   options.own.id = identity_.id;

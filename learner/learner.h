@@ -79,6 +79,7 @@ class Learner final : private Lookout::Owner {
   Identity identity_;
   process::StorePlace place_;
   const std::unique_ptr<process::RulesFloor> floor_;
+  const std::unique_ptr<process::ServedMark> mark_;
   std::uint64_t boot_nonce_ = 0;
   std::int64_t boot_time_ = 0;
   std::unique_ptr<node::StoreTier> tier_;

@@ -190,7 +190,8 @@ node::Log::Standing LogTail::standing() const {
           .term = sink_.leader_term(),
           .commit = sink_.commit(),
           .parent = sink_.upstream_id(),
-          .commit_stalled = commit_stalled_};
+          .commit_stalled = commit_stalled_,
+          .rooted = sink_.rooted()};
 }
 
 replica::Registration LogTail::Own() const {

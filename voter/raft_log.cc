@@ -88,6 +88,7 @@ void RaftLog::SampleMetrics(Time now) {
 }
 
 void RaftLog::Start() {
+  driver_.Input(raft::Timer{});  // the first step hands out the entries known to be committed
   peers_.Start();
   env_.turns.Now();
 }

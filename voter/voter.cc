@@ -42,7 +42,8 @@ Voter::Voter(const VoterOptions& options, process::Host& host, process::Storage 
       storage_(std::move(storage)),
       runtime_(host, {host.ThreadsFor(options.flags.threads), /*has_core=*/true,
                       options.flags.memory.client_bytes}),
-      floor_(std::make_unique<process::RulesFloor>(*storage_.disk, options.data_dir + "/member")) {}
+      floor_(std::make_unique<process::RulesFloor>(*storage_.disk, options.data_dir + "/member")),
+      mark_(std::make_unique<process::ServedMark>(*storage_.disk, options.data_dir + "/member")) {}
 
 Voter::~Voter() = default;
 
@@ -56,6 +57,7 @@ StatusOr<std::unique_ptr<Voter>> Voter::Open(const VoterOptions& options, proces
 Status Voter::OpenStore(std::unique_ptr<mvcc::Store>& store, std::optional<BootLog>& boot) {
   COPPICE_RETURN_IF_ERROR(process::RemoveOtherStores(storage_, place_));
   COPPICE_ASSIGN_OR_RETURN(auto engine, storage_.open_engine(place_.path()));
+  mark_->Bind();
   floor_->AfterOpen();
   COPPICE_ASSIGN_OR_RETURN(
       store, mvcc::Store::Open(std::move(engine), node::StoreTier::StoreOptions(
@@ -124,6 +126,7 @@ StatusOr<raft::BootState> Voter::OpenState(std::unique_ptr<mvcc::Store>& store,
   if (!new_cluster.due())
     COPPICE_RETURN_IF_ERROR(CheckNotOutdated(*storage_.disk, options_.data_dir));
   COPPICE_ASSIGN_OR_RETURN(place_, process::StorePlace::Load(*storage_.disk, member));
+  if (HasLog(*storage_.disk, member)) mark_->Load();
   floor_->BeforeOpen(/*first_start=*/!HasLog(*storage_.disk, member));
   COPPICE_ASSIGN_OR_RETURN(restored_, LoadRestoredState(*storage_.disk, member));
   // The log first: it knows whose directory this is, and refuses before the store is touched.
@@ -149,6 +152,7 @@ StatusOr<raft::BootState> Voter::OpenState(std::unique_ptr<mvcc::Store>& store,
   COPPICE_RETURN_IF_ERROR(restored.Start(*storage_.disk));
   COPPICE_RETURN_IF_ERROR(CheckLog(*wal, boot));
   raft::BootState state = boot->Finish(recovered_, {});
+  if (!CommitThrough(mark_->recovered().index, mark_->recovered().term, state)) mark_->Forget();
   COPPICE_RETURN_IF_ERROR(SettleMembers(*store, new_cluster.due(), state));
   COPPICE_RETURN_IF_ERROR(new_cluster.Make(runtime_.host().RandomId(), cluster_, state, *wal));
   COPPICE_RETURN_IF_ERROR(ClearOutdatedMark(*storage_.disk, options_.data_dir));
@@ -284,6 +288,7 @@ node::StoreTier::Options Voter::TierOptions() const {
   options.core.gate.election_timeout = options_.election_timeout;
   options.core.apply.stall_max = options_.election_timeout;
   options.core.apply.floor = floor_.get();
+  options.core.apply.mark = mark_.get();
   options.core.tail.reads_wal = true;
   options.core.tail.state_interval = options_.heartbeat_interval;
   return options;

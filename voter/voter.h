@@ -70,6 +70,7 @@ class Voter {
   std::unique_ptr<io::File> lock_;
   process::StorePlace place_;
   const std::unique_ptr<process::RulesFloor> floor_;
+  const std::unique_ptr<process::ServedMark> mark_;
   io::RestoredState restored_;
   wal::Recovered recovered_;
   Cluster cluster_;

@@ -69,6 +69,7 @@ coppice_test(node_test
     core/erase_pace_test.cc
     core/idle_trim_test.cc
     core/peer_admission_test.cc
+    core/crash_recovery_test.cc
     core/progress_check_test.cc
     core/replica_core_test.cc
     core/rules_durability_test.cc

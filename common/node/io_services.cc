@@ -61,7 +61,7 @@ double ReserveOf(const Facts& facts) {
 bool SayTheSame(const Facts& a, const Facts& b) {
   return a.node == b.node && a.learner == b.learner && a.leader == b.leader && a.term == b.term &&
          a.ready == b.ready && a.draining == b.draining && a.alarms == b.alarms &&
-         a.attach_mode == b.attach_mode;
+         a.attach_mode == b.attach_mode && a.has_state == b.has_state;
 }
 
 }  // namespace

@@ -60,8 +60,8 @@ struct Facts {
   replica::ClusterVersionPtr version = std::make_shared<const replica::ClusterVersion>();
   std::shared_ptr<ReadLeaseBoard> read_leases{};  // null until the core has started
 
-  // Before its restart the node may have enforced newer rules than its store has. It serves nothing
-  // under these until it reaches its rules floor or completes a ReadIndex round.
+  // Before its restart the node may have enforced newer rules, or served newer data, than its store
+  // has. It serves nothing until it reaches its rules floor and served mark, or completes a round.
   bool rules_in_doubt() const { return !has_state && !joining; }
   bool serves_hasleader() const { return confirmed && stalled == nullptr; }
   bool has_readable_state() const { return has_state && attach_mode != mvcc::AttachMode::kLoading; }
@@ -142,6 +142,8 @@ class CorePort {
   virtual void AskEtcd(std::vector<EtcdQuestion> /*questions*/) {}
   // Sessions of simple tokens that are in use, for the next tick if this process leads.
   virtual void SessionsUsed(std::vector<std::uint64_t> /*sessions*/) {}
+  // The usual duration of a ReadIndex round; 0: unknown.
+  virtual Micros round_trip() const { return 0; }
   // A loop's clients have begun to read a prefix (ReadLeaseBoard::Admission).
   virtual void ReadLeaseWanted() {}
   // Since when that loop has tried in vain to connect to the leader for writes; kNever: it is over.

@@ -19,12 +19,13 @@ coppice_library(process
           flags/help_sections.cc data_dir/initial_cluster.cc data_dir/joined_file.cc
           data_dir/wal_link.cc listeners.cc startup_probes.cc flags/auth_flags.cc
           flags/peer_trust.cc tracing.cc flags/tracing_flags.cc page_logins.cc upstream_check.cc
-          data_dir/rules_floor.cc flags/memory_flags.cc flags/limits_file.cc log_writers.cc
+          data_dir/rules_floor.cc data_dir/served_mark.cc flags/memory_flags.cc flags/limits_file.cc log_writers.cc
   DEPS process_signals process_values auth_tokens replica api rpc tls trace io base CLI11::CLI11 OpenSSL::Crypto yaml-cpp)
 
 coppice_test(process_test
   SOURCES data_dir/data_dir_test.cc flags/flags_test.cc data_dir/identity_test.cc listen_check_test.cc
-          posix_host_test.cc data_dir/store_place_test.cc flags/command_line_test.cc flags/flag_values_test.cc
+          posix_host_test.cc data_dir/store_place_test.cc data_dir/served_mark_test.cc
+          flags/command_line_test.cc flags/flag_values_test.cc
           data_dir/initial_cluster_test.cc flags/auth_flags_test.cc page_logins_test.cc
           flags/peer_trust_test.cc signals_test.cc flags/memory_flags_test.cc log_queue_test.cc
   DEPS process disk)

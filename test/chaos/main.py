@@ -24,6 +24,7 @@ import sys
 import time
 
 import client_faults
+import crash_faults
 import disk_faults
 import harness  # noqa: F401  (extends sys.path)
 import hostile_apply
@@ -47,7 +48,7 @@ HOSTILE = (hostile_apply.SCENARIOS + hostile_edge.SCENARIOS + hostile_misc.SCENA
            + hostile_reads.SCENARIOS + hostile_store.SCENARIOS + hostile_watch.SCENARIOS)
 HOSTILE += [hostile_together.together(HOSTILE)]
 FAULTS = (process_faults.SCENARIOS + read_lease_faults.SCENARIOS + network_faults.SCENARIOS + disk_faults.SCENARIOS
-          + client_faults.SCENARIOS)
+          + client_faults.SCENARIOS + crash_faults.SCENARIOS)
 SCENARIOS = FAULTS + long_life.SCENARIOS + HOSTILE
 
 

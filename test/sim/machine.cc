@@ -140,6 +140,7 @@ void Machine::SetStoreFailure(const Status& status) {
 
 void Machine::Start() {
   COPPICE_CHECK(process_ == nullptr);
+  if (!powered_) served.Forget();
   if (!std::exchange(powered_, true)) fabric_.network.StartHost(host_);
   ++starts_;
   started_at_.push_back(fabric_.scheduler.now());
@@ -375,6 +376,7 @@ void Machine::Wipe() {
     if (!disk.SyncDirectory(folder).ok()) (void)disk.SyncDirectory(folder);  // for ever
   }
   rows_.clear();
+  served.Forget();
   if (!rocksdb_.empty()) std::filesystem::remove_all(rocksdb_);
   rocksdb_.clear();
   damaged = refused = false;

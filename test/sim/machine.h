@@ -15,6 +15,7 @@
 #include "test/sim/plan.h"
 #include "test/sim/ports.h"
 #include "test/sim/process.h"
+#include "test/sim/served_revision.h"
 #include "voter/attach/options.h"
 #include "voter/bootstrap/first_start.h"
 #include "voter/voter.h"
@@ -99,6 +100,7 @@ class Machine {
   bool rejoining = false;
   // Which member it is, or was last.
   NodeId member;
+  ServedRevision served;
   // Of a voter, from its next start on.
   attach::Options attach_options;
   // It is to run, and to be like the others in the end.

@@ -245,6 +245,7 @@ void World::AfterTurn(Machine& machine) {
   if (machine.tier_of_store() != nullptr) {
     snapshots_.Turned(machine);
     lease_faults_->Turned(machine);
+    if (auto what = machine.served.Turned(machine, plan_); !what.empty()) Violated("S3", what);
   }
   if (voter::Voter* const voter = machine.voter()) {
     if (machine.amnesiac && !failed()) {

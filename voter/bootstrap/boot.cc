@@ -63,4 +63,13 @@ void BootLog::BeginAt(Index first_index, raft::BootState& boot) const {
   }
 }
 
+bool CommitThrough(Index index, Term term, raft::BootState& boot) {
+  if (index <= boot.applied || index > boot.last_index) return false;
+  const auto run = std::find_if(boot.terms.rbegin(), boot.terms.rend(),
+                                [index](const raft::TermRun& each) { return each.first <= index; });
+  if (run == boot.terms.rend() || run->term != term) return false;
+  boot.hard_state.commit = std::max(boot.hard_state.commit, index);
+  return true;
+}
+
 }  // namespace coppice::voter

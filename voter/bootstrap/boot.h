@@ -37,4 +37,8 @@ class BootLog {
   std::vector<raft::TermRun> terms_;
 };
 
+// Raises the commit index to an entry that is known to be committed. Returns false, and changes
+// nothing, unless the log has that entry and the store has yet to apply it.
+bool CommitThrough(Index index, Term term, raft::BootState& boot);
+
 }  // namespace coppice::voter

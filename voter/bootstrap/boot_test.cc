@@ -64,5 +64,17 @@ TEST(BootLog, AnEmptyLogIsAnEmptyWindow) {
   EXPECT_TRUE(state.terms.empty());
 }
 
+TEST(CommitThrough, TrustsOnlyAnEntryThatTheLogHas) {
+  raft::BootState boot;
+  boot.terms = {{Index(1), Term(1)}, {Index(5), Term(3)}};
+  boot.last_index = Index(8);
+  EXPECT_FALSE(CommitThrough(Index(9), Term(3), boot));
+  EXPECT_FALSE(CommitThrough(Index(5), Term(1), boot));
+  EXPECT_EQ(boot.hard_state.commit, Index(0));
+  EXPECT_TRUE(CommitThrough(Index(5), Term(3), boot));
+  EXPECT_TRUE(CommitThrough(Index(4), Term(1), boot));
+  EXPECT_EQ(boot.hard_state.commit, Index(5));
+}
+
 }  // namespace
 }  // namespace coppice::voter

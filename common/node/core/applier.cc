@@ -52,6 +52,15 @@ Applier::Applier(io::Turns& turns, process::Host& host, state::Machine& machine,
   applied_ = queued_ = given_ = view.applied;
   applied_term_ = view.term;
   store.Quiesce(0, true);
+  if (floor() == process::RulesFloor::kUnknown && applied() != Index(0)) {
+    COPPICE_LOG(kInfo,
+                "the data directory may have been last written by an older release: this node "
+                "serves clients once it has reached a leader");
+  }
+  if (applied() < served_before()) {
+    COPPICE_LOG(kInfo, "recovering from a crash: reads wait for entries {} to {}",
+                applied().value() + 1, served_before().value());
+  }
 }
 
 void Applier::Resume(Time now, const Log& log, std::vector<Applied>& applied) {
@@ -95,10 +104,12 @@ void Applier::Restart(Index applied, Term term) {
   retry_at_ = 0;
   stalled_since_.reset();
   stuck_reason_ = OkStatus();
+  if (options_.mark != nullptr) options_.mark->Bind();
   RefreshFloor();  // the file names the store that was replaced
 }
 
 void Applier::LowerFloor() {
+  if (options_.mark != nullptr && !lent()) options_.mark->Forget();
   if (floor_ != process::RulesFloor::kUnknown || lent()) return;
   floor_ = machine_.rules()->index;
   RefreshFloor();
@@ -211,6 +222,7 @@ mvcc::ApplyInput Applier::InputOf(const Batch& batch, const Log& log) const {
 Status Applier::Write(const mvcc::ApplyInput& input, state::Machine::Output& out) {
   failpoint::Pass("apply.before");
   const Time began = options_.tracing == nullptr ? 0 : host_.clock().Now();
+  Mark(input.entries.back()->index(), input.entries.back()->term());
   Status status = machine_.Apply(input, out);
   if (!status.ok() || out.store.too_long) return status;
   if (options_.tracing != nullptr) {
@@ -220,6 +232,10 @@ Status Applier::Write(const mvcc::ApplyInput& input, state::Machine::Output& out
   }
   failpoint::Pass("apply.after");
   return status;
+}
+
+void Applier::Mark(Index index, Term term) const {
+  if (options_.mark != nullptr) options_.mark->Set({index, term});
 }
 
 // Of the entries that wait in memory. Such an entry is the last of its batch.
@@ -273,6 +289,7 @@ bool Applier::Took(Time now, const Status& status, state::Machine::Output& out,
   const std::span<const EntryPtr> left = batch.left();
   if (!status.ok()) {
     EndProcessIfInDoubt(host_, status);
+    Mark(applied_, applied_term_);  // the next start must not wait for an entry that does not fit
     CannotApply(now, left.front()->index(), status);
     return false;
   }

@@ -13,6 +13,7 @@
 #include "common/load/delete_log.h"
 #include "common/node/core/log.h"
 #include "common/process/data_dir/rules_floor.h"
+#include "common/process/data_dir/served_mark.h"
 #include "common/process/host.h"
 #include "common/state/machine.h"
 
@@ -28,6 +29,7 @@ namespace coppice::node {
 //
 // Invariant: before a view has new rules, either they are flushed or the rules floor on disk covers
 // their entry (docs/internals/adr/0040-rules-after-a-restart.md). The worker does both.
+// Invariant: the served mark covers an entry before any view has it (ADR 0054).
 // Thread: the core loop's.
 class Applier {
  public:
@@ -41,6 +43,7 @@ class Applier {
     std::uint64_t keys_max = 1000;
     NodeTracing* tracing = nullptr;
     process::RulesFloor* floor = nullptr;  // outlives the applier; null in tests without a disk
+    process::ServedMark* mark = nullptr;   // likewise
   };
   // Entries that the store has taken as one batch, and what came of them.
   struct Applied {
@@ -67,6 +70,7 @@ class Applier {
   // Ends the worker, and with it what it applies: the store's writing side is here again.
   void Stop() { worker_.reset(); }
   // A ReadIndex round has shown that the rules are current, so no floor above them is needed.
+  // Neither is the served mark of the previous process.
   void LowerFloor();
   // After Stop and a flush.
   void SaveFloor();
@@ -76,6 +80,8 @@ class Applier {
   Index given() const { return given_; }  // the last entry that it was given
   // The next start serves once its store has applied this entry.
   Index floor() const { return floor_; }
+  // The last entry that the previous process may have served; 0: unknown.
+  Index served_before() const { return served_before_; }
   // The worker has the store's writing side.
   bool lent() const { return work_ != nullptr; }
   // Nothing can be applied for now. A stall alone, while it is short, is not that.
@@ -111,6 +117,7 @@ class Applier {
   bool TryFirst(Time now, const Log& log, std::vector<Applied>& applied);
   mvcc::ApplyInput InputOf(const Batch& batch, const Log& log) const;
   Status Write(const mvcc::ApplyInput& input, state::Machine::Output& out);
+  void Mark(Index index, Term term) const;
   Index LastRulesChange() const;
   bool ApplyRulesBeside(mvcc::ApplyInput input);
   void ApplyBeside(const mvcc::ApplyInput& input, Index floor = {});
@@ -124,6 +131,8 @@ class Applier {
   process::Host& host_;
   state::Machine& machine_;
   const Options options_;
+  const Index served_before_ =
+      options_.mark == nullptr ? Index(0) : options_.mark->recovered().index;
   Index applied_;
   Term applied_term_;
   // What waits: in memory, then, above queued_ and up to given_, in the log.

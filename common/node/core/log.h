@@ -91,6 +91,7 @@ class Log {
     Index flush_through{};           // a flush of the store up to here would let the log shrink
     bool commit_stalled = false;     // the leader has entries that it cannot commit
     bool etcd_unreachable = false;   // from this attached voter
+    bool rooted = true;              // false: a learner has no path to a voter
   };
   virtual Standing standing() const = 0;
   // Signs of life can be sent towards the leader, or this node is it.

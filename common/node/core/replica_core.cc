@@ -61,11 +61,6 @@ void ReplicaCore::Start() {
     COPPICE_LOG(kError, "the store cannot be read, so this process exits: {}", MessageOf(status));
     runtime_.host().EndProcess(EX_IOERR);
   }
-  if (applier_.floor() == process::RulesFloor::kUnknown && applied() != Index(0)) {
-    COPPICE_LOG(kInfo,
-                "the data directory may have been last written by an older release: this node "
-                "serves clients once it has reached a leader");
-  }
   admission_.Applied(applied(), machine_.rules().get());
   board_.SetMembership(machine_.membership());
   TellRegistry(std::make_shared<const replica::RegistryChanges>(registry().Contents()));
@@ -399,6 +394,9 @@ void ReplicaCore::StepGate(Time now) {
   if (to_gate_.empty()) return;
   ReadGate::Output out;
   gate_.Step(now, to_gate_, out);
+  if (const Micros known = gate_.round_trip(); known != 0) {
+    round_trip_.store(known, std::memory_order_relaxed);
+  }
   if (options_.tracing != nullptr)
     options_.tracing->rounds.Observe(to_gate_, out, log_->standing().leads);
   to_gate_.clear();
@@ -437,6 +435,7 @@ void ReplicaCore::TellRegistry(const replica::RegistryChangesPtr& changes) {
 }
 
 void ReplicaCore::TellFacts(Time now) {
+  status_.StepRecovery(now, *log_, catch_up_ != nullptr && catch_up_->receiving());
   if (status_.Update(now, *log_, catch_up_ != nullptr && catch_up_->needed())) SendFacts();
 }
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -80,6 +81,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void AskLessor(std::vector<replica::Lessor::Question> questions) override;
   void AskEtcd(std::vector<EtcdQuestion> questions) override;
   void SessionsUsed(std::vector<std::uint64_t> sessions) override;
+  Micros round_trip() const override { return round_trip_.load(std::memory_order_relaxed); }
   void ReadLeaseWanted() override;
   void ForwardingDown(int loop, Time since) override;
   void Renewals(int loop, replica::RenewBundle bundle) override;
@@ -136,6 +138,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   StoreUpkeep upkeep_;
   SnapshotPlanner snapshots_{options_.memory, options_.learner, machine_, applier_};
   replica::ReadGate gate_;
+  std::atomic<Micros> round_trip_{0};  // the gate's, for the I/O loops
   TailServer tail_;
   ReadLeases read_leases_;
   Enrollment enrollment_;

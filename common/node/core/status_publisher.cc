@@ -60,7 +60,20 @@ Time StatusPublisher::NextDeadline(const Log& log) const {
   const Time commit_due =
       log.standing().commit == told.known_commit ? kNever : told_at_ + kTellCommit;
   const Time stale_at = from_.gate.fresh_as_of() + options_.ready_max_staleness + 1;
-  return told.ready ? std::min(commit_due, stale_at) : commit_due;
+  return std::min(commit_due, told.ready ? stale_at : recovery_.NextDeadline());
+}
+
+void StatusPublisher::StepRecovery(Time now, const Log& log, bool receives_snapshot) {
+  if (!recovery_.pending()) return;
+  const Applier& applier = from_.applier;
+  const bool isolated =
+      !log.standing().rooted && !receives_snapshot && (applier.caught_up() || applier.failing());
+  if (!recovery_.Step(now, {applier.applied(), had_round_, isolated})) return;
+  COPPICE_LOG(kWarn,
+              "no node has supplied entries {} to {} for {} s: this learner now serves older data "
+              "than before its crash",
+              applier.applied().value() + 1, applier.served_before().value(),
+              CrashRecovery::kIsolationMax / kSecond);
 }
 
 // Before its first round a learner replays old registries, which say nothing about its name now.

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "common/node/core/applier.h"
+#include "common/node/core/crash_recovery.h"
 #include "common/node/core/enrollment.h"
 #include "common/node/core/facts_board.h"
 #include "common/node/core/log.h"
@@ -52,6 +53,8 @@ class StatusPublisher {
   bool had_round() const { return had_round_; }
   void ForwardingDown(int loop, Time since);  // as in CorePort
 
+  // Before each Update.
+  void StepRecovery(Time now, const Log& log, bool receives_snapshot);
   // Returns true if the board has a new status, which the I/O loops must be told.
   bool Update(Time now, const Log& log, bool needs_snapshot);
   // When the status changes without any event.
@@ -67,7 +70,9 @@ class StatusPublisher {
   CutOff NextCutOff(const Log& log) const;
   bool IsReady(Time now, NodeId leader) const;
   bool IsRegistered() const { return from_.machine.registry().Find(options_.self) != nullptr; }
-  bool RulesInDoubt() const { return !had_round_ && from_.applier.applied() < start_floor_; }
+  bool RulesInDoubt() const {
+    return recovery_.pending() || (!had_round_ && from_.applier.applied() < start_floor_);
+  }
   void CheckRefusal();
   const char* CheckProgress(Time now, const Log::Standing& standing, bool needs_snapshot);
   bool HasLeader(const Log::Standing& standing) const;
@@ -78,6 +83,7 @@ class StatusPublisher {
   FactsBoard& board_;
   process::Host& host_;
   const Index start_floor_ = from_.applier.floor();
+  CrashRecovery recovery_{from_.applier.applied(), from_.applier.served_before()};
   bool state_changed_ = true;  // since the last status
   bool had_round_ = false;     // a ReadIndex round has completed since the start
   bool said_ready_ = false;

@@ -37,6 +37,7 @@ class CatchUp {
   void Want(Time now, const std::vector<api::Url>& sources, Index at_least, SnapshotRoom room);
   void Step(Time now);
   bool busy() const { return fetcher_.busy() || fetched_; }
+  bool receiving() const { return fetcher_.receiving() || fetched_; }
   // Whether the node needs a snapshot, and so is not ready: also between two attempts.
   bool needed() const { return busy() || needed_until_ != kNever; }
   // A node that has no upstream has no other reason to take a turn.

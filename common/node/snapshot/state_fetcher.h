@@ -59,6 +59,7 @@ class StateFetcher {
   // Waits for the worker thread. Nothing may be called afterwards.
   void Stop() { worker_.reset(); }
   bool busy() const { return busy_; }
+  bool receiving() const { return bytes_ > 0; }  // a source has begun to send its snapshot
   // The host that it fetches from; empty: none.
   std::string source() const { return source_ ? source_->url().host : std::string(); }
   const Counts& counts() const { return counts_; }

@@ -47,6 +47,15 @@ Status OverwriteFloor(io::Disk& disk, const std::string& path, std::string_view 
 
 }  // namespace
 
+StatusOr<std::string> StoreOpening(io::Disk& disk, const std::string& folder) {
+  COPPICE_ASSIGN_OR_RETURN(const StorePlace place, StorePlace::Load(disk, folder));
+  COPPICE_ASSIGN_OR_RETURN(const std::uint64_t opening, LatestOpening(disk, place.path()));
+  std::string bytes;
+  PutLe(bytes, opening);
+  bytes.append(place.path().substr(folder.size() + 1));
+  return bytes;
+}
+
 void RulesFloor::AfterOpen() {
   if (recovered_ != kUnknown) Refresh(recovered_);
 }
@@ -75,13 +84,11 @@ Status RulesFloor::Save(Index floor) {
 }
 
 StatusOr<std::string> RulesFloor::Encode(Index floor) const {
-  COPPICE_ASSIGN_OR_RETURN(const StorePlace place, StorePlace::Load(disk_, folder_));
-  COPPICE_ASSIGN_OR_RETURN(const std::uint64_t opening, LatestOpening(disk_, place.path()));
+  COPPICE_ASSIGN_OR_RETURN(const std::string opening, StoreOpening(disk_, folder_));
   std::string bytes;
   PutLe(bytes, kRulesFloorMagic);
   PutLe(bytes, floor.value());
-  PutLe(bytes, opening);
-  bytes.append(place.path().substr(folder_.size() + 1));
+  bytes.append(opening);
   PutLe(bytes, Crc32c(0, bytes));
   return bytes;
 }

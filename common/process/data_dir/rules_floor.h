@@ -10,6 +10,9 @@
 
 namespace coppice::process {
 
+// Returns bytes that change whenever the store in `folder` is replaced, or opened by any release.
+StatusOr<std::string> StoreOpening(io::Disk& disk, const std::string& folder);
+
 // RulesFloor records how far a restarted node must apply the log before its users and roles are at
 // least as new as any that it has enforced (ADR 0040). It is kept in the file rules.floor
 // (docs/internals/formats.md).

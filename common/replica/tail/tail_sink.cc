@@ -103,7 +103,8 @@ void TailSink::OnProbeState(Time now, const TailState& state, Output& out) {
     }
     return DropProbe(now, true, out);
   }
-  if (!state.rooted || !Wanted(now, state)) return DropProbe(now, false, out);
+  const bool supplies = Recovering() && state.commit > std::max(last_index_, current_.backlog);
+  if (!supplies && (!state.rooted || !Wanted(now, state))) return DropProbe(now, false, out);
   Adopt(now, state, out);
 }
 
@@ -239,13 +240,14 @@ void TailSink::On(Time now, const Behind& in, Output& out) {
   Peer* peer = Find(current_.address);
   const bool from_voter = path_.nodes.size() == 2 && path_.rooted;
   const std::string relay = current_.address;
+  const bool again = Recovering() && peer != nullptr && peer->first_index > last_index_ + 1;
   if (peer != nullptr) peer->first_index = in.message.first_index;
   LearnVoters(in.message.voters);
   Leave(now, "we are below its memory", false, out);
   const bool others = std::any_of(peers_.begin(), peers_.end(), [&](const Peer& p) {
     return p.candidate.address != relay && Rank(now, p) < 50;
   });
-  if (from_voter || !others) {
+  if (from_voter || !others || again) {
     wants_snapshot_ = out.need_snapshot = true;
     if (probe_.id != 0) DropProbe(now, false, out);  // a new upstream would prevent the snapshot
   } else {
@@ -423,7 +425,10 @@ TailSink::Peer* TailSink::Pick(Time now) {
   std::uint64_t equals = 0;
   for (Peer& peer : peers_) {
     if (peer.not_before > now || peer.candidate.address == current_.address) continue;
-    const int difference = best == nullptr ? -1 : Rank(now, peer) - Rank(now, *best);
+    int difference = best == nullptr ? -1 : Rank(now, peer) - Rank(now, *best);
+    if (Recovering() && best != nullptr && peer.not_before != best->not_before) {
+      difference = peer.not_before < best->not_before ? -1 : 1;
+    }
     if (difference > 0) continue;
     equals = difference < 0 ? 1 : equals + 1;
     if (rng_.Below(equals) == 0) best = &peer;

@@ -26,6 +26,7 @@ struct TailSinkConfig {
   Micros connect_timeout = 1 * kSecond;      // until the upstream's first TailState
   Micros backoff_min = 50 * kMillisecond;    // doubled at each failure, with jitter
   Micros backoff_max = 5 * kSecond;
+  Index served{};  // before a crash
 };
 
 // The learner's end of the log tail: chooses an upstream, subscribes at its own (index, term), and
@@ -43,6 +44,9 @@ struct TailSinkConfig {
 // The upstreams of a ZonePlan come before all others. A sink that has caught up also leaves a
 // working upstream for a better one of the plan, once that one has reported a recent round.
 // Outside its plan, it returns in the same way to a configured relay that it had to leave.
+//
+// Below `served`, it tries all candidates in turn and follows any that has newer entries, even one
+// without a voter above it. It asks for a snapshot once a candidate has said Behind twice.
 //
 // Pure. Thread: the core loop. `link` names one connection attempt and is never reused.
 class TailSink {
@@ -144,6 +148,7 @@ class TailSink {
   std::uint64_t upstream() const { return current_.id; }  // link; 0 = none
   std::string upstream_address() const { return current_.address; }
   NodeId leader() const { return leader_; }  // as the upstream says; 0 = unknown
+  bool rooted() const { return path_.rooted; }
   Term leader_term() const { return leader_term_; }
   NodeId upstream_id() const { return path_.nodes.size() > 1 ? path_.nodes[1] : NodeId(0); }
 
@@ -214,6 +219,7 @@ class TailSink {
   Time RelayAt() const;
   Time NextTry() const;
   bool MayReturn() const;
+  bool Recovering() const { return last_index_ < config_.served; }
 
   const TailSinkConfig config_;
   Rng rng_;
