@@ -11,7 +11,7 @@ coppice_library(proxy
   SOURCES pool/cluster_guard.cc pool/dialer.cc pool/discovery.cc flags.cc requests/member_calls.cc
           requests/member_list.cc pool/pool.cc proxy.cc requests/proxy_node.cc requests/shared_answers.cc requests/shared_read.cc
           requests/hedger.cc pool/registrar.cc status_page.cc requests/term_floor.cc
-          pool/watch_placement.cc watches.cc
+          pool/watch_placement.cc requests/revision_gate.cc watches.cc
   DEPS ui proxy_core proxy_watch api_frontend api_watch_edge links process rpc api replica io base)
 
 coppice_binary(coppice-proxy
@@ -26,4 +26,5 @@ coppice_test(proxy_core_test
 coppice_test(proxy_test
   SOURCES requests/hedging_test.cc requests/member_calls_test.cc pool/pool_test.cc requests/proxy_node_test.cc
           requests/regions_test.cc routing/costly_reads_test.cc requests/term_floor_test.cc
+          requests/revision_gate_test.cc
   DEPS proxy)

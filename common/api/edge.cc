@@ -7,6 +7,7 @@
 #include "common/api/errors.h"
 #include "common/api/identity.h"
 #include "common/api/metadata.h"
+#include "common/api/own_writes.h"
 #include "common/api/request_stream.h"
 #include "common/api/traced_request.h"
 #include "common/api/wire/ownership.h"
@@ -220,6 +221,7 @@ void Edge::Unary::OnMessage(rpc::Call& call, std::string_view message) {
     }
     return call.Finish(status);
   }
+  AwaitOwnRevision(call, edge_.loop_.now(), request);
   std::unique_ptr<Replier> pending = std::make_unique<PendingCall>(
       PendingCall::Context{call, pending_, options.observer, info_.timeout, edge_.loop_}, request);
   if (timer_ == 0) ArmTimer();

@@ -10,6 +10,7 @@
 #include "common/api/errors.h"
 #include "common/api/gathered_parts.h"
 #include "common/api/metadata.h"
+#include "common/api/own_writes.h"
 #include "common/api/pace.h"
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
@@ -208,6 +209,7 @@ void PendingCall::Ok(std::span<const std::string_view> pieces, const Served& ser
   rpc::Call* const call = Take();
   if (call == nullptr) return;
   Count(StatusCode::kOk, &served);
+  if (MayChangeKeys(method_, bytes_) && size > 0) RaiseOwnRevision(*call, method_, pieces.front());
   if (shared_ != nullptr) {
     call->BeginParts(size);
     call->AppendShared(*shared_);
@@ -234,6 +236,8 @@ void PendingCall::Parts(std::uint64_t total, std::unique_ptr<PartSource> source)
   if (Postpone(total)) return;
   rpc::Call* const call = Take();
   if (call == nullptr) return;
+  // Parts that cannot be peeked at are made from the local store, which has the write.
+  if (MayChangeKeys(method_, bytes_)) RaiseOwnRevision(*call, method_, source->Peek());
   const bool gathered = call->NeedsWholeMessages() && total > 0 &&
                         GatherParts(loop_, call->Hold(0).budget(), total, source);
   auto* const sender =

@@ -10,6 +10,7 @@
 
 #include "common/api/part_source.h"
 #include "common/base/consistency.h"
+#include "common/base/own_revision.h"
 #include "common/base/shared_bytes.h"
 #include "common/base/status.h"
 #include "common/base/time.h"
@@ -117,10 +118,13 @@ struct Request {
   bool counts_as_read = false;
   // A ReadIndex round has completed at this node since the request arrived, so a refusal is final.
   bool rules_confirmed = false;
+  // A proxy's own: a backend has `own` already, so the read is not expected to wait.
+  bool own_reached = false;
   io::Origin origin;
   trace::SpanRef span;  // null unless the request is traced
   // Of the listener that the client is connected to; null if another node sent the request.
   const Consistency* listener_default = nullptr;
+  OwnRevision own{};  // of a weak read's connection; it is not forwarded
 
   std::size_t viewed_bytes() const {
     return bytes.size() + principal.token.size() + principal.name.size();

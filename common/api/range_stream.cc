@@ -12,6 +12,7 @@
 #include "common/api/metadata.h"
 #include "common/api/methods.h"
 #include "common/api/own_request.h"
+#include "common/api/own_writes.h"
 #include "common/api/wire/parse.h"
 #include "common/io/reservation.h"
 #include "etcd/rpc.pb.h"
@@ -105,6 +106,7 @@ class RangeStream::Pages final : private OwnAnswers {
     request.consistency = consistency_;
     request.consistency.require_leader = false;  // LeaderMonitor enforces it
     request.deadline = deadline_;
+    if (!begun_) AwaitOwnRevision(*call_, sent_at_, request);
     asking_ = true;
     MakeOwnRequest(begun_ ? owner_.node_ : owner_.limited_, request, next_.SerializeAsString(),
                    *this);

@@ -29,6 +29,10 @@ io::Origin ServerCall::origin() const {
   return session_ == nullptr ? io::Origin() : session_->origin();
 }
 
+OwnRevision* ServerCall::own_revision() {
+  return session_ == nullptr ? nullptr : &session_->own_revision();
+}
+
 std::string_view ServerCall::common_name() const {
   return session_ == nullptr ? std::string_view() : session_->common_name();
 }

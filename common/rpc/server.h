@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/base/account.h"
+#include "common/base/own_revision.h"
 #include "common/base/shared_bytes.h"
 #include "common/base/status.h"
 #include "common/base/time.h"
@@ -92,6 +93,8 @@ class Call {
   virtual Time deadline() const = 0;  // kNever if the client gave none
   virtual int listener() const = 0;   // index of the address the client came in by (Server::Listen)
   virtual io::Origin origin() const { return {}; }
+  // Shared by the connection's calls. Null if it is gone, or carries no other call.
+  virtual OwnRevision* own_revision() { return nullptr; }
   // The common name of a gRPC client's verified certificate, if that may name a user; else empty.
   // The view lives as long as the call.
   virtual std::string_view common_name() const { return {}; }

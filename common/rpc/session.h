@@ -83,6 +83,7 @@ class ServerSession {
   ServerCore& core() { return core_; }
   nghttp2_session* raw() { return session_; }
   int listener() const { return listener_; }
+  OwnRevision& own_revision() { return own_revision_; }
   io::Origin origin() const { return host_.origin(); }
   std::uint64_t delivered_bytes() const { return host_.delivered_bytes(); }
   std::uint32_t stream_window() const { return stream_window_; }
@@ -182,6 +183,7 @@ class ServerSession {
   Host& host_;
   const std::string common_name_{host_.common_name()};  // calls may outlive the TLS filter
   const int listener_;
+  OwnRevision own_revision_;
   nghttp2_session* session_ = nullptr;
   RequestHead head_;
   ServerCall* head_call_ = nullptr;  // whose header block is arriving

@@ -25,6 +25,10 @@ bool ReadsKeys(const api::Request& request) {
   return request.method == api::Method::kRange || request.method == api::Method::kTxn;
 }
 
+Revision AwaitedBy(const api::Request& request) {
+  return request.own_reached ? -1 : request.own.revision;
+}
+
 std::uint64_t ConnectionOf(const api::Request& request) {
   return request.origin.high ^ request.origin.low ^ request.origin.port;
 }
@@ -53,11 +57,11 @@ std::uint64_t Coalescer::HashOf(const api::Request& request) {
   h ^= Mix64(static_cast<std::uint64_t>(request.method) << 32 |
              static_cast<std::uint64_t>(request.consistency.mode));
   if (!ReadsKeys(request)) h = Mix64(h ^ hash(request.principal.token));
-  return h;
+  return request.own.revision == 0 ? h : Mix64(h ^ static_cast<std::uint64_t>(AwaitedBy(request)));
 }
 
 bool Coalescer::Same(const Group& group, const api::Request& request) {
-  return group.request.method == request.method &&
+  return group.request.method == request.method && AwaitedBy(group.request) == AwaitedBy(request) &&
          group.request.consistency == request.consistency && group.request.bytes == request.bytes &&
          (ReadsKeys(request) || (group.request.principal == request.principal &&
                                  group.request.listener_default == request.listener_default));
@@ -79,6 +83,7 @@ GroupId Coalescer::Add(Time now, const api::Request& request, std::unique_ptr<ap
     Group& group = groups_[found];
     group.request.deadline = std::max(group.request.deadline, request.deadline);
     group.request.hops = std::max(group.request.hops, request.hops);
+    if (request.own.revision > group.request.own.revision) group.request.own = request.own;
     if (request.span) ShareSpan(request.span, group.request.span);
     AddWaiter(now, found, request, std::move(replier));
     return {found, group.generation};

@@ -26,7 +26,8 @@ struct GroupId {
 // The requests of a loop that wait for an upstream answer, identical reads in one group.
 // Identical: method, request bytes and consistency. A group is sent in the name of its first
 // client. Reads of keys are shared between principals, so the owner must Detach the clients that
-// may not see the answer; other reads are shared by one principal only.
+// may not see the answer; other reads are shared by one principal only. A read that may have
+// to wait for its connection's own revision is shared only with others that wait for the same.
 //
 // A read may join only a group that has not been written: then the upstream read begins after all
 // in it arrived, and a linearizable one stays linearizable. Within a turn identical ones always

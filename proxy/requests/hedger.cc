@@ -2,10 +2,9 @@
 
 #include <algorithm>
 #include <memory>
-#include <string>
 
-#include "common/base/coding.h"
 #include "common/base/log.h"
+#include "proxy/requests/probe_read.h"
 
 namespace coppice::proxy {
 namespace {
@@ -16,20 +15,17 @@ constexpr Micros kReportLate = 250 * kMillisecond;  // a backend in use reports 
 constexpr Micros kQueuedLate = 250 * kMillisecond;  // a grant allows a queue of 100 ms
 constexpr Micros kCostlyLate = 1 * kSecond;
 
+bool HasStoppedReporting(Time now, const Router& router, const Hedger::Attempt& attempt) {
+  return now - attempt.sent_at >= kReportLate &&
+         !router.HeardSince(attempt.backend, now - kReportLate);
+}
+
 // Costly reads queue behind each other, so an idle node would win most races, and the backend that
 // does the work would be ejected. They are hedged only if it has stopped reporting or answering.
 bool SeemsStuck(Time now, const Router& router, const Hedger::Attempt& attempt) {
   const Micros waited = now - attempt.sent_at;
-  return (waited >= kReportLate && !router.HeardSince(attempt.backend, now - kReportLate)) ||
+  return HasStoppedReporting(now, router, attempt) ||
          (waited >= kCostlyLate && !router.AnsweredSince(attempt.backend, now - kCostlyLate));
-}
-
-// A RangeRequest that counts the first possible key.
-std::string ProbeBytes() {
-  std::string bytes;
-  PutBytesField(bytes, 1, std::string_view("\0", 1));
-  PutIntField(bytes, 9, 1);  // count_only
-  return bytes;
 }
 
 }  // namespace
@@ -92,7 +88,12 @@ std::optional<BackendId> Hedger::Hedge(Time now, std::uint32_t slot, const Want&
   const bool answers = router.AnsweredSince(attempt.backend, now - delay);
   if (answers && router.Saturated(attempt.backend)) return postpone(later);
   if (want.costly && !SeemsStuck(now, router, attempt)) return postpone(later);
-  const std::optional<BackendId> second = router.ChooseForHedge(want, attempt.backend);
+  std::optional<BackendId> second = router.ChooseForHedge(want, attempt.backend);
+  if (!second && want.own_revision != 0 && HasStoppedReporting(now, router, attempt)) {
+    Want any = want;
+    any.own_revision = 0;
+    second = router.ChooseForHedge(any, attempt.backend);
+  }
   if (!second || (answers && !router.HasRoom(*second))) return postpone(later);
   // A backend with room would win against any queue.
   const bool queued = router.Crowded(attempt.backend) && router.HasRoom(*second);
@@ -130,13 +131,7 @@ bool Hedger::Answered(Time now, const Want& want, const Attempt& attempt, bool h
 void Hedger::Probe(Voters& nodes) {
   const Time now = nodes.Now();
   for (const Router::Probe& probe : pool_.router().TakeProbes(now)) {
-    const std::string bytes = ProbeBytes();
-    api::Request request;
-    request.method = api::Method::kRange;
-    request.bytes = bytes;
-    request.principal = api::kClusterPrincipal;
-    request.consistency.mode = probe.mode;
-    request.deadline = now + Outlier::kProbeTimeout;
+    const api::Request request = ProbeRead(probe.mode, now + Outlier::kProbeTimeout);
     const Micros timely = std::max(policy_.Delay(probe.mode), kLateRoundTrips * probe.round_trip);
     nodes.Send(probe.node, request,
                std::make_unique<ProbeReplier>(*this, nodes, probe.node, now + timely));

@@ -75,26 +75,14 @@ ProxyNode::ProxyNode(io::Loop& loop, io::Transport& transport, const Options& op
       authenticator_(
           loop, {options.auth, [this] { return check_.rules(); },
                  [this] { return pool_.cluster_id(); }, options.clock, this, options.jwt_worker}),
+      gate_(pool_, *this, waiting_, turns_),
       coalescer_(options.coalescer),
       hedger_(options.hedging, pool_),
       shared_(coalescer_, options.memory),
       turns_(loop, *this),
       pool_(loop, transport, options.pool, Rng(options.seed), *this) {
   if (options.metrics == nullptr) return;
-  counters_.coalesced = &options.metrics->AddCounter(
-      "coppice_proxy_coalesced_total", "Reads that shared the upstream read of an identical one");
-  counters_.retried = &options.metrics->AddCounter(
-      "coppice_proxy_retried_total", "Requests sent to another backend after one did not do them");
-  counters_.unknown = &options.metrics->AddCounter(
-      "coppice_proxy_outcome_unknown_total", "Mutations whose backend was lost before it answered");
-  counters_.spilled = &options.metrics->AddCounter(
-      "coppice_proxy_spilled_total",
-      "Times that reads went to another node because the first in order had no room");
-  counters_.came_back = &options.metrics->AddCounter(
-      "coppice_proxy_came_back_total",
-      "Times that the first node in order had room again after reads had spilled");
-  counters_.held = &options.metrics->AddCounter("coppice_proxy_held_total",
-                                                "Reads that queued because no node had room");
+  counters_.AddTo(*options.metrics);
   hedger_.AddMetrics(*options.metrics);
 }
 
@@ -126,6 +114,7 @@ void ProxyNode::Serve(const api::Request& request, std::unique_ptr<api::Replier>
   }
   if (IsMemberCall(request.method)) return ServeMemberCall(*this, asked, std::move(replier));
   asked.counts_as_read = read;
+  asked.own_reached = gate_.Reached(asked.own);
   // The refusal of a caller without a login would send all who share its read back to the start.
   const bool shares =
       read &&
@@ -222,6 +211,7 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
     return Routed::kDone;
   }
   Trip& trip = TripOf(id);
+  trip.want.own_revision = 0;
   std::optional<BackendId> backend = pool_.router().Choose(trip.want, trip.avoid);
   // An attached cluster serves logins while it loads, as it does writes.
   if (!backend && request->method == api::Method::kAuthenticate) {
@@ -238,6 +228,11 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
     return Routed::kDone;
   }
   trip.parked_at = 0;
+  if (request->own.revision != 0) {
+    waiting_.Remove(id.slot);
+    backend = gate_.Pass(id.slot, request->own, *backend, trip.want);
+    if (!backend) return Routed::kDone;
+  }
   if (!trip.want.leader && !pool_.router().HasRoom(*backend)) {
     backend = pool_.router().ChooseFar(trip.want, trip.place == 0 ? 0 : now - trip.held_at);
   }

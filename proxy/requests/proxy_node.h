@@ -17,6 +17,8 @@
 #include "proxy/requests/coalescer.h"
 #include "proxy/requests/hedger.h"
 #include "proxy/requests/member_calls.h"
+#include "proxy/requests/request_counters.h"
+#include "proxy/requests/revision_gate.h"
 #include "proxy/requests/shared_answers.h"
 #include "proxy/requests/shared_read.h"
 #include "proxy/requests/term_floor.h"
@@ -33,8 +35,9 @@ namespace coppice::proxy {
 // finds no backend waits for one until its deadline, so that neither a dying learner nor a change
 // of leader is an error while there is time.
 //
-// Its parts decide when a waiting group is routed (WaitingGroups), when a late read also goes to a
-// second backend (Hedger), and who may see an answer (SharedReadCheck). Thread: its loop's.
+// Its parts decide when a waiting group is routed (WaitingGroups, RevisionGate), when a late read
+// also goes to a second backend (Hedger), and who may see an answer (SharedReadCheck). Thread: its
+// loop's.
 class ProxyNode final : public api::Node,
                         private Pool::Owner,
                         private Voters,
@@ -90,14 +93,6 @@ class ProxyNode final : public api::Node,
     Time held_at = 0;                // since when it does
     Hedger::Attempt sent;            // the last attempt
   };
-  struct Counters {
-    metrics::Counter* coalesced = nullptr;
-    metrics::Counter* retried = nullptr;
-    metrics::Counter* unknown = nullptr;
-    metrics::Counter* spilled = nullptr;
-    metrics::Counter* came_back = nullptr;
-    metrics::Counter* held = nullptr;
-  };
 
   void OnTurn(Time now) override;
   void OnChange() override;
@@ -146,7 +141,8 @@ class ProxyNode final : public api::Node,
   std::function<void()> on_change_;
   SharedReadCheck check_;
   api::Authenticator authenticator_;
-  Counters counters_;
+  RequestCounters counters_;
+  RevisionGate gate_;  // before the coalescer, which holds its probes
   Coalescer coalescer_;
   std::vector<Trip> trips_;
   std::vector<GroupId> to_send_;

@@ -23,6 +23,7 @@ class NewHeaderParts final : public api::PartSource {
     }
     return next;
   }
+  std::string_view Peek() const override { return replaced_ != 0 ? header_ : source_->Peek(); }
   void SetReady(std::function<void()> ready) override { source_->SetReady(std::move(ready)); }
   void ChargeTo(Charge&& charge) override { source_->ChargeTo(std::move(charge)); }
   api::Served served() const override { return source_->served(); }

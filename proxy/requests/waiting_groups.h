@@ -5,6 +5,7 @@
 #include <cstdint>
 
 #include "common/base/due_queue.h"
+#include "common/base/ids.h"
 #include "common/base/time.h"
 #include "common/io/fair_order.h"
 
@@ -13,7 +14,7 @@ namespace coppice::proxy {
 // WaitingGroups holds the request groups of a proxy loop that are with no backend, by their slots,
 // and says which to route now. A group is in at most one of three states:
 //
-// - Paused: it waits for a fixed time before a retry.
+// - Paused: it waits for a fixed time before a retry, or until a backend has a revision.
 // - Stranded: no backend is fit for it. It waits for a change among the backends.
 // - Held: it is a read for which no backend has capacity. Clients take turns.
 //
@@ -26,6 +27,14 @@ class WaitingGroups {
   static constexpr Micros kStrandedRetry = 100 * kMillisecond;
 
   void Pause(std::uint32_t slot, Time until) { Move(slot, paused_, until); }
+  // As Pause, but Reached may end it early. The group must be removed before it is sent.
+  void AwaitRevision(std::uint32_t slot, Revision revision, Time until) {
+    Pause(slot, until);
+    awaiting_.Add(slot, revision);
+  }
+  void Reached(Revision revision) {
+    while (const auto slot = awaiting_.TakeDue(revision)) Pause(*slot, 0);
+  }
   // The group is also routed at `give_up_at`, which may be kNever.
   void Strand(std::uint32_t slot, Time give_up_at) { Move(slot, stranded_, give_up_at); }
   // Returns a positive place for the client's next held read, which keeps it until it is sent.
@@ -33,6 +42,7 @@ class WaitingGroups {
   void Hold(std::uint32_t slot, std::int64_t place) { Move(slot, held_, place); }
   void Remove(std::uint32_t slot) {
     paused_.Remove(slot);
+    awaiting_.Remove(slot);
     stranded_.Remove(slot);
     held_.Remove(slot);
   }
@@ -87,6 +97,7 @@ class WaitingGroups {
   }
 
   DueQueue paused_;
+  DueQueue awaiting_;  // some of those, by revision
   DueQueue stranded_;  // by when they give up
   DueQueue held_;      // by their places in fair_
   io::FairOrder fair_;

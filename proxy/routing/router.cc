@@ -92,6 +92,14 @@ void Router::Received(BackendId id, Time at) {
   backends_[id].heard_at = std::max(backends_[id].heard_at, at);
 }
 
+void Router::Reached(NodeId node, Revision revision, Time now) {
+  for (Backend& backend : backends_) {
+    if (!backend.heard || backend.state.id != node) continue;
+    backend.state.revision = std::max(backend.state.revision, revision);
+    backend.heard_at = now;
+  }
+}
+
 void Router::GoingAway(BackendId id) {
   backends_[id].state.draining = true;
   Reorder();
@@ -223,6 +231,7 @@ bool Router::Usable(BackendId id) const {
 bool Router::MayServe(BackendId id, const Want& want) const {
   const Backend& backend = backends_[id];
   if (!Talks(backend) || (want.fresher_than && !Fresher(backend, *want.fresher_than))) return false;
+  if (backend.state.revision < want.own_revision) return false;
   if (backend.state.ready) return true;
   const Micros staleness = Believed(backend);
   if (backend.state.revision < want.min_revision) return false;
@@ -462,6 +471,16 @@ std::optional<BackendId> Router::ChooseFar(const Want& want, Micros waited) cons
   return ChooseHealthy(want, [&](BackendId id) {
     return backends_[id].far && HasRoom(id) && waited >= 2 * backends_[id].round_trip;
   });
+}
+
+std::optional<BackendId> Router::ChooseHeardSince(const Want& want, Time since) const {
+  std::optional<BackendId> best;
+  for (BackendId id = 0; id < backends_.size(); ++id) {
+    if (!MayServe(id, want) || !HeardSince(id, since) || Silent(id) || backends_[id].stalled)
+      continue;
+    if (!best || RankForRead(id, want) < RankForRead(*best, want)) best = id;
+  }
+  return best;
 }
 
 std::optional<BackendId> Router::ChooseForHedge(const Want& want, BackendId first) const {

@@ -39,7 +39,8 @@ struct Want {
   std::optional<BackendId> fresher_than{};
   NodeId node{};  // this node and no other; 0: any
   bool backup = false;
-  bool costly = false;  // a read, as ReadCosts predicts
+  bool costly = false;        // a read, as ReadCosts predicts
+  Revision own_revision = 0;  // only a node that is known to have it
 };
 
 struct RouterOptions {
@@ -108,6 +109,8 @@ class Router {
   // Bytes arrived at that time. On a narrow link the next report queues behind them, so the last
   // one still counts as current. The backend itself enforces each read's consistency.
   void Received(BackendId id, Time at);
+  // A response of that node has shown that it has the revision.
+  void Reached(NodeId node, Revision revision, Time now);
   void GoingAway(BackendId id);  // kGoAway: drains from now on
   // The network's share of a round trip to it; 0: unknown, taken for near.
   void SetRoundTrip(BackendId id, Micros round_trip);
@@ -128,6 +131,8 @@ class Router {
   std::optional<BackendId> Choose(const Want& want, std::optional<BackendId> avoid = {});
   // For a read that has `waited` because no near node has room: a far one that has, if any.
   std::optional<BackendId> ChooseFar(const Want& want, Micros waited) const;
+  // The best node, ready or not, that has been heard from since then.
+  std::optional<BackendId> ChooseHeardSince(const Want& want, Time since) const;
   // The best other node for a late read at `first`, with or without room.
   std::optional<BackendId> ChooseForHedge(const Want& want, BackendId first) const;
   // Whether a read may be sent there now. False of a choice: nobody has room for it.

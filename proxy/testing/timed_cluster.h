@@ -55,6 +55,7 @@ class TimedNode final : public api::Node {
     if (request.bytes == "expensive") done += 300 * kMillisecond;
     const std::uint64_t key = ++last_key_;
     pending_[key] = std::move(replier);
+    if (request.consistency.min_revision > state.revision) return;
     network_.OnHost(host, done, [this, key, keys] {
       const std::string body = std::to_string(state.id.value()) + padding;
       const std::string_view piece = body;

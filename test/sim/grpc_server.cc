@@ -48,6 +48,7 @@ class GrpcPort::ServerCall final : public rpc::Call {
   const rpc::Metadata& metadata() const override { return metadata_; }
   Time deadline() const override { return due_; }
   int listener() const override { return 0; }
+  OwnRevision* own_revision() override;
   void Write(std::span<const std::string_view> pieces) override;
   void BeginParts(std::size_t total) override;
   void AppendPart(std::string_view part) override;
@@ -101,6 +102,7 @@ class GrpcPort::Channel final : public SocketHandler,
   }
 
   io::Loop& loop() { return target_.slot->loop(); }
+  OwnRevision& own_revision() { return own_revision_; }
   Streams* streams() { return target_.slot->process().fabric().streams; }
   const rpc::MethodSpec* FindMethod(std::string_view path) const {
     for (const rpc::MethodSpec& method : *target_.methods) {
@@ -208,6 +210,7 @@ class GrpcPort::Channel final : public SocketHandler,
   GrpcPort& port_;
   const Target target_;
   const std::uint64_t flow_;
+  OwnRevision own_revision_;
   bool closed_ = false;
   std::string out_;
   std::map<std::uint32_t, std::unique_ptr<ServerCall>> calls_;
@@ -226,6 +229,10 @@ GrpcPort::ServerCall::ServerCall(Channel& channel, std::uint32_t number, std::st
   metadata_.any_coppice = !metadata_.consistency.empty() || !metadata_.max_staleness.empty() ||
                           !metadata_.min_revision.empty();
   if (timeout > 0) due_ = channel_.loop().Refresh() + timeout;
+}
+
+OwnRevision* GrpcPort::ServerCall::own_revision() {
+  return &channel_.own_revision();
 }
 
 LifetimeChecker* GrpcPort::ServerCall::checker() const {

@@ -8,6 +8,7 @@
 #include "common/api/lock/observer.h"
 #include "common/api/lock/withdrawal.h"
 #include "common/api/methods.h"
+#include "common/api/own_writes.h"
 #include "common/api/wire/parse.h"
 
 namespace coppice::api {
@@ -198,6 +199,7 @@ void Contender::Leave() {
 }
 
 void Contender::Win() {
+  RaiseOwnRevision(*call_, std::max<Revision>(header_.revision(), place_.revision));
   std::string response;
   encode_(header_, place_, response);
   const std::string_view piece = response;

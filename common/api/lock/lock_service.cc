@@ -9,6 +9,7 @@
 #include "common/api/lock/observer.h"
 #include "common/api/methods.h"
 #include "common/api/own_request.h"
+#include "common/api/own_writes.h"
 #include "common/api/wire/parse.h"
 #include "etcd/election.pb.h"
 #include "etcd/lock.pb.h"
@@ -223,6 +224,9 @@ class LockService::Exchange final : public StreamHandler {
       if (call != nullptr) {
         call->context = nullptr;
         const std::string_view piece = out;
+        if (status.ok() && translation.method != Method::kRange) {
+          RaiseOwnRevision(*call, translation.method, response);
+        }
         if (done.ok()) call->Write({&piece, 1});
         call->Finish(LockStatusOf(done));
       }

@@ -4,6 +4,7 @@
 
 #include "common/api/errors.h"
 #include "common/api/methods.h"
+#include "common/api/own_writes.h"
 #include "common/api/wire/parse.h"
 #include "etcd/election.pb.h"
 
@@ -76,6 +77,7 @@ void Observer::Tell(const etcdserverpb::RangeResponse& found) {
     *response.mutable_kv() = leader;
     const std::string bytes = response.SerializeAsString();
     const std::string_view piece = bytes;
+    RaiseOwnRevision(*call_, leader.mod_revision());
     call_->Write({&piece, 1});
   }
   spec.range = mvcc::KeyRange::FromWire(leader.key(), "");

@@ -11,6 +11,7 @@
 #include "common/api/load/meter.h"
 #include "common/api/load/stream_limit.h"
 #include "common/api/metadata.h"
+#include "common/api/own_writes.h"
 #include "common/base/log.h"
 
 namespace coppice::api {
@@ -100,6 +101,7 @@ class WatchEdge::Stream final : public WatchOut,
   }
 
   void Count(const mvcc::KeyRange& range, const mvcc::EncodedEvents& events) override {
+    if (!finished_) RaiseOwnRevision(call_, events.revision);
     load::Cost cost{};
     cost[load::kBytes] = static_cast<double>(events.bytes.size());
     cost[load::kEvents] = static_cast<double>(events.size());

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <utility>
 
 #include "common/base/recycled.h"
@@ -22,6 +23,12 @@ struct Reads::Pending : replica::ReadNode, Recycled<Pending> {
   std::int64_t keys = 0;  // that it scans; 0 for a single key
   bool paced = false;     // the pacer counts it
   trace::SpanRef span;
+  // What the request asked for, while the read waits for its connection's own revision instead.
+  struct Bounds {
+    Revision min_revision;
+    Time deadline;
+  };
+  std::optional<Bounds> requested;
 };
 
 }  // namespace coppice::node

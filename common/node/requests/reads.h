@@ -48,6 +48,7 @@ using ReadBody = std::variant<mvcc::RangeOp, mvcc::TxnOp, Question, Survey>;
 // admitted at the end of the turn in which they arrived, by a clock that is read after their bytes.
 // A leased read is served at once if the ReadLeaseBoard covers it, and otherwise as linearizable.
 // The linearizable reads of clients that are connected here wait for the replica::Pacer.
+// A weak read first waits a short time for its connection's OwnRevision.
 //
 // No read holds up the loop (docs/internals/adr/0016-long-reads.md): a turn serves reads for 1 ms,
 // and the next one goes on. A read that would take long, or needs the disk, is done beside the
@@ -98,6 +99,7 @@ class Reads {
 
   static PendingPtr MakePending(const api::Request& request, ReadBody&& body,
                                 std::unique_ptr<api::Replier> replier);
+  void AwaitOwn(const OwnRevision& own, Pending& read);
   bool HoldsLeasesFor(Time now, const Pending& read);
   void Pace(Time now, Pending& read);
   void AskForRound(Time now);

@@ -38,6 +38,7 @@ class ReadsTest : public testing::Test {
     api::Request request;
     request.method = api::Method::kRange;
     request.consistency.mode = mode;
+    request.own = own;
     Client& client = clients.emplace_back();
     const Revision revision = op.revision;
     reads->Add(request, revision, std::move(op), std::make_unique<TestReplier>(client));
@@ -65,6 +66,7 @@ class ReadsTest : public testing::Test {
   HeldWork host;
   mvcc::testing::Harness h{std::make_unique<mvcc::testing::MemoryPlace>()};
   NoCore core;
+  OwnRevision own;
   Reads::Options options;
   std::deque<Client> clients;
   std::unique_ptr<Reads> reads;
@@ -87,6 +89,31 @@ TEST_F(ReadsTest, AReadThatTakesLongIsDoneBesideTheLoop) {
   Drain(client);
   EXPECT_NE(client.body.find(Whole(kSorted)), std::string::npos);
   EXPECT_TRUE(reads->idle());
+}
+
+TEST_F(ReadsTest, AWeakReadWaitsForItsConnectionsRevision) {
+  Make();
+  own = {302, clock.now};
+  const Client& client = Ask(Get("new"));
+  Turn();
+  EXPECT_EQ(client.answers, 0);
+  h.Put("new", "written");
+  reads->ViewPublished(clock.now);
+  EXPECT_NE(client.body.find("written"), std::string::npos);
+}
+
+TEST_F(ReadsTest, AWeakReadWaitsOnlyOnceForARevisionThatDoesNotCome) {
+  options.wake = [] {};
+  Make();
+  own = {302, clock.now};
+  const Client& first = Ask(Get("k7"));
+  Turn();
+  clock.now += 100 * kMillisecond;
+  Turn();
+  const Client& second = Ask(Get("k7"));
+  Turn();
+  EXPECT_NE(first.body.find("k7"), std::string::npos);
+  EXPECT_EQ(second.body, first.body);
 }
 
 TEST_F(ReadsTest, ALargeValueIsNotCopiedForAClientWithoutRoom) {

@@ -78,10 +78,12 @@ class Http1Session final : private PlainCall::Client {
   std::uint64_t delivered_bytes() const override { return host_->delivered_bytes(); }
   int listener() const override { return host_->listener(); }
   io::Origin origin() const override { return host_->origin(); }
+  OwnRevision* own_revision() override { return &own_revision_; }
 
   const HttpHandler& handler_;
   ServerCore* const core_ = nullptr;
   Host* const host_ = nullptr;
+  OwnRevision own_revision_;
   std::string unread_;
   bool closing_ = false;
   bool last_response_ = false;

@@ -1,0 +1,80 @@
+#include "proxy/requests/revision_gate.h"
+
+#include <algorithm>
+#include <memory>
+
+#include "common/api/relayed.h"
+#include "proxy/requests/probe_read.h"
+
+namespace coppice::proxy {
+namespace {
+
+// A backend lags if it needs longer. The rest of the wait is left for the leader's probe.
+constexpr Micros kBackendLags = OwnRevision::kWait / 3;
+constexpr Micros kRevisionProbeTimeout = kSecond;
+
+}  // namespace
+
+class RevisionGate::ProbeReplier final : public api::Replier {
+ public:
+  ProbeReplier(RevisionGate& gate, ProbeKey key) : gate_(gate), key_(std::move(key)) {}
+  ~ProbeReplier() override { gate_.probes_.erase(key_); }
+
+  void Ok(std::span<const std::string_view> pieces, const api::Served& /*served*/) override {
+    api::ResponseHeader header;
+    api::ReadResponseHeader(api::Method::kRange, pieces.front(), header);
+    const Revision revision = std::max(header.revision, key_.second);
+    gate_.pool_.router().Reached(key_.first, revision, gate_.nodes_.Now());
+    gate_.waiting_.Reached(revision);
+    gate_.turns_.Now();
+  }
+  void Fail(const Status& /*status*/) override {}
+  void FailNotProposed(const Status& /*status*/) override {}
+  void Parts(std::uint64_t /*total*/, std::unique_ptr<api::PartSource> /*source*/) override {}
+
+ private:
+  RevisionGate& gate_;
+  const ProbeKey key_;
+};
+
+std::optional<BackendId> RevisionGate::Pass(std::uint32_t slot, OwnRevision own, BackendId usual,
+                                            Want& want) {
+  const Router& router = pool_.router();
+  const replica::NodeState& state = *router.StateOf(usual);
+  reached_ = state.revision;
+  want.own_revision = own.revision;
+  if (state.revision >= own.revision) return usual;
+
+  const Time now = nodes_.Now();
+  const std::optional<BackendId> leader = router.Leader();
+  const Time until = own.WaitUntil(router.RoundTrip(leader.value_or(usual)));
+  const Time lags_at = std::min(own.since, OldestProbe(state.id)) + kBackendLags;
+  const bool lags = now >= lags_at;
+  if (const std::optional<BackendId> other = router.ChooseHeardSince(want, own.since)) {
+    // The usual backend of a costly read changes with each try.
+    if (lags || (want.costly && router.StateOf(*other)->role == state.role)) return other;
+  }
+  want.own_revision = 0;
+  if (now >= until) return usual;
+  waiting_.AwaitRevision(slot, own.revision, lags ? until : lags_at);
+  Probe(state.id, own.revision);
+  if (lags && leader) Probe(router.StateOf(*leader)->id, own.revision);
+  return std::nullopt;
+}
+
+Time RevisionGate::OldestProbe(NodeId node) const {
+  const auto first = probes_.lower_bound({node, 0});
+  return first != probes_.end() && first->first.first == node ? first->second : kNever;
+}
+
+void RevisionGate::Probe(NodeId node, Revision revision) {
+  const ProbeKey key{node, revision};
+  const auto covering = probes_.lower_bound(key);
+  if (covering != probes_.end() && covering->first.first == node) return;
+  probes_.emplace(key, nodes_.Now());
+  api::Request request = ProbeRead(ReadMode::kSerializable, nodes_.Now() + kRevisionProbeTimeout);
+  request.consistency.min_revision = revision;
+  nodes_.Send(node, request, std::make_unique<ProbeReplier>(*this, key));
+}
+
+}  // namespace coppice::proxy

@@ -1,0 +1,50 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <utility>
+
+#include "common/base/own_revision.h"
+#include "common/io/turns.h"
+#include "proxy/pool/pool.h"
+#include "proxy/requests/member_calls.h"
+#include "proxy/requests/waiting_groups.h"
+
+namespace coppice::proxy {
+
+// RevisionGate holds a weak read back until a backend is known to have its connection's own
+// revision (ADR 0055). It probes the usual backend with a minimum revision, which every release
+// understands. If that backend lags, the read goes to any other that has the revision, and the
+// leader is probed too. When the wait is over, the usual backend gets the read.
+//
+// It must outlive its probes, whose failure uses none of the other parts. Thread: its loop's.
+class RevisionGate {
+ public:
+  RevisionGate(Pool& pool, Voters& nodes, WaitingGroups& waiting, io::Turns& turns)
+      : pool_(pool), nodes_(nodes), waiting_(waiting), turns_(turns) {}
+
+  // For api::Request::own_reached.
+  bool Reached(const OwnRevision& own) const {
+    return own.revision != 0 && own.revision <= reached_;
+  }
+  // Returns where the group in `slot` goes now, and restricts `want` for its hedges. Otherwise the
+  // group waits, and `want` may have been invalidated by the sending of probes.
+  std::optional<BackendId> Pass(std::uint32_t slot, OwnRevision own, BackendId usual, Want& want);
+
+ private:
+  class ProbeReplier;
+  using ProbeKey = std::pair<NodeId, Revision>;
+
+  Time OldestProbe(NodeId node) const;
+  void Probe(NodeId node, Revision revision);
+
+  Pool& pool_;
+  Voters& nodes_;
+  WaitingGroups& waiting_;
+  io::Turns& turns_;
+  std::map<ProbeKey, Time> probes_;  // in flight, and since when
+  Revision reached_ = 0;             // by the usual backend of the latest read
+};
+
+}  // namespace coppice::proxy

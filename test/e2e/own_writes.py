@@ -1,0 +1,130 @@
+#!/usr/bin/python3
+"""A connection's weak reads see its own writes and the events that it was sent, on every tier."""
+
+import contextlib
+import http.client
+import json
+import sys
+import time
+
+import harness
+from support import stubs
+from support.auth_client import Client, Refused, expect, to_json
+from support.relayed import relayed
+
+ROUNDS = 20
+WAIT_S = 0.085  # on a busy machine, a read that has waited this long may miss
+GET = {"key": b"k", "serializable": True}
+BOUNDED = [("coppice-consistency", "bounded"), ("coppice-max-staleness", "1h")]
+
+
+def revision(response):
+    return int(response["header"]["revision"])
+
+
+def check(write, read):
+    """Both return a revision, and `read` is given that of the write."""
+    seen = 0
+    for _ in range(ROUNDS):
+        written = write()
+        began = time.monotonic()
+        found = read(written)
+        assert found >= written or time.monotonic() - began >= WAIT_S, f"read {found} after {written}"
+        seen += found >= written
+    assert seen > 0, "every read gave up"
+
+
+def every_kind_of_read(client, _address, _other):
+    def at_revision(written):
+        try:
+            return revision(client.call("Range", revision=written, **GET))
+        except Refused as error:
+            assert "future revision" in error.status[1], error
+            return 0
+
+    def bounded(_):
+        path, _, request, response = stubs.METHODS["KV", "Range"]
+        call = client.channel.unary_unary(path, request.SerializeToString, response.FromString)
+        return call(request(key=b"k"), harness.WAIT_S, BOUNDED).header.revision
+
+    for read in (lambda _: revision(client.call("Range", **GET)), at_revision, bounded,
+                 lambda _: revision(client.call("Txn", success=[{"request_range": GET}])),
+                 lambda _: revision(client.stream("RangeStream", **GET).next()["range_response"])):
+        check(lambda: client.put(b"k"), read)
+
+
+def every_kind_of_write(client, _address, other):
+    def delete():
+        other.put(b"k")
+        return revision(client.call("DeleteRange", key=b"k"))
+
+    def unlock():
+        other.put(b"k")
+        return revision(client.call("Unlock", key=b"k"))
+
+    other.put(b"large", b"x" * 300_000)
+    large = [{"request_put": {"key": b"k"}}, {"request_range": {"key": b"large"}}]
+    for write in (delete, unlock, lambda: revision(client.call("Txn", success=large)),
+                  lambda: revision(client.call("LeaseRevoke", ID=other.lease(b"k")))):
+        check(write, lambda _: revision(client.call("Range", **GET)))
+
+
+def the_gateway(_client, address, _other):
+    with contextlib.closing(http.client.HTTPConnection(address, timeout=harness.WAIT_S)) as connection:
+        def post(method, request):
+            connection.request("POST", "/v3/kv/" + method, json.dumps(to_json(request)).encode())
+            return revision(json.load(connection.getresponse()))
+
+        check(lambda: post("put", {"key": b"k"}), lambda _: post("range", GET))
+
+
+def events_through_a_proxy(cluster, network, other):
+    """The watches are spread over both learners, and each learner lags in turn."""
+    with stubs.channel(cluster.node("p1").client) as channel:
+        client = Client(channel)
+        watches = [(key, client.watch(key=key)) for key in (b"w/%d" % number for number in range(ROUNDS))]
+
+        def event():
+            key, watch = watches.pop(0)
+            watches.append((key, watch))
+            other.put(key)
+            return revision(watch.next())
+
+        for lagging in ("l1", "l2"):
+            for voter in cluster.nodes("voter"):
+                for name in ("l1", "l2"):
+                    network.delay(voter.name, name, 0.02 if name == lagging else 0)
+            check(event, lambda _: revision(client.call("Range", **GET)))
+
+
+def a_node_that_cannot_catch_up_still_answers():
+    with relayed(1, 1) as (cluster, network), stubs.channel(cluster.node("p1").client) as channel:
+        client = Client(channel)
+        network.block("v1", "l1")
+        check(lambda: client.put(b"k"), lambda _: revision(client.call("Range", **GET)))
+        client.put(b"k")
+        cluster.kill("v1")
+        expect(client.call("Range", **GET).get("kvs"), None)
+
+
+def main():
+    results = harness.Results()
+    with relayed(3, 2, {role: ["--threads=3"] for role in ("learner", "proxy")}) as (cluster, network):
+        leader, follower = harness.leader(cluster), harness.follower(cluster)
+        for voter in cluster.nodes("voter"):
+            for name in ("l1", "l2") if voter.name != leader else ():
+                network.delay(voter.name, name, 0.005)
+        with stubs.channel(cluster.node(leader).client) as to_leader:
+            for tier, name in (("follower", follower), ("learner", "l1"), ("proxy", "p1")):
+                address = cluster.node(name).client
+                for case in (every_kind_of_read, every_kind_of_write, the_gateway):
+                    with stubs.channel(address) as channel:
+                        results.case(f"{tier}: {case.__name__.replace('_', ' ')}", case, Client(channel), address,
+                                     Client(to_leader))
+            results.each([events_through_a_proxy], cluster, network, Client(to_leader))
+    results.each([a_node_that_cannot_catch_up_still_answers])
+    return results.close()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
