@@ -97,13 +97,13 @@ void Learner::Wire(std::unique_ptr<mvcc::Store> store) {
   tail_ = std::make_unique<LogTail>(core.turns(), tier_->transport(), core.registry(),
                                     TailOptions(), Rng(runtime_.host().RandomId()));
   core.SetLog(*tail_);
-  Lookout::Options lookout;
-  io::Hello stranger = OwnHello();
-  stranger.cluster_id = 0;
-  lookout.transport = process::PeerTransport(options_.flags, stranger);
-  lookout.cluster_id = identity_.cluster_id;
-  Lookout::Owner& owner = *this;
-  lookout_ = std::make_unique<Lookout>(runtime_.host(), runtime_.core(), std::move(lookout), owner);
+  io::TransportOptions stranger = process::PeerTransport(options_.flags, OwnHello());
+  stranger.hello.cluster_id = 0;
+  stranger.hello.features |= io::kFeatureLineage;
+  lookout_transport_ = runtime_.host().MakeTransport(runtime_.core(), stranger, nullptr);
+  links::Lookout::Owner& owner = *this;
+  lookout_ = std::make_unique<links::Lookout>(runtime_.core(), *lookout_transport_, core.lineage(),
+                                              links::Lookout::Options(), owner);
 }
 
 io::Hello Learner::OwnHello() const {
@@ -146,6 +146,7 @@ void Learner::Start() {
     tail_->Start(tier_->core().applied(), tier_->core().applied_term());
     lookout_->Start();
     tier_->Start();
+    if (replaced_store_.exists()) RemoveReplacedStoreIfFull();
   });
 }
 
@@ -158,22 +159,22 @@ Status Learner::Run() {
 // Told to stop as it was about to begin anew, it does so at its next start.
 void Learner::Shutdown() {
   stopping_ = true;
-  if (std::exchange(replaced_by_, 0) == 0) tier_->Shutdown();
+  if (!std::exchange(replaced_by_, std::nullopt)) tier_->Shutdown();
 }
 
 Status Learner::Finish() {
   tail_->Stop();
   const Status closed = tier_->Close();
   if (!replaced()) return closed;
+  const std::uint64_t store_bytes = tier_->core().store().DiskBytes();
   // They have the store open, and maybe another node's state that was being fetched.
   lookout_.reset();
   tail_.reset();
   tier_.reset();
-  return LetGoOfState();
+  return LetGoOfState(store_bytes);
 }
 
-// Those of --upstream, and those that the registry has.
-std::vector<api::Url> Learner::addresses() const {
+std::vector<links::Lookout::Place> Learner::Places() const {
   std::vector<api::Url> all = options_.upstream;
   for (const auto& [id, node] : tier_->core().registry().nodes()) {
     const replica::Registration& other = node.registration;
@@ -184,15 +185,17 @@ std::vector<api::Url> Learner::addresses() const {
     });
     if (!known) all.push_back(*url);
   }
-  return all;
+  std::vector<links::Lookout::Place> places;
+  for (const api::Url& url : all) {
+    places.push_back({url.Address(), places.size() < options_.upstream.size(),
+                      RegisteredAlternates(tier_->core().registry(), url)});
+  }
+  return places;
 }
 
-std::vector<io::HostPort> Learner::AlternatesOf(const api::Url& url) const {
-  return RegisteredAlternates(tier_->core().registry(), url);
-}
-
-void Learner::OnReplaced(std::uint64_t cluster_id) {
+void Learner::OnReplaced(const links::Replacement& replacement) {
   if (stopping_) return;
+  const std::uint64_t cluster_id = replacement.cluster_id;
   if (cluster_id == identity_.cluster_id) {
     COPPICE_LOG(kWarn,
                 "cluster {:x} was recreated with the same ID: this learner cancels its watches, "
@@ -204,19 +207,41 @@ void Learner::OnReplaced(std::uint64_t cluster_id) {
                 "discards its data and follows the new cluster",
                 cluster_id, identity_.cluster_id);
   }
-  replaced_by_ = cluster_id;
+  replaced_by_ = replacement;
   tier_->ShutdownReplaced();
 }
 
 // The state goes first: with the new cluster's id it would be taken for that one's. A start after a
 // crash between the two has no state and the old id, and comes here again.
-Status Learner::LetGoOfState() {
+Status Learner::LetGoOfState(std::uint64_t store_bytes) {
   io::Disk& disk = *storage_.disk;
   COPPICE_ASSIGN_OR_RETURN(auto place, process::StorePlace::Load(disk, options_.data_dir));
   COPPICE_RETURN_IF_ERROR(storage_.remove_engine(place.next_path()));
+  Status kept = replaced_by_->presumed ? replaced_store_.Prepare(store_bytes) : OkStatus();
   COPPICE_RETURN_IF_ERROR(place.Move(disk, Index(0)));
-  identity_.cluster_id = replaced_by_;
+  if (replaced_by_->presumed) {
+    if (kept.ok()) kept = replaced_store_.MoveIn(place.old_path());
+    if (kept.ok()) {
+      COPPICE_LOG(kWarn,
+                  "the old cluster's data is kept in {}; delete it when you no longer need it",
+                  replaced_store_.path());
+    } else {
+      COPPICE_LOG(kWarn, "cannot keep the old cluster's data: {}", MessageOf(kept));
+    }
+  }
+  identity_.cluster_id = replaced_by_->cluster_id;
   return SaveIdentity(disk, options_.data_dir, identity_);
+}
+
+void Learner::RemoveReplacedStoreIfFull() {
+  if (!tier_->core().applier().out_of_space() &&
+      tier_->catch_up().fetcher().counts().disks_full == 0) {
+    runtime_.core().RunAt(runtime_.core().now() + kSecond, [this] { RemoveReplacedStoreIfFull(); });
+  } else if (replaced_store_.exists()) {
+    const Status removed = replaced_store_.Remove();
+    COPPICE_LOG(kWarn, "the disk is full: removing {}: {}", replaced_store_.path(),
+                removed.ok() ? "done" : MessageOf(removed));
+  }
 }
 
 }  // namespace coppice::learner

@@ -2,14 +2,16 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "common/links/lookout.h"
 #include "common/node/requests/tuning.h"
 #include "common/node/store_tier.h"
 #include "learner/identity_file.h"
 #include "learner/log_tail.h"
-#include "learner/lookout.h"
+#include "learner/replaced_store.h"
 
 namespace coppice::learner {
 
@@ -32,7 +34,7 @@ struct LearnerOptions {
 // any more: it ends its clients' watches, stops, and lets go of its state. Another Learner is to be
 // made in the same process, which begins as an empty one of the new cluster, with the same id.
 // Thread: built on main's, then the core loop's.
-class Learner final : private Lookout::Owner {
+class Learner final : private links::Lookout::Owner {
  public:
   // Opens the data directory, asks the upstreams for the cluster's id if it is new (that blocks),
   // binds the peer addresses. Errors say what is wrong and what to do. `host` and the disk outlive
@@ -44,7 +46,7 @@ class Learner final : private Lookout::Owner {
   // Binds the addresses for clients and metrics.
   Status ListenForClients() { return tier_->ListenForClients(); }
   Status Run();  // until a signal, or until the cluster was replaced
-  bool replaced() const { return replaced_by_ != 0; }
+  bool replaced() const { return replaced_by_.has_value(); }
   // What Run is made of, for an owner that turns the loops itself: begins the work on the core
   // loop; on that loop, ends it in order until every loop is stopped; and then saves what is
   // applied.
@@ -65,12 +67,12 @@ class Learner final : private Lookout::Owner {
   LogTail::Options TailOptions() const;
   io::Hello OwnHello() const;
 
-  Time heard_at() const override { return tail_->heard_at(); }
-  Time other_history_at() const override { return tail_->other_history_at(); }
-  std::vector<api::Url> addresses() const override;
-  std::vector<io::HostPort> AlternatesOf(const api::Url& url) const override;
-  void OnReplaced(std::uint64_t cluster_id) override;
-  Status LetGoOfState();
+  Time served_at() const override { return tail_->heard_at(); }
+  Time log_differed_at() const override { return tail_->other_history_at(); }
+  std::vector<links::Lookout::Place> Places() const override;
+  void OnReplaced(const links::Replacement& replacement) override;
+  Status LetGoOfState(std::uint64_t store_bytes);
+  void RemoveReplacedStoreIfFull();
 
   const LearnerOptions options_;
   const process::Storage storage_;
@@ -84,9 +86,11 @@ class Learner final : private Lookout::Owner {
   std::int64_t boot_time_ = 0;
   std::unique_ptr<node::StoreTier> tier_;
   std::unique_ptr<LogTail> tail_;
-  std::unique_ptr<Lookout> lookout_;
+  std::unique_ptr<io::Transport> lookout_transport_;
+  std::unique_ptr<links::Lookout> lookout_;
+  ReplacedStore replaced_store_{storage_, options_.data_dir};
   bool stopping_ = false;
-  std::uint64_t replaced_by_ = 0;  // the cluster that has taken the place of this learner's
+  std::optional<links::Replacement> replaced_by_;
 };
 
 }  // namespace coppice::learner

@@ -98,10 +98,7 @@ void LogTail::TakeReply(Time now, const replica::ReadRoundReply& reply, Output& 
               "log tail: the leader behind {} has entries up to {}, and this learner had {}: their "
               "histories have diverged",
               sink_.upstream_address(), reply.index.value(), sent->last_index.value());
-  other_history_at_ = now;
-  TailSink::Refused refused{current_, {}};
-  refused.message.reason = replica::TailRefusal::kOtherCluster;
-  Take(now, refused, output);
+  Take(now, TailSink::Diverged{}, output);
 }
 
 void LogTail::Take(Time now, const TailSink::Input& input, Output& output) {

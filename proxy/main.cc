@@ -21,8 +21,9 @@ int main(int argc, char** argv) {
   process::PlanArenas(host.ThreadsFor(options.flags.threads));
   const process::UpstreamCheck upstream_check(options.flags, NodeRole::kProxy, options.upstreams);
   auto end = proxy::Proxy::End::kReplaced;
+  links::Replacement follow;
   while (end == proxy::Proxy::End::kReplaced) {
-    proxy::Proxy proxy(options, host);
+    proxy::Proxy proxy(options, host, follow);
     Status status = process::CheckListening(options.flags, {});
     if (status.ok()) status = proxy.ListenForClients();
     if (!status.ok()) {
@@ -30,6 +31,7 @@ int main(int argc, char** argv) {
       return 1;
     }
     end = proxy.Run();
+    follow = proxy.replacement();
   }
   COPPICE_LOG(kInfo, "stopped");
   return 0;

@@ -14,8 +14,10 @@ namespace {
 
 constexpr Micros kReplacedGrace = 5 * kSecond;
 
-ProxyNode::Options NodeOptions(io::Loop& loop, const ProxyLoop::Settings& settings) {
+ProxyNode::Options NodeOptions(io::Loop& loop, const ProxyLoop::Settings& settings,
+                               io::Transport& unchecked) {
   ProxyNode::Options options = settings.node;
+  options.pool.lookout_transport = &unchecked;
   options.jwt_worker = process::MakeJwtWorker(settings.host, loop, options.auth);
   options.seed = settings.host->RandomId();
   return options;
@@ -34,9 +36,13 @@ ProxyLoop::ProxyLoop(io::Loop& loop, Settings settings)
     : loop_(loop),
       settings_(std::move(settings)),
       metrics_(*settings_.node.metrics),
-      transport_(settings_.host->MakeTransport(loop, settings_.transport,
-                                               [](const io::Hello&) { return nullptr; })),
-      node_(loop, *transport_, NodeOptions(loop, settings_)),
+      transport_(
+          loop, *settings_.node.pool.lineage, NodeRole::kProxy,
+          [&](io::Accept accept) {
+            return settings_.host->MakeTransport(loop, settings_.transport, std::move(accept));
+          },
+          nullptr),
+      node_(loop, transport_, NodeOptions(loop, settings_, transport_.inner())),
       meter_(loop, node_.authenticator(), settings_.frontend.load, *settings_.node.metrics),
       watches_(loop, node_, WatchOptions(settings_, meter_)),
       frontend_(settings_.frontend,
@@ -118,13 +124,15 @@ void ProxyLoop::Drain(Micros grace, std::function<void()> done) {
   frontend_.server()->Drain(grace, std::move(done));
 }
 
-Proxy::Proxy(const ProxyOptions& options, process::Host& host)
+Proxy::Proxy(const ProxyOptions& options, process::Host& host, const links::Replacement& follow)
     : options_(options),
       id_(host.RandomId()),
       boot_(host.clock().UnixMicros()),
       runtime_(host, {host.ThreadsFor(options.flags.threads), /*has_core=*/false,
                       options.flags.memory.client_bytes}),
-      tracing_(options.flags, NodeRole::kProxy, id_, host, metrics_) {
+      tracing_(options.flags, NodeRole::kProxy, id_, host, metrics_),
+      lineage_(std::make_shared<links::OwnLineage>(follow.cluster_id)) {
+  lineage_->Add(follow.lineage);
   ProxyLoop::Settings settings;
   settings.host = &host;
   io::Hello hello;
@@ -132,10 +140,11 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host)
   hello.boot_nonce = host.RandomId();
   hello.role = NodeRole::kProxy;
   settings.transport = process::PeerTransport(options_.flags, hello);
+  settings.transport.hello.features |= io::kFeatureLineage;
   settings.node.pool.upstreams = options_.upstreams;
   settings.node.pool.self = NodeId(id_);
   settings.node.pool.zone = options_.flags.zone;
-  settings.node.pool.cluster = &cluster_;
+  settings.node.pool.lineage = lineage_;
   settings.node.pool.connections = options_.connections;
   settings.node.pool.metrics = settings.node.metrics = &metrics_;
   settings.node.term_floor = &term_floor_;
@@ -153,12 +162,13 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host)
   settings.watches.events.AddMetrics(metrics_);
   settings.watches.loops = runtime_.io_count();
   settings.on_change = [this](ProxyLoop& loop) { OnChange(loop); };
-  settings.node.pool.on_replaced = [this](std::uint64_t cluster_id) {
-    runtime_.core().Post([this, cluster_id] { OnReplaced(cluster_id); });
+  settings.node.pool.on_replaced = [this](const links::Replacement& replacement) {
+    runtime_.core().Post([this, replacement] { OnReplaced(replacement); });
   };
   for (int i = 0; i < runtime_.io_count(); ++i) {
     loops_.push_back(std::make_unique<ProxyLoop>(runtime_.io(i), settings));
     settings.watches.home = &loops_.front()->watches();
+    settings.node.pool.on_replaced = nullptr;  // one loop looks out for all
   }
   status_page_ = std::make_unique<StatusPage>(*this, NodeId(id_));
   process::AddProcessMetrics(runtime_, options_.flags.memory, metrics_);
@@ -215,13 +225,20 @@ Proxy::End Proxy::Run() {
   return end_;
 }
 
-// Each loop finds out by itself.
-void Proxy::OnReplaced(std::uint64_t cluster_id) {
+void Proxy::OnReplaced(const links::Replacement& replacement) {
   if (stopping_) return;
-  COPPICE_LOG(kWarn,
-              "cluster {:x} has replaced cluster {:x}: this proxy cancels its watches and follows "
-              "the new cluster",
-              cluster_id, loops_.front()->pool().cluster_id());
+  if (replacement.cluster_id == lineage_->cluster_id()) {
+    COPPICE_LOG(kWarn,
+                "cluster {:x} was recreated with the same ID: this proxy cancels its watches and "
+                "follows the new cluster",
+                replacement.cluster_id);
+  } else {
+    COPPICE_LOG(kWarn,
+                "cluster {:x} has replaced cluster {:x}: this proxy cancels its watches and "
+                "follows the new cluster",
+                replacement.cluster_id, lineage_->cluster_id());
+  }
+  replacement_ = replacement;
   end_ = End::kReplaced;
   Shutdown();
 }

@@ -12,6 +12,7 @@
 #include "common/api/frontend.h"
 #include "common/base/metrics.h"
 #include "common/io/transport/transport.h"
+#include "common/links/lineage_transport.h"
 #include "common/process/host.h"
 #include "common/process/listeners.h"
 #include "common/process/runtime.h"
@@ -45,7 +46,7 @@ class ProxyLoop {
   const ProxyNode& node() const { return node_; }
   ProxyNode& node() { return node_; }
   api::Meter& meter() { return meter_; }
-  io::Transport& transport() { return *transport_; }
+  io::Transport& transport() { return transport_; }
   const api::EdgeMetrics& edge_metrics() const { return metrics_; }
   bool draining() const { return draining_; }
   const Watches& watches() const { return watches_; }
@@ -68,7 +69,7 @@ class ProxyLoop {
   bool draining_ = false;  // these two before what asks ready() as it is made
   bool said_ready_ = false;
   api::EdgeMetrics metrics_;  // outlives the repliers
-  const std::unique_ptr<io::Transport> transport_;
+  links::LineageTransport transport_;
   ProxyNode node_;
   api::Meter meter_;
   Watches watches_;
@@ -85,7 +86,8 @@ class ProxyLoop {
 // The coppice-proxy process. Thread: built on main's, then the first loop's.
 class Proxy {
  public:
-  Proxy(const ProxyOptions& options, process::Host& host);  // which outlives the proxy
+  // `host` outlives the proxy. `follow` is the replacement() of the proxy that this one succeeds.
+  Proxy(const ProxyOptions& options, process::Host& host, const links::Replacement& follow = {});
   ~Proxy();
 
   // Binds the addresses; the error names the one that could not be.
@@ -95,6 +97,7 @@ class Proxy {
   // proxy, its watches and its clients' connections know is true of that one, so another proxy is
   // to be made in its place. Clients are drained first.
   End Run();
+  const links::Replacement& replacement() const { return replacement_; }
   // What Run is made of, for an owner that turns the loops itself: begins the work on each loop;
   // on the first one, ends it in order until every loop is stopped.
   void Start();
@@ -106,7 +109,7 @@ class Proxy {
 
  private:
   void OnChange(ProxyLoop& loop);
-  void OnReplaced(std::uint64_t cluster_id);
+  void OnReplaced(const links::Replacement& replacement);
   Registrar::Options RegistrarOptions() const;
 
   const ProxyOptions options_;
@@ -115,7 +118,7 @@ class Proxy {
   process::Runtime runtime_;
   metrics::Registry metrics_;
   const process::Tracing tracing_;
-  std::atomic<std::uint64_t> cluster_{0};  // Pool::Options::cluster
+  const std::shared_ptr<links::OwnLineage> lineage_;
   TermFloor term_floor_;
   std::vector<std::unique_ptr<ProxyLoop>> loops_;
   std::unique_ptr<Registrar> registrar_;
@@ -123,6 +126,7 @@ class Proxy {
   process::ClientListeners listeners_{runtime_, options_.flags};
   std::atomic<int> ready_loops_{0};
   bool stopping_ = false;
+  links::Replacement replacement_;
   End end_ = End::kToldTo;
 };
 

@@ -336,8 +336,9 @@ void Voter::Wire(const raft::BootState& boot, std::unique_ptr<mvcc::Store> store
   config.heartbeat_interval = options_.heartbeat_interval;
   config.election_timeout = options_.election_timeout;
   config.window_bytes_max = options_.raft_window_bytes;
-  // Several founders derive the same cluster ID each time. Distinct terms let learners tell the log
-  // of a recreated attached cluster from the one that they followed.
+  config.term_id_seed = runtime_.host().RandomId();
+  // Several founders derive the same cluster ID each time. Distinct terms let learners before 0.14
+  // tell the log of a recreated attached cluster from the one that they followed.
   if (!options_.attach.endpoints.empty() && cluster_.voters.size() > 1) {
     config.first_term = Term(static_cast<std::uint64_t>(boot_time_ / kMillisecond));
   }

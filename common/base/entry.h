@@ -25,7 +25,7 @@ constexpr std::size_t kRecordHeaderSize = 32;
 constexpr std::size_t kRecordPayloadMax = 64U << 20;
 
 enum class RecordKind : std::uint8_t {
-  kNoop = 1,           // the first entry of a leader's term; no payload
+  kNoop = 1,           // the first entry of a leader's term; empty, or the term's ID
   kCommand = 2,        // a state machine command (mvcc::Command)
   kConfiguration = 3,  // a Raft configuration (raft::Configuration)
   kRegistry = 4,       // a registry change (replica::Registry); makes no revision

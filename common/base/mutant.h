@@ -92,6 +92,8 @@ enum class Mutant : std::uint8_t {
   kReplaceAtOnce,          // a member is replaced before it has been silent for long enough
   kForgetReturned,         // `created` ignores the revisions that its process has returned
   kServeLastFlush,         // a crashed node serves its last flush at once
+  kLearnerIgnoresHistory,  // a learner uses a node without comparing their lineages
+  kProxyIgnoresHistory,    // ...or a proxy does
   kNoBarrier,              // an attached cluster releases read rounds without asking etcd
   kEarlyBarrier,           // ...or with a barrier that was sent before the round arrived
   kNoRaftConfirmation,     // ...or on the barrier alone

@@ -1,23 +1,65 @@
 #pragma once
 
-#include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
+
+#include "common/base/ids.h"
+#include "common/base/time.h"
+#include "common/replica/lineage.h"
 
 namespace coppice::links {
 
-// What a process of another cluster says of itself in its Hello.
-struct Stranger {
-  std::uint64_t cluster_id = 0;
-  std::uint64_t replaced_cluster = 0;  // io::Hello::replaced_cluster
+// Sighting is what was found at one address of a learner's or proxy's cluster.
+struct Sighting {
+  bool upstream = false;               // the address is in --upstream, not only in the registry
+  std::uint64_t cluster_id = 0;        // 0: nobody answered
+  std::uint64_t replaced_cluster = 0;  // as in io::Hello
+  NodeId node{};
+  bool voter = false;
+  bool ready = false;  // so its cluster has a leader
+  Index applied{};
+  Time fresh_as_of = 0;  // it has applied what was committed by then, on our clock; 0: unknown
+  replica::Lineage lineage{};
 };
 
-// Which cluster has taken the place of `own`, by those who answer at the `asked` addresses where
-// `own` used to be. 0: none has, or it is not clear. All who answer must name the same one.
-// Besides, they must be most of those asked, as after a backup was restored; or one of them must
-// say that it was made from `own` (--force-new-cluster). So a single address that somebody else has
-// now moves nobody. Only for a process that no member of `own` serves any more.
-std::uint64_t FindReplacement(std::uint64_t own, std::span<const Stranger> strangers,
-                              std::size_t asked);
+// Replacement is the history that a learner or proxy is to follow instead of its own.
+struct Replacement {
+  std::uint64_t cluster_id = 0;  // may be the old one
+  replica::Lineage lineage{};
+  bool presumed = false;  // the old voters are only silent, so their cluster may still exist
+};
+
+// ReplacementJudge decides whether another cluster has replaced that of a learner or proxy, which
+// the old one has stopped serving (ADR 0027). Pure.
+class ReplacementJudge {
+ public:
+  // How long the old voters must be silent before the --upstream addresses alone decide.
+  static constexpr Micros kSilence = 60 * kSecond;
+
+  struct Own {
+    std::uint64_t cluster_id = 0;
+    replica::Lineage lineage{};
+    Time served_at = 0;        // by its cluster, or else when the process started
+    bool has_data = false;     // a learner: the registry's addresses count towards the majority too
+    bool log_differs = false;  // since `served_at`, a voter lacked an entry that the learner has
+  };
+  struct Verdict {
+    std::optional<Replacement> replacement{};
+    const Sighting* old_voter = nullptr;  // if set, it prevents the replacement
+  };
+
+  // `sightings` has one element for each address that was asked.
+  Verdict Step(Time now, const Own& own, std::span<const Sighting> sightings);
+
+ private:
+  struct Tally;
+  bool IsForeign(const Own& own, const Sighting& node) const;
+  Tally Count(const Own& own, std::span<const Sighting> sightings) const;
+
+  Index committed_;             // the own lineage's last index...
+  Time committed_by_ = kNever;  // ...and since when it is known
+  Time old_voter_seen_at_ = 0;
+};
 
 }  // namespace coppice::links

@@ -77,9 +77,13 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
         return facts_->rules_in_doubt() ? none : store_.View(index_).rules;
       }),
       requests_(loop, node_, &watches_, settings.frontend.server.memory),
-      transport_(settings.host->MakeTransport(loop, settings.transport,
-                                              [this](const io::Hello&) { return &requests_; })),
-      forwarder_(loop, *transport_, Rng(settings.host->RandomId()),
+      transport_(
+          loop, *settings.lineage, settings.transport.hello.role,
+          [&](io::Accept accept) {
+            return settings.host->MakeTransport(loop, settings.transport, std::move(accept));
+          },
+          [this](const io::Hello&) { return &requests_; }),
+      forwarder_(loop, transport_, Rng(settings.host->RandomId()),
                  [&core, index](Time since) { core.ForwardingDown(index, since); }),
       node_(loop, NodeOptions(index, settings, [this] { return per_second_; }), store, core,
             forwarder_),

@@ -12,6 +12,7 @@
 #include "common/io/loop.h"
 #include "common/io/thread_cpu.h"
 #include "common/io/transport/transport.h"
+#include "common/links/lineage_transport.h"
 #include "common/links/registry_sender.h"
 #include "common/links/request_server.h"
 #include "common/links/rules_sender.h"
@@ -33,6 +34,7 @@ struct IoSettings {
   process::Host* host = nullptr;
   std::uint64_t cluster_id = 0;
   io::TransportOptions transport;
+  links::OwnLineage* lineage = nullptr;
   api::Frontend::Options frontend;
   Tuning tuning;
   std::shared_ptr<QuotaTime::Cores> cpu_quota = std::make_shared<QuotaTime::Cores>(0);
@@ -74,7 +76,7 @@ class IoServices final : public IoPort {
   // Before Drain, if the node's cluster has been replaced by another one (api::WatchEdge).
   void ClusterReplaced() { watches_.ClusterReplaced(); }
   io::Loop& loop() { return loop_; }
-  io::Transport& transport() { return *transport_; }
+  links::LineageTransport& transport() { return transport_; }
   api::Frontend& frontend() { return frontend_; }
   IoNode& node() { return node_; }
   api::Meter& meter() { return meter_; }
@@ -126,7 +128,7 @@ class IoServices final : public IoPort {
   links::RegistrySender registry_;
   links::RulesSender rules_;
   links::RequestServer requests_;  // outlives the repliers that the next ones hold
-  const std::unique_ptr<io::Transport> transport_;
+  links::LineageTransport transport_;
   LeaderForwarder forwarder_;
   IoNode node_;
   api::Meter meter_;

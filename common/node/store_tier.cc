@@ -75,16 +75,18 @@ StoreTier::StoreTier(process::Runtime& runtime, std::unique_ptr<mvcc::Store> sto
             CoreOptions(runtime, options_, peer_gate_, tracing(),
                         [this](const char* why) { Reopen(why); })),
       core_transport_(
-          runtime.host().MakeTransport(runtime.core(), PeerTransport(),
-                                       [this](const io::Hello& hello) -> io::ConnectionHandler* {
-                                         if (hello.connection_class == io::ConnectionClass::kTail)
-                                           return &core_.tail();
-                                         return core_.log().Accept(hello);
-                                       })),
+          runtime.core(), core_.lineage(), options_.hello.role,
+          [&](io::Accept accept) {
+            return runtime.host().MakeTransport(runtime.core(), PeerTransport(), std::move(accept));
+          },
+          [this](const io::Hello& hello) -> io::ConnectionHandler* {
+            if (hello.connection_class == io::ConnectionClass::kTail) return &core_.tail();
+            return core_.log().Accept(hello);
+          }),
       peer_listener_(runtime.host().MakeListener(
           runtime.core(), PeerTransport(),
           [this](const io::Hello& hello) { return ChooseLoop(hello); })),
-      catch_up_(core_.turns(), runtime.host(), *core_transport_, *store_,
+      catch_up_(core_.turns(), runtime.host(), core_transport_, *store_,
                 {options_.storage, options_.place, options_.flags.snapshot_rate}) {
   core_.SetCatchUp(catch_up_);
   const IoSettings settings = Settings();
@@ -106,6 +108,7 @@ StoreTier::~StoreTier() = default;
 io::TransportOptions StoreTier::PeerTransport() const {
   io::TransportOptions transport = process::PeerTransport(options_.flags, options_.hello);
   transport.gate = peer_gate_;
+  transport.hello.features |= io::kFeatureLineage;
   return transport;
 }
 
@@ -114,6 +117,7 @@ IoSettings StoreTier::Settings() {
   settings.host = &runtime_.host();
   settings.cluster_id = options_.hello.cluster_id;
   settings.transport = PeerTransport();
+  settings.lineage = &core_.lineage();
   settings.frontend = process::FrontendOptions(options_.flags, runtime_);
   settings.frontend.edge.limits = options_.limits;
   settings.frontend.edge.election_timeout = options_.core.gate.election_timeout;
@@ -231,11 +235,16 @@ void StoreTier::AddIoGauges() {
 }
 
 io::Transport* StoreTier::ChooseLoop(const io::Hello& hello) {
-  // One loop knows all states that are being sent: a connection that was lost finds its own again.
-  if (hello.connection_class == io::ConnectionClass::kSnapshot) return &ios_.front()->transport();
-  if (hello.connection_class != io::ConnectionClass::kRequest) return core_transport_.get();
+  if (hello.connection_class == io::ConnectionClass::kSnapshot) {
+    // To a voter that was rolled back, a learner of the abandoned history only seems to be ahead.
+    const bool cut_off = facts().learner && !(facts().ready && facts().confirmed);
+    if (cut_off && hello.role == NodeRole::kVoter) return nullptr;
+    // One loop knows all states that are being sent: a lost connection finds its own again.
+    return &ios_.front()->transport().inner();
+  }
+  if (hello.connection_class != io::ConnectionClass::kRequest) return &core_transport_.inner();
   next_io_ = (next_io_ + 1) % static_cast<int>(ios_.size());
-  return &ios_[static_cast<std::size_t>(next_io_)]->transport();
+  return &ios_[static_cast<std::size_t>(next_io_)]->transport().inner();
 }
 
 Status StoreTier::ListenForPeers() {

@@ -65,7 +65,7 @@ class StoreTier {
 
   ReplicaCore& core() { return core_; }
   const Facts& facts() const { return core_.board().facts(); }
-  io::Transport& transport() { return *core_transport_; }  // of the core loop
+  io::Transport& transport() { return core_transport_; }  // of the core loop
   const CatchUp& catch_up() const { return catch_up_; }
   process::Runtime& runtime() { return runtime_; }
   IoServices& io(int index) { return *ios_[static_cast<std::size_t>(index)]; }
@@ -95,7 +95,7 @@ class StoreTier {
   const std::unique_ptr<NodeTracing> node_tracing_;
   const std::shared_ptr<io::PeerGate> peer_gate_;
   ReplicaCore core_;
-  const std::unique_ptr<io::Transport> core_transport_;
+  links::LineageTransport core_transport_;
   const std::unique_ptr<io::Listener> peer_listener_;
   std::vector<std::unique_ptr<IoServices>> ios_;
   CatchUp catch_up_;

@@ -25,6 +25,8 @@ struct Config {
   std::size_t uncommitted_bytes_max = 64U << 20;  // beyond it proposals are refused: Busy
   std::size_t window_bytes_max = 64U << 20;       // log kept in memory; older entries are asked for
   Term first_term{};  // the lowest term for which a node with an empty log campaigns
+  // Random for each start. It gives the IDs in this node's no-op entries (ADR 0052); 0: none.
+  std::uint64_t term_id_seed = 0;
 };
 
 // --- Inputs: all that can happen to a node.

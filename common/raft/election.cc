@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/base/coding.h"
 #include "common/base/mutant.h"
 #include "common/raft/core_impl.h"
 
@@ -265,8 +266,10 @@ void Core::Impl::BecomeLeader() {
     next.uncommitted_bytes += log_.At(index)->record().size();
   }
   role_ = std::move(next);
+  std::string term_id;
+  if (config_.term_id_seed != 0) PutLe(term_id, Rng(config_.term_id_seed, term_.value()).Next());
   // Thesis section 6.4: what earlier terms left is committed through an entry of this one.
-  EntryPtr noop = Entry::Make(term_, log_.last_index() + 1, RecordKind::kNoop, {});
+  EntryPtr noop = Entry::Make(term_, log_.last_index() + 1, RecordKind::kNoop, term_id);
   leader()->uncommitted_bytes += noop->record().size();
   AppendEntry(std::move(noop));
   SendEntriesToAll(*leader());

@@ -1,5 +1,6 @@
 coppice_library(replica
   SOURCES
+    lineage.cc
     membership.cc
     replica_wire.cc
     read/pacer.cc
@@ -19,6 +20,7 @@ coppice_library(replica
 
 coppice_test(replica_test
   SOURCES
+    lineage_test.cc
     membership_test.cc
     replica_wire_test.cc
     read/pacer_test.cc

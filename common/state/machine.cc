@@ -9,6 +9,7 @@
 #include "common/auth/access.h"
 #include "common/auth/change.h"
 #include "common/base/log.h"
+#include "common/mvcc/generation.h"
 #include "common/mvcc/leases.h"
 #include "common/mvcc/meta.h"
 
@@ -31,10 +32,15 @@ std::string StoreFormatOf(MinorVersion version) {
   return std::to_string(version == kAttachVersion ? 4 : version - 1);
 }
 
+bool HasTermId(const Entry& entry) {
+  return entry.kind() == RecordKind::kNoop && !entry.payload().empty();
+}
+
 // New rules are thus published before anything that is written after them is in the store.
 bool ChangesMoreThanKeys(const Entry& entry) {
   return entry.kind() == RecordKind::kRegistry || entry.kind() == RecordKind::kConfiguration ||
-         ChangesRules(entry) || ChangesLeasedPrefixes(entry) || ChangesAttachment(entry);
+         ChangesRules(entry) || ChangesLeasedPrefixes(entry) || ChangesAttachment(entry) ||
+         HasTermId(entry);
 }
 
 StatusOr<replica::MembershipPtr> MembershipOf(std::string_view configuration) {
@@ -59,10 +65,20 @@ bool ChangesAttachment(const Entry& entry) {
   return entry.kind() == RecordKind::kCommand && mvcc::IsAttachCommand(entry.payload());
 }
 
+replica::Lineage LineageOf(const mvcc::Generation& snapshot, replica::LogPosition last) {
+  std::string row;
+  // An older release's snapshot may lack the row. Install reports any other error.
+  (void)static_cast<const mvcc::GenerationImpl&>(snapshot).engine->Get(
+      mvcc::KvEngine::Family::kMeta, replica::kTermStartsKey, row);
+  return {replica::DecodeTermStarts(row), last};
+}
+
 Status Machine::Load() {
   registry_.Clear();
   COPPICE_ASSIGN_OR_RETURN(const std::string configuration, store_.GetMeta(kConfigurationKey));
   COPPICE_ASSIGN_OR_RETURN(membership_, MembershipOf(configuration));
+  COPPICE_ASSIGN_OR_RETURN(const std::string terms, store_.GetMeta(replica::kTermStartsKey));
+  terms_ = replica::DecodeTermStarts(terms);
   COPPICE_RETURN_IF_ERROR(LoadVersion());
   COPPICE_RETURN_IF_ERROR(LoadLeasedPrefixes());
   return store_.ScanMeta(replica::Registry::kPrefix,
@@ -123,6 +139,17 @@ Machine::PrefixChange Machine::PlanPrefixChange(const Entry& entry,
                       entry.index().value())};
 }
 
+replica::TermStartsPtr Machine::PlanTerms(std::span<const EntryPtr> entries,
+                                          std::vector<mvcc::MetaWrite>& rows) const {
+  Term previous;
+  store_.Visit([&previous](const mvcc::ReadView& view) { previous = view.term; });
+  if (entries.size() > 1) previous = entries[entries.size() - 2]->term();
+  replica::TermStartsPtr terms = replica::Extended(terms_, *entries.back(), previous);
+  if (terms == terms_) return nullptr;
+  rows.push_back({std::string(replica::kTermStartsKey), replica::EncodeTermStarts(*terms)});
+  return terms;
+}
+
 void Machine::RaiseStorage(MinorVersion needed) {
   if (needed <= version_->storage) return;
   auto raised = std::make_shared<replica::ClusterVersion>(*version_);
@@ -144,6 +171,7 @@ Status Machine::Apply(mvcc::ApplyInput input, Output& out) {
   if (last.kind() == RecordKind::kRegistry &&
       replica::DecodeClusterVersion(last.payload(), version)) {
     rows.push_back({std::string(kClusterVersionKey), std::string(last.payload())});
+    out.terms = PlanTerms(input.entries, rows);
     input.meta = rows;
     version.storage = std::max(version.storage, version_->storage);
     out.version = std::make_shared<const replica::ClusterVersion>(std::move(version));
@@ -170,6 +198,9 @@ Status Machine::Apply(mvcc::ApplyInput input, Output& out) {
   } else if (ChangesAttachment(last)) {
     rows.push_back({std::string(mvcc::kMetaFormat), StoreFormatOf(kAttachVersion)});
     input.meta = rows;
+  } else if (HasTermId(last)) {
+    out.terms = PlanTerms(input.entries, rows);
+    input.meta = rows;
   }
   const Status status = store_.Apply(input, out.store);
   const bool whole = status.ok() && !out.store.too_long && out.store.applied == last.index();
@@ -178,6 +209,7 @@ Status Machine::Apply(mvcc::ApplyInput input, Output& out) {
     out.registry = {};
     out.membership = nullptr;
     out.version = nullptr;
+    out.terms = nullptr;
     out.rules_changed = false;
     return status;
   }
@@ -199,6 +231,7 @@ replica::RegistryChangesPtr Machine::Took(Output& out) {
   if (!out.registry.refused.empty()) COPPICE_LOG(kWarn, "registry: {}", out.registry.refused);
   for (const mvcc::MetaWrite& row : out.rows) registry_.Take(row);
   if (out.version != nullptr) version_ = std::move(out.version);
+  if (out.terms != nullptr) terms_ = std::move(out.terms);
   if (!out.store.leases.empty()) RaiseStorage(kLeasesVersion);
   if (out.rules_changed) {
     RaiseStorage(kAuthVersion);

@@ -11,6 +11,7 @@
 #include "common/base/entry.h"
 #include "common/base/status.h"
 #include "common/mvcc/store.h"
+#include "common/replica/lineage.h"
 #include "common/replica/membership.h"
 #include "common/replica/read_lease/prefixes.h"
 #include "common/replica/registry/registry.h"
@@ -28,10 +29,13 @@ bool ChangesRules(const Entry& entry);
 // Whether the entry is an mvcc::AttachOp.
 bool ChangesAttachment(const Entry& entry);
 
+// Returns the lineage of a snapshot that is about to be installed.
+replica::Lineage LineageOf(const mvcc::Generation& snapshot, replica::LogPosition last);
+
 // Machine is everything that committed entries change: keys, alarms, users and roles (in
-// mvcc::Store), the registry of nodes, the cluster version, the read lease prefixes and the Raft
-// configuration. All that an entry changes is in one batch of the store. What is kept in memory
-// beside the store changes once the store has taken that batch.
+// mvcc::Store), the registry of nodes, the cluster version, the read lease prefixes, the terms' IDs
+// and the Raft configuration. All that an entry changes is in one batch of the store. What is kept
+// in memory beside the store changes once the store has taken that batch.
 //
 // Thread: the store's writer's (mvcc::Store), which may be a worker's for the length of an Apply.
 // Took, and whoever reads the registry, are on the core loop's thread, and not beside Load.
@@ -54,6 +58,7 @@ class Machine {
     std::vector<mvcc::MetaWrite> rows;
     replica::MembershipPtr membership{};   // null: unchanged
     replica::ClusterVersionPtr version{};  // null: unchanged
+    replica::TermStartsPtr terms{};        // null: unchanged
     // Set if the last entry was an mvcc::ReadLeaseOp, even if it changed nothing.
     replica::LeasedPrefixesPtr leased_prefixes{};
     replica::Registry::Outcome registry;
@@ -76,6 +81,7 @@ class Machine {
   // The last record that was applied. Its `storage` also covers what this store holds.
   const replica::ClusterVersionPtr& version() const { return version_; }
   const replica::LeasedPrefixesPtr& leased_prefixes() const { return leased_prefixes_; }
+  const replica::TermStartsPtr& terms() const { return terms_; }
   // As of the last batch that Took has seen.
   const auth::RulesPtr& rules() const { return rules_; }
   const mvcc::AttachmentPtr& attachment() const { return attachment_; }
@@ -90,12 +96,15 @@ class Machine {
   Status LoadVersion();
   Status LoadLeasedPrefixes();
   PrefixChange PlanPrefixChange(const Entry& entry, std::vector<mvcc::MetaWrite>& rows) const;
+  replica::TermStartsPtr PlanTerms(std::span<const EntryPtr> entries,
+                                   std::vector<mvcc::MetaWrite>& rows) const;
   void RaiseStorage(MinorVersion needed);
 
   mvcc::Store& store_;
   replica::Registry registry_;
   auth::RulesPtr rules_ = std::make_shared<const auth::Rules>();
   mvcc::AttachmentPtr attachment_;
+  replica::TermStartsPtr terms_ = std::make_shared<const replica::TermStarts>();
   replica::MembershipPtr membership_ = std::make_shared<const replica::Membership>();
   replica::ClusterVersionPtr version_ = std::make_shared<const replica::ClusterVersion>();
   replica::LeasedPrefixesPtr leased_prefixes_ = std::make_shared<const replica::LeasedPrefixes>();

@@ -38,7 +38,7 @@ bool Dialer::Connected(Entry& entry) {
   if (FindNode(node)) return false;
   entry.node = node;
   entry.connection = connection.id();
-  entry.said_down = false;
+  entry.logged_failure = StatusCode::kOk;
   connections_[entry.connection] = entry.id;
   nodes_[node] = entry.id;
   router_.Up(entry.id);

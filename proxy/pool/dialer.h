@@ -24,10 +24,10 @@ class Dialer {
   struct Entry {
     BackendId id = 0;
     std::unique_ptr<links::Backend> backend;
-    NodeId node;                   // once up
-    std::uint64_t connection = 0;  // io::Connection::id(), while up
-    bool read = false;             // it was sent a read since the last tick
-    bool said_down = false;        // that it cannot be dialed was logged
+    NodeId node;                                  // once up
+    std::uint64_t connection = 0;                 // io::Connection::id(), while up
+    bool read = false;                            // it was sent a read since the last tick
+    StatusCode logged_failure = StatusCode::kOk;  // of a dial, since the last connection
   };
 
   Dialer(io::Loop& loop, io::Transport& transport, Router& router,

@@ -22,7 +22,11 @@ Pool::Pool(io::Loop& loop, io::Transport& transport, const Options& options, Rng
       owner_(owner),
       on_replaced_(options.on_replaced),
       router_(options.router),
-      guard_(options.cluster, options.replaced_after),
+      lineage_(options.lineage ? options.lineage : std::make_shared<links::OwnLineage>()),
+      guard_(*lineage_, options.replaced_after / 10),
+      lookout_(loop, options.lookout_transport != nullptr ? *options.lookout_transport : transport,
+               *lineage_, {NodeRole::kProxy, options.replaced_after, options.replaced_after / 10},
+               *this),
       discovery_(options.zone, Rng(rng.Next())),
       plan_(options.connections),
       dialer_(loop, transport, router_, *this, rng),
@@ -42,7 +46,7 @@ Pool::~Pool() {
 
 void Pool::Start() {
   router_.BeginTurn(loop_.Refresh());
-  guard_.OwnClusterSeen(loop_.now());
+  if (on_replaced_) lookout_.Start();
   Reconcile();
   TickAt(loop_.now() + kTick);
 }
@@ -186,7 +190,7 @@ void Pool::OnUp(links::Backend& backend) {
   if (entry == nullptr) return;
   const io::Hello& peer = backend.connection()->peer();
   const Address address{backend.host(), backend.port()};
-  if (!guard_.Admit(loop_.now(), address, {peer.cluster_id, peer.replaced_cluster})) {
+  if (!guard_.Admit(loop_.now(), address, peer.cluster_id)) {
     backend.connection()->Close(
         MakeStatus(StatusCode::kFailedPrecondition, "belongs to another cluster"));
     return dialer_.Retire(address);
@@ -200,23 +204,25 @@ void Pool::OnUp(links::Backend& backend) {
               address.first, address.second);
 }
 
-bool Pool::ReachesVoter() const {
-  return std::any_of(dialer_.entries().begin(), dialer_.entries().end(), [](const auto& each) {
-    const Entry& entry = each.second;
-    return entry.connection != 0 && entry.backend->connection() != nullptr &&
-           entry.backend->connection()->peer().role == NodeRole::kVoter;
-  });
+bool Pool::IsServed() const {
+  if (lineage_->cluster_id() == 0) return true;
+  // The first node to answer may have been a stray voter that leads a cluster of its own.
+  const Addresses& voters = discovery_.voters();
+  const auto is_first = [&](const auto& voter) { return voter.second == voters.begin()->second; };
+  if (lineage_->has_met_foreign() && std::all_of(voters.begin(), voters.end(), is_first))
+    return false;
+  // A backend that is not ready may be a learner that was left behind, and never will be.
+  return router_.usable() > 0;
 }
 
-void Pool::LookForReplacement() {
-  // One that is not ready may be a learner that was left behind: it will never be.
-  if (router_.usable() > 0 || cluster_id() == 0) guard_.OwnClusterSeen(loop_.now());
-  if (!guard_.has_refused()) return;
-  // A voter of its own that is there may lead again, though nobody leads now.
-  if (ReachesVoter()) guard_.OwnClusterSeen(loop_.now());
-  reconcile_ = true;  // to look at the refused addresses again
-  const std::uint64_t other = guard_.TakeReplacement(loop_.now(), upstreams_);
-  if (other != 0 && on_replaced_) on_replaced_(other);
+std::vector<links::Lookout::Place> Pool::Places() const {
+  Addresses all = upstreams_;
+  all.insert(discovery_.voters().begin(), discovery_.voters().end());
+  std::vector<links::Lookout::Place> places;
+  for (const auto& [address, node] : all) {
+    places.push_back({{address.first, address.second}, upstreams_.contains(address)});
+  }
+  return places;
 }
 
 void Pool::OnDown(links::Backend& backend, const Status& reason,
@@ -226,8 +232,8 @@ void Pool::OnDown(links::Backend& backend, const Status& reason,
   Entry& entry = *found;
   const std::uint64_t connection = entry.connection;
   reconcile_ = true;
-  if (connection == 0) {  // a dial that failed; one line, as it is repeated for ever
-    if (!std::exchange(entry.said_down, true)) {
+  if (connection == 0) {  // a dial that failed; one line for each kind of cause
+    if (std::exchange(entry.logged_failure, reason.code()) != reason.code()) {
       COPPICE_LOG(kWarn, "cannot use {}:{} yet: {}", backend.host(), backend.port(),
                   MessageOf(reason));
     }
@@ -393,7 +399,8 @@ void Pool::Tick() {
   GiveUpHung();
   // After a pause of this process, what others said meanwhile may be unread.
   if (lateness < kTick) GiveUpDeposed();
-  LookForReplacement();
+  if (IsServed()) served_at_ = loop_.now();
+  if (guard_.has_refused()) reconcile_ = true;  // to look at those addresses again
   owner_.OnTick();
   // Silence changes something too.
   if (lateness <= kTickLate) owner_.OnChange();

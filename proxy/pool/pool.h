@@ -1,6 +1,5 @@
 #pragma once
 
-#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -15,6 +14,7 @@
 #include "common/io/loop.h"
 #include "common/io/transport/transport.h"
 #include "common/links/backend.h"
+#include "common/links/lookout.h"
 #include "common/replica/registry/registry.h"
 #include "proxy/pool/cluster_guard.h"
 #include "proxy/pool/connection_plan.h"
@@ -30,12 +30,12 @@ namespace coppice::proxy {
 // connection reports on to its parts:
 //
 // - Dialer owns the connections.
-// - ClusterGuard refuses nodes of other clusters and detects a replacement.
+// - ClusterGuard refuses nodes of other clusters, and links::Lookout detects a replacement.
 // - Discovery follows the registry.
 // - Router chooses a backend for a request, and WatchPlacement for a watched range.
 //
 // Thread: its loop's.
-class Pool final : public links::Backend::Observer {
+class Pool final : public links::Backend::Observer, private links::Lookout::Owner {
  public:
   // Who uses the connections. It may call the pool from within.
   class Owner {
@@ -61,15 +61,15 @@ class Pool final : public links::Backend::Observer {
     // Without a ready node of its own cluster for so long, it may have been replaced. Nodes of
     // another one are looked at ten times as often.
     Micros replaced_after = 10 * kSecond;
-    // The cluster of the proxy's pools, 0 before the first of them has reached it: they agree.
-    // Null: this pool is the only one.
-    std::atomic<std::uint64_t>* cluster = nullptr;
+    // The cluster and history on which the proxy's pools agree. Null: this pool is the only one.
+    std::shared_ptr<links::OwnLineage> lineage{};
+    io::Transport* lookout_transport = nullptr;  // checks no lineage; null: the pool's own
     ConnectionPlanOptions connections;
     std::string zone{};  // --zone; empty: none
     RouterOptions router{};
     metrics::Registry* metrics = nullptr;  // null: nothing is counted
     // Called when another cluster is at the upstreams' addresses. The pool stays with its own.
-    std::function<void(std::uint64_t cluster_id)> on_replaced{};
+    std::function<void(const links::Replacement&)> on_replaced{};
     NodeId self{};
   };
 
@@ -145,17 +145,23 @@ class Pool final : public links::Backend::Observer {
   void GiveUpHung();
   void HeardLeader(Term term);
   void GiveUpDeposed();
-  void LookForReplacement();
-  bool ReachesVoter() const;  // one of its own cluster, ready or not
+  bool IsServed() const;
+
+  Time served_at() const override { return served_at_; }
+  std::vector<links::Lookout::Place> Places() const override;
+  void OnReplaced(const links::Replacement& replacement) override { on_replaced_(replacement); }
 
   io::Loop& loop_;
   Owner& owner_;
   WatchEvents no_watches_;
   WatchEvents* watches_ = &no_watches_;
-  const std::function<void(std::uint64_t cluster_id)> on_replaced_;
+  const std::function<void(const links::Replacement&)> on_replaced_;
   Addresses upstreams_;
   Router router_;
+  const std::shared_ptr<links::OwnLineage> lineage_;
   ClusterGuard guard_;
+  links::Lookout lookout_;
+  Time served_at_ = 0;
   Discovery discovery_;
   ConnectionPlan plan_;
   Dialer dialer_;

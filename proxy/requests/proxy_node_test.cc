@@ -318,9 +318,8 @@ TEST_F(ProxyNodeTest, ALearnerThatWasLeftBehindDoesNotKeepItsClusterAlive) {
 // A process has a pool for each loop, and spreads its clients over them.
 TEST_F(ProxyNodeTest, PoolsOfOneProxyBelongToTheClusterThatTheFirstOfThemReached) {
   FakeBackend& stranger = strangers.emplace_back(loop, 10, NodeRole::kVoter, 78);
-  std::atomic<std::uint64_t> cluster{0};
   ProxyNode::Options options;
-  options.pool.cluster = &cluster;
+  options.pool.lineage = std::make_shared<links::OwnLineage>();
   options.pool.upstreams = {{"127.0.0.1", stranger.port}};
   ProxyNode first(loop, *transport, options);
   loop.Post([&] { first.Start(); });

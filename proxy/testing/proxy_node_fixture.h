@@ -96,7 +96,7 @@ class ProxyNodeTest : public testing::Test {
     options.pool.replaced_after = 300 * kMillisecond;
     options.pool.connections = connections;
     options.pool.router.silence_max = silence_max;
-    options.pool.on_replaced = [this](std::uint64_t cluster_id) { replaced_by = cluster_id; };
+    options.pool.on_replaced = [this](const auto& found) { replaced_by = found.cluster_id; };
     options.memory = &memory;
     options.hedging.burst = 0;  // on the real clock any read may be late
     for (FakeBackend* backend : upstreams) {

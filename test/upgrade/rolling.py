@@ -175,7 +175,7 @@ def upgrade_with_read_leases_refused(cluster):
             "needs cluster version 0.4: upgrade or remove", "voter v3 (version 0.3)", "proxy p2 (version 0.3)"))
     eventually(is_refused_by_name, 60)
     roll_with_leases(cluster, ["v3", "p2"], BIN_DIR)
-    wait_for_version(cluster, "0.13")
+    wait_for_version(cluster, "0.14")
 
 
 def roll_back_to_0_3(old, cluster):
@@ -185,7 +185,7 @@ def roll_back_to_0_3(old, cluster):
     replace(cluster, "v3", old)
     eventually(lambda: post(cluster, "status").get("downgradeInfo") == {}, 60)
     make_leader(cluster, "v3")  # an old leader writes the version record, with newer nodes in it
-    eventually(lambda: versions_at(cluster, "v3") == dict.fromkeys(ORDER, "0.3") | {"v1": "0.13", "v2": "0.13"}, 60)
+    eventually(lambda: versions_at(cluster, "v3") == dict.fromkeys(ORDER, "0.3") | {"v1": "0.14", "v2": "0.14"}, 60)
     wait_for_version(cluster, "0.3")
     roll_with_leases(cluster, ["v2", "v1"], old)
     eventually(lambda: versions_at(cluster, "v1") == dict.fromkeys(ORDER, "0.3"), 60)
@@ -214,14 +214,14 @@ def from_format_3(commit, version):
     with cluster_of(old) as cluster:
         read_lease(cluster, "p1", "add", "first")
         roll_with_leases(cluster, ORDER, BIN_DIR)
-        wait_for_version(cluster, "0.13")
+        wait_for_version(cluster, "0.14")
         backup = os.path.join(cluster.folder, "backup.db")
         ctl(cluster, "v1", "snapshot", "save", backup)
         assert downgrade(cluster, "ENABLE", version) == version
         roll_with_leases(cluster, ORDER[::-1], old)
         eventually(lambda: versions_at(cluster, "v1") == dict.fromkeys(ORDER, version), 60)
         roll_with_leases(cluster, ORDER[::-1], BIN_DIR)
-        wait_for_version(cluster, "0.13")
+        wait_for_version(cluster, "0.14")
         eventually(lambda: leased_read(cluster, "l1", "first") == ("leased", "kept"), 60)
         check_backup_restores_with(old, backup)
 
@@ -232,7 +232,7 @@ def from_59a3ce5():
         upgrade_with_read_leases_refused(cluster)
         roll_back_to_0_3(old, cluster)
         roll_with_leases(cluster, ORDER, BIN_DIR)
-        wait_for_version(cluster, "0.13")
+        wait_for_version(cluster, "0.14")
         read_lease(cluster, "p1", "add", "first")
         eventually(lambda: leased_read(cluster, "l1", "first") == ("leased", "kept"), 60)
         check_replicas_agree(cluster)
@@ -251,11 +251,11 @@ def from_db6f48a():
         refusal = try_ctl(cluster, "p1", "user", "add", "root:pw").stderr
         assert "needs cluster version 0.3: upgrade or remove proxy p2 (version 0.2)" in refusal, refusal
         replace(cluster, "p2", BIN_DIR)
-        wait_for_version(cluster, "0.13")
+        wait_for_version(cluster, "0.14")
         assert downgrade(cluster, "ENABLE", "0.2") == "0.2"
         roll_with_leases(cluster, ORDER[::-1], old)
         roll_with_leases(cluster, ORDER[::-1], BIN_DIR)
-        wait_for_version(cluster, "0.13")
+        wait_for_version(cluster, "0.14")
         eventually(lambda: add_unix_member(cluster).returncode == 0, 60)
         check_replicas_agree(cluster)
         check_auth_shuts_out_a_proxy_of(old, cluster)
@@ -277,7 +277,7 @@ def from_a464c51():
         eventually(lambda: ctl(cluster, "p1", "get", "first") and forwarded(cluster, "l1") > before, 60)
         replace(cluster, "p1", BIN_DIR, watchers=0)
         replace(cluster, "p2", BIN_DIR)
-        wait_for_version(cluster, "0.13")
+        wait_for_version(cluster, "0.14")
         roll_with_leases(cluster, ["v1"], BIN_DIR)
 
 

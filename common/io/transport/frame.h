@@ -15,9 +15,10 @@ constexpr std::size_t kFrameHeaderSize = 16;
 constexpr std::size_t kPacketBytesMax = 80U << 20;
 
 enum class FrameType : std::uint8_t {
-  kHello = 1,   // first in each direction
-  kGoAway = 2,  // no new streams, please: this process is draining
-  kPing = 3,    // says that the sender is there; the transport's own
+  kHello = 1,    // first in each direction
+  kGoAway = 2,   // no new streams, please: this process is draining
+  kPing = 3,     // says that the sender is there; the transport's own
+  kLineage = 4,  // the acceptor's history (links::LineageTransport)
   // Class kRaft
   kRaft = 16,     // raft::EncodeMessage
   kKnownAs = 17,  // u64: the data directory that the acceptor knows the dialer by

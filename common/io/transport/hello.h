@@ -17,7 +17,8 @@ enum class ConnectionClass : std::uint8_t { kRaft = 1, kTail = 2, kRequest = 3, 
 // What a process can do besides, a bit each. kFeaturePings: pings when it has nothing to say, so
 // that it may be given up when it is silent, and understands pings.
 constexpr std::uint32_t kFeaturePings = 1;
-constexpr std::uint32_t kFeatureSecret = 4;  // The sender has a peer secret.
+constexpr std::uint32_t kFeatureSecret = 4;   // The sender has a peer secret.
+constexpr std::uint32_t kFeatureLineage = 8;  // The sender takes part in kLineage frames.
 
 // Why a node with authentication enabled refuses a peer (PeerGate). The numbers are on the wire.
 enum class PeerRefusal : std::uint8_t { kNone = 0, kUnverified = 1, kTooOld = 2 };

@@ -6,6 +6,7 @@
 
 #include "common/base/time.h"
 #include "common/node/core/log.h"
+#include "common/replica/lineage.h"
 #include "common/replica/registry/registry_keeper.h"
 #include "common/replica/version/version_keeper.h"
 
@@ -27,7 +28,8 @@ class Enrollment {
   // Adds what is due to what the log gets next.
   void Step(Time now, const Log& log, Log::Input& to_log);
   // Follows Step. `applied_term` is the term of the last entry that `facts` reflect.
-  void StepVersion(Time now, const Facts& facts, Term applied_term, Log::Input& to_log);
+  void StepVersion(Time now, const Facts& facts, Term applied_term,
+                   const replica::TermStarts& terms, Log::Input& to_log);
   // The registry, the members or the cluster version record have changed.
   void StateChanged();
   void SetDowngrade(MinorVersion target);  // CorePort::SetDowngrade

@@ -61,6 +61,7 @@ void ReplicaCore::Start() {
     COPPICE_LOG(kError, "the store cannot be read, so this process exits: {}", MessageOf(status));
     runtime_.host().EndProcess(EX_IOERR);
   }
+  lineage_.Add({machine_.terms(), {applied(), applied_term()}});
   admission_.Applied(applied(), machine_.rules().get());
   board_.SetMembership(machine_.membership());
   TellRegistry(std::make_shared<const replica::RegistryChanges>(registry().Contents()));
@@ -251,6 +252,7 @@ void ReplicaCore::TakeState(Time now) {
     return;
   }
   admission_.Installing(**state);
+  lineage_.Add(state::LineageOf(**state, {index, term}));
   if (const Status installed = machine_.Install(*std::move(state)); !installed.ok()) {
     COPPICE_LOG(kError, "the snapshot is unusable, so this process exits: {}",
                 MessageOf(installed));
@@ -285,7 +287,7 @@ bool ReplicaCore::HasWork() const {
 
 void ReplicaCore::StepLog(Time now) {
   enrollment_.Step(now, *log_, to_log_);
-  enrollment_.StepVersion(now, board_.facts(), published_term_, to_log_);
+  enrollment_.StepVersion(now, board_.facts(), published_term_, *machine_.terms(), to_log_);
   StepLessor(now);
   StepSessions(now);
   to_log_.version = board_.cluster_version();
@@ -324,6 +326,7 @@ void ReplicaCore::StepSessions(Time now) {
 
 void ReplicaCore::Apply(Time now) {
   if (!from_log_.committed.empty()) {
+    lineage_.Committed(from_log_.committed);
     admission_.Committed(from_log_.committed);
     if (options_.tracing != nullptr) options_.tracing->Committed(from_log_.committed);
     tail_.Add(TailSource::Committed{from_log_.committed});

@@ -10,6 +10,7 @@
 
 #include "common/auth/session_keeper.h"
 #include "common/io/turns.h"
+#include "common/links/own_lineage.h"
 #include "common/node/core/applier.h"
 #include "common/node/core/enrollment.h"
 #include "common/node/core/facts_board.h"
@@ -89,6 +90,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   Log& log() { return *log_; }
   io::Turns& turns() { return turns_; }  // for the log's parts
   mvcc::Store& store() { return machine_.store(); }
+  links::OwnLineage& lineage() { return lineage_; }
   TailServer& tail() { return tail_; }
   ReadLeases& read_leases() { return read_leases_; }
   const replica::Registry& registry() const { return machine_.registry(); }
@@ -128,6 +130,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   const Options options_;
   io::Turns turns_;
   state::Machine machine_;
+  links::OwnLineage lineage_{options_.cluster_id};
   Log* log_ = nullptr;
   CatchUp* catch_up_ = nullptr;
   std::vector<IoPort*> ios_;

@@ -164,7 +164,10 @@ void TailServer::Answer(Time now, const Log& log, const ReadGate::Output& rounds
   for (const ReadGate::AnswerChild& answer : rounds.answer) {
     source_.Step(now, TailSource::BeforeAnswer{answer.child}, out_);
     Perform(now, log);
-    Answer(answer.child, {answer.child_id, true, answer.index, log.standing().commit_stalled});
+    // Such a subscriber would serve at once, from entries that nobody has compared with the
+    // leader's. A higher index makes it wait for ours, and a lower one shows it the divergence.
+    const bool ok = source_.AheadAt(answer.child) != answer.index;
+    Answer(answer.child, {answer.child_id, ok, answer.index, log.standing().commit_stalled});
   }
   for (const ReadGate::RefuseChild& refuse : rounds.refuse) {
     Answer(refuse.child, {refuse.child_id, false, Index()});
@@ -176,7 +179,13 @@ void TailServer::Answer(std::uint64_t child, const replica::ReadRoundReply& repl
 }
 
 void TailServer::SendReadLease(const replica::ToChild& to) {
-  const replica::ReadLeaseFrame frame = replica::EncodeReadLease(to.message);
+  replica::ToHolder message = to.message;
+  // As with a ReadIndex answer, a lease's index means nothing in another history.
+  if (auto* const grant = std::get_if<replica::ReadLeaseGrant>(&message);
+      grant != nullptr && source_.AheadAt(to.child)) {
+    grant->items.clear();
+  }
+  const replica::ReadLeaseFrame frame = replica::EncodeReadLease(message);
   Send(to.child, frame.type, frame.payload);
 }
 

@@ -82,6 +82,7 @@ std::string TailSink::Objection(const TailState& state) const {
   if (cluster_id_ != 0 && state.cluster_id != cluster_id_) {
     return fmt::format("it belongs to cluster {:x}, we to {:x}", state.cluster_id, cluster_id_);
   }
+  if (foreign_leader_ == std::pair(state.leader_id, state.term)) return "it has another history";
   if (state.path.empty()) return "it names no path to a voter";
   if (std::find(state.path.begin(), state.path.end(), config_.self) != state.path.end()) {
     return "its own path leads through this node";
@@ -135,6 +136,7 @@ void TailSink::OnCurrentState(Time now, const TailState& state, Output& out) {
   if (Peer* peer = Find(current_.address)) peer->leader = state.leader;
   patience_.GotHeartbeat(now);
   leader_ = state.leader_id;
+  current_.term = state.term;
   leader_term_ = std::max(leader_term_, state.term);
   NoteCommit(state.commit);
   Path path{{config_.self}, state.rooted};
@@ -275,6 +277,13 @@ void TailSink::On(Time now, const Refused& in, Output& out) {
   if (peer != nullptr) peer->leader = peer->sent_away = true;
   LearnVoters(in.message.instead);
   Leave(now, "it leads, and followers are alive", false, out);
+}
+
+void TailSink::On(Time now, const Diverged& /*in*/, Output& out) {
+  if (current_.id == 0) return;
+  if (leader_ != NodeId()) foreign_leader_.emplace(leader_, current_.term);
+  out.other_history = true;
+  Leave(now, "it has another history", true, out);
 }
 
 void TailSink::LearnVoters(const std::vector<std::string>& addresses) {

@@ -4,6 +4,7 @@
 #include <deque>
 #include <optional>
 #include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -88,6 +89,7 @@ class TailSink {
     std::uint64_t link = 0;
     TailRefused message;
   };
+  struct Diverged {};      // the upstream's leader lacks an entry that this node has
   struct RoundCompleted {  // by the read gate, over the current link
     Time sent_at = 0;
   };
@@ -101,7 +103,7 @@ class TailSink {
   };
   using Input =
       std::variant<Timer, Candidates, ConnectionUp, ConnectionLost, State, Entries, Receiving,
-                   Behind, Refused, RoundCompleted, Applied, SnapshotInstalled>;
+                   Behind, Refused, Diverged, RoundCompleted, Applied, SnapshotInstalled>;
 
   struct Path {
     std::vector<NodeId> nodes;  // [self, ..., root]
@@ -173,6 +175,7 @@ class TailSink {
     std::string address;
     Time since = 0;  // of the attempt, then of the subscription
     Purpose purpose = Purpose::kReplace;
+    Term term{};      // of its leader
     Index backlog{};  // what the upstream had committed at the subscription
   };
   struct Buffered {
@@ -189,6 +192,7 @@ class TailSink {
   void On(Time now, const Receiving& in, Output& out);
   void On(Time now, const Behind& in, Output& out);
   void On(Time now, const Refused& in, Output& out);
+  void On(Time now, const Diverged&, Output& out);
   void On(Time now, const RoundCompleted& in, Output& out);
   void On(Time now, const Applied& in, Output& out);
   void On(Time now, const SnapshotInstalled& in, Output& out);
@@ -235,6 +239,8 @@ class TailSink {
   Path path_;
   NodeId leader_;
   Term leader_term_;
+  // The leader of another history, and its term. Its log may since have outgrown this node's.
+  std::optional<std::pair<NodeId, Term>> foreign_leader_;
   UpstreamPatience patience_{config_.heartbeat};
   bool wants_snapshot_ = false;
   Index last_index_;

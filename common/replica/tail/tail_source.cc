@@ -190,6 +190,12 @@ void TailSource::PumpAll(Time now, Output& out, std::size_t new_bytes) {
   for (auto& [conn, link] : links_) Pump(now, conn, link, Gather::kMayWait, out, new_bytes);
 }
 
+std::optional<Index> TailSource::AheadAt(std::uint64_t conn) const {
+  const auto found = links_.find(conn);
+  if (found == links_.end() || found->second.index <= last_index()) return std::nullopt;
+  return found->second.index;
+}
+
 Term TailSource::TermAt(Index index) const {
   return index == base_index_ ? base_term_ : window_[index - base_index_ - 1].entry->term();
 }

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <optional>
 #include <string>
 #include <variant>
 #include <vector>
@@ -128,6 +129,9 @@ class TailSource {
   Time NextDeadline() const;
   // Forgets the oldest entries until at most `bytes_max`, or one entry, are left. Between steps.
   void TrimWindow(std::size_t bytes_max);
+
+  // The last index of a subscriber that is ahead of this node, and may thus have another history.
+  std::optional<Index> AheadAt(std::uint64_t conn) const;
 
   Index first_index() const { return base_index_ + 1; }  // of the window
   Index last_index() const { return base_index_ + window_.size(); }

@@ -1,0 +1,54 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <unordered_map>
+
+#include "common/io/loop.h"
+#include "common/io/transport/transport.h"
+#include "common/links/own_lineage.h"
+
+namespace coppice::links {
+
+// LineageTransport keeps everything of another history from the handlers of its connections
+// (ADR 0052). An acceptor sends its lineage first, and again before any frame that follows a
+// change. A dialer opens the connection only if that lineage is compatible with its own, and closes
+// it as soon as it is not.
+//
+// Connections between voters, to other clusters and to peers without io::kFeatureLineage pass
+// unchecked. The process's own Hello must have that feature. Thread: its loop's.
+class LineageTransport final : public io::Transport {
+ public:
+  using MakeTransport = std::function<std::unique_ptr<io::Transport>(io::Accept)>;
+  // `own` outlives it. `accept` is null in a process without a peer port.
+  LineageTransport(io::Loop& loop, OwnLineage& own, NodeRole role, const MakeTransport& make,
+                   io::Accept accept);
+  ~LineageTransport() override;
+
+  void Dial(const std::string& host, std::uint16_t port, io::ConnectionClass connection_class,
+            io::ConnectionHandler& handler, OnFailure on_failure) override;
+  void DialAny(const io::Destination& destination, io::ConnectionClass connection_class,
+               io::ConnectionHandler& handler, OnFailure on_failure) override;
+
+  // The transport below: listeners hand connections to it, and its own dials are not checked.
+  io::Transport& inner() { return *inner_; }
+
+ private:
+  class Dialed;
+  class Accepted;
+
+  bool Covers(const io::Hello& peer) const;
+  io::ConnectionHandler* Accept(const io::Hello& peer);
+
+  io::Loop& loop_;
+  OwnLineage& own_;
+  const NodeRole role_;
+  const io::Accept accept_;
+  // Each removes itself when its connection or dial ends.
+  std::unordered_map<io::ConnectionHandler*, std::unique_ptr<io::ConnectionHandler>> handlers_;
+  const std::unique_ptr<io::Transport> inner_;
+};
+
+}  // namespace coppice::links

@@ -1,0 +1,132 @@
+#include "common/replica/lineage.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "common/base/coding.h"
+
+namespace coppice::replica {
+namespace {
+
+constexpr std::uint32_t kTermStartsField = 5;  // of a cluster version record
+
+// An index has one term, and terms never fall along a log.
+bool FitOneLog(LogPosition a, LogPosition b) {
+  if (a.term == Term() || b.term == Term()) return true;
+  if (a.index == b.index) return a.term == b.term;
+  return a.index < b.index ? a.term <= b.term : a.term >= b.term;
+}
+
+LogPosition EntryBefore(const TermStart& start) {
+  return {start.first.index - 1, start.previous};
+}
+
+bool StartsEarlier(const TermStart& a, const TermStart& b) {
+  return a.first.index < b.first.index;
+}
+
+const TermStart* AtSameIndex(const TermStarts& terms, const TermStart& start) {
+  const auto found = std::lower_bound(terms.begin(), terms.end(), start, StartsEarlier);
+  return found != terms.end() && found->first.index == start.first.index ? &*found : nullptr;
+}
+
+}  // namespace
+
+bool Excludes(const Lineage& lineage, LogPosition position) {
+  const TermStarts& terms = *lineage.terms;
+  const auto next =
+      std::upper_bound(terms.begin(), terms.end(), TermStart{position}, StartsEarlier);
+  return !FitOneLog(lineage.last, position) ||
+         (next != terms.end() && !FitOneLog(EntryBefore(*next), position)) ||
+         (next != terms.begin() && !FitOneLog(std::prev(next)->first, position));
+}
+
+bool Diverge(const Lineage& a, const Lineage& b) {
+  const auto contradicts = [&a](const TermStart& start) {
+    if (const TermStart* const same = AtSameIndex(*a.terms, start)) return same->id != start.id;
+    return Excludes(a, start.first) || Excludes(a, EntryBefore(start));
+  };
+  return Excludes(a, b.last) || std::any_of(b.terms->begin(), b.terms->end(), contradicts);
+}
+
+bool IsUnverifiable(const Lineage& own, const Lineage& peer) {
+  if (own.terms->empty() || peer.terms->empty()) return false;
+  const TermStart& newest = peer.terms->back();
+  return newest.first.term == peer.last.term && StartsEarlier(newest, own.terms->back()) &&
+         AtSameIndex(*own.terms, newest) == nullptr;
+}
+
+TermStartsPtr Merged(const TermStartsPtr& terms, const TermStarts& more) {
+  TermStarts all;
+  std::set_union(terms->begin(), terms->end(), more.begin(), more.end(), std::back_inserter(all),
+                 StartsEarlier);
+  // The oldest term tells a recreated cluster apart, however many elections either has had.
+  if (all.size() > kTermStartsMax) all.erase(all.begin() + 1, all.end() - (kTermStartsMax - 1));
+  return all == *terms ? terms : std::make_shared<const TermStarts>(std::move(all));
+}
+
+TermStartsPtr Extended(const TermStartsPtr& terms, const Entry& entry, Term previous) {
+  const std::string_view payload = entry.payload();
+  if (entry.kind() == RecordKind::kRegistry) {
+    return Merged(terms, *DecodeTermStarts(BytesFieldOf(payload, kTermStartsField)));
+  }
+  TermStart start{{entry.index(), entry.term()}, previous};
+  if (entry.kind() != RecordKind::kNoop || !WireReader(payload).Fixed(start.id)) return terms;
+  return Merged(terms, TermStarts{start});
+}
+
+void AttachTermStarts(std::string& version_record, const TermStarts& terms) {
+  PutBytesField(version_record, kTermStartsField, EncodeTermStarts(terms));
+}
+
+std::string EncodeTermStarts(const TermStarts& terms) {
+  std::string bytes;
+  for (const TermStart& start : terms) {
+    PutVarint(bytes, start.first.index.value());
+    PutVarint(bytes, start.first.term.value());
+    PutVarint(bytes, start.previous.value());
+    PutLe(bytes, start.id);
+  }
+  return bytes;
+}
+
+TermStartsPtr DecodeTermStarts(std::string_view bytes) {
+  TermStarts terms;
+  for (WireReader reader(bytes); !reader.done() && terms.size() < kTermStartsMax;) {
+    std::uint64_t index = 0;
+    std::uint64_t term = 0;
+    std::uint64_t previous = 0;
+    std::uint64_t id = 0;
+    if (!reader.Varint(index) || !reader.Varint(term) || !reader.Varint(previous) ||
+        !reader.Fixed(id) || Index(index) <= (terms.empty() ? Index() : terms.back().first.index)) {
+      return std::make_shared<const TermStarts>();
+    }
+    terms.push_back({{Index(index), Term(term)}, Term(previous), id});
+  }
+  return std::make_shared<const TermStarts>(std::move(terms));
+}
+
+std::string EncodeLineage(const Lineage& lineage, const TermStarts* known) {
+  std::string bytes;
+  PutIntField(bytes, 1, lineage.last.index.value());
+  PutIntField(bytes, 2, lineage.last.term.value());
+  if (lineage.terms.get() != known) PutBytesField(bytes, 3, EncodeTermStarts(*lineage.terms));
+  return bytes;
+}
+
+bool DecodeLineage(std::string_view bytes, Lineage& lineage) {
+  return ForEachField(
+      bytes,
+      [&lineage](std::uint32_t field, std::uint64_t number) {
+        if (field == 1) lineage.last.index = Index(number);
+        if (field == 2) lineage.last.term = Term(number);
+        return true;
+      },
+      [&lineage](std::uint32_t field, std::string_view terms) {
+        if (field == 3) lineage.terms = DecodeTermStarts(terms);
+        return true;
+      });
+}
+
+}  // namespace coppice::replica

@@ -1,0 +1,70 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/base/entry.h"
+#include "common/base/ids.h"
+
+// The identity of a history (ADR 0052). Plain values and pure functions.
+namespace coppice::replica {
+
+// LogPosition names a committed entry. Term 0 means none.
+struct LogPosition {
+  Index index{};
+  Term term{};
+  bool operator==(const LogPosition&) const = default;
+};
+
+// TermStart describes the first entry of a term, in which the leader has put a random ID.
+struct TermStart {
+  LogPosition first{};
+  Term previous{};  // of the entry before it
+  std::uint64_t id = 0;
+  bool operator==(const TermStart&) const = default;
+};
+
+// Ascending by index. Any term may be missing: releases before 0.14 neither draw nor record IDs,
+// and a full list keeps only its oldest term and the newest ones.
+using TermStarts = std::vector<TermStart>;
+using TermStartsPtr = std::shared_ptr<const TermStarts>;  // never null
+constexpr std::size_t kTermStartsMax = 128;
+constexpr std::string_view kTermStartsKey = "raft/terms";  // in the store's meta rows
+
+// Lineage is what a process knows of its cluster's committed log. Raft never changes a committed
+// entry, so two lineages of one history cannot contradict each other, whatever they lack.
+struct Lineage {
+  TermStartsPtr terms = std::make_shared<const TermStarts>();
+  LogPosition last{};
+};
+
+// Whether a log with this lineage cannot have an entry at `position`. Takes logarithmic time.
+bool Excludes(const Lineage& lineage, LogPosition position);
+// Whether the two are proved to belong to different histories.
+bool Diverge(const Lineage& a, const Lineage& b);
+// Whether `peer` is in a term whose ID `own` lacks, although `own` knows a later one. Such a peer
+// is either far behind or part of another history, and only its progress can tell which.
+bool IsUnverifiable(const Lineage& own, const Lineage& peer);
+
+// These two return `terms` itself if nothing is new.
+TermStartsPtr Merged(const TermStartsPtr& terms, const TermStarts& more);
+// Adds what a committed entry tells. `previous` is the term of the entry before it.
+TermStartsPtr Extended(const TermStartsPtr& terms, const Entry& entry, Term previous);
+
+// Adds `terms` to a cluster version record, for nodes that applied them with an older release.
+void AttachTermStarts(std::string& version_record, const TermStarts& terms);
+
+std::string EncodeTermStarts(const TermStarts& terms);
+// Malformed input gives an empty list, which contradicts nothing.
+TermStartsPtr DecodeTermStarts(std::string_view bytes);
+
+// The payload of a kLineage frame. It omits the terms if they are `known` to the receiver.
+std::string EncodeLineage(const Lineage& lineage, const TermStarts* known = nullptr);
+// Updates `lineage` from such a payload. Returns false if it is malformed.
+bool DecodeLineage(std::string_view bytes, Lineage& lineage);
+
+}  // namespace coppice::replica
