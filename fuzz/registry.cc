@@ -14,6 +14,7 @@
 #include "common/replica/registry/registry_keeper.h"
 #include "common/replica/replica_wire.h"
 #include "common/replica/testing/leased_prefixes.h"
+#include "common/replica/testing/lineages.h"
 #include "common/ui/figures.h"
 #include "fuzz/input.h"
 #include "fuzz/stable.h"
@@ -138,6 +139,9 @@ void CheckDecoders(std::string_view bytes) {
   CheckStable<RenewBundle>(bytes, DecodeRenewBundle, EncodeRenewBundle);
   CheckStable<NodeState>(bytes, replica::DecodeNodeState, replica::EncodeNodeState);
   CheckStable<ui::Sample>(bytes, ui::DecodeSample, ui::EncodeSample);
+  CheckStable<replica::Lineage>(bytes, replica::DecodeLineage, [](const replica::Lineage& lineage) {
+    return EncodeLineage(lineage);
+  });
   CheckLeasedPrefixes(bytes);
   Registry contents;
   if (contents.LoadContents(bytes)) {
@@ -286,6 +290,7 @@ std::vector<std::string> Seeds() {
       odd + EncodeRegistration(Sample(1, "l1")),
       odd + EncodeRenewBundle(bundle),
       odd + replica::EncodeNodeState(state),
+      odd + EncodeLineage(replica::Elected(replica::Elected({}, 1), 2)),
       odd + registry.EncodeContents(),
       odd + ui::EncodeSample(figures),
       odd + replica::EncodeLeasedPrefixes(*replica::ListOf({"a/", "b\xff", "\xff"})),

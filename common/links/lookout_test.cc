@@ -1,13 +1,13 @@
-#include "learner/lookout.h"
+#include "common/links/lookout.h"
 
 #include <gtest/gtest.h>
 
 #include <deque>
 
 #include "common/io/transport/asio_transport.h"
-#include "common/process/posix_host.h"
+#include "common/replica/replica_wire.h"
 
-namespace coppice::learner {
+namespace coppice::links {
 namespace {
 
 constexpr std::uint64_t kOwn = 77;
@@ -30,7 +30,10 @@ class Node final : public io::ConnectionHandler {
         loop, options, [this](const io::Hello&) { return transport_.get(); });
     port = *listener_->Listen("127.0.0.1", 0);
   }
-  void OnOpen(io::Connection& /*connection*/) override {}
+  void OnOpen(io::Connection& connection) override {
+    const std::string state = replica::EncodeNodeState({});
+    connection.Send({.type = io::FrameType::kNodeState, .stream = {}, .payload = state});
+  }
   void OnFrame(io::Connection& /*connection*/, const io::Frame& /*frame*/) override {}
   void OnClosed(io::Connection& /*connection*/, const Status& /*reason*/) override {}
 
@@ -47,23 +50,18 @@ class LookoutTest : public testing::Test, public Lookout::Owner {
   Node& Add(std::uint64_t cluster_id, std::uint64_t replaced = 0,
             NodeRole role = NodeRole::kVoter) {
     Node& node = nodes_.emplace_back(loop_, role, cluster_id, replaced);
-    addresses_.push_back({"127.0.0.1", node.port});
+    addresses_.push_back({{"127.0.0.1", node.port}});
     return node;
   }
   // At an address where nobody is any more.
   void AddDead() {
-    addresses_.push_back({"127.0.0.1", nodes_.emplace_back(loop_, NodeRole::kVoter, 1, 0).port});
+    addresses_.push_back({{"127.0.0.1", nodes_.emplace_back(loop_, NodeRole::kVoter, 1, 0).port}});
     nodes_.pop_back();
   }
   // Until it has found somebody, or has asked `node` three times.
   std::uint64_t Look(const Node& node) {
     const int enough = node.asked + 3;
-    Lookout::Options options;
-    options.cluster_id = kOwn;
-    options.transport.hello.role = NodeRole::kLearner;
-    options.patience = patience_;
-    options.every = kMillisecond;
-    Lookout lookout(host_, loop_, options, *this);
+    Lookout lookout(loop_, transport_, own_, {.patience = 0, .every = kMillisecond}, *this);
     loop_.Post([&] { lookout.Start(); });
     const std::function<void()> check = [&] {
       if (found_ != 0 || node.asked >= enough || loop_.now() > began_ + 10 * kSecond) {
@@ -77,16 +75,16 @@ class LookoutTest : public testing::Test, public Lookout::Owner {
     return found_;
   }
 
-  Time heard_at() const override { return heard_at_; }
-  Time other_history_at() const override { return other_history_at_; }
-  std::vector<api::Url> addresses() const override { return addresses_; }
-  void OnReplaced(std::uint64_t cluster_id) override { found_ = cluster_id; }
+  Time served_at() const override { return heard_at_; }
+  Time log_differed_at() const override { return other_history_at_; }
+  std::vector<Lookout::Place> Places() const override { return addresses_; }
+  void OnReplaced(const Replacement& replacement) override { found_ = replacement.cluster_id; }
 
-  process::PosixHost host_;
   io::Loop loop_{"test"};
+  io::AsioTransport transport_{loop_, {}, nullptr};
+  OwnLineage own_{kOwn};
   std::deque<Node> nodes_;
-  std::vector<api::Url> addresses_;
-  Micros patience_ = 0;
+  std::vector<Lookout::Place> addresses_;
   Time heard_at_ = 0;
   Time other_history_at_ = 0;
   Time began_ = 0;
@@ -132,12 +130,7 @@ TEST_F(LookoutTest, AnotherLearnerThatWasLeftBehindDoesNot) {
 
 TEST_F(LookoutTest, NobodyIsAskedWhileTheLeaderIsHeard) {
   const Node& survivor = Add(kOther, kOwn);
-  patience_ = 10 * kSecond;
-  Lookout::Options options;
-  options.cluster_id = kOwn;
-  options.patience = patience_;
-  options.every = kMillisecond;
-  Lookout lookout(host_, loop_, options, *this);
+  Lookout lookout(loop_, transport_, own_, {.every = kMillisecond}, *this);
   heard_at_ = loop_.Refresh();
   loop_.Post([&] { lookout.Start(); });
   loop_.RunAt(heard_at_ + 20 * kMillisecond, [this] { loop_.Stop(); });
@@ -146,4 +139,4 @@ TEST_F(LookoutTest, NobodyIsAskedWhileTheLeaderIsHeard) {
 }
 
 }  // namespace
-}  // namespace coppice::learner
+}  // namespace coppice::links

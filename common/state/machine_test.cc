@@ -82,6 +82,18 @@ TEST_F(MachineTest, TheClusterVersionAndLeasesLeaveTheStoreInFormatOne) {
   EXPECT_EQ(*store_->GetMeta(mvcc::kMetaFormat), "1");
 }
 
+TEST_F(MachineTest, ATermIdIsStoredWithoutAChangeOfFormat) {
+  const EntryPtr noop = Entry::Make(Term(3), Index(2), RecordKind::kNoop, std::string(8, '\xff'));
+  ASSERT_TRUE(Apply({Put("a"), noop}).ok());
+  machine_.Took(out_);
+  const replica::TermStarts expected = {{{Index(2), Term(3)}, Term(1), UINT64_MAX}};
+  EXPECT_EQ(*machine_.terms(), expected);
+  Machine restarted(*store_);
+  ASSERT_TRUE(restarted.Load().ok());
+  EXPECT_EQ(*restarted.terms(), expected);
+  EXPECT_EQ(*store_->GetMeta(mvcc::kMetaFormat), "1");
+}
+
 TEST_F(MachineTest, TheFirstUseOfANewFeatureMarksTheStoreForGood) {
   for (const auto& [url, format] :
        {std::pair{"http://a:1", "1"}, {"unix://a:1", "2"}, {"http://a:1", "2"}}) {

@@ -257,6 +257,27 @@ def a_learner_starts_over_when_three_voters_are_recreated(program):
     check_recreation(program, ["v1", "v2", "v3"])
 
 
+def a_proxy_forgets_the_users_of_recreated_voters(program):
+    voters = ["v1", "v2", "v3"]
+    with rig.source(program) as etcd:
+        root = etcd.enable()
+        root.add_user("app", "READWRITE", b"app/")
+        login = attached.login_flags(etcd.folder, "root", password_of("root"))
+        with rig.coppice(attached.flags(etcd.endpoints("voter")) + login, (3, 1, 1)) as cluster:
+            app = cluster.login("p1", "app")
+            watch = app.watch(**prefix(b"app/"))
+            cluster.stop(voters)
+            root.call("UserDelete", name="app")
+            for name in voters:
+                shutil.rmtree(f"{cluster.folder}/{name}")
+                cluster.start(name)
+            cluster.wait_ready(voters)
+            root.put(b"app/secret")
+            expect(watch.next(), None)
+            eventually(lambda: app.status("Range", key=b"app/secret") == BAD_TOKEN, 90)
+            assert app.stream("Watch", create_request=prefix(b"app/")).next().get("canceled")
+
+
 def data_attached_by_release_0_8_goes_on_following(program):
     """test/upgrade/make_following.py has written the fixture."""
     # Its nodes dial the ports that they have stored, where another suite's cluster would have the same ID.
@@ -284,6 +305,7 @@ def data_attached_by_release_0_8_goes_on_following(program):
 def single(results, program):
     results.each((one_voter_per_site_restarts_grows_and_cuts_over,
                   a_learner_starts_over_when_its_only_voter_has_lost_its_disk,
-                  a_learner_starts_over_when_three_voters_are_recreated), program)
+                  a_learner_starts_over_when_three_voters_are_recreated,
+                  a_proxy_forgets_the_users_of_recreated_voters), program)
     if program and version_of(program).startswith("3.5."):  # the fixture has that etcd's data
         results.each((data_attached_by_release_0_8_goes_on_following,), program)

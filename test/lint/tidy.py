@@ -56,7 +56,7 @@ PROXY_LAYERS = ["proxy/requests", "proxy/pool", "proxy/routing"]
 
 # Pure parts: same inputs, same outputs. A folder, or a stem with its `stem_*` files; tests are left out.
 PURE = [
-    "common/raft/", "common/replica/", "common/auth/", "common/api/watch/watch_session",
+    "common/raft/", "common/replica/", "common/auth/", "common/api/watch/watch_session", "common/links/replacement",
     *(f"client/{stem}" for stem in ("core", "credentials", "types", "endpoints", "keep_alive", "key_ledger", "retry",
                                     "session_revision", "watch_resume")),
     *(f"proxy/routing/{stem}" for stem in ("router", "distance", "hedge_policy", "outlier", "read_costs", "spread")),

@@ -202,11 +202,36 @@ def check_backup_restores_with(old, backup):
         assert ctl(cluster, "v1", "get", "first")["count"] == 1
 
 
-def from_same_minor(commit):
-    old = build(commit, "coppicectl")
+def elect_each_voter(cluster):
+    for name in ORDER[:3]:
+        make_leader(cluster, name)
+
+
+def from_4c45e3b1():
+    """That release neither draws nor records term IDs, so each node ends up with other gaps in its list."""
+    old = build("4c45e3b1", "coppicectl")
     with cluster_of(old) as cluster:
-        roll_with_leases(cluster, ORDER, BIN_DIR)
-        roll_with_leases(cluster, ORDER, old)
+        for programs, order in ((BIN_DIR, ORDER), (old, ORDER[::-1]), (BIN_DIR, ORDER[::-1])):
+            if programs == old:
+                assert downgrade(cluster, "ENABLE", "0.13") == "0.13"
+            for name in order:
+                replace(cluster, name, programs)
+                elect_each_voter(cluster)
+            wait_for_version(cluster, "0.13" if programs == old else "0.14")
+            check_replicas_agree(cluster)
+        for text in ("another history", "discards its data", "follows the new cluster"):
+            assert text not in cluster.log_text(*ORDER), text
+        assert not os.path.exists(os.path.join(cluster.folder, "l1", "store.place")), "the learner has another store"
+        check_recreation_is_detected(cluster)
+
+
+def check_recreation_is_detected(cluster):
+    cluster.stop(ORDER[:3])
+    for name in ORDER[:3]:
+        shutil.rmtree(os.path.join(cluster.folder, name))
+        cluster.start(name)
+    for name in ORDER[3:]:
+        eventually(lambda: "was recreated with the same ID" in cluster.log_text(name), 60)
 
 
 def from_format_3(commit, version):
@@ -282,8 +307,9 @@ def from_a464c51():
 
 
 def main():
-    cases = {"e46c1b23": ("upgrades and rolls back without a downgrade", lambda: from_same_minor("e46c1b23")),
-             "7818b73e": ("upgrades and rolls back without a downgrade", lambda: from_same_minor("7818b73e")),
+    cases = {"4c45e3b1": ("upgrades, rolls back and upgrades again between elections", from_4c45e3b1),
+             "e46c1b23": ("upgrades in either order and rolls back", lambda: from_format_3("e46c1b23", "0.13")),
+             "7818b73e": ("upgrades in either order and rolls back", lambda: from_format_3("7818b73e", "0.13")),
              "94745eac": ("upgrades in either order and rolls back", lambda: from_format_3("94745eac", "0.12")),
              "45f74892": ("upgrades in either order and rolls back", lambda: from_format_3("45f74892", "0.11")),
              "ef72fa8f": ("upgrades in either order and rolls back", lambda: from_format_3("ef72fa8f", "0.10")),

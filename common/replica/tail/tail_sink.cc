@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <limits>
 #include <utility>
 
 namespace coppice::replica {
@@ -161,9 +160,6 @@ void TailSink::Adopt(Time now, const TailState& state, Output& out) {
   const NodeId id = state.path.front();
   const bool preferred = zone_.Tier(id, state.leader ? id : NodeId()) != ZonePreference::kNone;
   if (current_.address == home_ || preferred) home_.clear();
-  ungranted_ = 0;
-  const std::size_t room =
-      buffered_ < config_.buffer_bytes_max ? config_.buffer_bytes_max - buffered_ : 0;
   const Peer* peer = Find(current_.address);
   relay_return_.Subscribed(now, peer != nullptr && peer->candidate.configured);
   TailSubscribe message;
@@ -171,7 +167,7 @@ void TailSink::Adopt(Time now, const TailState& state, Output& out) {
   message.node = config_.self;
   message.index = last_index_;
   message.term = last_term_;
-  message.credit = room;
+  message.credit = buffer_.Subscribe();
   message.insist = (peer != nullptr && peer->sent_away) || (preferred && state.leader);
   out.subscribe.push_back({current_.id, message});
   out.upstream = current_.id;
@@ -188,7 +184,7 @@ void TailSink::On(Time now, const Entries& in, Output& out) {
   }
   if (last_index_ < current_.backlog) patience_.GotBacklog(now);
   NoteCommit(in.message.commit);
-  GrantCredit(0, out);
+  GrantCredit(out);
 }
 
 void TailSink::On(Time now, const Receiving& in, Output& /*out*/) {
@@ -198,7 +194,7 @@ void TailSink::On(Time now, const Receiving& in, Output& /*out*/) {
 bool TailSink::TakeEntry(const EntryPtr& entry, std::string& error, Output& out) {
   const std::size_t bytes = entry->record().size();
   if (entry->index() <= last_index_) {
-    ungranted_ += bytes;
+    buffer_.Skipped(bytes);
     return true;
   }
   if (entry->index() != last_index_ + 1 || entry->term() < last_term_) {
@@ -210,31 +206,20 @@ bool TailSink::TakeEntry(const EntryPtr& entry, std::string& error, Output& out)
   last_index_ = entry->index();
   last_term_ = entry->term();
   NoteCommit(last_index_);
-  unapplied_.push_back({last_index_, bytes});
-  buffered_ += bytes;
+  buffer_.Received(last_index_, bytes);
   out.apply.push_back(entry);
   return true;
 }
 
 void TailSink::On(Time /*now*/, const Applied& in, Output& out) {
-  std::size_t freed = 0;
-  while (!unapplied_.empty() && unapplied_.front().index <= in.index) {
-    freed += unapplied_.front().bytes;
-    unapplied_.pop_front();
-  }
-  buffered_ -= freed;
-  GrantCredit(freed, out);
+  buffer_.Applied(in.index);
+  GrantCredit(out);
 }
 
-// In portions: a frame for each applied batch would be as many frames as entries.
-void TailSink::GrantCredit(std::size_t bytes, Output& out) {
-  ungranted_ += bytes;
-  if (current_.id == 0 || ungranted_ == 0) return;
-  if (ungranted_ < config_.buffer_bytes_max / 4) return;
-  const std::size_t portion =
-      std::min<std::size_t>(ungranted_, std::numeric_limits<std::uint32_t>::max());
-  ungranted_ -= portion;
-  out.credit.push_back({current_.id, static_cast<std::uint32_t>(portion)});
+void TailSink::GrantCredit(Output& out) {
+  if (current_.id == 0) return;
+  if (const std::uint32_t credit = buffer_.TakeCredit())
+    out.credit.push_back({current_.id, credit});
 }
 
 void TailSink::On(Time now, const Behind& in, Output& out) {
@@ -308,8 +293,7 @@ void TailSink::On(Time /*now*/, const SnapshotInstalled& in, Output& /*out*/) {
   last_term_ = in.term;
   commit_ = std::max(commit_, in.index);
   if (in.cluster_id != 0) cluster_id_ = in.cluster_id;
-  unapplied_.clear();
-  buffered_ = 0;
+  buffer_.Clear();
 }
 
 void TailSink::NoteCommit(Index commit) {

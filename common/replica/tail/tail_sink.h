@@ -1,7 +1,6 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <optional>
 #include <string>
 #include <utility>
@@ -14,6 +13,7 @@
 #include "common/base/time.h"
 #include "common/replica/replica_wire.h"
 #include "common/replica/tail/relay_return.h"
+#include "common/replica/tail/tail_buffer.h"
 #include "common/replica/tail/upstream_patience.h"
 #include "common/replica/tail/zone_plan.h"
 
@@ -146,7 +146,7 @@ class TailSink {
   bool wants_snapshot() const { return wants_snapshot_; }  // nothing comes before it has one
   Index last_index() const { return last_index_; }         // received, perhaps not applied
   Index commit() const { return commit_; }                 // the newest that an upstream told of
-  std::size_t buffered_bytes() const { return buffered_; }
+  std::size_t buffered_bytes() const { return buffer_.bytes(); }
   std::uint64_t upstream() const { return current_.id; }  // link; 0 = none
   std::string upstream_address() const { return current_.address; }
   NodeId leader() const { return leader_; }  // as the upstream says; 0 = unknown
@@ -178,10 +178,6 @@ class TailSink {
     Term term{};      // of its leader
     Index backlog{};  // what the upstream had committed at the subscription
   };
-  struct Buffered {
-    Index index;
-    std::size_t bytes;
-  };
 
   void On(Time now, const Timer&, Output& out);
   void On(Time now, const Candidates& in, Output& out);
@@ -209,7 +205,7 @@ class TailSink {
   void Leave(Time now, const std::string& why, bool failed, Output& out);
   void DropProbe(Time now, bool failed, Output& out);
   void SetPath(Path path, Output& out);
-  void GrantCredit(std::size_t bytes, Output& out);
+  void GrantCredit(Output& out);
   bool TakeEntry(const EntryPtr& entry, std::string& error, Output& out);
   void NoteCommit(Index commit);
   void LearnVoters(const std::vector<std::string>& addresses);
@@ -246,9 +242,7 @@ class TailSink {
   Index last_index_;
   Term last_term_;
   Index commit_;
-  std::deque<Buffered> unapplied_;
-  std::size_t buffered_ = 0;
-  std::size_t ungranted_ = 0;  // freed and not yet given back as credit
+  TailBuffer buffer_{config_.buffer_bytes_max};
 };
 
 }  // namespace coppice::replica

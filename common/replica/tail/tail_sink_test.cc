@@ -417,6 +417,18 @@ TEST(TailSink, AnotherHistoryIsToldOfIfAVoterHasIt) {
   }
 }
 
+TEST(TailSink, ALeaderWithAnotherHistoryIsRefusedForTheRestOfItsTerm) {
+  SinkFixture f;
+  TailState state = f.StateOf({NodeId(1)});
+  state.leader_id = NodeId(1);
+  state.term = Term(2);
+  f.Do(Sink::State{f.Subscribed({Configured("a")}, {NodeId(1)}), state});
+  EXPECT_TRUE(f.Do(Sink::Diverged{}).other_history);
+  EXPECT_TRUE(f.Do(Sink::State{f.NextConnect(), state}).subscribe.empty());
+  state.term = Term(3);
+  EXPECT_EQ(f.Do(Sink::State{f.NextConnect(), state}).subscribe.size(), 1U);
+}
+
 TEST(TailSink, AVoterThatIsBehindAsksForASnapshot) {
   SinkFixture f;
   f.Do(Sink::SnapshotInstalled{Index(7), Term(3), 0});

@@ -87,7 +87,9 @@ TEST(TailSource, OneAheadWaitsAndIsThenVerified) {
   f.Do(Source::Committed{Range(1, 3)});
   f.Subscribe(5, 1);
   EXPECT_TRUE(f.out.entries.empty() && f.out.refused.empty());
+  EXPECT_EQ(f.source.AheadAt(5), Index(5));
   EXPECT_TRUE(f.Do(Source::Committed{Range(4, 5)}).entries.empty());
+  EXPECT_FALSE(f.source.AheadAt(5));
   EXPECT_EQ(f.Do(Source::Committed{Range(6, 6)}).entries.size(), 1U);
   SourceFixture g;
   g.Do(Source::Committed{Range(1, 3)});
