@@ -122,10 +122,15 @@ def raises_its_own(cluster):
     cluster.stop([follower])
     cluster.config["extra"]["voter"] = ["--quota-backend-bytes=1"]
     cluster.start(follower)
-    harness.eventually(lambda: etcdctl(endpoint, "alarm", "list").strip() == wanted)
+
+    def raised_by_a_put():
+        etcdctl.run(endpoint, "put", "a", "1")
+        return etcdctl(endpoint, "alarm", "list").strip() == wanted
+
+    harness.eventually(raised_by_a_put)
     assert "database space exceeded" in etcdctl.run(endpoint, "put", "a", "2").stderr
     etcdctl(endpoint, "alarm", "disarm")
-    harness.eventually(lambda: etcdctl(endpoint, "alarm", "list").strip() == wanted)  # its cause is still there
+    harness.eventually(raised_by_a_put)  # its cause is still there
     cluster.stop([follower])
     cluster.config["extra"]["voter"] = []
     cluster.start(follower)

@@ -86,10 +86,10 @@ def no_space():
     with harness.coppice(1, 0, 1) as cluster:
         client = cluster.node("p1").client
         etcdctl(client, "put", "a", "1")
-        cluster.stop(["v1"])  # with the quota from the start, the put would race the alarm
+        cluster.stop(["v1"])  # with the quota from the start, the put would be refused
         cluster.config["extra"]["voter"] = ["--quota-backend-bytes=1"]
         cluster.start("v1")
-        harness.eventually(lambda: "NOSPACE" in etcdctl.run(client, "alarm", "list").stdout)
+        harness.eventually(lambda: "space exceeded" in etcdctl.run(client, "put", "a", "refused").stderr)
         for value in ("refused" * 10000, "refused" * 10001):
             done = etcdctl.run(client, "put", "a", value)
             assert done.returncode != 0 and "database space exceeded" in done.stderr, done

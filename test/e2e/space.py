@@ -4,6 +4,7 @@ Arguments select cases by a part of their names."""
 
 import os
 import sys
+import time
 
 import harness
 from support import space
@@ -45,6 +46,22 @@ def only_the_disk_alarm_clears_itself():
         space.call(cluster, "v1", "kv/compaction", {"revision": revision, "physical": True})
         space.unfill(cluster, "v1")
         wait(lambda: space.alarms(cluster, "v1") == quota)
+
+
+def a_disarmed_quota_alarm_returns_only_with_a_refused_write():
+    with harness.coppice(3) as cluster:
+        for key in ("a/1", "b/1", "b/2", "b/3"):
+            space.put(cluster, "v1", key, os.urandom(1_000_000))
+        for name in VOTERS:
+            space.restart(cluster, name, "--quota-backend-bytes=2000000")
+        cluster.wait_ready(VOTERS)
+        for _ in range(2):
+            wait(lambda: "space exceeded" in space.request(cluster, "v1", "kv/put", {"key": "aw=="}).text)
+            assert space.alarms(cluster, "v1")
+            harness.etcdctl(cluster.node("v1").client, "alarm", "disarm")
+            space.delete(cluster, "v1")
+            time.sleep(1.5)  # an idle voter samples its store once a second
+            assert not space.alarms(cluster, "v1"), "the alarm has returned without a write"
 
 
 def learners_without_memory_stall_and_recover():
@@ -115,6 +132,7 @@ def the_current_segment_yields_to_a_full_disk():
 
 if __name__ == "__main__":
     sys.exit(space.run([writes_go_on_while_a_quorum_has_disk_space, only_the_disk_alarm_clears_itself,
+                        a_disarmed_quota_alarm_returns_only_with_a_refused_write,
                         learners_without_memory_stall_and_recover, a_new_learner_does_not_replay_data_that_is_gone,
                         the_current_segment_yields_to_a_full_disk,
                         a_voter_without_memory_skips_to_a_snapshot_and_keeps_its_log, the_log_yields_to_a_small_disk]))

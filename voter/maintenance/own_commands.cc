@@ -26,6 +26,10 @@ SpacePolicy::Leader KindOfLeader(NodeId self, const OwnCommands::Input& input) {
   return input.leader_version < kHealthVersion ? Leader::kOld : Leader::kOther;
 }
 
+bool IsQuotaAlarm(const std::pair<NodeId, mvcc::AlarmType>& alarm) {
+  return alarm.second == mvcc::AlarmType::kNoSpace && alarm.first != kQuorumAlarmId;
+}
+
 }  // namespace
 
 OwnCommands::OwnCommands(const Environment& environment, const Options& options,
@@ -62,13 +66,14 @@ std::optional<mvcc::AlarmOp> OwnCommands::StepSpace(Time now, NodeId self, const
   const Term led = leader == SpacePolicy::Leader::kSelf ? env_.raft.status().term : Term();
   const SpaceWatch::State& space = space_.Step(now, led, input.failing);
   const raft::Condition own = OwnCondition(space, input);
-  if (now < decide_at_ && own == asked_.own && leader == asked_.leader) return std::nullopt;
+  const bool unchanged = own == asked_.own && leader == asked_.leader;
+  if (now < decide_at_ && unchanged && !space.over_quota) return std::nullopt;
   decide_at_ = now + kSpacePolicyInterval;
-  const auto raised = [all = env_.store.Alarms()](NodeId id) {
+  const auto all = env_.store.Alarms();
+  const auto raised = [&all](NodeId id) {
     return std::find(all.begin(), all.end(), std::pair(id, mvcc::AlarmType::kNoSpace)) != all.end();
   };
-  // An operator may have made room and disarmed the alarm since the last sample.
-  if (asked_.quota_alarm && !raised(self)) space_.Sample(now, led);
+  if (std::any_of(all.begin(), all.end(), IsQuotaAlarm)) space_.ForgetWrites();
   asked_ = {.leader = leader,
             .own = own,
             .caught_up = space.caught_up,

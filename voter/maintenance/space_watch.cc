@@ -110,11 +110,29 @@ void SpaceWatch::CheckDisk() {
   }
 }
 
+void SpaceWatch::ForgetWrites() {
+  state_.over_quota = false;
+  over_quota_since_ = kNever;
+  TakeGrowth();
+}
+
+bool SpaceWatch::TakeGrowth() {
+  const Contents now{store_.KeyCount(), store_.ValueBytes(), store_.HistoryBytes()};
+  const Contents before = contents_.value_or(now);
+  contents_ = state_.caught_up ? std::optional(now) : std::nullopt;
+  if (now.value_bytes != before.value_bytes) return now.value_bytes > before.value_bytes;
+  return now.keys >= before.keys && now.history_bytes > before.history_bytes;
+}
+
+// As in etcd, only a write raises the alarm. This catches the writes that QuotaGate does not
+// refuse: those of an attached etcd, or of a leader with a larger quota.
+//
 // A follower's files may be full of rows that it has replayed and not yet reclaimed. So it counts
 // only current values, and only if a later ReadIndex round shows that they are still current.
 void SpaceWatch::CheckQuota(Time now, bool leads, Time fresh_as_of) {
   const std::uint64_t used = mvcc::QuotaUsedBytes(store_, leads ? store_.DiskBytes() : 0);
-  over_quota_since_ = used > options_.quota_bytes ? std::min(over_quota_since_, now) : kNever;
+  if (TakeGrowth()) over_quota_since_ = std::min(over_quota_since_, now);
+  if (used <= options_.quota_bytes) over_quota_since_ = kNever;
   const bool over = state_.caught_up && over_quota_since_ <= (leads ? now : fresh_as_of);
   if (std::exchange(state_.over_quota, over) || !over) return;
   COPPICE_LOG(kWarn,

@@ -2,6 +2,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "common/base/ids.h"
@@ -28,7 +29,7 @@ class SpaceWatch {
     bool low_on_disk = false;    // another voter should lead
     bool short_of_disk = false;  // what is left is needed for deletes
     bool short_of_memory = false;
-    bool over_quota = false;
+    bool over_quota = false;  // a write has added data beyond it since the last alarm
   };
 
   SpaceWatch(const Options& options, io::Disk& disk, const mvcc::Store& store)
@@ -38,13 +39,22 @@ class SpaceWatch {
   // Checks the memory in every step, and the rest at short intervals. `led` is the term in
   // which this voter leads, or 0. `failing` is node::Log::Input::failing.
   const State& Step(Time now, Term led, bool failing);
-  void Sample(Time now, Term led);  // checks the disk and the quota at once
+  // Called while a quota alarm is raised, so that earlier writes cannot raise it again.
+  void ForgetWrites();
   Time NextDeadline() const { return sampled_at_ + kSecond; }
 
   const State& state() const { return state_; }
   std::uint64_t log_free_bytes() const { return log_free_bytes_; }  // UINT64_MAX: unknown
 
  private:
+  struct Contents {
+    std::uint64_t keys = 0;
+    std::uint64_t value_bytes = 0;
+    std::uint64_t history_bytes = 0;
+  };
+
+  void Sample(Time now, Term led);
+  bool TakeGrowth();  // whether writes other than deletes have added data since the last call
   void CheckMemory(bool failing);
   void CheckDisk();
   void CheckQuota(Time now, bool leads, Time fresh_as_of);
@@ -55,6 +65,7 @@ class SpaceWatch {
   State state_;
   Time sampled_at_ = -kSecond;
   Time over_quota_since_ = kNever;
+  std::optional<Contents> contents_;  // at the last sample, if the store had caught up
   std::uint64_t log_free_bytes_ = UINT64_MAX;
   std::atomic<bool> disk_gauge_{false};
   std::atomic<bool> memory_gauge_{false};

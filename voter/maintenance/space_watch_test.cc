@@ -32,8 +32,9 @@ class SpaceWatchTest : public testing::Test {
 };
 
 TEST_F(SpaceWatchTest, AFollowerConfirmsThatItsValuesExceedTheQuota) {
-  Put(1, 11'000);
   store_->PublishFresh(kSecond);
+  Follow(kSecond);
+  Put(1, 11'000);
   EXPECT_FALSE(Follow(2 * kSecond).over_quota);
   store_->PublishFresh(3 * kSecond);
   EXPECT_TRUE(Follow(3 * kSecond).over_quota);
@@ -45,7 +46,21 @@ TEST_F(SpaceWatchTest, OnlyALeaderThatHasCaughtUpCountsHistory) {
   store_->PublishFresh(kSecond);
   EXPECT_FALSE(Follow(kSecond).over_quota);
   EXPECT_FALSE(watch_.Step(2 * kSecond, Term(2), false).over_quota);
-  EXPECT_TRUE(watch_.Step(3 * kSecond, Term(1), false).over_quota);
+  EXPECT_FALSE(watch_.Step(3 * kSecond, Term(1), false).over_quota);
+  Put(2, 1);
+  EXPECT_TRUE(watch_.Step(4 * kSecond, Term(1), false).over_quota);
+}
+
+TEST_F(SpaceWatchTest, OnlyANewWriteRaisesTheQuotaAlarmAgain) {
+  Put(1, 11'000);
+  EXPECT_FALSE(watch_.Step(kSecond, Term(1), false).over_quota);
+  Put(2, 1);
+  EXPECT_TRUE(watch_.Step(2 * kSecond, Term(1), false).over_quota);
+  Put(3, 1);
+  watch_.ForgetWrites();
+  EXPECT_FALSE(watch_.Step(3 * kSecond, Term(1), false).over_quota);
+  Put(3, 1);  // an overwrite adds only history
+  EXPECT_TRUE(watch_.Step(4 * kSecond, Term(1), false).over_quota);
 }
 
 TEST_F(SpaceWatchTest, AMemoryShortageDoesNotWaitForTheTimer) {
