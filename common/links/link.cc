@@ -15,7 +15,7 @@ class Link::Impl final : public io::ConnectionHandler, public std::enable_shared
         options(std::move(options)),
         observer(observer),
         rng(rng),
-        pause(this->options.pause_min) {}
+        pause(std::max(this->options.pause_min, this->options.first_pause)) {}
 
   void Dial() {
     timer = 0;
@@ -94,6 +94,7 @@ Link::~Link() {
 }
 
 void Link::Start() {
+  if (impl_->options.first_pause > 0) return impl_->Later();
   impl_->Dial();
 }
 

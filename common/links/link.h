@@ -36,6 +36,8 @@ class Link {
     bool redial = true;
     std::vector<io::HostPort> alternates = {};  // the node's other addresses
     std::uint64_t node_id = 0;                  // see io::Destination
+    // The pause before the first dial. An owner that rotates addresses passes its backoff on here.
+    Micros first_pause = 0;
   };
 
   Link(io::Loop& loop, io::Transport& transport, Options options, Observer& observer, Rng rng);

@@ -52,9 +52,10 @@ std::unique_ptr<links::Backend> Detour::Search(const Facts& facts,
   const api::Url& url = candidates[next_++ % candidates.size()];
   self_ = facts.node;
   give_up_at_ = loop_.now() + kDetourDialWait;
-  backend_ = std::make_unique<links::Backend>(
-      loop_, transport_, links::Link::Options{.host = url.host, .port = url.port}, observer_,
-      Rng(rng.Next()));
+  // The search is the retry. Each new link would begin its own with the shortest pause.
+  const links::Link::Options options{.host = url.host, .port = url.port, .pause_min = kSecond};
+  backend_ =
+      std::make_unique<links::Backend>(loop_, transport_, options, observer_, Rng(rng.Next()));
   backend_->Start();
   return old;
 }

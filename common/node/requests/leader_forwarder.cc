@@ -98,21 +98,34 @@ bool LeaderForwarder::LeaderAddress(api::Url& out) const {
   return false;
 }
 
+// Each fallback is dialed once without a pause. After that, they share one backoff.
+Micros LeaderForwarder::NextFallbackPause(const links::Link::Options& options) {
+  if (std::exchange(up_since_, kNever) <= loop_.now() - options.pause_max) fallbacks_tried_ = 0;
+  const std::size_t tried = fallbacks_tried_++;
+  if (tried < fallback_.size()) return 0;
+  const std::size_t doublings = std::min<std::size_t>(tried - fallback_.size(), 16);
+  return std::min(options.pause_min << doublings, options.pause_max);
+}
+
 void LeaderForwarder::Connect() {
   api::Url address;
-  by_fallback_ = !LeaderAddress(address);
+  const bool was_fallback = std::exchange(by_fallback_, !LeaderAddress(address));
   if (by_fallback_) {
     if (fallback_.empty()) return;
     address = fallback_[next_fallback_++ % fallback_.size()];
   }
-  if (backend_ != nullptr && address == address_) return;
+  // A leader that has just become known does not wait for the fallbacks' backoff.
+  const bool found_leader = was_fallback && !by_fallback_;
+  if (backend_ != nullptr && address == address_ && (backend_->up() || !found_leader)) return;
   if (backend_ != nullptr) retired_.push_back({std::move(backend_), loop_.now()});
   address_ = address;
   SetDown(false);  // each address gets its own time to connect
   links::Link::Options options;
   options.host = address.host;
   options.port = address.port;
-  if (!by_fallback_) {
+  if (by_fallback_) {
+    options.first_pause = NextFallbackPause(options);
+  } else {
     options.node_id = facts_->leader.value();
     for (const replica::Registration& member : *facts_->members) {
       if (member.id != facts_->leader) continue;
@@ -153,7 +166,9 @@ void LeaderForwarder::SetDown(bool down) {
 }
 
 void LeaderForwarder::OnUp(links::Backend& backend) {
-  if (&backend == backend_.get()) SetDown(false);
+  if (&backend != backend_.get()) return;
+  up_since_ = loop_.now();
+  SetDown(false);
 }
 
 void LeaderForwarder::OnDown(links::Backend& backend, const Status& reason,

@@ -47,6 +47,7 @@ class LeaderForwarder final : public Forwarder, public links::Backend::Observer 
  private:
   bool LeaderAddress(api::Url& out) const;
   void Connect();
+  Micros NextFallbackPause(const links::Link::Options& options);
   bool ReachesLeader() const;
   bool MayDetour(std::uint8_t hops) const;
   links::Backend* RouteFor(std::uint8_t hops) const;  // null: the request waits
@@ -73,6 +74,8 @@ class LeaderForwarder final : public Forwarder, public links::Backend::Observer 
   FactsPtr facts_;
   std::vector<api::Url> fallback_;
   std::size_t next_fallback_ = 0;
+  std::size_t fallbacks_tried_ = 0;  // since a connection last held
+  Time up_since_ = kNever;
   api::Url address_;
   bool by_fallback_ = false;  // address_ is one, as the leader's was not known
   std::unique_ptr<links::Backend> backend_;
