@@ -75,11 +75,12 @@ void ProxyLoop::AddGauges(metrics::Registry& registry) {
         watch_buffer_);
 }
 
-rpc::HttpHandler ProxyLoop::Http() {
-  api::HttpSources sources;
+rpc::HttpHandler ProxyLoop::Http(bool client_port) {
+  api::HttpSources sources{.client_port = client_port};
   sources.condition = [this] {
     api::Condition condition;
     condition.has_leader = pool().HasLeader();
+    condition.joining = !reached_data_ && !ready();
     condition.alarms = pool().alarms();
     condition.hang = settings_.host->hang();
     if (pool().CommitStalled()) condition.no_quorum = api::kCommitStalled;
@@ -106,6 +107,7 @@ void ProxyLoop::OnChange() {
   subscriptions_.store(watches_.subscriptions(), std::memory_order_relaxed);
   fed_subscriptions_.store(watches_.nesting().fed(), std::memory_order_relaxed);
   watch_buffer_.store(watches_.buffer_bytes(), std::memory_order_relaxed);
+  reached_data_ = reached_data_ || pool().router().AnyServesSerializable();
   watches_.OnChange();
   const bool stalled = !pool().router().AnyMakesProgress() || !settings_.host->hang().empty();
   frontend_.leader().Update(pool().HasLeader(), pool().leader_seen_at(), stalled);
@@ -180,7 +182,9 @@ Proxy::~Proxy() = default;
 Status Proxy::ListenForClients() {
   std::vector<rpc::Server*> servers;
   servers.reserve(loops_.size());
-  for (auto& loop : loops_) servers.push_back(&loop->frontend().OpenServer(loop->Http()));
+  for (auto& loop : loops_) {
+    servers.push_back(&loop->frontend().OpenServer(loop->Http(/*client_port=*/true)));
+  }
   COPPICE_RETURN_IF_ERROR(listeners_.ListenForClients(servers, /*has_store=*/false, metrics_,
                                                       options_.connections_per_thread));
   for (const api::Url& bound : listeners_.client_urls()) {

@@ -52,7 +52,7 @@ class ProxyLoop {
   const Watches& watches() const { return watches_; }
   Watches& watches() { return watches_; }
   Pool& pool() { return node_.pool(); }
-  rpc::HttpHandler Http();
+  rpc::HttpHandler Http(bool client_port);
   bool ready() const { return !draining_ && node_.ready(); }
   // True once, the first time it is ready.
   bool BecameReady() { return ready() && !std::exchange(said_ready_, true); }
@@ -66,7 +66,8 @@ class ProxyLoop {
 
   io::Loop& loop_;
   const Settings settings_;
-  bool draining_ = false;  // these two before what asks ready() as it is made
+  bool reached_data_ = false;  // some backend has had the cluster's data
+  bool draining_ = false;      // these two before what asks ready() as it is made
   bool said_ready_ = false;
   api::EdgeMetrics metrics_;  // outlives the repliers
   links::LineageTransport transport_;

@@ -45,7 +45,8 @@ std::unique_ptr<rpc::Server> StatusPage::MakeServer(std::function<replica::Regis
                              [this, &first] { return CheckRules(first.pool(), self_); },
                              flags.listen.ui_allow_anonymous, flags.listen.ui_show_names,
                              process::CheckPageLogins(flags)});
-  return page_->MakeServer(process::MetricsServerOptions(proxy_.runtime()), first.Http());
+  return page_->MakeServer(process::MetricsServerOptions(proxy_.runtime()),
+                           first.Http(/*client_port=*/false));
 }
 
 void StatusPage::AnnounceStop(std::function<void()> done) {

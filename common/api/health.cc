@@ -39,59 +39,70 @@ HealthCheckResponse::ServingStatus StatusOf(bool serving) {
 
 class Health::Check final : public StreamHandler {
  public:
-  explicit Check(const std::function<bool()>& serving) : serving_(serving) {}
+  explicit Check(Health& health) : health_(health) {}
 
   void OnMessage(rpc::Call& call, std::string_view message) override {
     grpc::health::v1::HealthCheckRequest request;
     if (const Status status = ParseMessage(message, request); !status.ok()) {
       return call.Finish(status);
     }
-    if (!Known(request.service())) {
+    const Service* const service = health_.Find(request.service());
+    if (service == nullptr) {
       return call.Finish(MakeStatus(StatusCode::kNotFound, "unknown service"));
     }
-    Send(call, StatusOf(serving_()));
+    Send(call, StatusOf(service->serving()));
     call.Finish(OkStatus());
   }
 
  private:
-  const std::function<bool()>& serving_;
+  Health& health_;
 };
 
 // Streams stay open for as long as the client wants them.
 class Health::Watch final : public StreamHandler {
  public:
-  explicit Watch(const std::function<bool()>& ask) : ask_(ask), serving_(ask()) {}
+  explicit Watch(Health& health) : health_(health) {}
 
   void OnMessage(rpc::Call& call, std::string_view message) override {
     grpc::health::v1::HealthCheckRequest request;
     if (const Status status = ParseMessage(message, request); !status.ok()) {
       return call.Finish(status);
     }
-    if (!Known(request.service())) return Send(call, HealthCheckResponse::SERVICE_UNKNOWN);
-    Update();
-    Send(call, StatusOf(serving_));
-    calls_.insert(&call);
+    Service* const service = health_.Find(request.service());
+    if (service == nullptr) return Send(call, HealthCheckResponse::SERVICE_UNKNOWN);
+    Update(*service);
+    service->watchers.insert(&call);
+    Send(call, StatusOf(service->reported));
   }
   void OnShutdown(rpc::Call& call) override { call.Finish(ToStatus(EtcdError::kStopped)); }
-  void OnDone(rpc::Call& call) override { calls_.erase(&call); }
+  void OnDone(rpc::Call& call) override {
+    for (auto& [name, service] : health_.services_) service.watchers.erase(&call);
+  }
 
-  void Update() {
-    const bool serving = ask_();
-    if (std::exchange(serving_, serving) == serving) return;
-    for (rpc::Call* call : calls_) Send(*call, StatusOf(serving));
+  static void Update(Service& service) {
+    const bool serving = service.serving();
+    if (std::exchange(service.reported, serving) == serving) return;
+    for (rpc::Call* call : service.watchers) Send(*call, StatusOf(serving));
   }
 
  private:
-  const std::function<bool()>& ask_;
-  bool serving_;
-  std::unordered_set<rpc::Call*> calls_;
+  Health& health_;
 };
 
 Health::Health(std::function<bool()> serving)
-    : serving_(std::move(serving)),
-      check_(std::make_unique<Check>(serving_)),
-      watch_(std::make_unique<Watch>(serving_)) {}
+    : check_(std::make_unique<Check>(*this)), watch_(std::make_unique<Watch>(*this)) {
+  AddService("", std::move(serving));
+}
 Health::~Health() = default;
+
+void Health::AddService(const std::string& name, std::function<bool()> serving) {
+  services_[name].serving = std::move(serving);
+}
+
+Health::Service* Health::Find(const std::string& name) {
+  const auto found = services_.find(Known(name) ? "" : name);
+  return found == services_.end() ? nullptr : &found->second;
+}
 
 StreamHandler& Health::check() {
   return *check_;
@@ -100,7 +111,9 @@ StreamHandler& Health::watch() {
   return *watch_;
 }
 void Health::Update() {
-  watch_->Update();
+  for (auto& [name, service] : services_) {
+    if (!service.watchers.empty()) Watch::Update(service);
+  }
 }
 
 }  // namespace coppice::api

@@ -134,8 +134,8 @@ IoSettings StoreTier::Settings() {
   return settings;
 }
 
-rpc::HttpHandler StoreTier::Http() {
-  api::HttpSources sources;
+rpc::HttpHandler StoreTier::Http(bool client_port) {
+  api::HttpSources sources{.client_port = client_port};
   sources.condition = [this] {
     api::Condition condition = core_.board().condition();
     condition.hang = runtime_.host().hang();
@@ -256,13 +256,13 @@ Status StoreTier::ListenForPeers() {
 
 Status StoreTier::ListenForClients() {
   store_metrics_ = std::make_unique<StoreMetrics>(runtime_.host(), core_, catch_up_, metrics_);
-  const rpc::HttpHandler http = Http();
+  const rpc::HttpHandler http = Http(/*client_port=*/true);
   std::vector<rpc::Server*> servers;
   servers.reserve(ios_.size());
   for (auto& services : ios_) servers.push_back(&services->frontend().OpenServer(http));
   COPPICE_RETURN_IF_ERROR(listeners_.ListenForClients(servers, /*has_store=*/true, metrics_));
   if (options_.flags.listen_metrics_urls.empty()) return OkStatus();
-  return listeners_.ListenForMetrics(status_page_->MakeServer(Http()));
+  return listeners_.ListenForMetrics(status_page_->MakeServer(Http(/*client_port=*/false)));
 }
 
 void StoreTier::Start() {

@@ -77,7 +77,7 @@ class StoreTier {
  private:
   io::TransportOptions PeerTransport() const;
   IoSettings Settings();
-  rpc::HttpHandler Http();
+  rpc::HttpHandler Http(bool client_port);
   io::Transport* ChooseLoop(const io::Hello& hello);
   void AddGauges();
   void AddIoGauges();

@@ -85,6 +85,21 @@ def has_no_state(endpoint):
     assert any("not received" in error for error in call(endpoint, "Status")["errors"])
 
 
+def is_alive_but_unhealthy(node):
+    paths = {"/health": 503, "/version": 503, "/livez": 200, "/health?serializable=true": 200}
+    seen = {path: harness.http_get(node.client, path)[0] for path in paths}
+    assert seen == paths, seen
+    assert harness.http_get(node.metrics, "/version")[0] == 200
+    assert serving(node) == ["liveness"]
+
+
+def serving(node):
+    """Returns the gRPC health services that pass."""
+    with stubs.channel(node.client) as channel:
+        return [name for name in ("", "liveness", "serializable")
+                if stubs.as_json(stubs.ask(channel, "Health", "Check", {"service": name}))["status"] == "SERVING"]
+
+
 def new_nodes(path, count):
     """A restored voter has no log of its keys, so new nodes fetch a snapshot: slowly here."""
     slow = [f"--snapshot-rate-bytes={1 << 20}"]
@@ -96,6 +111,7 @@ def new_nodes(path, count):
         cluster.start(added.name)
         for node in (cluster.node("l1"), added):
             has_no_state(node.client)
+            is_alive_but_unhealthy(node)
         assert keys_in_backup(proxy, path + ".proxy") == count
         cluster.kill("v1")
         assert "the cluster's data" in call(proxy, "Snapshot")[1]
@@ -118,6 +134,9 @@ def without_quorum(path):
             etcdctl(cluster.node(name).client, "defrag")  # flushes the store, which a crash falls back to
         for name in ("v2", "v3"):
             cluster.kill(name)
+        for name in ("v1", "l1", "p1"):
+            harness.eventually(lambda: serving(cluster.node(name)) == ["liveness", "serializable"], 60)
+            assert harness.http_get(cluster.node(name).client, "/version")[0] == 200
         for end in (None, cluster.kill, lambda name: cluster.stop([name])):
             for name in ("v1", "l1") if end else ():
                 end(name)

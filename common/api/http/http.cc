@@ -59,7 +59,8 @@ std::string WhyUnhealthy(const Condition& condition, std::string_view query) {
   }
   if (Has(query, "serializable", "true")) return "";
   if (condition.stalled) return condition.not_serving;
-  return condition.has_leader ? condition.no_quorum : "RAFT NO LEADER";
+  if (!condition.has_leader) return "RAFT NO LEADER";
+  return condition.joining ? kNoDataYet : condition.no_quorum;
 }
 
 rpc::HttpResponse Healthy(const Condition& condition, std::string_view query) {
@@ -129,7 +130,10 @@ rpc::HttpHandler MakeHttpHandler(HttpSources sources) {
     const auto condition = [&sources] {
       return sources.condition ? sources.condition() : Condition();
     };
-    if (path == "/version") return Version();
+    if (path == "/version") {
+      if (!sources.client_port || !condition().joining) return Version();
+      return {503, "text/plain", fmt::format("this node is joining: {}\n", kNoDataYet)};
+    }
     if (path == "/health") return Healthy(condition(), query);
     if (path.starts_with(kLive)) {
       return Probe(kLivez, path.substr(kLive.size()), condition(), query);

@@ -21,6 +21,7 @@ constexpr AlarmBits BitOf(mvcc::AlarmType type) {
 constexpr AlarmBits kDivergedBit = 1U << 8;
 
 constexpr const char* kCommitStalled = "the leader cannot commit writes: check the voters' disks";
+constexpr const char* kNoDataYet = "it does not have the cluster's data yet";
 
 // How a process is, for whoever asks by HTTP. The reasons are one line each, empty if all is well.
 struct Condition {
@@ -31,20 +32,23 @@ struct Condition {
   std::string hang = {};         // which thread is hung; fails every endpoint
   std::string memory = {};       // what this node lacks, if the data is too large for its limit
   bool stalled = false;          // it makes no progress, and `not_serving` says why
+  bool joining = false;          // it has not had the cluster's data yet, so all reads would wait
 };
 
 // Where the answers come from; called on the loop that serves the request.
 struct HttpSources {
   std::function<Condition()> condition = {};   // null: all is well
   const metrics::Registry* metrics = nullptr;  // null: no /metrics
+  bool client_port = false;
 };
 
 // Answers plain HTTP on the client port and the metrics port as etcd does:
-// - /health: JSON. 503 with an alarm (`exclude=NOSPACE`, repeatable) or without a leader or
-//   progress (`serializable=true` ignores these two, as a restart would not fix them).
+// - /health: JSON. 503 with an alarm (`exclude=NOSPACE`, repeatable) or without a leader, data
+//   or progress (`serializable=true` ignores these three, as a restart would not fix them).
 // - /livez, /readyz: text, of checks that are paths below them too (/readyz/linearizable_read).
 //   `exclude=CHECK`, repeatable; `verbose` lists them.
-// - /version, /metrics. Anything else is 404.
+// - /version: 503 on the client port of a joining node, because balancers use it as a check.
+// - /metrics. Anything else is 404.
 rpc::HttpHandler MakeHttpHandler(HttpSources sources);
 
 }  // namespace coppice::api

@@ -35,6 +35,16 @@ TEST(Http, HealthOfTheProcessAloneNeedsNoLeader) {
   EXPECT_EQ(handler("/health", "serializable=false").status, 503);
 }
 
+TEST(Http, AJoiningNodeIsAliveButNotHealthy) {
+  const auto joining = [] { return Condition{.joining = true}; };
+  const auto handler = MakeHttpHandler({.condition = joining, .client_port = true});
+  EXPECT_EQ(handler("/health", "").status, 503);
+  EXPECT_EQ(handler("/version", "").status, 503);
+  EXPECT_EQ(handler("/health", "serializable=true").status, 200);
+  EXPECT_EQ(handler("/livez", "").status, 200);
+  EXPECT_EQ(MakeHttpHandler({.condition = joining})("/version", "").status, 200);
+}
+
 TEST(Http, HealthNamesAnAlarmThatIsNotExcluded) {
   Condition condition{.alarms = BitOf(AlarmType::kNoSpace)};
   const auto handler = MakeHttpHandler({.condition = [&condition] { return condition; }});

@@ -75,6 +75,8 @@ bool FactsBoard::Set(Facts next) {
   commit_stalled_.store(facts_->commit_stalled, std::memory_order_relaxed);
   stalled_.store(facts_->stalled, std::memory_order_relaxed);
   readable_.store(facts_->has_readable_state(), std::memory_order_relaxed);
+  joining_.store(facts_->joining || facts_->attach_mode == mvcc::AttachMode::kLoading,
+                 std::memory_order_relaxed);
   draining_.store(facts_->draining, std::memory_order_relaxed);
   has_leader_.store(facts_->leader != NodeId() && facts_->serves_hasleader(),
                     std::memory_order_relaxed);
@@ -87,6 +89,7 @@ bool FactsBoard::Set(Facts next) {
 api::Condition FactsBoard::condition() const {
   api::Condition condition;
   condition.has_leader = has_leader();
+  condition.joining = joining_.load(std::memory_order_relaxed);
   condition.alarms = alarms_.load(std::memory_order_relaxed);
   if (commit_stalled_.load(std::memory_order_relaxed)) condition.no_quorum = api::kCommitStalled;
   const char* const cut_off = cut_off_.load(std::memory_order_relaxed);
@@ -105,7 +108,7 @@ api::Condition FactsBoard::condition() const {
     condition.not_serving = "not caught up, too stale, or not in the registry";
   }
   if (condition.not_serving.empty() && !readable_.load(std::memory_order_relaxed)) {
-    condition.not_serving = "it does not have the cluster's data yet";
+    condition.not_serving = api::kNoDataYet;
   }
   return condition;
 }

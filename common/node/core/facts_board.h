@@ -56,6 +56,7 @@ class FactsBoard {
   FactsPtr facts_ = std::make_shared<const Facts>();
   std::atomic<bool> ready_{false};
   std::atomic<bool> readable_{false};
+  std::atomic<bool> joining_{true};
   std::atomic<bool> draining_{false};
   std::atomic<bool> commit_stalled_{false};
   std::atomic<const char*> stalled_{nullptr};
