@@ -1,7 +1,7 @@
 coppice_library(base
   SOURCES byte_semaphore.cc check.cc coding.cc crc32c.cc duration.cc entry.cc failpoint.cc failpoint_rules.cc log.cc metrics.cc pem_text.cc
-          memory_plan.cc printable.cc receive_window.cc version.cc
-  DEPS absl::status absl::statusor absl::strings absl::time fmt::fmt)
+          memory_plan.cc printable.cc receive_window.cc thread.cc version.cc
+  DEPS absl::status absl::statusor absl::strings absl::time fmt::fmt Threads::Threads)
 
 coppice_test(base_test
   SOURCES account_test.cc budget_test.cc coding_test.cc crc32c_test.cc due_queue_test.cc entry_test.cc failpoint_test.cc metrics_test.cc recycled_test.cc rng_test.cc

@@ -16,6 +16,7 @@ coppice_library(io
     loop.cc
     settings_file.cc
     reservation.cc
+    standby_threads.cc
     stream.cc
     thread_cpu.cc
     threads.cc

@@ -9,6 +9,7 @@
 #include <optional>
 #include <utility>
 
+#include "common/base/thread.h"
 #include "common/io/threads.h"
 
 namespace coppice::io {
@@ -39,8 +40,8 @@ HangDetector::~HangDetector() {
 void HangDetector::Watch(std::string name, ThreadKind kind,
                          std::shared_ptr<const LoopWatch> watch) {
   std::call_once(started_, [this] {
-    sampler_ = std::thread([this] { RunSampler(); });
-    reporter_ = std::thread([this] { RunReporter(); });
+    sampler_ = StartThreadOrExit([this] { RunSampler(); });
+    reporter_ = StartThreadOrExit([this] { RunReporter(); });
   });
   // List nodes are allocated before the mutex is taken, and freed after it is released.
   std::list<Watched> added;

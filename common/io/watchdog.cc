@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/log.h"
+#include "common/base/thread.h"
 #include "common/io/threads.h"
 
 namespace coppice::io {
@@ -56,7 +57,7 @@ Watchdog::~Watchdog() {
 void Watchdog::Watch(std::string name, std::weak_ptr<const LoopWatch> loop) {
   const std::lock_guard lock(mutex_);
   loops_.push_back({std::move(name), std::move(loop), {}});
-  if (!thread_.joinable()) thread_ = std::thread([this] { Run(); });
+  if (!thread_.joinable()) thread_ = StartThreadOrExit([this] { Run(); });
 }
 
 void Watchdog::Run() {

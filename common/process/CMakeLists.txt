@@ -14,7 +14,7 @@ coppice_library(process_values
 
 coppice_library(process
   SOURCES before_start.cc flags/command_line.cc data_dir/data_dir.cc flags/flags.cc data_dir/identity.cc
-          listen_check.cc logging.cc posix_host.cc process_metrics.cc data_dir/restored.cc runtime.cc
+          listen_check.cc logging.cc posix_host.cc thread_worker.cc process_metrics.cc data_dir/restored.cc runtime.cc
           data_dir/store_place.cc flags/tls_flags.cc flags/config_file.cc
           flags/help_sections.cc data_dir/initial_cluster.cc data_dir/joined_file.cc
           data_dir/wal_link.cc listeners.cc startup_probes.cc flags/auth_flags.cc

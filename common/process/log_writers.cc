@@ -14,6 +14,7 @@
 #include <mutex>
 #include <thread>
 
+#include "common/base/thread.h"
 #include "common/process/log_queue.h"
 
 namespace coppice::process {
@@ -38,7 +39,7 @@ bool WriteWholeLine(int descriptor, std::string_view line) {
 class LogWriter {
  public:
   LogWriter(int descriptor, DropNotice notice) : descriptor_(descriptor), notice_(notice) {
-    std::thread([this] { Run(); }).detach();
+    StartThreadOrExit([this] { Run(); }).detach();
   }
 
   void Write(std::string_view line) {

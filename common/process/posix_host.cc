@@ -9,33 +9,32 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <condition_variable>
 #include <cstddef>
 #include <cstdlib>
 #include <cstring>
-#include <deque>
 #include <memory>
-#include <mutex>
-#include <thread>
 #include <utility>
 
 #include "common/base/check.h"
-#include "common/base/failpoint.h"
 #include "common/base/log.h"
+#include "common/base/thread.h"
 #include "common/io/cpus.h"
+#include "common/io/net/resolver.h"
 #include "common/io/thread_id.h"
 #include "common/io/transport/asio_transport.h"
 #include "common/process/log_writers.h"
 #include "common/process/logging.h"
+#include "common/process/thread_worker.h"
 
 namespace coppice::process {
 namespace {
 
-constexpr int kNice = 10;  // a tenth of what a loop gets, where both want a processor
+// One may be busy with a snapshot for minutes.
+constexpr int kStandbyThreads = 2;
 
-class Thread final : public Host::Background {
+class BackgroundThread final : public Host::Background {
  public:
-  Thread(std::function<void()> work, std::shared_ptr<io::LoopWatch> watch)
+  BackgroundThread(std::function<void()> work, std::shared_ptr<io::LoopWatch> watch)
       : thread_([work = std::move(work), watch = std::move(watch)] {
           watch->SetThread(io::ThreadId());
           watch->Begin();
@@ -43,84 +42,23 @@ class Thread final : public Host::Background {
           watch->End();
           watch->SetThread(0);
         }) {}
-  ~Thread() override { thread_.join(); }
 
  private:
-  std::thread thread_;
+  Thread thread_;
 };
 
-// A thread that is made for the first work, and sleeps when there is none. Unlike an event loop it
-// needs no descriptor: there may be none left.
-class ThreadWorker final : public Host::Worker {
- public:
-  ThreadWorker(io::Loop& home, std::string name, Host::Urgency urgency,
-               std::shared_ptr<io::LoopWatch> watch)
-      : home_(home), name_(std::move(name)), urgency_(urgency), watch_(std::move(watch)) {}
-  ~ThreadWorker() override {
-    *alive_ = false;
-    {
-      const std::lock_guard lock(mutex_);
-      ended_ = true;
-    }
-    changed_.notify_one();
-    if (thread_.joinable()) thread_.join();
-  }
-  void Run(std::function<void()> work, std::function<void()> done) override {
-    {
-      const std::lock_guard lock(mutex_);
-      tasks_.push_back({std::move(work), std::move(done)});
-    }
-    changed_.notify_one();
-    if (!thread_.joinable()) thread_ = std::thread([this] { Loop(); });
-  }
-
- private:
-  struct Task {
-    std::function<void()> work;
-    std::function<void()> done;
-  };
-
-  void Loop() {
-    prctl(PR_SET_NAME, name_.c_str());
-    // Of this thread alone, as Linux has it.
-    if (urgency_ == Host::Urgency::kOneWaits) setpriority(PRIO_PROCESS, 0, kNice);
-    watch_->SetThread(io::ThreadId());
-    std::unique_lock lock(mutex_);
-    for (;;) {
-      watch_->End();
-      changed_.wait(lock, [this] { return ended_ || !tasks_.empty(); });
-      if (ended_) return watch_->SetThread(0);
-      watch_->Begin();
-      Task task = std::move(tasks_.front());
-      tasks_.pop_front();
-      lock.unlock();
-      if (failpoint::Armed()) failpoint::Pass("worker." + name_);
-      task.work();
-      task.work = nullptr;  // what it holds is freed here
-      home_.Post([alive = alive_, done = std::move(task.done)] {
-        if (*alive) done();
-      });
-      lock.lock();
-    }
-  }
-
-  io::Loop& home_;
-  const std::string name_;
-  const Host::Urgency urgency_;
-  const std::shared_ptr<io::LoopWatch> watch_;
-  const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);  // for the home loop's thread
-  std::mutex mutex_;                                                  // protects the two below
-  std::deque<Task> tasks_;
-  bool ended_ = false;
-  std::condition_variable changed_;
-  std::thread thread_;
-};
+void PrepareStandbyThread() {
+  prctl(PR_SET_NAME, "standby");
+  LowerThreadPriority();
+}
 
 }  // namespace
 
 PosixHost::PosixHost(Micros hang_timeout, void (*on_loop_start)())
     : on_loop_start_(on_loop_start),
-      hangs_({.timeout = hang_timeout, .engine_prefix = "rocksdb:", .log = &LogWithoutAllocating}) {
+      hangs_({.timeout = hang_timeout, .engine_prefix = "rocksdb:", .log = &LogWithoutAllocating}),
+      standby_(kStandbyThreads, PrepareStandbyThread) {
+  io::Resolver::System().StartStandbyThread();
   rlimit files{};
   if (getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_cur == files.rlim_max) return;
   const rlim_t before = std::exchange(files.rlim_cur, files.rlim_max);
@@ -186,12 +124,13 @@ std::shared_ptr<io::LoopWatch> PosixHost::WatchWorker(const std::string& name, U
 }
 
 std::unique_ptr<Host::Background> PosixHost::Run(std::function<void()> work) {
-  return std::make_unique<Thread>(std::move(work), WatchWorker("flush", Urgency::kOneWaits));
+  return std::make_unique<BackgroundThread>(std::move(work),
+                                            WatchWorker("flush", Urgency::kOneWaits));
 }
 
 std::unique_ptr<Host::Worker> PosixHost::MakeWorker(io::Loop& loop, const std::string& name,
                                                     Urgency urgency) {
-  return std::make_unique<ThreadWorker>(loop, name, urgency, WatchWorker(name, urgency));
+  return std::make_unique<ThreadWorker>(loop, name, urgency, WatchWorker(name, urgency), standby_);
 }
 
 // To systemd, for units of Type=notify, as sd_notify(3) describes.

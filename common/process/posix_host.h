@@ -4,6 +4,7 @@
 #include <string>
 
 #include "common/io/hang_detector.h"
+#include "common/io/standby_threads.h"
 #include "common/io/watchdog.h"
 #include "common/process/host.h"
 
@@ -42,6 +43,7 @@ class PosixHost : public Host {
   const io::SystemClock clock_{};
   io::HangDetector hangs_;  // outlives the watchdog, which may hang when it is joined
   io::Watchdog watchdog_;
+  io::StandbyThreads standby_;
 };
 
 // How many clients may be connected where `files_max` descriptors may be open.

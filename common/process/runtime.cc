@@ -7,12 +7,15 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/base/thread.h"
 #include "common/process/signals.h"
 
 namespace coppice::process {
 
 Runtime::Runtime(Host& host, Placement placement) : host_(host), memory_(placement.memory_budget) {
   COPPICE_CHECK(placement.threads >= 1);
+  // One for flushes, and two for the second engine that a snapshot is written to.
+  if (placement.has_core) spare_threads_ = 3;
   const bool core_apart = placement.has_core && placement.threads > 1;
   if (core_apart) loops_.push_back(host.MakeLoop("core"));
   first_io_ = loops_.size();
@@ -22,21 +25,18 @@ Runtime::Runtime(Host& host, Placement placement) : host_(host), memory_(placeme
   }
 }
 
-Runtime::~Runtime() {
-  for (std::thread& thread : threads_) {
-    if (thread.joinable()) thread.join();
-  }
-}
+Runtime::~Runtime() = default;
 
 void Runtime::Run(std::function<void()> on_signal) {
   std::signal(SIGPIPE, SIG_IGN);
+  ReserveThreads(loops_.size() - 1 + spare_threads_);
   const StopSignals signals(core(), std::move(on_signal));
+  std::vector<Thread> threads;
+  threads.reserve(loops_.size());
   for (std::size_t i = 1; i < loops_.size(); ++i) {
-    threads_.emplace_back([loop = loops_[i].get()] { loop->Run(); });
+    threads.emplace_back([loop = loops_[i].get()] { loop->Run(); });
   }
   core().Run();
-  for (std::thread& thread : threads_) thread.join();
-  threads_.clear();
 }
 
 void Runtime::Stop() {

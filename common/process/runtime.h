@@ -5,7 +5,6 @@
 #include <functional>
 #include <memory>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "common/base/budget.h"
@@ -46,7 +45,7 @@ class Runtime {
   Budget memory_;
   std::vector<std::unique_ptr<io::Loop>> loops_;
   std::size_t first_io_ = 0;
-  std::vector<std::thread> threads_;
+  std::size_t spare_threads_ = 0;
 };
 
 }  // namespace coppice::process

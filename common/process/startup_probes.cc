@@ -2,11 +2,11 @@
 
 #include <fmt/format.h>
 
-#include <thread>
 #include <utility>
 
 #include "common/api/http/http.h"
 #include "common/base/log.h"
+#include "common/base/thread.h"
 #include "common/process/listeners.h"
 
 namespace coppice::process {
@@ -107,7 +107,7 @@ class StartupProbes::Impl {
       : flags_(std::move(flags)), why_(std::move(why)), thread_([this] { Run(); }) {}
   ~Impl() {
     loop_.Stop();
-    thread_.join();
+    thread_.Join();
   }
 
  private:
@@ -135,7 +135,7 @@ class StartupProbes::Impl {
   const CommonFlags flags_;
   const std::string why_;
   io::Loop loop_{"probes"};
-  std::thread thread_;
+  Thread thread_;
 };
 
 StartupProbes::StartupProbes(const CommonFlags& flags, std::string why)

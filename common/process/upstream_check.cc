@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "common/base/log.h"
+#include "common/base/thread.h"
 #include "common/io/net/connector.h"
 #include "common/io/transport/asio_transport.h"
 #include "common/tls/credentials.h"
@@ -165,7 +166,7 @@ class CheckedUpstream final : private io::ConnectionHandler {
 class UpstreamCheck::Impl {
  public:
   Impl(const io::TransportOptions& options, const std::vector<api::Url>& upstreams)
-      : thread_([this, options, upstreams] { Run(options, upstreams); }) {}
+      : thread_(StartThreadOrExit([this, options, upstreams] { Run(options, upstreams); })) {}
   ~Impl() {
     loop_.Stop();
     thread_.join();

@@ -21,12 +21,12 @@ constexpr Micros kClockStepMin = 100;
 Exporter::Exporter(std::shared_ptr<Tracer> tracer, io::HostPort collector, Resource resource)
     : tracer_(std::move(tracer)), collector_(std::move(collector)), resource_(std::move(resource)) {
   After(kExportInterval, [this] { Export(); });
-  thread_ = std::thread([this] { loop_.Run(); });
+  thread_ = Thread([this] { loop_.Run(); });
 }
 
 Exporter::~Exporter() {
   loop_.Post([this] { Stop(); });
-  thread_.join();
+  thread_.Join();
 }
 
 void Exporter::Stop() {

@@ -5,9 +5,9 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <thread>
 #include <vector>
 
+#include "common/base/thread.h"
 #include "common/io/loop.h"
 #include "common/io/net/address.h"
 #include "common/rpc/client.h"
@@ -61,7 +61,7 @@ class Exporter final : private rpc::ClientConnection::Observer {
   Micros backoff_ = 0;  // 0: the last export succeeded
   Micros unix_offset_ = 0;
 
-  std::thread thread_;
+  Thread thread_;
 };
 
 }  // namespace coppice::trace

@@ -420,7 +420,11 @@ void ProxyNode::OnLost(std::vector<links::Unanswered> left) {
     const GroupId group = replier.id();
     Trip& trip = TripOf(group);
     trip.avoid = trip.sent.backend;
-    if (trip.may_repeat || request.certainly_not_done || COPPICE_MUTANT(kSendTwice)) {
+    if (trip.want.backup && !request.certainly_not_done) {
+      // The backup may have taken the backend down. etcd's client would retry after Unavailable.
+      coalescer_.Fail(group, MakeStatus(StatusCode::kAborted,
+                                        "coppice-proxy: lost the node that made the backup"));
+    } else if (trip.may_repeat || request.certainly_not_done || COPPICE_MUTANT(kSendTwice)) {
       waiting_.Pause(group.slot, 0);
     } else {
       Count(counters_.unknown);
@@ -432,7 +436,8 @@ void ProxyNode::OnLost(std::vector<links::Unanswered> left) {
 
 bool ProxyNode::MayRepeat(const api::Replier& replier) const {
   const GroupId group = static_cast<const GroupReplier&>(replier).id();
-  return coalescer_.Find(group) != nullptr && TripOf(group).may_repeat;
+  return coalescer_.Find(group) != nullptr && TripOf(group).may_repeat &&
+         !TripOf(group).want.backup;
 }
 
 void ProxyNode::OnRoom() {

@@ -11,6 +11,8 @@
 #include <system_error>
 #include <thread>
 
+#include "common/base/thread.h"
+
 namespace coppice::attach {
 namespace {
 
@@ -30,11 +32,17 @@ void ShrinkInSteps(int fd, std::size_t size) {
 // Freeing gigabytes takes too long for the core loop, which may hold the last reference.
 Download::~Download() {
   if (fd_ < 0) return;
-  std::thread([fd = fd_, mapped = mapped_, size = size_] {
+  std::thread thread = TryStartThread([fd = fd_, mapped = mapped_, size = size_] {
     if (mapped != nullptr) ::munmap(mapped, size);
     ShrinkInSteps(fd, size);
     ::close(fd);
-  }).detach();
+  });
+  if (thread.joinable()) {
+    thread.detach();
+  } else {
+    if (mapped_ != nullptr) ::munmap(mapped_, size_);
+    ::close(fd_);
+  }
 }
 
 void Download::Failed(std::string_view what) {

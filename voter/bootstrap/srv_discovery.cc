@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "common/base/log.h"
+#include "common/base/thread.h"
 #include "common/process/before_start.h"
 
 namespace coppice::voter {
@@ -152,9 +153,12 @@ Status DiscoverCluster(VoterOptions& options) {
     if (result.wait_for(std::chrono::seconds(0)) == std::future_status::ready) return done();
     loop.RunAt(loop.now() + kSrvPollInterval, [&poll, done] { poll(done); });
   };
+  const auto discover = [shared = std::make_shared<decltype(task)>(std::move(task))] {
+    (*shared)();
+  };
   COPPICE_RETURN_IF_ERROR(process::RunBeforeStart(loop, "stopped during SRV discovery",
                                                   [&](const std::function<void()>& done) {
-                                                    std::thread(std::move(task)).detach();
+                                                    StartThreadOrExit(discover).detach();
                                                     poll(done);
                                                   }));
   COPPICE_ASSIGN_OR_RETURN(options, result.get());

@@ -8,11 +8,19 @@
 #include <map>
 #include <mutex>
 #include <set>
-#include <system_error>
 #include <thread>
 #include <utility>
 
+#include "common/base/thread.h"
+
 namespace coppice::io {
+namespace {
+
+void NameResolverThread() {
+  prctl(PR_SET_NAME, "resolve");
+}
+
+}  // namespace
 
 Resolved ResolveBlocking(const std::string& name) {
   addrinfo hints{};
@@ -102,6 +110,11 @@ Resolver& Resolver::System() {
   return resolver;
 }
 
+void Resolver::StartStandbyThread() {
+  const std::lock_guard lock(shared_->mutex);
+  if (standby_ == nullptr) standby_ = std::make_unique<StandbyThreads>(1, NameResolverThread);
+}
+
 std::unique_ptr<Resolver::Request> Resolver::Resolve(Loop& loop, const std::string& name,
                                                      Done done) {
   auto waiter = std::make_unique<Waiter>(shared_, loop, name, std::move(done));
@@ -117,16 +130,18 @@ std::unique_ptr<Resolver::Request> Resolver::Resolve(Loop& loop, const std::stri
                                      "too many DNS look-ups are pending; check the name servers"));
     return waiter;
   }
-  try {
-    std::thread([shared = shared_, name] {
-      prctl(PR_SET_NAME, "resolve");
-      Resolved result = shared->lookup(name);
-      const std::lock_guard finishing(shared->mutex);
-      shared->Finish(name, std::move(result));
-    }).detach();
-  } catch (const std::system_error& error) {
-    shared_->Finish(name, MakeStatus(StatusCode::kUnavailable,
-                                     std::string("no thread for a DNS look-up: ") + error.what()));
+  const auto look_up = [shared = shared_, name] {
+    NameResolverThread();
+    Resolved result = shared->lookup(name);
+    const std::lock_guard finishing(shared->mutex);
+    shared->Finish(name, std::move(result));
+  };
+  if (std::thread thread = TryStartThread(look_up); thread.joinable()) {
+    thread.detach();
+  } else if (standby_ != nullptr) {
+    standby_->Post(look_up);
+  } else {
+    shared_->Finish(name, MakeStatus(StatusCode::kUnavailable, "no thread for a DNS look-up"));
   }
   return waiter;
 }

@@ -8,6 +8,7 @@
 
 #include "common/base/status.h"
 #include "common/io/loop.h"
+#include "common/io/standby_threads.h"
 
 namespace coppice::io {
 
@@ -39,6 +40,8 @@ class Resolver {
   explicit Resolver(Lookup lookup);  // `lookup` may still be running after the resolver is gone
   // Uses ResolveBlocking. The loops share it, so that its limits hold for the whole process.
   static Resolver& System();
+  // Adds a thread for the look-ups that cannot get their own, which would fail otherwise.
+  void StartStandbyThread();
 
   // Calls `done` once on `loop`, never from within. The caller sets the deadline.
   [[nodiscard]] std::unique_ptr<Request> Resolve(Loop& loop, const std::string& name, Done done);
@@ -47,6 +50,7 @@ class Resolver {
   struct Shared;
   class Waiter;
   const std::shared_ptr<Shared> shared_;
+  std::unique_ptr<StandbyThreads> standby_;  // protected by the mutex in shared_
 };
 
 }  // namespace coppice::io

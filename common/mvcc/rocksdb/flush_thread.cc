@@ -7,7 +7,7 @@
 namespace coppice::mvcc {
 
 void FlushThread::Start(std::function<Status()> flush) {
-  thread_ = std::thread([this, flush = std::move(flush)] { Run(flush); });
+  thread_ = Thread([this, flush = std::move(flush)] { Run(flush); });
 }
 
 void FlushThread::Stop() {
@@ -16,7 +16,7 @@ void FlushThread::Stop() {
     stopping_ = true;
   }
   changed_.notify_all();
-  if (thread_.joinable()) thread_.join();
+  thread_.Join();
 }
 
 Status FlushThread::Flush(std::optional<std::chrono::milliseconds> timeout) {

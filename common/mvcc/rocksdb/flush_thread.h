@@ -7,9 +7,9 @@
 #include <mutex>
 #include <optional>
 #include <string>
-#include <thread>
 
 #include "common/base/status.h"
+#include "common/base/thread.h"
 
 namespace coppice::mvcc {
 
@@ -30,7 +30,7 @@ class FlushThread {
  private:
   void Run(const std::function<Status()>& flush);
 
-  std::thread thread_;
+  Thread thread_;
   std::mutex mutex_;  // protects the rest
   std::condition_variable changed_;
   std::uint64_t requested_ = 0;

@@ -23,6 +23,7 @@
 #include "common/mvcc/rocksdb/rocksdb_log.h"
 #include "common/mvcc/rocksdb/rocksdb_merger.h"
 #include "common/mvcc/rocksdb/rocksdb_space.h"
+#include "common/mvcc/rocksdb/rocksdb_threads.h"
 #include "common/mvcc/rocksdb/space_keeper.h"
 #include "rocksdb/cache.h"
 #include "rocksdb/convenience.h"
@@ -92,8 +93,7 @@ rocksdb::DBOptions DbOptions(const RocksDbOptions& options, rocksdb::Env& env) {
   db.stats_persist_period_sec = 0;
   db.skip_stats_update_on_db_open = true;
   db.max_background_jobs = 2;
-  // A snapshot's flush must not queue behind one of the old store that waits for disk space.
-  db.env->IncBackgroundThreadsIfNeeded(2, rocksdb::Env::HIGH);
+  db.env->IncBackgroundThreadsIfNeeded(kFlushThreads, rocksdb::Env::HIGH);
   db.max_file_opening_threads = 1;
   db.max_open_files = options.open_files_max;
   db.max_manifest_file_size = 4U << 20;  // then it is written anew: each flush adds to it
@@ -435,6 +435,7 @@ RocksDbOptions ServerOptions(std::string_view compression, const MemoryPlan& mem
 
 StatusOr<std::unique_ptr<KvEngine>> OpenRocksDb(const std::string& path,
                                                 const RocksDbOptions& options) {
+  if (options.keeps_reserve) COPPICE_RETURN_IF_ERROR(StartRocksDbThreads());
   const auto cache = rocksdb::NewLRUCache(options.block_cache_bytes, 2);
   rocksdb::ColumnFamilyOptions small = FamilyOptions(options, cache);
   small.write_buffer_size = std::max<std::size_t>(options.write_buffer_bytes / 4, 1U << 20);

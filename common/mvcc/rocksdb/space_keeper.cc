@@ -3,6 +3,7 @@
 #include <pthread.h>
 
 #include <string>
+#include <thread>
 #include <utility>
 
 #include "common/base/log.h"
@@ -35,7 +36,7 @@ SpaceKeeper::~SpaceKeeper() {
     stopping_ = true;
   }
   changed_.notify_all();
-  thread_.join();
+  thread_.Join();
 }
 
 Reclaimed SpaceKeeper::ReclaimNow() {

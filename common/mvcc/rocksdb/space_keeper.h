@@ -5,8 +5,8 @@
 #include <condition_variable>
 #include <mutex>
 #include <optional>
-#include <thread>
 
+#include "common/base/thread.h"
 #include "common/mvcc/rocksdb/compaction_space.h"
 #include "common/mvcc/rocksdb/disk_space.h"
 #include "common/mvcc/rocksdb/flush_thread.h"
@@ -59,7 +59,7 @@ class SpaceKeeper {
   std::mutex mutex_;  // protects stopping_
   std::condition_variable changed_;
   bool stopping_ = false;
-  std::thread thread_;
+  Thread thread_;
 };
 
 }  // namespace coppice::mvcc

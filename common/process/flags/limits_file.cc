@@ -55,13 +55,12 @@ LimitsReloader::LimitsReloader(const load::Settings& settings)
     : path_(settings.limits_file), limits_(settings.limits) {}
 
 LimitsReloader::~LimitsReloader() {
-  if (!thread_.joinable()) return;
   {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
   }
   stop_.notify_one();
-  thread_.join();
+  thread_.Join();
 }
 
 void LimitsReloader::Poll() {
@@ -88,7 +87,7 @@ void LimitsReloader::Start(metrics::Registry& metrics) {
                    "1 if the limits file is unusable, and the previous limits apply", "",
                    [this] { return failed() ? 1.0 : 0.0; });
   if (limits_ == nullptr) return;
-  thread_ = std::thread([this] {
+  thread_ = Thread([this] {
     std::unique_lock lock(mutex_);
     while (!stop_.wait_for(lock, kLimitsPollInterval, [this] { return stopping_; })) Poll();
   });

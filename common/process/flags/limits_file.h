@@ -5,10 +5,10 @@
 #include <memory>
 #include <mutex>
 #include <string>
-#include <thread>
 
 #include "common/base/metrics.h"
 #include "common/base/status.h"
+#include "common/base/thread.h"
 #include "common/load/rate_limits.h"
 #include "common/load/settings.h"
 #include "common/process/flags/command_line.h"
@@ -44,7 +44,7 @@ class LimitsReloader {
   std::mutex mutex_;  // protects stopping_
   std::condition_variable stop_;
   bool stopping_ = false;
-  std::thread thread_;
+  Thread thread_;
 };
 
 }  // namespace coppice::process

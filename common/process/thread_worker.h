@@ -1,0 +1,33 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "common/io/standby_threads.h"
+#include "common/process/host.h"
+
+namespace coppice::process {
+
+// Gives the calling thread the priority of Urgency::kOneWaits, for good.
+void LowerThreadPriority();
+
+// ThreadWorker is PosixHost's worker. Unlike an event loop, it needs no file descriptor.
+//
+// An urgent worker gets its thread at once. The others are many and mostly unused, so each starts a
+// thread for its first task. While the system refuses that, its tasks run on `standby`, still one
+// at a time and in order. `standby` outlives the worker. Thread: the home loop's.
+class ThreadWorker final : public Host::Worker {
+ public:
+  ThreadWorker(io::Loop& home, std::string name, Host::Urgency urgency,
+               std::shared_ptr<io::LoopWatch> watch, io::StandbyThreads& standby);
+  ~ThreadWorker() override;
+
+  void Run(std::function<void()> work, std::function<void()> done) override;
+
+ private:
+  class Impl;
+  const std::shared_ptr<Impl> impl_;  // the standby queue may hold it too
+};
+
+}  // namespace coppice::process
