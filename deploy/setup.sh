@@ -41,6 +41,7 @@ CI_ONLY=(
 )
 EXTRA=(patroni postgresql python3-matplotlib python3-venv prometheus chromium spin)
 EXTRA+=(haproxy nginx libnginx-mod-stream openssh-client)
+EXTRA+=(btrfs-progs)  # for the tests of full disks
 EXTRA+=("${PACKAGING[@]}" buildah lintian mmdebstrap systemd-container)
 EXTRA+=(zsh fish)  # for coppicectl's completion scripts
 EXTRA+=(libwslay-dev)  # the upgrade test builds releases 0.3 to 0.10, which need it

@@ -1,5 +1,5 @@
 coppice_library(wal
-  SOURCES format.cc record_scanner.cc recovery.cc segment.cc sync_mark.cc wal.cc
+  SOURCES format.cc record_scanner.cc recovery.cc segment.cc sync_mark.cc tail_repair.cc wal.cc
   DEPS disk base)
 
 coppice_test(wal_test

@@ -28,9 +28,9 @@ SyncMark::SyncMark(io::Disk& disk, std::string directory, const Owner& owner)
   PutLe(prefix_, owner.node_id);
 }
 
-Status SyncMark::Check(const Segment& last) const {
+StatusOr<std::uint64_t> SyncMark::Check(const Segment& last) const {
   const auto file = disk_.Open(path_, io::Disk::Mode::kMustExist);
-  if (file.status().code() == StatusCode::kNotFound) return OkStatus();
+  if (file.status().code() == StatusCode::kNotFound) return 0;
   COPPICE_RETURN_IF_ERROR(file.status());
   std::string bytes;
   COPPICE_RETURN_IF_ERROR((*file)->ReadAt(0, kSyncMarkBytes, bytes));
@@ -38,11 +38,12 @@ Status SyncMark::Check(const Segment& last) const {
       GetLe<std::uint32_t>(bytes.data() + kSyncMarkBodyBytes) !=
           Crc32c(0, {bytes.data(), kSyncMarkBodyBytes})) {
     COPPICE_LOG(kWarn, "ignoring {}: it is incomplete, corrupt or from another log", path_);
-    return OkStatus();
+    return 0;
   }
   const auto sequence = GetLe<std::uint64_t>(bytes.data() + prefix_.size());
   const auto end = GetLe<std::uint64_t>(bytes.data() + prefix_.size() + 8);
-  if (std::pair(last.sequence, last.end) >= std::pair(sequence, end)) return OkStatus();
+  if (last.sequence > sequence) return 0;
+  if (last.sequence == sequence && last.end >= end) return end;
   const Status damage = DamagedAt(
       last.path, last.end,
       sequence == last.sequence

@@ -21,8 +21,9 @@ class SyncMark {
   SyncMark(io::Disk& disk, std::string directory, const Owner& owner);
 
   // DataLoss if a log that ends with `last` lacks synced records. A mark that is missing, corrupt
-  // or another node's proves nothing. Changes nothing.
-  Status Check(const Segment& last) const;
+  // or another node's proves nothing. Returns the offset up to which `last` is known to be durable.
+  // Changes nothing.
+  StatusOr<std::uint64_t> Check(const Segment& last) const;
   // Records that `last` is durable, including its name. A full disk keeps the previous mark, and is
   // not an error.
   Status Record(const Segment& last);

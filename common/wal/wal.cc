@@ -13,6 +13,7 @@
 #include "common/wal/recovery.h"
 #include "common/wal/segment.h"
 #include "common/wal/sync_mark.h"
+#include "common/wal/tail_repair.h"
 
 namespace coppice::wal {
 namespace {
@@ -20,27 +21,6 @@ namespace {
 constexpr std::uint64_t kReadChunkBytes = 256U << 10;
 constexpr std::uint64_t kRollEarlyBytes = 4U << 20;
 constexpr std::size_t kBufferKeptBytes = 1U << 20;
-
-// Zeros what a torn write left, so that no later record can end where an old one begins.
-Status CutTail(Segment& segment, const TornTail& tail, Index last_index) {
-  if (tail.from == tail.to) return OkStatus();
-  COPPICE_LOG(kWarn, "truncating a torn write after log entry {}: {} bytes at offset {} of {}",
-              last_index.value(), tail.to - tail.from, tail.from, segment.path);
-  return WriteZeros(*segment.file, tail.from, tail.to);
-}
-
-// After a kill, what was read may be in the page cache only; and after a sync that failed, the
-// kernel takes it for written and would not write it at the next one. Written anew, it is.
-Status MakeDurable(Segment& segment) {
-  std::string bytes;
-  for (std::uint64_t at = 0; at < segment.end; at += bytes.size()) {
-    const std::uint64_t size = std::min(segment.end - at, kRecoveryChunkBytes);
-    COPPICE_RETURN_IF_ERROR(segment.file->ReadAt(at, size, bytes));
-    if (bytes.empty()) return DamagedAt(segment.path, at, "the file shrank while it was read");
-    COPPICE_RETURN_IF_ERROR(segment.file->WriteAt(at, bytes));
-  }
-  return segment.file->Sync();
-}
 
 }  // namespace
 
@@ -74,6 +54,8 @@ class Wal::Impl {
   Status Replay(const TornTail& tail, const std::function<void(const EntryPtr&)>& replay,
                 Recovered& recovered) const;
   Status CheckContiguous(std::span<const EntryPtr> entries) const;
+  Status Repair(const TornTail& tail, std::uint64_t synced);
+  Status EraseTorn();
   Status MakeRoom(std::uint64_t size);
   Status AddSegment(Index next_index, const Segment* previous, std::uint64_t append_bytes = 0);
   Status SyncLastSegment();
@@ -93,9 +75,10 @@ class Wal::Impl {
   std::unique_ptr<io::File> lock_;
   Log log_;  // Sync does not change it, because reads go on meanwhile.
   SyncMark mark_;
-  bool unsynced_ = false;     // the last segment has changed since the last sync
-  bool unpublished_ = false;  // it still has its temporary name; implies unsynced_
-  bool roll_early_ = false;   // so that DropThrough can take the last segment
+  bool unsynced_ = false;      // the last segment has changed since the last sync
+  bool unpublished_ = false;   // it still has its temporary name; implies unsynced_
+  bool roll_early_ = false;    // so that DropThrough can take the last segment
+  std::uint64_t torn_to_ = 0;  // if not 0, the last segment may have a torn write up to here
   Status failed_;
   std::string buffer_;
 };
@@ -107,8 +90,9 @@ Status Wal::Impl::Open(const std::function<void(const EntryPtr&)>& replay, Recov
   std::vector<std::string> unfinished;
   const Owner owner{options_.cluster_id, options_.node_id};
   COPPICE_RETURN_IF_ERROR(ReadLog(disk_, directory_, owner, log_, tail, unfinished));
+  std::uint64_t synced = 0;
   if (!log_.segments.empty() && !COPPICE_MUTANT(kCutDamagedLog)) {
-    COPPICE_RETURN_IF_ERROR(mark_.Check(log_.segments.back()));
+    COPPICE_ASSIGN_OR_RETURN(synced, mark_.Check(log_.segments.back()));
   }
 
   for (const std::string& path : unfinished) {
@@ -120,12 +104,31 @@ Status Wal::Impl::Open(const std::function<void(const EntryPtr&)>& replay, Recov
     COPPICE_RETURN_IF_ERROR(AddSegment(Index(1), nullptr));
     COPPICE_RETURN_IF_ERROR(SyncLastSegment());
   } else {
-    COPPICE_RETURN_IF_ERROR(CutTail(log_.segments.back(), tail, log_.last_index));
-    COPPICE_RETURN_IF_ERROR(MakeDurable(log_.segments.back()));
+    COPPICE_RETURN_IF_ERROR(Repair(tail, synced));
     COPPICE_RETURN_IF_ERROR(disk_.SyncDirectory(directory_));
     COPPICE_RETURN_IF_ERROR(mark_.Record(log_.segments.back()));
   }
   return Replay(tail, replay, recovered);
+}
+
+Status Wal::Impl::Repair(const TornTail& tail, std::uint64_t synced) {
+  Segment& last = log_.segments.back();
+  if (tail.from != tail.to) {
+    COPPICE_LOG(kWarn, "truncating a torn write after log entry {}: {} bytes at offset {} of {}",
+                log_.last_index.value(), tail.to - tail.from, tail.from, last.path);
+    torn_to_ = tail.to;
+  }
+  // On a full disk, the next append tries again.
+  if (!EraseTorn().ok()) COPPICE_RETURN_IF_ERROR(failed_);
+  return MakeDurable(last, synced);
+}
+
+Status Wal::Impl::EraseTorn() {
+  if (torn_to_ == 0) return OkStatus();
+  Status status = EraseTornWrite(log_.segments.back(), torn_to_);
+  if (status.ok()) torn_to_ = 0;
+  if (status.ok() || status.code() == StatusCode::kResourceExhausted) return status;
+  return Fail(status);
 }
 
 Status Wal::Impl::Inspect(const std::function<void(const EntryPtr&)>& replay,
@@ -181,16 +184,18 @@ Status Wal::Impl::Append(std::span<const EntryPtr> entries,
   const std::size_t entries_at = buffer_.size();
   for (const EntryPtr& entry : entries) buffer_.append(entry->record());
   if (buffer_.empty()) return OkStatus();
+  COPPICE_RETURN_IF_ERROR(EraseTorn());
   COPPICE_RETURN_IF_ERROR(MakeRoom(buffer_.size()));
 
   Segment& segment = log_.segments.back();
-  unsynced_ = true;
   Status status = segment.file->WriteAt(segment.end, buffer_);
-  // Part of it may be there by now; ResourceExhausted would say that nothing is.
+  // On a copy-on-write file system, the zeros have reserved nothing.
   if (status.code() == StatusCode::kResourceExhausted) {
-    status = MakeStatus(StatusCode::kInternal, MessageOf(status));
+    torn_to_ = segment.end + buffer_.size();
+    return status;
   }
   if (!status.ok()) return Fail(status);
+  unsynced_ = true;
   if (hard_state) log_.hard_state = hard_state;
   Note(entries, segment.end + entries_at);
   segment.last_crc = entries.empty() ? HeaderCrcOf(buffer_) : HeaderCrcOf(entries.back()->record());
@@ -240,6 +245,7 @@ Status Wal::Impl::AddSegment(Index next_index, const Segment* previous,
   if (!log_.segments.empty()) log_.segments.back().file.reset();
   log_.segments.push_back(std::move(segment));
   unsynced_ = unpublished_ = true;
+  torn_to_ = 0;
   return OkStatus();
 }
 

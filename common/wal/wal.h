@@ -42,8 +42,9 @@ struct Recovered {
 // The voters' log: segments of records in the form of base/entry.h (docs/internals/formats.md).
 // Append and Sync are apart, so that one fdatasync covers several appends.
 // A failed write or sync is final: all later calls return the same error, and the caller must end
-// the process (a later fsync may lie). Only ResourceExhausted from Append is not: the disk was full
-// before anything of the append was written, the log is as it was and works on.
+// the process (a later fsync may lie). Only ResourceExhausted from Append is not: the disk is full,
+// and the log works on without that append. Until the next append succeeds, a restart may recover
+// the first records of the refused one, as of any append that was not synced.
 // Thread: one at a time (the raft loop); Sync may run on another one, meanwhile no Append.
 class Wal {
  public:
@@ -69,8 +70,9 @@ class Wal {
   // Appends entries (contiguous; an index at or below last_index() overwrites it and drops all
   // after it) and, if given, the hard state, which is written first: a torn append never leaves an
   // entry without the term that goes with it. One write call. Not durable until Sync. A gap or an
-  // index below first_index(): InvalidArgument, nothing written. It never syncs: the first append
-  // after a Sync may start a new segment, which the next Sync makes durable.
+  // index below first_index(): InvalidArgument, nothing written. It syncs only after a full disk
+  // has refused a write. The first append after a Sync may start a new segment, which the next Sync
+  // makes durable.
   Status Append(std::span<const EntryPtr> entries, const std::optional<HardState>& hard_state);
   Status Sync();
 

@@ -245,14 +245,48 @@ TEST(Wal, AFailedSyncIsFinal) {
   EXPECT_EQ(log.Append(1, 2, 1).code(), StatusCode::kInternal);
 }
 
-TEST(Wal, AFailedWriteIsFinalAndNeverLooksLikeAFullDisk) {
+TEST(Wal, AFailedWriteIsFinal) {
   MemoryDisk disk;
   TestLog log;
   ASSERT_TRUE(log.Open(disk).ok());
   ASSERT_TRUE(log.Append(1, 1, 1).ok());
-  disk.FailNth(Operation::kWrite, 1, MakeStatus(StatusCode::kResourceExhausted, "ENOSPC"));
+  disk.FailNth(Operation::kWrite, 1, MakeStatus(StatusCode::kInternal, "EIO"));
   EXPECT_EQ(log.Append(1, 2, 1).code(), StatusCode::kInternal);
   EXPECT_EQ(log.wal->Sync().code(), StatusCode::kInternal);
+}
+
+TEST(Wal, AnOverwriteWithoutSpaceLeavesNothingBehindLaterRecords) {
+  const Status full = MakeStatus(StatusCode::kResourceExhausted, "ENOSPC");
+  for (std::uint64_t seed = 0; seed < 40; ++seed) {
+    MemoryDisk disk;
+    Rng rng(seed);
+    TestLog log;
+    log.options.first_zeros_bytes = log.options.segment_bytes;
+    ASSERT_TRUE(log.Open(disk).ok());
+    ASSERT_TRUE(log.Save(1, 1, 1).ok());
+    disk.FailNth(Operation::kWrite, 1, full);
+    ASSERT_EQ(log.Append(1, 2, 1, 3000).code(), full.code());
+    disk.FailNth(Operation::kWrite, 1, full);  // the erasure fails too
+    if (seed % 2 == 0) {
+      ASSERT_EQ(log.Append(2, 2, 1).code(), full.code());
+    } else {
+      ASSERT_TRUE(log.Open(disk).ok());
+    }
+    ASSERT_TRUE(log.Append(2, 2, 1, 700).ok());
+    disk.Crash(rng);
+    ASSERT_TRUE(log.Open(disk).ok()) << seed;
+    EXPECT_EQ(Show(log.replayed), log.replayed.size() == 1 ? "1:1" : "1:1 2:2");
+  }
+}
+
+TEST(Wal, OpeningASyncedLogWritesOnlyTheSyncMark) {
+  MemoryDisk disk;
+  TestLog log;
+  ASSERT_TRUE(log.Open(disk).ok());
+  ASSERT_TRUE(log.Save(1, 1, 5).ok());
+  const std::uint64_t writes = disk.Count(Operation::kWrite);
+  ASSERT_TRUE(log.Open(disk).ok());
+  EXPECT_EQ(disk.Count(Operation::kWrite), writes + 1);
 }
 
 TEST(Wal, WhatIsRecoveredAfterAFailedSyncIsDurable) {

@@ -23,7 +23,7 @@ CONSUMERS = [["clients.py", "python", "etcdctl", "go", "java", "rust"], ["patron
 DEPLOYMENT: list[list[str]] = [
     ["helm.py"], ["containers.py"],
     ["kube_store.py"], ["kube_manual.py"], ["nginx.py", "long"],
-    ["haproxy.py"], ["memory_limit.py"], ["space_long.py"],
+    ["haproxy.py"], ["memory_limit.py"], ["space_long.py"], ["file_systems.py"],
     ["tracing_otlp.py"],
     ["monitoring.py"],
     ["status_browser.py"],

@@ -23,6 +23,9 @@ class File {
   virtual Status Sync() = 0;  // fdatasync: data, and the size if it changed
   virtual Status Truncate(std::uint64_t size) = 0;
   virtual StatusOr<std::uint64_t> Size() const = 0;
+  // Evicts the synced file from the page cache, so that reads show what is on the disk. Returns
+  // false if it cannot.
+  virtual bool DropCache() { return false; }
 };
 
 // A directory tree. What is not synced is lost, torn or reordered in a crash: file contents until

@@ -14,6 +14,7 @@
 #include <cstring>
 #include <system_error>
 
+#include "common/base/disk_quota.h"
 #include "common/base/failpoint.h"
 
 namespace coppice::io {
@@ -70,6 +71,7 @@ const char* AdviceFor(int error) {
 }
 
 Status ErrnoStatus(const char* operation, const std::string& path, int error) {
+  if (error == EDQUOT) NoteQuotaExceeded(path);
   return MakeStatus(CodeOf(error),
                     fmt::format("{} {}: {}{}", operation, path,
                                 std::generic_category().message(error), AdviceFor(error)));
@@ -155,6 +157,8 @@ class PosixFile final : public File {
     if (fstat(fd_, &info) < 0) return ErrnoStatus("stat", path_, errno);
     return static_cast<std::uint64_t>(info.st_size);
   }
+
+  bool DropCache() override { return posix_fadvise(fd_, 0, 0, POSIX_FADV_DONTNEED) == 0; }
 
   [[nodiscard]] int fd() const { return fd_; }
 
@@ -249,7 +253,8 @@ StatusOr<std::uint64_t> PosixDisk::FreeBytes(const std::string& directory) {
   if (RetryInterrupted([&] { return statvfs(directory.c_str(), &info); }) < 0) {
     return ErrnoStatus("statvfs", directory, errno);
   }
-  return static_cast<std::uint64_t>(info.f_bavail) * info.f_frsize;
+  return std::min<std::uint64_t>(std::uint64_t{info.f_bavail} * info.f_frsize,
+                                 QuotaLeft(directory));
 }
 
 StatusOr<std::unique_ptr<File>> PosixDisk::Lock(const std::string& path) {

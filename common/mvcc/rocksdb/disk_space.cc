@@ -1,13 +1,18 @@
 #include "common/mvcc/rocksdb/disk_space.h"
 
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
+#include <tuple>
 #include <utility>
 
+#include "common/base/disk_quota.h"
 #include "common/base/log.h"
 #include "common/mvcc/reserve.h"
 
@@ -21,6 +26,19 @@ constexpr std::uint64_t kRefillFreeBytes = 128U << 20;
 constexpr std::uint64_t kFullRefillFreeBytes = 512U << 20;
 constexpr std::uint64_t kExt4OwnBytes = 16U << 20;  // at most; reported as free, but not for root
 
+// btrfs frees no extent of which a part is still used, and refuses to truncate a file under an
+// exhausted quota. It reports freed space only after a commit. Returns false on other file systems.
+bool RemoveFromBtrfs(const std::string& path) {
+  const int directory = open(path.substr(0, path.rfind('/')).c_str(), O_RDONLY | O_CLOEXEC);
+  if (directory < 0) return false;
+  struct statfs disk {};
+  const bool removed = fstatfs(directory, &disk) == 0 && disk.f_type == BTRFS_SUPER_MAGIC &&
+                       unlink(path.c_str()) == 0;
+  if (removed) syncfs(directory);
+  close(directory);
+  return removed;
+}
+
 }  // namespace
 
 FreeSpace FreeSpaceOf(std::string directory, bool as_root) {
@@ -29,7 +47,8 @@ FreeSpace FreeSpaceOf(std::string directory, bool as_root) {
     if (statvfs(directory.c_str(), &disk) != 0 || disk.f_blocks == 0) return UINT64_MAX;
     const std::uint64_t available = std::uint64_t{disk.f_bavail} * disk.f_frsize;
     const std::uint64_t unused = as_root ? std::uint64_t{disk.f_bfree} * disk.f_frsize : 0;
-    return std::max(available, unused - std::min(unused, kExt4OwnBytes));
+    return std::min(std::max(available, unused - std::min(unused, kExt4OwnBytes)),
+                    QuotaLeft(directory));
   };
 }
 
@@ -44,6 +63,7 @@ DiskReserve::DiskReserve(const std::string& directory, FreeSpace free)
 }
 
 void DiskReserve::BeforeOpen() {
+  CheckQuota(path_.substr(0, path_.rfind('/')));
   if (free_() < kOpenReserveBytes) Resize(0);
 }
 
@@ -66,12 +86,19 @@ void DiskReserve::Adjust() {
 
 void DiskReserve::Resize(std::uint64_t bytes) {
   if (bytes == bytes_) return;
+  if (bytes < bytes_ && RemoveFromBtrfs(path_)) bytes_ = 0;
   const int file = open(path_.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, S_IRUSR | S_IWUSR);
   if (file < 0) return;
   const auto size = static_cast<off_t>(bytes);
-  if ((bytes < bytes_ ? ftruncate(file, size) : posix_fallocate(file, 0, size)) == 0)
-    bytes_ = bytes;
+  const int result = bytes <= bytes_ ? ftruncate(file, size) : posix_fallocate(file, 0, size);
+  if (result == 0) bytes_ = bytes;
+  if (result == EDQUOT) {
+    // The attempt may have taken all that the quota had left.
+    std::ignore = ftruncate(file, static_cast<off_t>(bytes_));
+    NoteQuotaExceeded(path_);
+  }
   close(file);
+  MeasureQuotas();
 }
 
 }  // namespace coppice::mvcc

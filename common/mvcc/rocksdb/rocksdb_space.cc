@@ -6,6 +6,7 @@
 #include <system_error>
 #include <utility>
 
+#include "common/base/disk_quota.h"
 #include "common/base/log.h"
 
 namespace coppice::mvcc {
@@ -27,6 +28,14 @@ bool Lacks(const IOStatus& status) {
   return status.IsNoSpace() || TooManyFiles(status);
 }
 
+// RocksDB takes EDQUOT for a fatal I/O error, and keeps only its text.
+IOStatus QuotaAsNoSpace(IOStatus status, const std::string& path) {
+  static const std::string kText = std::generic_category().message(EDQUOT);
+  if (!status.IsIOError() || !status.ToString().ends_with(kText)) return status;
+  NoteQuotaExceeded(path);
+  return IOStatus::NoSpace(path, kText);
+}
+
 IOStatus InDoubt(IOStatus status) {
   return status.IsNoSpace() ? IOStatus::IOError("no space in a sync: " + status.ToString())
                             : status;
@@ -36,12 +45,13 @@ IOStatus InDoubt(IOStatus status) {
 struct FileSpace {
   SpaceWait& wait;
   CompactionSpace& compactions;
+  std::string path;
   bool is_table = false;
   bool of_compaction = false;
 
   IOStatus Run(const std::function<IOStatus()>& attempt) const {
     return wait.Retry([&] {
-      const IOStatus status = attempt();
+      const IOStatus status = QuotaAsNoSpace(attempt(), path);
       return of_compaction && status.IsNoSpace() ? compactions.Abandon() : status;
     });
   }
@@ -106,7 +116,7 @@ class WaitingFileSystem final : public rocksdb::FileSystemWrapper {
   IOStatus NewWritableFile(const std::string& name, const FileOptions& options,
                            std::unique_ptr<rocksdb::FSWritableFile>* file,
                            IODebugContext* debug) override {
-    FileSpace space{*wait_, *compactions_, name.ends_with(".sst")};
+    FileSpace space{*wait_, *compactions_, name, name.ends_with(".sst")};
     if (space.is_table) {
       const CompactionSpace::Output output = compactions_->AddOutput(name);
       if (output == CompactionSpace::Output::kRefused) return compactions_->Abandon();
@@ -116,6 +126,12 @@ class WaitingFileSystem final : public rocksdb::FileSystemWrapper {
         space.Run([&] { return FileSystemWrapper::NewWritableFile(name, options, file, debug); });
     if (status.ok()) *file = std::make_unique<WaitingWritable>(std::move(*file), space);
     return status;
+  }
+  // Part of starting a new MANIFEST. On a copy-on-write file system it needs space.
+  IOStatus RenameFile(const std::string& from, const std::string& to, const IOOptions& options,
+                      IODebugContext* debug) override {
+    return wait_->Retry(
+        [&] { return QuotaAsNoSpace(target()->RenameFile(from, to, options, debug), to); });
   }
   IOStatus NewRandomAccessFile(const std::string& name, const FileOptions& options,
                                std::unique_ptr<rocksdb::FSRandomAccessFile>* file,

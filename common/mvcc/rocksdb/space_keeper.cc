@@ -6,6 +6,7 @@
 #include <thread>
 #include <utility>
 
+#include "common/base/disk_quota.h"
 #include "common/base/log.h"
 #include "common/mvcc/rocksdb/rocksdb_merger.h"
 
@@ -52,6 +53,7 @@ Reclaimed SpaceKeeper::ReclaimNow() {
 void SpaceKeeper::Run() {
   pthread_setname_np(pthread_self(), "store-space");
   while (true) {
+    MeasureQuotas();
     if (reserve_) reserve_->Adjust();
     const bool pinned = env_.wait.waiting();  // see BeforeFlush
     const bool starved = CheckStarved() && !pinned;
