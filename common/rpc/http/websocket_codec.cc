@@ -128,8 +128,8 @@ void WebSocketCodec::EndFrame(std::string& lines) {
 void WebSocketCodec::AnswerClose() {
   if (const std::string_view payload = control_; !payload.empty()) {
     const std::uint64_t code = FrameInteger(payload.substr(0, 2));  // a single byte is too low
-    const bool may_be_sent = (code >= 1000 && code <= 1003) || (code >= 1007 && code <= 1011) ||
-                             (code >= 3000 && code <= 4999);  // section 7.4
+    const bool may_be_sent = (code >= 1000 && code <= 1003) || (code >= 1007 && code <= 1014) ||
+                             (code >= 3000 && code <= 4999);  // section 7.4, and IANA's registry
     if (!may_be_sent) return Close(CloseCode::kProtocolError);
     if (!IsUtf8(payload.substr(2))) return Close(CloseCode::kInvalidText);
   }

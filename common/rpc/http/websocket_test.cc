@@ -106,6 +106,10 @@ TEST_F(WebSocket, FramingIsCheckedWhereverTheInputIsSplit) {
       {ClientFrame("\x0f\xa0why", 0x88), CloseFrame(4000, "why")},
       {ClientFrame("\x03", 0x88), violation},
       {ClientFrame("\x03\xed", 0x88), violation},
+      {ClientFrame("\x03\xf4", 0x88), CloseFrame(1012)},
+      {ClientFrame("\x03\xf5", 0x88), CloseFrame(1013)},
+      {ClientFrame("\x03\xf6", 0x88), CloseFrame(1014)},
+      {ClientFrame("\x03\xf7", 0x88), violation},
       {ClientFrame("\x03\xe8\xff", 0x88), CloseFrame(1007)},
   };
   for (const auto& expected : cases) {
