@@ -29,6 +29,12 @@ func (s *Session) DialOptions() []grpc.DialOption {
 }
 
 func (s *Session) observe(response any) {
+	// GetStream's messages wrap a range response, and the last one has the header.
+	if part, ok := response.(interface {
+		GetRangeResponse() *etcdserverpb.RangeResponse
+	}); ok {
+		response = part.GetRangeResponse()
+	}
 	message, ok := response.(interface {
 		GetHeader() *etcdserverpb.ResponseHeader
 	})

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -77,6 +78,37 @@ func TestReadsIncludeWatchedEvents(t *testing.T) {
 	<-events
 	if must(reader.Get(bounded, "go/watched")).Count != 1 {
 		t.Fatal("the read is older than the event")
+	}
+}
+
+// rangeStreamResponse stands in for the message of GetStream, which this client version lacks.
+type rangeStreamResponse struct {
+	Part *etcdserverpb.RangeResponse `protobuf:"bytes,1,opt,name=range_response,proto3"`
+}
+
+func (r *rangeStreamResponse) GetRangeResponse() *etcdserverpb.RangeResponse { return r.Part }
+func (r *rangeStreamResponse) Reset()                                        { r.Part = nil }
+func (r *rangeStreamResponse) String() string                                { return r.Part.String() }
+func (r *rangeStreamResponse) ProtoMessage()                                 {}
+
+// countStreamed reads a key as GetStream does.
+func countStreamed(client *clientv3.Client, key string) int64 {
+	stream := must(client.ActiveConnection().NewStream(bounded,
+		&grpc.StreamDesc{ServerStreams: true}, "/etcdserverpb.KV/RangeStream"))
+	must(0, stream.SendMsg(&etcdserverpb.RangeRequest{Key: []byte(key)}))
+	response := new(rangeStreamResponse)
+	for response.Part.GetHeader() == nil {
+		must(0, stream.RecvMsg(response))
+	}
+	return response.Part.Count
+}
+
+func TestStreamedRangesAreMonotonic(t *testing.T) {
+	options := new(Session).DialOptions()
+	current, lagging := connect(t, "CURRENT", options), connect(t, "LAGGING", options)
+	must(connect(t, "CURRENT", nil).Put(bounded, "go/streamed", "value"))
+	if countStreamed(current, "go/streamed") != 1 || countStreamed(lagging, "go/streamed") != 1 {
+		t.Fatal("a streamed range misses the key")
 	}
 }
 
