@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -181,6 +182,28 @@ func outlivesTheToken(ctx context.Context, client *clientv3.Client, config clien
 	check(len((<-watch).Events) == 1, "the watch did not outlive the token's TTL")
 }
 
+// The manual's rule for resuming a watch neither repeats nor skips an event after joined fragments.
+func resumesAfterFragments(ctx context.Context, client *clientv3.Client) {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	for i := range 4 {
+		_, err := client.Put(ctx, fmt.Sprint("go/large/", i), strings.Repeat("x", 1<<20))
+		must(err)
+	}
+	deleted, err := client.Delete(ctx, "go/large/", clientv3.WithPrefix())
+	must(err)
+	first := func(revision int64) clientv3.WatchResponse {
+		return <-client.Watch(ctx, "go/large/", clientv3.WithPrefix(), clientv3.WithRev(revision),
+			clientv3.WithPrevKV(), clientv3.WithFragment())
+	}
+	joined := first(deleted.Header.Revision)
+	check(len(joined.Events) == 4, "the fragments are not joined")
+	_, err = client.Put(ctx, "go/large/next", "x")
+	must(err)
+	resumed := first(max(joined.Header.Revision, joined.Events[3].Kv.ModRevision) + 1)
+	check(string(resumed.Events[0].Kv.Key) == "go/large/next", "the resumed watch repeats events")
+}
+
 func main() {
 	config := clientv3.Config{Endpoints: []string{os.Args[1]}, DialTimeout: 5 * time.Second}
 	if len(os.Args) > 2 {
@@ -197,6 +220,7 @@ func main() {
 	elections(ctx, client)
 	transactions(ctx, client)
 	watchesAndPages(ctx, client)
+	resumesAfterFragments(ctx, client)
 	if config.Username != "" {
 		wait, err := time.ParseDuration(os.Args[4] + "s")
 		must(err)
