@@ -78,13 +78,17 @@ std::vector<Binding> ClientBindings(const CommonFlags& flags) {
 std::vector<Binding> MetricsBindings(const CommonFlags& flags) {
   std::vector<Binding> bindings;
   for (const api::Url& url : flags.listen_metrics_urls) AddBinding(bindings, url, 0);
-  for (std::size_t i = 0; i < bindings.size(); ++i) bindings[i].listener = static_cast<int>(i);
+  for (std::size_t i = 0; i < bindings.size(); ++i) {
+    bindings[i].listener = static_cast<int>(i);
+    bindings[i].skips_proxy_header = true;
+  }
   return bindings;
 }
 
 rpc::Acceptor::Options AcceptorOptions(const Binding& binding, const ListenFlags& flags) {
   rpc::Acceptor::Options options{.listener = binding.listener, .sockets = flags.sockets};
-  if (!binding.proxy_protocol) return options;
+  if (!binding.proxy_protocol && !binding.skips_proxy_header) return options;
+  options.header_optional = binding.skips_proxy_header;
   options.trusts_balancer = [networks = flags.proxy_protocol_networks](const io::Origin& peer) {
     return std::any_of(networks.begin(), networks.end(), [&peer](const load::Network& network) {
       return network.Contains({peer.high, peer.low});

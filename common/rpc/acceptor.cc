@@ -109,8 +109,8 @@ class Acceptor::Impl {
     io::Stream stream(descriptor);
     const Options& options = door->options;
     const io::Origin peer = stream.origin();
-    const bool proxied = options.trusts_balancer != nullptr;
-    if (proxied && !options.trusts_balancer(peer)) {
+    const bool proxied = options.trusts_balancer && options.trusts_balancer(peer);
+    if (options.trusts_balancer && !proxied && !options.header_optional) {
       return LogClosed(say_untrusted_, peer, "it is not from --proxy-protocol-trusted-networks");
     }
     if (!HasRoom()) return;
@@ -121,7 +121,7 @@ class Acceptor::Impl {
     const std::uint64_t id = ++last_sniffing_;
     const auto timer = loop_.RunAt(loop_.now() + kSniffTimeout, [this, id] {
       const Sniffing& late = *sniffing_.at(id);
-      if (late.awaits_header)
+      if (late.awaits_header && !late.door->options.header_optional)
         LogClosed(say_bad_header_, late.origin, "its PROXY protocol header did not arrive in time");
       EndSniffing(id);
     });
@@ -141,6 +141,9 @@ class Acceptor::Impl {
     const ssize_t size =
         ::recv(sniffing.descriptor, bytes.data(), bytes.size(), MSG_PEEK | MSG_DONTWAIT);
     if (size < 0 && errno == EAGAIN) return AwaitFirstByte(sniffing_.at(sniffing.id));
+    if (size > 0 && sniffing.door->options.header_optional && sniffing.header.empty()) {
+      sniffing.awaits_header &= BeginsProxyHeader({bytes.data(), static_cast<std::size_t>(size)});
+    }
     if (size > 0 && sniffing.awaits_header) {
       const Status status = ReadHeader(sniffing, {bytes.data(), static_cast<std::size_t>(size)});
       if (status.ok()) return AwaitFirstByte(sniffing_.at(sniffing.id));
@@ -163,7 +166,8 @@ class Acceptor::Impl {
     COPPICE_ASSIGN_OR_RETURN(const ProxyHeader header, ParseProxyHeader(sniffing.header));
     sniffing.awaits_header = header.size == 0;
     sniffing.stream.Read(sniffing.awaits_header ? peeked : peeked.first(header.size - before));
-    if (const auto& client = header.client) {
+    // An optional header may be the client's own, passed on by a balancer that sends none.
+    if (const auto& client = header.client; client && !sniffing.door->options.header_optional) {
       // An origin with port 0 would stand for a node.
       sniffing.origin = {client->high, client->low,
                          client->port != 0 ? client->port : sniffing.origin.port};

@@ -86,4 +86,11 @@ StatusOr<ProxyHeader> ParseProxyHeader(std::string_view bytes) {
   return BadProxyHeader("is missing");
 }
 
+bool BeginsProxyHeader(std::string_view bytes) {
+  const auto begins = [bytes](std::string_view start, std::size_t size_min) {
+    return bytes.size() >= size_min && start.starts_with(bytes.substr(0, start.size()));
+  };
+  return begins(kProxyV2Start, 1) || begins(kProxyV1Start, 3);
+}
+
 }  // namespace coppice::rpc

@@ -21,5 +21,7 @@ struct ProxyHeader {
 
 // Parses the first bytes of a connection. Version 2's TLVs are skipped. Errors quote no input.
 StatusOr<ProxyHeader> ParseProxyHeader(std::string_view bytes);
+// Tells a header from HTTP and TLS. Version 2 needs one byte for that, and version 1 three.
+bool BeginsProxyHeader(std::string_view bytes);
 
 }  // namespace coppice::rpc

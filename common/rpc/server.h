@@ -251,6 +251,8 @@ class Acceptor {
     io::ListenOptions sockets = {};
     // If set, each connection must come from a trusted peer and begin with a PROXY protocol header.
     std::function<bool(const io::Origin& peer)> trusts_balancer = nullptr;
+    // Admits any peer instead, and skips the header if a trusted one sends it.
+    bool header_optional = false;
   };
 
   // `loop` is where accepting happens; `servers[i]` runs on `loops[i]`.

@@ -88,10 +88,23 @@ def bad_headers_and_strangers_are_closed_and_logged_once(nodes):
 
 
 def a_starting_node_answers_health_checks_with_a_header(nodes):
-    front, peer = url(), url()
-    nodes.start("voter", "a", listen_peer_urls=peer, initial_cluster=f"a={peer},b={url()}", **trusting(front))
+    front, peer, metrics = url(), url(), url()
+    nodes.start("voter", "a", listen_peer_urls=peer, initial_cluster=f"a={peer},b={url()}",
+                listen_metrics_urls=metrics, **trusting(front))
     eventually(lambda: ask(front, [V1], ("GET", "/livez")) == 200)
     assert ask(front, [V1], ("GET", "/readyz")) == 503
+    eventually(lambda: ask(metrics, [V2_IPV6], ("GET", "/readyz")) == 503)
+
+
+def the_metrics_port_takes_health_checks_with_and_without_a_header(nodes):
+    plain, secure, check = url(), url().replace("http", "https"), ("GET", "/readyz")
+    serves(nodes.start("voter", "v", listen_metrics_urls=f"{plain},{secure}", auto_tls="true", **trusting(url())))
+    eventually(lambda: ask(plain, [], check) == 200)
+    for metrics in (plain, secure):
+        for pieces in ([], [V2 + b"\x20\0\0\0"], [V2_IPV6[:1], V2_IPV6[1:]], [V1]):
+            assert ask(metrics, pieces, check) == 200, pieces
+        assert ask(metrics, [], check, source="127.0.0.4") == 200
+    assert ask(plain, [V1], check, source="127.0.0.4") != 200
 
 
 def bad_flags_name_the_cause(_nodes):
@@ -174,6 +187,7 @@ def main():
     for case in (the_header_names_the_client_for_top_the_slow_log_and_limits,
                  bad_headers_and_strangers_are_closed_and_logged_once,
                  a_starting_node_answers_health_checks_with_a_header, bad_flags_name_the_cause,
+                 the_metrics_port_takes_health_checks_with_and_without_a_header,
                  a_client_that_keeps_opening_watches_loses_none_and_holds_four_connections,
                  http1_is_told_to_reconnect_and_a_grace_ends_streams, a_proxy_without_a_quorum_keeps_its_clients):
         results.case(case.__name__.replace("_", " "), network.run, case)
