@@ -163,6 +163,8 @@ void ServerConnection::OnAged() {
 
 bool ServerConnection::Retire() {
   if (session_ == nullptr && http1_ == nullptr) return false;
+  const bool may_fail_calls = core_.options.connection.age_grace != 0;
+  if (session_ != nullptr && !session_->tolerates_goaway() && !may_fail_calls) return false;
   const bool lingers = session_ != nullptr && !session_->announced_goaway() &&
                        core_.options.connection.age_grace == 0 && session_->HasLongCall();
   // A client that begins no calls has no load to move, and would only gain a connection.

@@ -33,9 +33,9 @@ class ServerConnection final : public Socket::User,
   void Start() { socket_->Start(); }
   void Drain();
   void End();  // in order (GOAWAY), for one that has no call
-  // Whether it is an HTTP/2 connection that has had input since then, and was not sent a GOAWAY.
+  // Whether it is an HTTP/2 connection that has had input since then, and can be sent a GOAWAY.
   bool ActiveSince(Time time) const {
-    return session_ != nullptr && !session_->announced_goaway() &&
+    return session_ != nullptr && !session_->announced_goaway() && session_->tolerates_goaway() &&
            session_->last_received() >= time;
   }
   void AskToReconnect() { session_->AskToReconnect(); }  // only if it is active

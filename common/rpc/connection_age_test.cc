@@ -74,5 +74,14 @@ TEST_F(ConnectionAge, AClientWithOnlyAStreamStaysUntilItsNextCallAndKeepsTheStre
   EXPECT_EQ(client.AwaitAnswer(1)["grpc-status"], "0");
 }
 
+TEST_F(ConnectionAge, SparesAClientThatWouldFailACall) {
+  client.Handshake();
+  client.SendRequest(1, "/test.Echo/Bidi", false, {{"user-agent", "app/1.0 tonic/0.12.3"}});
+  client.SendMessage(1, "done", true);
+  EXPECT_EQ(client.AwaitAnswer(1)["grpc-status"], "0");
+  healthy = true;
+  ExpectNotRetired();
+}
+
 }  // namespace
 }  // namespace coppice::rpc

@@ -64,7 +64,9 @@ void RequestHead::Add(nghttp2_rcbuf* name_buffer, nghttp2_rcbuf* value_buffer, s
       name == "host" ? AddHost(value) : AddOwn(name, value, text);
       break;
     case 'u':
-      if (!seen_go_ && name == "user-agent") seen_go_ = IsGoAgent(value);
+      if (seen_go_ || name != "user-agent") break;
+      seen_go_ = IsGoAgent(value);
+      if (!from_tonic_.has_value()) from_tonic_ = value.find("tonic/") != std::string_view::npos;
       break;
     case 'g':
       AddGrpc(name, value, text);

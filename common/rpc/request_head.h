@@ -44,6 +44,8 @@ class RequestHead {
   bool beyond_answer() const { return bytes_ > 3 * core_.options.header_list_bytes_max; }
   bool bad_timeout() const { return bad_timeout_; }
   std::optional<Micros> timeout() const { return timeout_; }
+  // Whether the connection's first user-agent header named tonic, Rust's gRPC library.
+  bool from_tonic() const { return from_tonic_.value_or(false); }
 
  private:
   struct Field {
@@ -67,6 +69,7 @@ class RequestHead {
   ServerCore& core_;
   std::array<KnownPath, 4> known_paths_;
   std::size_t next_known_ = 0;
+  std::optional<bool> from_tonic_;
 
   const MethodSpec* method_ = nullptr;
   std::string path_;

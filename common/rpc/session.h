@@ -74,6 +74,8 @@ class ServerSession {
   bool HasLongCall() const;  // a stream, or a call such as Lock that has been open for a while
   std::int32_t last_stream() const { return nghttp2_session_get_last_proc_stream_id(session_); }
   bool announced_goaway() const { return draining_ != Draining::kNo; }
+  // tonic fails the calls that it has queued when it notices a GOAWAY, and does not retry them.
+  bool tolerates_goaway() const { return !head_.from_tonic(); }
   Time last_received() const { return last_received_; }
   // Keep-alive; to be called now and then. False: the client is gone.
   bool Tick(Time now);

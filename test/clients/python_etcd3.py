@@ -4,6 +4,8 @@
 Arguments: HOST:PORT [USER PASSWORD WAIT_SECONDS CA_FILE CERT_FILE KEY_FILE]. The library sends a token only over TLS.
 """
 
+import os
+import queue
 import sys
 import threading
 import time
@@ -31,10 +33,23 @@ def outlives_the_token(client, wait_s):
     assert seen.wait(10), "the watch did not outlive the token's TTL"
 
 
+def outlives_connections(client, seconds):
+    """No call fails and a watch misses nothing, while the server retires connections."""
+    responses = queue.SimpleQueue()
+    client.add_watch_callback("py/aging", responses.put)
+    until = time.monotonic() + seconds
+    while time.monotonic() < until:
+        client.put("py/aging", "x")
+        assert len(responses.get(timeout=10).events) == 1
+
+
 def main():
     host, _, port = sys.argv[1].rpartition(":")
     login = dict(zip(("user", "password", "ca_cert", "cert_cert", "cert_key"), sys.argv[2:4] + sys.argv[5:]))
     client = etcd3.client(host=host, port=int(port), timeout=10, **login)
+    if "AGING_SECONDS" in os.environ:
+        outlives_connections(client, int(os.environ["AGING_SECONDS"]))
+        return
 
     client.put("py/a", "1")
     assert client.get("py/a")[0] == b"1"

@@ -137,6 +137,12 @@ def run_with_lagging_learner(command):
         run(*command, cluster.node("p1").client)
 
 
+def run_with_connection_age(command):
+    """As with the Helm chart's defaults, but with an age of a second."""
+    with harness.coppice(1, 0, 1, {"proxy": ["--max-connection-age=1s"]}) as cluster:
+        run("env", "AGING_SECONDS=5", *command, cluster.node("p1").client)
+
+
 def main():
     results, modes, systems = harness.Results(), chosen("plain", "auth"), auth_cluster.systems()
     with tempfile.TemporaryDirectory() as folder:
@@ -146,6 +152,8 @@ def main():
                 for name, command in programs.items():
                     results.case(name, run, *command, cluster.node("p1").client)
             for name, command in programs.items():
+                if name != "etcdctl":
+                    results.case(f"{name}, while connections are retired", run_with_connection_age, command)
                 if name.startswith("Go"):
                     results.case(f"{name}, while a learner lags", run_with_lagging_learner, command)
         for system in systems if "auth" in modes else []:

@@ -204,6 +204,17 @@ func resumesAfterFragments(ctx context.Context, client *clientv3.Client) {
 	check(string(resumed.Events[0].Kv.Key) == "go/large/next", "the resumed watch repeats events")
 }
 
+// No call fails and a watch misses nothing, while the server retires connections.
+func outlivesConnections(ctx context.Context, client *clientv3.Client, duration time.Duration) {
+	watch := client.Watch(ctx, "go/aging", clientv3.WithCreatedNotify())
+	<-watch
+	for began := time.Now(); time.Since(began) < duration; {
+		_, err := client.Put(ctx, "go/aging", "x")
+		must(err)
+		check(len((<-watch).Events) == 1, "the watch has ended")
+	}
+}
+
 func main() {
 	config := clientv3.Config{Endpoints: []string{os.Args[1]}, DialTimeout: 5 * time.Second}
 	if len(os.Args) > 2 {
@@ -214,6 +225,10 @@ func main() {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
+	if seconds, err := strconv.Atoi(os.Getenv("AGING_SECONDS")); err == nil {
+		outlivesConnections(ctx, client, time.Duration(seconds)*time.Second)
+		return
+	}
 	must(client.Sync(ctx))
 	boundedRecipes(ctx, client)
 	mutexes(ctx, client)

@@ -3,7 +3,7 @@
 use etcd_client::{
     Client, Compare, CompareOp, ConnectOptions, Error, GetOptions, LockOptions, PutOptions, Txn, TxnOp,
 };
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 async fn keys(client: &mut Client) -> Result<(), Error> {
     client.put("rust/a", "1", None).await?;
@@ -64,11 +64,25 @@ async fn outlives_the_token(client: &mut Client, wait_s: u32) -> Result<(), Erro
     Ok(())
 }
 
+/// No call fails and a watch misses nothing, while the server retires connections.
+async fn outlives_connections(client: &mut Client, seconds: u64) -> Result<(), Error> {
+    let (_watcher, mut events) = client.watch("rust/aging", None).await?;
+    let began = Instant::now();
+    while began.elapsed().as_secs() < seconds {
+        client.put("rust/aging", "x", None).await?;
+        assert_eq!(events.message().await?.expect("the watch has ended").events().len(), 1);
+    }
+    Ok(())
+}
+
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Error> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let login = arguments.get(1).map(|user| ConnectOptions::new().with_user(user, &arguments[2]));
     let mut client = Client::connect([arguments.first().expect("HOST:PORT")], login).await?;
+    if let Ok(seconds) = std::env::var("AGING_SECONDS") {
+        return outlives_connections(&mut client, seconds.parse().expect("AGING_SECONDS")).await;
+    }
     keys(&mut client).await?;
     watches(&mut client).await?;
     leases(&mut client).await?;

@@ -12,10 +12,12 @@ import io.etcd.jetcd.op.Op;
 import io.etcd.jetcd.options.GetOption;
 import io.etcd.jetcd.options.LeaseOption;
 import io.etcd.jetcd.options.PutOption;
+import io.etcd.jetcd.options.WatchOption;
 import io.etcd.jetcd.support.CloseableClient;
 import io.etcd.jetcd.support.Observers;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 
 /** What jetcd does for its users. Arguments: HOST:PORT [USER PASSWORD WAIT_SECONDS]. */
@@ -100,11 +102,31 @@ public final class Clients {
     }
   }
 
+  /** No call fails and a watch misses nothing, while the server retires connections. */
+  private static void outlivesConnections(Client client, long seconds) throws Exception {
+    ByteSequence key = bytes("java/aging");
+    long revision = await(client.getKVClient().put(key, key)).getHeader().getRevision();
+    Semaphore events = new Semaphore(0);
+    try (Watch.Watcher watcher = client.getWatchClient().watch(key,
+        WatchOption.builder().withRevision(revision + 1).build(),
+        response -> events.release(response.getEvents().size()))) {
+      for (long began = System.nanoTime(); System.nanoTime() - began < TimeUnit.SECONDS.toNanos(seconds);) {
+        await(client.getKVClient().put(key, key));
+        check(events.tryAcquire(10, TimeUnit.SECONDS), "an event is missing");
+      }
+    }
+  }
+
   public static void main(String[] arguments) throws Exception {
     boolean logsIn = arguments.length > 1;
     ClientBuilder builder = Client.builder().endpoints("http://" + arguments[0]);
     if (logsIn) builder.user(bytes(arguments[1])).password(bytes(arguments[2]));
     try (Client client = builder.build()) {
+      String aging = System.getenv("AGING_SECONDS");
+      if (aging != null) {
+        outlivesConnections(client, Long.parseLong(aging));
+        System.exit(0);
+      }
       keys(client.getKVClient());
       watches(client);
       leases(client);
