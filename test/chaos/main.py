@@ -38,6 +38,7 @@ import long_life
 import network_faults
 import process_faults
 import read_lease_faults
+import replaced_voters
 import rig as rig_module
 from namespaces import Namespaces, why_unavailable
 from support.fault_proxy import FaultProxy
@@ -48,7 +49,7 @@ HOSTILE = (hostile_apply.SCENARIOS + hostile_edge.SCENARIOS + hostile_misc.SCENA
            + hostile_reads.SCENARIOS + hostile_store.SCENARIOS + hostile_watch.SCENARIOS)
 HOSTILE += [hostile_together.together(HOSTILE)]
 FAULTS = (process_faults.SCENARIOS + read_lease_faults.SCENARIOS + network_faults.SCENARIOS + disk_faults.SCENARIOS
-          + client_faults.SCENARIOS + crash_faults.SCENARIOS)
+          + client_faults.SCENARIOS + crash_faults.SCENARIOS + replaced_voters.SCENARIOS)
 SCENARIOS = FAULTS + long_life.SCENARIOS + HOSTILE
 
 

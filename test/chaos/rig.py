@@ -28,6 +28,7 @@ class ChaosCluster(Cluster):
     def __init__(self, folder, network=None):
         self.network = network  # fault_proxy.FaultProxy, namespaces.Namespaces or None
         self.before = {}  # by name: words before its command, such as prlimit's
+        self.relays = {}  # by a learner's name: the learner that is its --upstream
         super().__init__(folder, BIN_DIR)
 
     def make_node(self, name):
@@ -39,6 +40,8 @@ class ChaosCluster(Cluster):
         if self.network and self.network.offset and "--listen-peer-urls" in words:
             at = words.index("--listen-peer-urls") + 1
             words[at] = f"http://{node.host}:{node.client_port + 1 + self.network.offset}"
+        if node.name in self.relays:
+            words[words.index("--upstream") + 1] = "http://" + self.node(self.relays[node.name]).peer
         return words
 
     def launch(self, node):
@@ -348,6 +351,8 @@ def run(scenario, seconds, seed, network, keep=Keep()):
     rng = random.Random(f"{seed} {scenario.name}")
     with Rig(scenario, seconds, rng, network) as rig:
         rig.keep = keep
+        if scenario.before_load:
+            scenario.before_load(rig)
         rig.start_load()
         until = time.monotonic() + max(seconds - 4, 1)
         try:

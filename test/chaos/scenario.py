@@ -19,6 +19,7 @@ class Scenario:
     load: tuple = ()  # more words for coppice-loadgen; the last one of an option counts
     extra: dict = None  # more flags by role
     prepare: typing.Callable = None  # (rig), before the first start
+    before_load: typing.Callable = None  # (rig), for faults that the history checker cannot span
     network: str = ""  # "": none; "any": namespaces if permitted; "proxy": the fault proxy
     needs_mounts: bool = False  # small disks
     apart_s: int = 0  # beside others its rounds begin so far apart: what it writes stays in the logs
