@@ -107,6 +107,7 @@ class Proxy {
   process::Runtime& runtime() { return runtime_; }
   ProxyLoop& loop(int index) { return *loops_[static_cast<std::size_t>(index)]; }
   const metrics::Registry& metrics() const { return metrics_; }
+  const links::OwnLineage& lineage() const { return *lineage_; }
 
  private:
   void OnChange(ProxyLoop& loop);

@@ -126,13 +126,15 @@ def sim(step: Step) -> None:
         return
     RELEASE.simulate(step, "--seeds", "1..100")
     RELEASE.simulate(step, "--seeds", "1..40", "--attach", "1", few=True)
+    RELEASE.simulate(step, "--seeds", "1..60", "--replace", "1", few=True)
 
 
 def sim_long(step: Step) -> None:
-    """1,500 seeds and 500 attach seeds that must reach every coverage line, then new seeds"""
+    """1,500 seeds, 500 attach seeds and 1,000 replacement seeds that must reach every coverage line, then new seeds"""
     RELEASE.simulate(step, "--seeds", "1..1500", "--budget", "1500")
     RELEASE.simulate(step, "--seed", str(random.randrange(10**6, 10**12)), "--minutes", "2", "--budget", str(10**9))
     RELEASE.simulate(step, "--seeds", "1..500", "--attach", "1", "--budget", "500")
+    RELEASE.simulate(step, "--seeds", "1..1000", "--replace", "1", "--budget", "1000")
     RELEASE.simulate(step, "--seed", str(random.randrange(10**6, 10**12)), "--attach", "1", "--minutes", "1",
                      "--budget", str(10**9))
 

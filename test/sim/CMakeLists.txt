@@ -14,6 +14,7 @@ coppice_library(sim
           attach/clients.cc attach/etcd.cc attach/etcd_ports.cc attach/history.cc attach/world.cc
           attach/etcd_users.cc attach/rival.cc attach/tenant.cc
           served_revision.cc
+          replace/histories.cc replace/reader.cc replace/world.cc replace/writer.cc
   DEPS backup sim_clients sim_coverage voter learner proxy disk mvcc mvcc_rocksdb base)
 
 coppice_binary(coppice-sim

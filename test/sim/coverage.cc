@@ -200,10 +200,32 @@ constexpr CoverageLine kAttachLines[] = {
     {"rivals-resumed", "... or served again after the first had aborted"},
 };
 
+constexpr CoverageLine kReplaceLines[] = {
+    {"voters-recreated", "all voters were wiped, and started with the same flags"},
+    {"voters-rolled-back", "all voters returned to an earlier disk image"},
+    {"voters-restarted", "all voters restarted with their data, which began a term"},
+    {"new-histories-longer", "absent survivors returned to a higher index and revision"},
+    {"new-histories-shorter", "... or to a lower one"},
+    {"histories-with-auth", "a history enabled authentication, with a new password"},
+    {"histories-without-auth", "... or disabled it"},
+    {"learners-below-relays", "a learner's upstream was another learner"},
+    {"survivors-undisturbed", "a learner or proxy ran on during a replacement"},
+    {"survivors-down", "... or was down"},
+    {"survivors-cut-off", "... or reached no voter"},
+    {"survivors-paused", "... or was paused"},
+    {"survivors-back-early", "they returned before the new voters had a leader"},
+    {"survivors-crashed", "a learner or proxy crashed around the time of its switch"},
+    {"learners-switched", "a learner discarded its state to follow a new history"},
+    {"proxies-switched", "a proxy did so"},
+    {"old-watches-ended", "a watch of an old history ended with an error"},
+    {"old-tokens-refused", "a node that had switched refused a token of an old history"},
+};
+
 }  // namespace
 
-std::span<const CoverageLine> CoverageLines(bool attach) {
+std::span<const CoverageLine> CoverageLines(bool attach, bool replace) {
   if (attach) return kAttachLines;
+  if (replace) return kReplaceLines;
   return kLines;
 }
 
@@ -214,7 +236,8 @@ void Coverage::Add(std::string_view name, std::uint64_t count) {
     return;
   }
   const auto named = [name](const CoverageLine& line) { return line.name == name; };
-  COPPICE_CHECK(std::ranges::any_of(kLines, named) || std::ranges::any_of(kAttachLines, named),
+  COPPICE_CHECK(std::ranges::any_of(kLines, named) || std::ranges::any_of(kAttachLines, named) ||
+                    std::ranges::any_of(kReplaceLines, named),
                 "coverage lines are declared in coverage.cc");
   counts_.emplace(name, count);
 }

@@ -14,10 +14,10 @@ struct CoverageLine {
   std::string_view help;
 };
 
-// The lines of ordinary runs or of `--attach 1`, in the order of the table. A line that stays at
-// zero over the seeds of continuous integration fails the run: that part of the product was not
-// tested.
-std::span<const CoverageLine> CoverageLines(bool attach);
+// The lines of ordinary runs, `--attach 1` or `--replace 1`, in the order of the table. A line that
+// stays at zero over the seeds of continuous integration fails the run: that part of the product
+// was not tested.
+std::span<const CoverageLine> CoverageLines(bool attach, bool replace);
 
 // What a run met. Thread: one.
 class Coverage {

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/io/disk/replace_file.h"
 #include "common/mvcc/rocksdb/rocksdb_engine.h"
 #include "learner/identity_file.h"
 
@@ -78,7 +79,7 @@ Machine::~Machine() {
 
 node::StoreTier* Machine::tier_of_store() {
   if (voter_ != nullptr) return &voter_->tier();
-  return learner_ != nullptr ? &learner_->tier() : nullptr;
+  return learner_ != nullptr && !saw_replacement_ ? &learner_->tier() : nullptr;
 }
 
 process::CommonFlags Machine::Flags() const {
@@ -144,7 +145,7 @@ void Machine::Start() {
   if (!std::exchange(powered_, true)) fabric_.network.StartHost(host_);
   ++starts_;
   started_at_.push_back(fabric_.scheduler.now());
-  refused = false;
+  refused = saw_replacement_ = false;
   Process::Options options;
   options.name = name_;
   options.host = host_;
@@ -154,7 +155,10 @@ void Machine::Start() {
   options.hesitation_max = plan_.hesitation_max;
   process_ = std::make_unique<Process>(fabric_, clock_, std::move(options));
   process_->SetOnEnd([this] { Ended(); });
-  process_->SetAfterTurn([this] { hooks_.after_turn(*this); });
+  process_->SetAfterTurn([this] {
+    hooks_.after_turn(*this);
+    EndIfReplaced();
+  });
   disk_.SetProcess(process_.get());
   fabric_.running = process_.get();
   Begin();
@@ -299,7 +303,7 @@ void Machine::StartProxy() {
   options.event_limits = plan_.tuning.event_limits;
   if (options.event_limits) options.event_limits->reserved = options.watch_buffer_bytes;
   options.connections = plan_.connections;
-  proxy_ = std::make_unique<proxy::Proxy>(options, *process_);
+  proxy_ = std::make_unique<proxy::Proxy>(options, *process_, std::exchange(follow_, {}));
   proxy_->Start();
   OpenPort();
 }
@@ -382,12 +386,54 @@ void Machine::Wipe() {
   damaged = refused = false;
 }
 
+Machine::Image Machine::Copy() {
+  COPPICE_CHECK(!plan_.rocksdb);
+  Image image{disk_.memory().Image(), {}};
+  for (const auto& [name, rows] : rows_) image.stores[name] = rows->Clone();
+  return image;
+}
+
+void Machine::Restore(const Image& image) {
+  Wipe();  // which keeps the directories, and forgets the served revision
+  for (const auto& [path, bytes] : image.files) {
+    COPPICE_CHECK(io::ReplaceFile(disk_.memory(), path, bytes).ok());
+  }
+  for (const auto& [name, rows] : image.stores) rows_[name] = rows->Clone();
+}
+
 std::string Machine::FileOfData() {
   for (const auto& [path, bytes] : disk_.memory().Image()) {
     const bool asks = joins && (path.ends_with("/joined") || path.ends_with("/lock"));
     if (!asks) return path;
   }
   return {};
+}
+
+bool Machine::SeesAnotherHistory() {
+  if (proxy_ != nullptr) {
+    return proxy_->replacement().cluster_id != 0 || proxy_->lineage().has_met_foreign();
+  }
+  if (learner_ != nullptr && (learner_->replaced() || learner_->tail().other_history_at() != 0)) {
+    return true;
+  }
+  node::StoreTier* const tier = tier_of_store();
+  return tier != nullptr && tier->core().lineage().has_met_foreign();
+}
+
+void Machine::EndIfReplaced() {
+  if (process_->dead()) return;
+  if (learner_ != nullptr && learner_->replaced() && learner_->runtime().core().stopped()) {
+    process_->DropInput();
+    port_.reset();  // Finish destroys the services behind it
+    (void)learner_->Finish();
+    served.Forget();
+  } else if (proxy_ != nullptr && proxy_->runtime().core().stopped()) {
+    follow_ = proxy_->replacement();
+  } else {
+    return;
+  }
+  saw_replacement_ = true;
+  process_->Die();
 }
 
 void Machine::Ended() {

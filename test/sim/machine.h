@@ -45,6 +45,11 @@ class Machine {
     std::vector<std::string> neighbors{};  // that a voter asks which is added later
     std::string zone{};
   };
+  // A copy of the disk at one instant.
+  struct Image {
+    std::map<std::string, std::string> files;
+    std::map<std::string, std::shared_ptr<mvcc::MemoryDisk>> stores;
+  };
 
   Machine(Fabric& fabric, const Plan& plan, NodeRole role, std::string name, HostId host,
           Names names, Hooks hooks);
@@ -68,7 +73,9 @@ class Machine {
   void Kill(bool power_loss, Rng& rng);
   void Stop();  // SIGTERM
   void Pause(Micros time);
-  void Wipe();  // a new, empty disk; while down
+  void Wipe();                       // a new, empty disk; while down
+  Image Copy();                      // not with RocksDB
+  void Restore(const Image& image);  // while down
   // A file on a voter's disk other than those with which it asks to join. Empty: there is none.
   std::string FileOfData();
 
@@ -82,6 +89,11 @@ class Machine {
   proxy::Proxy* proxy() { return proxy_.get(); }
   node::StoreTier* tier_of_store();  // null: a proxy, or not started
   const std::vector<Time>& started_at() const { return started_at_; }
+  // The last process, a learner or proxy, ended because it took its cluster for replaced. A real
+  // one rebuilds its components at that point; here the world starts it again.
+  bool saw_replacement() const { return saw_replacement_; }
+  // The running process has called a peer's history foreign, or its own cluster replaced.
+  bool SeesAnotherHistory();
   // Its log or identity was damaged on purpose: it may refuse to start.
   bool damaged = false;
   // A voter that has taken part, and lost its disk: it must not take part again.
@@ -120,6 +132,7 @@ class Machine {
   std::string RocksDbPath(const std::string& name);
   process::CommonFlags Flags() const;
   void Refuse(const Status& status);
+  void EndIfReplaced();
   void Ended();
   void Destroy();
 
@@ -138,6 +151,8 @@ class Machine {
   std::uint64_t starts_ = 0;
   std::vector<Time> started_at_;
   bool powered_ = true;
+  bool saw_replacement_ = false;
+  links::Replacement follow_;  // for the next proxy
 
   std::unique_ptr<Process> process_;
   std::unique_ptr<io::Loop> find_loop_;

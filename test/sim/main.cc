@@ -47,6 +47,7 @@ std::string Replay(const RunOptions& run, std::uint64_t seed) {
   add("--read-leases", run.read_leases);
   add("--rejoin", run.rejoin);
   if (run.attach != 0) add("--attach", run.attach);
+  if (run.replace != 0) add("--replace", run.replace);
   if (run.operations_max != UINT64_MAX)
     command += fmt::format(" --operations {}", run.operations_max);
   return command;
@@ -158,7 +159,8 @@ class Campaign {
   int Report() {
     fmt::print("\n{:<40} {:>12}\n", "met", "times");
     bool zero = false;
-    for (const CoverageLine& line : CoverageLines(flags_.run.attach != 0)) {
+    for (const CoverageLine& line :
+         CoverageLines(flags_.run.attach != 0, flags_.run.replace != 0)) {
       const std::uint64_t count = coverage_.Get(line.name);
       zero = zero || count == 0;
       fmt::print("{:<40} {:>12}{}\n", line.name, count, count == 0 ? "  NEVER MET" : "");
@@ -228,6 +230,8 @@ void AddFlags(process::CommandLine& line, Flags& flags) {
               "1: voters lose their volumes and rejoin in every seed; 0: in none");
   line.NumberIn("--attach", flags.run.attach, 0, 1,
                 "1: the cluster attaches to a model of etcd, and cuts over");
+  line.NumberIn("--replace", flags.run.replace, 0, 1,
+                "1: all voters are wiped or rolled back, while learners and proxies survive");
   line.Number("--operations", flags.run.operations_max, "Begin no more than so many");
 }
 

@@ -28,7 +28,8 @@ struct Planted {
   void (*bias)(Plan&) = nullptr;
   // Its seeds are those of `--read-leases 1`. The others have no read leases.
   bool read_leases = false;
-  bool attach = false;  // its seeds are those of `--attach 1`
+  bool attach = false;   // its seeds are those of `--attach 1`
+  bool replace = false;  // its seeds are those of `--replace 1`
 };
 
 // One for each Mutant, in its order.

@@ -2,6 +2,7 @@
 
 #include "test/sim/attach/world.h"
 #include "test/sim/plan.h"
+#include "test/sim/replace/world.h"
 #include "test/sim/world.h"
 
 namespace coppice::sim {
@@ -19,13 +20,14 @@ RunResult RunSeed(const RunOptions& options) {
   changes.slow_nodes = options.slow_nodes;
   changes.read_leases = options.read_leases;
   changes.rejoin = options.rejoin;
-  if (options.attach != 0) {
+  if (options.attach != 0 || options.replace != 0) {
     changes.auth = changes.read_leases = changes.rejoin = 0;
     changes.regions = 1;
   }
   Plan plan = MakePlan(options.seed, changes);
   if (options.bias != nullptr) options.bias(plan);
   if (options.attach != 0) return RunAttached(plan, options);
+  if (options.replace != 0) return RunReplaced(plan, options);
   return World(plan, options).Run();
 }
 

@@ -149,6 +149,7 @@ TEST(Run, TheSeedsThatOnceFailedPass) {
       if (next == "--read-leases") words >> options.read_leases;
       if (next == "--rejoin") words >> options.rejoin;
       if (next == "--attach") words >> options.attach;
+      if (next == "--replace") words >> options.replace;
     }
     const RunResult result = RunSeed(options);
     for (const Violation& violation : result.violations) {

@@ -242,6 +242,9 @@ void World::NoteMember(Machine& machine, NodeId id) {
 
 void World::AfterTurn(Machine& machine) {
   streams_->checker().Turned(machine.name());
+  if (machine.SeesAnotherHistory() && !failed()) {
+    Violated("H1-false-alarm", machine.name() + " sees another history");
+  }
   if (machine.tier_of_store() != nullptr) {
     snapshots_.Turned(machine);
     lease_faults_->Turned(machine);

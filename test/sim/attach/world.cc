@@ -102,9 +102,7 @@ class AttachWorld {
     Machine::Hooks hooks;
     hooks.after_turn = [this](Machine& machine) { Turned(machine); };
     hooks.ending = [this](Machine& machine) { safety_.Restarted(machine.name()); };
-    hooks.ended = [this](Machine& machine) {
-      history_.Violated("Start", machine.name() + " ended");
-    };
+    hooks.ended = [this](Machine& node) { history_.Violated("Start", node.name() + " ended"); };
     hooks.refused = [this](Machine& machine, const Status& status) {
       if (status.code() == StatusCode::kUnavailable) return StartLater(machine, kAttachLook);
       history_.Violated("Start", machine.name() + ": " + status.ToString());
@@ -329,6 +327,7 @@ class AttachWorld {
   // --- Steps, as the log and etcd show them.
 
   void Turned(Machine& machine) {
+    if (machine.SeesAnotherHistory()) history_.Violated("H1-false-alarm", machine.name());
     voter::Voter* const voter = machine.voter();
     if (voter == nullptr) return;
     safety_.Observe(machine.name(), *voter);
