@@ -26,6 +26,8 @@ class LineageTransport::Dialed final : public io::ConnectionHandler {
     checks_ = transport_.Covers(peer) && transport_.own_.Join(peer.cluster_id) == peer.cluster_id;
     if (is_proxy() && COPPICE_MUTANT(kProxyIgnoresHistory)) checks_ = false;
     if (!is_proxy() && COPPICE_MUTANT(kLearnerIgnoresHistory)) checks_ = false;
+    relays_ = !is_proxy() && peer.connection_class == io::ConnectionClass::kRequest &&
+              (transport_.role_ == NodeRole::kLearner || peer.role == NodeRole::kVoter);
     if (!checks_) return Open(connection);
     io::Loop& loop = transport_.loop_;
     timer_ = loop.RunAt(loop.Refresh() + kLineageTimeout, [this, &connection] {
@@ -41,6 +43,7 @@ class LineageTransport::Dialed final : public io::ConnectionHandler {
     if (!is_proxy() && checks_ && checked_ != transport_.own_.version() && !Check(connection)) {
       return;
     }
+    if (relays_) BeforeRelaying(frame);
     if (open_) handler_.OnFrame(connection, frame);
   }
 
@@ -74,11 +77,19 @@ class LineageTransport::Dialed final : public io::ConnectionHandler {
   }
 
   void OnLineage(io::Connection& connection, std::string_view payload) {
-    if (!checks_) return;
+    if (!checks_ && !relays_) return;
     if (!replica::DecodeLineage(payload, peer_.lineage)) {
       return Refuse(connection, StatusCode::kDataLoss, "sent a malformed lineage");
     }
-    if (Check(connection) && !open_) Open(connection);
+    if (checks_ && Check(connection) && !open_) Open(connection);
+  }
+
+  // A node that lags may fit two histories. Whoever gets the reply must learn which one it is from.
+  void BeforeRelaying(const io::Frame& frame) {
+    if (frame.type != io::FrameType::kReply || (frame.flags & io::kFlagError) != 0) return;
+    if (relayed_ == peer_.lineage.terms) return;
+    relayed_ = peer_.lineage.terms;
+    transport_.own_.AddTermsOf(peer_.lineage);
   }
 
   bool Check(io::Connection& connection) {
@@ -107,9 +118,11 @@ class LineageTransport::Dialed final : public io::ConnectionHandler {
   io::ConnectionHandler& handler_;
   const OnFailure on_failure_;
   OwnLineage::Peer peer_;
-  std::uint64_t checked_ = 0;  // the own lineage's version at the last check
+  replica::TermStartsPtr relayed_;  // the peer's terms at its last reply
+  std::uint64_t checked_ = 0;       // the own lineage's version at the last check
   bool checks_ = false;
-  bool open_ = false;  // the handler has got OnOpen
+  bool relays_ = false;  // this node may pass the peer's replies on
+  bool open_ = false;    // the handler has got OnOpen
   io::Loop::TimerId timer_ = 0;
 };
 
@@ -181,7 +194,9 @@ bool LineageTransport::Covers(const io::Hello& peer) const {
 
 io::ConnectionHandler* LineageTransport::Accept(const io::Hello& peer) {
   io::ConnectionHandler* const handler = accept_ ? accept_(peer) : nullptr;
-  if (handler == nullptr || !Covers(peer)) return handler;
+  const bool may_relay = (peer.features & io::kFeatureLineage) != 0 &&
+                         peer.connection_class == io::ConnectionClass::kRequest;
+  if (handler == nullptr || !(Covers(peer) || may_relay)) return handler;
   auto owned = std::make_unique<Accepted>(*this, *handler);
   Accepted* const accepted = owned.get();
   handlers_.emplace(accepted, std::move(owned));

@@ -110,6 +110,22 @@ TEST_F(LineageTransportTest, AProxyKeepsToTheFirstContinuationThatItSees) {
   EXPECT_FALSE(Connects(proxy_, voter_));
 }
 
+TEST_F(LineageTransportTest, ALaggingNodePassesNoReplyIntoAnotherHistory) {
+  proxy_.lineage.Add(Written(image_, 5));
+  voter_.lineage.Add(Elected(image_, 2));
+  for (LineageNode* lagging : {&learner_, &second_voter_}) {
+    lagging->lineage.Add(image_);
+    ASSERT_TRUE(Connects(*lagging, voter_));
+    ASSERT_TRUE(Connects(proxy_, *lagging));
+    voter_.connection->Send({.type = io::FrameType::kReply, .stream = {}, .payload = "reply"});
+    network_.DeliverAll();
+    ASSERT_EQ(lagging->received, "reply");
+    Send(*lagging, "reply");
+    EXPECT_EQ(proxy_.received, "");
+    EXPECT_EQ(lagging->lineage.Get().last, image_.last);
+  }
+}
+
 TEST_F(LineageTransportTest, VotersDoNotCheckEachOther) {
   voter_.lineage.Add(image_);
   second_voter_.lineage.Add(Elected({}, 2));

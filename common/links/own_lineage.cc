@@ -15,15 +15,20 @@ void OwnLineage::Add(const replica::Lineage& lineage) {
 }
 
 void OwnLineage::Committed(std::span<const EntryPtr> entries) {
-  replica::Lineage next = Get();
+  const std::lock_guard lock(mutex_);
+  replica::Lineage next = lineage_;
   for (const EntryPtr& entry : entries) {
     if (entry->kind() != RecordKind::kCommand) {
       next.terms = replica::Extended(next.terms, *entry, next.last.term);
     }
     next.last = {entry->index(), entry->term()};
   }
-  const std::lock_guard lock(mutex_);
   Advance(std::move(next.terms), next.last);
+}
+
+void OwnLineage::AddTermsOf(const replica::Lineage& peer) {
+  const std::lock_guard lock(mutex_);
+  if (!Diverge(lineage_, peer)) Advance(replica::Merged(lineage_.terms, *peer.terms), {});
 }
 
 OwnLineage::Verdict OwnLineage::Check(Peer& peer, bool adopt) {

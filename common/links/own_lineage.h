@@ -25,6 +25,9 @@ class OwnLineage {
   // `entries` are not empty, and continue what was added.
   void Committed(std::span<const EntryPtr> entries);
 
+  // Adds the terms of a node whose reply this one passes on, unless the two diverge.
+  void AddTermsOf(const replica::Lineage& peer);
+
   enum class Verdict : std::uint8_t { kCompatible, kUnverifiable, kForeign };
   // Peer is one connection's knowledge of the other side.
   struct Peer {
