@@ -55,6 +55,8 @@ void WriteWindow::ServeLarge(const Request& request, std::unique_ptr<Replier> re
   if (refused || !FindMethod(request.method)->writes || OnlyReads(request.method, request.bytes)) {
     return node_.Serve(request, std::move(replier));
   }
+  // Refusals that ended long ago, without a success, say nothing about this write.
+  if (loop_.now() - paused_until_ > 2 * kRetryFor) refused_since_ = kNever;
   if (queue_.empty() && IsOpen()) return Send(request, std::move(replier));
   queue_.push_back({request, std::move(replier)});
   turns_.Now();

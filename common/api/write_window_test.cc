@@ -79,6 +79,14 @@ TEST_F(WriteWindowTest, RefusalsReachTheClientOnceNothingSucceeds) {
   EXPECT_EQ(calls_[1].status_, ToStatus(EtcdError::kRequestTooManyRequests));
 }
 
+TEST_F(WriteWindowTest, OldRefusalsDoNotCountAgainstALaterBurst) {
+  Refuse(0);
+  driver_.Turn(5 * kSecond);
+  put_->OnMessage(calls_.emplace_back(), std::string(100'000, 'x'));
+  Refuse(1);
+  EXPECT_FALSE(calls_[1].finished_);
+}
+
 TEST_F(WriteWindowTest, SmallWritesDoNotQueue) {
   put_->OnMessage(calls_.emplace_back(), "small");
   EXPECT_EQ(node_.requests_.back().bytes, "small");
