@@ -77,7 +77,9 @@ void Reservation::Check() {
   }
   if (!progress_) return;
   const std::optional<std::uint64_t> progress = progress_();
-  if (!progress || !last_progress_ || *progress - *last_progress_ >= kProgressBytes) {
+  // A sender that pauses blocks nobody while other requests of its flow finish.
+  const bool harmless = request_ && permit_->completions() != completions_;
+  if (harmless || !progress || !last_progress_ || *progress - *last_progress_ >= kProgressBytes) {
     last_progress_ = progress;
     stalled_checks_ = 0;
     completions_ = permit_->completions();

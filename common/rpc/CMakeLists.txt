@@ -58,6 +58,7 @@ coppice_test(rpc_test
     loop_choice_test.cc
     probe_ack_test.cc
     proxy_header_test.cc
+    receive_windows_test.cc
     reply_queue_test.cc
     room_test.cc
     socket_test.cc

@@ -124,7 +124,7 @@ void ServerCall::Receive(std::string_view data) {
   TakeMessages(data);
   Count();
   if (finished_) return;
-  if (!working_ && session_->Overfull(awaits_upload())) {
+  if (!working_ && session_->Overfull()) {
     Fail(StatusCode::kResourceExhausted, kTooMuch);
     return NotifyDone();  // its bytes go now, whenever the client takes the answer
   }
@@ -149,7 +149,7 @@ void ServerCall::EnsureWindow() {
     // Announces consumed bytes that were too few for a WINDOW_UPDATE while the window was larger.
     nghttp2_session_consume_stream(session_->raw(), stream_id_, 0);
   } else if (!admitted_ && want_ == Want::kNothing &&
-             reader_.message_size() + kPrefixSize > session_->stream_window()) {
+             reader_.message_size() + kPrefixSize > session_->windows().stream()) {
     AwaitRoom(Want::kWindow, reader_.message_size());
   }
 }

@@ -108,7 +108,10 @@ void ServerConnection::Produce(std::string& out, std::size_t size_max, Insertion
     const bool busy = http1_->busy();
     http1_->Produce(out, size_max);
     // What the client sent meanwhile.
-    if (busy && !http1_->busy() && http1_->unread_bytes() > 0) OnBytes({});
+    if (busy && !http1_->busy() && http1_->unread_bytes() > 0) {
+      page_asked_ = core_.loop.now();
+      OnBytes({});
+    }
     socket_->ReadOn();
   }
   Count();
@@ -197,7 +200,7 @@ bool ServerConnection::TakesTooLong(Time now) const {
   if (http1_ == nullptr) return now - last_received_ >= kFirstBytesWithin;
   if (http1_->busy() || http1_->awaits_memory() || socket_->unsent_bytes() > 0) return false;
   if (http1_->unread_bytes() > 0) {
-    return now - std::max(page_asked_, http1_->admitted_at()) >= kFirstBytesWithin;
+    return now - std::max(page_asked_, http1_->advanced_at()) >= kFirstBytesWithin;
   }
   return now - last_received_ >= kHttp1Idle;
 }

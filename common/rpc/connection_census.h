@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -44,6 +45,9 @@ class ConnectionCensus {
     if (counts.retired + counts.current == 0) addresses_.erase({client.high, client.low});
   }
 
+  // The HTTP/2 connections, which share the memory for receive windows.
+  std::atomic<std::size_t>& sessions() { return sessions_; }
+
  private:
   struct Counts {
     std::size_t current = 0;
@@ -51,6 +55,7 @@ class ConnectionCensus {
   };
 
   const std::size_t connections_max_;
+  std::atomic<std::size_t> sessions_{0};
   std::mutex mutex_;  // protects the rest
   std::map<std::pair<std::uint64_t, std::uint64_t>, Counts> addresses_;
   std::size_t total_ = 0;

@@ -3,6 +3,7 @@
 #include <nghttp2/nghttp2.h>
 
 #include <algorithm>
+#include <bit>
 #include <charconv>
 #include <cstring>
 
@@ -18,6 +19,15 @@ int HexDigit(char c) {
   if (c >= 'a' && c <= 'f') return c - 'a' + 10;
   if (c >= 'A' && c <= 'F') return c - 'A' + 10;
   return -1;
+}
+
+// A waiting request stops at a frame or window boundary, just below a power of two. The string's
+// own doubling would overshoot that by half on average, which no budget counts.
+void GrowBody(std::string& body, std::size_t needed, std::size_t total) {
+  std::string grown;
+  grown.reserve(std::min(std::bit_ceil(needed + 1) - 1, total));
+  grown.append(body);
+  body = std::move(grown);
 }
 
 }  // namespace
@@ -49,6 +59,8 @@ MessageReader::Result MessageReader::Next(std::string_view& data, std::size_t si
   const std::size_t take = std::min(size_ - body_.size(), data.size());
   if (take > 0) {
     if (body_.empty()) body_ = pool.Take();
+    const std::size_t needed = body_.size() + take;
+    if (needed > body_.capacity()) GrowBody(body_, needed, size_);
     body_.append(data.substr(0, take));
     data.remove_prefix(take);
   }

@@ -152,10 +152,15 @@ void ServerCall::OpenWindow() {
   looked_at_ = core().loop.now();
   core().open_calls.Remove(*this);
   core().open_calls.PushBack(*this);
-  if (plain_) return SetReading(true);
-  reader_.Reserve();
-  Count();
-  const std::size_t window = reader_.message_size() + kPrefixSize + kWindowSlack;
+  if (plain_) {
+    SetReading(true);
+  } else {
+    reader_.Reserve();
+    Count();
+    session_->windows().OnAdmitted(reader_.message_size() - reader_.buffered());
+  }
+  const std::size_t window =
+      (plain_ ? kStreamWindow : reader_.message_size() + kPrefixSize) + kWindowSlack;
   nghttp2_session_set_local_window_size(session_->raw(), NGHTTP2_FLAG_NONE, stream_id_,
                                         static_cast<std::int32_t>(window));
   session_->WakeFlush();
@@ -167,6 +172,7 @@ void ServerCall::EndIfHanging(Time now) {
   const bool streams = method_ != nullptr && method_->client_streams && !plain_;
   const bool sends =
       !finished_ && !queued() && reading_ && (streams ? reader_.partial() : !half_closed_);
+  if (sends && upload_ != nullptr && now - upload_->advanced_at() < core().options.patience) return;
   const bool behind_uploads = awaits_upload() && session_->HasUploads();
   if (behind_uploads || (!finished_ && !queued() && !sends)) {  // or with its handler
     progress_ = kNoProgress;

@@ -5,15 +5,13 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/rpc/connection_census.h"
 
 namespace coppice::rpc {
 namespace {
 
-constexpr std::uint32_t kConnectionWindow = 16U << 20;
-constexpr std::uint32_t kThrottledWindow = 1024;
 // Far from the end of the ids, so that what is under way can end (gRPC servers do the same).
 constexpr std::int32_t kStreamIdMax = 1 << 30;
-constexpr std::size_t kWaitingUploadBytesMin = 128U << 10;
 constexpr int kPingStrikesMax = 3;
 constexpr std::size_t kDataHeaderSize = 9;
 constexpr Micros kRetryRoom = 100 * kMillisecond;
@@ -50,9 +48,9 @@ struct ServerSession::Callbacks {
     return 0;
   }
 
-  static int Data(nghttp2_session* session, std::uint8_t, std::int32_t stream_id,
-                  const std::uint8_t* data, std::size_t size, void* user) {
-    nghttp2_session_consume_connection(session, size);
+  static int Data(nghttp2_session*, std::uint8_t, std::int32_t stream_id, const std::uint8_t* data,
+                  std::size_t size, void* user) {
+    Self(user).uploads_.received_bytes += size;
     Self(user).bytes_moved_ += size;
     if (ServerCall* call = Self(user).CallOf(stream_id); call != nullptr) {
       call->Receive({reinterpret_cast<const char*>(data), size});
@@ -115,6 +113,7 @@ ServerSession::ServerSession(ServerCore& core, Host& host, int listener,
       last_received_(core.loop.now()) {
   COPPICE_CHECK(nghttp2_session_server_new3(&session_, Callbacks::Get(), this, core.session_options,
                                             core.memory.get()) == 0);
+  if (core_.options.census != nullptr) ++core_.options.census->sessions();
   SubmitSettings();
 }
 
@@ -132,31 +131,23 @@ ServerSession::~ServerSession() {
   int all = INT_MAX;
   EndCalls(all);
   nghttp2_session_del(session_);
+  if (core_.options.census != nullptr) --core_.options.census->sessions();
   if (retry_ != 0) core_.loop.Cancel(retry_);
   if (limit_timer_ != 0) core_.loop.Cancel(limit_timer_);
   if (close_timer_ != 0) core_.loop.Cancel(close_timer_);
   account_->SetOnLess(nullptr);
 }
 
-// Every connection can send its initial windows unasked, so a crowd gets smaller ones.
-bool ServerSession::Crowded() const {
-  const Budget* const budget = core_.options.memory;
-  return budget != nullptr && budget->used() > budget->limit() / 4;
-}
-
 void ServerSession::SubmitSettings() {
-  if (Crowded()) stream_window_ = usual_window_ = Upload::kExemptBytes;
   const nghttp2_settings_entry settings[] = {
       {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, static_cast<std::uint32_t>(streams_max_)},
-      {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, stream_window_},
+      {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, windows_.stream()},
       {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE,
        static_cast<std::uint32_t>(core_.options.header_list_bytes_max)},
       {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
   };
   nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, settings, std::size(settings));
-  static_assert(kConnectionWindow > kStreamWindow);
-  nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0,
-                                        static_cast<std::int32_t>(kConnectionWindow));
+  AdjustWindows();
 }
 
 bool ServerSession::Receive(std::string_view bytes) {
@@ -196,7 +187,7 @@ void ServerSession::Produce(std::string& out, std::size_t size_max, Insertions* 
   }
   drained_.clear();
   if (AnyWaits()) GiveTurns();
-  AdjustStreamWindow();
+  if (AdjustWindows()) host_.WakeFlush();
 }
 
 void ServerSession::Wait(ServerCall& call) {
@@ -248,18 +239,8 @@ void ServerSession::AdmitUploads() {
   }
 }
 
-// The initial windows of waiting uploads fill the budget, which shrinks the account. They are
-// refused only once the budget is far exceeded, and always before the connection's other calls.
-std::size_t ServerSession::SentMaxWithUploads(bool for_upload) const {
-  std::size_t max = std::max(account_->max(), kWaitingUploadBytesMin);
-  if (const Budget* const budget = core_.options.memory; budget != nullptr) {
-    const std::size_t limit = budget->limit();
-    const std::size_t excess = std::max(budget->used(), limit) - limit;
-    if (excess < (for_upload ? limit / 2 : limit)) {
-      max = std::max(max, std::min(limit / 8, core_.options.client_bytes_max));
-    }
-  }
-  return for_upload ? max : max + kStreamWindow;
+std::size_t ServerSession::QueuedMax() const {
+  return std::min(windows_.QueuedMax(WindowLoad()), core_.options.client_bytes_max);
 }
 
 bool ServerSession::HasUploads() {
@@ -410,15 +391,26 @@ void ServerSession::RaiseStreamLimit(Time now) {
   SubmitSetting(NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, static_cast<std::uint32_t>(streams_max_));
 }
 
-// Thousands of concurrent requests would make the connection Overfull with their initial windows
-// alone. So that window shrinks while much is queued (RFC 9113 section 6.9.2): requests then wait
-// at the client until GiveTurns lets them in.
-void ServerSession::AdjustStreamWindow() {
-  const bool throttled = stream_window_ != usual_window_;
-  const bool change = throttled ? sent_ < account_->max() / 8 : sent_ > account_->max() / 4;
-  if (!change || settings_unacknowledged_ > 0) return;
-  stream_window_ = throttled ? usual_window_ : kThrottledWindow;
-  SubmitSetting(NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, stream_window_);
+ReceiveWindows::Load ServerSession::WindowLoad() const {
+  const auto& census = core_.options.census;
+  return {.queued = sent_,
+          .arriving = arriving_,
+          .open = open_,
+          .account_max = account_->max(),
+          .connections = census == nullptr ? 1 : census->sessions().load(),
+          .uploads_wait = !uploading_.empty()};
+}
+
+bool ServerSession::AdjustWindows() {
+  const auto credit = static_cast<std::size_t>(nghttp2_session_get_local_window_size(session_));
+  if (windows_.Steady(sent_, credit)) return false;
+  const ReceiveWindows::Load load = WindowLoad();
+  if (windows_.AdjustStream(load, settings_unacknowledged_ == 0)) {
+    SubmitSetting(NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, windows_.stream());
+  }
+  const auto increment = static_cast<std::int32_t>(windows_.Refill(load, credit));
+  if (increment > 0) nghttp2_submit_window_update(session_, NGHTTP2_FLAG_NONE, 0, increment);
+  return increment > 0;
 }
 
 void ServerSession::SubmitSetting(std::int32_t id, std::uint32_t value) {
@@ -430,7 +422,7 @@ void ServerSession::SubmitSetting(std::int32_t id, std::uint32_t value) {
 
 void ServerSession::OnSettingsAck() {
   --settings_unacknowledged_;
-  if (stream_window_ == kStreamWindow) return;
+  if (windows_.stream() == kStreamWindow) return;
   for (ServerCall* call = calls_; call != nullptr; call = call->session_next) call->EnsureWindow();
 }
 
@@ -510,7 +502,7 @@ void ServerSession::CloseWhenQuiet(Time latest) {
 bool ServerSession::Tick(Time now) {
   // A client that does not take our last words has had its time.
   if (broken_) return ++ticks_broken_ < 2;
-  if (!Crowded()) usual_window_ = kStreamWindow;
+  windows_.Tick();
   ReleaseProbeAck();
   const ConnectionOptions& options = core_.options.connection;
   if (!options.pings_clients()) return true;

@@ -11,14 +11,12 @@
 #include "common/rpc/call.h"
 #include "common/rpc/peer_kind.h"
 #include "common/rpc/probe_ack.h"
+#include "common/rpc/receive_windows.h"
 #include "common/rpc/request_head.h"
 #include "common/rpc/server_core.h"
 
 namespace coppice::rpc {
 
-// Of a request that is not whole yet; HTTP/2's default (RFC 9113 section 6.9.2). A larger one gets
-// the rest once there is room for it.
-constexpr std::uint32_t kStreamWindow = 65535;
 constexpr std::size_t kLargeAnswer = 256U << 10;  // beyond this
 // Of a stream, besides its bytes: nghttp2's part and ours.
 constexpr std::size_t kCallBytes = 1024;
@@ -88,7 +86,7 @@ class ServerSession {
   OwnRevision& own_revision() { return own_revision_; }
   io::Origin origin() const { return host_.origin(); }
   std::uint64_t delivered_bytes() const { return host_.delivered_bytes(); }
-  std::uint32_t stream_window() const { return stream_window_; }
+  ReceiveWindows& windows() { return windows_; }
   bool encrypted() const { return host_.encrypted(); }
   std::string_view common_name() const { return common_name_; }
   void WakeFlush() { host_.WakeFlush(); }
@@ -138,11 +136,11 @@ class ServerSession {
   std::size_t queued_bytes() const { return queued_; }
   // So much waits to be worked on that more is refused; or, when memory is short, thousands of
   // streams are open.
-  bool Overfull(bool for_upload = false) const {
+  bool Overfull() const {
     constexpr std::size_t kOpenFree = 2U << 20;
     const std::size_t max = account_->max();
     if (open_ > kOpenFree && open_ > max) return true;
-    return sent_ > max && (uploading_.empty() || sent_ > SentMaxWithUploads(for_upload));
+    return sent_ > max && sent_ > QueuedMax();
   }
   UploadTotals& uploads() { return uploads_; }
   bool HasUploads();  // that hold memory of the pool or wait for it
@@ -166,7 +164,8 @@ class ServerSession {
   void OnReset(std::int32_t stream_id);
   void SubmitSetting(std::int32_t id, std::uint32_t value);
   void OnSettingsAck();
-  void AdjustStreamWindow();
+  bool AdjustWindows();  // true: a WINDOW_UPDATE is queued
+  ReceiveWindows::Load WindowLoad() const;
   void ScheduleStreamLimit();
   void RaiseStreamLimit(Time now);
   void OnFrameSent(const nghttp2_frame& frame);
@@ -176,9 +175,8 @@ class ServerSession {
   void GoAway(std::uint32_t error, std::string_view reason);
   void GiveTurns();
   void AdmitUploads();
-  std::size_t SentMaxWithUploads(bool for_upload) const;
+  std::size_t QueuedMax() const;
   bool AnyWaits() const { return !waiting_.empty() || !muted_.empty() || !uploading_.empty(); }
-  bool Crowded() const;
   void CloseWhenQuiet(Time latest);
 
   ServerCore& core_;
@@ -213,8 +211,7 @@ class ServerSession {
   // As last announced.
   std::size_t streams_max_ =
       std::min(core_.options.streams_max, core_.options.connection.streams_cap);
-  std::uint32_t stream_window_ = kStreamWindow;  // as last announced
-  std::uint32_t usual_window_ = kStreamWindow;   // unless it is throttled
+  ReceiveWindows windows_{core_.options.memory};
   int settings_unacknowledged_ = 1;
   io::Loop::TimerId limit_timer_ = 0;
   Time resets_paid_at_ = 0;  // when the rate limit will have made up for all resets so far

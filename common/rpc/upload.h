@@ -10,10 +10,10 @@
 
 namespace coppice::rpc {
 
-// UploadTotals sums up the admitted uploads of one connection.
+// UploadTotals sums up the uploads of one connection.
 struct UploadTotals {
-  std::size_t reserved_bytes = 0;
-  std::uint64_t received_bytes = 0;  // since the connection began
+  std::size_t reserved_bytes = 0;    // by those that are admitted
+  std::uint64_t received_bytes = 0;  // of any request; the connection counts them
 };
 
 // Upload is a large request's share of the budget's receiving pool, or its place in the queue for
@@ -26,7 +26,8 @@ class Upload {
   // `totals` outlives the upload.
   Upload(ServerCore& core, const io::Origin& client, std::size_t request_bytes,
          UploadTotals& totals)
-      : reservation_(core.loop, core.options.memory, client, Budget::Pool::kReceiving),
+      : loop_(core.loop),
+        reservation_(core.loop, core.options.memory, client, Budget::Pool::kReceiving),
         totals_(totals),
         bytes_(kCopies * request_bytes) {}
   ~Upload() {
@@ -43,7 +44,7 @@ class Upload {
       next();
     };
     if (reservation_.Acquire(bytes_, std::move(granted))) Admit();
-    // Progress is the connection's, because a client may send its requests one after another.
+    // Progress is the connection's, because other requests may be ahead of this one on the wire.
     reservation_.EvictIfStalled(
         [this] {
           return admitted_ && !arrived_ ? std::optional(totals_.received_bytes) : std::nullopt;
@@ -52,22 +53,34 @@ class Upload {
   }
   bool admitted() const { return admitted_; }
   void OnReceived(std::size_t bytes) {
-    if (admitted_) totals_.received_bytes += bytes;
+    step_bytes_ += bytes;
+    if (step_bytes_ >= kStepBytes) Advance();
   }
+  // When the time limit for sending last restarted: at admission, and then every kStepBytes.
+  Time advanced_at() const { return advanced_at_; }
   void OnArrived() { arrived_ = true; }  // the whole request
 
  private:
   // The call, the edge, the command or the proxy, and the log or the link each have one.
   static constexpr std::size_t kCopies = 4;
+  static constexpr std::size_t kStepBytes = 128U << 10;
 
   void Admit() {
     admitted_ = true;
     totals_.reserved_bytes += bytes_;
+    Advance();
+  }
+  void Advance() {
+    step_bytes_ = 0;
+    advanced_at_ = loop_.now();
   }
 
+  io::Loop& loop_;
   io::Reservation reservation_;
   UploadTotals& totals_;
   const std::size_t bytes_;
+  std::size_t step_bytes_ = 0;
+  Time advanced_at_ = 0;
   bool admitted_ = false;
   bool arrived_ = false;
 };

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Crowds of clients send large requests at once. All succeed, and no node exceeds its --memory-limit.
 
-  test/e2e/put_storms.py [long]     `long` instead has 1,000 clients write 1 MB each, at every tier
+  test/e2e/put_storms.py [long]     `long` instead has 1,000 clients write megabytes each, at every tier; it needs Go
 """
 
 import collections
@@ -12,14 +12,18 @@ import json
 import re
 import resource
 import socket
+import subprocess
 import sys
+import tempfile
 import time
 from pathlib import Path
 
 import harness
 from cluster.gateway import b64
 from support import http2, stubs
+from support.go_clients import go
 from support.http2 import field
+from support.operations import failpoints
 
 LIMIT_MIB = 256
 PATIENCE_S = 600
@@ -39,7 +43,6 @@ def start_put(channel):
 
 
 def grpc_storm(cluster, name, clients, puts_each=1):
-    name = {"leader": harness.leader, "follower": harness.follower}.get(name, lambda _: name)(cluster)
     with contextlib.ExitStack() as stack:
         channels = [stack.enter_context(stubs.channel(cluster.node(name).client)) for _ in range(clients)]
         for channel in channels:
@@ -49,6 +52,20 @@ def grpc_storm(cluster, name, clients, puts_each=1):
             stubs.ask(channel, "KV", "Put", {"key": b64("small")}, PATIENCE_S)
         errors = collections.Counter(call.details() for call in calls if call.exception())
     assert not errors, errors
+
+
+def go_storm(cluster, program, name, *flags):
+    name = {"leader": harness.leader, "follower": harness.follower}.get(name, lambda _: name)(cluster)
+    tls = cluster.authority.client_flags("client") if cluster.authority else []
+    counts = json.loads(subprocess.check_output([program, f"--endpoint={cluster.node(name).client}", *tls, *flags]))
+    print(f"     {counts}", flush=True)
+    assert not any(name.startswith("failed") for name in counts), counts
+
+
+def storm_on_a_slow_disk(cluster, program):
+    with failpoints(cluster, "v1") as arm:
+        arm("disk.sync delay=200\napply.before delay=30\n")
+        go_storm(cluster, program, "p1", "--clients=300")
 
 
 def json_storm(cluster, clients):
@@ -139,6 +156,37 @@ def stalled_senders_give_way(cluster, as_json=False):
         harness.eventually(lambda: "stopped sending" in cluster.log_text("p1"))
 
 
+def a_put_may_be_behind_another_on_the_wire(cluster):
+    with contextlib.ExitStack() as stack:
+        crowd = senders(stack, cluster, POOL_HOLDS + 1)
+        for sender in crowd:
+            sender.open(3, PUT_PATH.encode())
+        other = http2.message(PUT)
+        for at in range(0, 50_000, 2000):
+            for sender in crowd:
+                sender.data(3, other[at:at + 2000])
+            time.sleep(0.25)
+        for sender in crowd:
+            sender.connection.send(http2.frame(http2.RST_STREAM, 0, 3, bytes(4)))
+        finish(cluster, crowd, len(crowd))
+
+
+def slow_links_may_take_longer_than_the_time_limit(cluster, program):
+    def pieces():
+        for at in range(0, len(JSON_PUT), 10_000):
+            time.sleep(0.3)
+            yield JSON_PUT[at:at + 10_000]
+
+    with (concurrent.futures.ThreadPoolExecutor() as pool,
+          contextlib.closing(http.client.HTTPConnection(cluster.node("p1").client, timeout=PATIENCE_S)) as link):
+        slow = pool.submit(go_storm, cluster, program, "p1", "--clients=3", "--rate=22000")
+        crowd = pool.submit(go_storm, cluster, program, "p1", "--clients=300")
+        link.request("POST", "/v3/kv/put", pieces())
+        assert link.getresponse().status == 200
+        slow.result()
+        crowd.result()
+
+
 def a_lone_sender_may_pause(cluster):
     with contextlib.ExitStack() as stack:
         lone = senders(stack, cluster, 1)
@@ -146,10 +194,10 @@ def a_lone_sender_may_pause(cluster):
         finish(cluster, lone, 1)
 
 
-def run(case, *arguments, voters=1, learners=0, threads=4):
+def run(case, *arguments, voters=1, learners=0, threads=4, tls=False):
     flags = [f"--memory-limit={LIMIT_MIB}MiB", f"--threads={threads}"]
     extra = {"voter": flags + ["--election-timeout=5000"] * (voters > 1), "learner": flags, "proxy": flags}
-    with harness.coppice(voters, learners, 1, extra, timeout_s=60) as cluster:
+    with harness.coppice(voters, learners, 1, extra, timeout_s=60, tls=tls) as cluster:
         try:
             case(cluster, *arguments)
         finally:
@@ -162,19 +210,32 @@ def peak_mib(pid):
     return int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text(encoding="utf-8"))[1]) // 1024
 
 
+def go_cases(results, program):
+    def storm(title, *arguments, **options):
+        results.case(f"1,000 Go clients: {title}", lambda: run(go_storm, program, *arguments, **options))
+
+    go("build", "-o", program, "./bulk")
+    storm("3 puts each at a proxy with TLS and 16 threads", "p1", "--puts=3", threads=16, tls=True)
+    storm("10 puts of 60 kB each", "p1", "--puts=10", "--size=60000")
+    storm("3 puts each at a learner", "l1", "--puts=3", learners=1)
+    for name in ("follower", "leader"):
+        storm(f"3 puts each at the {name}", name, "--puts=3", voters=2)
+    results.each((storm_on_a_slow_disk, slow_links_may_take_longer_than_the_time_limit),
+                 through=lambda case: run(case, program))
+
+
 def main():
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     results = harness.Results()
     if "long" in sys.argv[1:]:
-        results.case("1,000 puts at a proxy with 16 threads", lambda: run(grpc_storm, "p1", 1000, threads=16))
-        results.case("1,000 puts at a learner", lambda: run(grpc_storm, "l1", 1000, learners=1))
-        for name in ("follower", "leader"):
-            results.case(f"1,000 puts at the {name}", lambda: run(grpc_storm, name, 1000, voters=2))
+        with tempfile.TemporaryDirectory() as folder:
+            go_cases(results, f"{folder}/bulk")
+        results.case("1,000 clients with 2 puts each", run, grpc_storm, "p1", 1000, 2)
         results.case("50 clients with 10 puts each", run, grpc_storm, "v1", 50, 10)
         results.case("1,000 puts through the gateway", run, json_storm, 1000)
         results.case("slow senders are not evicted", run, small_calls_pass_a_put_that_waits_for_slow_senders, 6)
         results.case("stalled HTTP/1 senders give way", run, stalled_senders_give_way, True)
-        results.each([a_lone_sender_may_pause], through=run)
+        results.each((a_lone_sender_may_pause, a_put_may_be_behind_another_on_the_wire), through=run)
     else:
         results.case("300 puts at a proxy", run, grpc_storm, "p1", 300)
         results.case("40 puts through the gateway", run, json_storm, 40)

@@ -115,6 +115,7 @@ void Http1Session::Tick(Time now) {
 }
 
 bool Http1Session::Receive(std::string_view bytes, std::string& out) {
+  uploads_.received_bytes += bytes.size();
   if (upload_ != nullptr) upload_->OnReceived(bytes.size());
   unread_.append(bytes);
   std::string_view input = unread_;
@@ -177,12 +178,8 @@ void Http1Session::StartUpload(const Http1Request& request) {
   if ((declared ? request.content_length : request.body.size()) <= Upload::kExemptBytes) return;
   upload_ = std::make_unique<Upload>(*core_, origin(),
                                      declared ? request.content_length : BodyMax(), uploads_);
-  upload_->Start(
-      [this] {
-        admitted_at_ = core_->loop.now();
-        host_->WakeFlush();
-      },
-      [this](const Status& status) { AbortUpload(status); });
+  upload_->Start([this] { host_->WakeFlush(); },
+                 [this](const Status& status) { AbortUpload(status); });
 }
 
 void Http1Session::AbortUpload(const Status& status) {

@@ -45,7 +45,7 @@ class Http1Session final : private PlainCall::Client {
   bool closing() const { return closing_; }  // the connection ends once it is not busy
   bool wants_bytes() const;                  // false: stop reading, and ask again after Produce
   bool awaits_memory() const { return upload_ != nullptr && !upload_->admitted(); }
-  Time admitted_at() const { return admitted_at_; }  // when such a wait last ended
+  Time advanced_at() const { return upload_ == nullptr ? 0 : upload_->advanced_at(); }
   std::size_t held_bytes() const;
   // Held for requests that are incomplete or wait for their turn.
   std::size_t unread_bytes() const {
@@ -89,7 +89,6 @@ class Http1Session final : private PlainCall::Client {
   bool last_response_ = false;
   std::unique_ptr<WebSocketSession> websocket_;
   UploadTotals uploads_;
-  Time admitted_at_ = 0;
 
   // The current request.
   std::unique_ptr<Upload> upload_;       // if its body is large
