@@ -27,6 +27,7 @@ from harness import etcdctl
 from support import commands, lost_backend, network
 from support.docs_pages import Page
 from support.etcdctl_load import BACK_S, WRITERS, Clients, requests
+from support.go_clients import go
 from support.operations import local
 
 PAGE = os.path.join(harness.ROOT, "docs", "operating", "load-balancers.md")
@@ -236,6 +237,18 @@ def age_cases(results, recipe):
             results.skip(f"a third proxy: {name}", "Go is missing")
 
 
+def concurrent_large_puts(recipe):
+    """A put that waits for memory must fit HAProxy's buffer, or it blocks its client's other calls."""
+    port = harness.free_port()
+    with (harness.coppice(1, 0, NODES, {"proxy": ["--memory-limit=256MiB"]}) as cluster,
+          HaProxy(with_addresses(recipe, cluster.nodes("proxy"), port), port) as balancer,
+          tempfile.TemporaryDirectory() as folder):
+        go("build", "-o", f"{folder}/bulk", "./bulk")
+        counts = subprocess.check_output([f"{folder}/bulk", f"--endpoint={balancer.endpoint}", "--clients=100",
+                                          "--puts=3"], text=True)
+        assert "failed" not in counts, counts
+
+
 def main():
     if sys.argv[1:] not in ([], ["age"], ["measure"]):
         sys.exit(__doc__)
@@ -263,6 +276,7 @@ def main():
                              names, signal.SIGKILL, WRITERS * len(names), what.startswith("HTTP/2"))
     for mode, recipe in (("TCP", tcp), ("HTTP/2", http)):
         results.case(f"{mode}: a proxy loses its backend during a list", proxy_loses_its_backend, recipe)
+    results.case("HTTP/2: concurrent large puts", concurrent_large_puts, http)
     results.case("learners are added behind it", grows, tcp)
     return results.close()
 
