@@ -175,20 +175,21 @@ Status Learner::Finish() {
 }
 
 std::vector<links::Lookout::Place> Learner::Places() const {
-  std::vector<api::Url> all = options_.upstream;
-  for (const auto& [id, node] : tier_->core().registry().nodes()) {
+  const replica::Registry& registry = tier_->core().registry();
+  std::vector<links::Lookout::Place> places;
+  const auto place_of = [&](const api::Url& url) -> links::Lookout::Place& {
+    for (links::Lookout::Place& place : places) {
+      if (place.address.host == url.host && place.address.port == url.port) return place;
+    }
+    places.push_back({url.Address(), false, RegisteredAlternates(registry, url)});
+    return places.back();
+  };
+  for (const api::Url& url : options_.upstream) place_of(url).upstream = true;
+  for (const auto& [id, node] : registry.nodes()) {
     const replica::Registration& other = node.registration;
     if (other.role != NodeRole::kVoter || other.peer_urls.empty()) continue;
     const auto url = api::ParseUrl("registry", other.peer_urls.front());
-    const bool known = !url.ok() || std::any_of(all.begin(), all.end(), [&](const api::Url& one) {
-      return one.Authority() == url->Authority();
-    });
-    if (!known) all.push_back(*url);
-  }
-  std::vector<links::Lookout::Place> places;
-  for (const api::Url& url : all) {
-    places.push_back({url.Address(), places.size() < options_.upstream.size(),
-                      RegisteredAlternates(tier_->core().registry(), url)});
+    if (url.ok()) place_of(*url).registered = id;
   }
   return places;
 }

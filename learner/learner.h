@@ -47,6 +47,7 @@ class Learner final : private links::Lookout::Owner {
   Status ListenForClients() { return tier_->ListenForClients(); }
   Status Run();  // until a signal, or until the cluster was replaced
   bool replaced() const { return replaced_by_.has_value(); }
+  links::Replacement replacement() const { return replaced_by_.value_or(links::Replacement()); }
   // What Run is made of, for an owner that turns the loops itself: begins the work on the core
   // loop; on that loop, ends it in order until every loop is stopped; and then saves what is
   // applied.

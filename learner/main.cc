@@ -74,6 +74,9 @@ int main(int argc, char** argv) {
       return 1;
     }
     again = (*learner)->replaced() || (*learner)->tier().reopens();
+    for (const auto& [name, port] : (*learner)->replacement().addresses) {
+      options.upstream.push_back({name, port, options.upstream.front().tls});
+    }
     learner->reset();
     process::ReturnFreePages();
   }

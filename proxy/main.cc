@@ -32,6 +32,9 @@ int main(int argc, char** argv) {
     }
     end = proxy.Run();
     follow = proxy.replacement();
+    for (const auto& [name, port] : follow.addresses) {
+      options.upstreams.push_back({name, port, options.upstreams.front().tls});
+    }
   }
   COPPICE_LOG(kInfo, "stopped");
   return 0;

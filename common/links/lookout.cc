@@ -35,7 +35,6 @@ class Lookout::Question final : private Link::Observer {
   ~Question() override {
     if (timer_ != 0) lookout_.loop_.Cancel(timer_);
   }
-  const Link::Options& address() const { return link_.options(); }
 
  private:
   void OnUp(Link& /*link*/, io::Connection& connection) override {
@@ -116,7 +115,8 @@ void Lookout::Tick() {
   sightings_.assign(places.size(), {});
   unanswered_ = places.size();
   for (std::size_t i = 0; i < places.size(); ++i) {
-    sightings_[i].upstream = places[i].upstream;
+    const Place& place = places[i];
+    sightings_[i] = {{place.address.host, place.address.port}, place.registered, place.upstream};
     questions_.push_back(std::make_unique<Question>(*this, std::move(places[i]), sightings_[i]));
   }
 }
@@ -132,12 +132,12 @@ void Lookout::Conclude() {
   const auto [replacement, old_voter] = judge_.Step(loop_.Refresh(), own, sightings_);
   if (replacement && old_voter == nullptr) return owner_.OnReplaced(*replacement);
   if (replacement && !std::exchange(warned_, true)) {
-    const Link::Options& at =
-        questions_[static_cast<std::size_t>(old_voter - sightings_.data())]->address();
+    const PeerAddress& at = old_voter->address;
     COPPICE_LOG(kWarn,
                 "cluster {:x} appears to have replaced cluster {:x}, but the old voter at {}:{} is "
                 "still running: stop it to let this {} switch",
-                replacement->cluster_id, own.cluster_id, at.host, at.port, NameOf(options_.role));
+                replacement->cluster_id, own.cluster_id, at.first, at.second,
+                NameOf(options_.role));
   }
   After(options_.every, &Lookout::Tick);
 }

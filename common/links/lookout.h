@@ -26,6 +26,7 @@ class Lookout {
     io::HostPort address;
     bool upstream = false;                   // it is in --upstream
     std::vector<io::HostPort> alternates{};  // the same node's other addresses
+    NodeId registered{};                     // as in Sighting
   };
   class Owner {
    public:

@@ -3,6 +3,9 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <string>
+#include <utility>
+#include <vector>
 
 #include "common/base/ids.h"
 #include "common/base/time.h"
@@ -10,8 +13,12 @@
 
 namespace coppice::links {
 
+using PeerAddress = std::pair<std::string, std::uint16_t>;  // host and port
+
 // Sighting is what was found at one address of a learner's or proxy's cluster.
 struct Sighting {
+  PeerAddress address{};
+  NodeId registered{};                 // the voter that the registry has at this address; 0: none
   bool upstream = false;               // the address is in --upstream, not only in the registry
   std::uint64_t cluster_id = 0;        // 0: nobody answered
   std::uint64_t replaced_cluster = 0;  // as in io::Hello
@@ -28,13 +35,15 @@ struct Replacement {
   std::uint64_t cluster_id = 0;  // may be the old one
   replica::Lineage lineage{};
   bool presumed = false;  // the old voters are only silent, so their cluster may still exist
+  // Where the new cluster has answered, if --upstream may not lead to it.
+  std::vector<PeerAddress> addresses{};
 };
 
 // ReplacementJudge decides whether another cluster has replaced that of a learner or proxy, which
 // the old one has stopped serving (ADR 0027). Pure.
 class ReplacementJudge {
  public:
-  // How long the old voters must be silent before the --upstream addresses alone decide.
+  // How long the old voters must be silent before a part of the addresses may decide.
   static constexpr Micros kSilence = 60 * kSecond;
 
   struct Own {

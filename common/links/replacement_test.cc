@@ -78,6 +78,33 @@ TEST_F(ReplacementTest, OneStrayVoterChangesNothing) {
   EXPECT_EQ(Find({stray, WithTermId(1), WithTermId(1)}), 0U);
 }
 
+TEST_F(ReplacementTest, AStrayVoterChangesNothingAsTheOnlyUpstream) {
+  now_ += 10 * ReplacementJudge::kSilence;
+  Sighting stray = WithTermId(2);
+  stray.registered = stray.node;
+  for (const bool learner : {false, true}) {
+    own_.has_data = learner;
+    EXPECT_EQ(Find({stray, {.registered = NodeId(8)}, {.registered = NodeId(9)}}), 0U);
+    EXPECT_EQ(Find({stray}), kOwn) << "it was the only voter";
+  }
+}
+
+TEST_F(ReplacementTest, DeadUpstreamsOnlyDelayTheSwitchToRecreatedVoters) {
+  Sighting voter = WithTermId(2);
+  voter.address = {"v1", 1};
+  voter.registered = voter.node;
+  voter.upstream = false;
+  const std::vector<Sighting> sightings = {dead_, voter};
+  EXPECT_EQ(Find(sightings), 0U);
+  now_ += ReplacementJudge::kSilence;
+  for (const bool learner : {false, true}) {
+    own_.has_data = learner;
+    ASSERT_EQ(Find(sightings), kOwn);
+    EXPECT_EQ(judge_.Step(now_, own_, sightings).replacement->addresses,
+              std::vector{voter.address});
+  }
+}
+
 TEST_F(ReplacementTest, VotersThatAreBehindOrHaveNoIdentityAreOurs) {
   now_ += 10 * ReplacementJudge::kSilence;
   EXPECT_EQ(Find({WithTermId(1)}), 0U);

@@ -216,11 +216,11 @@ bool Pool::IsServed() const {
 }
 
 std::vector<links::Lookout::Place> Pool::Places() const {
-  Addresses all = upstreams_;
-  all.insert(discovery_.voters().begin(), discovery_.voters().end());
+  Addresses all = discovery_.voters();
+  all.insert(upstreams_.begin(), upstreams_.end());
   std::vector<links::Lookout::Place> places;
   for (const auto& [address, node] : all) {
-    places.push_back({{address.first, address.second}, upstreams_.contains(address)});
+    places.push_back({{address.first, address.second}, upstreams_.contains(address), {}, node});
   }
   return places;
 }

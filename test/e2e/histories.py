@@ -201,6 +201,19 @@ def the_voters_are_restored_on_new_hosts(cluster):
     etcdctl(cluster.node(name).client, "snapshot", "save", f"{cluster.folder}/kept.db")
 
 
+def a_forced_survivor_is_followed_although_it_is_no_upstream(cluster):
+    cluster.stop(["l1", "p1"])
+    cluster.config["extra"] = dict.fromkeys(("learner", "proxy"), [f"--upstream=http://{cluster.node('v3').peer}"])
+    cluster.start_all()
+    fill(cluster.client("p1"), b"both", 5)
+    expected = first_listing(cluster, "v1")
+    cluster.stop(VOTERS)
+    cluster.config["extra"] = {"voter": ["--force-new-cluster"]}
+    cluster.start("v1")
+    for name in ("l1", "p1"):
+        expect(first_listing(cluster, name), expected, name)
+
+
 def on_new_cluster(case):
     voters = 1 if case is a_stray_voter_changes_nothing else 3
     with auth_cluster.running(auth_cluster.Coppice, voters=voters) as cluster:
@@ -211,7 +224,8 @@ def main():
     results = harness.Results()
     short = [a_recreated_cluster_refuses_old_tokens, a_recreated_cluster_enables_authentication,
              the_voters_return_to_a_disk_image]
-    long = [one_backup_is_restored_twice, a_stray_voter_changes_nothing, the_voters_are_restored_on_new_hosts]
+    long = [one_backup_is_restored_twice, a_stray_voter_changes_nothing, the_voters_are_restored_on_new_hosts,
+            a_forced_survivor_is_followed_although_it_is_no_upstream]
     results.each(long if "long" in sys.argv else short, through=on_new_cluster)
     return results.close()
 
