@@ -60,11 +60,12 @@ class LookoutTest : public testing::Test, public Lookout::Owner {
   }
   // Until it has found somebody, or has asked `node` three times.
   std::uint64_t Look(const Node& node) {
-    const int enough = node.asked + 3;
+    const int asked = node.asked;
+    rounds_ = 0;
     Lookout lookout(loop_, transport_, own_, {.patience = 0, .every = kMillisecond}, *this);
     loop_.Post([&] { lookout.Start(); });
     const std::function<void()> check = [&] {
-      if (found_ != 0 || node.asked >= enough || loop_.now() > began_ + 10 * kSecond) {
+      if (found_ != 0 || rounds_ > 3 || loop_.now() > began_ + 10 * kSecond) {
         return loop_.Stop();
       }
       loop_.RunAt(loop_.now() + kMillisecond, check);
@@ -72,12 +73,16 @@ class LookoutTest : public testing::Test, public Lookout::Owner {
     began_ = loop_.Refresh();
     loop_.Post(check);
     loop_.Run();
+    EXPECT_GT(node.asked, asked);
     return found_;
   }
 
   Time served_at() const override { return heard_at_; }
   Time log_differed_at() const override { return other_history_at_; }
-  std::vector<Lookout::Place> Places() const override { return addresses_; }
+  // The last round is empty, so that the loop stops with no connection open.
+  std::vector<Lookout::Place> Places() const override {
+    return ++rounds_ > 3 ? std::vector<Lookout::Place>() : addresses_;
+  }
   void OnReplaced(const Replacement& replacement) override { found_ = replacement.cluster_id; }
 
   io::Loop loop_{"test"};
@@ -87,6 +92,7 @@ class LookoutTest : public testing::Test, public Lookout::Owner {
   std::vector<Lookout::Place> addresses_;
   Time heard_at_ = 0;
   Time other_history_at_ = 0;
+  mutable int rounds_ = 0;
   Time began_ = 0;
   std::uint64_t found_ = 0;
 };
