@@ -3,7 +3,8 @@
 #   component runtime       the programs, and the files of InstallSupport.cmake
 #   component development   the client library, its headers and the CMake package
 #
-# bin/ and share/ have fixed names, because programs and scripts find each other by relative paths.
+# bin/, lib/coppice-loadgen/libdilation.so and share/ have fixed names, because programs and scripts find
+# each other by relative paths.
 
 include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)
@@ -52,6 +53,7 @@ if(COPPICE_BUILD_PROGRAMS)
   install(TARGETS ${programs} DESTINATION bin COMPONENT runtime)
   # deploy/quickstart.sh does not build the load generator.
   install(TARGETS coppice-loadgen DESTINATION bin COMPONENT runtime OPTIONAL)
+  install(TARGETS dilation DESTINATION lib/coppice-loadgen COMPONENT runtime OPTIONAL)
   if(NOT CMAKE_CROSSCOMPILING)
     install(CODE "set(COPPICE_CTL [[$<TARGET_FILE:coppicectl>]])" COMPONENT runtime)
   endif()

@@ -31,6 +31,7 @@ ROOT = Path(__file__).resolve().parents[1]
 DEBIAN = ROOT / "deploy" / "packaging" / "debian"
 PROGRAMS = ["coppice-voter", "coppice-learner", "coppice-proxy", "coppicectl", "coppice-loadgen"]
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}  # as Debian and Docker name them
+DILATION = "lib/coppice-loadgen/libdilation.so"  # of the scale-out benchmark
 DOC = "share/doc/coppice"
 
 
@@ -68,7 +69,7 @@ def build_programs(optimize: bool) -> Path:
 
 
 def describe(bin_dir: Path) -> Release:
-    if missing := [name for name in PROGRAMS if not (bin_dir / name).is_file()]:
+    if missing := [name for name in (*PROGRAMS, f"../{DILATION}") if not (bin_dir / name).is_file()]:
         raise PackageError(f"{bin_dir} has no {', '.join(missing)}")
     epoch = os.environ.get("SOURCE_DATE_EPOCH") or last_commit("%ct") or (bin_dir / PROGRAMS[0]).stat().st_mtime
     shared = package_sbom.shared_objects([bin_dir / name for name in PROGRAMS])
@@ -89,6 +90,9 @@ def stage(bin_dir: Path, prefix: Path) -> None:
                    env={**os.environ, "DESTDIR": ""})
     for name in PROGRAMS:
         output_of("strip", "--remove-section=.comment", "-o", prefix / "bin" / name, bin_dir / name)
+    (prefix / DILATION).parent.mkdir(parents=True)
+    output_of("strip", "--remove-section=.comment", "-o", prefix / DILATION, bin_dir / ".." / DILATION)
+    (prefix / DILATION).chmod(0o644)
 
 
 def add_notices(prefix: Path, release: Release, libraries: Sequence[Library]) -> str:

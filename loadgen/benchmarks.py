@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Measures Coppice beside etcd, and regenerates the benchmarks page. It needs an idle machine for about two hours.
+"""Measures Coppice beside etcd, and regenerates the benchmarks page. It needs an idle machine for over an hour.
 
-Without options it replaces docs/benchmarks.md, its plot, the README's table and results/benchmarks. So do --resume,
+Without options it replaces docs/benchmarks.md, its plots, the README's table and results/benchmarks. So do --resume,
 --redo and --redraw. With any option that changes what is measured, it writes them to --out or a new temporary folder.
 It saves after each row, goes on after a failure, and then exits with status 1.
 
-COPPICE_BIN_DIR names Coppice's programs, and COPPICE_ETCD etcd's. Needs Go, and root for the section scale-out.
+COPPICE_BIN_DIR names Coppice's programs, and COPPICE_ETCD etcd's. Needs Go.
 """
 
 import argparse
@@ -120,7 +120,7 @@ class Runner:
             self.save()
 
         plan, saved = self.plan, self.run.get(SCALE_OUT)
-        argv = ["--fit-cap", f"--cap={plan.cap:g}", f"--rounds={max(5, plan.rounds)}"]
+        argv = ["--fit-cap", f"--cap={plan.cap:g}", f"--rounds={max(5, plan.rounds)}"] if plan.cap else []
         if plan.scale < 1:
             argv += ["--only=linearizable", "--learners=5", "--rounds=1", f"--keys={plan.scaled(100_000)}",
                      "--seconds=0.3", "--warmup=0.1", "--settle=0", "--p99-ms=500"]
@@ -157,7 +157,7 @@ def parse() -> tuple[argparse.Namespace, Plan]:
     add("--minutes", type=float, default=math.inf, help="start no row after this time; --resume continues")
     for flag, kind, text in (("rounds", int, "of each row"), ("seconds", float, "measured in each sample"),
                              ("low-rate", int, "reads/s of the latency rows"), ("high-rate", int, "their second rate"),
-                             ("cap", float, "of a core at most, for each node of scale-out")):
+                             ("cap", float, "a CPU quota for each node of scale-out, which adds etcd and needs root")):
         add(f"--{flag}", type=kind, help=f"{text}; default {getattr(Plan, flag.replace('-', '_'))}")
     args = parser.parse_args()
     given = {field.name: value for field in dataclasses.fields(Plan)
@@ -165,7 +165,7 @@ def parse() -> tuple[argparse.Namespace, Plan]:
     if args.against:
         given["against"] = os.path.abspath(args.against)
     plan = dataclasses.replace(QUICK if args.quick else Plan(), **given)
-    if not (min(plan.rounds, plan.seconds, plan.low_rate, plan.high_rate, args.minutes) > 0 and 0 < plan.cap <= 1):
+    if not (min(plan.rounds, plan.seconds, plan.low_rate, plan.high_rate, args.minutes) > 0 and 0 <= plan.cap <= 1):
         parser.error("numbers must be positive, and --cap at most 1")
     if (args.redo or args.resume or args.redraw) and (args.quick or set(given) - {"cap"}):
         parser.error("--redo, --resume and --redraw keep the plan of the saved run")

@@ -4,6 +4,7 @@ It reads calls from standard input and answers on standard output, one line of J
 stays silent, it kills its servers and removes their data and control groups, so a lost controller leaves nothing.
 """
 
+import collections
 import contextlib
 import json
 import os
@@ -37,6 +38,7 @@ class Agent:
     def __init__(self, stack: contextlib.ExitStack) -> None:
         self.stack = stack
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.free_blocks: dict[int, int] = collections.defaultdict(ports.free_base_port)
 
     def open(self, data: str, base_port: int, capped: bool) -> Json:
         if data and not (os.path.isdir(data) and os.access(data, os.W_OK)):
@@ -45,11 +47,16 @@ class Agent:
         self.folder = Path(self.stack.enter_context(tempfile.TemporaryDirectory(prefix="coppice-bench-")))
         self.caps = self.stack.enter_context(Caps(0.5 if capped else 1))  # `cap` sets the shares
         self.stack.callback(self.reset)
+        self.first_port = base_port
         path = f"{BIN}:{os.environ.get('PATH', os.defpath)}:/usr/sbin"
-        return {**results.provenance(), "folder": str(self.folder), "base_port": base_port or ports.free_base_port(),
+        return {**results.provenance(), "folder": str(self.folder), "base_port": self.base_port(0),
                 "address": "".join(os.environ.get("SSH_CONNECTION", "").split()[2:3]),
                 "version": self.version(os.path.join(BIN, "coppice-voter")),
                 "programs": {name: shutil.which(name, path=path) for name in PROGRAMS}}
+
+    def base_port(self, slot: int) -> int:
+        """Returns the start of a block of ports, for one of the clusters that run at once."""
+        return self.first_port + slot * ports.PORT_SPAN if self.first_port else self.free_blocks[slot]
 
     def version(self, program: str) -> str:
         return clients.output_of([program, "--version"]).splitlines()[0].split()[-1]
@@ -72,15 +79,13 @@ class Agent:
                                                     stderr=log)
         self.caps.put([self.processes[name].pid])
 
-    def stop(self, names: list[str]) -> None:
-        self.caps.set(False)  # even a killed process needs CPU to exit
-        for name in names:
-            self.processes[name].kill()
-        for name in names:
-            self.processes.pop(name).wait()
-
     def reset(self) -> None:
-        self.stop(list(self.processes))
+        """Kills all servers and deletes their data."""
+        self.caps.set(False)  # even a killed process needs CPU to exit
+        for process in self.processes.values():
+            process.kill()
+        while self.processes:
+            self.processes.popitem()[1].wait()
         for data in filter(Path.is_dir, self.folder.iterdir()):
             shutil.rmtree(data)
 
@@ -99,15 +104,13 @@ class Agent:
                 raise RuntimeError(f"{name} exited with status {process.returncode}: {self.log(name)}")
 
     def usage(self) -> Json:
-        """Returns counters, without any work for the servers. A new RocksDB table file shows a flush."""
+        """Returns counters, without any work for the servers."""
         self.check()
         return {"time": time.monotonic(), "ticks": clients.machine_ticks(),
-                "cpu_s": {name: time.clock_gettime(~one.pid << 3 | 2) for name, one in self.processes.items()},
-                "table": {name: max((file for _, _, files in os.walk(self.folder / name) for file in files
-                                     if file.endswith(".sst")), default="") for name in self.processes}}
+                "cpu_s": {name: time.clock_gettime(~one.pid << 3 | 2) for name, one in self.processes.items()}}
 
     def get(self, address: str, path: str) -> tuple[int, str]:
-        return gateway.http_get(address, path)
+        return gateway.http_get(address, path, timeout_s=30)
 
     def post(self, address: str, method: str, body: Json) -> Any:
         return gateway.call(address, method, body, timeout_s=60)

@@ -9,33 +9,38 @@ import signal
 import subprocess
 import sys
 import time
+from argparse import Namespace
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from cluster.etcd import PeerError
 from cluster.layout import INSTALLED, ROOT
 from measure import results
+from measure.clients import raise_file_limit
 from measure.rounds import FAILURES, Json, failure, progress
 from measure.systems import etcd
 
-from . import agent, figures, hosts, options, results_page
+from . import agent, dilation, figures, hosts, options, plan, results_page
 from .experiment import Experiment
-from .servers import Servers
+from .servers import homes
 
 # The options that may differ when a run resumes.
-INCIDENTAL = {"name", "resume", "check", "minutes", "rounds", "hosts", "ssh_config", "base_port", "fit_cap", "only"}
+INCIDENTAL = {"name", "resume", "check", "minutes", "rounds", "hosts", "ssh_config", "base_port", "fit_cap", "only",
+              "factor"}
 
 
-def check_programs(servers: Servers) -> list[str]:
+def check_programs(connected: Sequence[hosts.Host], args: Namespace) -> list[str]:
     """Drops HAProxy or etcd from a default run if a host lacks it, and returns why."""
-    args, notes = servers.args, []
+    notes = []
+    if args.machines == "emulated" or "calibration" in args.parts:
+        dilation.find_library()
     if "etcd" in args.parts and not args.hosts:
         with contextlib.suppress(PeerError):
             found = shutil.which(etcd.find())
-            servers.hosts[0].facts["programs"]["etcd"] = found and os.path.abspath(found)
-    for role, placed in servers.placed.items():
+            connected[0].facts["programs"]["etcd"] = found and os.path.abspath(found)
+    for role, placed in homes(connected).items():
         optional = role in ("haproxy", "etcd")
-        lacking = sorted({server.host.name for server in placed if not server.program})
+        lacking = sorted({host.name for host in placed if not host.program(role)})
         if lacking and (role in args.parts or not optional):
             notes.append(f"{'' if optional else 'coppice-'}{role} is not installed on {', '.join(lacking)}")
             if args.only or not optional:
@@ -45,15 +50,16 @@ def check_programs(servers: Servers) -> list[str]:
     return notes
 
 
-def new_report(servers: Servers, argv: Sequence[str]) -> Json:
-    left_out = check_programs(servers)
-    facts, member = servers.placed["voter"][0].host.facts, servers.placed["etcd"][0]
+def new_report(connected: Sequence[hosts.Host], args: Namespace, argv: Sequence[str]) -> Json:
+    left_out = check_programs(connected, args)
+    facts, member = homes(connected)["voter"][0].facts, homes(connected)["etcd"][0]
     command = ("" if INSTALLED else "build/bin/") + shlex.join(["coppice-loadgen", "run", "read-scale-out", *argv])
-    return {"command": command, **{name: facts[name] for name in ("when", "commit", "optimized", "machine")},
-            "etcd": member.host.call("version", member.program) if "etcd" in servers.args.parts else None,
+    return {"command": command,
+            **{name: facts[name] for name in ("when", "commit", "release", "optimized", "machine")},
+            "etcd": member.call("version", member.program("etcd")) if "etcd" in args.parts else None,
             "hosts": [{"name": host.name, "roles": list(host.entry.roles), **host.facts["machine"]}
-                      for host in servers.hosts],
-            "args": vars(servers.args), "minutes": 0, "left_out": left_out, "samples": [], "failures": []}
+                      for host in connected],
+            "args": vars(args), "minutes": 0, "left_out": left_out, "samples": [], "failures": []}
 
 
 def conditions(report: Json) -> Json:
@@ -64,14 +70,15 @@ def conditions(report: Json) -> Json:
 
 
 def resume(report: Json, saved: Json) -> None:
-    """Takes over the saved samples. All rounds of a complete but disturbed figure move to `discarded`."""
+    """Takes over the saved samples. A complete but disturbed figure moves to `discarded`, with its whole group."""
     before = conditions(saved)
     for name, value in conditions(report).items():
         if before.get(name) != value:
             old, new = ("unset" if one is None else one for one in (before.get(name), value))
             raise RuntimeError(f"cannot resume: the saved run has {name} {old}, not {new}")
-    again = [sample for one in figures.of(saved) if one.disturbed and one.rate.rounds >= report["args"]["rounds"]
-             for sample in one.samples]
+    disturbed = {one.cell for one in figures.of(saved) if one.disturbed and one.rate.rounds >= report["args"]["rounds"]}
+    again = [sample for group in plan.groups(Namespace(**saved["args"])) if disturbed & set(group)
+             for cell in group for sample in cell.samples(saved)]
     report.update(minutes=saved["minutes"], samples=[sample for sample in saved["samples"] if sample not in again],
                   discarded=saved.get("discarded", []) + again)
     if again:
@@ -83,8 +90,7 @@ def measure(argv: Sequence[str], saved: Json | None, save: Callable[[Json], None
     midway has a failure too."""
     args, entries = options.parse(argv)
     with hosts.connected(entries, args) as connected:
-        servers = Servers(connected, args)
-        report = new_report(servers, argv)
+        report = new_report(connected, args, argv)
         if saved:
             resume(report, saved)
         if args.check:
@@ -97,7 +103,7 @@ def measure(argv: Sequence[str], saved: Json | None, save: Callable[[Json], None
 
         report["failures"] = ["the run was interrupted"]
         try:
-            Experiment(servers, args, report, checkpoint).run()
+            Experiment(connected, args, report, checkpoint).run()
             report["failures"] = []
         except FAILURES as error:
             report["failures"] = [failure("scale-out", error)]
@@ -108,8 +114,8 @@ def measure(argv: Sequence[str], saved: Json | None, save: Callable[[Json], None
 
 def draw(report: Json, name: str, path: Path) -> bool:
     """Draws a plot with whichever Python has matplotlib. Returns whether there is one."""
-    if not (figures.curve(report) if name in ("reads", "latency") else
-            any(sample["part"] == name for sample in report["samples"])):
+    if not any(one.cell.part == name.replace("latency", "reads") and (name != "latency" or one.latency_ms("p99"))
+               for one in figures.of(report)):
         return False
     path.parent.mkdir(parents=True, exist_ok=True)
     for python in filter(os.path.exists, (sys.executable, "/usr/bin/python3")):
@@ -141,6 +147,7 @@ def main() -> None:
     path = folder / "run.json"
     if args.resume and not path.exists():
         sys.exit(f"read-scale-out: cannot resume: there is no {path}; name the run with --name")
+    raise_file_limit()
     try:
         if path.exists() and not (args.resume or args.check):
             back_up(path)

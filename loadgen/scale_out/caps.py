@@ -35,7 +35,7 @@ class Caps:
                     (group / "cgroup.subtree_control").write_text("+cpu")
         except OSError as error:
             raise RuntimeError(f"cannot create a control group for the CPU caps: {error}\n"
-                               "Run it as root, or without caps: --cap 1") from error
+                               "Run it as root, or with --cap 1 for no limits") from error
 
     def __enter__(self) -> "Caps":
         return self

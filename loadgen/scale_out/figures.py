@@ -5,12 +5,15 @@ from argparse import Namespace
 from dataclasses import dataclass
 
 from measure import stats
-from measure.clients import cores_of
 from measure.rounds import Json
 from measure.tables import number, quotient, spread
 
 from . import plan
-from .plan import Cell, Layout
+from .plan import Cell
+
+TIERS = {"leader": "leader", "follower": "followers", "learner": "learners", "proxy": "proxies", "haproxy": "HAProxy"}
+SATURATED = 0.9
+FOLLOWER_SATURATED = 0.78  # a follower refuses reads to keep a fifth of its time free
 
 
 @dataclass(frozen=True)
@@ -35,9 +38,10 @@ class Figure:
 
     @property
     def doubts(self) -> list[str]:
-        """Why it is inconclusive; empty if it is not."""
-        return (self.disturbed + ["no rate met the limit"] * (self.rate.median == 0)
-                + [f"fewer than {stats.ROUNDS_MIN} rounds"] * (self.rate.rounds < stats.ROUNDS_MIN))
+        """Why it is invalid; empty if it is not. Layouts that are measured in turn need rounds to cancel drift."""
+        in_turn = self.cell.machines != "emulated" and self.cell.part != "calibration"
+        return (self.disturbed + ["nothing was served"] * (self.rate.median == 0)
+                + [f"fewer than {stats.ROUNDS_MIN} rounds"] * (in_turn and self.rate.rounds < stats.ROUNDS_MIN))
 
     @property
     def label(self) -> str:
@@ -52,13 +56,37 @@ class Figure:
         return float(self.samples[0]["cores"])
 
     def latency_ms(self, percentile: str) -> float | None:
-        found = [trial[f"{percentile}_ms"] for sample in self.samples for trial in sample["trials"]
-                 if trial["passed"] and trial["rate"] == sample["rate"]]
+        found = [sample["latency"][f"{percentile}_ms"] for sample in self.samples if "latency" in sample]
         return statistics.median(found) if found else None
 
-    def cores_used(self, *roles: str) -> float | None:
-        found = [sum(cores_of(sample["result"], role) for role in roles) for sample in self.samples if sample["result"]]
-        return statistics.median(found) if found else None
+    @property
+    def latency_doubts(self) -> list[str]:
+        return sorted({one for sample in self.samples for one in sample.get("latency", {}).get("problems", ())})
+
+    def cost_us(self, *roles: str) -> float:
+        """The CPU time of those roles for each request."""
+        return float(statistics.median(
+            sum(use["us_per_request"] for use in sample["result"]["cpu"] if use["name"] in roles)
+            for sample in self.samples))
+
+    @property
+    def busy(self) -> dict[str, list[float]]:
+        """The share of its CPU that each server used, by tier, in the median round."""
+        by_rate = sorted(self.samples, key=lambda sample: float(sample["rate"]))
+        return dict(by_rate[len(by_rate) // 2]["result"]["busy"])
+
+    @property
+    def bottleneck(self) -> str:
+        """Names the busiest saturated tier, or else those with a saturated server."""
+        if self.disturbed:
+            return "unknown"
+        busy = {name: self.busy[tier] for tier, name in TIERS.items() if tier in self.busy}
+        full = [name for name, shares in busy.items()
+                if statistics.mean(shares) >= (FOLLOWER_SATURATED if name == "followers" else SATURATED)]
+        if full:  # a leader fills its spare time with smaller batches, so it counts last
+            return max(full, key=lambda name: (name != "leader", statistics.mean(busy[name])))
+        uneven = [name for name, shares in busy.items() if max(shares) >= SATURATED]
+        return f"uneven load on {' and '.join(uneven)}" if uneven else "round trips"
 
 
 def of(report: Json) -> list[Figure]:
@@ -66,19 +94,34 @@ def of(report: Json) -> list[Figure]:
             if (samples := cell.samples(report))]
 
 
-def curve(report: Json) -> list[Figure]:
+def curve(report: Json, part: str = "reads") -> list[Figure]:
     return [one for one in of(report)
-            if (one.cell.fields["part"], one.cell.mode) == ("reads", report["args"]["modes"][0])]
+            if (one.cell.part, one.cell.mix, one.cell.mode) == (part, "read-only", report["args"]["modes"][0])]
 
 
-def rows(report: Json) -> dict[str, dict[Layout, Figure]]:
-    """Returns the figures by row and layout, without the curve's inner points."""
-    found: dict[str, dict[Layout, Figure]] = {}
-    inner = [one.cell for one in curve(report)[1:-1]]
+def rows(report: Json) -> dict[str, list[Figure]]:
+    """Returns the figures that are on no curve, by workload."""
+    found: dict[str, list[Figure]] = {}
     for one in of(report):
-        if one.cell not in inner:
-            found.setdefault(one.cell.row, {})[one.cell.layout] = one
+        if one.cell.part != "calibration" and one not in curve(report, one.cell.part):
+            found.setdefault(one.cell.row, []).append(one)
     return found
+
+
+def calibration(report: Json) -> list[tuple[Figure, Figure]]:
+    """Returns each load on a real core and on an emulated one."""
+    found = [one for one in of(report) if one.cell.part == "calibration"]
+    real, emulated = ([one for one in found if one.cell.machines == kind] for kind in ("pinned", "emulated"))
+    return list(zip(real, emulated))
+
+
+def limit(report: Json, figure: Figure) -> float | None:
+    """Returns the reads per second of a layout with proxies, if each read cost what it does on a real core."""
+    real = next((real for real, _ in calibration(report) if real.cell.layout.proxies), None)
+    layout = figure.cell.layout
+    if real is None or layout.front != "proxy":
+        return None
+    return 1e6 * min((layout.voters + layout.learners) / real.cost_us("voter"), layout.proxies / real.cost_us("proxy"))
 
 
 def ratio(figure: Figure | None, control: Figure | None) -> str:
@@ -88,11 +131,3 @@ def ratio(figure: Figure | None, control: Figure | None) -> str:
     if figure.doubts or control.doubts:
         return "inconclusive"
     return f"{number(quotient(figure.rate.median, control.rate.median))}x"
-
-
-def winner(row: dict[Layout, Figure]) -> str:
-    """Names the layout whose slowest round beat every other layout's fastest."""
-    best, *others = sorted(row.values(), key=lambda one: -one.rate.median)
-    if best.doubts or any(one.doubts for one in others):
-        return "inconclusive"
-    return best.cell.layout.name if all(best.rate.low > one.rate.high for one in others) else "ranges overlap"

@@ -75,6 +75,10 @@ class Host:
             raise RuntimeError(f"{self.name}: ssh did not reach it over IPv4; add address= to its line")
         self.call("listen", self.address, self.facts["base_port"])
 
+    def program(self, role: str) -> str:
+        """Returns the path of a role's program; empty if it is not installed."""
+        return str(self.facts["programs"].get(role) or self.facts["programs"].get(f"coppice-{role}") or "")
+
     def reach(self, others: Sequence["Host"]) -> None:
         for other in others:
             try:
@@ -99,6 +103,10 @@ def on_each(hosts: Sequence[Host], action: Callable[[Host], T]) -> list[T]:
     if errors := [str(error) for future in futures if (error := future.exception())]:
         raise RuntimeError("\n".join(errors))
     return [future.result() for future in futures]
+
+
+def call_all(hosts: Sequence[Host], method: str, *arguments: object) -> list[Any]:
+    return on_each(hosts, lambda host: host.call(method, *arguments))
 
 
 @contextlib.contextmanager

@@ -1,20 +1,22 @@
-"""Finds the highest open-loop rate that keeps p99 latency within a limit, as learners are added.
+"""Measures capacity with a closed loop, and latency at 70% of it, as learners and proxies are added.
 
-On one machine every server has a CPU cap, which needs root. With --hosts the servers and generators run on your
-machines, over ssh and without caps. The parts:
+On one machine every server has one core: a real one if there are enough, and otherwise an emulated one. With --hosts
+the servers and generators run on your machines, over ssh. The parts:
 
-  reads    single keys, behind proxies; the first consistency with every number of learners
-  mixes    the same with 5% and 20% writes, including flushes and compaction
-  lists    ranges of 100 keys
-  watches  events for 1,000 watchers of each key
-  haproxy  reads and the other chosen workloads, on learners behind HAProxy
-  etcd     reads and the other chosen workloads, on etcd with the same total of caps
-  puts     put latency beside a saturating load of reads; runs only if --only names it
+  reads        single keys, behind proxies; the first consistency with every number of learners
+  proxies      the same with the most learners, and every number of proxies
+  mixes        reads with 1%, 5% and 20% writes, including compaction
+  lists        ranges of 100 keys
+  watches      events for 1,000 watchers of each key
+  haproxy      reads and the other chosen workloads, on learners behind HAProxy
+  calibration  a lone voter on a real core and on an emulated one
+  etcd         reads and the other chosen workloads, on etcd; on one machine it implies --cap, which needs root
+  puts         put latency beside a saturating load of reads; runs only if --only names it
 
 It writes run.json, README.md and plots to results/NAME, in the checkout or, if installed, in the current folder.
-The default run needs idle machines for about 90 minutes. The curve alone takes under ten minutes:
+On two idle cores, the default run takes about half an hour, and the curve alone under ten minutes:
 
-  coppice-loadgen run read-scale-out --only linearizable
+  coppice-loadgen run read-scale-out --only linearizable --no-latency
 """
 
 import argparse
@@ -25,7 +27,7 @@ from collections.abc import Sequence
 
 from cluster import PORT_SPAN
 
-from . import hosts_file, plan
+from . import hosts_file, machines, plan
 from .hosts_file import Entry
 from .plan import MODES, PARTS
 
@@ -33,20 +35,26 @@ CAP = 0.04
 PROXY_CAPS = 20  # all proxies together, in caps of a node
 LIMIT_MS, CAPPED_LIMIT_MS = 100, 250
 FIT_SHARE = 0.6  # of the machine, for all servers
+LEARNERS, PROXY_COUNTS = [2, 5, 10], [1, 4, 8, 16]  # with one core each
+# The defaults on real and on emulated machines, where a second takes about a minute.
+DURATIONS = {"rounds": (5, 1), "seconds": (2, 1), "mix_seconds": (4, 1), "warmup": (0.7, 0.25), "settle": (10, 1.25)}
 NUMBERS = (
-    ("--rounds", int, 5, "searches for each figure"), ("--keys", int, 100_000, "in the read-only store"),
-    ("--mix-keys", int, None, "in the store for writes, which each trial compacts; default: a fiftieth of --keys"),
-    ("--value-size", int, 256, "in bytes"), ("--seconds", float, 2, "measured in a read-only trial"),
-    ("--mix-seconds", float, 4, "measured in a trial with writes"), ("--warmup", float, 0.7, "seconds before a trial"),
-    ("--settle", float, 1.5, "further seconds after a change of layout"),
-    ("--voters", int, None, "default 5"), ("--proxies", int, None, "default 2"),
+    ("--rounds", int, None, "samples of each figure"), ("--keys", int, 100_000, "in the store"),
+    ("--mix-keys", int, None, "in the store for writes; default: --keys"), ("--value-size", int, 256, "in bytes"),
+    ("--seconds", float, None, "measured in a read-only closed loop, and half as many in the open one"),
+    ("--mix-seconds", float, None, "the same with writes"), ("--warmup", float, None, "seconds before each loop"),
+    ("--settle", float, None, "further seconds before the closed loop, for the routing"),
+    ("--in-flight", int, None, "requests of the closed loop; by default enough to reach every node"),
+    ("--factor", int, None, "emulate machines that are so many times slower; by default, the idle cores decide"),
+    ("--voters", int, None, "default 5"),
+    ("--proxies", int, None, "by default enough for each layout, or 2 with --cap"),
     ("--put-learners", int, None, "of the part puts; default 3"),
-    ("--p99-ms", float, None, f"the latency limit; default {LIMIT_MS}, or {CAPPED_LIMIT_MS} with caps"),
-    ("--cap", float, None, f"cores of each voter and learner; 1 turns all caps off; default {CAP}, or 1 with --hosts"),
+    ("--p99-ms", float, None, f"the report marks a higher p99; default {LIMIT_MS}, or {CAPPED_LIMIT_MS} with caps"),
+    ("--cap", float, None, f"a CPU quota for each voter and learner, such as {CAP}; 1 turns all limits off"),
     ("--proxy-cap", float, None, f"cores of each proxy; by default they share {PROXY_CAPS} times --cap"),
-    ("--connections", int, None, "of each generator; by default 10, or 100 with --hosts, rounded up to divide evenly"),
+    ("--connections", int, None, "of each generator; by default 2 per proxy, about 10 with --cap, or 100 with --hosts"),
     ("--threads", int, None, "of each generator; default 1, or one for each core of a host with no other role"),
-    ("--base-port", int, None, f"each host uses up to {PORT_SPAN} ports from here; by default, free ones"),
+    ("--base-port", int, None, f"each cluster uses up to {PORT_SPAN} ports from here; by default, free ones"),
     ("--minutes", float, None, "after this time, start only first rounds; --resume adds the others"))
 
 
@@ -69,9 +77,15 @@ def make_parser() -> argparse.ArgumentParser:
     add("--check", action="store_true", help="check and list the hosts, and start no server")
     add("--only", default="", metavar="WORD[,WORD]",
         help=f"parts, or consistencies ({', '.join(MODES)}; default: the first two); without a part, reads")
-    add("--learners", type=numbers, metavar="N[,N]", help="of the curve, besides 0; default 1 to 5, or to all hosts")
-    add("--mix-learners", type=numbers, metavar="N[,N]", help="of mixes, besides 0; default: the most of --learners")
+    add("--learners", type=numbers, metavar="N[,N]",
+        help="of the curve, besides 0; default 2,5,10; with --cap 1 to 5; with --hosts 1 to all")
+    add("--mix-learners", type=numbers, metavar="N[,N]", help="of mixes, besides 0; default 5, or the most")
+    add("--proxy-counts", type=numbers, metavar="N[,N]",
+        help="of the part proxies; default 1,4,8,16, or 1 to all hosts")
+    add("--no-latency", action="store_true", help="run only the closed loops")
     for flag, kind, default, text in NUMBERS:
+        if both := DURATIONS.get(flag[2:].replace("-", "_")):
+            text += f"; default {both[0]}, or {both[1]} if emulated"
         add(flag, type=kind, default=default, metavar="N", help=text + (f"; default {default}" if default else ""))
     add("--fit-cap", action="store_true", help=f"lower the caps to {FIT_SHARE:.0%}% of this machine's cores in total")
     return parser
@@ -83,6 +97,7 @@ def validate(args: argparse.Namespace) -> None:
         if value is not None and not (0 < value < math.inf or value == 0 and flag in ("--warmup", "--settle")):
             raise ValueError(f"{flag} must be above 0")
     for flag, value, low, high in (("--cap", args.cap, 0.001, 1), ("--value-size", args.value_size, 64, 1 << 20),
+                                   ("--factor", args.factor, 1, 1000),
                                    ("--base-port", args.base_port, 1024, 65536 - PORT_SPAN)):
         if value and not low <= value <= high:
             raise ValueError(f"{flag} must be from {low} to {high}")
@@ -91,34 +106,63 @@ def validate(args: argparse.Namespace) -> None:
     words = set(args.only.split(",")) - {""}
     if unknown := words - {*PARTS, *MODES}:
         raise ValueError(f"--only: there is no {', '.join(sorted(unknown))}")
-    args.mix_keys = args.mix_keys or math.ceil(args.keys / 50)
+    if 0 in (args.proxy_counts or ()):
+        raise ValueError("--proxy-counts must be above 0")
+
+
+def choose_parts(args: argparse.Namespace) -> None:
+    """Also sets the kind of machines, as far as the options decide it."""
+    words = set(args.only.split(",")) - {""}
+    if not args.hosts and ("etcd" in words or args.fit_cap or args.proxy_cap):
+        args.cap = args.cap or CAP
+    one_core = not (args.hosts or args.cap)
+    if not one_core and (args.factor or "calibration" in words):
+        raise ValueError("--factor and the part calibration cannot be combined with --hosts, caps or etcd")
+    args.cap = args.cap or 1
+    args.machines = "emulated" if one_core else "capped" if args.cap < 1 else "unlimited"
+    unusual = ("puts", "etcd") if one_core else ("puts", "calibration", "proxies")
+    args.mix_keys = args.mix_keys or args.keys
     args.modes = [mode for mode in MODES if mode in words] or list(MODES[:2])
-    args.parts = [part for part in PARTS if (part in words if words else part != "puts")] or ["reads"]
+    args.parts = [part for part in PARTS if (part in words if words else part not in unusual)] or ["reads"]
 
 
 def choose_hosts(args: argparse.Namespace) -> list[Entry]:
     """Returns the machines, and sets the numbers of processes to theirs."""
-    entries = hosts_file.read(args.hosts) if args.hosts else []
-    listed = hosts_file.count(entries, "learner")
-    args.learners = args.learners or list(range(1, (listed or 5) + 1))
-    args.put_learners = args.put_learners or min(3, listed or 3)
-    most = max(*args.learners, *args.mix_learners or [], args.put_learners * ("puts" in args.parts))
-    if entries and most > listed:
-        raise ValueError(f"the options need {most} learners, but {args.hosts} has {listed}")
-    entries = entries or [Entry(("voter",) * (args.voters or 5) + ("learner",) * most
-                                + ("proxy",) * (args.proxies or 2) + ("generator",))]
-    args.voters, args.proxies = hosts_file.count(entries, "voter"), hosts_file.count(entries, "proxy")
+    entries, one_core = hosts_file.read(args.hosts) if args.hosts else [], args.machines in plan.ONE_CORE
+    voters, learners, proxies = (hosts_file.count(entries, role) for role in ("voter", "learner", "proxy"))
+    args.learners = args.learners or (LEARNERS if one_core else list(range(1, (learners or 5) + 1)))
+    args.put_learners = args.put_learners or min(3, learners or 3)
+    args.voters, args.proxies = voters or args.voters or 5, proxies or args.proxies or (0 if one_core else 2)
+    args.proxy_counts = args.proxy_counts or (PROXY_COUNTS if one_core else list(range(1, args.proxies + 1)))
     args.etcd_members = hosts_file.count(entries, "etcd") or args.voters
-    even = math.lcm(args.etcd_members, args.proxies * max(1, *args.learners))
-    args.connections = args.connections or even * math.ceil((100 if args.hosts else 10) / even)
-    return entries
+    most = max(*args.learners, *args.mix_learners or [], args.put_learners * ("puts" in args.parts))
+    for needed, listed, role in ((most, learners, "learners"), (max(args.proxy_counts), proxies, "proxies")):
+        if entries and needed > listed:
+            raise ValueError(f"the options need {needed} {role}, but {args.hosts} has {listed}")
+    if not one_core:
+        even = math.lcm(args.etcd_members, args.proxies * max(1, *args.learners))
+        args.connections = args.connections or even * math.ceil((100 if args.hosts else 10) / even)
+    return entries or [Entry(hosts_file.REQUIRED)]
+
+
+def choose_cores(args: argparse.Namespace) -> None:
+    """Prefers real cores, if the largest layout and its generator can each have theirs."""
+    largest = max((sum(cell.layout.processes.values()) for cell in plan.cells(args)), default=PORT_SPAN // 3)
+    if not args.hosts and largest > PORT_SPAN // 3:
+        raise ValueError(f"a layout has {largest} servers, but one machine holds {PORT_SPAN // 3} at most")
+    needed = 1.5 * largest
+    if args.machines == "emulated" and not args.factor and len(machines.physical_cpus()) >= needed:
+        args.machines = "pinned" if machines.idle_cores() >= needed else "emulated"
+    for name, both in DURATIONS.items():
+        if getattr(args, name) is None:
+            setattr(args, name, both[args.machines == "emulated"])
 
 
 def choose_caps(args: argparse.Namespace) -> None:
-    args.cap = args.cap or (1 if args.hosts else CAP)
     if args.cap == 1 and args.proxy_cap:
         raise ValueError("--proxy-cap needs a --cap below 1")
-    args.proxy_cap = args.proxy_cap or round(PROXY_CAPS * args.cap / args.proxies, 4)
+    if args.cap < 1:
+        args.proxy_cap = args.proxy_cap or round(PROXY_CAPS * args.cap / args.proxies, 4)
     if args.fit_cap and args.cap < 1 and not args.hosts:
         factor = min(1, FIT_SHARE * len(os.sched_getaffinity(0)) / plan.total_cores(args))
         args.cap, args.proxy_cap = round(args.cap * factor, 4), round(args.proxy_cap * factor, 4)
@@ -131,7 +175,9 @@ def parse(argv: Sequence[str]) -> tuple[argparse.Namespace, list[Entry]]:
     args = parser.parse_args(argv)
     try:
         validate(args)
+        choose_parts(args)
         entries = choose_hosts(args)
+        choose_cores(args)
         choose_caps(args)
     except (ValueError, OSError) as error:
         parser.exit(2, f"read-scale-out: {error}\n")

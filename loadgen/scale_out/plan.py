@@ -1,15 +1,20 @@
-"""Defines what is measured: workloads, layouts, and each process's CPU cap."""
+"""Defines what is measured: workloads, layouts, and which of them are compared."""
 
+import math
 from argparse import Namespace
 from dataclasses import dataclass
 
 from measure.rounds import Json
 
 MODES = ("linearizable", "bounded", "serializable")
-PARTS = ("reads", "mixes", "lists", "watches", "puts", "haproxy", "etcd")
+PARTS = ("reads", "proxies", "mixes", "lists", "watches", "puts", "haproxy", "etcd", "calibration")
+ONE_CORE = ("emulated", "pinned")  # the kinds of machines on which every server has one core
 LIST_KEYS = 100
 WATCHED_KEYS = 10
 FAN_OUT = 1000  # watchers of each key, for each generator; with 200, the leader's puts limit the rate
+TABLE_LEARNERS = 5
+GRANT_MARGIN = 320  # reads from each proxy to each node; a node first grants 256, and lowers that only slowly
+WATCH_PROXIES = (2, 8)
 PROXY_SHARE_WITH_WRITES = 1 / 2  # of --proxy-cap; the nodes, which all apply every write, get the rest
 HAPROXY_SHARE = 1 / 4  # of --proxy-cap; the learners behind HAProxy get the rest
 
@@ -19,38 +24,60 @@ class Workload:
     part: str
     name: str  # of its row, with the unit
     options: tuple[str, ...]  # of coppice-loadgen run
-    guess: float  # the first rate to try, for each core of the servers
     writes: bool = False
+    proxies_per_node: float = 4  # enough one-core proxies to keep a one-core node busy
+    in_flight: int = 1000  # requests of the closed loop, at least; see Cell.in_flight
+
+
+def mix(percent: int, proxies_per_node: float) -> Workload:
+    return Workload("mixes", f"requests/s, {{mode}} reads with {percent}% writes",
+                    ("mixed", f"--read-ratio={1 - percent / 100:g}"), True, proxies_per_node)
 
 
 WORKLOADS = {
-    "read-only": Workload("reads", "{mode} reads/s", ("range",), 40_000),
-    "95/5": Workload("mixes", "requests/s, {mode} reads with 5% writes", ("mixed", "--read-ratio=0.95"), 18_000, True),
-    "80/20": Workload("mixes", "requests/s, {mode} reads with 20% writes", ("mixed", "--read-ratio=0.8"), 6000, True),
-    "lists": Workload("lists", f"lists/s of {LIST_KEYS} keys", ("list", f"--list-keys={LIST_KEYS}"), 5000),
-    "watches": Workload("watches", "watch events/s", ("watch", f"--keys={WATCHED_KEYS}",
-                                                      f"--watchers={WATCHED_KEYS * FAN_OUT}"), 500_000, True),
+    "read-only": Workload("reads", "{mode} reads/s", ("range",)),
+    "99/1": mix(1, 3.5), "95/5": mix(5, 2.5), "80/20": mix(20, 1.5),
+    "lists": Workload("lists", f"lists/s of {LIST_KEYS} keys", ("list", f"--list-keys={LIST_KEYS}"), False, 2.5, 200),
+    "watches": Workload("watches", "watch events/s",
+                        ("watch", f"--keys={WATCHED_KEYS}", f"--watchers={WATCHED_KEYS * FAN_OUT}"), True, 1, 16),
+    "puts": Workload("puts", "puts/s", ("put",), True),
 }
+
+
+def counted(count: int, singular: str, plural: str = "") -> str:
+    return f"{count} {singular if count == 1 else plural or singular + 's'}"
 
 
 @dataclass(frozen=True)
 class Layout:
-    front: str  # the role to which clients connect: proxy, haproxy or etcd
+    front: str  # the role to which clients connect
+    voters: int  # or etcd's members
     learners: int = 0
+    proxies: int = 0  # or HAProxy processes
+
+    @property
+    def processes(self) -> dict[str, int]:
+        """The number of each role, in the order of their start."""
+        counts = {"etcd" if self.front == "etcd" else "voter": self.voters, "learner": self.learners,
+                  "haproxy" if self.front == "haproxy" else "proxy": self.proxies}
+        return {role: count for role, count in counts.items() if count}
 
     @property
     def name(self) -> str:
-        nodes = f"{self.learners} learner{'s' * (self.learners > 1)}" if self.learners else "Voters alone"
-        return {"proxy": f"{nodes} behind proxies", "haproxy": f"{nodes} behind HAProxy", "etcd": "etcd"}[self.front]
+        nodes = counted(self.learners, "learner")
+        return {"proxy": f"{nodes}, {counted(self.proxies, 'proxy', 'proxies')}", "haproxy": f"{nodes} behind HAProxy",
+                "etcd": "etcd"}.get(self.front, f"{counted(self.voters, 'voter')}, {nodes}")
 
 
 @dataclass(frozen=True)
 class Cell:
     """Cell is one workload on one layout. Each round gives it one sample."""
 
+    part: str
     layout: Layout
     mix: str
     mode: str
+    machines: str
 
     @property
     def workload(self) -> Workload:
@@ -61,35 +88,75 @@ class Cell:
         return self.workload.name.format(mode=self.mode).capitalize()
 
     @property
+    def in_flight(self) -> int:
+        """For each core that clients connect to. A proxy uses the next node only when the others' grants are full."""
+        fills_nodes = self.layout.front == "proxy" and self.workload.part in ("reads", "mixes")
+        return max(self.workload.in_flight, fills_nodes * GRANT_MARGIN * (self.layout.voters + self.layout.learners))
+
+    @property
+    def demand(self) -> float:
+        """The cores that its one-core servers and its generator can keep busy, with a margin."""
+        nodes, proxies = self.layout.voters + self.layout.learners, self.layout.proxies
+        if self.layout.front == "proxy" and not self.workload.writes:
+            nodes = min(nodes, proxies // 2 + 2)
+        elif self.layout.front == "haproxy" and not self.workload.writes:
+            nodes = self.layout.learners + 1
+        return 1.65 * (nodes + proxies)
+
+    @property
     def fields(self) -> Json:
         """The fields that identify its samples in a report."""
-        return {"part": self.workload.part if self.layout.front == "proxy" else self.layout.front,
-                "learners": self.layout.learners, "mix": self.mix, "mode": self.mode}
+        return {"part": self.part, "learners": self.layout.learners, "proxies": self.layout.proxies,
+                "front": self.layout.front, "mix": self.mix, "mode": self.mode, "machines": self.machines}
 
     def samples(self, report: Json) -> list[Json]:
         return [sample for sample in report["samples"] if self.fields.items() <= sample.items()]
 
 
+def proxied(args: Namespace, learners: int, workload: Workload) -> Layout:
+    """The leader serves few reads, so it needs no proxies."""
+    enough = math.ceil(workload.proxies_per_node * max(1, args.voters - 1 + learners))
+    return Layout("proxy", args.voters, learners, args.proxies or enough)
+
+
+def row_cells(args: Namespace, name: str, mode: str) -> list[Cell]:
+    """Returns the layouts of one workload. Only the curve has every number of learners."""
+    workload, one_core = WORKLOADS[name], args.machines in ONE_CORE
+    is_curve = (name, mode) == ("read-only", args.modes[0])
+    most = TABLE_LEARNERS if one_core and TABLE_LEARNERS in args.learners else max(args.learners)
+    counts = sorted({0, *(args.learners if is_curve else workload.part == "mixes" and args.mix_learners or [most])})
+    layouts = [proxied(args, count, workload) for count in counts]
+    if name == "watches" and not args.proxies:  # proxies do the fan-out
+        layouts = [Layout("proxy", args.voters, most, count) for count in WATCH_PROXIES]
+    found = [(workload.part, layout) for layout in layouts]
+    if workload.part in args.parts or name == "read-only":
+        balanced = counts if one_core and is_curve else [most] * bool(args.only or not one_core)
+        found += [("haproxy", Layout("haproxy", args.voters, count, args.proxies or math.ceil(count / 2)))
+                  for count in balanced if count]
+        found += [("etcd", Layout("etcd", args.etcd_members))]
+    return [Cell(part, layout, name, mode, args.machines) for part, layout in found if part in args.parts]
+
+
+def calibration(args: Namespace, machines: str) -> list[Cell]:
+    """A lone voter's reads and puts, and the cost of a read that a proxy forwards."""
+    loads = [(Layout("voter", 1), "read-only"), (Layout("voter", 1), "puts"), (Layout("proxy", 1, 0, 1), "read-only")]
+    return [Cell("calibration", *load, args.modes[0], machines) for load in loads if "calibration" in args.parts]
+
+
+def groups(args: Namespace) -> list[list[Cell]]:
+    """Returns all cells. Those of a group are measured at once if they are emulated, and otherwise in turn."""
+    curve, *rows = (row_cells(args, name, mode) for name, workload in WORKLOADS.items() if name != "puts"
+                    for mode in args.modes[:None if name == "read-only" or "bounded" in args.only else 1]
+                    if "{mode}" in workload.name or mode == args.modes[0])
+    proxies = [Cell("proxies", Layout("proxy", args.voters, max(args.learners), count), "read-only", args.modes[0],
+                    args.machines) for count in sorted(set(args.proxy_counts)) if "proxies" in args.parts]
+    # The lone emulated voters share the caches with the curve's servers, as each of those does.
+    found = [calibration(args, "pinned"), curve + calibration(args, "emulated"), proxies, *rows]
+    return [group for group in found if group]
+
+
 def cells(args: Namespace) -> list[Cell]:
-    """Returns the matrix, row by row. Only the first row, the main curve, has every number of learners."""
-    most, found = max(args.learners), []
-    for mix, workload in WORKLOADS.items():
-        for mode in args.modes if "{mode}" in workload.name else args.modes[:1]:
-            counts = (args.learners if (mix, mode) == ("read-only", args.modes[0])
-                      else workload.part == "mixes" and args.mix_learners or [most])
-            layouts = [Layout("proxy", count) for count in sorted({0, *counts}) if workload.part in args.parts]
-            if layouts or mix == "read-only":
-                layouts += [Layout("haproxy", most)] * ("haproxy" in args.parts and most > 0)
-                layouts += [Layout("etcd")] * ("etcd" in args.parts)
-            found += [Cell(layout, mix, mode) for layout in layouts]
-    return found
-
-
-def processes(args: Namespace, layout: Layout) -> dict[str, int]:
-    """Returns the number of processes of each role."""
-    if layout.front == "etcd":
-        return {"etcd": args.etcd_members}
-    return {"voter": args.voters, "learner": layout.learners, layout.front: args.proxies}
+    return [cell for group in groups(args) for cell in group]
 
 
 def total_cores(args: Namespace) -> float:

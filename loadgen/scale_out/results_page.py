@@ -1,17 +1,21 @@
 """Formats a run as Markdown: its own page, and its sections of the manual and the README."""
 
 import collections
+import statistics
 from argparse import Namespace
 from collections.abc import Sequence
 
 from measure.results import describe
 from measure.rounds import Json
-from measure.tables import number, spread, table
+from measure.tables import number, quotient, spread, table
 
-from . import figures, plan, search
-from .plan import Layout
+from . import figures, plan
+from .experiment import OPEN_LOOP_SHARE
+from .figures import Figure
+from .plan import Layout, counted
 
-PLOTS = {"reads": "Reads per second by number of learners", "latency": "Latency by offered rate",
+PLOTS = {"reads": "Reads per second by number of learners", "proxies": "Reads per second by number of proxies",
+         "latency": f"Latency at {OPEN_LOOP_SHARE:.0%} of capacity",
          "haproxy": "Reads by layout", "mixes": "Reads and writes by layout", "lists": "Lists by layout",
          "watches": "Watch events by layout"}
 
@@ -20,110 +24,112 @@ def paragraphs(*parts: str) -> str:
     return "\n\n".join(filter(None, parts))
 
 
-def counted(count: int, singular: str, plural: str) -> str:
-    return f"{count} {singular if count == 1 else plural}"
-
-
-def caps_text(report: Json, writes: bool = False) -> str:
-    if not (caps := plan.caps(Namespace(**report["args"]), Layout("proxy"), writes)):
-        return "No process is capped."
-    return f"Each voter and learner is capped at {caps['voter']:.3g} cores, and each proxy at {caps['proxy']:.3g}."
+def machines_text(report: Json, writes: bool = False) -> str:
+    args = Namespace(**report["args"])
+    if caps := plan.caps(args, Layout("proxy", args.voters), writes):
+        return f"Each voter and learner is capped at {caps['voter']:.3g} cores, and each proxy at {caps['proxy']:.3g}."
+    return {"emulated": "Every server runs on an emulated one-core machine; rates and latencies are in emulated time.",
+            "pinned": "Every server is pinned to a real core.", "unlimited": "No process is limited."}[args.machines]
 
 
 def method(report: Json) -> str:
     args = Namespace(**report["args"])
-    writes = (f"\n\nWith writes or watches, a trial lasts {args.mix_seconds:g} s and includes a compaction of the "
-              f"store, which then has {args.mix_keys:,} keys. The search's step is {search.WRITE_STEP - 1:.0%}. "
-              + caps_text(report, writes=True))
-    return (f"Each figure is the highest open-loop rate with a p99 latency of at most {args.p99_ms:g} ms, searched "
-            f"in steps of {search.STEP - 1:.0%}: the median of the rounds, with their range. The cluster has "
-            f"{counted(args.voters, 'voter', 'voters')}, {counted(args.proxies, 'proxy', 'proxies')} and "
-            f"{args.keys:,} keys of {args.value_size:,} bytes. {caps_text(report)} "
-            f"A generator has {args.connections} connections. A trial lasts {args.seconds:g} s."
-            + writes * any(one.cell.workload.writes for one in figures.of(report)))
-
-
-def headline(report: Json) -> str:
-    if len(curve := figures.curve(report)) < 2:
-        return "The curve was not measured."
-    first, last = curve[0], curve[-1]
-    text = (f"Within a p99 latency of {report['args']['p99_ms']:g} ms, the cluster serves {number(first.rate.median)} "
-            f"{first.cell.row.lower()} with {first.cell.layout.learners} learners and {number(last.rate.median)} with "
-            f"{last.cell.layout.learners} ({figures.ratio(last, first)}). {caps_text(report)}")
-    if (peak := max(curve, key=lambda one: one.rate.median)).rate.median > last.rate.median:
-        text += (f" The highest median is {peak.label}, with "
-                 f"{counted(peak.cell.layout.learners, 'learner', 'learners')}.")
-    if etcd := figures.rows(report)[last.cell.row].get(Layout("etcd")):
-        cpu = "the largest cluster's total CPU" if etcd.cores == last.cores else \
-            f"{etcd.cores:g} cores instead of {last.cores:g}"
-        text += f" With {cpu}, etcd serves {number(etcd.rate.median)}{' (inconclusive)' * bool(etcd.doubts)}."
+    text = (f"{machines_text(report)} A cluster has {counted(args.voters, 'voter')} and {args.keys:,} keys of "
+            f"{args.value_size:,} bytes. Capacity is the rate of a closed loop over {args.seconds:g} s, after "
+            f"{args.settle + args.warmup:g} s of warm-up. Compared layouts run "
+            f"{'at the same time' if args.machines == 'emulated' else 'in turn'}, in {counted(args.rounds, 'round')}.")
+    if not args.no_latency:
+        text += (f" Latency is that of an open loop at {OPEN_LOOP_SHARE:.0%} of the capacity; bold marks a p99 above "
+                 f"{args.p99_ms:g} ms.")
+    if any(one.cell.workload.writes for one in figures.of(report)):
+        text += f" With writes, the closed loop lasts {args.mix_seconds:g} s, on {args.mix_keys:,} keys."
+        text += f" {machines_text(report, writes=True)}" * (args.machines == "capped")
     return text
 
 
-def curve_table(report: Json) -> str:
-    if not (curve := figures.curve(report)):
-        return ""
-    voters = report["args"]["voters"]
-    return table(["Learners", curve[0].cell.row, "Gain", "Gain if linear", "p50, ms", "p99, ms", "Cores available",
-                  "Cores used by voters and learners", "Cores used by proxies"], [
-        [one.cell.layout.learners, one.text, figures.ratio(one, curve[0]),
-         f"{number((voters + one.cell.layout.learners) / (voters + curve[0].cell.layout.learners))}x",
-         *map(number, (one.latency_ms("p50"), one.latency_ms("p99"), one.cores, one.cores_used("voter", "learner"),
-                       one.cores_used("proxy")))] for one in curve])
+def headline(report: Json) -> str:
+    sentences = []
+    for part, counts in (("reads", "learners"), ("proxies", "proxies")):
+        if len(curve := figures.curve(report, part)) > 1:
+            first, last = curve[0], curve[-1]
+            sentences.append(f"From {first.cell.fields[counts]} to {last.cell.fields[counts]} {counts}, "
+                             f"{first.cell.row.lower()} go from {first.label} to {last.label} "
+                             f"({figures.ratio(last, first)}).")
+            if part == "reads" and first.cell.layout.proxies != last.cell.layout.proxies:
+                sentences.append(f"That takes {first.cell.layout.proxies} to {last.cell.layout.proxies} proxies.")
+            if part == "reads" and (gain := quotient(figures.limit(report, last), figures.limit(report, first))):
+                sentences.append(f"At a real core's fixed cost per read, the gain would be {number(gain, 2)}x.")
+    sentences += [f"On {etcd.cores:g} cores, etcd serves {etcd.label}." for etcd in figures.curve(report, "etcd")]
+    return " ".join([*sentences, machines_text(report)])
 
 
-def layout_cell(figure: figures.Figure | None, etcd: figures.Figure | None) -> str:
-    if not figure:
-        return "-"
-    return f"**{figure.text}**" if etcd and etcd.rate.median > figure.rate.median else figure.text
+def latency_cells(report: Json, one: Figure) -> list[str]:
+    p50, p99 = (number(one.latency_ms(name), 2) + "†" * bool(one.latency_doubts) for name in ("p50", "p99"))
+    return [p50, f"**{p99}**" if (one.latency_ms("p99") or 0) > report["args"]["p99_ms"] else p99]
 
 
-def layout_tables(report: Json) -> str:
-    if len(figures.of(report)) == len(figures.curve(report)):
-        return ""
-    rows = figures.rows(report)
-    found = [one for row in rows.values() for one in row.values()]
-    cores = {one.cell.layout: " or ".join(sorted({number(other.cores) for other in found
-                                                  if other.cell.layout == one.cell.layout})) for one in found}
-    most, etcd = max(report["args"]["learners"]), Layout("etcd")
-    pairs = {name: pair for name, pair in (("Gain from learners", (Layout("proxy", most), Layout("proxy"))),
-                                           ("Proxies against etcd", (Layout("proxy", most), etcd)),
-                                           ("HAProxy against etcd", (Layout("haproxy", most), etcd)))
-             if set(pair) <= set(cores)}
-    return paragraphs(
-        table(["Workload", *(f"{layout.name}, {total} cores" for layout, total in cores.items())],
-              [[name, *(layout_cell(row.get(layout), row.get(etcd)) for layout in cores)]
-               for name, row in rows.items()]),
-        "A layout with two CPU totals has other caps with writes or watches than without."
-        * any(" or " in total for total in cores.values()),
-        f"etcd {report['etcd']} has no bounded reads, so it gets serializable ones. Bold marks a median below etcd's."
-        if etcd in cores else "",
-        table(["Workload", *pairs, "Fastest"],
-              [[name, *(figures.ratio(row.get(one), row.get(control)) for one, control in pairs.values()),
-                figures.winner(row)] for name, row in rows.items()]))
+def points_table(report: Json, groups: Sequence[Sequence[Figure]]) -> str:
+    """A gain is over the first layout of the group. Several groups get a column for their workloads."""
+    found = [one for group in groups for one in group]
+    tiers = [tier for tier in figures.TIERS if any(tier in one.busy for one in found)]
+    named, timed = len(groups) > 1, not report["args"]["no_latency"]
+    return table(
+        [*["Workload"] * named, "Layout", "Capacity" if named else found[0].cell.row, "Gain",
+         *["p50, ms", "p99, ms"] * timed, f"Busy, %: {' / '.join(figures.TIERS[tier] for tier in tiers)}",
+         "Bottleneck"],
+        [[*[one.cell.row * (one is group[0])] * named, one.cell.layout.name, one.text,
+          figures.ratio(one, group[0]) * (one is not group[0]), *latency_cells(report, one) * timed,
+          " / ".join(f"{100 * statistics.mean(one.busy[tier]):.0f}" if tier in one.busy else "-" for tier in tiers),
+          one.bottleneck] for group in groups for one in group]) if found else ""
+
+
+def curve_table(report: Json, *parts: str) -> str:
+    return points_table(report, [[one for part in parts for one in figures.curve(report, part)]])
+
+
+def workloads_table(report: Json) -> str:
+    rows = list(figures.rows(report).values())
+    substitutes = any((one.cell.part, one.cell.mode) == ("etcd", "bounded") for row in rows for one in row)
+    return paragraphs(points_table(report, rows),
+                      "Workloads run one after another, while a shared machine's speed can change twofold. Compare "
+                      "rates only within a workload." * (len(rows) > 1 and not report["args"]["hosts"]),
+                      f"etcd {report['etcd']} has no bounded reads, so it gets serializable ones." * substitutes)
+
+
+def calibration_table(report: Json) -> str:
+    rows = []
+    for pair in figures.calibration(report):
+        cell, mark = pair[0].cell, "†" * any(one.doubts for one in pair)
+        values = ({f"CPU of the {role} for a read through a proxy, µs": [one.cost_us(role) for one in pair]
+                   for role in ("voter", "proxy")} if cell.layout.proxies else
+                  {cell.row: [one.rate.median for one in pair]})
+        rows += [[name + mark, number(real), number(emulated), number(quotient(emulated, real), 2)]
+                 for name, (real, emulated) in values.items()]
+    return table(["A lone voter", "Real core", "Emulated core", "Ratio"], rows) if rows else ""
 
 
 def caveats(report: Json) -> str:
-    counts = collections.Counter(doubt for one in figures.of(report) for doubt in one.doubts)
-    reasons = "; ".join(f"{doubt} ({count} of {len(figures.of(report))} figures)" for doubt, count in counts.items())
-    return paragraphs(reasons and f"† Inconclusive: {reasons}.",
-                      *(f"**Left out:** {note}" for note in report["left_out"]),
+    found = figures.of(report)
+    counts = collections.Counter(doubt for one in found for doubt in sorted({*one.doubts, *one.latency_doubts}))
+    reasons = "; ".join(f"{doubt} ({count} of {len(found)} figures)" for doubt, count in counts.items())
+    return paragraphs(reasons and f"† Invalid: {reasons}.", *(f"**Left out:** {note}" for note in report["left_out"]),
                       *(f"**Failed:** {failure}" for failure in report["failures"]))
 
 
 def details(report: Json) -> str:
-    """Shows, for every figure, which tier reached its cap."""
-    def tiers(one: figures.Figure) -> str:
-        caps = plan.caps(args, one.cell.layout, one.cell.workload.writes)
-        return ", ".join(f"{role} {number(one.cores_used(role), 2)}" + (f" of {count * caps[role]:.2g}" if caps else "")
-                         for role, count in plan.processes(args, one.cell.layout).items() if count)
+    def tiers(one: Figure) -> str:
+        return ", ".join(f"{name} {spread(one.busy[tier], lambda share: f'{100 * share:.0f}')}"
+                         for tier, name in figures.TIERS.items() if tier in one.busy)
 
-    args = Namespace(**report["args"])
-    return table(["Workload", "Layout", "Rate", "Rounds", "p50, ms", "p99, ms", "Cores used", "Generators' cores",
-                  "Inconclusive because"],
-                 [[one.cell.row, one.cell.layout.name, one.text, one.rate.rounds, number(one.latency_ms("p50")),
-                   number(one.latency_ms("p99")), tiers(one), number(one.cores_used("loadgen"), 2),
-                   "; ".join(one.doubts)] for one in figures.of(report)])
+    return table(["Workload", "Layout", "Rate", "Machines", "Cores", "Busy, %: median and range", "CPU per request, µs",
+                  "Real machine idle", "Invalid because"],
+                 [[one.cell.row, one.cell.layout.name, one.text,
+                   one.cell.machines + f", factor {one.samples[0]['factor']}" * (one.cell.machines == "emulated"),
+                   f"{one.cores:g}", tiers(one),
+                   ", ".join(f"{role} {number(one.cost_us(role), 2)}" for role in one.cell.layout.processes),
+                   f"{min(sample['result']['machine_idle'] for sample in one.samples):.0%}",
+                   "; ".join(one.doubts + [f"latency: {doubt}" for doubt in one.latency_doubts])]
+                  for one in figures.of(report)])
 
 
 def puts_table(report: Json) -> str:
@@ -152,12 +158,14 @@ def page(report: Json, plotted: Sequence[str]) -> str:
         return [f"![{PLOTS[name]}]({name}.png)" for name in names if name in plotted]
 
     sections = {
-        "Adding learners": curve_table(report) and paragraphs(headline(report), curve_table(report),
-                                                              *images("reads", "latency")),
-        "Workloads and layouts": paragraphs(layout_tables(report), *images("haproxy", "mixes", "lists", "watches")),
+        "Adding learners": paragraphs(curve_table(report, "reads", "haproxy", "etcd"),
+                                      *images("reads", "latency", "haproxy")),
+        "Adding proxies": paragraphs(curve_table(report, "proxies"), *images("proxies")),
+        "Other workloads": paragraphs(workloads_table(report), *images("mixes", "lists", "watches")),
+        "Emulated and real cores": calibration_table(report),
         "Put latency": puts_table(report), "Details": details(report),
         "Hosts": hosts_table(report) if report["args"]["hosts"] else ""}
     return paragraphs("# Read scale-out",
                       f"`{report['command']}` took {report['minutes']:.1f} minutes. {describe(report)}",
-                      f"{method(report)} [run.json](run.json) has every trial.", caveats(report),
+                      f"{method(report)} [run.json](run.json) has every sample.", caveats(report),
                       *(f"## {title}\n\n{text}" for title, text in sections.items() if text))

@@ -82,8 +82,8 @@ def compared(run: Json, name: str, value: str) -> list[str]:
 
 
 def has_scale_out(run: Json) -> bool:
-    """Runs saved before 0.12 hold a different experiment, without a latency limit."""
-    return SCALE_OUT in run and "p99_ms" in run[SCALE_OUT]["args"]
+    """Runs saved before 0.14 hold a different experiment."""
+    return SCALE_OUT in run and "machines" in run[SCALE_OUT]["args"]
 
 
 def scale_out_fields(run: Json) -> Json:
@@ -190,4 +190,5 @@ def publish(run: Json, root: Path) -> bool:
             results.write(readme, README_PART.sub(lambda _: next(parts), readme.read_text(encoding="utf-8")))
     if not has_scale_out(run):
         return True
+    benchmark.draw(run[SCALE_OUT], "proxies", root / "docs" / "scale-out-proxies.png")
     return benchmark.draw(run[SCALE_OUT], "reads", root / "docs" / "scale-out.png")

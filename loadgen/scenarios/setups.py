@@ -21,7 +21,7 @@ class Plan:
     scale: float = 1  # multiplies the numbers of keys, clients and watches
     low_rate: int = 1000  # reads per second in the latency rows
     high_rate: int = 5000
-    cap: float = 0.04  # of a core, for each node of the scale-out section
+    cap: float = 0  # of a core, for each node of the scale-out section; 0: every server has one core
     against: str | None = None  # the folder of the Coppice programs that replace etcd
 
     @property

@@ -102,15 +102,15 @@ def earlier_scripts_forward_and_leave_the_manual_alone(out):
 
 
 def every_part_of_the_scale_out_benchmark_runs(out):
-    run("read_scale_out.py", f"--name={out}", "--only=reads,mixes,lists,watches,puts,haproxy,etcd,linearizable",
+    run("read_scale_out.py", f"--name={out}", "--only=reads,proxies,mixes,lists,watches,puts,haproxy,etcd,linearizable",
         "--cap=1", "--p99-ms=500",
         "--voters=3", "--learners=1,2", "--mix-learners=1", "--put-learners=1", "--rounds=1", "--keys=1000",
         "--seconds=0.3", "--mix-seconds=0.3", "--warmup=0.2", "--settle=0")
     report = json.loads((out / "run.json").read_text())
     assert {sample["part"] for sample in report["samples"] if sample["result"]} == set(report["args"]["parts"])
-    assert not report["failures"] and (out / "README.md").read_text().count("\n## ") == 4
-    assert sorted(path.stem for path in out.glob("*.png")) == ["haproxy", "latency", "lists", "mixes", "reads",
-                                                               "watches"]
+    assert not report["failures"] and (out / "README.md").read_text().count("\n## ") == 5
+    assert sorted(path.stem for path in out.glob("*.png")) == ["haproxy", "latency", "lists", "mixes", "proxies",
+                                                               "reads", "watches"]
 
 
 def main():

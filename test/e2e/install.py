@@ -46,6 +46,7 @@ def serves_a_consumer(prefix):
 def finds_the_benchmark(prefix):
     usage = run(prefix / "bin" / "coppice-loadgen", "run", "read-scale-out", "--help", env=without_checkout(), cwd="/")
     assert "--mix-learners" in usage, usage
+    assert (prefix / "lib/coppice-loadgen/libdilation.so").exists()
     assert not list(prefix.rglob("__pycache__")), "running a script wrote to the installation"
 
 

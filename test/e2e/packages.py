@@ -88,7 +88,7 @@ def runs_a_local_cluster(root, *before):
 
 
 def runs_the_benchmark(root):
-    refusal = root.run("cd", "! coppice-loadgen run read-scale-out", user=USER)
+    refusal = root.run("cd", "! coppice-loadgen run read-scale-out --cap 0.04", user=USER)
     assert "Run it as root" in refusal and "Traceback" not in refusal, refusal
     root.run("cd", *example("read-scale-out"), user=USER)
     folder = root.home / "results" / "first"

@@ -120,7 +120,7 @@ def two_generators_measure_every_layout():
     assert [path.read_text() for path in Path("results/all").glob("run-*.json")] == ["an earlier run"]
     assert {sample["part"] for sample in samples("all")} == {"reads", *others}
     for sample in samples("all"):
-        assert sample["result"]["run"]["generators"] == 2 and abs(sample["result"]["run"]["rate"] - sample["rate"]) < 1
+        assert sample["result"]["run"]["generators"] == 2 and sample["latency"]["delivered"] > 0
         assert sample["result"]["requests_per_s"] > 0.9 * sample["rate"] > 0, sample
     assert Path("results/all/reads.png").read_bytes().startswith(b"\x89PNG")
     assert "| root@10.79.0.2 | voter, learner |" in Path("results/all/README.md").read_text()

@@ -29,7 +29,7 @@ DEPLOYMENT: list[list[str]] = [
     ["status_browser.py"],
     ["packages.py"], ["from_source.py"],
     ["ctl_etcdctl.py"],
-    ["benchmark_scripts.py"], ["scale_out_hosts.py"],
+    ["benchmark_scripts.py"], ["scale_out_dilation.py", "long"], ["scale_out_hosts.py"],
 ]
 CONDA_FORGE = "conda_forge.py"  # it builds everything again, so it is a step of its own
 # CI attaches to etcd 3.5. The step `attach` builds these releases of etcd, and attaches to them.
