@@ -217,7 +217,7 @@ bool Pool::IsServed() const {
 
 std::vector<links::Lookout::Place> Pool::Places() const {
   Addresses all = discovery_.voters();
-  all.insert(upstreams_.begin(), upstreams_.end());
+  for (const auto& upstream : upstreams_) all.try_emplace(upstream.first);  // it may be a learner
   std::vector<links::Lookout::Place> places;
   for (const auto& [address, node] : all) {
     places.push_back({{address.first, address.second}, upstreams_.contains(address), {}, node});

@@ -214,8 +214,20 @@ def a_forced_survivor_is_followed_although_it_is_no_upstream(cluster):
         expect(first_listing(cluster, name), expected, name)
 
 
+def a_dead_upstream_only_delays_the_switch(cluster):
+    peers = ",".join(f"http://{cluster.node(name).peer}" for name in ("v1", "l1"))
+    cluster.config["extra"] = dict.fromkeys(("learner", "proxy"), [f"--upstream={peers}"])
+    names = [add(cluster, kind) for kind in "lp"]
+    fill(cluster.client("p2"), b"old", 5)
+    cluster.stop(["l1", "v1"])
+    shutil.rmtree(f"{cluster.folder}/v1")
+    cluster.start("v1")
+    for name in names:
+        expect(first_listing(cluster, name), [], name)
+
+
 def on_new_cluster(case):
-    voters = 1 if case is a_stray_voter_changes_nothing else 3
+    voters = 1 if case in (a_stray_voter_changes_nothing, a_dead_upstream_only_delays_the_switch) else 3
     with auth_cluster.running(auth_cluster.Coppice, voters=voters) as cluster:
         case(cluster)
 
@@ -225,7 +237,7 @@ def main():
     short = [a_recreated_cluster_refuses_old_tokens, a_recreated_cluster_enables_authentication,
              the_voters_return_to_a_disk_image]
     long = [one_backup_is_restored_twice, a_stray_voter_changes_nothing, the_voters_are_restored_on_new_hosts,
-            a_forced_survivor_is_followed_although_it_is_no_upstream]
+            a_forced_survivor_is_followed_although_it_is_no_upstream, a_dead_upstream_only_delays_the_switch]
     results.each(long if "long" in sys.argv else short, through=on_new_cluster)
     return results.close()
 
