@@ -15,7 +15,8 @@ namespace coppice::links {
 // LineageTransport keeps everything of another history from the handlers of its connections
 // (ADR 0052). An acceptor sends its lineage first, and again before any frame that follows a
 // change. A dialer opens the connection only if that lineage is compatible with its own, and closes
-// it as soon as it is not.
+// it as soon as it is not. Before a voter or learner gets a successful reply that it may relay, the
+// peer's terms are added to its own lineage. Error replies are relayed without that.
 //
 // Connections between voters, to other clusters and to peers without io::kFeatureLineage pass
 // unchecked. The process's own Hello must have that feature. Thread: its loop's.

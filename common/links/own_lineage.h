@@ -12,7 +12,7 @@ namespace coppice::links {
 
 // OwnLineage holds the history that a process belongs to. It only grows: a voter or learner adds
 // what is committed before it serves or relays that, and a proxy adds what its backends report.
-// Thread: any.
+// Its terms may lie beyond its last entry (AddTermsOf). Thread: any.
 class OwnLineage {
  public:
   // `cluster_id` is 0 for a proxy that joins the first cluster it reaches.

@@ -35,7 +35,8 @@ struct Replacement {
   std::uint64_t cluster_id = 0;  // may be the old one
   replica::Lineage lineage{};
   bool presumed = false;  // the old voters are only silent, so their cluster may still exist
-  // Where the new cluster has answered, if --upstream may not lead to it.
+  // Where the new cluster has answered, if --upstream may not lead to it. The process must add
+  // these to the upstreams of its next Learner or Proxy.
   std::vector<PeerAddress> addresses{};
 };
 
