@@ -149,7 +149,8 @@ def choose_cores(args: argparse.Namespace) -> None:
     """Prefers real cores, if the largest layout and its generator can each have theirs."""
     largest = max((sum(cell.layout.processes.values()) for cell in plan.cells(args)), default=PORT_SPAN // 3)
     if not args.hosts and largest > PORT_SPAN // 3:
-        raise ValueError(f"a layout has {largest} servers, but one machine holds {PORT_SPAN // 3} at most")
+        raise ValueError(f"a layout has {largest} servers, but one machine holds {PORT_SPAN // 3} at most; "
+                         "lower --learners or --proxy-counts, set --proxies, or use --hosts")
     needed = 1.5 * largest
     if args.machines == "emulated" and not args.factor and len(machines.physical_cpus()) >= needed:
         args.machines = "pinned" if machines.idle_cores() >= needed else "emulated"
