@@ -198,6 +198,23 @@ inline void LostSources(Plan& plan) {
   plan.jitter = 0;
 }
 
+// The same with many fetchers and few other faults, so that a source returns with a newer state.
+inline void ReturningSources(Plan& plan) {
+  LostSources(plan);
+  Only(plan, {FaultKind::kKill, FaultKind::kPause, FaultKind::kWipe}, 4 * kSecond);
+  plan.learners = 3;
+  plan.learner_parents = {-1, -1, -1};
+  plan.tuning.tail_window_bytes = 1U << 10;
+}
+
+// A voter that misses heartbeats but no writes, so that its log could win an election.
+inline void DeafFollower(Plan& plan) {
+  Only(plan, {FaultKind::kOneWay}, kSecond);
+  plan.voters = 3;
+  plan.learners = plan.lease_holders = plan.stalled_watchers = 0;
+  plan.operations_per_second = 1;
+}
+
 // Members that change all the time, while processes die.
 inline void ManyMembers(Plan& plan) {
   Only(plan, {FaultKind::kKill, FaultKind::kWipe, FaultKind::kIsolate}, 3 * kSecond);
