@@ -89,7 +89,7 @@ class Cell:
 
     @property
     def in_flight(self) -> int:
-        """For each core that clients connect to. A proxy uses the next node only when the others' grants are full."""
+        """For each core that clients connect to. It fills every node's grant."""
         fills_nodes = self.layout.front == "proxy" and self.workload.part in ("reads", "mixes")
         return max(self.workload.in_flight, fills_nodes * GRANT_MARGIN * (self.layout.voters + self.layout.learners))
 

@@ -126,7 +126,8 @@ def details(report: Json) -> str:
                  [[one.cell.row, one.cell.layout.name, one.text,
                    one.cell.machines + f", factor {one.samples[0]['factor']}" * (one.cell.machines == "emulated"),
                    f"{one.cores:g}", tiers(one),
-                   ", ".join(f"{role} {number(one.cost_us(role), 2)}" for role in one.cell.layout.processes),
+                   ", ".join(f"{role} {number(one.cost_us(role), 2)}"
+                             for role in (*one.cell.layout.processes, "loadgen")),
                    f"{min(sample['result']['machine_idle'] for sample in one.samples):.0%}",
                    "; ".join(one.doubts + [f"latency: {doubt}" for doubt in one.latency_doubts])]
                   for one in figures.of(report)])
