@@ -11,7 +11,7 @@ constexpr double kOverloaded = 0.05;             // less is left
 constexpr double kBusyMin = 0.02;                // less is not measured well
 constexpr Micros kBetween = 100 * kMillisecond;  // from an answer to the next read, at most
 constexpr Micros kRoundsKept = 5 * kSecond;
-constexpr Micros kBusyKept = 300 * kMillisecond;
+constexpr Micros kBusyKept = 200 * kMillisecond;
 
 double IdleShare(const ReadGrant::Interval& interval) {
   return static_cast<double>(interval.idle) / static_cast<double>(interval.length);
@@ -43,7 +43,10 @@ void ReadGrant::Observe(const Interval& interval, double reserve) {
   if (since_.answered < in_flight_then_) return;
   const Interval since = std::exchange(since_, {});
   in_flight_then_ = interval.in_flight;
-  const double factor = Change(since, reserve);
+  double factor = Change(since, reserve);
+  // Taking away what nobody uses relieves nothing, so that part goes as fast as it can grow.
+  const double used = static_cast<double>(since.in_flight) / reads_;
+  if (factor < 1 && reads_ > options_.first) factor = std::clamp(used, 0.5, factor);
   // What nobody uses does not grow: the loop has not shown that it could serve it.
   if (factor > 1 && since.in_flight < reads_ / 2) return;
   reads_ = std::clamp(static_cast<std::uint32_t>(reads_ * factor), options_.min, options_.max);

@@ -70,6 +70,14 @@ TEST(ReadGrant, StaysAsItIsWhileNobodyUsesIt) {
   EXPECT_GT(grant.reads(), 100U);
 }
 
+TEST(ReadGrant, AFullLoopLosesAnUnusedGrantWithinHalfASecond) {
+  ReadGrant grant({});
+  Loop({.reads_per_second = 400'000, .round = kMillisecond}).Settle(grant, 0.05);
+  ASSERT_GT(grant.reads(), 8000U);
+  for (int i = 0; i < 5; ++i) grant.Observe({kLength, 0, 1000, 40'000, kMillisecond}, 0.05);
+  EXPECT_NEAR(grant.reads(), 950, 50);
+}
+
 TEST(ReadGrant, ALongRoundIsForgottenOnceThereAreShorterOnes) {
   ReadGrant grant({});
   Loop loop{.reads_per_second = 10'000, .round = kSecond};
