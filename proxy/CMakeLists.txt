@@ -1,7 +1,8 @@
 # Routing and read coalescing: pure.
 coppice_library(proxy_core
   SOURCES requests/coalescer.cc pool/connection_plan.cc routing/hedge_policy.cc routing/outlier.cc
-          routing/read_costs.cc routing/router.cc
+          routing/read_costs.cc routing/backend_table.cc routing/read_chooser.cc routing/watch_chooser.cc
+          routing/write_chooser.cc
   DEPS api mvcc_types replica trace base)
 
 include(watch.cmake)
@@ -20,11 +21,12 @@ coppice_binary(coppice-proxy
 
 coppice_test(proxy_core_test
   SOURCES requests/coalescer_test.cc pool/connection_plan_test.cc routing/hedge_policy_test.cc
-          routing/outlier_test.cc routing/router_health_test.cc routing/router_test.cc requests/waiting_groups_test.cc
+          routing/outlier_test.cc routing/backend_table_test.cc routing/read_chooser_test.cc
+          routing/watch_chooser_test.cc routing/write_chooser_test.cc requests/waiting_groups_test.cc
   DEPS proxy_core)
 
 coppice_test(proxy_test
   SOURCES requests/hedging_test.cc requests/member_calls_test.cc pool/pool_test.cc requests/proxy_node_test.cc
-          requests/regions_test.cc routing/costly_reads_test.cc requests/term_floor_test.cc
+          requests/regions_test.cc routing/bursts_test.cc routing/costly_reads_test.cc requests/term_floor_test.cc
           requests/revision_gate_test.cc
   DEPS proxy)

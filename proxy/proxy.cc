@@ -86,11 +86,11 @@ rpc::HttpHandler ProxyLoop::Http(bool client_port) {
     if (pool().CommitStalled()) condition.no_quorum = api::kCommitStalled;
     if (draining_) {
       condition.not_serving = "stopping";
-    } else if (!pool().router().AnySpokeLately()) {
+    } else if (!pool().table().First(&Backend::heard_lately)) {
       condition.not_serving = "no voter or learner is reached";
     } else if (!ready()) {
       condition.no_quorum = "no voter or learner is ready";
-      if (!pool().router().AnyServesSerializable()) {
+      if (!pool().AnyHasData()) {
         condition.not_serving = "no voter or learner has the cluster's data";
       }
     }
@@ -101,15 +101,15 @@ rpc::HttpHandler ProxyLoop::Http(bool client_port) {
 }
 
 void ProxyLoop::OnChange() {
-  backends_.store(pool().router().usable(), std::memory_order_relaxed);
+  backends_.store(pool().usable(), std::memory_order_relaxed);
   waiting_.store(node_.waiting(), std::memory_order_relaxed);
   watchers_.store(watches_.watchers(), std::memory_order_relaxed);
   subscriptions_.store(watches_.subscriptions(), std::memory_order_relaxed);
   fed_subscriptions_.store(watches_.nesting().fed(), std::memory_order_relaxed);
   watch_buffer_.store(watches_.buffer_bytes(), std::memory_order_relaxed);
-  reached_data_ = reached_data_ || pool().router().AnyServesSerializable();
+  reached_data_ = reached_data_ || pool().AnyHasData();
   watches_.OnChange();
-  const bool stalled = !pool().router().AnyMakesProgress() || !settings_.host->hang().empty();
+  const bool stalled = !pool().AnyMakesProgress() || !settings_.host->hang().empty();
   frontend_.leader().Update(pool().HasLeader(), pool().leader_seen_at(), stalled);
   frontend_.health().Update();
   settings_.on_change(*this);

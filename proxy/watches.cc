@@ -158,16 +158,16 @@ ConnectionId Watches::Choose(const mvcc::KeyRange& range, ConnectionId except, O
   if (home.backend) return ConnectionOf(home.backend);
   if (home.chosen && opening == Opening::kMoved) return kNoConnection;
   if (home.wait && opening == Opening::kFirst) return kNoConnection;
-  return ConnectionOf(
-      pool.router().Choose({.watch = hash, .watch_place = pool.watch_place()}, avoid));
+  return ConnectionOf(ChooseForWatch(pool.table(), {hash, pool.watch_place(), avoid}));
 }
 
 ConnectionId Watches::ChooseFresher(const mvcc::KeyRange& range, ConnectionId than) {
   Pool& pool = node_.pool();
   const std::optional<BackendId> stale = pool.FindBackend(than);
   if (!stale) return kNoConnection;
-  return ConnectionOf(pool.router().Choose(
-      {.watch = HashOfWatched(range), .watch_place = pool.watch_place(), .fresher_than = stale}));
+  return ConnectionOf(ChooseForWatch(
+      pool.table(),
+      {.hash = HashOfWatched(range), .place = pool.watch_place(), .fresher_than = stale}));
 }
 
 ConnectionId Watches::ConnectionOf(std::optional<BackendId> backend) const {

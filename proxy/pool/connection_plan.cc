@@ -4,8 +4,8 @@
 #include <optional>
 #include <utility>
 
-#include "common/base/rng.h"
 #include "proxy/routing/distance.h"
+#include "proxy/routing/watch_chooser.h"
 
 namespace coppice::proxy {
 namespace {
@@ -47,17 +47,14 @@ void ConnectionPlan::SetOwnZone(const std::vector<NodeId>& learners) {
   }
 }
 
-void ConnectionPlan::Heard(NodeId learner, bool serves, bool overloaded) {
-  Link& link = links_[learner];
+void ConnectionPlan::Heard(Time now, const Backend& learner) {
+  Link& link = links_[learner.state.id];
   link.up = true;
-  link.serves = serves;
-  if (const auto it = Find(learner); it != learners_.end()) it->overloaded = overloaded;
-}
-
-void ConnectionPlan::Measured(Time now, NodeId learner, Micros round_trip) {
-  const auto it = Find(learner);
+  link.serves = learner.serves() && !learner.outlier.ejected();
+  const auto it = Find(learner.state.id);
   if (it == learners_.end()) return;
-  it->round_trip = round_trip;
+  it->overloaded = learner.state.overloaded;
+  it->round_trip = learner.round_trip;
   it->survey_at = now + kMeasurementKept;
   const bool far = IsFar(*it);
   if (std::exchange(it->far, far) != far) watches_moved_ = true;
@@ -133,18 +130,20 @@ void ConnectionPlan::LackRoom(Time now) {
   }
   const Learner* next_far = nullptr;
   bool far_unused = false;
+  std::size_t added = 0;
   for (const Learner& learner : learners_) {
     if (learner.passed) continue;
     if (wanted_.contains(learner.id)) {
       far_unused = far_unused || (learner.far && now >= links_.at(learner.id).read_until);
     } else if (!learner.far) {
-      return Want(now, learner.id);
+      Want(now, learner.id);
+      if (++added == options_.added_at_once) return;
     } else if (next_far == nullptr) {
       next_far = &learner;
     }
   }
   // Reads go to a far learner only after a long wait, so one in reserve is enough.
-  if (next_far != nullptr && !far_unused) Want(now, next_far->id);
+  if (added == 0 && next_far != nullptr && !far_unused) Want(now, next_far->id);
 }
 
 ConnectionPlan::WatchChoice ConnectionPlan::ChooseForWatch(Time now, std::uint64_t range_hash,
@@ -154,7 +153,7 @@ ConnectionPlan::WatchChoice ConnectionPlan::ChooseForWatch(Time now, std::uint64
   for (const Learner& learner : learners_) {
     if (learner.passed || learner.far || learner.id == except) continue;
     if (learner.overloaded && !served) continue;
-    const std::uint64_t score = Mix64(range_hash ^ learner.id.value());
+    const std::uint64_t score = WatchScore(range_hash, learner.id);
     if (best && score <= best_score) continue;
     best = learner.id;
     best_score = score;

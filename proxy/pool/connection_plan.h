@@ -8,6 +8,7 @@
 
 #include "common/base/ids.h"
 #include "common/base/time.h"
+#include "proxy/routing/backend_table.h"
 
 namespace coppice::proxy {
 
@@ -19,17 +20,16 @@ struct ConnectionPlanOptions {
   Micros reach_within = 1 * kSecond;     // else a learner is passed over
   Micros wait_max = 100 * kMillisecond;  // that a watch waits for its learner's connection
   std::size_t surveyed_at_once = 16;     // learners that are dialed only to measure the round trip
+  std::size_t added_at_once = 4;         // when reads need more learners
 };
 
 // ConnectionPlan decides to which learners one loop of a proxy is connected. A few learners are all
 // connected to. Of many, as there may be a thousand, and as many proxies:
 //
 // - For reads, the first few by their ids. All proxies use the same ones, so few learners serve
-//   while there is little to do, and their read rounds are full. When these have no room for
-//   another read, the next in order is added, one at a time.
-// - For watches, the learner that comes first for the range by rendezvous hashing over the
-// registry:
-//   the same one at all proxies, which encodes an event once for all.
+//   while there is little to do, and their read rounds are full. When these are loaded or full, the
+//   next few in order are added.
+// - For watches, the learner of the registry with the highest WatchScore for the range.
 // - A learner that is not reached within a second is passed over: the next in the same order takes
 //   its place, and it is dialed on while the registry lists it. So is one that is connected and
 //   does not serve, while others do; if none does, as there is no leader, more connections are no
@@ -59,14 +59,13 @@ class ConnectionPlan {
   void SetLearners(std::vector<NodeId> learners);
   // Those of them that are in the proxy's zone, ascending by id.
   void SetOwnZone(const std::vector<NodeId>& learners);
-  // A connected learner said how it is. `overloaded`: new watches are better opened elsewhere.
-  void Heard(NodeId learner, bool serves, bool overloaded);
-  void Measured(Time now, NodeId learner, Micros round_trip);              // of the network
-  void SetNearest(Micros round_trip) { nearest_connected_ = round_trip; }  // Router::Nearest
+  // Takes a connected learner's row of the table. The plan remembers its distance beyond that.
+  void Heard(Time now, const Backend& learner);
+  void SetNearest(Micros round_trip) { nearest_connected_ = round_trip; }  // BackendTable::nearest
   void Lost(Time now, NodeId learner);
   void Read(Time now, NodeId learner);  // it was sent a read
   void Keep(Time now, NodeId learner);  // it is needed: its connection has subscriptions
-  void LackRoom(Time now);              // reads waited, or went to voters: learners had no room
+  void LackRoom(Time now);              // ReadChooser::TakeLackOfRoom
   // `served`: the watch is open somewhere and only moves to where it is to stay. Looks at all
   // learners: a thousand take 2 us.
   WatchChoice ChooseForWatch(Time now, std::uint64_t range_hash, NodeId except, bool served);

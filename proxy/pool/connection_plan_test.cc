@@ -23,7 +23,8 @@ std::set<NodeId> Ids(std::initializer_list<std::uint64_t> ids) {
 // Learners 1 to `count`, all of them reachable but those in `cut`: a wanted one is up by the next
 // turn.
 struct Cluster {
-  explicit Cluster(std::uint64_t count, const ConnectionPlanOptions& options = {}) : plan(options) {
+  explicit Cluster(std::uint64_t count, const ConnectionPlanOptions& options = {.added_at_once = 1})
+      : plan(options) {
     Register(count);
     Turn();
     Turn();
@@ -45,7 +46,15 @@ struct Cluster {
       plan.Lost(now, id);
       return true;
     });
-    for (const NodeId id : up) plan.Heard(id, !idle.contains(id), overloaded.contains(id));
+    for (const NodeId id : up) {
+      Backend learner;
+      learner.heard = true;
+      learner.state.id = id;
+      learner.state.staleness = 0;
+      learner.state.ready = !idle.contains(id);
+      learner.state.overloaded = overloaded.contains(id);
+      plan.Heard(now, learner);
+    }
   }
   void Turns(Micros time) {
     for (Micros passed = 0; passed < time; passed += kTick) Turn();

@@ -11,14 +11,14 @@ constexpr Micros kDialPauseMax = 500 * kMillisecond;
 
 }  // namespace
 
-Dialer::Dialer(io::Loop& loop, io::Transport& transport, Router& router,
+Dialer::Dialer(io::Loop& loop, io::Transport& transport, BackendTable& table,
                links::Backend::Observer& observer, Rng rng)
-    : loop_(loop), transport_(transport), router_(router), observer_(observer), rng_(rng) {}
+    : loop_(loop), transport_(transport), table_(table), observer_(observer), rng_(rng) {}
 
 void Dialer::Dial(const Address& address, NodeId node) {
   if (entries_.contains(address) || FindNode(node)) return;
   Entry& entry = entries_[address];
-  entry.id = router_.Add();
+  entry.id = table_.Add();
   if (entry.id >= by_id_.size()) by_id_.resize(entry.id + 1);
   by_id_[entry.id] = &entry;
   links::Link::Options options;
@@ -41,12 +41,11 @@ bool Dialer::Connected(Entry& entry) {
   entry.logged_failure = StatusCode::kOk;
   connections_[entry.connection] = entry.id;
   nodes_[node] = entry.id;
-  router_.Up(entry.id);
   return true;
 }
 
 void Dialer::Disconnected(Entry& entry) {
-  router_.Down(entry.id);
+  table_.Down(entry.id);
   connections_.erase(entry.connection);
   nodes_.erase(entry.node);
   entry.connection = 0;
@@ -55,7 +54,7 @@ void Dialer::Disconnected(Entry& entry) {
 void Dialer::Retire(const Address& address) {
   const auto it = entries_.find(address);
   Entry& entry = it->second;
-  router_.Remove(entry.id);
+  table_.Remove(entry.id);
   by_id_[entry.id] = nullptr;
   retired_.push_back(std::move(entry.backend));
   entries_.erase(it);

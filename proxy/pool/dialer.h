@@ -12,12 +12,12 @@
 #include "common/io/transport/transport.h"
 #include "common/links/backend.h"
 #include "proxy/routing/address.h"
-#include "proxy/routing/router.h"
+#include "proxy/routing/backend_table.h"
 
 namespace coppice::proxy {
 
 // Dialer owns a proxy loop's connections to voters and learners, one per address, and redials each
-// until it is retired. It gives each a BackendId of the router, and finds them by that ID, by node
+// until it is retired. It gives each a row of the BackendTable, and finds them by its ID, by node
 // and by connection. Which addresses to dial is its owner's decision. Thread: its loop's.
 class Dialer {
  public:
@@ -30,7 +30,7 @@ class Dialer {
     StatusCode logged_failure = StatusCode::kOk;  // of a dial, since the last connection
   };
 
-  Dialer(io::Loop& loop, io::Transport& transport, Router& router,
+  Dialer(io::Loop& loop, io::Transport& transport, BackendTable& table,
          links::Backend::Observer& observer, Rng rng);
 
   // Does nothing if the address is being dialed, or if `node` is connected by another one.
@@ -55,7 +55,7 @@ class Dialer {
  private:
   io::Loop& loop_;
   io::Transport& transport_;
-  Router& router_;
+  BackendTable& table_;
   links::Backend::Observer& observer_;
   Rng rng_;
   std::map<Address, Entry> entries_;

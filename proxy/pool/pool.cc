@@ -8,11 +8,13 @@
 #include "common/base/mutant.h"
 #include "common/io/transport/figure_frames.h"
 #include "common/replica/replica_wire.h"
+#include "proxy/routing/write_chooser.h"
 
 namespace coppice::proxy {
 namespace {
 
 constexpr Micros kTick = 100 * kMillisecond;
+constexpr Micros kTableKept = 10 * kMillisecond;  // its timeouts need no finer clock
 constexpr Micros kTickLate = 500 * kMillisecond;
 
 }  // namespace
@@ -21,7 +23,8 @@ Pool::Pool(io::Loop& loop, io::Transport& transport, const Options& options, Rng
     : loop_(loop),
       owner_(owner),
       on_replaced_(options.on_replaced),
-      router_(options.router),
+      table_(options.silence_max),
+      reads_(table_),
       lineage_(options.lineage ? options.lineage : std::make_shared<links::OwnLineage>()),
       guard_(*lineage_, options.replaced_after / 10),
       lookout_(loop, options.lookout_transport != nullptr ? *options.lookout_transport : transport,
@@ -29,8 +32,8 @@ Pool::Pool(io::Loop& loop, io::Transport& transport, const Options& options, Rng
                *this),
       discovery_(options.zone, Rng(rng.Next())),
       plan_(options.connections),
-      dialer_(loop, transport, router_, *this, rng),
-      placement_(dialer_, router_, plan_, options.self) {
+      dialer_(loop, transport, table_, *this, rng),
+      placement_(dialer_, table_, plan_, options.self) {
   for (const api::Url& url : options.upstreams)
     upstreams_.emplace(Address{url.host, url.port}, NodeId());
   if (options.metrics == nullptr) return;
@@ -45,28 +48,37 @@ Pool::~Pool() {
 }
 
 void Pool::Start() {
-  router_.BeginTurn(loop_.Refresh());
+  table_.Update(loop_.Refresh());
   if (on_replaced_) lookout_.Start();
   Reconcile();
   TickAt(loop_.now() + kTick);
 }
 
 std::size_t Pool::BeginTurn(Time now) {
-  router_.BeginTurn(now);
+  if (now >= table_.now() + kTableKept) table_.Update(now);
+  reads_.BeginTurn();
   std::size_t total = 0;
   for (const auto& [address, entry] : dialer_.entries()) {
-    router_.SetOutstanding(entry.id, entry.backend->outstanding(),
-                           entry.backend->reads_outstanding(), entry.backend->costly_outstanding());
-    total += entry.backend->outstanding();
+    Backend& row = table_[entry.id];
+    row.requests = entry.backend->outstanding();
+    row.reads = entry.backend->reads_outstanding();
+    row.costly = entry.backend->costly_outstanding();
+    total += row.requests;
   }
   return total;
+}
+
+std::optional<BackendId> Pool::Choose(const Want& want, std::optional<BackendId> avoid) {
+  if (want.node != NodeId()) return table_.Find(want.node);
+  if (want.leader) return ChooseForWrite(table_, avoid);
+  if (want.hash) return ChooseForWatch(table_, {.hash = *want.hash, .avoid = avoid});
+  return want.backup ? reads_.ChooseForBackup(avoid) : reads_.Choose(want, avoid);
 }
 
 void Pool::Send(BackendId id, const api::Request& request, std::unique_ptr<api::Replier> replier,
                 bool costly) {
   if (COPPICE_MUTANT(kSpillWithoutRound) && request.counts_as_read &&
-      request.consistency.mode == ReadMode::kLinearizable &&
-      router_.StateOf(id)->role == NodeRole::kVoter) {
+      request.consistency.mode == ReadMode::kLinearizable && table_[id].voter()) {
     api::Request unconfirmed = request;
     unconfirmed.consistency.mode = ReadMode::kSerializable;
     return Send(id, unconfirmed, std::move(replier), costly);
@@ -74,7 +86,10 @@ void Pool::Send(BackendId id, const api::Request& request, std::unique_ptr<api::
   Entry& entry = dialer_.At(id);
   entry.read = entry.read || request.counts_as_read;
   entry.backend->Send(request, std::move(replier), links::Backend::Keep::kNo, costly);
-  router_.Sent(id, request.counts_as_read, costly);
+  Backend& row = table_[id];
+  ++row.requests;
+  row.reads += request.counts_as_read ? 1 : 0;
+  row.costly += costly ? 1 : 0;
 }
 
 void Pool::Withdraw(BackendId id, const std::function<bool(const api::Replier&)>& which) {
@@ -105,32 +120,31 @@ io::Connection* Pool::FindConnection(std::uint64_t connection) const {
   return id ? ConnectionOf(*id) : nullptr;
 }
 
-bool Pool::HasLeader() const {
-  for (const auto& [address, entry] : dialer_.entries()) {
-    if (router_.KnowsLeader(entry.id)) return true;
-  }
-  return false;
+bool Pool::AnyMakesProgress() const {
+  return table_.First([](const Backend& each) { return each.state.ready && each.knows_leader(); })
+      .has_value();
+}
+
+bool Pool::AnyReady() const {
+  return table_.First([](const Backend& each) { return each.usable() && each.heard_lately(); })
+      .has_value();
+}
+
+bool Pool::AnyHasData() const {
+  const Want want{.mode = ReadMode::kSerializable};
+  return table_.First([&](const Backend& each) { return MayServe(each, want); }).has_value();
 }
 
 std::uint32_t Pool::alarms() const {
-  const replica::NodeState* newest = nullptr;
-  for (const auto& [address, entry] : dialer_.entries()) {
-    const replica::NodeState* state = router_.StateOf(entry.id);
-    if (state == nullptr) continue;
-    if (newest == nullptr || state->applied > newest->applied) newest = state;
-  }
-  return newest == nullptr ? 0 : newest->alarms;
+  const auto lag = [](const Backend& each) { return UINT64_MAX - each.state.applied.value(); };
+  const auto newest = table_.Least(lag, std::mem_fn(&Backend::heard));
+  return newest ? table_[*newest].state.alarms : 0;
 }
 
 bool Pool::CommitStalled() const {
-  bool stalled = false;
-  for (const auto& [address, entry] : dialer_.entries()) {
-    const replica::NodeState* state = router_.StateOf(entry.id);
-    if (state == nullptr || !state->ready) continue;
-    if (!state->commit_stalled) return false;
-    stalled = true;
-  }
-  return stalled;
+  return table_.First([](const Backend& each) { return each.state.ready; }) &&
+         !table_.First(
+             [](const Backend& each) { return each.state.ready && !each.state.commit_stalled; });
 }
 
 std::size_t Pool::up() const {
@@ -199,7 +213,7 @@ void Pool::OnUp(links::Backend& backend) {
     it->second = NodeId(peer.node_id);
   }
   if (!dialer_.Connected(*entry)) return dialer_.Retire(address);
-  router_.SetRoundTrip(entry->id, backend.connection()->round_trip());
+  table_[entry->id].round_trip = backend.connection()->round_trip();
   COPPICE_LOG(kInfo, "connected to {} {:x} at {}:{}", NameOf(peer.role), peer.node_id,
               address.first, address.second);
 }
@@ -212,7 +226,7 @@ bool Pool::IsServed() const {
   if (lineage_->has_met_foreign() && std::all_of(voters.begin(), voters.end(), is_first))
     return false;
   // A backend that is not ready may be a learner that was left behind, and never will be.
-  return router_.usable() > 0;
+  return usable() > 0;
 }
 
 std::vector<links::Lookout::Place> Pool::Places() const {
@@ -281,7 +295,8 @@ void Pool::OnFrame(links::Backend& backend, const io::Frame& frame) {
       Reconcile();
       return owner_.OnChange();
     case io::FrameType::kGoAway:
-      router_.GoingAway(entry.id);
+      table_[entry.id].state.draining = true;
+      table_.Update(table_.now());
       return UpdateStatus(entry);
     case io::FrameType::kAuthRules:
       return owner_.OnRules(entry.connection, frame.payload);
@@ -291,7 +306,8 @@ void Pool::OnFrame(links::Backend& backend, const io::Frame& frame) {
 }
 
 void Pool::OnNodeState(Entry& entry, const replica::NodeState& state) {
-  router_.Heard(entry.id, state, loop_.wake_time());
+  table_[entry.id].other_zone = !discovery_.InOwnZone(entry.node);
+  table_.Heard(entry.id, state, loop_.wake_time());
   discovery_.Heard(loop_.now(), entry.connection, state.registry_version);
   term_ = std::max(term_, state.term);
   diverged_ = diverged_ || (state.alarms & api::kDivergedBit) != 0;
@@ -311,8 +327,8 @@ void Pool::UpdatePlan() {
       plan_.Read(now, entry.node);
     }
   }
-  plan_.SetNearest(router_.Nearest());
-  if (router_.TakeLackOfRoom()) plan_.LackRoom(now);
+  plan_.SetNearest(table_.nearest());
+  if (reads_.TakeLackOfRoom()) plan_.LackRoom(now);
   if (plan_.Update(now)) reconcile_ = true;
 }
 
@@ -329,26 +345,17 @@ Pool::WatchHome Pool::FindWatchHome(std::uint64_t range, std::optional<BackendId
 
 void Pool::UpdateStatus(const Entry& entry) {
   if (entry.connection == 0) return;
-  router_.SetOtherZone(entry.id, !discovery_.InOwnZone(entry.node));
-  const replica::NodeState* const state = router_.StateOf(entry.id);
-  if (state != nullptr && state->role == NodeRole::kLearner) {
-    const bool serves = router_.Serves(entry.id) && !router_.Ejected(entry.id);
-    plan_.Heard(entry.node, serves, state->overloaded);
-    plan_.Measured(loop_.now(), entry.node, router_.RoundTrip(entry.id));
-  }
+  const Backend& row = table_[entry.id];
+  if (row.heard && !row.voter()) plan_.Heard(loop_.now(), row);
   placement_.Update(entry, *watches_);
 }
 
 // One that does not speak although its connection stands (stopped, or cut off without a reset)
 // keeps no read that another, which is ready, could answer.
 void Pool::GiveUpHung() {
-  bool another = false;
+  if (!table_.First([](const Backend& each) { return each.usable() && !each.silent; })) return;
   for (const auto& [address, entry] : dialer_.entries()) {
-    another = another || (router_.Usable(entry.id) && !router_.Silent(entry.id));
-  }
-  if (!another) return;
-  for (const auto& [address, entry] : dialer_.entries()) {
-    if (!router_.Silent(entry.id) || entry.backend->outstanding() == 0) continue;
+    if (!table_[entry.id].silent || entry.backend->outstanding() == 0) continue;
     Withdraw(entry.id, [this](const api::Replier& replier) { return owner_.MayRepeat(replier); });
   }
 }
@@ -366,7 +373,7 @@ void Pool::HeardLeader(Term term) {
 // its outcome is unknown. One that only lost the leadership speaks, and answers by itself.
 void Pool::GiveUpDeposed() {
   for (const auto& [address, entry] : dialer_.entries()) {
-    if (entry.backend->outstanding() == 0 || !router_.LeftBehind(entry.id)) continue;
+    if (entry.backend->outstanding() == 0 || !LeftBehind(table_, entry.id)) continue;
     auto left = entry.backend->Withdraw([](const api::Replier&) { return true; });
     for (links::Unanswered& request : left) {
       if (COPPICE_MUTANT(kRepeatAtNewLeader)) request.certainly_not_done = true;
@@ -384,13 +391,15 @@ void Pool::Tick() {
   const Micros lateness = loop_.now() - tick_at_;
   TickAt(loop_.now() + kTick);
   dialer_.DestroyRetired();
-  router_.BeginTurn(loop_.now());
   for (auto& [address, entry] : dialer_.entries()) {
     if (io::Connection* connection = entry.backend->connection()) {
-      router_.SetRoundTrip(entry.id, connection->round_trip());
-      router_.Received(entry.id, entry.backend->received_at());
+      Backend& row = table_[entry.id];
+      row.round_trip = connection->round_trip();
+      row.heard_at = std::max(row.heard_at, entry.backend->received_at());
+      row.other_zone = !discovery_.InOwnZone(entry.node);
     }
   }
+  table_.Update(loop_.now());
   discovery_.Poll(loop_.now(), dialer_);
   UpdatePlan();
   if (std::exchange(reconcile_, false)) Reconcile();

@@ -21,7 +21,7 @@
 #include "proxy/pool/dialer.h"
 #include "proxy/pool/discovery.h"
 #include "proxy/pool/watch_placement.h"
-#include "proxy/routing/router.h"
+#include "proxy/routing/read_chooser.h"
 
 namespace coppice::proxy {
 
@@ -32,7 +32,8 @@ namespace coppice::proxy {
 // - Dialer owns the connections.
 // - ClusterGuard refuses nodes of other clusters, and links::Lookout detects a replacement.
 // - Discovery follows the registry.
-// - Router chooses a backend for a request, and WatchPlacement for a watched range.
+// - BackendTable ranks the backends, for the choosers of reads, writes and watches.
+// - WatchPlacement finds the learner for a watched range, connected or not.
 //
 // Thread: its loop's.
 class Pool final : public links::Backend::Observer, private links::Lookout::Owner {
@@ -66,7 +67,7 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
     io::Transport* lookout_transport = nullptr;  // checks no lineage; null: the pool's own
     ConnectionPlanOptions connections;
     std::string zone{};  // --zone; empty: none
-    RouterOptions router{};
+    Micros silence_max = BackendTable::kSilenceMax;
     metrics::Registry* metrics = nullptr;  // null: nothing is counted
     // Called when another cluster is at the upstreams' addresses. The pool stays with its own.
     std::function<void(const links::Replacement&)> on_replaced{};
@@ -83,8 +84,11 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
     on_figures_request_ = std::move(call);
   }
 
-  Router& router() { return router_; }
-  const Router& router() const { return router_; }
+  BackendTable& table() { return table_; }
+  const BackendTable& table() const { return table_; }
+  ReadChooser& reads() { return reads_; }
+  // Asks the chooser for that kind of request. `avoid` has just refused or lost it.
+  std::optional<BackendId> Choose(const Want& want, std::optional<BackendId> avoid = {});
   // Before a turn's choices; returns the number of requests outstanding.
   std::size_t BeginTurn(Time now);
   void Send(BackendId id, const api::Request& request, std::unique_ptr<api::Replier> replier,
@@ -106,8 +110,11 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   std::optional<BackendId> FindBackend(std::uint64_t connection) const;
 
   const replica::Registry& registry() const { return discovery_.registry(); }
-  // Whether Router::KnowsLeader holds for some backend.
-  bool HasLeader() const;
+  std::size_t usable() const { return table_.Count(&Backend::usable); }
+  bool HasLeader() const { return table_.First(&Backend::knows_leader).has_value(); }
+  bool AnyMakesProgress() const;  // knows a leader, and is ready
+  bool AnyReady() const;
+  bool AnyHasData() const;  // for a serializable read
   // When a backend last had evidence of a leader; 0: never.
   Time leader_seen_at() const { return leader_seen_at_; }
   // Those raised by any member, a bit for each mvcc::AlarmType, as the node that has applied most
@@ -157,7 +164,8 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   WatchEvents* watches_ = &no_watches_;
   const std::function<void(const links::Replacement&)> on_replaced_;
   Addresses upstreams_;
-  Router router_;
+  BackendTable table_;
+  ReadChooser reads_;
   const std::shared_ptr<links::OwnLineage> lineage_;
   ClusterGuard guard_;
   links::Lookout lookout_;

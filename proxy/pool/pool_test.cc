@@ -8,6 +8,7 @@
 #include "common/base/rng.h"
 #include "common/mvcc/store.h"
 #include "proxy/testing/proxy_node_fixture.h"
+#include "proxy/testing/timed_cluster.h"
 
 namespace coppice::proxy {
 namespace {
@@ -49,7 +50,7 @@ TEST_F(PoolTest, ALearnerThatRegistersIsUsed) {
   Start({&leader});
   EXPECT_EQ(AskAndWait(api::Method::kRange, "k").body, "from 1");
   Register({&learner});
-  Until([&] { return proxy->pool().router().usable() == 2; });
+  Until([&] { return proxy->pool().usable() == 2; });
   EXPECT_EQ(AskAndWait(api::Method::kRange, "k").body, "from 8");
 }
 
@@ -68,7 +69,7 @@ TEST_F(PoolTest, AnotherLearnerServesReadsWhileTheFirstHasNoRoom) {
   learner.answer = leader.answer = FakeBackend::Answer::kHold;
   Start({&leader});
   Register({&learner, &other_learner});
-  Until([&] { return proxy->pool().router().usable() == 2; });
+  Until([&] { return proxy->pool().usable() == 2; });
   Ask(api::Method::kRange, "a");
   Until([&] { return learner.held() == 1; });
   EXPECT_EQ(other_learner.greeted, 0);
@@ -90,7 +91,7 @@ TEST_F(PoolTest, ALearnerIsDialedForAWatchAndKeptWhileItHasWatches) {
   NotedEvents events;
   proxy->pool().SetWatches(&events);
   Register({&learner, &other_learner});
-  Until([&] { return proxy->pool().router().usable() == 2; });
+  Until([&] { return proxy->pool().usable() == 2; });
   std::uint64_t range = 1;
   while (Mix64(range ^ 8) > Mix64(range ^ 9)) ++range;
   Pool::WatchHome home;
@@ -108,6 +109,15 @@ TEST_F(PoolTest, ALearnerIsDialedForAWatchAndKeptWhileItHasWatches) {
   events.watched.clear();
   Until([&] { return other_learner.server().connections() == 0; });
   proxy->pool().SetWatches(nullptr);
+}
+
+TEST_F(TimedClusterTest, SlowVotersMakeProgressButStalledOnesDoNot) {
+  for (TimedNode& node : nodes) node.state.staleness = 5 * kSecond;
+  Start();
+  EXPECT_TRUE(proxy->pool().AnyMakesProgress());
+  for (TimedNode& node : nodes) node.state.ready = false;
+  network.RunFor(kSecond);
+  EXPECT_FALSE(proxy->pool().AnyMakesProgress());
 }
 
 }  // namespace

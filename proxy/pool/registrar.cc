@@ -23,7 +23,7 @@ Registrar::~Registrar() {
 }
 
 io::Connection* Registrar::Upstream() const {
-  const std::optional<BackendId> id = pool_.router().Choose({.leader = true});
+  const std::optional<BackendId> id = pool_.Choose({.leader = true});
   return id ? pool_.ConnectionOf(*id) : nullptr;
 }
 

@@ -20,7 +20,7 @@ WatchHome WatchPlacement::Find(Time now, std::uint64_t range, std::optional<Back
   if (const auto id = dialer_.FindNode(choice.learner)) {
     // One that is served stays where it is while its home is overloaded.
     const bool fresh = fresh_.contains(dialer_.At(*id).connection);
-    if (fresh && !(served && router_.StateOf(*id)->overloaded)) home.backend = id;
+    if (fresh && !(served && table_[*id].state.overloaded)) home.backend = id;
   } else if (choice.added) {
     home.dial = choice.learner;
   }
@@ -28,7 +28,7 @@ WatchHome WatchPlacement::Find(Time now, std::uint64_t range, std::optional<Back
 }
 
 void WatchPlacement::Update(const Dialer::Entry& entry, WatchEvents& watches) {
-  if (router_.Serves(entry.id)) {
+  if (table_[entry.id].serves()) {
     if (fresh_.insert(entry.connection).second) watches.OnConnectionFresh(entry.connection);
   } else if (fresh_.erase(entry.connection) > 0) {
     watches.OnConnectionStale(entry.connection);
@@ -50,19 +50,14 @@ bool WatchPlacement::UpdatePlace(const replica::Registry& registry) {
 
 // Whether a voter serves watches although a new one would go to a learner.
 bool WatchPlacement::Misplaced(const WatchEvents& watches) {
-  const auto is_voter = [this](BackendId id) {
-    const replica::NodeState* const state = router_.StateOf(id);
-    return state != nullptr && state->role == NodeRole::kVoter;
-  };
-  const std::optional<BackendId> best = router_.Choose({.watch = 0});
-  return best && !is_voter(*best) &&
-         std::any_of(dialer_.entries().begin(), dialer_.entries().end(), [&](const auto& each) {
-           return is_voter(each.second.id) && watches.HasWatches(each.second.connection);
-         });
+  const std::optional<BackendId> best = ChooseForWatch(table_, {});
+  return best && !table_[*best].voter() && table_.First([&](const Backend& each) {
+    return each.voter() && watches.HasWatches(dialer_.At(each.id).connection);
+  });
 }
 
 void WatchPlacement::Tick(Time now, const replica::Registry& registry, WatchEvents& watches) {
-  const bool reordered = router_.TakeOrderChanged();
+  const bool reordered = table_.TakeOrderChanged();
   const bool shifted = UpdatePlace(registry);
   if (plan_.TakeWatchesMoved() || reordered || shifted ||
       (now >= review_at_ && Misplaced(watches))) {

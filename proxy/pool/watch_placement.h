@@ -7,7 +7,7 @@
 #include "common/replica/registry/registry.h"
 #include "proxy/pool/connection_plan.h"
 #include "proxy/pool/dialer.h"
-#include "proxy/routing/router.h"
+#include "proxy/routing/watch_chooser.h"
 
 namespace coppice::proxy {
 
@@ -37,12 +37,12 @@ class WatchEvents {
 // watches when a connection stops or starts being fit to serve them. Thread: its loop's.
 class WatchPlacement {
  public:
-  WatchPlacement(const Dialer& dialer, Router& router, ConnectionPlan& plan, NodeId self)
-      : dialer_(dialer), router_(router), plan_(plan), self_(self) {}
+  WatchPlacement(const Dialer& dialer, BackendTable& table, ConnectionPlan& plan, NodeId self)
+      : dialer_(dialer), table_(table), plan_(plan), self_(self) {}
 
   // The learner for the range, by its hash and place(). None while there are few
-  // learners: then the router chooses among the connected ones. `served`: the watch is open, and
-  // only moves to where it is to stay.
+  // learners: then ChooseForWatch chooses among the connected ones. `served`: the watch is open,
+  // and only moves to where it is to stay.
   WatchHome Find(Time now, std::uint64_t range, std::optional<BackendId> avoid, bool served);
 
   // Call it when a connected backend's status may have changed.
@@ -50,7 +50,7 @@ class WatchPlacement {
   void Lost(std::uint64_t connection) { fresh_.erase(connection); }
   // Call it every 100 ms, after the plan's update.
   void Tick(Time now, const replica::Registry& registry, WatchEvents& watches);
-  // This proxy's position among the proxies of its zone, ordered by name: Want::watch_place.
+  // This proxy's position among the proxies of its zone, ordered by name: WatchWant::place.
   std::size_t place() const { return place_; }
 
  private:
@@ -58,7 +58,7 @@ class WatchPlacement {
   bool Misplaced(const WatchEvents& watches);
 
   const Dialer& dialer_;
-  Router& router_;
+  BackendTable& table_;
   ConnectionPlan& plan_;
   const NodeId self_;
   std::size_t place_ = 0;

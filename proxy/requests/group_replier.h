@@ -11,9 +11,9 @@
 
 namespace coppice::proxy {
 
-// GroupReplier takes one backend's answer to a group's request. An attempt has one, or two if it is
-// hedged. The first answer ends the attempt, and whatever else comes of it is dropped: by then the
-// group may be waiting for a retry, with clients that joined after this copy was sent.
+// GroupReplier takes one backend's answer to a group's request. An attempt has one, or more if it
+// is hedged. The first answer ends the attempt, and whatever else comes of it is dropped: by then
+// the group may be waiting for a retry, with clients that joined after this copy was sent.
 class ProxyNode::GroupReplier final : public api::Replier, public Recycled<GroupReplier> {
  public:
   GroupReplier(ProxyNode& node, GroupId id, std::uint32_t attempt, BackendId backend, bool hedge)
@@ -43,7 +43,7 @@ class ProxyNode::GroupReplier final : public api::Replier, public Recycled<Group
   bool TakeFailure() {
     if (!IsAwaited()) return false;
     if (hedge_) {
-      node_.TripOf(id_).sent.hedged_at = 0;
+      node_.TripOf(id_).sent.racing = false;
     } else {
       node_.EndAttempt(id_);
     }
@@ -56,7 +56,7 @@ class ProxyNode::GroupReplier final : public api::Replier, public Recycled<Group
   bool TakeAnswer(std::uint64_t bytes, const api::Served& served) {
     if (!IsAwaited()) return false;
     node_.EndAttempt(id_);
-    node_.NoteAnswer(id_, hedge_, bytes, served);
+    node_.NoteAnswer(id_, backend_, bytes, served);
     return node_.PassesNewestRules(id_, backend_);
   }
 

@@ -11,26 +11,28 @@ namespace {
 
 constexpr Micros kLateRoundTrips = 3;  // a read at a far backend is not late sooner
 constexpr Micros kKeepAliveLate = 500 * kMillisecond;
-constexpr Micros kReportLate = 250 * kMillisecond;  // a backend in use reports every 100 ms
-constexpr Micros kQueuedLate = 250 * kMillisecond;  // a grant allows a queue of 100 ms
 constexpr Micros kCostlyLate = 1 * kSecond;
+constexpr Micros kHedgeLateMin = 10 * kMillisecond;
 
-bool HasStoppedReporting(Time now, const Router& router, const Hedger::Attempt& attempt) {
-  return now - attempt.sent_at >= kReportLate &&
-         !router.HeardSince(attempt.backend, now - kReportLate);
+bool HasStoppedReporting(Time now, const Backend& backend, Time sent_at) {
+  return now - std::max(sent_at, backend.heard_at) >= Backend::kReportLate;
 }
 
 // Costly reads queue behind each other, so an idle node would win most races, and the backend that
 // does the work would be ejected. They are hedged only if it has stopped reporting or answering.
-bool SeemsStuck(Time now, const Router& router, const Hedger::Attempt& attempt) {
-  const Micros waited = now - attempt.sent_at;
-  return HasStoppedReporting(now, router, attempt) ||
-         (waited >= kCostlyLate && !router.AnsweredSince(attempt.backend, now - kCostlyLate));
+bool SeemsStuck(Time now, const Backend& backend, Time sent_at) {
+  return HasStoppedReporting(now, backend, sent_at) ||
+         now - std::max(sent_at, backend.answered_at) >= kCostlyLate;
+}
+
+// Writes alone can load the leader.
+bool LoadedByReads(const Backend& backend) {
+  return backend.loaded() && !backend.leads();
 }
 
 }  // namespace
 
-// Reports a probe's success. The router takes a probe without a result for a late one.
+// Reports a probe's success. The Outlier takes a probe without a result for a late one.
 class Hedger::ProbeReplier final : public api::Replier {
  public:
   ProbeReplier(Hedger& hedger, const Voters& nodes, NodeId backend, Time timely_until)
@@ -62,85 +64,133 @@ void Hedger::AddMetrics(metrics::Registry& registry) {
 }
 
 void Hedger::SentKeepAlive(Time now, std::uint32_t slot, BackendId backend) {
-  late_.Add(slot, now + kKeepAliveLate + pool_.router().RoundTrip(backend));
+  late_.Add(slot, now + kKeepAliveLate + pool_.table()[backend].round_trip);
 }
 
 std::optional<BackendId> Hedger::Hedge(Time now, std::uint32_t slot, const Want& want,
                                        Attempt& attempt) {
   if (want.leader) {  // a keep-alive
-    const std::optional<BackendId> other = pool_.router().Choose(want, attempt.backend);
+    const std::optional<BackendId> other = pool_.Choose(want, attempt.backend);
     return other == attempt.backend ? std::nullopt : other;
   }
-  const auto postpone = [this, slot](Time until) {
-    late_.Add(slot, until);
-    return std::nullopt;
-  };
-  const Router& router = pool_.router();
-  // The backend keeps up and this read is expensive. It would be as expensive anywhere.
-  if (router.AnsweredLater(attempt.backend, want.mode, attempt.sent_at)) return std::nullopt;
-  const Time expected = attempt.sent_at + kLateRoundTrips * router.RoundTrip(attempt.backend);
-  if (now < expected) return postpone(expected);
-  HedgePolicy& policy = PolicyOf(want);
-  const Micros delay = policy.Delay(want.mode);
-  const Time later = now + std::max(delay, now - attempt.sent_at) / 2;
-  if (!policy.HasBudget()) return postpone(later);
-  // Load is no reason to hedge: a backend that still answers may be busy, and so may the others.
-  const bool answers = router.AnsweredSince(attempt.backend, now - delay);
-  if (answers && router.Saturated(attempt.backend)) return postpone(later);
-  if (want.costly && !SeemsStuck(now, router, attempt)) return postpone(later);
-  std::optional<BackendId> second = router.ChooseForHedge(want, attempt.backend);
-  if (!second && want.own_revision != 0 && HasStoppedReporting(now, router, attempt)) {
+  const BackendId last = attempt.hedged > 0 ? attempt.hedges[0].backend : attempt.backend;
+  std::optional<BackendId> target = pool_.reads().ChooseForHedge(want, attempt.backend, last);
+  if (!target && want.own_revision != 0 &&
+      HasStoppedReporting(now, pool_.table()[attempt.backend], attempt.sent_at)) {
     Want any = want;
     any.own_revision = 0;
-    second = router.ChooseForHedge(any, attempt.backend);
+    target = pool_.reads().ChooseForHedge(any, attempt.backend, last);
   }
-  if (!second || (answers && !router.HasRoom(*second))) return postpone(later);
-  // A backend with room would win against any queue.
-  const bool queued = router.Crowded(attempt.backend) && router.HasRoom(*second);
-  if (queued && now < attempt.sent_at + kQueuedLate) return postpone(attempt.sent_at + kQueuedLate);
-  // A distant backend is worth asking only once the read has waited longer than the trip there.
-  const Time worthwhile = attempt.sent_at + router.RoundTrip(*second) * 3 / 2;
-  if (now < worthwhile) return postpone(worthwhile);
-  policy.Spend();
+  if (const Time due = HedgeDue(now, want, attempt, target); due > now) {
+    if (due != kNever) late_.Add(slot, due);
+    return std::nullopt;
+  }
+  if (attempt.hedged == 0) {
+    PolicyOf(want).Spend();
+    const Micros usual =
+        std::max(PolicyOf(want).Usual(want.mode), pool_.table()[*target].round_trip);
+    late_.Add(slot, now + std::max(kHedgeLateMin, kLateRoundTrips * usual));
+  }
   if (hedged_ != nullptr) hedged_->Add();
-  attempt.hedged_to = *second;
-  attempt.hedged_at = now;
-  return second;
+  attempt.hedges[attempt.hedged++] = {*target, now};
+  attempt.racing = true;
+  return target;
 }
 
-bool Hedger::Answered(Time now, const Want& want, const Attempt& attempt, bool hedge,
-                      bool by_lease) {
-  Router& router = pool_.router();
-  const Time sent_at = hedge ? attempt.hedged_at : attempt.sent_at;
+// Returns when to send a late read to `target`, or when to ask again.
+Time Hedger::HedgeDue(Time now, const Want& want, const Attempt& attempt,
+                      std::optional<BackendId> target) {
+  const bool again = attempt.hedged > 0;
+  const Copy last = again ? attempt.hedges[0] : Copy{attempt.backend, attempt.sent_at};
+  const Backend& backend = pool_.table()[last.backend];
+  // The backend keeps up and this read is expensive. It would be as expensive anywhere.
+  if (backend.newest_answered[LatencyClassOf(want.mode)] > last.sent_at) return kNever;
+  const Time expected = last.sent_at + kLateRoundTrips * backend.round_trip;
+  if (now < expected) return expected;
+  const Micros delay = PolicyOf(want).Delay(want.mode);
+  const Time later = now + std::max(delay, now - last.sent_at) / 2;
+  if (!target || (want.costly && !SeemsStuck(now, backend, last.sent_at))) return later;
+  if (again) {
+    // The budget may all have gone to a second backend that hangs, so this hedge is free.
+    if (!attempt.racing || std::max(backend.heard_at, backend.answered_at) > last.sent_at)
+      return kNever;
+  } else {
+    // Load is no reason to hedge at a backend that still answers.
+    const bool queued = backend.busy() || 2 * backend.reads >= backend.grant() ||
+                        !pool_.table()[*target].has_room();
+    if (!PolicyOf(want).HasBudget() || (queued && backend.answered_at > now - delay)) return later;
+  }
+  // A distant backend is worth asking only once the read has waited longer than the trip there.
+  return last.sent_at + pool_.table()[*target].round_trip * 3 / 2;
+}
+
+std::vector<BackendId> Hedger::Answered(Time now, const Want& want, const Attempt& attempt,
+                                        BackendId winner, bool by_lease) {
+  const bool hedge = winner != attempt.backend;
+  const Copy first{attempt.backend, attempt.sent_at};
+  const Time sent_at =
+      !hedge ? first.sent_at : attempt.hedges[winner == attempt.hedges[0].backend ? 0 : 1].sent_at;
   // A read that a lease served says nothing about the latency of ReadIndex rounds.
   const ReadMode served = by_lease ? ReadMode::kSerializable : want.mode;
   PolicyOf(want).Answered(now, served, now - sent_at);
-  router.Answered(hedge ? attempt.hedged_to : attempt.backend, served, sent_at, now);
-  // If the hedge won, the first backend would have taken at least as long.
-  if (want.costly) router.AnsweredCostly(attempt.backend, now - attempt.sent_at);
-  if (!hedge) return false;
+  BackendTable& table = pool_.table();
+  table[winner].answered_at = now;
+  Time& newest = table[winner].newest_answered[LatencyClassOf(served)];
+  newest = std::max(newest, sent_at);
+  if (want.costly) {  // if a hedge won, the first backend would have taken at least as long
+    Micros& average = table[first.backend].costly_latency;
+    average += (now - first.sent_at - average) / (average == 0 ? 1 : 4);
+  }
+  if (!hedge) return {};
   if (hedges_won_ != nullptr) hedges_won_->Add();
-  const bool twice_as_fast = 2 * (now - attempt.hedged_at) <= now - attempt.sent_at;
-  if (!twice_as_fast || !router.LostRace(attempt.backend, want.mode, now)) return false;
+  std::vector<BackendId> ejected;
+  for (const Copy& copy : {first, attempt.hedges[0]}) {
+    const bool lost = copy.backend != winner && 2 * (now - sent_at) <= now - copy.sent_at;
+    if (lost && LostRace(now, want.mode, table[copy.backend])) ejected.push_back(copy.backend);
+  }
+  if (!ejected.empty()) PolicyOf(want).Refill();  // the reads may move to another hung backend
+  return ejected;
+}
+
+// Ejecting a backend for its load would only overload the next.
+bool Hedger::LostRace(Time now, ReadMode mode, Backend& loser) {
+  if (loser.answered_at > now - policy_.Delay(mode) / 2) {
+    // This may be the start of a burst. Its losses count slowly, so that its reports can show that.
+    pool_.reads().Widen();
+    if (loser.loaded() || now < loser.outlier.lost_at() + Backend::kReportLate) return false;
+  }
+  // CPU quotas stop loaded backends in turn.
+  const bool reports = now - loser.heard_at < Backend::kReportLate;
+  if (reports && loser.loaded() && pool_.table().Count(LoadedByReads) > 1) return false;
+  if (!loser.heard || !loser.outlier.LostRace(now, mode)) return false;
+  loser.stalled = true;
+  pool_.table().Update(pool_.table().now());
   if (ejected_ != nullptr) ejected_->Add();
   COPPICE_LOG(kInfo, "ejecting backend {:x}: other nodes answer its reads faster",
-              router.StateOf(attempt.backend)->id.value());
+              loser.state.id.value());
   return true;
 }
 
 void Hedger::Probe(Voters& nodes) {
   const Time now = nodes.Now();
-  for (const Router::Probe& probe : pool_.router().TakeProbes(now)) {
-    const api::Request request = ProbeRead(probe.mode, now + Outlier::kProbeTimeout);
-    const Micros timely = std::max(policy_.Delay(probe.mode), kLateRoundTrips * probe.round_trip);
-    nodes.Send(probe.node, request,
-               std::make_unique<ProbeReplier>(*this, nodes, probe.node, now + timely));
+  for (const Backend* each : pool_.table().order()) {
+    if (each->health >= Health::kSilent || !pool_.table()[each->id].outlier.TakeProbe(now))
+      continue;
+    const ReadMode mode = each->outlier.probe_mode();
+    const Micros timely = std::max(policy_.Delay(mode), kLateRoundTrips * each->round_trip);
+    nodes.Send(each->state.id, ProbeRead(mode, now + Outlier::kProbeTimeout),
+               std::make_unique<ProbeReplier>(*this, nodes, each->state.id, now + timely));
   }
 }
 
 void Hedger::Probed(Time now, NodeId node, bool timely) {
-  const std::optional<BackendId> backend = pool_.router().Find(node);
-  if (!backend || !pool_.router().Probed(*backend, timely, now)) return;
+  BackendTable& table = pool_.table();
+  const auto needs_relief = table.First([](const Backend& each) {
+    return !each.outlier.ejected() && each.reads > 0 && (LoadedByReads(each) || !each.has_room());
+  });
+  const std::optional<BackendId> id = table.Find(node);
+  if (!id || !table[*id].outlier.Probed(now, timely, needs_relief.has_value())) return;
+  table.Update(table.now());
   if (readmitted_ != nullptr) readmitted_->Add();
   COPPICE_LOG(kInfo, "readmitting backend {:x}: it answers probes in time", node.value());
 }

@@ -1,7 +1,9 @@
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <optional>
+#include <vector>
 
 #include "common/base/due_queue.h"
 #include "common/base/metrics.h"
@@ -11,17 +13,22 @@
 
 namespace coppice::proxy {
 
-// Hedger decides which of a proxy loop's late reads are also sent to a second backend. It ejects
-// a backend that keeps losing such races, and probes it until it is fast again (ADR 0033). Reads
+// Hedger decides which of a proxy loop's late reads are also sent to other backends. It ejects
+// a backend that keeps losing such races, and probes it until it is fast again (ADR 0018). Reads
 // are named by their groups' slots. Thread: its loop's.
 class Hedger {
  public:
+  struct Copy {
+    BackendId backend = 0;
+    Time sent_at = 0;
+  };
   // One attempt at a read. The caller keeps it with the read's group.
   struct Attempt {
     BackendId backend = 0;
-    BackendId hedged_to = 0;
     Time sent_at = 0;
-    Time hedged_at = 0;  // 0: no hedge is in flight
+    std::array<Copy, 2> hedges{};  // the second is for when the first one's backend hangs too
+    std::uint8_t hedged = 0;       // how many of them were sent
+    bool racing = false;           // a hedge is in flight, and none has failed
   };
 
   // `pool` need not be constructed yet.
@@ -43,11 +50,11 @@ class Hedger {
   // Takes out a read that is late, for Hedge.
   std::optional<std::uint32_t> TakeLate(Time now) { return late_.TakeDue(now); }
   Time NextDeadline() const { return late_.next(); }
-  // Returns the backend to which the caller must send the hedge. If there is none, the read may
-  // become late again.
+  // Returns the backend to which the caller must send the hedge. The read may become late again.
   std::optional<BackendId> Hedge(Time now, std::uint32_t slot, const Want& want, Attempt& attempt);
-  // Returns true if the hedge's answer has ejected `attempt.backend`.
-  bool Answered(Time now, const Want& want, const Attempt& attempt, bool hedge, bool by_lease);
+  // Returns the backends that the answer of `winner` has ejected.
+  std::vector<BackendId> Answered(Time now, const Want& want, const Attempt& attempt,
+                                  BackendId winner, bool by_lease);
   // Sends the probes that are due. `nodes` and this outlive their answers.
   void Probe(Voters& nodes);
 
@@ -56,6 +63,9 @@ class Hedger {
  private:
   class ProbeReplier;
 
+  Time HedgeDue(Time now, const Want& want, const Attempt& attempt,
+                std::optional<BackendId> target);
+  bool LostRace(Time now, ReadMode mode, Backend& loser);
   void Probed(Time now, NodeId node, bool timely);
   HedgePolicy& PolicyOf(const Want& want) { return want.costly ? costly_policy_ : policy_; }
 

@@ -81,6 +81,29 @@ TEST_F(HedgingTest, ReadsLeaveAHungLearnerWithinATenthOfASecond) {
   EXPECT_LE(Total("hedged"), 20U) << "the others move when the learner is ejected";
 }
 
+TEST_F(HedgingTest, ALoneReadSurvivesTwoHungLearners) {
+  Start();
+  for (TimedNode* node : {&first, &second}) node->StopFor(kForEver);
+  EXPECT_LT(Read(1, 300 * kMs).Max(), 50 * kMs);
+}
+
+TEST_F(HedgingTest, MoreReadsThanTheBudgetCoversSurviveTwoHungLearners) {
+  Start();
+  for (TimedNode* node : {&first, &second}) node->StopFor(kForEver);
+  EXPECT_LT(Read(100, 100 * kMs).Max(), 50 * kMs);
+  EXPECT_EQ(Total("ejections"), 2U);
+}
+
+TEST_F(HedgingTest, ReadsThatAreSpreadSurviveTwoHungLearners) {
+  first.state.busy = 60;
+  Start();
+  const Load load = Read(200, 150 * kMs, ReadMode::kLinearizable, [&] {
+    network.RunFor(20 * kMs);
+    for (TimedNode* node : {&first, &second}) node->StopFor(kForEver);
+  });
+  EXPECT_LT(load.Max(), 100 * kMs);
+}
+
 TEST_F(HedgingTest, ReadsLeaveAHungLearnerThoughAllOtherNodesAreFull) {
   for (TimedNode& node : nodes) node.state.reads_max = 8;
   Start();
@@ -147,8 +170,20 @@ TEST_F(CrowdedTest, ThrottledLearnersAreNotEjectedOneAfterAnother) {
   EXPECT_EQ(Total("ejections"), 0U);
 }
 
+TEST_F(CrowdedTest, LoadedLearnersThatAreThrottledInTurnAreNotEjected) {
+  for (std::size_t id = 4; id <= 6; ++id) Node(id).state.busy = 100;
+  Start();
+  for (std::size_t id = 4; id <= 6; ++id) {
+    Node(id).Stutter(60 * kMs, 100 * kMs);
+    network.RunFor(33 * kMs);
+  }
+  Read(20, kSecond);
+  EXPECT_GT(Total("hedges_won"), 3U);
+  EXPECT_EQ(Total("ejections"), 0U);
+}
+
 TEST_F(CrowdedTest, ABusyLearnerThatHangsIsEjected) {
-  first.state.busy = 100;
+  first.state.busy = second.state.busy = 100;
   Start();
   first.StopFor(kForEver);
   EXPECT_LT(Read(100, 300 * kMs).Max(), 300 * kMs);
@@ -212,7 +247,7 @@ TEST_F(HedgingTest, OnlyRangesAndReadOnlyTransactionsAreHedged) {
 TEST_F(HedgingTest, AHedgeAnswersTheClientsOfASharedReadAndNoLaterOnes) {
   Start();
   first.StopFor(500 * kMs);
-  second.round = 100 * kMs;
+  second.round = Node(6).round = 100 * kMs;
   const Outcome& one = Ask(api::Method::kRange, "k");
   const Outcome& other = Ask(api::Method::kRange, "k");
   network.RunFor(100 * kMs);

@@ -55,13 +55,13 @@ Status NoBackendFor(const Want& want) {
 
 // What kRewriteHeader does to an answer: a header that comes twice is merged, so its revision
 // becomes what the leader last said.
-bool ShowLeadersRevision(std::span<const std::string_view> pieces, const Router& router,
+bool ShowLeadersRevision(std::span<const std::string_view> pieces, const BackendTable& table,
                          std::string& out) {
-  const std::optional<BackendId> leader = router.Leader();
-  if (!leader || router.StateOf(*leader) == nullptr) return false;
+  const std::optional<BackendId> leader = table.leader();
+  if (!leader) return false;
   for (const std::string_view piece : pieces) out += piece;
   std::string header;
-  PutIntField(header, 3, static_cast<std::uint64_t>(router.StateOf(*leader)->revision));
+  PutIntField(header, 3, static_cast<std::uint64_t>(table[*leader].state.revision));
   PutBytesField(out, 1, header);
   return true;
 }
@@ -138,7 +138,7 @@ void ProxyNode::Send(NodeId voter, const api::Request& request,
 std::vector<const replica::Registration*> ProxyNode::Unreachable() const {
   std::vector<const replica::Registration*> voters;
   for (const auto& [id, node] : pool_.registry().nodes()) {
-    if (node.registration.role == NodeRole::kVoter && !pool_.router().Find(id)) {
+    if (node.registration.role == NodeRole::kVoter && !pool_.table().Find(id)) {
       voters.push_back(&node.registration);
     }
   }
@@ -169,7 +169,7 @@ void ProxyNode::BeginTrip(GroupId id, const api::Request& request, bool read, bo
   trip.want.min_revision = request.consistency.min_revision;
   if (request.method == api::Method::kAuthenticate) {
     // Logins are spread as watches are. A repeated one finds the node that remembers it.
-    trip.want = {.watch = Mix64(Crc32c(0, request.bytes))};
+    trip.want = {.hash = Mix64(Crc32c(0, request.bytes))};
   }
   // Any node can answer these, so they go where reads go and need no leader.
   if (request.method == api::Method::kKeyUsage || request.method == api::Method::kTop ||
@@ -183,8 +183,8 @@ void ProxyNode::BeginTrip(GroupId id, const api::Request& request, bool read, bo
 
 void ProxyNode::OnTurn(Time now) {
   const std::size_t outstanding = pool_.BeginTurn(now);
-  const std::uint64_t spilled = pool_.router().spilled();
-  const std::uint64_t came_back = pool_.router().came_back();
+  const std::uint64_t spilled = pool_.reads().spilled();
+  const std::uint64_t came_back = pool_.reads().came_back();
   waiting_.RouteDue(now, [this, now](std::uint32_t slot) { RouteSlot(slot, now); });
   waiting_.RouteHeld([this, now](std::uint32_t slot) {
     return COPPICE_MUTANT(kDropHeldRead) || RouteSlot(slot, now) == Routed::kDone;
@@ -196,8 +196,8 @@ void ProxyNode::OnTurn(Time now) {
   HedgeLate(now);
   if (shared_.delivering()) shared_.OnTurn();
   if (counters_.spilled != nullptr) {
-    counters_.spilled->Add(pool_.router().spilled() - spilled);
-    counters_.came_back->Add(pool_.router().came_back() - came_back);
+    counters_.spilled->Add(pool_.reads().spilled() - spilled);
+    counters_.came_back->Add(pool_.reads().came_back() - came_back);
   }
   if (now >= expire_at_) Expire(now);
   turns_.At(NextTurn(now));
@@ -212,10 +212,10 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
   }
   Trip& trip = TripOf(id);
   trip.want.own_revision = 0;
-  std::optional<BackendId> backend = pool_.router().Choose(trip.want, trip.avoid);
+  std::optional<BackendId> backend = pool_.Choose(trip.want, trip.avoid);
   // An attached cluster serves logins while it loads, as it does writes.
   if (!backend && request->method == api::Method::kAuthenticate) {
-    backend = pool_.router().Choose({.leader = true}, trip.avoid);
+    backend = pool_.Choose({.leader = true}, trip.avoid);
   }
   if (!backend) {
     if (trip.parked_at == 0) trip.parked_at = now;
@@ -233,15 +233,15 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
     backend = gate_.Pass(id.slot, request->own, *backend, trip.want);
     if (!backend) return Routed::kDone;
   }
-  if (!trip.want.leader && !pool_.router().HasRoom(*backend)) {
-    backend = pool_.router().ChooseFar(trip.want, trip.place == 0 ? 0 : now - trip.held_at);
+  if (!trip.want.leader && !pool_.table()[*backend].has_room()) {
+    backend = pool_.reads().ChooseFar(trip.want, trip.place == 0 ? 0 : now - trip.held_at);
   }
   if (!backend) {
     Hold(id);
     return Routed::kHeld;
   }
   // It queues at the backend, which knows its cost and serves clients fairly.
-  if (trip.want.costly && trip.place == 0 && pool_.router().overflowed()) Count(counters_.held);
+  if (trip.want.costly && trip.place == 0 && pool_.reads().overflowed()) Count(counters_.held);
   if (std::exchange(trip.place, 0) != 0) coalescer_.Sent(id);
   trip.sent = {.backend = *backend, .sent_at = now};
   if (++trip.tries > 1) Count(counters_.retried);
@@ -300,20 +300,23 @@ void ProxyNode::HedgeLate(Time now) {
   }
 }
 
-// The reads of an ejected backend move instead of waiting for the hedge budget. Each moves once
-// only, so that a long one is not started again and again.
-void ProxyNode::NoteAnswer(GroupId id, bool hedge, std::uint64_t bytes, const api::Served& served) {
+// The reads of an ejected backend move instead of waiting for the hedge budget. Each moves twice
+// at most, so that a long one is not started again and again.
+void ProxyNode::NoteAnswer(GroupId id, BackendId backend, std::uint64_t bytes,
+                           const api::Served& served) {
   const Trip& trip = TripOf(id);
   if (!trip.may_hedge) return;
   costs_.Answered(trip.shape, bytes, served);
   const bool by_lease = served.mode == ReadMode::kLeased;
-  if (!hedger_.Answered(loop_.now(), trip.want, trip.sent, hedge, by_lease)) return;
-  pool_.Withdraw(trip.sent.backend, [this](const api::Replier& replier) {
-    const auto& other = static_cast<const GroupReplier&>(replier);
-    if (!other.IsAwaited()) return true;
-    const Trip& its = TripOf(other.id());
-    return its.may_hedge && its.tries == 1 && its.sent.hedged_at == 0;
-  });
+  for (const BackendId ejected :
+       hedger_.Answered(loop_.now(), trip.want, trip.sent, backend, by_lease)) {
+    pool_.Withdraw(ejected, [this](const api::Replier& replier) {
+      const auto& other = static_cast<const GroupReplier&>(replier);
+      if (!other.IsAwaited()) return true;
+      const Trip& its = TripOf(other.id());
+      return its.may_hedge && its.tries <= 2 && !its.sent.racing;
+    });
+  }
 }
 
 // A backend that was cut off or down must not give a client what this proxy has refused it before.
@@ -345,7 +348,7 @@ void ProxyNode::Answered(GroupId id, std::span<const std::string_view> pieces,
   std::string shown;
   if ((request->method == api::Method::kMemberList &&
        ShowProxies(*request, pieces, pool_.registry(), shown)) ||
-      (COPPICE_MUTANT(kRewriteHeader) && ShowLeadersRevision(pieces, pool_.router(), shown))) {
+      (COPPICE_MUTANT(kRewriteHeader) && ShowLeadersRevision(pieces, pool_.table(), shown))) {
     const std::string_view piece = shown;
     return coalescer_.Ok(id, {&piece, 1}, served);
   }

@@ -28,7 +28,7 @@
 namespace coppice::proxy {
 
 // What one loop of a proxy does with requests: gathers those of a turn, lets identical reads share,
-// sends each where the router says, and gives the answers back.
+// sends each where the pool says, and gives the answers back.
 //
 // A read whose backend is lost or says Unavailable is sent elsewhere; a mutation only when it was
 // certainly not done (NotProposed): otherwise its client hears that the outcome is unknown. What
@@ -71,7 +71,7 @@ class ProxyNode final : public api::Node,
   SharedReadCheck& check() { return check_; }
   Pool& pool() { return pool_; }
   const Pool& pool() const { return pool_; }
-  bool ready() const { return pool_.router().AnyReady(); }
+  bool ready() const { return pool_.AnyReady(); }
   std::size_t waiting() const { return coalescer_.requests(); }
 
  private:
@@ -133,7 +133,7 @@ class ProxyNode final : public api::Node,
   void BeginTrip(GroupId id, const api::Request& request, bool read, bool retry_safe);
   void Count(metrics::Counter* counter);
   void HedgeLate(Time now);
-  void NoteAnswer(GroupId id, bool hedge, std::uint64_t bytes, const api::Served& served);
+  void NoteAnswer(GroupId id, BackendId backend, std::uint64_t bytes, const api::Served& served);
 
   io::Loop& loop_;
   TermFloor own_term_floor_;

@@ -207,7 +207,7 @@ TEST_F(ProxyNodeTest, ADrainingLearnerGetsNothingNewAndFinishesWhatItHas) {
   Until([&] { return learner.held() == 1; });
   learner.state.draining = true;
   loop.Post([&] { learner.Say(); });
-  Until([&] { return proxy->pool().router().usable() == 1; });
+  Until([&] { return proxy->pool().usable() == 1; });
   EXPECT_EQ(AskAndWait(api::Method::kRange, "b").body, "from 1");
   loop.Post([&] { learner.AnswerHeld(); });
   Until([&] { return before.answers > 0; });
@@ -279,14 +279,14 @@ TEST_F(ProxyNodeTest, MemberListShowsProxiesWhereTheVotersAre) {
 TEST_F(ProxyNodeTest, ANodeOfAnotherClusterIsNeverUsedNotEvenWhenItIsTheLast) {
   Start({&leader, &learner});
   Replace(learner, 78);
-  Until([&] { return proxy->pool().router().usable() == 1; });
+  Until([&] { return proxy->pool().usable() == 1; });
   Run([] { return false; }, 700 * kMillisecond);
-  EXPECT_EQ(proxy->pool().router().usable(), 1U);
+  EXPECT_EQ(proxy->pool().usable(), 1U);
   EXPECT_EQ(AskAndWait(api::Method::kRange, "k").body, "from 1");
   leader.Die();
-  Until([&] { return proxy->pool().router().usable() == 0; });
+  Until([&] { return proxy->pool().usable() == 0; });
   Run([] { return false; }, 700 * kMillisecond);
-  EXPECT_EQ(proxy->pool().router().usable(), 0U);
+  EXPECT_EQ(proxy->pool().usable(), 0U);
   EXPECT_EQ(proxy->pool().cluster_id(), 77U);
   EXPECT_EQ(replaced_by, 0U) << "one of two upstreams is not most of them";
 }
@@ -300,7 +300,7 @@ TEST_F(ProxyNodeTest, AnotherClusterAtTheUpstreamsAddressesIsToldOf) {
   learner.Die();
   Until([&] { return replaced_by != 0; });
   EXPECT_EQ(replaced_by, 78U);
-  EXPECT_EQ(proxy->pool().router().usable(), 0U);
+  EXPECT_EQ(proxy->pool().usable(), 0U);
 }
 
 TEST_F(ProxyNodeTest, ALearnerThatWasLeftBehindDoesNotKeepItsClusterAlive) {
@@ -323,7 +323,7 @@ TEST_F(ProxyNodeTest, PoolsOfOneProxyBelongToTheClusterThatTheFirstOfThemReached
   options.pool.upstreams = {{"127.0.0.1", stranger.port}};
   ProxyNode first(loop, *transport, options);
   loop.Post([&] { first.Start(); });
-  Until([&] { return first.pool().router().usable() == 1; });
+  Until([&] { return first.pool().usable() == 1; });
   options.pool.upstreams = {{"127.0.0.1", leader.port}};
   ProxyNode second(loop, *transport, options);
   loop.Post([&] { second.Start(); });
@@ -333,7 +333,7 @@ TEST_F(ProxyNodeTest, PoolsOfOneProxyBelongToTheClusterThatTheFirstOfThemReached
 }
 
 TEST_F(ProxyNodeTest, SilenceOfAllIsNoticedWithoutAWordFromAnyone) {
-  silence_max = RouterOptions{}.silence_max;
+  silence_max = BackendTable::kSilenceMax;
   Start({&leader});
   ASSERT_TRUE(proxy->pool().HasLeader());
   bool noticed = false;
@@ -365,7 +365,7 @@ TEST_F(ProxyNodeTest, ANodeReachedByTwoAddressesHasOneConnection) {
   options.pool.upstreams = {{"127.0.0.1", leader.port}, {"localhost", leader.port}};
   proxy = std::make_unique<ProxyNode>(loop, *transport, options);
   loop.Post([this] { proxy->Start(); });
-  Until([&] { return proxy->pool().router().usable() == 1 && proxy->pool().known() == 1; });
+  Until([&] { return proxy->pool().usable() == 1 && proxy->pool().known() == 1; });
   Run([] { return false; }, 300 * kMillisecond);
   EXPECT_EQ(leader.server().connections(), 1U);
 }

@@ -24,7 +24,12 @@ class RevisionGate::ProbeReplier final : public api::Replier {
     api::ResponseHeader header;
     api::ReadResponseHeader(api::Method::kRange, pieces.front(), header);
     const Revision revision = std::max(header.revision, key_.second);
-    gate_.pool_.router().Reached(key_.first, revision, gate_.nodes_.Now());
+    BackendTable& table = gate_.pool_.table();
+    if (const auto id =
+            table.First([this](const Backend& each) { return each.state.id == key_.first; })) {
+      table[*id].state.revision = std::max(table[*id].state.revision, revision);
+      table[*id].heard_at = gate_.nodes_.Now();
+    }
     gate_.waiting_.Reached(revision);
     gate_.turns_.Now();
   }
@@ -39,26 +44,27 @@ class RevisionGate::ProbeReplier final : public api::Replier {
 
 std::optional<BackendId> RevisionGate::Pass(std::uint32_t slot, OwnRevision own, BackendId usual,
                                             Want& want) {
-  const Router& router = pool_.router();
-  const replica::NodeState& state = *router.StateOf(usual);
+  const BackendTable& table = pool_.table();
+  const replica::NodeState& state = table[usual].state;
   reached_ = state.revision;
   want.own_revision = own.revision;
   if (state.revision >= own.revision) return usual;
 
   const Time now = nodes_.Now();
-  const std::optional<BackendId> leader = router.Leader();
-  const Time until = own.WaitUntil(router.RoundTrip(leader.value_or(usual)));
+  const std::optional<BackendId> leader = table.leader();
+  const Time until = own.WaitUntil(table[leader.value_or(usual)].round_trip);
   const Time lags_at = std::min(own.since, OldestProbe(state.id)) + kBackendLags;
   const bool lags = now >= lags_at;
-  if (const std::optional<BackendId> other = router.ChooseHeardSince(want, own.since)) {
-    // The usual backend of a costly read changes with each try.
-    if (lags || (want.costly && router.StateOf(*other)->role == state.role)) return other;
+  if (const std::optional<BackendId> other = pool_.reads().ChooseHeardSince(want, own.since)) {
+    // While reads are spread, the usual backend changes with each try.
+    const bool spread = want.costly || pool_.reads().spreading();
+    if (lags || (spread && table[*other].rank <= table[usual].rank)) return other;
   }
   want.own_revision = 0;
   if (now >= until) return usual;
   waiting_.AwaitRevision(slot, own.revision, lags ? until : lags_at);
   Probe(state.id, own.revision);
-  if (lags && leader) Probe(router.StateOf(*leader)->id, own.revision);
+  if (lags && leader) Probe(table[*leader].state.id, own.revision);
   return std::nullopt;
 }
 

@@ -1,13 +1,11 @@
 // Which reads are costly and where they go, on a fake clock.
 #include <gtest/gtest.h>
 
-#include <array>
 #include <string>
 #include <utility>
 
 #include "common/base/coding.h"
 #include "proxy/routing/read_costs.h"
-#include "proxy/routing/spread.h"
 #include "proxy/testing/timed_cluster.h"
 
 namespace coppice::proxy {
@@ -52,16 +50,6 @@ TEST(ReadCosts, SingleKeysAreCostlyWhileManyComeFromDisk) {
   EXPECT_TRUE(costs.Costly(get));
   for (int i = 0; i < 200; ++i) costs.Answered(get, 1000, {});
   EXPECT_FALSE(costs.Costly(get));
-}
-
-TEST(Spread, LoopsWithNothingInFlightFavorFastNodesWithoutAllPickingOne) {
-  const std::array<SpreadCandidate, 3> nodes{
-      {{.id = 0, .latency = 1000}, {.id = 1, .latency = 1100}, {.id = 2, .latency = 5000}}};
-  std::array<int, 3> picks{};
-  for (std::uint64_t i = 0; i < 1000; ++i) ++picks[Spread(nodes, Mix64(i)).id];
-  EXPECT_GT(picks[0], 350);
-  EXPECT_GT(picks[1], 350);
-  EXPECT_NEAR(picks[2], 80, 50);
 }
 
 // Learners 4 to 7. Each read takes 5 ms of a node's time.
@@ -112,7 +100,7 @@ TEST_F(CostlyReadsTest, VotersHelpOnlyWhileAllLearnersAreBusy) {
   EXPECT_EQ(AtVoters(), 0) << "they keep their reserve";
 }
 
-TEST_F(CostlyReadsTest, AnEjectedLearnerHelpsBeforeVoters) {
+TEST_F(CostlyReadsTest, AnEjectedLearnerHelpsWhenAllOthersAreBusy) {
   Node(4).round = 120 * kMillisecond;
   Start();
   const auto lists = std::exchange(request_of, [](int) { return RangeBytes("k", ""); });
@@ -122,6 +110,7 @@ TEST_F(CostlyReadsTest, AnEjectedLearnerHelpsBeforeVoters) {
   SetBusy(5, 6);
   Read(8, kSecond);
   EXPECT_EQ(Node(4).asked, 0);
+  SetBusy(1, 3);
   SetBusy(5, 7);
   Read(8, kSecond);
   EXPECT_GT(Node(4).asked, 0);
@@ -141,12 +130,12 @@ TEST_F(CostlyReadsTest, TheyLeaveTheZoneOnlyWhileItsLearnersAreBusy) {
 }
 
 TEST_F(CostlyReadsTest, BusyLearnersMakeTheProxyConnectToMore) {
-  for (int i = 0; i < 8; ++i) AddLearner().cost = 5 * kMillisecond;
+  for (int i = 0; i < 20; ++i) AddLearner().cost = 5 * kMillisecond;
   Start();
   SetBusy(4, 12);
   Read(16, 2 * kSecond);
   EXPECT_GT(Node(13).asked, 0);
-  EXPECT_EQ(Node(15).asked, 0);
+  EXPECT_EQ(Node(27).asked, 0);
 }
 
 TEST_F(CostlyReadsTest, TheyLeaveALearnerThatReportsButDoesNotAnswer) {

@@ -24,7 +24,7 @@ constexpr std::size_t LatencyClassOf(ReadMode mode) {
 }
 
 // HedgePolicy decides when a proxy loop's read is late, and how many late reads may be sent to a
-// second backend (ADR 0033).
+// second backend (ADR 0018).
 //
 // A read is late after three times the usual latency. That is the median of the last nine 100 ms
 // intervals' mean latencies, so a lasting change moves it within a second and a single stall does
@@ -43,6 +43,7 @@ class HedgePolicy {
 
   bool HasBudget() const { return tokens_ >= kHedgeCost; }
   void Spend() { tokens_ -= kHedgeCost; }
+  void Refill() { tokens_ = options_.burst * kHedgeCost; }
 
  private:
   static constexpr std::int64_t kHedgeCost = 100;  // a read earns `percent`

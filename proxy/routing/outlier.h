@@ -7,7 +7,7 @@
 
 namespace coppice::proxy {
 
-// Outlier decides whether one backend is ejected from read routing (ADR 0033). The evidence is a
+// Outlier decides whether one backend is ejected from read routing (ADR 0018). The evidence is a
 // race lost to a hedge: the same read, sent later to another node, was answered at least twice as
 // fast. A read that is slow everywhere therefore ejects nobody.
 //
@@ -29,10 +29,11 @@ class Outlier {
   bool LostRace(Time now, ReadMode mode);
   // Whether a probe is to be sent now. One whose result is not reported counts as late.
   bool TakeProbe(Time now);
-  // True if that readmits it. `needed`: other backends are full, so a short run is enough.
+  // True if that readmits it. `needed`: the reads need several backends, so a short run is enough.
   bool Probed(Time now, bool timely, bool needed = false);
 
   bool ejected() const { return ejected_; }
+  Time lost_at() const { return losses_until_ - kLossesKept; }
   // Linearizable if it lost such a read, because the delay may be in its ReadIndex rounds.
   ReadMode probe_mode() const { return probe_mode_; }
 

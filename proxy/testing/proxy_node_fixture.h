@@ -95,7 +95,7 @@ class ProxyNodeTest : public testing::Test {
     ProxyNode::Options options;
     options.pool.replaced_after = 300 * kMillisecond;
     options.pool.connections = connections;
-    options.pool.router.silence_max = silence_max;
+    options.pool.silence_max = silence_max;
     options.pool.on_replaced = [this](const auto& found) { replaced_by = found.cluster_id; };
     options.memory = &memory;
     options.hedging.burst = 0;  // on the real clock any read may be late
@@ -104,7 +104,7 @@ class ProxyNodeTest : public testing::Test {
     }
     proxy = std::make_unique<ProxyNode>(loop, *transport, options);
     loop.Post([this] { proxy->Start(); });
-    Until([&] { return proxy->pool().router().usable() == upstreams.size(); });
+    Until([&] { return proxy->pool().usable() == upstreams.size(); });
   }
   // Runs the loop until `done`, at most for `limit`; says whether it was.
   bool Run(std::function<bool()> done, Micros limit = 10 * kSecond) {

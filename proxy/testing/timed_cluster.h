@@ -50,6 +50,7 @@ class TimedNode final : public api::Node {
     ++(request.principal == api::kClusterPrincipal ? probes : asked);
     if (!refusal.ok()) return replier->Fail(refusal);
     busy_until_ = std::max(busy_until_, network_.Now()) + cost;
+    work_ += cost;
     const std::uint64_t keys = request.bytes.ends_with(kLargeRange) ? 5000 : 0;
     Time done = busy_until_ + (request.consistency.mode == ReadMode::kLinearizable ? round : 0);
     if (request.bytes == "expensive") done += 300 * kMillisecond;
@@ -88,11 +89,15 @@ class TimedNode final : public api::Node {
   std::string padding;
   int asked = 0;  // by clients
   int probes = 0;
+  bool measures = false;  // state.busy follows its work, as a real node's does
 
  private:
   void Say() { server_.Broadcast(io::FrameType::kNodeState, replica::EncodeNodeState(state)); }
   void Report() {
     network_.OnHost(host, network_.Now() + 100 * kMillisecond, [this] {
+      const Micros queued = std::max<Micros>(busy_until_ - network_.Now(), 0);
+      const Micros percent = (std::exchange(work_, queued) - queued) / kMillisecond;
+      if (measures) state.busy = (2 * state.busy + percent + 1) / 3;
       Say();
       Report();
     });
@@ -102,6 +107,7 @@ class TimedNode final : public api::Node {
   links::RegistrySender registry_;
   links::RequestServer server_;
   Time busy_until_ = 0;
+  Micros work_ = 0;  // that no report has counted yet
   std::uint64_t last_key_ = 0;
   std::map<std::uint64_t, std::unique_ptr<api::Replier>> pending_;
 };
@@ -198,8 +204,8 @@ class TimedClusterTest : public testing::Test {
     for (; home.wait; home = pool.FindWatchHome(range, {}, /*served=*/false)) {
       network.RunFor(kMillisecond);
     }
-    const auto backend = home.backend ? home.backend : pool.router().Choose({.watch = range});
-    return pool.router().StateOf(*backend)->id.value();
+    const auto backend = home.backend ? home.backend : pool.Choose({.hash = range});
+    return pool.table()[*backend].state.id.value();
   }
   std::uint64_t Total(const std::string& name) {
     return metrics.Total("coppice_proxy_" + name + "_total");

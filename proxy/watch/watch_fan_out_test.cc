@@ -12,7 +12,7 @@
 #include "common/mvcc/testing/watch_model.h"
 #include "common/replica/watch/watch_connection.h"
 #include "common/replica/watch/watch_hub.h"
-#include "proxy/routing/router.h"
+#include "proxy/routing/watch_chooser.h"
 #include "proxy/testing/watch_test_sink.h"
 #include "proxy/watch/watch_mux.h"
 
@@ -51,23 +51,22 @@ struct LinkToLearner final : replica::FrameOut {
   replica::WatchConnection server;
 };
 
-// A proxy's loop with a watcher of each range. The production's router says where each goes.
+// A proxy's loop with a watcher of each range. ChooseForWatch says where each goes.
 class WatchingProxy final : public WatchBackends {
  public:
   WatchingProxy(std::vector<std::unique_ptr<LearnerLoops>>& learners, int number)
       : learners_(learners), number_(number) {
-    router_.BeginTurn(kSecond);  // for ever: no learner falls silent
+    table_.Update(kSecond);  // for ever: no learner falls silent
   }
 
   void Connect(std::size_t learner, Time now) {
-    const BackendId backend = router_.Add();
-    router_.Up(backend);
+    const BackendId backend = table_.Add();
     replica::NodeState state;
     state.id = learners_[learner]->id;
     state.role = NodeRole::kLearner;
     state.ready = true;
     state.staleness = 0;
-    router_.Heard(backend, state, kSecond);
+    table_.Heard(backend, state, kSecond);
     links_[backend + 1] =
         std::make_unique<LinkToLearner>(learners_[learner]->loops[number_ % kLoops], now);
     mux_.OnBackendUp(now);
@@ -101,7 +100,7 @@ class WatchingProxy final : public WatchBackends {
 
   ConnectionId Choose(const mvcc::KeyRange& range, ConnectionId /*except*/,
                       Opening /*opening*/) override {
-    const auto backend = router_.Choose({.watch = HashOfWatched(range)});
+    const auto backend = ChooseForWatch(table_, {.hash = HashOfWatched(range)});
     return backend ? *backend + 1 : kNoConnection;
   }
   ConnectionId ChooseFresher(const mvcc::KeyRange& /*range*/, ConnectionId /*than*/) override {
@@ -115,7 +114,7 @@ class WatchingProxy final : public WatchBackends {
   std::vector<std::unique_ptr<LearnerLoops>>& learners_;
   const int number_;
   Time now_ = 0;
-  Router router_{RouterOptions{}};
+  BackendTable table_;
   std::map<ConnectionId, std::unique_ptr<LinkToLearner>> links_;
   std::vector<std::unique_ptr<TestSink>> sinks_;
   WatchMux mux_{{}, *this};

@@ -59,7 +59,7 @@ PURE = [
     "common/raft/", "common/replica/", "common/auth/", "common/api/watch/watch_session", "common/links/replacement",
     *(f"client/{stem}" for stem in ("core", "credentials", "types", "endpoints", "keep_alive", "key_ledger", "retry",
                                     "session_revision", "watch_resume")),
-    *(f"proxy/routing/{stem}" for stem in ("router", "distance", "hedge_policy", "outlier", "read_costs", "spread")),
+    "proxy/routing/",
     *(f"common/load/{stem}" for stem in ("accounting", "limiter", "sketch", "slow_log", "usage")),
     "proxy/pool/connection_plan", "proxy/requests/coalescer", "proxy/requests/waiting_groups", "proxy/watch/",
     *(f"voter/attach/{stem}" for stem in ("barrier", "calls", "copier", "cutover", "feed", "fence", "follower",
@@ -82,7 +82,6 @@ LINES_NEVER = 800
 FUNCTION_LINES_MAX = 70
 # Files over 500 lines, each with its reason.
 LONG_FILES = {
-    "proxy/routing/router.cc": "reads, writes and watches are routed from one table of backends",
     "common/api/watch/watch_edge.cc": "the edge and its private streams call each other throughout",
     "common/links/request_server.cc": "the server, its peers and their repliers share one state",
     "common/rpc/session.cc": "settings, pings and GOAWAY all act on one nghttp2 session",

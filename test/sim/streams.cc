@@ -35,7 +35,7 @@ LeaderSample SampleLeader(Machine& machine, const io::Loop& loop, bool keep_aliv
     while (&proxy->loop(index).loop() != &loop) ++index;
     const proxy::Pool& pool = proxy->loop(index).pool();
     const Time seen_at = pool.leader_seen_at();
-    return {now, keep_alive ? pool.HasLeader() : pool.router().AnyMakesProgress(), seen_at,
+    return {now, keep_alive ? pool.HasLeader() : pool.AnyMakesProgress(), seen_at,
             static_cast<std::uint64_t>(seen_at)};
   }
   node::StoreTier& tier = *machine.tier_of_store();
