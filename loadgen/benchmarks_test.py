@@ -62,6 +62,12 @@ class Pages(unittest.TestCase):
         self.assertEqual(pages.ratio(run_of(NOISY, [6] * 5), "read", "cpu_us"), "**2.0**")
         self.assertEqual(pages.ratio(run_of(NOISY, [24] * 5, "per_s"), "read", "per_s"), "**0.50**")
 
+    def test_the_readme_marks_a_loss_and_a_noisy_control(self):
+        for control, cell in (([24] * 5, "0.50x"), ([6] * 5, "**2.0x**"), (NOISY, "inconclusive")):
+            run = run_of(STEADY, control)
+            run["rows"]["read-spread"] = run["rows"]["read"]
+            self.assertIn(f"read | {cell} | etcd 3.7.1 |", pages.summary(run))
+
     def test_too_few_rounds_are_disclosed(self):
         self.assertIn("fewer than 5", pages.warnings(run_of([1] * 4, STEADY)))
         self.assertNotIn("fewer than 5", pages.warnings(run_of([1] * 5, STEADY)))

@@ -60,7 +60,7 @@ def headline(report: Json) -> str:
             if part == "reads" and (gain := quotient(figures.limit(report, last), figures.limit(report, first))):
                 sentences.append(f"At a real core's fixed cost per read, the gain would be {number(gain, 2)}x.")
     sentences += [f"On {etcd.cores:g} cores, etcd serves {etcd.label}." for etcd in figures.curve(report, "etcd")]
-    return " ".join([*sentences, machines_text(report)])
+    return " ".join(sentences)
 
 
 def latency_cells(report: Json, one: Figure) -> list[str]:

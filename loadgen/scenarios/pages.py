@@ -25,9 +25,6 @@ FIGURES = {"cpu_us": "Server CPU, µs", "voter_us": "- voters", "learner_us": "-
            "write_ms": "Write p50, ms", "cpu_ms": "Server CPU, ms", "seconds": "Seconds", "mib": "MiB",
            "max_ms": "Longest, ms", "etcd_cores": "etcd's cores", "etcd_ms": "etcd's CPU per write, ms",
            "alone_ms": "p99 alone, ms", "slowdown": "p99 over p99 alone"}
-SUMMARY = (("Server CPU per linearizable read, µs", "read-spread", "cpu_us"),
-           ("Linearizable reads/s", "read-spread", "per_s"),
-           (ROWS["outage"].label, "outage", ROWS["outage"].value))
 
 
 def rounds_of(run: Json, name: str) -> Rounds:
@@ -125,6 +122,17 @@ def warnings(run: Json) -> str:
     return text
 
 
+def summary(run: Json) -> str:
+    """Returns the README's table, which has only ratios."""
+    def against_peer(text: str, name: str, value: str) -> list[str]:
+        return [text, re.sub(r"[\d.,]+", r"\g<0>x", ratio(run, name, value)), run["peer"]]
+
+    return table(["Measurement", "Coppice", "Relative to"], [
+        against_peer("Server CPU per linearizable read", "read-spread", "cpu_us"),
+        *(scale_out_sections.gain_rows(run[SCALE_OUT]) if has_scale_out(run) else []),
+        against_peer("Write outage when the leader hangs", "outage", ROWS["outage"].value)])
+
+
 def fields(run: Json) -> Json:
     """Returns what the templates may name."""
     counts, requests = round_counts(run), known(run, names_in("reads", "watches", "writes", "sustained", "tls"))
@@ -132,7 +140,7 @@ def fields(run: Json) -> Json:
     product = f"Coppice {run.get('release', '')}".strip()
     return {
         "warnings": warnings(run), "provenance": results.describe(run), "peer": run["peer"],
-        "cores": run["machine"]["cores"], "seconds": f"{run['plan']['seconds']:g}", "round_trip": ROUND_TRIP_MS,
+        "seconds": f"{run['plan']['seconds']:g}", "round_trip": ROUND_TRIP_MS,
         "rounds": " to ".join(map(str, sorted({counts[0], counts[-1]}))),
         "loops": " against ".join(both(run, "read-loops", "cpu_us")).replace("*", ""), **scale_out_fields(run),
         "attach": attach_section(run), "product": product,
@@ -151,8 +159,7 @@ def fields(run: Json) -> Json:
         "read_leases": table(["Latency, ms", "Leased", "Linearizable", "etcd"], [
             [text, both(run, "far-reader", value, "leased")[0], *both(run, "far-reader", value)]
             for text, value in (("Read, p50", "p50_ms"), ("Read, p99", "p99_ms"), ("Write, p50", "write_ms"))]),
-        "summary": table(["Measurement", product, run["peer"]],
-                         [[text, *both(run, name, value)] for text, name, value in SUMMARY])}
+        "summary": summary(run)}
 
 
 def details_of(run: Json, name: str) -> str:

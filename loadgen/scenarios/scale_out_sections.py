@@ -2,10 +2,31 @@
 
 from measure.results import describe
 from measure.rounds import Json
+from scale_out import figures
 from scale_out import results_page as text
 
 PLOT = "![Reads per second by number of learners]({}scale-out.png)"
 PROXIES_PLOT = "![Reads per second by number of proxies](scale-out-proxies.png)"
+
+
+def gain_rows(report: Json) -> list[list[str]]:
+    """Returns the README's row for the gain from learners, or none if there is no curve."""
+    curve = figures.curve(report)
+    if len(curve) < 2:
+        return []
+    first, last = curve[0], curve[-1]
+    emulated = " (emulated machines)" * (last.cell.machines == "emulated")
+    return [[f"{last.cell.row} with {last.cell.layout.name}{emulated}", figures.ratio(last, first),
+             first.cell.layout.name]]
+
+
+def short_method(report: Json) -> str:
+    args = report["args"]
+    machines = ("Each server has one emulated core, which lowers the rates and can overstate the gain; "
+                "[Benchmarks](docs/benchmarks.md#read-scale-out) compares it with a real one."
+                if args["machines"] == "emulated" else text.machines_text(report))
+    return (f"Clients read {args['keys']:,} keys at random, as fast as they can, while learners and proxies are added "
+            f"to {args['voters']} voters.\n{machines}")
 
 
 def fields(report: Json | None) -> dict[str, str]:
@@ -17,13 +38,9 @@ def fields(report: Json | None) -> dict[str, str]:
             describe(report), text.method(report),
             "[Measure scale-out](operating/scale-out.md) explains the method and its limits, and how to compare with "
             "etcd, whose clock cannot be slowed.",
-            PLOT.format(""), text.curve_table(report, "reads", "haproxy", "etcd"), proxies and PROXIES_PLOT, proxies,
-            text.workloads_table(report),
+            text.headline(report), PLOT.format(""), text.curve_table(report, "reads", "haproxy", "etcd"),
+            proxies and PROXIES_PLOT, proxies, text.workloads_table(report),
             calibration and "Emulated machines share the real one's caches, so a request costs them more. The dashed "
             "lines follow from the real costs in the last two rows.", calibration, text.caveats(report)),
-        "scale_out_summary": text.paragraphs(
-            PLOT.format("docs/"), text.headline(report),
-            "The table at the top has other rates, because there all servers share one real machine with etcd's "
-            "costlier Go client. [Benchmarks](docs/benchmarks.md#read-scale-out) adds latency, bottlenecks, writes, "
-            "lists and watches, and compares emulated cores with real ones."),
+        "scale_out_summary": text.paragraphs(PLOT.format("docs/"), short_method(report)),
         "scale_out_details": text.paragraphs(describe(report), text.details(report), text.caveats(report))}

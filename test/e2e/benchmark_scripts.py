@@ -33,7 +33,7 @@ def a_quick_run_fills_every_table(out):
     for name in ("docs/benchmarks.md", "README.md"):
         text = (out / name).read_text()
         assert "| - |" not in text and "failed" not in text, text
-    assert (out / "README.md").read_text().count("| Linearizable reads/s |") == 1
+    assert (out / "README.md").read_text().count("| Linearizable reads/s with ") == 1
     page = (out / "docs/benchmarks.md").read_text()
     assert "| grpc-proxy |" in page.partition("## In front of etcd")[2]
     assert (out / "docs/scale-out.png").read_bytes().startswith(b"\x89PNG")
