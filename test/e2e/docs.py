@@ -133,7 +133,7 @@ def maintain_and_restore(block, shell):
     voters = start_all_tiers(block, shell)
     shell.run_all(block("monitoring", "readyz"))
     eventually(lambda: '"cluster_version":"0.14"' in shell.run_all(block("upgrades", "cluster")), 30)
-    assert "version 0.8" in shell.run_all(block("upgrades", "enable")), "the downgrade lowers the cluster version"
+    assert "version 0.13" in shell.run_all(block("upgrades", "enable")), "the downgrade lowers the cluster version"
     assert "version 0.14" in shell.run_all(block("upgrades", "cancel")), "canceling raises it again"
     for text in ("hashkv", "compaction", "defrag"):
         shell.run_all(block("maintenance", text))
@@ -172,8 +172,15 @@ def turn_on_tls(block, shell):
     shell.run_all(block("security", "NEW_CERT="))
     for command in block("security", "subjectAltName"):
         shell.run_all(for_voters(command))
+        for name, address in (("l1", "10.0.1.1"), ("p1", "10.0.2.1")):
+            shell.run(command.replace("v1", name).replace("10.0.0.1", address))
     start_voters(shell, block("security", "coppice-voter"))
-    assert "world" in shell.retry(*block("security", "etcdctl")), "the data survives the conversion"
+    variable, *servers = block("security", "coppice-learner")
+    shell.run(variable)
+    shell.serve(*servers)
+    health, = block("security", "etcdctl")
+    shell.retry(health)
+    assert "world" in shell.retry(health.replace("endpoint health", "get hello")), "the data survives the conversion"
     shell.run("! curl --cacert ca.crt https://10.0.0.1:2379/version")
 
 
