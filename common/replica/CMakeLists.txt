@@ -78,7 +78,7 @@ coppice_test(lessor_test
 
 # The watch path at voters and learners. watch_wire is what a proxy needs of it too.
 coppice_library(watch_wire
-  SOURCES watch/range_index.cc watch/watch_events.cc watch/watch_wire.cc
+  SOURCES watch/range_index.cc watch/watch_events.cc watch/watch_wire.cc watch/watcher_set.cc
   DEPS mvcc_types base)
 
 coppice_library(watch

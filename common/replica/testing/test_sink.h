@@ -13,7 +13,7 @@
 namespace coppice::replica {
 
 // Collects what one watcher gets; becomes unwritable after `room` revisions.
-struct TestSink final : mvcc::WatchSink {
+struct TestSink : mvcc::WatchSink {
   void OnReady(mvcc::Watcher&) override { ready = true; }
   void OnOpened(mvcc::Watcher&, Revision at) override { opened_at = at; }
   void OnEvents(mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr& encoded) override {
@@ -31,6 +31,11 @@ struct TestSink final : mvcc::WatchSink {
     compact_revision = compact;
     reason = why;
     watcher = nullptr;
+  }
+  std::vector<std::string> Values() const {
+    std::vector<std::string> out;
+    for (const mvcc::ModelEvent& event : events) out.push_back(event.value);
+    return out;
   }
 
   mvcc::Watcher* watcher = nullptr;

@@ -14,28 +14,27 @@ constexpr std::uint8_t kScansIfCheaper = 32;
 constexpr std::uint8_t kScansInstead = 255;
 // Planning a scan visits every watcher that scans, so scans grow with their number.
 constexpr std::size_t kScannersPerRow = 4;
+constexpr auto kScanPosition = &HubWatcher::scan_position;
 
 }  // namespace
 
-HistoryPlanner::HistoryPlanner(WatchIndex& index, std::size_t rows_max, Revision cohort_revisions,
-                               std::function<void(HubWatcher&)> park)
-    : index_(index),
-      rows_max_(rows_max),
-      cohort_revisions_(cohort_revisions),
-      park_(std::move(park)) {}
-
 void HistoryPlanner::Add(HubWatcher& watcher) {
   ++size_;
-  AddToGroup(watcher.group->behind, watcher);
-  if (watcher.scans_left != 0) return AddAll(scanners_, watcher);
+  AddToList(watcher.group->behind, watcher);
+  if (watcher.scans_left != 0) return AddToList<kScanPosition>(scanners_, watcher);
   Enqueue(*watcher.group);
 }
 
 void HistoryPlanner::Remove(HubWatcher& watcher) {
   --size_;
-  RemoveFromGroup(watcher.group->behind, watcher);
-  if (watcher.scans_left != 0) RemoveAll(scanners_, watcher);
+  RemoveFromList(watcher.group->behind, watcher);
+  if (watcher.scans_left != 0) RemoveFromList<kScanPosition>(scanners_, watcher);
   if (watcher.group->behind.empty()) Dequeue(*watcher.group);
+}
+
+void HistoryPlanner::StopScanning(HubWatcher& watcher) {
+  if (std::exchange(watcher.scans_left, 0) != 0) RemoveFromList<kScanPosition>(scanners_, watcher);
+  Enqueue(*watcher.group);
 }
 
 bool HistoryPlanner::MustScan(const HubWatcher& watcher) {
@@ -44,7 +43,7 @@ bool HistoryPlanner::MustScan(const HubWatcher& watcher) {
 
 void HistoryPlanner::ParkFull() {
   for (std::size_t i = scanners_.size(); i-- > 0;) {
-    if (!scanners_[i]->sink->writable) park_(*scanners_[i]);
+    if (!scanners_[i]->sink->writable) watchers_.Park(*scanners_[i]);
   }
 }
 
@@ -66,7 +65,7 @@ bool HistoryPlanner::PlanScan(NeedHistory& need) {
   need.from = *from;
   need.rows_max = std::max(rows_max_, scanners_.size() / kScannersPerRow);
   need.with_prev = std::any_of(scanners_.begin(), scanners_.end(), [](const HubWatcher* watcher) {
-    return watcher->scanning && watcher->group->prev_kv;
+    return watcher->replaying && watcher->group->prev_kv;
   });
   return true;
 }
@@ -87,19 +86,19 @@ void HistoryPlanner::PlanLookup(WatchGroup& group, NeedHistory& need) {
     if (watcher.sink->writable) {
       wanting.push_back(&watcher);
     } else {
-      park_(watcher);
+      watchers_.Park(watcher);
     }
   }
   const std::optional<Revision> from = MarkCohort(wanting, group.newest_next, to_);
   if (!from.has_value()) return Dequeue(group);
-  ++group.prepared;
+  ++group.users;
   lookups_.push_back({.group = &group});
   need.lookups.push_back({.range = group.entry->range, .from = *from, .with_prev = group.prev_kv});
   need.from = std::min(need.from, *from);
   need.with_prev = need.with_prev || group.prev_kv;
 }
 
-// Returns where the oldest or the newest cohort begins, and sets `scanning` in the watchers from
+// Returns where the oldest or the newest cohort begins, and sets `replaying` in the watchers from
 // there to `width` revisions later.
 std::optional<Revision> HistoryPlanner::MarkCohort(const std::vector<HubWatcher*>& watchers,
                                                    bool newest, Revision width) const {
@@ -115,7 +114,7 @@ std::optional<Revision> HistoryPlanner::MarkCohort(const std::vector<HubWatcher*
     if (watcher->next >= lowest) from = std::min(from, watcher->next);
   }
   for (HubWatcher* watcher : watchers) {
-    watcher->scanning = watcher->next >= from && watcher->next - from <= width;
+    watcher->replaying = watcher->next >= from && watcher->next - from <= width;
   }
   return from;
 }
@@ -124,7 +123,7 @@ std::vector<HubWatcher*> HistoryPlanner::Fail() {
   std::vector<HubWatcher*> concerned;
   const auto release = [&concerned](const std::vector<HubWatcher*>& watchers, bool concerns) {
     for (HubWatcher* watcher : watchers) {
-      if (std::exchange(watcher->scanning, false) && concerns) concerned.push_back(watcher);
+      if (std::exchange(watcher->replaying, false) && concerns) concerned.push_back(watcher);
     }
   };
   if (lookups_.empty()) release(scanners_, true);
@@ -168,12 +167,12 @@ std::vector<HubWatcher*> HistoryPlanner::Finish(Revision revision) {
 void HistoryPlanner::FinishScan(Revision revision, std::vector<HubWatcher*>& done) {
   for (std::size_t i = scanners_.size(); i-- > 0;) {
     HubWatcher& watcher = *scanners_[i];
-    if (!std::exchange(watcher.scanning, false) || watcher.next >= next_) continue;
+    if (!std::exchange(watcher.replaying, false) || watcher.next >= next_) continue;
     watcher.next = next_;
     if (watcher.next > revision) {
       done.push_back(&watcher);
     } else if (--watcher.scans_left == 0) {
-      RemoveAll(scanners_, watcher);
+      RemoveFromList<kScanPosition>(scanners_, watcher);
       Enqueue(*watcher.group);
     }
   }
@@ -183,7 +182,7 @@ void HistoryPlanner::FinishLookup(const Lookup& lookup, Revision revision,
                                   std::vector<HubWatcher*>& done) {
   WatchGroup& group = *lookup.group;
   for (HubWatcher* watcher : group.behind) {
-    if (!std::exchange(watcher->scanning, false) || lookup.next == 0) continue;
+    if (!std::exchange(watcher->replaying, false) || lookup.next == 0) continue;
     watcher->next = std::max(watcher->next, lookup.next);
     if (watcher->next > revision) {
       done.push_back(watcher);
@@ -202,7 +201,7 @@ void HistoryPlanner::FinishLookup(const Lookup& lookup, Revision revision,
 
 void HistoryPlanner::EndLookups() {
   for (const Lookup& lookup : std::exchange(lookups_, {})) {
-    --lookup.group->prepared;
+    --lookup.group->users;
     if (lookup.group->idle()) index_.Remove(lookup.group);
   }
 }
@@ -218,7 +217,7 @@ void HistoryPlanner::ScanAll() {
 
 void HistoryPlanner::StartScanning(HubWatcher& watcher, std::uint8_t scans) {
   watcher.scans_left = scans;
-  AddAll(scanners_, watcher);
+  AddToList<kScanPosition>(scanners_, watcher);
 }
 
 void HistoryPlanner::Enqueue(WatchGroup& group) {

@@ -2,14 +2,12 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <vector>
 
 #include "common/base/ids.h"
 #include "common/mvcc/store.h"
-#include "common/replica/watch/hub_watcher.h"
 #include "common/replica/watch/watch_index.h"
 
 namespace coppice::replica {
@@ -60,19 +58,25 @@ class HistoryPlanner {
   // Visiting so many keys in the index costs about as much as scanning one row.
   static constexpr std::size_t kKeysPerRow = 16;
 
-  // `park` is called for a watcher whose sink is full, and must Remove it.
-  HistoryPlanner(WatchIndex& index, std::size_t rows_max, Revision cohort_revisions,
-                 std::function<void(HubWatcher&)> park);
+  // It parks the watchers whose sinks are full, and the set's owner must then Remove them.
+  HistoryPlanner(WatchIndex& index, WatcherSet& watchers, std::size_t rows_max,
+                 Revision cohort_revisions)
+      : index_(index),
+        watchers_(watchers),
+        rows_max_(rows_max),
+        cohort_revisions_(cohort_revisions) {}
 
   void Add(HubWatcher& watcher);
   void Remove(HubWatcher& watcher);
+  // The watcher's next read is a lookup.
+  void StopScanning(HubWatcher& watcher);
   std::size_t size() const { return size_; }
   // Parks the full ones among those that scan. Not while a read is out.
   void ParkFull();
   // The watcher scans because a lookup of its range gave up.
   static bool MustScan(const HubWatcher& watcher);
 
-  // Begins a read up to `to`, and sets `scanning` in its watchers. It ends with Fail, or with
+  // Begins a read up to `to`, and sets `replaying` in its watchers. It ends with Fail, or with
   // OnAnswer and Finish.
   std::optional<NeedHistory> Plan(Revision to);
   // The group of the read's lookup `i`. It stays in the index until the read ends.
@@ -104,9 +108,9 @@ class HistoryPlanner {
   void Dequeue(WatchGroup& group);
 
   WatchIndex& index_;
+  WatcherSet& watchers_;
   const std::size_t rows_max_;
   const Revision cohort_revisions_;
-  const std::function<void(HubWatcher&)> park_;
   std::size_t size_ = 0;
   std::vector<HubWatcher*> scanners_;
   std::map<std::uint64_t, WatchGroup*> queue_;  // by lookup_turn

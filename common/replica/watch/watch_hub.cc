@@ -17,6 +17,12 @@ HubWatcher& Of(mvcc::Watcher& watcher) {
   return static_cast<HubWatcher&>(watcher);
 }
 
+void Replay(const WatchGroup& group, const mvcc::EncodedEventsPtr& events) {
+  for (HubWatcher* watcher : group.behind) {
+    if (watcher->replaying && watcher->next <= events->revision) watcher->Replay(events);
+  }
+}
+
 }  // namespace
 
 WatchHub::WatchHub(const WatchHubOptions& options, Revision revision, Revision compact_revision)
@@ -31,6 +37,7 @@ WatchHub::~WatchHub() {
     for (HubWatcher* watcher : group.behind) delete watcher;
   });
   for (HubWatcher* watcher : prepared_) delete watcher;
+  for (HubWatcher* watcher : refused_) delete watcher;
 }
 
 void WatchHub::OnBatch(const mvcc::EventBatchPtr& batch, bool more) {
@@ -43,7 +50,7 @@ void WatchHub::OnBatch(const mvcc::EventBatchPtr& batch, bool more) {
 
 void WatchHub::OnView(Revision revision, Revision compact_revision) {
   compact_ = std::max(compact_, compact_revision);
-  may_scan_ = planner_.size() != 0 || waiting_.ready();
+  may_scan_ = planner_.size() != 0 || watchers_.can_resume();
   const Revision known = fresh_.batches.empty() ? revision_ : fresh_.batches.back()->revision;
   if (revision <= known) return;
   Skip(revision);
@@ -53,7 +60,7 @@ void WatchHub::OnView(Revision revision, Revision compact_revision) {
 // Whoever wants revisions after revision_ and up to `last` goes behind, and reads them as history.
 void WatchHub::Skip(Revision last) {
   Abandon(fresh_);
-  PutBehind(last + 1);
+  index_.ForEachGroup([&](WatchGroup& group) { watchers_.Skip(group.live, revision_ + 1, last); });
   revision_ = last;
 }
 
@@ -64,27 +71,19 @@ bool WatchHub::Continue() {
 }
 
 void WatchHub::WakePrepared() {
+  if (refused_.empty()) return;
   for (HubWatcher* watcher : std::exchange(refused_, {})) {
     watcher->refused = false;
+    AddToList(prepared_, *watcher);
     watcher->sink->OnReady(*watcher);
   }
-}
-
-// The revisions after revision_ and before `limit` were skipped: who wants one goes behind.
-void WatchHub::PutBehind(Revision limit) {
-  index_.ForEachGroup([this, limit](WatchGroup& group) {
-    for (std::size_t i = group.live.size(); i-- > 0;) {
-      HubWatcher& watcher = *group.live[i];
-      if (watcher.next < limit) GoBehind(watcher, std::max(watcher.next, revision_ + 1));
-    }
-  });
 }
 
 // False: it takes another step.
 bool WatchHub::Match(Matching& matching, bool more) {
   while (!matching.batches.empty()) {
     const mvcc::EventBatchPtr batch = matching.batches.front();
-    for (; watchers_ > 0 && matching.event < batch->events.size(); ++matching.event) {
+    for (; watcher_count_ > 0 && matching.event < batch->events.size(); ++matching.event) {
       if (step_left_ == 0 || !MayEncode(matching)) return false;
       const std::size_t bytes =
           AddToGroups(batch->events[matching.event], batch->revision, matching);
@@ -132,7 +131,7 @@ void WatchHub::DeliverTouched(Matching& matching) {
     } else {
       const auto events = built->original != nullptr ? built->original : memory().Intern(built);
       if (events != built) built->original = events;
-      matching.history ? DeliverHistory(*group, events) : DeliverLive(*group, events);
+      matching.history ? Replay(*group, events) : watchers_.Deliver(group->live, events);
     }
     if (group->idle()) index_.Remove(group);
   }
@@ -145,25 +144,23 @@ void WatchHub::DeliverTouched(Matching& matching) {
 // for it, they get it from a lookup, which holds only their own events. Otherwise it can never fit.
 void WatchHub::OnCut(WatchGroup& group, const Matching& matching,
                      const SharedEvents::Encoded& events) {
-  ++group.prepared;  // the group stays
+  ++group.users;  // the group stays
   const std::vector<HubWatcher*> watchers = matching.history ? group.behind : group.live;
   for (HubWatcher* watcher : watchers) {
-    if (watcher->next > events.revision || (matching.history && !watcher->scanning)) continue;
+    if (watcher->next > events.revision || (matching.history && !watcher->replaying)) continue;
     const bool last_try = !matching.targets.empty() || HistoryPlanner::MustScan(*watcher);
     if (events.oversized || (matching.history && last_try)) {
       oversized_ = events.revision;
-      Cancel(*watcher, 0, kWatchTooLarge);
+      watchers_.Cancel(*watcher, 0, kWatchTooLarge);
       continue;
     }
     if (matching.history) {
-      Unlist(*watcher);
-      watcher->scanning = false;
-      watcher->scans_left = 0;
+      planner_.StopScanning(*watcher);
       lookup_only_ = true;
     }
-    GoBehind(*watcher, events.revision);
+    watchers_.FallBehind(*watcher, events.revision);
   }
-  --group.prepared;
+  --group.users;
 }
 
 void WatchHub::Abandon(Matching& matching) {
@@ -202,39 +199,13 @@ std::size_t WatchHub::AddToGroups(const mvcc::Event& event, Revision revision, M
   return (getting_.size() + 1) * kEventWork + matching.encoded.Add(event, revision, getting_);
 }
 
-void WatchHub::DeliverLive(WatchGroup& group, const mvcc::EncodedEventsPtr& events) {
-  for (std::size_t i = 0; i < group.live.size();) {
-    HubWatcher& watcher = *group.live[i];
-    if (watcher.next > events->revision) {
-      ++i;
-    } else if (watcher.sink->writable) {
-      watcher.sink->OnEvents(watcher, events);
-      ++i;
-    } else {
-      GoBehind(watcher, events->revision);  // another takes its place in the list
-    }
-  }
-}
-
-void WatchHub::DeliverHistory(WatchGroup& group, const mvcc::EncodedEventsPtr& events) {
-  for (HubWatcher* watcher : group.behind) {
-    if (!watcher->scanning || watcher->next > events->revision) continue;
-    if (watcher->sink->writable) {
-      watcher->sink->OnEvents(*watcher, events);
-    } else {
-      watcher->next = events->revision;
-      watcher->scanning = false;
-    }
-  }
-}
-
 std::optional<NeedHistory> WatchHub::PollHistory() {
   if (read_again_ && ticket_.Acquire()) {
     read_again_ = false;
     return need_;
   }
   if (scan_out_ || !may_scan_ || scan_failed_) return std::nullopt;
-  ResumeDrained();
+  watchers_.Resume(options_.resumed_max);
   std::optional<NeedHistory> need = planner_.Plan(revision_);
   may_scan_ = scan_out_ = need.has_value();
   if (!scan_out_) return std::nullopt;
@@ -280,9 +251,9 @@ void WatchHub::ScanFailed(mvcc::Error error) {
   for (HubWatcher* reader : readers) {
     HubWatcher& watcher = *reader;
     if (error == mvcc::Error::kCompacted) {
-      if (watcher.next < compact_) Cancel(watcher, compact_, kWatchCompacted);
+      if (watcher.next < compact_) watchers_.Cancel(watcher, compact_, kWatchCompacted);
     } else if (error == mvcc::Error::kDamaged && watcher.group->prev_kv == prev_kv) {
-      Cancel(watcher, 0, kWatchDamaged);
+      watchers_.Cancel(watcher, 0, kWatchDamaged);
     }
   }
 }
@@ -292,14 +263,8 @@ void WatchHub::MatchHistory() {
   if (!fresh_.batches.empty() || !Match(past_)) return;
   scan_out_ = answered_ = false;
   ReleaseTicket();
-  FinishScan();
-}
-
-void WatchHub::FinishScan() {
   for (HubWatcher* watcher : planner_.Finish(revision_)) {
-    Unlist(*watcher);
-    // Complete() takes `next` for the start, and this one has started.
-    GoLive(*watcher, revision_);
+    watchers_.GoLive(*watcher, revision_);
     ++caught_up_;
   }
 }
@@ -307,143 +272,77 @@ void WatchHub::FinishScan() {
 void WatchHub::Tick(Time now, Revision ring_first) {
   scan_failed_ = false;
   if (!scan_out_) planner_.ParkFull();
-  for (mvcc::Watcher* base : waiting_.BlockedSince(now - options_.stall_max)) {
-    HubWatcher& watcher = Of(*base);
-    if (watcher.next >= ring_first) continue;
-    const bool compacted = watcher.next < compact_;
-    Cancel(watcher, compacted ? compact_ : 0, compacted ? kWatchCompacted : kWatchTooSlow);
-  }
+  watchers_.CancelStalled(now - options_.stall_max, compact_,
+                          [=](const Cursor& watcher) { return watcher.next >= ring_first; });
 }
 
 mvcc::Watcher* WatchHub::Prepare(const mvcc::WatchSpec& spec, mvcc::WatchSink& sink) {
-  WatchGroup* group = index_.FindOrAdd(spec.range, spec.filters, spec.prev_kv);
-  auto* watcher = new HubWatcher(group, sink);
-  watcher->next = spec.start;
-  watcher->floor = spec.min_revision;
-  AddAll(prepared_, *watcher);
-  ++group->prepared;
-  ++watchers_;
+  auto* watcher = new HubWatcher(spec, sink);
+  watcher->group = index_.FindOrAdd(spec.range, spec.filters, spec.prev_kv);
+  ++watcher->group->users;
+  ++watcher_count_;
+  AddToList(prepared_, *watcher);
   return watcher;
 }
 
 bool WatchHub::TryOpen(mvcc::Watcher& base) {
   HubWatcher& watcher = Of(base);
   // While a revision is under way it would miss what is matched already.
-  const bool settled = fresh_.batches.empty();
-  const Revision start = watcher.next;
-  const Revision floor = std::max(watcher.floor, start == 0 ? watcher.sink->floor : 0);
-  if (!settled || revision_ < floor) return Refuse(watcher);
-  Unlist(watcher);
-  if (start == 0 || start > revision_) {
-    GoLive(watcher, start == 0 ? revision_ : start);
-  } else {
-    GoBehind(watcher, start);
+  if (fresh_.batches.empty() && revision_ >= watcher.MinOpenRevision()) {
+    watchers_.Open(watcher, revision_, revision_, compact_);
+    return true;
   }
-  watcher.sink->OnOpened(watcher, revision_);
-  if (start != 0 && start < compact_) Cancel(watcher, compact_, kWatchCompacted);
-  return true;
-}
-
-// Not yet: OnReady comes when the revision has changed.
-bool WatchHub::Refuse(HubWatcher& watcher) {
-  if (!std::exchange(watcher.refused, true)) AddToGroup(refused_, watcher);
+  if (!std::exchange(watcher.refused, true)) {  // OnReady comes when the revision has changed
+    RemoveFromList(prepared_, watcher);
+    AddToList(refused_, watcher);
+  }
   return false;
 }
 
 void WatchHub::Close(mvcc::Watcher& watcher) {
-  Free(Of(watcher));
+  watchers_.Close(Of(watcher));
 }
 
 void WatchHub::Drained(mvcc::WatchSink& sink) {
-  waiting_.OnDrained(sink);
-  may_scan_ = may_scan_ || planner_.size() != 0 || waiting_.ready();
+  watchers_.OnDrained(sink);
+  may_scan_ = may_scan_ || planner_.size() != 0 || watchers_.can_resume();
 }
 
-Revision WatchHub::Complete(const mvcc::Watcher& base) const {
-  const auto& watcher = static_cast<const HubWatcher&>(base);
-  return watcher.state == State::kLive && watcher.next <= revision_ ? revision_ : 0;
+Revision WatchHub::Complete(const mvcc::Watcher& watcher) const {
+  return static_cast<const Cursor&>(watcher).Complete(revision_);
 }
 
 Revision WatchHub::CompleteAll(const mvcc::WatchSink& sink) const {
   return sink.behind == 0 ? revision_ : 0;
 }
 
-void WatchHub::GoLive(HubWatcher& watcher, Revision next) {
-  watcher.state = State::kLive;
-  watcher.next = next;
-  AddToGroup(watcher.group->live, watcher);
-}
-
-void WatchHub::GoBehind(HubWatcher& watcher, Revision next) {
+void WatchHub::Link(Cursor& cursor) {
+  HubWatcher& watcher = Of(cursor);
   if (watcher.state == State::kLive) {
-    Unlist(watcher);
-    watcher.scans_left = HistoryPlanner::kScansNearHead;
-  }
-  watcher.next = next;
-  ListBehind(watcher);
-  watcher.sink->OnBehind(watcher);
-}
-
-void WatchHub::ListBehind(HubWatcher& watcher) {
-  ++watcher.sink->behind;
-  if (!watcher.sink->writable) {
-    watcher.state = State::kWaiting;
-    ++watcher.group->prepared;
-    waiting_.Add(watcher);
-    return;
-  }
-  watcher.state = State::kBehind;
-  planner_.Add(watcher);
-  may_scan_ = true;
-}
-
-void WatchHub::Park(HubWatcher& watcher) {
-  Unlist(watcher);
-  ListBehind(watcher);
-}
-
-void WatchHub::ResumeDrained() {
-  for (std::size_t i = 0; i < options_.resumed_max; ++i) {
-    mvcc::Watcher* const watcher = waiting_.TakeReady();
-    if (watcher == nullptr) return;
-    --watcher->sink->behind;
-    --Of(*watcher).group->prepared;
-    ListBehind(Of(*watcher));
+    watcher.scans_left = HistoryPlanner::kScansNearHead;  // should it fall behind
+    AddToList(watcher.group->live, watcher);
+  } else if (watcher.state == State::kBehind) {
+    may_scan_ = true;
+    planner_.Add(watcher);
   }
 }
 
-void WatchHub::Unlist(HubWatcher& watcher) {
-  switch (watcher.state) {
-    case State::kPrepared:
-      RemoveAll(prepared_, watcher);
-      if (std::exchange(watcher.refused, false)) RemoveFromGroup(refused_, watcher);
-      --watcher.group->prepared;
-      break;
-    case State::kLive:
-      RemoveFromGroup(watcher.group->live, watcher);
-      break;
-    case State::kBehind:
-      planner_.Remove(watcher);
-      --watcher.sink->behind;
-      break;
-    case State::kWaiting:
-      waiting_.Remove(watcher);
-      --watcher.group->prepared;
-      --watcher.sink->behind;
-      break;
+void WatchHub::Unlink(Cursor& cursor) {
+  HubWatcher& watcher = Of(cursor);
+  if (watcher.state == State::kPrepared) {
+    RemoveFromList(watcher.refused ? refused_ : prepared_, watcher);
+  } else if (watcher.state == State::kLive) {
+    RemoveFromList(watcher.group->live, watcher);
+  } else if (watcher.state == State::kBehind) {
+    planner_.Remove(watcher);
   }
 }
 
-void WatchHub::Cancel(HubWatcher& watcher, Revision compact, std::string_view reason) {
-  watcher.sink->OnCanceled(watcher, compact, reason);
-  Free(watcher);
-}
-
-void WatchHub::Free(HubWatcher& watcher) {
-  Unlist(watcher);
-  WatchGroup* const group = watcher.group;
-  delete &watcher;
-  --watchers_;
+void WatchHub::Delete(Cursor& cursor) {
+  WatchGroup* const group = Of(cursor).group;
+  delete &Of(cursor);
+  --watcher_count_;
+  --group->users;
   if (group->idle()) index_.Remove(group);
 }
 

@@ -3,18 +3,15 @@
 #include <cstdint>
 #include <deque>
 #include <optional>
-#include <span>
-#include <string_view>
 #include <vector>
 
 #include "common/base/ids.h"
 #include "common/base/time.h"
 #include "common/mvcc/store.h"
-#include "common/mvcc/types/waiting_watchers.h"
 #include "common/mvcc/types/watch_source.h"
 #include "common/replica/watch/history_planner.h"
-#include "common/replica/watch/hub_watcher.h"
 #include "common/replica/watch/watch_index.h"
+#include "common/replica/watch/watcher_set.h"
 
 namespace coppice::replica {
 
@@ -34,10 +31,8 @@ struct WatchHubOptions {
 //
 // Pure: batches, read history and `now` in; calls to sinks and NeedHistory out. Thread: its loop.
 //
-// A watcher is live (it has been given everything up to revision()), or behind: it needs history
-// from `next` on, because it started in the past, its sink was full, or the hub skipped revisions.
-// Slow watchers are cursors, not queues: nothing is kept for them, and nothing looks at them while
-// their sinks are full. HistoryPlanner decides what is read for the others.
+// A watcher is behind (watcher_set.h) because it started in the past, its sink was full, or the hub
+// skipped revisions. HistoryPlanner decides what is read for it.
 //
 // A revision may have hundreds of thousands of events: they are matched and encoded a step at a
 // time, and delivered at once. Until then revision() is the one before, and later ones wait.
@@ -47,7 +42,7 @@ struct WatchHubOptions {
 //
 // Invariant: between calls, a live watcher has been given all events in [start, revision()]; one
 // that is behind, all in [start, next), and next <= revision().
-class WatchHub final : public mvcc::WatchSource {
+class WatchHub final : public mvcc::WatchSource, private WatcherSet::Owner {
  public:
   WatchHub(const WatchHubOptions& options, Revision revision, Revision compact_revision);
   ~WatchHub() override;
@@ -92,8 +87,8 @@ class WatchHub final : public mvcc::WatchSource {
 
   const mvcc::EventMemory& memory() const { return options_.memory; }
   Revision compact_revision() const { return compact_; }
-  std::size_t watchers() const { return watchers_; }
-  std::size_t behind() const { return planner_.size() + waiting_.size(); }
+  std::size_t watchers() const { return watcher_count_; }
+  std::size_t behind() const { return planner_.size() + watchers_.waiting(); }
   // Watchers that have become live again so far.
   std::uint64_t caught_up() const { return caught_up_; }
   // The revision for which watchers were last canceled with kWatchTooLarge.
@@ -124,32 +119,21 @@ class WatchHub final : public mvcc::WatchSource {
   void Abandon(Matching& matching);
   void Skip(Revision last);
   std::size_t AddToGroups(const mvcc::Event& event, Revision revision, Matching& matching);
-  void DeliverLive(WatchGroup& group, const mvcc::EncodedEventsPtr& events);
-  void DeliverHistory(WatchGroup& group, const mvcc::EncodedEventsPtr& events);
-  void FinishScan();
-  void PutBehind(Revision limit);
   void WakePrepared();
-  bool Refuse(HubWatcher& watcher);
-  void GoLive(HubWatcher& watcher, Revision next);
-  void GoBehind(HubWatcher& watcher, Revision next);
-  void ListBehind(HubWatcher& watcher);
-  void Park(HubWatcher& watcher);
-  void ResumeDrained();
-  void Unlist(HubWatcher& watcher);
-  void Cancel(HubWatcher& watcher, Revision compact, std::string_view reason);
-  void Free(HubWatcher& watcher);
+  void Link(Cursor& cursor) override;
+  void Unlink(Cursor& cursor) override;
+  void Delete(Cursor& cursor) override;
 
   const WatchHubOptions options_;
   Revision revision_;
   Revision compact_;
   Revision progress_asked_at_ = -1;  // a sink that still waits asks again at each revision
   WatchIndex index_{options_.on_range};
+  WatcherSet watchers_{*this};
   // Holds those behind whose sinks take events, or did when last looked at.
-  HistoryPlanner planner_{index_, options_.rows_max, options_.cohort_revisions,
-                          [this](HubWatcher& watcher) { Park(watcher); }};
-  mvcc::WaitingWatchers waiting_;
+  HistoryPlanner planner_{index_, watchers_, options_.rows_max, options_.cohort_revisions};
   std::vector<HubWatcher*> prepared_;
-  std::vector<HubWatcher*> refused_;  // of those: to be told when it is worth another try
+  std::vector<HubWatcher*> refused_;  // prepared too: to be told when it is worth another try
   Matching fresh_{.encoded = SharedEvents(memory().limits().revision)};  // above revision_
   Matching past_{.history = true, .encoded = SharedEvents(memory().limits().revision)};
   mvcc::EventMemory::Ticket ticket_{options_.memory};
@@ -159,7 +143,7 @@ class WatchHub final : public mvcc::WatchSource {
   bool answered_ = false;                     // past_ has the answer to the read that is out
   std::size_t step_left_;                     // bytes
   std::vector<SharedEvents::Place> getting_;  // in AddToGroups
-  std::size_t watchers_ = 0;
+  std::size_t watcher_count_ = 0;
   std::uint64_t caught_up_ = 0;
   Revision oversized_ = 0;
   bool more_follows_ = false;

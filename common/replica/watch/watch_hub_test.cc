@@ -49,11 +49,6 @@ class WatchHubTest : public testing::Test {
     history.next = history.batches.empty() ? need.to + 1 : history.batches.back()->revision + 1;
     hub_.OnHistory(history);
   }
-  std::vector<std::string> Values(const TestSink& sink) {
-    std::vector<std::string> out;
-    for (const ModelEvent& event : sink.events) out.push_back(event.value);
-    return out;
-  }
 
   WatchModel model_;
   WatchHub hub_{{}, 1, 0};
@@ -66,7 +61,7 @@ TEST_F(WatchHubTest, LiveWatcherGetsItsKeyOnly) {
   Put("a", "1");
   Put("b", "2");
   Put("a", "3");
-  EXPECT_THAT(Values(sink), ElementsAre("1", "3"));
+  EXPECT_THAT(sink.Values(), ElementsAre("1", "3"));
   EXPECT_EQ(hub_.Complete(*sink.watcher), 4);
 }
 
@@ -93,9 +88,9 @@ TEST_F(WatchHubTest, WatchersForWhoseEventsThereIsNoRoomAreCanceled) {
   EXPECT_TRUE(all.canceled);
   EXPECT_EQ(all.reason, kWatchTooLarge);
   EXPECT_FALSE(one.canceled);
-  EXPECT_THAT(Values(one), ElementsAre(large));
+  EXPECT_THAT(one.Values(), ElementsAre(large));
   hub.OnBatch(model_.Commit({{"b", "small"}}));
-  EXPECT_THAT(Values(one), ElementsAre(large, "small"));
+  EXPECT_THAT(one.Values(), ElementsAre(large, "small"));
 }
 
 TEST_F(WatchHubTest, HistoryThatCannotBeReadIsAskedForOnceASecond) {
@@ -114,7 +109,7 @@ TEST_F(WatchHubTest, HistoryThatCannotBeReadIsAskedForOnceASecond) {
   hub_.Tick(kSecond, 1);
   hub_.OnView(2, 0);
   AnswerHistory();
-  EXPECT_THAT(Values(sink), ElementsAre("1"));
+  EXPECT_THAT(sink.Values(), ElementsAre("1"));
 }
 
 TEST_F(WatchHubTest, WhoNeedsWhatIsDamagedIsToldAndTheOthersGoOn) {
@@ -132,7 +127,7 @@ TEST_F(WatchHubTest, WhoNeedsWhatIsDamagedIsToldAndTheOthersGoOn) {
   EXPECT_FALSE(sink.canceled);
   hub_.OnView(2, 0);
   AnswerHistory();
-  EXPECT_THAT(Values(sink), ElementsAre("1"));
+  EXPECT_THAT(sink.Values(), ElementsAre("1"));
 }
 
 TEST_F(WatchHubTest, SameRangeSharesOneEncoding) {
@@ -165,7 +160,7 @@ TEST_F(WatchHubTest, PastStartComesFromHistoryAndThenLive) {
   Put("a", "3");
   TestSink sink;
   Open(sink, Key("a", 3));
-  EXPECT_THAT(Values(sink), IsEmpty());
+  EXPECT_THAT(sink.Values(), IsEmpty());
   EXPECT_EQ(hub_.Complete(*sink.watcher), 0);
   const std::optional<NeedHistory> need = hub_.PollHistory();
   ASSERT_TRUE(need.has_value());
@@ -175,7 +170,7 @@ TEST_F(WatchHubTest, PastStartComesFromHistoryAndThenLive) {
   Answer(*need, 2);
   AnswerHistory();
   Put("a", "5");
-  EXPECT_THAT(Values(sink), ElementsAre("2", "3", "4", "5"));
+  EXPECT_THAT(sink.Values(), ElementsAre("2", "3", "4", "5"));
   EXPECT_EQ(hub_.behind(), 0U);
 }
 
@@ -186,7 +181,7 @@ TEST_F(WatchHubTest, NothingBeforeAFutureStart) {
   Put("a", "2");
   EXPECT_EQ(hub_.Complete(*sink.watcher), 0) << "no progress before its start (etcd 20221)";
   Put("a", "3");
-  EXPECT_THAT(Values(sink), ElementsAre("3"));
+  EXPECT_THAT(sink.Values(), ElementsAre("3"));
   EXPECT_EQ(hub_.Complete(*sink.watcher), 4);
 }
 
@@ -202,7 +197,7 @@ TEST_F(WatchHubTest, StartBelowCompactionIsCanceledAndAtItIsNot) {
   Open(at, Key("a", 3));
   AnswerHistory();
   EXPECT_FALSE(at.canceled);
-  EXPECT_THAT(Values(at), ElementsAre("2"));
+  EXPECT_THAT(at.Values(), ElementsAre("2"));
 }
 
 TEST_F(WatchHubTest, FullSinkFallsBehindAndDelaysNobody) {
@@ -212,14 +207,14 @@ TEST_F(WatchHubTest, FullSinkFallsBehindAndDelaysNobody) {
   Open(slow, Key("a"));
   Open(fast, Key("a"));
   for (const char* value : {"1", "2", "3"}) Put("a", value);
-  EXPECT_THAT(Values(fast), ElementsAre("1", "2", "3"));
-  EXPECT_THAT(Values(slow), ElementsAre("1"));
+  EXPECT_THAT(fast.Values(), ElementsAre("1", "2", "3"));
+  EXPECT_THAT(slow.Values(), ElementsAre("1"));
   EXPECT_EQ(hub_.Complete(*slow.watcher), 0);
   EXPECT_FALSE(hub_.PollHistory().has_value()) << "nobody who waits can take anything";
   slow.writable = true;
   hub_.Drained(slow);
   AnswerHistory();
-  EXPECT_THAT(Values(slow), ElementsAre("1", "2", "3"));
+  EXPECT_THAT(slow.Values(), ElementsAre("1", "2", "3"));
 }
 
 // Counted in what the hub asks of its sinks.
@@ -242,7 +237,7 @@ TEST_F(WatchHubTest, SomeOfAFullSinksWatchersGoOnInEachStepAndAllInTheEnd) {
     EXPECT_EQ(hub_.behind(), behind);
   }
   for (const TestSink& sink : sinks) {
-    EXPECT_THAT(Values(sink), ElementsAre("1"));
+    EXPECT_THAT(sink.Values(), ElementsAre("1"));
     EXPECT_EQ(hub_.CompleteAll(sink), 2);
   }
 }
@@ -311,7 +306,7 @@ TEST_F(WatchHubTest, SkippedRevisionsComeFromHistoryWithoutReplay) {
   hub_.OnView(5, 0);  // a snapshot was installed
   AnswerHistory();
   Put("a", "5");
-  EXPECT_THAT(Values(sink), ElementsAre("1", "2", "3", "4", "5"));
+  EXPECT_THAT(sink.Values(), ElementsAre("1", "2", "3", "4", "5"));
 }
 
 TEST_F(WatchHubTest, CompactedWhileBehindIsCanceledWithTheRevision) {

@@ -13,14 +13,23 @@
 #include "common/mvcc/types/watch_source.h"
 #include "common/replica/watch/range_index.h"
 #include "common/replica/watch/shared_events.h"
+#include "common/replica/watch/watcher_set.h"
 
 namespace coppice::replica {
 
-class HubWatcher;
 struct WatchedRange;
+struct WatchGroup;
 
-// Watchers that want the same thing. Lists hold positions, so that a
-// watcher leaves in O(1).
+// One watcher of a hub: 64 bytes, and 8 in its group's list.
+struct HubWatcher final : Cursor {
+  using Cursor::Cursor;
+  bool refused = false;             // prepared, and could not open when it was tried
+  std::uint8_t scans_left = 0;      // if behind: scans that it joins before its range is looked up
+  std::uint32_t scan_position = 0;  // in HistoryPlanner's list of those that scan
+  WatchGroup* group = nullptr;
+};
+
+// Watchers that want the same thing.
 struct WatchGroup {
   WatchedRange* entry = nullptr;
   WatchGroup* next = nullptr;  // of the same range
@@ -28,17 +37,14 @@ struct WatchGroup {
   bool prev_kv = false;
   std::vector<HubWatcher*> live{};
   std::vector<HubWatcher*> behind{};
-  std::uint32_t prepared = 0;  // watchers in neither list: not open yet, or waiting for their sinks
-  bool newest_next = false;    // which cohort of `behind` the next lookup is for
+  std::uint32_t users = 0;        // its watchers in any state, and a lookup in flight
+  bool newest_next = false;       // which cohort of `behind` the next lookup is for
   std::uint64_t lookup_turn = 0;  // its place in HistoryPlanner's queue; 0: none
   // Of the batch being matched: for those live, for those behind (WatchHub::Matching).
   std::array<SharedEvents::Ptr, 2> building{};
 
   // Nobody is in it and no batch has it in hand: it may go.
-  bool idle() const {
-    return live.empty() && behind.empty() && prepared == 0 && building[0] == nullptr &&
-           building[1] == nullptr;
-  }
+  bool idle() const { return users == 0 && building[0] == nullptr && building[1] == nullptr; }
 };
 
 // The groups of one range.
