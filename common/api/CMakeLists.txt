@@ -109,7 +109,7 @@ coppice_test(api_load_test SOURCES load/meter_test.cc load/throttle_test.cc DEPS
 # The Watch service: a pure session, and the gRPC method on it.
 coppice_library(api_watch
   SOURCES watch/watch_header.cc watch/watch_request.cc watch/watch_session.cc
-          watch/watch_session_create.cc watch/watch_session_rights.cc
+          watch/watch_guard.cc watch/watch_writer.cc
   DEPS api_wire mvcc_types base)
 
 coppice_library(api_watch_edge

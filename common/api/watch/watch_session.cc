@@ -1,32 +1,36 @@
 #include "common/api/watch/watch_session.h"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
-#include "absl/container/inlined_vector.h"
 #include "common/base/check.h"
-#include "common/base/coding.h"
 #include "common/base/mutant.h"
 
 namespace coppice::api {
 namespace {
 
-// WatchResponse's field numbers.
-constexpr std::uint32_t kWatchIdField = 2;
-constexpr std::uint32_t kCreatedField = 3;
-constexpr std::uint32_t kCanceledField = 4;
-constexpr std::uint32_t kCompactRevisionField = 5;
-constexpr std::uint32_t kCancelReasonField = 6;
-constexpr std::uint32_t kFragmentField = 7;
+// etcd's strings, which clients compare.
+constexpr std::string_view kCompacted = "etcdserver: mvcc: required revision has been compacted";
+constexpr std::string_view kEmptyRange = "mvcc: watcher range is empty";
+constexpr std::string_view kTooMany =
+    "etcdserver: too many watches on one stream: use another, or fewer over ranges";
+constexpr std::string_view kOpenTimedOut = "etcdserver: request timed out";
+constexpr std::string_view kDuplicateId = "mvcc: duplicate watch ID provided on the WatchStream";
 
-constexpr std::size_t kPartBytes = 64U << 10;
+constexpr std::size_t kShortRange = 128;  // counted as part of kWatcherBytes
 
-// Begins a message in which `bytes` follow `head`.
-void BeginResponse(WatchOut& out, std::initializer_list<std::string_view> head, std::size_t bytes) {
-  for (const std::string_view piece : head) bytes += piece.size();
-  out.BeginParts(bytes);
-  for (const std::string_view piece : head) out.AppendPart(piece);
+// Nothing is wrong with such a request, only with the moment: the stream ends, so that clients try
+// again by themselves. Others are refused one by one.
+bool Temporary(StatusCode code) {
+  return code == StatusCode::kUnavailable || code == StatusCode::kDeadlineExceeded ||
+         code == StatusCode::kResourceExhausted || code == StatusCode::kInternal ||
+         code == StatusCode::kAborted || code == StatusCode::kUnknown;
+}
+
+// Never empty: that would be no refusal.
+std::string_view ReasonOf(const Status& status) {
+  const std::string_view message = MessageOf(status);
+  return message.empty() ? "etcdserver: the watch is refused" : message;
 }
 
 }  // namespace
@@ -38,11 +42,9 @@ WatchSession::WatchSession(const WatchSessionOptions& options, mvcc::WatchSource
       header_(header),
       out_(out),
       rng_(options.seed),
-      now_(now) {}
-
-WatchSession::~WatchSession() {
-  Close(SIZE_MAX);
-}
+      now_(now),
+      writer_({options.response_bytes_max, options.unsent_bytes_max, options.shared_bytes_min},
+              header, out, *this, now_) {}
 
 void WatchSession::OnMessage(Time now, std::string_view message) {
   now_ = now;
@@ -71,10 +73,151 @@ void WatchSession::OnMessage(Time now, std::string_view message) {
   }
 }
 
-void WatchSession::OnProgressRequest(Revision least) {
-  if (!std::exchange(progress_asked_, true)) progress_first_ = least;
-  progress_last_ = least;
-  out_.WantPoll();
+// --- The request queue: admits, opens and refuses watches in order.
+
+void WatchSession::Enqueue(WatchRequest request, std::size_t bytes) {
+  Pending pending{.request = std::move(request), .ticket = ++tickets_};
+  pending.bytes = sizeof(Pending) + bytes;
+  if (pending_.size() >= options_.requests_max || held_bytes_ + pending.bytes > held_max_) {
+    finish_ = MakeStatus(StatusCode::kResourceExhausted, "etcdserver: too many requests");
+    return;
+  }
+  if (pending.request.kind == WatchRequest::Kind::kCreate) {
+    if (pending.request.create.range.Empty()) pending.refused = kEmptyRange;
+    if (pending.request.create.start < 0) pending.refused = kCompacted;
+  }
+  held_bytes_ += pending.bytes;
+  pending_.push_back(std::move(pending));
+  Pump();
+}
+
+std::string_view WatchSession::LimitRefusal(const WatchCreate& create) const {
+  if (create.watch_id != 0 && watchers_.contains(create.watch_id)) return kDuplicateId;
+  const bool full = watchers_.size() >= options_.watchers_max ||
+                    held_bytes_ > held_max_ / 2;  // the rest is for requests
+  return full ? kTooMany : std::string_view();
+}
+
+std::int64_t WatchSession::NextId(const WatchCreate& create) {
+  if (create.watch_id != 0) return create.watch_id;
+  while (watchers_.contains(next_id_)) ++next_id_;
+  return next_id_;
+}
+
+// For those next in line. The others wait, so that not all are answered in one turn.
+void WatchSession::AskAdmissions() {
+  while (asked_ < tickets_ && admitting_ < options_.admissions_max) {
+    ++asked_;
+    if (pending_.empty() || asked_ < pending_.front().ticket) continue;
+    Pending& pending = pending_[asked_ - pending_.front().ticket];
+    const bool asks = pending.request.kind == WatchRequest::Kind::kCreate;
+    if (!asks || !pending.refused.empty()) continue;
+    const WatchCreate& create = pending.request.create;
+    pending.prepared = source_.Prepare({.range = create.range,
+                                        .filters = create.filters,
+                                        .prev_kv = create.prev_kv,
+                                        .start = create.start,
+                                        .min_revision = options_.min_revision},
+                                       *this);
+    admissions_.push_back({pending.ticket, create.range, create.start != 0});
+    pending.asked = true;
+    ++admitting_;
+  }
+}
+
+void WatchSession::OnAdmitted(Time now, std::uint64_t ticket, const Status& status,
+                              Revision revision) {
+  now_ = now;
+  if (finish_.has_value()) return;
+  const auto it = std::ranges::lower_bound(pending_, ticket, {}, &Pending::ticket);
+  COPPICE_CHECK(it != pending_.end() && it->ticket == ticket && !it->admitted,
+                "a ticket is answered once");
+  if (status.ok()) {
+    it->admitted = true;
+    it->prepared->floor = std::max(revision, options_.min_revision);
+  } else if (Temporary(status.code())) {
+    finish_ = status;
+    return;
+  } else {
+    it->refused = ReasonOf(status);
+    source_.Close(*std::exchange(it->prepared, nullptr));
+  }
+  Pump();
+}
+
+void WatchSession::Pump() {
+  while (writable && !pending_.empty() && Answer(pending_.front())) {
+    held_bytes_ -= pending_.front().bytes;
+    admitting_ -= pending_.front().asked ? 1 : 0;
+    pending_.pop_front();
+    open_by_ = kNever;
+  }
+  AskAdmissions();
+}
+
+bool WatchSession::Answer(Pending& pending) {
+  if (pending.request.kind == WatchRequest::Kind::kCancel) {
+    Cancel(pending.request.cancel_id);
+    return true;
+  }
+  if (!pending.refused.empty()) {
+    Refuse(pending.refused);
+    return true;
+  }
+  return pending.admitted && Open(pending);
+}
+
+bool WatchSession::Open(Pending& pending) {
+  const WatchCreate& create = pending.request.create;
+  mvcc::Watcher& watcher = *pending.prepared;
+  std::string refusal = guard_.Refusal(create.range);
+  if (refusal.empty()) refusal = LimitRefusal(create);
+  if (!refusal.empty()) {
+    source_.Close(watcher);
+    Refuse(refusal);
+    return true;
+  }
+  watcher.id = NextId(create);
+  watcher.flags = static_cast<std::uint8_t>((create.fragment ? kFragment : 0) |
+                                            (create.progress_notify ? kNotify | kQuiet : 0));
+  opening_ = &pending;
+  const bool open = source_.TryOpen(watcher);  // after true it may be gone already
+  opening_ = nullptr;
+  if (!open) {
+    // A proxy that reaches no backend must let its client try another endpoint.
+    open_by_ = std::min(open_by_, now_ + options_.open_timeout);
+    if (now_ >= open_by_) finish_ = MakeStatus(StatusCode::kUnavailable, kOpenTimedOut);
+    return false;
+  }
+  if (create.watch_id == 0) ++next_id_;
+  return true;
+}
+
+void WatchSession::Refuse(std::string_view reason) {
+  // No watch has begun: its header promises nothing, and tells where the process is, as in etcd.
+  writer_.Send(
+      NewestKnown(),
+      {.watch_id = kNoWatchId, .created = true, .canceled = true, .cancel_reason = reason});
+}
+
+// --- Open watchers.
+
+void WatchSession::OnOpened(mvcc::Watcher& watcher, Revision at) {
+  watchers_.emplace(watcher.id, &watcher);
+  if ((watcher.flags & kNotify) != 0 && ++notified_ == 1) ScheduleProgress();
+  const WatchCreate& create = opening_->request.create;
+  const Revision start = create.start;
+  COPPICE_CHECK(start != 0 || at >= floor, "a watch does not start below what its stream was told");
+  watcher.floor = start == 0 ? at : start - 1;
+  if (watcher.floor > at) {
+    watcher.flags |= kFuture;
+    future_.emplace(start, watcher.id);
+  }
+  held_bytes_ += kWatcherBytes;
+  const std::size_t range = create.range.begin.size() + create.range.end.size();
+  if (range > kShortRange) held_bytes_ += long_ranges_[watcher.id] = range;
+  writer_.Send(start == 0 ? at : std::max(at, NewestKnown()),
+               {.watch_id = watcher.id, .created = true});
 }
 
 // The first event after a start in the future, or its end.
@@ -88,11 +231,11 @@ void WatchSession::Cancel(std::int64_t id) {
   if (it == watchers_.end()) return;  // as etcd: no answer
   mvcc::Watcher& watcher = *it->second;
   // Nobody was told of more than `floor`, whatever the start.
-  const Revision complete = revoked_.contains(id) ? 0 : source_.Complete(watcher);
+  const Revision complete = guard_.revoked().contains(id) ? 0 : source_.Complete(watcher);
   const Revision told = std::max(std::min(watcher.floor, floor), complete);
   Forget(watcher);
   source_.Close(watcher);
-  Send(told, {.watch_id = id, .canceled = true});
+  writer_.Send(told, {.watch_id = id, .canceled = true});
 }
 
 void WatchSession::OnCanceled(mvcc::Watcher& watcher, Revision compact_revision,
@@ -101,15 +244,16 @@ void WatchSession::OnCanceled(mvcc::Watcher& watcher, Revision compact_revision,
   Forget(watcher);
   if (closed_) return;
   header_.marks().compaction.Raise(compact_revision);
-  Send(told, {.watch_id = watcher.id,
-              .canceled = true,
-              .compact_revision = compact_revision,
-              .cancel_reason = reason});
+  writer_.Send(told, {.watch_id = watcher.id,
+                      .canceled = true,
+                      .compact_revision = compact_revision,
+                      .cancel_reason = reason});
 }
 
 void WatchSession::Forget(mvcc::Watcher& watcher) {
   watchers_.erase(watcher.id);
-  revoked_.erase(watcher.id);
+  guard_.Forget(watcher.id);
+  writer_.Forget(watcher);
   if ((watcher.flags & kNotify) != 0) --notified_;
   if ((watcher.flags & kFuture) != 0) Started(watcher);
   held_bytes_ -= kWatcherBytes;
@@ -119,176 +263,34 @@ void WatchSession::Forget(mvcc::Watcher& watcher) {
   long_ranges_.erase(range);
 }
 
-std::string_view WatchSession::HeaderOf(Revision revision) {
-  floor = std::max(floor, revision);
-  return header_.Encode(COPPICE_MUTANT(kHeaderOfStream) ? floor : revision);
-}
-
 // For headers that promise nothing about events.
 Revision WatchSession::NewestKnown() const {
   const Revision returned = COPPICE_MUTANT(kForgetReturned) ? 0 : header_.marks().revision.get();
   return std::max({floor, source_.revision(), returned});
 }
 
-void WatchSession::Send(Revision revision, const Response& response) {
-  SendGathered();
-  std::string body;
-  PutIntField(body, kWatchIdField, static_cast<std::uint64_t>(response.watch_id));
-  PutIntField(body, kCreatedField, response.created ? 1 : 0);
-  PutIntField(body, kCanceledField, response.canceled ? 1 : 0);
-  PutIntField(body, kCompactRevisionField, static_cast<std::uint64_t>(response.compact_revision));
-  PutBytesField(body, kCancelReasonField, response.cancel_reason);
-  const std::array<std::string_view, 2> pieces{HeaderOf(revision), body};
-  if (large_.has_value()) {
-    after_large_.emplace_back(pieces[0]).append(pieces[1]);
-    return;
-  }
-  out_.Write(pieces);
-  CheckUnsent();
-}
-
 void WatchSession::OnEvents(mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr& events) {
-  if (closed_ || !MayDeliver(watcher)) return;
+  if (closed_ || !guard_.MayDeliver(watcher)) return;
   out_.Count(source_.RangeOf(watcher), *events);
   watcher.flags &= static_cast<std::uint8_t>(~kQuiet);
   if ((watcher.flags & kFuture) != 0) Started(watcher);
-  const bool fragments =
-      (watcher.flags & kFragment) != 0 && events->bytes.size() >= options_.response_bytes_max / 2;
-  if (fragments || events->bytes.size() > options_.unsent_bytes_max) {
-    SendGathered();
-    return BeginLarge(watcher, events);
-  }
-  watcher.floor = events->revision;
-  if (gathered_.watch_id != watcher.id ||
-      gathered_.bytes + events->bytes.size() > options_.unsent_bytes_max) {
-    SendGathered();
-  }
-  if (source_.MoreFollows() || !gathered_.revisions.empty()) {
-    floor = std::max(floor, events->revision);
-    gathered_.watch_id = watcher.id;
-    gathered_.bytes += events->bytes.size();
-    gathered_.revisions.push_back(events);
-    return out_.WantPoll();
-  }
-  SendEvents(watcher.id, {&events, 1}, events->bytes.size());
-}
-
-void WatchSession::SendGathered() {
-  if (gathered_.revisions.empty()) return;
-  const Gathered gathered = std::exchange(gathered_, {});
-  SendEvents(gathered.watch_id, gathered.revisions, gathered.bytes);
-}
-
-void WatchSession::SendEvents(std::int64_t watch_id,
-                              std::span<const mvcc::EncodedEventsPtr> revisions,
-                              std::size_t bytes) {
-  const WatchIdField id(watch_id);
-  const std::string_view header = HeaderOf(revisions.back()->revision);
-  if (bytes < options_.shared_bytes_min * revisions.size()) {
-    absl::InlinedVector<std::string_view, 4> pieces{header, id.bytes()};
-    for (const mvcc::EncodedEventsPtr& events : revisions) pieces.emplace_back(events->bytes);
-    out_.Write({pieces.data(), pieces.size()});
-  } else {
-    BeginResponse(out_, {header, id.bytes()}, bytes);
-    for (const mvcc::EncodedEventsPtr& events : revisions)
-      out_.AppendShared({events, events->bytes});
-  }
-  CheckUnsent();
-}
-
-void WatchSession::BeginLarge(const mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr& events) {
-  large_ = {
-      .watch_id = watcher.id, .fragments = (watcher.flags & kFragment) != 0, .events = events};
-  if (!large_->fragments) {
-    const WatchIdField id(watcher.id);
-    BeginResponse(out_, {HeaderOf(events->revision), id.bytes()}, events->bytes.size());
-  }
-  if (ContinueLarge()) EndLarge();
-  CheckUnsent();
-}
-
-// False: the client has to take some of it first.
-bool WatchSession::ContinueLarge() {
-  Large& large = *large_;
-  const std::size_t end = large.fragments ? large.events->size() : large.events->bytes.size();
-  while (large.next < end) {
-    if (out_.unsent_bytes() >= options_.unsent_bytes_max) return false;
-    if (large.fragments) {
-      SendFragment(large);
-      continue;
-    }
-    const std::string_view part =
-        std::string_view(large.events->bytes).substr(large.next, kPartBytes);
-    out_.AppendShared({large.events, part});
-    large.next += part.size();
-  }
-  return true;
-}
-
-SharedBytes WatchSession::RestOfMessage() const {
-  if (!large_ || large_->fragments) return {};
-  return {large_->events, std::string_view(large_->events->bytes).substr(large_->next)};
-}
-
-// As etcd's sendFragments: as many events as stay below the limit, one at least; every response but
-// the last says `fragment`, and that only the revision before is complete.
-void WatchSession::SendFragment(Large& large) {
-  constexpr std::array<char, 2> kFlag{static_cast<char>(WireTag(kFragmentField, WireType::kVarint)),
-                                      1};
-  const mvcc::EncodedEvents& events = *large.events;
-  const WatchIdField id(large.watch_id);
-  const std::size_t head_size = HeaderOf(events.revision).size() + id.bytes().size() + kFlag.size();
-  const std::size_t begin = events.begin(large.next);
-  std::size_t last = large.next;
-  while (last + 1 < events.size() &&
-         head_size + events.end(last + 1) - begin < options_.response_bytes_max) {
-    ++last;
-  }
-  const bool more = last + 1 < events.size();
-  const std::string_view header = HeaderOf(more ? events.revision - 1 : events.revision);
-  const std::size_t size = events.end(last) - begin;
-  BeginResponse(out_, {header, id.bytes(), {kFlag.data(), more ? kFlag.size() : 0}}, size);
-  out_.AppendShared({large.events, std::string_view(events.bytes).substr(begin, size)});
-  large.next = last + 1;
-}
-
-void WatchSession::EndLarge() {
-  const auto watcher = watchers_.find(large_->watch_id);  // it may be gone
-  if (watcher != watchers_.end()) watcher->second->floor = large_->events->revision;
-  large_.reset();
-  for (const std::string& response : std::exchange(after_large_, {})) {
-    const std::array<std::string_view, 1> pieces{response};
-    out_.Write(pieces);
-  }
-}
-
-void WatchSession::CheckUnsent() {
-  if (writable && out_.unsent_bytes() >= options_.unsent_bytes_max) Block();
-}
-
-void WatchSession::Block() {
-  writable = false;
-  blocked_since = now_;
+  writer_.AddEvents(watcher, events, (watcher.flags & kFragment) != 0, source_.MoreFollows());
 }
 
 void WatchSession::Pause(Time now) {
   now_ = now;
   paused_ = true;
-  Block();
+  writer_.Block();
 }
 
 void WatchSession::OnDrained(Time now) {
   now_ = now;
   if (writable || finish_.has_value()) return;
-  if (large_.has_value() || paused_) {
+  if (writer_.sends_large() || paused_) {
     blocked_since = now_;  // it reads
     source_.StillReading(*this);
   }
-  if (large_.has_value()) {
-    if (!ContinueLarge()) return;
-    EndLarge();
-    if (out_.unsent_bytes() >= options_.unsent_bytes_max) return;
-  }
+  if (writer_.sends_large() && !writer_.ContinueLarge()) return;
   if (paused_) return;
   writable = true;
   source_.Drained(*this);
@@ -297,16 +299,46 @@ void WatchSession::OnDrained(Time now) {
 
 void WatchSession::Poll(Time now) {
   now_ = now;
-  if (finish_.has_value() || !SweepRights()) return;
-  SendGathered();
+  if (finish_.has_value()) return;
+  guard_.Sweep();
+  while (!guard_.revoked().empty()) {
+    mvcc::Watcher& watcher = *watchers_.at(*guard_.revoked().begin());
+    OnCanceled(watcher, 0, guard_.Refuse(mvcc::Error::kPermissionDenied));
+    source_.Close(watcher);
+  }
+  if (finish_.has_value()) return;
+  writer_.Flush();
   Pump();
   TryStreamProgress();
   if (notified_ != 0 && now_ >= progress_at_) NotifySome();
 }
 
 Time WatchSession::NextDeadline() const {
-  if (sweep_from_.has_value()) return now_;
+  if (guard_.sweeping()) return now_;
   return std::min(writable ? open_by_ : kNever, notified_ == 0 ? kNever : progress_at_);
+}
+
+bool WatchSession::Close(std::size_t max) {
+  closed_ = true;
+  for (; max > 0 && !pending_.empty(); --max) {
+    if (pending_.front().prepared != nullptr) source_.Close(*pending_.front().prepared);
+    pending_.pop_front();
+  }
+  auto it = watchers_.begin();
+  for (; max > 0 && it != watchers_.end(); --max, ++it) {
+    writer_.Forget(*it->second);
+    source_.Close(*it->second);
+  }
+  watchers_.erase(watchers_.begin(), it);
+  return pending_.empty() && watchers_.empty();
+}
+
+// --- Progress.
+
+void WatchSession::OnProgressRequest(Revision least) {
+  if (!std::exchange(progress_asked_, true)) progress_first_ = least;
+  progress_last_ = least;
+  out_.WantPoll();
 }
 
 // Answered once every watcher has been given everything up to one revision, and none starts beyond
@@ -335,17 +367,17 @@ void WatchSession::SendProgress(mvcc::Watcher* watcher, Revision complete) {
   if (watcher != nullptr) {
     if ((watcher->flags & kFuture) != 0) Started(*watcher);
     watcher->floor = complete;
-    return Send(complete, {.watch_id = watcher->id});
+    return writer_.Send(complete, {.watch_id = watcher->id});
   }
   if (!progress_asked_ || !pending_.empty() || !writable || complete < ProgressNeeded()) return;
   progress_first_ = progress_last_;
   progress_asked_ = complete < progress_last_;
-  Send(complete, {.watch_id = kNoWatchId});
+  writer_.Send(complete, {.watch_id = kNoWatchId});
 }
 
 // A watcher that has lost its right may have been denied events.
 void WatchSession::OnProgress(mvcc::Watcher* watcher, Revision complete) {
-  if (!closed_ && !finish_.has_value() && revoked_.empty()) SendProgress(watcher, complete);
+  if (!closed_ && !finish_.has_value() && guard_.revoked().empty()) SendProgress(watcher, complete);
 }
 
 void WatchSession::ScheduleProgress() {
@@ -372,18 +404,6 @@ void WatchSession::NotifySome() {
   if (it != watchers_.end()) return;
   notify_from_ = INT64_MIN;
   ScheduleProgress();
-}
-
-bool WatchSession::Close(std::size_t max) {
-  closed_ = true;
-  for (; max > 0 && !pending_.empty(); --max) {
-    if (pending_.front().prepared != nullptr) source_.Close(*pending_.front().prepared);
-    pending_.pop_front();
-  }
-  auto it = watchers_.begin();
-  for (; max > 0 && it != watchers_.end(); --max, ++it) source_.Close(*it->second);
-  watchers_.erase(watchers_.begin(), it);
-  return pending_.empty() && watchers_.empty();
 }
 
 }  // namespace coppice::api

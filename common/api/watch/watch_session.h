@@ -1,10 +1,8 @@
 #pragma once
 
-#include <array>
 #include <cstdint>
 #include <deque>
 #include <optional>
-#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -12,47 +10,12 @@
 
 #include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
-#include "common/api/watch/watch_header.h"
+#include "common/api/watch/watch_guard.h"
 #include "common/api/watch/watch_request.h"
-#include "common/base/ids.h"
+#include "common/api/watch/watch_writer.h"
 #include "common/base/rng.h"
-#include "common/base/shared_bytes.h"
-#include "common/base/status.h"
-#include "common/base/time.h"
-#include "common/mvcc/types/ops.h"
-#include "common/mvcc/types/watch_source.h"
 
 namespace coppice::api {
-
-// Where a session's responses go.
-class WatchOut {
- public:
-  virtual ~WatchOut() = default;
-  virtual void Write(std::span<const std::string_view> pieces) = 0;  // one message, copied
-  // One message of `total` bytes, which follow by AppendPart before anything else is written.
-  virtual void BeginParts(std::size_t total) = 0;
-  virtual void AppendPart(std::string_view part) = 0;
-  virtual void AppendShared(const SharedBytes& part) { AppendPart(part.view()); }
-  // The client asks for progress. True: the driver finds out the current revision, and then calls
-  // WatchSession::OnProgressRequest.
-  virtual bool ProbeRevision() { return false; }
-  virtual std::size_t unsent_bytes() const = 0;
-  virtual void WantPoll() = 0;  // call Poll before the turn ends
-  // For accounting: these events are about to be written for a watch of `range`.
-  virtual void Count(const mvcc::KeyRange& /*range*/, const mvcc::EncodedEvents& /*events*/) {}
-};
-
-// WatchRights says what the client of a stream may watch. Its rules must be at least as new as any
-// event that the source has.
-class WatchRights {
- public:
-  virtual ~WatchRights() = default;
-  virtual std::uint64_t version() const = 0;  // auth::PolicyVersion
-  // Returns kNone, kUserEmpty, kInvalidToken or kPermissionDenied.
-  virtual mvcc::Error Check(const mvcc::KeyRange& range) = 0;
-  // Records that a watch is refused or canceled, and returns etcd's error.
-  virtual Status Refuse(mvcc::Error error) = 0;
-};
 
 struct WatchSessionOptions {
   std::size_t response_bytes_max = (3U << 19) + (512U << 10);  // beyond this `fragment` splits
@@ -73,6 +36,7 @@ struct WatchSessionOptions {
 // One Watch stream of a client: requests in, response bytes out, as etcd's
 // server/etcdserver/api/v3rpc/watch.go answers them (ids, order, reasons), over any WatchSource.
 //
+// It owns the request queue and the watchers; WatchWriter encodes, and WatchGuard checks rights.
 // Pure. Thread: its loop. The source must outlive it.
 //
 // Each create is admitted first (an effect: the driver does the ReadIndex round, if the watch needs
@@ -82,9 +46,7 @@ struct WatchSessionOptions {
 // to know the watcher at once, so that it is ready when the watch is admitted.
 //
 // No request, event or turn walks over all watchers; what concerns all of them is done some at a
-// time. Progress requests are answered together, at the end of a turn. Revisions that a watch is
-// given in one turn share a response, up to `unsent_bytes_max`. A revision with many events is sent
-// as the client takes it, and everything else on the stream waits until it is out.
+// time. Progress requests are answered together, at the end of a turn.
 //
 // Clients resume a watch at header.revision + 1 of any response to it. So no header is above what
 // its watch has been sent completely, however far the stream's other watches are: the response with
@@ -92,11 +54,6 @@ struct WatchSessionOptions {
 // `canceled` the last that its watch was told, and a progress response for all (id -1) the least of
 // all. Only `created` of an explicit start tells how far the process is, as in etcd: it is not
 // below the process's HighWaterMarks, though the source may be.
-//
-// A watcher is checked against its own range when it opens. After the rules change, each delivery
-// is checked until a sweep has been over all watchers. One that has lost its right is canceled, and
-// a stream whose login is no longer valid ends as Unavailable, so that its client logs in and
-// resumes.
 //
 // Invariants: between `created` and `canceled`, the headers sent to a watch never go back;
 // created.header.revision is start - 1 if start_revision was 0, and then not below any header that
@@ -111,7 +68,7 @@ class WatchSession final : public mvcc::WatchSink {
 
   WatchSession(const WatchSessionOptions& options, mvcc::WatchSource& source, WatchHeader& header,
                WatchOut& out, Time now);
-  ~WatchSession() override;
+  ~WatchSession() override { Close(SIZE_MAX); }
   WatchSession(const WatchSession&) = delete;
   WatchSession& operator=(const WatchSession&) = delete;
 
@@ -123,7 +80,7 @@ class WatchSession final : public mvcc::WatchSink {
   void OnProgressRequest(Revision least);
   void OnDrained(Time now);  // unsent_bytes is low again
   // The bytes that a response in parts still lacks, for a stream that is ending.
-  SharedBytes RestOfMessage() const;
+  SharedBytes RestOfMessage() const { return writer_.RestOfMessage(); }
   void Poll(Time now);  // asked for by WantPoll, or NextDeadline passed
   // While paused, it finishes the revision that it has begun, and its watchers fall behind.
   // OnDrained keeps them from being canceled as stalled, and resumes them after Unpause.
@@ -134,7 +91,7 @@ class WatchSession final : public mvcc::WatchSink {
   void SetRoom(std::size_t bytes) { held_max_ = std::min(bytes, options_.held_bytes_max); }
 
   // --- Effects.
-  std::vector<Admission> TakeAdmissions();
+  std::vector<Admission> TakeAdmissions() { return std::exchange(admissions_, {}); }
   // Set once the stream must end.
   const std::optional<Status>& finish() const { return finish_; }
   Time NextDeadline() const;
@@ -153,7 +110,7 @@ class WatchSession final : public mvcc::WatchSink {
   bool Close(std::size_t max);
 
   // --- WatchSink
-  void OnReady(mvcc::Watcher& watcher) override;
+  void OnReady(mvcc::Watcher& /*watcher*/) override { out_.WantPoll(); }
   void OnOpened(mvcc::Watcher& watcher, Revision at) override;
   void OnEvents(mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr& events) override;
   void OnCanceled(mvcc::Watcher& watcher, Revision compact_revision,
@@ -179,30 +136,8 @@ class WatchSession final : public mvcc::WatchSink {
     bool asked = false;                 // for its admission
     bool admitted = false;
   };
-  // Events of one watch that came in one turn: whole revisions, which share a response.
-  struct Gathered {
-    std::int64_t watch_id = 0;
-    std::size_t bytes = 0;
-    std::vector<mvcc::EncodedEventsPtr> revisions{};
-  };
-  // The events of a revision that are sent in more than one go.
-  struct Large {
-    std::int64_t watch_id = 0;
-    bool fragments = false;  // else parts of one message
-    mvcc::EncodedEventsPtr events{};
-    std::size_t next = 0;  // what to send next: an event, or a byte of a part
-  };
-  struct Response {
-    std::int64_t watch_id = 0;
-    bool created = false;
-    bool canceled = false;
-    Revision compact_revision = 0;
-    std::string_view cancel_reason{};
-  };
 
-  // watch_session_create.cc
   void Enqueue(WatchRequest request, std::size_t bytes);
-  std::string_view Refusal(const WatchCreate& create) const;
   std::string_view LimitRefusal(const WatchCreate& create) const;
   std::int64_t NextId(const WatchCreate& create);
   void AskAdmissions();
@@ -212,33 +147,14 @@ class WatchSession final : public mvcc::WatchSink {
   void Refuse(std::string_view reason);
 
   void Cancel(std::int64_t id);
-  // `revision`: of its header.
-  void Send(Revision revision, const Response& response);
-  void SendGathered();
-  void SendEvents(std::int64_t watch_id, std::span<const mvcc::EncodedEventsPtr> revisions,
-                  std::size_t bytes);
-  void BeginLarge(const mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr& events);
-  bool ContinueLarge();
-  void SendFragment(Large& large);
-  void EndLarge();
   void Forget(mvcc::Watcher& watcher);
   void TryStreamProgress();
   Revision ProgressNeeded() const;
   void SendProgress(mvcc::Watcher* watcher, Revision complete);
   void NotifySome();
   void ScheduleProgress();
-  void CheckUnsent();
-  void Block();
   void Started(mvcc::Watcher& watcher);
-  std::string_view HeaderOf(Revision revision);
   Revision NewestKnown() const;
-
-  // watch_session_rights.cc
-  std::string RightsRefusal(const mvcc::KeyRange& range);  // empty if it may be watched
-  bool MayDeliver(mvcc::Watcher& watcher);
-  void NoteNewRules();
-  void Recheck(mvcc::Watcher& watcher);
-  bool SweepRights();  // false: the stream must end
 
   const WatchSessionOptions options_;
   mvcc::WatchSource& source_;
@@ -246,12 +162,14 @@ class WatchSession final : public mvcc::WatchSink {
   WatchOut& out_;
   Rng rng_;
   Time now_;
-  absl::btree_map<std::int64_t, mvcc::Watcher*> watchers_;
+  WatchersById watchers_;
   std::deque<Pending> pending_;
   const Pending* opening_ = nullptr;  // what TryOpen is called for
   Time open_by_ = kNever;             // of the first pending create, once TryOpen has failed
   std::vector<Admission> admissions_;
   std::optional<Status> finish_;
+  WatchWriter writer_;
+  WatchGuard guard_{options_.rights, source_, watchers_, out_, finish_};
   std::uint64_t tickets_ = 0;
   std::uint64_t asked_ = 0;    // the last ticket whose admission was asked for, or needs none
   std::size_t admitting_ = 0;  // of those, in pending_
@@ -261,20 +179,13 @@ class WatchSession final : public mvcc::WatchSink {
   absl::btree_map<std::int64_t, std::size_t> long_ranges_;     // their bytes, by id
   absl::btree_set<std::pair<Revision, std::int64_t>> future_;  // starts and ids of those not begun
   std::size_t notified_ = 0;                                   // watchers with progress_notify
-  Gathered gathered_;
-  std::optional<Large> large_;
-  std::vector<std::string> after_large_;  // responses that wait for its end
   bool progress_asked_ = false;
   Revision progress_first_ = 0;  // what the oldest unanswered request needs
   Revision progress_last_ = 0;   // and the newest
   bool closed_ = false;
   bool paused_ = false;
   Time progress_at_ = kNever;
-  std::int64_t notify_from_ = INT64_MIN;    // the id with which this round of notifications goes on
-  std::uint64_t rules_version_ = 0;         // as last seen
-  std::optional<std::int64_t> sweep_from_;  // the id with which the sweep goes on, if there is one
-  bool sweep_again_ = false;                // the rules changed during the sweep
-  absl::btree_set<std::int64_t> revoked_;   // get nothing more, and are canceled by the next Poll
+  std::int64_t notify_from_ = INT64_MIN;  // the id with which this round of notifications goes on
 };
 
 }  // namespace coppice::api
