@@ -105,7 +105,7 @@ void ProxyLoop::OnChange() {
   waiting_.store(node_.waiting(), std::memory_order_relaxed);
   watchers_.store(watches_.watchers(), std::memory_order_relaxed);
   subscriptions_.store(watches_.subscriptions(), std::memory_order_relaxed);
-  fed_subscriptions_.store(watches_.nesting().fed(), std::memory_order_relaxed);
+  fed_subscriptions_.store(watches_.feeds().fed(), std::memory_order_relaxed);
   watch_buffer_.store(watches_.buffer_bytes(), std::memory_order_relaxed);
   reached_data_ = reached_data_ || pool().AnyHasData();
   watches_.OnChange();

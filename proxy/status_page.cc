@@ -69,7 +69,7 @@ void StatusPage::ReadLoop(int index, ui::Figures& own) const {
   if (!own.usage) own.usage.emplace();
   own.usage->Add(loop.meter().Report());
   own.watchers += loop.watches().watchers();
-  own.subscriptions += loop.watches().subscriptions() - loop.watches().nesting().fed();
+  own.subscriptions += loop.watches().subscriptions() - loop.watches().feeds().fed();
 }
 
 void StatusPage::SendFigures(std::uint64_t connection) {

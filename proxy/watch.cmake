@@ -1,21 +1,20 @@
 # The proxy's watches.
 coppice_library(proxy_watch
   SOURCES
-    watch/inner_ranges.cc
+    watch/catch_ups.cc
+    watch/feeds.cc
     watch/mux_client.cc
     watch/mux_server.cc
-    watch/nesting.cc
     watch/sink_marks.cc
+    watch/upstreams.cc
     watch/watch_mux.cc
-    watch/watch_mux_flow.cc
-    watch/watch_mux_moves.cc
     watch/watch_subscription.cc
   DEPS watch_wire mvcc_types base)
 
 coppice_test(proxy_watch_test
   SOURCES
     watch/cancellations_test.cc
-    watch/nesting_test.cc
+    watch/feeds_test.cc
     watch/watch_fan_out_test.cc
     watch/watch_mux_flow_test.cc
     watch/watch_mux_moves_test.cc

@@ -53,7 +53,7 @@ class Watches final : public api::StreamHandler,
     if (edge_ != nullptr) edge_->ClusterReplaced();
   }
   std::size_t subscriptions() const { return mux_.subscriptions(); }
-  const Nesting& nesting() const { return mux_.nesting(); }
+  const Feeds& feeds() const { return mux_.feeds(); }
   std::size_t buffer_bytes() const { return mux_.ring_bytes(); }
   std::size_t watchers() const { return edge_ == nullptr ? 0 : edge_->watchers(); }
 

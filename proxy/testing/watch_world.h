@@ -18,6 +18,7 @@
 #include "common/replica/testing/model_history.h"
 #include "common/replica/watch/watch_connection.h"
 #include "common/replica/watch/watch_hub.h"
+#include "proxy/testing/watch_test_sink.h"
 #include "proxy/watch/watch_mux.h"
 
 // For tests: a mux in a world of learners that follow one history, all in one thread.
@@ -177,6 +178,17 @@ class World final : public WatchBackends {
       }
       mux.Poll(now);
     }
+  }
+
+  void Prepare(TestSink& sink, const mvcc::WatchSpec& spec) {
+    sink.spec = spec;
+    sink.watcher = mux.Prepare(spec, sink);
+  }
+  void Open(TestSink& sink, const mvcc::WatchSpec& spec) {
+    Prepare(sink, spec);
+    Settle();
+    ASSERT_TRUE(mux.TryOpen(*sink.watcher));
+    Settle();
   }
 
   WatchModel model;

@@ -25,11 +25,8 @@ class BackendCancelsTest : public testing::Test {
   }
   TestSink& Watch(const std::string& key, const std::string& end, Revision start = 0) {
     TestSink& sink = sinks_.emplace_back();
-    sink.spec = {.range = mvcc::KeyRange::FromWire(key, end), .start = start, .min_revision = 1};
-    sink.watcher = world_.mux.Prepare(sink.spec, sink);
-    world_.Settle();
-    EXPECT_TRUE(world_.mux.TryOpen(*sink.watcher));
-    world_.Settle();
+    world_.Open(sink,
+                {.range = mvcc::KeyRange::FromWire(key, end), .start = start, .min_revision = 1});
     return sink;
   }
   void Put(const std::string& value) { world_.model.Commit({{"k", value}}); }
@@ -63,9 +60,7 @@ TEST_F(BackendCancelsTest, AnOversizedRevisionEndsOnlyTheWatchesThatNeedIt) {
 TEST_F(BackendCancelsTest, AProxyStopsReceivingARevisionBeyondItsOwnLimit) {
   TestSink sink;
   World world(1, {.memory = {{.revision = 1000}, budget_}});
-  sink.watcher = world.mux.Prepare({.range = mvcc::KeyRange::FromWire("a", "z")}, sink);
-  world.Settle();
-  ASSERT_TRUE(world.mux.TryOpen(*sink.watcher));
+  world.Open(sink, {.range = mvcc::KeyRange::FromWire("a", "z")});
   const std::string large(800, 'v');
   world.model.Commit({{"b", large}, {"c", large}, {"d", large}});
   world.Settle();
@@ -79,9 +74,7 @@ TEST_F(BackendCancelsTest, LargeRevisionsFromSeveralBackendsTakeTurns) {
   std::vector<WatchModel::Write> writes;
   for (const std::string key : {"a", "b", "c", "d", "e", "f"}) {
     TestSink& sink = sinks_.emplace_back();
-    sink.watcher = world.mux.Prepare({.range = mvcc::KeyRange::FromWire(key, key + "9")}, sink);
-    world.Settle();
-    ASSERT_TRUE(world.mux.TryOpen(*sink.watcher));
+    world.Open(sink, {.range = mvcc::KeyRange::FromWire(key, key + "9")});
     for (const char* last : {"1", "2", "3"}) writes.push_back({key + last, std::string(800, 'v')});
   }
   world.model.Commit(writes);

@@ -32,8 +32,7 @@ class FarMux {
   }
 
   void Open(TestSink& sink, Revision start) {
-    sink.spec = {.range = mvcc::KeyRange::FromWire("k", ""), .start = start};
-    sink.watcher = world.mux.Prepare(sink.spec, sink);
+    world.Prepare(sink, {.range = mvcc::KeyRange::FromWire("k", ""), .start = start});
     while (!world.mux.TryOpen(*sink.watcher)) Step();
   }
 

@@ -11,7 +11,7 @@ namespace {
 class WatchMoveTest : public testing::Test {
  protected:
   WatchMoveTest() {
-    sink_.watcher = world_.mux.Prepare({.range = {.begin = "a", .end = "b"}}, sink_);
+    world_.Prepare(sink_, {.range = {.begin = "a", .end = "b"}});
     world_.Settle();
     EXPECT_TRUE(world_.mux.TryOpen(*sink_.watcher));
     for (const char* value : {"2", "3", "4"}) world_.model.Commit({{"a", value}});

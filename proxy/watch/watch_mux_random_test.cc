@@ -29,6 +29,7 @@ class RandomMux {
                    .rings_bytes = 500 + rng_.Below(8000),
                    .credit = 100,
                    .cohort_revisions = 10,
+                   .catch_ups_max = seed % 3 == 0 ? 2U : 256U,
                    .rebalance_after = 1 + static_cast<Micros>(rng_.Below(kSecond)),
                    .feeding_max = rng_.Below(4),
                    .inner_work_max = 1 + rng_.Below(2000)}) {
@@ -43,7 +44,7 @@ class RandomMux {
     Heal();
     for (const auto& sink : sinks_) CheckFinal(*sink);
   }
-  std::uint64_t joined() const { return world_.mux.nesting().joined(); }
+  std::uint64_t joined() const { return world_.mux.feeds().joined(); }
 
  private:
   void Step() {

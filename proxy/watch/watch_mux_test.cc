@@ -22,16 +22,8 @@ class WatchMuxTest : public testing::Test {
   void Put(const std::string& key, const std::string& value) {
     world_.model.Commit({{key, value}});
   }
-  void Prepare(TestSink& sink, const WatchSpec& spec) {
-    sink.spec = spec;
-    sink.watcher = world_.mux.Prepare(spec, sink);
-  }
-  void Open(TestSink& sink, const WatchSpec& spec) {
-    Prepare(sink, spec);
-    world_.Settle();
-    ASSERT_TRUE(world_.mux.TryOpen(*sink.watcher));
-    world_.Settle();
-  }
+  void Prepare(TestSink& sink, const WatchSpec& spec) { world_.Prepare(sink, spec); }
+  void Open(TestSink& sink, const WatchSpec& spec) { world_.Open(sink, spec); }
   static WatchSpec Key(const std::string& key, Revision start = 0) {
     return {.range = KeyRange::FromWire(key, ""), .start = start};
   }
@@ -328,7 +320,7 @@ TEST(WatchMux, LooksAfterSomeSubscriptionsInEachPoll) {
   std::deque<TestSink> sinks;
   for (int i = 0; i < 5; ++i) {
     TestSink& sink = sinks.emplace_back();
-    sink.watcher = world.mux.Prepare({.range = KeyRange::FromWire(std::to_string(i), "")}, sink);
+    world.Prepare(sink, {.range = KeyRange::FromWire(std::to_string(i), "")});
   }
   for (const std::size_t open : {2U, 4U, 5U}) {
     EXPECT_EQ(world.mux.NextDeadline(), 0) << "at once";
@@ -345,8 +337,7 @@ TEST(WatchMux, SomeCatchUpAtATimeAndAllInTheEnd) {
   std::deque<TestSink> sinks;
   for (std::size_t i = 0; i < kWatchers; ++i) {
     TestSink& sink = sinks.emplace_back();
-    sink.spec = {.range = KeyRange::FromWire(std::to_string(i), ""), .start = 2};
-    sink.watcher = world.mux.Prepare(sink.spec, sink);
+    world.Prepare(sink, {.range = KeyRange::FromWire(std::to_string(i), ""), .start = 2});
   }
   world.Settle();
   for (TestSink& sink : sinks) ASSERT_TRUE(world.mux.TryOpen(*sink.watcher));
@@ -363,8 +354,7 @@ TEST(WatchMux, OpensNowAboveALearnerThatIsBehindAndGetsWhatFollows) {
     World world{1, {}};
     TestSink sink;
     sink.floor = by_floor ? 3 : 0;
-    sink.spec = {.range = KeyRange::FromWire("a", ""), .min_revision = by_floor ? 0 : 3};
-    sink.watcher = world.mux.Prepare(sink.spec, sink);
+    world.Prepare(sink, {.range = KeyRange::FromWire("a", ""), .min_revision = by_floor ? 0 : 3});
     world.Settle();
     ASSERT_TRUE(world.mux.TryOpen(*sink.watcher));
     EXPECT_EQ(sink.opened_at, 3);
@@ -432,8 +422,7 @@ TEST(WatchMux, RingsHaveACommonBoundThatTheLargestPay) {
   constexpr std::size_t kBytes = 4000;
   World world{2, {.rings_bytes = kBytes, .stall_max = 3600 * kSecond}};
   const auto open = [&world](TestSink& sink, const char* key, Revision start) {
-    sink.spec = {.range = KeyRange::FromWire(key, ""), .start = start};
-    sink.watcher = world.mux.Prepare(sink.spec, sink);
+    world.Prepare(sink, {.range = KeyRange::FromWire(key, ""), .start = start});
     if (start == 0) world.Settle();
     EXPECT_TRUE(world.mux.TryOpen(*sink.watcher));
   };

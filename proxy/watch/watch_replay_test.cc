@@ -42,8 +42,7 @@ class WatchReplayTest : public testing::TestWithParam<std::size_t> {
   }
   TestSink& Watch(const mvcc::WatchSpec& spec) {
     TestSink& sink = sinks_.emplace_back();
-    sink.spec = spec;
-    sink.watcher = world_.mux.Prepare(spec, sink);
+    world_.Prepare(sink, spec);
     return sink;
   }
 

@@ -47,7 +47,7 @@ void CountProxy(proxy::Proxy& proxy, Coverage& coverage) {
       "events-paused-by-a-proxy",
       static_cast<std::uint64_t>(proxy.metrics().Gauge("coppice_watch_memory_pauses_total")));
   for (int i = 0; i < proxy.runtime().io_count(); ++i) {
-    coverage.Add("joined-a-wider-subscription", proxy.loop(i).watches().nesting().joined());
+    coverage.Add("joined-a-wider-subscription", proxy.loop(i).watches().feeds().joined());
   }
 }
 

@@ -1,6 +1,6 @@
 // Watched ranges that lie in others, through the mux.
 
-#include "proxy/watch/nesting.h"
+#include "proxy/watch/feeds.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/mvcc/record.h"
+#include "common/mvcc/testing/event_ballast.h"
 #include "common/replica/watch/watch_events.h"
 #include "proxy/testing/watch_test_sink.h"
 #include "proxy/testing/watch_world.h"
@@ -22,22 +23,10 @@ using mvcc::KeyRange;
 using testing::ElementsAre;
 using testing::IsEmpty;
 
-void Prepare(World& world, TestSink& sink, const mvcc::WatchSpec& spec) {
-  sink.spec = spec;
-  sink.watcher = world.mux.Prepare(spec, sink);
-}
-
-void Open(World& world, TestSink& sink, const mvcc::WatchSpec& spec) {
-  Prepare(world, sink, spec);
-  world.Settle();
-  ASSERT_TRUE(world.mux.TryOpen(*sink.watcher));
-  world.Settle();
-}
-
-class NestingTest : public testing::Test {
+class FeedsTest : public testing::Test {
  protected:
   void Open(TestSink& sink, const std::string& key, const std::string& end, Revision start = 0) {
-    proxy::Open(world_, sink, {.range = KeyRange::FromWire(key, end), .start = start});
+    world_.Open(sink, {.range = KeyRange::FromWire(key, end), .start = start});
   }
   void Put(const std::string& key, const std::string& value) {
     world_.model.Commit({{key, value}});
@@ -46,7 +35,7 @@ class NestingTest : public testing::Test {
   World world_{2, {.rebalance_after = 10 * kSecond}};
 };
 
-TEST_F(NestingTest, OneUpstreamFeedsAllThatLieInItsRange) {
+TEST_F(FeedsTest, OneUpstreamFeedsAllThatLieInItsRange) {
   TestSink wide;
   TestSink key;
   TestSink some;
@@ -70,15 +59,15 @@ TEST_F(NestingTest, OneUpstreamFeedsAllThatLieInItsRange) {
   EXPECT_EQ(world_.mux.CompleteAll(key), 4);
 }
 
-TEST_F(NestingTest, OnlyTheSamePrevKvIsShared) {
+TEST_F(FeedsTest, OnlyTheSamePrevKvIsShared) {
   TestSink wide;
   TestSink key;
   Open(wide, "a", "z");
-  proxy::Open(world_, key, {.range = KeyRange::FromWire("b", ""), .prev_kv = true});
+  world_.Open(key, {.range = KeyRange::FromWire("b", ""), .prev_kv = true});
   EXPECT_EQ(world_.mux.upstreams(), 2U);
 }
 
-TEST_F(NestingTest, APastStartGetsTheHistoryOfItsOwnRange) {
+TEST_F(FeedsTest, APastStartGetsTheHistoryOfItsOwnRange) {
   for (const char* value : {"1", "2", "3"}) Put("b", value);
   Put("c", "4");
   TestSink wide;
@@ -93,7 +82,7 @@ TEST_F(NestingTest, APastStartGetsTheHistoryOfItsOwnRange) {
   EXPECT_THAT(key.Values(), ElementsAre("2", "3", "5"));
 }
 
-TEST_F(NestingTest, GoesOnByItselfWhenTheWiderOneEnds) {
+TEST_F(FeedsTest, GoesOnByItselfWhenTheWiderOneEnds) {
   TestSink wide;
   TestSink key;
   TestSink some;
@@ -114,7 +103,7 @@ TEST_F(NestingTest, GoesOnByItselfWhenTheWiderOneEnds) {
   EXPECT_EQ(world_.mux.upstreams(), 1U) << "one of the two feeds the other";
 }
 
-TEST_F(NestingTest, ThoseThatWereThereJoinAWiderOneALittleLater) {
+TEST_F(FeedsTest, ThoseThatWereThereJoinAWiderOneALittleLater) {
   TestSink key;
   TestSink some;
   TestSink wide;
@@ -126,7 +115,7 @@ TEST_F(NestingTest, ThoseThatWereThereJoinAWiderOneALittleLater) {
   world_.now += 10 * kSecond;
   world_.Settle();
   EXPECT_EQ(world_.mux.upstreams(), 1U);
-  EXPECT_EQ(world_.mux.nesting().fed(), 2U);
+  EXPECT_EQ(world_.mux.feeds().fed(), 2U);
   Put("b", "2");
   world_.Settle();
   for (const TestSink* sink : {&key, &some, &wide}) {
@@ -134,7 +123,7 @@ TEST_F(NestingTest, ThoseThatWereThereJoinAWiderOneALittleLater) {
   }
 }
 
-TEST_F(NestingTest, SurvivesThatTheWiderOneMoves) {
+TEST_F(FeedsTest, SurvivesThatTheWiderOneMoves) {
   TestSink wide;
   TestSink key;
   Open(wide, "a", "z");
@@ -155,7 +144,7 @@ TEST_F(NestingTest, SurvivesThatTheWiderOneMoves) {
   EXPECT_EQ(world_.mux.upstreams(), 1U);
 }
 
-TEST_F(NestingTest, ACompactedGapCancelsTheInnerOnesToo) {
+TEST_F(FeedsTest, ACompactedGapCancelsTheInnerOnesToo) {
   TestSink wide;
   TestSink key;
   TestSink later;
@@ -179,15 +168,16 @@ TEST_F(NestingTest, ACompactedGapCancelsTheInnerOnesToo) {
   EXPECT_THAT(later.Values(), ElementsAre("4"));
 }
 
-TEST(Nesting, WhoJoinsIsGivenWhatTheWiderOneHadBeforeIfThatIsAFewEvents) {
-  MuxShared shared{.ring_bytes_max = 1U << 20};
+TEST(Feeds, WhoJoinsIsGivenWhatTheWiderOneHadBeforeIfThatIsAFewEvents) {
+  MuxShared shared(WatchMuxOptions{});
   Subscription wider(KeyRange::FromWire("a", "z"), false, shared);
   Subscription inner(KeyRange::FromWire("b", ""), false, shared);
   TestSink sink;
   MuxWatcher* const watcher = inner.Add({}, sink);
+  sink.watcher = watcher;
   wider.OnCreated(1);
-  EXPECT_TRUE(wider.BringUp(inner));
-  ASSERT_TRUE(inner.TryOpen(*watcher, 0));
+  EXPECT_TRUE(inner.AdvanceTo(wider));
+  ASSERT_TRUE(inner.TryOpen(*watcher));
   WatchModel model;
   const auto commit = [&](int count) {
     for (int i = 0; i < count; ++i) {
@@ -201,29 +191,29 @@ TEST(Nesting, WhoJoinsIsGivenWhatTheWiderOneHadBeforeIfThatIsAFewEvents) {
     }
   };
   commit(2);
-  EXPECT_TRUE(wider.BringUp(inner));
+  EXPECT_TRUE(inner.AdvanceTo(wider));
   EXPECT_THAT(sink.Values(), ElementsAre("1", "1"));
   EXPECT_EQ(inner.complete(), 3);
   commit(100);
-  EXPECT_FALSE(wider.BringUp(inner)) << "too many";
+  EXPECT_FALSE(inner.AdvanceTo(wider)) << "too many";
   EXPECT_EQ(inner.complete(), 3);
   wider.TrimRing(0);
   commit(1);
-  EXPECT_FALSE(wider.BringUp(inner)) << "forgotten";
+  EXPECT_FALSE(inner.AdvanceTo(wider)) << "forgotten";
   EXPECT_EQ(sink.events.size(), 2U);
-  inner.Remove(*watcher);
+  shared.watchers.Close(*watcher);
 }
 
-TEST(Nesting, ARevisionIsHandedOnSomeAtATimeAndNobodyIsToldOfItBefore) {
+TEST(Feeds, ARevisionIsHandedOnSomeAtATimeAndNobodyIsToldOfItBefore) {
   World world{1, {.inner_work_max = 1}};
   constexpr int kKeys = 5;
   TestSink wide;
   std::deque<TestSink> keys(kKeys);
-  Open(world, wide, {.range = KeyRange::FromWire("0", "9")});
+  world.Open(wide, {.range = KeyRange::FromWire("0", "9")});
   std::vector<WatchModel::Write> writes;
   for (int i = 0; i < kKeys; ++i) {
     const std::string key = std::to_string(i);
-    Open(world, keys[static_cast<std::size_t>(i)], {.range = KeyRange::FromWire(key, "")});
+    world.Open(keys[static_cast<std::size_t>(i)], {.range = KeyRange::FromWire(key, "")});
     writes.push_back({key, "v"});
   }
   ASSERT_EQ(world.mux.upstreams(), 1U);
@@ -250,13 +240,55 @@ TEST(Nesting, ARevisionIsHandedOnSomeAtATimeAndNobodyIsToldOfItBefore) {
   EXPECT_GT(polls, kKeys);
 }
 
-TEST(Nesting, SomeLeaveAnEndedSubscriptionInEachPoll) {
+// A feed that has used up its credit, and has yet to distribute what came.
+class FeedBacklogTest : public testing::Test {
+ protected:
+  static constexpr std::size_t kPuts = 30;
+
+  FeedBacklogTest() {
+    world_.link_options = {};
+    Link& link = *world_.links.at(world_.Connect(0));
+    world_.Cut(1);
+    world_.Open(wide_, {.range = KeyRange::FromWire("a", "z")});
+    world_.Open(key_, {.range = KeyRange::FromWire("b", "")});
+    for (std::size_t i = 0; i < kPuts; ++i) world_.model.Commit({{"b", std::string(50, 'v')}});
+    world_.Apply(link.backend, world_.model.revision());
+    while (!link.to_proxy.empty()) world_.ProxyFrame(2);
+    EXPECT_LT(wide_.events.size(), kPuts);
+    EXPECT_THAT(key_.events, IsEmpty());
+  }
+
+  Budget budget_{1'000'000};
+  const mvcc::EventMemory memory_{{.held = 100'000}, budget_};
+  TestSink wide_;
+  TestSink key_;
+  World world_{1, {.credit = 1000, .inner_work_max = 1, .memory = memory_}};
+};
+
+TEST_F(FeedBacklogTest, CreditIsGrantedAfterTheLastInnerSubscriptionHasLeft) {
+  world_.mux.Close(*key_.watcher);
+  for (int i = 0; i < 3; ++i) world_.Settle();
+  EXPECT_EQ(wide_.events.size(), kPuts);
+}
+
+TEST_F(FeedBacklogTest, AllResumeAfterMemoryWasExhausted) {
+  auto ballast = mvcc::Ballast(memory_, 1'000'000);
+  world_.Settle();
+  EXPECT_THAT(key_.events, IsEmpty());
+  ballast = nullptr;
+  for (int i = 0; i < 3; ++i) world_.Settle();
+  EXPECT_EQ(wide_.events.size(), kPuts);
+  EXPECT_EQ(key_.events, wide_.events);
+  EXPECT_EQ(world_.mux.upstreams(), 1U);
+}
+
+TEST(Feeds, SomeLeaveAnEndedSubscriptionInEachPoll) {
   World world{1, {.subscriptions_max = 2}};
   TestSink wide;
   std::deque<TestSink> keys(5);
-  Open(world, wide, {.range = KeyRange::FromWire("0", "9")});
+  world.Open(wide, {.range = KeyRange::FromWire("0", "9")});
   for (std::size_t i = 0; i < keys.size(); ++i) {
-    Open(world, keys[i], {.range = KeyRange::FromWire(std::to_string(i), "")});
+    world.Open(keys[i], {.range = KeyRange::FromWire(std::to_string(i), "")});
   }
   world.mux.Close(*wide.watcher);
   for (const std::size_t upstreams : {0U, 2U, 4U, 5U}) {
@@ -266,19 +298,19 @@ TEST(Nesting, SomeLeaveAnEndedSubscriptionInEachPoll) {
   }
 }
 
-TEST(Nesting, SoManyMayFeedOthers) {
+TEST(Feeds, SoManyMayFeedOthers) {
   World world{1, {.feeding_max = 1}};
   std::deque<TestSink> sinks(4);
   const char* const ranges[][2] = {{"a", "c"}, {"b", ""}, {"d", "f"}, {"e", ""}};
   for (std::size_t i = 0; i < sinks.size(); ++i) {
-    Open(world, sinks[i], {.range = KeyRange::FromWire(ranges[i][0], ranges[i][1])});
+    world.Open(sinks[i], {.range = KeyRange::FromWire(ranges[i][0], ranges[i][1])});
   }
   EXPECT_EQ(world.mux.upstreams(), 3U);
   world.mux.Close(*sinks[1].watcher);
   world.Settle();
   TestSink again;
-  Open(world, again, {.range = KeyRange::FromWire("e", std::string("e\0\0", 3))});
-  EXPECT_EQ(world.mux.nesting().fed(), 1U) << "there is room for another one that feeds";
+  world.Open(again, {.range = KeyRange::FromWire("e", std::string("e\0\0", 3))});
+  EXPECT_EQ(world.mux.feeds().fed(), 1U) << "there is room for another one that feeds";
 }
 
 }  // namespace
