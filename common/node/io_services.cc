@@ -228,12 +228,9 @@ void IoServices::UpdateGrant() {
   // Reads on workers count as busy time, but not against the grant: small reads would queue
   // behind them at the proxies.
   const std::size_t most = requests_.TakeMostOutstanding();
-  const Micros quota_used = quota_time_.Take();
-  // A loop cannot use the time that the CPU quota does not cover.
-  const Micros idle = std::clamp<Micros>(length - quota_used, 0, TakeIdle(length));
-  grant_.Observe({length, idle, most - std::min(most, reads.beside()),
+  grant_.Observe({length, TakeIdle(length), most - std::min(most, reads.beside()),
                   answered - std::exchange(answered_before_, answered), reads.TakeShortestRound(),
-                  std::max(reads.TakeWorkerTime(), quota_used)},
+                  reads.TakeWorkerTime(), quota_time_.Take()},
                  ReserveOf(*facts_));
   if (grant_.overloaded()) overloaded_until_ = now + kOverloadedFor;
 }

@@ -26,7 +26,8 @@ Micros Shorter(Micros a, Micros b) {
 void ReadGrant::Observe(const Interval& interval, double reserve) {
   if (interval.length <= 0) return;
   busy_for_ = IdleShare(interval) < kOverloaded ? busy_for_ + interval.length : 0;
-  const Micros worked = std::max(interval.length - interval.idle, interval.worker);
+  const Micros worked =
+      std::max({interval.length - interval.idle, interval.worker, interval.quota});
   busy_ = (busy_ * kBusyKept + static_cast<double>(worked)) /
           static_cast<double>(kBusyKept + interval.length);
   LearnRound(interval);
@@ -36,7 +37,10 @@ void ReadGrant::Observe(const Interval& interval, double reserve) {
     return;
   }
   since_.length += interval.length;
-  since_.idle += interval.idle;
+  // The loop cannot use time that the CPU quota does not cover. But lists or a compaction may be
+  // what uses the quota, so small reads keep about the first grant.
+  const Micros covered = interval.length - (reads_ > options_.first ? interval.quota : 0);
+  since_.idle += std::clamp<Micros>(covered, 0, interval.idle);
   since_.in_flight = std::max(since_.in_flight, interval.in_flight);
   since_.answered += interval.answered;
   // All that was in flight is answered first: before, the loop does not show what a change brought.

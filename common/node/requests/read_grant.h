@@ -35,7 +35,8 @@ class ReadGrant {
     std::size_t in_flight = 0;  // the most requests at a time
     std::uint64_t answered = 0;
     Micros round = 0;   // the shortest read round that ended; 0: none did
-    Micros worker = 0;  // the most of its read workers' busy times and QuotaTime
+    Micros worker = 0;  // the most of its read workers' busy times
+    Micros quota = 0;   // QuotaTime
   };
 
   explicit ReadGrant(const Options& options) : options_(options), reads_(options.first) {}
@@ -46,7 +47,7 @@ class ReadGrant {
   // The loop has had no time left for a second: new watches are better opened elsewhere.
   bool overloaded() const { return busy_for_ >= kSecond; }
   // The percentage of the last half second or so in which the loop had work, or the same of
-  // Interval::worker if that is more.
+  // Interval::worker or Interval::quota if that is more.
   std::uint32_t busy() const;
 
  private:

@@ -78,6 +78,21 @@ TEST(ReadGrant, AFullLoopLosesAnUnusedGrantWithinHalfASecond) {
   EXPECT_NEAR(grant.reads(), 950, 50);
 }
 
+TEST(ReadGrant, AUsedUpQuotaStopsItsGrowthButLeavesRoomForSmallReadsAndWatches) {
+  ReadGrant grant({});
+  for (int i = 0; i < 100; ++i) {
+    grant.Observe({.length = kLength,
+                   .idle = kLength / 2,
+                   .in_flight = grant.reads(),
+                   .answered = 100'000,
+                   .quota = kLength},
+                  0.05);
+    ASSERT_NEAR(grant.reads(), 300, 70);
+  }
+  EXPECT_EQ(grant.busy(), 100U);
+  EXPECT_FALSE(grant.overloaded());
+}
+
 TEST(ReadGrant, ALongRoundIsForgottenOnceThereAreShorterOnes) {
   ReadGrant grant({});
   Loop loop{.reads_per_second = 10'000, .round = kSecond};
