@@ -112,20 +112,19 @@ Time Hedger::HedgeDue(Time now, const Want& want, const Attempt& attempt,
   if (!target || (want.costly && !SeemsStuck(now, backend, last.sent_at))) return later;
   if (again) {
     // The budget may all have gone to a second backend that hangs, so this hedge is free.
-    if (!attempt.racing || std::max(backend.heard_at, backend.answered_at) > last.sent_at)
-      return kNever;
+    if (!attempt.racing || !backend.QuietSince(last.sent_at)) return kNever;
   } else {
     // Load is no reason to hedge at a backend that still answers.
-    const bool queued = backend.busy() || 2 * backend.reads >= backend.grant() ||
-                        !pool_.table()[*target].has_room();
+    const bool queued = backend.busy() || backend.state.overloaded ||
+                        2 * backend.reads >= backend.grant() || !pool_.table()[*target].has_room();
     if (!PolicyOf(want).HasBudget() || (queued && backend.answered_at > now - delay)) return later;
   }
   // A distant backend is worth asking only once the read has waited longer than the trip there.
   return last.sent_at + pool_.table()[*target].round_trip * 3 / 2;
 }
 
-std::vector<BackendId> Hedger::Answered(Time now, const Want& want, const Attempt& attempt,
-                                        BackendId winner, bool by_lease) {
+bool Hedger::Answered(Time now, const Want& want, const Attempt& attempt, BackendId winner,
+                      bool by_lease) {
   const bool hedge = winner != attempt.backend;
   const Copy first{attempt.backend, attempt.sent_at};
   const Time sent_at =
@@ -141,15 +140,19 @@ std::vector<BackendId> Hedger::Answered(Time now, const Want& want, const Attemp
     Micros& average = table[first.backend].costly_latency;
     average += (now - first.sent_at - average) / (average == 0 ? 1 : 4);
   }
-  if (!hedge) return {};
+  if (!hedge) return false;
   if (hedges_won_ != nullptr) hedges_won_->Add();
-  std::vector<BackendId> ejected;
-  for (const Copy& copy : {first, attempt.hedges[0]}) {
-    const bool lost = copy.backend != winner && 2 * (now - sent_at) <= now - copy.sent_at;
-    if (lost && LostRace(now, want.mode, table[copy.backend])) ejected.push_back(copy.backend);
+  // A hedge that was overtaken has waited too briefly to count as a loss.
+  const Copy& second = attempt.hedges[0];
+  if (Backend& other = table[second.backend]; other.QuietSince(second.sent_at) &&
+                                              other.id != winner &&
+                                              !std::exchange(other.stalled, true)) {
+    table.Update(table.now());
   }
-  if (!ejected.empty()) PolicyOf(want).Refill();  // the reads may move to another hung backend
-  return ejected;
+  const bool twice_as_fast = 2 * (now - sent_at) <= now - first.sent_at;
+  if (!twice_as_fast || !LostRace(now, want.mode, table[first.backend])) return false;
+  PolicyOf(want).Refill();  // its reads may move to another backend that hangs
+  return true;
 }
 
 // Ejecting a backend for its load would only overload the next.

@@ -3,7 +3,6 @@
 #include <array>
 #include <cstdint>
 #include <optional>
-#include <vector>
 
 #include "common/base/due_queue.h"
 #include "common/base/metrics.h"
@@ -52,9 +51,9 @@ class Hedger {
   Time NextDeadline() const { return late_.next(); }
   // Returns the backend to which the caller must send the hedge. The read may become late again.
   std::optional<BackendId> Hedge(Time now, std::uint32_t slot, const Want& want, Attempt& attempt);
-  // Returns the backends that the answer of `winner` has ejected.
-  std::vector<BackendId> Answered(Time now, const Want& want, const Attempt& attempt,
-                                  BackendId winner, bool by_lease);
+  // Returns true if the answer of `winner` has ejected `attempt.backend`.
+  bool Answered(Time now, const Want& want, const Attempt& attempt, BackendId winner,
+                bool by_lease);
   // Sends the probes that are due. `nodes` and this outlive their answers.
   void Probe(Voters& nodes);
 

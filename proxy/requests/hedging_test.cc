@@ -91,7 +91,7 @@ TEST_F(HedgingTest, MoreReadsThanTheBudgetCoversSurviveTwoHungLearners) {
   Start();
   for (TimedNode* node : {&first, &second}) node->StopFor(kForEver);
   EXPECT_LT(Read(100, 100 * kMs).Max(), 50 * kMs);
-  EXPECT_EQ(Total("ejections"), 2U);
+  EXPECT_EQ(Total("ejections"), 1U) << "the second is only avoided until it reports";
 }
 
 TEST_F(HedgingTest, ReadsThatAreSpreadSurviveTwoHungLearners) {

@@ -308,15 +308,13 @@ void ProxyNode::NoteAnswer(GroupId id, BackendId backend, std::uint64_t bytes,
   if (!trip.may_hedge) return;
   costs_.Answered(trip.shape, bytes, served);
   const bool by_lease = served.mode == ReadMode::kLeased;
-  for (const BackendId ejected :
-       hedger_.Answered(loop_.now(), trip.want, trip.sent, backend, by_lease)) {
-    pool_.Withdraw(ejected, [this](const api::Replier& replier) {
-      const auto& other = static_cast<const GroupReplier&>(replier);
-      if (!other.IsAwaited()) return true;
-      const Trip& its = TripOf(other.id());
-      return its.may_hedge && its.tries <= 2 && !its.sent.racing;
-    });
-  }
+  if (!hedger_.Answered(loop_.now(), trip.want, trip.sent, backend, by_lease)) return;
+  pool_.Withdraw(trip.sent.backend, [this](const api::Replier& replier) {
+    const auto& other = static_cast<const GroupReplier&>(replier);
+    if (!other.IsAwaited()) return true;
+    const Trip& its = TripOf(other.id());
+    return its.may_hedge && its.tries <= 2 && !its.sent.racing;
+  });
 }
 
 // A backend that was cut off or down must not give a client what this proxy has refused it before.

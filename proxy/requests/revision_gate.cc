@@ -58,7 +58,8 @@ std::optional<BackendId> RevisionGate::Pass(std::uint32_t slot, OwnRevision own,
   if (const std::optional<BackendId> other = pool_.reads().ChooseHeardSince(want, own.since)) {
     // While reads are spread, the usual backend changes with each try.
     const bool spread = want.costly || pool_.reads().spreading();
-    if (lags || (spread && table[*other].rank <= table[usual].rank)) return other;
+    if (lags || (spread && table[*other].has_room() && table[*other].rank <= table[usual].rank))
+      return other;
   }
   want.own_revision = 0;
   if (now >= until) return usual;

@@ -25,7 +25,7 @@ using BackendId = std::uint32_t;
 enum class Health : std::uint8_t {
   kGood,
   kFar,           // compared with the nearest backend that serves (distance.h)
-  kStalled,       // it has not reported since it was ejected
+  kStalled,       // it has not reported since it was ejected, or left a hedge unanswered
   kStaleVoter,    // it is not fresh, but hears of a new leader before the learners do
   kStaleLearner,  // it is not fresh
   kNotReady,      // without a quorum, all are
@@ -74,6 +74,7 @@ struct Backend {
   bool usable() const { return present() && state.ready; }
   bool serves() const { return usable() && !silent && fresh(); }
   bool heard_lately() const { return heard && quiet_for <= kFreshFor; }
+  bool QuietSince(Time time) const { return std::max(heard_at, answered_at) <= time; }
   bool knows_leader() const {
     return heard_lately() && state.leader != NodeId() && (fresh() || voter());
   }
