@@ -40,6 +40,24 @@ TEST(DueQueue, GivesThoseDueAtTheSameTimeInTheOrderInWhichTheyCame) {
   }
 }
 
+TEST(DueQueue, SlotsThatArriveNearlyInOrderNeedNoHeap) {
+  DueQueue queue;
+  queue.Add(1000, kNever);
+  for (std::uint32_t i = 0; i < 1000; ++i) queue.Add(i ^ 3, i ^ 3);
+  for (std::uint32_t slot = 0; slot <= 1000; ++slot) ASSERT_EQ(queue.TakeDue(kNever), slot);
+  EXPECT_EQ(queue.moves(), 0U);
+}
+
+TEST(DueQueue, KeepsTheOrderOfArrivalAcrossListAndHeap) {
+  DueQueue queue;
+  queue.Add(0, 5);
+  for (std::uint32_t slot = 10; slot < 100; ++slot) queue.Add(slot, 9);
+  queue.Add(1, 5);
+  for (std::uint32_t slot = 10; slot < 100; ++slot) queue.Remove(slot);
+  queue.Add(2, 5);
+  for (std::uint32_t slot = 0; slot < 3; ++slot) EXPECT_EQ(queue.TakeDue(5), slot);
+}
+
 TEST(DueQueue, EqualsASortedMapWhateverComesAndGoes) {
   Rng rng(7);
   DueQueue queue;
