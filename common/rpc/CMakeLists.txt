@@ -14,6 +14,7 @@ coppice_library(rpc
     connection.cc
     deadlines.cc
     framing.cc
+    header_field.cc
     inflate.cc
     nghttp2_memory.cc
     reply.cc
@@ -60,6 +61,7 @@ coppice_test(rpc_test
     proxy_header_test.cc
     receive_windows_test.cc
     reply_queue_test.cc
+    request_head_test.cc
     room_test.cc
     socket_test.cc
     truncation_test.cc

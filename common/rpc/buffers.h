@@ -2,93 +2,103 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <string>
+#include <cstring>
+#include <memory>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 namespace coppice::rpc {
 
-// Byte buffers that calls borrow while they have bytes to hold, so that an idle call holds none and
-// a busy one allocates nothing. Thread: its loop's.
+// BufferPool lends buffers to calls while they have bytes to hold, so that an idle call holds none
+// and a busy one allocates nothing. Thread: its loop's.
 class BufferPool {
  public:
+  static constexpr std::size_t kCapacityMin = 512;
+  static constexpr std::size_t kCapacityMax = 16U << 10;  // of a buffer that is kept
+
+  struct Buffer {
+    std::unique_ptr<char[]> bytes;
+    std::size_t capacity = 0;
+  };
+
   BufferPool() { free_.reserve(kKeptMax); }
-  std::string Take() {
-    if (!free_.empty()) {
-      std::string buffer = std::move(free_.back());
-      free_.pop_back();
-      return buffer;
-    }
-    std::string buffer;
-    buffer.reserve(kFirstCapacity);
+  // Returns a buffer without capacity if none is free.
+  Buffer Take() {
+    if (free_.empty()) return {};
+    Buffer buffer = std::move(free_.back());
+    free_.pop_back();
     return buffer;
   }
-  void Give(std::string&& buffer) {
-    std::string mine = std::move(buffer);
-    if (mine.capacity() < kFirstCapacity || mine.capacity() > kCapacityMax) return;
-    if (free_.size() == kKeptMax) return;
-    mine.clear();
-    free_.push_back(std::move(mine));
+  void Give(Buffer buffer) {
+    if (buffer.capacity <= kCapacityMax && free_.size() < kKeptMax)
+      free_.push_back(std::move(buffer));
   }
 
  private:
-  static constexpr std::size_t kFirstCapacity = 512;
-  static constexpr std::size_t kCapacityMax = 16U << 10;
   static constexpr std::size_t kKeptMax = 1024;
 
-  std::vector<std::string> free_;
+  std::vector<Buffer> free_;
 };
 
-// Bytes waiting to leave, in order. Holds a pool's buffer only while it is not empty.
+// ByteQueue holds bytes in order and in one piece. It returns its buffer to the pool when it
+// becomes empty. A queue that was moved from may only be assigned to or destroyed.
 class ByteQueue {
  public:
-  std::size_t size() const { return bytes_.size() - head_; }
-  const char* data() const { return bytes_.data() + head_; }
+  std::size_t size() const { return size_; }
+  const char* data() const { return size_ == 0 ? "" : buffer_.bytes.get() + head_; }
+  std::size_t capacity() const { return buffer_.capacity; }
 
   void Append(std::string_view bytes, BufferPool& pool) {
     if (bytes.empty()) return;
-    if (bytes_.capacity() < kInline) bytes_ = pool.Take();
-    bytes_.append(bytes);
+    if (capacity() == 0) buffer_ = pool.Take();
+    if (head_ + size_ + bytes.size() > capacity()) [[unlikely]] {
+      const std::size_t doubled = std::min(2 * capacity(), BufferPool::kCapacityMax);
+      Reallocate(std::max({size_ + bytes.size(), 2 * size_, doubled}));
+    }
+    char* const end = buffer_.bytes.get() + head_ + size_;
+    size_ += bytes.size();
+    std::memcpy(end, bytes.data(), bytes.size());
+  }
+  // Grows the capacity to exactly `bytes`, unless the buffer is large enough.
+  void Reserve(std::size_t bytes, BufferPool& pool) {
+    if (capacity() == 0) buffer_ = pool.Take();
+    if (bytes > capacity()) Reallocate(bytes);
   }
   void Consume(std::size_t count, BufferPool& pool) {
+    if (count == size_) return Clear(pool);
     head_ += count;
-    if (head_ == bytes_.size()) {
-      Clear(pool);
-    } else if (head_ >= kCompactFrom && head_ * 2 >= bytes_.size()) {
-      bytes_.erase(0, head_);
-      head_ = 0;
-      Shrink();
-    }
-  }
-  void Truncate(std::size_t left) {
-    if (left >= size()) return;
-    bytes_.resize(head_ + left);
+    size_ -= count;
     Shrink();
   }
-  // What it holds in all, as long as that is much.
-  std::size_t capacity() const { return bytes_.capacity(); }
+  void Truncate(std::size_t left) {
+    size_ = std::min(size_, left);
+    Shrink();
+  }
   void Clear(BufferPool& pool) {
-    head_ = 0;
-    if (bytes_.capacity() >= kInline) pool.Give(std::move(bytes_));
-    bytes_ = std::string();
+    if (capacity() == 0) return;
+    head_ = size_ = 0;
+    pool.Give(std::exchange(buffer_, {}));
   }
 
  private:
+  static constexpr std::size_t kShrinkFrom = 64U << 10;
+
   // A client that takes all but the end of a large answer leaves us no more than that end.
   void Shrink() {
-    if (bytes_.capacity() < kCompactFrom || bytes_.size() > bytes_.capacity() / 4) return;
-    std::string rest;
-    rest.reserve(std::max(bytes_.size(), kInline));  // less would be taken for an empty one
-    rest = bytes_;
-    bytes_ = std::move(rest);
+    if (capacity() >= kShrinkFrom && size_ <= capacity() / 4) Reallocate(size_);
+  }
+  [[gnu::noinline]] void Reallocate(std::size_t capacity) {
+    capacity = std::max(capacity, BufferPool::kCapacityMin);
+    auto bytes = std::make_unique_for_overwrite<char[]>(capacity);
+    std::memcpy(bytes.get(), data(), size_);
+    buffer_ = {std::move(bytes), capacity};
+    head_ = 0;
   }
 
-  static constexpr std::size_t kInline = 64;  // above std::string's own room
-  static constexpr std::size_t kCompactFrom = 64U << 10;
-
-  std::string bytes_;
+  BufferPool::Buffer buffer_;
   std::size_t head_ = 0;
+  std::size_t size_ = 0;
 };
 
 }  // namespace coppice::rpc

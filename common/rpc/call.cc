@@ -41,7 +41,7 @@ void ServerCall::Open(ServerSession& session, std::int32_t stream_id) {
   ++id_.generation;
   stream_id_ = stream_id;
   replied_ = finished_ = half_closed_ = deferred_ = incremental_ = heard_ = above_low_ = false;
-  admitted_ = working_ = silent_ = false;
+  admitted_ = working_ = silent_ = malformed_ = false;
   code_ = StatusCode::kOk;
   session_ = &session;
   method_ = nullptr;
@@ -61,10 +61,11 @@ void ServerCall::Start(const RequestHead& head) {
   head.Resolve(text_, metadata_);
   plain_ = IsPlain(session_->core(), head);
   bodiless_ = head.head();
+  body_left_ = head.content_length();
   method_ = plain_ ? &PlainMethod() : head.method();
   observed_ = method_ != nullptr && method_->observer != nullptr && head.post() && head.grpc();
   if (observed_) method_->observer->OnStarted();
-  Count();
+  CountRequest();
   if (Rejected(head)) {
     metadata_ = Metadata();
     FreeMemory(text_);
@@ -85,7 +86,7 @@ void ServerCall::Start(const RequestHead& head) {
   }
 }
 
-bool ServerCall::Rejected(const RequestHead& head) {
+[[gnu::always_inline]] inline bool ServerCall::Rejected(const RequestHead& head) {
   if (head.too_large()) {
     Fail(StatusCode::kResourceExhausted, "request headers are larger than the limit");
   } else if (session_->Overfull()) {
@@ -118,11 +119,18 @@ void ServerCall::Fail(StatusCode code, std::string_view message) {
   Finish(MakeStatus(code, message), {});
 }
 
-void ServerCall::Receive(std::string_view data) {
-  if (finished_) return;
+void ServerCall::ResetMalformed() {
+  if (std::exchange(malformed_, true)) return;
+  nghttp2_submit_rst_stream(session_->raw(), NGHTTP2_FLAG_NONE, stream_id_, NGHTTP2_PROTOCOL_ERROR);
+}
+
+[[gnu::flatten]] void ServerCall::Receive(std::string_view data) {
+  if (body_left_) *body_left_ -= static_cast<std::int64_t>(data.size());
+  if (body_left_.value_or(0) < 0) ResetMalformed();
+  if (finished_ || malformed_) return;
   if (upload_ != nullptr) upload_->OnReceived(data.size());
   TakeMessages(data);
-  Count();
+  CountRequest();
   if (finished_) return;
   if (!working_ && session_->Overfull()) {
     Fail(StatusCode::kResourceExhausted, kTooMuch);
@@ -195,8 +203,9 @@ void ServerCall::TakeMessages(std::string_view data) {
   }
 }
 
-void ServerCall::HalfClose() {
-  if (half_closed_) return;
+[[gnu::flatten]] void ServerCall::HalfClose() {
+  if (body_left_.value_or(0) != 0) ResetMalformed();
+  if (half_closed_ || malformed_) return;
   half_closed_ = true;
   if (finished_) return;
   if (upload_ != nullptr) upload_->OnArrived();
@@ -222,6 +231,7 @@ void ServerCall::HalfClose() {
 void ServerCall::Dispatch() {
   if (!method_->client_streams) {
     working_ = true;
+    if (method_->server_streams) CountRequest();  // a unary one is recounted with its answer
     heard_ = true;
     method_->handler->OnMessage(*this, reader_.body());
   }
@@ -249,11 +259,11 @@ void ServerCall::Expire() {
 }
 
 void ServerCall::NotifyDone() {
-  if (heard_) {
-    heard_ = false;
-    method_->handler->OnDone(*this);
-  }
-  ReleaseRequest();
+  if (std::exchange(heard_, false)) method_->handler->OnDone(*this);
+  EndUpload();
+  backlog_ = 0;
+  reader_.Release(session_->core().buffers);
+  Count();
 }
 
 void ServerCall::ReportEnd(StatusCode code) {
@@ -267,21 +277,16 @@ void ServerCall::ReportUnanswered(StatusCode code) {
                                   due == kNever ? kNever : due - opened_at_);
 }
 
-void ServerCall::ReleaseRequest() {
-  EndUpload();
-  backlog_ = 0;
-  reader_.Release(session_->core().buffers);
-  Count();
-}
-
-void ServerCall::Close() {
+[[gnu::flatten]] void ServerCall::Close() {
   ServerCore& core = session_->core();
   Deadlines::Remove(*this);
   finished_ = true;
   ReportUnanswered(StatusCode::kCancelled);
-  NotifyDone();
+  if (std::exchange(heard_, false)) method_->handler->OnDone(*this);
+  EndUpload();
   Uncount();
   core.open_calls.Remove(*this);
+  reader_.Release(core.buffers);
   reader_ = MessageReader();
   out_.Clear(core.buffers);
   // A client may have filled them: the next one on this slot need not pay for it.

@@ -36,7 +36,7 @@ class ServerCall final : public Call,
   void BeginParts(std::size_t total) override;
   void AppendPart(std::string_view part) override;
   void AdoptPart(std::string&& part) override;
-  void AppendShared(const SharedBytes& part) override;
+  [[gnu::noinline]] void AppendShared(const SharedBytes& part) override;
   void Finish(const Status& status,
               std::span<const std::pair<std::string_view, std::string_view>> trailers) override;
   std::size_t unsent_bytes() const override;
@@ -63,6 +63,8 @@ class ServerCall final : public Call,
   void Start(const RequestHead& head);
   void Receive(std::string_view data);
   void HalfClose();
+  // The request violates HTTP's rules: resets the stream, and ignores the rest of its input.
+  [[gnu::cold, gnu::noinline]] void ResetMalformed();
   // Arranges for the client to get more window if the session's initial one is not enough.
   void EnsureWindow();
   // nghttp2 asks for up to `size` bytes of the reply (nghttp2_data_source_read_callback).
@@ -102,14 +104,16 @@ class ServerCall final : public Call,
   std::size_t room_wanted() const { return room_wanted_; }
   // What the call makes the server hold.
   struct Counted {
-    std::size_t open = 0;          // because the stream is open
-    std::size_t sent = 0;          // by the client, and not worked on yet
-    std::size_t work = 0;          // the rest: what is worked on, and the answer
+    std::size_t open = 0;     // because the stream is open
+    std::size_t sent = 0;     // by the client, and not worked on yet
+    std::size_t request = 0;  // what is worked on
+    std::size_t reply = 0;
     std::size_t unsent = 0;        // of the answer, or kept for it
     std::size_t unsent_large = 0;  // the same, if it is a large answer of a unary call
-    std::size_t arriving = 0;      // of `work`: a request that has its window and is not complete
-    std::size_t shared = 0;        // of `work`: SharedBytes, which the budget counts already
+    std::size_t arriving = 0;      // of `request`: one that has its window and is not complete
+    std::size_t shared = 0;        // of `reply`: SharedBytes, which the budget counts already
     std::size_t queued = 0;        // of `unsent`: ready to leave
+    std::size_t work() const { return request + reply; }
   };
   const Counted& counted() const { return counted_; }
   // It waits for the window of a request that needs an Upload.
@@ -132,29 +136,35 @@ class ServerCall final : public Call,
 
  private:
   bool Rejected(const RequestHead& head);
-  void Fail(StatusCode code, std::string_view message);
+  [[gnu::cold, gnu::noinline]] void Fail(StatusCode code, std::string_view message);
   void AnswerHttp(const char* http_status);
-  void FailPlain(const Status& status);
+  [[gnu::noinline]] void FailPlain(const Status& status);
   void OpenReply(std::size_t message_size);
   void Interleave();
   void Resume();
   void DropUnsent();
-  void NotifyDone();
+  [[gnu::noinline]] void NotifyDone();
   void ReportUnanswered(StatusCode code);
   void ReportEnd(StatusCode code);
-  void ReleaseRequest();
-  void SubmitTrailersOnly();
+  [[gnu::noinline]] void SubmitTrailersOnly();
   void SubmitTrailers();
+  void AddTrailer(std::string_view name, std::string_view value);
+  std::span<const nghttp2_nv> StatusFields(std::span<const nghttp2_nv> first);
   void TakeMessages(std::string_view data);
   void Dispatch();
   bool Reserve(std::size_t bytes, bool shared);
+  // These bring `counted_`, the session's sums and its account up to date.
   void Count();
+  void CountRequest();
+  void CountReply();
+  void SetRequestCounts(const Counted& now);
+  void SetReplyCounts(const Counted& now);
   void Uncount();
   void AwaitRoom(Want want, std::size_t room);
   void StopWaiting();
   void OpenWindow();
-  void AddStatusMessage(const Status& status);
-  void Truncate();
+  [[gnu::noinline]] void AddStatusMessage(const Status& status);
+  [[gnu::noinline]] void Truncate();
 
   static constexpr std::uint64_t kNoProgress = UINT64_MAX;
   static constexpr char kTooMuch[] =
@@ -168,6 +178,7 @@ class ServerCall final : public Call,
   bool replied_ = false;      // response headers are submitted
   bool finished_ = false;     // by Finish, or by an answer of our own
   bool half_closed_ = false;  // by the client
+  bool malformed_ = false;    // ResetMalformed
   bool silent_ = false;       // a message was truncated: no more data is sent
   bool deferred_ = false;     // nghttp2 waits for bytes
   bool incremental_ = false;  // shares the connection round-robin
@@ -183,11 +194,12 @@ class ServerCall final : public Call,
   const MethodSpec* method_ = nullptr;
   Metadata metadata_;
   MessageReader reader_;
+  std::optional<std::int64_t> body_left_;  // of the request's content-length
   std::uint64_t parts_left_ = 0;
   std::uint32_t promised_ = 0;  // bytes of out_ that are in a frame whose header is written
   ReplyQueue out_;
   std::string text_;      // metadata_ points into it
-  std::string trailers_;  // "name\0value\0" of the trailers that follow the messages
+  std::string trailers_;  // as AddTrailer packs them
   std::size_t plain_bytes_ = 0;
   std::size_t withheld_ = 0;  // bytes of the stream's window, while not reading
   std::size_t backlog_ = 0;   // bytes of the messages delivered meanwhile, decompressed

@@ -8,7 +8,6 @@
 #include <cstring>
 
 #include "common/base/coding.h"
-#include "common/base/free_memory.h"
 #include "common/rpc/inflate.h"
 
 namespace coppice::rpc {
@@ -19,15 +18,6 @@ int HexDigit(char c) {
   if (c >= 'a' && c <= 'f') return c - 'a' + 10;
   if (c >= 'A' && c <= 'F') return c - 'A' + 10;
   return -1;
-}
-
-// A waiting request stops at a frame or window boundary, just below a power of two. The string's
-// own doubling would overshoot that by half on average, which no budget counts.
-void GrowBody(std::string& body, std::size_t needed, std::size_t total) {
-  std::string grown;
-  grown.reserve(std::min(std::bit_ceil(needed + 1) - 1, total));
-  grown.append(body);
-  body = std::move(grown);
 }
 
 }  // namespace
@@ -41,7 +31,11 @@ MessageReader::Result MessageReader::Next(std::string_view& data, std::size_t si
                                           BufferPool& pool, std::string_view& message) {
   if (have_ < kPrefixSize) {
     const std::size_t take = std::min(kPrefixSize - have_, data.size());
-    std::memcpy(prefix_ + have_, data.data(), take);
+    if (take == kPrefixSize) {
+      std::memcpy(prefix_, data.data(), kPrefixSize);
+    } else {
+      std::memcpy(prefix_ + have_, data.data(), take);
+    }
     have_ = static_cast<std::uint8_t>(have_ + take);
     data.remove_prefix(take);
     if (have_ < kPrefixSize) return Result::kNeedMore;
@@ -50,7 +44,7 @@ MessageReader::Result MessageReader::Next(std::string_view& data, std::size_t si
     if (size_ > size_max) return Result::kTooLarge;
   }
   const bool compressed = prefix_[0] != 0;
-  if (body_.empty() && data.size() >= size_ && !keep && !compressed) {
+  if (body_.size() == 0 && data.size() >= size_ && !keep && !compressed) {
     message = data.substr(0, size_);
     data.remove_prefix(size_);
     complete_ = true;
@@ -58,29 +52,33 @@ MessageReader::Result MessageReader::Next(std::string_view& data, std::size_t si
   }
   const std::size_t take = std::min(size_ - body_.size(), data.size());
   if (take > 0) {
-    if (body_.empty()) body_ = pool.Take();
+    // A waiting request stops at a frame or window boundary, just below a power of two. Doubling
+    // would overshoot that by half on average, which no budget counts.
     const std::size_t needed = body_.size() + take;
-    if (needed > body_.capacity()) GrowBody(body_, needed, size_);
-    body_.append(data.substr(0, take));
+    body_.Reserve(std::min<std::size_t>(std::bit_ceil(needed + 1) - 1, size_), pool);
+    body_.Append(data.substr(0, take), pool);
     data.remove_prefix(take);
   }
   if (body_.size() < size_) return Result::kNeedMore;
-  if (compressed) {
-    std::string plain;
-    const Inflated inflated = Inflate(body_, size_max, plain);
-    body_ = std::move(plain);
-    size_ = static_cast<std::uint32_t>(body_.size());
-    if (inflated == Inflated::kTooLarge) return Result::kTooLarge;
-    if (inflated == Inflated::kBroken) return Result::kBroken;
-  }
-  message = body_;
-  complete_ = true;
+  const Result result = compressed ? Decompress(size_max, pool) : Result::kMessage;
+  message = body();
+  complete_ = result == Result::kMessage;
+  return result;
+}
+
+MessageReader::Result MessageReader::Decompress(std::size_t size_max, BufferPool& pool) {
+  std::string plain;
+  const Inflated inflated = Inflate(body(), size_max, plain);
+  body_.Clear(pool);
+  size_ = static_cast<std::uint32_t>(plain.size());
+  if (inflated == Inflated::kTooLarge) return Result::kTooLarge;
+  if (inflated == Inflated::kBroken) return Result::kBroken;
+  body_.Append(plain, pool);
   return Result::kMessage;
 }
 
 void MessageReader::Release(BufferPool& pool) {
-  if (!body_.empty()) pool.Give(std::move(body_));
-  FreeMemory(body_);
+  body_.Clear(pool);
   have_ = 0;
   complete_ = false;
 }

@@ -32,18 +32,22 @@ class MessageReader {
   Result Next(std::string_view& data, std::size_t size_max, bool keep, BufferPool& pool,
               std::string_view& message);
   void Release(BufferPool& pool);
-  void Reserve() { body_.reserve(size_); }  // for a message that will come whole
+  void Reserve(BufferPool& pool) {
+    body_.Reserve(size_, pool);
+  }  // for a message that will come whole
 
   // Part of a message has arrived.
   bool partial() const { return have_ != 0 && !complete_; }
   bool complete() const { return complete_; }  // and not released
   bool compressed() const { return prefix_[0] != 0; }
   std::size_t buffered() const { return body_.size(); }
-  std::string_view body() const { return body_; }
+  std::string_view body() const { return {body_.data(), body_.size()}; }
   std::uint32_t message_size() const { return size_; }
 
  private:
-  std::string body_;  // of a message that came in pieces, or is kept
+  [[gnu::noinline]] Result Decompress(std::size_t size_max, BufferPool& pool);
+
+  ByteQueue body_;  // of a message that came in pieces, or is kept
   std::uint32_t size_ = 0;
   unsigned char prefix_[kPrefixSize] = {};
   std::uint8_t have_ = 0;  // bytes of the prefix

@@ -39,17 +39,20 @@ BlockRuns* Nghttp2Memory::RunsOf(std::size_t size) {
   return nullptr;
 }
 
-void* Nghttp2Memory::Allocate(std::size_t size) {
+inline void* Nghttp2Memory::Allocate(std::size_t size) {
+  const std::size_t size_class = (size - 1) / kStep;  // beyond all classes for 0
+  if (size_class >= free_.size() || free_[size_class] == nullptr) return AllocateNew(size);
+  Block* const block = free_[size_class];
+  free_[size_class] = block->next;
+  kept_bytes_ -= block->size;
+  return block + 1;
+}
+
+void* Nghttp2Memory::AllocateNew(std::size_t size) {
+  if (size == 0) return Allocate(1);
   Block* block = nullptr;
   if (size <= kSmallMax) {
-    const std::size_t size_class = size == 0 ? 0 : (size - 1) / kStep;
-    size = (size_class + 1) * kStep;
-    block = free_[size_class];
-    if (block != nullptr) {
-      free_[size_class] = block->next;
-      kept_bytes_ -= size;
-      return block + 1;
-    }
+    size = (size + kStep - 1) / kStep * kStep;
   } else if (BlockRuns* const runs = RunsOf(size); runs != nullptr) {
     block = static_cast<Block*>(runs->Take());
     if (block == nullptr) return nullptr;

@@ -43,6 +43,7 @@ class Nghttp2Memory {
   static constexpr std::size_t kKeptBytesMax = 8U << 20;
 
   void* Allocate(std::size_t size);
+  [[gnu::noinline]] void* AllocateNew(std::size_t size);
   void Free(void* pointer);
   void* Reallocate(void* pointer, std::size_t size);
   BlockRuns* RunsOf(std::size_t size);  // null: larger than all of them

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "common/base/check.h"
+#include "common/base/coding.h"
 #include "common/base/log.h"
 #include "common/rpc/call.h"
 #include "common/rpc/call_observer.h"
@@ -30,25 +31,16 @@ std::string_view CodeText(StatusCode code) {
   return index < std::size(kText) ? kText[index] : "2";
 }
 
-std::string_view NextField(std::string_view& rest) {
-  const std::size_t end = rest.find('\0');
-  const std::string_view field = rest.substr(0, end);
-  rest.remove_prefix(end + 1);
-  return field;
+std::array<nghttp2_nv, 2> ResponseHeaders() {
+  return {Nv(":status", "200", kStatic), Nv("content-type", "application/grpc", kStatic)};
 }
 
-// Staleness differs from reply to reply: it would only wash out the table.
-bool WorthIndexing(std::string_view name) {
-  return name != "grpc-message" && name != "coppice-staleness";
-}
-
-void AppendTrailers(std::string_view packed, std::vector<nghttp2_nv>& out) {
-  while (!packed.empty()) {
-    const std::string_view name = NextField(packed);
-    const std::string_view value = NextField(packed);
-    out.push_back(Nv(name, value, WorthIndexing(name) ? 0 : NGHTTP2_NV_FLAG_NO_INDEX));
-  }
-}
+// Precedes each value in ServerCall::trailers_.
+struct PackedTrailer {
+  const char* name;
+  std::uint32_t name_size;
+  std::uint32_t value_size;
+};
 
 ssize_t ReadSource(nghttp2_session* /*session*/, std::int32_t /*stream_id*/, std::uint8_t* /*buf*/,
                    std::size_t length, std::uint32_t* flags, nghttp2_data_source* source,
@@ -58,14 +50,14 @@ ssize_t ReadSource(nghttp2_session* /*session*/, std::int32_t /*stream_id*/, std
 
 }  // namespace
 
-void ServerCall::Write(std::span<const std::string_view> pieces) {
+[[gnu::flatten]] void ServerCall::Write(std::span<const std::string_view> pieces) {
   if (!writable()) return;
   std::size_t total = 0;
   for (const std::string_view piece : pieces) total += piece.size();
   OpenReply(total);
   BufferPool& pool = session_->core().buffers;
   for (const std::string_view piece : pieces) out_.Append(piece, pool);
-  Count();
+  CountReply();
   Resume();
 }
 
@@ -110,13 +102,11 @@ void ServerCall::OpenReply(std::size_t message_size) {
   if (streams || message_size > kLargeReply) Interleave();
   if (!replied_) {
     replied_ = true;
-    static const std::array<nghttp2_nv, 2> kHeaders = {
-        Nv(":status", "200", kStatic), Nv("content-type", "application/grpc", kStatic)};
+    const auto headers = ResponseHeaders();
     nghttp2_data_provider provider{};
     provider.source.ptr = this;
     provider.read_callback = &ReadSource;
-    nghttp2_submit_response(session_->raw(), stream_id_, kHeaders.data(), kHeaders.size(),
-                            &provider);
+    nghttp2_submit_response(session_->raw(), stream_id_, headers.data(), headers.size(), &provider);
   }
   EndUpload();  // a client that does not read must not keep others from sending
   room_ = 0;
@@ -141,8 +131,8 @@ void ServerCall::Resume() {
   session_->WakeFlush();
 }
 
-void ServerCall::Finish(const Status& status,
-                        std::span<const std::pair<std::string_view, std::string_view>> trailers) {
+[[gnu::flatten]] void ServerCall::Finish(
+    const Status& status, std::span<const std::pair<std::string_view, std::string_view>> trailers) {
   if (!writable()) return;
   if (plain_) return FailPlain(status);
   if (parts_left_ > 0 && heard_) {
@@ -152,21 +142,19 @@ void ServerCall::Finish(const Status& status,
   StopWaiting();
   finished_ = working_ = true;
   above_low_ = false;
-  room_ = 0;
-  code_ = status.code();
+  const bool had_room = std::exchange(room_, 0) > 0;
+  code_ = status.ok() ? StatusCode::kOk : status.code();
   if (parts_left_ > 0 && status.ok()) {
     COPPICE_LOG(kError, "rpc: {} ended {} bytes before its message did", method_->path,
                 parts_left_);
     code_ = StatusCode::kInternal;
   }
   ReportEnd(code_);
-  for (const auto& [name, value] : trailers) {
-    trailers_.append(name).push_back('\0');
-    trailers_.append(value).push_back('\0');
-  }
+  for (const auto& [name, value] : trailers) AddTrailer(name, value);
   if (!status.ok()) AddStatusMessage(status);
   if (parts_left_ > 0) return Truncate();
-  Count();
+  CountRequest();
+  if (had_room || !trailers_.empty()) CountReply();
   if (!replied_) return SubmitTrailersOnly();
   Resume();
 }
@@ -178,9 +166,38 @@ void ServerCall::DropUnsent() {
 
 void ServerCall::AddStatusMessage(const Status& status) {
   if (status.message().empty()) return;
-  trailers_.append("grpc-message").push_back('\0');
-  AppendPercentEncoded(trailers_, MessageOf(status));
-  trailers_.push_back('\0');
+  std::string encoded;
+  AppendPercentEncoded(encoded, MessageOf(status));
+  AddTrailer("grpc-message", encoded);
+}
+
+void ServerCall::AddTrailer(std::string_view name, std::string_view value) {
+  PutLe(trailers_, PackedTrailer{name.data(), static_cast<std::uint32_t>(name.size()),
+                                 static_cast<std::uint32_t>(value.size())});
+  trailers_.append(value);
+}
+
+// Returns `first`, the status and the trailers. The result is valid until the loop's next such
+// call.
+[[gnu::flatten]] std::span<const nghttp2_nv> ServerCall::StatusFields(
+    std::span<const nghttp2_nv> first) {
+  std::vector<nghttp2_nv>& fields = session_->core().fields;
+  fields.assign(first.begin(), first.end());
+  fields.push_back(Nv("grpc-status", CodeText(code_), kStatic));
+  for (std::string_view rest = trailers_; !rest.empty();) {
+    const auto packed = GetLe<PackedTrailer>(rest.data());
+    const std::string_view name(packed.name, packed.name_size);
+    // Values that differ from reply to reply would only wash out the HPACK table. The first
+    // staleness is indexed all the same, so that later ones can refer to its name.
+    const bool varies =
+        name == "grpc-message" ||
+        (name == "coppice-staleness" && std::exchange(session_->staleness_indexed_, true));
+    const auto indexing = varies ? NGHTTP2_NV_FLAG_NO_INDEX : NGHTTP2_NV_FLAG_NONE;
+    fields.push_back(Nv(name, rest.substr(sizeof(packed), packed.value_size),
+                        NGHTTP2_NV_FLAG_NO_COPY_NAME | indexing));
+    rest.remove_prefix(sizeof(packed) + packed.value_size);
+  }
+  return fields;
 }
 
 bool ServerCall::NeedsWholeMessages() const {
@@ -222,10 +239,7 @@ void ServerCall::Truncate() {
 void ServerCall::SubmitTrailersOnly() {
   EndUpload();
   replied_ = true;
-  std::vector<nghttp2_nv> headers = {Nv(":status", "200", kStatic),
-                                     Nv("content-type", "application/grpc", kStatic),
-                                     Nv("grpc-status", CodeText(code_), kStatic)};
-  AppendTrailers(trailers_, headers);
+  const auto headers = StatusFields(ResponseHeaders());
   nghttp2_submit_response(session_->raw(), stream_id_, headers.data(), headers.size(), nullptr);
   session_->WakeFlush();
 }
@@ -294,8 +308,7 @@ void ServerCall::SubmitTrailers() {
     nghttp2_submit_trailer(session_->raw(), stream_id_, &status, 1);
     return;
   }
-  std::vector<nghttp2_nv> fields = {Nv("grpc-status", CodeText(code_), kStatic)};
-  AppendTrailers(trailers_, fields);
+  const auto fields = StatusFields({});
   nghttp2_submit_trailer(session_->raw(), stream_id_, fields.data(), fields.size());
 }
 
@@ -318,10 +331,11 @@ ssize_t ServerCall::Read(std::size_t size, std::uint32_t& flags) {
   return static_cast<ssize_t>(take);
 }
 
-void ServerCall::TakeInto(std::string& frame, std::size_t size, Insertions* insertions) {
+[[gnu::flatten]] void ServerCall::TakeInto(std::string& frame, std::size_t size,
+                                           Insertions* insertions) {
   out_.MoveTo(frame, size, session_->core().buffers, insertions);
   promised_ = 0;
-  Count();
+  CountReply();
   if (above_low_ && out_.size() < kLowWater) {
     above_low_ = false;
     session_->AddDrained(id_);

@@ -1,18 +1,14 @@
 #include "common/rpc/request_head.h"
 
+#include <charconv>
+
 #include "common/rpc/framing.h"
 
 namespace coppice::rpc {
 namespace {
 
-constexpr std::size_t kFieldOverhead = 32;  // RFC 9113 section 6.5.2
 // Of a method, host or origin. No valid one is this long, so a truncated one matches nothing.
 constexpr std::size_t kRoutingFieldMax = 512;
-
-std::string_view View(nghttp2_rcbuf* buffer) {
-  const nghttp2_vec vec = nghttp2_rcbuf_get_buf(buffer);
-  return {reinterpret_cast<const char*>(vec.base), vec.len};
-}
 
 // grpc-go appends its own name to the application's.
 bool IsGoAgent(std::string_view agent) {
@@ -21,20 +17,16 @@ bool IsGoAgent(std::string_view agent) {
 
 }  // namespace
 
-RequestHead::~RequestHead() {
-  for (const KnownPath& known : known_paths_) {
-    if (known.buffer != nullptr) nghttp2_rcbuf_decref(known.buffer);
-  }
-}
-
 void RequestHead::Clear() {
   method_ = nullptr;
   path_.clear();
   other_method_.clear();
   host_.clear();
   origin_.clear();
-  bytes_ = 0;
-  post_ = grpc_ = bad_timeout_ = has_leader_ = any_coppice_ = false;
+  bytes_ = position_ = 0;
+  flags_ = 0;
+  bad_timeout_ = false;
+  content_length_.reset();
   encoding_ = Encoding::kIdentity;
   timeout_.reset();
   consistency_ = max_staleness_ = min_revision_ = token_ = authorization_ = unknown_coppice_ =
@@ -42,111 +34,102 @@ void RequestHead::Clear() {
   traceparent_ = Field();
 }
 
-void RequestHead::Add(nghttp2_rcbuf* name_buffer, nghttp2_rcbuf* value_buffer, std::string& text) {
-  const std::string_view name = View(name_buffer);
-  const std::string_view value = View(value_buffer);
-  bytes_ += name.size() + value.size() + kFieldOverhead;
-  if (name.empty() || too_large()) return;
-  switch (name.front()) {
-    case ':':
-      if (name == ":path") AddPath(value_buffer);
-      if (name == ":authority") AddHost(value);
-      if (name == ":method") {
-        post_ = value == "POST";
-        if (!post_) other_method_ = value.substr(0, kRoutingFieldMax);
-      }
-      break;
-    case 'o':
-      if (name != "origin") break;
+bool RequestHead::IsWellFormed() const {
+  using F = HeaderField;
+  if (Has(F::kInvalid)) return false;
+  if (Has(F::kConnect)) return Has(F::kHasAuthority) && !Has(F::kHasScheme | F::kHasPath);
+  if (!Has(F::kHasMethod) || !Has(F::kHasScheme) || !Has(F::kHasPath)) return false;
+  if (!Has(F::kHasAuthority | F::kHasHost)) return false;
+  return Has(F::kAbsolutePath) || !Has(F::kHttpScheme) ||
+         (Has(F::kOptions) && Has(F::kAsteriskPath));
+}
+
+bool RequestHead::IsValidTrailer(nghttp2_rcbuf* name, nghttp2_rcbuf* value) {
+  HeaderField field;
+  field.Assign(name, value);
+  return (field.flags() & (HeaderField::kInvalid | HeaderField::kUnique)) == 0;
+}
+
+bool RequestHead::AddValue(HeaderField& field, nghttp2_rcbuf* name, nghttp2_rcbuf* value,
+                           std::string& text) {
+  if (!field.Holds(name, value)) field.Assign(name, value);
+  const bool worth_decoding = Count(field);
+  if (!too_large()) UseValue(field, text);
+  if (field.size() > kKeptFieldBytesMax) field.Clear();
+  return worth_decoding;
+}
+
+[[gnu::always_inline]] inline void RequestHead::UseValue(HeaderField& field, std::string& text) {
+  using Use = HeaderField::Use;
+  const std::string_view value = field.value();
+  switch (field.use()) {
+    case Use::kNone:
+      return;
+    case Use::kOtherMethod:
+      other_method_ = value.substr(0, kRoutingFieldMax);
+      return;
+    case Use::kPath:
+      return AddPath(value);
+    case Use::kHost:
+      return AddHost(field);
+    case Use::kContentLength:
+      return AddContentLength(value);
+    case Use::kOrigin:
       origin_ = origin_.empty() ? value.substr(0, kRoutingFieldMax) : "(more than one)";
-      break;
-    case 'h':
-      name == "host" ? AddHost(value) : AddOwn(name, value, text);
-      break;
-    case 'u':
-      if (seen_go_ || name != "user-agent") break;
-      seen_go_ = IsGoAgent(value);
-      if (!from_tonic_.has_value()) from_tonic_ = value.find("tonic/") != std::string_view::npos;
-      break;
-    case 'g':
-      AddGrpc(name, value, text);
-      break;
-    case 'c':
-      if (name == "content-type") grpc_ = value.starts_with("application/grpc");
-      [[fallthrough]];
-    case 'a':
-    case 't':
-      AddOwn(name, value, text);
-      break;
-    default:
-      break;
+      return;
+    case Use::kUserAgent:
+      field.IgnoreRepeats();
+      return AddUserAgent(value);
+    case Use::kTimeout:
+      timeout_ = ParseTimeout(value);
+      bad_timeout_ = !timeout_.has_value();
+      return;
+    case Use::kEncoding:
+      encoding_ = value == "identity" ? Encoding::kIdentity
+                  : value == "gzip"   ? Encoding::kGzip
+                                      : Encoding::kOther;
+      return;
+    case Use::kToken:
+      return Keep(token_, value, text);
+    case Use::kAuthorization:
+      return Keep(authorization_, value, text);
+    case Use::kTraceparent:
+      return Keep(traceparent_, value, text);
+    case Use::kConsistency:
+      return Join(consistency_, value, text);
+    case Use::kMaxStaleness:
+      return Join(max_staleness_, value, text);
+    case Use::kMinRevision:
+      return Join(min_revision_, value, text);
+    case Use::kUnknownCoppice:
+      return Keep(unknown_coppice_, field.name(), text);
   }
 }
 
 // :authority comes before Host, and overrides it (RFC 9113, section 8.3.1).
-void RequestHead::AddHost(std::string_view value) {
+void RequestHead::AddHost(HeaderField& field) {
   const std::optional<HttpAccess>& access = core_.options.http_access;
-  if (access && access->checks_hosts() && host_.empty()) host_ = value.substr(0, kRoutingFieldMax);
+  if (!access || !access->checks_hosts()) return field.IgnoreRepeats();
+  if (host_.empty()) host_ = field.value().substr(0, kRoutingFieldMax);
 }
 
-void RequestHead::AddOwn(std::string_view name, std::string_view value, std::string& text) {
-  if (name.starts_with("coppice-")) {
-    AddCoppice(name, value, text);
-  } else if (name == "hasleader") {
-    has_leader_ = has_leader_ || value == "true";
-  } else if (name == "token") {
-    Keep(token_, value, text);
-  } else if (name == "authorization") {
-    Keep(authorization_, value, text);
-  } else if (name == "traceparent") {
-    Keep(traceparent_, value, text);
-  }
+void RequestHead::AddPath(std::string_view path) {
+  if (last_method_ == nullptr || last_method_->path != path) last_method_ = core_.FindMethod(path);
+  method_ = last_method_;
+  if (method_ == nullptr) path_ = path;
 }
 
-void RequestHead::AddPath(nghttp2_rcbuf* value) {
-  for (const KnownPath& known : known_paths_) {
-    if (known.buffer == value) {
-      method_ = known.method;
-      return;
-    }
-  }
-  const std::string_view path = View(value);
-  method_ = core_.FindMethod(path);
-  if (method_ == nullptr) {
-    path_ = path;
-    return;
-  }
-  // Holding the buffer keeps its address from meaning another path.
-  KnownPath& known = known_paths_[next_known_++ % known_paths_.size()];
-  if (known.buffer != nullptr) nghttp2_rcbuf_decref(known.buffer);
-  nghttp2_rcbuf_incref(value);
-  known = {value, method_};
+void RequestHead::AddContentLength(std::string_view value) {
+  const char* const end = value.data() + value.size();
+  const auto [rest, error] = std::from_chars(value.data(), end, content_length_.emplace());
+  if (error != std::errc() || rest != end || value.front() == '-') flags_ |= HeaderField::kInvalid;
+  if (Has(HeaderField::kConnect)) content_length_.reset();  // a tunnel has no content
 }
 
-void RequestHead::AddGrpc(std::string_view name, std::string_view value, std::string& text) {
-  constexpr std::string_view kByGateway = "grpc-metadata-";  // as plain HTTP clients say to etcd's
-  if (name == "grpc-timeout") {
-    timeout_ = ParseTimeout(value);
-    bad_timeout_ = !timeout_.has_value();
-  } else if (name == "grpc-encoding") {
-    const bool known = value == "identity" || value == "gzip";
-    encoding_ = !known ? Encoding::kOther : value == "gzip" ? Encoding::kGzip : Encoding::kIdentity;
-  } else if (name.starts_with(kByGateway)) {
-    AddOwn(name.substr(kByGateway.size()), value, text);
-  }
-}
-
-void RequestHead::AddCoppice(std::string_view name, std::string_view value, std::string& text) {
-  any_coppice_ = true;
-  if (name == "coppice-consistency") {
-    Join(consistency_, value, text);
-  } else if (name == "coppice-max-staleness") {
-    Join(max_staleness_, value, text);
-  } else if (name == "coppice-min-revision") {
-    Join(min_revision_, value, text);
-  } else {
-    Keep(unknown_coppice_, name, text);
-  }
+void RequestHead::AddUserAgent(std::string_view value) {
+  if (seen_go_) return;
+  seen_go_ = IsGoAgent(value);
+  if (!from_tonic_.has_value()) from_tonic_ = value.find("tonic/") != std::string_view::npos;
 }
 
 // Repeated values form a comma-separated list (RFC 9110, section 5.3).
@@ -164,11 +147,14 @@ void RequestHead::Join(Field& field, std::string_view value, std::string& text) 
 // The first value counts where a header comes more than once, as in etcd.
 void RequestHead::Keep(Field& field, std::string_view value, std::string& text) {
   if (field.size > 0) return;
-  field = {text.size(), value.size()};
+  field = {static_cast<std::uint32_t>(text.size()), static_cast<std::uint32_t>(value.size())};
   text.append(value);
 }
 
 void RequestHead::Resolve(const std::string& text, Metadata& metadata) const {
+  metadata.has_leader = Has(HeaderField::kNeedsLeader);
+  metadata.any_coppice = Has(HeaderField::kCoppice);
+  if (text.empty()) return;
   const std::string_view all = text;
   metadata.consistency = all.substr(consistency_.offset, consistency_.size);
   metadata.max_staleness = all.substr(max_staleness_.offset, max_staleness_.size);
@@ -176,8 +162,6 @@ void RequestHead::Resolve(const std::string& text, Metadata& metadata) const {
   const Field& token = token_.size > 0 ? token_ : authorization_;
   metadata.token = all.substr(token.offset, token.size);
   metadata.unknown_coppice = all.substr(unknown_coppice_.offset, unknown_coppice_.size);
-  metadata.has_leader = has_leader_;
-  metadata.any_coppice = any_coppice_;
   metadata.SetTraceparent(all.substr(traceparent_.offset, traceparent_.size));
 }
 

@@ -3,45 +3,54 @@
 #include <nghttp2/nghttp2.h>
 
 #include <array>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
 
 #include "common/base/time.h"
+#include "common/rpc/header_field.h"
 #include "common/rpc/server_core.h"
 
 namespace coppice::rpc {
 
-// The request headers of the stream whose header block is arriving: a connection has one at a time,
-// for a block is never interleaved. The values that a handler may want go to `text`, which becomes
-// the call's. Thread: the loop's.
+// RequestHead collects and validates the header block that is arriving on a connection; blocks are
+// never interleaved. The values that a handler may want go to `text`, which becomes the call's.
+// Clients send nearly the same headers in the same order each time, so each position in the block
+// keeps its HeaderField for the next request. Thread: the loop's.
 class RequestHead {
  public:
   explicit RequestHead(ServerCore& core) : core_(core) {}
-  ~RequestHead();
-  RequestHead(const RequestHead&) = delete;
-  RequestHead& operator=(const RequestHead&) = delete;
 
   void Clear();
-  void Add(nghttp2_rcbuf* name, nghttp2_rcbuf* value, std::string& text);
-  // Views into `text`, once the block is complete.
+  // Returns false if the block is so large that the rest is not worth decoding: a byte may stand
+  // for 4 KiB of it.
+  bool Add(nghttp2_rcbuf* name, nghttp2_rcbuf* value, std::string& text) {
+    HeaderField& field = fields_[position_++ % kKeptFields];
+    if (field.Holds(name, value) && field.use() == HeaderField::Use::kNone) return Count(field);
+    return AddValue(field, name, value, text);
+  }
+  // Whether the complete block has only valid fields, and the pseudo-headers that its method needs
+  // (RFC 9113, section 8.3.1). Nothing else may be used of a block that is not well-formed.
+  bool IsWellFormed() const;
+  static bool IsValidTrailer(nghttp2_rcbuf* name, nghttp2_rcbuf* value);
+  // Fills an empty `metadata` with views into `text`, once the block is complete.
   void Resolve(const std::string& text, Metadata& metadata) const;
 
   const MethodSpec* method() const { return method_; }  // null: no such path
   std::string_view path() const { return path_; }       // only if there is no such path
-  std::string_view http_method() const { return post_ ? std::string_view("POST") : other_method_; }
+  std::string_view http_method() const { return post() ? std::string_view("POST") : other_method_; }
   std::string_view host() const { return host_; }  // only if the server checks hosts
   std::string_view origin() const { return origin_; }
   bool head() const { return std::string_view(other_method_) == "HEAD"; }
-  bool post() const { return post_; }
-  bool grpc() const { return grpc_; }
+  bool post() const { return Has(HeaderField::kPost); }
+  bool grpc() const { return Has(HeaderField::kGrpc); }
   // Whether any request on the connection came from grpc-go.
   bool seen_go() const { return seen_go_; }
   bool gzip() const { return encoding_ == Encoding::kGzip; }
   bool unknown_encoding() const { return encoding_ == Encoding::kOther; }
-  bool too_large() const { return bytes_ > core_.options.header_list_bytes_max; }
-  // So large that the rest is not worth decoding: a byte may stand for 4 KiB of it.
-  bool beyond_answer() const { return bytes_ > 3 * core_.options.header_list_bytes_max; }
+  bool too_large() const { return bytes_ > bytes_max_; }
+  std::optional<std::int64_t> content_length() const { return content_length_; }
   bool bad_timeout() const { return bad_timeout_; }
   std::optional<Micros> timeout() const { return timeout_; }
   // Whether the connection's first user-agent header named tonic, Rust's gRPC library.
@@ -49,26 +58,34 @@ class RequestHead {
 
  private:
   struct Field {
-    std::size_t offset = 0;
-    std::size_t size = 0;
+    std::uint32_t offset = 0;
+    std::uint32_t size = 0;
   };
-  // A path that the peer's HPACK table holds comes as the same buffer each time.
-  struct KnownPath {
-    nghttp2_rcbuf* buffer = nullptr;
-    const MethodSpec* method = nullptr;
-  };
+  // These bound the memory that a connection keeps between requests.
+  static constexpr std::size_t kKeptFields = 16;
+  static constexpr std::size_t kKeptFieldBytesMax = 256;
 
-  void AddPath(nghttp2_rcbuf* value);
-  void AddHost(std::string_view value);
-  void AddOwn(std::string_view name, std::string_view value, std::string& text);
-  void AddGrpc(std::string_view name, std::string_view value, std::string& text);
-  void AddCoppice(std::string_view name, std::string_view value, std::string& text);
+  bool Has(std::uint32_t flags) const { return (flags_ & flags) != 0; }
+  bool Count(const HeaderField& field) {
+    if (Has(field.conflicts())) flags_ |= HeaderField::kInvalid;
+    flags_ |= field.flags();
+    bytes_ += field.size();
+    return bytes_ <= 3 * bytes_max_;
+  }
+  [[gnu::noinline]] bool AddValue(HeaderField& field, nghttp2_rcbuf* name, nghttp2_rcbuf* value,
+                                  std::string& text);
+  void UseValue(HeaderField& field, std::string& text);
+  void AddPath(std::string_view path);
+  void AddHost(HeaderField& field);
+  void AddContentLength(std::string_view value);
+  void AddUserAgent(std::string_view value);
   void Join(Field& field, std::string_view value, std::string& text);
   static void Keep(Field& field, std::string_view value, std::string& text);
 
   ServerCore& core_;
-  std::array<KnownPath, 4> known_paths_;
-  std::size_t next_known_ = 0;
+  const std::size_t bytes_max_ = core_.options.header_list_bytes_max;
+  std::array<HeaderField, kKeptFields> fields_;
+  const MethodSpec* last_method_ = nullptr;
   std::optional<bool> from_tonic_;
 
   const MethodSpec* method_ = nullptr;
@@ -77,14 +94,13 @@ class RequestHead {
   std::string host_;
   std::string origin_;
   std::size_t bytes_ = 0;
-  bool post_ = false;
-  bool grpc_ = false;
+  std::size_t position_ = 0;
+  std::uint32_t flags_ = 0;  // of HeaderField
   bool seen_go_ = false;
   enum class Encoding : std::uint8_t { kIdentity, kGzip, kOther };
   Encoding encoding_ = Encoding::kIdentity;
   bool bad_timeout_ = false;
-  bool has_leader_ = false;
-  bool any_coppice_ = false;
+  std::optional<std::int64_t> content_length_;
   std::optional<Micros> timeout_;
   Field consistency_, max_staleness_, min_revision_, token_, authorization_, unknown_coppice_;
   Field traceparent_;

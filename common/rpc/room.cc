@@ -20,32 +20,60 @@ bool ServerCall::unary() const {
   return method_ != nullptr && !method_->client_streams && !method_->server_streams;
 }
 
-void ServerCall::Count() {
-  const std::size_t request =
-      admitted_ ? std::max<std::size_t>(reader_.message_size(), reader_.buffered())
-                : reader_.buffered();
+[[gnu::always_inline]] inline void ServerCall::SetRequestCounts(const Counted& now) {
+  const std::size_t before = counted_.open + counted_.sent + counted_.request;
+  counted_.request = now.request;
+  session_->open_ += now.open - std::exchange(counted_.open, now.open);
+  session_->sent_ += now.sent - std::exchange(counted_.sent, now.sent);
+  session_->arriving_ += now.arriving - std::exchange(counted_.arriving, now.arriving);
+  session_->account_->Change(before, now.open + now.sent + now.request);
+}
+
+[[gnu::always_inline]] inline void ServerCall::SetReplyCounts(const Counted& now) {
+  const std::size_t before = counted_.reply - counted_.shared;
+  counted_.reply = now.reply;
+  session_->unsent_ += now.unsent - std::exchange(counted_.unsent, now.unsent);
+  session_->unsent_large_ +=
+      now.unsent_large - std::exchange(counted_.unsent_large, now.unsent_large);
+  session_->queued_ += now.queued - std::exchange(counted_.queued, now.queued);
+  session_->shared_ += now.shared - std::exchange(counted_.shared, now.shared);
+  session_->account_->Change(before, now.reply - now.shared);
+}
+
+void ServerCall::CountRequest() {
+  const std::size_t body = admitted_
+                               ? std::max<std::size_t>(reader_.message_size(), reader_.buffered())
+                               : reader_.buffered();
+  // The handler of a long call keeps its own copy of the token.
+  const std::size_t head = text_.size() + (method_ == nullptr ? 0 : metadata_.token.size());
+  const std::size_t sent = head + body + plain_bytes_ + backlog_;
+  SetRequestCounts({.open = kCallBytes,
+                    .sent = working_ ? 0 : sent,
+                    .request = working_ ? sent : 0,
+                    .arriving = admitted_ && !half_closed_ && !finished_ ? body : 0});
+}
+
+void ServerCall::CountReply() {
   const std::size_t unsent = std::max(out_.size(), room_);
   // A call that waits for memory holds none, and must not hold back its connection's small calls.
   const bool waits = reservation_ != nullptr && reservation_->waiting();
   // nghttp2 has a copy of the trailers that are on their way.
-  const std::size_t reply = (waits ? 0 : unsent) + 2 * trailers_.size();
-  // The handler of a long call keeps its own copy of the token.
-  const std::size_t head = text_.size() + (method_ == nullptr ? 0 : metadata_.token.size());
-  const std::size_t sent = head + request + plain_bytes_ + backlog_;
-  const Counted now = {kCallBytes,
-                       working_ ? 0 : sent,
-                       working_ ? sent + reply : reply,
-                       unsent,
-                       unary() && unsent > kLargeAnswer ? unsent : 0,
-                       admitted_ && !half_closed_ && !finished_ ? request : 0,
-                       out_.shared_bytes(),
-                       out_.size()};
-  session_->Recount(std::exchange(counted_, now), now);
+  SetReplyCounts({.reply = (waits ? 0 : unsent) + 2 * trailers_.size(),
+                  .unsent = unsent,
+                  .unsent_large = unsent > kLargeAnswer && unary() ? unsent : 0,
+                  .shared = out_.shared_bytes(),
+                  .queued = out_.size()});
+}
+
+void ServerCall::Count() {
+  CountRequest();
+  CountReply();
 }
 
 void ServerCall::Uncount() {
   StopWaiting();
-  session_->Recount(std::exchange(counted_, {}), {});
+  SetRequestCounts({});
+  if (counted_.reply + counted_.unsent > 0) SetReplyCounts({});
   reservation_.reset();
   room_ = 0;
 }
@@ -155,7 +183,7 @@ void ServerCall::OpenWindow() {
   if (plain_) {
     SetReading(true);
   } else {
-    reader_.Reserve();
+    reader_.Reserve(core().buffers);
     Count();
     session_->windows().OnAdmitted(reader_.message_size() - reader_.buffered());
   }

@@ -109,8 +109,9 @@ class Call {
   virtual void AdoptPart(std::string&& part) { AppendPart(part); }
   // As AppendPart, by reference. The part counts as unsent, but is not charged to the budget again.
   virtual void AppendShared(const SharedBytes& part) { AppendPart(part.view()); }
-  // Ends the call. `trailers` are names (lower case) and values. Queued messages precede the
-  // status, also an error. OnDone follows, not from within. Later writes and Finish are ignored.
+  // Ends the call. `trailers` are names and values. A name is in lower case and is not copied, so
+  // it must be a literal. Queued messages precede the status, also an error. OnDone follows, not
+  // from within. Later writes and Finish are ignored.
   virtual void Finish(
       const Status& status,
       std::span<const std::pair<std::string_view, std::string_view>> trailers = {}) = 0;

@@ -29,6 +29,8 @@ ServerCore::ServerCore(io::Loop& the_loop, const ServerOptions& the_options,
   nghttp2_option_set_no_auto_window_update(session_options, 1);
   nghttp2_option_set_no_auto_ping_ack(session_options, 1);
   nghttp2_option_set_no_closed_streams(session_options, 1);
+  // nghttp2 would scan every header of every request; RequestHead validates a repeated one once.
+  nghttp2_option_set_no_http_messaging(session_options, 1);
   nghttp2_option_set_max_outbound_ack(session_options, kAcksMax);
   // nghttp2 would count every reset; ServerSession::OnReset counts the harmful ones.
   nghttp2_option_set_stream_reset_rate_limit(session_options, UINT32_MAX, UINT32_MAX);

@@ -46,6 +46,7 @@ class ServerCore {
   const HttpHandler http;
   Nghttp2Memory memory;
   BufferPool buffers;
+  std::vector<nghttp2_nv> fields;  // of the header block being submitted; kept for its memory
   Deadlines deadlines;
   const std::shared_ptr<Share> share;  // of what this loop's clients may make the process hold
   CallList<OpenCalls> open_calls;      // those looked at longest ago first

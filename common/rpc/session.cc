@@ -24,9 +24,13 @@ constexpr Micros kLongLivedAfter = kSecond;
 
 // nghttp2's callbacks: C functions that find the session and pass on.
 struct ServerSession::Callbacks {
+  // The stream's other headers are then only passed over.
+  static constexpr int kResetStream = NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
+
   static ServerSession& Self(void* user) { return *static_cast<ServerSession*>(user); }
 
-  static int BeginHeaders(nghttp2_session*, const nghttp2_frame* frame, void* user) {
+  [[gnu::flatten]] static int BeginHeaders(nghttp2_session*, const nghttp2_frame* frame,
+                                           void* user) {
     Self(user).head_call_ = nullptr;
     if (frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST) {
       Self(user).OnRequestHeaders(frame->hd.stream_id);
@@ -34,16 +38,22 @@ struct ServerSession::Callbacks {
     return 0;
   }
 
-  static int Header(nghttp2_session*, const nghttp2_frame*, nghttp2_rcbuf* name,
+  static int Header(nghttp2_session*, const nghttp2_frame* frame, nghttp2_rcbuf* name,
                     nghttp2_rcbuf* value, std::uint8_t, void* user) {
     ServerSession& self = Self(user);
-    if (self.head_call_ == nullptr) return 0;
-    self.head_.Add(name, value, self.head_call_->text());
-    // Resets the stream; its other headers are only passed over.
-    return self.head_.beyond_answer() ? NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE : 0;
+    if (self.head_call_ == nullptr) return Trailer(self, frame->hd.stream_id, name, value);
+    return self.head_.Add(name, value, self.head_call_->text()) ? 0 : kResetStream;
   }
 
-  static int FrameReceived(nghttp2_session*, const nghttp2_frame* frame, void* user) {
+  [[gnu::noinline]] static int Trailer(ServerSession& self, std::int32_t stream_id,
+                                       nghttp2_rcbuf* name, nghttp2_rcbuf* value) {
+    if (RequestHead::IsValidTrailer(name, value)) return 0;
+    if (ServerCall* call = self.CallOf(stream_id)) call->ResetMalformed();
+    return kResetStream;
+  }
+
+  [[gnu::flatten]] static int FrameReceived(nghttp2_session*, const nghttp2_frame* frame,
+                                            void* user) {
     Self(user).OnFrame(*frame);
     return 0;
   }
@@ -69,7 +79,8 @@ struct ServerSession::Callbacks {
     if (self.FramesAreFull()) return NGHTTP2_ERR_WOULDBLOCK;
     COPPICE_DCHECK(frame->data.padlen == 0);
     self.frames_->append(reinterpret_cast<const char*>(header), kDataHeaderSize);
-    static_cast<ServerCall*>(source->ptr)->TakeInto(*self.frames_, size, self.insertions_);
+    self.recent_ = static_cast<ServerCall*>(source->ptr);
+    self.recent_->TakeInto(*self.frames_, size, self.insertions_);
     self.bytes_moved_ += size;
     (void)frame;
     return 0;
@@ -267,7 +278,12 @@ bool ServerSession::finished() const {
 }
 
 ServerCall* ServerSession::CallOf(std::int32_t stream_id) {
-  return static_cast<ServerCall*>(nghttp2_session_get_stream_user_data(session_, stream_id));
+  if (recent_ != nullptr && recent_->stream_id() == stream_id) return recent_;
+  // A client may send the headers of many calls first, and then their bodies in the same order.
+  if (recent_ != nullptr) recent_ = recent_->session_prev;
+  if (recent_ != nullptr && recent_->stream_id() == stream_id) return recent_;
+  recent_ = static_cast<ServerCall*>(nghttp2_session_get_stream_user_data(session_, stream_id));
+  return recent_;
 }
 
 void ServerSession::OnRequestHeaders(std::int32_t stream_id) {
@@ -279,26 +295,37 @@ void ServerSession::OnRequestHeaders(std::int32_t stream_id) {
   calls_ = &call;
   nghttp2_session_set_stream_user_data(session_, stream_id, &call);
   head_.Clear();
-  head_call_ = &call;
+  head_call_ = recent_ = &call;
   ScheduleStreamLimit();
   if (stream_id >= kStreamIdMax && draining_ == Draining::kNo) Drain();
 }
 
 void ServerSession::Unlink(ServerCall& call) {
+  recent_ = nullptr;
   (call.session_prev == nullptr ? calls_ : call.session_prev->session_next) = call.session_next;
   if (call.session_next != nullptr) call.session_next->session_prev = call.session_prev;
   if (calls_ == nullptr) idle_since_ = core_.loop.wake_time();
 }
 
+void ServerSession::OnHeaderBlock(const nghttp2_frame& frame) {
+  const bool ends = (frame.hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
+  ServerCall* const call = CallOf(frame.hd.stream_id);
+  head_call_ = nullptr;
+  if (call == nullptr) return;
+  if (frame.headers.cat != NGHTTP2_HCAT_REQUEST) {
+    if (!ends) call->ResetMalformed();  // only trailers may follow the request's headers
+  } else if (!head_.IsWellFormed() || (ends && head_.content_length() > 0)) {
+    call->ResetMalformed();
+  } else {
+    call->Start(head_);
+    if (calls_shut_down_) call->Shutdown();
+  }
+}
+
 void ServerSession::OnFrame(const nghttp2_frame& frame) {
   switch (frame.hd.type) {
     case NGHTTP2_HEADERS:
-      if (frame.headers.cat == NGHTTP2_HCAT_REQUEST) {
-        if (head_call_ == nullptr) return;
-        head_call_->Start(head_);
-        if (calls_shut_down_) head_call_->Shutdown();
-        head_call_ = nullptr;
-      }
+      OnHeaderBlock(frame);
       [[fallthrough]];
     case NGHTTP2_DATA:
       if ((frame.hd.flags & NGHTTP2_FLAG_END_STREAM) == 0) return;

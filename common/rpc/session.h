@@ -58,7 +58,7 @@ class ServerSession {
 
   // GOAWAY that still admits what the client has under way, and a PING; its answer, or the second
   // call, brings the final GOAWAY. The session is finished once its calls are.
-  void Drain();
+  [[gnu::noinline]] void Drain();
   // Like Drain, but the calls are not told and may last. The client makes new calls on a new
   // connection.
   void AskToReconnect();
@@ -96,23 +96,12 @@ class ServerSession {
 
   // --- What the client may hold, for its calls.
   const std::shared_ptr<Account>& account() const { return account_; }
-  void Recount(const ServerCall::Counted& before, const ServerCall::Counted& now) {
-    open_ += now.open - before.open;
-    sent_ += now.sent - before.sent;
-    unsent_ += now.unsent - before.unsent;
-    unsent_large_ += now.unsent_large - before.unsent_large;
-    arriving_ += now.arriving - before.arriving;
-    queued_ += now.queued - before.queued;
-    shared_ += now.shared - before.shared;
-    account_->Change(before.open + before.sent + before.work - before.shared,
-                     now.open + now.sent + now.work - now.shared);
-  }
   // Whether there is room for `bytes` more of `call` beside what the other calls have in work. More
   // than the whole limit has room as soon as half of the limit is free: else it would never have.
   // Neither streams that are only open nor requests that wait take any.
   // Uploads have their own pool, and hold back only further uploads.
   bool HasRoom(const ServerCall& call, std::size_t bytes) const {
-    const std::size_t others = account_->held() + shared_ - open_ - sent_ - call.counted().work;
+    const std::size_t others = account_->held() + shared_ - open_ - sent_ - call.counted().work();
     const std::size_t max = account_->max();
     if (others + bytes <= max) return true;
     const std::size_t pooled = call.awaits_upload() ? 0 : uploads_.reserved_bytes;
@@ -157,13 +146,14 @@ class ServerSession {
 
   void SubmitSettings();
   void OnRequestHeaders(std::int32_t stream_id);
+  void OnHeaderBlock(const nghttp2_frame& frame);
   void OnFrame(const nghttp2_frame& frame);
-  void OnPing(const nghttp2_frame& frame);
+  [[gnu::noinline]] void OnPing(const nghttp2_frame& frame);
   void AcknowledgePing(const std::uint8_t* payload);
   void ReleaseProbeAck();
-  void OnReset(std::int32_t stream_id);
+  [[gnu::noinline]] void OnReset(std::int32_t stream_id);
   void SubmitSetting(std::int32_t id, std::uint32_t value);
-  void OnSettingsAck();
+  [[gnu::noinline]] void OnSettingsAck();
   bool AdjustWindows();  // true: a WINDOW_UPDATE is queued
   ReceiveWindows::Load WindowLoad() const;
   void ScheduleStreamLimit();
@@ -187,6 +177,7 @@ class ServerSession {
   nghttp2_session* session_ = nullptr;
   RequestHead head_;
   ServerCall* head_call_ = nullptr;  // whose header block is arriving
+  ServerCall* recent_ = nullptr;     // saves lookups, as a call's frames tend to be adjacent
   ServerCall* calls_ = nullptr;
   std::string* frames_ = nullptr;     // during Produce
   Insertions* insertions_ = nullptr;  // likewise
@@ -219,6 +210,7 @@ class ServerSession {
   enum class Draining { kNo, kAnnounced, kFinal };
   Draining draining_ = Draining::kNo;
   bool calls_shut_down_ = false;
+  bool staleness_indexed_ = false;  // our HPACK table has that trailer's name
   bool push_disabled_ = false;
   bool closed_ = false;  // by CloseSoon
   io::Loop::TimerId close_timer_ = 0;
