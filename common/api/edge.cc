@@ -174,7 +174,7 @@ void Edge::Expire(Time now) {
   for (const auto& method : requests_) method->Expire(now);
 }
 
-Status Edge::Resolve(const rpc::Call& call, Request& request) const {
+[[gnu::always_inline]] inline Status Edge::Resolve(const rpc::Call& call, Request& request) const {
   bool serializable = false;
   if (request.method == Method::kRange) {
     RangeRouting routing;
@@ -201,8 +201,9 @@ Status Edge::Resolve(const rpc::Call& call, Request& request) const {
   return status;
 }
 
-Status Edge::MakeRequest(const MethodInfo& info, rpc::Call& call, std::string_view message,
-                         Request& out) const {
+[[gnu::always_inline]] inline Status Edge::MakeRequest(const MethodInfo& info, rpc::Call& call,
+                                                       std::string_view message,
+                                                       Request& out) const {
   out.method = info.method;
   out.bytes = message;
   out.principal = PrincipalOf(call);

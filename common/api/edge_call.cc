@@ -1,9 +1,8 @@
 #include "common/api/edge_call.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <array>
+#include <charconv>
 #include <utility>
 
 #include "common/api/duration.h"
@@ -168,7 +167,7 @@ PendingCall::PendingCall(const Context& context, Request& request)
   if (due_ != kNever) context.pending.Push(*this);
 }
 
-PendingCall::~PendingCall() {
+[[gnu::flatten]] PendingCall::~PendingCall() {
   if (call_ != nullptr) Fail(ToStatus(EtcdError::kStopped));
 }
 
@@ -202,7 +201,8 @@ bool PendingCall::Postpone(std::uint64_t bytes) {
   return true;
 }
 
-void PendingCall::Ok(std::span<const std::string_view> pieces, const Served& served) {
+[[gnu::flatten]] void PendingCall::Ok(std::span<const std::string_view> pieces,
+                                      const Served& served) {
   std::size_t size = 0;
   for (const std::string_view piece : pieces) size += piece.size();
   if (Postpone(size)) return;
@@ -219,7 +219,7 @@ void PendingCall::Ok(std::span<const std::string_view> pieces, const Served& ser
   FinishServed(*call, served, trailers_, loop_);
 }
 
-void PendingCall::Fail(const Status& status) {
+[[gnu::noinline]] void PendingCall::Fail(const Status& status) {
   COPPICE_CHECK(!status.ok(), "an answer without bytes is an error");
   rpc::Call* const call = Take();
   if (call == nullptr) return;
@@ -255,23 +255,17 @@ void PendingCall::OnDone() {
 void FinishServed(rpc::Call& call, const Served& served, bool trailers, io::Loop& loop) {
   if (!trailers) return call.Finish(OkStatus());
   char id[16];
-  const auto id_end = fmt::format_to_n(id, sizeof(id), "{:x}", served.by.value());
-  const std::string_view by(id, id_end.size);
-  if (served.staleness < 0 && served.mode == ReadMode::kSerializable) {  // before the first round
-    const std::pair<std::string_view, std::string_view> pairs[] = {
-        {"coppice-served-by", by}, {"coppice-served-consistency", NameOf(served.mode)}};
-    return call.Finish(OkStatus(), pairs);
-  }
-  if (served.staleness < 0) {
-    const std::pair<std::string_view, std::string_view> pairs[] = {{"coppice-served-by", by}};
-    return call.Finish(OkStatus(), pairs);
-  }
-  const std::string staleness = FormatDuration(served.StalenessAt(loop.Refresh()));
+  const std::string_view by(id, std::to_chars(id, std::end(id), served.by.value(), 16).ptr);
+  const bool timed = served.staleness >= 0;
+  const std::string staleness =
+      timed ? FormatDuration(served.StalenessAt(loop.Refresh())) : std::string();
   const std::pair<std::string_view, std::string_view> pairs[] = {
       {"coppice-served-by", by},
       {"coppice-served-consistency", NameOf(served.mode)},
       {"coppice-staleness", staleness}};
-  call.Finish(OkStatus(), pairs);
+  // A serializable read has no staleness before the node's first ReadIndex round.
+  const std::size_t count = timed ? 3 : served.mode == ReadMode::kSerializable ? 2 : 1;
+  call.Finish(OkStatus(), {pairs, count});
 }
 
 }  // namespace coppice::api

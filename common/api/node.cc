@@ -7,16 +7,20 @@
 namespace coppice::api {
 
 void Request::CopyTo(char* memory) {
-  char* end = memory;
-  for (const std::string_view view : {bytes, principal.token, principal.name}) {
-    end = std::copy(view.begin(), view.end(), end);
-  }
+  char* end = std::copy(bytes.begin(), bytes.end(), memory);
+  end = std::copy(principal.token.begin(), principal.token.end(), end);
+  std::copy(principal.name.begin(), principal.name.end(), end);
   PointTo(memory);
 }
 
 void Request::CopyTo(std::string& memory) {
-  memory.reserve(viewed_bytes());
-  memory.assign(bytes).append(principal.token).append(principal.name);
+  memory.clear();
+  if (principal.token.empty() && principal.name.empty()) {
+    memory.append(bytes);
+  } else {
+    memory.reserve(viewed_bytes());
+    memory.append(bytes).append(principal.token).append(principal.name);
+  }
   PointTo(memory.data());
 }
 

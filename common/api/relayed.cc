@@ -1,5 +1,6 @@
 #include "common/api/relayed.h"
 
+#include <array>
 #include <span>
 #include <string>
 #include <utility>
@@ -51,10 +52,7 @@ class MarkingReplier final : public ForwardingReplier, public Recycled<MarkingRe
   HighWaterMarks& marks_;
 };
 
-}  // namespace
-
-std::size_t ReadResponseHeader(Method method, std::string_view response, ResponseHeader& out) {
-  if (!HasResponseHeader(method)) return 0;
+std::size_t ParseResponseHeader(std::string_view response, ResponseHeader& out) {
   WireReader message(response);
   std::uint32_t field = 0;
   WireType type{};
@@ -72,6 +70,28 @@ std::size_t ReadResponseHeader(Method method, std::string_view response, Respons
     if (field == 4) out.raft_term = Term(value);
   }
   return response.size() - message.left();
+}
+
+}  // namespace
+
+// A backend's responses have the same header until the next write, and comparing it is ten times
+// cheaper than decoding its two random IDs.
+std::size_t ReadResponseHeader(Method method, std::string_view response, ResponseHeader& out) {
+  struct Parsed {
+    std::array<char, 48> bytes{};
+    std::size_t size = 0;
+    ResponseHeader header{};
+  };
+  thread_local Parsed last;
+  if (!HasResponseHeader(method)) return 0;
+  std::size_t size = last.size;
+  if (size == 0 || !response.starts_with({last.bytes.data(), size})) {
+    last.header = {};
+    size = ParseResponseHeader(response, last.header);
+    last.size = size <= last.bytes.size() ? response.copy(last.bytes.data(), size) : 0;
+  }
+  out = last.header;
+  return size;
 }
 
 void MarkSuccess(Method method, std::string_view request, io::Loop& loop, HighWaterMarks& marks) {

@@ -43,6 +43,20 @@ class RelayedTest : public testing::Test, private OwnAnswers {
   Revision marked_at_answer_ = 0;
 };
 
+TEST(ReadResponseHeader, DoesNotDependOnThePreviousResponse) {
+  for (const Revision revision : {5, 5, 6, 0, 0, 300}) {
+    std::string response;
+    EncodeHeaderOnly({7, NodeId(1), revision, Term(2)}, response);
+    ResponseHeader header;
+    EXPECT_EQ(ReadResponseHeader(Method::kRange, response + "rest", header), response.size());
+    EXPECT_EQ(header.revision, revision);
+    EXPECT_EQ(ReadResponseHeader(Method::kSnapshot, response, header), 0U);
+    if (revision != 0) continue;
+    response.pop_back();
+    EXPECT_EQ(ReadResponseHeader(Method::kRange, response, header), 0U);
+  }
+}
+
 TEST_F(RelayedTest, TheRevisionIsMarkedBeforeTheClientHearsOfItAndNeverFalls) {
   Succeed(Method::kPut, 12);
   EXPECT_EQ(marked_at_answer_, 12);

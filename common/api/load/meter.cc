@@ -212,7 +212,8 @@ inline void Meter::Finish(Ticket& ticket, const Served* served, std::string_view
   if (weight > 0) Attribute(ticket, cost, weight);
 }
 
-void Meter::Attribute(const Ticket& ticket, const load::Cost& cost, double weight) {
+[[gnu::flatten]] void Meter::Attribute(const Ticket& ticket, const load::Cost& cost,
+                                       double weight) {
   load::Accounting::Cause cause{ticket.origin, UserOf(ticket.principal),
                                 SubjectOf(ticket.method, ticket.bytes).key};
   if (cause.prefix) cause.prefix = PrefixOf(*cause.prefix);
