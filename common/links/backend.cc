@@ -146,8 +146,8 @@ Backend::~Backend() {
   }
 }
 
-void Backend::Send(const api::Request& request, std::unique_ptr<api::Replier> replier, Keep keep,
-                   bool costly) {
+[[gnu::flatten]] void Backend::Send(const api::Request& request,
+                                    std::unique_ptr<api::Replier> replier, Keep keep, bool costly) {
   std::uint32_t index = 0;
   if (free_.empty()) {
     index = static_cast<std::uint32_t>(slots_.size());
@@ -158,16 +158,12 @@ void Backend::Send(const api::Request& request, std::unique_ptr<api::Replier> re
   }
   Slot& slot = slots_[index];
   slot.used = true;
-  slot.request = request;
+  slot.method = request.method;
+  slot.read = request.counts_as_read;
   reads_ += request.counts_as_read ? 1 : 0;
   slot.costly = costly;
   costly_ += costly ? 1 : 0;
-  if (keep == Keep::kYes) {
-    slot.request.CopyTo(slot.kept);
-  } else {
-    slot.request.bytes = {};
-    slot.request.principal = {};
-  }
+  if (keep == Keep::kYes) slot.request.emplace(request).CopyTo(slot.kept);
   slot.replier = std::move(replier);
   slot.sent_at = loop_.now();
   due_.Add(index, request.deadline);
@@ -229,11 +225,11 @@ void Backend::EchoGoAway() {
 void Backend::OnHeld(io::StreamId stream) {
   if (stream.slot >= slots_.size()) return;
   const Slot& slot = slots_[stream.slot];
-  if (!slot.used || slot.request.counts_as_read) bulk_at_ = received_at_;  // it waits for memory
+  if (!slot.used || slot.read) bulk_at_ = received_at_;  // it waits for memory
   if (slot.generation == stream.generation && slot.replier != nullptr) slot.replier->OnHeld();
 }
 
-void Backend::OnReply(const io::Frame& frame) {
+[[gnu::always_inline]] inline void Backend::OnReply(const io::Frame& frame) {
   const std::uint32_t index = frame.stream.slot;
   if (index >= slots_.size() || !slots_[index].used ||
       slots_[index].generation != frame.stream.generation) {
@@ -255,7 +251,7 @@ void Backend::Malformed() {
   link_.Close(MakeStatus(StatusCode::kDataLoss, "malformed reply"));
 }
 
-void Backend::OnWhole(std::uint32_t index, std::string_view payload) {
+[[gnu::flatten]] void Backend::OnWhole(std::uint32_t index, std::string_view payload) {
   if (payload.size() < io::kReplyTailSize) return Malformed();
   const std::string_view body = payload.substr(0, payload.size() - io::kReplyTailSize);
   api::Served served;
@@ -421,7 +417,7 @@ void Backend::ExpireSlot(std::uint32_t index, Time now) {
   }
   // A proxy extends the default timeout of such a read, and cancels the read when its clients
   // leave.
-  if (slot.request.counts_as_read && bulk_at_ > slot.sent_at && now < bulk_at_ + PartTimeout()) {
+  if (slot.read && bulk_at_ > slot.sent_at && now < bulk_at_ + PartTimeout()) {
     return due_.Add(index, bulk_at_ + PartTimeout());
   }
   const auto replier = std::move(slot.replier);
@@ -435,7 +431,7 @@ std::vector<Unanswered> Backend::Withdraw(const std::function<bool(const api::Re
 }
 
 std::vector<Unanswered> Backend::WithdrawAll(api::Method method) {
-  return WithdrawSlots([method](const Slot& slot) { return slot.request.method == method; });
+  return WithdrawSlots([method](const Slot& slot) { return slot.method == method; });
 }
 
 std::vector<Unanswered> Backend::WithdrawSlots(const std::function<bool(const Slot&)>& which) {
@@ -465,7 +461,7 @@ void Backend::SendCancel(io::StreamId stream) {
 Unanswered Backend::Take(std::uint32_t index) {
   Slot& slot = slots_[index];
   Unanswered out;
-  out.request = slot.request;
+  if (slot.request) out.request = *slot.request;
   out.kept = std::move(slot.kept);
   out.replier = std::move(slot.replier);
   Free(index);
@@ -476,12 +472,12 @@ void Backend::Free(std::uint32_t index) {
   due_.Remove(index);
   Slot& slot = slots_[index];
   slot.used = false;
-  reads_ -= slot.request.counts_as_read ? 1 : 0;
+  reads_ -= slot.read ? 1 : 0;
   costly_ -= slot.costly ? 1 : 0;
   ++slot.generation;
   slot.replier.reset();
   slot.incoming.reset();
-  slot.request = {};
+  slot.request.reset();
   if (slot.kept.capacity() > kKeptBytesMax || index >= kKeepingSlots) FreeMemory(slot.kept);
   free_.push_back(index);
   EchoGoAway();

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -79,7 +80,7 @@ class Backend final : private Link::Observer {
   // The same for large frames, behind which answers can queue for long.
   Time bulk_at() const { return bulk_at_; }
 
-  // Whether what the request's views point to is kept for Unanswered, or the caller has it.
+  // Whether the request is kept for Unanswered, or the caller has it.
   enum class Keep : bool { kNo, kYes };
   // Only while up(). The bytes are copied. The observer hears what comes of it unless it is
   // answered.
@@ -104,8 +105,10 @@ class Backend final : private Link::Observer {
     std::uint32_t generation = 1;
     bool used = false;
     bool costly = false;
-    api::Request request;
-    std::string kept;  // what the request's views point to
+    bool read = false;  // Request::counts_as_read
+    api::Method method = api::Method::kUnknown;
+    std::optional<api::Request> request;  // with Keep::kYes
+    std::string kept;                     // what the request's views point to
     std::unique_ptr<api::Replier> replier;
     Time sent_at = 0;
     std::shared_ptr<Incoming> incoming;  // an answer that has begun; its replier has been told

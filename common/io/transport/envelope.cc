@@ -37,7 +37,15 @@ enum Flag : std::uint8_t {
   kHasClient = 128,
 };
 constexpr std::size_t kFixedSize = 4;
+// Of an envelope without its strings: it has up to four varints and six fixed numbers.
+constexpr std::size_t kNumbersSizeMax = 2 + kFixedSize + 4 * kVarintSizeMax + 6 * 8;
 constexpr std::uint64_t kNumberMax = INT64_MAX;  // of what is signed here
+
+template <typename Int>
+char* WriteLe(char* p, Int value) {
+  SetLe(p, value);
+  return p + sizeof(value);
+}
 
 void PutShort(std::string& out, std::string_view text) {
   PutVarint(out, text.size());
@@ -77,30 +85,35 @@ void PutEnvelope(std::string& out, const Envelope& envelope) {
   const Consistency& want = envelope.consistency;
   const std::uint8_t flags = FlagsOf(envelope);
   const std::size_t start = out.size();
-  PutLe<std::uint16_t>(out, 0);
-  PutLe<std::uint8_t>(out, flags);
-  PutLe<std::uint8_t>(out, static_cast<std::uint8_t>(want.mode));
-  PutLe<std::uint8_t>(out, envelope.hops);
-  PutLe<std::uint8_t>(out, static_cast<std::uint8_t>(envelope.authenticated_by));
+  char numbers[kNumbersSizeMax];
+  char* p = WriteLe<std::uint16_t>(numbers, 0);
+  p = WriteLe<std::uint8_t>(p, flags);
+  p = WriteLe<std::uint8_t>(p, static_cast<std::uint8_t>(want.mode));
+  p = WriteLe<std::uint8_t>(p, envelope.hops);
+  p = WriteLe<std::uint8_t>(p, static_cast<std::uint8_t>(envelope.authenticated_by));
   if ((flags & kHasDeadline) != 0)
-    PutVarint(out, static_cast<std::uint64_t>(envelope.deadline_left));
+    p = WriteVarint(p, static_cast<std::uint64_t>(envelope.deadline_left));
   if ((flags & kHasBounds) != 0) {
-    PutVarint(out, want.max_staleness ? static_cast<std::uint64_t>(*want.max_staleness) + 1 : 0);
-    PutVarint(out, static_cast<std::uint64_t>(want.min_revision));
-    PutLe(out, want.session_cluster);
+    p = WriteVarint(p,
+                    want.max_staleness ? static_cast<std::uint64_t>(*want.max_staleness) + 1 : 0);
+    p = WriteVarint(p, static_cast<std::uint64_t>(want.min_revision));
+    p = WriteLe(p, want.session_cluster);
   }
-  if ((flags & kHasAttempt) != 0) PutLe(out, envelope.attempt);
+  if ((flags & kHasAttempt) != 0) p = WriteLe(p, envelope.attempt);
   if ((flags & kHasTrace) != 0) {
-    PutLe(out, envelope.trace_high);
-    PutLe(out, envelope.trace_low);
-    PutLe(out, envelope.span);
+    p = WriteLe(p, envelope.trace_high);
+    p = WriteLe(p, envelope.trace_low);
+    p = WriteLe(p, envelope.span);
   }
   if ((flags & kHasPrincipal) != 0) {
+    out.append(numbers, static_cast<std::size_t>(p - numbers));
+    p = numbers;
     PutShort(out, envelope.principal);
     PutShort(out, envelope.token);
   }
-  if ((flags & kHasClient) != 0) PutLe(out, envelope.client);
-  if (envelope.epoch != 0) PutVarint(out, envelope.epoch);
+  if ((flags & kHasClient) != 0) p = WriteLe(p, envelope.client);
+  if (envelope.epoch != 0) p = WriteVarint(p, envelope.epoch);
+  out.append(numbers, static_cast<std::size_t>(p - numbers));
   SetLe(out.data() + start, static_cast<std::uint16_t>(out.size() - start - 2));
 }
 
