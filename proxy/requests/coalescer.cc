@@ -54,8 +54,8 @@ Coalescer::~Coalescer() {
 std::uint64_t Coalescer::HashOf(const api::Request& request) {
   const absl::Hash<std::string_view> hash;  // its seed is the process's own: no client knows it
   std::uint64_t h = hash(request.bytes);
-  h ^= Mix64(static_cast<std::uint64_t>(request.method) << 32 |
-             static_cast<std::uint64_t>(request.consistency.mode));
+  h ^= static_cast<std::uint64_t>(request.method) << 2 |
+       static_cast<std::uint64_t>(request.consistency.mode);
   if (!ReadsKeys(request)) h = Mix64(h ^ hash(request.principal.token));
   return request.own.revision == 0 ? h : Mix64(h ^ static_cast<std::uint64_t>(AwaitedBy(request)));
 }
@@ -67,20 +67,15 @@ bool Coalescer::Same(const Group& group, const api::Request& request) {
                                  group.request.listener_default == request.listener_default));
 }
 
-bool Coalescer::Alive(GroupId id) const {
-  return id.slot < groups_.size() && groups_[id.slot].generation == id.generation &&
-         groups_[id.slot].state != Group::State::kFree;
-}
-
-GroupId Coalescer::Add(Time now, const api::Request& request, std::unique_ptr<api::Replier> replier,
-                       bool shareable) {
+[[gnu::flatten]] GroupId Coalescer::Add(Time now, const api::Request& request,
+                                        std::unique_ptr<api::Replier> replier, bool shareable) {
   if (!shareable) return AddAlone(now, request, std::move(replier));
   const std::uint64_t hash = HashOf(request);
   const std::uint32_t found = Lookup(hash, request);
-  const bool written = found != kNone && groups_[found].state == Group::State::kWritten;
+  const bool written = found != kNone && groups_[found]->state == Group::State::kWritten;
   if (found != kNone && (!written || COPPICE_MUTANT(kJoinSentRead)) &&
-      groups_[found].sharers < kSharersMax) {
-    Group& group = groups_[found];
+      groups_[found]->sharers < kSharersMax) {
+    Group& group = *groups_[found];
     group.request.deadline = std::max(group.request.deadline, request.deadline);
     group.request.hops = std::max(group.request.hops, request.hops);
     if (request.own.revision > group.request.own.revision) group.request.own = request.own;
@@ -90,10 +85,10 @@ GroupId Coalescer::Add(Time now, const api::Request& request, std::unique_ptr<ap
   }
   const bool paced = ReadsKeys(request) && request.consistency.mode == ReadMode::kLinearizable;
   const std::uint32_t slot = NewGroup(now, request, paced);
-  Group& group = groups_[slot];
+  Group& group = *groups_[slot];
   group.hash = hash;
   if (found != kNone) {
-    if (written) group.behind = {found, groups_[found].generation};
+    if (written) group.behind = {found, groups_[found]->generation};
     Leave(found);
   }
   Enter(slot);
@@ -104,13 +99,13 @@ GroupId Coalescer::Add(Time now, const api::Request& request, std::unique_ptr<ap
 void Coalescer::Take(Time now, std::size_t outstanding, std::vector<GroupId>& out) {
   if (!paced_.empty() && now >= pacer_.Due()) {
     pacer_.Sent(now);
-    for (const std::uint32_t slot : paced_) groups_[slot].paced = false;
+    for (const std::uint32_t slot : paced_) groups_[slot]->paced = false;
     gathering_.insert(gathering_.end(), paced_.begin(), paced_.end());
     paced_.clear();
   }
   std::size_t kept = 0;
   for (const std::uint32_t slot : gathering_) {
-    Group& group = groups_[slot];
+    Group& group = *groups_[slot];
     if (group.state != Group::State::kGathering) continue;  // its waiters gave up
     if (outstanding > options_.share_above && Alive(group.behind) &&
         now < group.began + options_.gather_max) {
@@ -124,61 +119,57 @@ void Coalescer::Take(Time now, std::size_t outstanding, std::vector<GroupId>& ou
 }
 
 void Coalescer::Hold(GroupId id) {
-  if (Alive(id)) groups_[id.slot].state = Group::State::kHeld;
+  if (Alive(id)) groups_[id.slot]->state = Group::State::kHeld;
 }
 
 void Coalescer::Sent(GroupId id) {
-  if (Alive(id)) groups_[id.slot].state = Group::State::kWritten;
+  if (Alive(id)) groups_[id.slot]->state = Group::State::kWritten;
 }
 
 Time Coalescer::NextDeadline() const {
   Time next = paced_.empty() ? kNever : pacer_.Due();
   for (const std::uint32_t slot : gathering_) {
-    next = std::min(next, groups_[slot].began + options_.gather_max);
+    next = std::min(next, groups_[slot]->began + options_.gather_max);
   }
   return next;
-}
-
-const api::Request* Coalescer::Find(GroupId id) const {
-  return Alive(id) ? &groups_[id.slot].request : nullptr;
 }
 
 std::size_t Coalescer::waiters(GroupId id) const {
   std::size_t count = 0;
   if (!Alive(id)) return count;
-  for (std::uint32_t i = groups_[id.slot].first; i != kNone; i = waiters_[i].next) ++count;
+  for (std::uint32_t i = groups_[id.slot]->first; i != kNone; i = waiters_[i].next) ++count;
   return count;
 }
 
 bool Coalescer::IsAwaited(GroupId id) const {
   if (!Alive(id)) return false;
-  for (std::uint32_t i = groups_[id.slot].first; i != kNone; i = waiters_[i].next) {
+  for (std::uint32_t i = groups_[id.slot]->first; i != kNone; i = waiters_[i].next) {
     if (waiters_[i].replier->IsAwaited()) return true;
   }
   return false;
 }
 
 void Coalescer::OnHeld(GroupId id) {
-  if (!Alive(id) || groups_[id.slot].first == kNone) return;
-  waiters_[groups_[id.slot].first].replier->OnHeld();
+  if (!Alive(id) || groups_[id.slot]->first == kNone) return;
+  waiters_[groups_[id.slot]->first].replier->OnHeld();
 }
 
-void Coalescer::Ok(GroupId id, std::span<const std::string_view> pieces,
-                   const api::Served& served) {
+[[gnu::flatten]] void Coalescer::Ok(GroupId id, std::span<const std::string_view> pieces,
+                                    const api::Served& served) {
   std::uint32_t next = TakeWaiters(id);
   while (next != kNone) FreeWaiter(next, next)->Ok(pieces, served);
 }
 
 std::unique_ptr<api::Replier> Coalescer::TakeFirst(GroupId id) {
   if (!Alive(id)) return nullptr;
-  auto replier = LeaveGroup(groups_[id.slot].first);
-  if (groups_[id.slot].first == kNone) TakeWaiters(id);
+  auto replier = LeaveGroup(groups_[id.slot]->first);
+  if (groups_[id.slot]->first == kNone) TakeWaiters(id);
   return replier;
 }
 
 void Coalescer::ExtendDeadlines(GroupId id) {
   if (!Alive(id)) return;
-  Group& group = groups_[id.slot];
+  Group& group = *groups_[id.slot];
   for (std::uint32_t i = group.first; i != kNone; i = waiters_[i].next) {
     const Time deadline = waiters_[i].replier->ExtendDeadline();
     if (deadline <= waiters_[i].deadline) continue;
@@ -192,7 +183,7 @@ void Coalescer::ExtendDeadlines(GroupId id) {
 std::vector<GroupId> Coalescer::Scatter(Time now, GroupId id, std::uint64_t bytes) {
   std::vector<GroupId> scattered;
   if (waiters(id) < 2) return scattered;
-  Group& group = groups_[id.slot];
+  Group& group = *groups_[id.slot];
   std::uint32_t next = std::exchange(waiters_[group.first].next, kNone);
   group.last = group.first;
   while (next != kNone) {
@@ -207,7 +198,7 @@ std::vector<GroupId> Coalescer::Detach(Time now, GroupId id,
                                        absl::FunctionRef<bool(const api::Principal&)> stays) {
   std::vector<GroupId> detached;
   if (!Alive(id)) return detached;
-  const Group& group = groups_[id.slot];
+  const Group& group = *groups_[id.slot];
   for (std::uint32_t next = group.first; next != kNone;) {
     const std::uint32_t index = std::exchange(next, waiters_[next].next);
     const api::Principal& principal = waiters_[index].principal;
@@ -220,7 +211,7 @@ std::vector<GroupId> Coalescer::Detach(Time now, GroupId id,
 }
 
 api::Request Coalescer::RequestOf(std::uint32_t waiter) const {
-  api::Request request = groups_[waiters_[waiter].group].request;
+  api::Request request = groups_[waiters_[waiter].group]->request;
   request.principal = waiters_[waiter].principal;
   request.origin = waiters_[waiter].origin;
   request.deadline = waiters_[waiter].deadline;
@@ -232,7 +223,7 @@ GroupId Coalescer::AddAlone(Time now, const api::Request& request,
                             std::unique_ptr<api::Replier> replier) {
   const std::uint32_t slot = NewGroup(now, request, /*paced=*/false);
   AddWaiter(now, slot, request, std::move(replier));
-  return {slot, groups_[slot].generation};
+  return {slot, groups_[slot]->generation};
 }
 
 void Coalescer::Parts(GroupId id, std::uint64_t total, std::unique_ptr<api::PartSource> source) {
@@ -254,12 +245,12 @@ std::uint32_t Coalescer::NewGroup(Time now, const api::Request& request, bool pa
   std::uint32_t slot = 0;
   if (free_groups_.empty()) {
     slot = static_cast<std::uint32_t>(groups_.size());
-    groups_.emplace_back();
+    groups_.push_back(std::make_unique<Group>());
   } else {
     slot = free_groups_.back();
     free_groups_.pop_back();
   }
-  Group& group = groups_[slot];
+  Group& group = *groups_[slot];
   group.state = Group::State::kGathering;
   group.behind = {};
   group.began = now;
@@ -273,7 +264,7 @@ std::uint32_t Coalescer::NewGroup(Time now, const api::Request& request, bool pa
 
 void Coalescer::AddWaiter(Time now, std::uint32_t slot, const api::Request& request,
                           std::unique_ptr<api::Replier> replier) {
-  Group& group = groups_[slot];
+  Group& group = *groups_[slot];
   std::uint32_t index = 0;
   if (free_waiters_.empty()) {
     index = static_cast<std::uint32_t>(waiters_.size());
@@ -300,7 +291,7 @@ void Coalescer::AddWaiter(Time now, std::uint32_t slot, const api::Request& requ
 // Repliers may call back into Add, so the group is over before the first of them is called.
 std::uint32_t Coalescer::TakeWaiters(GroupId id) {
   if (!Alive(id)) return kNone;
-  Group& group = groups_[id.slot];
+  Group& group = *groups_[id.slot];
   if (group.in_table) Leave(id.slot);
   if (group.state == Group::State::kGathering)
     std::erase(group.paced ? paced_ : gathering_, id.slot);
@@ -323,7 +314,7 @@ std::unique_ptr<api::Replier> Coalescer::FreeWaiter(std::uint32_t index, std::ui
 
 // Of one waiter alone: the others go on.
 std::unique_ptr<api::Replier> Coalescer::LeaveGroup(std::uint32_t index) {
-  Group& group = groups_[waiters_[index].group];
+  Group& group = *groups_[waiters_[index].group];
   const std::uint32_t previous = waiters_[index].previous;
   std::uint32_t next = kNone;
   auto replier = FreeWaiter(index, next);
@@ -339,16 +330,16 @@ void Coalescer::DropUnawaited() {
     const std::uint32_t index = looked_++;
     const Waiter& waiter = waiters_[index];
     if (waiter.replier == nullptr || waiter.replier->IsAwaited()) continue;
-    const GroupId id{waiter.group, groups_[waiter.group].generation};
+    const GroupId id{waiter.group, groups_[waiter.group]->generation};
     LeaveGroup(index);
-    if (Alive(id) && groups_[id.slot].first == kNone) TakeWaiters(id);
+    if (Alive(id) && groups_[id.slot]->first == kNone) TakeWaiters(id);
   }
 }
 
 std::uint32_t Coalescer::Lookup(std::uint64_t hash, const api::Request& request) const {
   const std::size_t mask = table_.size() - 1;
   for (std::size_t at = hash & mask; table_[at] != kNone; at = (at + 1) & mask) {
-    const Group& group = groups_[table_[at]];
+    const Group& group = *groups_[table_[at]];
     if (group.hash == hash && Same(group, request)) return table_[at];
   }
   return kNone;
@@ -356,14 +347,14 @@ std::uint32_t Coalescer::Lookup(std::uint64_t hash, const api::Request& request)
 
 void Coalescer::Place(std::uint32_t slot) {
   const std::size_t mask = table_.size() - 1;
-  std::size_t at = groups_[slot].hash & mask;
+  std::size_t at = groups_[slot]->hash & mask;
   while (table_[at] != kNone) at = (at + 1) & mask;
   table_[at] = slot;
 }
 
 void Coalescer::Enter(std::uint32_t slot) {
   if (2 * ++entered_ > table_.size()) Grow();
-  groups_[slot].in_table = true;
+  groups_[slot]->in_table = true;
   Place(slot);
 }
 
@@ -379,12 +370,12 @@ void Coalescer::Grow() {
 // cut the probes of those behind it.
 void Coalescer::Leave(std::uint32_t slot) {
   const std::size_t mask = table_.size() - 1;
-  std::size_t gap = groups_[slot].hash & mask;
+  std::size_t gap = groups_[slot]->hash & mask;
   while (table_[gap] != slot) gap = (gap + 1) & mask;
-  groups_[slot].in_table = false;
+  groups_[slot]->in_table = false;
   --entered_;
   for (std::size_t at = (gap + 1) & mask; table_[at] != kNone; at = (at + 1) & mask) {
-    const std::size_t home = groups_[table_[at]].hash & mask;
+    const std::size_t home = groups_[table_[at]]->hash & mask;
     if (((at - home) & mask) < ((at - gap) & mask)) continue;
     table_[gap] = table_[at];
     gap = at;

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <memory>
 #include <span>
 #include <string>
@@ -61,7 +60,9 @@ class Coalescer {
 
   // The request of a group, its deadline the latest of its waiters'; null once it is over. The
   // views live as long as the group.
-  const api::Request* Find(GroupId id) const;
+  const api::Request* Find(GroupId id) const {
+    return Alive(id) ? &groups_[id.slot]->request : nullptr;
+  }
   std::size_t waiters(GroupId id) const;
 
   // Leaves a written group its first waiter and gives each other a group of its own, unshared and
@@ -142,7 +143,10 @@ class Coalescer {
   std::unique_ptr<api::Replier> FreeWaiter(std::uint32_t index, std::uint32_t& next);
   std::unique_ptr<api::Replier> LeaveGroup(std::uint32_t index);
   void DropUnawaited();
-  bool Alive(GroupId id) const;
+  bool Alive(GroupId id) const {
+    return id.slot < groups_.size() && groups_[id.slot]->generation == id.generation &&
+           groups_[id.slot]->state != Group::State::kFree;
+  }
 
   // The newest group of each key: open addressing, linear probing.
   std::uint32_t Lookup(std::uint64_t hash, const api::Request& request) const;
@@ -152,7 +156,7 @@ class Coalescer {
   void Grow();
 
   const Options options_;
-  std::deque<Group> groups_;  // a deque: the views in a group must not move
+  std::vector<std::unique_ptr<Group>> groups_;  // the views in a group must not move
   std::vector<std::uint32_t> free_groups_;
   std::vector<Waiter> waiters_;
   std::vector<std::uint32_t> free_waiters_;
@@ -172,9 +176,9 @@ bool Coalescer::Expire(Time now, Why why) {
     const auto index = due_.TakeDue(now);
     if (!index) return false;
     const std::uint32_t slot = waiters_[*index].group;
-    const GroupId id{slot, groups_[slot].generation};
+    const GroupId id{slot, groups_[slot]->generation};
     LeaveGroup(*index)->Fail(why(id));
-    if (Alive(id) && groups_[slot].first == kNone) TakeWaiters(id);
+    if (Alive(id) && groups_[slot]->first == kNone) TakeWaiters(id);
   }
   return due_.next() <= now;
 }

@@ -272,7 +272,7 @@ void ProxyNode::Hold(GroupId id) {
 }
 
 // The slot's last group may have ended while it was waiting or in flight.
-ProxyNode::Trip& ProxyNode::ClaimSlot(std::uint32_t slot) {
+[[gnu::flatten]] ProxyNode::Trip& ProxyNode::ClaimSlot(std::uint32_t slot) {
   if (slot >= trips_.size()) trips_.resize(slot + 1);
   waiting_.Remove(slot);
   hedger_.Remove(slot);

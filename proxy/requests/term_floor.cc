@@ -58,8 +58,9 @@ std::size_t TermFloor::CorrectHeader(api::Method method, std::string_view respon
   return size;
 }
 
-bool TermFloor::Correct(api::Method method, std::span<const std::string_view> pieces,
-                        std::string& out) {
+[[gnu::flatten]] bool TermFloor::Correct(api::Method method,
+                                         std::span<const std::string_view> pieces,
+                                         std::string& out) {
   const std::size_t replaced = pieces.empty() ? 0 : CorrectHeader(method, pieces.front(), out);
   if (replaced == 0) return false;
   out += pieces.front().substr(replaced);
