@@ -95,6 +95,8 @@ coppice_test(mvcc_test
     long_read_test.cc
     memory_use_test.cc
     read_failure_test.cc
+    ring_test.cc
+    rows_test.cc
     store_test.cc
     values_test.cc
     index/btree_test.cc

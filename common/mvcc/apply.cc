@@ -133,6 +133,11 @@ Error BatchWriter::Refusal(const Proposed& proposed) const {
                                                                            : Error::kNone;
 }
 
+void BatchWriter::Reserve(std::size_t commands) {
+  events_.reserve(commands);
+  rows_.reserve(commands + 1);  // and the applied index
+}
+
 void BatchWriter::Execute(const Proposed& proposed, bool wanted, CommandResult& out) {
   const Command& command = proposed.command;
   actor_ = &proposed.actor;
@@ -387,7 +392,7 @@ RowId BatchWriter::NextId() const {
 
 // Returns the key's record before.
 const Record* BatchWriter::Insert(const RecordPtr& record) {
-  rows_.push_back(RowWrite(*record));
+  rows_.push_back(RowWrite(*record, buffers_.Take()));
   row_count_ += 1 + record->encoded_size() / kRowBytes;
   const Record* const before = tree_.Put(record);
   leases_.KeyChanged(before, *record);

@@ -8,6 +8,7 @@
 #include "common/auth/rules.h"
 #include "common/mvcc/discarded.h"
 #include "common/mvcc/lease_index.h"
+#include "common/mvcc/rows.h"
 #include "common/mvcc/txn.h"
 
 namespace coppice::mvcc {
@@ -37,6 +38,7 @@ struct BatchTarget {
   LeaseIndex& leases;
   const KvEngine& engine;
   Recalls& recalls;
+  RowBuffers& buffers;
 };
 
 // Executes the commands of one batch on the index and gathers what the engine must store. The
@@ -51,10 +53,12 @@ class BatchWriter final : public TxnWriter {
         leases_(target.leases),
         engine_(target.engine),
         recalls_(target.recalls),
+        buffers_(target.buffers),
         discarded_(discarded),
         after_(before),
         result_bytes_left_(result_bytes_max) {}
 
+  void Reserve(std::size_t commands);
   // Unless the result is wanted, `out` has the error and the revision only.
   void Execute(const Proposed& proposed, bool wanted, CommandResult& out);
   void Passed(Index index, Term term);  // an entry, of any kind
@@ -107,6 +111,7 @@ class BatchWriter final : public TxnWriter {
   LeaseIndex& leases_;
   const KvEngine& engine_;
   Recalls& recalls_;
+  RowBuffers& buffers_;
   const Discarded& discarded_;
   AppliedState after_;
   std::size_t result_bytes_left_;

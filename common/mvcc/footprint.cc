@@ -21,28 +21,10 @@ std::uint64_t DeletionOf(std::uint64_t head_size) {
          AllocatedSize(sizeof(Older) + 2 * sizeof(Superseded)) + 4 * sizeof(void*);
 }
 
-Footprint FootprintOf(const Garbage& parts, std::size_t value_min) {
-  Footprint sum;
-  // The write to the engine has pushed a large batch's records out of the cache.
-  for (const Record* record : parts.records) __builtin_prefetch(record);
-  for (const Node* node : parts.nodes) {
-    sum.index += AllocatedSize(node->leaf ? sizeof(Leaf) : sizeof(Inner));
-  }
-  for (const Separator* separator : parts.separators) {
-    sum.index += AllocatedSize(sizeof(Separator) + separator->key().size());
-  }
-  for (const Older* older : parts.olders) sum.index += AllocatedSize(older->footprint());
-  sum.deletion = sum.index;  // a delete copies the nodes, and the lists of versions that are full
-  for (const Record* record : parts.records) {
-    const std::uint64_t head_size = record->encoded_without_value().size();
-    const std::uint64_t whole = AllocatedSize(record->footprint());
-    const bool evictable = HeldValues::Counted(*record, value_min) > 0;
-    const std::uint64_t stays = evictable ? AllocatedSize(sizeof(Record) + head_size) : whole;
-    sum.index += stays;
-    sum.values += whole - stays;
-    if (!record->tombstone()) sum.deletion += DeletionOf(head_size);
-  }
-  return sum;
+// A delete copies the nodes, and the lists of versions that are full.
+void AddCopied(Footprint& sum, std::uint64_t bytes) {
+  sum.index += AllocatedSize(bytes);
+  sum.deletion += AllocatedSize(bytes);
 }
 
 }  // namespace
@@ -53,9 +35,29 @@ std::uint64_t AllocatedSize(std::uint64_t bytes) {
   return (bytes + step - 1) & ~(step - 1);
 }
 
-void Footprint::Update(const Garbage& made, const Garbage& retired, std::size_t value_min) {
-  const Footprint added = FootprintOf(made, value_min);
-  const Footprint removed = FootprintOf(retired, value_min);
+void Footprint::Add(const Node& node) {
+  AddCopied(*this, node.leaf ? sizeof(Leaf) : sizeof(Inner));
+}
+
+void Footprint::Add(const Separator& separator) {
+  AddCopied(*this, sizeof(Separator) + separator.key().size());
+}
+
+void Footprint::Add(const Older& older) {
+  AddCopied(*this, older.footprint());
+}
+
+void Footprint::Add(const Record& record, std::size_t value_min) {
+  const std::uint64_t head_size = record.encoded_without_value().size();
+  const std::uint64_t whole = AllocatedSize(record.footprint());
+  const bool evictable = HeldValues::Counted(record, value_min) > 0;
+  const std::uint64_t stays = evictable ? AllocatedSize(sizeof(Record) + head_size) : whole;
+  index += stays;
+  values += whole - stays;
+  if (!record.tombstone()) deletion += DeletionOf(head_size);
+}
+
+void Footprint::Update(const Footprint& added, const Footprint& removed) {
   index += added.index - removed.index;  // modulo 2^64, so either may be larger
   values += added.values - removed.values;
   deletion += added.deletion - removed.deletion;

@@ -5,7 +5,10 @@
 
 namespace coppice::mvcc {
 
-struct Garbage;
+class Older;
+class Record;
+class Separator;
+struct Node;
 
 // Footprint counts the heap memory of a tree's parts, in bytes, with the allocator's rounding.
 struct Footprint {
@@ -13,8 +16,11 @@ struct Footprint {
   std::uint64_t values = 0;  // values that can be evicted
   std::uint64_t deletion = 0;  // what one command that deletes all keys would allocate
 
-  // A batch has added `made` to the tree and removed `retired`. `value_min` is the tree's.
-  void Update(const Garbage& made, const Garbage& retired, std::size_t value_min);
+  void Add(const Node& node);
+  void Add(const Separator& separator);
+  void Add(const Older& older);
+  void Add(const Record& record, std::size_t value_min);  // `value_min` is the tree's
+  void Update(const Footprint& added, const Footprint& removed);
 };
 
 // The size class that jemalloc uses for an allocation.

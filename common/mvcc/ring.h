@@ -10,12 +10,20 @@
 namespace coppice::mvcc {
 
 // The most recent event batches, bounded in bytes, one per revision without a gap.
-// Thread: Push and Trim by the writer, From by any; the lock is held to copy pointers only.
+// Thread: Push, FreeEvicted and Trim by the writer, From by any; the lock is held to copy pointers
+// only.
 class EventRing {
  public:
+  static constexpr std::size_t kEvictedBytesMax = 1U << 20;
+
   explicit EventRing(std::size_t bytes_max) : bytes_max_(bytes_max) {}
 
+  // Up to kEvictedBytesMax of the batches that it evicts stay allocated until the next Push or
+  // Trim.
   void Push(const std::vector<EventBatchPtr>& batches);
+  // Frees up to `count` of those. Called before as many commands, it lets the allocator reuse that
+  // memory at once. Hundreds at a time would overflow its thread cache.
+  void FreeEvicted(std::size_t count);
   // Drops the oldest batches, even the last one, until at most `bytes_max` are left.
   void Trim(std::size_t bytes_max);
   // See Store::EventsFrom.
@@ -26,6 +34,7 @@ class EventRing {
 
  private:
   const std::size_t bytes_max_;
+  std::vector<EventBatchPtr> evicted_;  // Thread: the writer
   mutable Mutex mutex_;
   std::deque<EventBatchPtr> batches_ ABSL_GUARDED_BY(mutex_);
   std::size_t bytes_ ABSL_GUARDED_BY(mutex_) = 0;

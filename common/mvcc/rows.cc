@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <atomic>
 #include <bit>
+#include <utility>
 
 #include "common/base/check.h"
 #include "common/base/coding.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
+#include "common/base/prefetch.h"
 
 namespace coppice::mvcc {
 
@@ -42,12 +44,12 @@ bool ParseRowKey(std::string_view key, RowId& id) {
   return true;
 }
 
-std::string RowValue(const Record& record) {
-  std::string value;
-  value.reserve(1 + record.encoded().size());
-  value.push_back(static_cast<char>(record.tombstone() ? RowType::kTombstone : RowType::kPut));
-  value.append(record.encoded());
-  return value;
+std::string RowValue(const Record& record, std::string buffer) {
+  buffer.clear();
+  buffer.reserve(1 + record.encoded().size());
+  buffer.push_back(static_cast<char>(record.tombstone() ? RowType::kTombstone : RowType::kPut));
+  buffer.append(record.encoded());
+  return buffer;
 }
 
 RecordPtr ParseRow(RowId id, std::string_view value) {
@@ -57,11 +59,29 @@ RecordPtr ParseRow(RowId id, std::string_view value) {
   return Record::Parse(value.substr(1), id, type == RowType::kTombstone);
 }
 
-KvEngine::Write RowWrite(const Record& record) {
-  KvEngine::Write row{KvEngine::Family::kRev, RowKey(record.id()), RowValue(record)};
+KvEngine::Write RowWrite(const Record& record, std::string buffer) {
+  KvEngine::Write row{KvEngine::Family::kRev, RowKey(record.id()),
+                      RowValue(record, std::move(buffer))};
   const bool other = failpoint::Reached("apply.other_value") != failpoint::Fault::kNone;
   if (other && !record.value().empty()) row.value.back() ^= 1;
   return row;
+}
+
+std::string RowBuffers::Take() {
+  if (free_.empty()) return {};
+  std::string buffer = std::move(free_.back());
+  free_.pop_back();
+  if (!free_.empty()) PrefetchLines(free_.back().data(), free_.back().size());
+  return buffer;
+}
+
+void RowBuffers::Recycle(std::vector<KvEngine::Write> writes) {
+  for (KvEngine::Write& write : writes) {
+    if (free_.size() == kCountMax) return;
+    if (write.family == KvEngine::Family::kRev && write.value.capacity() <= kCapacityMax) {
+      free_.push_back(std::move(write.value));
+    }
+  }
 }
 
 Error ReadErrorOf(const Status& status) {

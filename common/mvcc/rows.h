@@ -15,10 +15,24 @@ enum class RowType : char { kPut = 0, kTombstone = 1 };
 
 std::string RowKey(RowId id);
 bool ParseRowKey(std::string_view key, RowId& id);
-std::string RowValue(const Record& record);
+// The result reuses the memory of `buffer`.
+std::string RowValue(const Record& record, std::string buffer = {});
 // Null if malformed.
 RecordPtr ParseRow(RowId id, std::string_view value);
-KvEngine::Write RowWrite(const Record& record);
+KvEngine::Write RowWrite(const Record& record, std::string buffer = {});
+
+// RowBuffers keeps the memory of a batch's small rows for the next batch. Thread: the writer.
+class RowBuffers {
+ public:
+  static constexpr std::size_t kCountMax = 512;
+  static constexpr std::size_t kCapacityMax = 1024;  // of each, in bytes
+
+  std::string Take();  // its contents are unspecified
+  void Recycle(std::vector<KvEngine::Write> writes);
+
+ private:
+  std::vector<std::string> free_;
+};
 
 // The error that whoever asked gets for a row that cannot be read: kUnreadable, or kDamaged.
 Error ReadErrorOf(const Status& status);

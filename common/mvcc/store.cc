@@ -4,6 +4,7 @@
 
 #include "common/auth/change.h"
 #include "common/base/check.h"
+#include "common/base/prefetch.h"
 #include "common/mvcc/meta.h"
 #include "common/mvcc/quota.h"
 #include "common/mvcc/rows.h"
@@ -47,10 +48,14 @@ Status DecodeStoreEntry(const Entry& entry, Proposed& out) {
 
 constexpr std::size_t kDecodedGroupMax = 16;
 constexpr std::size_t kDecodedAheadBytesMax = 16U << 10;
+constexpr std::size_t kPrefetchedBytesMax = 512;  // of an entry
 
 // Decodes the first entry and the small ones that follow it. Only the first can fail.
 Status DecodeGroup(std::span<const EntryPtr> entries, std::vector<Proposed>& group) {
   entries = entries.first(std::min(entries.size(), kDecodedGroupMax));
+  for (const EntryPtr& entry : entries) {
+    PrefetchLines(entry->record().data(), std::min(entry->record().size(), kPrefetchedBytesMax));
+  }
   group.clear();
   group.reserve(entries.size());
   COPPICE_RETURN_IF_ERROR(DecodeStoreEntry(*entries.front(), group.emplace_back()));
@@ -189,6 +194,9 @@ StatusOr<std::size_t> StoreImpl::Execute(const ApplyInput& input, BatchWriter& b
   std::size_t passed = 0;
   std::vector<Proposed> group;
   std::size_t next = 0;  // in `group`
+  const std::size_t expected = std::min(input.entries.size(), input.rows_max);
+  batch.Reserve(expected);
+  if (input.wanted_first <= input.wanted_last) out.results.reserve(expected);
   for (const EntryPtr& entry : input.entries) {
     if (batch.rows() >= input.rows_max || passed >= input.rows_max || batch.loaded() != 0) break;
     COPPICE_CHECK(entry->index() == batch.after().applied + 1,
@@ -196,6 +204,7 @@ StatusOr<std::size_t> StoreImpl::Execute(const ApplyInput& input, BatchWriter& b
     if (next == group.size()) {
       next = 0;
       COPPICE_RETURN_IF_ERROR(DecodeGroup(input.entries.subspan(passed), group));
+      generation_->ring.FreeEvicted(group.size());
       WarmForPuts(*generation_->tree.root(), group);
     }
     Proposed& proposed = group[next++];
@@ -232,8 +241,8 @@ Status StoreImpl::Apply(const ApplyInput& input, ApplyOutput& out) {
   GenerationImpl& current = *generation_;
   out.Clear();
   out.applied = current.state.applied;
-  BatchWriter batch({current.tree, current.leases, *current.engine, recalls_}, current.state,
-                    discarded_, input.result_bytes_max);
+  BatchWriter batch({current.tree, current.leases, *current.engine, recalls_, row_buffers_},
+                    current.state, discarded_, input.result_bytes_max);
   const ReadFailure reads;
   const StatusOr<std::size_t> passed = Execute(input, batch, out);
   if (out.too_long) return OkStatus();
@@ -249,7 +258,11 @@ Status StoreImpl::Apply(const ApplyInput& input, ApplyOutput& out) {
   batch.WriteMeta(std::string(kMetaApplied),
                   EncodeApplied({after.applied, after.term, after.revision}));
   Status status = passed.ok() ? WaitForReader(reads.status()) : passed.status();
-  if (status.ok()) status = current.Write(batch.TakeWrites());
+  if (status.ok()) {
+    std::vector<KvEngine::Write> writes = batch.TakeWrites();
+    status = current.Write(writes);
+    row_buffers_.Recycle(std::move(writes));
+  }
   if (status.ok() && input.flush_rules && after.rules != current.state.rules) {
     // flushed() must not pass the newest view.
     status = current.Flush(current.state.applied, &KvEngine::TryFlush);

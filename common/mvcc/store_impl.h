@@ -121,6 +121,7 @@ class StoreImpl final : public Store {
   std::shared_ptr<GenerationImpl> generation_;  // the newest. Thread: the writer
   mutable ViewTable views_;
   Discarded discarded_;
+  RowBuffers row_buffers_;
   mutable Recalls recalls_;
   mutable HashMemory hashes_{options_.compaction_hashes};
   std::size_t rows_written_ = 0;  // since the last TrimValues

@@ -11,6 +11,7 @@ namespace {
 constexpr int kMergeBelow = kFanout / 4;
 constexpr int kMergedMax = kFanout * 3 / 4;
 constexpr std::uint32_t kOlderFirst = 2;
+constexpr std::size_t kFreeAhead = 16;  // parts that are prefetched
 
 // Everything below `node`, records included.
 void DeleteTree(Node* node, NodePool& pool) {
@@ -45,12 +46,35 @@ Revision CreatedIfLive(const Record* record) {
 template <typename T, typename F>
 void FreeLast(std::vector<T>& parts, std::size_t& parts_max, F free) {
   const std::size_t keep = parts.size() - std::min(parts.size(), parts_max);
-  for (std::size_t i = keep; i < parts.size(); ++i) free(parts[i]);
+  for (std::size_t i = keep; i < parts.size(); ++i) {
+    if (i + kFreeAhead < parts.size()) __builtin_prefetch(parts[i + kFreeAhead]);
+    free(parts[i]);
+  }
   parts_max -= parts.size() - keep;
   parts.resize(keep);
 }
 
 }  // namespace
+
+void Tree::Parts::Add(Node* node) {
+  list.nodes.push_back(node);
+  footprint.Add(*node);
+}
+
+void Tree::Parts::Add(const Separator* separator) {
+  list.separators.push_back(separator);
+  footprint.Add(*separator);
+}
+
+void Tree::Parts::Add(Older* older) {
+  list.olders.push_back(older);
+  footprint.Add(*older);
+}
+
+void Tree::Parts::Add(const Record* record, std::size_t value_min) {
+  list.records.push_back(record);
+  footprint.Add(*record, value_min);
+}
 
 void Tree::Free(Garbage& garbage) {
   std::size_t all = SIZE_MAX;
@@ -82,20 +106,20 @@ Tree::~Tree() {
 Leaf* Tree::NewLeaf(const Leaf& like) {
   Leaf* leaf = pool_->New(like);
   leaf->batch = batch_;
-  made_.nodes.push_back(leaf);
+  made_.Add(leaf);
   return leaf;
 }
 
 Inner* Tree::NewInner(const Inner& like) {
   Inner* inner = pool_->New(like);
   inner->batch = batch_;
-  made_.nodes.push_back(inner);
+  made_.Add(inner);
   return inner;
 }
 
 Inner* Tree::EditRoot() {
   if (root_->batch == batch_) return root_;
-  retired_.nodes.push_back(root_);
+  retired_.Add(root_);
   root_ = NewInner(*root_);
   return root_;
 }
@@ -103,7 +127,7 @@ Inner* Tree::EditRoot() {
 Leaf* Tree::EditLeaf(Inner& parent, int i) {
   auto* leaf = static_cast<Leaf*>(parent.children[i]);
   if (leaf->batch == batch_) return leaf;
-  retired_.nodes.push_back(leaf);
+  retired_.Add(leaf);
   Leaf* copy = NewLeaf(*leaf);
   parent.children[i] = copy;
   return copy;
@@ -112,7 +136,7 @@ Leaf* Tree::EditLeaf(Inner& parent, int i) {
 Inner* Tree::EditInner(Inner& parent, int i) {
   auto* inner = static_cast<Inner*>(parent.children[i]);
   if (inner->batch == batch_) return inner;
-  retired_.nodes.push_back(inner);
+  retired_.Add(inner);
   Inner* copy = NewInner(*inner);
   parent.children[i] = copy;
   return copy;
@@ -185,7 +209,7 @@ void Tree::SplitLeaf(Inner& parent, int i, std::string_view key) {
   Reindex(*left);
   Reindex(*right);
   const Separator* separator = Separator::New(Between(left->Key(left->count - 1), right->Key(0)));
-  made_.separators.push_back(separator);
+  made_.Add(separator);
   InsertChild(parent, i + 1, {separator, right, 0, 0});
   UpdateSums(parent, i);
   UpdateSums(parent, i + 1);
@@ -196,23 +220,23 @@ void Tree::Replace(Leaf& leaf, int pos, const Record* record) {
   if (slot.older == nullptr || slot.older->full()) {
     const std::size_t size = slot.older == nullptr ? 0 : slot.older->items().size();
     Older* grown = Older::New(std::max<std::uint32_t>(kOlderFirst, static_cast<int>(size) * 2));
-    made_.olders.push_back(grown);
+    made_.Add(grown);
     if (slot.older != nullptr) {
       for (const Superseded& version : slot.older->items()) grown->Append(version);
-      retired_.olders.push_back(slot.older);
+      retired_.Add(slot.older);
     }
     slot.older = grown;
   }
   slot.older->Append(Superseded(*slot.record));
   held_.Remove(*slot.record, value_min_);
-  retired_.records.push_back(slot.record);
+  retired_.Add(slot.record, value_min_);
   slot.record = record;
   SetSlot(leaf, pos, slot);
 }
 
 const Record* Tree::Put(RecordPtr owned) {
   const Record* record = owned.Release();
-  made_.records.push_back(record);
+  made_.Add(record, value_min_);
   held_.Add(*record, value_min_);
   const std::string_view key = record->key();
   Path path;
@@ -260,19 +284,19 @@ Slot& Tree::EditSlot(std::string_view key) {
 // The sums stay: they count a value wherever it is.
 void Tree::SetRecord(RecordPtr owned) {
   const Record* record = owned.Release();
-  made_.records.push_back(record);
+  made_.Add(record, value_min_);
   Slot& slot = EditSlot(record->key());
   COPPICE_CHECK(slot.record->id() == record->id(), "another version has sums of its own");
   held_.Remove(*slot.record, value_min_);
   held_.Add(*record, value_min_);
-  retired_.records.push_back(slot.record);
+  retired_.Add(slot.record, value_min_);
   slot.record = record;
 }
 
 void Tree::SetOlder(std::string_view key, Older* older) {
-  if (older != nullptr) made_.olders.push_back(older);
+  if (older != nullptr) made_.Add(older);
   Slot& slot = EditSlot(key);
-  if (slot.older != nullptr) retired_.olders.push_back(slot.older);
+  if (slot.older != nullptr) retired_.Add(slot.older);
   slot.older = older;
 }
 
@@ -291,8 +315,8 @@ bool Tree::RemoveBelow(Inner& node, std::string_view key) {
     const int pos = LowerBound(*leaf, key, equal);
     if (!equal) return false;
     held_.Remove(*leaf->slots[pos].record, value_min_);
-    retired_.records.push_back(leaf->slots[pos].record);
-    if (leaf->slots[pos].older != nullptr) retired_.olders.push_back(leaf->slots[pos].older);
+    retired_.Add(leaf->slots[pos].record, value_min_);
+    if (leaf->slots[pos].older != nullptr) retired_.Add(leaf->slots[pos].older);
     EraseSlot(*leaf, pos);
   }
   // Compaction removes tombstones, which must not cost a look at every record of the leaf.
@@ -318,9 +342,9 @@ void Tree::Rebalance(Inner& node, int i) {
 }
 
 void Tree::DropChild(Inner& node, int i) {
-  retired_.nodes.push_back(node.children[i]);
+  retired_.Add(node.children[i]);
   const Separator* gone = node.separators[i == 0 ? 1 : i];
-  if (gone != nullptr) retired_.separators.push_back(gone);
+  if (gone != nullptr) retired_.Add(gone);
   EraseChild(node, i);
 }
 
@@ -332,7 +356,7 @@ void Tree::Merge(Inner& node, int left) {
     Leaf copy(*static_cast<Leaf*>(right));
     MoveTail(copy, 0, *into);
     Reindex(*into);
-    retired_.separators.push_back(separator);
+    retired_.Add(separator);
   } else {
     Inner* into = EditInner(node, left);
     Inner copy(*static_cast<Inner*>(right));
@@ -340,23 +364,23 @@ void Tree::Merge(Inner& node, int left) {
     MoveTail(copy, 0, *into);
     Reindex(*into);
   }
-  retired_.nodes.push_back(right);
+  retired_.Add(right);
   EraseChild(node, left + 1);
   UpdateSums(node, left);
 }
 
 void Tree::Collapse() {
   while (root_->count == 1 && !root_->children[0]->leaf) {
-    retired_.nodes.push_back(root_);
+    retired_.Add(root_);
     root_ = static_cast<Inner*>(root_->children[0]);
   }
 }
 
 void Tree::Commit(Garbage& out) {
-  footprint_.Update(made_, retired_, value_min_);
-  made_ = Garbage();
-  out = std::move(retired_);
-  retired_ = Garbage();
+  footprint_.Update(made_.footprint, retired_.footprint);
+  made_ = Parts();
+  out = std::move(retired_.list);
+  retired_ = Parts();
   committed_ = root_;
   committed_held_ = held_;
   ++batch_;
@@ -365,15 +389,17 @@ void Tree::Commit(Garbage& out) {
 void Tree::Rollback() {
   root_ = committed_;
   held_ = committed_held_;
-  retired_ = Garbage();
-  Free(made_);
+  retired_ = Parts();
+  Free(made_.list);
+  made_ = Parts();
   ++batch_;
 }
 
 void Tree::Settle() {
-  footprint_.Update(made_, retired_, value_min_);
-  made_ = Garbage();
-  Free(retired_);
+  footprint_.Update(made_.footprint, retired_.footprint);
+  made_ = Parts();
+  Free(retired_.list);
+  retired_ = Parts();
   committed_ = root_;
   committed_held_ = held_;
 }

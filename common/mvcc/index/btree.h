@@ -94,6 +94,16 @@ class Tree {
     Step steps[16];
     int depth = 0;
   };
+  // Parts are measured as they are added, while they are in the CPU's cache.
+  struct Parts {
+    void Add(Node* node);
+    void Add(const Separator* separator);
+    void Add(Older* older);
+    void Add(const Record* record, std::size_t value_min);
+
+    Garbage list;
+    Footprint footprint;
+  };
   Leaf* NewLeaf(const Leaf& like);
   Inner* NewInner(const Inner& like);
   Leaf* NewLeaf() { return NewLeaf(Leaf(batch_)); }
@@ -117,8 +127,8 @@ class Tree {
   const std::shared_ptr<NodePool> pool_;
   const std::size_t value_min_;
   std::uint64_t batch_ = 1;
-  Garbage made_;     // by the running batch
-  Garbage retired_;  // by the running batch
+  Parts made_;     // by the running batch
+  Parts retired_;  // by the running batch
   Inner* root_;
   Inner* committed_;
   HeldValues held_;

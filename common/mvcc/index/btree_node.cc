@@ -5,6 +5,7 @@
 #include <new>
 
 #include "common/base/coding.h"
+#include "common/base/prefetch.h"
 
 namespace coppice::mvcc {
 namespace {
@@ -55,7 +56,9 @@ int Search(const NodeType& node, int low, std::string_view key) {
   const auto* first = LowerBoundOf(node.heads.data() + low, node.count - low, head);
   int pos = static_cast<int>(first - node.heads.data());
   if (first == end || *first != head) return pos;
-  int high = static_cast<int>(std::upper_bound(first, end, head) - node.heads.data());
+  const bool unique = first + 1 == end || first[1] != head;
+  int high =
+      unique ? pos + 1 : static_cast<int>(std::upper_bound(first, end, head) - node.heads.data());
   while (pos < high) {
     const int middle = (pos + high) / 2;
     if (node.Key(middle) < key) {
@@ -107,19 +110,27 @@ void Separator::Delete(const Separator* separator) {
 
 namespace {
 
-constexpr std::size_t kPooledMax = 256;
+// A full batch of puts copies a leaf for each.
+constexpr std::size_t kPooledMax = 512;
+
+// This skips the unused positions, which are a third of a typical node.
+void CopyUsed(const Leaf& from, Leaf& to) {
+  static_cast<Node&>(to) = from;
+  Append(from.slots, 0, from.count, to.slots, 0);
+  Append(from.bytes, 0, from.count, to.bytes, 0);
+}
+void CopyUsed(const Inner& from, Inner& to) {
+  to = from;
+}
 
 template <typename NodeType>
 NodeType* Take(std::vector<NodeType*>& pool, const NodeType& like) {
   if (pool.empty()) return new NodeType(like);
   NodeType* node = pool.back();
   pool.pop_back();
-  if (!pool.empty()) {  // the next one to be overwritten is not in the cache
-    const auto* next = reinterpret_cast<const char*>(pool.back());
-    for (std::size_t line = 0; line < sizeof(NodeType); line += 64)
-      __builtin_prefetch(next + line, 1);
-  }
-  *node = like;
+  CopyUsed(like, *node);
+  // The next one to be overwritten is not in the cache.
+  if (!pool.empty()) PrefetchLines(pool.back(), sizeof(NodeType));
   return node;
 }
 

@@ -2,6 +2,7 @@
 #include <array>
 #include <string>
 
+#include "common/base/prefetch.h"
 #include "common/mvcc/index/btree.h"
 
 namespace coppice::mvcc {
@@ -28,14 +29,6 @@ const Slot* Find(const Inner& root, std::string_view key) {
 
 namespace {
 
-constexpr std::size_t kLine = 64;
-
-void PrefetchLines(const void* begin, std::size_t bytes) {
-  const auto* at = static_cast<const char*>(begin);
-  for (std::size_t i = 0; i < bytes; i += kLine) __builtin_prefetch(at + i);
-  asm volatile("");  // g++ drops the calls of a function that only prefetches
-}
-
 // Walks one group level by level; all its leaves are at the same depth.
 template <bool kForPut>
 void WarmGroup(const Inner& root, std::span<const std::string_view> keys) {
@@ -55,12 +48,15 @@ void WarmGroup(const Inner& root, std::span<const std::string_view> keys) {
     if (pos == leaf->count) continue;
     slots[i] = &leaf->slots[pos];
     __builtin_prefetch(slots[i]);
-    if (kForPut) __builtin_prefetch(&leaf->bytes[pos]);
+    if (kForPut) {  // which copies the leaf
+      PrefetchLines(leaf->slots.data(), leaf->count * sizeof(Slot));
+      PrefetchLines(leaf->bytes.data(), leaf->count * sizeof(leaf->bytes[0]));
+    }
   }
   for (std::size_t i = 0; i < keys.size(); ++i) {
     if (slots[i] == nullptr) continue;
-    PrefetchLines(slots[i]->record, kForPut ? 2 * kLine : kWarmRecordBytes);
-    if (kForPut && slots[i]->older != nullptr) PrefetchLines(slots[i]->older, 4 * kLine);
+    PrefetchLines(slots[i]->record, kForPut ? 2 * kCacheLineBytes : kWarmRecordBytes);
+    if (kForPut && slots[i]->older != nullptr) PrefetchLines(slots[i]->older, 4 * kCacheLineBytes);
   }
 }
 
@@ -249,7 +245,7 @@ void Iterator::Seek(std::string_view key) {
 // A walk's time is waiting for records to come from memory: ask for them ahead.
 void Iterator::Prefetch(int pos) const {
   if (pos >= leaf_->count || (live_only_ && leaf_->bytes[pos] == 0)) return;
-  PrefetchLines(leaf_->slots[pos].record, 4 * kLine);
+  PrefetchLines(leaf_->slots[pos].record, 4 * kCacheLineBytes);
 }
 
 void Iterator::Next() {
