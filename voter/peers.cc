@@ -227,12 +227,13 @@ void Peers::SendOver(io::Connection* connection, NodeId to, const raft::Message&
   }
   const bool too_old = connection->peer().version < kHealthVersion;
   if (too_old && std::holds_alternative<raft::HealthReport>(message)) return;
-  const std::string bytes = raft::EncodeMessage(message);
-  if (metrics_) metrics_->Sent(turns_.loop().now(), to, message, bytes.size());
+  const std::size_t size = raft::EncodedSize(message);
+  if (metrics_) metrics_->Sent(turns_.loop().now(), to, message, size);
   io::Frame frame;
   frame.type = io::FrameType::kRaft;
-  frame.payload = bytes;
-  connection->Send(frame);
+  std::string& out = connection->BeginFrame(frame, size);
+  out.reserve(out.size() + size);
+  raft::EncodeMessageTo(message, out);
 }
 
 void Peers::Arrived(raft::Input input) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/check.h"
+#include "common/base/free_memory.h"
 #include "common/base/mutant.h"
 #include "common/raft/core_impl.h"
 
@@ -89,7 +90,10 @@ void Core::Impl::On(Propose& input) {
     return;
   }
   const Index before = log_.last_index();
-  for (const Proposal& proposal : input.proposals) AcceptProposal(*leads, proposal);
+  for (Proposal& proposal : input.proposals) {
+    AcceptProposal(*leads, proposal);
+    FreeMemory(proposal.payload);  // the next entry can reuse it while it is in the CPU's cache
+  }
   if (log_.last_index() > before) SendEntriesToAll(*leads);
 }
 

@@ -1,5 +1,6 @@
 #include "common/raft/messages.h"
 
+#include <array>
 #include <type_traits>
 
 #include "common/base/coding.h"
@@ -10,27 +11,33 @@ namespace {
 // A message is its number in the variant (u8) and its fields in the order of their declaration,
 // integers as u64 and flags as u8; Append ends with a u32 count and that many records.
 
+// Writer passes the encoding to `sink`, piece by piece.
+template <typename Sink>
 class Writer {
  public:
-  explicit Writer(std::string& out) : out_(out) {}
-  void operator()(std::uint64_t value) { PutLe(out_, value); }
-  void operator()(Term value) { PutLe(out_, value.value()); }
-  void operator()(Index value) { PutLe(out_, value.value()); }
-  void operator()(bool value) { out_.push_back(value ? 1 : 0); }
+  explicit Writer(Sink sink) : sink_(sink) {}
+  void operator()(std::uint64_t value) { Fixed(value); }
+  void operator()(Term value) { Fixed(value.value()); }
+  void operator()(Index value) { Fixed(value.value()); }
+  void operator()(bool value) { Fixed(static_cast<std::uint8_t>(value)); }
   void operator()(const Health& health) {
-    out_.push_back(static_cast<char>(health.condition));
-    PutLe(out_, static_cast<std::uint64_t>(health.sync_max));
+    Fixed(static_cast<std::uint8_t>(health.condition));
+    Fixed(static_cast<std::uint64_t>(health.sync_max));
   }
   void operator()(const std::vector<EntryPtr>& entries) {
-    PutLe(out_, static_cast<std::uint32_t>(entries.size()));
-    std::size_t bytes = out_.size();
-    for (const EntryPtr& entry : entries) bytes += entry->record().size();
-    out_.reserve(bytes);
-    for (const EntryPtr& entry : entries) out_.append(entry->record());
+    Fixed(static_cast<std::uint32_t>(entries.size()));
+    for (const EntryPtr& entry : entries) sink_(entry->record());
   }
 
  private:
-  std::string& out_;
+  template <typename Int>
+  void Fixed(Int value) {
+    std::array<char, sizeof(Int)> bytes{};
+    SetLe<Int>(bytes.data(), value);
+    sink_({bytes.data(), bytes.size()});
+  }
+
+  Sink sink_;
 };
 
 class Reader {
@@ -141,10 +148,22 @@ Term TermOf(const Message& message) {
   return std::visit([](const auto& m) { return m.term; }, message);
 }
 
-std::string EncodeMessage(const Message& message) {
-  std::string out(1, static_cast<char>(message.index()));
-  Writer writer(out);
+std::size_t EncodedSize(const Message& message) {
+  std::size_t size = 1;
+  Writer writer([&size](std::string_view piece) { size += piece.size(); });
   std::visit([&writer](const auto& m) { Fields(writer, m); }, message);
+  return size;
+}
+
+void EncodeMessageTo(const Message& message, std::string& out) {
+  out.push_back(static_cast<char>(message.index()));
+  Writer writer([&out](std::string_view piece) { out.append(piece); });
+  std::visit([&writer](const auto& m) { Fields(writer, m); }, message);
+}
+
+std::string EncodeMessage(const Message& message) {
+  std::string out;
+  EncodeMessageTo(message, out);
   return out;
 }
 

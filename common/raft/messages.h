@@ -79,6 +79,8 @@ Term TermOf(const Message& message);
 // The peers' wire (frame type kRaft). Append's entries follow as whole records, so their bytes are
 // never encoded again. Decode verifies lengths and each record's checksums; false if malformed.
 std::string EncodeMessage(const Message& message);
+void EncodeMessageTo(const Message& message, std::string& out);  // appends EncodedSize bytes
+std::size_t EncodedSize(const Message& message);
 bool DecodeMessage(std::string_view bytes, Message& out);
 
 }  // namespace coppice::raft

@@ -49,6 +49,15 @@ TEST(Messages, EachTypeSurvivesTheWire) {
   }
 }
 
+TEST(Messages, EncodingAppendsTheAnnouncedSize) {
+  for (const Message& message : OneOfEach()) {
+    std::string out = "head";
+    EncodeMessageTo(message, out);
+    EXPECT_EQ(out, "head" + EncodeMessage(message));
+    EXPECT_EQ(out.size(), 4 + EncodedSize(message));
+  }
+}
+
 TEST(Messages, EntriesTravelAsTheirRecords) {
   const Append append = SomeAppend();
   const std::string bytes = EncodeMessage(append);
