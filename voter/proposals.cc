@@ -126,6 +126,8 @@ void Proposals::Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& ou
     outcome.keys = pending.asker.cost.keys;
     if (entry == entries.front()) outcome.work = out.worker_us;
     outcome.result = std::move(*result);
+    std::vector<WriteOutcome>& outcomes = outcomes_[static_cast<std::size_t>(pending.asker.loop)];
+    if (outcomes.empty()) outcomes.reserve(out.results.size() / outcomes_.size());
     Tell(pending.asker, std::move(outcome));
   }
 }

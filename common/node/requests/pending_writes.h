@@ -10,6 +10,7 @@
 #include "common/api/node.h"
 #include "common/api/wire/encode.h"
 #include "common/base/due_queue.h"
+#include "common/base/prefetch.h"
 #include "common/base/time.h"
 #include "common/mvcc/types/ops.h"
 
@@ -32,12 +33,18 @@ class PendingRequests {
     } else {
       slot = free_.back();
       free_.pop_back();
+      if (!free_.empty()) Prefetch(free_.back());
     }
     due_.Add(slot, pending.request.deadline);
     slots_[slot].pending = std::move(pending);
     return static_cast<std::uint64_t>(slots_[slot].generation) << 32 | slot;
   }
 
+  // Prepares for a Find or Take of the token.
+  void Prefetch(std::uint64_t token) const {
+    const auto slot = static_cast<std::uint32_t>(token);
+    if (slot < slots_.size()) PrefetchLines(&slots_[slot], sizeof(Slot));
+  }
   // Returns null if the token's request is over.
   const Held* Find(std::uint64_t token) const {
     const auto slot = static_cast<std::uint32_t>(token);

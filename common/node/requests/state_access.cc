@@ -9,6 +9,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/entry.h"
 #include "common/base/mutant.h"
+#include "common/base/prefetch.h"
 #include "common/base/rng.h"
 #include "common/mvcc/leases.h"
 #include "common/node/tracing/node_tracing.h"
@@ -25,6 +26,8 @@ constexpr Micros kVersionWait = 2 * kSecond;
 constexpr Micros kLeftAfterVersionWait = 2 * kSecond;
 // Requests that end, or are tried again, in one turn: some milliseconds of work.
 constexpr std::size_t kPerTurnMax = 1000;
+constexpr std::size_t kPrefetchAhead = 2;   // requests
+constexpr std::size_t kReplierBytes = 384;  // roughly
 
 bool HasNoSpace(const Facts& facts) {
   return std::any_of(facts.alarms.begin(), facts.alarms.end(),
@@ -337,7 +340,15 @@ void StateAccess::WritesDone(std::vector<WriteOutcome> outcomes) {
     std::move(outcomes.begin(), outcomes.end(), std::back_inserter(outcomes_));
     return turns_.Now();
   }
-  for (const WriteOutcome& outcome : outcomes) TakeOutcome(outcome);
+  // Applying a large batch has pushed its requests out of the CPU's cache.
+  for (std::size_t i = 0; i < outcomes.size(); ++i) {
+    if (i + 2 * kPrefetchAhead < outcomes.size()) {
+      writes_.Prefetch(outcomes[i + 2 * kPrefetchAhead].token);
+      const PendingWrite* const soon = writes_.Find(outcomes[i + kPrefetchAhead].token);
+      if (soon != nullptr) PrefetchLines(soon->replier.get(), kReplierBytes);
+    }
+    TakeOutcome(outcomes[i]);
+  }
 }
 
 void StateAccess::TakeOutcome(const WriteOutcome& outcome) {
