@@ -279,9 +279,6 @@ bool ServerSession::finished() const {
 
 ServerCall* ServerSession::CallOf(std::int32_t stream_id) {
   if (recent_ != nullptr && recent_->stream_id() == stream_id) return recent_;
-  // A client may send the headers of many calls first, and then their bodies in the same order.
-  if (recent_ != nullptr) recent_ = recent_->session_prev;
-  if (recent_ != nullptr && recent_->stream_id() == stream_id) return recent_;
   recent_ = static_cast<ServerCall*>(nghttp2_session_get_stream_user_data(session_, stream_id));
   return recent_;
 }
