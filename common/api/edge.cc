@@ -6,6 +6,7 @@
 
 #include "common/api/errors.h"
 #include "common/api/identity.h"
+#include "common/api/load/meter.h"
 #include "common/api/metadata.h"
 #include "common/api/own_writes.h"
 #include "common/api/request_stream.h"
@@ -93,7 +94,8 @@ class Edge::Exchange final : public rpc::CallHandler {
  public:
   Exchange(Edge& edge, const MethodInfo& info)
       : edge_(edge),
-        context_{edge.node_, edge.loop_, edge.options_.observer, info.timeout,
+        context_{edge.metered_ ? *edge.metered_ : edge.node_, edge.loop_, edge.options_.observer,
+                 info.timeout,
                  [&edge, &info](rpc::Call& call, std::string_view message, Request& out) {
                    return edge.MakeRequest(info, call, message, out);
                  }} {}
@@ -136,8 +138,10 @@ class Edge::Unbuilt final : public rpc::CallHandler {
   const MethodInfo& info_;
 };
 
-Edge::Edge(Node& node, io::Loop& loop, EdgeOptions options)
+Edge::Edge(Node& node, io::Loop& loop, EdgeOptions options, Meter* meter)
     : node_(node),
+      meter_(meter),
+      metered_(meter != nullptr ? std::make_unique<MeteredNode>(*meter, node) : nullptr),
       loop_(loop),
       options_(std::move(options)),
       leader_(loop, options_.election_timeout) {
@@ -223,8 +227,10 @@ void Edge::Unary::OnMessage(rpc::Call& call, std::string_view message) {
     return call.Finish(status);
   }
   AwaitOwnRevision(call, edge_.loop_.now(), request);
-  std::unique_ptr<Replier> pending = std::make_unique<PendingCall>(
-      PendingCall::Context{call, pending_, options.observer, info_.timeout, edge_.loop_}, request);
+  const PendingCall::Context context{call, pending_, options.observer, info_.timeout, edge_.loop_};
+  std::unique_ptr<Replier> pending = edge_.meter_ != nullptr
+                                         ? edge_.meter_->Track(context, request)
+                                         : std::make_unique<PendingCall>(context, request);
   if (timer_ == 0) ArmTimer();
   if (options.tracer != nullptr) {
     if (const auto parent = edge_.sampler_->Sample(call.metadata().traceparent())) {

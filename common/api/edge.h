@@ -21,6 +21,8 @@ class Tracer;
 
 namespace coppice::api {
 
+class Meter;
+
 struct EdgeOptions {
   Limits limits;
   std::vector<Consistency> listener_defaults;  // by rpc::Call::listener(); missing: linearizable
@@ -39,7 +41,8 @@ struct EdgeOptions {
 // Outlives the server. Repliers may outlive the edge. Thread: the loop's.
 class Edge {
  public:
-  Edge(Node& node, io::Loop& loop, EdgeOptions options);
+  // `meter`, unless null, counts the requests that go to `node`, and outlives the edge.
+  Edge(Node& node, io::Loop& loop, EdgeOptions options, Meter* meter = nullptr);
   ~Edge();
   Edge(const Edge&) = delete;
   Edge& operator=(const Edge&) = delete;
@@ -65,6 +68,8 @@ class Edge {
   Status Resolve(const rpc::Call& call, Request& request) const;
 
   Node& node_;
+  Meter* const meter_;
+  const std::unique_ptr<Node> metered_;  // node_ behind the meter, for request streams
   io::Loop& loop_;
   const EdgeOptions options_;
   LeaderMonitor leader_;

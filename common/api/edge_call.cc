@@ -168,7 +168,7 @@ PendingCall::PendingCall(const Context& context, Request& request)
 }
 
 [[gnu::flatten]] PendingCall::~PendingCall() {
-  if (call_ != nullptr) Fail(ToStatus(EtcdError::kStopped));
+  if (call_ != nullptr) PendingCall::Fail(ToStatus(EtcdError::kStopped));
 }
 
 // The call, for its one answer; null if it is over.
@@ -205,7 +205,7 @@ bool PendingCall::Postpone(std::uint64_t bytes) {
                                       const Served& served) {
   std::size_t size = 0;
   for (const std::string_view piece : pieces) size += piece.size();
-  if (Postpone(size)) return;
+  if (PendingCall::Postpone(size)) return;
   rpc::Call* const call = Take();
   if (call == nullptr) return;
   Count(StatusCode::kOk, &served);

@@ -57,11 +57,11 @@ class PendingCalls {
 // A unary call on its way through the node: holds the request's bytes for as long as the node holds
 // the replier, and forgets the call once that is over, so that a late answer goes nowhere. Made and
 // destroyed once per request: with Recycled, a request of up to kInlineBytes (its principal
-// included) allocates nothing.
-class PendingCall final : public Replier,
-                          public CallState,
-                          public Recycled<PendingCall>,
-                          private PendingCalls::Link {
+// included) allocates nothing. A subclass needs its own Recycled.
+class PendingCall : public Replier,
+                    public CallState,
+                    public Recycled<PendingCall>,
+                    private PendingCalls::Link {
  public:
   static constexpr std::size_t kInlineBytes = 160;
 
@@ -74,7 +74,7 @@ class PendingCall final : public Replier,
   };
   // Copies what the views of `request` point to into itself, and points them to the copies.
   PendingCall(const Context& context, Request& request);
-  ~PendingCall();  // unanswered: the client is told that the server stopped
+  ~PendingCall() override;  // unanswered: the client is told that the server stopped
   PendingCall(const PendingCall&) = delete;
   PendingCall& operator=(const PendingCall&) = delete;
 

@@ -25,7 +25,7 @@ Frontend::Frontend(const Options& options, Tier tier, metrics::Registry& metrics
       range_stream_(loop_, limited_, unlimited_, options.load.limits,
                     options.edge.listener_defaults),
       snapshot_stream_(unlimited_),
-      edge_(limited_, loop_, WithObserver(options.edge, tier.observer)),
+      edge_(throttle_, loop_, WithObserver(options.edge, tier.observer), &tier.meter),
       health_(tier.serving),
       methods_(reflection_.AddTo(edge_.Methods({{Method::kWatch, &tier.watch},
                                                 {Method::kRangeStream, &range_stream_},

@@ -51,8 +51,8 @@ class Frontend {
   io::Loop& loop_;
   rpc::ServerOptions server_options_;
   Throttle throttle_;
-  MeteredNode<Throttle> limited_;
-  MeteredNode<Node> unlimited_;
+  MeteredNode limited_;
+  MeteredNode unlimited_;
   LockService locks_;
   RangeStream range_stream_;
   SnapshotStream snapshot_stream_;

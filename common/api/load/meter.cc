@@ -9,7 +9,6 @@
 #include "common/api/identity.h"
 #include "common/api/load/deleted.h"
 #include "common/api/load/subject.h"
-#include "common/api/load/throttle.h"
 #include "common/api/relayed.h"
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
@@ -118,17 +117,24 @@ class Meter::TrackedParts final : public PartSource {
   const std::unique_ptr<PartSource> source_;
 };
 
-// It asks for room before it counts a response, because the edge would drop one that has none.
-class Meter::TrackedReplier final : public ForwardingReplier, public Recycled<TrackedReplier> {
+// Adds a ticket to a replier. It asks for room before it counts a response, because the edge would
+// drop one that has none.
+template <typename Base>
+class Meter::Tracked final : public Base, public Recycled<Tracked<Base>> {
  public:
-  TrackedReplier(Meter& meter, const Request& request, std::unique_ptr<Replier> replier)
-      : ForwardingReplier(std::move(replier)), ticket_(meter, request) {}
-  ~TrackedReplier() override { ticket_.Finish(nullptr, kAbandoned); }
-  TrackedReplier(const TrackedReplier&) = delete;
-  TrackedReplier& operator=(const TrackedReplier&) = delete;
+  using Recycled<Tracked>::operator new;
+  using Recycled<Tracked>::operator delete;
+
+  // The base may point the request's views to its own copy, which the ticket then uses.
+  template <typename... Args>
+  Tracked(Meter& meter, const Request& request, Args&&... args)
+      : Base(std::forward<Args>(args)...), ticket_(meter, request) {}
+  ~Tracked() override { ticket_.Finish(nullptr, kAbandoned); }
+  Tracked(const Tracked&) = delete;
+  Tracked& operator=(const Tracked&) = delete;
 
   bool Postpone(std::uint64_t bytes) override {
-    if (!replier_->Postpone(bytes)) return false;
+    if (!Base::Postpone(bytes)) return false;
     ticket_.Detach();  // it is counted when it is served again
     return true;
   }
@@ -136,22 +142,22 @@ class Meter::TrackedReplier final : public ForwardingReplier, public Recycled<Tr
     ticket_.was_limited = true;
     ticket_.limited += wait;
     ticket_.charged_until += wait;
-    replier_->OnLimited(wait);
+    Base::OnLimited(wait);
   }
   void Ok(std::span<const std::string_view> pieces, const Served& served) override {
     for (const std::string_view piece : pieces) ticket_.bytes_out += piece.size();
     if (ticket_.bytes_out > kNeverPostponedBytes && Postpone(ticket_.bytes_out)) return;
     if (ticket_.MayDelete()) ticket_.meter->LogDelete(ticket_, pieces);
     ticket_.Finish(&served, {});
-    replier_->Ok(pieces, served);
+    Base::Ok(pieces, served);
   }
   void Fail(const Status& status) override {
     ticket_.Finish(nullptr, MessageOf(status));
-    replier_->Fail(status);
+    Base::Fail(status);
   }
   void FailNotProposed(const Status& status) override {
     ticket_.Finish(nullptr, MessageOf(status));
-    replier_->FailNotProposed(status);
+    Base::FailNotProposed(status);
   }
   void Parts(std::uint64_t total, std::unique_ptr<PartSource> source) override {
     if (total <= kAnswerBytesMax && Postpone(total)) return;
@@ -162,7 +168,7 @@ class Meter::TrackedReplier final : public ForwardingReplier, public Recycled<Tr
     if (ticket_.meter != nullptr) {
       source = std::make_unique<TrackedParts>(ticket_, std::move(source));
     }
-    replier_->Parts(total, std::move(source));
+    Base::Parts(total, std::move(source));
   }
 
  private:
@@ -184,7 +190,12 @@ Meter::~Meter() {
 
 std::unique_ptr<Replier> Meter::Track(const Request& request, std::unique_ptr<Replier> replier) {
   if (timer_ == 0) ArmTimer();
-  return std::make_unique<TrackedReplier>(*this, request, std::move(replier));
+  return std::make_unique<Tracked<ForwardingReplier>>(*this, request, std::move(replier));
+}
+
+std::unique_ptr<Replier> Meter::Track(const PendingCall::Context& context, Request& request) {
+  if (timer_ == 0) ArmTimer();
+  return std::make_unique<Tracked<PendingCall>>(*this, request, context, request);
 }
 
 inline void Meter::Finish(Ticket& ticket, const Served* served, std::string_view error) {
@@ -313,12 +324,4 @@ void Meter::Tick() {
 }
 
 // Flattening spares every request the calls that pass its replier along.
-template <typename Next>
-[[gnu::flatten]] void MeteredNode<Next>::Serve(const Request& request,
-                                               std::unique_ptr<Replier> replier) {
-  next_.Serve(request, meter_.Track(request, std::move(replier)));
-}
-template class MeteredNode<Node>;
-template class MeteredNode<Throttle>;
-
 }  // namespace coppice::api

@@ -34,6 +34,8 @@ class Meter {
 
   // Returns a replier that counts the request, and passes its answer on.
   std::unique_ptr<Replier> Track(const Request& request, std::unique_ptr<Replier> replier);
+  // Returns a PendingCall that counts itself, so that a unary call needs no wrapper.
+  std::unique_ptr<Replier> Track(const PendingCall::Context& context, Request& request);
   // Counts the creation or the events of a watch that begins at `key`.
   void CountWatch(Identity& caller, std::string_view key, const load::Cost& cost) {
     const double weight = accounting_.Count(loop_.now(), cost);
@@ -48,7 +50,8 @@ class Meter {
 
  private:
   struct Ticket;
-  class TrackedReplier;
+  template <typename Base>
+  class Tracked;
   class TrackedParts;
 
   void Finish(Ticket& ticket, const Served* served, std::string_view error);
@@ -75,20 +78,20 @@ class Meter {
   io::Loop::TimerId timer_ = 0;
 };
 
-// MeteredNode passes requests to another node, and has a Meter count them. `Next` is Node, or
-// Throttle, whose checks are then inlined.
-template <typename Next>
+// MeteredNode passes requests to another node, and has a Meter count them.
 class MeteredNode final : public Node {
  public:
-  MeteredNode(Meter& meter, Next& next) : meter_(meter), next_(next) {}
+  MeteredNode(Meter& meter, Node& next) : meter_(meter), next_(next) {}
 
-  void Serve(const Request& request, std::unique_ptr<Replier> replier) override;
+  void Serve(const Request& request, std::unique_ptr<Replier> replier) override {
+    next_.Serve(request, meter_.Track(request, std::move(replier)));
+  }
   bool Serves(Method method) const override { return next_.Serves(method); }
   Authenticator* authenticator() override { return next_.authenticator(); }
 
  private:
   Meter& meter_;
-  Next& next_;
+  Node& next_;
 };
 
 }  // namespace coppice::api
