@@ -166,7 +166,8 @@ Backend::~Backend() {
   if (keep == Keep::kYes) slot.request.emplace(request).CopyTo(slot.kept);
   slot.replier = std::move(replier);
   slot.sent_at = loop_.now();
-  due_.Add(index, request.deadline);
+  // A proxy keeps its reads' deadlines, which it may extend. It then stops awaiting the answer.
+  if (!slot.read) due_.Add(index, request.deadline);
   io::Envelope envelope;
   envelope.principal = request.principal.name;
   envelope.authenticated_by = request.principal.by;
@@ -414,11 +415,6 @@ void Backend::ExpireSlot(std::uint32_t index, Time now) {
     if (due > now) return due_.Add(index, due);
     SendCancel(index);
     return Lose(index, api::ToStatus(api::EtcdError::kTimeout));
-  }
-  // A proxy extends the default timeout of such a read, and cancels the read when its clients
-  // leave.
-  if (slot.read && bulk_at_ > slot.sent_at && now < bulk_at_ + PartTimeout()) {
-    return due_.Add(index, bulk_at_ + PartTimeout());
   }
   const auto replier = std::move(slot.replier);
   SendCancel(index);

@@ -12,6 +12,7 @@
 #include "common/base/due_queue.h"
 #include "common/base/time.h"
 #include "common/replica/read/pacer.h"
+#include "proxy/requests/trip.h"
 
 namespace coppice::proxy {
 
@@ -64,6 +65,11 @@ class Coalescer {
     return Alive(id) ? &groups_[id.slot]->request : nullptr;
   }
   std::size_t waiters(GroupId id) const;
+  // The owner's part of a group's record. It never moves, and is kept until the slot is reused.
+  Trip& TripOf(GroupId id) const { return groups_[id.slot]->trip; }
+  // The group in that slot, which may be over.
+  GroupId InSlot(std::uint32_t slot) const { return {slot, groups_[slot]->generation}; }
+  std::size_t slots() const { return groups_.size(); }
 
   // Leaves a written group its first waiter and gives each other a group of its own, unshared and
   // not written yet: for an answer that there is no memory to share. Waiters whose
@@ -130,6 +136,7 @@ class Coalescer {
     Time began = 0;
     api::Request request;  // its views point into `kept`
     std::string kept;
+    Trip trip;
   };
 
   static std::uint64_t HashOf(const api::Request& request);

@@ -101,7 +101,8 @@ std::optional<BackendId> Hedger::Hedge(Time now, std::uint32_t slot, const Want&
 Time Hedger::HedgeDue(Time now, const Want& want, const Attempt& attempt,
                       std::optional<BackendId> target) {
   const bool again = attempt.hedged > 0;
-  const Copy last = again ? attempt.hedges[0] : Copy{attempt.backend, attempt.sent_at};
+  const Attempt::Copy last =
+      again ? attempt.hedges[0] : Attempt::Copy{attempt.backend, attempt.sent_at};
   const Backend& backend = pool_.table()[last.backend];
   // The backend keeps up and this read is expensive. It would be as expensive anywhere.
   if (backend.newest_answered[LatencyClassOf(want.mode)] > last.sent_at) return kNever;
@@ -126,7 +127,7 @@ Time Hedger::HedgeDue(Time now, const Want& want, const Attempt& attempt,
 bool Hedger::Answered(Time now, const Want& want, const Attempt& attempt, BackendId winner,
                       bool by_lease) {
   const bool hedge = winner != attempt.backend;
-  const Copy first{attempt.backend, attempt.sent_at};
+  const Attempt::Copy first{attempt.backend, attempt.sent_at};
   const Time sent_at =
       !hedge ? first.sent_at : attempt.hedges[winner == attempt.hedges[0].backend ? 0 : 1].sent_at;
   // A read that a lease served says nothing about the latency of ReadIndex rounds.
@@ -143,7 +144,7 @@ bool Hedger::Answered(Time now, const Want& want, const Attempt& attempt, Backen
   if (!hedge) return false;
   if (hedges_won_ != nullptr) hedges_won_->Add();
   // A hedge that was overtaken has waited too briefly to count as a loss.
-  const Copy& second = attempt.hedges[0];
+  const Attempt::Copy& second = attempt.hedges[0];
   if (Backend& other = table[second.backend]; other.QuietSince(second.sent_at) &&
                                               other.id != winner &&
                                               !std::exchange(other.stalled, true)) {

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <array>
 #include <cstdint>
 #include <optional>
 
@@ -8,6 +7,7 @@
 #include "common/base/metrics.h"
 #include "proxy/pool/pool.h"
 #include "proxy/requests/member_calls.h"
+#include "proxy/requests/trip.h"
 #include "proxy/routing/hedge_policy.h"
 
 namespace coppice::proxy {
@@ -17,19 +17,6 @@ namespace coppice::proxy {
 // are named by their groups' slots. Thread: its loop's.
 class Hedger {
  public:
-  struct Copy {
-    BackendId backend = 0;
-    Time sent_at = 0;
-  };
-  // One attempt at a read. The caller keeps it with the read's group.
-  struct Attempt {
-    BackendId backend = 0;
-    Time sent_at = 0;
-    std::array<Copy, 2> hedges{};  // the second is for when the first one's backend hangs too
-    std::uint8_t hedged = 0;       // how many of them were sent
-    bool racing = false;           // a hedge is in flight, and none has failed
-  };
-
   // `pool` need not be constructed yet.
   Hedger(const HedgeOptions& options, Pool& pool)
       : policy_(options), costly_policy_(options), pool_(pool) {}

@@ -146,9 +146,8 @@ std::vector<const replica::Registration*> ProxyNode::Unreachable() const {
 }
 
 void ProxyNode::BeginTrip(GroupId id, const api::Request& request, bool read, bool retry_safe) {
-  Trip& trip = ClaimSlot(id.slot);
+  Trip& trip = ClaimSlot(id);
   trip = {};
-  trip.generation = id.generation;
   trip.may_repeat = read || retry_safe;
   trip.may_hedge =
       read && (request.method == api::Method::kRange || request.method == api::Method::kTxn);
@@ -185,9 +184,9 @@ void ProxyNode::OnTurn(Time now) {
   const std::size_t outstanding = pool_.BeginTurn(now);
   const std::uint64_t spilled = pool_.reads().spilled();
   const std::uint64_t came_back = pool_.reads().came_back();
-  waiting_.RouteDue(now, [this, now](std::uint32_t slot) { RouteSlot(slot, now); });
+  waiting_.RouteDue(now, [this, now](std::uint32_t slot) { Route(coalescer_.InSlot(slot), now); });
   waiting_.RouteHeld([this, now](std::uint32_t slot) {
-    return COPPICE_MUTANT(kDropHeldRead) || RouteSlot(slot, now) == Routed::kDone;
+    return COPPICE_MUTANT(kDropHeldRead) || Route(coalescer_.InSlot(slot), now) == Routed::kDone;
   });
   to_send_.clear();
   coalescer_.pacer().SetLatency(hedger_.UsualLatency(ReadMode::kLinearizable));
@@ -272,15 +271,10 @@ void ProxyNode::Hold(GroupId id) {
 }
 
 // The slot's last group may have ended while it was waiting or in flight.
-[[gnu::flatten]] ProxyNode::Trip& ProxyNode::ClaimSlot(std::uint32_t slot) {
-  if (slot >= trips_.size()) trips_.resize(slot + 1);
-  waiting_.Remove(slot);
-  hedger_.Remove(slot);
-  return trips_[slot];
-}
-
-ProxyNode::Routed ProxyNode::RouteSlot(std::uint32_t slot, Time now) {
-  return Route({slot, trips_[slot].generation}, now);
+[[gnu::flatten]] Trip& ProxyNode::ClaimSlot(GroupId id) {
+  waiting_.Remove(id.slot);
+  hedger_.Remove(id.slot);
+  return TripOf(id);
 }
 
 // A hedged group stays written, so no client joins it, and both copies are sent after all of its
@@ -288,8 +282,8 @@ ProxyNode::Routed ProxyNode::RouteSlot(std::uint32_t slot, Time now) {
 void ProxyNode::HedgeLate(Time now) {
   for (std::size_t left = kHedgedAtOnceMax; left > 0 && hedger_.NextDeadline() <= now; --left) {
     const std::uint32_t slot = *hedger_.TakeLate(now);
-    Trip& trip = trips_[slot];
-    const GroupId id{slot, trip.generation};
+    const GroupId id = coalescer_.InSlot(slot);
+    Trip& trip = TripOf(id);
     const api::Request* const request = coalescer_.Find(id);
     if (request == nullptr) continue;
     if (const auto second = hedger_.Hedge(now, slot, trip.want, trip.sent)) {
@@ -385,10 +379,7 @@ void ProxyNode::AnsweredInParts(GroupId id, std::uint64_t total,
 
 void ProxyNode::ContinueTrip(Trip from, const std::vector<GroupId>& groups) {
   from.tries = 0;
-  for (const GroupId other : groups) {
-    from.generation = other.generation;
-    ClaimSlot(other.slot) = from;
-  }
+  for (const GroupId other : groups) ClaimSlot(other) = from;
   if (!groups.empty()) turns_.Now();
 }
 
@@ -464,19 +455,20 @@ void ProxyNode::OnRules(std::uint64_t connection, std::string_view update) {
 void ProxyNode::ExtendDeadlines(Time now) {
   const std::vector<BackendId> busy = pool_.SendingBulk(std::exchange(extended_at_, now));
   if (busy.empty() && !shared_.delivering()) return;
-  for (std::uint32_t slot = 0; slot < trips_.size(); ++slot) {
-    const Trip& trip = trips_[slot];
+  for (std::uint32_t slot = 0; slot < coalescer_.slots(); ++slot) {
+    const GroupId id = coalescer_.InSlot(slot);
+    const Trip& trip = TripOf(id);
     if (!trip.may_hedge || trip.parked_at != 0 || trip.tries > kExtendedTriesMax) continue;
     if (trip.answered || trip.place != 0 ||
         std::find(busy.begin(), busy.end(), trip.sent.backend) != busy.end()) {
-      coalescer_.ExtendDeadlines({slot, trip.generation});
+      coalescer_.ExtendDeadlines(id);
     }
   }
 }
 
 void ProxyNode::Expire(Time now) {
   if (now - extended_at_ >= kExtendInterval) ExtendDeadlines(now);
-  // The backends first: theirs is the deadline of the last waiter.
+  // The backends first: they time out writes, and answers in parts.
   const bool more = pool_.Expire(now);
   const std::size_t groups = coalescer_.groups();
   const bool more_waiters = coalescer_.Expire(now, [this](GroupId id) {

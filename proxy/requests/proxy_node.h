@@ -76,23 +76,6 @@ class ProxyNode final : public api::Node,
 
  private:
   class GroupReplier;
-  // What became of a group so far; by the group's slot.
-  struct Trip {
-    std::uint32_t generation = 0;
-    std::uint32_t attempt = 0;  // grows when one ends (GroupReplier)
-    bool may_repeat = false;
-    bool may_hedge = false;
-    bool hurried = false;        // is not kept waiting for a backend until its deadline
-    bool answered = false;       // its clients are taking turns to get the answer
-    ReadCosts::Shape shape = 0;  // if it may be hedged
-    int tries = 0;
-    Want want;
-    std::optional<BackendId> avoid;  // it could not do it
-    Time parked_at = 0;              // since when nobody was found for it; 0 = it was sent
-    std::int64_t place = 0;          // among those that wait for room; 0 = it does not wait
-    Time held_at = 0;                // since when it does
-    Hedger::Attempt sent;            // the last attempt
-  };
 
   void OnTurn(Time now) override;
   void OnChange() override;
@@ -123,13 +106,11 @@ class ProxyNode final : public api::Node,
   Routed Route(GroupId id, Time now);
   void EndAttempt(GroupId id);
   void Hold(GroupId id);
-  Routed RouteSlot(std::uint32_t slot, Time now);
-  Trip& ClaimSlot(std::uint32_t slot);
+  Trip& ClaimSlot(GroupId id);
   void Expire(Time now);
   void ExtendDeadlines(Time now);
   Time NextTurn(Time now) const;
-  Trip& TripOf(GroupId id) { return trips_[id.slot]; }
-  const Trip& TripOf(GroupId id) const { return trips_[id.slot]; }
+  Trip& TripOf(GroupId id) const { return coalescer_.TripOf(id); }
   void BeginTrip(GroupId id, const api::Request& request, bool read, bool retry_safe);
   void Count(metrics::Counter* counter);
   void HedgeLate(Time now);
@@ -144,7 +125,6 @@ class ProxyNode final : public api::Node,
   RequestCounters counters_;
   RevisionGate gate_;  // before the coalescer, which holds its probes
   Coalescer coalescer_;
-  std::vector<Trip> trips_;
   std::vector<GroupId> to_send_;
   WaitingGroups waiting_;
   Hedger hedger_;

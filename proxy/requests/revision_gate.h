@@ -29,7 +29,7 @@ class RevisionGate {
     return own.revision != 0 && own.revision <= reached_;
   }
   // Returns where the group in `slot` goes now, and restricts `want` for its hedges. Otherwise the
-  // group waits, and `want` may have been invalidated by the sending of probes.
+  // group waits.
   std::optional<BackendId> Pass(std::uint32_t slot, OwnRevision own, BackendId usual, Want& want);
 
  private:
