@@ -86,7 +86,7 @@ std::optional<BackendId> Hedger::Hedge(Time now, std::uint32_t slot, const Want&
     return std::nullopt;
   }
   if (attempt.hedged == 0) {
-    PolicyOf(want).Spend();
+    if (PolicyOf(want).HasBudget()) PolicyOf(want).Spend();
     const Micros usual =
         std::max(PolicyOf(want).Usual(want.mode), pool_.table()[*target].round_trip);
     late_.Add(slot, now + std::max(kHedgeLateMin, kLateRoundTrips * usual));
@@ -118,7 +118,11 @@ Time Hedger::HedgeDue(Time now, const Want& want, const Attempt& attempt,
     // Load is no reason to hedge at a backend that still answers.
     const bool queued = backend.busy() || backend.state.overloaded ||
                         2 * backend.reads >= backend.grant() || !pool_.table()[*target].has_room();
-    if (!PolicyOf(want).HasBudget() || (queued && backend.answered_at > now - delay)) return later;
+    if (queued && backend.answered_at > now - delay) return later;
+    // The budget is for when all are slow, not for a backend that hangs while another reports.
+    const bool hangs = HasStoppedReporting(now, backend, last.sent_at) &&
+                       !pool_.table()[*target].QuietSince(now - Backend::kReportLate);
+    if (!hangs && !PolicyOf(want).HasBudget()) return later;
   }
   // A distant backend is worth asking only once the read has waited longer than the trip there.
   return last.sent_at + pool_.table()[*target].round_trip * 3 / 2;

@@ -94,6 +94,13 @@ TEST_F(HedgingTest, MoreReadsThanTheBudgetCoversSurviveTwoHungLearners) {
   EXPECT_EQ(Total("ejections"), 1U) << "the second is only avoided until it reports";
 }
 
+TEST_F(HedgingTest, ReadsLeaveHungLearnersWithoutABudgetOnceTheirReportsAreMissing) {
+  options.hedging.burst = 0;
+  Start();
+  for (TimedNode* node : {&first, &second}) node->StopFor(kForEver);
+  EXPECT_LT(Read(10, 100 * kMs).Max(), 400 * kMs);
+}
+
 TEST_F(HedgingTest, ReadsThatAreSpreadSurviveTwoHungLearners) {
   first.state.busy = 60;
   Start();

@@ -74,7 +74,8 @@ struct Backend {
   bool usable() const { return present() && state.ready; }
   bool serves() const { return usable() && !silent && fresh(); }
   bool heard_lately() const { return heard && quiet_for <= kFreshFor; }
-  bool QuietSince(Time time) const { return std::max(heard_at, answered_at) <= time; }
+  Time active_at() const { return std::max(heard_at, answered_at); }
+  bool QuietSince(Time time) const { return active_at() <= time; }
   bool knows_leader() const {
     return heard_lately() && state.leader != NodeId() && (fresh() || voter());
   }

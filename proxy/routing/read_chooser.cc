@@ -179,11 +179,11 @@ std::optional<BackendId> ReadChooser::ChooseHeardSince(const Want& want, Time si
   });
 }
 
-// A peer of the same tier has a similar queue, which makes the race fair. The one that has answered
+// A peer of the same tier has a similar queue, which makes the race fair. The one that was heard
 // last is the least likely to hang too.
 std::optional<BackendId> ReadChooser::ChooseForHedge(const Want& want, BackendId first,
                                                      BackendId second) const {
-  const auto cost = [](const Backend& each) { return std::pair(each.rank, -each.answered_at); };
+  const auto cost = [](const Backend& each) { return std::pair(each.rank, -each.active_at()); };
   return table_.Least(cost, [&](const Backend& each) {
     return each.health <= Health::kFar && each.id != first && each.id != second &&
            MayServe(each, want);
