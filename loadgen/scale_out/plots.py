@@ -28,7 +28,7 @@ def line(axes: Any, found: list[figures.Figure], count: str, label: str) -> None
                   linewidth=2.5, elinewidth=1, label=label)
     for at, one in zip(counts, found):
         axes.annotate(one.label, (at, one.rate.median), (0, 7), textcoords="offset points", ha="center",
-                      color=COLOURS[front])
+                      color=COLOURS[front], bbox={"facecolor": "white", "edgecolor": "none", "pad": 0.5})
 
 
 def curve(axes: Any, report: Json, part: str) -> None:

@@ -38,6 +38,9 @@ def method(report: Json) -> str:
             f"{args.value_size:,} bytes. Capacity is the rate of a closed loop over {args.seconds:g} s, after "
             f"{args.settle + args.warmup:g} s of warm-up. Compared layouts run "
             f"{'at the same time' if args.machines == 'emulated' else 'in turn'}, in {counted(args.rounds, 'round')}.")
+    if args.machines == "emulated" and "calibration" not in args.parts:
+        text += (" Clocks and cores are slowed by the factor under Details. Emulation lowers the rates and can "
+                 "overstate the gains; `--only reads,calibration` shows by how much.")
     if not args.no_latency:
         text += (f" Latency is that of an open loop at {OPEN_LOOP_SHARE:.0%} of the capacity; bold marks a p99 above "
                  f"{args.p99_ms:g} ms.")
