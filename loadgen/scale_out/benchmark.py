@@ -134,6 +134,14 @@ def back_up(path: Path) -> None:
     progress(f"starting again; to continue the earlier run, rename {copy} to {path.name} and add --resume")
 
 
+def save_run(path: Path, report: Json) -> None:
+    """Also removes the page and plots of the run that it replaces."""
+    if path.exists():
+        for name in ("README.md", *(f"{plot}.png" for plot in results_page.PLOTS)):
+            path.with_name(name).unlink(missing_ok=True)
+    results.write(path, results.to_json(report))
+
+
 def main() -> None:
     argv = sys.argv[1:]
     if argv == ["--agent"]:
@@ -141,7 +149,8 @@ def main() -> None:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     args = options.make_parser().parse_args(argv)
     folder = Path(os.getcwd() if INSTALLED else ROOT, "results", args.name)
-    if not args.check and not os.access(next(filter(os.path.exists, (folder, *folder.parents))), os.W_OK):
+    existing = next(filter(os.path.exists, (folder, *folder.parents)))
+    if not args.check and not (existing.is_dir() and os.access(existing, os.W_OK)):
         sys.exit(f"read-scale-out: cannot write the results to {folder}")
     hint = f"to continue, repeat the command with --resume --name {shlex.quote(args.name)}"
     path = folder / "run.json"
@@ -152,7 +161,7 @@ def main() -> None:
         if path.exists() and not (args.resume or args.check):
             back_up(path)
         report = measure(argv, json.loads(path.read_bytes()) if args.resume else None,
-                         lambda report: results.write(path, results.to_json(report)))
+                         lambda report: save_run(path, report))
     except (*FAILURES, ValueError) as error:
         sys.exit(f"read-scale-out: {error}")
     except KeyboardInterrupt:
@@ -163,5 +172,7 @@ def main() -> None:
     page = results_page.page(report, plotted)
     results.write(folder / "README.md", page)
     print(f"\n{page}\n\n{report['minutes']:.1f} minutes; see {os.path.relpath(folder)}/README.md")
+    if any(one.disturbed for one in figures.of(report)):
+        progress(f"figures with † are invalid, so stop other work on the machines; {hint}")
     if report["failures"]:
         sys.exit(f"read-scale-out: failed; {hint}")

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from measure.clients import machine_ticks
+from measure.rounds import progress
 
 from . import dilation, fleet, plan
 from .hosts import Host, call_all
@@ -126,7 +127,9 @@ class Emulated(Machines):
         self.folder = Path(hosts[0].facts["folder"])
         self.servers: dict[str, dilation.Machine] = {}
         self.generators = dilation.Machine(self.folder, "generators", one_core=False)
-        self.factor = args.factor or max(FACTOR_MIN, math.ceil(sum(cell.demand for cell in cells) / idle_cores()))
+        if (idle := idle_cores()) <= IDLE_CORES_MIN:
+            progress("warning: this machine is busy, so the run will be slow and probably invalid")
+        self.factor = args.factor or max(FACTOR_MIN, math.ceil(sum(cell.demand for cell in cells) / idle))
 
     def prefix(self, name: str, role: str) -> Sequence[str]:
         self.servers[name] = dilation.Machine(self.folder, name, one_core=True)

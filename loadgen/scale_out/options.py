@@ -85,7 +85,7 @@ def make_parser() -> argparse.ArgumentParser:
     add("--no-latency", action="store_true", help="run only the closed loops")
     for flag, kind, default, text in NUMBERS:
         if both := DURATIONS.get(flag[2:].replace("-", "_")):
-            text += f"; default {both[0]}, or {both[1]} if emulated"
+            text += f"; default {both[0]}, or {both[1]} if emulated" + " (in slowed time)" * (kind is float)
         add(flag, type=kind, default=default, metavar="N", help=text + (f"; default {default}" if default else ""))
     add("--fit-cap", action="store_true", help=f"lower the caps to {FIT_SHARE:.0%}% of this machine's cores in total")
     return parser
@@ -105,7 +105,7 @@ def validate(args: argparse.Namespace) -> None:
         raise ValueError("--voters and --proxies cannot be combined with --hosts, whose file sets them")
     words = set(args.only.split(",")) - {""}
     if unknown := words - {*PARTS, *MODES}:
-        raise ValueError(f"--only: there is no {', '.join(sorted(unknown))}")
+        raise ValueError(f"--only: there is no {', '.join(sorted(unknown))}; choose from {', '.join((*PARTS, *MODES))}")
     if 0 in (args.proxy_counts or ()):
         raise ValueError("--proxy-counts must be above 0")
 

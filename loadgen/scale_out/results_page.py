@@ -120,6 +120,9 @@ def caveats(report: Json) -> str:
 
 
 def details(report: Json) -> str:
+    def factors(one: Figure) -> str:
+        return " and ".join(map(str, sorted({sample["factor"] for sample in one.samples})))
+
     def tiers(one: Figure) -> str:
         return ", ".join(f"{name} {spread(one.busy[tier], lambda share: f'{100 * share:.0f}')}"
                          for tier, name in figures.TIERS.items() if tier in one.busy)
@@ -127,7 +130,7 @@ def details(report: Json) -> str:
     return table(["Workload", "Layout", "Rate", "Machines", "Cores", "Busy, %: median and range", "CPU per request, µs",
                   "Real machine idle", "Invalid because"],
                  [[one.cell.row, one.cell.layout.name, one.text,
-                   one.cell.machines + f", factor {one.samples[0]['factor']}" * (one.cell.machines == "emulated"),
+                   one.cell.machines + f", factor {factors(one)}" * (one.cell.machines == "emulated"),
                    f"{one.cores:g}", tiers(one),
                    ", ".join(f"{role} {number(one.cost_us(role), 2)}"
                              for role in (*one.cell.layout.processes, "loadgen")),
