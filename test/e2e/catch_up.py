@@ -24,10 +24,10 @@ RATE = 64 << 20  # of learners, bytes a second
 LARGE_STORE_KEYS = 50_000
 
 
-def write_until_cut(cluster, names):
+def write_until_cut(cluster, names, files=1):
     for _ in range(120):
         generate("put", cluster.node(names[0]).client, f"--keys={KEYS} --value-size={VALUE_BYTES} --duration=1s")
-        if all(oldest_file(cluster, name) > 1 for name in names):
+        if all(oldest_file(cluster, name) > files for name in names):
             return
     raise AssertionError(f"the logs are whole: {[oldest_file(cluster, name) for name in names]}")
 
@@ -103,7 +103,8 @@ def running_nodes_install_a_snapshot():
         for name in paused:
             assert large_store_keys(cluster, name) == LARGE_STORE_KEYS
             cluster.signal(name, signal.SIGSTOP)
-        write_until_cut(cluster, sorted({"v1", "v2", "v3"} - set(paused)))
+        # The store nearly fills the first file, and a paused node's socket may hold the rest of it.
+        write_until_cut(cluster, sorted({"v1", "v2", "v3"} - set(paused)), files=2)
         releases.ctl(cluster, "v1", "compact", str(releases.ctl(cluster, "v1", "get", "k")["header"]["revision"]))
         for name in paused:
             cluster.signal(name, signal.SIGCONT)
