@@ -102,7 +102,7 @@ TEST_F(RoutingTest, TenThousandWatchedRangesAreSharedEvenly) {
   for (const auto& counts : {shares(key), shares(prefix)}) {
     for (int id = 0; id < kLearners; ++id) {
       const int share = counts.at(static_cast<BackendId>(id));
-      EXPECT_NEAR(share, kRanges / kLearners, kRanges / kLearners / 10) << "learner " << id;
+      EXPECT_NEAR(share, 1.0 * kRanges / kLearners, 0.1 * kRanges / kLearners) << "learner " << id;
     }
   }
 }

@@ -32,9 +32,9 @@ struct OwnedFrame {
 };
 
 // A learner: its own applied revision, one hub.
-struct Backend {
-  explicit Backend(const replica::WatchHubOptions& options = {.rows_max = 3,
-                                                              .cohort_revisions = 20})
+struct HubBackend {
+  explicit HubBackend(const replica::WatchHubOptions& options = {.rows_max = 3,
+                                                                 .cohort_revisions = 20})
       : hub(options, 1, 0) {}
 
   replica::WatchHub hub;
@@ -44,7 +44,7 @@ struct Backend {
 
 // A connection of the proxy to a backend: two queues that keep order, and may be cut.
 struct Link final : replica::FrameOut {
-  Link(Backend& the_backend, Time now, const replica::WatchConnectionOptions& options)
+  Link(HubBackend& the_backend, Time now, const replica::WatchConnectionOptions& options)
       : backend(the_backend), server(options, the_backend.hub, *this, now) {}
   void Send(const io::Frame& frame, std::span<const std::string_view> pieces) override {
     OwnedFrame owned{frame, ""};
@@ -59,7 +59,7 @@ struct Link final : replica::FrameOut {
   std::size_t unsent = 0;
   bool full = false;  // since it had room last
 
-  Backend& backend;
+  HubBackend& backend;
   std::deque<OwnedFrame> to_proxy;
   std::deque<OwnedFrame> to_backend;
   replica::WatchConnection server;
@@ -70,7 +70,7 @@ class World final : public WatchBackends {
  public:
   World(int backends, const WatchMuxOptions& options) : mux(options, *this) {
     for (int i = 0; i < backends; ++i) {
-      this->backends.push_back(std::make_unique<Backend>());
+      this->backends.push_back(std::make_unique<HubBackend>());
       Connect(static_cast<std::size_t>(i));
     }
   }
@@ -108,17 +108,17 @@ class World final : public WatchBackends {
   }
 
   // The backend applies up to `to`.
-  void Apply(Backend& backend, Revision to) {
+  void Apply(HubBackend& backend, Revision to) {
     while (backend.hub.revision() < std::min(to, model.revision())) {
       backend.hub.OnBatch(model.From(backend.hub.revision() + 1, 1)[0]);
     }
     backend.hub.OnView(backend.hub.revision(), std::min(compact, backend.hub.revision()));
   }
-  bool AskHistory(Backend& backend) {
+  bool AskHistory(HubBackend& backend) {
     if (!backend.need.has_value()) backend.need = backend.hub.PollHistory();
     return backend.need.has_value();
   }
-  void AnswerHistory(Backend& backend, std::size_t max) {
+  void AnswerHistory(HubBackend& backend, std::size_t max) {
     if (!AskHistory(backend)) return;
     const replica::NeedHistory need = *std::exchange(backend.need, std::nullopt);
     replica::History history;
@@ -200,7 +200,7 @@ class World final : public WatchBackends {
   std::vector<Opening> chosen_for{};
   replica::WatchConnectionOptions link_options{.frame_bytes_max = 100,
                                                .unsent_bytes_max = Link::kFull};
-  std::vector<std::unique_ptr<Backend>> backends;
+  std::vector<std::unique_ptr<HubBackend>> backends;
   std::map<ConnectionId, std::unique_ptr<Link>> links;
   std::map<ConnectionId, Time> rounds;  // the last confirmed one of each one's backend
   WatchMux mux;

@@ -17,8 +17,8 @@ using testing::ElementsAre;
 
 class BackendCancelsTest : public testing::Test {
  protected:
-  Backend& AddBackend() {
-    world_.backends.push_back(std::make_unique<Backend>(
+  HubBackend& AddBackend() {
+    world_.backends.push_back(std::make_unique<HubBackend>(
         replica::WatchHubOptions{.memory = {{.revision = 1000}, budget_}}));
     world_.Connect(world_.backends.size() - 1);
     return *world_.backends.back();

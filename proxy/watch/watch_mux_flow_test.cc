@@ -20,7 +20,7 @@ class FarMux {
  public:
   explicit FarMux(const WatchMuxOptions& options = {}) : world(0, options) {
     world.link_options = {};
-    world.backends.push_back(std::make_unique<Backend>());
+    world.backends.push_back(std::make_unique<HubBackend>());
     id_ = world.Connect(0);
   }
 

@@ -100,7 +100,7 @@ class RandomMux {
     world_.mux.Poll(world_.now);
   }
   void Learner() {
-    Backend& backend = *world_.backends[rng_.Below(world_.backends.size())];
+    HubBackend& backend = *world_.backends[rng_.Below(world_.backends.size())];
     if (rng_.Chance(0.5)) {
       world_.Apply(backend, backend.hub.revision() + rng_.Between(1, 6));
     } else if (rng_.Chance(0.5)) {

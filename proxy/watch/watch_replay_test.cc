@@ -28,7 +28,7 @@ class WatchReplayTest : public testing::TestWithParam<std::size_t> {
     world_.link_options = {};
     for (std::size_t i = 0; i < 2; ++i) {
       world_.backends.push_back(
-          std::make_unique<Backend>(replica::WatchHubOptions{.rows_max = 50}));
+          std::make_unique<HubBackend>(replica::WatchHubOptions{.rows_max = 50}));
       world_.Connect(i);
     }
   }

@@ -377,7 +377,7 @@ class RandomStreams {
     } else if (pick < 45) {
       Frames();
     } else if (pick < 60) {
-      Backend& backend = *world_.backends[rng_.Below(world_.backends.size())];
+      HubBackend& backend = *world_.backends[rng_.Below(world_.backends.size())];
       world_.Apply(backend, backend.hub.revision() + rng_.Between(1, 6));
       world_.AnswerHistory(backend, 1 + rng_.Below(5));
     } else if (pick < 62) {
