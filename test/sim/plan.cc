@@ -322,7 +322,12 @@ Micros Plan::DeliveryMax() const {
   const Micros one_way = latency + jitter + regions.Widest() / 2;
   // While memory is short, events wait until stalled streams have been ended, half at a time.
   const Micros paused = tuning.event_limits ? 3 * mvcc::kEventHoldMax : 0;
-  return paused + kSecond + 2 * heartbeat + kHops * (one_way + 2 * hesitation_max);
+  // The large values for stalled watchers can outrun a tiny log tail. If the log is truncated too,
+  // a healthy learner needs snapshots, which it fetches at most once a second.
+  const bool outrun = stalled_watchers > 0 && log_entries_kept != UINT64_MAX &&
+                      tuning.tail_window_bytes < (64U << 10);
+  return paused + (outrun ? 2 * kSecond : 0) + kSecond + 2 * heartbeat +
+         kHops * (one_way + 2 * hesitation_max);
 }
 
 bool Plan::Faultless() const {
