@@ -92,7 +92,8 @@ class Backend final : private Link::Observer {
   std::vector<Unanswered> WithdrawAll(api::Method method);
   // Answers with `request timed out` what is past its deadline, and gives up answers that stopped
   // coming; a thousand of them at once: true if there are more. Cancels what nobody awaits any
-  // more, within some calls.
+  // more, within some calls. A request that `counts_as_read` has no deadline here: its sender
+  // must stop awaiting it.
   bool Expire(Time now);
 
   std::uint64_t tag = 0;  // the observer's own

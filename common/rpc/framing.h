@@ -32,9 +32,8 @@ class MessageReader {
   Result Next(std::string_view& data, std::size_t size_max, bool keep, BufferPool& pool,
               std::string_view& message);
   void Release(BufferPool& pool);
-  void Reserve(BufferPool& pool) {
-    body_.Reserve(size_, pool);
-  }  // for a message that will come whole
+  // For a message that will come whole.
+  void Reserve(BufferPool& pool) { body_.Reserve(size_, pool); }
 
   // Part of a message has arrived.
   bool partial() const { return have_ != 0 && !complete_; }

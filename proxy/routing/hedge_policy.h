@@ -28,7 +28,8 @@ constexpr std::size_t LatencyClassOf(ReadMode mode) {
 //
 // A read is late after three times the usual latency. That is the median of the last nine 100 ms
 // intervals' mean latencies, so a lasting change moves it within a second and a single stall does
-// not. The budget is a token bucket that only reads fill. Pure. Thread: its loop's.
+// not. The budget is a token bucket that reads fill, and an ejection refills.
+// Pure. Thread: its loop's.
 class HedgePolicy {
  public:
   explicit HedgePolicy(const HedgeOptions& options);

@@ -19,7 +19,7 @@ enum class Opening : std::uint8_t {
   kMoved,    // it is open, and moves only to where it is to stay
 };
 
-// The mux's way to the backends: the router chooses, the transport sends.
+// The mux's way to the backends: the pool chooses, the transport sends.
 class WatchBackends {
  public:
   virtual ~WatchBackends() = default;

@@ -21,7 +21,8 @@ namespace coppice::node {
 // for a longer one.
 //
 // How busy a loop is goes by the wall clock. CPU time would mislead: a process that has used up its
-// quota stands still in the middle of a turn, and uses none. Pure. Thread: one.
+// quota stands still in the middle of a turn, and uses none. Beyond the first grant, the used share
+// of the quota counts as busy time too. Pure. Thread: one.
 class ReadGrant {
  public:
   struct Options {
