@@ -5,7 +5,6 @@ do not move. The etcd is Debian's, or the one that COPPICE_ETCD names."""
 import base64
 import os
 import shutil
-import sys
 import tempfile
 
 import harness
@@ -104,4 +103,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

@@ -2,8 +2,6 @@
 """Bad tokens, passwords, hashes and names are refused without harm to other clients, and the audit log records refusals
 and changes. Every authentication case also checks that no secret is logged; see auth_cluster.running."""
 
-import sys
-
 import harness
 from cluster.gateway import b64
 from support import auth_cluster
@@ -175,4 +173,4 @@ CASES = [
 ]
 
 if __name__ == "__main__":
-    sys.exit(auth_cluster.main(CASES))
+    harness.finish(auth_cluster.main(CASES))

@@ -3,7 +3,6 @@
 
 import json
 import ssl
-import sys
 
 import harness
 from cluster.gateway import b64
@@ -244,4 +243,4 @@ CASES = [
 ]
 
 if __name__ == "__main__":
-    sys.exit(auth_cluster.main(CASES))
+    harness.finish(auth_cluster.main(CASES))

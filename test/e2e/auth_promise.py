@@ -8,7 +8,6 @@ import base64
 import contextlib
 import functools
 import signal
-import sys
 
 import harness
 from cluster import is_paused
@@ -340,4 +339,4 @@ CASES = [
 ]
 
 if __name__ == "__main__":
-    sys.exit(auth_cluster.main(CASES))
+    harness.finish(auth_cluster.main(CASES))

@@ -5,9 +5,8 @@ except where stricter() says otherwise. auth_cluster.py explains how to run them
 import base64
 import dataclasses
 import itertools
-import sys
 
-import harness  # noqa: F401  (extends sys.path)
+import harness
 from support import auth_cluster
 from support.auth_client import (BAD_TOKEN, DENIED, LOGIN_FAILED, METHODS, NO_USER, OK, UNKNOWN, USER_NOT_FOUND, Client,
                                  cancel_reason, password_of, prefix)
@@ -311,4 +310,4 @@ def table(cluster):
 
 
 if __name__ == "__main__":
-    sys.exit(auth_cluster.main([auth_cluster.case("RPC by tier by caller", table, certificates=True)]))
+    harness.finish(auth_cluster.main([auth_cluster.case("RPC by tier by caller", table, certificates=True)]))

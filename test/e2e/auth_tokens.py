@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 """Simple tokens: where they work, what they survive, when they expire and what ends them."""
 
-import sys
 import time
 
 import harness
@@ -198,4 +197,4 @@ CASES = [
 ]
 
 if __name__ == "__main__":
-    sys.exit(auth_cluster.main(CASES))
+    harness.finish(auth_cluster.main(CASES))

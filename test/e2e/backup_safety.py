@@ -5,7 +5,6 @@ import base64
 import concurrent.futures
 import contextlib
 import os
-import sys
 import tempfile
 from pathlib import Path
 
@@ -164,4 +163,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

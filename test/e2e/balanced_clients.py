@@ -9,7 +9,6 @@ import queue
 import socket
 import ssl
 import subprocess
-import sys
 import time
 
 import grpc
@@ -195,4 +194,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

@@ -4,7 +4,6 @@
 import collections
 import contextlib
 import signal
-import sys
 import threading
 import time
 
@@ -65,4 +64,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

@@ -4,7 +4,6 @@ are saturated."""
 
 import collections
 import random
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -101,4 +100,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

@@ -2,7 +2,6 @@
 """After a crash, a voter or learner returns to the revision that it had served before it serves again."""
 
 import pathlib
-import sys
 
 import harness
 from cluster import gateway
@@ -89,4 +88,4 @@ CASES = [
 ]
 
 if __name__ == "__main__":
-    sys.exit(auth_cluster.main(CASES))
+    harness.finish(auth_cluster.main(CASES))

@@ -2,8 +2,6 @@
 """A node that is cut off from only the leader forwards writes and keep-alives through another node. Writes
 that are on their way to a leader that stops are answered."""
 
-import sys
-
 import harness
 from cluster.gateway import b64, stream
 from support import stubs
@@ -60,4 +58,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

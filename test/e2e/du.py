@@ -3,7 +3,6 @@
 
 import base64
 import re
-import sys
 
 import harness
 from support import auth_cluster
@@ -143,4 +142,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

@@ -3,7 +3,6 @@
 
 import re
 import signal
-import sys
 
 import grpc
 
@@ -136,4 +135,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

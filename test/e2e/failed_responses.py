@@ -4,7 +4,6 @@
 import contextlib
 import signal
 import struct
-import sys
 
 import harness
 from support import http2, lost_backend, stubs
@@ -85,4 +84,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

@@ -5,7 +5,6 @@ import contextlib
 import os
 import pathlib
 import signal
-import sys
 import tempfile
 import time
 
@@ -121,4 +120,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

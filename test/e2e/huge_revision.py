@@ -1,8 +1,6 @@
 #!/usr/bin/python3
 """A revision with over 512 MiB of events cancels only the watches that need it. The voter takes up to 2 GiB."""
 
-import sys
-
 import harness
 from cluster.gateway import b64
 from support import stubs
@@ -35,4 +33,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

@@ -3,7 +3,6 @@
 
 import contextlib
 import signal
-import sys
 
 import grpc
 
@@ -128,4 +127,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

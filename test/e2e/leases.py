@@ -2,7 +2,6 @@
 """A lease with 10,000 keys, revoked and expired: they all go in one revision, as a watch at each tier sees it."""
 
 import contextlib
-import sys
 
 import harness
 from cluster.gateway import b64
@@ -58,4 +57,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

@@ -4,7 +4,6 @@
 import concurrent.futures
 import contextlib
 import itertools
-import sys
 import threading
 import time
 
@@ -60,4 +59,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

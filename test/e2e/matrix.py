@@ -4,7 +4,6 @@ order (matrix_steps.py). What differs on purpose is in EXCEPTIONS, with its reas
 
 import json
 import re
-import sys
 
 import grpc
 
@@ -163,4 +162,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

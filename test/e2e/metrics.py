@@ -11,7 +11,6 @@ import os
 import queue
 import signal
 import subprocess
-import sys
 
 import grpc
 
@@ -294,4 +293,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

@@ -4,7 +4,6 @@
 import contextlib
 import http.client
 import json
-import sys
 import time
 
 import harness
@@ -127,4 +126,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

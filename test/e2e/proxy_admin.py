@@ -2,7 +2,6 @@
 """Maintenance through a proxy reaches every voter, or says which one it did not reach."""
 
 import os
-import sys
 
 import harness
 from cluster.ctl import Tool
@@ -107,4 +106,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

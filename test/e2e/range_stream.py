@@ -3,7 +3,6 @@
 sends them."""
 
 import random
-import sys
 import threading
 
 import grpc
@@ -132,4 +131,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

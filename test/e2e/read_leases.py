@@ -2,8 +2,6 @@
 """Leased reads on a healthy cluster: which reads a lease serves, and that they see every write and revoked right.
 read_leases_faults.py pauses and kills nodes, and read_leases_admin.py tests the list of prefixes."""
 
-import sys
-
 import harness
 from cluster import gateway
 from support import read_leases_cluster
@@ -182,7 +180,7 @@ def rights_are_checked(cluster):
 
 
 if __name__ == "__main__":
-    sys.exit(read_leases_cluster.main({
+    harness.finish(read_leases_cluster.main({
         "every tier serves by lease, and sees each kind of write at once": on_cluster(writes_are_seen_at_once, 3),
         "a lease serves only what its prefix covers": on_cluster(only_covered_reads_use_leases),
         "a minimum revision applies to leased reads": on_cluster(sessions_apply),

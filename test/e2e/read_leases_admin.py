@@ -3,7 +3,6 @@
 
 import base64
 import re
-import sys
 
 import harness
 from support import read_leases_cluster
@@ -131,7 +130,7 @@ def advises_an_upgrade():
 
 
 if __name__ == "__main__":
-    sys.exit(read_leases_cluster.main({
+    harness.finish(read_leases_cluster.main({
         "coppicectl adds and removes prefixes, and sets the duration": on_cluster(manages_the_list),
         "the list shows holders and hit rates in each format": on_cluster(lists_holders_and_hits),
         "bad input gets a clear error and changes nothing": on_cluster(refuses_bad_input),

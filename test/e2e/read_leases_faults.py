@@ -11,7 +11,6 @@ import functools
 import os
 import shutil
 import signal
-import sys
 import threading
 import time
 
@@ -256,7 +255,7 @@ def repeated(case, *args, **options):
 
 
 if __name__ == "__main__":
-    sys.exit(read_leases_cluster.main({
+    harness.finish(read_leases_cluster.main({
         "a paused follower": repeated(paused_holder, harness.follower, voters=3),
         "a paused learner behind a relay": repeated(paused_holder, lambda cluster: cluster.relay_and_child()[1]),
         "a paused learner whose relay is paused": repeated(isolated_holder, pause),

@@ -6,7 +6,6 @@ import json
 import os
 import re
 import socket
-import sys
 import threading
 import time
 
@@ -140,4 +139,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

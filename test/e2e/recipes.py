@@ -3,7 +3,6 @@
 
 import collections
 import queue
-import sys
 
 import grpc
 
@@ -134,4 +133,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

@@ -7,7 +7,6 @@ import pathlib
 import shutil
 import socket
 import subprocess
-import sys
 
 import harness
 from harness import eventually
@@ -244,4 +243,4 @@ CASES = [
 ]
 
 if __name__ == "__main__":
-    sys.exit(auth_cluster.main(CASES))
+    harness.finish(auth_cluster.main(CASES))

@@ -10,7 +10,6 @@ import re
 import socket
 import struct
 import subprocess
-import sys
 import tempfile
 
 import grpc
@@ -276,4 +275,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

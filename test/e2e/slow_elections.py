@@ -4,7 +4,6 @@
 import contextlib
 import queue
 import signal
-import sys
 import time
 
 import grpc
@@ -48,4 +47,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

@@ -205,4 +205,4 @@ if __name__ == "__main__":
     can_mount = namespaces.enter("--mount")
     results = harness.Results()
     results.each(case for case in CASES if any(word in case.__name__ for word in sys.argv[1:] or [""]))
-    sys.exit(results.close())
+    harness.finish(results.close())

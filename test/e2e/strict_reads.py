@@ -4,7 +4,6 @@
 import contextlib
 import http.client
 import itertools
-import sys
 
 import grpc
 
@@ -90,4 +89,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

@@ -5,7 +5,6 @@ Arguments select cases by a part of their names."""
 import os
 import shutil
 import subprocess
-import sys
 
 import harness
 from cluster.gateway import b64
@@ -100,5 +99,5 @@ def a_backup_is_not_retried_after_its_backend_dies():
 
 
 if __name__ == "__main__":
-    sys.exit(space.run([nodes_need_no_new_thread, a_start_without_threads_says_why,
-                        a_backup_is_not_retried_after_its_backend_dies]))
+    harness.finish(space.run([nodes_need_no_new_thread, a_start_without_threads_says_why,
+                              a_backup_is_not_retried_after_its_backend_dies]))

@@ -7,7 +7,6 @@ import json
 import os
 import re
 import signal
-import sys
 
 import harness
 from support import auth_cluster
@@ -254,4 +253,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

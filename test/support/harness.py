@@ -4,6 +4,7 @@ A suite is an executable in test/e2e that reports its cases to `Results`; a case
 that raises (an assertion will do) when it fails.
 """
 
+import atexit
 import contextlib
 import os
 import shutil
@@ -166,3 +167,11 @@ def skip_suite(reason):
     results = Results()
     results.skip("all cases", reason)
     return results.close()
+
+
+def finish(code):
+    """Exits a suite that uses grpcio, whose daemon threads can crash the interpreter while it is being torn down."""
+    atexit._run_exitfuncs()  # among others, these remove temporary directories
+    sys.stdout.flush()
+    sys.stderr.flush()
+    os._exit(code)
