@@ -1,11 +1,9 @@
 #include "proxy/pool/connection_plan.h"
 
 #include <algorithm>
-#include <optional>
 #include <utility>
 
 #include "proxy/routing/distance.h"
-#include "proxy/routing/watch_chooser.h"
 
 namespace coppice::proxy {
 namespace {
@@ -54,15 +52,8 @@ void ConnectionPlan::Heard(Time now, const Backend& learner) {
   const auto it = Find(learner.state.id);
   if (it == learners_.end()) return;
   it->overloaded = learner.state.overloaded;
-  it->round_trip = learner.round_trip;
   it->survey_at = now + kMeasurementKept;
-  const bool far = IsFar(*it);
-  if (std::exchange(it->far, far) != far) watches_moved_ = true;
-}
-
-bool ConnectionPlan::IsFar(const Learner& learner) const {
-  if (zone_serves_ && !learner.own_zone) return true;
-  return learner.round_trip != kNever && learner.round_trip > near_limit_;
+  if (std::exchange(it->round_trip, learner.round_trip) == kNever) MarkFar();
 }
 
 void ConnectionPlan::MarkFar() {
@@ -70,12 +61,11 @@ void ConnectionPlan::MarkFar() {
   for (const Learner& learner : learners_) {
     if (!learner.passed) nearest = std::min(nearest, learner.round_trip);
   }
-  near_limit_ = NearLimit(nearest);
-  zone_serves_ = std::any_of(learners_.begin(), learners_.end(), [this](const Learner& learner) {
-    return learner.own_zone && !learner.passed && !IsFar(learner);
+  zone_serves_ = std::any_of(learners_.begin(), learners_.end(), [&](const Learner& learner) {
+    return learner.own_zone && !learner.passed && !IsFar(learner.round_trip, nearest);
   });
   for (Learner& learner : learners_) {
-    const bool far = IsFar(learner);
+    const bool far = (zone_serves_ && !learner.own_zone) || IsFar(learner.round_trip, nearest);
     if (std::exchange(learner.far, far) != far) watches_moved_ = true;
   }
 }
@@ -146,23 +136,20 @@ void ConnectionPlan::LackRoom(Time now) {
   if (added == 0 && next_far != nullptr && !far_unused) Want(now, next_far->id);
 }
 
-ConnectionPlan::WatchChoice ConnectionPlan::ChooseForWatch(Time now, std::uint64_t range_hash,
-                                                           NodeId except, bool served) {
-  std::optional<NodeId> best;
-  std::uint64_t best_score = 0;
+std::vector<WatchCandidate> ConnectionPlan::WatchCandidates(NodeId except, bool served) const {
+  std::vector<WatchCandidate> candidates;
   for (const Learner& learner : learners_) {
-    if (learner.passed || learner.far || learner.id == except) continue;
-    if (learner.overloaded && !served) continue;
-    const std::uint64_t score = WatchScore(range_hash, learner.id);
-    if (best && score <= best_score) continue;
-    best = learner.id;
-    best_score = score;
+    if (learner.passed || learner.far) continue;
+    candidates.push_back({learner.id, learner.id == except || (learner.overloaded && !served)});
   }
-  if (!best) return {};
-  const bool added = !wanted_.contains(*best);
-  Want(now, *best);
-  const Link& link = links_.at(*best);
-  return {*best, added, !link.up && now - link.down_since < options_.wait_max};
+  return candidates;
+}
+
+ConnectionPlan::Dialing ConnectionPlan::WantForWatch(Time now, NodeId learner) {
+  const bool added = !wanted_.contains(learner);
+  Want(now, learner);
+  const Link& link = links_.at(learner);
+  return {added, !link.up && now - link.down_since < options_.wait_max};
 }
 
 bool ConnectionPlan::Update(Time now) {
@@ -198,7 +185,8 @@ void ConnectionPlan::WantFirst(Time now) {
   std::size_t awaited = 0;
   for (const Learner& learner : learners_) {
     if (learner.far) continue;
-    const bool nearer = learner.own_zone || NearLimit(learner.round_trip) < nearest_connected_;
+    const bool nearer = learner.own_zone || IsFar(nearest_connected_, learner.round_trip) ||
+                        (nearest_connected_ == kNever && learner.round_trip != kNever);
     if (serving < options_.first && tried++ < 2 * options_.first) {
       Want(now, learner.id);
       if (!learner.passed) ++serving;

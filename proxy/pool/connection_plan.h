@@ -8,7 +8,7 @@
 
 #include "common/base/ids.h"
 #include "common/base/time.h"
-#include "proxy/routing/backend_table.h"
+#include "proxy/routing/watch_chooser.h"
 
 namespace coppice::proxy {
 
@@ -29,7 +29,7 @@ struct ConnectionPlanOptions {
 // - For reads, the first few by their ids. All proxies use the same ones, so few learners serve
 //   while there is little to do, and their read rounds are full. When these are loaded or full, the
 //   next few in order are added.
-// - For watches, the learner of the registry with the highest WatchScore for the range.
+// - For watches, those that PlaceWatch picks among its candidates.
 // - A learner that is not reached within a second is passed over: the next in the same order takes
 //   its place, and it is dialed on while the registry lists it. So is one that is connected and
 //   does not serve, while others do; if none does, as there is no leader, more connections are no
@@ -47,8 +47,7 @@ struct ConnectionPlanOptions {
 // Pure: reports and `now` in, a choice out. Thread: its loop's.
 class ConnectionPlan {
  public:
-  struct WatchChoice {
-    NodeId learner;      // 0: none is left
+  struct Dialing {
     bool added = false;  // to wanted(): it is to be dialed
     bool wait = false;   // that was just now: a new watch better waits than goes elsewhere
   };
@@ -66,9 +65,10 @@ class ConnectionPlan {
   void Read(Time now, NodeId learner);  // it was sent a read
   void Keep(Time now, NodeId learner);  // it is needed: its connection has subscriptions
   void LackRoom(Time now);              // ReadChooser::TakeLackOfRoom
-  // `served`: the watch is open somewhere and only moves to where it is to stay. Looks at all
-  // learners: a thousand take 2 us.
-  WatchChoice ChooseForWatch(Time now, std::uint64_t range_hash, NodeId except, bool served);
+  // The near learners that are not passed over. `served`: the watch is open somewhere and only
+  // moves to where it is to stay, so overloaded ones are not skipped.
+  std::vector<WatchCandidate> WatchCandidates(NodeId except, bool served) const;
+  Dialing WantForWatch(Time now, NodeId learner);
 
   // Decides anew. True if wanted() is another set than after the last call.
   bool Update(Time now);
@@ -78,7 +78,7 @@ class ConnectionPlan {
   bool LetsGo(NodeId learner) const { return IsRegistered(learner) && !wanted_.contains(learner); }
   // Every learner is connected to, and so chosen by what the connections say.
   bool all() const { return learners_.size() <= options_.all_max; }
-  // True once after ChooseForWatch came to choose another learner for some range.
+  // True once after the set of WatchCandidates has changed.
   bool TakeWatchesMoved();
 
  private:
@@ -106,7 +106,6 @@ class ConnectionPlan {
   bool Unreached(Time now, const Link& link) const;
   void PassOverSome(Time now);
   void MarkFar();
-  bool IsFar(const Learner& learner) const;
   void ForgetLinks();
   void Survey(Time now);
   void WantFirst(Time now);
@@ -119,7 +118,6 @@ class ConnectionPlan {
   std::set<NodeId> wanted_;
   std::set<NodeId> told_;  // wanted_ as Update last left it
   Micros nearest_connected_ = kNever;
-  Micros near_limit_ = kNever;
   bool zone_serves_ = false;  // a near learner of the proxy's zone is not passed over
   bool watches_moved_ = false;
 };

@@ -59,22 +59,23 @@ struct Cluster {
   void Turns(Micros time) {
     for (Micros passed = 0; passed < time; passed += kTick) Turn();
   }
-  NodeId Home(std::uint64_t range, bool served = false) {
-    return plan.ChooseForWatch(now, range, NodeId(), served).learner;
+  NodeId Home(std::uint64_t range, bool served = false, NodeId except = {}) {
+    const auto candidates = plan.WatchCandidates(except, served);
+    const NodeId home = candidates[PlaceWatch(candidates, range, 0).value()].node;
+    dialing = plan.WantForWatch(now, home);
+    return home;
   }
   // A range whose home is that learner.
   std::uint64_t RangeOf(std::uint64_t learner) {
+    Cluster other(100);
     for (std::uint64_t range = 1;; ++range) {
-      ConnectionPlan other{ConnectionPlanOptions()};
-      std::vector<NodeId> ids;
-      for (std::uint64_t id = 1; id <= 100; ++id) ids.emplace_back(id);
-      other.SetLearners(ids);
-      if (other.ChooseForWatch(1, range, NodeId(), false).learner == NodeId(learner)) return range;
+      if (other.Home(range) == NodeId(learner)) return range;
     }
   }
 
   Time now = 1000 * kSecond;
   ConnectionPlan plan;
+  ConnectionPlan::Dialing dialing;  // of the last Home
   std::set<NodeId> cut;
   std::set<NodeId> idle;  // connected, and does not serve
   std::set<NodeId> overloaded;
@@ -151,19 +152,18 @@ TEST(ConnectionPlan, AWatchWaitsAMomentOnlyForItsHome) {
   Cluster c(100);
   const std::uint64_t range = c.RangeOf(50);
   c.cut = Ids({50});
-  const auto first = c.plan.ChooseForWatch(c.now, range, NodeId(), false);
-  EXPECT_TRUE(first.added && first.wait);
+  c.Home(range);
+  EXPECT_TRUE(c.dialing.added && c.dialing.wait);
   c.Turn();
-  const auto later = c.plan.ChooseForWatch(c.now, range, NodeId(), false);
-  EXPECT_EQ(later.learner, NodeId(50));
-  EXPECT_FALSE(later.added || later.wait);
+  EXPECT_EQ(c.Home(range), NodeId(50));
+  EXPECT_FALSE(c.dialing.added || c.dialing.wait);
 }
 
 TEST(ConnectionPlan, AHomeThatIsNotReachedIsPassedOverInTheSameOrderUntilItIs) {
   Cluster c(100);
   Cluster without(100);
   const std::uint64_t range = c.RangeOf(50);
-  const NodeId next = without.plan.ChooseForWatch(without.now, range, NodeId(50), false).learner;
+  const NodeId next = without.Home(range, false, NodeId(50));
   c.cut = Ids({50});
   EXPECT_EQ(c.Home(range), NodeId(50));
   c.plan.TakeWatchesMoved();

@@ -14,15 +14,18 @@ WatchHome WatchPlacement::Find(Time now, std::uint64_t range, std::optional<Back
                                bool served) {
   if (plan_.all()) return {};
   const NodeId except = avoid ? dialer_.At(*avoid).node : NodeId();
-  const auto choice = plan_.ChooseForWatch(now, range + place_, except, served);
-  if (choice.learner == NodeId()) return {};
-  WatchHome home{std::nullopt, true, choice.wait};
-  if (const auto id = dialer_.FindNode(choice.learner)) {
+  const std::vector<WatchCandidate> candidates = plan_.WatchCandidates(except, served);
+  const std::optional<std::size_t> chosen = PlaceWatch(candidates, range, place_);
+  if (!chosen) return {};
+  const NodeId learner = candidates[*chosen].node;
+  const ConnectionPlan::Dialing dialing = plan_.WantForWatch(now, learner);
+  WatchHome home{std::nullopt, true, dialing.wait};
+  if (const auto id = dialer_.FindNode(learner)) {
     // One that is served stays where it is while its home is overloaded.
     const bool fresh = fresh_.contains(dialer_.At(*id).connection);
     if (fresh && !(served && table_[*id].state.overloaded)) home.backend = id;
-  } else if (choice.added) {
-    home.dial = choice.learner;
+  } else if (dialing.added) {
+    home.dial = learner;
   }
   return home;
 }

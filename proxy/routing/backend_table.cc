@@ -78,7 +78,7 @@ void BackendTable::Update(Time now) {
   }
   std::size_t ejected = 0;
   for (const auto& row : rows_) {
-    const bool far = row->round_trip > NearLimit(nearest_);
+    const bool far = IsFar(row->round_trip, nearest_);
     if (std::exchange(row->far, far) != far) order_changed_ = true;
     ejected += row->outlier.ejected() ? 1 : 0;
     row->health = HealthOf(*row);

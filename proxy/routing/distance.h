@@ -10,9 +10,10 @@ namespace coppice::proxy {
 // region are apart, and less than regions are.
 constexpr Micros kNearMargin = 4 * kMillisecond;
 
-// The longest network round trip that counts as near, given that of the nearest node that serves.
-constexpr Micros NearLimit(Micros nearest) {
-  return nearest == kNever ? kNever : nearest + std::max(kNearMargin, nearest / 4);
+// Compares a node's network round trip with that of the nearest node that serves. Either may be
+// kNever, for unknown; the node then counts as near.
+constexpr bool IsFar(Micros round_trip, Micros nearest) {
+  return round_trip != kNever && round_trip - nearest > std::max(kNearMargin, nearest / 4);
 }
 
 }  // namespace coppice::proxy

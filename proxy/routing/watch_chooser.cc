@@ -1,15 +1,18 @@
 #include "proxy/routing/watch_chooser.h"
 
 #include <algorithm>
+#include <functional>
 #include <tuple>
 #include <vector>
 
 #include "common/base/crc32c.h"
+#include "common/base/rng.h"
 
 namespace coppice::proxy {
 namespace {
 
 constexpr Micros kReportJitter = 500 * kMillisecond;
+constexpr std::size_t kPlacesPerOrder = 8;
 
 bool MayWatch(const BackendTable& table, const Backend& backend, const WatchWant& want) {
   const bool confirmed = backend.staleness() >= 0;
@@ -29,6 +32,26 @@ std::uint64_t HashOfWatched(const mvcc::KeyRange& range) {
   return begin << 32 | Crc32c(range.unbounded ? 1 : 0, range.end);
 }
 
+std::optional<std::size_t> PlaceWatch(std::span<const WatchCandidate> candidates,
+                                      std::uint64_t hash, std::size_t place) {
+  if (candidates.empty()) return std::nullopt;
+  const std::size_t places = std::min(candidates.size(), kPlacesPerOrder);
+  const auto score = [seed = hash + place / places](const WatchCandidate& each) {
+    return Mix64(seed ^ each.node.value());
+  };
+  std::vector<std::uint64_t> scores(candidates.size());
+  std::transform(candidates.begin(), candidates.end(), scores.begin(), score);
+  const auto own = scores.begin() + static_cast<std::ptrdiff_t>(place % places);
+  std::partial_sort(scores.begin(), own + 1, scores.end(), std::greater());
+  // The difference wraps around, so the highest score follows the lowest.
+  const auto distance = [&](std::size_t index) { return *own - score(candidates[index]); };
+  std::optional<std::size_t> best;
+  for (std::size_t i = 0; i < candidates.size(); ++i) {
+    if (!candidates[i].skipped && (!best || distance(i) < distance(*best))) best = i;
+  }
+  return best;
+}
+
 std::optional<BackendId> ChooseForWatch(const BackendTable& table, const WatchWant& want) {
   const auto cost = [&](const Backend* each) {
     return std::tuple(each->id == want.avoid, each->health, each->state.overloaded);
@@ -42,13 +65,10 @@ std::optional<BackendId> ChooseForWatch(const BackendTable& table, const WatchWa
   }
   if (best == nullptr) return std::nullopt;
   std::erase_if(tier, [best](const Backend* each) { return each->rank != best->rank; });
-  std::sort(tier.begin(), tier.end(), [&](const Backend* a, const Backend* b) {
-    return WatchScore(want.hash, a->state.id) > WatchScore(want.hash, b->state.id);
-  });
-  // Overloaded backends count as places, so that their load moves no watch between the others.
-  std::size_t at = want.place;
-  while (cost(tier[at % tier.size()]) != cost(best)) ++at;
-  return tier[at % tier.size()]->id;
+  std::vector<WatchCandidate> candidates;
+  candidates.reserve(tier.size());
+  for (const Backend* each : tier) candidates.push_back({each->state.id, cost(each) != cost(best)});
+  return tier[*PlaceWatch(candidates, want.hash, want.place)]->id;
 }
 
 }  // namespace coppice::proxy

@@ -4,20 +4,27 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 
-#include "common/base/rng.h"
 #include "common/mvcc/types/key_range.h"
 #include "proxy/routing/backend_table.h"
 
 namespace coppice::proxy {
 
-// Rendezvous hashing (Thaler and Ravishankar, 1998): a range prefers the nodes with the highest
-// scores, so a learner that comes or goes moves only its share. Both functions give the same
-// results in every release.
+// Gives the same result in every release.
 std::uint64_t HashOfWatched(const mvcc::KeyRange& range);
-inline std::uint64_t WatchScore(std::uint64_t hash, NodeId node) {
-  return Mix64(hash ^ node.value());
-}
+
+struct WatchCandidate {
+  NodeId node;
+  bool skipped = false;  // it keeps its position, so that no watch moves between the others
+};
+
+// Returns the index of the candidate that is to serve a range, unless all are skipped. The range
+// orders them by rendezvous hashing (Thaler and Ravishankar, 1998), and up to eight proxies with
+// consecutive places take consecutive ones. Further proxies use another order, so a learner that
+// comes or goes moves only the watches that have it among their first eight.
+std::optional<std::size_t> PlaceWatch(std::span<const WatchCandidate> candidates,
+                                      std::uint64_t hash, std::size_t place);
 
 struct WatchWant {
   std::uint64_t hash = 0;
@@ -28,7 +35,7 @@ struct WatchWant {
   std::optional<BackendId> fresher_than{};
 };
 
-// Returns a backend of the best tier, by its score. Overloaded backends are skipped while another
+// Returns a backend of the best tier, by PlaceWatch. Overloaded backends are skipped while another
 // of the same health is not.
 std::optional<BackendId> ChooseForWatch(const BackendTable& table, const WatchWant& want);
 

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/rng.h"
 #include "proxy/testing/routing_fixture.h"
 
 namespace coppice::proxy {
@@ -132,6 +133,36 @@ TEST_F(RoutingTest, AnOverloadedLearnerGetsNoNewWatches) {
   state.overloaded = true;
   Say(chosen, state);
   EXPECT_EQ(ChooseForWatch(table, {.hash = 1}), chosen == a ? b : a);
+}
+
+std::vector<WatchCandidate> CandidatesUpTo(std::uint64_t count) {
+  std::vector<WatchCandidate> candidates;
+  for (std::uint64_t id = 1; id <= count; ++id) candidates.push_back({NodeId(Mix64(id))});
+  return candidates;
+}
+
+TEST(PlaceWatch, ProxiesShareFewLearnersEvenlyAndDoNotCollideAtMany) {
+  for (std::uint64_t hash = 0; hash < 100; ++hash) {
+    std::vector<int> few(5);
+    for (std::size_t place = 0; place < 15; ++place)
+      ++few[*PlaceWatch(CandidatesUpTo(5), hash, place)];
+    EXPECT_EQ(few, std::vector<int>(5, 3));
+    std::vector<int> many(10);
+    for (std::size_t place = 0; place < 8; ++place) {
+      EXPECT_EQ(++many[*PlaceWatch(CandidatesUpTo(10), hash, place)], 1);
+    }
+  }
+}
+
+TEST(PlaceWatch, OneMoreOfManyLearnersMovesFewWatches) {
+  const auto before = CandidatesUpTo(200);
+  const auto after = CandidatesUpTo(201);
+  int moved = 0;
+  for (std::size_t place = 0; place < 1000; ++place) {
+    moved +=
+        PlaceWatch(before, Mix64(place), place) != PlaceWatch(after, Mix64(place), place) ? 1 : 0;
+  }
+  EXPECT_LT(moved, 50);
 }
 
 }  // namespace
