@@ -53,6 +53,7 @@ ProxyLoop::ProxyLoop(io::Loop& loop, Settings settings)
                  [this] { return ready() && settings_.host->hang().empty(); },
                  settings_.host->MakeOffload(loop, "json")},
                 *settings_.node.metrics) {
+  meter_.SetDelaySource(node_.delays());
   frontend_.leader().Update(false);
   node_.SetOnChange([this] { OnChange(); });
   AddGauges(*settings_.node.metrics);

@@ -95,6 +95,9 @@ class RaftDriver {
   bool stalled() const { return stalled_; }  // the log waits for disk space
   // This voter leads, and has committed none of its pending entries for several seconds.
   bool commit_stalled() const { return commit_stalled_; }
+  bool AwaitsSync() const {  // as in node::Log
+    return stalled_ || (write_ && (!write_->appended || write_->first <= status_.commit + 1));
+  }
   const wal::Wal& wal() const { return *wal_; }
   // Of the core's term and vote, what the syncs that have ended cover.
   const raft::HardState& saved() const { return saved_; }

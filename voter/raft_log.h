@@ -76,6 +76,7 @@ class RaftLog final : public node::Log {
   bool HasWork() const override;
   Time NextDeadline() const override;
   Standing standing() const override;
+  bool AwaitsSync() const override { return driver_.AwaitsSync(); }
   bool HasWay() const override { return leads() || leader_link_.up(); }
   replica::Registration Own() const override;
   std::pair<Index, Index> Awaited() const override { return proposals_.Awaited(); }

@@ -85,6 +85,7 @@ class PendingCall : public Replier,
   void Parts(std::uint64_t total, std::unique_ptr<PartSource> source) override;
   bool IsAwaited() const override { return call_ != nullptr; }
   void OnLimited(Micros wait) override { arrived_ += wait; }
+  bool OnGrouped(std::uint64_t /*group*/) override { return true; }
   Time ExtendDeadline() override;
   void OnShared(const SharedBytes& response) override { shared_ = &response; }
   void OnDone() override;

@@ -151,6 +151,9 @@ class Replier {
   virtual void OnHeld() {}
   // A rate limit delays the request by `wait`, or refuses it after that time.
   virtual void OnLimited(Micros /*wait*/) {}
+  // A proxy has put the request into that group (DelaySource::Explain). Returns true if the caller
+  // enforces the deadline, and then stops awaiting the answer, so that the proxy need not track it.
+  virtual bool OnGrouped(std::uint64_t /*group*/) { return false; }
   // The read is queued behind other responses. Restarts its default timeout and
   // returns the new deadline, or returns 0 if the deadline is fixed.
   virtual Time ExtendDeadline() { return 0; }
@@ -173,6 +176,7 @@ class ForwardingReplier : public Replier {
   bool Postpone(std::uint64_t bytes) override { return replier_->Postpone(bytes); }
   void OnHeld() override { replier_->OnHeld(); }
   void OnLimited(Micros wait) override { replier_->OnLimited(wait); }
+  bool OnGrouped(std::uint64_t group) override { return replier_->OnGrouped(group); }
   Time ExtendDeadline() override { return replier_->ExtendDeadline(); }
   void OnShared(const SharedBytes& response) override { replier_->OnShared(response); }
   void Ok(std::span<const std::string_view> pieces, const Served& served) override {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -9,6 +10,7 @@
 #include "common/base/ids.h"
 #include "common/base/time.h"
 #include "common/io/activity.h"
+#include "common/load/wait_history.h"
 
 namespace coppice::load {
 
@@ -21,7 +23,8 @@ struct SlowRequest {
   std::uint32_t operations = 0;  // of a transaction
   std::string_view user{};
   io::Origin origin{};
-  Micros took = 0;  // includes the next three; for the rest, it waited for other nodes or requests
+  Micros took = 0;  // includes the next four, and the delays
+  Micros flow_control = 0;
   Micros limited = 0;
   Micros work = 0;
   Micros sending = 0;
@@ -30,6 +33,9 @@ struct SlowRequest {
   std::uint64_t bytes_out = 0;
   NodeId served_by{};
   std::string_view error{};
+  // These are optional, and called only if the request may be logged.
+  std::function<Delays()> delays{};
+  std::function<std::string_view(NodeId)> name_of{};
 };
 
 // Returns a user's bytes for a log line: quoted, escaped and shortened.

@@ -26,6 +26,24 @@ TEST(SlowLog, ALineSaysWhoWhatAndWhereTheTimeWent) {
             "500 bytes out, served by node 8e");
 }
 
+TEST(SlowLog, DelaysNameTheirNodesAndLeaveOutTheRequestsOwnWork) {
+  const Delays delays = {{WaitStage::kSilence, NodeId(7), kSecond},
+                         {WaitStage::kLogSync, NodeId(1), 2 * kSecond},
+                         {WaitStage::kApply, NodeId(1), 4 * kSecond}};
+  EXPECT_THAT(
+      Describe({.method = "Txn",
+                .writes = true,
+                .took = 8 * kSecond,
+                .limited = kSecond,
+                .work = 3 * kSecond,
+                .served_by = NodeId(1),
+                .delays = [&] { return Delays(delays); },
+                .name_of = [](NodeId node) { return node == NodeId(1) ? "v\n" : ""; }}),
+      testing::EndsWith(R"((rate limit 1.000s, silent backend node 7 1.000s, log sync at "v\x0a" )"
+                        R"(2.000s, apply at "v\x0a" 1.000s, applying 3.000s): 0 bytes in, )"
+                        R"(0 bytes out, served by "v\x0a")"));
+}
+
 TEST(SlowLog, AFailureIsNotCalledAWait) {
   EXPECT_EQ(Describe({.method = "Range", .origin = {0, 0x8e, 0}, .took = kSecond, .error = "late"}),
             R"(slow request: Range from node 8e took 1.000s: 0 bytes in, 0 bytes out, )"

@@ -20,6 +20,7 @@ coppice_library(node
     core/status_publisher.cc
     core/store_upkeep.cc
     core/tail_server.cc
+    core/wait_tracker.cc
     read_lease/board.cc
     read_lease/held_writes.cc
     read_lease/read_leases.cc
@@ -76,6 +77,7 @@ coppice_test(node_test
     core/snapshot_sources_test.cc
     core/store_upkeep_test.cc
     core/view_audience_test.cc
+    core/wait_tracker_test.cc
     read_lease/board_test.cc
     read_lease/held_writes_test.cc
     read_lease/io_loop_test.cc

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/node/core/facts_board.h"
+#include "common/node/core/wait_tracker.h"
 #include "common/node/tracing/node_tracing.h"
 #include "common/replica/replica_wire.h"
 
@@ -72,6 +73,7 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
       host_(*settings.host),
       index_(index),
       store_(store),
+      waits_(*settings.waits),
       metrics_(metrics),
       rules_([this, none = std::make_shared<const auth::Rules>()]() -> const auth::RulesPtr& {
         return facts_->rules_in_doubt() ? none : store_.View(index_).rules;
@@ -100,6 +102,7 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
       grant_(settings.tuning.read_grant),
       quota_time_(loop, *settings.host, settings.cpu_quota, index == 0) {
   node_.state().reads().SetMeter(meter_);
+  meter_.SetDelaySource(*this);
   requests_.SetRegistry(&registry_);
   requests_.SetRules(&rules_);
   if (settings.tracing != nullptr) requests_.SetTracer(&settings.tracing->tracer);
@@ -143,6 +146,11 @@ void IoServices::WaitIdle(Time until, std::function<void()> done) {
 }
 
 void IoServices::ViewPublished(Revision revision, const std::vector<mvcc::EventBatchPtr>& events) {
+  // If apply has blocked this loop, proxies must learn why it was silent before they get answers.
+  if (waits_.unblocked_at() > reported_at_ + 2 * kStateInterval) {
+    reported_at_ = waits_.unblocked_at();
+    requests_.Broadcast(io::FrameType::kNodeState, StateBytes(), links::RequestServer::To::kInUse);
+  }
   node_.state().ViewPublished();
   watches_.OnEvents(revision, events);
 }
@@ -194,6 +202,7 @@ void IoServices::Tick() {
   timer_ = loop_.RunAt(loop_.now() + kStateInterval, [this] { Tick(); });
   UpdateGrant();
   UpdateHealth();
+  reported_at_ = loop_.now();
   if (requests_.connections() > 0) {
     const bool all = ++ticks_ % kUnusedEvery == 0;
     requests_.Broadcast(io::FrameType::kNodeState, StateBytes(),
@@ -261,7 +270,19 @@ std::string IoServices::StateBytes() {
   state.busy = grant_.busy();
   state.has_state = facts_->has_readable_state();
   state.overloaded = loop_.now() < overloaded_until_;
+  state.waits = waits_.Report(loop_.now());
   return replica::EncodeNodeState(state);
+}
+
+load::Delays IoServices::Explain(WaitPath path, std::uint64_t /*group*/, Time from,
+                                 Time now) const {
+  return waits_.Explain(path, from, now);
+}
+
+std::string_view IoServices::NodeName(NodeId node) const {
+  if (facts_->members == nullptr) return {};
+  const auto it = std::ranges::find(*facts_->members, node, &replica::Registration::id);
+  return it == facts_->members->end() ? std::string_view() : it->name;
 }
 
 void IoServices::Greet(io::Connection& connection) {

@@ -29,6 +29,8 @@
 
 namespace coppice::node {
 
+class WaitTracker;
+
 // What all io loops of a store-holding process are made from.
 struct IoSettings {
   process::Host* host = nullptr;
@@ -42,6 +44,7 @@ struct IoSettings {
   auth::Settings auth;
   bool authenticates_peers = false;  // process::AuthenticatesPeers
   NodeTracing* tracing = nullptr;
+  WaitTracker* waits = nullptr;
   api::HighWaterMarks* marks = nullptr;
   mvcc::EventMemory events;
 };
@@ -63,7 +66,7 @@ struct ViewFigures {
 // One io loop of a voter or learner: its clients' gRPC methods, its internal request connections,
 // the node that answers both, its watches, and its way to the leader.
 // Thread: its loop's (constructed before it runs).
-class IoServices final : public IoPort {
+class IoServices final : public IoPort, private api::DelaySource {
  public:
   IoServices(io::Loop& loop, int index, const IoSettings& settings, mvcc::Store& store,
              CorePort& core, metrics::Registry& metrics);
@@ -110,6 +113,9 @@ class IoServices final : public IoPort {
   }
 
  private:
+  load::Delays Explain(WaitPath path, std::uint64_t group, Time from, Time now) const override;
+  std::string_view NodeName(NodeId node) const override;
+
   void Tick();
   void UpdateHealth();
   void UpdateFigures();
@@ -123,6 +129,8 @@ class IoServices final : public IoPort {
   const process::Host& host_;
   const int index_;
   mvcc::Store& store_;
+  WaitTracker& waits_;
+  Time reported_at_ = 0;  // to the proxies
   FactsPtr facts_ = std::make_shared<const Facts>();
   api::EdgeMetrics metrics_;  // outlives the repliers
   links::RegistrySender registry_;

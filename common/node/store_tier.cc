@@ -126,6 +126,7 @@ IoSettings StoreTier::Settings() {
   settings.auth = options_.flags.auth;
   settings.authenticates_peers = process::AuthenticatesPeers(options_.flags);
   settings.tracing = tracing();
+  settings.waits = &core_.waits();
   settings.marks = &marks_;
   const auto limits = mvcc::EventLimits::For(runtime_.memory().limit(), runtime_.io_count());
   settings.events = {options_.tuning.event_limits.value_or(limits), runtime_.memory()};

@@ -1,5 +1,6 @@
 #include "common/replica/replica_wire.h"
 
+#include <algorithm>
 #include <limits>
 
 #include "common/base/coding.h"
@@ -17,6 +18,29 @@ std::uint64_t PackAge(Micros age) {
 Micros UnpackAge(std::uint64_t value) {
   constexpr auto kMax = static_cast<std::uint64_t>(std::numeric_limits<Micros>::max());
   return value == 0 ? -1 : static_cast<Micros>(value > kMax ? kMax : value - 1);
+}
+
+constexpr std::size_t kWaitsMax = 32;
+constexpr Micros kWaitAgeMsMax = 0xfff;
+constexpr Micros kWaitLengthMsMax = 0xffffff;
+
+std::uint64_t PackWait(const Wait& wait) {
+  const auto ms = [](Micros time, Micros max) {
+    return static_cast<std::uint64_t>(std::clamp<Micros>(time / kMillisecond, 0, max));
+  };
+  return ms(wait.ended - wait.began, kWaitLengthMsMax) << 20 | ms(-wait.ended, kWaitAgeMsMax) << 8 |
+         (wait.open ? 1U : 0U) << 7 | static_cast<std::uint64_t>(wait.path) << 4 |
+         static_cast<std::uint64_t>(wait.stage);
+}
+
+// Skips the stages and paths of later releases.
+void UnpackWait(std::uint64_t packed, std::vector<Wait>& out) {
+  const auto stage = static_cast<WaitStage>(packed & 0xf);
+  const std::uint64_t path = packed >> 4 & 7;
+  if (stage == WaitStage::kNone || stage > WaitStage::kNoLeader || path >= kWaitPaths) return;
+  const Time ended = -(static_cast<Micros>(packed >> 8) & kWaitAgeMsMax) * kMillisecond;
+  const Micros length = (static_cast<Micros>(packed >> 20) & kWaitLengthMsMax) * kMillisecond;
+  out.push_back({stage, static_cast<WaitPath>(path), ended - length, ended, (packed & 0x80) != 0});
 }
 
 }  // namespace
@@ -276,6 +300,7 @@ std::string EncodeNodeState(const NodeState& m) {
   PutIntField(out, 17, m.busy);
   if (m.commit_stalled) PutIntField(out, 18, 1);
   if (m.attached) PutIntField(out, 19, 1);
+  for (const Wait& wait : m.waits) PutIntField(out, 20, PackWait(wait));
   return out;
 }
 
@@ -300,6 +325,7 @@ bool DecodeNodeState(std::string_view bytes, NodeState& out) {
     if (field == 17) out.busy = static_cast<std::uint32_t>(value);
     if (field == 18) out.commit_stalled = value != 0;
     if (field == 19) out.attached = value != 0;
+    if (field == 20 && out.waits.size() < kWaitsMax) UnpackWait(value, out.waits);
     return true;
   });
   if (!ok || role < 1 || role > 3) return false;

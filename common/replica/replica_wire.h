@@ -8,6 +8,7 @@
 #include "common/base/entry.h"
 #include "common/base/ids.h"
 #include "common/base/time.h"
+#include "common/base/wait.h"
 #include "common/replica/registry/registration.h"
 
 // Payloads of the frames of class kTail and of the registry's and states' frames
@@ -94,6 +95,7 @@ struct NodeState {
   std::uint32_t busy = 0;       // percent of its recent time (node::ReadGrant::busy); 0 before 0.10
   bool commit_stalled = false;  // as in ReadRoundReply
   bool attached = false;        // writes go to an etcd, so they may work although no node is ready
+  std::vector<Wait> waits{};    // with the report as time 0, in whole milliseconds; from 0.14
 };
 
 // kRegistryFollow: proxy -> learner or voter, which from then on sends what changes in the

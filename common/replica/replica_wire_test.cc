@@ -91,8 +91,13 @@ TEST(ReplicaWire, RoundsStatesAndRenewalsRoundTrip) {
   state.reads_max = 250;
   state.busy = 93;
   state.alarms = 2;
+  state.waits = {{WaitStage::kLogSync, WaitPath::kWrites, -9 * kSecond, -40 * kMillisecond},
+                 {WaitStage::kRound, WaitPath::kReads, -kSecond, 0, true},
+                 {WaitStage::kQueue, WaitPath::kReads, -kSecond, 0}};
   NodeState back;
   ASSERT_TRUE(DecodeNodeState(EncodeNodeState(state), back));
+  state.waits.pop_back();  // only a later release could report that stage
+  EXPECT_EQ(back.waits, state.waits);
   EXPECT_EQ(back.revision, 99);
   EXPECT_EQ(back.staleness, 1500);
   EXPECT_EQ(back.alarms, 2U);

@@ -58,7 +58,7 @@ class ServerCall final : public Call,
   bool replied() const { return replied_; }
   bool silent() const { return silent_; }
   bool with_handler() const { return heard_ && !finished_ && !queued(); }
-  Time opened_at() const { return opened_at_; }
+  Time opened_at() const override { return opened_at_; }
   // The header block is complete: checks it, and starts the method or answers with an error.
   void Start(const RequestHead& head);
   void Receive(std::string_view data);

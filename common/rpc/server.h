@@ -92,6 +92,7 @@ class Call {
   virtual const Metadata& metadata() const = 0;
   virtual Time deadline() const = 0;  // kNever if the client gave none
   virtual int listener() const = 0;   // index of the address the client came in by (Server::Listen)
+  virtual Time opened_at() const { return kNever; }  // when its headers came; kNever: unknown
   virtual io::Origin origin() const { return {}; }
   // Shared by the connection's calls. Null if it is gone, or carries no other call.
   virtual OwnRevision* own_revision() { return nullptr; }

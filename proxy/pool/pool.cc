@@ -308,6 +308,7 @@ void Pool::OnFrame(links::Backend& backend, const io::Frame& frame) {
 void Pool::OnNodeState(Entry& entry, const replica::NodeState& state) {
   table_[entry.id].other_zone = !discovery_.InOwnZone(entry.node);
   table_.Heard(entry.id, state, loop_.wake_time());
+  waits_.Heard(table_[entry.id], /*reported=*/true);
   discovery_.Heard(loop_.now(), entry.connection, state.registry_version);
   term_ = std::max(term_, state.term);
   diverged_ = diverged_ || (state.alarms & api::kDivergedBit) != 0;
@@ -397,8 +398,10 @@ void Pool::Tick() {
       row.round_trip = connection->round_trip();
       row.heard_at = std::max(row.heard_at, entry.backend->received_at());
       row.other_zone = !discovery_.InOwnZone(entry.node);
+      waits_.Heard(row, /*reported=*/false);
     }
   }
+  waits_.Tick(loop_.now());
   table_.Update(loop_.now());
   discovery_.Poll(loop_.now(), dialer_);
   UpdatePlan();

@@ -16,6 +16,7 @@
 #include "common/links/backend.h"
 #include "common/links/lookout.h"
 #include "common/replica/registry/registry.h"
+#include "proxy/pool/backend_waits.h"
 #include "proxy/pool/cluster_guard.h"
 #include "proxy/pool/connection_plan.h"
 #include "proxy/pool/dialer.h"
@@ -34,6 +35,7 @@ namespace coppice::proxy {
 // - Discovery follows the registry.
 // - BackendTable ranks the backends, for the choosers of reads, writes and watches.
 // - WatchPlacement finds the learner for a watched range, connected or not.
+// - BackendWaits remembers what held the backends up, for the slow-request log.
 //
 // Thread: its loop's.
 class Pool final : public links::Backend::Observer, private links::Lookout::Owner {
@@ -86,6 +88,7 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
 
   BackendTable& table() { return table_; }
   const BackendTable& table() const { return table_; }
+  const BackendWaits& waits() const { return waits_; }
   ReadChooser& reads() { return reads_; }
   // Asks the chooser for that kind of request. `avoid` has just refused or lost it.
   std::optional<BackendId> Choose(const Want& want, std::optional<BackendId> avoid = {});
@@ -166,6 +169,7 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   Addresses upstreams_;
   BackendTable table_;
   ReadChooser reads_;
+  BackendWaits waits_;
   const std::shared_ptr<links::OwnLineage> lineage_;
   ClusterGuard guard_;
   links::Lookout lookout_;

@@ -3,6 +3,7 @@
 #include <absl/hash/hash.h>
 
 #include <algorithm>
+#include <bit>
 #include <functional>
 #include <utility>
 
@@ -139,6 +140,13 @@ std::size_t Coalescer::waiters(GroupId id) const {
   if (!Alive(id)) return count;
   for (std::uint32_t i = groups_[id.slot]->first; i != kNone; i = waiters_[i].next) ++count;
   return count;
+}
+
+const Trip* Coalescer::LastTrip(GroupId id) const {
+  if (id.slot >= groups_.size()) return nullptr;
+  const Group& group = *groups_[id.slot];
+  const std::uint32_t last = group.generation - (group.state == Group::State::kFree ? 1 : 0);
+  return last == id.generation ? &group.trip : nullptr;
 }
 
 bool Coalescer::IsAwaited(GroupId id) const {
@@ -282,7 +290,8 @@ void Coalescer::AddWaiter(Time now, std::uint32_t slot, const api::Request& requ
                      kNone,
                      group.paced};
   if (group.paced) pacer_.Arrived(now, ConnectionOf(request));
-  due_.Add(index, request.deadline);
+  const auto id = std::bit_cast<std::uint64_t>(GroupId{slot, group.generation});
+  if (!waiters_[index].replier->OnGrouped(id)) due_.Add(index, request.deadline);
   ++group.sharers;
   (group.last == kNone ? group.first : waiters_[group.last].next) = index;
   group.last = index;
@@ -324,7 +333,8 @@ std::unique_ptr<api::Replier> Coalescer::LeaveGroup(std::uint32_t index) {
 }
 
 // Some of them each time, so that it does not take long.
-void Coalescer::DropUnawaited() {
+bool Coalescer::DropUnawaited() {
+  int dropped = 0;
   for (std::size_t i = std::min(waiters_.size(), kLookedAtOnceMax); i > 0; --i) {
     if (looked_ >= waiters_.size()) looked_ = 0;
     const std::uint32_t index = looked_++;
@@ -333,7 +343,9 @@ void Coalescer::DropUnawaited() {
     const GroupId id{waiter.group, groups_[waiter.group]->generation};
     LeaveGroup(index);
     if (Alive(id) && groups_[id.slot]->first == kNone) TakeWaiters(id);
+    if (++dropped == kExpiredAtOnceMax) return true;
   }
+  return false;
 }
 
 std::uint32_t Coalescer::Lookup(std::uint64_t hash, const api::Request& request) const {

@@ -34,7 +34,8 @@ struct GroupId {
 // meet. Beyond it only while more than `share_above` are outstanding: then a group that is like
 // one in flight gathers until that one returns, or for `gather_max`.
 // Linearizable reads of keys also wait for the Pacer, and can be joined meanwhile.
-// Each waiter keeps its own deadline; one that gives up changes nothing for the others.
+// Each waiter has its own deadline, which for a client's call only the edge tracks. One that gives
+// up changes nothing for the others.
 //
 // Pure: requests, answers and `now` in; what to send, and calls of repliers, out. No allocation per
 // request once warm. Thread: its loop's.
@@ -67,6 +68,8 @@ class Coalescer {
   std::size_t waiters(GroupId id) const;
   // The owner's part of a group's record. It never moves, and is kept until the slot is reused.
   Trip& TripOf(GroupId id) const { return groups_[id.slot]->trip; }
+  // The same, also while the clients of a group that is over are answered. Null after reuse.
+  const Trip* LastTrip(GroupId id) const;
   // The group in that slot, which may be over.
   GroupId InSlot(std::uint32_t slot) const { return {slot, groups_[slot]->generation}; }
   std::size_t slots() const { return groups_.size(); }
@@ -149,7 +152,7 @@ class Coalescer {
   std::uint32_t TakeWaiters(GroupId id);  // ends the group; the first of its waiters
   std::unique_ptr<api::Replier> FreeWaiter(std::uint32_t index, std::uint32_t& next);
   std::unique_ptr<api::Replier> LeaveGroup(std::uint32_t index);
-  void DropUnawaited();
+  bool DropUnawaited();  // true if it stopped at kExpiredAtOnceMax
   bool Alive(GroupId id) const {
     return id.slot < groups_.size() && groups_[id.slot]->generation == id.generation &&
            groups_[id.slot]->state != Group::State::kFree;
@@ -167,7 +170,7 @@ class Coalescer {
   std::vector<std::uint32_t> free_groups_;
   std::vector<Waiter> waiters_;
   std::vector<std::uint32_t> free_waiters_;
-  DueQueue due_;              // the waiters' deadlines
+  DueQueue due_;              // the deadlines that the edge does not track
   std::uint32_t looked_ = 0;  // DropUnawaited goes on at this waiter
   replica::Pacer pacer_;
   std::vector<std::uint32_t> paced_;  // groups that join gathering_ when the pacer says so
@@ -178,16 +181,16 @@ class Coalescer {
 
 template <typename Why>
 bool Coalescer::Expire(Time now, Why why) {
-  DropUnawaited();
+  const bool more = DropUnawaited();
   for (int i = 0; i < kExpiredAtOnceMax; ++i) {
     const auto index = due_.TakeDue(now);
-    if (!index) return false;
+    if (!index) return more;
     const std::uint32_t slot = waiters_[*index].group;
     const GroupId id{slot, groups_[slot]->generation};
     LeaveGroup(*index)->Fail(why(id));
     if (Alive(id) && groups_[slot]->first == kNone) TakeWaiters(id);
   }
-  return due_.next() <= now;
+  return more || due_.next() <= now;
 }
 
 }  // namespace coppice::proxy

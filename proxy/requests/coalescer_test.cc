@@ -12,6 +12,8 @@ namespace {
 // What became of one request.
 struct Outcome {
   bool has_room = true;
+  bool at_edge = false;
+  bool awaited = true;
   int answers = 0;
   std::string body;
   Status status;
@@ -21,6 +23,8 @@ class FakeReplier final : public api::Replier {
  public:
   explicit FakeReplier(Outcome& outcome) : outcome_(outcome) {}
   bool Postpone(std::uint64_t /*bytes*/) override { return !outcome_.has_room; }
+  bool OnGrouped(std::uint64_t /*group*/) override { return outcome_.at_edge; }
+  bool IsAwaited() const override { return outcome_.awaited; }
   void Ok(std::span<const std::string_view> pieces, const api::Served& /*served*/) override {
     ++outcome_.answers;
     for (const std::string_view piece : pieces) outcome_.body += piece;
@@ -221,6 +225,31 @@ TEST_F(CoalescerTest, WaitersLeaveFromAnyPlaceInTheirGroup) {
   for (const std::size_t i : {0U, 2U, 4U}) EXPECT_EQ(outcomes[i].status.message(), "late");
   for (const std::size_t i : {1U, 3U}) EXPECT_EQ(outcomes[i].body, "value");
   EXPECT_EQ(coalescer.requests(), 1U);
+}
+
+TEST_F(CoalescerTest, CallsThatTheEdgeTimesOutAreDroppedInBoundedParts) {
+  api::Request request = Range("key");
+  request.deadline = now;
+  for (int i = 0; i < 1500; ++i) {
+    outcomes.emplace_back().at_edge = true;
+    coalescer.Add(now, request, std::make_unique<FakeReplier>(outcomes.back()), true);
+  }
+  const auto why = [](GroupId) { return MakeStatus(StatusCode::kUnavailable, "late"); };
+  EXPECT_FALSE(coalescer.Expire(now, why));
+  EXPECT_EQ(coalescer.requests(), 1500U);
+  for (Outcome& outcome : outcomes) outcome.awaited = false;
+  EXPECT_TRUE(coalescer.Expire(now, why));
+  EXPECT_FALSE(coalescer.Expire(now, why));
+  EXPECT_EQ(coalescer.groups(), 0U);
+}
+
+TEST_F(CoalescerTest, ATripOutlastsItsGroupUntilTheSlotIsReused) {
+  const GroupId group = Add(Range("key"));
+  Answer(group, "value");
+  EXPECT_EQ(coalescer.LastTrip(group), &coalescer.TripOf(group));
+  EXPECT_EQ(coalescer.LastTrip({}), nullptr);
+  Add(Range("other"));
+  EXPECT_EQ(coalescer.LastTrip(group), nullptr);
 }
 
 TEST_F(CoalescerTest, ACrowdExpiresInPartsThatAreBounded) {

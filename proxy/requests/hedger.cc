@@ -132,8 +132,7 @@ bool Hedger::Answered(Time now, const Want& want, const Attempt& attempt, Backen
                       bool by_lease) {
   const bool hedge = winner != attempt.backend;
   const Attempt::Copy first{attempt.backend, attempt.sent_at};
-  const Time sent_at =
-      !hedge ? first.sent_at : attempt.hedges[winner == attempt.hedges[0].backend ? 0 : 1].sent_at;
+  const Time sent_at = !hedge ? first.sent_at : attempt.HedgeTo(winner).sent_at;
   // A read that a lease served says nothing about the latency of ReadIndex rounds.
   const ReadMode served = by_lease ? ReadMode::kSerializable : want.mode;
   PolicyOf(want).Answered(now, served, now - sent_at);

@@ -149,6 +149,8 @@ void ProxyNode::BeginTrip(GroupId id, const api::Request& request, bool read, bo
   Trip& trip = ClaimSlot(id);
   trip = {};
   trip.may_repeat = read || retry_safe;
+  const api::MethodInfo* const info = read ? nullptr : api::FindMethod(request.method);
+  trip.path = api::WaitPathOf(info != nullptr && info->writes, request.consistency.mode);
   trip.may_hedge =
       read && (request.method == api::Method::kRange || request.method == api::Method::kTxn);
   if (trip.may_hedge) {
@@ -217,8 +219,8 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
     backend = pool_.Choose({.leader = true}, trip.avoid);
   }
   if (!backend) {
-    if (trip.parked_at == 0) trip.parked_at = now;
-    const Time give_up_at = trip.hurried ? trip.parked_at + HurriedWait(trip.want) : kNever;
+    if (!trip.leg.stranded()) delays_.Move(trip, now, {NodeId(), now});
+    const Time give_up_at = trip.hurried ? trip.leg.since + HurriedWait(trip.want) : kNever;
     if (now >= give_up_at) {
       coalescer_.Fail(id, NoBackendFor(trip.want), true);
     } else {
@@ -226,7 +228,7 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
     }
     return Routed::kDone;
   }
-  trip.parked_at = 0;
+  delays_.Move(trip, now, {});
   if (request->own.revision != 0) {
     waiting_.Remove(id.slot);
     backend = gate_.Pass(id.slot, request->own, *backend, trip.want);
@@ -243,6 +245,7 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
   if (trip.want.costly && trip.place == 0 && pool_.reads().overflowed()) Count(counters_.held);
   if (std::exchange(trip.place, 0) != 0) coalescer_.Sent(id);
   trip.sent = {.backend = *backend, .sent_at = now};
+  trip.leg = {pool_.table()[*backend].state.id, now};
   if (++trip.tries > 1) Count(counters_.retried);
   if (trip.may_hedge) hedger_.Sent(now, id.slot, trip.want);
   if (request->method == api::Method::kLeaseKeepAlive)
@@ -298,8 +301,12 @@ void ProxyNode::HedgeLate(Time now) {
 // at most, so that a long one is not started again and again.
 void ProxyNode::NoteAnswer(GroupId id, BackendId backend, std::uint64_t bytes,
                            const api::Served& served) {
-  const Trip& trip = TripOf(id);
+  Trip& trip = TripOf(id);
   if (!trip.may_hedge) return;
+  if (backend != trip.sent.backend) {
+    const Time hedged_at = trip.sent.HedgeTo(backend).sent_at;
+    delays_.Move(trip, hedged_at, {pool_.table()[backend].state.id, hedged_at});
+  }
   costs_.Answered(trip.shape, bytes, served);
   const bool by_lease = served.mode == ReadMode::kLeased;
   if (!hedger_.Answered(loop_.now(), trip.want, trip.sent, backend, by_lease)) return;
@@ -458,7 +465,7 @@ void ProxyNode::ExtendDeadlines(Time now) {
   for (std::uint32_t slot = 0; slot < coalescer_.slots(); ++slot) {
     const GroupId id = coalescer_.InSlot(slot);
     const Trip& trip = TripOf(id);
-    if (!trip.may_hedge || trip.parked_at != 0 || trip.tries > kExtendedTriesMax) continue;
+    if (!trip.may_hedge || trip.leg.stranded() || trip.tries > kExtendedTriesMax) continue;
     if (trip.answered || trip.place != 0 ||
         std::find(busy.begin(), busy.end(), trip.sent.backend) != busy.end()) {
       coalescer_.ExtendDeadlines(id);
@@ -473,7 +480,7 @@ void ProxyNode::Expire(Time now) {
   const std::size_t groups = coalescer_.groups();
   const bool more_waiters = coalescer_.Expire(now, [this](GroupId id) {
     const Trip& trip = TripOf(id);
-    const bool no_leader = trip.parked_at != 0 && !pool_.HasLeader();
+    const bool no_leader = trip.leg.stranded() && !pool_.HasLeader();
     return api::ToStatus(no_leader ? api::EtcdError::kNoLeader : api::EtcdError::kTimeout);
   });
   expire_at_ = more || more_waiters ? now : now + kExpireInterval;

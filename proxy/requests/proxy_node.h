@@ -22,6 +22,7 @@
 #include "proxy/requests/shared_answers.h"
 #include "proxy/requests/shared_read.h"
 #include "proxy/requests/term_floor.h"
+#include "proxy/requests/trip_delays.h"
 #include "proxy/requests/waiting_groups.h"
 #include "proxy/routing/read_costs.h"
 
@@ -69,6 +70,7 @@ class ProxyNode final : public api::Node,
   const TermFloor& term_floor() const { return term_floor_; }
   api::HighWaterMarks& marks() { return term_floor_.marks(); }
   SharedReadCheck& check() { return check_; }
+  const api::DelaySource& delays() const { return delays_; }
   Pool& pool() { return pool_; }
   const Pool& pool() const { return pool_; }
   bool ready() const { return pool_.AnyReady(); }
@@ -130,6 +132,7 @@ class ProxyNode final : public api::Node,
   Hedger hedger_;
   SharedAnswers shared_;
   ReadCosts costs_;
+  TripDelays delays_{coalescer_, pool_};
   bool closing_ = false;
   Time expire_at_ = 0;
   Time extended_at_ = 0;

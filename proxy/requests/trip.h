@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 
+#include "common/load/wait_history.h"
 #include "proxy/routing/read_chooser.h"
 #include "proxy/routing/read_costs.h"
 
@@ -16,11 +17,21 @@ struct Attempt {
     Time sent_at = 0;
   };
 
+  const Copy& HedgeTo(BackendId other) const { return hedges[other == hedges[0].backend ? 0 : 1]; }
+
   BackendId backend = 0;
   Time sent_at = 0;
   std::array<Copy, 2> hedges{};  // the second is for when the first one's backend hangs too
   std::uint8_t hedged = 0;       // how many of them were sent
   bool racing = false;           // a hedge is in flight, and none has failed
+};
+
+// Leg is where a request waits now.
+struct Leg {
+  bool stranded() const { return since != 0 && node == NodeId(); }
+
+  NodeId node;     // 0: no backend is fit for it
+  Time since = 0;  // 0: it is in one of the proxy's queues
 };
 
 // Trip is the routing state in a request group's record. The ProxyNode maintains it.
@@ -34,10 +45,13 @@ struct Trip {
   int tries = 0;
   Want want;
   std::optional<BackendId> avoid;  // has refused or lost it
-  Time parked_at = 0;              // since when no backend is fit for it; 0: it was sent
   std::int64_t place = 0;          // among the reads that wait for capacity; 0: it does not wait
   Time held_at = 0;                // since when it does
   Attempt sent;                    // the last one
+
+  Leg leg;
+  WaitPath path = WaitPath::kAll;
+  load::Delays earlier;  // of the legs before
 };
 
 }  // namespace coppice::proxy

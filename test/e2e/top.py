@@ -205,7 +205,7 @@ def logs_slow_requests(cluster):
         reading = "(, reading .*)?" if name == "p1" else ", reading .*"  # a proxy hears of whole milliseconds
         pattern = (re.escape(f'slow request: Range of "{ODD_KEY_SHOWN}" to "{ODD_KEY_SHOWN[:-1]}0" by user '
                              f'"{ODD_USER_SHOWN}" from {source}:') +
-                   rf"\d+ took \S+ \(waiting \S+{reading}\): 500[01] keys scanned, \d+ bytes in, \d+ bytes out")
+                   rf"\d+ took \S+ \([^)]*{reading}\): 500[01] keys scanned, \d+ bytes in, \d+ bytes out")
 
         def logged():
             post(cluster, name, "kv/range", token, sort_target="VALUE", limit=1, **prefix(ODD_KEY))

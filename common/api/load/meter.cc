@@ -22,6 +22,16 @@ constexpr std::uint64_t kNeverPostponedBytes = 1024;
 constexpr int kChargedPerTickMax = 1000;
 constexpr Micros kChargedAfter = 500 * kMillisecond;
 constexpr std::string_view kAbandoned = "the client canceled it, or its deadline passed";
+// A client cancels at its own deadline, which comes a little before the server's.
+constexpr Micros kDeadlineSkewMax = 100 * kMillisecond;
+
+// The base of a Tracked that is no call, and so never hears that its client has left.
+class WrappedReplier : public ForwardingReplier {
+ public:
+  explicit WrappedReplier(std::unique_ptr<Replier> replier)
+      : ForwardingReplier(std::move(replier)) {}
+  virtual void OnDone() {}
+};
 
 void WriteSlowLine(const std::optional<std::string>& line) {
   if (line) COPPICE_LOG(kWarn, "{}", *line);
@@ -31,13 +41,16 @@ void WriteSlowLine(const std::optional<std::string>& line) {
 
 // A request in progress. The views are valid until it is answered.
 struct Meter::Ticket : PendingCalls::Link {
-  Ticket(Meter& its_meter, const Request& request)
+  Ticket(Meter& its_meter, const Request& request, Time call_opened)
       : meter(&its_meter),
         method(request.method),
+        mode(request.consistency.mode),
         bytes(request.bytes),
         principal(request.principal),
         origin(request.origin),
         arrived(its_meter.loop_.wake_time()),
+        opened(std::min(call_opened, arrived)),
+        deadline(request.deadline),
         charged_until(arrived) {
     InsertBefore(its_meter.tickets_);
   }
@@ -55,17 +68,28 @@ struct Meter::Ticket : PendingCalls::Link {
   void Finish(const Served* served, std::string_view error) {
     if (meter != nullptr) meter->Finish(*this, served, error);
   }
+  bool Writes() const {
+    const MethodInfo* const info = FindMethod(method);
+    return info != nullptr && info->writes && !OnlyReads(method, bytes);
+  }
   bool MayDelete() const {
     return meter != nullptr && (method == Method::kDeleteRange || method == Method::kTxn);
   }
 
   Meter* meter;  // null once it is counted, or the meter is gone
   Method method;
+  ReadMode mode;
   bool was_limited = false;
+  bool logged = false;
+  const char* left_with = nullptr;  // the error of a client that no longer waits
   std::string_view bytes;
   Principal principal;
   io::Origin origin;
   Time arrived;
+  Time opened;  // earlier, if the call waited for its own upload or for memory
+  Time deadline;
+  std::uint64_t group = 0;
+  const load::Delays* before_sending = nullptr;  // of a response in parts
   Time charged_until;
   Micros limited = 0;
   Time sending_since = 0;  // 0: it has no response in parts
@@ -86,6 +110,8 @@ class Meter::TrackedParts final : public PartSource {
     ticket_.bytes = request.bytes;
     ticket_.principal = request.principal;
     ticket_.sending_since = from.meter->loop_.now();
+    if (ticket_.sending_since - from.arrived >= Wait::kMin) delays_ = from.meter->Explain(from);
+    ticket_.before_sending = &delays_;
     ticket_.InsertBefore(from);
     from.Detach();
   }
@@ -114,6 +140,7 @@ class Meter::TrackedParts final : public PartSource {
  private:
   Ticket ticket_;
   std::string memory_;
+  load::Delays delays_;
   const std::unique_ptr<PartSource> source_;
 };
 
@@ -127,8 +154,8 @@ class Meter::Tracked final : public Base, public Recycled<Tracked<Base>> {
 
   // The base may point the request's views to its own copy, which the ticket then uses.
   template <typename... Args>
-  Tracked(Meter& meter, const Request& request, Args&&... args)
-      : Base(std::forward<Args>(args)...), ticket_(meter, request) {}
+  Tracked(Meter& meter, const Request& request, Time opened, Args&&... args)
+      : Base(std::forward<Args>(args)...), ticket_(meter, request, opened) {}
   ~Tracked() override { ticket_.Finish(nullptr, kAbandoned); }
   Tracked(const Tracked&) = delete;
   Tracked& operator=(const Tracked&) = delete;
@@ -144,6 +171,14 @@ class Meter::Tracked final : public Base, public Recycled<Tracked<Base>> {
     ticket_.charged_until += wait;
     Base::OnLimited(wait);
   }
+  bool OnGrouped(std::uint64_t group) override {
+    ticket_.group = group;
+    return Base::OnGrouped(group);
+  }
+  void OnDone() override {
+    Base::OnDone();
+    if (ticket_.meter != nullptr) ticket_.meter->ClientLeft(ticket_);
+  }
   void Ok(std::span<const std::string_view> pieces, const Served& served) override {
     for (const std::string_view piece : pieces) ticket_.bytes_out += piece.size();
     if (ticket_.bytes_out > kNeverPostponedBytes && Postpone(ticket_.bytes_out)) return;
@@ -152,11 +187,11 @@ class Meter::Tracked final : public Base, public Recycled<Tracked<Base>> {
     Base::Ok(pieces, served);
   }
   void Fail(const Status& status) override {
-    ticket_.Finish(nullptr, MessageOf(status));
+    ticket_.Finish(nullptr, Base::IsAwaited() ? MessageOf(status) : kAbandoned);
     Base::Fail(status);
   }
   void FailNotProposed(const Status& status) override {
-    ticket_.Finish(nullptr, MessageOf(status));
+    ticket_.Finish(nullptr, Base::IsAwaited() ? MessageOf(status) : kAbandoned);
     Base::FailNotProposed(status);
   }
   void Parts(std::uint64_t total, std::unique_ptr<PartSource> source) override {
@@ -190,21 +225,34 @@ Meter::~Meter() {
 
 std::unique_ptr<Replier> Meter::Track(const Request& request, std::unique_ptr<Replier> replier) {
   if (timer_ == 0) ArmTimer();
-  return std::make_unique<Tracked<ForwardingReplier>>(*this, request, std::move(replier));
+  return std::make_unique<Tracked<WrappedReplier>>(*this, request, kNever, std::move(replier));
 }
 
 std::unique_ptr<Replier> Meter::Track(const PendingCall::Context& context, Request& request) {
   if (timer_ == 0) ArmTimer();
-  return std::make_unique<Tracked<PendingCall>>(*this, request, context, request);
+  return std::make_unique<Tracked<PendingCall>>(*this, request, context.call.opened_at(), context,
+                                                request);
 }
 
 inline void Meter::Finish(Ticket& ticket, const Served* served, std::string_view error) {
   ticket.Detach();
   Charge(ticket, /*ends=*/true);
-  // A wait at a rate limit is intended, and a backup is always long.
-  const bool slow = loop_.now() - ticket.arrived - ticket.limited >= settings_.slow_request ||
-                    (served != nullptr && served->work >= settings_.slow_work);
-  if (slow && ticket.method != Method::kSnapshot) LogSlow(ticket, served, error);
+  if (IsSlow(ticket) || (served != nullptr && served->work >= settings_.slow_work)) {
+    LogSlow(ticket, served, error);
+  }
+}
+
+// A wait at a rate limit is intended.
+inline bool Meter::IsSlow(const Ticket& ticket) const {
+  return loop_.now() - ticket.opened - ticket.limited >= settings_.slow_request;
+}
+
+// The node may hold the request for much longer, and fail it with an error that nobody gets.
+void Meter::ClientLeft(Ticket& ticket) {
+  const Micros skew = std::min((ticket.deadline - ticket.opened) / 4, kDeadlineSkewMax);
+  const bool expired = loop_.Refresh() >= ticket.deadline - skew;
+  ticket.left_with = expired ? "context deadline exceeded" : "context canceled";
+  if (IsSlow(ticket)) LogSlow(ticket, nullptr, {});
 }
 
 [[gnu::always_inline]] inline void Meter::Charge(Ticket& ticket, bool ends) {
@@ -252,21 +300,37 @@ std::string_view Meter::UserOf(const Principal& principal) {
   return user == nullptr ? principal.name : std::string_view(user->name);
 }
 
-void Meter::LogSlow(const Ticket& ticket, const Served* served, std::string_view error) {
+load::Delays Meter::Explain(const Ticket& ticket) const {
+  if (ticket.before_sending != nullptr) return *ticket.before_sending;
+  const Time from = ticket.arrived + ticket.limited;
+  if (source_ == nullptr || from >= loop_.now()) return {};
+  return source_->Explain(WaitPathOf(ticket.Writes(), ticket.mode), ticket.group, from,
+                          loop_.now());
+}
+
+void Meter::Log(load::SlowRequest request) {
+  if (source_ != nullptr) request.name_of = [this](NodeId node) { return source_->NodeName(node); };
+  WriteSlowLine(slow_log_.Add(request));
+}
+
+void Meter::LogSlow(Ticket& ticket, const Served* served, std::string_view error) {
+  // A backup is always long.
+  if (ticket.method == Method::kSnapshot || std::exchange(ticket.logged, true)) return;
   slow_requests_.Add();
   const Served known = served == nullptr ? Served() : *served;
   const Time now = loop_.now();
   const Subject subject = SubjectOf(ticket.method, ticket.bytes);
   const MethodInfo* const info = FindMethod(ticket.method);
-  WriteSlowLine(slow_log_.Add({
+  Log({
       .method = info == nullptr ? "a request" : info->name,
-      .writes = info != nullptr && info->writes && !OnlyReads(ticket.method, ticket.bytes),
+      .writes = ticket.Writes(),
       .key = subject.key,
       .range_end = subject.range_end,
       .operations = subject.operations,
       .user = UserOf(ticket.principal),
       .origin = ticket.origin,
-      .took = now - ticket.arrived,
+      .took = now - ticket.opened,
+      .flow_control = ticket.arrived - ticket.opened,
       .limited = ticket.limited,
       .work = known.work,
       .sending = ticket.sending_since == 0 ? 0 : now - ticket.sending_since,
@@ -274,8 +338,9 @@ void Meter::LogSlow(const Ticket& ticket, const Served* served, std::string_view
       .bytes_in = ticket.bytes.size(),
       .bytes_out = ticket.bytes_out,
       .served_by = known.by,
-      .error = error,
-  }));
+      .error = ticket.left_with != nullptr ? ticket.left_with : error,
+      .delays = [&] { return Explain(ticket); },
+  });
 }
 
 // A write's response is one piece.
@@ -303,7 +368,7 @@ void Meter::LogAbandoned(load::SlowRequest read, const Principal& principal) {
   if (read.work < settings_.slow_work) return;
   read.user = UserOf(principal);
   read.error = "the client left during the read";
-  WriteSlowLine(slow_log_.Add(read));
+  Log(std::move(read));
   if (timer_ == 0) ArmTimer();
 }
 
@@ -323,5 +388,4 @@ void Meter::Tick() {
   if (tickets_.next != &tickets_ || !slow_log_.idle()) ArmTimer();
 }
 
-// Flattening spares every request the calls that pass its replier along.
 }  // namespace coppice::api

@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "common/api/edge_call.h"
+#include "common/api/load/delay_source.h"
 #include "common/api/node.h"
 #include "common/base/metrics.h"
 #include "common/io/loop.h"
@@ -31,6 +32,9 @@ class Meter {
   ~Meter();
   Meter(const Meter&) = delete;
   Meter& operator=(const Meter&) = delete;
+
+  // The source must stay valid while requests can end.
+  void SetDelaySource(const DelaySource& source) { source_ = &source; }
 
   // Returns a replier that counts the request, and passes its answer on.
   std::unique_ptr<Replier> Track(const Request& request, std::unique_ptr<Replier> replier);
@@ -61,7 +65,11 @@ class Meter {
                       double weight);
   std::string_view PrefixOf(std::string_view key) const;
   std::string_view UserOf(const Principal& principal);
-  void LogSlow(const Ticket& ticket, const Served* served, std::string_view error);
+  bool IsSlow(const Ticket& ticket) const;
+  load::Delays Explain(const Ticket& ticket) const;
+  void ClientLeft(Ticket& ticket);
+  [[gnu::noinline]] void LogSlow(Ticket& ticket, const Served* served, std::string_view error);
+  void Log(load::SlowRequest request);
   [[gnu::noinline]] void LogDelete(const Ticket& ticket,
                                    std::span<const std::string_view> response);
   void ArmTimer();
@@ -69,6 +77,7 @@ class Meter {
 
   io::Loop& loop_;
   Authenticator* const authenticator_;
+  const DelaySource* source_ = nullptr;
   const load::Settings settings_;
   metrics::Counter& slow_requests_;
   load::Accounting accounting_;

@@ -94,6 +94,8 @@ class Log {
     bool rooted = true;              // false: a learner has no path to a voter
   };
   virtual Standing standing() const = 0;
+  // The oldest uncommitted entry is not on this voter's disk yet.
+  virtual bool AwaitsSync() const { return false; }
   // Signs of life can be sent towards the leader, or this node is it.
   virtual bool HasWay() const = 0;
   // What this node tells the registry of itself.

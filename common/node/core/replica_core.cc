@@ -202,7 +202,7 @@ void ReplicaCore::OnTurn(Time now) {
     TakeState(now);
   }
   TakeArrived(now);
-  applier_.Resume(now, *log_, applied_);
+  TimeApply(!applier_.caught_up(), [&] { applier_.Resume(now, *log_, applied_); });
   do {
     StepLog(now);
     Apply(now);
@@ -211,6 +211,7 @@ void ReplicaCore::OnTurn(Time now) {
   } while (HasWork());
   const bool installs = StepCatchUp(now);
   tail_.Step(now, *log_);
+  waits_.Observe(now, *log_, applier_, gate_);
   Reply();
   TellFacts(now);
   TrimIfIdle(now);
@@ -330,7 +331,7 @@ void ReplicaCore::Apply(Time now) {
     admission_.Committed(from_log_.committed);
     if (options_.tracing != nullptr) options_.tracing->Committed(from_log_.committed);
     tail_.Add(TailSource::Committed{from_log_.committed});
-    applier_.Apply(now, from_log_.committed, *log_, applied_);
+    TimeApply(true, [&] { applier_.Apply(now, from_log_.committed, *log_, applied_); });
     from_log_.committed.clear();
   }
   tail_.Step(now, *log_);

@@ -22,6 +22,7 @@
 #include "common/node/core/store_upkeep.h"
 #include "common/node/core/tail_server.h"
 #include "common/node/core/view_audience.h"
+#include "common/node/core/wait_tracker.h"
 #include "common/node/ports.h"
 #include "common/node/read_lease/read_leases.h"
 #include "common/node/snapshot/catch_up.h"
@@ -91,6 +92,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   io::Turns& turns() { return turns_; }  // for the log's parts
   mvcc::Store& store() { return machine_.store(); }
   links::OwnLineage& lineage() { return lineage_; }
+  WaitTracker& waits() { return waits_; }
   TailServer& tail() { return tail_; }
   ReadLeases& read_leases() { return read_leases_; }
   const replica::Registry& registry() const { return machine_.registry(); }
@@ -115,6 +117,13 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void TellView(int loop, std::vector<mvcc::EventBatchPtr> events);
   void StepGate(Time now);
   ReadLeases::Progress LeaseProgress() const { return {applied(), gate_.fresh_as_of()}; }
+  template <typename F>
+  void TimeApply(bool has_entries, F apply) {
+    if (!has_entries) return apply();
+    waits_.Set(runtime_.host().clock().Now(), WaitPath::kAll, WaitStage::kApply);
+    apply();
+    waits_.Set(runtime_.host().clock().Now(), WaitPath::kAll, WaitStage::kNone);
+  }
   void TrimIfIdle(Time now);
   void TellRegistry(const replica::RegistryChangesPtr& changes);
   void Reply();
@@ -142,6 +151,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   SnapshotPlanner snapshots_{options_.memory, options_.learner, machine_, applier_};
   replica::ReadGate gate_;
   std::atomic<Micros> round_trip_{0};  // the gate's, for the I/O loops
+  WaitTracker waits_;
   TailServer tail_;
   ReadLeases read_leases_;
   Enrollment enrollment_;

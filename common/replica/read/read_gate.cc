@@ -119,6 +119,15 @@ void ReadGate::On(Time now, const UpstreamAnswer& in, Output& out) {
   ServeApplied(out);
 }
 
+bool ReadGate::AwaitsApply() const {
+  return std::ranges::any_of(answered_, [](const Answered& each) { return !each.loops.empty(); });
+}
+
+bool ReadGate::AwaitsRound() const {
+  const auto has_reads = [](const Round& round) { return !round.members.loops.empty(); };
+  return !waiting_.loops.empty() || std::ranges::any_of(rounds_, has_reads);
+}
+
 // Rounds without local readers matter for freshness only, so a long list of them may lose one.
 void ReadGate::Remember(Answered answered) {
   if (answered_.size() >= kAnsweredMax && answered_.back().loops.empty()) answered_.pop_back();

@@ -134,6 +134,9 @@ class ReadGate {
   bool confirmed() const { return confirmed_; }
   Time last_confirmed() const { return last_confirmed_; }  // when its answer came; 0 = never
   int rounds_out() const { return static_cast<int>(rounds_.size()); }
+  // What local reads wait for.
+  bool AwaitsRound() const;
+  bool AwaitsApply() const;
   Micros round_trip() const { return srtt_; }
 
  private:

@@ -1,0 +1,67 @@
+#include "proxy/pool/backend_waits.h"
+
+#include <algorithm>
+
+namespace coppice::proxy {
+namespace {
+
+constexpr Micros kWaitsKeptFor = 600 * kSecond;     // after a node was last heard
+constexpr Micros kSilenceMin = 200 * kMillisecond;  // two reports of a backend in use
+
+}  // namespace
+
+void BackendWaits::Gaps::Seen(Time at) {
+  if (at - seen_at >= Backend::kReportLate) history.Add({stage, WaitPath::kAll, seen_at, at});
+  seen_at = at;
+}
+
+// An unused backend reports less often, so the end of such a gap must not count as a silence.
+void BackendWaits::Gaps::Explain(NodeId node, Time from, Time to, Micros& left,
+                                 load::Delays& out) const {
+  load::Delays past;
+  Micros rest = to - from;
+  history.Explain(WaitPath::kAll, node, from, to, rest, past);
+  Micros time = to - from - rest;
+  if (time < kSilenceMin) time = 0;
+  if (to - seen_at >= Backend::kReportLate) time += to - std::max(from, seen_at);
+  time = std::min(time, left);
+  if (time < Wait::kMin) return;
+  load::AddDelay(out, {stage, node, time});
+  left -= time;
+}
+
+void BackendWaits::Heard(const Backend& backend, bool reported) {
+  if (!backend.heard) return;
+  Node& node = nodes_[backend.state.id];
+  node.silences.Seen(backend.heard_at);
+  if (!reported) return;
+  for (Wait wait : backend.state.waits) {
+    wait.began += backend.heard_at;
+    wait.ended += backend.heard_at;
+    node.reported.Add(wait);
+  }
+}
+
+void BackendWaits::Tick(Time now) {
+  pauses_.Seen(now);
+  std::erase_if(nodes_, [now](const auto& each) {
+    return now - each.second.silences.seen_at > kWaitsKeptFor;
+  });
+}
+
+// Each cause also produces the symptoms after it: backends seem silent to a paused proxy, apply
+// can block a backend's reports, and a frozen backend finds that its round took long.
+void BackendWaits::Explain(NodeId node, WaitPath path, Time from, Time to,
+                           load::Delays& out) const {
+  Micros left = to - from;
+  if (left <= 0) return;
+  pauses_.Explain(NodeId(), from, to, left, out);
+  if (const auto it = nodes_.find(node); it != nodes_.end()) {
+    it->second.reported.Explain(WaitPath::kAll, node, from, to, left, out);
+    it->second.silences.Explain(node, from, to, left, out);
+    if (path != WaitPath::kAll) it->second.reported.Explain(path, node, from, to, left, out);
+  }
+  load::AddDelay(out, {WaitStage::kBackend, node, left});
+}
+
+}  // namespace coppice::proxy
