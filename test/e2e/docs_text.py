@@ -81,6 +81,8 @@ def unknown_names(page):
 
 
 def bad_structure(page):
+    if not re.search(r"^# ", page.prose, re.M):
+        yield "no title"
     if re.match(r"docs/internals/adr/\d", page.name):
         index = Page("docs/internals/adr/README.md")
         if "\nStatus: " not in page.text:
@@ -121,7 +123,7 @@ def main():
     results.case("source paths exist", check_pages, unknown_paths, with_results)
     results.case("quoted messages are in the code", check_pages, unknown_messages, pages)
     results.case("flags, metrics and classes are in the code", check_pages, unknown_names, pages)
-    results.case("pages are indexed", check_pages, bad_structure, pages)
+    results.case("pages have titles and are indexed", check_pages, bad_structure, pages)
     results.case("sources name existing pages", sources_name_existing_pages)
     results.case("planted mistakes are found", planted_mistakes_are_found)
     return results.close()
