@@ -25,6 +25,7 @@ NOT_RUN = {
     "deploy/test.sh": "runs this test",
     "test/e2e/docs": "this test and docs_text.py",
     "cmake": "covered by the build step of deploy/test.sh",
+    "go ": "clients.py builds and runs the program",
     "mkdocs": "covered by the docs step",
     "build-mutants/bin/coppice-sim-mutants": "covered by the mutants step",
     "build/bin/coppice-sim --seeds": "covered by the sim step",
@@ -45,7 +46,7 @@ OTHER_SUITES = {
     "docs/operating/install.md": "packages.py and from_source.py",
     "docs/operating/kubernetes-store.md": "kube_manual.py",
 }
-ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.7", "10.0.1.1", "10.0.2.1"]
+ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.7", "10.0.1.1", "10.0.1.2", "10.0.2.1", "10.0.2.2"]
 
 
 class Examples:
@@ -93,6 +94,7 @@ def one_voter(block, shell):
 
     assert "services/web" in shell.run_all(block("leases-and-locks", "lease grant")), "the lease has its key"
     assert "locked" in shell.run_all(block("leases-and-locks", "lock")), "the command runs under the lock"
+    assert "counter 1\nunlocked" in shell.run_all(block("cpp-client", "example-lock")), "the C++ example counts"
     for command in block("leases-and-locks", "elect"):
         shell.await_text(shell.start(command), "node-a")
     shell.run_all(block("load-generator", "report") + block("history-checker", "--record"))
@@ -172,16 +174,31 @@ def turn_on_tls(block, shell):
     shell.run_all(block("security", "NEW_CERT="))
     for command in block("security", "subjectAltName"):
         shell.run_all(for_voters(command))
-        for name, address in (("l1", "10.0.1.1"), ("p1", "10.0.2.1")):
+        for name, address in (("l1", "10.0.1.1"), ("l2", "10.0.1.2"), ("p1", "10.0.2.1"), ("p2", "10.0.2.2")):
             shell.run(command.replace("v1", name).replace("10.0.0.1", address))
     start_voters(shell, block("security", "coppice-voter"))
     variable, *servers = block("security", "coppice-learner")
     shell.run(variable)
-    shell.serve(*servers)
+    shell.serve(*servers, *(re.sub(r"\b([lp]|10\.0\.[12]\.)1\b", r"\g<1>2", server) for server in servers))
     health, = block("security", "etcdctl")
     shell.retry(health)
     assert "world" in shell.retry(health.replace("endpoint health", "get hello")), "the data survives the conversion"
     shell.run("! curl --cacert ca.crt https://10.0.0.1:2379/version")
+    eventually(lambda: shell.run_all(block("security", "coppicectl cluster")).count(" ok ") == 7, 30)
+
+
+def turn_on_peer_secret(block, shell):
+    logs = start_voters(shell, block("clustering", "coppice-voter"))
+    shell.run_all(block("peer-changes", "openssl"))
+    optional, = block("peer-changes", "coppice-voter")
+    shown = Page("docs/operating/peer-changes.md").code("text")[0].splitlines()
+    for step in (optional, optional.replace("--peer-secret-optional", "")):
+        for number, command in enumerate(for_voters(step)):
+            shell.stop(logs[number])
+            logs[number], = shell.serve(command)
+            log = shell.read(logs[number])
+            assert all(message in log for message in shown) == (step == optional), log
+    shell.retry("etcdctl_at 10.0.0.1 put hello world")
 
 
 def add_users(block, shell):
@@ -298,7 +315,8 @@ def main():
     examples = Examples()
     results = Results()
     results.each((one_voter, read_leases, local_cluster, maintain_and_restore, replace_and_recover, turn_on_tls,
-                  add_users, migrate, attach, slow_cluster, full_quota, simulator), examples, through=in_a_shell)
+                  turn_on_peer_secret, add_users, migrate, attach, slow_cluster, full_quota, simulator),
+                 examples, through=in_a_shell)
     results.case("every example is run", examples.check_all_taken)
     results.case("the servers' flags match the reference", docs_reference.server_flags)
     results.case("the tools' commands and flags match the reference", docs_reference.tool_flags)
