@@ -12,10 +12,11 @@ coppice_library(ctl STUBS
     txn_command.cc unused_flags.cc
     watch_command.cc watch_interactive.cc server_probe.cc child.cc
     catalog.cc completion_command.cc help_commands.cc discovery.cc printer_protobuf.cc progress_bar.cc
-    check_commands.cc maintenance_commands.cc server_memory.cc tls_probe.cc write_load.cc
+    check_commands.cc maintenance_commands.cc server_metrics.cc tls_probe.cc write_load.cc
     du_command.cc
     history/diff_command.cc history/extract.cc history/history_command.cc history/plan.cc
     history/reader.cc history/recovery.cc history/replay.cc history/span_flags.cc history/spool.cc
+    history/space_budget.cc history/space_guard.cc history/space_probe.cc
     history/undo_command.cc history/writer.cc
   DEPS client backup process mvcc_rocksdb disk base nlohmann_json::nlohmann_json absl::strings
        io OpenSSL::SSL)
@@ -30,5 +31,5 @@ coppice_test(ctl_test
   SOURCES flags_test.cc printer_test.cc requests_test.cc text_test.cc unused_flags_test.cc
           catalog_test.cc discovery_test.cc progress_bar_test.cc watch_test.cc write_load_test.cc
           attach_text_test.cc cluster_problems_test.cc printer_output_test.cc
-          top_text_test.cc history/plan_test.cc
+          top_text_test.cc history/plan_test.cc history/space_budget_test.cc
   DEPS ctl)

@@ -33,6 +33,11 @@ std::string Completed(std::string_view line, const std::string& current) {
   return out;
 }
 
+TEST(CompleteWord, UndosPrefixTakesNoValueAfterAKey) {
+  EXPECT_EQ(Completed("undo 5 /app/ --prefix", "--wi"), "--without-lease ");
+  EXPECT_EQ(Completed("undo 5 --prefix", "--wi"), "");
+}
+
 TEST(SelectCommand, AcceptsUniquePrefixes) {
   EXPECT_EQ(Selected("t"), "txn");
   EXPECT_EQ(Selected("end stat"), "endpoint status");

@@ -7,7 +7,7 @@
 
 #include "client/ctl/command.h"
 #include "client/ctl/progress_bar.h"
-#include "client/ctl/server_memory.h"
+#include "client/ctl/server_metrics.h"
 #include "client/ctl/text.h"
 #include "client/ctl/write_load.h"
 #include "common/process/signals.h"

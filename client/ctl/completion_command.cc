@@ -141,6 +141,8 @@ std::vector<std::string> AllCandidates(std::span<const std::string> words,
     selection.command->AddFlags(flags);
     if (UsesConsistencyFlags(selection.path)) AddConsistencyFlags(flags, options);
   }
+  std::vector<std::string> arguments;
+  flags.Parse(selection.rest, arguments);  // for TakesNext; an unfinished line may be invalid
   const std::string previous = words.empty() ? "" : words.back();
   if (previous.starts_with('-') && flags.TakesNext(previous)) {
     return (previous[1] == '-' ? flags.Find(previous.substr(2)) : flags.FindLetter(previous.back()))

@@ -142,6 +142,11 @@ Outcome FlagSet::Parse(std::span<const std::string> words,
       arguments.push_back(word);
       continue;
     }
+    const Flag* const flag = word[1] == '-' ? Find(std::string_view(word).substr(2)) : nullptr;
+    if (flag != nullptr && flag->bare != nullptr && arguments.size() >= flag->bare_after) {
+      *flag->bare = true;
+      continue;
+    }
     if (Outcome failed = word[1] == '-' ? ParseLong(words, i) : ParseLetters(words, i)) {
       return failed;
     }
@@ -176,7 +181,7 @@ bool FlagSet::TakesNext(const std::string& word) const {
   if (word.find('=') != std::string::npos) return false;
   const Flag* flag = word.starts_with("--") ? Find(std::string_view(word).substr(2))
                                             : LastOf(std::string_view(word).substr(1));
-  return flag && !std::holds_alternative<bool*>(flag->target);
+  return flag && !std::holds_alternative<bool*>(flag->target) && !(flag->bare && *flag->bare);
 }
 
 std::string FlagSet::Usage() const {

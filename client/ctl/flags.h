@@ -34,12 +34,18 @@ class FlagSet {
   void Suggest(std::vector<std::string> values) { flags_.back().suggestions = std::move(values); }
   // Makes the flag added last refuse an empty or a second value.
   void RequireSingleValue() { flags_.back().single_value = true; }
+  // Once `arguments` arguments precede the flag added last, it takes no next word and sets `bare`.
+  void BareAfter(std::size_t arguments, bool* bare) {
+    flags_.back().bare_after = arguments;
+    flags_.back().bare = bare;
+  }
 
   // Appends what is no flag to `arguments`.
   Outcome Parse(std::span<const std::string> words, std::vector<std::string>& arguments) const;
   // Values that the environment has for flags: PREFIX_DIAL_TIMEOUT for --dial-timeout.
   Outcome ReadEnvironment(std::string_view prefix) const;
-  // Whether `word` is a flag of this set whose value is the next word.
+  // Whether `word` is a flag of this set whose value is the next word. For BareAfter, call Parse
+  // first.
   bool TakesNext(const std::string& word) const;
   std::string Usage() const;
 
@@ -51,6 +57,8 @@ class FlagSet {
     bool is_duration;
     bool is_list = false;
     bool single_value = false;
+    std::size_t bare_after = 0;
+    bool* bare = nullptr;
     std::vector<std::string> suggestions{};
     mutable bool given = false;  // on the command line
 

@@ -10,7 +10,6 @@ import lzma
 import os
 import re
 import select
-import shlex
 import signal
 import socket
 import subprocess
@@ -22,76 +21,11 @@ from pathlib import Path
 
 import harness
 from cluster.ctl import environment
-from cluster.etcd import Etcd
 from cluster.gateway import b64
 from harness import coppicectl
 from support import stubs
 from support.docs_pages import Page
-from support.terminal import Terminal
-
-
-def under(prefix):
-    return {"key": b64(prefix), "range_end": b64(prefix[:-1] + "0")}
-
-
-def numbered(prefix, count, padding=0):
-    return {f"{prefix}{n:06}".encode(): b"value %d" % n + bytes(padding) for n in range(count)}
-
-
-class Store:
-    """Store talks to either server. Writes return their revision."""
-
-    def __init__(self, endpoint, channel, is_etcd):
-        self.endpoint, self.channel, self.is_etcd = endpoint, channel, is_etcd
-
-    def ask(self, rpc, **request):
-        return stubs.ask(self.channel, stubs.SERVICES[rpc], rpc, request, 60)
-
-    def put(self, key, value="", **fields):
-        return self.ask("Put", key=b64(key), value=b64(value), **fields).header.revision
-
-    def fill(self, pairs, each=128):
-        puts = [{"request_put": {"key": b64(key), "value": b64(value)}} for key, value in pairs.items()]
-        return [self.ask("Txn", success=puts[at:at + each]) for at in range(0, len(puts), each)][-1].header.revision
-
-    def delete(self, key):
-        return self.ask("DeleteRange", **(under(key) if key.endswith("/") else {"key": b64(key)})).header.revision
-
-    def read(self, prefix):
-        return {pair.key: pair.value for pair in self.ask("Range", **under(prefix)).kvs}
-
-    def revision(self):
-        return self.ask("Range", key=b64("any")).header.revision
-
-    def ctl(self, *words, **options):
-        return coppicectl(self.endpoint, *map(str, words), **options)
-
-    def refuses(self, cause, *words, **options):
-        error = coppicectl.fails(self.endpoint, *map(str, words), **options)
-        assert cause in error, error
-
-    def answer(self, words, answer="y", meanwhile=lambda: None):
-        """Runs a command on a terminal, and returns its output after the question."""
-        with contextlib.closing(Terminal()) as terminal:
-            terminal.type(shlex.join(coppicectl.command(self.endpoint, *map(str, words))) + "; echo status=$?\n")
-            terminal.await_output(b"Proceed?")
-            meanwhile()
-            terminal.type(answer + "\n")
-            terminal.await_output(b"status=0" if answer == "y" else b"status=1")
-            return terminal.output.decode()
-
-
-@contextlib.contextmanager
-def serve(kind, *flags):
-    with contextlib.ExitStack() as stack:
-        if kind == "etcd":
-            server = Etcd(stack.enter_context(tempfile.TemporaryDirectory()), 1, flags=flags)
-            stack.callback(server.stop)
-            endpoint = server.endpoints
-        else:
-            cluster = stack.enter_context(harness.coppice(1, 0 if flags else 1, 1, {"voter": list(flags)}))
-            endpoint = cluster.node("p1").client
-        yield Store(endpoint, stack.enter_context(stubs.channel(endpoint)), kind == "etcd")
+from support.undo_store import Store, numbered, serve, under
 
 
 @contextlib.contextmanager
@@ -209,14 +143,14 @@ def undo_with_a_held_write(store, prefix, meanwhile):
                     near, far = map(stack.enter_context, (relay.accept()[0], socket.create_connection((host, port))))
                     peers[near], peers[far], sent[near] = far, near, b""
                     continue
-                with contextlib.suppress(ConnectionError):
+                with contextlib.suppress(OSError):
                     data = ready.recv(65536)
                     if ready in sent:
                         sent[ready] += data
                         if b"hold this" in sent[ready]:
                             del sent[ready]
                             meanwhile(undo)
-                    (peers[ready] if data else peers.pop(ready)).sendall(data)
+                    peers[ready].sendall(data) if data else peers.pop(ready).shutdown(socket.SHUT_WR)
         return undo.returncode, *undo.communicate()
 
 
@@ -253,6 +187,41 @@ def an_empty_or_repeated_prefix_is_refused(store):
         store.refuses("--prefix is repeated", *words, "--yes", "--prefix", "/a/", "--prefix=/b/")
         store.refuses("--prefix is empty", *words, "--yes", "--prefix=")
         store.refuses("--prefix is empty", *words, "--yes", "--prefix", "")
+
+
+def undo_takes_a_key_and_a_bare_prefix(store):
+    store.fill({"/k/1": "", "/k/10": "", "/k/2": ""})
+    undo = ["undo", store.delete("/k/"), "--yes"]
+    for cause, *words in (("key is empty", ""), ("key is empty", "", "--prefix"), ("needs an argument", "--prefix"),
+                          ("needs a value", "--prefix", "--yes"), ("changed no key", "--prefix", "-y"),
+                          ("one way", "/k/", "--prefix", "/k/1"), ("one way", "/k/", "--prefix=/k/1"),
+                          ("one way", "--prefix", "/k/", "/k/1", "--prefix"), ("add --prefix", "/k/")):
+        store.refuses(cause, *undo, *words)
+    for count, words in enumerate((["/k/1"], ["/k/1", "--prefix", "--hex"], ["--prefix", "/k/"]), 1):
+        assert "Wrote 1 key" in store.ctl(*undo, *words) and len(store.read("/k/")) == count
+
+
+def history_of_an_unchanged_key_hints_at_prefix(store):
+    for since in ([], [f"--rev={store.put('/h/key')}"]):
+        for words, hinted in ((["/h/"], True), (["/h/key"], False), (["/h/none", "--prefix"], False)):
+            done = coppicectl.run(store.endpoint, "history", *words, *since)
+            assert done.returncode == 0 and ("add --prefix" in done.stderr) == hinted, done
+
+
+def keys_of_ended_leases_come_back_on_request(store):
+    for extract in (False, True):
+        early, late, live = leases = [store.ask("LeaseGrant", TTL=600).ID for _ in range(3)]
+        for number, lease in enumerate(leases):
+            store.put(f"/revoked/{number}", "old", lease=lease)
+        store.ctl("snapshot", "save", "leases.db")
+        revisions = f"{store.ask('LeaseRevoke', ID=early).header.revision}..{store.delete('/revoked/')}"
+        words = [*(["snapshot", "extract", "leases.db"] if extract else ["undo", revisions]), "--prefix=/revoked/"]
+        assert "add --without-lease" in store.ctl(*words, "--dry-run")
+        assert "add --without-lease" in store.ctl(*words[:-1], "--prefix=/revoked/0", "--yes")
+        report = store.answer([*words, "--without-lease"], meanwhile=lambda: store.ask("LeaseRevoke", ID=late))
+        assert "2 keys will not expire" in report, report
+        assert [pair.lease for pair in store.ask("Range", **under("/revoked/")).kvs] == [0, 0, live]
+        assert "Already in place: 3 keys" in store.ctl(*words, "--without-lease")
 
 
 def a_compressed_or_empty_backup_is_named(store):
@@ -372,8 +341,6 @@ def lower_server_limits_split_the_plan(kind):
 
 def a_plan_must_fit_in_the_quota(kind):
     with serve(kind, "--quota-backend-bytes=8000000") as store:
-        if not store.ask("Status").dbSizeQuota:
-            raise harness.Skip("this etcd does not report its quota")
         store.fill({f"/quota/{n}": os.urandom(500_000) for n in range(11)}, 1)
         store.refuses("NOSPACE", "undo", store.delete("/quota/"), "--yes")
         assert not store.read("/quota/")
@@ -445,6 +412,8 @@ CASES = [the_manual_recovers_keys_under_concurrent_writes, a_small_undo_is_one_r
          later_changes_and_ended_leases_are_left_alone, an_interrupted_undo_can_be_repeated,
          a_signal_ends_the_writes_with_a_summary, a_slow_undo_prints_no_progress_into_a_pipe,
          each_key_is_guarded_separately, a_range_reaches_back_past_an_undo, an_empty_or_repeated_prefix_is_refused,
+         undo_takes_a_key_and_a_bare_prefix, history_of_an_unchanged_key_hints_at_prefix,
+         keys_of_ended_leases_come_back_on_request,
          a_compressed_or_empty_backup_is_named, diff_says_that_a_single_key_did_not_change,
          binary_keys_and_values_stay_text, history_lists_the_newest_or_from_a_revision,
          refusals_name_the_cause_and_write_nothing, the_backup_script_records_its_last_success,

@@ -58,6 +58,14 @@ void PrintRevision(const RevisionSummary& summary, const Options& options) {
   if (more > 0) fmt::print("  ... and {} more\n", more);
 }
 
+void HintAtPrefix(const KeySpan& span, const Options& options) {
+  if (!span.end.empty()) return;
+  fmt::print(
+      stderr,
+      "Only the single key {} was searched. For the keys that begin with it, add --prefix.\n",
+      ShownBytes(span.key, options.hex));
+}
+
 class HistoryCommand final : public Command {
  public:
   std::string name() const override { return "history"; }
@@ -89,10 +97,13 @@ class HistoryCommand final : public Command {
     // A compaction may have removed the deletions of its own revision.
     const Revision first = std::max<Revision>(start_, 2);
     if (Outcome failed = reader.RequireReadable(first - 1)) return failed;
-    return Summarize(reader, first, reader.current(), [&](const RevisionSummary& found) {
+    std::int64_t listed = 0;
+    Outcome failed = Summarize(reader, first, reader.current(), [&](const RevisionSummary& found) {
       PrintRevision(found, context.options);
-      return --limit_ > 0;
+      return ++listed < limit_;
     });
+    if (!failed && listed == 0) HintAtPrefix(reader.span(), context.options);
+    return failed;
   }
 
  private:
@@ -121,7 +132,10 @@ class HistoryCommand final : public Command {
     for (const RevisionSummary& found : newest) PrintRevision(found, options);
     if (failed || std::ssize(newest) == limit_) return failed;
     std::fflush(stdout);
-    if (newest.empty()) fmt::print(stderr, "No matching revision was found.\n");
+    if (newest.empty()) {
+      fmt::print(stderr, "No matching revision was found.\n");
+      HintAtPrefix(reader.span(), options);
+    }
     if (oldest > 1) {
       fmt::print(stderr, "Revisions up to {} {}.\n", oldest,
                  oldest > reach ? "are compacted"

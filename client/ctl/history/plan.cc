@@ -74,8 +74,9 @@ std::string RepairLine(const KeyRepair& repair, bool hex) {
       return fmt::format("  skip    {}: too large for a transaction", key);
     default:
       if (repair.remove) return fmt::format("  delete  {}", key);
-      return fmt::format("  {:<7} {} ({})", repair.expected == 0 ? "restore" : "revert", key,
-                         HumanBytes(repair.value.bytes));
+      return fmt::format("  {:<7} {} ({}){}", repair.expected == 0 ? "restore" : "revert", key,
+                         HumanBytes(repair.value.bytes),
+                         repair.lease_dropped ? " without its lease" : "");
   }
 }
 

@@ -30,7 +30,8 @@ struct KeyRepair {
   Revision expected = 0;  // the mod revision that the key must still have; 0: it must be absent
   Spool::Place value{};
   std::int64_t lease = 0;
-  bool remove = false;  // The key did not exist, so `value` and `lease` are unused.
+  bool remove = false;         // The key did not exist, so `value` and `lease` are unused.
+  bool lease_dropped = false;  // Its lease has ended, and `lease` was set to 0.
   State state = State::kPending;
 
   bool pending() const { return state == State::kPending; }

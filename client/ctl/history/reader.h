@@ -32,8 +32,6 @@ class HistoryReader {
   Outcome Refresh();
   Revision current() const { return current_; }
   bool is_coppice() const { return is_coppice_; }
-  // Empty if the user may not read it.
-  const etcdserverpb::StatusResponse& status() const { return status_; }
   EtcdBugs bugs() const { return is_coppice_ ? EtcdBugs() : EtcdBugs::Of(status_.version()); }
   const KeySpan& span() const { return span_; }
   // Falls when the server refuses a transaction as too long.
@@ -75,7 +73,7 @@ class HistoryReader {
   std::size_t txn_ops_max_;
   Revision current_ = 0;
   bool is_coppice_ = false;
-  etcdserverpb::StatusResponse status_;
+  etcdserverpb::StatusResponse status_;  // empty if the user may not read it
 };
 
 // Whether the status's message contains `text`. etcd's errors share their codes.

@@ -39,12 +39,22 @@ Outcome AskToProceed() {
 
 }  // namespace
 
-void RecoveryFlags::Add(FlagSet& flags) {
-  flags.Text("prefix", &prefix, "only keys with this prefix");
+void RecoveryFlags::Add(FlagSet& flags, bool* bare_prefix) {
+  flags.Text(
+      "prefix", &prefix,
+      bare_prefix == nullptr
+          ? "only keys with this prefix"
+          : "after a key: all keys that begin with it; otherwise takes the prefix as its value");
+  flags.BareAfter(2, bare_prefix);
   flags.RequireSingleValue();  // An unset shell variable must not select all keys.
+  flags.Bool("without-lease", &without_lease,
+             "restore keys whose lease has ended, as keys that never expire");
   flags.Bool("yes", &yes, "do not ask for confirmation", 'y');
   flags.Bool("dry-run", &dry_run, "list the whole plan, and write nothing");
-  flags.Bool("force", &force, "go on even if that may stall etcd or exceed the quota");
+  flags.Bool("force", &force,
+             "start even if that may stall etcd, or only a part fits in the quota");
+  flags.Int("quota-backend-bytes", &quota_bytes,
+            "the quota, if the servers report none; -1: do not check for space");
   flags.Int("max-txn-ops", &txn_ops_max, "as the server allows (default 128)");
 }
 
@@ -56,12 +66,14 @@ Outcome RecoveryFlags::Check() const {
 }
 
 Recovery::Recovery(Context& context, const RecoveryFlags& flags)
-    : options_(context.options),
+    : context_(context),
+      options_(context.options),
       flags_(flags),
-      reader_(context, KeySpan::OfPrefix(flags.prefix),
+      reader_(context, flags.key.empty() ? KeySpan::OfPrefix(flags.prefix) : KeySpan{flags.key, ""},
               static_cast<std::size_t>(flags.txn_ops_max)),
-      writer_(reader_, spool_,
-              static_cast<std::size_t>(std::max<std::int64_t>(options_.request_bytes_max, 0))) {}
+      writer_(reader_, spool_, space_,
+              static_cast<std::size_t>(std::max<std::int64_t>(options_.request_bytes_max, 0)),
+              flags.without_lease) {}
 
 Outcome Recovery::SetTarget(KeyRepair& repair, const mvccpb::KeyValue* target) {
   repair.remove = target == nullptr;
@@ -78,12 +90,15 @@ Outcome Recovery::Run(const std::function<void()>& after_prompt) {
   const bool anonymous = options_.credentials.user.empty() && options_.credentials.token.empty() &&
                          options_.cert.empty();
   if (!flags_.dry_run) {
-    if (Outcome failed = CheckQuota()) return failed;
+    if (Outcome failed = CheckSpace()) return failed;
     if (Outcome failed = anonymous ? Outcome() : writer_.CheckRights(repairs_)) return failed;
   }
   const std::size_t transactions = writer_.CountTransactions(repairs_);
   PrintPlan(transactions);
   if (flags_.dry_run) return {};
+  if (transactions > 1 && !space_.Fits(repairs_)) {
+    fmt::print(stderr, "Warning: space is short, so the command may stop before the last key\n");
+  }
   if (!flags_.yes) {
     if (Outcome failed = AskToProceed()) return failed;
     if (after_prompt) after_prompt();
@@ -113,16 +128,16 @@ std::uint64_t Recovery::PendingBytes() const {
 }
 
 // The deleted values still take their space, and a NOSPACE alarm stops every client's writes.
-Outcome Recovery::CheckQuota() const {
-  const etcdserverpb::StatusResponse& status = reader_.status();
-  if (flags_.force || status.dbsizequota() <= 0) return {};
-  const auto left = static_cast<std::uint64_t>(
-      std::max<std::int64_t>(status.dbsizequota() - status.dbsizeinuse(), 0));
+Outcome Recovery::CheckSpace() {
+  if (flags_.quota_bytes < 0) return {};
+  space_.Start(ProbeMembers(context_, reader_, flags_.quota_bytes), repairs_);
+  if (flags_.force) return {};
+  const auto left = static_cast<std::uint64_t>(space_.QuotaLeft());
   const std::uint64_t bytes = PendingBytes();
   if (bytes + bytes / 2 <= left) return {};  // Stored rows are larger than their contents.
   return Error(
       fmt::format("writing {} could raise the NOSPACE alarm: {} of the quota is left. Raise the "
-                  "quota, narrow the plan with --prefix, or repeat with --force",
+                  "quota, narrow the plan with --prefix, or repeat with --force to write what fits",
                   HumanBytes(bytes), HumanBytes(left)));
 }
 
@@ -148,6 +163,7 @@ void Recovery::PrintPlan(std::size_t transactions) const {
        all);
   List([](const KeyRepair& r) { return r.pending() && r.remove; }, "To delete", all);
   List(&KeyRepair::left_alone, "To leave alone", all);
+  if (flags_.dry_run || !flags_.yes) PrintLeaseHint();
   fmt::print("This writes {} in {}.\n", HumanBytes(PendingBytes()),
              CountOf(transactions, "transaction"));
   fmt::print(
@@ -190,7 +206,20 @@ void Recovery::PrintResult() const {
     fmt::print(
         "The result is partial: check whether the written keys depend on the skipped ones.\n");
   }
+  const auto permanent =
+      static_cast<std::size_t>(std::ranges::count_if(repairs_, [](const KeyRepair& r) {
+        return r.lease_dropped && r.state == KeyRepair::State::kWritten;
+      }));
+  if (permanent > 0)
+    fmt::print("Without a lease, {} will not expire.\n", CountOf(permanent, "key"));
+  PrintLeaseHint();
   std::fflush(stdout);
+}
+
+void Recovery::PrintLeaseHint() const {
+  if (Count(KeyRepair::State::kLeaseEnded) == 0) return;
+  fmt::print(
+      "To restore the keys of ended leases, add --without-lease. They will then never expire.\n");
 }
 
 }  // namespace coppice::ctl

@@ -12,12 +12,16 @@ namespace coppice::ctl {
 // The flags that `undo` and `snapshot extract` share.
 struct RecoveryFlags {
   std::string prefix;
+  std::string key;  // instead of a prefix
+  bool without_lease = false;
   bool yes = false;
   bool dry_run = false;
   bool force = false;
   std::int64_t txn_ops_max = HistoryReader::kTxnOpsDefault;
+  std::int64_t quota_bytes = 0;  // 0: as the servers report; negative: space is not checked
 
-  void Add(FlagSet& flags);
+  // With `bare_prefix`, a --prefix after the second argument has no value, and sets it.
+  void Add(FlagSet& flags, bool* bare_prefix = nullptr);
   Outcome Check() const;
 };
 
@@ -39,17 +43,20 @@ class Recovery {
 
  private:
   std::uint64_t PendingBytes() const;
-  Outcome CheckQuota() const;
+  Outcome CheckSpace();
   void List(const std::function<bool(const KeyRepair&)>& wanted, std::string_view heading,
             bool all) const;
   void PrintPlan(std::size_t transactions) const;
   Outcome Write(bool atomic);
   void PrintResult() const;
+  void PrintLeaseHint() const;
 
+  const Context& context_;
   const Options& options_;
   const RecoveryFlags& flags_;
   HistoryReader reader_;
   Spool spool_;
+  SpaceGuard space_;
   RepairWriter writer_;
   std::vector<KeyRepair> repairs_;
 };

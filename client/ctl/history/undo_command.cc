@@ -15,27 +15,25 @@ namespace {
 class UndoCommand final : public Command {
  public:
   std::string name() const override { return "undo"; }
-  std::string usage() const override { return "<revision>[..<last revision>]"; }
+  std::string usage() const override { return "<revision>[..<last revision>] [key]"; }
   std::string summary() const override {
     return "Reverses a revision's puts and deletes, except for keys that have changed since";
   }
-  void AddFlags(FlagSet& flags) override { flags_.Add(flags); }
+  void AddFlags(FlagSet& flags) override { flags_.Add(flags, &bare_prefix_); }
 
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (arguments.size() != 1 || !ParseRevisions(arguments[0], first_, last_)) {
+    if (arguments.empty() || !ParseRevisions(arguments[0], first_, last_)) {
       return BadArgs("undo takes one revision, such as 4711, or a range, such as 4711..4720");
     }
     if (first_ == 1) return BadArgs("revision 1 is the empty store; changes start at revision 2");
     if (Outcome failed = flags_.Check()) return failed;
+    if (Outcome failed = SelectKeys(arguments)) return failed;
     Recovery recovery(context, flags_);
     if (Outcome failed = recovery.reader().Refresh()) return failed;
     if (Outcome failed = recovery.reader().RequireReadable(last_)) return failed;
     if (Outcome failed = recovery.reader().RequireReadable(first_ - 1)) return failed;
     if (Outcome failed = FindKeys(recovery)) return failed;
-    if (recovery.repairs().empty()) {
-      return Error(fmt::format("revision {} changed no key with the prefix {}", arguments[0],
-                               ShownBytes(flags_.prefix, false)));
-    }
+    if (recovery.repairs().empty()) return NothingChanged(arguments[0]);
     if (Outcome failed = ReadOldValues(recovery)) return failed;
     if (Outcome failed = recovery.Check()) return failed;
     checked_through_ = last_;
@@ -60,6 +58,28 @@ class UndoCommand final : public Command {
   }
 
  private:
+  Outcome SelectKeys(const std::vector<std::string>& arguments) {
+    if (arguments.size() == 1) return {};
+    if (arguments.size() > 2 || !flags_.prefix.empty()) {
+      return BadArgs("select keys in one way: KEY, KEY --prefix, or --prefix=PREFIX");
+    }
+    // An unset shell variable must not select all keys.
+    if (arguments[1].empty()) return BadArgs("the key is empty; give one, or omit it");
+    (bare_prefix_ ? flags_.prefix : flags_.key) = arguments[1];
+    return {};
+  }
+
+  Failure NothingChanged(const std::string& revisions) const {
+    if (flags_.key.empty()) {
+      return Error(fmt::format("revision {} changed no key with the prefix {}", revisions,
+                               ShownBytes(flags_.prefix, false)));
+    }
+    return Error(
+        fmt::format("revision {} did not change the single key {}. For the keys that begin with "
+                    "it, add --prefix",
+                    revisions, ShownBytes(flags_.key, false)));
+  }
+
   Outcome FindKeys(Recovery& recovery) const {
     std::map<std::string, Revision> expected;
     const ReplayOptions replay{
@@ -115,6 +135,7 @@ class UndoCommand final : public Command {
   }
 
   RecoveryFlags flags_;
+  bool bare_prefix_ = false;
   Revision first_ = 0;
   Revision last_ = 0;
   Revision checked_through_ = 0;  // by SkipDeletedAgain

@@ -56,9 +56,12 @@ std::string MissingRight(client::Client& client, etcdserverpb::TxnRequest probe)
 
 }  // namespace
 
-RepairWriter::RepairWriter(HistoryReader& reader, const Spool& spool, std::size_t request_bytes_max)
+RepairWriter::RepairWriter(HistoryReader& reader, const Spool& spool, SpaceGuard& space,
+                           std::size_t request_bytes_max, bool without_lease)
     : reader_(reader),
       spool_(spool),
+      space_(space),
+      without_lease_(without_lease),
       limits_{reader.txn_ops_max(),
               request_bytes_max > 0 ? request_bytes_max : kServerRequestBytes} {
   limits_.bytes -= std::min(limits_.bytes, kRequestHeaderBytes);
@@ -69,6 +72,8 @@ TxnLimits RepairWriter::limits() const {
 }
 
 Outcome RepairWriter::Check(std::span<KeyRepair> repairs, Revision revision) {
+  // Ended leases are dropped first, so that a repeated run finds its keys already in place.
+  if (Outcome failed = without_lease_ ? CheckLeases(repairs) : Outcome()) return failed;
   std::vector<KeyRepair*> pending;
   std::vector<std::string_view> keys;
   for (KeyRepair& repair : repairs) {
@@ -86,7 +91,7 @@ Outcome RepairWriter::Check(std::span<KeyRepair> repairs, Revision revision) {
     return {};
   };
   if (Outcome failed = reader_.Lookup(keys, revision, judge)) return failed;
-  return CheckLeases(repairs);
+  return without_lease_ ? Outcome() : CheckLeases(repairs);
 }
 
 Outcome RepairWriter::CheckLeases(std::span<KeyRepair> repairs) {
@@ -103,7 +108,13 @@ Outcome RepairWriter::CheckLeases(std::span<KeyRepair> repairs) {
       if (!result.ok()) return reader_.Report(result);
       ended[repair.lease] = result.reply.ttl() < 0;
     }
-    if (ended[repair.lease]) repair.state = KeyRepair::State::kLeaseEnded;
+    if (!ended[repair.lease]) continue;
+    if (without_lease_) {
+      repair.lease = 0;
+      repair.lease_dropped = true;
+    } else {
+      repair.state = KeyRepair::State::kLeaseEnded;
+    }
   }
   return {};
 }
@@ -111,8 +122,10 @@ Outcome RepairWriter::CheckLeases(std::span<KeyRepair> repairs) {
 Outcome RepairWriter::CheckRights(std::span<KeyRepair> repairs) {
   std::size_t ops_max = limits().ops;  // halved to find a key that is denied
   while (!repairs.empty()) {
-    const std::span<KeyRepair> batch =
+    std::span<KeyRepair> batch =
         NextBatch(repairs, {std::min(ops_max, limits().ops), limits().bytes});
+    // Servers check even the branch that does not run against their quota.
+    if (Outcome failed = space_.Admit(batch, false)) return failed;
     const etcdserverpb::TxnRequest txn = RightsProbe(batch);
     const auto result = reader_.client().Txn(txn);
     if (txn.failure_size() > 1 && Shrink(result.status, txn)) continue;
@@ -157,6 +170,7 @@ bool RepairWriter::Shrink(const Status& refusal, const etcdserverpb::TxnRequest&
 
 Outcome RepairWriter::WriteNext(std::span<KeyRepair>& rest, bool atomic) {
   std::span<KeyRepair> batch = atomic ? rest : NextBatch(rest, limits());
+  if (Outcome failed = space_.Admit(batch, atomic)) return failed;
   for (int fruitless = 0;;) {
     etcdserverpb::TxnRequest txn;
     if (Outcome failed = Build(batch, txn)) return failed;
@@ -178,12 +192,14 @@ Outcome RepairWriter::WriteNext(std::span<KeyRepair>& rest, bool atomic) {
                !Mentions(result.status, "lease not found")) {
       return Error(Explain(result.status));
     } else {
+      const auto dropped = std::ranges::count_if(batch, &KeyRepair::lease_dropped);
       // At its own revision, a failed guard shows even if the key has been deleted again. That
       // revision may be compacted by now.
       if (!result.ok() || Check(batch, result.reply.header().revision()).has_value()) {
         if (Outcome failed = Check(batch)) return failed;
       }
       if (std::ranges::count_if(batch, &KeyRepair::pending) < txn.success_size()) continue;
+      if (std::ranges::count_if(batch, &KeyRepair::lease_dropped) > dropped) continue;
       if (++fruitless == kFruitlessAttemptsMax) {
         return Error(result.ok() ? "another client keeps creating and deleting these keys"
                                  : Explain(result.status));
@@ -191,6 +207,7 @@ Outcome RepairWriter::WriteNext(std::span<KeyRepair>& rest, bool atomic) {
       std::this_thread::sleep_for(kRepairPause);
     }
   }
+  space_.Charge(reader_.client().session().revision());
   rest = rest.subspan(batch.size());
   return {};
 }

@@ -5,16 +5,19 @@
 
 #include "client/ctl/history/plan.h"
 #include "client/ctl/history/reader.h"
+#include "client/ctl/history/space_guard.h"
 
 namespace coppice::ctl {
 
 // RepairWriter checks repairs against the cluster and writes them, one transaction at a time. Every
-// write is guarded, so a transaction of unknown outcome can be sent again. The reader and the spool
-// must outlive it. Thread: one; calls block.
+// write is guarded, so a transaction of unknown outcome can be sent again. The reader, the spool
+// and the guard must outlive it. Thread: one; calls block.
 class RepairWriter {
  public:
-  // `request_bytes_max` is the server's limit, or 0 for its default.
-  RepairWriter(HistoryReader& reader, const Spool& spool, std::size_t request_bytes_max);
+  // `request_bytes_max` is the server's limit, or 0 for its default. With `without_lease`, a key
+  // whose lease has ended is written without one instead of being skipped.
+  RepairWriter(HistoryReader& reader, const Spool& spool, SpaceGuard& space,
+               std::size_t request_bytes_max, bool without_lease);
 
   // Updates the state of the pending repairs from the leases, and the keys at `revision` or now.
   Outcome Check(std::span<KeyRepair> repairs, Revision revision = 0);
@@ -22,8 +25,8 @@ class RepairWriter {
   Outcome CheckRights(std::span<KeyRepair> repairs);
   std::size_t CountTransactions(std::span<KeyRepair> repairs) const;
 
-  // Settles the next batch and drops it from `rest`. If the server refuses its size, it is split,
-  // unless `atomic`.
+  // Settles the next batch and drops it from `rest`. If the server refuses its size or is short of
+  // space, it is split, unless `atomic`.
   Outcome WriteNext(std::span<KeyRepair>& rest, bool atomic);
 
   // The revisions of the first and the last acknowledged transaction, or 0.
@@ -39,6 +42,8 @@ class RepairWriter {
 
   HistoryReader& reader_;
   const Spool& spool_;
+  SpaceGuard& space_;
+  const bool without_lease_;
   TxnLimits limits_;
   Revision first_revision_ = 0;
   Revision last_revision_ = 0;

@@ -1,4 +1,4 @@
-#include "client/ctl/server_memory.h"
+#include "client/ctl/server_metrics.h"
 
 #include <fmt/format.h>
 #include <openssl/err.h>
@@ -16,7 +16,6 @@ namespace {
 
 constexpr std::size_t kMetricsBytesMax = 16U << 20;
 constexpr unsigned kConnectPollMs = 20;
-constexpr std::string_view kMemorySeries = "\nprocess_resident_memory_bytes ";
 
 using BioChain = std::unique_ptr<BIO, decltype(&BIO_free_all)>;
 
@@ -51,7 +50,7 @@ StatusOr<std::string> GetMetrics(BIO* connection, const std::string& address,
 
 }  // namespace
 
-StatusOr<double> ResidentMemoryBytes(const std::string& endpoint, const Options& options) {
+StatusOr<std::string> FetchMetrics(const std::string& endpoint, const Options& options) {
   if (endpoint.starts_with("unix://") || endpoint.starts_with("unixs://")) {
     return MetricsError("the endpoint must be a TCP address");
   }
@@ -76,11 +75,18 @@ StatusOr<double> ResidentMemoryBytes(const std::string& endpoint, const Options&
     return MetricsError("cannot connect");
   }
   const std::time_t deadline = std::time(nullptr) + options.command_timeout / kSecond + 2;
-  COPPICE_ASSIGN_OR_RETURN(const std::string response,
-                           GetMetrics(connection.get(), address, deadline));
-  const std::size_t at = response.find(kMemorySeries);
-  const double bytes =
-      at == std::string::npos ? 0 : std::strtod(&response[at + kMemorySeries.size()], nullptr);
+  return GetMetrics(connection.get(), address, deadline);
+}
+
+double MetricValue(const std::string& metrics, std::string_view name) {
+  const std::string start = fmt::format("\n{} ", name);
+  const std::size_t at = metrics.find(start);
+  return at == std::string::npos ? 0 : std::strtod(&metrics[at + start.size()], nullptr);
+}
+
+StatusOr<double> ResidentMemoryBytes(const std::string& endpoint, const Options& options) {
+  COPPICE_ASSIGN_OR_RETURN(const std::string metrics, FetchMetrics(endpoint, options));
+  const double bytes = MetricValue(metrics, "process_resident_memory_bytes");
   if (bytes > 0) return bytes;
   return MetricsError("the response has no such series");
 }
