@@ -227,6 +227,13 @@ std::vector<std::string> Warnings(const Options& options, const RunResult& resul
                     "--threads, cores or generators",
                     100 * BusyShare(result)));
   }
+  std::uint64_t missing = 0;
+  for (const Series& series : result.series) missing += series.missing;
+  if (missing > 0 && !options.preload) {
+    warnings.push_back(
+        fmt::format("keys were missing in {} of {} reads; add --preload to write them first",
+                    missing, result.ok() - result.series[0].ok));
+  }
   return warnings;
 }
 

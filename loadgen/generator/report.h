@@ -57,7 +57,8 @@ struct RunResult {
   std::uint64_t bad() const;  // errors and wrong replies
 };
 
-// Says why the result may not be what was asked for: a missed rate or a saturated generator.
+// Says why the result may not be what was asked for: a missed rate, a saturated generator, or reads
+// of keys that were never written.
 std::vector<std::string> Warnings(const Options& options, const RunResult& result);
 std::string ToJson(const Options& options, const RunResult& result);
 // The table of a result as ToJson wrote it.

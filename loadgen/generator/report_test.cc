@@ -31,6 +31,17 @@ TEST(Report, WarnsOfAMissedRate) {
   EXPECT_EQ(WarningsAt(0, OneSecond(2, 0.1)), "");
 }
 
+TEST(Report, MissingKeysNamePreloadUnlessItWasGiven) {
+  RunResult result = OneSecond(5, 0.1);
+  result.series[1].ok = result.series[kLeasedSeries].ok = 10;
+  result.series[1].missing = result.series[kLeasedSeries].missing = 4;
+  EXPECT_TRUE(WarningsAt(0, result).starts_with(
+      "warning: keys were missing in 8 of 20 reads; add --preload"));
+  Options preloaded;
+  preloaded.preload = true;
+  EXPECT_TRUE(Warnings(preloaded, result).empty());
+}
+
 TEST(Report, OneBusyThreadSaturatesTheGenerator) {
   RunResult result = OneSecond(500, 0.1);
   result.Merge(OneSecond(500, 0.95));
