@@ -51,7 +51,7 @@ if(COPPICE_BUILD_PROGRAMS)
   set(programs coppice-voter coppice-learner coppice-proxy coppicectl)
   add_dependencies(product ${programs} coppice-loadgen)
   install(TARGETS ${programs} DESTINATION bin COMPONENT runtime)
-  # deploy/quickstart.sh does not build the load generator.
+  # A partial build may lack these: deploy/quickstart.sh does not build the dilation library.
   install(TARGETS coppice-loadgen DESTINATION bin COMPONENT runtime OPTIONAL)
   install(TARGETS dilation DESTINATION lib/coppice-loadgen COMPONENT runtime OPTIONAL)
   if(NOT CMAKE_CROSSCOMPILING)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # From a bare Linux to a running Coppice on loopback, 5 voters, 5 learners and 2 proxies, and a
-# short demonstration of what it does that others do not. Under 15 minutes on two cores, nearly all
+# short demonstration that ends with a verified load. Under 15 minutes on two cores, nearly all
 # of it the build; a second run takes seconds.
 #
 #   deploy/quickstart.sh [--no-demo]
@@ -44,7 +44,7 @@ title "Packages and build"
 logged "configuring" cmake --preset release
 note "building (some minutes the first time)"
 NINJA_STATUS='[%f/%t, %e s] ' CCACHE_DEPEND=1 cmake --build build --parallel "$(nproc)" \
-  --target coppice-voter coppice-learner coppice-proxy coppicectl
+  --target coppice-voter coppice-learner coppice-proxy coppicectl coppice-loadgen
 
 title "A cluster on loopback: 5 voters, 5 learners, 2 proxies"
 export PATH="$PWD/build/bin:$PATH"
@@ -125,6 +125,9 @@ title "The cluster at a glance"
 show "${ctl[@]}" cluster
 show deploy/local.sh start l1
 
+title "Three seconds of load, with every reply checked"
+deploy/demo-load.sh "$proxies"
+
 title "Next steps"
 etcdctl=etcdctl
 [ ! -x build/toolchain/bin/etcdctl ] || etcdctl=build/toolchain/bin/etcdctl
@@ -137,5 +140,6 @@ Status:   $(sed -n 's/^status page: //p' <<<"$state")
 Voters:   $(deploy/local.sh endpoints voter)
 Learners: $(deploy/local.sh endpoints learner)
 More:     deploy/local.sh status | kill l2 | pause v3 | logs p1     build/bin/coppicectl --help
+Load:     build/bin/coppice-loadgen run mixed --preload --target $proxies
 Stop it:  deploy/local.sh down
 END

@@ -66,7 +66,8 @@ def the_toolchain_installs(root):
 
 
 def the_quickstart_passes(root):
-    assert "Next steps" in as_user(root, readme_command("deploy/quickstart.sh"), "deploy/local.sh down")
+    output = as_user(root, readme_command("deploy/quickstart.sh"), "deploy/local.sh down")
+    assert "$ coppice-loadgen check" in output and "Next steps" in output, output
 
 
 def the_quick_tests_pass(root):

@@ -144,6 +144,30 @@ def a_missed_rate_is_reported(cluster):
     assert "warning: generator 1: missed the requested rate" in run_fleet(cluster, *load, "--on=env").stdout
 
 
+def reads_of_unwritten_keys_name_preload(cluster):
+    for scenario in ("range", "list", "mixed"):
+        load = (scenario, f"--prefix=unwritten-{scenario}/", "--keys=100", "--operations=50")
+        assert "add --preload" in generate(cluster, *load)[1]
+        assert "--preload" not in generate(cluster, *load, "--preload")[1] + generate(cluster, *load)[1]
+
+
+def the_demo_load_fails_on_a_wrong_reply_and_leaves_no_keys(cluster):
+    """A wrapper shortens the run, and then falsifies its result or its history."""
+    endpoint = cluster.endpoints("voter")
+    for fault, cause in (("", ""), ('s/"bad": 0/"bad": 1/', "wrong reply"),
+                         (r'/"get"/s/"value": *"/&f/', "violates the guarantees")):
+        with tempfile.TemporaryDirectory() as folder:
+            wrapper = f"""() {{
+                [ "$1" = run ] || {{ command coppice-loadgen "$@"; return; }}
+                command coppice-loadgen "$@" --rate=200 --duration=1s && sed -i '{fault}' "$TMPDIR"/*/*; }}"""
+            variables = {"PATH": f"{harness.BIN_DIR}:{os.environ['PATH']}", "TMPDIR": folder,
+                         "BASH_FUNC_coppice-loadgen%%": wrapper}
+            done = subprocess.run([os.path.join(harness.ROOT, "deploy/demo-load.sh"), endpoint], text=True,
+                                  capture_output=True, env=os.environ | variables, check=False)
+            assert done.returncode == bool(fault) and cause in done.stderr and not os.listdir(folder), done
+        assert not harness.coppicectl(endpoint, "get", "demo-load", "--prefix")
+
+
 def percentiles_come_from_the_summed_histograms():
     def part(histogram, slowest):
         return {"name": "put", "ok": sum(count for _, count in histogram), "errors": 1, "wrong": 0, "missing": 0,
@@ -193,7 +217,8 @@ def main():
     with one_voter(isolated) as cluster:
         for case in (threads_divide_the_preload_and_the_operations, lists_notice_absent_keys,
                      watchers_time_the_puts_of_every_thread, a_missed_rate_is_reported,
-                     threads_take_turns_at_a_low_rate):
+                     threads_take_turns_at_a_low_rate, reads_of_unwritten_keys_name_preload,
+                     the_demo_load_fails_on_a_wrong_reply_and_leaves_no_keys):
             results.case(case.__name__.replace("_", " "), case, cluster)
         for case in (generators_on_two_hosts_send_the_operations_asked_for, no_generator_starts_if_one_cannot_connect):
             if isolated:
