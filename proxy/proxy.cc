@@ -191,6 +191,7 @@ Status Proxy::ListenForClients() {
   for (const api::Url& bound : listeners_.client_urls()) {
     COPPICE_LOG(kInfo, "listening for clients on {}", bound.ToString());
   }
+  status_page_->Start(metrics_);
   return listeners_.ListenForMetrics(
       status_page_->MakeServer([this] { return RegistrarOptions().self; }, options_.flags));
 }

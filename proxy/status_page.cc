@@ -1,8 +1,10 @@
 #include "proxy/status_page.h"
 
 #include <cstddef>
+#include <ctime>
 #include <utility>
 
+#include "common/io/cpus.h"
 #include "common/process/page_logins.h"
 #include "common/process/process_metrics.h"
 #include "proxy/proxy.h"
@@ -24,14 +26,43 @@ Status CheckRules(const Pool& pool, NodeId self) {
 StatusPage::StatusPage(Proxy& proxy, NodeId self)
     : proxy_(proxy),
       self_(self),
+      quota_time_(proxy.loop(0).loop(), proxy.runtime().host(), quota_, /*refreshes=*/true),
       sampler_(self, proxy.runtime().host().clock().UnixMicros(), proxy.metrics()) {
   for (int i = 0; i < proxy.runtime().io_count(); ++i) {
-    sampler_.AddLoop(proxy.loop(i).loop(), [this, i](ui::Sample& sample, bool /*with_proxies*/) {
-      ReadLoop(i, sample.own);
-    });
+    sampler_.AddLoop(
+        proxy.loop(i).loop(),
+        [this, i](ui::Sample& sample, bool /*with_proxies*/) { ReadLoop(i, sample.own); },
+        [this, i](const ui::LoopFigures& times, ui::LoadCounters& counters) {
+          CountLoop(i, times, counters);
+        });
   }
   proxy.loop(0).pool().SetOnFiguresRequest(
       [this](std::uint64_t connection) { SendFigures(connection); });
+}
+
+void StatusPage::Start(metrics::Registry& registry) {
+  cpus_ = io::UsableCpus();
+  sampler_.Start(proxy_.loop(0).Http(/*client_port=*/false));
+  registry.AddGauge(
+      "coppice_busy_ratio",
+      "Recent mean utilization of the I/O loops, or that of the CPUs or the CPU quota", {},
+      [this] { return sampler_.busy_ratio(); });
+}
+
+void StatusPage::CountLoop(int index, const ui::LoopFigures& times, ui::LoadCounters& counters) {
+  counters.io.push_back(times);
+  counters.reads += ui::CountReads(proxy_.loop(index).edge_metrics().latency());
+  if (index != 0) return;
+  counters.queued_reads = proxy_.metrics().Total("coppice_proxy_held_total");
+  cpu_us_ += static_cast<std::uint64_t>(TakeCpuTime());
+  counters.cpu_us = cpu_us_;
+}
+
+// With more loops than cores, the CPU runs out while most loops are idle.
+Micros StatusPage::TakeCpuTime() {
+  const Micros before = std::exchange(process_time_, std::clock());
+  const Micros of_quota = quota_time_.Take();
+  return quota_->load() > 0 ? of_quota : (process_time_ - before) / cpus_;
 }
 
 std::unique_ptr<rpc::Server> StatusPage::MakeServer(std::function<replica::Registration()> own,

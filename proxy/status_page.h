@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "common/process/flags/flags.h"
+#include "common/process/quota_time.h"
 #include "common/replica/registry/registration.h"
 #include "common/rpc/server.h"
 #include "common/ui/page_server.h"
@@ -23,6 +24,8 @@ class StatusPage {
   // `proxy` has its loops, and outlives this.
   StatusPage(Proxy& proxy, NodeId self);
 
+  // Before the loops run: begins to measure the load, and exports it.
+  void Start(metrics::Registry& registry);
   // The server of the metrics port. `own` describes this proxy while it is not registered.
   std::unique_ptr<rpc::Server> MakeServer(std::function<replica::Registration()> own,
                                           const process::CommonFlags& flags);
@@ -32,11 +35,19 @@ class StatusPage {
  private:
   // These run on the loop that they read.
   void ReadLoop(int index, ui::Figures& own) const;
+  void CountLoop(int index, const ui::LoopFigures& times, ui::LoadCounters& counters);
+  Micros TakeCpuTime();
   void SendFigures(std::uint64_t connection);
   ui::Roster MakeRoster(replica::Registration own) const;
 
   Proxy& proxy_;
   const NodeId self_;
+  const std::shared_ptr<process::QuotaTime::Cores> quota_ =
+      std::make_shared<process::QuotaTime::Cores>(0);
+  process::QuotaTime quota_time_;
+  int cpus_ = 1;
+  Micros process_time_ = 0;   // at the last TakeCpuTime
+  std::uint64_t cpu_us_ = 0;  // as in ui::LoadCounters
   ui::Sampler sampler_;
   std::optional<ui::Gatherer> gatherer_;
   std::optional<ui::StopNotice> stop_notice_;

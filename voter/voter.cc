@@ -301,6 +301,7 @@ RaftLog::Options Voter::LogOptions() const {
   options.driver.tracing = tier_->tracing();
   options.driver.syncs =
       &tier_->metrics().AddHistogram("etcd_disk_wal_fsync_duration_seconds", "Syncs of the log");
+  tier_->status_page().SetLogSyncs(*options.driver.syncs);
   options.on_voter_connection = [&page = tier_->status_page()](NodeId voter, bool connected) {
     page.OnVoterConnection(voter, connected);
   };

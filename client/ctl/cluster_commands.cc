@@ -1,4 +1,6 @@
 #include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <chrono>
@@ -9,6 +11,8 @@
 #include "client/ctl/command.h"
 #include "client/ctl/requests.h"
 #include "client/ctl/unused_flags.h"
+#include "common/base/printable.h"
+#include "etcd/health.grpc.pb.h"
 
 namespace coppice::ctl {
 namespace {
@@ -58,6 +62,10 @@ class ClusterCommand final : public Command {
   std::string summary() const override {
     return "Shows all tiers: role, term, revision, lag, staleness, load, upstreams and problems";
   }
+  void AddFlags(FlagSet& flags) override {
+    flags.Bool("utilization", &utilization_,
+               "print each tier's utilization even if standard error is not a terminal");
+  }
   Outcome Run(Context& context, const std::vector<std::string>&) override {
     coppice::ClusterStatusResponse reply;
     bool unknown = false;
@@ -69,18 +77,41 @@ class ClusterCommand final : public Command {
         });
     if (failed && unknown) failed = AskEach(context, reply);
     if (failed) return failed;
-    if (!unknown) AskOthers(context, reply);
     Sort(reply);
-    AddProblems(context, reply);
-    failed = context.printer.Cluster(reply);
-    if (failed || context.options.write_out == "json") return failed;
-    // Programs take every line of the standard output for a node.
-    std::fflush(stdout);
-    for (const std::string& problem : reply.problems()) fmt::print(stderr, "{}\n", problem);
-    return {};
+    const std::string report = unknown ? "" : FetchReport(context);
+    const std::optional<ClusterFindings> reported = ParseFindings(report);
+    ClusterFindings findings = reported.value_or(ClusterFindings());
+    if (!unknown) AskOthers(context, reply, findings);
+    if (!reported && !report.empty()) AddNodeProblems(reply, findings);
+    if (!unknown && report.empty()) {
+      findings.problems.emplace_back(
+          "Only alarms were checked: the server sent no report, which needs Coppice 0.11.");
+    }
+    if (!reported) AddAlarms(context, findings.problems);
+    for (const std::string& problem : findings.problems) reply.add_problems(problem);
+    failed = context.printer.Cluster(reply, findings);
+    if (!failed && context.options.write_out != "json") PrintFindings(reply, findings);
+    return failed;
   }
 
  private:
+  // Programs take every line of the standard output for a node, and other output for trouble.
+  void PrintFindings(const coppice::ClusterStatusResponse& reply,
+                     const ClusterFindings& findings) const {
+    const auto print = [](const std::string& line) { fmt::print(stderr, "{}\n", line); };
+    std::fflush(stdout);
+    std::ranges::for_each(findings.problems, print);
+    for (const coppice::Node& node : reply.nodes()) {
+      if (!findings.unready.contains(node.id())) continue;
+      print(
+          fmt::format("{} is unready: {}", Printable(node.name()), findings.unready.at(node.id())));
+    }
+    if (!utilization_ && findings.verdict.empty() && isatty(STDERR_FILENO) == 0) return;
+    print(findings.UtilizationLine());
+    std::ranges::for_each(findings.caveats, print);
+    if (!findings.verdict.empty()) print(findings.verdict);
+  }
+
   // The server takes three seconds to tell a silent node from one that it is still connecting to.
   // Empty if the server has no report.
   static std::string FetchReport(Context& context) {
@@ -100,50 +131,93 @@ class ClusterCommand final : public Command {
     }
   }
 
-  static void AddProblems(Context& context, coppice::ClusterStatusResponse& reply) {
-    const bool is_etcd = reply.member_id() == 0;
-    if (const auto problems = ClusterProblems(is_etcd ? "" : FetchReport(context)); problems.ok()) {
-      for (const std::string& problem : *problems) reply.add_problems(problem);
-      return;
+  // For a server that reports no problems itself: those that the table shows.
+  static void AddNodeProblems(const coppice::ClusterStatusResponse& reply,
+                              ClusterFindings& findings) {
+    findings.caveats.emplace_back(
+        "Only alarms and the nodes' health were checked: the server sent no findings, which need "
+        "Coppice 0.14.");
+    std::map<std::string, std::vector<std::string>> names;
+    bool has_leader = false;
+    for (const coppice::Node& node : reply.nodes()) {
+      has_leader = has_leader || node.is_leader();
+      if (node.healthy()) continue;
+      names[findings.unready.contains(node.id()) ? "not ready" : "unreachable"].push_back(
+          Printable(node.name()));
     }
-    if (!is_etcd)
-      reply.add_problems(
-          "Only alarms were checked: the server sent no report, which needs Coppice 0.11.");
+    if (!has_leader) findings.problems.emplace_back("No leader: No voter is known to lead.");
+    for (const auto& [status, list] : names) {
+      findings.problems.push_back(fmt::format("{} node{} {}: {}", list.size(),
+                                              list.size() == 1 ? "" : "s", status,
+                                              fmt::join(list, ", ")));
+    }
+  }
+
+  static void AddAlarms(Context& context, std::vector<std::string>& problems) {
     etcdserverpb::AlarmResponse alarms;
     const Outcome failed = context.session.Call(
         Kind::kRead, alarms, [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
           return stubs.maintenance->Alarm(&call, {}, &out);
         });
-    if (failed) reply.add_problems("Alarms unknown: \"coppicectl alarm list\" shows the cause.");
+    if (failed) problems.emplace_back("Alarms unknown: \"coppicectl alarm list\" shows the cause.");
     for (const auto& alarm : alarms.alarms()) {
-      reply.add_problems(fmt::format("Alarm {}: Raised for {:x}.",
+      problems.push_back(fmt::format("Alarm {}: Raised for {:x}.",
                                      etcdserverpb::AlarmType_Name(alarm.alarm()),
                                      alarm.memberid()));
     }
   }
 
-  // A node knows its own figures alone, so each row is what its node says of itself. A proxy passes
-  // the call on: of it we learn that it answers. One that does not answer stays as unhealthy.
-  static void AskOthers(Context& context, coppice::ClusterStatusResponse& reply) {
+  // A node knows only its own figures, so each row is what its node says of itself. Afterwards,
+  // `findings.unready` has the nodes that answer but are not ready.
+  static void AskOthers(Context& context, coppice::ClusterStatusResponse& reply,
+                        ClusterFindings& findings) {
     for (coppice::Node& node : *reply.mutable_nodes()) {
-      if (node.id() == reply.member_id() || node.client_urls().empty()) continue;
-      coppice::ClusterStatusResponse own;
-      const Status called = context.session.CallAt(
-          node.client_urls(0), own, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-            return stubs.admin->ClusterStatus(&call, {}, &out);
-          });
-      if (node.role() == coppice::Node::PROXY) {
-        node.set_healthy(called.ok());
-        node.set_requests_per_second(-1);
-        continue;
-      }
-      for (const coppice::Node& row : own.nodes()) {
-        if (!called.ok() || own.member_id() != node.id() || row.id() != node.id()) continue;
-        const std::string version = node.version();
-        node = row;
-        if (row.version().empty()) node.set_version(version);  // a release before 0.3
+      const bool proxy = node.role() == coppice::Node::PROXY;
+      if (proxy) node.set_requests_per_second(-1);
+      bool answers = node.id() == reply.member_id();
+      if (!answers && !node.client_urls().empty())
+        answers = proxy ? AskHealth(context, node) : AskRow(context, node);
+      if (!answers) {
+        findings.unready.erase(node.id());
+      } else if (!node.healthy() || findings.unready.contains(node.id())) {
+        node.set_healthy(false);
+        findings.unready.emplace(node.id(), "its /readyz gives the reason");
       }
     }
+  }
+
+  // These two return whether the node answers.
+  static bool AskHealth(Context& context, coppice::Node& node) {
+    grpc::health::v1::HealthCheckResponse health;
+    const Status called = context.session.CallAt(
+        node.client_urls(0), health, [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+          return grpc::health::v1::Health::NewStub(stubs.channel)->Check(&call, {}, &out);
+        });
+    node.set_healthy(called.ok() &&
+                     health.status() == grpc::health::v1::HealthCheckResponse::SERVING);
+    return called.ok();
+  }
+
+  static bool AskRow(Context& context, coppice::Node& node) {
+    coppice::ClusterStatusResponse own;
+    const client::CallResult called =
+        context.session.CallAt(node.client_urls(0), Kind::kRead, own,
+                               [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+                                 return stubs.admin->ClusterStatus(&call, {}, &out);
+                               });
+    // A learner refuses the call until it has the cluster's data.
+    if (!called.ok()) {
+      return called.reached && called.status.code() == StatusCode::kUnavailable &&
+             AskHealth(context, node);
+    }
+    if (own.member_id() != node.id()) return false;
+    for (const coppice::Node& row : own.nodes()) {
+      if (row.id() != node.id()) continue;
+      const std::string version = node.version();
+      node = row;
+      if (row.version().empty()) node.set_version(version);  // a release before 0.3
+    }
+    return true;
   }
 
   // A server without our own call, such as etcd: what its members say of themselves.
@@ -190,6 +264,8 @@ class ClusterCommand final : public Command {
                 return key(a) < key(b);
               });
   }
+
+  bool utilization_ = false;
 };
 
 }  // namespace

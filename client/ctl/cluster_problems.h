@@ -1,15 +1,34 @@
 #pragma once
 
+#include <cstdint>
+#include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "common/base/status.h"
-
 namespace coppice::ctl {
 
-// Returns the status page's errors and warnings for a report of /ui/data, each as "TITLE: TEXT" and
-// safe to print. The rules are those of findProblems in common/ui/page/model.js. Pure.
-StatusOr<std::vector<std::string>> ClusterProblems(std::string_view report);
+// ClusterFindings is what `coppicectl cluster` shows besides the nodes' own rows. The server
+// computes it (common/ui/problems.h and capacity.h). All text is safe to print.
+struct ClusterFindings {
+  struct Use {
+    std::string resource;
+    std::string label;
+    double ratio = 0;
+  };
+
+  std::vector<std::string> problems;  // errors and warnings, each as "TITLE: TEXT"
+  std::vector<std::string> caveats;   // what the utilization leaves out, in the same form
+  std::vector<Use> utilization;
+  std::string limited_by;  // a resource; empty without a verdict
+  std::string verdict;
+  std::map<std::uint64_t, std::string> unready;  // the reason, by node ID
+
+  std::string UtilizationLine() const;
+};
+
+// Reads a report of /ui/data. Empty if it is malformed, or from a release before 0.14. Pure.
+std::optional<ClusterFindings> ParseFindings(std::string_view report);
 
 }  // namespace coppice::ctl

@@ -6,23 +6,25 @@
 namespace coppice::ctl {
 namespace {
 
-TEST(ClusterProblems, DescribesAnOutage) {
-  const auto problems = ClusterProblems(R"({"nodes": [
-      {"name": "v1", "role": "voter", "state": {"term": 2, "leader": null, "ready": false},
-       "figures": {"quota_used_bytes": 950, "quota_bytes": 1000}},
-      {"name": "v2", "role": "voter", "contact": "silent"},
-      {"name": "v\u001b", "role": "voter", "contact": "unreachable"}]})");
-  ASSERT_TRUE(problems.ok()) << problems.status();
-  EXPECT_THAT(*problems, testing::ElementsAre("No leader: 1 of 3 voters answering; a quorum is 2.",
-                                              testing::StartsWith("2 voters down: v2, v\\x1b."),
-                                              testing::StartsWith("Quota nearly full: v1 uses 95%"),
-                                              "1 node not ready: v1"));
+TEST(ClusterFindings, AreTheServersWordsWithoutControlCharacters) {
+  const auto findings = ParseFindings(R"({
+      "problems": [{"level": "error", "title": "2 voters down", "text": "\"v\\x07\", v\u001b."},
+                   {"level": "quiet", "title": "Incomplete", "text": "l1"}],
+      "utilization": [{"resource": "proxies", "label": "proxies", "ratio": 0.94},
+                      {"resource": "leader", "label": "leader", "ratio": null}],
+      "verdict": {"resource": "proxies", "text": "Limited."},
+      "nodes": [{"id": "1"}, {"id": "ff", "unready": "no leader"}]})");
+  ASSERT_TRUE(findings);
+  EXPECT_THAT(findings->problems, testing::ElementsAre(R"(2 voters down: "v\x07", v\x1b.)"));
+  EXPECT_THAT(findings->caveats, testing::ElementsAre("Incomplete: l1"));
+  EXPECT_EQ(findings->UtilizationLine(), "Utilization: proxies 94%");
+  EXPECT_EQ(findings->limited_by, "proxies");
+  EXPECT_THAT(findings->unready, testing::ElementsAre(testing::Pair(255U, "no leader")));
 }
 
-TEST(ClusterProblems, RefusesAMalformedReport) {
-  for (const char* report :
-       {"", "{}", R"({"nodes": [7]})", R"({"nodes": [{"state": {"alarms": ""}}]})"}) {
-    EXPECT_FALSE(ClusterProblems(report).ok()) << report;
+TEST(ClusterFindings, AreAbsentFromAMalformedOrOlderReport) {
+  for (const char* report : {"", "{}", R"({"nodes": []})", R"({"problems": [7]})"}) {
+    EXPECT_FALSE(ParseFindings(report)) << report;
   }
 }
 

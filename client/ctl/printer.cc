@@ -76,8 +76,9 @@ class TablePrinter final : public Printer {
   Outcome Snapshot(const SnapshotStatus& status) override {
     return Show(SnapshotHeads(), {SnapshotRow(status)});
   }
-  Outcome Cluster(const coppice::ClusterStatusResponse& reply) override {
-    return Show(ClusterHeads(reply), ClusterRows(reply));
+  Outcome Cluster(const coppice::ClusterStatusResponse& reply,
+                  const ClusterFindings& findings) override {
+    return Show(ClusterHeads(reply), ClusterRows(reply, findings));
   }
   Outcome ReadLeases(const coppice::ReadLeaseListResponse& reply) override {
     fmt::print("{}{}\n", BorderedTable(ReadLeaseHeads(), ReadLeaseRows(reply, /*hex=*/false)),
@@ -168,12 +169,14 @@ Row ClusterHeads(const coppice::ClusterStatusResponse& reply) {
   return heads;
 }
 
-std::vector<Row> ClusterRows(const coppice::ClusterStatusResponse& reply) {
+std::vector<Row> ClusterRows(const coppice::ClusterStatusResponse& reply,
+                             const ClusterFindings& findings) {
   Names names;
   for (const auto& node : reply.nodes()) names[node.id()] = node.name();
   const bool zones = HasZones(reply);
   std::vector<Row> rows;
   for (const auto& node : reply.nodes()) {
+    const char* const trouble = findings.unready.contains(node.id()) ? "unready" : "unreachable";
     const bool stores = node.role() != coppice::Node::PROXY;
     rows.push_back(
         {node.name(), node.is_leader() ? "leader" : RoleName(node.role()),
@@ -184,7 +187,7 @@ std::vector<Row> ClusterRows(const coppice::ClusterStatusResponse& reply) {
              ? "-"
              : fmt::format("{:.1f}ms", static_cast<double>(node.staleness_us()) / 1000),
          node.requests_per_second() < 0 ? "-" : fmt::format("{:.0f}", node.requests_per_second()),
-         node.healthy() ? "ok" : "unreachable", UpstreamOf(node, names)});
+         node.healthy() ? "ok" : trouble, UpstreamOf(node, names)});
     if (zones) rows.back().push_back(node.zone().empty() ? "-" : node.zone());
   }
   return rows;

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "client/ctl/cluster_problems.h"
 #include "client/ctl/exit.h"
 #include "client/ctl/session.h"
 
@@ -84,7 +85,9 @@ class Printer {
   virtual Outcome Healths(const std::vector<EndpointHealth>&) { return Refuse(); }
   virtual Outcome Hashes(const std::vector<EndpointHash>&) { return Refuse(); }
   virtual Outcome Snapshot(const SnapshotStatus&) { return Refuse(); }
-  virtual Outcome Cluster(const coppice::ClusterStatusResponse&) { return Refuse(); }
+  virtual Outcome Cluster(const coppice::ClusterStatusResponse&, const ClusterFindings&) {
+    return Refuse();
+  }
   virtual Outcome ReadLeases(const coppice::ReadLeaseListResponse&) { return Refuse(); }
   virtual Outcome AttachStatus(const coppice::AttachStatusResponse&) { return Refuse(); }
   // `sentence` says what was done to a user or role.
@@ -131,7 +134,8 @@ const Row& SnapshotHeads();
 Row SnapshotRow(const SnapshotStatus& status);
 // The last column is the zone, if any node has one.
 Row ClusterHeads(const coppice::ClusterStatusResponse& reply);
-std::vector<Row> ClusterRows(const coppice::ClusterStatusResponse& reply);
+std::vector<Row> ClusterRows(const coppice::ClusterStatusResponse& reply,
+                             const ClusterFindings& findings = {});
 const Row& ReadLeaseHeads();
 // Prefixes and names are quoted where needed; `hex` shows the prefixes in hexadecimal.
 std::vector<Row> ReadLeaseRows(const coppice::ReadLeaseListResponse& reply, bool hex);

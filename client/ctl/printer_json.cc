@@ -342,15 +342,25 @@ class JsonPrinter final : public Printer {
                      {"totalSize", status.bytes},
                      {"version", status.version}});
   }
-  Outcome Cluster(const coppice::ClusterStatusResponse& reply) override {
+  Outcome Cluster(const coppice::ClusterStatusResponse& reply,
+                  const ClusterFindings& findings) override {
     Json nodes = Json::array();
-    for (const auto& node : reply.nodes()) nodes.push_back(ToJson(node));
+    for (const auto& node : reply.nodes()) {
+      nodes.push_back(ToJson(node));
+      if (findings.unready.contains(node.id()))
+        nodes.back()["unready"] = findings.unready.at(node.id());
+    }
+    Json utilization = Json::object();
+    for (const auto& use : findings.utilization) utilization[use.resource] = use.ratio;
     return Show(
         {{"cluster_id", reply.cluster_id()},
          {"nodes", nodes},
          {"cluster_version", reply.cluster_version()},
          {"storage_version", reply.storage_version()},
-         {"problems", std::vector<std::string>(reply.problems().begin(), reply.problems().end())}});
+         {"problems", std::vector<std::string>(reply.problems().begin(), reply.problems().end())},
+         {"utilization", utilization},
+         {"limited_by", findings.limited_by},
+         {"verdict", findings.verdict}});
   }
   Outcome ReadLeases(const coppice::ReadLeaseListResponse& reply) override {
     Json prefixes = Json::array();

@@ -55,7 +55,7 @@ class ProtobufPrinter final : public Printer {
   Outcome Downgrade(const std::string&, const etcdserverpb::DowngradeResponse& reply) override {
     return WriteMessage(reply);
   }
-  Outcome Cluster(const coppice::ClusterStatusResponse& reply) override {
+  Outcome Cluster(const coppice::ClusterStatusResponse& reply, const ClusterFindings&) override {
     return WriteMessage(reply);
   }
   Outcome ReadLeases(const coppice::ReadLeaseListResponse& reply) override {

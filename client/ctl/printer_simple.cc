@@ -121,8 +121,9 @@ class SimplePrinter final : public Printer {
   }
   Outcome Hashes(const std::vector<EndpointHash>& list) override { return Rows(HashRows(list)); }
   Outcome Snapshot(const SnapshotStatus& status) override { return Rows({SnapshotRow(status)}); }
-  Outcome Cluster(const coppice::ClusterStatusResponse& reply) override {
-    fmt::print("{}", PlainTable(ClusterHeads(reply), ClusterRows(reply)));
+  Outcome Cluster(const coppice::ClusterStatusResponse& reply,
+                  const ClusterFindings& findings) override {
+    fmt::print("{}", PlainTable(ClusterHeads(reply), ClusterRows(reply, findings)));
     return {};
   }
   Outcome ReadLeases(const coppice::ReadLeaseListResponse& reply) override {

@@ -3,7 +3,6 @@ coppice_library(node
   SOURCES
     io_node.cc
     io_services.cc
-    quota_time.cc
     store_metrics.cc
     store_tier.cc
     core/applier.cc

@@ -241,6 +241,7 @@ void IoServices::UpdateGrant() {
                   answered - std::exchange(answered_before_, answered), reads.TakeShortestRound(),
                   reads.TakeWorkerTime(), quota_time_.Take()},
                  ReserveOf(*facts_));
+  figures_.busy_us.Add(static_cast<std::uint64_t>(length) * grant_.busy() / 100);
   if (grant_.overloaded()) overloaded_until_ = now + kOverloadedFor;
 }
 

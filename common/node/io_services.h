@@ -19,12 +19,12 @@
 #include "common/mvcc/store.h"
 #include "common/node/io_node.h"
 #include "common/node/ports.h"
-#include "common/node/quota_time.h"
 #include "common/node/requests/leader_forwarder.h"
 #include "common/node/requests/read_grant.h"
 #include "common/node/requests/tuning.h"
 #include "common/node/services/watch_service.h"
 #include "common/process/host.h"
+#include "common/process/quota_time.h"
 #include "common/ui/event_log.h"
 
 namespace coppice::node {
@@ -39,7 +39,8 @@ struct IoSettings {
   links::OwnLineage* lineage = nullptr;
   api::Frontend::Options frontend;
   Tuning tuning;
-  std::shared_ptr<QuotaTime::Cores> cpu_quota = std::make_shared<QuotaTime::Cores>(0);
+  std::shared_ptr<process::QuotaTime::Cores> cpu_quota =
+      std::make_shared<process::QuotaTime::Cores>(0);
   Micros watch_progress_interval = 600 * kSecond;
   auth::Settings auth;
   bool authenticates_peers = false;  // process::AuthenticatesPeers
@@ -59,6 +60,7 @@ struct ViewFigures {
   std::atomic<std::uint64_t> received{0};
   std::atomic<std::uint32_t> granted{0};  // reads in flight, to each proxy
   std::atomic<std::uint32_t> busy{0};     // ReadGrant::busy
+  metrics::Counter busy_us;               // its integral over time
   std::atomic<std::uint64_t> watchers{0};
   std::atomic<std::uint64_t> slow_watchers{0};
 };
@@ -143,7 +145,7 @@ class IoServices final : public IoPort, private api::DelaySource {
   WatchService watches_;
   api::Frontend frontend_;
   ReadGrant grant_;
-  QuotaTime quota_time_;
+  process::QuotaTime quota_time_;
   Time granted_at_ = 0;
   Micros idle_before_ = 0;                    // the loop's idle time as of then
   std::optional<io::RunnableTime> runnable_;  // of the loop's thread; a driven loop has none

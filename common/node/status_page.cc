@@ -45,15 +45,43 @@ StatusPage::StatusPage(StoreTier& tier, const process::CommonFlags& flags, NodeI
       sampler_(self, tier.runtime().host().clock().UnixMicros(), tier.metrics()),
       gatherer_(tier.io(0).loop(), tier.io(0).transport(), sampler_,
                 [this] { return MakeRoster(); }) {
-  if (!tier.runtime().one_loop()) sampler_.AddLoop(tier.runtime().core(), nullptr);
+  if (!tier.runtime().one_loop()) {
+    sampler_.AddLoop(
+        tier.runtime().core(), nullptr,
+        [](const ui::LoopFigures& times, ui::LoadCounters& counters) { counters.core = times; });
+  }
   for (int i = 0; i < tier.io_count(); ++i) {
     responders_.emplace_back(tier.io(i).loop(), tier.io(i).requests(), sampler_,
                              [this](NodeId node) { OnStopping(node); });
     tier.io(i).node().top().SetPoll([this, i] { PollForTop(i); });
-    sampler_.AddLoop(tier.io(i).loop(), [this, i](ui::Sample& sample, bool with_proxies) {
-      ReadLoop(i, sample, with_proxies);
-    });
+    sampler_.AddLoop(
+        tier.io(i).loop(),
+        [this, i](ui::Sample& sample, bool with_proxies) { ReadLoop(i, sample, with_proxies); },
+        [this, i](const ui::LoopFigures&, ui::LoadCounters& counters) { CountLoop(i, counters); });
   }
+}
+
+void StatusPage::Start(rpc::HttpHandler http, NodeRole role) {
+  sampler_.Start(std::move(http));
+  if (role != NodeRole::kVoter) return;
+  // One poller keeps the cost linear. While there is no leader, each voter stands in for it.
+  capacity_.emplace(tier_.io(0).loop(), gatherer_, tier_.metrics(), [this] {
+    const Facts& facts = *tier_.io(0).node().state().facts();
+    return !facts.draining && (facts.is_leader || facts.leader == NodeId());
+  });
+}
+
+void StatusPage::CountLoop(int index, ui::LoadCounters& counters) const {
+  IoServices& io = tier_.io(index);
+  // Unlike the loop's own times, this includes its read workers and the CPU quota.
+  counters.io.push_back({.awake_us = io.figures().busy_us.value()});
+  counters.reads += io.requests().reads_received() + ui::CountReads(io.edge_metrics().latency());
+  if (index != 0) return;
+  counters.apply_us = tier_.core().applier().busy_us();
+  counters.entries = io.node().state().view().applied.value();
+  if (syncs_ == nullptr) return;
+  counters.sync_us = syncs_->sum_us();
+  counters.syncs = ui::CountOf(*syncs_);
 }
 
 std::unique_ptr<rpc::Server> StatusPage::MakeServer(rpc::HttpHandler http) {

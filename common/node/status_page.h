@@ -8,6 +8,7 @@
 #include "common/base/status.h"
 #include "common/process/flags/flags.h"
 #include "common/rpc/server.h"
+#include "common/ui/capacity_metrics.h"
 #include "common/ui/page_server.h"
 #include "common/ui/responder.h"
 #include "common/ui/sampler.h"
@@ -26,6 +27,10 @@ class StatusPage {
   StatusPage(StoreTier& tier, const process::CommonFlags& flags, NodeId self);
   ~StatusPage() { *alive_ = false; }
 
+  // At a voter, before Start. `syncs` outlives this.
+  void SetLogSyncs(const metrics::Histogram& syncs) { syncs_ = &syncs; }
+  // Before the loops run: begins to measure the load, and at a voter to export the cluster's.
+  void Start(rpc::HttpHandler http, NodeRole role);
   // The server of the metrics port, on the core loop. Called once, or never.
   std::unique_ptr<rpc::Server> MakeServer(rpc::HttpHandler http);
   // At a learner, sends a ui::StopNotice before it calls `done`. Thread: the first I/O loop's.
@@ -36,6 +41,7 @@ class StatusPage {
  private:
   // These run on the I/O loop that they read.
   void ReadLoop(int index, ui::Sample& sample, bool with_proxies);
+  void CountLoop(int index, ui::LoadCounters& counters) const;
   void PollForTop(int index);
   void OnStopping(NodeId node);
   ui::Roster MakeRoster() const;
@@ -47,6 +53,8 @@ class StatusPage {
   ui::Sampler sampler_;
   std::deque<ui::Responder> responders_;  // by I/O loop
   ui::Gatherer gatherer_;                 // on the first I/O loop
+  const metrics::Histogram* syncs_ = nullptr;
+  std::optional<ui::CapacityMetrics> capacity_;
   std::optional<ui::StopNotice> stop_notice_;
   std::unique_ptr<ui::PageServer> page_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);

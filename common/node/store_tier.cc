@@ -262,6 +262,7 @@ Status StoreTier::ListenForClients() {
   servers.reserve(ios_.size());
   for (auto& services : ios_) servers.push_back(&services->frontend().OpenServer(http));
   COPPICE_RETURN_IF_ERROR(listeners_.ListenForClients(servers, /*has_store=*/true, metrics_));
+  status_page_->Start(http, options_.hello.role);
   if (options_.flags.listen_metrics_urls.empty()) return OkStatus();
   return listeners_.ListenForMetrics(status_page_->MakeServer(Http(/*client_port=*/false)));
 }

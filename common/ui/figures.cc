@@ -14,6 +14,29 @@ constexpr std::uint32_t kLoopsField = 5;
 constexpr std::uint32_t kUsageField = 6;
 constexpr std::uint32_t kEventField = 7;
 constexpr std::uint32_t kFirstLatencyField = 8;  // one for each of kRequestKinds
+constexpr std::uint32_t kLoadField = 14;
+constexpr std::uint32_t kUnreadyField = 15;
+constexpr std::size_t kUnreadyBytesMax = 512;
+
+// Their field numbers count from 1.
+constexpr std::array kLoadMembers = {&NodeLoad::mean,        &NodeLoad::busiest, &NodeLoad::core,
+                                     &NodeLoad::apply,       &NodeLoad::sync,    &NodeLoad::entries,
+                                     &NodeLoad::sync_us,     &NodeLoad::syncs,   &NodeLoad::reads,
+                                     &NodeLoad::queued_reads};
+
+std::string EncodeLoad(const NodeLoad& load) {
+  std::string out;
+  std::uint32_t number = 0;
+  for (const auto member : kLoadMembers) PutIntField(out, ++number, load.*member);
+  return out;
+}
+
+bool DecodeLoad(std::string_view bytes, NodeLoad& out) {
+  return ForEachNumber(bytes, [&out](std::uint32_t number, std::uint64_t value) {
+    if (number >= 1 && number <= kLoadMembers.size()) out.*kLoadMembers[number - 1] = value;
+    return true;
+  });
+}
 
 std::string EncodeClusterEvent(const ClusterEvent& event) {
   std::string out;
@@ -67,6 +90,8 @@ std::string EncodeFigures(const Figures& figures) {
     for (const std::uint64_t count : buckets) PutVarint(packed, count);
     PutBytesField(out, number++, packed);
   }
+  if (figures.load) PutMessageField(out, kLoadField, EncodeLoad(*figures.load));
+  PutBytesField(out, kUnreadyField, figures.unready);
   for (const FigureField& field : kFigureFields) {
     PutIntField(out, field.number, figures.*field.member);
   }
@@ -105,6 +130,8 @@ bool DecodeFigures(std::string_view bytes, Figures& out) {
     if (number == kStateField) return replica::DecodeNodeState(value, out.state.emplace());
     if (number == kLoopsField) return DecodeLoops(value, out.loops);
     if (number == kUsageField) return load::DecodeUsage(value, out.usage.emplace());
+    if (number == kLoadField) return DecodeLoad(value, out.load.emplace());
+    if (number == kUnreadyField) out.unready = value.substr(0, kUnreadyBytesMax);
     if (number == kEventField) {
       return out.events.size() < kEventsMax && DecodeClusterEvent(value, out.events.emplace_back());
     }

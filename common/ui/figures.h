@@ -16,6 +16,7 @@
 #include "common/load/usage.h"
 #include "common/replica/replica_wire.h"
 #include "common/ui/event_log.h"
+#include "common/ui/load_window.h"
 
 // What a process tells the status page about itself, and its encoding in frame kFigures
 // (docs/internals/formats.md). Counters run from the start of the process; the page computes the
@@ -28,12 +29,6 @@ constexpr std::size_t kProxiesMax = 256;  // in one frame
 // The positions are those of api::RequestLatency, and determine the field numbers on the wire.
 constexpr std::array<std::string_view, 5> kRequestKinds = {"linearizable", "bounded",
                                                            "serializable", "write", "leased"};
-
-struct LoopFigures {
-  std::uint64_t awake_us = 0;     // the clock, less the time that the loop has waited for events
-  std::uint64_t runnable_us = 0;  // its thread has run, or waited for a processor
-  bool operator==(const LoopFigures&) const = default;
-};
 
 struct Figures {
   NodeId id;
@@ -73,6 +68,7 @@ struct Figures {
 
   std::uint64_t resident_bytes = 0;
   std::uint64_t memory_limit_bytes = 0;
+  std::uint64_t memory_needed_bytes = 0;  // at a voter or learner
   std::uint64_t quota_used_bytes = 0;
   std::uint64_t quota_bytes = 0;  // at a voter
   std::uint64_t nonvoters = 0;    // members that have no vote yet
@@ -85,7 +81,10 @@ struct Figures {
   std::array<Buckets, kRequestKinds.size()> latency{};
   std::vector<LoopFigures> loops;
   // Of its own clients. Null for a process of an older release.
-  std::optional<load::Usage> usage;
+  std::optional<coppice::load::Usage> usage;
+  // A release before 0.14 neither sends nor relays these two.
+  std::optional<NodeLoad> load;
+  std::string unready;  // why /readyz fails, if it does
 
   void AddLatency(std::size_t kind, const metrics::Histogram& histogram);
 };
@@ -96,7 +95,7 @@ struct FigureField {
   std::string_view name;
   std::uint64_t Figures::*member;
 };
-constexpr std::array<FigureField, 28> kFigureFields = {{
+constexpr std::array<FigureField, 29> kFigureFields = {{
     {16, "started_us", &Figures::started_us},
     {17, "clock_us", &Figures::clock_us},
     {18, "own_alarms", &Figures::own_alarms},
@@ -125,6 +124,7 @@ constexpr std::array<FigureField, 28> kFigureFields = {{
     {38, "quota_bytes", &Figures::quota_bytes},
     {39, "nonvoters", &Figures::nonvoters},
     {40, "nonvoter", &Figures::nonvoter},
+    {41, "memory_needed_bytes", &Figures::memory_needed_bytes},
 }};
 
 // The payload of frame kFigures: the sender's figures, and those of the proxies it was asked for.

@@ -18,6 +18,8 @@ Sample FullSample() {
   sample.own.parent = NodeId(3);
   sample.own.latency[1][27] = 5;
   sample.own.latency[4][2] = 6;
+  sample.own.load = {1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
+  sample.own.unready = "stopping";
   sample.own.loops = {{10, 20}, {30, 0}};
   for (const FigureField& field : kFigureFields) sample.own.*field.member = 1000 + field.number;
   sample.proxies.emplace_back().id = NodeId(9);
@@ -33,6 +35,8 @@ TEST(Figures, SurviveTheWire) {
   EXPECT_EQ(got.own.state->applied, Index(41));
   EXPECT_EQ(got.own.parent, NodeId(3));
   EXPECT_EQ(got.own.latency, sent.own.latency);
+  EXPECT_EQ(got.own.load, sent.own.load);
+  EXPECT_EQ(got.own.unready, "stopping");
   EXPECT_EQ(got.own.loops, sent.own.loops);
   for (const FigureField& field : kFigureFields) {
     EXPECT_EQ(got.own.*field.member, 1000 + field.number) << field.name;

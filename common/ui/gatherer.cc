@@ -46,6 +46,11 @@ void Gatherer::Get(Done done) {
   if (!open) BeginRound();
 }
 
+void Gatherer::GetCapacity(std::function<void(const Capacity&)> done) {
+  on_capacity_ = std::move(done);
+  if (round_timer_ == 0) BeginRound();
+}
+
 void Gatherer::BeginRound() {
   const Time now = loop_.now();
   ++round_;
@@ -198,6 +203,9 @@ void Gatherer::StopAwaiting(NodeId node) {
 
 void Gatherer::EndRound() {
   awaited_.clear();
+  last_ = nullptr;
+  if (on_capacity_) std::exchange(on_capacity_, nullptr)(FindCapacity(report_.Views(loop_.now())));
+  if (waiting_.empty()) return;
   last_ = std::make_shared<const Round>(
       Round{report_.Json(loop_.now(), round_), report_.SumUsage(loop_.now())});
   for (const Done& done : std::exchange(waiting_, {})) done(last_);

@@ -13,6 +13,7 @@
 #include "common/io/loop.h"
 #include "common/io/transport/transport.h"
 #include "common/links/link.h"
+#include "common/ui/capacity.h"
 #include "common/ui/report.h"
 #include "common/ui/sampler.h"
 
@@ -21,7 +22,7 @@ namespace coppice::ui {
 // How to dial the peer port of `node`. Empty if it has no peer URL.
 std::optional<links::Link::Options> PeerLinkOptions(const replica::Registration& node);
 
-// Gatherer polls the cluster for the status page and `coppicectl top`. A request starts a round,
+// Gatherer polls the cluster for the status page, coppicectl and metrics. A request starts a round,
 // unless the last one is recent: every voter and learner is asked for its figures over a peer
 // connection, and two voters also for those of the proxies. All requests share the round's report.
 // The connections close when requests stop, and nothing runs until the next one. Thread: its
@@ -30,6 +31,8 @@ class Gatherer final : private links::Link::Observer {
  public:
   static constexpr Micros kRoundInterval = 800 * kMillisecond;
   static constexpr Micros kRoundTimeout = 400 * kMillisecond;
+  // Short enough for late answers, and relayed ones, to be fresh in the next round.
+  static constexpr Micros kBackgroundInterval = 1800 * kMillisecond;
   static constexpr Micros kIdleAfter = 10 * kSecond;
   static constexpr std::size_t kLinksMax = 256;
 
@@ -48,6 +51,8 @@ class Gatherer final : private links::Link::Observer {
 
   // Calls `done` within kRoundTimeout, perhaps at once. The caller limits how many calls wait.
   void Get(Done done);
+  // The same without the cost of a Round. Only the latest call waits.
+  void GetCapacity(std::function<void(const Capacity&)> done);
 
  private:
   struct Peer {
@@ -82,12 +87,13 @@ class Gatherer final : private links::Link::Observer {
   const std::function<Roster()> roster_;
   Report report_;
   std::map<NodeId, Peer> peers_;
-  RoundPtr last_;  // null while idle
+  RoundPtr last_;  // null while idle, or if nobody asked for the last round's
   std::uint64_t round_ = 0;
   Time round_at_ = 0;
   int relays_wanted_ = 0;  // voters that this round may still ask for the proxies
   std::set<NodeId> awaited_;
   std::vector<Done> waiting_;
+  std::function<void(const Capacity&)> on_capacity_;
   io::Loop::TimerId round_timer_ = 0;  // set while a round is open
   io::Loop::TimerId idle_timer_ = 0;
 };

@@ -4,14 +4,23 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <cmath>
 #include <iterator>
 #include <nlohmann/json.hpp>
 #include <string_view>
 #include <tuple>
 #include <utility>
 
+#include "common/base/printable.h"
+#include "common/ui/capacity.h"
+#include "common/ui/problems.h"
+
 namespace coppice::ui {
 namespace {
+
+// By Contact.
+constexpr std::array kContactNames = {"ok",      "older",  "connecting",
+                                      "skipped", "silent", "unreachable"};
 
 // Names are arbitrary bytes, which need not be UTF-8.
 std::string JsonString(const std::string& text) {
@@ -55,6 +64,13 @@ void AppendFigures(const Figures& figures, std::string& out) {
     fmt::format_to(to, R"("{}":{},)", field.name, figures.*field.member);
   }
   AppendEvents(figures.events, out);
+  if (const auto& load = figures.load) {
+    fmt::format_to(to,
+                   R"("load":{{"mean":{},"busiest":{},"core":{},"apply":{},"sync":{},"entries":{},)"
+                   R"("syncs":{},"reads":{},"queued_reads":{}}},)",
+                   load->mean, load->busiest, load->core, load->apply, load->sync, load->entries,
+                   load->syncs, load->reads, load->queued_reads);
+  }
   out += R"("loops":[)";
   for (const LoopFigures& loop : figures.loops) {
     fmt::format_to(to, R"({}{{"awake_us":{},"runnable_us":{}}})", out.back() == '[' ? "" : ",",
@@ -69,6 +85,43 @@ void AppendFigures(const Figures& figures, std::string& out) {
                    fmt::join(buckets.begin(), end, ","));
   }
   out += "}}";
+}
+
+void AppendProblems(NodeViews nodes, std::size_t omitted, std::string& out) {
+  const auto to = std::back_inserter(out);
+  const Quorum quorum = QuorumOf(nodes);
+  fmt::format_to(to, R"(,"leader":{},"quorum":{{"voters":{},"up":{},"needed":{},"spare":{}}})",
+                 JsonId(FindLeader(nodes)), quorum.voters, quorum.up, quorum.needed,
+                 quorum.spare ? std::to_string(*quorum.spare) : "null");
+  out += R"(,"problems":[)";
+  for (const Problem& problem : FindProblems(nodes, omitted)) {
+    std::vector<std::string> lost;
+    for (const NodeId id : problem.lost) lost.push_back(JsonId(id));
+    if (out.back() != '[') out += ',';
+    fmt::format_to(to, R"({{"level":"{}","title":{},"text":{},"detail":{},"lost":[{}]}})",
+                   problem.level, JsonString(problem.title), JsonString(problem.text),
+                   JsonString(problem.detail), fmt::join(lost, ","));
+  }
+  out += ']';
+}
+
+void AppendCapacity(const Capacity& capacity, std::string& out) {
+  const auto to = std::back_inserter(out);
+  auto labels = kResourceNames;
+  labels[kMemory] = "memory needed";
+  if (capacity.reads_at_voters) labels[kLearners] = "reads at voters";
+  out += R"(,"utilization":[)";
+  for (std::size_t i = 0; i < labels.size(); ++i) {
+    const std::optional<double> percent = capacity.utilization[i];
+    fmt::format_to(to, R"({}{{"resource":"{}","label":"{}","ratio":{}}})", i == 0 ? "" : ",",
+                   kResourceNames[i], labels[i],
+                   percent ? fmt::format("{:.2f}", std::nearbyint(*percent) / 100) : "null");
+  }
+  out += R"(],"verdict":)";
+  const std::optional<Verdict>& verdict = capacity.verdict;
+  out += verdict ? fmt::format(R"({{"resource":"{}","text":{}}})",
+                               kResourceNames[verdict->resource], JsonString(verdict->text))
+                 : "null";
 }
 
 }  // namespace
@@ -116,8 +169,17 @@ void Report::OnFigures(Time now, Figures figures) {
   const bool repeated = figures.state && news->figures &&
                         news->figures->started_us == figures.started_us &&
                         news->figures->clock_us >= figures.clock_us;
-  if (repeated) return;
+  if (figures.load) news->load_at = now;
+  if (repeated) {
+    if (figures.load) news->figures->load = figures.load;
+    return;
+  }
+  // One of the two may be of a release that drops the load.
+  const Time load_at = news->load_at;
+  if (!figures.load && news->figures && now - load_at < kFreshFor)
+    figures.load = news->figures->load;
   *news = {};
+  news->load_at = load_at;
   news->heard_at = now;
   news->older = !figures.state;
   news->figures = std::move(figures);
@@ -160,25 +222,42 @@ bool Report::Connecting(Time now, NodeId id) const {
   return Responsive(now, id) && !news_.at(id).figures;
 }
 
-const char* Report::ContactOf(Time now, const News& news) {
-  if (!news.error.empty()) return "unreachable";
-  if (now - news.heard_at >= kFreshFor) return news.skipped ? "skipped" : "silent";
-  if (!news.figures) return news.skipped ? "skipped" : "connecting";
-  return news.older ? "older" : "ok";
+Contact Report::ContactOf(Time now, const News& news) {
+  if (!news.error.empty()) return Contact::kUnreachable;
+  if (now - news.heard_at >= kFreshFor) return news.skipped ? Contact::kSkipped : Contact::kSilent;
+  if (!news.figures) return news.skipped ? Contact::kSkipped : Contact::kConnecting;
+  return news.older ? Contact::kOlder : Contact::kOk;
 }
 
-void Report::AppendNode(Time now, const replica::Registration& node, const News& news,
+std::vector<NodeView> Report::Views(Time now) const {
+  std::vector<NodeView> views;
+  for (const replica::Registration& node : roster_.nodes) {
+    const News& news = news_.at(node.id);
+    const bool fresh = news.figures && news.figures->state && now - news.heard_at < kFreshFor;
+    views.push_back(
+        {node.id, node.name.empty() ? fmt::format("{:x}", node.id.value()) : Printable(node.name),
+         node.role, ContactOf(now, news), fresh ? &*news.figures : nullptr});
+  }
+  return views;
+}
+
+void Report::AppendNode(const NodeView& view, const replica::Registration& node, const News& news,
                         std::string& out) {
-  const bool fresh = news.figures && now - news.heard_at < kFreshFor;
+  const bool fresh = view.figures != nullptr;
   const NodeId parent = fresh && !news.older ? news.figures->parent : node.parent;
   fmt::format_to(std::back_inserter(out),
                  R"({{"id":{},"name":{},"role":"{}","zone":{},"url":{},"parent":{},"contact":"{}")",
                  JsonId(node.id), JsonString(node.name), NameOf(node.role), JsonString(node.zone),
                  JsonString(node.client_urls.empty() ? std::string() : node.client_urls.front()),
-                 JsonId(parent), ContactOf(now, news));
+                 JsonId(parent), kContactNames[static_cast<std::size_t>(view.contact)]);
+  const NodeHealth health = HealthOf(view);
+  fmt::format_to(std::back_inserter(out), R"(,"status":"{}","level":"{}")", health.status,
+                 health.level);
+  if (fresh && !view.figures->unready.empty())
+    out += R"(,"unready":)" + JsonString(view.figures->unready);
   if (!news.error.empty()) out += R"(,"error":)" + JsonString(news.error);
   if (news.figures) out += R"(,"version":)" + JsonString(news.figures->version);
-  if (fresh && news.figures->state) AppendState(*news.figures->state, out);
+  if (fresh) AppendState(*news.figures->state, out);
   if (fresh && !news.older) AppendFigures(*news.figures, out);
   out += '}';
 }
@@ -200,11 +279,15 @@ ClusterUsage Report::SumUsage(Time now) const {
 std::string Report::Json(Time now, std::uint64_t round) const {
   std::string out = fmt::format(R"({{"cluster":"{:x}","self":{},"round":{},"omitted":{},"nodes":[)",
                                 roster_.cluster_id, JsonId(roster_.self), round, omitted_);
-  for (const replica::Registration& node : roster_.nodes) {
-    if (out.back() != '[') out += ',';
-    AppendNode(now, node, news_.at(node.id), out);
+  const std::vector<NodeView> views = Views(now);
+  for (std::size_t i = 0; i < views.size(); ++i) {
+    if (i > 0) out += ',';
+    AppendNode(views[i], roster_.nodes[i], news_.at(views[i].id), out);
   }
-  return out + "]}\n";
+  out += ']';
+  AppendProblems(views, omitted_, out);
+  AppendCapacity(FindCapacity(views), out);
+  return out + "}\n";
 }
 
 }  // namespace coppice::ui

@@ -11,6 +11,7 @@
 #include "common/base/time.h"
 #include "common/replica/registry/registration.h"
 #include "common/ui/figures.h"
+#include "common/ui/node_view.h"
 #include "common/ui/top.h"
 
 namespace coppice::ui {
@@ -53,20 +54,23 @@ class Report {
   bool Connecting(Time now, NodeId id) const;  // the second of these
   // `round` tells one report from the next.
   std::string Json(Time now, std::uint64_t round) const;
+  // In the order of the roster. They are valid until the report changes.
+  std::vector<NodeView> Views(Time now) const;
   ClusterUsage SumUsage(Time now) const;
 
  private:
   struct News {
     Time heard_at = 0;  // or when the wait for it began
     std::optional<Figures> figures;
+    Time load_at = 0;    // when `figures` last came with a load
     bool older = false;  // `figures` has a version, and at most a state
     bool skipped = false;
     std::string error;
   };
 
   News* Find(NodeId id);
-  static const char* ContactOf(Time now, const News& news);
-  static void AppendNode(Time now, const replica::Registration& node, const News& news,
+  static Contact ContactOf(Time now, const News& news);
+  static void AppendNode(const NodeView& view, const replica::Registration& node, const News& news,
                          std::string& out);
 
   Roster roster_;

@@ -44,6 +44,18 @@ TEST(Report, RepeatedFiguresDoNotKeepANodeAlive) {
   EXPECT_THAT(json, Not(HasSubstr("figures")));
 }
 
+TEST(Report, AnOlderRelayDoesNotEraseARecentLoad) {
+  Report report;
+  report.SetRoster(kSecond, RosterOfLearners(1));
+  Figures figures = FiguresAt(1, 50);
+  figures.load.emplace();
+  report.OnFigures(kSecond, figures);
+  report.OnFigures(2 * kSecond, FiguresAt(1, 51));
+  EXPECT_TRUE(report.Views(2 * kSecond)[0].figures->load);
+  report.OnFigures(4 * kSecond, FiguresAt(1, 52));
+  EXPECT_FALSE(report.Views(4 * kSecond)[0].figures->load);
+}
+
 TEST(Report, ARestartedNodeMayHaveAnEarlierClock) {
   Report report;
   report.SetRoster(kSecond, RosterOfLearners(1));

@@ -25,6 +25,7 @@ void AddGaugeFigures(const metrics::Registry& metrics, Figures& own) {
   };
   own.resident_bytes = whole("process_resident_memory_bytes");
   own.memory_limit_bytes = whole("coppice_memory_limit_bytes");
+  own.memory_needed_bytes = whole("coppice_memory_needed_bytes");
   own.quota_used_bytes = whole("coppice_quota_used_bytes");
   own.quota_bytes = whole("etcd_server_quota_backend_bytes");
   own.attach_mode = whole("coppice_attach_mode");
@@ -34,6 +35,16 @@ void AddGaugeFigures(const metrics::Registry& metrics, Figures& own) {
   own.attach_etcd_alarms = whole("coppice_attach_etcd_alarms");
   own.attach_etcd_size_bytes = whole("coppice_attach_etcd_size_bytes");
   own.attach_etcd_quota_bytes = whole("coppice_attach_etcd_quota_bytes");
+}
+
+// The reason of the first check that fails, or nothing.
+std::string WhyUnready(const rpc::HttpHandler& http) {
+  constexpr std::string_view kFailed = " failed: ";
+  const std::string checks = http("/readyz", "").body;
+  const std::size_t found = checks.find(kFailed);
+  if (found == std::string::npos) return "";
+  const std::size_t begin = found + kFailed.size();
+  return checks.substr(begin, checks.find('\n', begin) - begin);
 }
 
 }  // namespace
@@ -48,8 +59,28 @@ struct Sampler::Job {
 Sampler::Sampler(NodeId self, std::int64_t started_us, const metrics::Registry& metrics)
     : self_(self), started_us_(started_us), metrics_(metrics) {}
 
-void Sampler::AddLoop(io::Loop& loop, Read read) {
-  stages_.emplace_back(loop, std::move(read));
+void Sampler::AddLoop(io::Loop& loop, Read read, Count count) {
+  stages_.emplace_back(loop, std::move(read), std::move(count));
+}
+
+void Sampler::Start(rpc::HttpHandler http) {
+  http_ = std::move(http);
+  CountFrom(0, {});
+}
+
+void Sampler::CountFrom(std::size_t index, LoadCounters counters) {
+  Stage& stage = stages_[index % stages_.size()];
+  stage.loop.Post([this, alive = alive_, &stage, index, counters = std::move(counters)]() mutable {
+    if (!*alive) return;
+    if (index < stages_.size()) {
+      stage.count(FiguresOf(stage), counters);
+      return CountFrom(index + 1, std::move(counters));
+    }
+    counters.at = stage.loop.now();
+    window_.Add(std::move(counters));
+    busy_ratio_ = static_cast<double>(window_.Average(1).mean) / 100;
+    stage.loop.RunAt(stage.loop.now() + LoadWindow::kInterval, [this] { CountFrom(0, {}); });
+  });
 }
 
 void Sampler::Take(io::Loop& home, bool with_proxies, Done done) {
@@ -80,6 +111,10 @@ void Sampler::Visit(std::size_t index, std::unique_ptr<Job> job) {
     }
     Stage& stage = stages_[index];
     job->sample.own.loops.push_back(FiguresOf(stage));
+    if (index == 0 && http_) {
+      job->sample.own.load = window_.Average();
+      job->sample.own.unready = WhyUnready(http_);
+    }
     if (stage.read) stage.read(job->sample, job->with_proxies);
     Visit(index + 1, std::move(job));
   });
@@ -93,6 +128,18 @@ LoopFigures Sampler::FiguresOf(Stage& stage) {
   }
   return {static_cast<std::uint64_t>(stage.loop.now() - stage.loop.idle_time()),
           static_cast<std::uint64_t>(stage.runnable_total)};
+}
+
+std::uint64_t CountOf(const metrics::Histogram& histogram) {
+  std::uint64_t count = 0;
+  for (int i = 0; i < metrics::Histogram::kBuckets; ++i) count += histogram.bucket(i);
+  return count;
+}
+
+std::uint64_t CountReads(const api::RequestLatency& latency) {
+  std::uint64_t calls = 0;
+  for (const metrics::Histogram& kind : latency.histograms()) calls += CountOf(kind);
+  return calls - CountOf(latency.histograms()[api::RequestLatency::kWrites]);
 }
 
 void SendSample(io::Connection& connection, const Sample& sample) {

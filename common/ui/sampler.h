@@ -9,21 +9,26 @@
 #include <optional>
 #include <utility>
 
+#include "common/api/request_latency.h"
 #include "common/base/ids.h"
 #include "common/base/metrics.h"
 #include "common/io/loop.h"
 #include "common/io/thread_cpu.h"
 #include "common/io/transport/transport.h"
+#include "common/rpc/server.h"
 #include "common/ui/figures.h"
 
 namespace coppice::ui {
 
-// Sampler collects the figures of its process on demand. One posted task visits each event loop in
-// turn, so the loops publish nothing and share no state. It outlives the running of the loops.
+// Sampler collects the figures of its process on demand, and its load once a second. One posted
+// task visits each event loop in turn, so the loops publish nothing and share no state. It outlives
+// the running of the loops.
 class Sampler {
  public:
   // Adds a loop's part to the sample, on that loop.
   using Read = std::function<void(Sample& sample, bool with_proxies)>;
+  // The same for the load. `times` are those of the loop.
+  using Count = std::function<void(const LoopFigures& times, LoadCounters& counters)>;
   using Done = std::function<void(Sample sample)>;
 
   Sampler(NodeId self, std::int64_t started_us, const metrics::Registry& metrics);
@@ -31,17 +36,23 @@ class Sampler {
   Sampler(const Sampler&) = delete;
   Sampler& operator=(const Sampler&) = delete;
 
-  // Before the loops run. `read` may be null.
-  void AddLoop(io::Loop& loop, Read read);
+  // Before the loops run. `read` may be null, and so may `count` unless Start is called.
+  void AddLoop(io::Loop& loop, Read read, Count count = nullptr);
+  // After AddLoop: begins to measure the load. The first loop asks `http` for /readyz.
+  void Start(rpc::HttpHandler http);
+  // NodeLoad::mean of the last second, from 0 to 1. Thread: any.
+  double busy_ratio() const { return busy_ratio_; }
   // Calls `done` later on `home`, which is the caller's loop. While a hung loop holds up many
   // samples, further ones are dropped. Thread: any loop's.
   void Take(io::Loop& home, bool with_proxies, Done done);
 
  private:
   struct Stage {
-    Stage(io::Loop& on, Read reader) : loop(on), read(std::move(reader)) {}
+    Stage(io::Loop& on, Read reader, Count counter)
+        : loop(on), read(std::move(reader)), count(std::move(counter)) {}
     io::Loop& loop;
     const Read read;
+    const Count count;
     // These belong to the loop's thread.
     std::optional<io::RunnableTime> runnable;
     Micros runnable_total = 0;
@@ -49,15 +60,23 @@ class Sampler {
   struct Job;
 
   void Visit(std::size_t index, std::unique_ptr<Job> job);
+  void CountFrom(std::size_t index, LoadCounters counters);
   static LoopFigures FiguresOf(Stage& stage);
 
   const NodeId self_;
   const std::int64_t started_us_;
   const metrics::Registry& metrics_;
   std::deque<Stage> stages_;
+  rpc::HttpHandler http_;  // null until Start
+  LoadWindow window_;      // belongs to the first loop
+  std::atomic<double> busy_ratio_{0};
   std::atomic<int> jobs_{0};
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
+
+// The successful reads among the calls in `latency`.
+std::uint64_t CountReads(const api::RequestLatency& latency);
+std::uint64_t CountOf(const metrics::Histogram& histogram);
 
 // Sends frame kFigures, unless the peer has stopped reading.
 void SendSample(io::Connection& connection, const Sample& sample);

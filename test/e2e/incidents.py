@@ -112,6 +112,31 @@ def cluster_needs_no_leader(nodes):
     eventually(lambda: (said := coppicectl.run(proxy, "cluster").stderr) and all(text in said for text in wanted))
 
 
+def cluster_tells_unready_from_unreachable(_):
+    with harness.coppice(3, 1, 1) as cluster:
+        proxy = cluster.node("p1").client
+        eventually(lambda: coppicectl(proxy, "cluster").count(" ok ") == 5)
+        for name in ("v2", "v3"):
+            cluster.kill(name)
+
+        def is_explained():
+            done = coppicectl.run(proxy, "cluster")
+            health = [line.split()[9] for line in done.stdout.splitlines()[1:]]
+            return (health == ["unready", "unreachable", "unreachable", "unready", "unready"] and done.returncode == 0
+                    and "p1 is unready: no voter or learner is ready" in done.stderr)
+        eventually(is_explained, 60)
+        assert not any(node["healthy"] for node in coppicectl.json(proxy, "cluster")["nodes"])
+
+
+def cluster_shows_utilization_without_a_metrics_port(nodes):
+    voter, proxy, _ = start(nodes)
+    eventually(lambda: list(coppicectl.json(proxy, "cluster")["utilization"])
+               == ["proxies", "learners", "leader", "disks", "memory"])
+    assert "Utilization: " in coppicectl.run(proxy, "cluster", "--utilization").stderr
+    assert len(Scrape(voter.removeprefix("http://")).series("coppice_cluster_limited")) == 5
+    assert 0 <= Scrape(proxy.removeprefix("http://")).sum("coppice_busy_ratio") <= 1
+
+
 def cluster_shows_the_alarms_of_etcd(_):
     with harness.etcd() as etcd:
         raise_alarm(etcd["client"], "ab")
@@ -121,7 +146,8 @@ def cluster_shows_the_alarms_of_etcd(_):
 def main():
     results = harness.Results()
     results.each((large_deletes_are_logged, large_deletes_are_logged_while_attached, timeouts_count_as_errors,
-                  cluster_shows_problems, cluster_needs_no_leader, cluster_shows_the_alarms_of_etcd),
+                  cluster_shows_problems, cluster_needs_no_leader, cluster_tells_unready_from_unreachable,
+                  cluster_shows_utilization_without_a_metrics_port, cluster_shows_the_alarms_of_etcd),
                  through=network.run)
     return results.close()
 

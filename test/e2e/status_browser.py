@@ -75,6 +75,7 @@ def a_new_learner_appears_and_takes_load(page, cluster):
         assert len(page.texts("#topology .node.leader")) == 1 and not page.texts("#topology .node.learner")
         cluster.start(cluster.add("l"))
         eventually(lambda: share(page, "l1") > 20)
+        eventually(lambda: [text[-1] for text in page.texts("#bottleneck .number")] == ["%"] * 5)
         learner = rows(page)["l1"]
         assert learner["Upstream"] in ("v1", "v2", "v3") and learner["Version"][0].isdigit(), learner
         assert page.texts("#topology .node.learner .name") == ["l1"]
@@ -156,6 +157,8 @@ def a_hundred_learners_stay_usable(page):
     with status_mock.serve(lambda: status_mock.made_up_report(100)) as url:
         page.open(url)
         eventually(lambda: page.texts("#bottleneck .value") == ["Learners"])
+        assert page.texts("#bottleneck .muted") == ["Limited by the learners (90% busy): add a learner."]
+        assert page.texts("#bottleneck .number") == ["40%", "90%", "20%", "–", "10%"]
         assert len(page.texts("#topology .node.learner")) == 100 and page.evaluate(OVERLAPS) == 0
         size = page.evaluate("(({scrollWidth, clientWidth, clientHeight}) => [scrollWidth - clientWidth, clientHeight])"
                              "(document.getElementById('topology'))")
@@ -220,14 +223,15 @@ def etcd_is_the_root_while_attached(page):
 
 
 def trouble_is_ranked_and_the_top_lists_sort(page):
-    down, top = [], {}
+    down, problems, top = [], [], {}
 
     def report():
         made_up = status_mock.add_load(status_mock.made_up_report(3), HOSTILE)
         for node in made_up["nodes"]:
             if node["id"] in down:
-                node["contact"] = "unreachable"
+                node.update(contact="unreachable", status="unreachable", level="warning")
                 del node["state"], node["figures"]
+        made_up["problems"] += problems
         return made_up | top
 
     with status_mock.serve(report) as url:
@@ -242,9 +246,11 @@ def trouble_is_ranked_and_the_top_lists_sort(page):
         assert page.evaluate("[window.hacked ?? 0, document.images.length]") == [0, 1]
         page.click(".problem button")
         down.append("l2")
+        problems.append(status_mock.problem("warning", "1 node unreachable", "l2"))
         eventually(lambda: page.texts(".problem.warning strong") == ["1 node unreachable"])
         assert not page.texts(".problem.error")
         down.extend(["v4", "v5"])
+        problems.append(status_mock.problem("error", "2 voters down", "v4, v5.", "One more failure stops writes."))
         eventually(lambda: page.texts(".problem.error") == ["2 voters downv4, v5. One more failure stops writes."])
         size = page.evaluate("[innerWidth, innerHeight]")
         page.resize(360, 740)

@@ -29,7 +29,7 @@ def made_up_node(name, role, parent, seconds, reads, busy):
     latency = [0] * 7 + [served // 10, served // 2, served // 3, served // 15] if proxy else []
     return {
         "id": name, "name": name, "role": role, "zone": "", "url": "", "parent": parent, "contact": "ok",
-        "version": "0.3.0",
+        "version": "0.3.0", "status": "ready", "level": "ok",
         "state": {"ready": True, "draining": False, "leader": None if proxy else "v1", "term": 0 if proxy else 2,
                   "applied": 0 if proxy else int(seconds * 100), "revision": int(seconds * 100),
                   "staleness_us": -1 if proxy else 2000, "alarms": 0},
@@ -38,6 +38,10 @@ def made_up_node(name, role, parent, seconds, reads, busy):
                     "watchers": 5000 if proxy else 0, "subscriptions": 40 if proxy else 0,
                     "loops": [{"awake_us": int(seconds * busy * 1e6), "runnable_us": 0}],
                     "latency": {"linearizable": latency, "bounded": [], "serializable": [], "write": []}}}
+
+
+def problem(level: str, title: str, text: str = "", detail: str = "", lost: tuple[str, ...] = ()) -> dict:
+    return {"level": level, "title": title, "text": text, "detail": detail, "lost": lost}
 
 
 def add_read_leases(nodes: list[dict], prefixes: int) -> None:
@@ -86,6 +90,7 @@ def add_load(report: dict, name: str = "/registry/pods/") -> dict:
             figures.update(quota_used_bytes=1 << 30, quota_bytes=2 << 30, events=[
                 {"kind": kind, "at_us": figures["clock_us"] - age * 10**6, "number": number, "id": who, "name": who,
                  "role": role} for kind, age, number, who, role in events])
+    report["problems"].append(problem("warning", "1 node lost", f"{name} left without a clean stop.", lost=(name,)))
     report["top"] = {"total": load(1000, 5.0201e7), "clients": ranking("10.0.0.7", "10.0.0.8"),
                      "connections": ranking("10.0.0.7:41202", "[2001:db8:85a3:8d3:1319:8a2e:370:7348]:50112"),
                      "users": ranking("etl", ""), "prefixes": ranking("/config/", name, "/locks/")}
@@ -95,7 +100,7 @@ def add_load(report: dict, name: str = "/registry/pods/") -> dict:
 def made_up_report(learners: int, leased_prefixes: int = 0, etcd: str | None = None) -> dict:
     """Five voters, four proxies and busy learners, of which l1 and l5 are relays.
 
-    Without leased prefixes or an etcd, the report has only the fields of release 0.3.
+    Without leased prefixes or an etcd, the figures have only the fields of release 0.3.
     """
     seconds = time.monotonic()
     nodes = [made_up_node(f"v{i}", "voter", None, seconds, 0, 0.2) for i in range(1, 6)]
@@ -107,7 +112,13 @@ def made_up_report(learners: int, leased_prefixes: int = 0, etcd: str | None = N
         add_read_leases(nodes, leased_prefixes)
     if etcd:
         add_etcd(nodes, etcd)
-    return {"cluster": "c0ff1ce", "self": "p1", "round": int(seconds), "omitted": 0, "nodes": nodes}
+    trouble = {"unreachable": "etcd unreachable", "diverged": "Diverged from etcd"}
+    ratios = {"proxies": 0.4, "learners": 0.9, "leader": 0.2, "disks": None, "memory": 0.1}
+    return {"cluster": "c0ff1ce", "self": "p1", "round": int(seconds), "omitted": 0, "nodes": nodes, "leader": "v1",
+            "quorum": {"voters": 5, "up": 5, "needed": 3, "spare": 2},
+            "problems": [problem("error", trouble[etcd])] if etcd in trouble else [],
+            "utilization": [{"resource": name, "label": name, "ratio": ratio} for name, ratio in ratios.items()],
+            "verdict": {"resource": "learners", "text": "Limited by the learners (90% busy): add a learner."}}
 
 
 class Handler(http.server.BaseHTTPRequestHandler):

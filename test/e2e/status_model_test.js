@@ -1,6 +1,6 @@
 // Tests of the status page's computations. status_browser.py evaluates this function in the page.
 async () => {
-  const {Model, findBottleneck, percentile} = await import('./ui/model.js');
+  const {Model, percentile} = await import('./ui/model.js');
   const {names} = await import('./ui/format.js');
   const failures = [];
   const expect = (what, got, wanted) => {
@@ -21,7 +21,8 @@ async () => {
     },
   });
   const model = new Model();
-  const update = (...nodes) => model.update({cluster: 'c', self: 'v', omitted: 0, nodes}, 0);
+  const report = (nodes) => ({cluster: 'c', self: 'v', leader: 'v', problems: [], nodes});
+  const update = (...nodes) => model.update(report(nodes), 0);
   const column = (view, field) => view.nodes.map((each) => each[field]);
 
   let view = update(node('l', 'learner', 1), node('p', 'proxy', 50), node('v', 'voter', 9));
@@ -35,8 +36,6 @@ async () => {
   expect('busiest loop', column(view, 'busy'), [0.25, 0.25, 0.25]);
   view = update(node('l', 'learner', 4, {started: 2}), proxy, node('v', 'voter', 11, {direct: 200, alarms: 2}));
   expect('a restart, and a repeated sample', column(view, 'reads'), [null, 300, 100]);
-  view = update(node('v', 'voter', 12, {alarms: 2}), node('w', 'voter', 1, {term: 2, leader: null}));
-  expect('an old term\'s leader', view.problems.map((each) => each.title), ['Alarm NOSPACE', 'No leader']);
   expect('no read leases in the report of an older release', view.readLeases, null);
 
   const leasing = (id, seconds, {list = 1, prefixes = 2, held = 0, local = 0, fallback = 0, leased = local}) => {
@@ -71,59 +70,37 @@ async () => {
     return made;
   };
   const etcd = (...nodes) => {
-    const {source, problems} = update(...nodes);
-    return [source && `${source.mode} ${source.status} ${source.level} ${source.lagUs}`,
-      ...problems.map((each) => each.title)];
+    const {source} = update(...nodes);
+    return [source && `${source.mode} ${source.status} ${source.level} ${source.lagUs}`];
   };
   expect('never attached', etcd(attached('v', 0)), [null]);
   expect('only the leader knows the lag', etcd(attached('a', 2), attached('v', 2, {connected: 1, lagUs: 900})),
       ['following following ok 900']);
-  expect('loading', etcd(attached('v', 1, {connected: 1})), ['loading loading warning 0', 'Loading from etcd']);
-  const full = attached('v', 2, {connected: 1, alarms: 2});
-  Object.assign(full.figures, {attach_etcd_alarms: 2, attach_etcd_size_bytes: 95, attach_etcd_quota_bytes: 100});
-  expect('etcd is full', etcd(full).slice(1), ['Alarm NOSPACE in etcd', 'etcd at 95% of its quota']);
+  expect('loading', etcd(attached('v', 1, {connected: 1})), ['loading loading warning 0']);
   expect('etcd is down', etcd(attached('v', 2, {lagUs: 4e6})),
-      ['following unreachable error 4000000', 'etcd unreachable']);
+      ['following unreachable error 4000000']);
   expect('etcd is not blamed without a leader', etcd(attached('a', 2, {leader: null})),
-      ['following following quiet null', 'No leader']);
+      ['following following quiet null']);
   expect('a follower has yet to apply the cutover', etcd(attached('a', 3, {applied: 9}), attached('v', 4)), [null]);
-  expect('diverged', etcd(attached('v', 5)), ['diverged diverged error null', 'Diverged from etcd']);
+  expect('diverged', etcd(attached('v', 5)), ['diverged diverged error null']);
   expect('only a learner says so', etcd(node('l', 'learner', 1, {alarms: 256})),
-      ['diverged diverged error null', 'Diverged from etcd', 'No leader']);
+      ['diverged diverged error null']);
 
-  const lost = (...kinds) => {
-    const voter = node('v', 'voter', 1);
-    voter.figures.events = kinds.map((kind, i) => ({kind, at_us: 0, id: `id${i}`, name: 'p', role: 'proxy'}));
-    return update(voter).lost.map((event) => event.id);
-  };
   const [joined, left, stopped] = [4, 6, 7];
-  expect('a crash', lost(joined, stopped, joined, left), ['id3']);
-  expect('a crash, a return and a clean stop', lost(joined, left, joined, stopped), []);
   const saw = (id, kinds, state) => {
     const voter = node(id, 'voter', 1, state);
     voter.figures.events = kinds.map((kind) => ({kind, at_us: 0, id: 'l', name: 'l', role: 'learner'}));
     return voter;
   };
-  const lostDespite = (...other) => update(saw('v', [left]), saw('w', ...other)).lost.length;
+  const lostDespite = (...other) => update(saw('v', [left]), saw('w', ...other)).events.list
+      .filter((event) => event.kind === left).length;
   expect('another voter got the stop notice', lostDespite([stopped]), 0);
   expect('it got that of an earlier process', lostDespite([stopped, joined, left]), 1);
   expect('it is cut off', lostDespite([stopped], {leader: null}), 1);
 
-  const at = (timeMs, seconds) => model.update({cluster: 'c', nodes: [node('a', 'learner', seconds)]}, timeMs);
+  const at = (timeMs, seconds) => model.update(report([node('a', 'learner', seconds)]), timeMs);
   at(9000, 6);
   expect('the clock is set back', at(5000, 7).history.filter((point) => point.timeMs > 5000), []);
   expect('a name cannot reverse the next', names([{name: 'a\u202e'}, {name: 'b'}]), 'a\ufffd, b');
-
-  const limit = (tiers, queued = 0, hasLeader = true) => {
-    const nodes = Object.entries(tiers).flatMap(([tier, busy]) => busy.map((each) => ({tier, busy: each})));
-    return findBottleneck(nodes, {proxyReads: 100, queued}, hasLeader).tier;
-  };
-  expect('idle', limit({leader: [0.3], learner: [0.5]}), null);
-  expect('one full learner', limit({leader: [0.3], learner: [1, 0.1]}), null);
-  expect('all learners full', limit({leader: [0.3], learner: [0.9, 0.8]}), 'learner');
-  expect('one full proxy', limit({learner: [0.85], proxy: [0.95, 0.1]}), 'proxy');
-  expect('queued reads', limit({leader: [0.5], learner: [0.4]}, 10), 'learner');
-  expect('queued reads without learners', limit({leader: [0.5], follower: [0.4]}, 10), 'follower');
-  expect('no leader', limit({learner: [1]}, 0, false), 'leader');
   return failures;
 }

@@ -26,7 +26,7 @@ DEPLOYMENT: list[list[str]] = [
     ["haproxy.py"], ["memory_limit.py"], ["space_long.py"], ["file_systems.py"],
     ["tracing_otlp.py"],
     ["monitoring.py"],
-    ["status_browser.py"],
+    ["status_browser.py"], ["capacity.py"],
     ["packages.py"], ["from_source.py"],
     ["ctl_etcdctl.py"],
     ["benchmark_scripts.py"], ["scale_out_dilation.py", "long"], ["scale_out_hosts.py"],

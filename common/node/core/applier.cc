@@ -221,14 +221,16 @@ mvcc::ApplyInput Applier::InputOf(const Batch& batch, const Log& log) const {
 // On the loop, or on the worker's thread.
 Status Applier::Write(const mvcc::ApplyInput& input, state::Machine::Output& out) {
   failpoint::Pass("apply.before");
-  const Time began = options_.tracing == nullptr ? 0 : host_.clock().Now();
+  const Time began = host_.clock().Now();
   Mark(input.entries.back()->index(), input.entries.back()->term());
   Status status = machine_.Apply(input, out);
+  const Time ended = host_.clock().Now();
+  busy_us_.Add(static_cast<std::uint64_t>(ended - began));
   if (!status.ok() || out.store.too_long) return status;
   if (options_.tracing != nullptr) {
     options_.tracing->writes.Record(
         WriteTimeline::Stage::kApply,
-        {input.entries.front()->index(), out.store.applied, began, host_.clock().Now()});
+        {input.entries.front()->index(), out.store.applied, began, ended});
   }
   failpoint::Pass("apply.after");
   return status;

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/base/entry.h"
+#include "common/base/metrics.h"
 #include "common/io/turns.h"
 #include "common/load/delete_log.h"
 #include "common/node/core/log.h"
@@ -93,6 +94,8 @@ class Applier {
   bool caught_up() const { return applied_ == given_; }
   // So much waits that a part of it is in the log alone.
   bool behind() const { return given_ > queued_; }
+  // The time spent applying entries, on the loop or the worker. Thread: any.
+  std::uint64_t busy_us() const { return busy_us_.value(); }
   std::size_t waiting_bytes() const { return waiting_bytes_; }
 
  private:
@@ -145,6 +148,7 @@ class Applier {
   Time retry_at_ = 0;  // of the first one
   std::optional<Time> stalled_since_;
   Status stuck_reason_;
+  metrics::Counter busy_us_;  // written by the thread that has the store's writing side
   load::DeleteLog delete_log_;
   bool keeps_memory_limit_ = false;
   std::shared_ptr<Work> work_;

@@ -64,7 +64,7 @@ function select(node) {
 
 function dismiss(ids) {
   model.dismiss(ids);
-  change({view: {...state.view, problems: state.view.problems.filter((problem) => !problem.dismisses)}});
+  change({view: {...state.view, problems: state.view.problems.filter((problem) => problem.lost.length === 0)}});
 }
 
 function draw() {

@@ -1,9 +1,7 @@
-// The model's part for whoever is on call: spare voters, space, recent events and lost nodes.
+// The model's part for whoever is on call: space and recent events.
 
-import {bytes, names, percent, plural, shorten} from './format.js';
+import {shorten} from './format.js';
 
-export const NEARLY_FULL = 0.9;
-const LOST_FOR_US = 3600e6;
 const LEFT = 6;
 const STOPPED = 7;
 const ALARM_NAMES = {2: 'NOSPACE', 4: 'CORRUPT', 256: 'DIVERGED'};
@@ -20,18 +18,6 @@ const EVENTS = {
   8: ({name}) => ['error', `${name}, a voter, became unreachable`],
   9: ({name}) => ['ok', `${name}, a voter, became reachable again`],
 };
-
-// `spare` is how many more voters may fail. It is negative without a quorum, and null while the
-// state of a voter is not known.
-export function quorumOf(nodes) {
-  const members = nodes.filter((node) => node.role === 'voter');
-  const [newest] = members.filter((node) => node.figures).sort((a, b) => b.state.applied - a.state.applied);
-  const voters = members.length - (newest?.figures.nonvoters ?? 0);
-  const up = members.filter((node) => node.state && !node.figures?.nonvoter).length;
-  const needed = Math.floor(voters / 2) + 1;
-  const known = voters > 0 && !members.some((node) => ['connecting', 'skipped'].includes(node.contact));
-  return {voters, up, needed, spare: known ? up - needed : null};
-}
 
 // The node that is closest to a limit, or null if none reports one.
 function fullest(nodes, usedField, limitField) {
@@ -66,30 +52,4 @@ export function eventsOf(nodes) {
     return {...event, level, text, ageUs: Math.max(witness.figures.clock_us - event.at_us, 0)};
   });
   return {witness, list};
-}
-
-// The learners and proxies that have lately left without a clean stop, and whose names no node has
-// had since. `dismissed` has the IDs of those that the user knows about.
-export function lostOf(nodes, events, dismissed) {
-  const present = new Set(nodes.map((node) => node.name));
-  const newest = new Map([...events?.list ?? []].reverse().map((event) => [event.name, event]));
-  return [...newest.values()].filter(({kind, role, id, name, ageUs}) =>
-    kind === LEFT && role !== 'voter' && ageUs < LOST_FOR_US && !present.has(name) && !dismissed.has(id));
-}
-
-export function spareText({spare}) {
-  if (spare === null) return '';
-  if (spare < 0) return 'There is no quorum.';
-  return spare === 0 ? 'One more failure stops writes.' : `${plural(spare, 'more voter')} may fail.`;
-}
-
-export function findHealthProblems({size, memory}, lost) {
-  const full = (title, use) => use?.share >= NEARLY_FULL && {level: 'warning', title,
-    text: `${names([use.node])} uses ${percent(use.share)} of ${bytes(use.limit)}.`};
-  return [
-    lost.length > 0 && {level: 'warning', title: `${plural(lost.length, 'node')} lost`,
-      text: `${names(lost)} left without a clean stop and did not return.`, dismisses: lost.map((event) => event.id)},
-    full('Quota nearly full', size),
-    full('Memory nearly full', memory),
-  ].filter(Boolean);
 }

@@ -1,36 +1,21 @@
 // Turns the reports of /ui/data, whose counters run from each process's start, into what the page
-// shows: rates, shares, percentiles, the bottleneck and problems. It does not touch the document.
-// docs/operating/status-page.md states these rules. client/ctl/cluster_problems.cc finds the same problems.
+// shows: rates, shares and percentiles. It does not touch the document. The server finds the
+// problems and the bottleneck (common/ui/problems.h and capacity.h).
 
-import {compareText, duration, names, percent, plural} from './format.js';
-import {eventsOf, findHealthProblems, lostOf, quorumOf, spaceOf, spareText} from './health.js';
+import {compareText} from './format.js';
+import {eventsOf, spaceOf} from './health.js';
 
 export const READ_KINDS = ['linearizable', 'leased', 'bounded', 'serializable'];
 export const KINDS = [...READ_KINDS, 'write'];
 export const HISTORY_MS = 300e3;
-const SATURATED = 0.8;  // of an event loop's time
-const QUEUEING = 0.05;  // of the proxies' reads
 const WINDOW_US = 3.5e6;  // over which rates are averaged
-const STALE_US = 3e6;
 const TREND_POINTS = 60;
-const ALARMS = [
-  {bit: 2, name: 'NOSPACE', effect: 'Writes that need space are refused.'},
-  {bit: 4, name: 'CORRUPT', effect: 'A voter\'s data differs from the others\'.'},
-];
-const ETCD_NEARLY_FULL = 0.8;  // of its quota
 const DIVERGED_BIT = 256;  // among the alarms
 // By the value of `attach_mode`. In the other modes, the cluster does not depend on etcd.
 const ATTACH_MODES = {1: 'loading', 2: 'following', 3: 'fencing', 5: 'diverged'};
-const SOURCE_PROBLEMS = {
-  diverged: {level: 'error', title: 'Diverged from etcd',
-    text: 'All requests fail. Point the clients at etcd, and attach a new cluster.'},
-  unreachable: {level: 'error', title: 'etcd unreachable', text: 'Writes and linearizable reads fail.'},
-  loading: {level: 'warning', title: 'Loading from etcd', text: 'Reads and watches wait until the load is complete.'},
-  fencing: {level: 'warning', title: 'Cutting over from etcd', text: 'Writes wait until the cutover has ended.'},
-};
+const SOURCE_LEVELS = {diverged: 'error', unreachable: 'error', loading: 'warning', fencing: 'warning'};
 
 const sum = (values) => values.reduce((total, value) => total + value, 0);
-const mean = (values) => sum(values) / values.length;
 const max = (values) => Math.max(...values);
 const readsOf = (latency) => sum(READ_KINDS.flatMap((kind) => latency[kind]));
 
@@ -80,32 +65,13 @@ export function rates(before, after) {
   };
 }
 
-// The leader's ID as the voters of the highest term report it, or null.
-function findLeader(nodes) {
-  const states = nodes.filter((node) => node.role === 'voter' && node.state).map((node) => node.state);
-  const term = max(states.map((state) => state.term));
-  return states.find((state) => state.term === term && state.leader)?.leader ?? null;
-}
-
-// A word for the node's condition, and its level: ok, quiet, warning or error.
-function healthOf({contact, state, role}) {
-  const down = {down: true, level: role === 'voter' ? 'error' : 'warning'};
-  if (contact === 'unreachable') return {status: 'unreachable', ...down};
-  if (contact === 'silent') return {status: 'not answering', ...down};
-  if (contact === 'connecting') return {status: 'connecting', level: 'quiet'};
-  if (contact === 'skipped') return {status: 'not polled', level: 'quiet'};
-  if (state?.draining) return {status: 'stopping', level: 'warning'};
-  if (state && !state.ready) return {status: 'not ready', level: 'warning'};
-  if (state?.staleness_us > STALE_US) return {status: 'stale', level: 'warning'};
-  return contact === 'older' ? {status: 'older release', level: 'quiet'} : {status: 'ready', level: 'ok'};
-}
-
 function describeNode(node, nodeRates, leader, newestApplied) {
   const proxy = node.role === 'proxy';
   const voterTier = node.id === leader ? 'leader' : 'follower';
   return {
     ...node,
-    ...healthOf(node),
+    down: ['unreachable', 'silent'].includes(node.contact),
+    error: node.error ?? node.unready,
     name: node.name || node.id,
     version: node.version ?? null,
     tier: node.role === 'voter' ? voterTier : node.role,
@@ -183,97 +149,10 @@ function sourceOf(nodes) {
   return {
     mode,
     status,
-    level: SOURCE_PROBLEMS[status]?.level ?? (leader ? 'ok' : 'quiet'),
+    level: SOURCE_LEVELS[status] ?? (leader ? 'ok' : 'quiet'),
     lagUs: leader?.attach_lag_us ?? null,
     lagRevisions: leader?.attach_lag_revisions ?? null,
-    alarms: newest?.figures.attach_etcd_alarms ?? 0,
-    quotaShare: leader?.attach_etcd_quota_bytes ? leader.attach_etcd_size_bytes / leader.attach_etcd_quota_bytes : 0,
   };
-}
-
-// Reads move on from a full follower or learner to the next, so those tiers are as busy as their
-// average. Clients stay with their proxy, so that tier is as busy as its busiest.
-const TIERS = [
-  {id: 'leader', label: 'Leader', combine: max, advice: 'Give it faster cores or disks, or write less.'},
-  {id: 'follower', label: 'Followers', combine: mean, advice: 'Add learners to take their reads.'},
-  {id: 'learner', label: 'Learners', combine: mean, advice: 'Add learners.'},
-  {id: 'proxy', label: 'Proxies', combine: max, advice: 'Add proxies, or spread the clients.'},
-];
-
-// Returns how busy each tier is, and the tier that limits the cluster: null if none does.
-export function findBottleneck(nodes, totals, hasLeader) {
-  const tiers = TIERS.map((tier) => {
-    const busy = nodes.filter((node) => node.tier === tier.id && node.busy !== null).map((node) => node.busy);
-    return {...tier, busy: busy.length ? tier.combine(busy) : null};
-  });
-  const verdict = (tier, label, reason) => ({tiers, tier, label, reason});
-  if (!hasLeader) return verdict('leader', 'No leader', 'Writes and linearizable reads wait for one.');
-  const measured = tiers.filter((tier) => tier.busy !== null).sort((a, b) => b.busy - a.busy);
-  if (measured.length === 0) return verdict(null, 'Measuring', 'This takes two seconds.');
-  const [busiest] = measured;
-  if (busiest.busy >= SATURATED) {
-    return verdict(busiest.id, busiest.label, `${percent(busiest.busy)} busy. ${busiest.advice}`);
-  }
-  const queued = totals.proxyReads && totals.queued / totals.proxyReads;
-  const readTier = ['learner', 'follower', 'leader'].map((id) => measured.find((tier) => tier.id === id)).find(Boolean);
-  if (queued >= QUEUEING && readTier) {
-    return verdict(readTier.id, readTier.label,
-        `${percent(Math.min(queued, 1))} of reads wait for capacity. Add learners.`);
-  }
-  return verdict(null, 'None', 'Every tier has spare capacity.');
-}
-
-function findAlarms(nodes, source) {
-  // The node that has applied most knows best. Proxies repeat what their backends say.
-  const [newest] = nodes.filter((node) => node.state).sort((a, b) => b.state.applied - a.state.applied);
-  return ALARMS.filter(({bit}) => newest?.state.alarms & bit).map(({bit, name, effect}) => {
-    if (source?.alarms & bit) {
-      const text = 'etcd refuses writes. Resolve the alarm at its own endpoints.';
-      return {level: 'error', title: `Alarm ${name} in etcd`, text};
-    }
-    const members = nodes.filter((node) => node.figures?.own_alarms & bit);
-    const text = members.length ? `Raised for ${names(members)}. ${effect}` : effect;
-    return {level: 'error', title: `Alarm ${name}`, text};
-  });
-}
-
-function findSourceProblems(source) {
-  const problem = SOURCE_PROBLEMS[source?.status];
-  if (!problem) return [];
-  if (problem.level !== 'error') return [problem];
-  const since = source.lagUs ? `The copy is ${duration(source.lagUs)} behind. ` : '';
-  return [{...problem, text: `${since}${problem.text} "coppicectl attach status" shows the cause.`}];
-}
-
-function findProblems({nodes, source, quorum, space, lost}, hasLeader, omitted) {
-  const problems = [...findSourceProblems(source), ...findAlarms(nodes, source)];
-  if (source?.quotaShare > ETCD_NEARLY_FULL) {
-    problems.push({level: 'warning', title: `etcd at ${percent(source.quotaShare)} of its quota`,
-      text: 'Compact and defragment etcd, or raise its quota.'});
-  }
-  if (!hasLeader) {
-    const text = quorum.voters === 0 ? 'This node has not reached any voter.' :
-      `${quorum.up} of ${plural(quorum.voters, 'voter')} answering; a quorum is ${quorum.needed}.`;
-    problems.push({level: 'error', title: 'No leader', text});
-  }
-  const votersDown = nodes.filter((node) => node.down && node.role === 'voter');
-  if (votersDown.length > 0) {
-    problems.push({level: 'error', title: `${plural(votersDown.length, 'voter')} down`,
-      text: `${names(votersDown)}. ${spareText(quorum)}`});
-  }
-  problems.push(...findHealthProblems(space, lost));
-  for (const status of ['unreachable', 'not answering', 'not ready', 'stale']) {
-    const affected = nodes.filter((node) => node.status === status && !votersDown.includes(node));
-    if (affected.length === 0) continue;
-    const title = `${plural(affected.length, 'node')} ${status}`;
-    problems.push({level: affected[0].level, title, text: names(affected)});
-  }
-  const unmeasured = nodes.filter((node) => ['older', 'skipped'].includes(node.contact));
-  if (unmeasured.length > 0) {
-    problems.push({level: 'quiet', title: 'Totals are incomplete', text: `No figures from ${names(unmeasured)}.`});
-  }
-  if (omitted > 0) problems.push({level: 'quiet', title: `${plural(omitted, 'more node')} not shown`, text: ''});
-  return problems;
 }
 
 export class Model {
@@ -292,9 +171,8 @@ export class Model {
     this.#cluster = report.cluster;
     this.#tracks = new Map(report.nodes.map((node) => [node.id, this.#track(node)]));
 
-    const leader = findLeader(report.nodes);
     const applied = max(report.nodes.filter((node) => node.figures).map((node) => node.state.applied));
-    const nodes = report.nodes.map((node) => describeNode(node, this.#ratesOf(node), leader, applied));
+    const nodes = report.nodes.map((node) => describeNode(node, this.#ratesOf(node), report.leader, applied));
     nodes.sort((a, b) => compareText(a.name, b.name));
     assignShares(nodes);
     for (const node of nodes) {
@@ -306,22 +184,23 @@ export class Model {
     if (totals.reads.rate !== null) this.#history.push({timeMs, ...totals});
     // Points lie in the future if the browser's clock was set back.
     this.#history = this.#history.filter((point) => point.timeMs <= timeMs && timeMs - point.timeMs <= HISTORY_MS);
-    // A voter that has not been asked yet may know a leader.
-    const hasLeader = leader !== null || nodes.some((node) => node.role === 'voter' && node.contact === 'connecting');
     for (const {id} of nodes) this.#dismissed.delete(id);
-    const events = eventsOf(nodes);
-    const health = {nodes, events, source: sourceOf(nodes), quorum: quorumOf(nodes), space: spaceOf(nodes),
-      lost: lostOf(nodes, events, this.#dismissed)};
+    const shown = ({lost}) => lost.length === 0 || lost.some((id) => !this.#dismissed.has(id));
     return {
-      ...health,
+      nodes,
+      events: eventsOf(nodes),
+      source: sourceOf(nodes),
+      quorum: report.quorum,
+      space: spaceOf(nodes),
       top: report.top ?? null,
       cluster: report.cluster,
       self: nodes.find((node) => node.id === report.self),
       totals,
       readLeases: readLeasesOf(nodes),
       history: this.#history,
-      bottleneck: findBottleneck(nodes, totals, hasLeader),
-      problems: findProblems(health, hasLeader, report.omitted),
+      utilization: report.utilization,
+      verdict: report.verdict,
+      problems: report.problems.filter(shown),
     };
   }
 

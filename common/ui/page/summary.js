@@ -2,14 +2,14 @@
 
 import {h, meter} from './dom.js';
 import {bytes, count, duration, names, percent, plural, whole} from './format.js';
-import {NEARLY_FULL} from './health.js';
 
 const ERRORS_HIGH = 0.01;  // of all calls
+const HUES = {proxies: 'proxy', learners: 'learner', leader: 'leader', disks: 'follower', memory: 'source'};
 
 export function problemsView(problems, onDismiss) {
-  return problems.map(({level, title, text, dismisses}) =>
-    h('p', {class: `problem ${level}`}, h('strong', {}, title), h('span', {}, text),
-        dismisses && h('button', {type: 'button', onclick: () => onDismiss(dismisses)}, 'Dismiss')));
+  return problems.map(({level, title, text, detail, lost}) =>
+    h('p', {class: `problem ${level}`}, h('strong', {}, title), h('span', {}, text, detail ? ` ${detail}` : null),
+        lost?.length > 0 && h('button', {type: 'button', onclick: () => onDismiss(lost)}, 'Dismiss')));
 }
 
 function figure(title, value, ...notes) {
@@ -36,25 +36,28 @@ function quorumView({voters, up, needed, spare}) {
       `${up} of ${voters} up; a quorum is ${needed}`);
 }
 
-function spaceView(id, title, use) {
+function spaceView(id, title, use, level) {
   if (!use) return ratedFigure(id, null, title, percent(null), 'No node reports a limit.');
-  const level = use.share >= NEARLY_FULL ? 'warning' : null;
   return ratedFigure(id, level, title, percent(use.share),
       `${bytes(use.used)} of ${bytes(use.limit)} at ${names([use.node])}`, meter(use.share, level ?? 'learner'));
 }
 
-function bottleneckView({tiers, tier, label, reason}) {
+function bottleneckView(utilization, verdict, leader) {
+  const capitalize = (text) => text[0].toUpperCase() + text.slice(1);
+  const limited = utilization.find(({resource}) => resource === verdict?.resource);
   const bar = (each) => [
-    h('span', {}, each.label),
-    meter(each.busy, each.id === tier ? 'warning' : each.id),
-    h('span', {class: 'number'}, percent(each.busy)),
+    h('span', {}, capitalize(each.label)),
+    meter(each.ratio, each === limited ? 'warning' : HUES[each.resource]),
+    h('span', {class: 'number'}, percent(each.ratio)),
   ];
-  return h('div', {id: 'bottleneck', class: `card figure ${tier ? 'limited' : ''}`},
+  const otherwise = leader ? ['None', 'No measured tier is at its limit.'] : ['Unknown', 'No leader is known.'];
+  const [label, reason] = limited ? [capitalize(limited.label), verdict.text] : otherwise;
+  return h('div', {id: 'bottleneck', class: `card figure ${limited ? 'limited' : ''}`},
       h('div', {},
           h('h2', {}, 'Bottleneck'),
           h('div', {class: 'value'}, label),
           h('div', {class: 'muted'}, reason)),
-      h('div', {class: 'tiers', title: 'How busy each tier\'s event loops are'}, tiers.map(bar)));
+      h('div', {class: 'tiers', title: 'Utilization over the last five seconds'}, utilization.map(bar)));
 }
 
 function readLeasesView({prefixes, durationUs, holders, localShare}) {
@@ -68,7 +71,8 @@ function readLeasesView({prefixes, durationUs, holders, localShare}) {
           holders.length > 0 && `: ${names(holders)}`));
 }
 
-export function summaryView({nodes, totals, bottleneck, readLeases, quorum, space}) {
+export function summaryView({nodes, totals, utilization, verdict, problems, readLeases, quorum, space}) {
+  const levelOf = (title) => problems.find((problem) => problem.title === title)?.level;
   const number = (role) => nodes.filter((node) => node.role === role).length;
   const answering = nodes.filter((node) => !node.down).length;
   const latency = ({p50, p99}) =>
@@ -87,9 +91,9 @@ export function summaryView({nodes, totals, bottleneck, readLeases, quorum, spac
         `${plural(number('voter'), 'voter')}, ${plural(number('learner'), 'learner')},`,
         plural(number('proxy'), 'proxy', 'proxies')),
     quorumView(quorum),
-    spaceView('size', 'Quota used', space.size),
-    spaceView('memory', 'Memory used', space.memory),
-    bottleneckView(bottleneck),
+    spaceView('size', 'Quota used', space.size, levelOf('Quota nearly full')),
+    spaceView('memory', 'Memory used', space.memory, levelOf('Memory nearly full')),
+    bottleneckView(utilization, verdict, leader),
     readLeases && readLeasesView(readLeases),
   ];
 }

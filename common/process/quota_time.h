@@ -6,7 +6,7 @@
 #include "common/io/loop.h"
 #include "common/process/host.h"
 
-namespace coppice::node {
+namespace coppice::process {
 
 // QuotaTime measures how much of its cgroup's CPU quota the process uses. No single thread can
 // tell: they share the quota, and on some kernels a throttled thread looks asleep.
@@ -16,7 +16,7 @@ class QuotaTime {
   using Cores = std::atomic<double>;  // the quota; 0: none
 
   // The loops of a process share `cores`, and one of them `refreshes` it.
-  QuotaTime(io::Loop& loop, process::Host& host, std::shared_ptr<Cores> cores, bool refreshes);
+  QuotaTime(io::Loop& loop, Host& host, std::shared_ptr<Cores> cores, bool refreshes);
 
   // The time in which the quota allows the CPU time used since the last call. 0 without a quota.
   Micros Take();
@@ -25,12 +25,12 @@ class QuotaTime {
   void Refresh();
 
   io::Loop& loop_;
-  process::Host& host_;
+  Host& host_;
   const std::shared_ptr<Cores> cores_;
   const bool refreshes_;
   Micros used_ = 0;  // CPU time at the last call; 0: not measured
   Time refresh_at_ = 0;
-  std::unique_ptr<process::Host::Worker> worker_;
+  std::unique_ptr<Host::Worker> worker_;
 };
 
-}  // namespace coppice::node
+}  // namespace coppice::process

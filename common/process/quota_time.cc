@@ -1,14 +1,13 @@
-#include "common/node/quota_time.h"
+#include "common/process/quota_time.h"
 
 #include <ctime>
 #include <utility>
 
 #include "common/io/cgroup.h"
 
-namespace coppice::node {
+namespace coppice::process {
 
-QuotaTime::QuotaTime(io::Loop& loop, process::Host& host, std::shared_ptr<Cores> cores,
-                     bool refreshes)
+QuotaTime::QuotaTime(io::Loop& loop, Host& host, std::shared_ptr<Cores> cores, bool refreshes)
     : loop_(loop), host_(host), cores_(std::move(cores)), refreshes_(refreshes) {}
 
 Micros QuotaTime::Take() {
@@ -25,9 +24,9 @@ Micros QuotaTime::Take() {
 void QuotaTime::Refresh() {
   refresh_at_ = loop_.now() + 5 * kSecond;
   if (worker_ == nullptr) {
-    worker_ = host_.MakeWorker(loop_, "cpu-quota", process::Host::Urgency::kOneWaits);
+    worker_ = host_.MakeWorker(loop_, "cpu-quota", Host::Urgency::kOneWaits);
   }
   worker_->Run([cores = cores_] { cores->store(io::ReadCpuQuota()); }, [] {});
 }
 
-}  // namespace coppice::node
+}  // namespace coppice::process

@@ -1,0 +1,120 @@
+#include "common/ui/capacity.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "common/ui/testing/polled_cluster.h"
+
+namespace coppice::ui {
+namespace {
+
+using testing::HasSubstr;
+
+constexpr NodeLoad kFullBatches = {.busiest = 98, .apply = 28, .entries = 400'000, .syncs = 2000};
+constexpr NodeLoad kSlowSyncs = {.sync = 99, .entries = 25'000, .sync_us = 4'950'000, .syncs = 250};
+
+class CapacityTest : public testing::Test, public PolledCluster {
+ protected:
+  void Reads(const std::string& name, std::uint64_t busy) {
+    Node(name).load = {.mean = busy, .busiest = busy, .reads = 1000 * busy};
+  }
+  std::string Text() const { return FindCapacity(views()).verdict.value_or(Verdict()).text; }
+};
+
+TEST_F(CapacityTest, NamesTheBusierSaturatedTier) {
+  Reads("p1", 79);
+  Reads("l1", 79);
+  EXPECT_EQ(Text(), "");
+  Reads("l1", 82);
+  EXPECT_EQ(Text(), "Limited by the learners (82% busy): add a learner.");
+  Reads("p1", 94);
+  EXPECT_EQ(Text(), "Limited by the proxies (94% busy): add a proxy.");
+}
+
+TEST_F(CapacityTest, OneHotNodeOrThreadNeedsNoNewNode) {
+  Reads("l1", 99);
+  Reads("l2", 5);
+  EXPECT_THAT(Text(), HasSubstr("reads at l1 alone"));
+  Node("p1").load = {.mean = 6, .busiest = 100};
+  EXPECT_THAT(Text(), HasSubstr("one thread of p1"));
+  Reads("p2", 99);
+  EXPECT_THAT(Text(), HasSubstr("p2 alone"));
+}
+
+TEST_F(CapacityTest, VotersThatAreBusyWithReadsNeedALearner) {
+  Reads("v2", 78);
+  Reads("v3", 78);
+  EXPECT_EQ(Text(), "Limited by reads at the voters (78% busy): add a learner.");
+  Node("l1").load.reset();
+  EXPECT_EQ(Text(), "") << "a learner of an older release may be idle";
+}
+
+TEST_F(CapacityTest, ALoneVoterIsFullOnceProxiesQueueBehindItsReserve) {
+  Lose("v2");
+  Lose("v3");
+  Reads("v1", 50);
+  Reads("p1", 30);
+  EXPECT_EQ(Text(), "");
+  Node("p1").load->queued_reads = 10'000;
+  EXPECT_THAT(Text(), HasSubstr("add a learner"));
+}
+
+TEST_F(CapacityTest, LearnersThatApplyWritesAreNotHelpedByMore) {
+  Node("l1").load = {.busiest = 97, .apply = 60, .entries = 400'000, .reads = 300'000};
+  EXPECT_THAT(Text(), HasSubstr("applying writes at l1"));
+  Node("l1").state->ready = false;
+  EXPECT_EQ(Text(), "") << "it is catching up";
+}
+
+TEST_F(CapacityTest, AFewCostlyListsAreReads) {
+  Node("l1").load = {.busiest = 97, .apply = 3, .entries = 5000, .reads = 50};
+  EXPECT_THAT(Text(), HasSubstr("add a learner"));
+}
+
+TEST_F(CapacityTest, ASaturatedLeaderPrecedesAdviceToAddNodes) {
+  Reads("p1", 100);
+  Node("v1").load = kFullBatches;
+  EXPECT_THAT(Text(), HasSubstr("the leader's CPU (98% busy)"));
+  Node("v1").load = {.busiest = 10, .core = 95, .apply = 50, .entries = 900, .syncs = 300};
+  EXPECT_THAT(Text(), HasSubstr("the leader's CPU (95% busy)")) << "large values";
+}
+
+TEST_F(CapacityTest, ASequentialWriterLeavesHeadroom) {
+  Node("v1").load = {.busiest = 100, .apply = 15, .entries = 20'000, .syncs = 20'000, .reads = 5};
+  EXPECT_EQ(Text(), "");
+  Node("v1").load = kSlowSyncs;
+  Node("v1").load->entries = kSlowSyncs.syncs;
+  EXPECT_EQ(Text(), "");
+}
+
+TEST_F(CapacityTest, DisksCountIfACommitWaitsForThem) {
+  Node("v2").load = kSlowSyncs;
+  EXPECT_EQ(Text(), "");
+  Node("v1").load = kSlowSyncs;
+  EXPECT_THAT(Text(), HasSubstr("disks (99% busy)"));
+  Node("v1").load->syncs = 2500;
+  EXPECT_EQ(Text(), "") << "a fast disk syncs all the time too";
+  Lose("v3");
+  EXPECT_THAT(Text(), HasSubstr("disks"));
+}
+
+TEST_F(CapacityTest, MemoryComesFirstOnceTheDataDoesNotFit) {
+  Node("v2").memory_limit_bytes = 100;
+  Node("v2").memory_needed_bytes = 92;
+  EXPECT_THAT(Text(), HasSubstr("memory (v2 needs 92%"));
+  Reads("p1", 94);
+  EXPECT_THAT(Text(), HasSubstr("proxies"));
+  Node("v2").memory_needed_bytes = 101;
+  EXPECT_THAT(Text(), HasSubstr("memory"));
+}
+
+TEST_F(CapacityTest, WithoutALeaderThereIsUtilizationButNoVerdict) {
+  Reads("p1", 94);
+  for (const char* name : {"v1", "v2", "v3", "p1"}) Node(name).state.emplace();
+  EXPECT_EQ(Text(), "");
+  EXPECT_EQ(FindCapacity(views()).utilization[kProxies], 94);
+  EXPECT_FALSE(FindCapacity({}).utilization[kDisks]);
+}
+
+}  // namespace
+}  // namespace coppice::ui

@@ -1,0 +1,281 @@
+#include "common/ui/problems.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <functional>
+#include <map>
+#include <tuple>
+#include <utility>
+
+#include "common/api/http/http.h"
+#include "common/base/memory_plan.h"
+#include "common/base/printable.h"
+
+namespace coppice::ui {
+namespace {
+
+constexpr Micros kStaleAfter = 3 * kSecond;
+constexpr Micros kLostFor = 3600 * kSecond;
+constexpr double kNearlyFullPercent = 90;
+constexpr double kEtcdNearlyFullPercent = 80;
+constexpr std::size_t kListedMax = 20;
+// Values of mvcc::AttachMode. The cluster depends on etcd from the first to the second.
+constexpr std::uint64_t kAttachLoading = 1;
+constexpr std::uint64_t kAttachFencing = 3;
+constexpr std::uint64_t kAttachDiverged = 5;
+
+std::string Counted(std::size_t count, std::string_view noun) {
+  return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s");
+}
+
+std::string Listed(std::span<const std::string> names) {
+  if (names.size() <= kListedMax) return fmt::format("{}", fmt::join(names, ", "));
+  return fmt::format("{} and {} more", Listed(names.first(kListedMax)), names.size() - kListedMax);
+}
+
+double PercentUsed(std::uint64_t used, std::uint64_t limit) {
+  return limit == 0 ? 0 : 100 * static_cast<double>(used) / static_cast<double>(limit);
+}
+
+// The node that has applied most knows the replicated state best. Null if none has answered.
+const Figures* NewestOf(NodeViews nodes) {
+  const Figures* newest = nullptr;
+  for (const NodeView& node : nodes) {
+    if (node.figures == nullptr) continue;
+    if (newest == nullptr || node.figures->state->applied > newest->state->applied) {
+      newest = node.figures;
+    }
+  }
+  return newest;
+}
+
+std::string SpareText(std::optional<int> spare) {
+  if (!spare || *spare < 0) return "";
+  if (*spare == 0) return "One more failure stops writes.";
+  return Counted(static_cast<std::size_t>(*spare), "more voter") + " may fail.";
+}
+
+// By printable name.
+std::map<std::string, const ClusterEvent*> LastEvents(const Figures& voter) {
+  std::map<std::string, const ClusterEvent*> last;
+  for (const ClusterEvent& event : voter.events) last[Printable(event.name)] = &event;
+  return last;
+}
+
+class ProblemFinder {
+ public:
+  explicit ProblemFinder(NodeViews nodes) : nodes_(nodes), leader_(FindLeader(nodes)) {}
+
+  std::vector<Problem> Find(std::size_t omitted) {
+    FindAttachment();
+    FindAlarm(mvcc::AlarmType::kNoSpace, "Alarm NOSPACE", "Writes that need space are refused.");
+    FindAlarm(mvcc::AlarmType::kCorrupt, "Alarm CORRUPT",
+              "A voter's data differs from the others'.");
+    FindQuorum();
+    FindLost();
+    FindFull("Quota nearly full", &Figures::quota_used_bytes, &Figures::quota_bytes);
+    FindFull("Memory nearly full", &Figures::resident_bytes, &Figures::memory_limit_bytes);
+    for (const std::string status : {"unreachable", "not answering", "not ready", "stale"}) {
+      const auto names = Names([&status](const NodeView& node) {
+        return HealthOf(node).status == status && !(node.voter() && node.down());
+      });
+      if (names.empty()) continue;
+      Add({"warning", fmt::format("{} {}", Counted(names.size(), "node"), status), Listed(names)});
+    }
+    FindUnmeasured();
+    if (omitted > 0)
+      Add({"quiet", Counted(omitted, "more node") + " not shown", "The figures leave them out."});
+    return std::move(problems_);
+  }
+
+ private:
+  void Add(Problem problem) { problems_.push_back(std::move(problem)); }
+
+  std::vector<std::string> Names(const std::function<bool(const NodeView&)>& wanted) const {
+    std::vector<std::string> names;
+    for (const NodeView& node : nodes_) {
+      if (wanted(node)) names.push_back(node.name);
+    }
+    std::ranges::sort(names);
+    return names;
+  }
+
+  std::vector<std::string> Reporting(const std::function<bool(const Figures&)>& wanted) const {
+    return Names(
+        [&](const NodeView& node) { return node.figures != nullptr && wanted(*node.figures); });
+  }
+
+  void FindAttachment() {
+    const std::string advice = "See \"coppicectl attach status\".";
+    const auto diverged = [](const Figures& node) {
+      return (node.state->alarms & api::kDivergedBit) != 0 || node.attach_mode == kAttachDiverged;
+    };
+    if (!Reporting(diverged).empty()) {
+      return Add({"error", "Diverged from etcd", advice,
+                  "All requests fail. Point the clients at etcd, and attach a new cluster."});
+    }
+    const auto found = std::ranges::find(nodes_, leader_, &NodeView::id);
+    if (found == nodes_.end() || found->figures == nullptr) return;
+    const Figures& leader = *found->figures;
+    if (leader.attach_mode < kAttachLoading || leader.attach_mode > kAttachFencing) return;
+    if (leader.attach_connected == 0) {
+      return Add({"error", "etcd unreachable", advice, "Writes and linearizable reads fail."});
+    }
+    const double used = PercentUsed(leader.attach_etcd_size_bytes, leader.attach_etcd_quota_bytes);
+    if (used > kEtcdNearlyFullPercent) {
+      Add({"warning", fmt::format("etcd at {:.0f}% of its quota", used),
+           "Compact and defragment etcd, or raise its quota."});
+    }
+    if (leader.attach_mode == kAttachLoading) {
+      Add({"warning", "Loading from etcd", advice,
+           "Reads and watches wait until the load is complete."});
+    } else if (leader.attach_mode == kAttachFencing) {
+      Add({"warning", "Cutting over from etcd", advice,
+           "Writes wait until the cutover has ended."});
+    }
+  }
+
+  void FindAlarm(mvcc::AlarmType type, const std::string& title, const std::string& effect) {
+    const api::AlarmBits bit = api::BitOf(type);
+    const Figures* const newest = NewestOf(nodes_);
+    if (newest == nullptr || (newest->state->alarms & bit) == 0) return;
+    const auto in_etcd = [bit](const Figures& node) {
+      return (node.attach_etcd_alarms & bit) != 0;
+    };
+    if (!Reporting(in_etcd).empty()) {
+      return Add({"error", title + " in etcd", "Resolve it at etcd's own endpoints.",
+                  "Until then, etcd refuses writes."});
+    }
+    const auto names =
+        Reporting([bit](const Figures& node) { return (node.own_alarms & bit) != 0; });
+    Add({"error", title, names.empty() ? effect : "Raised for " + Listed(names) + ". " + effect});
+  }
+
+  void FindQuorum() {
+    const Quorum quorum = QuorumOf(nodes_);
+    const std::string text = quorum.voters == 0
+                                 ? "This node has not reached any voter."
+                                 : fmt::format("{} of {} voters answering; a quorum is {}.",
+                                               quorum.up, quorum.voters, quorum.needed);
+    const auto may_know_leader = [](const NodeView& node) {
+      return node.voter() && node.contact == Contact::kConnecting;
+    };
+    if (leader_ == NodeId() && Names(may_know_leader).empty()) Add({"error", "No leader", text});
+    const auto down = Names([](const NodeView& node) { return node.voter() && node.down(); });
+    if (down.empty()) return;
+    Add({"error", Counted(down.size(), "voter") + " down", Listed(down) + ". " + text,
+         SpareText(quorum.spare)});
+  }
+
+  // The voter that has run longest has seen most, unless it is cut off from the leader.
+  const Figures* Witness() const {
+    const auto rank = [](const Figures* voter) {
+      return std::tuple(voter->state->leader == NodeId(), voter->started_us);
+    };
+    const Figures* witness = nullptr;
+    for (const NodeView& node : nodes_) {
+      if (!node.voter() || node.contact != Contact::kOk) continue;
+      if (witness == nullptr || rank(node.figures) < rank(witness)) witness = node.figures;
+    }
+    return witness;
+  }
+
+  void FindLost() {
+    const Figures* const witness = Witness();
+    if (witness == nullptr) return;
+    auto last = LastEvents(*witness);
+    for (const NodeView& node : nodes_) {
+      last.erase(node.name);
+      if (node.figures == nullptr || node.figures->state->leader == NodeId()) continue;
+      // Another voter may have got a stop notice that the witness missed.
+      for (const auto& [name, event] : LastEvents(*node.figures)) {
+        if (event->kind == ClusterEvent::Kind::kStopped) last.erase(name);
+      }
+    }
+    const Time since = std::max<Time>(static_cast<Time>(witness->clock_us), 0) - kLostFor;
+    std::vector<std::string> names;
+    std::vector<NodeId> ids;
+    for (const auto& [name, event] : last) {
+      const bool left = event->kind == ClusterEvent::Kind::kLeft && event->at > since;
+      if (!left || event->role == NodeRole::kVoter) continue;
+      names.push_back(name);
+      ids.push_back(event->node);
+    }
+    if (names.empty()) return;
+    Add({"warning", Counted(names.size(), "node") + " lost",
+         Listed(names) + " left without a clean stop and did not return.", "", ids});
+  }
+
+  void FindFull(const char* title, std::uint64_t Figures::*used, std::uint64_t Figures::*limit) {
+    const auto percent = [&](const NodeView& node) {
+      return node.figures == nullptr ? 0 : PercentUsed(node.figures->*used, node.figures->*limit);
+    };
+    const auto node = std::ranges::max_element(nodes_, {}, percent);
+    if (node == nodes_.end() || percent(*node) < kNearlyFullPercent) return;
+    Add({"warning", title,
+         fmt::format("{} uses {:.0f}% of {}.", node->name, percent(*node),
+                     FormatMiB(node->figures->*limit))});
+  }
+
+  void FindUnmeasured() {
+    auto names = Names([](const NodeView& node) {
+      return node.contact == Contact::kOlder || node.contact == Contact::kSkipped;
+    });
+    if (!names.empty())
+      Add({"quiet", "Totals are incomplete", "No figures from " + Listed(names) + "."});
+    names = Names(
+        [](const NodeView& node) { return node.contact == Contact::kOk && !node.figures->load; });
+    if (names.empty()) return;
+    Add({"quiet", "Utilization is incomplete",
+         "It leaves out " + Listed(names) + " until all nodes run release 0.14."});
+  }
+
+  const NodeViews nodes_;
+  const NodeId leader_;
+  std::vector<Problem> problems_;
+};
+
+}  // namespace
+
+NodeHealth HealthOf(const NodeView& node) {
+  if (node.down()) {
+    return {node.contact == Contact::kSilent ? "not answering" : "unreachable",
+            node.voter() ? "error" : "warning"};
+  }
+  if (node.contact == Contact::kConnecting) return {"connecting", "quiet"};
+  if (node.contact == Contact::kSkipped) return {"not polled", "quiet"};
+  if (node.figures != nullptr) {
+    const replica::NodeState& state = *node.figures->state;
+    if (state.draining) return {"stopping", "warning"};
+    if (!state.ready) return {"not ready", "warning"};
+    if (state.staleness > kStaleAfter) return {"stale", "warning"};
+  }
+  if (node.contact == Contact::kOlder) return {"older release", "quiet"};
+  return {"ready", "ok"};
+}
+
+Quorum QuorumOf(NodeViews nodes) {
+  Quorum quorum;
+  std::uint64_t members = 0;
+  bool known = true;
+  for (const NodeView& node : nodes) {
+    if (!node.voter()) continue;
+    ++members;
+    if (node.figures != nullptr && node.figures->nonvoter == 0) ++quorum.up;
+    known = known && (node.figures != nullptr || node.down());
+  }
+  if (const Figures* const newest = NewestOf(nodes))
+    members -= std::min(members, newest->nonvoters);
+  quorum.voters = static_cast<int>(members);
+  quorum.needed = quorum.voters / 2 + 1;
+  if (known && quorum.voters > 0) quorum.spare = quorum.up - quorum.needed;
+  return quorum;
+}
+
+std::vector<Problem> FindProblems(NodeViews nodes, std::size_t omitted) {
+  return ProblemFinder(nodes).Find(omitted);
+}
+
+}  // namespace coppice::ui

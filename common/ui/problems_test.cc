@@ -1,0 +1,105 @@
+#include "common/ui/problems.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "common/ui/testing/polled_cluster.h"
+
+namespace coppice::ui {
+namespace {
+
+using testing::ElementsAre;
+using testing::IsEmpty;
+using testing::StartsWith;
+
+class ProblemsTest : public testing::Test, public PolledCluster {
+ protected:
+  using Kind = ClusterEvent::Kind;
+
+  std::vector<std::string> Lines() const {
+    std::vector<std::string> lines;
+    for (const Problem& each : FindProblems(views()))
+      lines.push_back(each.title + ": " + each.text);
+    return lines;
+  }
+  void Saw(const std::string& voter, Kind kind) {
+    Node(voter).events.push_back({.kind = kind, .name = "l\x1b", .role = NodeRole::kLearner});
+  }
+};
+
+TEST_F(ProblemsTest, DescribeAnOutage) {
+  EXPECT_THAT(Lines(), IsEmpty());
+  Lose("v2", Contact::kSilent);
+  EXPECT_EQ(FindProblems(views()).at(0).detail, "One more failure stops writes.");
+  Lose("v3");
+  Lose("l1");
+  Node("v1").state.emplace();
+  Node("v1").quota_used_bytes = 95U << 20;
+  Node("v1").quota_bytes = 100U << 20;
+  EXPECT_THAT(Lines(), ElementsAre("No leader: 1 of 3 voters answering; a quorum is 2.",
+                                   StartsWith("2 voters down: v2, v3. 1 of 3"),
+                                   "Quota nearly full: v1 uses 95% of 100MiB.",
+                                   "1 node unreachable: l1", "1 node not ready: v1"));
+}
+
+TEST_F(ProblemsTest, AnOldTermsLeaderDoesNotCountButAnUnaskedVoterMayKnowOne) {
+  Node("v1").attach_mode = 2;  // etcd is not blamed without a leader
+  Node("v2").state->term = Term(2);
+  Node("v2").state->leader = NodeId();
+  EXPECT_THAT(Lines(), ElementsAre(StartsWith("No leader")));
+  Lose("v3", Contact::kConnecting);
+  EXPECT_THAT(Lines(), IsEmpty());
+  EXPECT_FALSE(QuorumOf(views()).spare);
+}
+
+TEST_F(ProblemsTest, AMemberWithoutAVoteIsNoPartOfTheQuorum) {
+  Node("v4").nonvoter = Node("v1").nonvoters = 1;
+  EXPECT_EQ(QuorumOf(views()).voters, 3);
+  EXPECT_EQ(QuorumOf(views()).spare, 1);
+}
+
+TEST_F(ProblemsTest, AlarmsAreThoseOfTheNewestState) {
+  Node("v1").own_alarms = Node("v1").state->alarms = 2;
+  EXPECT_THAT(Lines(), ElementsAre(StartsWith("Alarm NOSPACE: Raised for v1.")));
+  Node("v1").attach_etcd_alarms = 2;
+  EXPECT_THAT(Lines(), ElementsAre(StartsWith("Alarm NOSPACE in etcd")));
+  Node("v2").state->applied = Index(1);
+  EXPECT_THAT(Lines(), IsEmpty());
+}
+
+TEST_F(ProblemsTest, TheLeaderReportsOnAnAttachedEtcd) {
+  Node("v2").attach_mode = 3;
+  EXPECT_THAT(Lines(), IsEmpty());
+  Figures& leader = Node("v1");
+  leader.attach_mode = 1;
+  EXPECT_THAT(Lines(), ElementsAre(StartsWith("etcd unreachable")));
+  leader.attach_connected = 1;
+  leader.attach_etcd_size_bytes = 95;
+  leader.attach_etcd_quota_bytes = 100;
+  EXPECT_THAT(Lines(), ElementsAre(StartsWith("etcd at 95%"), StartsWith("Loading from etcd")));
+  Node("l1").state->alarms = 256;
+  EXPECT_THAT(Lines(), ElementsAre(StartsWith("Diverged from etcd")));
+}
+
+TEST_F(ProblemsTest, ANodeIsLostUnlessAVoterGotItsLastStopNotice) {
+  const auto lost = ElementsAre(StartsWith("1 node lost: l\\x1b left"));
+  Saw("v1", Kind::kLeft);
+  EXPECT_THAT(Lines(), lost);
+  Saw("v2", Kind::kStopped);
+  EXPECT_THAT(Lines(), IsEmpty());
+  Saw("v2", Kind::kLeft);
+  EXPECT_THAT(Lines(), lost);
+  Saw("v3", Kind::kStopped);
+  Node("v3").state->leader = NodeId();
+  EXPECT_THAT(Lines(), lost) << "v3 is cut off";
+  Node("v1").clock_us = 3601 * kSecond;
+  EXPECT_THAT(Lines(), IsEmpty());
+}
+
+TEST_F(ProblemsTest, AnOlderReleaseIsNoWarning) {
+  Node("l1").load.reset();
+  EXPECT_EQ(FindProblems(views()).at(0).level, "quiet");
+}
+
+}  // namespace
+}  // namespace coppice::ui
