@@ -22,8 +22,8 @@ constexpr double kQueuedShareMin = 0.05;  // of the proxies' reads
 constexpr double kFullCpuBatch = 32;
 constexpr double kFullDiskBatch = 8;
 constexpr double kSlowSyncUs = 10'000;
-// Applying large writes is about a third of the leader's work on them.
-constexpr double kLeaderWorkPerApply = 3;
+// With large batches or values, apply is at least half of a node's work on writes.
+constexpr double kWorkPerApply = 2;
 
 using Tier = std::vector<const NodeView*>;
 using Measure = double (*)(const NodeView& node);
@@ -69,7 +69,9 @@ double ReadUse(const NodeView& node) {
 
 // A learner that applies small batches is busy too, but spends little of that time in apply.
 double ApplyUse(const NodeView& node) {
-  return MostlyReads(node) ? 0 : std::min(ThreadUse(node), 4 * Real(node.figures->load->apply));
+  return MostlyReads(node)
+             ? 0
+             : std::min(ThreadUse(node), kWorkPerApply * Real(node.figures->load->apply));
 }
 
 double LeaderUse(const NodeView& node) {
@@ -77,7 +79,7 @@ double LeaderUse(const NodeView& node) {
   const double writing = MostlyReads(node) ? Real(load.core) : ThreadUse(node);
   const double applying = load.core > 0 ? Real(std::max(load.core, load.apply)) : ThreadUse(node);
   return std::max(writing * BatchFill(load, kFullCpuBatch),
-                  std::min(applying, kLeaderWorkPerApply * Real(load.apply)));
+                  std::min(applying, kWorkPerApply * Real(load.apply)));
 }
 
 double DiskUse(const NodeView& node) {

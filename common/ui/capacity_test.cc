@@ -62,6 +62,9 @@ TEST_F(CapacityTest, ALoneVoterIsFullOnceProxiesQueueBehindItsReserve) {
 TEST_F(CapacityTest, LearnersThatApplyWritesAreNotHelpedByMore) {
   Node("l1").load = {.busiest = 97, .apply = 60, .entries = 400'000, .reads = 300'000};
   EXPECT_THAT(Text(), HasSubstr("applying writes at l1"));
+  Node("l1").load = {.busiest = 97, .apply = 30, .entries = 20'000};
+  EXPECT_EQ(Text(), "") << "its batches can grow";
+  Node("l1").load->apply = 70;
   Node("l1").state->ready = false;
   EXPECT_EQ(Text(), "") << "it is catching up";
 }

@@ -5,7 +5,6 @@ It needs about one idle core. Arguments select cases by a part of their names.
 """
 
 import contextlib
-import json
 import os
 import subprocess
 import sys
@@ -20,20 +19,20 @@ sys.path.append(os.path.join(harness.ROOT, "loadgen"))
 
 from scale_out import dilation, fleet  # noqa: E402
 
-FACTOR = 8
-WINDOW_S = 6.5  # after this, the nodes' averages cover only the current load
+FACTOR = 12
+WINDOW_S = 8  # the nodes' five seconds, and the delay of polling
 GAIN_MIN = 1.25
-READS = ("range", "--streams=500")
-PUTS = ("put", "--streams=500")
+READS = ("range", "--streams=300")
+PUTS = ("put", "--streams=300")
 ONE_WRITER = ("put", "--connections=1", "--streams=1")
 
 
 class Rig:
-    """Rig is a cluster on one slow clock. Nodes of the `slow` roles have one core; others are FACTOR times as fast."""
+    """Rig is a cluster whose nodes each have an emulated one-core machine."""
 
-    def __init__(self, cluster, slow):
+    def __init__(self, cluster):
         self.cluster = cluster
-        self.machines = {node.name: dilation.Machine(Path(cluster.folder), node.name, node.role in slow)
+        self.machines = {node.name: dilation.Machine(Path(cluster.folder), node.name, one_core=True)
                          for node in cluster.nodes()}
         self.machines["generator"] = dilation.Machine(Path(cluster.folder), "generator", one_core=False)
         self.generator = fleet.Generator(self.machines["generator"].prefix)
@@ -50,7 +49,7 @@ class Rig:
 
     def arguments(self, load):
         proxies = [node.client for node in self.cluster.nodes("proxy") if self.cluster.pid(node.name)]
-        return [load[0], f"--target={','.join(proxies)}", "--keys=20000", "--value-size=64", "--connections=4",
+        return [load[0], f"--target={','.join(proxies)}", "--keys=100000", "--value-size=64", "--connections=6",
                 *load[1:]]
 
     def rate(self, load):
@@ -71,7 +70,7 @@ class Rig:
     def status(self):
         status = coppicectl.json(self.cluster.node("v1").client, "--command-timeout=30s", "cluster")
         print(f"    {status['utilization']} {status['verdict']}", flush=True)
-        for node in json.loads(gateway.request(self.cluster.node("v1").metrics, "/ui/data", {}).body)["nodes"]:
+        for node in gateway.request(self.cluster.node("v1").metrics, "/ui/data", {}).json()["nodes"]:
             print(f"      {node['name']}: {node.get('figures', {}).get('load')}", flush=True)
         return status
 
@@ -79,10 +78,12 @@ class Rig:
         return [labels["resource"] for node in self.cluster.nodes("voter")
                 for labels, value in self.cluster.scrape(node.name).series("coppice_cluster_limited") if value]
 
-    def expect_silence(self, load, seconds=WINDOW_S):
+    def expect_silence(self, load):
         with self.running(load):
-            time.sleep(seconds * FACTOR)
-            assert not self.status()["verdict"] and not self.limited()
+            for _ in range(WINDOW_S):
+                time.sleep(FACTOR)
+                assert not self.limited(), self.status()
+            assert not self.status()["verdict"]
 
     def expect_verdict(self, load, resource, advice):
         """The metric comes first, so that no other request has started a poll."""
@@ -104,13 +105,14 @@ class Rig:
 
 
 @contextlib.contextmanager
-def emulated(names, *slow):
+def emulated(names):
     extra = {role: ["--threads=1"] for role in ("voter", "learner", "proxy")}
-    with harness.coppice(names.count("v"), 2, 2, extra, started=["p1"], ready=False) as cluster:
+    with harness.coppice(names.count("v"), 2, 6, extra, started=["p1"], ready=False) as cluster:
         cluster.kill("p1")  # it is not on its machine yet
-        rig = Rig(cluster, slow)
+        rig = Rig(cluster)
         rig.start(*names.split())
         rig.rate(("range", "--preload", "--rate=100"))
+        time.sleep(WINDOW_S)  # the preload leaves the nodes' averages
         dilation.slow_down(rig.machines.values(), FACTOR)
         yield rig
         for name in filter(cluster.pid, cluster.config["names"]):
@@ -118,28 +120,28 @@ def emulated(names, *slow):
 
 
 def proxies():
-    with emulated("v1 l1 p1", "voter", "learner", "proxy") as rig:
-        rig.expect_silence((*READS, "--rate=5000", "--send-interval=2ms"))
-        rig.expect_silence(READS, seconds=1.5)
+    with emulated("v1 l1 p1") as rig:
+        rig.rate(READS)  # a blip
+        rig.expect_silence((*READS, "--rate=20000", "--send-interval=2ms"))
         rig.expect_verdict(READS, "proxies", "add a proxy")
         assert rig.gain(READS, lambda: rig.start("p2")) > GAIN_MIN
 
 
 def learners():
-    lists = ("list", "--streams=50")
-    with emulated("v1 v2 v3 l1 p1", "voter", "learner") as rig:
+    lists = ("list", "--streams=50")  # few enough that proxies rarely merge two
+    with emulated("v1 l1 p1 p2 p3 p4 p5 p6") as rig:
         rig.expect_verdict(lists, "learners", "add a learner")
-        assert rig.gain(lists, lambda: rig.start("l2")) > 1.1  # three voters already help
+        assert rig.gain(lists, lambda: rig.start("l2")) > GAIN_MIN
 
 
 def reads_at_a_voter():
-    with emulated("v1 p1", "voter", "learner") as rig:
+    with emulated("v1 p1 p2 p3 p4 p5 p6") as rig:
         rig.expect_verdict(READS, "learners", "add a learner")
         assert rig.gain(READS, lambda: rig.start("l1")) > GAIN_MIN
 
 
 def leader():
-    with emulated("v1 v2 v3 p1", "voter", "learner") as rig:
+    with emulated("v1 v2 v3 p1 p2 p3") as rig:
         rig.expect_silence(ONE_WRITER)
         rig.expect_verdict(PUTS, "leader", "faster CPUs")
         assert rig.gain(PUTS, lambda: rig.set("voter", dilation.HAS_ONE_CORE, False)) > GAIN_MIN
@@ -147,7 +149,7 @@ def leader():
 
 def disks():
     writers = ("put", "--streams=32")
-    with emulated("v1 v2 v3 p1", "voter", "learner", "proxy") as rig:
+    with emulated("v1 v2 v3 p1") as rig:
         rig.set("voter", dilation.SYNC_TIME, 20_000_000)
         rig.expect_silence(ONE_WRITER)
         rig.expect_verdict(writers, "disks", "faster disks")

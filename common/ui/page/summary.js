@@ -4,7 +4,7 @@ import {h, meter} from './dom.js';
 import {bytes, count, duration, names, percent, plural, whole} from './format.js';
 
 const ERRORS_HIGH = 0.01;  // of all calls
-const HUES = {proxies: 'proxy', learners: 'learner', leader: 'leader', disks: 'follower', memory: 'source'};
+const HUES = {proxies: 'proxy', learners: 'learner', leader: 'leader', disks: 'follower', memory: 'memory'};
 
 export function problemsView(problems, onDismiss) {
   return problems.map(({level, title, text, detail, lost}) =>
