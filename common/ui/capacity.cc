@@ -13,8 +13,10 @@ namespace {
 // In percent. Proxies leave 20% of a follower's time free, and 50% of the leader's (ADR 0018).
 constexpr double kTierSaturated = 80;
 constexpr double kVotersSaturated = 75;
+constexpr double kSaturatedWithHelp = 70;
 constexpr double kSaturatedWithQueue = 45;
 constexpr double kNodeSaturated = 90;
+constexpr double kHelpShareMin = 0.1;     // of all reads
 constexpr double kQueuedShareMin = 0.05;  // of the proxies' reads
 
 // Group commit keeps the leader and the disks busy at almost any rate, because batches only shrink.
@@ -202,6 +204,17 @@ class CapacityFinder {
                    "give the learners faster CPUs, or write less. More nodes would not help");
   }
 
+  // Proxies hold saturated learners near 80%, by sending the excess to the voters.
+  bool VotersHelp() const {
+    std::uint64_t reads = 0;
+    std::uint64_t at_voters = 0;
+    for (const NodeView* node : serving_) {
+      reads += node->figures->load->reads;
+      if (node->voter()) at_voters += node->figures->load->reads;
+    }
+    return Ratio(at_voters, reads) >= kHelpShareMin;
+  }
+
   bool ReadsQueue() const {
     std::uint64_t reads = 0;
     std::uint64_t queued = 0;
@@ -218,7 +231,7 @@ class CapacityFinder {
     if (proxies >= std::max(kTierSaturated, reads))
       return Limited(kProxies, "the proxies", proxies, "add a proxy");
     if (has_learners_) {
-      if (reads < kTierSaturated) return std::nullopt;
+      if (reads < (VotersHelp() ? kSaturatedWithHelp : kTierSaturated)) return std::nullopt;
       return Limited(kLearners, "the learners", reads, "add a learner");
     }
     if (reads < (ReadsQueue() ? kSaturatedWithQueue : kVotersSaturated)) return std::nullopt;

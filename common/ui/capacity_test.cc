@@ -31,6 +31,12 @@ TEST_F(CapacityTest, NamesTheBusierSaturatedTier) {
   EXPECT_EQ(Text(), "Limited by the proxies (94% busy): add a proxy.");
 }
 
+TEST_F(CapacityTest, LearnersAreFullOnceReadsOverflowToTheVoters) {
+  Reads("l1", 76);
+  Reads("v2", 20);
+  EXPECT_EQ(Text(), "Limited by the learners (76% busy): add a learner.");
+}
+
 TEST_F(CapacityTest, OneHotNodeOrThreadNeedsNoNewNode) {
   Reads("l1", 99);
   Reads("l2", 5);

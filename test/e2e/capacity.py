@@ -128,7 +128,7 @@ def proxies():
 
 
 def learners():
-    lists = ("list", "--streams=50")  # few enough that proxies rarely merge two
+    lists = ("list", "--streams=100")  # with many more, the proxies would merge them
     with emulated("v1 l1 p1 p2 p3 p4 p5 p6") as rig:
         rig.expect_verdict(lists, "learners", "add a learner")
         assert rig.gain(lists, lambda: rig.start("l2")) > GAIN_MIN
