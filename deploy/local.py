@@ -15,6 +15,7 @@
   deploy/local.sh leader          the name of the voter that leads
   deploy/local.sh pid NAME        its process id
   deploy/local.sh add-learner     start one learner more; prints its name once it is ready
+  deploy/local.sh add-proxy       the same with a proxy
   deploy/local.sh add-voter       the same with a voter, which becomes a member of the cluster
   deploy/local.sh remove-voter NAME   it is no member any more, ends, and loses its data
   deploy/local.sh start NAME      start it again; returns when it is ready
@@ -213,8 +214,8 @@ def leader(cluster, _args):
     print(name)
 
 
-def add_learner(cluster, _args):
-    name = cluster.add("l")
+def add_node(cluster: Cluster, kind: str) -> None:
+    name = cluster.add(kind)
     cluster.start(name)
     cluster.wait_ready([name])
     print(name)
@@ -287,9 +288,9 @@ def logs(cluster, args):
         shutil.copyfileobj(f, sys.stdout)
 
 
-CHANGES = {"up": up, "down": down, "add-learner": add_learner, "add-voter": add_voter,
-           "remove-voter": remove_voter, "start": start, "stop": stop,
-           "kill": kill}
+CHANGES = {"up": up, "down": down, "add-learner": lambda c, _: add_node(c, "l"),
+           "add-proxy": lambda c, _: add_node(c, "p"), "add-voter": add_voter,
+           "remove-voter": remove_voter, "start": start, "stop": stop, "kill": kill}
 LOOKS = {
     "status": status, "leader": leader, "logs": logs,
     "endpoints": lambda c, a: print(c.endpoints(a.role)),

@@ -296,9 +296,9 @@ def local_cluster():
             script = f"{said.splitlines()[-1]}; {shlex.join(ctl.words)} put a 1"
             assert subprocess.check_output(["sh", "-c", script], timeout=60) == b"OK\n"
             assert local("leader") == "v1"
-            for line in ("add-learner", "add-voter", "stop p1", "up"):
+            for line in ("add-learner", "add-proxy", "add-voter", "stop p1", "up"):
                 local(line)
-            assert local("status").count(" ready ") == 5
+            assert local("status").count(" ready ") == 6
         finally:
             local("down")
 

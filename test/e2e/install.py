@@ -35,7 +35,8 @@ def serves_a_consumer(prefix):
     try:
         assert "5 voters, 5 learners, 2 proxies" in local("up", "--base-port", str(free_base_port()))
         assert os.readlink(f"/proc/{local('pid', 'l5')}/exe") == str(prefix.resolve() / "bin" / "coppice-learner")
-        proxy = local("endpoints", "proxy").split(",")[0]
+        assert local("add-proxy") == "p3"
+        proxy = local("endpoints", "proxy").split(",")[2]
         run(prefix / "bin" / "coppicectl", f"--endpoints={proxy}", "put", "colour", "green", env=environment)
         assert run(app, proxy) == "green\n"
     finally:

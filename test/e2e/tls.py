@@ -10,6 +10,7 @@ import tempfile
 import harness
 from harness import coppicectl, etcdctl
 from cluster.certificates import Authority
+from support.operations import local
 
 TIERS = ("v1", "l1", "p1")
 
@@ -135,10 +136,16 @@ def made_at_the_start():
             voter.wait(harness.WAIT_S)
 
 
+def adds_a_proxy(cluster):
+    cluster.config["names"].append(local(cluster, "add-proxy"))
+    etcdctl(local(cluster, "endpoints", "proxy").split(",")[1], *cluster.client_flags(), "put", "tls", "p2")
+
+
 def main():
     results = harness.Results()
     with harness.coppice(3, 1, 1, tls=True) as cluster:
         results.case("every tier serves who has a certificate", serves, cluster)
+        results.case("an added proxy gets certificates", adds_a_proxy, cluster)
         results.case("nobody else is served", refuses, cluster)
         results.case("plain text and TLS are told apart", plain_text, cluster)
         results.case("a server shows what its certificate's file has", shows_its_file, cluster)

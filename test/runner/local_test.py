@@ -140,6 +140,16 @@ class LocalTest(unittest.TestCase):
         self.assertEqual(self.states()["l2"], "ready")
         self.assertIn(f"127.0.0.1:{self.port + 103}", self.good("endpoints", "learner"))
 
+    def test_a_proxy_is_added_and_goes_down_with_the_cluster(self):
+        self.assertIn("start one with", self.bad("add-proxy"))
+        self.up()
+        self.assertEqual(self.good("add-proxy"), "p2")
+        self.assertEqual(self.states()["p2"], "ready")
+        self.assertEqual(self.good("endpoints", "proxy"), f"127.0.0.1:{self.port + 400},127.0.0.1:{self.port + 403}")
+        pid = int(self.good("pid", "p2"))
+        self.good("down")
+        self.assertIsNone(start_time(pid))
+
     def test_up_says_who_is_not_ready_and_shows_its_log(self):
         self.mark("refuse-l1")
         error = self.bad("up", "--voters", "1", "--learners", "1", "--proxies", "0",
