@@ -187,6 +187,23 @@ groups:
         annotations:
           summary: The learners of {{ $labels.job }} are more than 80% busy on average.
           description: Add learners.
+      - alert: CoppiceProxiesBusy
+        expr: |
+          avg by (job) (avg_over_time(coppice_busy_ratio[5m])
+            and on (job, instance) coppice_build_info{role="proxy"}) > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The proxies of {{ $labels.job }} are more than 80% busy on average.
+          description: Add proxies.
+      # Only the leader reports the verdict. The average bridges elections and short dips.
+      - alert: CoppiceClusterLimited
+        expr: avg_over_time(max by (job, resource) (coppice_cluster_limited)[5m:15s]) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster of {{ $labels.job }} is limited by its {{ $labels.resource }}.
+          description: coppicectl cluster says what to change, and whether more nodes would help.
       - alert: CoppiceSlowReads
         expr: histogram_quantile(0.99, rate(coppice_request_seconds_bucket{method="Range"}[5m])) > 0.25
         for: 10m

@@ -392,6 +392,8 @@ tests:
       - {series: 'coppice_busy_ratio{job="coppice", instance="b"}', values: '0.1x20 0.9x20'}
       - {series: 'coppice_build_info{job="coppice", instance="c", role="voter"}', values: '1x40'}
       - {series: 'coppice_busy_ratio{job="coppice", instance="c"}', values: '0x40'}
+      - {series: 'coppice_build_info{job="coppice", instance="d", role="proxy"}', values: '1x40'}
+      - {series: 'coppice_busy_ratio{job="coppice", instance="d"}', values: '0x40'}
     alert_rule_test:
       - {alertname: CoppiceLearnersBusy, eval_time: 20m}
       - alertname: CoppiceLearnersBusy
@@ -401,6 +403,46 @@ tests:
             exp_annotations:
               summary: The learners of coppice are more than 80% busy on average.
               description: Add learners.
+
+  - name: all proxies that report their load are busy, and the learners are not
+    interval: 1m
+    input_series:
+      - {series: 'coppice_build_info{job="coppice", instance="a", role="proxy"}', values: '1x40'}
+      - {series: 'coppice_busy_ratio{job="coppice", instance="a"}', values: '1x40'}
+      - {series: 'coppice_build_info{job="coppice", instance="b", role="proxy"}', values: '1x40'}
+      - {series: 'coppice_busy_ratio{job="coppice", instance="b"}', values: '0.1x20 0.9x20'}
+      - {series: 'coppice_build_info{job="coppice", instance="c", role="learner"}', values: '1x40'}
+      - {series: 'coppice_busy_ratio{job="coppice", instance="c"}', values: '0.55x40'}
+      - {series: 'coppice_build_info{job="coppice", instance="d", role="voter"}', values: '1x40'}
+      - {series: 'coppice_busy_ratio{job="coppice", instance="d"}', values: '0x40'}
+      - {series: 'coppice_build_info{job="coppice", instance="old", role="proxy"}', values: '1x40'}
+    alert_rule_test:
+      - {alertname: CoppiceProxiesBusy, eval_time: 30m}
+      - {alertname: CoppiceLearnersBusy, eval_time: 38m}
+      - alertname: CoppiceProxiesBusy
+        eval_time: 38m
+        exp_alerts:
+          - exp_labels: {job: coppice, severity: warning}
+            exp_annotations:
+              summary: The proxies of coppice are more than 80% busy on average.
+              description: Add proxies.
+
+  - name: a verdict that outlasts an election, but not a short one
+    interval: 1m
+    input_series:
+      - {series: 'coppice_cluster_limited{job="coppice", instance="a", resource="leader"}', values: '1x4 0x35'}
+      - {series: 'coppice_cluster_limited{job="coppice", instance="a", resource="disks"}', values: '0x4 1x6 0x28'}
+      - {series: 'coppice_cluster_limited{job="coppice", instance="b", resource="disks"}', values: '0x12 1x10 0x16'}
+    alert_rule_test:
+      - {alertname: CoppiceClusterLimited, eval_time: 12m}
+      - alertname: CoppiceClusterLimited
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: coppice, resource: disks, severity: warning}
+            exp_annotations:
+              summary: The cluster of coppice is limited by its disks.
+              description: coppicectl cluster says what to change, and whether more nodes would help.
+      - {alertname: CoppiceClusterLimited, eval_time: 30m}
 
   - name: many queued reads, but not a few
     interval: 1m
