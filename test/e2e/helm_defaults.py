@@ -62,18 +62,23 @@ def voters_spread_over_nodes_without_zone_labels(operator):
         assert len(set(nodes)) == 3, nodes
 
 
-def enabling_autoscaling_keeps_the_learners(operator):
-    def learners():
-        return int(field(operator, "statefulset/coppice-learner", ".spec.replicas"))
-    pending = f"{SMALL},backup.enabled=false,voters.nodeSelector.no=node,learners.nodeSelector.no=node"
+def enabling_autoscaling_keeps_the_replicas(operator):
+    workloads = ("statefulset/coppice-learner", "deployment/coppice-proxy")
+
+    def replicas():
+        return {int(field(operator, each, ".spec.replicas")) for each in workloads}
+
+    def both(*values):
+        return ",".join(f"{tier}.{value}" for tier in ("learners", "proxies") for value in values)
+    pending = f"{SMALL},backup.enabled=false,voters.nodeSelector.no=node,{both('nodeSelector.no=node')}"
     operator.run(f"helm install coppice {CHART} --set {pending}")
-    operator.run(f"{UPGRADE} --set learners.autoscaling.enabled=true")
-    assert learners() == 2, "an autoscaler does not scale up from 0"
-    operator.run(f"{UPGRADE} --set learners.autoscaling.enabled=false,learners.replicas=8")
-    operator.run(f"{UPGRADE} --set learners.autoscaling.enabled=true")
-    assert learners() == 8, learners()
-    operator.run(f"kubectl scale statefulset coppice-learner --replicas=5; {UPGRADE}")
-    assert learners() == 5, learners()
+    operator.follow("autoscaling.enabled")
+    assert replicas() == {2}, "an autoscaler does not scale up from 0"
+    operator.run(f"{UPGRADE} --set {both('autoscaling.enabled=false', 'replicas=8')}")
+    operator.follow("autoscaling.enabled")
+    assert replicas() == {8}, replicas()
+    operator.run(f"kubectl scale {' '.join(workloads)} --replicas=5; {UPGRADE}")
+    assert replicas() == {5}, replicas()
     remove(operator)
 
 
@@ -122,6 +127,6 @@ def the_chart_of_the_last_release_upgrades_in_place(operator):
     remove(operator)
 
 
-CASES = [voters_spread_over_nodes_without_zone_labels, enabling_autoscaling_keeps_the_learners,
+CASES = [voters_spread_over_nodes_without_zone_labels, enabling_autoscaling_keeps_the_replicas,
          only_a_new_cluster_compacts_by_default, only_a_release_that_began_attached_can_attach,
          the_chart_of_the_last_release_upgrades_in_place]

@@ -16,6 +16,7 @@ APART = "voters.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringEx
 ATTACH = "attach.endpoints={http://etcd:2379}"
 ATTACH_SECURELY = ("attach.endpoints={https://a:2379,https://b:2379},attach.tlsSecret=certs,attach.user=ann,"
                    "attach.passwordSecret=login")
+SCALE_PROXIES = "proxies.autoscaling.enabled=true"
 # Together with the defaults, these reach every branch of the templates.
 VARIANTS = [
     "voters.replicas=1,learners.replicas=0,proxies.replicas=0,backup.enabled=false,tls.peer.enabled=false,"
@@ -30,6 +31,7 @@ VARIANTS = [
     f"{APART}.topologyKey=r,{APART}.labelSelector.matchLabels.k=l,"
     "podSecurityContext.runAsUser=null,podSecurityContext.runAsGroup=null,podSecurityContext.fsGroup=null",
     ATTACH_SECURELY,
+    SCALE_PROXIES,
 ]
 # Bad values, and what the error must mention.
 REJECTED = {
@@ -48,6 +50,11 @@ REJECTED = {
     "voters.flags.force-new-cluster=true": "separate cluster",
     "learners.autoscaling.enabled=true,learners.autoscaling.minReplicas=11": "greater than maxReplicas",
     "learners.autoscaling.enabled=true,learners.resources.requests.cpu=null": "needs learners.resources.requests.cpu",
+    SCALE_PROXIES + ",proxies.autoscaling.minReplicas=21": "proxies.autoscaling.minReplicas is greater",
+    SCALE_PROXIES + ",proxies.autoscaling.minReplicas=0": "minReplicas",
+    SCALE_PROXIES + ",proxies.resources.requests.cpu=null": "needs proxies.resources.requests.cpu",
+    SCALE_PROXIES + ",flags.max-connection-age=0": "new proxies get no clients",
+    SCALE_PROXIES + ",flags.max-connection-age=1m,proxies.flags.max-connection-age=0s": "new proxies get no clients",
     "tls.client.existingSecret=mine": "needs tls.client.existingRootSecret",
     "tls.client.existingRootSecret=mine": "needs tls.client.existingSecret",
     "fullnameOverride=" + "n" * 45: "at most 44",
@@ -89,6 +96,31 @@ def flags_reach_their_tiers(helm):
             "--socket-reuse-port=false"} <= args["coppice-voter"], args
     assert {"--log-level=warn", "--threads=2", "--socket-reuse-port=true"} <= args["coppice-learner"], args
     assert done.stdout.count("{name: COPPICE_MAX_CONNECTION_AGE, value: 2m}") == 3
+
+
+def autoscaled_proxies_serve_the_clients(helm):
+    def proxies(values):
+        """Their replicas, whether they have an autoscaler, and the tier behind the client Service."""
+        done = render(helm, "--set", values)
+        assert done.returncode == 0, done.stderr
+        specs = {(each["kind"], each["metadata"]["name"]): each.get("spec")
+                 for each in yaml.safe_load_all(done.stdout) if each}
+        return (specs["Deployment", "coppice-proxy"].get("replicas"),
+                ("HorizontalPodAutoscaler", "coppice-proxy") in specs,
+                specs["Service", "coppice"]["selector"]["app.kubernetes.io/component"])
+    for values in ("proxies.replicas=0", "flags.max-connection-age=0,proxies.flags.max-connection-age=0.5m"):
+        assert proxies(f"{SCALE_PROXIES},{values}") == (None, True, "proxy")
+    # An older chart's values have no proxies.autoscaling.
+    assert proxies("proxies.autoscaling=null,flags.max-connection-age=0") == (2, False, "proxy")
+    assert proxies("proxies.autoscaling=null,proxies.replicas=0") == (0, False, "learner")
+
+
+def a_cpu_limit_lowers_the_default_request(helm):
+    for limit, request in (("500m", "500m"), (0.5, 0.5), (2, "1000m"), ("1500m", "1000m")):
+        done = render(helm, "-s", "templates/proxies.yaml", "-f", "-",
+                      text=yaml.safe_dump({"proxies": {"resources": {"limits": {"cpu": limit}}}}))
+        resources = yaml.safe_load(done.stdout)["spec"]["template"]["spec"]["containers"][0]["resources"]
+        assert (resources["requests"]["cpu"], resources["limits"]["cpu"]) == (request, limit), resources
 
 
 def changing_voters_leaves_the_pod_template_alone(helm):
@@ -206,4 +238,5 @@ CASES = [lint_finds_nothing, bad_values_are_named, flags_reach_their_tiers, the_
          changing_voters_leaves_the_pod_template_alone, versions_match_the_project,
          voters_rejoin_unless_that_is_turned_off, only_voters_attach_and_backups_wait_for_the_cutover,
          spreading_keeps_the_users_affinity, generated_keys_are_pkcs8, no_upgrade_in_the_manual_can_time_out,
-         rate_limits_change_only_their_config_map]
+         rate_limits_change_only_their_config_map, autoscaled_proxies_serve_the_clients,
+         a_cpu_limit_lowers_the_default_request]

@@ -68,7 +68,7 @@ learners:
     enabled: false
     minReplicas: 2
     maxReplicas: 10
-    # Percent of the CPU request.
+    # Percent of the CPU request. Keep the product near 0.7 cores; see docs/reference/chart.md.
     targetCPUUtilization: 70
   storage:
     # Without a persistent volume, a new pod copies the data from another node.
@@ -76,7 +76,7 @@ learners:
     size: 8Gi
     className: ""
   resources:
-    requests: {cpu: 500m, memory: 1Gi}
+    requests: {cpu: 1000m, memory: 1Gi}
     limits: {memory: 2Gi}
   flags: {}
   podAnnotations: {}
@@ -89,8 +89,15 @@ learners:
 proxies:
   # With 0, the client Service leads to the learners, or to the voters if there are no learners either.
   replicas: 2
+  autoscaling:
+    enabled: false
+    minReplicas: 2
+    maxReplicas: 20
+    # Percent of the CPU request.
+    targetCPUUtilization: 70
+  # A small read costs a proxy about three times as much CPU as a learner, so a busy cluster has more proxies.
   resources:
-    requests: {cpu: 250m, memory: 256Mi}
+    requests: {cpu: 1000m, memory: 256Mi}
     limits: {memory: 1Gi}
   flags: {}
   podAnnotations: {}

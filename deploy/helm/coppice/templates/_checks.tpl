@@ -7,14 +7,7 @@
 {{- end }}
 {{- include "coppice.checkFlags" . }}
 {{- if include "coppice.etcd" . }}{{ include "coppice.checkAttach" . }}{{ end }}
-{{- with .Values.learners.autoscaling }}
-{{- if and .enabled (gt (int .minReplicas) (int .maxReplicas)) }}
-{{- fail "learners.autoscaling.minReplicas is greater than maxReplicas" }}
-{{- end }}
-{{- if and .enabled (not (or (dig "requests" "cpu" "" $.Values.learners.resources) (dig "limits" "cpu" "" $.Values.learners.resources))) }}
-{{- fail "learners.autoscaling needs learners.resources.requests.cpu" }}
-{{- end }}
-{{- end }}
+{{- include "coppice.checkAutoscaling" . }}
 {{- with .Values.tls.client }}
 {{- if and .enabled .requireCertificate .existingSecret (not .existingRootSecret) }}
 {{- fail "tls.client.existingSecret needs tls.client.existingRootSecret, a client certificate for backups and coppicectl" }}
@@ -61,6 +54,23 @@ values over to later ones. */}}
 {{- if and $changed (lt $ready (int .spec.replicas)) (ne $.Values.voters.forceRestart $override) }}
 {{- fail (printf "this upgrade restarts the voters, but only %d of %d are ready, so the cluster could lose its quorum: repair them first, or if this upgrade is the repair, add --set voters.forceRestart=%s" $ready (int .spec.replicas) $override) }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "coppice.checkAutoscaling" -}}
+{{- range $path, $tier := pick .Values "learners" "proxies" }}
+{{- if include "coppice.autoscaled" $tier }}
+{{- if gt (int $tier.autoscaling.minReplicas) (int $tier.autoscaling.maxReplicas) }}
+{{- fail (printf "%s.autoscaling.minReplicas is greater than maxReplicas" $path) }}
+{{- end }}
+{{- if not (or (dig "requests" "cpu" "" $tier.resources) (dig "limits" "cpu" "" $tier.resources)) }}
+{{- fail (printf "%s.autoscaling needs %s.resources.requests.cpu" $path $path) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- $age := get (mergeOverwrite (deepCopy .Values.flags) .Values.proxies.flags) "max-connection-age" | toString }}
+{{- if and (include "coppice.autoscaled" .Values.proxies) (regexMatch "^0[^1-9]*$" $age) }}
+{{- fail "proxies.autoscaling needs a max-connection-age above 0, or new proxies get no clients: set proxies.flags.max-connection-age=2m" }}
 {{- end }}
 {{- end }}
 

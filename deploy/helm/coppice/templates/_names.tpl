@@ -23,7 +23,7 @@
 
 {{/* The tier behind the client Service. */}}
 {{- define "coppice.frontTier" -}}
-{{- if .Values.proxies.replicas }}proxy
+{{- if or .Values.proxies.replicas (include "coppice.autoscaled" .Values.proxies) }}proxy
 {{- else if or .Values.learners.replicas .Values.learners.autoscaling.enabled }}learner
 {{- else }}voter
 {{- end }}

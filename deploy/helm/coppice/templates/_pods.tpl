@@ -33,8 +33,17 @@ spec:
 image: {{ printf "%s:%s" $.Values.image.repository ($.Values.image.tag | default $.Chart.AppVersion) | quote }}
 imagePullPolicy: {{ $.Values.image.pullPolicy }}
 securityContext: {{- toYaml $.Values.securityContext | nindent 2 }}
-resources: {{- toYaml (last .).resources | nindent 2 }}
+resources: {{- include "coppice.resources" (last .).resources | nindent 2 }}
 terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{/* Takes the `resources` values. Kubernetes would refuse a CPU limit below the default request, so the request yields. */}}
+{{- define "coppice.resources" -}}
+{{- $resources := deepCopy . }}
+{{- $request := (.requests).cpu | toString | replace "m" "e-3" | float64 }}
+{{- $limit := (.limits).cpu | toString | replace "m" "e-3" | float64 }}
+{{- if and $limit (gt $request $limit) }}{{ $_ := set $resources.requests "cpu" .limits.cpu }}{{ end }}
+{{- toYaml $resources }}
 {{- end }}
 
 {{/* The pod template of a voter, learner or proxy. The caller appends its own arguments. */}}
@@ -232,16 +241,4 @@ storageClassName: {{ quote . }}
 {{- end }}
 resources:
   requests: {storage: {{ quote .size }}}
-{{- end }}
-
-{{/* The number of replicas: that of the running workload, which `kubectl scale` may have set, unless the value has
-changed since the last upgrade. Takes (list $ KIND SUFFIX VALUES). */}}
-{{- define "coppice.replicas" -}}
-{{- $ := first . }}{{ $wanted := int (last .).replicas }}
-{{- $live := lookup "apps/v1" (index . 1) $.Release.Namespace (print (include "coppice.name" $) (index . 2)) }}
-{{- if eq (dig "metadata" "annotations" "coppice/replicas" "" $live) (toString $wanted) }}
-{{- int $live.spec.replicas }}
-{{- else }}
-{{- $wanted }}
-{{- end }}
 {{- end }}

@@ -1,0 +1,49 @@
+{{/* The number of learners and proxies. */}}
+
+{{/* "true" if a tier has an autoscaler. Takes the tier's values. An upgrade that reuses an older chart's values has no
+proxies.autoscaling. */}}
+{{- define "coppice.autoscaled" -}}
+{{- if (.autoscaling).enabled }}true{{ end }}
+{{- end }}
+
+{{/* A workload from its kind to its number of replicas. That is the running number, which `kubectl scale` or an
+autoscaler may have set, unless the value has changed since the last upgrade. Takes (list $ COMPONENT KIND VALUES). */}}
+{{- define "coppice.scalable" -}}
+{{- $ := first . }}{{ $component := index . 1 }}{{ $kind := index . 2 }}{{ $tier := last . }}
+{{- $live := lookup "apps/v1" $kind $.Release.Namespace (print (include "coppice.name" $) "-" $component) }}
+{{- $before := dig "metadata" "annotations" "coppice/replicas" "" $live -}}
+apiVersion: apps/v1
+kind: {{ $kind }}
+metadata: {{- include "coppice.metadata" (list $ $component (print "-" $component)) | nindent 2 }}
+{{- if include "coppice.autoscaled" $tier }}
+spec:
+  {{- /* Kubernetes resets the field to 1 when an upgrade drops it, so repeat the current number. An autoscaler does not
+  scale up from 0, so it must not begin there. */}}
+  {{- with $live }}
+  replicas: {{ .spec.replicas | default (ternary 0 $tier.autoscaling.minReplicas (empty $before)) | int }}
+  {{- end }}
+{{- else }}
+  {{- $wanted := int $tier.replicas }}
+  annotations:
+    coppice/replicas: {{ quote $wanted }}
+spec:
+  replicas: {{ if eq $before (toString $wanted) }}{{ int $live.spec.replicas }}{{ else }}{{ $wanted }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* An autoscaler, up to its behavior. Takes (list $ COMPONENT KIND VALUES). */}}
+{{- define "coppice.autoscaler" -}}
+{{- $ := first . }}{{ $component := index . 1 }}{{ $scaling := (last .).autoscaling -}}
+apiVersion: autoscaling/v2
+kind: HorizontalPodAutoscaler
+metadata: {{- include "coppice.metadata" (list $ $component (print "-" $component)) | nindent 2 }}
+spec:
+  scaleTargetRef: {apiVersion: apps/v1, kind: {{ index . 2 }}, name: {{ include "coppice.name" $ }}-{{ $component }}}
+  minReplicas: {{ int $scaling.minReplicas }}
+  maxReplicas: {{ int $scaling.maxReplicas }}
+  metrics:
+    - type: Resource
+      resource:
+        name: cpu
+        target: {type: Utilization, averageUtilization: {{ int $scaling.targetCPUUtilization }}}
+{{- end }}
