@@ -25,73 +25,13 @@ from cluster.certificates import Authority
 from cluster.metrics import Scrape
 from harness import etcdctl
 from support import commands, lost_backend, network
+from support.balancer import HaProxy, recipes, with_addresses
 from support.docs_pages import Page
 from support.etcdctl_load import BACK_S, WRITERS, Clients, requests
 from support.go_clients import go
 from support.operations import local
 
-PAGE = os.path.join(harness.ROOT, "docs", "operating", "load-balancers.md")
 NODES = 3  # servers in each configuration
-
-
-def recipes():
-    """(the configurations, in order; the --shutdown-delay) of the page."""
-    with open(PAGE, encoding="utf-8") as f:
-        text = f.read()
-    return re.findall(r"^```haproxy\n(.*?)^```$", text, re.M | re.S), re.search(r"--shutdown-delay=\w+", text).group()
-
-
-def with_addresses(recipe, nodes, port):
-    """The recipe for these nodes, listening on `port`."""
-    def replace(pattern, by, text, count):
-        text, found = re.subn(pattern, by, text)
-        assert found == count, f"{pattern} is there {found} times, not {count}"
-        return text
-    text = replace(r"(?<=bind ):2379\b", f"{harness.HOST}:{port}", recipe, 1)
-    # Each node has its own metrics port here.
-    text = replace(r"(?<= check) port 2381\b", "", text, 1)
-    for i, node in enumerate(nodes, 1):
-        text = replace(rf"\bp{i} 10\.0\.2\.{i}:2379\b(.*)", rf"{node.name} {node.client}\1 port {node.metrics.split(':')[1]}", text, 1)
-    return text
-
-
-class HaProxy:
-    """HAProxy with a configuration until the `with` block ends."""
-
-    def __init__(self, text, port, flags=()):
-        self.flags = flags  # etcdctl's
-        self.endpoint = f"{harness.HOST}:{port}"
-        self.folder = tempfile.mkdtemp(prefix="haproxy-e2e-")
-        self.log_path = os.path.join(self.folder, "log")
-        config = os.path.join(self.folder, "haproxy.cfg")
-        with open(config, "w", encoding="utf-8") as f:
-            f.write(text)
-        program = shutil.which("haproxy", path=os.environ["PATH"] + ":/usr/sbin")
-        checked = subprocess.run([program, "-c", "-f", config], capture_output=True, text=True, check=False)
-        said = checked.stdout + checked.stderr
-        assert checked.returncode == 0 and "WARNING" not in said, said
-        with open(self.log_path, "wb") as log:
-            self.process = subprocess.Popen([program, "-db", "-f", config], stdout=log, stderr=log)
-
-    def __enter__(self):
-        harness.eventually(lambda: etcdctl.run(self.endpoint, *self.flags, "get", "any").returncode == 0)
-        return self
-
-    def __exit__(self, *_):
-        self.process.kill()
-        self.process.wait()
-        shutil.rmtree(self.folder)
-
-    def says(self, name, state):
-        """How often it has found the server with this name `UP` or `DOWN`."""
-        with open(self.log_path, encoding="utf-8") as f:
-            return len(re.findall(rf"Server etcd/{name} is {state}\b", f.read()))
-
-    def after(self, name, state, act):
-        """Does `act`, and waits until HAProxy has found the server in that state."""
-        before = self.says(name, state)
-        act()
-        harness.eventually(lambda: self.says(name, state) > before, BACK_S)
 
 
 def goes_and_comes(cluster, balancer, names, number, failed_puts_max, puts_twice=False):
@@ -111,9 +51,8 @@ def goes_and_comes(cluster, balancer, names, number, failed_puts_max, puts_twice
 def proxy_loses_its_backend(recipe):
     with lost_backend.filled_cluster() as cluster:
         port = harness.free_port()
-        one_server = re.sub(r" *server p[23] .*\n", "", recipe)
         # The proxy must get the retry although it was not ready a moment ago.
-        text = with_addresses(one_server.replace("/readyz", "/livez"), cluster.nodes("proxy"), port)
+        text = with_addresses(recipe.replace("/readyz", "/livez"), cluster.nodes("proxy"), port)
         with HaProxy(text, port) as balancer:
             lost_backend.check(cluster, balancer.endpoint)
 

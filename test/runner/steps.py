@@ -186,6 +186,7 @@ def deployment(step: Step) -> None:
     """packages, the image, Kubernetes, HAProxy, memory limits, Prometheus and the status page"""
     compile_programs(step)
     suites.run(step, suites.DEPLOYMENT)
+    suites.run(step, suites.AUTOSCALING)
 
 
 def clone(step: Step) -> None:

@@ -31,6 +31,7 @@ DEPLOYMENT: list[list[str]] = [
     ["ctl_etcdctl.py"],
     ["benchmark_scripts.py"], ["scale_out_dilation.py", "long"], ["scale_out_hosts.py"],
 ]
+AUTOSCALING = [["autoscaling.py"]]  # it measures CPU, so that step runs it alone
 CONDA_FORGE = "conda_forge.py"  # it builds everything again, so it is a step of its own
 # CI attaches to etcd 3.5. The step `attach` builds these releases of etcd, and attaches to them.
 ATTACH = [["attach.py", release] for release in ("3.5", "3.6", "3.7")]
@@ -51,7 +52,7 @@ TMPFS_FREE_BYTES_MIN = 8 << 30
 
 def for_ci(folder: Path = FOLDER) -> list[list[str]]:
     """Returns the name and arguments of each suite that CI runs beside WAITING. Every executable is a suite."""
-    elsewhere = HEAVY + CONSUMERS + DEPLOYMENT + WAITING + [[CONDA_FORGE]]
+    elsewhere = HEAVY + CONSUMERS + DEPLOYMENT + AUTOSCALING + WAITING + [[CONDA_FORGE]]
     names = [path.name for path in folder.iterdir() if path.is_file() and os.access(path, os.X_OK)
              and (path.name in CI_ARGUMENTS or [path.name] not in elsewhere)]
     return [[name, *CI_ARGUMENTS.get(name, [])] for name in sorted(names, key=lambda n: (n not in LONGEST, n))]
