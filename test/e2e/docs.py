@@ -32,6 +32,7 @@ NOT_RUN = {
     "build/bin/coppice-sim --minutes": "takes an hour",
     "build/bin/coppice-sim --seed 42 --shrink": "needs a failing seed",
     "build-debug/": "covered by the unit step, with another preset",
+    **dict.fromkeys(("haproxy", "etcdctl --endpoints=10.0.3.1:"), "haproxy.py runs this configuration with etcdctl"),
     "prom": "monitoring.py runs prometheus and promtool",
     **{f"coppicectl {words}": "undo.py runs it"
        for words in ("snapshot save incident.db", "history", "diff", "undo", "snapshot extract")},
