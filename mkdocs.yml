@@ -38,6 +38,7 @@ nav:
       - operating/rate-limits.md
       - operating/status-page.md
       - operating/monitoring.md
+      - operating/slow-requests.md
       - operating/tracing.md
       - operating/maintenance.md
       - operating/upgrades.md

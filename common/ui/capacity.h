@@ -8,7 +8,7 @@
 
 #include "common/ui/node_view.h"
 
-// The rules for what limits the cluster (docs/internals/status-page.md, ADR 0060). Pure.
+// The rules for what limits the cluster (docs/internals/status-page.md, ADR 0057). Pure.
 namespace coppice::ui {
 
 // kLearners is the capacity for reads, which the voters provide if there are no learners.
