@@ -10,6 +10,7 @@
 #include "client/ctl/cluster_problems.h"
 #include "client/ctl/command.h"
 #include "client/ctl/requests.h"
+#include "client/ctl/server_metrics.h"
 #include "client/ctl/unused_flags.h"
 #include "common/base/printable.h"
 #include "etcd/health.grpc.pb.h"
@@ -76,6 +77,8 @@ class ClusterCommand final : public Command {
           return status;
         });
     if (failed && unknown) failed = AskEach(context, reply);
+    if (failed && !context.options.credentials.user.empty())
+      PrintUnreadyEndpoints(context, *failed);
     if (failed) return failed;
     Sort(reply);
     const std::string report = unknown ? "" : FetchReport(context);
@@ -95,6 +98,24 @@ class ClusterCommand final : public Command {
   }
 
  private:
+  // A login needs a quorum, but /readyz needs no login.
+  static void PrintUnreadyEndpoints(const Context& context, const Failure& failure) {
+    constexpr std::string_view kFailed = " failed: ";
+    const std::string& error = failure.message;
+    if (error != "context deadline exceeded" && !error.ends_with("request timed out") &&
+        !error.ends_with("no leader")) {
+      return;
+    }
+    for (const std::string& endpoint : context.session.endpoints()) {
+      const std::string checks = FetchPage(endpoint, "/readyz", context.options).value_or("");
+      const std::size_t found = checks.find(kFailed);
+      if (found == std::string::npos) continue;
+      const std::string reason = checks.substr(found + kFailed.size());
+      fmt::print(stderr, "{} is unready: {}. A login needs a quorum of voters.\n",
+                 Printable(endpoint), Printable(reason.substr(0, reason.find('\n'))));
+    }
+  }
+
   // Programs take every line of the standard output for a node, and other output for trouble.
   void PrintFindings(const coppice::ClusterStatusResponse& reply,
                      const ClusterFindings& findings) const {

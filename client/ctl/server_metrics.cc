@@ -27,9 +27,9 @@ Status MetricsError(std::string_view what) {
 }
 
 // HTTP/1.0 keeps the body unchunked, and ends it by closing the connection.
-StatusOr<std::string> GetMetrics(BIO* connection, const std::string& address,
-                                 std::time_t deadline) {
-  const std::string request = fmt::format("GET /metrics HTTP/1.0\r\nHost: {}\r\n\r\n", address);
+StatusOr<std::string> GetPage(BIO* connection, const std::string& address, std::string_view path,
+                              std::time_t deadline) {
+  const std::string request = fmt::format("GET {} HTTP/1.0\r\nHost: {}\r\n\r\n", path, address);
   if (BIO_puts(connection, request.c_str()) != static_cast<int>(request.size())) {
     return MetricsError("cannot send the request");
   }
@@ -50,7 +50,8 @@ StatusOr<std::string> GetMetrics(BIO* connection, const std::string& address,
 
 }  // namespace
 
-StatusOr<std::string> FetchMetrics(const std::string& endpoint, const Options& options) {
+StatusOr<std::string> FetchPage(const std::string& endpoint, std::string_view path,
+                                const Options& options) {
   if (endpoint.starts_with("unix://") || endpoint.starts_with("unixs://")) {
     return MetricsError("the endpoint must be a TCP address");
   }
@@ -75,7 +76,7 @@ StatusOr<std::string> FetchMetrics(const std::string& endpoint, const Options& o
     return MetricsError("cannot connect");
   }
   const std::time_t deadline = std::time(nullptr) + options.command_timeout / kSecond + 2;
-  return GetMetrics(connection.get(), address, deadline);
+  return GetPage(connection.get(), address, path, deadline);
 }
 
 double MetricValue(const std::string& metrics, std::string_view name) {

@@ -3,6 +3,7 @@
 
 import contextlib
 import signal
+import tempfile
 
 import grpc
 
@@ -128,6 +129,20 @@ def cluster_tells_unready_from_unreachable(_):
         assert not any(node["healthy"] for node in coppicectl.json(proxy, "cluster")["nodes"])
 
 
+def cluster_explains_a_login_without_a_quorum(_):
+    with tempfile.NamedTemporaryFile("w") as secret, contextlib.ExitStack() as stack:
+        print("s" * 48, file=secret, flush=True)
+        flags = dict.fromkeys(("voter", "proxy"), [f"--peer-secret-file={secret.name}"])
+        cluster = stack.enter_context(harness.coppice(3, 0, 1, flags))
+        proxy = cluster.node("p1").client
+        coppicectl(proxy, "user", "add", "root:secret")
+        eventually(lambda: coppicectl.run(proxy, "auth", "enable").returncode == 0)
+        for name in ("v2", "v3"):
+            cluster.kill(name)
+        words = ("--user=root:secret", "--command-timeout=1s", "--dial-timeout=1s", "cluster")
+        eventually(lambda: "is unready: no voter or learner is ready" in coppicectl.run(proxy, *words).stderr)
+
+
 def cluster_shows_utilization_without_a_metrics_port(nodes):
     voter, proxy, _ = start(nodes)
     eventually(lambda: list(coppicectl.json(proxy, "cluster")["utilization"])
@@ -147,7 +162,8 @@ def main():
     results = harness.Results()
     results.each((large_deletes_are_logged, large_deletes_are_logged_while_attached, timeouts_count_as_errors,
                   cluster_shows_problems, cluster_needs_no_leader, cluster_tells_unready_from_unreachable,
-                  cluster_shows_utilization_without_a_metrics_port, cluster_shows_the_alarms_of_etcd),
+                  cluster_explains_a_login_without_a_quorum, cluster_shows_utilization_without_a_metrics_port,
+                  cluster_shows_the_alarms_of_etcd),
                  through=network.run)
     return results.close()
 
