@@ -16,7 +16,7 @@ enum class WaitStage : std::uint8_t {
   kLogSync = 3,
   kReplication = 4,  // of the leader's entries, to a quorum or to the node that is to read them
   kNoLeader = 5,
-  // A proxy observes these.
+  // The node that logs the request observes these.
   kSilence,
   kPause,  // its own event loop did not run
   kNoBackend,

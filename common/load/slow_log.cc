@@ -38,13 +38,13 @@ std::string LabelOf(const SlowRequest& request, const Delay& delay) {
     case WaitStage::kSilence:
       return "silent backend " + name;
     case WaitStage::kPause:
-      return "proxy paused";
+      return "paused";
     case WaitStage::kNoBackend:
       return "no backend";
     case WaitStage::kQueue:
       return "proxy queue";
     default:
-      return "waiting for " + name;
+      return at.empty() ? "waiting" : "waiting for " + name;
   }
 }
 

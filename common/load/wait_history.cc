@@ -7,6 +7,9 @@ namespace coppice::load {
 namespace {
 
 constexpr Micros kMergedGapMax = 2 * kMillisecond;  // reports have whole milliseconds
+constexpr Micros kOverdueAfter = 250 * kMillisecond;
+// An unused backend reports less often, so a request may see the end of a gap that is no fault.
+constexpr Micros kGapOverlapMin = 200 * kMillisecond;
 
 }  // namespace
 
@@ -58,6 +61,24 @@ std::vector<Wait> WaitHistory::Recent(Time since, std::size_t per_path) const {
                  [since](const Wait& wait) { return wait.ended > since; });
   }
   return recent;
+}
+
+void Gaps::Seen(Time at) {
+  if (at - seen_at_ >= kOverdueAfter) history_.Add({stage_, WaitPath::kAll, seen_at_, at});
+  seen_at_ = at;
+}
+
+void Gaps::Explain(NodeId node, Time from, Time to, Micros& left, Delays& out) const {
+  Delays past;
+  Micros rest = to - from;
+  history_.Explain(WaitPath::kAll, node, from, to, rest, past);
+  Micros time = to - from - rest;
+  if (time < kGapOverlapMin) time = 0;
+  if (to - seen_at_ >= kOverdueAfter) time += to - std::max(from, seen_at_);
+  time = std::min(time, left);
+  if (time < Wait::kMin) return;
+  AddDelay(out, {stage_, node, time});
+  left -= time;
 }
 
 }  // namespace coppice::load

@@ -41,4 +41,21 @@ class WaitHistory {
   std::array<std::deque<Wait>, kWaitPaths> paths_;
 };
 
+// Gaps records when something that should happen every 100 ms was overdue, such as a backend's
+// report or an event loop's timer. Pure. Thread: the owner's.
+class Gaps {
+ public:
+  explicit Gaps(WaitStage stage) : stage_(stage) {}
+
+  void Seen(Time at);
+  Time seen_at() const { return seen_at_; }  // kNever before the first
+  // As WaitHistory::Explain. It includes a gap that has not ended by `to`.
+  void Explain(NodeId node, Time from, Time to, Micros& left, Delays& out) const;
+
+ private:
+  WaitStage stage_;
+  Time seen_at_ = kNever;
+  WaitHistory history_;
+};
+
 }  // namespace coppice::load

@@ -203,6 +203,7 @@ void IoServices::Tick() {
   UpdateGrant();
   UpdateHealth();
   reported_at_ = loop_.now();
+  pauses_.Seen(loop_.now());
   if (requests_.connections() > 0) {
     const bool all = ++ticks_ % kUnusedEvery == 0;
     requests_.Broadcast(io::FrameType::kNodeState, StateBytes(),
@@ -277,7 +278,12 @@ std::string IoServices::StateBytes() {
 
 load::Delays IoServices::Explain(WaitPath path, std::uint64_t /*group*/, Time from,
                                  Time now) const {
-  return waits_.Explain(path, from, now);
+  load::Delays delays = waits_.Explain(pauses_, path, from, now);
+  if (path != WaitPath::kWrites || facts_->is_leader) return delays;
+  Micros forwarded = now - from;
+  for (const load::Delay& delay : delays) forwarded -= delay.time;
+  load::AddDelay(delays, {WaitStage::kBackend, facts_->leader, forwarded});
+  return delays;
 }
 
 std::string_view IoServices::NodeName(NodeId node) const {

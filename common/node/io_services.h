@@ -132,6 +132,7 @@ class IoServices final : public IoPort, private api::DelaySource {
   const int index_;
   mvcc::Store& store_;
   WaitTracker& waits_;
+  load::Gaps pauses_{WaitStage::kPause};
   Time reported_at_ = 0;  // to the proxies
   FactsPtr facts_ = std::make_shared<const Facts>();
   api::EdgeMetrics metrics_;  // outlives the repliers

@@ -1,34 +1,11 @@
 #include "proxy/pool/backend_waits.h"
 
-#include <algorithm>
-
 namespace coppice::proxy {
 namespace {
 
-constexpr Micros kWaitsKeptFor = 600 * kSecond;     // after a node was last heard
-constexpr Micros kSilenceMin = 200 * kMillisecond;  // two reports of a backend in use
+constexpr Micros kWaitsKeptFor = 600 * kSecond;  // after a node was last heard
 
 }  // namespace
-
-void BackendWaits::Gaps::Seen(Time at) {
-  if (at - seen_at >= Backend::kReportLate) history.Add({stage, WaitPath::kAll, seen_at, at});
-  seen_at = at;
-}
-
-// An unused backend reports less often, so the end of such a gap must not count as a silence.
-void BackendWaits::Gaps::Explain(NodeId node, Time from, Time to, Micros& left,
-                                 load::Delays& out) const {
-  load::Delays past;
-  Micros rest = to - from;
-  history.Explain(WaitPath::kAll, node, from, to, rest, past);
-  Micros time = to - from - rest;
-  if (time < kSilenceMin) time = 0;
-  if (to - seen_at >= Backend::kReportLate) time += to - std::max(from, seen_at);
-  time = std::min(time, left);
-  if (time < Wait::kMin) return;
-  load::AddDelay(out, {stage, node, time});
-  left -= time;
-}
 
 void BackendWaits::Heard(const Backend& backend, bool reported) {
   if (!backend.heard) return;
@@ -45,7 +22,7 @@ void BackendWaits::Heard(const Backend& backend, bool reported) {
 void BackendWaits::Tick(Time now) {
   pauses_.Seen(now);
   std::erase_if(nodes_, [now](const auto& each) {
-    return now - each.second.silences.seen_at > kWaitsKeptFor;
+    return now - each.second.silences.seen_at() > kWaitsKeptFor;
   });
 }
 

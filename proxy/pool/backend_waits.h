@@ -20,22 +20,13 @@ class BackendWaits {
   void Explain(NodeId node, WaitPath path, Time from, Time to, load::Delays& out) const;
 
  private:
-  // Gaps records when something that should happen every 100 ms was overdue.
-  struct Gaps {
-    void Seen(Time at);
-    void Explain(NodeId node, Time from, Time to, Micros& left, load::Delays& out) const;
-
-    WaitStage stage;
-    Time seen_at = kNever;
-    load::WaitHistory history{};
-  };
   struct Node {
-    Gaps silences{WaitStage::kSilence};
+    load::Gaps silences{WaitStage::kSilence};
     load::WaitHistory reported;
   };
 
   std::map<NodeId, Node> nodes_;
-  Gaps pauses_{WaitStage::kPause};
+  load::Gaps pauses_{WaitStage::kPause};
 };
 
 }  // namespace coppice::proxy

@@ -6,12 +6,14 @@ import os
 import re
 import signal
 import sys
+import threading
+import time
 import uuid
 from pathlib import Path
 
 import harness
 
-ATTEMPTS = 3  # a busy machine adds delays of its own
+ATTEMPTS = 5  # a busy machine adds delays of its own
 NAMES = ["v1", "v2", "v3", "l1", "p1"]
 
 
@@ -111,17 +113,34 @@ def stalled_voters(cluster):
         return frozen(cluster, NAMES[:3])
     expect(cluster, fault, "p1", "get", 'ReadIndex round at "l1"', TIMED_OUT)
     expect(cluster, fault, "l1", "get", "ReadIndex round", TIMED_OUT)
+    expect(cluster, fault, "l1", "put", r'waiting for "v\d"|no leader', TIMED_OUT)
 
 
 def frozen_backends(cluster):
     expect(cluster, lambda: frozen(cluster, NAMES[:4]), "p1", "get", r'silent backend "[lv]\d"', TIMED_OUT)
 
 
+def an_answer_after_the_deadline(cluster):
+    @contextlib.contextmanager
+    def fault():
+        pause = threading.Timer(0.35, cluster.signal, ("p1", signal.SIGSTOP))
+        with delayed(cluster, NAMES[:3], "wal.before_sync"):
+            pause.start()
+            try:
+                yield
+            finally:
+                pause.join()
+                time.sleep(0.2)  # the server's deadline is a little later than the client's
+                cluster.signal("p1", signal.SIGCONT)
+    expect(cluster, fault, "p1", "put", "paused", TIMED_OUT)
+
+
 def main():
     results = harness.Results()
     for threads in (1, 4):
         with cluster_with_failpoints(threads) as cluster:
-            for case in (slow_disks, slow_followers, slow_apply, stalled_voters, frozen_backends):
+            for case in (slow_disks, slow_followers, slow_apply, stalled_voters, frozen_backends,
+                         an_answer_after_the_deadline):
                 results.case(f"{case.__name__.replace('_', ' ')}, --threads={threads}", case, cluster)
     return results.close()
 

@@ -22,6 +22,7 @@ constexpr std::uint64_t kNeverPostponedBytes = 1024;
 constexpr int kChargedPerTickMax = 1000;
 constexpr Micros kChargedAfter = 500 * kMillisecond;
 constexpr std::string_view kAbandoned = "the client canceled it, or its deadline passed";
+constexpr const char* kClientTimedOut = "context deadline exceeded";
 // A client cancels at its own deadline, which comes a little before the server's.
 constexpr Micros kDeadlineSkewMax = 100 * kMillisecond;
 
@@ -41,7 +42,7 @@ void WriteSlowLine(const std::optional<std::string>& line) {
 
 // A request in progress. The views are valid until it is answered.
 struct Meter::Ticket : PendingCalls::Link {
-  Ticket(Meter& its_meter, const Request& request, Time call_opened)
+  Ticket(Meter& its_meter, const Request& request, const rpc::Call* call)
       : meter(&its_meter),
         method(request.method),
         mode(request.consistency.mode),
@@ -49,8 +50,8 @@ struct Meter::Ticket : PendingCalls::Link {
         principal(request.principal),
         origin(request.origin),
         arrived(its_meter.loop_.wake_time()),
-        opened(std::min(call_opened, arrived)),
-        deadline(request.deadline),
+        opened(call == nullptr ? arrived : std::min(call->opened_at(), arrived)),
+        deadline(call == nullptr ? kNever : call->deadline()),
         charged_until(arrived) {
     InsertBefore(its_meter.tickets_);
   }
@@ -86,8 +87,8 @@ struct Meter::Ticket : PendingCalls::Link {
   Principal principal;
   io::Origin origin;
   Time arrived;
-  Time opened;  // earlier, if the call waited for its own upload or for memory
-  Time deadline;
+  Time opened;    // earlier, if the call waited for its own upload or for memory
+  Time deadline;  // the client's own
   std::uint64_t group = 0;
   const load::Delays* before_sending = nullptr;  // of a response in parts
   Time charged_until;
@@ -154,8 +155,8 @@ class Meter::Tracked final : public Base, public Recycled<Tracked<Base>> {
 
   // The base may point the request's views to its own copy, which the ticket then uses.
   template <typename... Args>
-  Tracked(Meter& meter, const Request& request, Time opened, Args&&... args)
-      : Base(std::forward<Args>(args)...), ticket_(meter, request, opened) {}
+  Tracked(Meter& meter, const Request& request, const rpc::Call* call, Args&&... args)
+      : Base(std::forward<Args>(args)...), ticket_(meter, request, call) {}
   ~Tracked() override { ticket_.Finish(nullptr, kAbandoned); }
   Tracked(const Tracked&) = delete;
   Tracked& operator=(const Tracked&) = delete;
@@ -225,13 +226,12 @@ Meter::~Meter() {
 
 std::unique_ptr<Replier> Meter::Track(const Request& request, std::unique_ptr<Replier> replier) {
   if (timer_ == 0) ArmTimer();
-  return std::make_unique<Tracked<WrappedReplier>>(*this, request, kNever, std::move(replier));
+  return std::make_unique<Tracked<WrappedReplier>>(*this, request, nullptr, std::move(replier));
 }
 
 std::unique_ptr<Replier> Meter::Track(const PendingCall::Context& context, Request& request) {
   if (timer_ == 0) ArmTimer();
-  return std::make_unique<Tracked<PendingCall>>(*this, request, context.call.opened_at(), context,
-                                                request);
+  return std::make_unique<Tracked<PendingCall>>(*this, request, &context.call, context, request);
 }
 
 inline void Meter::Finish(Ticket& ticket, const Served* served, std::string_view error) {
@@ -251,7 +251,7 @@ inline bool Meter::IsSlow(const Ticket& ticket) const {
 void Meter::ClientLeft(Ticket& ticket) {
   const Micros skew = std::min((ticket.deadline - ticket.opened) / 4, kDeadlineSkewMax);
   const bool expired = loop_.Refresh() >= ticket.deadline - skew;
-  ticket.left_with = expired ? "context deadline exceeded" : "context canceled";
+  ticket.left_with = expired ? kClientTimedOut : "context canceled";
   if (IsSlow(ticket)) LogSlow(ticket, nullptr, {});
 }
 
@@ -319,6 +319,8 @@ void Meter::LogSlow(Ticket& ticket, const Served* served, std::string_view error
   slow_requests_.Add();
   const Served known = served == nullptr ? Served() : *served;
   const Time now = loop_.now();
+  // After a pause, the answer may be read before the client's cancellation.
+  if (ticket.left_with == nullptr && now >= ticket.deadline) ticket.left_with = kClientTimedOut;
   const Subject subject = SubjectOf(ticket.method, ticket.bytes);
   const MethodInfo* const info = FindMethod(ticket.method);
   Log({

@@ -68,12 +68,13 @@ std::vector<Wait> WaitTracker::Report(Time now) {
   return waits;
 }
 
-load::Delays WaitTracker::Explain(WaitPath path, Time from, Time now) {
+load::Delays WaitTracker::Explain(const load::Gaps& pauses, WaitPath path, Time from, Time now) {
   const std::lock_guard lock(mutex_);
   RecordOpen(now);
   load::Delays delays;
   Micros left = now - from;
   history_.Explain(WaitPath::kAll, NodeId(), from, now, left, delays);
+  pauses.Explain(NodeId(), from, now, left, delays);
   if (path != WaitPath::kAll) history_.Explain(path, NodeId(), from, now, left, delays);
   return delays;
 }

@@ -25,8 +25,8 @@ class WaitTracker {
 
   // For replica::NodeState: the waits that a proxy may not have heard of, with `now` as time 0.
   std::vector<Wait> Report(Time now);
-  // For a request of this node's own client.
-  load::Delays Explain(WaitPath path, Time from, Time now);
+  // For a request of this node's own client, with the pauses of its I/O loop.
+  load::Delays Explain(const load::Gaps& pauses, WaitPath path, Time from, Time now);
   // When a wait last ended that had blocked the core loop.
   Time unblocked_at() const { return unblocked_at_.load(std::memory_order_relaxed); }
 
