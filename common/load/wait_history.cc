@@ -75,8 +75,9 @@ void Gaps::Explain(NodeId node, Time from, Time to, Micros& left, Delays& out) c
   Micros time = to - from - rest;
   if (time < kGapOverlapMin) time = 0;
   if (to - seen_at_ >= kOverdueAfter) time += to - std::max(from, seen_at_);
-  time = std::min(time, left);
-  if (time < Wait::kMin) return;
+  const Micros explained = to - from - left;  // by causes that also produce gaps
+  time -= explained;
+  if (time < (explained > 0 ? kGapOverlapMin : Wait::kMin)) return;
   AddDelay(out, {stage_, node, time});
   left -= time;
 }

@@ -63,6 +63,7 @@ TEST_F(BackendWaitsTest, APausedProxyDoesNotBlameItsBackend) {
   waits.Tick(now);
   now += kSecond;
   EXPECT_EQ(ReadOf(kSecond), Second(WaitStage::kPause, {}));
+  EXPECT_EQ(ReadOf(2 * kSecond).back().stage, WaitStage::kBackend);
 }
 
 TEST_F(BackendWaitsTest, TheRareReportsOfAnUnusedBackendAreNoSilence) {
