@@ -49,7 +49,8 @@ class Gaps {
 
   void Seen(Time at);
   Time seen_at() const { return seen_at_; }  // kNever before the first
-  // As WaitHistory::Explain. It includes a gap that has not ended by `to`.
+  // As WaitHistory::Explain. It includes a gap that has not ended by `to`. The time that `left`
+  // already lacks is taken to overlap the gaps, and is deducted from them.
   void Explain(NodeId node, Time from, Time to, Micros& left, Delays& out) const;
 
  private:

@@ -34,8 +34,8 @@ struct GroupId {
 // meet. Beyond it only while more than `share_above` are outstanding: then a group that is like
 // one in flight gathers until that one returns, or for `gather_max`.
 // Linearizable reads of keys also wait for the Pacer, and can be joined meanwhile.
-// Each waiter has its own deadline, which for a client's call only the edge tracks. One that gives
-// up changes nothing for the others.
+// Each waiter has its own deadline. That of a client's call is left to the edge, unless it is
+// extended. A waiter that gives up changes nothing for the others.
 //
 // Pure: requests, answers and `now` in; what to send, and calls of repliers, out. No allocation per
 // request once warm. Thread: its loop's.
@@ -170,7 +170,7 @@ class Coalescer {
   std::vector<std::uint32_t> free_groups_;
   std::vector<Waiter> waiters_;
   std::vector<std::uint32_t> free_waiters_;
-  DueQueue due_;              // the deadlines that the edge does not track
+  DueQueue due_;              // the deadlines that are not left to the edge
   std::uint32_t looked_ = 0;  // DropUnawaited goes on at this waiter
   replica::Pacer pacer_;
   std::vector<std::uint32_t> paced_;  // groups that join gathering_ when the pacer says so
