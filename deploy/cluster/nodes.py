@@ -392,6 +392,12 @@ class Cluster:
             lines = []
         return "\n".join(f"    {name}.log: {line}" for line in lines) or f"    {name}.log is empty"
 
+    def exit_reason(self, name: str) -> str:
+        """The last error that a process logged itself. Other threads, and RocksDB's, log until it is gone."""
+        other = ('{"level":"info"', '{"level":"warn"', '"msg":"rocksdb: [')
+        lines = reversed(self.log_text(name).splitlines())
+        return next((line for line in lines if not any(mark in line for mark in other)), "")
+
     # --- Changes.
 
     def add(self, kind):

@@ -118,7 +118,7 @@ def disk_full(part):
 
 # --- Errors.
 
-# Point, what makes it pass there, where, and what the last line says.
+# Point, what makes it pass there, where, and the reason that the process gives.
 IO_ERRORS = (("disk.sync eio", (), "v", "the Raft log cannot be written"),
              ("disk.write eio", (), "v", "the Raft log cannot be written"),
              ("store.sync eio", ("flush.due on",), "vl", "the store cannot be written"),
@@ -145,7 +145,7 @@ def io_errors(rig, until):
         rig.cluster.arm(name, f"{point} skip={rig.rng.randint(0, 3)}", *also)
         code = exit_code_under_writes(rig, name)
         rig.cluster.arm(name)
-        told = says in rig.cluster.last_lines(name, 1)
+        told = says in rig.cluster.exit_reason(name)
         if code != ENDED_BY_DISK or not told:
             rig.say(f"{name} exited with {code} after:\n{rig.cluster.last_lines(name, 5)}")
         rig.expect(f"{point}: the process ends with code {ENDED_BY_DISK} and says why",
@@ -171,7 +171,7 @@ def refuse_to_start(rig, name):
     if code is None and point.startswith("store.read"):
         rig.cluster.kill(name)
     else:
-        last = rig.cluster.last_lines(name, 1)
+        last = rig.cluster.exit_reason(name)
         rig.expect(f"start with {point}: refused with the cause",
                    code in (1, ENDED_BY_DISK) and ("Input/output error" in last or "IO error" in last))
     rig.cluster.arm(name)

@@ -91,7 +91,7 @@ def is_refused(cluster):
     cluster.config["extra"]["voter"] = ["--corrupt-check-time=1s", "--feature-gates=InitialCorruptCheck=true"]
     cluster.start("v2")
     harness.eventually(lambda: cluster.pid("v2") is None)
-    said = cluster.last_lines("v2", 1)
+    said = cluster.exit_reason("v2")
     assert re.search(r"hash differs from the other voters' at revision \d+: v2 .*hash \d+; v. .*hash \d+; v. .*hash", said), said
 
 

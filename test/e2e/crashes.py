@@ -33,9 +33,16 @@ def crash(cluster, *names):
         cluster.kill(name)
 
 
+def crash_behind(cluster, name, source):
+    """Crashes a learner, and brings `source` up to all that it had. Nodes add entries of their own at any time."""
+    crash(cluster, name)
+    listed(cluster, source, serializable=False)
+
+
 def without_a_quorum(cluster):
     serve_five_keys(cluster)
-    crash(cluster, "v1", "v2", "v3", "l1")
+    crash_behind(cluster, "l1", source="v1")
+    crash(cluster, "v1", "v2", "v3")
     command = cluster.command  # recovery must not depend on an election timeout
     cluster.command = lambda node: command(node) + ["--election-timeout=50000"] * (node.role == "voter")
     cluster.start("l1")
@@ -54,7 +61,8 @@ def from_another_learner(cluster):
     cluster.add("l")
     cluster.start_all()
     serve_five_keys(cluster)
-    crash(cluster, "v1", "l1")
+    crash_behind(cluster, "l1", source="l2")
+    crash(cluster, "v1")
     cluster.start("l1")
     expect(listed(cluster, "l1"), 5, "from its log tail")
     crash(cluster, "l1")

@@ -91,7 +91,7 @@ def corrupt_follower(cluster, proxy):
     cluster.config["extra"]["voter"] = ["--feature-gates=InitialCorruptCheck=true"]
     cluster.start(name)
     harness.eventually(lambda: cluster.pid(name) is None, 20)
-    assert "this voter's hash differs from the other voters'" in cluster.last_lines(name, 1)
+    assert "this voter's hash differs from the other voters'" in cluster.exit_reason(name)
 
 
 def main():
