@@ -25,7 +25,7 @@ coppice_test(client_core_random_test LONG
   SOURCES core_random_test.cc
   DEPS client_core)
 
-coppice_library(client STUBS
+coppice_library(client
   SOURCES client.cc driver.cc driver_login.cc stubs.cc watcher.cc
           contender.cc election.cc lease.cc mutex.cc renewer.cc rpc_calls.cc session.cc sweeper.cc
   DEPS client_core coppice_proto_grpc absl::synchronization)

@@ -1,13 +1,11 @@
 # Compiler settings and the helpers that every folder's CMakeLists.txt uses.
 #
 #   coppice_library(NAME SOURCES a.cc b.cc DEPS x y)     a static library
-#                                                        (STUBS: its sources include grpc++ stubs)
 #   coppice_test(NAME SOURCES a_test.cc DEPS x)          a GoogleTest binary, registered in ctest
 #                                                        (LABELS threads: TSan runs it too; LONG: its
 #                                                        sources work for long: optimized, run first,
 #                                                        and in CI without sanitizers)
 #   coppice_binary(NAME SOURCES main.cc DEPS x)          a program in build/bin
-#                                                        (STUBS: as above)
 #   APART in the last two: each source is compiled by itself
 #
 # The target `programs` is all programs, `tests` all GoogleTest binaries; `all` is both.
@@ -24,7 +22,7 @@ set(CMAKE_RUNTIME_OUTPUT_DIRECTORY "${PROJECT_BINARY_DIR}/bin")
 set(COPPICE_SANITIZE "" CACHE STRING "Sanitizers to build with, as -fsanitize takes them")
 set(COPPICE_PROFILE "" CACHE STRING "Stage of deploy/optimized_build.py: generate or use")
 option(COPPICE_MUTANTS "Compile the deliberate bugs of common/base/mutant.h" OFF)
-# Each unity source instantiates the same Asio and standard library templates again.
+# Each unity source instantiates the same standard library templates again.
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 20)
 
 # These apply to all targets, including the generated Protobuf code.
@@ -46,9 +44,9 @@ if(PROJECT_IS_TOP_LEVEL)
       ${CMAKE_COMMAND} -E env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1
       CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})
   endif()
-  # A unity source takes g++ up to 1.5 GiB, so Ninja must not start more compilers than fit.
+  # A unity source takes g++ up to 1.7 GiB, so Ninja must not start more compilers than fit.
   cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
-  math(EXPR compilers_max "(${memory_mib} + 500) / 1500")
+  math(EXPR compilers_max "(${memory_mib} + 500) / 1700")
   if(CMAKE_UNITY_BUILD AND compilers_max GREATER 0)
     set_property(GLOBAL APPEND PROPERTY JOB_POOLS compilers=${compilers_max})
     set(CMAKE_JOB_POOL_COMPILE compilers)
@@ -120,32 +118,29 @@ endif()
 # A test's own sources, but for LONG ones: GoogleTest's macros take twice as long to optimize, and what
 # is tested is in libraries, which have the preset's flags.
 set(COPPICE_TEST_FLAGS "-O0")
+# coppicectl and the grpc++ stubs mostly wait for servers, so optimizing them only lengthens the build.
+set(COPPICE_TOOL_FLAGS "$<IF:$<BOOL:${COPPICE_BUILD_TESTS}>,-Og,-O1>")
 
-# The headers that cost the most, compiled once for code, once for code with grpc++ stubs, and once for
-# tests. Sources include what they use all the same: clang-tidy and the preset `debug` compile them without.
+# The headers that cost the most, compiled once for code and once for tests.
+# Sources include what they use all the same: clang-tidy and the preset `debug` compile them without.
 option(COPPICE_PCH "Precompile the headers that most sources include" OFF)
 if(COPPICE_PCH)
-  find_package(Boost 1.74 REQUIRED)
   # A precompiled header is valid only under the definitions that it was made with.
   target_compile_definitions(coppice_flags INTERFACE BOOST_ALL_NO_LIB FMT_SHARED NOMINMAX)
   set(pch_headers <utility> <algorithm> <array> <atomic> <deque> <functional> <map> <memory>
       <mutex> <optional> <set> <span> <string> <string_view> <unordered_map> <variant> <vector>
-      <absl/status/statusor.h> <absl/functional/any_invocable.h> <fmt/format.h>
-      <boost/asio/ip/tcp.hpp>)
+      <condition_variable> <list> <thread> <unordered_set> <absl/container/flat_hash_map.h>
+      <absl/status/statusor.h> <absl/functional/any_invocable.h> <fmt/format.h>)
   file(CONFIGURE OUTPUT "${CMAKE_BINARY_DIR}/pch.cc" CONTENT "")
-  set(pch_targets coppice_pch coppice_pch_stubs)
+  set(pch_targets coppice_pch)
   if(COPPICE_BUILD_TESTS)
     list(APPEND pch_targets coppice_pch_test)
   endif()
   foreach(pch IN LISTS pch_targets)
     add_library(${pch} STATIC "${CMAKE_BINARY_DIR}/pch.cc")
-    target_link_libraries(${pch} PRIVATE coppice_flags absl::statusor absl::any_invocable fmt::fmt
-                                         Boost::headers)
+    target_link_libraries(${pch} PRIVATE coppice_flags absl::statusor absl::any_invocable fmt::fmt)
   endforeach()
   target_precompile_headers(coppice_pch PRIVATE ${pch_headers})
-  target_link_libraries(coppice_pch_stubs PRIVATE coppice_proto_grpc)
-  target_precompile_headers(coppice_pch_stubs PRIVATE ${pch_headers} <grpcpp/grpcpp.h>
-                                                      <etcd/rpc.grpc.pb.h>)
   if(COPPICE_BUILD_TESTS)
     target_link_libraries(coppice_pch_test PRIVATE GTest::gtest GTest::gmock)
     target_compile_options(coppice_pch_test PRIVATE ${COPPICE_TEST_FLAGS})
@@ -154,19 +149,17 @@ if(COPPICE_PCH)
   endif()
 endif()
 
-function(coppice_precompiled name pch stubs)
+function(coppice_precompiled name pch)
   if(COPPICE_PCH)
-    if(stubs)
-      set(pch ${pch}_stubs)
-    endif()
     target_precompile_headers(${name} REUSE_FROM ${pch})
   endif()
 endfunction()
 
 function(coppice_library name)
-  cmake_parse_arguments(ARG "STUBS" "" "SOURCES;DEPS" ${ARGN})
+  cmake_parse_arguments(ARG "" "" "SOURCES;DEPS" ${ARGN})
   set(name ${COPPICE_TARGET_PREFIX}${name})
   add_library(${name} STATIC ${ARG_SOURCES})
+  set_target_properties(${name} PROPERTIES UNITY_BUILD_BATCH_SIZE 36)
   # Our warnings and other compiler options do not pass to another project's code.
   if(PROJECT_IS_TOP_LEVEL)
     target_link_libraries(${name} PUBLIC $<BUILD_INTERFACE:coppice_flags>)
@@ -180,7 +173,7 @@ function(coppice_library name)
     endif()
     target_link_libraries(${name} PUBLIC ${dep})
   endforeach()
-  coppice_precompiled(${name} coppice_pch ${ARG_STUBS})
+  coppice_precompiled(${name} coppice_pch)
 endfunction()
 
 # All presets but `debug` compile a target's sources several at a time (CMAKE_UNITY_BUILD), which takes
@@ -201,10 +194,10 @@ function(coppice_test name)
   target_link_libraries(${name} PRIVATE coppice_flags ${ARG_DEPS} GTest::gtest GTest::gmock
                                         GTest::gtest_main Threads::Threads)
   if(ARG_LONG)
-    coppice_precompiled(${name} coppice_pch FALSE)
+    coppice_precompiled(${name} coppice_pch)
   else()
     target_compile_options(${name} PRIVATE ${COPPICE_TEST_FLAGS})
-    coppice_precompiled(${name} coppice_pch_test FALSE)
+    coppice_precompiled(${name} coppice_pch_test)
   endif()
   coppice_apart(${name} ${ARG_APART})
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/tests")
@@ -224,10 +217,10 @@ function(coppice_binary name)
   if(NOT COPPICE_BUILD_PROGRAMS)
     return()
   endif()
-  cmake_parse_arguments(ARG "APART;STUBS" "" "SOURCES;DEPS" ${ARGN})
+  cmake_parse_arguments(ARG "APART" "" "SOURCES;DEPS" ${ARGN})
   add_executable(${name} ${ARG_SOURCES})
   target_link_libraries(${name} PRIVATE coppice_flags ${ARG_DEPS} Threads::Threads)
-  coppice_precompiled(${name} coppice_pch ${ARG_STUBS})
+  coppice_precompiled(${name} coppice_pch)
   coppice_apart(${name} ${ARG_APART})
   add_dependencies(programs ${name})
 endfunction()

@@ -71,7 +71,7 @@ target_link_libraries(coppice_proto
   PUBLIC protobuf::libprotobuf-lite)
 
 add_library(coppice_proto_grpc STATIC ${service_sources})
-target_compile_options(coppice_proto_grpc PRIVATE -O1)  # no server links it
+target_compile_options(coppice_proto_grpc PRIVATE ${COPPICE_TOOL_FLAGS})  # no server links it
 target_link_libraries(coppice_proto_grpc
   PRIVATE $<BUILD_INTERFACE:coppice_generated_flags>
   PUBLIC coppice_proto ${grpc_libraries} protobuf::libprotobuf)

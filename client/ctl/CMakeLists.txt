@@ -1,31 +1,34 @@
 find_package(nlohmann_json 3.11 REQUIRED)
 find_package(OpenSSL 3 REQUIRED)
 
-coppice_library(ctl STUBS
+coppice_library(ctl
   SOURCES
     auth_commands.cc passwords.cc role_commands.cc user_commands.cc
     cluster_commands.cc endpoint_commands.cc flags.cc kv_commands.cc lease_commands.cc lock_commands.cc member_commands.cc
     attach_commands.cc attach_text.cc mirror_command.cc read_lease_commands.cc
     printer.cc printer_fields.cc
-    printer_json.cc printer_simple.cc requests.cc restore.cc session.cc snapshot_commands.cc text.cc
-    cluster_problems.cc top_command.cc top_screen.cc top_text.cc
+    printer_simple.cc requests.cc restore.cc session.cc snapshot_commands.cc text.cc
+    top_command.cc top_screen.cc
     txn_command.cc unused_flags.cc
     watch_command.cc watch_interactive.cc server_probe.cc child.cc
     catalog.cc completion_command.cc help_commands.cc discovery.cc printer_protobuf.cc progress_bar.cc
     check_commands.cc maintenance_commands.cc server_metrics.cc tls_probe.cc write_load.cc
-    du_command.cc
-    history/diff_command.cc history/extract.cc history/history_command.cc history/plan.cc
+    history/extract.cc history/plan.cc
     history/reader.cc history/recovery.cc history/replay.cc history/span_flags.cc history/spool.cc
     history/space_budget.cc history/space_guard.cc history/space_probe.cc
     history/undo_command.cc history/writer.cc
+    # These use nlohmann::json, which is compiled once if they share a unity source.
+    cluster_problems.cc du_command.cc printer_json.cc top_text.cc history/diff_command.cc
+    history/history_command.cc
   DEPS client backup process mvcc_rocksdb disk base nlohmann_json::nlohmann_json absl::strings
        io OpenSSL::SSL)
-# The commands wait for servers, so more optimization only lengthens the build.
-target_compile_options(ctl PRIVATE -O1)
 
-coppice_binary(coppicectl STUBS
+coppice_binary(coppicectl
   SOURCES main.cc
   DEPS ctl)
+
+target_compile_options(ctl PRIVATE ${COPPICE_TOOL_FLAGS})
+target_compile_options(coppicectl PRIVATE ${COPPICE_TOOL_FLAGS})
 
 coppice_test(ctl_test
   SOURCES flags_test.cc printer_test.cc requests_test.cc text_test.cc unused_flags_test.cc

@@ -8,7 +8,7 @@ endif()
 
 foreach(name lease lock election)
   if(COPPICE_BUILD_TESTS)
-    coppice_binary(example-${name} STUBS SOURCES ${name}.cc DEPS Coppice::client)
+    coppice_binary(example-${name} SOURCES ${name}.cc DEPS Coppice::client)
   else()
     add_executable(example-${name} ${name}.cc)
     target_link_libraries(example-${name} PRIVATE Coppice::client)

@@ -38,6 +38,8 @@ coppice_library(api
     wire/parse_txn.cc
     wire/validate.cc
   DEPS api_wire auth auth_tokens absl::flat_hash_map base load mvcc_types io rpc trace coppice_proto fmt::fmt)
+# In a larger source, g++ 12 gives a false -Warray-bounds in Abseil's B-tree.
+set_target_properties(api PROPERTIES UNITY_BUILD_BATCH_SIZE 20)
 
 coppice_test(api_test
   SOURCES
@@ -87,22 +89,21 @@ coppice_test(api_gateway_test
   SOURCES http/gateway_test.cc reflection_test.cc
   DEPS api_gateway coppice_proto)
 
-# Services over any tier's node: Lock, Election, and ranges in chunks.
-coppice_library(api_lock
+# The frontend, and its services over any tier's node: Lock, Election, and ranges in chunks.
+coppice_library(api_frontend
   SOURCES
+    frontend.cc
     range_stream.cc
     snapshot_stream.cc
     lock/contender.cc
     lock/lock_service.cc
     lock/observer.cc
     lock/withdrawal.cc
-  DEPS api)
-
-coppice_library(api_frontend SOURCES frontend.cc DEPS api_gateway api_lock)
+  DEPS api api_gateway)
 
 coppice_test(range_stream_test
   SOURCES range_stream_test.cc
-  DEPS api_lock)
+  DEPS api_frontend)
 
 coppice_test(api_load_test SOURCES load/meter_test.cc load/throttle_test.cc DEPS api)
 

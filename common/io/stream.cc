@@ -10,6 +10,7 @@
 
 #include <algorithm>
 #include <array>
+#include <boost/asio/ip/tcp.hpp>
 #include <cerrno>
 #include <cstring>
 
@@ -318,16 +319,23 @@ std::size_t Stream::send_room() const {
   return info[SK_MEMINFO_SNDBUF] - std::min(used, info[SK_MEMINFO_SNDBUF]);
 }
 
-tcp::endpoint Stream::local() const {
-  return EndpointOf(descriptor_, ::getsockname);
+HostPort Stream::local() const {
+  const tcp::endpoint own = EndpointOf(descriptor_, ::getsockname);
+  return {own.address().to_string(), own.port()};
 }
 
-tcp::endpoint Stream::remote() const {
-  return EndpointOf(descriptor_, ::getpeername);
+HostPort Stream::remote() const {
+  const tcp::endpoint peer = EndpointOf(descriptor_, ::getpeername);
+  return {peer.address().to_string(), peer.port()};
+}
+
+// Only a Unix socket has no local port.
+bool Stream::is_from_this_host() const {
+  return EndpointOf(descriptor_, ::getpeername).address().is_loopback() || local().port == 0;
 }
 
 Origin Stream::origin() const {
-  const tcp::endpoint peer = remote();
+  const tcp::endpoint peer = EndpointOf(descriptor_, ::getpeername);
   if (peer.port() == 0) return {};
   const auto from = [&peer](const auto& bytes) {
     return Origin::FromBytes({reinterpret_cast<const char*>(bytes.data()), bytes.size()},

@@ -1,18 +1,17 @@
 #pragma once
 
-#include <utility>
-// Boost.Asio 1.74 needs <utility> before it.
-#include <boost/asio/ip/tcp.hpp>
 #include <cstddef>
 #include <memory>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "common/base/time.h"
 #include "common/io/activity.h"
 #include "common/io/descriptor_waits.h"
+#include "common/io/net/address.h"
 #include "common/io/stream_filter.h"
 
 namespace coppice::io {
@@ -101,9 +100,10 @@ class Stream {
   // About how many bytes the kernel would take now; SIZE_MAX if unknown. Makes a system call.
   std::size_t send_room() const;
   // 0.0.0.0:0 if unknown.
-  boost::asio::ip::tcp::endpoint local() const;
-  boost::asio::ip::tcp::endpoint remote() const;
-  Origin origin() const;  // remote(), or all zeros
+  HostPort local() const;
+  HostPort remote() const;
+  bool is_from_this_host() const;  // over loopback or a Unix socket
+  Origin origin() const;           // remote(), or all zeros
 
  private:
   struct Filtered;

@@ -38,84 +38,80 @@ int RankOf(NodeRole role) {
 }
 
 void AppendState(const replica::NodeState& state, std::string& out) {
-  fmt::format_to(std::back_inserter(out),
-                 R"(,"state":{{"ready":{},"draining":{},"leader":{},"term":{},"applied":{},)"
-                 R"("revision":{},"staleness_us":{},"busy":{},"alarms":{}}})",
-                 state.ready, state.draining, JsonId(state.leader), state.term.value(),
-                 state.applied.value(), state.revision, state.staleness, state.busy, state.alarms);
+  out +=
+      fmt::format(R"(,"state":{{"ready":{},"draining":{},"leader":{},"term":{},"applied":{},)"
+                  R"("revision":{},"staleness_us":{},"busy":{},"alarms":{}}})",
+                  state.ready, state.draining, JsonId(state.leader), state.term.value(),
+                  state.applied.value(), state.revision, state.staleness, state.busy, state.alarms);
 }
 
 void AppendEvents(const std::vector<ClusterEvent>& events, std::string& out) {
   out += R"("events":[)";
   for (const ClusterEvent& event : events) {
     if (out.back() != '[') out += ',';
-    fmt::format_to(std::back_inserter(out),
-                   R"({{"kind":{},"at_us":{},"number":{},"id":{},"name":{},"role":"{}"}})",
-                   static_cast<int>(event.kind), event.at, event.number, JsonId(event.node),
-                   JsonString(event.name), NameOf(event.role));
+    out += fmt::format(R"({{"kind":{},"at_us":{},"number":{},"id":{},"name":{},"role":"{}"}})",
+                       static_cast<int>(event.kind), event.at, event.number, JsonId(event.node),
+                       JsonString(event.name), NameOf(event.role));
   }
   out += "],";
 }
 
 void AppendFigures(const Figures& figures, std::string& out) {
-  const auto to = std::back_inserter(out);
   out += R"(,"figures":{)";
   for (const FigureField& field : kFigureFields) {
-    fmt::format_to(to, R"("{}":{},)", field.name, figures.*field.member);
+    out += fmt::format(R"("{}":{},)", field.name, figures.*field.member);
   }
   AppendEvents(figures.events, out);
   if (const auto& load = figures.load) {
-    fmt::format_to(to,
-                   R"("load":{{"mean":{},"busiest":{},"core":{},"apply":{},"sync":{},"entries":{},)"
-                   R"("syncs":{},"reads":{},"queued_reads":{}}},)",
-                   load->mean, load->busiest, load->core, load->apply, load->sync, load->entries,
-                   load->syncs, load->reads, load->queued_reads);
+    out += fmt::format(
+        R"("load":{{"mean":{},"busiest":{},"core":{},"apply":{},"sync":{},"entries":{},)"
+        R"("syncs":{},"reads":{},"queued_reads":{}}},)",
+        load->mean, load->busiest, load->core, load->apply, load->sync, load->entries, load->syncs,
+        load->reads, load->queued_reads);
   }
   out += R"("loops":[)";
   for (const LoopFigures& loop : figures.loops) {
-    fmt::format_to(to, R"({}{{"awake_us":{},"runnable_us":{}}})", out.back() == '[' ? "" : ",",
-                   loop.awake_us, loop.runnable_us);
+    out += fmt::format(R"({}{{"awake_us":{},"runnable_us":{}}})", out.back() == '[' ? "" : ",",
+                       loop.awake_us, loop.runnable_us);
   }
   out += R"(],"latency":{)";
   for (std::size_t kind = 0; kind < kRequestKinds.size(); ++kind) {
     const Figures::Buckets& buckets = figures.latency[kind];
     auto end = buckets.end();
     while (end != buckets.begin() && *std::prev(end) == 0) --end;
-    fmt::format_to(to, R"({}"{}":[{}])", kind == 0 ? "" : ",", kRequestKinds[kind],
-                   fmt::join(buckets.begin(), end, ","));
+    out += fmt::format(R"({}"{}":[{}])", kind == 0 ? "" : ",", kRequestKinds[kind],
+                       fmt::join(buckets.begin(), end, ","));
   }
   out += "}}";
 }
 
 void AppendProblems(NodeViews nodes, std::size_t omitted, std::string& out) {
-  const auto to = std::back_inserter(out);
   const Quorum quorum = QuorumOf(nodes);
-  fmt::format_to(to, R"(,"leader":{},"quorum":{{"voters":{},"up":{},"needed":{},"spare":{}}})",
-                 JsonId(FindLeader(nodes)), quorum.voters, quorum.up, quorum.needed,
-                 quorum.spare ? std::to_string(*quorum.spare) : "null");
+  out += fmt::format(R"(,"leader":{},"quorum":{{"voters":{},"up":{},"needed":{},"spare":{}}})",
+                     JsonId(FindLeader(nodes)), quorum.voters, quorum.up, quorum.needed,
+                     quorum.spare ? std::to_string(*quorum.spare) : "null");
   out += R"(,"problems":[)";
   for (const Problem& problem : FindProblems(nodes, omitted)) {
     std::vector<std::string> lost;
     for (const NodeId id : problem.lost) lost.push_back(JsonId(id));
     if (out.back() != '[') out += ',';
-    fmt::format_to(to, R"({{"level":"{}","title":{},"text":{},"detail":{},"lost":[{}]}})",
-                   problem.level, JsonString(problem.title), JsonString(problem.text),
-                   JsonString(problem.detail), fmt::join(lost, ","));
+    out += fmt::format(R"({{"level":"{}","title":{},"text":{},"detail":{},"lost":[{}]}})",
+                       problem.level, JsonString(problem.title), JsonString(problem.text),
+                       JsonString(problem.detail), fmt::join(lost, ","));
   }
   out += ']';
 }
 
 void AppendCapacity(const Capacity& capacity, std::string& out) {
-  const auto to = std::back_inserter(out);
   auto labels = kResourceNames;
   labels[kMemory] = "memory needed";
   if (capacity.reads_at_voters) labels[kLearners] = "reads at voters";
   out += R"(,"utilization":[)";
   for (std::size_t i = 0; i < labels.size(); ++i) {
     const std::optional<double> percent = capacity.utilization[i];
-    fmt::format_to(to, R"({}{{"resource":"{}","label":"{}","ratio":{}}})", i == 0 ? "" : ",",
-                   kResourceNames[i], labels[i],
-                   percent ? fmt::format("{:.2f}", std::nearbyint(*percent) / 100) : "null");
+    out += fmt::format(R"({}{{"resource":"{}","label":"{}","ratio":{}}})", i == 0 ? "" : ",",
+                       kResourceNames[i], labels[i],
+                       percent ? fmt::format("{:.2f}", std::nearbyint(*percent) / 100) : "null");
   }
   out += R"(],"verdict":)";
   const std::optional<Verdict>& verdict = capacity.verdict;
@@ -245,14 +241,13 @@ void Report::AppendNode(const NodeView& view, const replica::Registration& node,
                         std::string& out) {
   const bool fresh = view.figures != nullptr;
   const NodeId parent = fresh && !news.older ? news.figures->parent : node.parent;
-  fmt::format_to(std::back_inserter(out),
-                 R"({{"id":{},"name":{},"role":"{}","zone":{},"url":{},"parent":{},"contact":"{}")",
-                 JsonId(node.id), JsonString(node.name), NameOf(node.role), JsonString(node.zone),
-                 JsonString(node.client_urls.empty() ? std::string() : node.client_urls.front()),
-                 JsonId(parent), kContactNames[static_cast<std::size_t>(view.contact)]);
+  out += fmt::format(
+      R"({{"id":{},"name":{},"role":"{}","zone":{},"url":{},"parent":{},"contact":"{}")",
+      JsonId(node.id), JsonString(node.name), NameOf(node.role), JsonString(node.zone),
+      JsonString(node.client_urls.empty() ? std::string() : node.client_urls.front()),
+      JsonId(parent), kContactNames[static_cast<std::size_t>(view.contact)]);
   const NodeHealth health = HealthOf(view);
-  fmt::format_to(std::back_inserter(out), R"(,"status":"{}","level":"{}")", health.status,
-                 health.level);
+  out += fmt::format(R"(,"status":"{}","level":"{}")", health.status, health.level);
   if (fresh && !view.figures->unready.empty())
     out += R"(,"unready":)" + JsonString(view.figures->unready);
   if (!news.error.empty()) out += R"(,"error":)" + JsonString(news.error);

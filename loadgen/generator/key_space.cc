@@ -5,6 +5,8 @@
 #include <cmath>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
+
 namespace coppice::loadgen {
 namespace {
 
@@ -91,7 +93,7 @@ std::string_view KeySpace::Name(std::uint64_t key) {
 
 std::string_view Values::Make(std::string_view key, std::uint64_t sequence) {
   value_.assign(key);
-  fmt::format_to(std::back_inserter(value_), ":{:x}.{:x}:", run_, sequence);
+  absl::StrAppend(&value_, ":", absl::Hex(run_), ".", absl::Hex(sequence), ":");
   Pad(value_, size_, sequence);
   return value_;
 }

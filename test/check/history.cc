@@ -20,13 +20,13 @@ Status Malformed(std::string_view what) {
 }
 
 void PutText(std::string& out, std::string_view name, std::string_view text) {
-  fmt::format_to(std::back_inserter(out), ",\"{}\":\"", name);
+  out += fmt::format(",\"{}\":\"", name);
   for (const char c : text) {
     if (c == '"' || c == '\\') {
       out += '\\';
       out += c;
     } else if (static_cast<unsigned char>(c) < 0x20) {
-      fmt::format_to(std::back_inserter(out), "\\u{:04x}", static_cast<unsigned>(c));
+      out += fmt::format("\\u{:04x}", static_cast<unsigned>(c));
     } else {
       out += c;
     }
@@ -35,7 +35,7 @@ void PutText(std::string& out, std::string_view name, std::string_view text) {
 }
 
 void PutNumber(std::string& out, std::string_view name, std::int64_t value) {
-  if (value != 0) fmt::format_to(std::back_inserter(out), ",\"{}\":{}", name, value);
+  if (value != 0) out += fmt::format(",\"{}\":{}", name, value);
 }
 
 // One flat JSON object of strings and integers.

@@ -1,3 +1,3 @@
-coppice_binary(client-shell STUBS
+coppice_binary(client-shell
   SOURCES shell.cc
   DEPS client)

@@ -6,6 +6,7 @@
 
 #include "common/api/errors.h"
 #include "common/api/identity.h"
+#include "common/api/lock/contender.h"
 #include "common/api/lock/observer.h"
 #include "common/api/methods.h"
 #include "common/api/own_request.h"

@@ -3,7 +3,7 @@
 #include <memory>
 #include <vector>
 
-#include "common/api/lock/contender.h"
+#include "common/api/lock/arena.h"
 #include "common/api/stream_handler.h"
 
 namespace coppice::api {

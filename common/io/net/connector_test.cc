@@ -37,7 +37,7 @@ struct Connecting : ::testing::Test {
     reached.clear();
     Connector::Events events;
     events.on_connected = [this](Stream stream, const HostPort&) {
-      reached.push_back(stream.remote().address().to_string());
+      reached.push_back(stream.remote().host);
       if (reject) return connector->Reject();
       loop.Stop();
     };

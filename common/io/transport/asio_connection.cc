@@ -35,11 +35,6 @@ std::uint64_t RandomNonce() {
   return nonce | 1;
 }
 
-// Only a unix socket has no local port.
-bool IsFromThisHost(const Stream& stream) {
-  return stream.remote().address().is_loopback() || stream.local().port() == 0;
-}
-
 // Returns why the stream ended. If only one side speaks TLS, a dialer's reason says so.
 std::string EndReason(const Stream& stream, bool dialing) {
   std::string reason = stream.end_reason();
@@ -78,7 +73,7 @@ void AsioConnection::BeginAsDialer(ConnectionClass connection_class) {
 
 void AsioConnection::BeginAsAcceptor() {
   acceptor_ = true;
-  remote_host_ = stream_.remote().address().to_string();
+  remote_host_ = stream_.remote().host;
   if (options_.filter != nullptr && options_.accepts_plain) return AwaitFirstByte();
   AwaitRead();
 }
@@ -128,9 +123,8 @@ Stream AsioConnection::Release() {
 std::string AsioConnection::PeerName() const {
   if (!dialed_.empty()) return dialed_;  // A reset connection has no remote address.
   const auto endpoint = stream_.remote();
-  return endpoint.port() == 0
-             ? std::string("a peer")
-             : fmt::format("{}:{}", endpoint.address().to_string(), endpoint.port());
+  return endpoint.port == 0 ? std::string("a peer")
+                            : fmt::format("{}:{}", endpoint.host, endpoint.port);
 }
 
 Micros AsioConnection::round_trip() {
@@ -139,7 +133,7 @@ Micros AsioConnection::round_trip() {
 
 std::string AsioConnection::local_host() const {
   const auto endpoint = stream_.local();
-  return endpoint.port() == 0 ? std::string() : endpoint.address().to_string();
+  return endpoint.port == 0 ? std::string() : endpoint.host;
 }
 
 void AsioConnection::SendHello(ConnectionClass connection_class, std::string proof) {
@@ -426,7 +420,7 @@ bool AsioConnection::RefuseDialer(bool proves_secret) {
   if (options_.gate == nullptr) return false;
   const bool certified = options_.peers_are_certified && stream_.filter() != nullptr;
   peer_.unverified =
-      options_.gate->IsUnverified(peer_, IsFromThisHost(stream_), proves_secret || certified);
+      options_.gate->IsUnverified(peer_, stream_.is_from_this_host(), proves_secret || certified);
   Hello answer = options_.hello;
   answer.connection_class = peer_.connection_class;
   answer.refusal = options_.gate->Check(peer_);

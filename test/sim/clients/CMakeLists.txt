@@ -6,4 +6,4 @@ coppice_library(sim_record
 coppice_library(sim_clients
   SOURCES account.cc administrator.cc leasing.cc prefix_administrator.cc prefix_clients.cc prefix_requests.cc
           requests.cc unary.cc users.cc watching.cc workload.cc
-  DEPS sim_checks sim_record sim_coverage oracle coppice_proto api base)
+  DEPS sim_checks sim_record sim_coverage check_log coppice_proto api base)
