@@ -130,12 +130,14 @@ def without_quorum(path):
         put(cluster.node("v1").client, range(10))
         for name in ("v1", "l1"):
             assert revision(cluster.node(name).client) == 11
-            etcdctl(cluster.node(name).client, "defrag")  # flushes the store, which a crash falls back to
         for name in ("v2", "v3"):
             cluster.kill(name)
         for name in ("v1", "l1", "p1"):
             harness.eventually(lambda: serving(cluster.node(name)) == ["liveness", "serializable"], 60)
             assert harness.http_get(cluster.node(name).client, "/version")[0] == 200
+        # Flushes the stores once no more entries arrive. After a crash, l1 would wait for any entry that v1 lacks.
+        for name in ("v1", "l1"):
+            etcdctl(cluster.node(name).client, "defrag")
         for end in (None, cluster.kill, lambda name: cluster.stop([name])):
             for name in ("v1", "l1") if end else ():
                 end(name)
