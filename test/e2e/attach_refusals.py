@@ -34,7 +34,8 @@ def check_refused(cluster, flags, cause, direct, write=False):
     if write:
         refusal = client.status("Put", key=b"refused")
         assert re.search(cause, refusal[1]), refusal
-    assert cluster.not_ready("v1") and re.search(cause, cluster.log_text("v1"))
+    assert cluster.not_ready("v1")
+    eventually(lambda: re.search(cause, cluster.log_text("v1")))
     assert "etcd_cluster_id" not in attach_status(client), "the cluster has recorded this etcd"
     expect(state_of(direct), before, "etcd")
 

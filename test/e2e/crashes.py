@@ -78,6 +78,7 @@ def alone(cluster):
     crash(cluster, "v1", "l1")
     cluster.start("l1")
     flushed = listed(cluster, "l1")
+    harness.eventually(lambda: flushed == 5 or GAVE_UP in cluster.log_text("l1"))
     warnings = cluster.log_text("l1").count(GAVE_UP)
     assert warnings == 1 or flushed == 5
     mark = pathlib.Path(cluster.folder, "l1", "served.mark")

@@ -81,13 +81,13 @@ def a_network_is_limited_at_each_node(nodes):
             etcdctl(client, *words)
 
     set_limits("slow network=127.0.0.1 bytes=1\nbad user\n", "keeping the previous rate limits", "line 2")
-    assert metric(voter_metrics, "reload_failed") == 1
+    harness.eventually(lambda: metric(voter_metrics, "reload_failed") == 1)
     reply = gateway.request(voter, "/v3/kv/range", {"key": "aw=="})
     assert reply.status == 429 and REFUSED in reply.json()["message"], reply
     assert log_of("voter").count("keeping the previous") == 1
 
     set_limits("a network=127.0.0.0/8 requests=1\nb network=::1 requests=1\n", "rate limits in force", ": 2")
-    assert metric(voter_metrics, "reload_failed") == 0
+    harness.eventually(lambda: metric(voter_metrics, "reload_failed") == 0)
     harness.eventually(lambda: etcdctl(voter, "get", "k") == "k\nv\n" and metric(voter_metrics, "delayed_total"))
     with gateway.stream(voter, "/v3/watch", {"create_request": {"key": "aw==", "start_revision": 1}}) as watch:
         assert "canceled" not in json.loads(watch.readline())["result"]

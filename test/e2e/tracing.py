@@ -89,8 +89,8 @@ def a_dead_collector_loses_spans_until_it_is_back():
         with collector(address):
             eventually(lambda: span_count(node, "exported") + span_count(node, "dropped") == 9600)
             assert span_count(node, "exported") >= 8192
+            eventually(lambda: "trace export has resumed" in cluster.log_text("v1"))
             assert cluster.log_text("v1").count("cannot export traces") == 1
-            assert "trace export has resumed" in cluster.log_text("v1")
 
 
 def a_silent_collector_delays_neither_requests_nor_exits():
@@ -118,7 +118,7 @@ def refused_spans_count_as_dropped():
             with collector(address, lambda context: context.abort(grpc.StatusCode.INVALID_ARGUMENT, "no thanks")):
                 call(PUT, message(b"k")).result()
                 eventually(lambda: span_count(node, "dropped") == 4)
-                assert "no thanks" in cluster.log_text("v1")
+                eventually(lambda: "no thanks" in cluster.log_text("v1"))
             with collector(address, lambda context: rejects_one):
                 call("etcdserverpb.Maintenance/Status", b"").result()
                 eventually(lambda: span_count(node, "dropped") == 5)
