@@ -199,7 +199,7 @@ def upstream_of_another_cluster():
             process = subprocess.Popen(command, stdout=log, stderr=log, cwd=mine.folder)
         try:
             harness.eventually(lambda: process.poll() is not None
-                               or "cannot connect to an upstream" in mine.last_lines("l1"))
+                               or "cannot connect to an upstream" in mine.log_text("l1"))
             code, _ = harness.http_get(mine.node("l1").metrics, "/readyz")
             assert code != 200, "ready with another cluster's voter"
         finally:
