@@ -26,6 +26,11 @@ def add(cluster, kind):
     return name
 
 
+def await_registry(cluster, proxy, learner):
+    """A proxy is ready just before it fetches the list of nodes. Only that list leads it to this learner."""
+    eventually(lambda: f"at {cluster.node(learner).peer}" in cluster.log_text(proxy).split("listening for clients")[-1])
+
+
 def fill(client, value, count):
     return [client.put(b"k/%s/%03d" % (value, i), value) for i in range(count)]
 
@@ -205,6 +210,7 @@ def a_forced_survivor_is_followed_although_it_is_no_upstream(cluster):
     cluster.stop(["l1", "p1"])
     cluster.config["extra"] = dict.fromkeys(("learner", "proxy"), [f"--upstream=http://{cluster.node('v3').peer}"])
     cluster.start_all()
+    await_registry(cluster, "p1", "l1")
     fill(cluster.client("p1"), b"both", 5)
     expected = first_listing(cluster, "v1")
     cluster.stop(VOTERS)
@@ -218,6 +224,7 @@ def a_dead_upstream_only_delays_the_switch(cluster):
     peers = ",".join(f"http://{cluster.node(name).peer}" for name in ("v1", "l1"))
     cluster.config["extra"] = dict.fromkeys(("learner", "proxy"), [f"--upstream={peers}"])
     names = [add(cluster, kind) for kind in "lp"]
+    await_registry(cluster, "p2", "l2")
     fill(cluster.client("p2"), b"old", 5)
     cluster.stop(["l1", "v1"])
     shutil.rmtree(f"{cluster.folder}/v1")
