@@ -79,6 +79,10 @@ func connect() *clientv3.Client {
 	config := clientv3.Config{Endpoints: []string{*endpoint}, Logger: zap.NewNop(),
 		Username: "root", Password: *password, DialOptions: []grpc.DialOption{grpc.WithContextDialer(dial),
 			grpc.WithChainUnaryInterceptor(unary), grpc.WithChainStreamInterceptor(stream)}}
+	if *delay > 0 {
+		// grpc-go 1.41 can fail a call whose headers are queued while its window grows (grpc-go issue 5358).
+		config.DialOptions = append(config.DialOptions, grpc.WithInitialWindowSize(128<<10))
+	}
 	var err error
 	if *ca != "" {
 		config.TLS, err = transport.TLSInfo{TrustedCAFile: *ca}.ClientConfig()
