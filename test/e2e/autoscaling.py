@@ -3,7 +3,7 @@
 
 Every server has an emulated core (ADR 0056), so the chart's CPU requests and the proxies' routing thresholds apply
 unchanged. The autoscaler's periods and the connection age are compressed by one factor. etcd's Go client sends the
-load and checks every reply. It takes about six minutes, and needs up to a core and a half.
+load and checks every reply. It takes about seven minutes, and needs up to a core and a half.
 
 Arguments go to `helm template`, such as --set learners.autoscaling.targetCPUUtilization=30.
 """
@@ -35,7 +35,8 @@ from scale_out import dilation  # noqa: E402
 
 DILATION = 20  # real seconds per second of the servers
 COMPRESSION = 120  # the autoscaler's seconds per second of the servers, whose shortest connection age is 1 s
-PHASES = [(1, 3), (4, 12), (1, 16)]  # units of load, and the autoscaler's minutes
+# The learners' CPU may fall only once fewer proxies send larger batches, so the last phase spans both tiers' windows.
+PHASES = [(1, 3), (4, 12), (1, 24)]  # units of load, and the autoscaler's minutes
 SETTLED_SAMPLES = 8  # at the end of a phase
 KEYS = 2000
 UNIT = {"range": (100, 20), "batch": (100, 20), "put": (10, 1)}  # requests per real second, and connections
