@@ -26,6 +26,9 @@ option(COPPICE_MUTANTS "Compile the deliberate bugs of common/base/mutant.h" OFF
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 20)
 
 # These apply to all targets, including the generated Protobuf code.
+if(COPPICE_PROFILE OR CMAKE_INTERPROCEDURAL_OPTIMIZATION OR CMAKE_CXX_FLAGS MATCHES "-flto")
+  add_compile_definitions(COPPICE_NO_FLATTEN)
+endif()
 if(COPPICE_PROFILE STREQUAL "generate")
   add_compile_options(-fprofile-generate)
   add_link_options(-fprofile-generate)

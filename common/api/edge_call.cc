@@ -14,6 +14,7 @@
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
 #include "common/base/check.h"
+#include "common/base/flatten.h"
 
 namespace coppice::api {
 namespace {
@@ -167,7 +168,7 @@ PendingCall::PendingCall(const Context& context, Request& request)
   if (due_ != kNever) context.pending.Push(*this);
 }
 
-[[gnu::flatten]] PendingCall::~PendingCall() {
+COPPICE_FLATTEN PendingCall::~PendingCall() {
   if (call_ != nullptr) PendingCall::Fail(ToStatus(EtcdError::kStopped));
 }
 
@@ -201,8 +202,8 @@ bool PendingCall::Postpone(std::uint64_t bytes) {
   return true;
 }
 
-[[gnu::flatten]] void PendingCall::Ok(std::span<const std::string_view> pieces,
-                                      const Served& served) {
+COPPICE_FLATTEN void PendingCall::Ok(std::span<const std::string_view> pieces,
+                                     const Served& served) {
   std::size_t size = 0;
   for (const std::string_view piece : pieces) size += piece.size();
   if (PendingCall::Postpone(size)) return;

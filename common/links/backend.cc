@@ -6,6 +6,7 @@
 #include "common/api/authenticator.h"
 #include "common/api/errors.h"
 #include "common/base/coding.h"
+#include "common/base/flatten.h"
 #include "common/base/free_memory.h"
 #include "common/base/log.h"
 #include "common/base/receive_window.h"
@@ -146,8 +147,8 @@ Backend::~Backend() {
   }
 }
 
-[[gnu::flatten]] void Backend::Send(const api::Request& request,
-                                    std::unique_ptr<api::Replier> replier, Keep keep, bool costly) {
+COPPICE_FLATTEN void Backend::Send(const api::Request& request,
+                                   std::unique_ptr<api::Replier> replier, Keep keep, bool costly) {
   std::uint32_t index = 0;
   if (free_.empty()) {
     index = static_cast<std::uint32_t>(slots_.size());
@@ -252,7 +253,7 @@ void Backend::Malformed() {
   link_.Close(MakeStatus(StatusCode::kDataLoss, "malformed reply"));
 }
 
-[[gnu::flatten]] void Backend::OnWhole(std::uint32_t index, std::string_view payload) {
+COPPICE_FLATTEN void Backend::OnWhole(std::uint32_t index, std::string_view payload) {
   if (payload.size() < io::kReplyTailSize) return Malformed();
   const std::string_view body = payload.substr(0, payload.size() - io::kReplyTailSize);
   api::Served served;

@@ -1,5 +1,6 @@
 #include "common/rpc/call.h"
 
+#include "common/base/flatten.h"
 #include "common/base/free_memory.h"
 #include "common/rpc/call_observer.h"
 #include "common/rpc/http/plain_streams.h"
@@ -124,7 +125,7 @@ void ServerCall::ResetMalformed() {
   nghttp2_submit_rst_stream(session_->raw(), NGHTTP2_FLAG_NONE, stream_id_, NGHTTP2_PROTOCOL_ERROR);
 }
 
-[[gnu::flatten]] void ServerCall::Receive(std::string_view data) {
+COPPICE_FLATTEN void ServerCall::Receive(std::string_view data) {
   if (body_left_) *body_left_ -= static_cast<std::int64_t>(data.size());
   if (body_left_.value_or(0) < 0) ResetMalformed();
   if (finished_ || malformed_) return;
@@ -203,7 +204,7 @@ void ServerCall::TakeMessages(std::string_view data) {
   }
 }
 
-[[gnu::flatten]] void ServerCall::HalfClose() {
+COPPICE_FLATTEN void ServerCall::HalfClose() {
   if (body_left_.value_or(0) != 0) ResetMalformed();
   if (half_closed_ || malformed_) return;
   half_closed_ = true;
@@ -277,7 +278,7 @@ void ServerCall::ReportUnanswered(StatusCode code) {
                                   due == kNever ? kNever : due - opened_at_);
 }
 
-[[gnu::flatten]] void ServerCall::Close() {
+COPPICE_FLATTEN void ServerCall::Close() {
   ServerCore& core = session_->core();
   Deadlines::Remove(*this);
   finished_ = true;

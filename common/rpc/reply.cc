@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/coding.h"
+#include "common/base/flatten.h"
 #include "common/base/log.h"
 #include "common/rpc/call.h"
 #include "common/rpc/call_observer.h"
@@ -50,7 +51,7 @@ ssize_t ReadSource(nghttp2_session* /*session*/, std::int32_t /*stream_id*/, std
 
 }  // namespace
 
-[[gnu::flatten]] void ServerCall::Write(std::span<const std::string_view> pieces) {
+COPPICE_FLATTEN void ServerCall::Write(std::span<const std::string_view> pieces) {
   if (!writable()) return;
   std::size_t total = 0;
   for (const std::string_view piece : pieces) total += piece.size();
@@ -131,7 +132,7 @@ void ServerCall::Resume() {
   session_->WakeFlush();
 }
 
-[[gnu::flatten]] void ServerCall::Finish(
+COPPICE_FLATTEN void ServerCall::Finish(
     const Status& status, std::span<const std::pair<std::string_view, std::string_view>> trailers) {
   if (!writable()) return;
   if (plain_) return FailPlain(status);
@@ -179,7 +180,7 @@ void ServerCall::AddTrailer(std::string_view name, std::string_view value) {
 
 // Returns `first`, the status and the trailers. The result is valid until the loop's next such
 // call.
-[[gnu::flatten]] std::span<const nghttp2_nv> ServerCall::StatusFields(
+COPPICE_FLATTEN std::span<const nghttp2_nv> ServerCall::StatusFields(
     std::span<const nghttp2_nv> first) {
   std::vector<nghttp2_nv>& fields = session_->core().fields;
   fields.assign(first.begin(), first.end());
@@ -331,8 +332,8 @@ ssize_t ServerCall::Read(std::size_t size, std::uint32_t& flags) {
   return static_cast<ssize_t>(take);
 }
 
-[[gnu::flatten]] void ServerCall::TakeInto(std::string& frame, std::size_t size,
-                                           Insertions* insertions) {
+COPPICE_FLATTEN void ServerCall::TakeInto(std::string& frame, std::size_t size,
+                                          Insertions* insertions) {
   out_.MoveTo(frame, size, session_->core().buffers, insertions);
   promised_ = 0;
   CountReply();

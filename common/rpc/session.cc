@@ -4,6 +4,7 @@
 #include <climits>
 
 #include "common/base/check.h"
+#include "common/base/flatten.h"
 #include "common/base/log.h"
 #include "common/rpc/connection_census.h"
 
@@ -29,8 +30,8 @@ struct ServerSession::Callbacks {
 
   static ServerSession& Self(void* user) { return *static_cast<ServerSession*>(user); }
 
-  [[gnu::flatten]] static int BeginHeaders(nghttp2_session*, const nghttp2_frame* frame,
-                                           void* user) {
+  COPPICE_FLATTEN static int BeginHeaders(nghttp2_session*, const nghttp2_frame* frame,
+                                          void* user) {
     Self(user).head_call_ = nullptr;
     if (frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST) {
       Self(user).OnRequestHeaders(frame->hd.stream_id);
@@ -52,8 +53,8 @@ struct ServerSession::Callbacks {
     return kResetStream;
   }
 
-  [[gnu::flatten]] static int FrameReceived(nghttp2_session*, const nghttp2_frame* frame,
-                                            void* user) {
+  COPPICE_FLATTEN static int FrameReceived(nghttp2_session*, const nghttp2_frame* frame,
+                                           void* user) {
     Self(user).OnFrame(*frame);
     return 0;
   }

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/base/flatten.h"
 #include "common/base/free_memory.h"
 #include "common/base/mutant.h"
 #include "common/base/rng.h"
@@ -68,8 +69,8 @@ bool Coalescer::Same(const Group& group, const api::Request& request) {
                                  group.request.listener_default == request.listener_default));
 }
 
-[[gnu::flatten]] GroupId Coalescer::Add(Time now, const api::Request& request,
-                                        std::unique_ptr<api::Replier> replier, bool shareable) {
+COPPICE_FLATTEN GroupId Coalescer::Add(Time now, const api::Request& request,
+                                       std::unique_ptr<api::Replier> replier, bool shareable) {
   if (!shareable) return AddAlone(now, request, std::move(replier));
   const std::uint64_t hash = HashOf(request);
   const std::uint32_t found = Lookup(hash, request);
@@ -162,8 +163,8 @@ void Coalescer::OnHeld(GroupId id) {
   waiters_[groups_[id.slot]->first].replier->OnHeld();
 }
 
-[[gnu::flatten]] void Coalescer::Ok(GroupId id, std::span<const std::string_view> pieces,
-                                    const api::Served& served) {
+COPPICE_FLATTEN void Coalescer::Ok(GroupId id, std::span<const std::string_view> pieces,
+                                   const api::Served& served) {
   std::uint32_t next = TakeWaiters(id);
   while (next != kNone) FreeWaiter(next, next)->Ok(pieces, served);
 }

@@ -9,6 +9,7 @@
 #include "common/api/wire/parse.h"
 #include "common/base/coding.h"
 #include "common/base/crc32c.h"
+#include "common/base/flatten.h"
 #include "common/base/log.h"
 #include "common/base/mutant.h"
 #include "proxy/requests/group_replier.h"
@@ -274,7 +275,7 @@ void ProxyNode::Hold(GroupId id) {
 }
 
 // The slot's last group may have ended while it was waiting or in flight.
-[[gnu::flatten]] Trip& ProxyNode::ClaimSlot(GroupId id) {
+COPPICE_FLATTEN Trip& ProxyNode::ClaimSlot(GroupId id) {
   waiting_.Remove(id.slot);
   hedger_.Remove(id.slot);
   return TripOf(id);

@@ -5,6 +5,7 @@
 
 #include "common/api/relayed.h"
 #include "common/api/wire/encode.h"
+#include "common/base/flatten.h"
 
 namespace coppice::proxy {
 namespace {
@@ -58,9 +59,9 @@ std::size_t TermFloor::CorrectHeader(api::Method method, std::string_view respon
   return size;
 }
 
-[[gnu::flatten]] bool TermFloor::Correct(api::Method method,
-                                         std::span<const std::string_view> pieces,
-                                         std::string& out) {
+COPPICE_FLATTEN bool TermFloor::Correct(api::Method method,
+                                        std::span<const std::string_view> pieces,
+                                        std::string& out) {
   const std::size_t replaced = pieces.empty() ? 0 : CorrectHeader(method, pieces.front(), out);
   if (replaced == 0) return false;
   out += pieces.front().substr(replaced);

@@ -12,6 +12,7 @@
 #include "common/api/relayed.h"
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
+#include "common/base/flatten.h"
 #include "common/base/log.h"
 #include "common/base/recycled.h"
 
@@ -271,8 +272,7 @@ void Meter::ClientLeft(Ticket& ticket) {
   if (weight > 0) Attribute(ticket, cost, weight);
 }
 
-[[gnu::flatten]] void Meter::Attribute(const Ticket& ticket, const load::Cost& cost,
-                                       double weight) {
+COPPICE_FLATTEN void Meter::Attribute(const Ticket& ticket, const load::Cost& cost, double weight) {
   load::Accounting::Cause cause{ticket.origin, UserOf(ticket.principal),
                                 SubjectOf(ticket.method, ticket.bytes).key};
   if (cause.prefix) cause.prefix = PrefixOf(*cause.prefix);
