@@ -30,11 +30,12 @@ def build(commit, *tools):
         archive = subprocess.run(["git", "-C", ROOT, "archive", commit], capture_output=True)
         assert archive.returncode == 0, f"commit {commit} is missing: run `git fetch --unshallow`"
         subprocess.run(["tar", "-x", "-C", source], input=archive.stdout, check=True)
-        # From 0.12 on, coppicectl is built with -O1, for which clang would reject these precompiled headers.
+        # Some releases add -O1 to single targets. clang's override removes it, to compile them faster.
+        environment = dict(os.environ, CCC_OVERRIDE_OPTIONS="#O0", CCACHE_DISABLE="1")
         for command in (["cmake", "--preset", "release", "-DCMAKE_CXX_COMPILER=clang++-14",
-                         "-DCMAKE_CXX_FLAGS_RELEASE=-O0 -DNDEBUG -w -Xclang -fno-validate-pch"],
+                         "-DCMAKE_CXX_FLAGS_RELEASE=-O0 -DNDEBUG -w"],
                         ["ninja", "-C", "build", "coppice-voter", "coppice-learner", "coppice-proxy", *tools]):
-            subprocess.run(command, cwd=source, stdout=sys.stderr, check=True)
+            subprocess.run(command, cwd=source, env=environment, stdout=sys.stderr, check=True)
         shutil.copytree(os.path.join(source, "build", "bin"), programs)
     return programs
 
