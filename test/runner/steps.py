@@ -194,6 +194,12 @@ def clone(step: Step) -> None:
     step.suite(suites.FOLDER / "from_source.py", "clone", "image")
 
 
+def optimized(step: Step) -> None:
+    """the packages' profile-guided build, and a cluster of its programs"""
+    step.must("deploy/optimized_build.py")
+    step.suite(suites.FOLDER / "first.py", env={"COPPICE_BIN_DIR": str(ROOT / "build-optimized" / "bin")})
+
+
 def conda_forge(step: Step) -> None:
     """the README's commands without root or Debian's packages, their tarball, and data from both builds"""
     compile_programs(step)
@@ -226,7 +232,7 @@ def soak(step: Step) -> None:
 
 
 def upgrade(step: Step) -> None:
-    """a rolling upgrade from the previous release, which is built from git"""
+    """rolling upgrades from all earlier releases, which are built from git"""
     compile_programs(step)
     step.suite("test/upgrade/rolling.py")
 
@@ -318,6 +324,7 @@ STEPS = [
     Definition("attach", attach, Level.EXTRA, waits=True),
     Definition("deployment", deployment, Level.EXTRA, 60, waits=True),
     Definition("clone", clone, Level.EXTRA, 60),
+    Definition("optimized", optimized, Level.EXTRA),
     Definition("conda-forge", conda_forge, Level.EXTRA, 60),
     Definition("hostile", hostile, Level.EXTRA, waits=True),
     Definition("chaos", chaos, Level.EXTRA, 60, waits=True),
