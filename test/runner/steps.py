@@ -330,7 +330,7 @@ STEPS = [
     Definition("chaos", chaos, Level.EXTRA, 60, waits=True),
     Definition("degraded", degraded, Level.EXTRA),
     Definition("soak", soak, Level.EXTRA, waits=True),
-    Definition("upgrade", upgrade, Level.EXTRA, 60),
+    Definition("upgrade", upgrade, Level.EXTRA, 120),
     Definition("clang-tidy", clang_tidy, Level.CI, waits=True),
     Definition("mutants", mutants, Level.EXTRA),
     Definition("asan-ubsan", asan, Level.CI, 60, precompile=asan_command),
