@@ -33,7 +33,8 @@ def planned(mode):
     plan = collections.defaultdict(list)
     args = run_tests.parse_args([mode])
     step = mock.Mock(options=args.options, **{"run.return_value": (0, ""), "must.return_value": ""})
-    step.suite.side_effect = lambda path, *words: plan["suites"].append([os.path.relpath(path, suites.FOLDER), *words])
+    step.suite.side_effect = lambda path, *words, env=None: plan["suites"].append(
+        [os.path.relpath(path, suites.FOLDER), *words])
 
     def tests(build, _step, label):
         return LABELS[label] | ({"release_only"} if (build, label) == (builds.RELEASE, "unit") else set())
