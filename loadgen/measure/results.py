@@ -47,11 +47,14 @@ def provenance() -> Json:
                         "fdatasync_2k_us": fdatasync_us()}}
 
 
+def describe_build(found: Json) -> str:
+    return f"Commit `{found['commit']}`" + (", built as for the packages" if found.get("optimized") else "")
+
+
 def describe(found: Json) -> str:
     """Returns two sentences about the fields of `provenance`."""
     machine = found["machine"]
-    build = ", built as for the packages" if found.get("optimized") else ""
-    return (f"Commit `{found['commit']}`{build}, measured on {found['when'][:10]}. {machine['cpu']}, "
+    return (f"{describe_build(found)}, measured on {found['when'][:10]}. {machine['cpu']}, "
             f"{machine['cores']} cores, {int(machine['memory'].split()[0]) / (1 << 20):.0f} GiB, "
             f"Linux {machine['kernel'].partition('-')[0]}, fdatasync in {machine['fdatasync_2k_us']:,.0f} µs.")
 

@@ -159,7 +159,7 @@ def fields(run: Json) -> Json:
         "read_leases": table(["Latency, ms", "Leased", "Linearizable", "etcd"], [
             [text, both(run, "far-reader", value, "leased")[0], *both(run, "far-reader", value)]
             for text, value in (("Read, p50", "p50_ms"), ("Read, p99", "p99_ms"), ("Write, p50", "write_ms"))]),
-        "summary": summary(run)}
+        "summary": summary(run), "build": results.describe_build(run)}
 
 
 def details_of(run: Json, name: str) -> str:

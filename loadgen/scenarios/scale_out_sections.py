@@ -22,8 +22,8 @@ def gain_rows(report: Json) -> list[list[str]]:
 
 def short_method(report: Json) -> str:
     args = report["args"]
-    machines = ("Each server has one emulated core, which lowers the rates and can overstate the gain; "
-                "[Benchmarks](docs/benchmarks.md#read-scale-out) compares it with a real one."
+    machines = ("Each server has one emulated core, which lowers the rates and can overstate the gain; the dashed "
+                "line is [calculated](docs/benchmarks.md#read-scale-out) from a real core's cost per read."
                 if args["machines"] == "emulated" else text.machines_text(report))
     return (f"Clients read {args['keys']:,} keys at random, as fast as they can, while learners and proxies are added "
             f"to {args['voters']} voters.\n{machines}")
