@@ -44,6 +44,8 @@ foreach(name IN LISTS services)
     VERBATIM)
   list(APPEND service_sources "${generated}/${name}.grpc.pb.cc")
 endforeach()
+# For clang-tidy, which needs the headers but no object code.
+add_custom_target(coppice_proto_headers DEPENDS ${message_sources} ${service_sources})
 
 # All messages by name, for those who make them of JSON (common/api/http/gateway): the lite runtime knows no
 # names.

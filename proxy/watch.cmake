@@ -23,3 +23,7 @@ coppice_test(proxy_watch_test
     watch/watch_replay_test.cc
     watch/watch_stream_test.cc
   DEPS proxy_core proxy_watch watch api_watch mvcc_testing)
+if(COPPICE_BUILD_TESTS)
+  # Under ASan it is the slowest of the quick tests, so ctest should start it early.
+  set_tests_properties(proxy_watch_test PROPERTIES COST 50)
+endif()

@@ -80,7 +80,7 @@ def run_step(definition: Definition, options: Options, deadline: float) -> Step:
 
 
 def precompiling(later: Sequence[Definition], options: Options) -> contextlib.AbstractContextManager[None]:
-    """Compiles in idle time what later steps need. They finish the work, and report any error."""
+    """Compiles and analyzes in idle time for later steps. They finish the work, and report any error."""
     wanted = [definition.precompile for definition in later if definition.precompile]
     if wanted:
         step = Step("precompile", CONFIGURE_LIMIT_S, options)

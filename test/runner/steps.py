@@ -63,6 +63,12 @@ def tsan_command(step: Step) -> list[str]:
     return TSAN.command(step, thread_tests(step) | SERVERS)
 
 
+def clang_tidy_command(step: Step) -> list[str]:
+    """Generates the headers that the command needs. The command remembers clean files, so a second run is quick."""
+    RELEASE.compile(step, ["coppice_proto_headers"])
+    return [sys.executable, "test/lint/clang_tidy.py", "--jobs", str(step.options.jobs)]
+
+
 def compile_programs(step: Step) -> None:
     if "COPPICE_BIN_DIR" not in os.environ:
         RELEASE.compile(step, programs(step))
@@ -239,8 +245,7 @@ def upgrade(step: Step) -> None:
 
 def clang_tidy(step: Step) -> None:
     """clang-tidy"""
-    RELEASE.compile(step, ["coppice_proto_grpc", "coppice_proto"])  # for the generated headers
-    step.check(sys.executable, "test/lint/clang_tidy.py", "--jobs", str(step.options.jobs))
+    step.check(*clang_tidy_command(step))
 
 
 def mutants(step: Step) -> None:
@@ -331,7 +336,7 @@ STEPS = [
     Definition("degraded", degraded, Level.EXTRA),
     Definition("soak", soak, Level.EXTRA, waits=True),
     Definition("upgrade", upgrade, Level.EXTRA, 120),
-    Definition("clang-tidy", clang_tidy, Level.CI, waits=True),
+    Definition("clang-tidy", clang_tidy, Level.CI, precompile=clang_tidy_command),
     Definition("mutants", mutants, Level.EXTRA),
     Definition("asan-ubsan", asan, Level.CI, 60, precompile=asan_command),
     Definition("asan-long", asan_long, Level.EXTRA, 60, precompile=asan_long_command),
