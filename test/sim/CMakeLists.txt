@@ -24,7 +24,7 @@ coppice_binary(coppice-sim
 coppice_test(sim_test LONG
   SOURCES machine_test.cc network_test.cc run_test.cc
   DEPS sim
-  TIMEOUT 600)
+  TIMEOUT 1800)  # it needs five minutes of one core under ASan
 
 coppice_test(sim_tree_test LONG
   SOURCES tree_test.cc
