@@ -59,6 +59,8 @@ func (w *workload) putStorm(count, size int) error {
 
 // relist has `count` clients list the same `size` bytes at once, without pages.
 func (w *workload) relist(nodes []*node, count, size int) error {
+	// grpc-go 1.41 can fail a call whose headers are queued while its window grows (grpc-go issue 5358).
+	fixedWindow := grpc.WithInitialWindowSize(256 << 10)
 	return w.storm(nodes, count, func(crowd []*node) error {
 		if err := w.putStorm(size/listedValueBytes, listedValueBytes); err != nil {
 			return err
@@ -77,7 +79,7 @@ func (w *workload) relist(nodes []*node, count, size int) error {
 				return err
 			})
 		})
-	})
+	}, fixedWindow)
 }
 
 // fanOut sends a few values of `size` bytes to each of `count` watchers.
