@@ -136,6 +136,7 @@ void BM_ProxyForward(benchmark::State& state) {
   };
   loop.Post([&] {
     node->Start();
+    node->pool().Follow({1});
     backend.Open();
     loop.Post(turn);  // what this posts runs in the next turn, behind the node's own
   });

@@ -8,6 +8,7 @@
 #include "common/base/log.h"
 #include "common/links/member_urls.h"
 #include "common/process/data_dir/data_dir.h"
+#include "learner/affiliation_file.h"
 #include "learner/alternates.h"
 #include "learner/find_cluster.h"
 
@@ -50,8 +51,9 @@ Status Learner::FindIdentity() {
                            LoadIdentity(disk, options_.data_dir, NodeId(host.RandomId())));
   if (known.cluster_id == 0) {
     identity_ = known;
-    const io::TransportOptions transport = process::PeerTransport(options_.flags, OwnHello());
-    COPPICE_ASSIGN_OR_RETURN(known.cluster_id, FindCluster(host, transport, options_.upstream));
+    COPPICE_ASSIGN_OR_RETURN(affiliation_, FindCluster(host, SurveyTransport(), options_.upstream,
+                                                       options_.on_undecided));
+    known.cluster_id = affiliation_.cluster_id;
   }
   COPPICE_RETURN_IF_ERROR(process::CreateDataDirectory(disk, options_.data_dir));
   COPPICE_ASSIGN_OR_RETURN(lock_, disk.Lock(options_.data_dir + "/lock"));
@@ -59,8 +61,13 @@ Status Learner::FindIdentity() {
   COPPICE_ASSIGN_OR_RETURN(identity_, LoadIdentity(disk, options_.data_dir, known.id));
   if (identity_.cluster_id != 0) mark_->Load();
   floor_->BeforeOpen(/*first_start=*/identity_.cluster_id == 0);
-  if (identity_.cluster_id != 0) return OkStatus();
+  if (identity_.cluster_id != 0) {
+    COPPICE_ASSIGN_OR_RETURN(affiliation_,
+                             LoadAffiliation(disk, options_.data_dir, identity_.cluster_id));
+    return OkStatus();
+  }
   identity_ = known;
+  COPPICE_RETURN_IF_ERROR(SaveAffiliation(disk, options_.data_dir, affiliation_));
   return SaveIdentity(disk, options_.data_dir, identity_);
 }
 
@@ -97,10 +104,9 @@ void Learner::Wire(std::unique_ptr<mvcc::Store> store) {
   tail_ = std::make_unique<LogTail>(core.turns(), tier_->transport(), core.registry(),
                                     TailOptions(), Rng(runtime_.host().RandomId()));
   core.SetLog(*tail_);
-  io::TransportOptions stranger = process::PeerTransport(options_.flags, OwnHello());
-  stranger.hello.cluster_id = 0;
-  stranger.hello.features |= io::kFeatureLineage;
-  lookout_transport_ = runtime_.host().MakeTransport(runtime_.core(), stranger, nullptr);
+  // An empty store would fit any history with this cluster ID.
+  core.lineage().AddTermsOf(affiliation_.lineage);
+  lookout_transport_ = runtime_.host().MakeTransport(runtime_.core(), SurveyTransport(), nullptr);
   links::Lookout::Owner& owner = *this;
   lookout_ = std::make_unique<links::Lookout>(runtime_.core(), *lookout_transport_, core.lineage(),
                                               links::Lookout::Options(), owner);
@@ -112,7 +118,15 @@ io::Hello Learner::OwnHello() const {
   hello.node_id = identity_.id.value();
   hello.boot_nonce = boot_nonce_;
   hello.role = NodeRole::kLearner;
+  hello.replaced_cluster = affiliation_.forced_from;
   return hello;
+}
+
+io::TransportOptions Learner::SurveyTransport() const {
+  io::TransportOptions transport = process::PeerTransport(options_.flags, OwnHello());
+  transport.hello.cluster_id = 0;
+  transport.hello.features |= io::kFeatureLineage;
+  return transport;
 }
 
 LogTail::Options Learner::TailOptions() const {
@@ -144,7 +158,7 @@ LogTail::Options Learner::TailOptions() const {
 void Learner::Start() {
   runtime_.core().Post([this] {
     tail_->Start(tier_->core().applied(), tier_->core().applied_term());
-    lookout_->Start();
+    lookout_->Start(affiliation_);
     tier_->Start();
     if (replaced_store_.exists()) RemoveReplacedStoreIfFull();
   });
@@ -174,6 +188,13 @@ Status Learner::Finish() {
   return LetGoOfState(store_bytes);
 }
 
+// If this fails, the next start confirms the cluster again.
+void Learner::OnConfirmed() {
+  affiliation_.provisional = false;
+  affiliation_.lineage = tier_->core().lineage().Get();
+  SaveAffiliation(*storage_.disk, options_.data_dir, affiliation_).IgnoreError();
+}
+
 std::vector<links::Lookout::Place> Learner::Places() const {
   const replica::Registry& registry = tier_->core().registry();
   std::vector<links::Lookout::Place> places;
@@ -194,8 +215,8 @@ std::vector<links::Lookout::Place> Learner::Places() const {
   return places;
 }
 
-void Learner::OnReplaced(const links::Replacement& replacement) {
-  if (stopping_) return;
+bool Learner::OnReplaced(const links::Replacement& replacement) {
+  if (stopping_) return true;
   const std::uint64_t cluster_id = replacement.cluster_id;
   if (cluster_id == identity_.cluster_id) {
     COPPICE_LOG(kWarn,
@@ -210,6 +231,7 @@ void Learner::OnReplaced(const links::Replacement& replacement) {
   }
   replaced_by_ = replacement;
   tier_->ShutdownReplaced();
+  return true;
 }
 
 // The state goes first: with the new cluster's id it would be taken for that one's. A start after a
@@ -218,18 +240,16 @@ Status Learner::LetGoOfState(std::uint64_t store_bytes) {
   io::Disk& disk = *storage_.disk;
   COPPICE_ASSIGN_OR_RETURN(auto place, process::StorePlace::Load(disk, options_.data_dir));
   COPPICE_RETURN_IF_ERROR(storage_.remove_engine(place.next_path()));
-  Status kept = replaced_by_->presumed ? replaced_store_.Prepare(store_bytes) : OkStatus();
+  Status kept = replaced_store_.Prepare(store_bytes);
   COPPICE_RETURN_IF_ERROR(place.Move(disk, Index(0)));
-  if (replaced_by_->presumed) {
-    if (kept.ok()) kept = replaced_store_.MoveIn(place.old_path());
-    if (kept.ok()) {
-      COPPICE_LOG(kWarn,
-                  "the old cluster's data is kept in {}; delete it when you no longer need it",
-                  replaced_store_.path());
-    } else {
-      COPPICE_LOG(kWarn, "cannot keep the old cluster's data: {}", MessageOf(kept));
-    }
+  if (kept.ok()) kept = replaced_store_.MoveIn(place.old_path());
+  if (kept.ok()) {
+    COPPICE_LOG(kWarn, "the old cluster's data is kept in {}; delete it when you no longer need it",
+                replaced_store_.path());
+  } else {
+    COPPICE_LOG(kWarn, "cannot keep the old cluster's data: {}", MessageOf(kept));
   }
+  COPPICE_RETURN_IF_ERROR(SaveAffiliation(disk, options_.data_dir, *replaced_by_));
   identity_.cluster_id = replaced_by_->cluster_id;
   return SaveIdentity(disk, options_.data_dir, identity_);
 }

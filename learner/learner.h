@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -25,6 +26,8 @@ struct LearnerOptions {
   Micros election_timeout = kSecond;      // the voters'
   std::string store_compression = "lz4";  // mvcc::CompressionNamed
   node::Tuning tuning;
+  // Called within Learner::Open with the reason why a new learner cannot choose its cluster yet.
+  std::function<void(const std::string&)> on_undecided;
 };
 
 // A read learner: tails the committed log of a voter or another learner into a store of its own,
@@ -67,11 +70,13 @@ class Learner final : private links::Lookout::Owner {
   void Wire(std::unique_ptr<mvcc::Store> store);
   LogTail::Options TailOptions() const;
   io::Hello OwnHello() const;
+  io::TransportOptions SurveyTransport() const;
 
   Time served_at() const override { return tail_->heard_at(); }
+  void OnConfirmed() override;
   Time log_differed_at() const override { return tail_->other_history_at(); }
   std::vector<links::Lookout::Place> Places() const override;
-  void OnReplaced(const links::Replacement& replacement) override;
+  bool OnReplaced(const links::Replacement& replacement) override;
   Status LetGoOfState(std::uint64_t store_bytes);
   void RemoveReplacedStoreIfFull();
 
@@ -80,6 +85,7 @@ class Learner final : private links::Lookout::Owner {
   process::Runtime runtime_;
   std::unique_ptr<io::File> lock_;
   Identity identity_;
+  links::Affiliation affiliation_;
   process::StorePlace place_;
   const std::unique_ptr<process::RulesFloor> floor_;
   const std::unique_ptr<process::ServedMark> mark_;

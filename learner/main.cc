@@ -57,6 +57,7 @@ int main(int argc, char** argv) {
       mvcc::RemoveRocksDb};
   for (bool again = true; again;) {
     process::StartupProbes probes(options.flags);
+    options.on_undecided = [&probes](const std::string& why) { probes.SetReason(why); };
     auto learner = learner::Learner::Open(options, host, storage);
     if (learner.status().code() == StatusCode::kCancelled) return 0;  // told to stop: it said so
     probes.Stop();

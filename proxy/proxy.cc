@@ -87,6 +87,8 @@ rpc::HttpHandler ProxyLoop::Http(bool client_port) {
     if (pool().CommitStalled()) condition.no_quorum = api::kCommitStalled;
     if (draining_) {
       condition.not_serving = "stopping";
+    } else if (!undecided_.empty()) {
+      condition.not_serving = undecided_;
     } else if (!pool().table().First(&Backend::heard_lately)) {
       condition.not_serving = "no voter or learner is reached";
     } else if (!ready()) {
@@ -127,15 +129,15 @@ void ProxyLoop::Drain(Micros grace, std::function<void()> done) {
   frontend_.server()->Drain(grace, std::move(done));
 }
 
-Proxy::Proxy(const ProxyOptions& options, process::Host& host, const links::Replacement& follow)
+Proxy::Proxy(const ProxyOptions& options, process::Host& host, links::Affiliation follow)
     : options_(options),
       id_(host.RandomId()),
       boot_(host.clock().UnixMicros()),
       runtime_(host, {host.ThreadsFor(options.flags.threads), /*has_core=*/false,
                       options.flags.memory.client_bytes}),
       tracing_(options.flags, NodeRole::kProxy, id_, host, metrics_),
-      lineage_(std::make_shared<links::OwnLineage>(follow.cluster_id)) {
-  lineage_->Add(follow.lineage);
+      lineage_(std::make_shared<links::OwnLineage>()),
+      inherited_(std::move(follow)) {
   ProxyLoop::Settings settings;
   settings.host = &host;
   io::Hello hello;
@@ -219,6 +221,34 @@ void Proxy::Start() {
                                            RegistrarOptions());
   for (auto& loop : loops_) {
     loop->loop().Post([&proxy_loop = *loop] { proxy_loop.Start(); });
+  }
+  inherited_.cluster_id != 0 ? Follow(inherited_) : FindCluster();
+}
+
+void Proxy::FindCluster() {
+  links::ClusterFinder::Callbacks callbacks;
+  callbacks.found = [this](const links::Affiliation& cluster) { Follow(cluster); };
+  callbacks.undecided = [this](const std::string& why) {
+    for (auto& loop : loops_) {
+      loop->loop().Post([why, &proxy_loop = *loop] { proxy_loop.SetUndecided(why); });
+    }
+  };
+  callbacks.unreachable = [](const links::PeerAddress& address, const Status& reason) {
+    COPPICE_LOG(kWarn, "cannot use {}:{} yet: {}", address.first, address.second,
+                MessageOf(reason));
+  };
+  ProxyLoop& first = *loops_.front();
+  finder_ = std::make_unique<links::ClusterFinder>(first.loop(), first.transport().inner(),
+                                                   options_.upstreams, std::move(callbacks));
+  first.loop().Post([this] { finder_->Start(); });
+}
+
+void Proxy::Follow(const links::Affiliation& cluster) {
+  for (auto& loop : loops_) {
+    loop->loop().Post([cluster, &proxy_loop = *loop] {
+      proxy_loop.SetUndecided({});
+      proxy_loop.pool().Follow(cluster);
+    });
   }
 }
 

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -12,6 +13,7 @@
 #include "common/api/frontend.h"
 #include "common/base/metrics.h"
 #include "common/io/transport/transport.h"
+#include "common/links/cluster_finder.h"
 #include "common/links/lineage_transport.h"
 #include "common/process/host.h"
 #include "common/process/listeners.h"
@@ -46,7 +48,7 @@ class ProxyLoop {
   const ProxyNode& node() const { return node_; }
   ProxyNode& node() { return node_; }
   api::Meter& meter() { return meter_; }
-  io::Transport& transport() { return transport_; }
+  links::LineageTransport& transport() { return transport_; }
   const api::EdgeMetrics& edge_metrics() const { return metrics_; }
   bool draining() const { return draining_; }
   const Watches& watches() const { return watches_; }
@@ -56,6 +58,8 @@ class ProxyLoop {
   bool ready() const { return !draining_ && node_.ready(); }
   // True once, the first time it is ready.
   bool BecameReady() { return ready() && !std::exchange(said_ready_, true); }
+  // Why the proxy cannot choose its cluster, for /readyz; empty once it has.
+  void SetUndecided(std::string why) { undecided_ = std::move(why); }
   // From now on it says that it is not ready; all else goes on.
   void AnnounceEnd(bool replaced);
   void Drain(Micros grace, std::function<void()> done);
@@ -69,6 +73,7 @@ class ProxyLoop {
   bool reached_data_ = false;  // some backend has had the cluster's data
   bool draining_ = false;      // these two before what asks ready() as it is made
   bool said_ready_ = false;
+  std::string undecided_;
   api::EdgeMetrics metrics_;  // outlives the repliers
   links::LineageTransport transport_;
   ProxyNode node_;
@@ -88,7 +93,7 @@ class ProxyLoop {
 class Proxy {
  public:
   // `host` outlives the proxy. `follow` is the replacement() of the proxy that this one succeeds.
-  Proxy(const ProxyOptions& options, process::Host& host, const links::Replacement& follow = {});
+  Proxy(const ProxyOptions& options, process::Host& host, links::Affiliation follow = {});
   ~Proxy();
 
   // Binds the addresses; the error names the one that could not be.
@@ -110,6 +115,8 @@ class Proxy {
   const links::OwnLineage& lineage() const { return *lineage_; }
 
  private:
+  void FindCluster();
+  void Follow(const links::Affiliation& cluster);
   void OnChange(ProxyLoop& loop);
   void OnReplaced(const links::Replacement& replacement);
   Registrar::Options RegistrarOptions() const;
@@ -121,8 +128,10 @@ class Proxy {
   metrics::Registry metrics_;
   const process::Tracing tracing_;
   const std::shared_ptr<links::OwnLineage> lineage_;
+  const links::Affiliation inherited_;
   TermFloor term_floor_;
   std::vector<std::unique_ptr<ProxyLoop>> loops_;
+  std::unique_ptr<links::ClusterFinder> finder_;
   std::unique_ptr<Registrar> registrar_;
   std::unique_ptr<StatusPage> status_page_;
   process::ClientListeners listeners_{runtime_, options_.flags};

@@ -23,7 +23,7 @@ class LineageTransport::Dialed final : public io::ConnectionHandler {
 
   void OnOpen(io::Connection& connection) override {
     const io::Hello& peer = connection.peer();
-    checks_ = transport_.Covers(peer) && transport_.own_.Join(peer.cluster_id) == peer.cluster_id;
+    checks_ = transport_.Covers(peer) && transport_.own_.cluster_id() == peer.cluster_id;
     if (is_proxy() && COPPICE_MUTANT(kProxyIgnoresHistory)) checks_ = false;
     if (!is_proxy() && COPPICE_MUTANT(kLearnerIgnoresHistory)) checks_ = false;
     relays_ = !is_proxy() && peer.connection_class == io::ConnectionClass::kRequest &&

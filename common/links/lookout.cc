@@ -4,78 +4,8 @@
 #include <utility>
 
 #include "common/base/log.h"
-#include "common/links/link.h"
-#include "common/replica/replica_wire.h"
 
 namespace coppice::links {
-namespace {
-
-// A voter that waits for the other founders sends only its Hello.
-constexpr Micros kNodeStatusTimeout = 2 * kSecond;
-
-Link::Options SingleDialTo(Lookout::Place place) {
-  return {.host = std::move(place.address.host),
-          .port = place.address.port,
-          .redial = false,
-          .alternates = std::move(place.alternates)};
-}
-
-}  // namespace
-
-// Question fills in one sighting from a node's Hello, its lineage and its first status.
-class Lookout::Question final : private Link::Observer {
- public:
-  Question(Lookout& lookout, Place place, Sighting& seen)
-      : lookout_(lookout),
-        seen_(seen),
-        asked_at_(lookout.loop_.now()),
-        link_(lookout.loop_, lookout.transport_, SingleDialTo(std::move(place)), *this, Rng(0)) {
-    link_.Start();
-  }
-  ~Question() override {
-    if (timer_ != 0) lookout_.loop_.Cancel(timer_);
-  }
-
- private:
-  void OnUp(Link& /*link*/, io::Connection& connection) override {
-    const io::Hello& hello = connection.peer();
-    seen_.cluster_id = hello.cluster_id;
-    seen_.replaced_cluster = hello.replaced_cluster;
-    seen_.node = NodeId(hello.node_id);
-    seen_.voter = hello.role == NodeRole::kVoter;
-    timer_ = lookout_.loop_.RunAt(lookout_.loop_.Refresh() + kNodeStatusTimeout, [this] {
-      timer_ = 0;
-      Close();
-    });
-  }
-
-  void OnFrame(Link& /*link*/, const io::Frame& frame) override {
-    if (frame.type == io::FrameType::kLineage && !DecodeLineage(frame.payload, seen_.lineage)) {
-      seen_.lineage = {};
-    }
-    replica::NodeState state;
-    if (frame.type != io::FrameType::kNodeState || !DecodeNodeState(frame.payload, state)) return;
-    seen_.ready = state.ready;
-    seen_.applied = state.applied;
-    // The age is doubled in case that node's clock runs slower than ours.
-    if (state.staleness >= 0 && state.staleness < asked_at_ / 2) {
-      seen_.fresh_as_of = asked_at_ - 2 * state.staleness;
-    }
-    Close();
-  }
-
-  void OnDown(Link& link, const Status& reason) override { OnFailed(link, reason); }
-  void OnFailed(Link& /*link*/, const Status& /*reason*/) override {
-    if (--lookout_.unanswered_ == 0) lookout_.After(0, &Lookout::Conclude);
-  }
-  void Close() { link_.Close(MakeStatus(StatusCode::kCancelled, "only asked who is there")); }
-
-  Lookout& lookout_;
-  Sighting& seen_;
-  const Time asked_at_;
-  io::Loop::TimerId timer_ = 0;
-  Link link_;
-};
 
 Lookout::Lookout(io::Loop& loop, io::Transport& transport, const OwnLineage& own,
                  const Options& options, Owner& owner)
@@ -85,9 +15,10 @@ Lookout::~Lookout() {
   if (timer_ != 0) loop_.Cancel(timer_);
 }
 
-void Lookout::Start() {
+void Lookout::Start(const Affiliation& affiliation) {
+  standing_.affiliation = affiliation;
   started_at_ = loop_.now();
-  Tick();
+  After(options_.every, &Lookout::Tick);
 }
 
 Time Lookout::ServedAt() const {
@@ -106,38 +37,44 @@ void Lookout::After(Micros delay, void (Lookout::*step)()) {
 }
 
 void Lookout::Tick() {
-  questions_.clear();
-  if (IsServed()) {
-    warned_ = false;
+  if (IsServed() && !standing_.affiliation.provisional) {
+    advice_.clear();
     return After(options_.every, &Lookout::Tick);
   }
-  std::vector<Place> places = owner_.Places();
-  sightings_.assign(places.size(), {});
-  unanswered_ = places.size();
-  for (std::size_t i = 0; i < places.size(); ++i) {
-    const Place& place = places[i];
-    sightings_[i] = {{place.address.host, place.address.port}, place.registered, place.upstream};
-    questions_.push_back(std::make_unique<Question>(*this, std::move(places[i]), sightings_[i]));
+  Survey::Observer& observer = *this;
+  survey_.emplace(loop_, transport_, owner_.Places(), /*redial=*/false, observer);
+}
+
+void Lookout::OnProgress() {
+  if (survey_->complete()) After(0, &Lookout::Conclude);
+}
+
+void Lookout::UpdateStanding() {
+  const replica::Lineage& lineage = standing_.affiliation.lineage = own_.Get();
+  // A proxy's other loops may have extended the lineage since this turn began.
+  const Time now = loop_.Refresh();
+  if (std::exchange(standing_.committed, lineage.last.index) != lineage.last.index) {
+    standing_.committed_by = now;
   }
+  standing_.has_history =
+      owner_.served_at() != 0 || lineage.last.index != Index() || !lineage.terms->empty();
+  standing_.unserved = !IsServed();
+  standing_.deserted = now - std::max(ServedAt(), own_voter_seen_at_) >= kDesertedAfter;
+  standing_.log_differs = standing_.unserved && owner_.log_differed_at() > owner_.served_at();
 }
 
 void Lookout::Conclude() {
-  if (IsServed()) return Tick();
-  const ReplacementJudge::Own own{.cluster_id = own_.cluster_id(),
-                                  .lineage = own_.Get(),
-                                  .served_at = ServedAt(),
-                                  .has_data = options_.role == NodeRole::kLearner,
-                                  .log_differs = owner_.log_differed_at() > owner_.served_at()};
-  // A proxy's other loops may have extended the lineage since this turn began.
-  const auto [replacement, old_voter] = judge_.Step(loop_.Refresh(), own, sightings_);
-  if (replacement && old_voter == nullptr) return owner_.OnReplaced(*replacement);
-  if (replacement && !std::exchange(warned_, true)) {
-    const PeerAddress& at = old_voter->address;
-    COPPICE_LOG(kWarn,
-                "cluster {:x} appears to have replaced cluster {:x}, but the old voter at {}:{} is "
-                "still running: stop it to let this {} switch",
-                replacement->cluster_id, own.cluster_id, at.first, at.second,
-                NameOf(options_.role));
+  UpdateStanding();
+  const Choice choice = ChooseCluster(standing_, survey_->sightings());
+  survey_.reset();
+  if (choice.own_voter_answered) own_voter_seen_at_ = loop_.now();
+  if (choice.action == Choice::Action::kSwitch && owner_.OnReplaced(choice.next)) return;
+  if (choice.action == Choice::Action::kFollow && !choice.next.provisional &&
+      std::exchange(standing_.affiliation.provisional, false)) {
+    owner_.OnConfirmed();
+  }
+  if (!choice.advice.empty() && std::exchange(advice_, choice.advice) != choice.advice) {
+    COPPICE_LOG(kWarn, "{}", advice_);
   }
   After(options_.every, &Lookout::Tick);
 }

@@ -1,33 +1,26 @@
 #pragma once
 
-#include <cstddef>
-#include <memory>
+#include <optional>
+#include <string>
 #include <vector>
 
 #include "common/base/time.h"
-#include "common/io/loop.h"
-#include "common/io/transport/transport.h"
+#include "common/links/cluster_choice.h"
 #include "common/links/own_lineage.h"
-#include "common/links/replacement.h"
+#include "common/links/survey.h"
 
 namespace coppice::links {
 
-// Lookout detects that the cluster of a learner or proxy has been replaced. While that cluster does
-// not serve the process, it asks who is at each of the cluster's addresses, and gives the answers
-// to a ReplacementJudge. Thread: its loop's.
-class Lookout {
+// Lookout detects that a learner or proxy should follow another cluster. While its own does not
+// serve it, or is provisional, it surveys that cluster's addresses and calls ChooseCluster.
+// Thread: its loop's.
+class Lookout final : private Survey::Observer {
  public:
   struct Options {
-    NodeRole role = NodeRole::kLearner;
-    Micros patience = 10 * kSecond;  // without service, before it begins to ask
+    Micros patience = kUnservedAfter;
     Micros every = kSecond;
   };
-  struct Place {
-    io::HostPort address;
-    bool upstream = false;                   // it is in --upstream
-    std::vector<io::HostPort> alternates{};  // the same node's other addresses
-    NodeId registered{};                     // as in Sighting
-  };
+  using Place = Survey::Place;
   class Owner {
    public:
     virtual ~Owner() = default;
@@ -37,24 +30,26 @@ class Lookout {
     virtual Time log_differed_at() const { return 0; }
     // The addresses of --upstream and of the registered voters, each once.
     virtual std::vector<Place> Places() const = 0;
-    // Called once, after which the lookout does nothing.
-    virtual void OnReplaced(const Replacement& replacement) = 0;
+    // The affiliation is no longer provisional.
+    virtual void OnConfirmed() {}
+    // After true, the lookout does nothing. After false, it calls again while the choice holds.
+    virtual bool OnReplaced(const Replacement& replacement) = 0;
   };
 
-  // `transport` checks no lineage. Its Hello has io::kFeatureLineage and no cluster ID. All
-  // arguments outlive the lookout.
+  // `transport` is as for Survey. All arguments outlive the lookout.
   Lookout(io::Loop& loop, io::Transport& transport, const OwnLineage& own, const Options& options,
           Owner& owner);
-  ~Lookout();
-  void Start();
+  ~Lookout() override;
+  void Start(const Affiliation& affiliation);
 
  private:
-  class Question;
-
+  void OnProgress() override;
+  void OnUnreachable(const PeerAddress& /*address*/, const Status& /*reason*/) override {}
   Time ServedAt() const;
   bool IsServed() const;
   void After(Micros delay, void (Lookout::*step)());
   void Tick();
+  void UpdateStanding();
   void Conclude();
 
   io::Loop& loop_;
@@ -62,12 +57,11 @@ class Lookout {
   const OwnLineage& own_;
   const Options options_;
   Owner& owner_;
-  ReplacementJudge judge_;
+  Standing standing_;
   Time started_at_ = 0;
-  std::vector<Sighting> sightings_;
-  std::vector<std::unique_ptr<Question>> questions_;  // one for each sighting
-  std::size_t unanswered_ = 0;
-  bool warned_ = false;
+  Time own_voter_seen_at_ = 0;
+  std::optional<Survey> survey_;
+  std::string advice_;  // the last that was logged
   io::Loop::TimerId timer_ = 0;
 };
 

@@ -16,11 +16,14 @@ constexpr std::uint64_t kOther = 78;
 // Somebody who answers at an address.
 class Node final : public io::ConnectionHandler {
  public:
-  Node(io::Loop& loop, NodeRole role, std::uint64_t cluster_id, std::uint64_t replaced) {
+  Node(io::Loop& loop, NodeRole role, std::uint64_t cluster_id, std::uint64_t replaced)
+      : role_(role) {
     io::TransportOptions options;
     options.hello.cluster_id = cluster_id;
     options.hello.replaced_cluster = replaced;
     options.hello.role = role;
+    static std::uint64_t last_id = 0;
+    options.hello.node_id = ++last_id;
     transport_ = std::make_unique<io::AsioTransport>(
         loop, options, [this](const io::Hello&) -> io::ConnectionHandler* {
           ++asked;
@@ -31,7 +34,7 @@ class Node final : public io::ConnectionHandler {
     port = *listener_->Listen("127.0.0.1", 0);
   }
   void OnOpen(io::Connection& connection) override {
-    const std::string state = replica::EncodeNodeState({});
+    const std::string state = replica::EncodeNodeState(State());
     connection.Send({.type = io::FrameType::kNodeState, .stream = {}, .payload = state});
   }
   void OnFrame(io::Connection& /*connection*/, const io::Frame& /*frame*/) override {}
@@ -41,6 +44,15 @@ class Node final : public io::ConnectionHandler {
   int asked = 0;
 
  private:
+  replica::NodeState State() const {
+    replica::NodeState state;
+    state.role = role_;
+    state.ready = role_ == NodeRole::kVoter;
+    state.applied = Index(1);
+    return state;
+  }
+
+  const NodeRole role_;
   std::unique_ptr<io::AsioTransport> transport_;
   std::unique_ptr<io::PeerListener> listener_;
 };
@@ -63,7 +75,7 @@ class LookoutTest : public testing::Test, public Lookout::Owner {
     const int asked = node.asked;
     rounds_ = 0;
     Lookout lookout(loop_, transport_, own_, {.patience = 0, .every = kMillisecond}, *this);
-    loop_.Post([&] { lookout.Start(); });
+    loop_.Post([&] { lookout.Start({kOwn}); });
     const std::function<void()> check = [&] {
       if (found_ != 0 || rounds_ > 3 || loop_.now() > began_ + 10 * kSecond) {
         return loop_.Stop();
@@ -83,14 +95,17 @@ class LookoutTest : public testing::Test, public Lookout::Owner {
   std::vector<Lookout::Place> Places() const override {
     return ++rounds_ > 3 ? std::vector<Lookout::Place>() : addresses_;
   }
-  void OnReplaced(const Replacement& replacement) override { found_ = replacement.cluster_id; }
+  bool OnReplaced(const Replacement& replacement) override {
+    found_ = replacement.cluster_id;
+    return true;
+  }
 
   io::Loop loop_{"test"};
   io::AsioTransport transport_{loop_, {}, nullptr};
   OwnLineage own_{kOwn};
   std::deque<Node> nodes_;
   std::vector<Lookout::Place> addresses_;
-  Time heard_at_ = 0;
+  Time heard_at_ = 1;
   Time other_history_at_ = 0;
   mutable int rounds_ = 0;
   Time began_ = 0;
@@ -121,7 +136,7 @@ TEST_F(LookoutTest, AVoterThatStillHasTheOldClusterKeepsTheLearner) {
 TEST_F(LookoutTest, ItsOwnClusterMayHaveBegunAnewOnceMostOfItsVotersAreThere) {
   const Node& voter = Add(kOwn);
   EXPECT_EQ(Look(voter), 0U);
-  other_history_at_ = 1;
+  other_history_at_ = 2;
   EXPECT_EQ(Look(voter), kOwn);
   found_ = 0;
   AddDead();
@@ -138,7 +153,7 @@ TEST_F(LookoutTest, NobodyIsAskedWhileTheLeaderIsHeard) {
   const Node& survivor = Add(kOther, kOwn);
   Lookout lookout(loop_, transport_, own_, {.every = kMillisecond}, *this);
   heard_at_ = loop_.Refresh();
-  loop_.Post([&] { lookout.Start(); });
+  loop_.Post([&] { lookout.Start({kOwn}); });
   loop_.RunAt(heard_at_ + 20 * kMillisecond, [this] { loop_.Stop(); });
   loop_.Run();
   EXPECT_EQ(survivor.asked, 0);

@@ -4,11 +4,6 @@
 
 namespace coppice::links {
 
-std::uint64_t OwnLineage::Join(std::uint64_t cluster_id) {
-  std::uint64_t joined = 0;
-  return cluster_id_.compare_exchange_strong(joined, cluster_id) ? cluster_id : joined;
-}
-
 void OwnLineage::Add(const replica::Lineage& lineage) {
   const std::lock_guard lock(mutex_);
   Advance(replica::Merged(lineage_.terms, *lineage.terms), lineage.last);

@@ -15,11 +15,11 @@ namespace coppice::links {
 // Its terms may lie beyond its last entry (AddTermsOf). Thread: any.
 class OwnLineage {
  public:
-  // `cluster_id` is 0 for a proxy that joins the first cluster it reaches.
+  // `cluster_id` is 0 for a proxy that has not chosen its cluster yet.
   explicit OwnLineage(std::uint64_t cluster_id = 0) : cluster_id_(cluster_id) {}
 
-  // Joins that cluster if the process has none yet. Returns the process's cluster.
-  std::uint64_t Join(std::uint64_t cluster_id);
+  // For such a proxy, before it connects to a backend.
+  void Join(std::uint64_t cluster_id) { cluster_id_ = cluster_id; }
   // For a store that is opened or installed.
   void Add(const replica::Lineage& lineage);
   // `entries` are not empty, and continue what was added.

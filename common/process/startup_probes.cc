@@ -65,7 +65,7 @@ class ProbesOnly final : public io::StreamFilter {
 
 rpc::HttpHandler StartupPages(const std::string& why) {
   api::HttpSources sources;
-  sources.condition = [why] {
+  sources.condition = [&why] {
     return api::Condition{.has_leader = false, .no_quorum = "no leader", .not_serving = why};
   };
   return [pages = api::MakeHttpHandler(std::move(sources))](
@@ -110,6 +110,10 @@ class StartupProbes::Impl {
     thread_.Join();
   }
 
+  void SetReason(std::string why) {
+    loop_.Post([this, why = std::move(why)] { why_ = why; });
+  }
+
  private:
   void Run() {
     ProbeServer metrics(loop_, why_);
@@ -133,7 +137,7 @@ class StartupProbes::Impl {
   }
 
   const CommonFlags flags_;
-  const std::string why_;
+  std::string why_;  // the loop's
   io::Loop loop_{"probes"};
   Thread thread_;
 };
@@ -142,6 +146,10 @@ StartupProbes::StartupProbes(const CommonFlags& flags, std::string why)
     : impl_(std::make_unique<Impl>(flags, std::move(why))) {}
 
 StartupProbes::~StartupProbes() = default;
+
+void StartupProbes::SetReason(std::string why) {
+  impl_->SetReason(std::move(why));
+}
 
 void StartupProbes::Stop() {
   impl_.reset();

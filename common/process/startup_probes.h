@@ -20,6 +20,7 @@ class StartupProbes {
   explicit StartupProbes(const CommonFlags& flags, std::string why = "starting");
   ~StartupProbes();
 
+  void SetReason(std::string why);  // before Stop
   // Releases the addresses, so that the node can listen on them.
   void Stop();
 

@@ -5,7 +5,7 @@
 namespace coppice::proxy {
 
 bool ClusterGuard::Admit(Time now, const Address& address, std::uint64_t cluster_id) {
-  cluster_id_ = own_.Join(cluster_id);
+  cluster_id_ = own_.cluster_id();
   if (cluster_id == cluster_id_) {
     refused_.erase(address);
     return true;
@@ -20,6 +20,7 @@ bool ClusterGuard::Admit(Time now, const Address& address, std::uint64_t cluster
 }
 
 bool ClusterGuard::MayDial(Time now, const Address& address) const {
+  if (own_.cluster_id() == 0) return false;
   const auto it = refused_.find(address);
   return it == refused_.end() || now - it->second.seen_at >= pause_;
 }

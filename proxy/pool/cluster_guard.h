@@ -9,12 +9,12 @@
 
 namespace coppice::proxy {
 
-// ClusterGuard keeps a proxy loop in one cluster: the first that a node names to any of the proxy's
-// loops. It refuses nodes of other clusters. Thread: its loop's.
+// ClusterGuard keeps a proxy loop in the cluster that the proxy has chosen. It allows no dial
+// before that choice, and refuses nodes of other clusters. Thread: its loop's.
 class ClusterGuard {
  public:
   // `own` is shared by the proxy's loops. A refused address is not dialed for `pause`.
-  ClusterGuard(links::OwnLineage& own, Micros pause) : own_(own), pause_(pause) {}
+  ClusterGuard(const links::OwnLineage& own, Micros pause) : own_(own), pause_(pause) {}
 
   // Whether the node that answered at `address` with `cluster_id` belongs to this proxy's cluster.
   bool Admit(Time now, const Address& address, std::uint64_t cluster_id);
@@ -29,7 +29,7 @@ class ClusterGuard {
     Time seen_at = 0;
   };
 
-  links::OwnLineage& own_;
+  const links::OwnLineage& own_;
   const Micros pause_;
   std::uint64_t cluster_id_ = 0;
   std::map<Address, Refused> refused_;

@@ -28,8 +28,7 @@ Pool::Pool(io::Loop& loop, io::Transport& transport, const Options& options, Rng
       lineage_(options.lineage ? options.lineage : std::make_shared<links::OwnLineage>()),
       guard_(*lineage_, options.replaced_after / 10),
       lookout_(loop, options.lookout_transport != nullptr ? *options.lookout_transport : transport,
-               *lineage_, {NodeRole::kProxy, options.replaced_after, options.replaced_after / 10},
-               *this),
+               *lineage_, {options.replaced_after, options.replaced_after / 10}, *this),
       discovery_(options.zone, Rng(rng.Next())),
       plan_(options.connections),
       dialer_(loop, transport, table_, *this, rng),
@@ -49,9 +48,14 @@ Pool::~Pool() {
 
 void Pool::Start() {
   table_.Update(loop_.Refresh());
-  if (on_replaced_) lookout_.Start();
-  Reconcile();
   TickAt(loop_.now() + kTick);
+}
+
+void Pool::Follow(const links::Affiliation& cluster) {
+  lineage_->Add(cluster.lineage);
+  lineage_->Join(cluster.cluster_id);
+  if (on_replaced_) lookout_.Start(cluster);
+  Reconcile();
 }
 
 std::size_t Pool::BeginTurn(Time now) {
@@ -218,15 +222,9 @@ void Pool::OnUp(links::Backend& backend) {
               address.first, address.second);
 }
 
-bool Pool::IsServed() const {
-  if (lineage_->cluster_id() == 0) return true;
-  // The first node to answer may have been a stray voter that leads a cluster of its own.
-  const Addresses& voters = discovery_.voters();
-  const auto is_first = [&](const auto& voter) { return voter.second == voters.begin()->second; };
-  if (lineage_->has_met_foreign() && std::all_of(voters.begin(), voters.end(), is_first))
-    return false;
-  // A backend that is not ready may be a learner that was left behind, and never will be.
-  return usable() > 0;
+bool Pool::OnReplaced(const links::Replacement& replacement) {
+  on_replaced_(replacement);
+  return true;
 }
 
 std::vector<links::Lookout::Place> Pool::Places() const {
@@ -316,6 +314,7 @@ void Pool::OnNodeState(Entry& entry, const replica::NodeState& state) {
   if (state.leader != NodeId() && age >= 0) {
     leader_seen_at_ = std::max(leader_seen_at_, loop_.now() - age);
   }
+  if (table_[entry.id].usable()) served_at_ = loop_.now();
   UpdateStatus(entry);
   if (state.leader == entry.node) HeardLeader(state.term);
   owner_.OnChange();
@@ -411,7 +410,8 @@ void Pool::Tick() {
   GiveUpHung();
   // After a pause of this process, what others said meanwhile may be unread.
   if (lateness < kTick) GiveUpDeposed();
-  if (IsServed()) served_at_ = loop_.now();
+  // A backend that is not ready may be a learner that was left behind, and never will be.
+  if (usable() > 0) served_at_ = loop_.now();
   if (guard_.has_refused()) reconcile_ = true;  // to look at those addresses again
   owner_.OnTick();
   // Silence changes something too.

@@ -80,6 +80,8 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   ~Pool() override;
 
   void Start();
+  // Once, after Start. The pool connects to nothing before it knows its cluster.
+  void Follow(const links::Affiliation& cluster);
   void SetWatches(WatchEvents* watches) { watches_ = watches != nullptr ? watches : &no_watches_; }
   // Called when a backend asks for the status page's figures, with io::Connection::id().
   void SetOnFiguresRequest(std::function<void(std::uint64_t connection)> call) {
@@ -155,11 +157,10 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   void GiveUpHung();
   void HeardLeader(Term term);
   void GiveUpDeposed();
-  bool IsServed() const;
 
   Time served_at() const override { return served_at_; }
   std::vector<links::Lookout::Place> Places() const override;
-  void OnReplaced(const links::Replacement& replacement) override { on_replaced_(replacement); }
+  bool OnReplaced(const links::Replacement& replacement) override;
 
   io::Loop& loop_;
   Owner& owner_;

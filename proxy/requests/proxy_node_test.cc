@@ -315,21 +315,14 @@ TEST_F(ProxyNodeTest, ALearnerThatWasLeftBehindDoesNotKeepItsClusterAlive) {
   EXPECT_EQ(replaced_by, 78U);
 }
 
-// A process has a pool for each loop, and spreads its clients over them.
-TEST_F(ProxyNodeTest, PoolsOfOneProxyBelongToTheClusterThatTheFirstOfThemReached) {
+TEST_F(ProxyNodeTest, APoolDoesNotJoinTheFirstClusterThatAnswers) {
   FakeBackend& stranger = strangers.emplace_back(loop, 10, NodeRole::kVoter, 78);
   ProxyNode::Options options;
-  options.pool.lineage = std::make_shared<links::OwnLineage>();
   options.pool.upstreams = {{"127.0.0.1", stranger.port}};
-  ProxyNode first(loop, *transport, options);
-  loop.Post([&] { first.Start(); });
-  Until([&] { return first.pool().usable() == 1; });
-  options.pool.upstreams = {{"127.0.0.1", leader.port}};
-  ProxyNode second(loop, *transport, options);
-  loop.Post([&] { second.Start(); });
-  Until([&] { return second.pool().cluster_id() != 0; });
-  EXPECT_EQ(second.pool().cluster_id(), 78U);
-  EXPECT_EQ(second.pool().up(), 0U);
+  StartWith(options);
+  Until([&] { return proxy->pool().cluster_id() != 0; });
+  EXPECT_EQ(proxy->pool().cluster_id(), 77U);
+  EXPECT_EQ(proxy->pool().up(), 0U);
 }
 
 TEST_F(ProxyNodeTest, SilenceOfAllIsNoticedWithoutAWordFromAnyone) {
@@ -345,7 +338,7 @@ TEST_F(ProxyNodeTest, StrangersThatDisagreeReplaceNobody) {
   Start({&leader, &follower, &learner});
   Replace(leader, 78);
   Replace(follower, 79);
-  Replace(learner, 78);
+  Replace(learner, 80);
   Run([] { return false; }, 700 * kMillisecond);
   EXPECT_EQ(replaced_by, 0U);
 }
@@ -363,8 +356,7 @@ TEST_F(ProxyNodeTest, ALargeAnswerComesInParts) {
 TEST_F(ProxyNodeTest, ANodeReachedByTwoAddressesHasOneConnection) {
   ProxyNode::Options options;
   options.pool.upstreams = {{"127.0.0.1", leader.port}, {"localhost", leader.port}};
-  proxy = std::make_unique<ProxyNode>(loop, *transport, options);
-  loop.Post([this] { proxy->Start(); });
+  StartWith(options);
   Until([&] { return proxy->pool().usable() == 1 && proxy->pool().known() == 1; });
   Run([] { return false; }, 300 * kMillisecond);
   EXPECT_EQ(leader.server().connections(), 1U);

@@ -102,9 +102,15 @@ class ProxyNodeTest : public testing::Test {
     for (FakeBackend* backend : upstreams) {
       options.pool.upstreams.push_back({"127.0.0.1", backend->port});
     }
-    proxy = std::make_unique<ProxyNode>(loop, *transport, options);
-    loop.Post([this] { proxy->Start(); });
+    StartWith(options);
     Until([&] { return proxy->pool().usable() == upstreams.size(); });
+  }
+  void StartWith(const ProxyNode::Options& options) {
+    proxy = std::make_unique<ProxyNode>(loop, *transport, options);
+    loop.Post([this] {
+      proxy->Start();
+      proxy->pool().Follow({77});
+    });
   }
   // Runs the loop until `done`, at most for `limit`; says whether it was.
   bool Run(std::function<bool()> done, Micros limit = 10 * kSecond) {

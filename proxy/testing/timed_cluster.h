@@ -168,6 +168,7 @@ class TimedClusterTest : public testing::Test {
     options.metrics = &metrics;
     proxy = std::make_unique<ProxyNode>(network.loop(), network, options);
     proxy->Start();
+    proxy->pool().Follow({77});
     network.RunFor(3 * kSecond);
   }
 

@@ -56,7 +56,7 @@ PROXY_LAYERS = ["proxy/requests", "proxy/pool", "proxy/routing"]
 
 # Pure parts: same inputs, same outputs. A folder, or a stem with its `stem_*` files; tests are left out.
 PURE = [
-    "common/raft/", "common/replica/", "common/auth/", "common/links/replacement",
+    "common/raft/", "common/replica/", "common/auth/", "common/links/census", "common/links/cluster_choice",
     *(f"common/api/watch/watch_{stem}" for stem in ("guard", "session", "writer")),
     *(f"client/{stem}" for stem in ("core", "credentials", "types", "endpoints", "keep_alive", "key_ledger", "retry",
                                     "session_revision", "watch_resume")),

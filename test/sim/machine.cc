@@ -9,6 +9,7 @@
 #include "common/base/check.h"
 #include "common/io/disk/replace_file.h"
 #include "common/mvcc/rocksdb/rocksdb_engine.h"
+#include "learner/affiliation_file.h"
 #include "learner/identity_file.h"
 
 namespace coppice::sim {
@@ -198,6 +199,7 @@ voter::VoterOptions Machine::OptionsOfVoter() const {
   options.log_bytes_kept = 0;
   options.corrupt_check_interval = plan_.corrupt_check_interval;
   options.attach = attach_options;
+  if (change_flags) change_flags(options);
   return options;
 }
 
@@ -243,40 +245,45 @@ void Machine::StartLearner() {
   const auto loaded = learner::LoadIdentity(disk_, kDataDir, NodeId(process_->RandomId()));
   if (!loaded.ok()) return Refuse(loaded.status());
   const learner::Identity identity = *loaded;
-  if (identity.cluster_id != 0) return OpenLearner(identity.cluster_id);
+  if (identity.cluster_id != 0) return OpenLearner();
   // As learner::FindCluster does, but without a thread that waits.
   io::TransportOptions transport;
   transport.hello.node_id = identity.id.value();
   transport.hello.boot_nonce = process_->RandomId();
   transport.hello.role = NodeRole::kLearner;
+  transport.hello.features |= io::kFeatureLineage;
   std::vector<api::Url> upstream;
   for (const std::string& name : names_.voters) upstream.push_back(PeerUrl(name));
   find_loop_ = process_->MakeLoop("find");
-  finder_ = std::make_unique<learner::ClusterFinder>(*process_, *find_loop_, transport, upstream);
-  find_loop_->Post([this, identity] {
-    finder_->Start([this, identity](const StatusOr<std::uint64_t>& found) {
-      fabric_.scheduler.After(0, [this, identity, found, starts = starts_] {
-        if (starts != starts_ || process_ == nullptr || process_->dead()) return;
-        finder_.reset();
-        process_->Forget(*find_loop_);
-        find_loop_.reset();
-        if (!found.ok()) return Refuse(found.status());
-        learner::Identity known = identity;
-        known.cluster_id = *found;
-        Status saved = disk_.CreateDirectories(kDataDir);
-        if (saved.ok()) saved = learner::SaveIdentity(disk_, kDataDir, known);
-        if (!saved.ok()) return Refuse(saved);
-        fabric_.running = process_.get();
-        OpenLearner(*found);
-        fabric_.running = nullptr;
-        process_->EndOfTurn();
-      });
+  find_transport_ = process_->MakeTransport(*find_loop_, transport, nullptr);
+  links::ClusterFinder::Callbacks callbacks;
+  callbacks.found = [this, id = identity.id](const links::Affiliation& found) {
+    fabric_.scheduler.After(0, [this, id, found, starts = starts_] {
+      if (starts == starts_ && process_ != nullptr && !process_->dead()) JoinCluster(id, found);
     });
-  });
+  };
+  finder_ =
+      std::make_unique<links::ClusterFinder>(*find_loop_, *find_transport_, upstream, callbacks);
+  find_loop_->Post([this] { finder_->Start(); });
   process_->Kick();
 }
 
-void Machine::OpenLearner(std::uint64_t /*cluster_id*/) {
+void Machine::JoinCluster(NodeId id, const links::Affiliation& found) {
+  finder_.reset();
+  find_transport_.reset();
+  process_->Forget(*find_loop_);
+  find_loop_.reset();
+  Status saved = disk_.CreateDirectories(kDataDir);
+  if (saved.ok()) saved = learner::SaveAffiliation(disk_, kDataDir, found);
+  if (saved.ok()) saved = learner::SaveIdentity(disk_, kDataDir, {id, found.cluster_id});
+  if (!saved.ok()) return Refuse(saved);
+  fabric_.running = process_.get();
+  OpenLearner();
+  fabric_.running = nullptr;
+  process_->EndOfTurn();
+}
+
+void Machine::OpenLearner() {
   learner::LearnerOptions options;
   options.flags = Flags();
   options.data_dir = kDataDir;
@@ -457,6 +464,7 @@ void Machine::Destroy() {
   process_->DropInput();
   port_.reset();
   finder_.reset();
+  find_transport_.reset();
   first_start_.reset();
   find_loop_.reset();
   voter_.reset();

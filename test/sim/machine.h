@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "learner/find_cluster.h"
+#include "common/links/cluster_finder.h"
 #include "learner/learner.h"
 #include "proxy/proxy.h"
 #include "test/sim/disk.h"
@@ -115,6 +115,7 @@ class Machine {
   ServedRevision served;
   // Of a voter, from its next start on.
   attach::Options attach_options;
+  std::function<void(voter::VoterOptions&)> change_flags;
   // It is to run, and to be like the others in the end.
   bool expected() const { return !damaged && !absent && !removed; }
 
@@ -124,7 +125,8 @@ class Machine {
   void OpenVoter();
   voter::VoterOptions OptionsOfVoter() const;
   void StartLearner();
-  void OpenLearner(std::uint64_t cluster_id);
+  void JoinCluster(NodeId id, const links::Affiliation& found);
+  void OpenLearner();
   void StartProxy();
   void OpenPort();
   process::Storage StorageOf();
@@ -156,7 +158,8 @@ class Machine {
 
   std::unique_ptr<Process> process_;
   std::unique_ptr<io::Loop> find_loop_;
-  std::unique_ptr<learner::ClusterFinder> finder_;
+  std::unique_ptr<io::Transport> find_transport_;
+  std::unique_ptr<links::ClusterFinder> finder_;
   std::unique_ptr<voter::FirstStart> first_start_;
   std::unique_ptr<voter::Voter> voter_;
   std::unique_ptr<learner::Learner> learner_;

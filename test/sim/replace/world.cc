@@ -59,6 +59,7 @@ class ReplaceWorld {
     AwaitFollowers();
     // An outage is no replacement, however long it lasts.
     if (rng_.Chance(0.3)) RestartVoters(rng_.Between(0, 15 * kSecond));
+    if (voters_.size() >= 3) Mislead();
     Write(3);
     AwaitFollowers();
     CompareHashes();
@@ -179,13 +180,13 @@ class ReplaceWorld {
 
   // --- Faults.
 
-  void BeginHistory(Revision fork) {
+  void BeginHistory(Revision fork, bool forced = false) {
     const bool auth = auth_ < 0 ? rng_.Chance(0.5) : auth_ != 0;
     histories_.Begin({.began = now(), .auth = auth, .fork = fork});
     Note(auth ? "histories-with-auth" : "histories-without-auth");
     RunFor(rng_.Between(0, rng_.Chance(0.15) ? 12 * kSecond : kSecond));
     const Micros spread = rng_.Chance(0.2) ? 3 * kSecond : kReplacePoll;
-    for (Machine& voter : voters_) StartWithin(voter, spread);
+    for (std::size_t i = 0; i < (forced ? 1 : voters_.size()); ++i) StartWithin(voters_[i], spread);
     writer_->Begin();
     RunFor(spread);
     AwaitWriter();
@@ -239,6 +240,88 @@ class ReplaceWorld {
     Note(longer() ? "new-histories-longer" : "new-histories-shorter");
     Heal();
     while (!survivors_.empty() && rng_.Chance(0.3)) CrashSurvivor();
+  }
+
+  // Shows the survivors a cluster that they must not follow.
+  void Mislead() {
+    Write(1);
+    RunFor(3 * kSecond);  // they confirm their cluster
+    switch (rng_.Below(4)) {
+      case 0:
+        return RunStray();
+      case 1:
+        return RunUnformed();
+      case 2:
+        return ForceAndReturn();
+      default:
+        return;
+    }
+  }
+
+  // Runs a voter on an empty disk, as a founder of another cluster, until Heal.
+  void Reinstall(Machine& machine, bool alone) {
+    machine.Kill(/*power_loss=*/false, rng_);
+    heals_.emplace_back([this, &machine, image = machine.Copy()] {
+      machine.Kill(/*power_loss=*/false, rng_);
+      machine.Restore(image);
+      machine.change_flags = nullptr;
+    });
+    machine.Wipe();
+    machine.change_flags = [alone](voter::VoterOptions& options) {
+      options.cluster_token = "another";
+      if (alone) options.initial_cluster.resize(1);
+    };
+    machine.Start();
+  }
+
+  void RunStray() {
+    Note("voters-stray");
+    Reinstall(voters_.front(), /*alone=*/true);
+    RunFor(3 * kSecond);
+    for (Machine& machine : survivors_) {
+      if (rng_.Chance(0.3)) continue;
+      machine.Kill(/*power_loss=*/false, rng_);
+      if (rng_.Chance(0.5)) machine.Wipe();
+      StartWithin(machine, kSecond);
+    }
+    RunFor(5 * kSecond);
+    if (rng_.Chance(0.3)) {
+      for (std::size_t i = 1; i < voters_.size(); ++i) voters_[i].Kill(/*power_loss=*/false, rng_);
+      RunFor(links::kDesertedAfter + 10 * kSecond);
+    }
+    Heal();
+    RestartVoters(0);
+  }
+
+  void RunUnformed() {
+    Note("voters-unformed");
+    voters_.back().Kill(/*power_loss=*/false, rng_);
+    for (std::size_t i = 0; i + 1 < voters_.size(); ++i) Reinstall(voters_[i], /*alone=*/false);
+    RunFor(kFollowWithin);
+    Heal();
+    RestartVoters(0);
+  }
+
+  // The lost voters return, and elect a leader, while the forced survivor reboots.
+  void ForceAndReturn() {
+    Note("voters-returning");
+    for (Machine& voter : voters_) voter.Kill(/*power_loss=*/false, rng_);
+    Machine& forced = voters_.front();
+    forced.change_flags = [](voter::VoterOptions& options) { options.force_new_cluster = true; };
+    writer_->UseFirstVoterOnly();
+    BeginHistory(Histories::kForkUnknown, /*forced=*/true);
+    Write(3);
+    AwaitFollowers();
+    AwaitWriter();
+    for (std::size_t i = 1; i < voters_.size(); ++i) StartWithin(voters_[i], kSecond);
+    forced.Kill(/*power_loss=*/false, rng_);
+    for (Machine& machine : survivors_) {
+      if (machine.role() == NodeRole::kProxy || rng_.Chance(0.5)) continue;
+      machine.Kill(/*power_loss=*/rng_.Chance(0.5), rng_);
+      StartWithin(machine, kSecond);
+    }
+    RunFor(kFollowWithin);
+    StartWithin(forced, 0);
   }
 
   void Heal() {

@@ -19,6 +19,7 @@ class HistoryWriter {
   // Finds where a new history forks, and sets up its authentication.
   void Begin();
   void Write(Revision count);
+  void UseFirstVoterOnly() { voters_ = 1; }
   bool idle() const { return requests_.empty(); }
   const Status& last_status() const { return last_status_; }
 
@@ -35,7 +36,7 @@ class HistoryWriter {
   int AnyVoter() { return static_cast<int>(world_.rng().Between(0, voters_ - 1)); }
 
   ClientWorld& world_;
-  const int voters_;
+  int voters_;
   Histories& histories_;
   UnaryCalls calls_;
   std::deque<Request> requests_;

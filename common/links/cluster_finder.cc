@@ -1,0 +1,77 @@
+#include "common/links/cluster_finder.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/log.h"
+
+namespace coppice::links {
+namespace {
+
+constexpr Micros kWaitForSilent = kSecond;
+constexpr Micros kPauseWhileUndecided = 500 * kMillisecond;
+
+}  // namespace
+
+ClusterFinder::ClusterFinder(io::Loop& loop, io::Transport& transport,
+                             const std::vector<api::Url>& upstreams, Callbacks callbacks)
+    : loop_(loop), transport_(transport), callbacks_(std::move(callbacks)) {
+  for (const api::Url& url : upstreams) places_.push_back({url.Address(), /*upstream=*/true});
+}
+
+ClusterFinder::~ClusterFinder() {
+  if (timer_ != 0) loop_.Cancel(timer_);
+}
+
+void ClusterFinder::Start() {
+  decide_by_ = kNever;
+  Survey::Observer& observer = *this;
+  survey_.emplace(loop_, transport_, places_, /*redial=*/true, observer);
+}
+
+void ClusterFinder::OnProgress() {
+  has_answer_ = true;
+  decide_by_ = std::min(decide_by_, loop_.now() + kWaitForSilent);
+  At(loop_.now(), &ClusterFinder::Decide);
+}
+
+void ClusterFinder::OnUnreachable(const PeerAddress& address, const Status& reason) {
+  if (std::exchange(failures_[address], reason.code()) == reason.code()) return;
+  if (callbacks_.unreachable) callbacks_.unreachable(address, reason);
+}
+
+void ClusterFinder::At(Time time, void (ClusterFinder::*step)()) {
+  if (timer_ != 0) loop_.Cancel(timer_);
+  timer_ = loop_.RunAt(time, [this, step] {
+    timer_ = 0;
+    (this->*step)();
+  });
+}
+
+void ClusterFinder::Decide() {
+  const Time now = loop_.now();
+  // Only an unchanged wait counts, or an election during a long tie would decide it.
+  Choice choice = ChooseCluster({}, survey_->sightings());
+  if (choice.advice == advice_ && now - kUnservedAfter >= advice_since_) {
+    choice = ChooseCluster({.unserved = true}, survey_->sightings());
+  }
+  const bool follows = choice.action == Choice::Action::kFollow;
+  // A majority without a leader may have a forced successor at a slower address.
+  const bool settled = follows && !choice.next.provisional &&
+                       std::ranges::any_of(survey_->sightings(), [&](const Sighting& node) {
+                         return node.has_leader && node.cluster_id == choice.next.cluster_id;
+                       });
+  if (!settled && !survey_->complete() && now < decide_by_) {
+    return At(decide_by_, &ClusterFinder::Decide);
+  }
+  survey_.reset();
+  if (follows) return callbacks_.found(choice.next);
+  At(now + kPauseWhileUndecided, &ClusterFinder::Start);
+  if (choice.advice.empty() || choice.advice == advice_) return;
+  advice_ = choice.advice;
+  advice_since_ = now;
+  COPPICE_LOG(kWarn, "{}", advice_);
+  if (callbacks_.undecided) callbacks_.undecided(advice_);
+}
+
+}  // namespace coppice::links
