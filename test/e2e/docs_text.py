@@ -46,6 +46,10 @@ def product_strings():
     return "\n".join(lines).replace('\\"', '"')
 
 
+def source_readmes():
+    return [Page(f"{directory}/README.md") for directory in SOURCE if (ROOT / directory / "README.md").exists()]
+
+
 def broken_links(page):
     for path, anchor in page.links():
         if not path.exists():
@@ -117,7 +121,7 @@ def planted_mistakes_are_found():
 
 def main():
     results = Results()
-    pages = manual()
+    pages = manual() + source_readmes()
     with_results = pages + pages_in("results")
     results.case("links and anchors resolve", check_pages, broken_links, with_results)
     results.case("source paths exist", check_pages, unknown_paths, with_results)
