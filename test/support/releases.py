@@ -8,7 +8,7 @@ import time
 from cluster import gateway
 from cluster.ctl import Tool
 from cluster.gateway import b64
-from support.harness import COPPICECTL, ROOT, eventually
+from support.harness import COPPICECTL, ROOT, eventually, leader
 
 FIXTURES = os.path.join(ROOT, "test", "upgrade", "fixtures")
 NO_READ_LEASES = {"duration_ms": 2000, "prefixes": []}
@@ -27,6 +27,15 @@ def ctl(cluster, name, *words, program="etcdctl"):
 
 def overview(cluster, name):
     return ctl(cluster, name, "cluster", program=COPPICECTL)
+
+
+def make_leader(cluster, name):
+    member = format(ctl(cluster, name, "get", "first")["header"]["member_id"], "x")
+
+    def leads():
+        try_ctl(cluster, leader(cluster), "move-leader", member)
+        return leader(cluster) == name
+    eventually(leads, 60)
 
 
 def try_read_lease(cluster, name, *words):

@@ -14,11 +14,12 @@ import sys
 import tempfile
 import threading
 
-from harness import BIN_DIR, LOADGEN, ROOT, Results, coppice, eventually, leader
+from harness import BIN_DIR, LOADGEN, ROOT, Results, coppice, eventually
 from support.load import forwarded
-from support.releases import (add_unix_member, ctl, downgrade, grant, leased_read, overview, post, read_lease, try_ctl,
-                              try_read_lease)
+from support.releases import (add_unix_member, ctl, downgrade, grant, leased_read, make_leader, overview, post,
+                              read_lease, try_ctl, try_read_lease)
 
+CURRENT = "0.15"
 ORDER = ["v1", "v2", "v3", "l1", "p1", "p2"]
 
 
@@ -151,15 +152,6 @@ def versions_at(cluster, name):
     return {node["name"]: node["version"] for node in overview(cluster, name)["nodes"]}
 
 
-def make_leader(cluster, name):
-    member = format(ctl(cluster, name, "get", "first")["header"]["member_id"], "x")
-
-    def leads():
-        try_ctl(cluster, leader(cluster), "move-leader", member)
-        return leader(cluster) == name
-    eventually(leads, 60)
-
-
 def upgrade_with_read_leases_refused(cluster):
     replace(cluster, "p1", BIN_DIR)
     assert leased_read(cluster, "p1", "first") == ("linearizable", "kept"), "all backends are old"
@@ -176,7 +168,7 @@ def upgrade_with_read_leases_refused(cluster):
             "needs cluster version 0.4: upgrade or remove", "voter v3 (version 0.3)", "proxy p2 (version 0.3)"))
     eventually(is_refused_by_name, 60)
     roll_with_leases(cluster, ["v3", "p2"], BIN_DIR)
-    wait_for_version(cluster, "0.14")
+    wait_for_version(cluster, CURRENT)
 
 
 def roll_back_to_0_3(old, cluster):
@@ -186,7 +178,7 @@ def roll_back_to_0_3(old, cluster):
     replace(cluster, "v3", old)
     eventually(lambda: post(cluster, "status").get("downgradeInfo") == {}, 60)
     make_leader(cluster, "v3")  # an old leader writes the version record, with newer nodes in it
-    eventually(lambda: versions_at(cluster, "v3") == dict.fromkeys(ORDER, "0.3") | {"v1": "0.14", "v2": "0.14"}, 60)
+    eventually(lambda: versions_at(cluster, "v3") == dict.fromkeys(ORDER, "0.3") | {"v1": CURRENT, "v2": CURRENT}, 60)
     wait_for_version(cluster, "0.3")
     roll_with_leases(cluster, ["v2", "v1"], old)
     eventually(lambda: versions_at(cluster, "v1") == dict.fromkeys(ORDER, "0.3"), 60)
@@ -208,17 +200,17 @@ def elect_each_voter(cluster):
         make_leader(cluster, name)
 
 
-def from_4c45e3b1():
-    """That release neither draws nor records term IDs, so each node ends up with other gaps in its list."""
-    old = build("4c45e3b1", "coppicectl")
+def between_elections(commit, version):
+    """A release before 0.14 neither draws nor records term IDs, so each node ends up with other gaps in its list."""
+    old = build(commit, "coppicectl")
     with cluster_of(old) as cluster:
         for programs, order in ((BIN_DIR, ORDER), (old, ORDER[::-1]), (BIN_DIR, ORDER[::-1])):
             if programs == old:
-                assert downgrade(cluster, "ENABLE", "0.13") == "0.13"
+                assert downgrade(cluster, "ENABLE", version) == version
             for name in order:
                 replace(cluster, name, programs)
                 elect_each_voter(cluster)
-            wait_for_version(cluster, "0.13" if programs == old else "0.14")
+            wait_for_version(cluster, version if programs == old else CURRENT)
             check_replicas_agree(cluster)
         for text in ("another history", "discards its data", "follows the new cluster"):
             assert text not in cluster.log_text(*ORDER), text
@@ -240,16 +232,21 @@ def from_format_3(commit, version):
     with cluster_of(old) as cluster:
         read_lease(cluster, "p1", "add", "first")
         roll_with_leases(cluster, ORDER, BIN_DIR)
-        wait_for_version(cluster, "0.14")
+        wait_for_version(cluster, CURRENT)
         backup = os.path.join(cluster.folder, "backup.db")
         ctl(cluster, "v1", "snapshot", "save", backup)
         assert downgrade(cluster, "ENABLE", version) == version
         roll_with_leases(cluster, ORDER[::-1], old)
         eventually(lambda: versions_at(cluster, "v1") == dict.fromkeys(ORDER, version), 60)
         roll_with_leases(cluster, ORDER[::-1], BIN_DIR)
-        wait_for_version(cluster, "0.14")
+        wait_for_version(cluster, CURRENT)
         eventually(lambda: leased_read(cluster, "l1", "first") == ("leased", "kept"), 60)
         check_backup_restores_with(old, backup)
+
+
+def from_fc24daec():
+    from_format_3("fc24daec", "0.14")
+    between_elections("fc24daec", "0.14")
 
 
 def from_59a3ce5():
@@ -258,7 +255,7 @@ def from_59a3ce5():
         upgrade_with_read_leases_refused(cluster)
         roll_back_to_0_3(old, cluster)
         roll_with_leases(cluster, ORDER, BIN_DIR)
-        wait_for_version(cluster, "0.14")
+        wait_for_version(cluster, CURRENT)
         read_lease(cluster, "p1", "add", "first")
         eventually(lambda: leased_read(cluster, "l1", "first") == ("leased", "kept"), 60)
         check_replicas_agree(cluster)
@@ -277,11 +274,11 @@ def from_db6f48a():
         refusal = try_ctl(cluster, "p1", "user", "add", "root:pw").stderr
         assert "needs cluster version 0.3: upgrade or remove proxy p2 (version 0.2)" in refusal, refusal
         replace(cluster, "p2", BIN_DIR)
-        wait_for_version(cluster, "0.14")
+        wait_for_version(cluster, CURRENT)
         assert downgrade(cluster, "ENABLE", "0.2") == "0.2"
         roll_with_leases(cluster, ORDER[::-1], old)
         roll_with_leases(cluster, ORDER[::-1], BIN_DIR)
-        wait_for_version(cluster, "0.14")
+        wait_for_version(cluster, CURRENT)
         eventually(lambda: add_unix_member(cluster).returncode == 0, 60)
         check_replicas_agree(cluster)
         check_auth_shuts_out_a_proxy_of(old, cluster)
@@ -303,12 +300,14 @@ def from_a464c51():
         eventually(lambda: ctl(cluster, "p1", "get", "first") and forwarded(cluster, "l1") > before, 60)
         replace(cluster, "p1", BIN_DIR, watchers=0)
         replace(cluster, "p2", BIN_DIR)
-        wait_for_version(cluster, "0.14")
+        wait_for_version(cluster, CURRENT)
         roll_with_leases(cluster, ["v1"], BIN_DIR)
 
 
 def main():
-    cases = {"4c45e3b1": ("upgrades, rolls back and upgrades again between elections", from_4c45e3b1),
+    cases = {"fc24daec": ("upgrades in either order and rolls back, also between elections", from_fc24daec),
+             "4c45e3b1": ("upgrades, rolls back and upgrades again between elections",
+                          lambda: between_elections("4c45e3b1", "0.13")),
              "e46c1b23": ("upgrades in either order and rolls back", lambda: from_format_3("e46c1b23", "0.13")),
              "7818b73e": ("upgrades in either order and rolls back", lambda: from_format_3("7818b73e", "0.13")),
              "94745eac": ("upgrades in either order and rolls back", lambda: from_format_3("94745eac", "0.12")),
