@@ -69,11 +69,11 @@ coppice_test(read_lease_test
   DEPS read_lease mvcc_testing)
 
 coppice_library(lessor
-  SOURCES lessor.cc
+  SOURCES lease_ages.cc lessor.cc
   DEPS mvcc base)
 
 coppice_test(lessor_test
-  SOURCES lessor_test.cc lessor_delay_test.cc
+  SOURCES lessor_test.cc lessor_delay_test.cc lessor_handover_test.cc
   DEPS lessor mvcc_testing)
 
 # The watch path at voters and learners. watch_wire is what a proxy needs of it too.

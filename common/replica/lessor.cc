@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/mutant.h"
+#include "common/base/rng.h"
 #include "common/mvcc/leases.h"
 
 namespace coppice::replica {
@@ -28,6 +29,8 @@ constexpr Micros kTogetherEvery = 100 * kMillisecond;
 constexpr std::size_t kEntryCheckpointsMax = 500;
 // Leases whose checkpoints are due within so long share an entry.
 constexpr Micros kCheckpointEvery = 500 * kMillisecond;
+// Per kCheckpointEvery. Each can cost a further entry, if its lease is still being renewed.
+constexpr std::size_t kEarlyCheckpointsMax = 100;
 constexpr Micros kConfirmedAgain = 10 * kMillisecond;  // between two looks for a newer round
 
 // What a client is told: no more than the TTL, though a new leader may give it more.
@@ -54,12 +57,16 @@ void Lessor::BeginToLead(Time now) {
   since_ = now;
   loading_ = true;
   load_at_ = 0;
+  store_.Visit(
+      [this](const mvcc::ReadView& view) { inherits_leases_ = mvcc::LeaseCount(view) > 0; });
+  previous_term_lasted_ = ages_.TermAge();
+  early_at_ = now + election_timeout_;  // renewals that waited for the election come first
 }
 
 void Lessor::StepDown(Output& out) {
   leads_ = loading_ = waits_for_round_ = false;
   while (!awaited_.empty()) AnswerWaiting(0, *awaited_.begin(), Kind::kAskAgain, out);
-  due_ = ended_ = DueQueue();
+  due_ = ended_ = early_ = DueQueue();
   revoking_ = 0;
   checkpoints_.items.clear();
   next_ = kNever;
@@ -94,22 +101,24 @@ Lessor::Slot Lessor::Load(Time now, const mvcc::Lease& lease) {
   if (!added && Leading(held) && held.granted == lease.granted) return slot;
   due_.Remove(slot);
   ended_.Remove(slot);
-  std::int64_t left = lease.remaining == 0 ? lease.ttl : lease.remaining;
-  if (COPPICE_MUTANT(kElectionEndsLeases)) left = (left + 1) / 2;
+  early_.Remove(slot);
+  Micros left = ages_.Remaining(lease);
+  if (COPPICE_MUTANT(kElectionEndsLeases)) left /= 2;
   const bool known = !added && held.granted == lease.granted;
   held.id = lease.id;
   held.granted = lease.granted;
   held.led_since = since_;
   held.ttl = lease.ttl;
   if (!COPPICE_MUTANT(kRevokeByOldDeadline) || !known) {
-    held.deadline = From(now) + left * kSecond;
+    held.deadline = From(now) + left;
   }
-  held.checkpoint_at = CheckpointAfter(now, left, lease.ttl);
+  held.checkpoint_at = CheckpointAfter(now, SecondsUp(left), lease.ttl);
   held.booked = false;
   held.checkpoint = lease.remaining != 0;
   held.proposed = Proposed::kNothing;
   held.clears = held.stale_clears = 0;
   due_.Add(slot, std::min(held.deadline, held.checkpoint_at));
+  PlanEarlyCheckpoint(now, slot, lease);
   return slot;
 }
 
@@ -125,6 +134,7 @@ std::optional<Lessor::Slot> Lessor::Find(Time now, std::int64_t id) {
 void Lessor::Forget(Slot slot) {
   due_.Remove(slot);
   ended_.Remove(slot);
+  early_.Remove(slot);
   slots_.erase(held_[slot].id);
   held_[slot] = Held();
   free_.push_back(slot);
@@ -133,7 +143,9 @@ void Lessor::Forget(Slot slot) {
 // --- What the store has taken.
 
 void Lessor::Applied(Time now, std::span<const mvcc::LeaseChange> changes, Output& out) {
+  AdvanceAges(now);
   for (const mvcc::LeaseChange& change : changes) {
+    if (round_interval_ != 0) ages_.Applied(change);
     if (change.kind == mvcc::LeaseChange::Kind::kGranted) {
       if (leads_) Load(now, change.lease);
       continue;
@@ -173,13 +185,15 @@ void Lessor::Cleared(Time now, Slot slot, Output& out) {
   // A duplicate of an earlier renewal cannot take back a revocation that is on its way.
   if (held.proposed == Proposed::kRevocation) return;
   held.proposed = Proposed::kNothing;
-  Renew(now, held);
+  Renew(now, slot);
   AnswerWaiting(now, slot, Confirms(now, confirmed_at_) ? Kind::kLives : Kind::kAskAgain, out);
 }
 
 // --- Questions.
 
-void Lessor::Renew(Time now, Held& lease) const {
+void Lessor::Renew(Time now, Slot slot) {
+  early_.Remove(slot);
+  Held& lease = held_[slot];
   lease.deadline = From(now) + lease.ttl * kSecond;
   lease.checkpoint_at = CheckpointAfter(now, lease.ttl, lease.ttl);
   lease.booked = false;
@@ -231,7 +245,7 @@ void Lessor::Take(Time now, const Question& question, Output& out) {
       COPPICE_MUTANT(kRenewWithoutQuorum) ? 0 : now - question.confirmed_at - election_timeout_;
   const std::int64_t late = SecondsUp(std::max<Micros>(excess, 0));
   if (question.renew) {
-    Renew(now, lease);
+    Renew(now, *slot);
     AnswerWaiting(now, *slot, late == 0 ? Kind::kLives : Kind::kAskAgain, out);
   }
   const std::int64_t remaining = Told(lease.deadline - now, lease.ttl) - late;
@@ -247,21 +261,27 @@ void Lessor::Take(Time now, const Question& question, Output& out) {
 // it.
 void Lessor::NoteRound(Time now, Time confirmed_at) {
   const Time before = std::exchange(confirmed_at_, confirmed_at);
-  const Micros gap_max = round_interval_ + round_trip_ + election_timeout_ / 4;
-  if (round_interval_ == 0 || now - std::max(before, since_) <= gap_max) return;
+  if (round_interval_ == 0 || now - std::max(before, since_) <= RoundGapMax()) return;
   stalled_at_ = before;
   grace_until_ = now + election_timeout_;
 }
 
+void Lessor::AdvanceAges(Time now) {
+  if (round_interval_ != 0) ages_.Advance(now, confirmed_at_ + RoundGapMax());
+}
+
 void Lessor::Step(Time now, bool leads, Time confirmed_at, Output& out) {
+  AdvanceAges(now);
   if (leads_ && !leads) StepDown(out);
   if (!leads_ && leads) BeginToLead(now);
+  ages_.SetTerm(applied_term_);
   NoteRound(now, confirmed_at);
   for (const Question& question : std::exchange(asked_, {})) Take(now, question, out);
   if (!leads_) return;
-  if (loading_) LoadSome(now);
   // An earlier leader's renewal may not be applied yet, and a checkpoint would then undo it.
   const bool caught_up = confirmed_at >= since_;
+  // Until then, the store can also be ahead of ages_.
+  if (loading_ && caught_up) LoadSome(now);
   const Time due_by = now < grace_until_ ? stalled_at_ : now;
   std::size_t left = kLookedAtMax;
   for (; caught_up && left > 0; --left) {
@@ -270,11 +290,13 @@ void Lessor::Step(Time now, bool leads, Time confirmed_at, Output& out) {
     LookAt(now, *slot, out);
   }
   RevokeEnded(now, std::min(confirmed_at, due_by), out);
+  if (!loading_ && early_.size() > 0) CheckpointEarly(now);
   ProposeCheckpoints(out);
   const bool postponed = (!caught_up || due_by < now) && due_.next() <= now;
-  waits_for_round_ = waits_for_round_ || postponed;
+  waits_for_round_ = waits_for_round_ || postponed || (!caught_up && inherits_leases_);
   next_ = postponed ? kNever : due_.next();
-  if (loading_ || left == 0) next_ = now;
+  if (!loading_) next_ = std::min(next_, std::max(early_at_, early_.next()));
+  if ((loading_ && caught_up) || left == 0) next_ = now;
   if (waits_for_round_) next_ = std::min(next_, now + kConfirmedAgain);
 }
 
@@ -302,15 +324,49 @@ void Lessor::LookAt(Time now, Slot slot, Output& out) {
   if (lease.checkpoint_at <= now && !std::exchange(lease.booked, true)) {
     lease.checkpoint_at = BookCheckpoint(now);
   }
-  if (lease.checkpoint_at <= now) {
-    lease.booked = false;
-    const std::int64_t remaining = SecondsUp(lease.deadline - now);
-    checkpoints_.items.push_back({lease.id, lease.granted, remaining});
-    lease.checkpoint = true;
-    lease.stale_clears = lease.clears;
-    lease.checkpoint_at = CheckpointAfter(now, remaining, lease.ttl);
-  }
+  if (lease.checkpoint_at <= now) Checkpoint(now, slot);
   due_.Add(slot, std::min(lease.deadline, lease.checkpoint_at));
+}
+
+void Lessor::Checkpoint(Time now, Slot slot) {
+  early_.Remove(slot);
+  Held& lease = held_[slot];
+  lease.booked = false;
+  const std::int64_t remaining = SecondsUp(lease.deadline - now);
+  checkpoints_.items.push_back({lease.id, lease.granted, remaining});
+  lease.checkpoint = true;
+  lease.stale_clears = lease.clears;
+  lease.checkpoint_at = CheckpointAfter(now, remaining, lease.ttl);
+}
+
+// The leases that have gone longest without an entry come first, so that each gets its turn.
+void Lessor::PlanEarlyCheckpoint(Time now, Slot slot, const mvcc::Lease& lease) {
+  const Micros ttl = lease.ttl * kSecond;
+  const bool had_time = previous_term_lasted_ > ttl / 2 + kCheckpointEvery + RoundGapMax();
+  if (round_interval_ == 0 || had_time) return;
+  const std::optional<Micros> age = ages_.Age(lease);
+  if (lease.remaining != 0) {
+    // A restart erases a voter's countdown, so its progress is logged too, and soon if this voter
+    // has itself started since the checkpoint.
+    const Micros advance = age ? ttl / 2 : kSecond;
+    early_.Add(slot, held_[slot].deadline - lease.remaining * kSecond + advance);
+  } else if (age) {
+    early_.Add(slot, now - *age + ttl);
+  } else {
+    Rng order(static_cast<std::uint64_t>(lease.id ^ since_));  // differs from term to term
+    early_.Add(slot, since_ - order.Between(0, ttl));
+  }
+}
+
+void Lessor::CheckpointEarly(Time now) {
+  if (now < early_at_) return;
+  for (std::size_t taken = 0; taken < kEarlyCheckpointsMax; ++taken) {
+    const std::optional<Slot> slot = early_.TakeDue(now);
+    if (!slot) return;
+    early_at_ = now + kCheckpointEvery;
+    const Held& lease = held_[*slot];
+    if (lease.proposed == Proposed::kNothing && lease.deadline > now) Checkpoint(now, *slot);
+  }
 }
 
 void Lessor::RevokeEnded(Time now, Time confirmed_at, Output& out) {

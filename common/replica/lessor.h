@@ -14,6 +14,7 @@
 #include "common/base/ids.h"
 #include "common/base/time.h"
 #include "common/mvcc/store.h"
+#include "common/replica/lease_ages.h"
 
 namespace coppice::replica {
 
@@ -27,13 +28,15 @@ namespace coppice::replica {
 //   timeout. It proposes nothing until it has applied its predecessors' entries;
 // - only a leader that a quorum has just confirmed answers, or revokes. A lease is revoked after a
 //   read round that began after its end;
-// - a lease that was not renewed for half its ttl has its remaining time logged: it ends, whatever
-//   the number of elections. Its next renewal is answered once the log has taken that back, with an
+// - a lease that was not renewed for half its ttl has its remaining time logged, and all voters
+//   count that down. Its next renewal is answered once the log has taken that back, with an
 //   entry that follows every checkpoint. Proposals may be lost, but must not be reordered;
+// - after a term too short for that, the next leader writes checkpoints early, at a limited rate.
+//   So an abandoned lease expires however many elections there are;
 // - after a stall of this leader, queued renewals get an election timeout to be served;
 // - nobody hears that a lease is gone before it is.
 //
-// Pure; thread: the core loop's. It runs on every voter, and does nothing unless this one leads.
+// Pure; thread: the core loop's. It runs on every voter, and has output only at the leader.
 class Lessor {
  public:
   struct Question {
@@ -64,7 +67,7 @@ class Lessor {
   };
 
   // `round_interval`: the longest time between two ReadIndex rounds of a working leader; 0:
-  // unknown.
+  // unknown, as on learners, which keep no LeaseAges.
   Lessor(const mvcc::Store& store, Micros election_timeout, Micros round_interval = 0)
       : store_(store), election_timeout_(election_timeout), round_interval_(round_interval) {}
 
@@ -74,6 +77,9 @@ class Lessor {
   }
   // The network's round trip to a quorum, which a proposal takes at least; 0: unknown.
   void SetRoundTrip(Micros round_trip) { round_trip_ = round_trip; }
+  // The term of the last applied entry.
+  void SetAppliedTerm(Term term) { applied_term_ = term; }
+  void SnapshotInstalled() { ages_.Reset(); }
   // The store has taken these.
   void Applied(Time now, std::span<const mvcc::LeaseChange> changes, Output& out);
   // `leads`: this node does. `confirmed_at`: as in Question, of the newest round.
@@ -111,17 +117,22 @@ class Lessor {
   void Forget(Slot slot);
 
   void Cleared(Time now, Slot slot, Output& out);
+  void AdvanceAges(Time now);
   void NoteRound(Time now, Time confirmed_at);
   bool Confirms(Time now, Time confirmed_at) const;
   void Take(Time now, const Question& question, Output& out);
-  void Renew(Time now, Held& lease) const;
+  void Renew(Time now, Slot slot);
   void Wait(Slot slot, const Question& question);
   void AnswerWaiting(Time now, Slot slot, Answer::Kind kind, Output& out);
   void LookAt(Time now, Slot slot, Output& out);
+  void Checkpoint(Time now, Slot slot);
+  void PlanEarlyCheckpoint(Time now, Slot slot, const mvcc::Lease& lease);
+  void CheckpointEarly(Time now);
   void RevokeEnded(Time now, Time confirmed_at, Output& out);
   Time BookCheckpoint(Time now);
   void ProposeCheckpoints(Output& out);
   Time From(Time now) const;
+  Micros RoundGapMax() const { return round_interval_ + round_trip_ + election_timeout_ / 4; }
 
   const mvcc::Store& store_;
   const Micros election_timeout_;
@@ -130,9 +141,10 @@ class Lessor {
   Time stalled_at_ = 0;   // leases that became due since then are left alone...
   Time grace_until_ = 0;  // ...until this time
   bool leads_ = false;
-  Time since_ = 0;            // of this leadership
-  Time confirmed_at_ = 0;     // of the newest round
-  bool loading_ = false;      // some leases were not looked at yet in this leadership
+  Time since_ = 0;         // of this leadership
+  Time confirmed_at_ = 0;  // of the newest round
+  bool loading_ = false;   // some leases were not looked at yet in this leadership
+  bool inherits_leases_ = false;
   std::int64_t load_at_ = 0;  // the id to go on with
 
   std::map<std::int64_t, Slot> slots_;  // by id
@@ -146,6 +158,12 @@ class Lessor {
   std::size_t booked_ = 0;  // how many are made then
   bool waits_for_round_ = false;
   Time next_ = kNever;
+
+  LeaseAges ages_;
+  Term applied_term_;
+  Micros previous_term_lasted_ = 0;  // as far as this voter saw it
+  DueQueue early_;                   // inherited leases, until they are renewed or checkpointed
+  Time early_at_ = 0;                // of the next batch of them
 
   std::vector<Question> asked_;
   mvcc::LeaseCheckpointOp checkpoints_;

@@ -1,11 +1,17 @@
 #!/usr/bin/python3
-"""A lease with 10,000 keys, revoked and expired: they all go in one revision, as a watch at each tier sees it."""
+"""A lease with 10,000 keys, revoked and expired: they all go in one revision, as a watch at each tier sees it.
+
+With the argument `long`: an abandoned lease expires while the leader keeps moving."""
 
 import contextlib
+import itertools
+import sys
+import time
 
 import harness
 from cluster.gateway import b64
 from support import stubs
+from support.releases import make_leader
 
 KEYS, A_TXN = 10_000, 100
 ALL = {"key": b64("l/"), "range_end": b64("l0")}
@@ -48,8 +54,30 @@ def revoke(channel, lease):
     stubs.ask(channel, "Lease", "LeaseRevoke", {"ID": lease})
 
 
+def expires_under_moving_leaders(cluster, term_s):
+    ttl, proxy, began = 20, cluster.node("p1").client, time.monotonic()
+    abandoned, renewed = ({"ID": stubs.call(proxy, "LeaseGrant", {"TTL": ttl})["ID"]} for _ in range(2))
+    voters, moved = itertools.cycle(cluster.nodes("voter")), began
+    while abandoned in stubs.call(proxy, "LeaseLeases")["leases"]:
+        assert time.monotonic() - began < 2 * ttl + 15, "the abandoned lease is still there"
+        if time.monotonic() - moved >= term_s:
+            assert int(stubs.call(proxy, "LeaseKeepAlive", renewed)["TTL"]) > 0
+            make_leader(cluster, next(node.name for node in voters if node.name != harness.leader(cluster)))
+            moved = time.monotonic()
+        time.sleep(0.2)
+    lasted = time.monotonic() - began
+    print(f"     a lease of {ttl} s lasted {lasted:.1f} s", flush=True)
+    assert lasted >= ttl and renewed in stubs.call(proxy, "LeaseLeases")["leases"]
+
+
 def main():
     results = harness.Results()
+    if sys.argv[1:] == ["long"]:
+        with harness.coppice(3, 0, 1) as cluster:
+            for term_s in (8, 2):
+                results.case(f"a lease expires though the leader moves every {term_s} s",
+                             expires_under_moving_leaders, cluster, term_s)
+        return results.close()
     with harness.coppice(3, 1, 1) as cluster:
         results.case("10,000 keys go with a lease that is revoked", go_at_once, cluster, revoke)
         results.case("10,000 keys go with a lease that expires", go_at_once, cluster, None)

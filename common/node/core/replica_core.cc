@@ -262,6 +262,7 @@ void ReplicaCore::TakeState(Time now) {
   board_.SetMembership(machine_.membership());
   admission_.Applied(index, machine_.rules().get());
   read_leases_.FollowList();
+  lessor_.SnapshotInstalled();
   applier_.Restart(index, term);
   if (keeps_log) {
     log_->SkippedTo(index);
@@ -312,9 +313,9 @@ void ReplicaCore::StepLog(Time now) {
 void ReplicaCore::StepLessor(Time now) {
   const Log::Standing standing = log_->standing();
   lessor_.SetRoundTrip(standing.round_trip);
+  lessor_.SetAppliedTerm(published_term_);
   lessor_.Step(now, standing.leads, gate_.fresh_as_of(), from_lessor_);
-  std::move(from_lessor_.commands.begin(), from_lessor_.commands.end(),
-            std::back_inserter(to_log_.commands));
+  for (std::string& each : from_lessor_.commands) to_log_.commands.push_back(std::move(each));
   from_lessor_.commands.clear();
 }
 
