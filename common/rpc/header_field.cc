@@ -37,9 +37,10 @@ std::uint32_t FlagIf(bool condition, std::uint32_t flag) {
   return condition ? flag : 0;
 }
 
+// gRPC libraries send metadata as it is given, even with whitespace around it.
 std::uint32_t TextFlags(std::string_view value) {
-  return FlagIf(!value.empty() && !Passes(nghttp2_check_header_value_rfc9113, value),
-                HeaderField::kInvalid);
+  if (value.empty() || Passes(nghttp2_check_header_value_rfc9113, value)) return 0;
+  return Passes(nghttp2_check_header_value, value) ? HeaderField::kGrpcOnly : HeaderField::kInvalid;
 }
 
 std::uint32_t MethodFlags(std::string_view value) {
@@ -69,8 +70,9 @@ std::uint32_t PathFlags(std::string_view value) {
   return FlagIf(value == "*", HeaderField::kAsteriskPath);
 }
 
+// etcd's older Go clients send a URL, a socket path or "#initially=[ENDPOINTS]".
 std::uint32_t HostFlags(std::string_view value) {
-  return FlagIf(!Passes(nghttp2_check_authority, value), HeaderField::kInvalid);
+  return Passes(nghttp2_check_authority, value) ? 0 : TextFlags(value) | HeaderField::kGrpcOnly;
 }
 
 std::uint32_t TeFlags(std::string_view value) {

@@ -54,6 +54,7 @@ class HeaderField {
     kGrpc = 1U << 14,
     kNeedsLeader = 1U << 15,
     kCoppice = 1U << 16,
+    kGrpcOnly = 1U << 17,  // HTTP forbids the value, but etcd's gRPC server accepts it
   };
   static constexpr std::uint32_t kPseudo = kHasMethod | kHasScheme | kHasPath | kHasAuthority;
   static constexpr std::uint32_t kUnique = kPseudo | kHasHost | kHasLength;

@@ -36,7 +36,7 @@ void RequestHead::Clear() {
 
 bool RequestHead::IsWellFormed() const {
   using F = HeaderField;
-  if (Has(F::kInvalid)) return false;
+  if (Has(grpc() ? F::kInvalid : F::kInvalid | F::kGrpcOnly)) return false;
   if (Has(F::kConnect)) return Has(F::kHasAuthority) && !Has(F::kHasScheme | F::kHasPath);
   if (!Has(F::kHasMethod) || !Has(F::kHasScheme) || !Has(F::kHasPath)) return false;
   if (!Has(F::kHasAuthority | F::kHasHost)) return false;
@@ -47,7 +47,8 @@ bool RequestHead::IsWellFormed() const {
 bool RequestHead::IsValidTrailer(nghttp2_rcbuf* name, nghttp2_rcbuf* value) {
   HeaderField field;
   field.Assign(name, value);
-  return (field.flags() & (HeaderField::kInvalid | HeaderField::kUnique)) == 0;
+  return (field.flags() &
+          (HeaderField::kInvalid | HeaderField::kGrpcOnly | HeaderField::kUnique)) == 0;
 }
 
 bool RequestHead::AddValue(HeaderField& field, nghttp2_rcbuf* name, nghttp2_rcbuf* value,

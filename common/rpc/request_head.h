@@ -32,6 +32,7 @@ class RequestHead {
   }
   // Whether the complete block has only valid fields, and the pseudo-headers that its method needs
   // (RFC 9113, section 8.3.1). Nothing else may be used of a block that is not well-formed.
+  // The host of a gRPC request can be any text, so such a request must not reach an HTTP route.
   bool IsWellFormed() const;
   static bool IsValidTrailer(nghttp2_rcbuf* name, nghttp2_rcbuf* value);
   // Fills an empty `metadata` with views into `text`, once the block is complete.

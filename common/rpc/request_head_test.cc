@@ -1,6 +1,8 @@
-// The server validates requests itself (RFC 9113, section 8), and must reject what nghttp2 would.
+// The server validates requests itself (RFC 9113, section 8), and must reject what nghttp2 would,
+// except for the values that etcd accepts in gRPC requests.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
@@ -48,6 +50,19 @@ bool Nghttp2Accepts(const HeaderList& fields) {
   nghttp2_session_del(session);
   nghttp2_session_callbacks_del(callbacks);
   return accepted;
+}
+
+// Replaces the values that only a gRPC request may have with ones that HTTP allows.
+HeaderList WithoutGrpcExceptions(HeaderList fields) {
+  const HeaderList::value_type grpc{"content-type", "application/grpc"};
+  if (std::find(fields.begin(), fields.end(), grpc) == fields.end()) return fields;
+  for (auto& [name, value] : fields) {
+    const bool host = name == ":authority" || name == "host";
+    const bool control = value.find_first_of(std::string_view("\r\0", 2)) != std::string::npos;
+    const bool padded = !name.starts_with(':') && (value == " a" || value == "a\t");
+    if ((host && !control) || padded) value = "a";
+  }
+  return fields;
 }
 
 // A valid request with up to three fields removed, changed or added.
@@ -148,7 +163,8 @@ TEST_F(RequestHeadTest, RejectsTheSameRequestsAsNghttp2) {
     for (int repeat = 0; repeat < 2; ++repeat) {
       stream_ += 2;
       client_.SendFrame(NGHTTP2_HEADERS, kLastBlock, stream_, client_.Block(fields));
-      ASSERT_NE(IsResetAsMalformed(), Nghttp2Accepts(fields)) << ::testing::PrintToString(fields);
+      ASSERT_NE(IsResetAsMalformed(), Nghttp2Accepts(WithoutGrpcExceptions(fields)))
+          << ::testing::PrintToString(fields);
     }
   }
 }

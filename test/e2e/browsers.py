@@ -9,8 +9,8 @@ import json
 import os
 import socket
 import subprocess
-import sys
 
+import grpc
 import websocket
 
 import harness
@@ -18,6 +18,7 @@ from cluster.gateway import b64
 
 LISTED = "https://ui.test"
 FLAGS = [f"--cors={LISTED}:443", f"--host-whitelist=db.test,{harness.HOST}"]
+CURL_STREAM_ERROR = 92
 VERSIONS = ("--http1.0", "--http1.1", "--http2-prior-knowledge")
 
 
@@ -93,6 +94,24 @@ def answers_preflights(address):
     assert headers["access-control-allow-headers"] == "accept, content-type, authorization", headers
 
 
+def takes_any_grpc_authority(address):
+    """The first three are what etcd's Go clients 3.5.0 and 3.4 send."""
+    for authority in (f"#initially=[{address};{address}]", f"http://{address}", "/run/my etcd.sock", "other.test"):
+        with grpc.insecure_channel(address, [("grpc.default_authority", authority)]) as channel:
+            channel.unary_unary("/etcdserverpb.Maintenance/Status")(b"", timeout=30, metadata=[("note", " padded ")])
+
+
+def grpc_exceptions_do_not_open_the_gateway(address):
+    key = {"key": b64("disguised")}
+    for host, kind in (("db.test:1/x", "text/plain"), ("db.test:1/x", "application/grpc"),
+                       ("other.test", "application/grpc")):
+        done = subprocess.run(["curl", "-si", "--http2-prior-knowledge", "-H", f"Host: {host}", "-H",
+                               f"Content-Type: {kind}", "-d", json.dumps(key), f"http://{address}/v3/kv/put"],
+                              stdout=subprocess.PIPE, text=True, timeout=30, check=False)
+        assert done.returncode == CURL_STREAM_ERROR or "grpc-status: 12" in done.stdout, done
+    assert "kvs" not in call(address, "kv/range", key)
+
+
 def serves_single_requests_over_websocket(address):
     with connect(address, "kv/put") as stream:
         stream.send(json.dumps({"key": b64("unary"), "value": b64("v" * 500_000)}))
@@ -152,8 +171,10 @@ def tls_and_metrics_ports_take_any_host():
             assert json.loads(stream.recv())["error"]["http_status"] == "Service Unavailable"
 
 
-SHARED = (watches_over_websocket, keeps_alive_over_websocket, streams_to_http10_without_chunks, answers_preflights)
-OWN = (serves_single_requests_over_websocket, ends_a_stream_at_its_timeout, refuses_other_origins_and_hosts)
+SHARED = (watches_over_websocket, keeps_alive_over_websocket, streams_to_http10_without_chunks, answers_preflights,
+          takes_any_grpc_authority)
+OWN = (serves_single_requests_over_websocket, ends_a_stream_at_its_timeout, refuses_other_origins_and_hosts,
+       grpc_exceptions_do_not_open_the_gateway)
 
 
 def main():
@@ -171,4 +192,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    harness.finish(main())

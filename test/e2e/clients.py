@@ -2,7 +2,7 @@
 """Official and common clients, unmodified, through a proxy: test/clients has a program for each. One whose
 toolchain is absent or too old, or whose packages cannot be fetched, is left out, and the run says so.
 
-  test/e2e/clients.py [python] [etcdctl] [go] [java] [rust] [plain] [auth]     default: all
+  test/e2e/clients.py [python] [etcdctl] [go] [old_go] [java] [rust] [plain] [auth]     default: all
 
 `plain` runs them with authentication off. `auth` runs them as a user with a short-lived token, which a lease and a
 watch must outlive; auth_cluster.py explains how to run that against etcd.
@@ -22,6 +22,8 @@ from support.docs_pages import Page
 from support.relayed import relayed
 
 CLIENTS = os.path.join(harness.ROOT, "test", "clients")
+NAMES = ("python", "etcdctl", "go", "old_go", "java", "rust")
+OLD_GO_RELEASES = ("3.5.0", "3.5.1", "3.5.9")  # etcdctl has the client of 3.4
 BUILD_S = 600
 TOKEN_TTL_S = 3
 WAIT_S = 8  # longer than the token and than the lease of 5 s that each program holds
@@ -77,6 +79,12 @@ def go(source):
     return [os.path.join(source, "clients")]
 
 
+def old_go(source, release):
+    path = tool("go", (1, 19), "version")
+    built(source, [path, "get", f"go.etcd.io/etcd/client/v3@v{release}"], [path, "build", "-o", "clients", "."])
+    return [os.path.join(source, "clients")]
+
+
 def java(source):
     tool("java", (11, 0), "-version")
     maven = [tool("mvn", (3, 6), "-version"), "-q", "-B"]
@@ -105,7 +113,7 @@ def commands(results, folder):
                "Java: jetcd": java, "Rust: etcd-client": rust}
     found = {}
     for name, make in clients.items():
-        if make.__name__ not in chosen(*(client.__name__ for client in clients.values())):
+        if make.__name__ not in chosen(*NAMES):
             continue
         source = os.path.join(CLIENTS, make.__name__)
         if os.path.isdir(source):
@@ -117,6 +125,18 @@ def commands(results, folder):
         except AssertionError as error:
             results.case(f"{name} builds", fail, error)
     return found
+
+
+def run_old_go(results, folder, endpoint):
+    for release in OLD_GO_RELEASES:
+        name = f"Go: clientv3 {release}"
+        source = shutil.copytree(os.path.join(CLIENTS, "old_go"), os.path.join(folder, release))
+        try:
+            results.case(name, run, *old_go(source, release), endpoint)
+        except LeftOut as why:
+            results.skip(name, why)
+        except AssertionError as error:
+            results.case(f"{name} builds", fail, error)
 
 
 def run_with_auth(results, system, programs):
@@ -161,6 +181,8 @@ def main():
         programs = commands(results, folder)
         if "plain" in modes and auth_cluster.Coppice in systems:
             with harness.coppice(3, 1, 1) as cluster:
+                if "old_go" in chosen(*NAMES):
+                    run_old_go(results, folder, cluster.node("p1").client)
                 for name, command in programs.items():
                     results.case(name, run, *command, cluster.node("p1").client)
                     if name.startswith("Go"):

@@ -13,11 +13,6 @@ QUOTA = 8 * MIB
 etcdctl = Tool("etcdctl", wait_s=60)
 
 
-def listed_endpoints(proxy):
-    """What --cluster expands to, without the scheme, which etcdctl 3.4 would send as part of :authority."""
-    return ",".join(url.split("//")[1] for each in call(proxy, "MemberList")["members"] for url in each["clientURLs"])
-
-
 def no_space_runbook(cluster, proxy):
     """compact, defrag and alarm disarm, with no pause between them."""
     def fill():
@@ -37,8 +32,9 @@ def no_space_runbook(cluster, proxy):
         assert int(status["dbSize"]) < QUOTA / 2 and int(status["dbSizeQuota"]) == QUOTA, status
     etcdctl(proxy, "alarm", "disarm")
     etcdctl(proxy, "put", "k", "small")
-    etcdctl(listed_endpoints(proxy), "defrag")
-    etcdctl(listed_endpoints(proxy), "endpoint", "hashkv")
+    etcdctl(proxy, "defrag", "--cluster")
+    etcdctl(proxy, "endpoint", "hashkv", "--cluster")
+    etcdctl(f"http://{proxy}", "endpoint", "status")
     assert "errors" not in call(proxy, "Status")
 
 
@@ -85,7 +81,7 @@ def corrupt_follower(cluster, proxy):
     corrupt(cluster, name)
     etcdctl(proxy, "compaction", str(revision(proxy)))
     harness.eventually(lambda: "errors" not in call(proxy, "Status"))
-    said = etcdctl.fails(listed_endpoints(proxy), "endpoint", "hashkv")
+    said = etcdctl.fails(proxy, "endpoint", "hashkv", "--cluster")
     assert "hashes differ" in said and f"{name} (" in said, said
     cluster.stop([name])
     cluster.config["extra"]["voter"] = ["--feature-gates=InitialCorruptCheck=true"]

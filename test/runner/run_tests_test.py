@@ -73,7 +73,7 @@ class SelectionTest(unittest.TestCase):
         self.assertLessEqual(executables - {"attach.py", "clients.py"},
                              {suite[0] for suite in in_all if len(suite) == 1})
         self.assertIn(["attach.py", "3.5"], in_ci)
-        self.assertIn(["clients.py", "python", "etcdctl", "go", "java", "rust"], in_all)
+        self.assertIn(["clients.py", "python", "etcdctl", "go", "old_go", "java", "rust"], in_all)
         self.assertIn(["clients.py", "python"], in_ci)
         self.assertNotIn(["patroni.py"], in_ci)
         self.assertLessEqual({"attach.py", "chaos.py", "conformance.py", "docs.py", "old_data.py", "../soak/soak.py"},

@@ -15,11 +15,12 @@ PARALLEL_MAX = 4
 # CI leaves these to the step `e2e-long`: they keep both cores busy with a load, large values or process starts.
 # Suites about keeping data and members do not belong here.
 HEAVY = [["chaos.py"], ["ctl.py"], ["ctl_auth.py"], ["watch_scale.py", "stalled"], ["large.py"], ["nginx.py"],
+         ["leases.py", "long"],
          ["bursts.py"], ["auth_jwt.py"], ["huge_revision.py"], ["proxy_links.py", "long"], ["list_storms.py", "long"],
          ["undo.py", "long"], ["undo_space.py", "long"], ["put_storms.py", "long"], ["histories.py", "long"],
          ["cluster_choice.py", "long"]]
 # CI leaves these to the step `consumers`: they need PostgreSQL, or download and compile client libraries.
-CONSUMERS = [["clients.py", "python", "etcdctl", "go", "java", "rust"], ["patroni.py"]]
+CONSUMERS = [["clients.py", "python", "etcdctl", "go", "old_go", "java", "rust"], ["patroni.py"]]
 # CI leaves these to the step `deployment`: they are slow, or need packaging tools, Kubernetes, Prometheus or a browser.
 DEPLOYMENT: list[list[str]] = [
     ["helm.py"], ["containers.py"],
