@@ -9,6 +9,7 @@
 #include "common/api/urls.h"
 #include "common/base/time.h"
 #include "common/node/requests/tuning.h"
+#include "common/process/data_dir/initial_cluster.h"
 #include "common/process/flags/flags.h"
 #include "voter/attach/flags.h"
 #include "voter/attach/options.h"
@@ -26,7 +27,8 @@ struct VoterOptions {
   std::vector<api::Url> listen_peer_urls;
   std::vector<api::Url> advertise_peer_urls;
   std::vector<std::pair<std::string, api::Url>> initial_cluster;
-  std::string discovery_srv;  // the domain whose SRV records replace initial_cluster
+  process::HostLookup look_up_host;  // null: peer URLs match only if they are spelled alike
+  std::string discovery_srv;         // the domain whose SRV records replace initial_cluster
   std::string discovery_srv_name;
   std::string cluster_token = "etcd-cluster";
   bool joins = false;   // --initial-cluster-state existing: it was added to a running cluster

@@ -4,12 +4,14 @@ follow, and who was removed, or has lost its disk, is not let in again."""
 
 import json
 import os
+import pathlib
 import shutil
 import sys
 import time
 
 import harness
 from harness import etcdctl
+from support import network
 from support.load import checked_load
 from support.operations import add_by_hand, local, members
 
@@ -131,6 +133,29 @@ def one_grows(cluster):
         lambda: "1" in etcdctl.run(cluster.node("v3").client, "--command-timeout=5s", "get", "kept").stdout)
 
 
+def joins_by_another_spelling(nodes, added, advertised, listed):
+    """The hosts are those in `member add`, --initial-advertise-peer-urls and --initial-cluster."""
+    founder, port = network.url(), harness.free_port()
+    first = nodes.start("voter", "a", listen_peer_urls=founder)
+    network.serves(first)
+    for words in (("user", "add", "root:pw"), ("auth", "enable")):
+        etcdctl(first, *words)
+    etcdctl(first, network.AS_ROOT, "member", "add", "b", f"--peer-urls=http://{added}:{port}")
+
+    def start(name, own, as_listed):
+        return nodes.start("voter", name, listen_peer_urls=f"http://{harness.HOST}:{port}",
+                           initial_cluster_state="existing", initial_advertise_peer_urls=f"http://{own}:{port}",
+                           initial_cluster=f"a={founder},{name}=http://{as_listed}:{port}")
+
+    start("stranger", "127.0.0.2", "127.0.0.2")
+    assert nodes.processes["stranger"].wait(network.PATIENCE_S) != 0
+    assert "add it first" in pathlib.Path("stranger.log").read_text()
+    second = start("b", advertised, listed)
+    network.await_ok(second, "/readyz")
+    found = etcdctl.json(second, network.AS_ROOT, "member", "list")["members"]
+    assert {each["name"]: each["peerURLs"] for each in found} == {"a": [founder], "b": [f"http://{added}:{port}"]}
+
+
 def main():
     results = harness.Results()
     with harness.coppice(5, 1, 1) as cluster:
@@ -145,6 +170,8 @@ def main():
         results.case("a cluster of one grows", one_grows, cluster)
     with harness.coppice(1, extra={"voter": ["--max-learners=2"]}) as cluster:
         results.case("--max-learners", takes_two_learners, cluster)
+    for hosts in ((harness.HOST, harness.HOST, "localhost"), ("localhost", harness.HOST, harness.HOST)):
+        results.case(f"a voter added as {hosts[0]} joins as {hosts[2]}", network.run, joins_by_another_spelling, *hosts)
     return results.close()
 
 

@@ -195,6 +195,7 @@ void FirstStart::AskCluster(std::uint64_t directory) {
   }
   joining_ = std::make_unique<Joining>(loop_, *join_transport_, OtherVoterUrls(options_),
                                        std::move(start), Rng(host_.RandomId()));
+  joining_->ResolveHostsWith(options_.look_up_host);
   Joining::BeforeReplace before_replace;
   if (may_rejoin_) before_replace = [this] { return LeaveAdmission(); };
   joining_->Start([this](const StatusOr<process::Joined>& joined) { ClusterAnswered(joined); },

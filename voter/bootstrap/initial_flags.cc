@@ -9,6 +9,7 @@ namespace coppice::voter {
 
 Status ApplyInitialFlags(std::string_view initial_cluster, io::Disk& disk, VoterOptions& options) {
   options.has_identity = HasIdentity(options, disk);
+  options.look_up_host = process::LookUpHostWithRetries;
   if (initial_cluster.empty()) {
     for (const api::Url& url : options.advertise_peer_urls) {
       options.initial_cluster.emplace_back(options.flags.name, url);

@@ -7,6 +7,7 @@
 #include "common/base/coding.h"
 #include "common/base/log.h"
 #include "common/base/version.h"
+#include "etcd/rpc.pb.h"
 
 namespace coppice::voter {
 namespace {
@@ -24,6 +25,31 @@ bool DecodeAnswer(std::string_view response, process::Joined& out) {
   out.self = NodeId(self);
   return whole && replica::DecodeMembership(members, out.members) &&
          out.members.Find(out.self) != nullptr;
+}
+
+// Drops the scheme, which the leader ignores too. Empty if a URL is malformed.
+std::vector<api::Url> PeerEndpoints(const std::vector<std::string>& urls) {
+  std::vector<api::Url> endpoints;
+  for (const std::string& text : urls) {
+    const auto url = api::ParseUrl("peer", text);
+    if (!url.ok()) return {};
+    endpoints.emplace_back(*url).tls = false;
+  }
+  return endpoints;
+}
+
+// Returns this voter's URLs as the cluster spells them, or unchanged if no member matches.
+std::vector<std::string> UrlsAsListed(const replica::MemberStart& start,
+                                      const etcdserverpb::MemberListResponse& list,
+                                      const process::HostLookup& look_up) {
+  const std::vector<api::Url> own = PeerEndpoints(start.peer_urls);
+  for (const etcdserverpb::Member& member : list.members()) {
+    // A member has no name until it has started.
+    if (!member.name().empty() && member.name() != start.name) continue;
+    std::vector<std::string> urls(member.peerurls().begin(), member.peerurls().end());
+    if (process::CheckAdvertisedUrls(PeerEndpoints(urls), own, look_up).ok()) return urls;
+  }
+  return start.peer_urls;
 }
 
 }  // namespace
@@ -53,25 +79,41 @@ void Joining::Ask(api::Method method) {
   for (std::size_t i = 1; i < others_.size(); ++i) {
     other.alternates.push_back(others_[(asked_ + i) % others_.size()].Address());
   }
+  const std::string request =
+      method == api::Method::kMemberList ? "" : replica::EncodeMemberStart(start_);
   asking_ = std::make_unique<PeerRequest>(
-      loop_, transport_, other,
-      PeerRequest::What{method, replica::EncodeMemberStart(start_), kJoinPatience},
-      Rng(rng_.Next()), [this, method](const Status& status, const std::string& response) {
+      loop_, transport_, other, PeerRequest::What{method, request, kJoinPatience}, Rng(rng_.Next()),
+      [this, method](const Status& status, const std::string& response) {
         Answered(method, status, response);
       });
 }
 
 void Joining::Answered(api::Method method, const Status& status, const std::string& response) {
+  if (method == api::Method::kMemberList) return Listed(status, response);
   process::Joined joined;
   joined.directory = start_.directory;
   if (status.ok() && DecodeAnswer(response, joined)) return done_(joined);
-  if (status.code() == StatusCode::kNotFound) return done_(status);
+  if (status.code() == StatusCode::kNotFound) {
+    return look_up_ ? Ask(api::Method::kMemberList) : done_(status);
+  }
   if (status.code() == StatusCode::kFailedPrecondition && method == api::Method::kMemberStart) {
     const Status may_replace = before_replace_ ? before_replace_() : status;
     return may_replace.ok() ? Ask(api::Method::kMemberReplace) : done_(may_replace);
   }
   TryAnother(method,
              status.ok() ? MakeStatus(StatusCode::kDataLoss, "a malformed answer") : status);
+}
+
+void Joining::Listed(const Status& status, const std::string& response) {
+  if (status.code() == StatusCode::kUnavailable || status.code() == StatusCode::kDeadlineExceeded) {
+    return TryAnother(api::Method::kMemberList, status);
+  }
+  etcdserverpb::MemberListResponse list;
+  if (status.ok() && list.ParseFromString(response)) {
+    start_.peer_urls = UrlsAsListed(start_, list, look_up_);
+  }
+  look_up_ = nullptr;
+  Ask(api::Method::kMemberStart);
 }
 
 std::string Joining::WhyWaiting(api::Method method, const Status& reason) const {

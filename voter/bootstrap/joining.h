@@ -5,12 +5,14 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/api/urls.h"
 #include "common/base/rng.h"
 #include "common/io/loop.h"
 #include "common/io/transport/transport.h"
+#include "common/process/data_dir/initial_cluster.h"
 #include "common/process/data_dir/joined_file.h"
 #include "voter/peer_request.h"
 
@@ -33,6 +35,9 @@ class Joining {
   Joining(io::Loop& loop, io::Transport& transport, std::vector<api::Url> others,
           replica::MemberStart start, Rng rng);
   ~Joining();
+  // If no member has this voter's URLs as they are spelled, it looks for one whose URLs resolve to
+  // the same addresses. `look_up` may block the loop.
+  void ResolveHostsWith(process::HostLookup look_up) { look_up_ = std::move(look_up); }
   // `done` runs once, from within a turn. An error: the cluster does not take this voter. Without
   // `before_replace`, it never asks for a replacement.
   void Start(Done done, BeforeReplace before_replace);
@@ -42,13 +47,15 @@ class Joining {
  private:
   void Ask(api::Method method);
   void Answered(api::Method method, const Status& status, const std::string& response);
+  void Listed(const Status& status, const std::string& response);
   std::string WhyWaiting(api::Method method, const Status& reason) const;
   void TryAnother(api::Method method, const Status& reason);
 
   io::Loop& loop_;
   io::Transport& transport_;
   const std::vector<api::Url> others_;
-  const replica::MemberStart start_;
+  replica::MemberStart start_;
+  process::HostLookup look_up_;  // null once it was used
   Rng rng_;
   Done done_;
   BeforeReplace before_replace_;

@@ -22,6 +22,7 @@ bool HasEndpoint(const std::vector<api::Url>& urls, const api::Url& wanted,
   if (std::find(urls.begin(), urls.end(), wanted) != urls.end()) return true;
   return std::any_of(urls.begin(), urls.end(), [&](const api::Url& url) {
     if (url.port != wanted.port || url.tls != wanted.tls) return false;
+    if (url.port == 0) return false;  // a Unix socket has no host to resolve
     const std::vector<std::string> left = look_up(url.host);
     const std::vector<std::string> right = look_up(wanted.host);
     return std::find_first_of(left.begin(), left.end(), right.begin(), right.end()) != left.end();
