@@ -100,20 +100,34 @@ TEST_F(AccessControlTest, EveryMethodHasAHandlerAndRefusesAnonymousCallers) {
   }
 }
 
-TEST_F(AccessControlTest, NoMethodSucceedsWhileTheRulesAreInDoubt) {
+TEST_F(AccessControlTest, OnlyStatusSucceedsWhileTheRulesAreInDoubt) {
   options.host = &host;
   node.emplace(loop, options, *store, core, forwarder);
   for (const api::MethodInfo& info : api::Methods()) {
     if (!info.to_node || api::ClearanceOf(info.method) == api::Clearance::kCluster) continue;
     const Client& client = Ask(info.method, info.method == api::Method::kRange ? "\x0a\x01k" : "",
                                {}, ReadMode::kSerializable);
-    EXPECT_FALSE(client.answers > 0 && client.status.ok()) << info.path;
+    EXPECT_EQ(client.answers > 0 && client.status.ok(), info.method == api::Method::kStatus)
+        << info.path;
   }
   const Client& waiting = Get({}, ReadMode::kSerializable);
   EXPECT_EQ(waiting.answers, 0);
   SetFacts(false);
   EXPECT_EQ(waiting.answers, 1);
   EXPECT_EQ(waiting.status, OkStatus());
+}
+
+TEST_F(AccessControlTest, AVoterThatReplaysItsLogGivesItsStatusButNoBackup) {
+  Make();
+  Facts facts;
+  facts.reached_floor = facts.below_mark = true;
+  node->FactsChanged(std::make_shared<const Facts>(facts));
+  const Client& status = Ask(api::Method::kStatus, "", {});
+  EXPECT_EQ(status.answers, 1);
+  EXPECT_EQ(status.status, OkStatus());
+  const Client& backup = Ask(api::Method::kSnapshot, "", {});
+  EXPECT_EQ(backup.status.code(), StatusCode::kUnavailable);
+  EXPECT_NE(MessageOf(backup.status).find("--data-dir"), std::string_view::npos);
 }
 
 TEST_F(AccessControlTest, AReadIsCheckedAgainstTheViewAfterItsRound) {

@@ -21,10 +21,11 @@ StateAccess::Options StateOptions(StateAccess::Options options, api::Node& node)
 // for the state, and writes go to the leader.
 bool NeedsState(api::Method method, const Facts& facts) {
   // A voter knows the members from its configuration.
-  if (method == api::Method::kClusterStatus) return facts.learner;
-  return method == api::Method::kSnapshot || method == api::Method::kHash ||
-         method == api::Method::kHashKv || method == api::Method::kKeyUsage ||
-         method == api::Method::kTop;
+  if (method == api::Method::kClusterStatus) return facts.learner && !facts.below_mark;
+  // A voter is about to replay the missing entries from its log. A learner may never get them.
+  if (method == api::Method::kSnapshot) return !(facts.learner && facts.below_mark);
+  return method == api::Method::kHash || method == api::Method::kHashKv ||
+         method == api::Method::kKeyUsage || method == api::Method::kTop;
 }
 
 // Writes and logins reach an attached etcd even while a load holds up all ReadIndex rounds. The
@@ -83,7 +84,8 @@ void IoNode::Serve(const api::Request& request, std::unique_ptr<api::Replier> re
     return replier->Fail(api::ToStatus(api::EtcdError::kNoLeader));
   }
   if (!state_.facts()->has_state && NeedsState(request.method, *state_.facts())) {
-    return replier->Fail(NoStateYet());
+    return replier->Fail(request.method == api::Method::kSnapshot ? WhyNoState(*state_.facts())
+                                                                  : NoStateYet());
   }
   const api::Clearance clearance = api::ClearanceOf(request.method);
   const bool checked_later =

@@ -76,7 +76,7 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
       waits_(*settings.waits),
       metrics_(metrics),
       rules_([this, none = std::make_shared<const auth::Rules>()]() -> const auth::RulesPtr& {
-        return facts_->rules_in_doubt() ? none : store_.View(index_).rules;
+        return facts_->withholds_data() ? none : store_.View(index_).rules;
       }),
       requests_(loop, node_, &watches_, settings.frontend.server.memory),
       transport_(

@@ -36,9 +36,11 @@ struct Facts {
   bool confirmed = true;   // a read round completed within 3 election timeouts (`hasleader`)
   bool learner = false;    // this process is a read learner
   // The store holds the cluster's data, though perhaps not the newest. False at a new node until it
-  // has installed a snapshot or applied the log up to when it joined, and while rules_in_doubt().
+  // has installed a snapshot or applied the log up to when it joined, and while withholds_data().
   bool has_state = false;
-  bool joining = false;  // it lacks has_state only because it is new
+  bool joining = false;        // it lacks has_state only because it is new
+  bool reached_floor = false;  // its rules are as new as any that it has enforced (ADR 0040)
+  bool below_mark = false;  // it lacks has_state only because it has served newer data (ADR 0054)
   bool ready = false;
   bool draining = false;
   bool commit_stalled = false;    // as in Log::Standing; reads still work
@@ -61,8 +63,9 @@ struct Facts {
   std::shared_ptr<ReadLeaseBoard> read_leases{};  // null until the core has started
 
   // Before its restart the node may have enforced newer rules, or served newer data, than its store
-  // has. It serves nothing until it reaches its rules floor and served mark, or completes a round.
-  bool rules_in_doubt() const { return !has_state && !joining; }
+  // has. Reads wait until it reaches its rules floor and served mark, or completes a round.
+  bool withholds_data() const { return !has_state && !joining; }
+  bool rules_in_doubt() const { return withholds_data() && !reached_floor; }
   bool serves_hasleader() const { return confirmed && stalled == nullptr; }
   bool has_readable_state() const { return has_state && attach_mode != mvcc::AttachMode::kLoading; }
 };

@@ -146,7 +146,7 @@ def rollback_waits_for_a_round(cluster):
         start_alone(cluster, name)
         assert "must reach a leader" in backup_status(cluster.client(name))[1], name
         expect(page_status(cluster, name), 503, name)
-        for words in (["get", KEY.decode(), "--consistency=serializable"], ["endpoint", "status"]):
+        for words in (["get", KEY.decode(), "--consistency=serializable"], ["member", "list"]):
             done = ctl(cluster, f"--endpoints={cluster.node(name).client}", "--command-timeout=300ms", *words)
             assert done.returncode != 0, (name, words, done.stdout)
     waiting = cluster.client("l1").start("Range", **READ)

@@ -18,6 +18,7 @@ bool Same(const Facts& a, const Facts& b) {
          a.joining == b.joining && a.read_leases == b.read_leases && a.attached == b.attached &&
          a.attach_mode == b.attach_mode && a.stalled == b.stalled &&
          a.low_on_disk == b.low_on_disk && a.unerased_index_bytes == b.unerased_index_bytes &&
+         a.reached_floor == b.reached_floor && a.below_mark == b.below_mark &&
          a.commit_stalled == b.commit_stalled && a.members != nullptr;
 }
 

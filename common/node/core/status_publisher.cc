@@ -44,7 +44,7 @@ StatusPublisher::CutOff StatusPublisher::NextCutOff(const Log& log) const {
 // and the cluster knows its addresses: a client that then asks any node for the members finds it.
 // Later a large command may be applied for a while, and it stays ready.
 bool StatusPublisher::IsReady(Time now, NodeId leader) const {
-  if (from_.applier.stuck() || from_.applier.behind() || RulesInDoubt()) return false;
+  if (from_.applier.stuck() || from_.applier.behind() || WithholdsData()) return false;
   if (!IsRegistered()) return false;
   if (!options_.learner) {
     if (!had_round_ || board_.cut_off()) return false;
@@ -141,11 +141,13 @@ bool StatusPublisher::Update(Time now, const Log& log, bool needs_snapshot) {
   const bool ready = stalled == nullptr && !needs_snapshot && IsReady(now, standing.leader);
   // Its own registration shows, even after a restart without a quorum, that it has caught up once.
   caught_up_once_ = caught_up_once_ || had_round_ || IsRegistered();
-  const bool has_state = caught_up_once_ && !RulesInDoubt();
-  const bool joining = !caught_up_once_ && !RulesInDoubt();
+  const bool has_state = caught_up_once_ && !WithholdsData();
+  const bool joining = !caught_up_once_ && !WithholdsData();
+  const bool below_mark = caught_up_once_ && ReachedFloor() && recovery_.pending();
   if (!state_changed_ && now < NextDeadline(log) && told.leader == standing.leader &&
       told.is_leader == standing.leads && told.term == term && told.confirmed == confirmed &&
       told.ready == ready && told.has_state == has_state && told.joining == joining &&
+      told.reached_floor == ReachedFloor() && told.below_mark == below_mark &&
       told.read_leases == from_.read_leases.board() && told.attached == attached &&
       told.stalled == stalled && told.low_on_disk == standing.low_on_disk &&
       told.unerased_index_bytes == unerased && told.commit_stalled == standing.commit_stalled) {
@@ -166,6 +168,8 @@ bool StatusPublisher::Update(Time now, const Log& log, bool needs_snapshot) {
   next.unerased_index_bytes = unerased;
   next.has_state = has_state;
   next.joining = joining;
+  next.reached_floor = ReachedFloor();
+  next.below_mark = below_mark;
   next.attached = attached;
   next.attach_mode = mvcc::ModeOf(from_.machine.attachment());
   next.quota_bytes = options_.quota_bytes;

@@ -70,9 +70,8 @@ class StatusPublisher {
   CutOff NextCutOff(const Log& log) const;
   bool IsReady(Time now, NodeId leader) const;
   bool IsRegistered() const { return from_.machine.registry().Find(options_.self) != nullptr; }
-  bool RulesInDoubt() const {
-    return recovery_.pending() || (!had_round_ && from_.applier.applied() < start_floor_);
-  }
+  bool ReachedFloor() const { return had_round_ || from_.applier.applied() >= start_floor_; }
+  bool WithholdsData() const { return recovery_.pending() || !ReachedFloor(); }
   void CheckRefusal();
   const char* CheckProgress(Time now, const Log::Standing& standing, bool needs_snapshot);
   bool HasLeader(const Log::Standing& standing) const;

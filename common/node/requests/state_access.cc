@@ -75,6 +75,14 @@ Status ResultDropped() {
                     "large meanwhile: read the keys to see what it did");
 }
 
+// Whether a restarted node holds the call. An operator who has lost the quorum needs each node's
+// status, which shows no keys, and a backup from the best one.
+bool AwaitsRecovery(api::Method method, const Facts& facts) {
+  if (!facts.withholds_data() || method == api::Method::kStatus) return false;
+  return facts.rules_in_doubt() ||
+         (method != api::Method::kSnapshot && method != api::Method::kClusterStatus);
+}
+
 }  // namespace
 
 StateAccess::StateAccess(io::Loop& loop, const Options& options, mvcc::Store& store, CorePort& core,
@@ -227,7 +235,7 @@ bool StateAccess::Permit(api::Clearance clearance, const api::Request& request,
     Park(request, std::move(replier));
   } else if (info != nullptr && !request.rules_confirmed &&
              (RulesAreStale(newest, options_.auth, loop_.now()) ||
-              (facts_->rules_in_doubt() && clearance != api::Clearance::kCluster))) {
+              (clearance != api::Clearance::kCluster && AwaitsRecovery(request.method, *facts_)))) {
     ConfirmRules(request, std::move(replier));
   } else {
     return true;

@@ -96,7 +96,7 @@ void MaintenanceService::ReportStatus(const api::Request& /*request*/,
   response.mutable_downgradeinfo()->set_enabled(target != 0);
   if (target != 0) response.mutable_downgradeinfo()->set_targetversion(VersionName(target) + ".0");
   if (facts.leader == NodeId()) response.add_errors("etcdserver: no leader");
-  if (!facts.has_state) response.add_errors(std::string(MessageOf(NoStateYet())));
+  if (!facts.has_state) response.add_errors(std::string(MessageOf(WhyNoState(facts))));
   for (const auto& [member, type] : facts.alarms) response.add_errors(AlarmText(member, type));
   if (facts.stalled != nullptr) response.add_errors(facts.stalled);
   if (facts.commit_stalled) response.add_errors(api::kCommitStalled);

@@ -34,6 +34,24 @@ inline Status NoStateYet() {
                     "endpoint");
 }
 
+// Explains the lack of Facts::has_state to an operator who asks for the status or a backup.
+inline Status WhyNoState(const Facts& facts) {
+  if (facts.rules_in_doubt()) {
+    // Not Unavailable: etcdctl would retry a backup for minutes.
+    return MakeStatus(StatusCode::kFailedPrecondition,
+                      "coppice: this node's users and roles may be outdated after an upgrade or a "
+                      "crash, so it must reach a leader first; for a backup without one, stop it "
+                      "and run `coppicectl snapshot save --data-dir=DIR FILE`");
+  }
+  if (!facts.below_mark) return NoStateYet();
+  return MakeStatus(
+      StatusCode::kUnavailable,
+      facts.learner ? "coppice: this learner lost its newest writes in a crash; reads wait for "
+                      "them, and a backup lacks them"
+                    : "coppice: this voter is replaying its log after a crash; for a backup, "
+                      "wait, or stop it and run `coppicectl snapshot save --data-dir=DIR FILE`");
+}
+
 template <typename Message>
 void Reply(api::Replier& replier, const Message& message, const api::Served& served) {
   std::string bytes;
