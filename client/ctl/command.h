@@ -26,6 +26,8 @@ class Command {
   virtual std::string name() const = 0;   // "put", "endpoint status"
   virtual std::string usage() const = 0;  // its arguments
   virtual std::string summary() const = 0;
+  // The name, followed by a parsed flag that changes which global flags apply.
+  virtual std::string variant() const { return name(); }
   virtual void AddFlags(FlagSet&) {}
   // Reads the command's own passwords. As in etcdctl, they come before the one for --user.
   virtual Outcome ReadPasswords(const std::vector<std::string>& /*arguments*/) { return {}; }

@@ -64,7 +64,9 @@ class StatusCommand final : public EndpointCommand {
                                  [&](const Stubs& stubs, grpc::ClientContext& call, auto& reply) {
                                    return stubs.maintenance->Status(&call, {}, &reply);
                                  });
-      if (result.login_failed) return context.session.Report(result);
+      if (result.login_failed) {
+        return context.session.ReportLogin(result, "read the metric coppice_applied_index");
+      }
       if (result.ok()) {
         list.push_back(std::move(one));
       } else {

@@ -55,8 +55,8 @@ void PrintSettings(Options& options) {
 Outcome PrepareClient(Command& command, const std::set<std::string>& given,
                       const std::vector<std::string>& arguments, Options& options) {
   options.command_timeout_given = given.contains("command-timeout");
-  for (const std::string& flag : UnusedFlags(command.name(), options.write_out, given)) {
-    WarnOfUnusedFlag(flag, flag == "hex" ? "on this output" : "on " + command.name());
+  for (const std::string& flag : UnusedFlags(command.variant(), options.write_out, given)) {
+    WarnOfUnusedFlag(flag, flag == "hex" ? "on this output" : "on " + command.variant());
   }
   if (!UsesConsistencyFlags(command.name())) {  // A server would still check their values.
     options.max_staleness.clear();
@@ -69,9 +69,9 @@ Outcome PrepareClient(Command& command, const std::set<std::string>& given,
     // An unset shell variable must not turn TLS off.
     if (given.contains(flag) && path->empty()) return BadArgs(fmt::format("--{} is empty", flag));
   }
+  if (IsOffline(command.variant())) return {};
   if (Outcome failed = ReadTls(options)) return failed;
   if (Outcome failed = command.ReadPasswords(arguments)) return failed;
-  if (IsOffline(command.name())) return {};
   if (Outcome failed = ReadCredentials(given, options.credentials)) return failed;
   return DiscoverEndpoints(options);
 }

@@ -120,6 +120,17 @@ Outcome Session::Report(const client::CallResult& result) const {
   return Failure{result.login_failed ? kExitBadConnection : kExitError, Explain(result.status)};
 }
 
+Outcome Session::ReportLogin(const client::CallResult& result, std::string_view instead) const {
+  Outcome failed = Report(result);
+  const StatusCode code = result.status.code();
+  if (failed && result.reached &&
+      (code == StatusCode::kDeadlineExceeded || code == StatusCode::kUnavailable)) {
+    failed->message += fmt::format(
+        "\nA login needs a quorum. Without one, use a client certificate, or {}", instead);
+  }
+  return failed;
+}
+
 Outcome Session::Report(const client::Watcher& watcher) const {
   return Report({.outcome = client::Outcome::kNotDone,
                  .status = watcher.status(),

@@ -66,6 +66,8 @@ class Session {
   Outcome Unreachable() const;
   // What to tell the user of a watch that ended without the server's cancel.
   Outcome Report(const client::Watcher& watcher) const;
+  // Reports a failed login. If the quorum may be lost, it adds what to do `instead`.
+  Outcome ReportLogin(const client::CallResult& result, std::string_view instead) const;
   // For a separate client with this session's TLS settings, credentials and timeouts.
   client::ClientOptions OptionsFor(std::vector<std::string> endpoints) const;
 

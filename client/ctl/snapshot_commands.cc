@@ -1,6 +1,7 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <boost/interprocess/file_mapping.hpp>
 #include <boost/interprocess/mapped_region.hpp>
 #include <cerrno>
@@ -14,6 +15,7 @@
 
 #include "client/ctl/command.h"
 #include "client/ctl/history/extract.h"
+#include "client/ctl/offline/stopped_node.h"
 #include "client/ctl/progress_bar.h"
 #include "client/ctl/restore.h"
 #include "client/ctl/unused_flags.h"
@@ -134,29 +136,51 @@ Status WriteToStdout(std::string_view piece) {
   return MakeStatus(StatusCode::kUnavailable, std::generic_category().message(errno));
 }
 
+// Whether a new file at `path` would be in `directory` or below it.
+bool IsInside(const std::string& path, const std::string& directory) {
+  namespace fs = std::filesystem;
+  std::error_code ignored;
+  const fs::path outer = fs::canonical(directory, ignored);
+  const fs::path inner = fs::canonical(fs::absolute(path, ignored).parent_path(), ignored);
+  return !outer.empty() &&
+         std::mismatch(outer.begin(), outer.end(), inner.begin(), inner.end()).first == outer.end();
+}
+
 class SaveCommand final : public Command {
  public:
   std::string name() const override { return "snapshot save"; }
   std::string usage() const override { return "<filename>"; }
   std::string summary() const override { return "Saves a backup of all data, in etcd's format"; }
+  std::string variant() const override {
+    return data_dir_.empty() ? name() : name() + " --data-dir";
+  }
   void AddFlags(FlagSet& flags) override {
     flags.Bool("stdout", &to_stdout_, "write the backup to standard output instead of a file");
+    flags.Text("data-dir", &data_dir_, "read a stopped node's directory or a kept store, offline");
+    flags.RequireSingleValue();
+    flags.Bool("without-log", &without_log_,
+               "with --data-dir: ignore a voter's lost or corrupt log");
   }
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     std::string path = "standard output";
     if (Outcome failed = to_stdout_ ? CheckStdout(arguments) : FileOf(arguments, "save", path)) {
       return failed;
     }
+    if (!data_dir_.empty()) return RunOffline(path);
+    if (without_log_) return BadArgs("--without-log needs --data-dir");
     for (const std::string& endpoint : context.session.endpoints()) {
       const Stubs stubs(endpoint, context.options.tls);
       if (!stubs.Connected(context.options.dial_timeout)) continue;
       client::Client client(context.session.OptionsFor({endpoint}));
       const auto login = client.LogIn();
-      if (!login.ok()) return context.session.Report(login);
+      if (!login.ok()) {
+        return context.session.ReportLogin(
+            login, "stop the node and run `coppicectl snapshot save --data-dir=DIR FILE`");
+      }
       std::string version;
-      const Status saved = to_stdout_
-                               ? Fetch(stubs, context.options, login.reply, WriteToStdout, version)
-                               : Save(stubs, context.options, login.reply, path, version);
+      const Status saved = Save(path, [&](const BackupSink& add) {
+        return Fetch(stubs, context.options, login.reply, add, version);
+      });
       if (!saved.ok()) return Failure{kExitInterrupted, Named(path, saved)->message};
       if (to_stdout_) return {};
       fmt::print("Snapshot saved at {}\n", path);
@@ -173,17 +197,35 @@ class SaveCommand final : public Command {
     return BadArgs("a backup is binary and standard output is a terminal: redirect it");
   }
 
-  static Status Save(const Stubs& stubs, const Options& options, const std::string& token,
-                     const std::string& path, std::string& version) {
+  Outcome RunOffline(const std::string& path) const {
+    if (!to_stdout_ && IsInside(path, data_dir_)) {
+      return BadArgs(fmt::format("{} is inside --data-dir: save the backup elsewhere", path));
+    }
+    for (const std::string& kept : KeptStoresIn(data_dir_)) {
+      fmt::print(stderr, "Note: a kept store needs its own backup: --data-dir={}\n", kept);
+    }
+    const auto node = StoppedNode::Open(data_dir_, without_log_);
+    if (!node.ok()) return Named(data_dir_, node.status());
+    for (const std::string& text : node->warnings()) fmt::print(stderr, "Warning: {}\n", text);
+    const Status saved = Save(path, [&](const BackupSink& add) { return node->WriteBackup(add); });
+    if (!saved.ok()) return Failure{kExitInterrupted, Named(path, saved)->message};
+    if (!to_stdout_) fmt::print("Snapshot saved at {}\n", path);
+    fmt::print(to_stdout_ ? stderr : stdout, "{}\n", node->Summary());
+    return {};
+  }
+
+  Status Save(const std::string& path,
+              const std::function<Status(const BackupSink&)>& source) const {
+    if (to_stdout_) return source(WriteToStdout);
     io::PosixDisk disk;
     COPPICE_ASSIGN_OR_RETURN(const auto download, Download::Begin(disk, path));
     const auto add = [&](std::string_view piece) { return download->Add(piece); };
-    COPPICE_RETURN_IF_ERROR(Fetch(stubs, options, token, add, version));
+    COPPICE_RETURN_IF_ERROR(source(add));
     return download->Finish();
   }
 
   static Status Fetch(const Stubs& stubs, const Options& options, const std::string& token,
-                      const std::function<Status(std::string_view)>& add, std::string& version) {
+                      const BackupSink& add, std::string& version) {
     grpc::ClientContext call;
     if (!token.empty()) call.AddMetadata(std::string(client::kTokenKey), token);
     // The default timeout is too short for a backup, so only an explicit one applies.
@@ -221,6 +263,8 @@ class SaveCommand final : public Command {
   }
 
   bool to_stdout_ = false;
+  std::string data_dir_;
+  bool without_log_ = false;
 };
 
 class SnapshotStatusCommand final : public Command {

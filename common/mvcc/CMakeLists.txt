@@ -67,6 +67,7 @@ coppice_library(mvcc_rocksdb
     rocksdb/rocksdb_faults.cc
     rocksdb/rocksdb_log.cc
     rocksdb/rocksdb_merger.cc
+    rocksdb/rocksdb_reader.cc
     rocksdb/rocksdb_space.cc
     rocksdb/rocksdb_threads.cc
   DEPS mvcc base ${COPPICE_ROCKSDB_LIBS} Threads::Threads ${CMAKE_DL_LIBS})

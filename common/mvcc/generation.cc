@@ -31,35 +31,6 @@ Status Damaged(std::string_view what) {
   return MakeStatus(StatusCode::kDataLoss, "store: " + std::string(what));
 }
 
-Status CheckFormat(KvEngine& engine) {
-  std::string version;
-  const Status status = engine.Get(Family::kMeta, kMetaFormat, version);
-  const std::string ours = std::to_string(kFormatVersion);
-  if (status.ok()) {
-    for (int known = kFormatVersion; known <= kFormatVersionMax; ++known) {
-      if (version == std::to_string(known)) return OkStatus();
-    }
-    return MakeStatus(StatusCode::kFailedPrecondition,
-                      "store: format " + version + " is not one that this release reads (1 to " +
-                          std::to_string(kFormatVersionMax) +
-                          "); run the release that wrote it, or a newer one");
-  }
-  if (status.code() != StatusCode::kNotFound) return status;
-  bool empty = true;
-  for (const Family family : {Family::kMeta, Family::kRev}) {
-    COPPICE_RETURN_IF_ERROR(engine.Scan(family, "", "", [&empty](auto, auto) {
-      empty = false;
-      return false;
-    }));
-  }
-  if (!empty) {
-    return MakeStatus(StatusCode::kFailedPrecondition,
-                      "store: the directory holds data that is not a coppice store");
-  }
-  return engine.Apply(
-      std::vector<KvEngine::Write>{{Family::kMeta, std::string(kMetaFormat), ours}});
-}
-
 Status LoadMeta(GenerationImpl& generation) {
   AppliedState& state = generation.state;
   std::string bytes;
@@ -216,6 +187,35 @@ class RowLoader {
 };
 
 }  // namespace
+
+Status CheckFormat(KvEngine& engine) {
+  std::string version;
+  const Status status = engine.Get(Family::kMeta, kMetaFormat, version);
+  const std::string ours = std::to_string(kFormatVersion);
+  if (status.ok()) {
+    for (int known = kFormatVersion; known <= kFormatVersionMax; ++known) {
+      if (version == std::to_string(known)) return OkStatus();
+    }
+    return MakeStatus(StatusCode::kFailedPrecondition,
+                      "store: format " + version + " is not one that this release reads (1 to " +
+                          std::to_string(kFormatVersionMax) +
+                          "); run the release that wrote it, or a newer one");
+  }
+  if (status.code() != StatusCode::kNotFound) return status;
+  bool empty = true;
+  for (const Family family : {Family::kMeta, Family::kRev}) {
+    COPPICE_RETURN_IF_ERROR(engine.Scan(family, "", "", [&empty](auto, auto) {
+      empty = false;
+      return false;
+    }));
+  }
+  if (!empty) {
+    return MakeStatus(StatusCode::kFailedPrecondition,
+                      "store: the directory holds data that is not a coppice store");
+  }
+  return engine.Apply(
+      std::vector<KvEngine::Write>{{Family::kMeta, std::string(kMetaFormat), ours}});
+}
 
 StatusOr<std::unique_ptr<GenerationImpl>> GenerationImpl::Load(std::unique_ptr<KvEngine> from,
                                                                const StoreOptions& options) {

@@ -83,4 +83,8 @@ class Retired {
   const std::shared_ptr<List> list_ = std::make_shared<List>();
 };
 
+// FailedPrecondition unless `engine` has a store in a format that this release reads. An empty
+// engine becomes a new store.
+Status CheckFormat(KvEngine& engine);
+
 }  // namespace coppice::mvcc

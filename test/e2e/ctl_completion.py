@@ -18,7 +18,7 @@ from cluster.ctl import environment
 COMPLETIONS = {"mov": "move-leader", "--endpoints=a:1 alarm d": "disarm", "get key --min-m": "--min-mod-rev",
                "get --order D": "DESCEND", "get --write-out=p": "--write-out=protobuf",
                "read-lease du": "duration", "get --consistency=le": "--consistency=leased",
-               "snapshot restore back": "backup.db"}
+               "snapshot restore back": "backup.db", "snapshot save --data": "--data-dir"}
 ENVIRONMENT = environment(PATH=os.path.dirname(COPPICECTL) + os.pathsep + os.environ["PATH"], TERM="dumb",
                           ETCDCTL_USER="would-be-prompted", ETCDCTL_CACERT="missing.pem")
 

@@ -36,8 +36,9 @@ ARROWS = {
     # io for rpc's sake, whose interface is in terms of io's loops.
     "api": {"auth", "load", "rpc", "trace", "io", "mvcc_types", "proto", "base"},
     "client": {"rpc", "proto", "base"},
-    # Restores backups too, so it knows what a voter keeps where.
-    "ctl": {"client", "process", "api", "backup", "mvcc", "mvcc_types", "mvcc_rocksdb", "io", "proto", "base"},
+    # Restores backups and reads data directories, so it knows their layout and can replay a log.
+    "ctl": {"client", "process", "api", "backup", "mvcc", "mvcc_types", "mvcc_rocksdb", "state", "wal", "io",
+            "proto", "base"},
     "process": {"api", "auth", "load", "replica", "rpc", "tls", "trace", "io", "base"},
     "links": {"api", "auth", "replica", "mvcc_types", "trace", "io", "proto", "base"},
     "ui": {"links", "api", "auth", "load", "rpc", "replica", "io", "base"},

@@ -278,4 +278,23 @@ StatusOr<std::unique_ptr<File>> PosixDisk::Lock(const std::string& path) {
   return file;
 }
 
+StatusOr<std::unique_ptr<File>> ReadOnlyDisk::Open(const std::string& path, Mode mode) {
+  if (mode != Mode::kMustExist) return Refuse(path);
+  const int fd = OpenRaw(path, O_RDONLY);
+  if (fd < 0) return ErrnoStatus("open", path, errno);
+  return std::make_unique<PosixFile>(fd, path);
+}
+
+StatusOr<std::unique_ptr<File>> ReadOnlyDisk::Lock(const std::string& path) {
+  COPPICE_ASSIGN_OR_RETURN(auto file, Open(path, Mode::kMustExist));
+  const int fd = static_cast<PosixFile&>(*file).fd();
+  if (RetryInterrupted([&] { return flock(fd, LOCK_SH | LOCK_NB); }) == 0) return file;
+  if (errno != EWOULDBLOCK) return ErrnoStatus("lock", path, errno);
+  return MakeStatus(StatusCode::kFailedPrecondition, "another process has locked " + path);
+}
+
+Status ReadOnlyDisk::Refuse(const std::string& path) {
+  return MakeStatus(StatusCode::kPermissionDenied, path + " is open for reading only");
+}
+
 }  // namespace coppice::io

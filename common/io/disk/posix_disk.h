@@ -24,4 +24,24 @@ class PosixDisk final : public Disk {
   StatusOr<std::unique_ptr<File>> Lock(const std::string& path) override;
 };
 
+// ReadOnlyDisk is the real file system for tools that must not change it. It needs no write
+// permission, and every attempt to write fails. Thread: any.
+class ReadOnlyDisk final : public Disk {
+ public:
+  StatusOr<std::unique_ptr<File>> Open(const std::string& path, Mode mode) override;
+  StatusOr<std::vector<std::string>> List(const std::string& directory) override {
+    return PosixDisk().List(directory);
+  }
+  Status CreateDirectories(const std::string& directory) override { return Refuse(directory); }
+  Status Remove(const std::string& path) override { return Refuse(path); }
+  Status Rename(const std::string& from, const std::string&) override { return Refuse(from); }
+  Status SyncDirectory(const std::string& directory) override { return Refuse(directory); }
+  StatusOr<std::uint64_t> FreeBytes(const std::string&) override { return 0; }
+  // Excludes PosixDisk::Lock, but not other readers. NotFound if the file does not exist.
+  StatusOr<std::unique_ptr<File>> Lock(const std::string& path) override;
+
+ private:
+  static Status Refuse(const std::string& path);
+};
+
 }  // namespace coppice::io
