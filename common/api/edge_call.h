@@ -84,7 +84,13 @@ class PendingCall : public Replier,
   void FailNotProposed(const Status& status) override;
   void Parts(std::uint64_t total, std::unique_ptr<PartSource> source) override;
   bool IsAwaited() const override { return call_ != nullptr; }
-  void OnLimited(Micros wait) override { arrived_ += wait; }
+  bool MayDelay(bool refused) const override {
+    return call_ == nullptr || call_->MayDelay(refused);
+  }
+  void OnLimited(Micros wait) override {
+    arrived_ += wait;
+    if (call_ != nullptr && wait > 0) call_->OnDelayed();
+  }
   bool OnGrouped(std::uint64_t /*group*/) override { return true; }
   Time ExtendDeadline() override;
   void OnShared(const SharedBytes& response) override { shared_ = &response; }

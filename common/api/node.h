@@ -149,6 +149,8 @@ class Replier {
   // The write has begun to wait for read lease holders, and must give up any capacity that it
   // shares with other clients. May be called repeatedly.
   virtual void OnHeld() {}
+  // As rpc::Call's.
+  virtual bool MayDelay(bool /*refused*/) const { return true; }
   // A rate limit delays the request by `wait`, or refuses it after that time.
   virtual void OnLimited(Micros /*wait*/) {}
   // A proxy has put the request into that group (DelaySource::Explain). Returns true if the caller
@@ -175,6 +177,7 @@ class ForwardingReplier : public Replier {
   bool IsAwaited() const override { return replier_->IsAwaited(); }
   bool Postpone(std::uint64_t bytes) override { return replier_->Postpone(bytes); }
   void OnHeld() override { replier_->OnHeld(); }
+  bool MayDelay(bool refused) const override { return replier_->MayDelay(refused); }
   void OnLimited(Micros wait) override { replier_->OnLimited(wait); }
   bool OnGrouped(std::uint64_t group) override { return replier_->OnGrouped(group); }
   Time ExtendDeadline() override { return replier_->ExtendDeadline(); }

@@ -15,13 +15,26 @@ class Budget {
   // budget, so they make progress even if connections have used that up. The holder of one pool
   // may wait for a later one, but never the reverse.
   enum class Pool {
-    kReceiving,  // requests, from their admission until they are answered
+    kReceiving,  // incomplete requests that could not grow step by step (rpc::Upload)
+    kWorking,    // complete requests, until they are answered
     kSending,    // the buffers between a response's source and its reader
     kWhole,      // responses that are built in full before they are sent
   };
 
+  // Inbound has the sums that rpc::Upload and rpc::ReceiveWindows keep across all loops.
+  struct Inbound {
+    std::atomic<std::size_t> step_bytes{0};     // granted to incomplete requests, step by step
+    std::atomic<std::size_t> delayed_bytes{0};  // of requests that have left the working pool
+    std::atomic<std::size_t> idle_credit{0};    // in the windows of idle connections
+    std::atomic<std::size_t> senders{0};        // connections that are not idle
+  };
+
   explicit Budget(std::size_t limit)
-      : limit_(limit), receiving_(limit / 2), sending_(limit / 2), whole_(limit / 2) {}
+      : limit_(limit),
+        receiving_(limit / 8),
+        working_(limit / 2),
+        sending_(limit / 2),
+        whole_(limit / 2) {}
   Budget(const Budget&) = delete;
   Budget& operator=(const Budget&) = delete;
 
@@ -46,14 +59,19 @@ class Budget {
 
   ByteSemaphore& pool(Pool which) {
     if (which == Pool::kReceiving) return receiving_;
+    if (which == Pool::kWorking) return working_;
     return which == Pool::kSending ? sending_ : whole_;
   }
   std::size_t waiting() const { return sending_.waiting() + whole_.waiting(); }  // responses
+  std::size_t waiting_requests() const { return receiving_.waiting() + working_.waiting(); }
+  Inbound& inbound() { return inbound_; }
 
  private:
   const std::size_t limit_;
   std::atomic<std::size_t> used_{0};
+  Inbound inbound_;
   ByteSemaphore receiving_;
+  ByteSemaphore working_;
   ByteSemaphore sending_;
   ByteSemaphore whole_;
 };

@@ -77,10 +77,9 @@ void AddProcessMetrics(Runtime& runtime, const MemoryPlan& plan, metrics::Regist
                    [&memory = runtime.memory()] { return static_cast<double>(memory.used()); });
   metrics.AddGauge("coppice_memory_budget_bytes", "What clients may make this process hold", "",
                    [&memory = runtime.memory()] { return static_cast<double>(memory.limit()); });
-  metrics.AddGauge("coppice_requests_waiting", "Connections whose large requests wait for memory",
-                   "", [&pool = runtime.memory().pool(Budget::Pool::kReceiving)] {
-                     return static_cast<double>(pool.waiting());
-                   });
+  metrics.AddGauge(
+      "coppice_requests_waiting", "Large requests that wait for memory", "",
+      [&memory = runtime.memory()] { return static_cast<double>(memory.waiting_requests()); });
   metrics.AddGauge("coppice_responses_waiting", "Large responses that wait for memory", "",
                    [&memory = runtime.memory()] { return static_cast<double>(memory.waiting()); });
 }

@@ -6,23 +6,27 @@ pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
 
 coppice_library(rpc
   SOURCES
-    acceptor.cc
-    block_runs.cc
+    # The first eight are one unity source, so that a call's parts are inlined into it.
     call.cc
-    client.cc
-    client_session.cc
-    connection.cc
+    call_memory.cc
+    connection_admission.cc
     deadlines.cc
     framing.cc
-    header_field.cc
     inflate.cc
+    response_writer.cc
+    upload.cc
+    block_runs.cc
+    header_field.cc
     nghttp2_memory.cc
-    reply.cc
+    receive_windows.cc
     request_head.cc
-    room.cc
     server.cc
     server_core.cc
     session.cc
+    acceptor.cc
+    client.cc
+    client_session.cc
+    connection.cc
     socket.cc
     proxy_header.cc
     http/access.cc
@@ -46,6 +50,7 @@ coppice_library(rpc_test_service
 
 coppice_test(rpc_test
   SOURCES
+    admission_random_test.cc
     attack_test.cc
     block_runs_test.cc
     buffers_test.cc
@@ -65,8 +70,10 @@ coppice_test(rpc_test
     room_test.cc
     socket_test.cc
     truncation_test.cc
+    upload_test.cc
     http/http1_call_test.cc
     http/http1_test.cc
+    http/http1_upload_test.cc
     http/plain_streams_test.cc
     http/route_test.cc
     http/websocket_test.cc

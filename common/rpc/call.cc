@@ -2,8 +2,10 @@
 
 #include "common/base/flatten.h"
 #include "common/base/free_memory.h"
+#include "common/base/log.h"
 #include "common/rpc/call_observer.h"
 #include "common/rpc/http/plain_streams.h"
+#include "common/rpc/http/route.h"
 #include "common/rpc/request_head.h"
 #include "common/rpc/session.h"
 
@@ -15,8 +17,17 @@ constexpr std::size_t kPathShown = 200;
 // Go clients report a stream that ends in the middle of a message as Internal. After its deadline,
 // such a stream stays silent for this long, so that the client's own timer ends the call.
 constexpr Micros kExpiredSilence = kSecond;
+// Beyond a request's size, so that padding fits and a longer request is noticed.
+constexpr std::size_t kWindowSlack = 4U << 10;
 
 }  // namespace
+
+ServerCall::ServerCall()
+    : writer_({{.ptr = this},
+               [](nghttp2_session*, std::int32_t, std::uint8_t*, std::size_t size,
+                  std::uint32_t* flags, nghttp2_data_source* source, void*) {
+                 return static_cast<ServerCall*>(source->ptr)->writer_.Read(size, *flags);
+               }}) {}
 
 int ServerCall::listener() const {
   return session_ == nullptr ? 0 : session_->listener();
@@ -38,19 +49,37 @@ std::string_view ServerCall::common_name() const {
   return session_ == nullptr ? std::string_view() : session_->common_name();
 }
 
+std::uint64_t ServerCall::received_bytes() const {
+  return session_->received_bytes();
+}
+
+std::uint64_t ServerCall::delivered_bytes() const {
+  return session_->delivered_bytes();
+}
+
+bool ServerCall::NeedsWholeMessages() const {
+  return session_->peer_kind() == PeerKind::kProxiedGo;
+}
+
+Charge ServerCall::Hold(std::size_t bytes) {
+  return session_ == nullptr ? Charge() : Charge(session_->admission().account(), bytes);
+}
+
+COPPICE_FLATTEN void ServerCall::CountRequest() {
+  // The handler of a long call keeps its own copy of the token.
+  memory_.CountRequest(text_.size() + metadata_.token.size() + reader_.buffered() + plain_bytes_ +
+                       input_.backlog());
+}
+
 void ServerCall::Open(ServerSession& session, std::int32_t stream_id) {
   ++id_.generation;
-  stream_id_ = stream_id;
-  replied_ = finished_ = half_closed_ = deferred_ = incremental_ = heard_ = above_low_ = false;
-  admitted_ = working_ = silent_ = malformed_ = false;
-  code_ = StatusCode::kOk;
+  kind_ = Kind::kUnknown;
   session_ = &session;
   method_ = nullptr;
-  parts_left_ = 0;
-  promised_ = 0;
   plain_bytes_ = 0;
-  reading_ = true;
-  withheld_ = backlog_ = 0;
+  input_ = RequestFlow(session.wire().session, stream_id);
+  writer_.Open(session.wire(), stream_id);
+  memory_.Open(session.admission());
   due = kNever;
   context = nullptr;
   opened_at_ = looked_at_ = session.core().loop.wake_time();
@@ -60,12 +89,19 @@ void ServerCall::Open(ServerSession& session, std::int32_t stream_id) {
 
 void ServerCall::Start(const RequestHead& head) {
   head.Resolve(text_, metadata_);
-  plain_ = IsPlain(session_->core(), head);
-  bodiless_ = head.head();
-  body_left_ = head.content_length();
-  method_ = plain_ ? &PlainMethod() : head.method();
-  observed_ = method_ != nullptr && method_->observer != nullptr && head.post() && head.grpc();
-  if (observed_) method_->observer->OnStarted();
+  input_.SetLength(head.content_length());
+  method_ = head.method();
+  if (method_ != nullptr) {
+    kind_ = method_->client_streams   ? Kind::kClientStream
+            : method_->server_streams ? Kind::kServerStream
+                                      : Kind::kUnary;
+    if (head.post() && head.grpc()) observer_ = method_->observer;
+  } else if (IsPlain(session_->core(), head)) {
+    kind_ = Kind::kPlain;
+    method_ = &PlainMethod();
+  }
+  if (head.head()) writer_.OmitBody();
+  if (observer_ != nullptr) observer_->OnStarted();
   CountRequest();
   if (Rejected(head)) {
     metadata_ = Metadata();
@@ -80,9 +116,9 @@ void ServerCall::Start(const RequestHead& head) {
     // over here while the client still waits.
     core.deadlines.Add(*this, core.loop.Refresh() + *head.timeout());
   }
-  if (method_->client_streams || method_->server_streams) {
+  if (!unary()) {
     heard_ = true;
-    if (plain_) return StartPlain(*this, head, session_->encrypted());
+    if (plain()) return StartPlain(*this, head, session_->encrypted());
     method_->handler->OnStart(*this);
   }
 }
@@ -92,11 +128,9 @@ void ServerCall::Start(const RequestHead& head) {
     Fail(StatusCode::kResourceExhausted, "request headers are larger than the limit");
   } else if (session_->Overfull()) {
     Fail(StatusCode::kResourceExhausted, kTooMuch);
-  } else if (!head.post() && !plain_) {
-    AnswerHttp("405");
-  } else if (!head.grpc() && !plain_) {
-    AnswerHttp("415");
-  } else if (!plain_ && session_->listener() == kHttpOnlyListener) {
+  } else if (!plain() && !(head.post() && head.grpc())) {
+    writer_.FinishHttp(head.post() ? "415" : "405");
+  } else if (!plain() && session_->listener() == kHttpOnlyListener) {
     Fail(StatusCode::kUnimplemented,
          "this address serves no gRPC; use one of --listen-client-urls");
   } else if (method_ == nullptr || method_->handler == nullptr) {
@@ -120,181 +154,318 @@ void ServerCall::Fail(StatusCode code, std::string_view message) {
   Finish(MakeStatus(code, message), {});
 }
 
-void ServerCall::ResetMalformed() {
-  if (std::exchange(malformed_, true)) return;
-  nghttp2_submit_rst_stream(session_->raw(), NGHTTP2_FLAG_NONE, stream_id_, NGHTTP2_PROTOCOL_ERROR);
+void ServerCall::FailMessage(MessageReader::Result result) {
+  Finish(reader_.ErrorOf(result, core().options.message_bytes_max), {});
 }
 
 COPPICE_FLATTEN void ServerCall::Receive(std::string_view data) {
-  if (body_left_) *body_left_ -= static_cast<std::int64_t>(data.size());
-  if (body_left_.value_or(0) < 0) ResetMalformed();
-  if (finished_ || malformed_) return;
-  if (upload_ != nullptr) upload_->OnReceived(data.size());
+  if (!input_.OnData(data.size()) || finished()) return;
   TakeMessages(data);
   CountRequest();
-  if (finished_) return;
-  if (!working_ && session_->Overfull()) {
+  if (finished()) return;
+  if (memory_.state() != CallMemory::State::kArriving && session_->Overfull()) {
     Fail(StatusCode::kResourceExhausted, kTooMuch);
     return NotifyDone();  // its bytes go now, whenever the client takes the answer
   }
-  if (plain_ && reading_ && !admitted_ && plain_bytes_ > Upload::kExemptBytes) {
-    reading_ = false;
-    AwaitRoom(Want::kWindow, core().options.message_bytes_max);  // its size is not known
-  }
-  if (!reading_) {
-    withheld_ += data.size();
-  } else if (method_->client_streams) {
-    // What is handled, or part of a message whose length is bounded, opens the window again.
-    nghttp2_session_consume_stream(session_->raw(), stream_id_, data.size());
-    session_->WakeFlush();
-  } else {
-    EnsureWindow();
-  }
-}
-
-void ServerCall::EnsureWindow() {
-  if (finished_ || half_closed_ || method_ == nullptr) return;
-  if (method_->client_streams) {
-    // Announces consumed bytes that were too few for a WINDOW_UPDATE while the window was larger.
-    nghttp2_session_consume_stream(session_->raw(), stream_id_, 0);
-  } else if (!admitted_ && want_ == Want::kNothing &&
-             reader_.message_size() + kPrefixSize > session_->windows().stream()) {
-    AwaitRoom(Want::kWindow, reader_.message_size());
-  }
-}
-
-void ServerCall::SetReading(bool reading) {
-  if (!writable() || std::exchange(reading_, reading) == reading || !reading) return;
-  nghttp2_session_consume_stream(session_->raw(), stream_id_, withheld_);
-  withheld_ = backlog_ = 0;
-  Count();
-  session_->WakeFlush();
+  if (!reader_.complete() || input_.received() > ReceiveWindows::kThrottled) EnsureWindow();
 }
 
 void ServerCall::TakeMessages(std::string_view data) {
-  if (plain_) return method_->handler->OnMessage(*this, data);
-  BufferPool& pool = session_->core().buffers;
-  const std::size_t size_max = session_->core().options.message_bytes_max;
-  while (!data.empty() && !finished_) {
+  if (plain()) return method_->handler->OnMessage(*this, data);
+  const bool streams = kind_ == Kind::kClientStream;
+  while (!data.empty() && !finished()) {
     if (reader_.complete()) {
       return Fail(StatusCode::kUnimplemented, "more than one message in a unary request");
     }
     std::string_view message;
-    switch (reader_.Next(data, size_max, !method_->client_streams, pool, message)) {
-      case MessageReader::Result::kNeedMore:
-        return;
-      case MessageReader::Result::kTooLarge:
-        return Fail(StatusCode::kResourceExhausted, "grpc: received message larger than max (" +
-                                                        std::to_string(reader_.message_size()) +
-                                                        " vs. " + std::to_string(size_max) + ")");
-      case MessageReader::Result::kCompressed:
-        return Fail(StatusCode::kInternal, "compressed message without grpc-encoding");
-      case MessageReader::Result::kBroken:
-        return Fail(StatusCode::kInternal, "grpc: the message is no gzip");
-      case MessageReader::Result::kMessage:
-        break;
-    }
-    if (observed_) method_->observer->OnReceived(message.size());
-    if (method_->client_streams) {
-      method_->handler->OnMessage(*this, message);
-      if (!reading_) backlog_ += kPrefixSize + message.size();
-      reader_.Release(pool);
-      progress_ = kNoProgress;
-    }
+    const MessageReader::Result result =
+        reader_.Next(data, core().options.message_bytes_max, !streams, core().buffers, message);
+    if (result == MessageReader::Result::kNeedMore) return;
+    if (result != MessageReader::Result::kMessage) return FailMessage(result);
+    if (observer_ != nullptr && !reader_.deferred()) observer_->OnReceived(message.size());
+    if (!streams) continue;
+    method_->handler->OnMessage(*this, message);
+    input_.OnDelivered(kPrefixSize + message.size());
+    reader_.Release(core().buffers);
+    memory_.EndUpload();
+    progress_ = kNoProgress;
   }
+}
+
+void ServerCall::EnsureWindow() {
+  if (finished() || half_closed() || method_ == nullptr || memory_.queued()) return;
+  if (memory_.state() == CallMemory::State::kArriving) return ExtendWindow();
+  const std::size_t window = session_->windows().stream() - kPrefixSize;
+  const Upload::Size size{.bytes = reader_.message_size(), .free = window};
+  if (plain()) {
+    if (std::min(plain_bytes_, input_.received()) <= Upload::kExemptBytes) return input_.Consume();
+    const std::size_t max = JsonBytesMax(core().options);
+    memory_.AwaitWindow(
+        {std::min(input_.length().value_or(max), max), input_.length().has_value(), window});
+  } else if (kind_ == Kind::kClientStream) {
+    const bool large = reader_.buffered() > Upload::kExemptBytes;
+    if (large && memory_.active_upload() == nullptr) memory_.StartUpload(size);
+    // The window slides, so the client is always up to that much ahead.
+    if (large) memory_.OnReceived(reader_.buffered() + window);
+    if (!input_.paused() && !memory_.blocked()) input_.Consume();
+  } else if (size.bytes > window) {
+    if (reader_.partial()) reader_.DeferDecompression();
+    memory_.AwaitWindow(size);
+  }
+}
+
+void ServerCall::ExtendWindow() {
+  const std::size_t prefix = plain() ? 0 : kPrefixSize;
+  memory_.OnReceived(input_.received() - prefix);
+  const bool all = memory_.granted_all();
+  if (all && !plain()) reader_.Reserve(core().buffers);
+  const std::size_t total = prefix + memory_.granted() + (all ? kWindowSlack : 0);
+  session_->windows().OnAdmitted(input_.Extend(total));
+}
+
+void ServerCall::OnWindow() {
+  // The time to send the request starts now.
+  looked_at_ = core().loop.now();
+  core().open_calls.Remove(*this);
+  core().open_calls.PushBack(*this);
+  EnsureWindow();
+  session_->WakeFlush();
+}
+
+void ServerCall::SetReading(bool reading) {
+  if (finished() || input_.paused() != reading) return;
+  input_.SetPaused(!reading);
+  if (!reading) return;
+  if (!memory_.blocked()) input_.Consume();
+  CountRequest();
+  session_->WakeFlush();
 }
 
 COPPICE_FLATTEN void ServerCall::HalfClose() {
-  if (body_left_.value_or(0) != 0) ResetMalformed();
-  if (half_closed_ || malformed_) return;
-  half_closed_ = true;
-  if (finished_) return;
-  if (upload_ != nullptr) upload_->OnArrived();
-  if (plain_) return AwaitRoom(Want::kTurn, 0);
+  if (!input_.OnEnd() || finished()) return;
   if (reader_.partial()) {
     return Fail(StatusCode::kInternal, "the request ends before the length of its message");
   }
-  if (!method_->client_streams) {
-    if (!reader_.complete()) {
-      return Fail(StatusCode::kUnimplemented, "no message in the request of a unary call");
-    }
-    if (want_ == Want::kWindow) StopWaiting();
-    if (admitted_) {
-      if (method_->long_lived()) EndUpload();
-      Count();
-    } else if (!session_->HasRoom(*this, 0)) {
-      return AwaitRoom(Want::kTurn, 0);
-    }
+  if (kind_ == Kind::kClientStream) return method_->handler->OnHalfClose(*this);
+  if (!reader_.complete() && !plain()) {
+    return Fail(StatusCode::kUnimplemented, "no message in the request of a unary call");
   }
-  Dispatch();
+  const std::size_t size =
+      reader_.compressed() ? core().options.message_bytes_max : input_.received();
+  if (memory_.OnComplete(size, plain())) Dispatch();
+}
+
+void ServerCall::OnTurn() {
+  CountResponse();
+  if (writable()) Dispatch();
 }
 
 void ServerCall::Dispatch() {
-  if (!method_->client_streams) {
-    working_ = true;
-    if (method_->server_streams) CountRequest();  // a unary one is recounted with its answer
-    heard_ = true;
-    method_->handler->OnMessage(*this, reader_.body());
+  if (plain()) return method_->handler->OnHalfClose(*this);
+  if (reader_.deferred()) {
+    const auto result = reader_.Decompress(core().options.message_bytes_max, core().buffers);
+    if (result != MessageReader::Result::kMessage) return FailMessage(result);
+    if (observer_ != nullptr) observer_->OnReceived(reader_.buffered());
+    CountRequest();
   }
-  const bool streams = method_->client_streams || method_->server_streams;
-  if (streams && !finished_) method_->handler->OnHalfClose(*this);
+  if (method_->long_lived()) memory_.EndUpload();
+  if (!unary()) CountRequest();
+  heard_ = true;
+  method_->handler->OnMessage(*this, reader_.body());
+  if (!unary() && writable()) method_->handler->OnHalfClose(*this);
+}
+
+bool ServerCall::Postpone(std::size_t bytes, bool shared) {
+  if (finished() || !half_closed() || !(unary() || plain())) return false;
+  const bool waits = memory_.Postpone(bytes, shared, plain());
+  Count();
+  return waits;
+}
+
+std::size_t ServerCall::unsent_bytes() const {
+  const std::size_t size = writer_.size();
+  return finished() || size >= kHighWater || memory_.MaySend() ? size : kHighWater;
+}
+
+void ServerCall::BeginMessage(std::size_t size) {
+  if (observer_ != nullptr) observer_->OnSent(size);
+  memory_.OnResponseBegun();
+  writer_.BeginMessage(size, !unary());
+}
+
+void ServerCall::Flush() {
+  CountResponse();
+  writer_.Flush();
+  session_->WakeFlush();
+}
+
+COPPICE_FLATTEN void ServerCall::Write(std::span<const std::string_view> pieces) {
+  if (finished()) return;
+  std::size_t total = 0;
+  for (const std::string_view piece : pieces) total += piece.size();
+  BeginMessage(total);
+  for (const std::string_view piece : pieces) writer_.Append(piece);
+  Flush();
+}
+
+void ServerCall::BeginParts(std::size_t total) {
+  if (finished()) return;
+  BeginMessage(total);
+  writer_.ExpectParts(total);
+  memory_.OnPartsBegun(total, unary());
+  CountRequest();
+  Flush();
+}
+
+void ServerCall::AppendPart(std::string_view part) {
+  if (finished()) return;
+  writer_.AppendPart(part);
+  Flush();
+}
+
+void ServerCall::AdoptPart(std::string&& part) {
+  if (writable()) AppendShared(SharedBytes(std::move(part), core().options.memory));
+}
+
+void ServerCall::AppendShared(const SharedBytes& part) {
+  if (finished()) return;
+  writer_.AppendPart(part);
+  Flush();
+}
+
+COPPICE_FLATTEN void ServerCall::Finish(
+    const Status& status, std::span<const std::pair<std::string_view, std::string_view>> trailers) {
+  if (finished()) return;
+  if (plain()) return FailPlain(*this, status);
+  if (writer_.parts_left() > 0 && heard_) CompleteMessage(status);
+  const bool had_reserved = memory_.Finish();
+  const StatusCode code = writer_.Finish(status, trailers);
+  if (observer_ != nullptr)
+    std::exchange(observer_, nullptr)->OnEnded(code, loop().now() - opened_at_);
+  if (writer_.parts_left() > 0) return Truncate();
+  CountRequest();
+  if (had_reserved || writer_.trailer_bytes() > 0) CountResponse();
+  writer_.Flush();
+  session_->WakeFlush();
+}
+
+void ServerCall::CompleteMessage(const Status& status) {
+  const SharedBytes rest = method_->handler->RestOfMessage(*this);
+  if (rest.size() == writer_.parts_left()) return AppendShared(rest);
+  if (!status.ok()) return;
+  COPPICE_LOG(kError, "rpc: {} ended {} bytes before its message did", method_->path,
+              writer_.parts_left());
+}
+
+COPPICE_FLATTEN void ServerCall::TakeInto(std::string& frame, std::size_t size,
+                                          Insertions* insertions) {
+  if (writer_.MoveTo(frame, size, insertions)) session_->AddDrained(id_);
+  CountResponse();
+}
+
+void ServerCall::Cancel() {
+  memory_.Finish();
+  writer_.Finish();
+  writer_.Reset(NGHTTP2_CANCEL);
+  session_->WakeFlush();
+}
+
+void ServerCall::Evict(const Status& status) {
+  finished() ? writer_.Retract(status) : Finish(status, {});
+  DropBacklog();
+  memory_.DropReservation();
+  NotifyDone();
+}
+
+// Ends a failed call without the rest of its data. Trailers need no window, so they leave at once.
+void ServerCall::Truncate() {
+  const bool first = writer_.Silence();
+  memory_.DropReservation();
+  Count();
+  if (!first) return;
+  if (plain()) return Cancel();
+  if (session_->peer_kind() == PeerKind::kDirectGo && kind_ != Kind::kClientStream) {
+    session_->CloseSoon();  // not for a watch, which etcd's client also resumes after Internal
+  } else {
+    writer_.SubmitTrailers();
+  }
+  session_->WakeFlush();
 }
 
 void ServerCall::Expire() {
   if (session_ == nullptr) return;
-  const bool falls_silent = !plain_ && !silent_ && (parts_left_ > 0 || out_.size() > 0);
-  if (falls_silent) silent_ = true;
-  if (!finished_) {
+  const bool falls_silent = !plain() && !silent() && writer_.parts_left() + writer_.size() > 0;
+  if (falls_silent) writer_.Silence();
+  if (writable()) {
     ReportUnanswered(StatusCode::kDeadlineExceeded);
     Fail(StatusCode::kDeadlineExceeded, "deadline exceeded");
   } else if (!falls_silent) {
-    // The client does not take its answer.
-    nghttp2_submit_rst_stream(session_->raw(), NGHTTP2_FLAG_NONE, stream_id_, NGHTTP2_CANCEL);
-    session_->WakeFlush();
+    Cancel();  // the client does not take its answer
   }
   if (falls_silent) {
-    DropUnsent();
+    Truncate();
     core().deadlines.Add(*this, core().loop.now() + kExpiredSilence);
+  }
+  NotifyDone();
+}
+
+void ServerCall::EndIfHanging(Time now) {
+  looked_at_ = now;
+  if (method_ == nullptr && writable()) return session_->EndForHeaders();
+  const bool streams = kind_ == Kind::kClientStream;
+  const bool queued = memory_.queued();
+  const bool sends = writable() && !queued && !input_.paused() && !memory_.blocked() &&
+                     (streams ? reader_.partial() : !half_closed());
+  const Upload* const upload = memory_.active_upload();
+  if (sends && upload != nullptr && now - upload->advanced_at() < core().options.patience) return;
+  if (memory_.behind_uploads() || (writable() && !queued && !sends)) {  // or with its handler
+    progress_ = kNoProgress;
+    return;
+  }
+  // A client that waits for its turn is to take the answers it has meanwhile.
+  const std::uint64_t progress = queued       ? session_->bytes_moved()
+                                 : finished() ? writer_.size()
+                                              : reader_.buffered();
+  const bool out_of_time = sends && (!streams || upload != nullptr);
+  if (std::exchange(progress_, progress) != progress && !out_of_time) return;
+  if (finished()) return Cancel();
+  if (queued) {
+    Fail(StatusCode::kResourceExhausted, kTooMuch);
+  } else {
+    Fail(StatusCode::kDeadlineExceeded,
+         "the request did not arrive whole in time: send it faster, or less in one request");
   }
   NotifyDone();
 }
 
 void ServerCall::NotifyDone() {
   if (std::exchange(heard_, false)) method_->handler->OnDone(*this);
-  EndUpload();
-  backlog_ = 0;
+  input_.SetPaused(false);
   reader_.Release(session_->core().buffers);
   Count();
 }
 
-void ServerCall::ReportEnd(StatusCode code) {
-  if (!std::exchange(observed_, false)) return;
-  method_->observer->OnEnded(code, session_->core().loop.now() - opened_at_);
-}
-
 void ServerCall::ReportUnanswered(StatusCode code) {
-  if (!std::exchange(observed_, false)) return;
-  method_->observer->OnUnanswered(code, session_->core().loop.now() - opened_at_,
-                                  due == kNever ? kNever : due - opened_at_);
+  if (observer_ == nullptr) return;
+  std::exchange(observer_, nullptr)
+      ->OnUnanswered(code, session_->core().loop.now() - opened_at_,
+                     due == kNever ? kNever : due - opened_at_);
 }
 
 COPPICE_FLATTEN void ServerCall::Close() {
   ServerCore& core = session_->core();
   Deadlines::Remove(*this);
-  finished_ = true;
+  writer_.Finish();
   ReportUnanswered(StatusCode::kCancelled);
   if (std::exchange(heard_, false)) method_->handler->OnDone(*this);
-  EndUpload();
-  Uncount();
+  memory_.Close();
   core.open_calls.Remove(*this);
   reader_.Release(core.buffers);
   reader_ = MessageReader();
-  out_.Clear(core.buffers);
-  // A client may have filled them: the next one on this slot need not pay for it.
+  writer_.Close();
+  // A client may have filled it: the next one on this slot need not pay for it.
   if (text_.capacity() > kTextKept) FreeMemory(text_);
-  if (trailers_.capacity() > kTextKept) FreeMemory(trailers_);
   text_.clear();
-  trailers_.clear();
   metadata_ = Metadata();
   session_ = nullptr;
   core.FreeCall(*this);  // which may delete it

@@ -5,26 +5,28 @@
 #include <memory>
 #include <string>
 
-#include "common/io/reservation.h"
+#include "common/rpc/call_memory.h"
 #include "common/rpc/deadlines.h"
 #include "common/rpc/framing.h"
 #include "common/rpc/http/plain_call.h"
-#include "common/rpc/reply_queue.h"
+#include "common/rpc/request_flow.h"
+#include "common/rpc/response_writer.h"
 #include "common/rpc/server_core.h"
-#include "common/rpc/upload.h"
 
 namespace coppice::rpc {
 
 class RequestHead;
 class ServerSession;
 
-// A call on the server: one HTTP/2 stream. Lives in the core's slab from the stream's first header
-// until the stream is closed, and is used again. Thread: the loop's.
+// ServerCall connects one HTTP/2 stream with its method's handler. It lives in the core's slab from
+// the stream's first header until the stream is closed, and is used again. Thread: the loop's.
 class ServerCall final : public Call,
                          public DeadlineNode,
                          public CallNode<OpenCalls>,
-                         public CallNode<WaitingCalls> {
+                         private CallMemory::Owner {
  public:
+  ServerCall();
+
   CallId id() const override { return id_; }
   const Metadata& metadata() const override { return metadata_; }
   Time deadline() const override { return due; }
@@ -43,89 +45,74 @@ class ServerCall final : public Call,
   void SetReading(bool reading) override;
   Charge Hold(std::size_t bytes) override;
   bool Postpone(std::size_t bytes, bool shared) override;
+  bool MayDelay(bool refused) const override { return memory_.MayDelay(refused); }
+  void OnDelayed() override { memory_.OnDelayed(); }
   std::uint64_t delivered_bytes() const override;
   bool NeedsWholeMessages() const override;
-  void DropBacklog() override;
+  void DropBacklog() override {
+    if (writer_.has_backlog()) Truncate();
+  }
   void Evict(const Status& status) override;
 
   // --- For the session and the core.
   void SetId(CallId id) { id_ = id; }
   void Open(ServerSession& session, std::int32_t stream_id);
   std::string& text() { return text_; }
-  std::int32_t stream_id() const { return stream_id_; }
-  bool writable() const { return session_ != nullptr && !finished_; }
-  bool half_closed() const { return half_closed_; }
-  bool replied() const { return replied_; }
-  bool silent() const { return silent_; }
-  bool with_handler() const { return heard_ && !finished_ && !queued(); }
+  std::int32_t stream_id() const { return input_.stream_id(); }
+  bool writable() const { return !writer_.finished(); }
+  bool half_closed() const { return input_.state() == RequestFlow::State::kEnded; }
+  bool replied() const { return writer_.begun(); }
+  bool silent() const { return writer_.silent(); }
+  bool with_handler() const { return heard_ && writable() && !memory_.queued(); }
+  bool unary() const { return kind_ == Kind::kUnary; }
   Time opened_at() const override { return opened_at_; }
   // The header block is complete: checks it, and starts the method or answers with an error.
   void Start(const RequestHead& head);
   void Receive(std::string_view data);
   void HalfClose();
   // The request violates HTTP's rules: resets the stream, and ignores the rest of its input.
-  [[gnu::cold, gnu::noinline]] void ResetMalformed();
-  // Arranges for the client to get more window if the session's initial one is not enough.
-  void EnsureWindow();
-  // nghttp2 asks for up to `size` bytes of the reply (nghttp2_data_source_read_callback).
-  ssize_t Read(std::size_t size, std::uint32_t& flags);
-  // Moves `size` bytes, promised by Read, into a frame.
+  void ResetMalformed() { input_.ResetMalformed(); }
+  // Arranges for the client to get more window if it needs some.
+  [[gnu::noinline]] void EnsureWindow();
+  // As ResponseWriter::MoveTo.
   void TakeInto(std::string& frame, std::size_t size, Insertions* insertions);
-  void Drained();   // tells the handler
-  void Shutdown();  // as above: the server drains
-  void Expire();    // the deadline has passed; runs again later if a message was cut short
-  void Close();     // the stream is gone; gives the slot back
+  void OnDrained() override {
+    if (heard_) method_->handler->OnDrained(*this);
+  }
+  void Shutdown() {
+    if (heard_ && writable()) method_->handler->OnShutdown(*this);
+  }
+  void Expire();  // the deadline has passed; runs again later if a message was cut short
+  void Close();   // the stream is gone; gives the slot back
 
   // --- The answer to a plain HTTP client (plain_streams.h), as PlainCall::Client has it.
   void BeginPlain(int status, std::string_view content_type, const PlainCall::Fields& fields,
-                  std::optional<std::size_t> size);
-  void AppendPlain(std::string_view body);
-  void EndPlain();
+                  std::optional<std::size_t> size) {
+    if (finished()) return;
+    memory_.OnResponseBegun();
+    writer_.BeginPlain(status, content_type, fields, size);
+  }
+  void AppendPlain(std::string_view body) {
+    if (finished()) return;
+    writer_.AppendPlain(body);
+    Flush();
+  }
+  void EndPlain() {
+    if (finished()) return;
+    memory_.Finish();
+    writer_.Finish();
+    CountRequest();
+    Flush();
+  }
+  void Cancel();  // resets the stream
   // What is held for it beside the answer.
   void CountPlain(std::size_t bytes) {
     plain_bytes_ = bytes;
     Count();
   }
   ServerCore& core() const;
-
-  // What a call waits for while its client holds all that it may (ServerSession::Wait).
-  enum class Want : std::uint8_t {
-    kNothing,
-    kWindow,   // to let the rest of a large request come
-    kTurn,     // to be given to its method, with `room_wanted` for the answer
-    kDrained,  // to tell the handler that it may go on
-  };
-  Want want() const { return want_; }
-  // Of those that a connection gives at once. A page or JSON is work already.
-  int turns() const { return plain_ ? 16 : 1; }
-  bool unary() const;
-  // Its request waits to be worked on.
-  bool queued() const { return want_ == Want::kWindow || want_ == Want::kTurn; }
-  std::size_t room_wanted() const { return room_wanted_; }
-  // What the call makes the server hold.
-  struct Counted {
-    std::size_t open = 0;     // because the stream is open
-    std::size_t sent = 0;     // by the client, and not worked on yet
-    std::size_t request = 0;  // what is worked on
-    std::size_t reply = 0;
-    std::size_t unsent = 0;        // of the answer, or kept for it
-    std::size_t unsent_large = 0;  // the same, if it is a large answer of a unary call
-    std::size_t arriving = 0;      // of `request`: one that has its window and is not complete
-    std::size_t shared = 0;        // of `reply`: SharedBytes, which the budget counts already
-    std::size_t queued = 0;        // of `unsent`: ready to leave
-    std::size_t work() const { return request + reply; }
-  };
-  const Counted& counted() const { return counted_; }
-  // It waits for the window of a request that needs an Upload.
-  bool awaits_upload() const {
-    return want_ == Want::kWindow && room_wanted_ > Upload::kExemptBytes;
-  }
-  // Queues that request for memory. Returns true once it is admitted.
-  bool StartUpload();
-  bool has_upload() const { return upload_ != nullptr; }
-  void EndUpload() { upload_.reset(); }
-  void TakeTurn();  // there is room
-  void AwaitDrained();
+  Upload* upload() { return memory_.active_upload(); }
+  void EndUpload() { memory_.EndUpload(); }
 
   Time looked_at() const { return looked_at_; }
   // Looked at once in ServerOptions::patience.
@@ -135,36 +122,42 @@ class ServerCall final : public Call,
   ServerCall* session_next = nullptr;
 
  private:
+  enum class Kind : std::uint8_t {
+    kUnknown,  // its headers are incomplete, or name no method
+    kUnary,
+    kServerStream,
+    kClientStream,  // with one response or many
+    kPlain,         // the client speaks no gRPC
+  };
+
+  io::Loop& loop() const override { return core().loop; }
+  std::uint64_t received_bytes() const override;
+  bool finished() const override { return writer_.finished(); }
+  void OnWindow() override;
+  void OnTurn() override;
+
+  bool plain() const { return kind_ == Kind::kPlain; }
   bool Rejected(const RequestHead& head);
   [[gnu::cold, gnu::noinline]] void Fail(StatusCode code, std::string_view message);
-  void AnswerHttp(const char* http_status);
-  [[gnu::noinline]] void FailPlain(const Status& status);
-  void OpenReply(std::size_t message_size);
-  void Interleave();
-  void Resume();
-  void DropUnsent();
+  [[gnu::cold, gnu::noinline]] void FailMessage(MessageReader::Result result);
+  void TakeMessages(std::string_view data);
+  void ExtendWindow();
+  void Dispatch();
+  void BeginMessage(std::size_t size);
+  void Flush();
+  [[gnu::noinline]] void CompleteMessage(const Status& status);
+  [[gnu::noinline]] void Truncate();
   [[gnu::noinline]] void NotifyDone();
   void ReportUnanswered(StatusCode code);
-  void ReportEnd(StatusCode code);
-  [[gnu::noinline]] void SubmitTrailersOnly();
-  void SubmitTrailers();
-  void AddTrailer(std::string_view name, std::string_view value);
-  std::span<const nghttp2_nv> StatusFields(std::span<const nghttp2_nv> first);
-  void TakeMessages(std::string_view data);
-  void Dispatch();
-  bool Reserve(std::size_t bytes, bool shared);
-  // These bring `counted_`, the session's sums and its account up to date.
-  void Count();
   void CountRequest();
-  void CountReply();
-  void SetRequestCounts(const Counted& now);
-  void SetReplyCounts(const Counted& now);
-  void Uncount();
-  void AwaitRoom(Want want, std::size_t room);
-  void StopWaiting();
-  void OpenWindow();
-  [[gnu::noinline]] void AddStatusMessage(const Status& status);
-  [[gnu::noinline]] void Truncate();
+  void CountResponse() {
+    memory_.CountResponse(
+        {writer_.size(), writer_.shared_bytes(), writer_.trailer_bytes(), unary()});
+  }
+  void Count() {
+    CountRequest();
+    CountResponse();
+  }
 
   static constexpr std::uint64_t kNoProgress = UINT64_MAX;
   static constexpr char kTooMuch[] =
@@ -172,42 +165,18 @@ class ServerCall final : public Call,
       "responses";
 
   CallId id_;
-  std::int32_t stream_id_ = 0;
-  bool plain_ = false;        // the client speaks no gRPC
-  bool bodiless_ = false;     // and asked for headers alone
-  bool replied_ = false;      // response headers are submitted
-  bool finished_ = false;     // by Finish, or by an answer of our own
-  bool half_closed_ = false;  // by the client
-  bool malformed_ = false;    // ResetMalformed
-  bool silent_ = false;       // a message was truncated: no more data is sent
-  bool deferred_ = false;     // nghttp2 waits for bytes
-  bool incremental_ = false;  // shares the connection round-robin
-  bool heard_ = false;        // the handler knows of the call
-  bool above_low_ = false;    // unsent bytes were above kLowWater
-  bool admitted_ = false;     // a large request, for which there is room
-  bool working_ = false;      // the request has had its turn
-  bool reading_ = true;       // SetReading
-  bool observed_ = false;     // the method's observer awaits the end
-  Want want_ = Want::kNothing;
-  StatusCode code_ = StatusCode::kOk;
+  Kind kind_ = Kind::kUnknown;
+  bool heard_ = false;  // the handler knows of the call
   ServerSession* session_ = nullptr;
   const MethodSpec* method_ = nullptr;
+  CallObserver* observer_ = nullptr;  // while it awaits the end
   Metadata metadata_;
-  MessageReader reader_;
-  std::optional<std::int64_t> body_left_;  // of the request's content-length
-  std::uint64_t parts_left_ = 0;
-  std::uint32_t promised_ = 0;  // bytes of out_ that are in a frame whose header is written
-  ReplyQueue out_;
-  std::string text_;      // metadata_ points into it
-  std::string trailers_;  // as AddTrailer packs them
+  std::string text_;  // metadata_ points into it
   std::size_t plain_bytes_ = 0;
-  std::size_t withheld_ = 0;  // bytes of the stream's window, while not reading
-  std::size_t backlog_ = 0;   // bytes of the messages delivered meanwhile, decompressed
-  std::size_t room_wanted_ = 0;
-  std::size_t room_ = 0;                          // kept for an answer whose length is known
-  std::unique_ptr<io::Reservation> reservation_;  // of a large answer to a read
-  std::unique_ptr<Upload> upload_;
-  Counted counted_;
+  RequestFlow input_;
+  MessageReader reader_;
+  ResponseWriter writer_;
+  mutable CallMemory memory_{*this};  // unsent_bytes() may begin a wait
   Time opened_at_ = 0;
   Time looked_at_ = 0;
   std::uint64_t progress_ = 0;  // as it was looked at

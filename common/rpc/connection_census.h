@@ -1,6 +1,5 @@
 #pragma once
 
-#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -45,9 +44,6 @@ class ConnectionCensus {
     if (counts.retired + counts.current == 0) addresses_.erase({client.high, client.low});
   }
 
-  // The HTTP/2 connections, which share the memory for receive windows.
-  std::atomic<std::size_t>& sessions() { return sessions_; }
-
  private:
   struct Counts {
     std::size_t current = 0;
@@ -55,7 +51,6 @@ class ConnectionCensus {
   };
 
   const std::size_t connections_max_;
-  std::atomic<std::size_t> sessions_{0};
   std::mutex mutex_;  // protects the rest
   std::map<std::pair<std::uint64_t, std::uint64_t>, Counts> addresses_;
   std::size_t total_ = 0;

@@ -60,13 +60,14 @@ MessageReader::Result MessageReader::Next(std::string_view& data, std::size_t si
     data.remove_prefix(take);
   }
   if (body_.size() < size_) return Result::kNeedMore;
-  const Result result = compressed ? Decompress(size_max, pool) : Result::kMessage;
+  const Result result = compressed && !deferred_ ? Decompress(size_max, pool) : Result::kMessage;
   message = body();
   complete_ = result == Result::kMessage;
   return result;
 }
 
 MessageReader::Result MessageReader::Decompress(std::size_t size_max, BufferPool& pool) {
+  deferred_ = false;
   std::string plain;
   const Inflated inflated = Inflate(body(), size_max, plain);
   body_.Clear(pool);
@@ -75,6 +76,17 @@ MessageReader::Result MessageReader::Decompress(std::size_t size_max, BufferPool
   if (inflated == Inflated::kBroken) return Result::kBroken;
   body_.Append(plain, pool);
   return Result::kMessage;
+}
+
+Status MessageReader::ErrorOf(Result result, std::size_t size_max) const {
+  if (result == Result::kTooLarge) {
+    return MakeStatus(StatusCode::kResourceExhausted, "grpc: received message larger than max (" +
+                                                          std::to_string(size_) + " vs. " +
+                                                          std::to_string(size_max) + ")");
+  }
+  return MakeStatus(StatusCode::kInternal, result == Result::kCompressed
+                                               ? "compressed message without grpc-encoding"
+                                               : "grpc: the message is no gzip");
 }
 
 void MessageReader::Release(BufferPool& pool) {

@@ -31,7 +31,12 @@ class MessageReader {
   // is not used again.
   Result Next(std::string_view& data, std::size_t size_max, bool keep, BufferPool& pool,
               std::string_view& message);
+  // Leaves the current message compressed until Decompress is called.
+  void DeferDecompression() { deferred_ = compressed(); }
+  bool deferred() const { return deferred_; }
+  [[gnu::noinline]] Result Decompress(std::size_t size_max, BufferPool& pool);
   void Release(BufferPool& pool);
+  [[gnu::cold]] Status ErrorOf(Result result, std::size_t size_max) const;
   // For a message that will come whole.
   void Reserve(BufferPool& pool) { body_.Reserve(size_, pool); }
 
@@ -44,14 +49,13 @@ class MessageReader {
   std::uint32_t message_size() const { return size_; }
 
  private:
-  [[gnu::noinline]] Result Decompress(std::size_t size_max, BufferPool& pool);
-
   ByteQueue body_;  // of a message that came in pieces, or is kept
   std::uint32_t size_ = 0;
   unsigned char prefix_[kPrefixSize] = {};
   std::uint8_t have_ = 0;  // bytes of the prefix
   bool complete_ = false;
   bool gzip_ = false;
+  bool deferred_ = false;
 };
 
 // grpc-timeout: up to 8 digits and a unit (H M S m u n). Rounded up to a microsecond.

@@ -16,7 +16,10 @@ constexpr std::uint32_t kStreamWindow = 65535;
 // ReceiveWindows sizes the HTTP/2 windows of one connection, which bound what its client can send
 // without admission. The connection window limits the first burst. Before that window is refilled,
 // the initial stream window shrinks, so the new credit serves only admitted and small requests.
-// Thread: the loop's.
+//
+// Only connections that are sending share the memory for windows. Credit cannot be taken back, so
+// an idle connection's is either counted in Budget::Inbound::idle_credit or made harmless by a
+// throttled stream window. Thread: the loop's.
 class ReceiveWindows {
  public:
   static constexpr std::uint32_t kThrottled = 1024;
@@ -27,47 +30,32 @@ class ReceiveWindows {
     std::size_t arriving = 0;  // admitted requests that are incomplete
     std::size_t open = 0;      // about kThrottled for each open stream
     std::size_t account_max = 0;
-    std::size_t connections = 1;
+    std::uint64_t received = 0;  // since it opened
     bool uploads_wait = false;
   };
 
   // `budget` outlives this, or is null.
-  explicit ReceiveWindows(const Budget* budget)
-      : budget_(budget), usual_(Crowded() ? kCrowded : kStreamWindow), stream_(usual_) {}
+  explicit ReceiveWindows(Budget* budget);
+  ~ReceiveWindows();
+  ReceiveWindows(const ReceiveWindows&) = delete;
+  ReceiveWindows& operator=(const ReceiveWindows&) = delete;
 
   std::uint32_t stream() const { return stream_; }  // the initial window, as last announced
   void OnAdmitted(std::size_t missing_bytes) { admitted_ += missing_bytes; }
-  void Tick() {
-    if (!Crowded()) usual_ = kStreamWindow;
-  }
+  // Called every few seconds. `credit` is the unused connection window. Returns true if stream()
+  // has changed.
+  bool Tick(std::uint64_t received, std::size_t credit);
 
-  // A quick check that neither window has to change. `credit` is the unused connection window.
+  // A quick check that neither window has to change.
   bool Steady(std::size_t queued, std::size_t credit) const {
     return queued <= kStreamWindow / 4 && stream_ == usual_ && !NeedsCredit(credit);
   }
 
   // Returns true if stream() has changed.
-  bool AdjustStream(const Load& load, bool may_grow) {
-    const std::size_t backlog =
-        load.queued - std::min(load.queued, load.open) + (Crowded() ? load.arriving : 0);
-    const auto exceeds = [&](std::size_t divisor) {
-      return load.queued > load.account_max / divisor || backlog > FairShare(load) / divisor;
-    };
-    const std::uint32_t before = stream_;
-    if (exceeds(4)) stream_ = kThrottled;
-    if (may_grow && !load.uploads_wait && !exceeds(8)) stream_ = usual_;
-    return stream_ != before;
-  }
+  bool AdjustStream(const Load& load, std::size_t credit, bool may_grow);
 
   // Returns the increment of the connection window, or 0. Call AdjustStream first.
-  std::size_t Refill(const Load& load, std::size_t credit) {
-    if (!NeedsCredit(credit)) return 0;
-    connection_ = std::min(FairShare(load), kConnectionMax);
-    const std::size_t target =
-        std::clamp(credit + std::exchange(admitted_, 0), connection_, connection_ + load.arriving);
-    if (stream_ != kThrottled) invited_ = load.queued + std::max(target, credit);
-    return target - std::min(target, credit);
-  }
+  std::size_t Refill(const Load& load, std::size_t credit);
 
   // Returns what may be queued before requests are refused. An account shrinks as the budget fills,
   // but credit cannot be taken back, so it is honored unless the process is in danger.
@@ -83,19 +71,23 @@ class ReceiveWindows {
   static constexpr std::size_t kThrottledTotalMax = 512U << 10;
 
   bool Crowded() const { return budget_ != nullptr && budget_->used() > budget_->limit() / 4; }
-  bool NeedsCredit(std::size_t credit) const { return admitted_ > 0 || credit < connection_ / 2; }
-  // Earlier connections keep their larger windows, so the sum can be several sixteenths.
-  std::size_t FairShare(const Load& load) const {
-    if (budget_ == nullptr) return SIZE_MAX;
-    return std::max<std::size_t>(budget_->limit() / 16 / load.connections, kStreamWindow);
+  bool NeedsCredit(std::size_t credit) const {
+    return invited_ == 0 || admitted_ > 0 || credit < connection_ / 2;
   }
+  std::size_t FairShare() const;
+  void SetSending(bool sending);
+  bool CountIdleCredit(std::size_t credit);
 
-  const Budget* const budget_;
+  Budget* const budget_;
+  bool sending_ = false;    // counted in Budget::Inbound::senders
+  bool suspended_ = false;  // throttled, because nothing covers its credit
+  std::size_t idle_credit_ = 0;
+  std::uint64_t received_at_tick_ = 0;
   std::uint32_t usual_;  // stream_, unless that is throttled
   std::uint32_t stream_;
   std::size_t connection_ = kConnectionMax;
-  std::size_t admitted_ = 0;             // since the last refill
-  std::size_t invited_ = kStreamWindow;  // what the credit granted so far lets the client queue
+  std::size_t admitted_ = 0;  // since the last refill
+  std::size_t invited_ = 0;   // what the credit granted so far lets the client queue
 };
 
 }  // namespace coppice::rpc

@@ -132,6 +132,10 @@ class Call {
   // again once there is room. False: the room is kept for it. A `shared` answer is in memory
   // anyway.
   virtual bool Postpone(std::size_t /*bytes*/, bool /*shared*/ = false) { return false; }
+  // Whether there is memory for the request to wait for a rate limit, or for its refusal by one.
+  virtual bool MayDelay(bool /*refused*/) const { return true; }
+  // That wait begins: the request gives up the memory that other clients' requests queue for.
+  virtual void OnDelayed() {}
   // What has reached the client over the whole connection, plus any constant. Makes a system call.
   virtual std::uint64_t delivered_bytes() const { return 0; }
   // Whether the client cannot be told of a failure in the middle of a message (PeerKind).

@@ -6,7 +6,6 @@
 #include "common/base/check.h"
 #include "common/base/flatten.h"
 #include "common/base/log.h"
-#include "common/rpc/connection_census.h"
 
 namespace coppice::rpc {
 namespace {
@@ -18,7 +17,6 @@ constexpr std::size_t kDataHeaderSize = 9;
 constexpr Micros kRetryRoom = 100 * kMillisecond;
 constexpr Micros kCloseGrace = kSecond;
 constexpr Micros kCloseCheckInterval = 10 * kMillisecond;
-constexpr int kTurnsAtOnce = 256;
 constexpr Micros kLongLivedAfter = kSecond;
 
 }  // namespace
@@ -61,7 +59,7 @@ struct ServerSession::Callbacks {
 
   static int Data(nghttp2_session*, std::uint8_t, std::int32_t stream_id, const std::uint8_t* data,
                   std::size_t size, void* user) {
-    Self(user).uploads_.received_bytes += size;
+    Self(user).received_bytes_ += size;
     Self(user).bytes_moved_ += size;
     if (ServerCall* call = Self(user).CallOf(stream_id); call != nullptr) {
       call->Receive({reinterpret_cast<const char*>(data), size});
@@ -120,12 +118,13 @@ ServerSession::ServerSession(ServerCore& core, Host& host, int listener,
       host_(host),
       listener_(listener),
       head_(core),
-      account_(account != nullptr ? std::move(account) : std::make_shared<Account>(core.share)),
+      admission_(account != nullptr ? std::move(account) : std::make_shared<Account>(core.share),
+                 [&host] { host.WakeFlush(); }),
       idle_since_(core.loop.now()),
       last_received_(core.loop.now()) {
   COPPICE_CHECK(nghttp2_session_server_new3(&session_, Callbacks::Get(), this, core.session_options,
                                             core.memory.get()) == 0);
-  if (core_.options.census != nullptr) ++core_.options.census->sessions();
+  wire_.session = session_;
   SubmitSettings();
 }
 
@@ -143,11 +142,9 @@ ServerSession::~ServerSession() {
   int all = INT_MAX;
   EndCalls(all);
   nghttp2_session_del(session_);
-  if (core_.options.census != nullptr) --core_.options.census->sessions();
   if (retry_ != 0) core_.loop.Cancel(retry_);
   if (limit_timer_ != 0) core_.loop.Cancel(limit_timer_);
   if (close_timer_ != 0) core_.loop.Cancel(close_timer_);
-  account_->SetOnLess(nullptr);
 }
 
 void ServerSession::SubmitSettings() {
@@ -182,7 +179,7 @@ void ServerSession::Produce(std::string& out, std::size_t size_max, Insertions* 
   insertions_ = insertions;
   frames_ = &out;
   frames_max_ = size_max;
-  if (probe_ack_.IsDue(bytes_moved_, unsent_)) ReleaseProbeAck();
+  if (probe_ack_.IsDue(bytes_moved_, admission_.responses().unsent)) ReleaseProbeAck();
   while (!FramesAreFull()) {
     const std::uint8_t* data = nullptr;
     const ssize_t size = nghttp2_session_mem_send(session_, &data);
@@ -195,45 +192,16 @@ void ServerSession::Produce(std::string& out, std::size_t size_max, Insertions* 
   }
   frames_ = nullptr;
   for (std::size_t i = 0; i < drained_.size(); ++i) {
-    if (ServerCall* call = core_.Find(drained_[i]); call != nullptr) call->Drained();
+    if (ServerCall* call = core_.Find(drained_[i]); call != nullptr) call->OnDrained();
   }
   drained_.clear();
-  if (AnyWaits()) GiveTurns();
+  if (admission_.any_waits()) GiveTurns();
   if (AdjustWindows()) host_.WakeFlush();
 }
 
-void ServerSession::Wait(ServerCall& call) {
-  if (!AnyWaits()) account_->SetOnLess([this] { host_.WakeFlush(); });
-  (call.awaits_upload() ? uploading_ : call.queued() ? waiting_ : muted_).PushBack(call);
-  host_.WakeFlush();
-}
-
-void ServerSession::Forget(ServerCall& call) {
-  waiting_.Remove(call);
-  if (!AnyWaits()) account_->SetOnLess(nullptr);
-}
-
-// Who sends goes first: what waits to be worked on may wait for the end of that.
 void ServerSession::GiveTurns() {
-  for (int i = 0; i < kTurnsAtOnce && !muted_.empty(); ++i) {
-    auto& call = static_cast<ServerCall&>(muted_.front());
-    if (!MaySend(call)) break;
-    call.TakeTurn();
-  }
-  int turns = 0;
-  while (turns < kTurnsAtOnce && !waiting_.empty()) {
-    auto& call = static_cast<ServerCall&>(waiting_.front());
-    turns += call.turns();
-    const std::size_t wanted = call.room_wanted();
-    if (!HasRoom(call, wanted)) break;
-    const std::size_t arriving_max = account_->max() / 16 + uploads_.reserved_bytes;
-    if (call.want() == ServerCall::Want::kWindow && arriving_ > arriving_max) break;
-    if (call.want() == ServerCall::Want::kTurn && !MayAnswer(call, wanted)) break;
-    call.TakeTurn();
-  }
-  AdmitUploads();
-  if (retry_ != 0 || !AnyWaits()) return;
-  const Micros pause = turns < kTurnsAtOnce ? kRetryRoom : 0;
+  const Micros pause = CallMemory::GiveTurns(admission_) ? 0 : kRetryRoom;
+  if (retry_ != 0 || !admission_.any_waits()) return;
   retry_ = core_.loop.RunAt(core_.loop.now() + pause, [this] {
     retry_ = 0;
     core_.share->Refresh();
@@ -241,27 +209,8 @@ void ServerSession::GiveTurns() {
   });
 }
 
-void ServerSession::AdmitUploads() {
-  while (!uploading_.empty()) {
-    auto& call = static_cast<ServerCall&>(uploading_.front());
-    // A request takes several times its size once it is complete, and is then served at once.
-    const bool fits = HasRoom(call, call.room_wanted()) && arriving_ <= account_->max() / 16;
-    if ((!fits && !call.has_upload()) || !call.StartUpload()) return;
-    call.TakeTurn();
-  }
-}
-
 std::size_t ServerSession::QueuedMax() const {
   return std::min(windows_.QueuedMax(WindowLoad()), core_.options.client_bytes_max);
-}
-
-bool ServerSession::HasUploads() {
-  return uploads_.reserved_bytes > 0 ||
-         (!uploading_.empty() && static_cast<ServerCall&>(uploading_.front()).has_upload());
-}
-
-void ServerSession::AwaitDrained(CallId id) {
-  if (ServerCall* call = core_.Find(id); call != nullptr) call->AwaitDrained();
 }
 
 void ServerSession::EndForHeaders() {
@@ -326,8 +275,11 @@ void ServerSession::OnFrame(const nghttp2_frame& frame) {
       OnHeaderBlock(frame);
       [[fallthrough]];
     case NGHTTP2_DATA:
-      if ((frame.hd.flags & NGHTTP2_FLAG_END_STREAM) == 0) return;
-      if (ServerCall* call = CallOf(frame.hd.stream_id); call != nullptr) call->HalfClose();
+      // Padding uses up window too.
+      if ((frame.hd.flags & (NGHTTP2_FLAG_END_STREAM | NGHTTP2_FLAG_PADDED)) == 0) return;
+      if (ServerCall* call = CallOf(frame.hd.stream_id); call != nullptr) {
+        (frame.hd.flags & NGHTTP2_FLAG_END_STREAM) != 0 ? call->HalfClose() : call->EnsureWindow();
+      }
       return;
     case NGHTTP2_RST_STREAM:
       OnReset(frame.hd.stream_id);
@@ -350,8 +302,9 @@ void ServerSession::OnPing(const nghttp2_frame& frame) {
     if (!keep_alive && draining_ == Draining::kAnnounced) AskToReconnect();
     return;
   }
-  const bool withheld = ProbeAck::IsProbe(frame.ping.opaque_data) && !broken_ &&
-                        probe_ack_.Withhold(bytes_moved_, unsent_, host_.round_trip());
+  const bool withheld =
+      ProbeAck::IsProbe(frame.ping.opaque_data) && !broken_ &&
+      probe_ack_.Withhold(bytes_moved_, admission_.responses().unsent, host_.round_trip());
   if (!withheld) AcknowledgePing(frame.ping.opaque_data);
   const Time now = core_.loop.wake_time();
   // A bandwidth probe always follows a DATA frame, so it is no strike under any minimum interval.
@@ -391,7 +344,8 @@ void ServerSession::OnReset(std::int32_t stream_id) {
 }
 
 void ServerSession::ScheduleStreamLimit() {
-  const bool near_limit = open_ / kCallBytes + core_.options.streams_max / 2 >= streams_max_;
+  const bool near_limit =
+      admission_.requests().open / kCallBytes + core_.options.streams_max / 2 >= streams_max_;
   if (!near_limit || limit_timer_ != 0) return;
   if (streams_max_ == core_.options.connection.streams_cap) return;
   limit_timer_ = core_.loop.RunAt(core_.loop.now() + kLongLivedAfter, [this] {
@@ -404,8 +358,8 @@ void ServerSession::ScheduleStreamLimit() {
 // Clients queue calls beyond the stream limit. If watches or lock waiters filled it, nothing else
 // would get through, not even the Unlock that they wait for. The limit stays below Overfull.
 void ServerSession::RaiseStreamLimit(Time now) {
-  const std::size_t affordable = std::min<std::size_t>(account_->max() / kCallBytes * 3 / 4,
-                                                       core_.options.connection.streams_cap);
+  const std::size_t affordable = std::min<std::size_t>(
+      admission_.account()->max() / kCallBytes * 3 / 4, core_.options.connection.streams_cap);
   if (affordable <= streams_max_) return;
   std::size_t wanted = core_.options.streams_max;
   for (const ServerCall* call = calls_; call != nullptr; call = call->session_next) {
@@ -417,20 +371,19 @@ void ServerSession::RaiseStreamLimit(Time now) {
 }
 
 ReceiveWindows::Load ServerSession::WindowLoad() const {
-  const auto& census = core_.options.census;
-  return {.queued = sent_,
-          .arriving = arriving_,
-          .open = open_,
-          .account_max = account_->max(),
-          .connections = census == nullptr ? 1 : census->sessions().load(),
-          .uploads_wait = !uploading_.empty()};
+  return {.queued = admission_.requests().queued,
+          .arriving = admission_.uploads().small + admission_.uploads().large,
+          .open = admission_.requests().open,
+          .account_max = admission_.account()->max(),
+          .received = received_bytes_,
+          .uploads_wait = admission_.uploads_wait()};
 }
 
 bool ServerSession::AdjustWindows() {
   const auto credit = static_cast<std::size_t>(nghttp2_session_get_local_window_size(session_));
-  if (windows_.Steady(sent_, credit)) return false;
+  if (windows_.Steady(admission_.requests().queued, credit)) return false;
   const ReceiveWindows::Load load = WindowLoad();
-  if (windows_.AdjustStream(load, settings_unacknowledged_ == 0)) {
+  if (windows_.AdjustStream(load, credit, settings_unacknowledged_ == 0)) {
     SubmitSetting(NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, windows_.stream());
   }
   const auto increment = static_cast<std::int32_t>(windows_.Refill(load, credit));
@@ -527,7 +480,10 @@ void ServerSession::CloseWhenQuiet(Time latest) {
 bool ServerSession::Tick(Time now) {
   // A client that does not take our last words has had its time.
   if (broken_) return ++ticks_broken_ < 2;
-  windows_.Tick();
+  const auto credit = static_cast<std::size_t>(nghttp2_session_get_local_window_size(session_));
+  if (windows_.Tick(received_bytes_, credit)) {
+    SubmitSetting(NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, windows_.stream());
+  }
   ReleaseProbeAck();
   const ConnectionOptions& options = core_.options.connection;
   if (!options.pings_clients()) return true;

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/rpc/call.h"
+#include "common/rpc/connection_admission.h"
 #include "common/rpc/peer_kind.h"
 #include "common/rpc/probe_ack.h"
 #include "common/rpc/receive_windows.h"
@@ -16,10 +17,6 @@
 #include "common/rpc/server_core.h"
 
 namespace coppice::rpc {
-
-constexpr std::size_t kLargeAnswer = 256U << 10;  // beyond this
-// Of a stream, besides its bytes: nghttp2's part and ours.
-constexpr std::size_t kCallBytes = 1024;
 
 // The HTTP/2 side of one connection, without its socket: bytes in, bytes out, calls between.
 // Thread: the loop's. Receive, Produce and the destructor are never called from within a handler.
@@ -81,7 +78,7 @@ class ServerSession {
   void NoteAlive(Time at) { last_received_ = std::max(last_received_, at); }
 
   ServerCore& core() { return core_; }
-  nghttp2_session* raw() { return session_; }
+  ResponseWriter::Wire& wire() { return wire_; }
   int listener() const { return listener_; }
   OwnRevision& own_revision() { return own_revision_; }
   io::Origin origin() const { return host_.origin(); }
@@ -95,53 +92,22 @@ class ServerSession {
   Time idle_since() const { return calls_ == nullptr ? idle_since_ : kNever; }
 
   // --- What the client may hold, for its calls.
-  const std::shared_ptr<Account>& account() const { return account_; }
-  // Whether there is room for `bytes` more of `call` beside what the other calls have in work. More
-  // than the whole limit has room as soon as half of the limit is free: else it would never have.
-  // Neither streams that are only open nor requests that wait take any.
-  // Uploads have their own pool, and hold back only further uploads.
-  bool HasRoom(const ServerCall& call, std::size_t bytes) const {
-    const std::size_t others = account_->held() + shared_ - open_ - sent_ - call.counted().work();
-    const std::size_t max = account_->max();
-    if (others + bytes <= max) return true;
-    const std::size_t pooled = call.awaits_upload() ? 0 : uploads_.reserved_bytes;
-    return others + bytes <= max + pooled || others <= max / 2 + pooled;
-  }
-  // Whether an answer of `bytes` may wait to be sent beside those that do: more at a time would not
-  // reach the client sooner, and copying it takes its time from others. A large one waits
-  // earlier, but only for other large ones: a watch that is not read must not hold it back.
-  bool MayAnswer(const ServerCall& call, std::size_t bytes) const {
-    constexpr std::size_t kAnswersMax = 16U << 20;
-    constexpr std::size_t kBeforeLargeMax = 2U << 20;
-    if (bytes > kLargeAnswer && unsent_large_ - call.counted().unsent_large > kBeforeLargeMax)
-      return false;
-    const std::size_t others = unsent_ - call.counted().unsent;
-    return others + bytes <= kAnswersMax || others <= kAnswersMax / 2;
-  }
-  // Whether the others leave `call` something of what may wait to be sent.
-  bool MaySend(const ServerCall& call) const {
-    return queued_ - call.counted().queued <= account_->max();
-  }
-  std::size_t queued_bytes() const { return queued_; }
+  ConnectionAdmission& admission() { return admission_; }
+  std::size_t queued_bytes() const { return admission_.responses().ready; }
   // So much waits to be worked on that more is refused; or, when memory is short, thousands of
   // streams are open.
   bool Overfull() const {
     constexpr std::size_t kOpenFree = 2U << 20;
-    const std::size_t max = account_->max();
-    if (open_ > kOpenFree && open_ > max) return true;
-    return sent_ > max && sent_ > QueuedMax();
+    const std::size_t max = admission_.account()->max();
+    const ConnectionAdmission::RequestUsage& requests = admission_.requests();
+    if (requests.open > kOpenFree && requests.open > max) return true;
+    return requests.queued > max && requests.queued > QueuedMax();
   }
-  UploadTotals& uploads() { return uploads_; }
-  bool HasUploads();  // that hold memory of the pool or wait for it
-  // Calls `call.TakeTurn()` when there is room; those that wait longer go first.
-  void Wait(ServerCall& call);
-  void Forget(ServerCall& call);  // it waits no more
-  void AwaitDrained(CallId id);
+  std::uint64_t received_bytes() const { return received_bytes_; }  // of all requests
   std::uint64_t bytes_moved() const { return bytes_moved_; }  // either way, since the beginning
   void EndForHeaders();  // a header block does not end: no other frame can come
 
  private:
-  friend class ServerCall;
   struct Callbacks;
 
   void SubmitSettings();
@@ -164,9 +130,7 @@ class ServerSession {
   bool FramesAreFull() const;
   void GoAway(std::uint32_t error, std::string_view reason);
   void GiveTurns();
-  void AdmitUploads();
   std::size_t QueuedMax() const;
-  bool AnyWaits() const { return !waiting_.empty() || !muted_.empty() || !uploading_.empty(); }
   void CloseWhenQuiet(Time latest);
 
   ServerCore& core_;
@@ -175,6 +139,7 @@ class ServerSession {
   const int listener_;
   OwnRevision own_revision_;
   nghttp2_session* session_ = nullptr;
+  ResponseWriter::Wire wire_{core_};
   RequestHead head_;
   ServerCall* head_call_ = nullptr;  // whose header block is arriving
   ServerCall* recent_ = nullptr;     // saves lookups, as a call's frames tend to be adjacent
@@ -184,18 +149,8 @@ class ServerSession {
   std::size_t frames_max_ = 0;
   std::vector<CallId> drained_;
 
-  const std::shared_ptr<Account> account_;
-  CallList<WaitingCalls> waiting_;    // whose requests are to be worked on
-  CallList<WaitingCalls> muted_;      // that would send more
-  CallList<WaitingCalls> uploading_;  // with large requests; only the first queues for memory
-  UploadTotals uploads_;
-  std::size_t open_ = 0;  // sums of ServerCall::Counted
-  std::size_t sent_ = 0;
-  std::size_t unsent_ = 0;
-  std::size_t unsent_large_ = 0;
-  std::size_t arriving_ = 0;
-  std::size_t shared_ = 0;
-  std::size_t queued_ = 0;
+  ConnectionAdmission admission_;
+  std::uint64_t received_bytes_ = 0;
   io::Loop::TimerId retry_ = 0;  // other clients may have made room
   std::uint64_t bytes_moved_ = 0;
   Time idle_since_;
@@ -210,7 +165,6 @@ class ServerSession {
   enum class Draining { kNo, kAnnounced, kFinal };
   Draining draining_ = Draining::kNo;
   bool calls_shut_down_ = false;
-  bool staleness_indexed_ = false;  // our HPACK table has that trailer's name
   bool push_disabled_ = false;
   bool closed_ = false;  // by CloseSoon
   io::Loop::TimerId close_timer_ = 0;

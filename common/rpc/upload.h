@@ -2,87 +2,103 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
-#include <utility>
+#include <memory>
 
+#include "common/base/budget.h"
 #include "common/io/reservation.h"
-#include "common/rpc/server_core.h"
 
 namespace coppice::rpc {
 
-// UploadTotals sums up the uploads of one connection.
-struct UploadTotals {
-  std::size_t reserved_bytes = 0;    // by those that are admitted
-  std::uint64_t received_bytes = 0;  // of any request; the connection counts them
-};
-
-// Upload is a large request's share of the budget's receiving pool, or its place in the queue for
-// one. Until it is admitted, its owner leaves the rest of the request at the client. Callbacks
-// never run from within a method, and may destroy it. Thread: the loop's.
+// Upload admits one large request to the process's memory, whatever its protocol
+// (docs/internals/queues.md). While it waits, its sender leaves the rest at the client.
+//
+// A request gets memory step by step as it arrives. Steps are never waited for, because incomplete
+// requests could hold all of them. A request that is denied one queues for its whole size in the
+// receiving pool. A complete request queues for the working pool, whose holders wait for no client.
+// Thread: the loop's.
 class Upload {
  public:
   static constexpr std::size_t kExemptBytes = 16U << 10;  // requests up to this need none
 
-  // `totals` outlives the upload.
-  Upload(ServerCore& core, const io::Origin& client, std::size_t request_bytes,
-         UploadTotals& totals)
-      : loop_(core.loop),
-        reservation_(core.loop, core.options.memory, client, Budget::Pool::kReceiving),
-        totals_(totals),
-        bytes_(kCopies * request_bytes) {}
-  ~Upload() {
-    if (admitted_) totals_.reserved_bytes -= bytes_;
-  }
+  // Sender is the call or session that receives the request. Its On methods never run from within a
+  // method of the upload, and may destroy it.
+  class Sender {
+   public:
+    virtual io::Origin origin() const = 0;
+    // Of the whole connection, because other requests may be ahead of this one on the wire.
+    virtual std::uint64_t received_bytes() const = 0;
+    virtual void OnUploadResumed() = 0;  // a wait is over
+    // The client has stopped sending, and holds memory that others wait for.
+    virtual void OnUploadStalled(const Status& status) = 0;
+
+   protected:
+    ~Sender() = default;
+  };
+
+  struct Size {
+    std::size_t bytes = 0;
+    bool exact = true;                // otherwise `bytes` is the most that is accepted
+    std::size_t free = kExemptBytes;  // what the client can send without admission
+  };
+
+  // `budget` and `sender` outlive the upload. Without a budget, nothing waits.
+  Upload(io::Loop& loop, Budget* budget, Sender& sender, const Size& size);
+  ~Upload();
   Upload(const Upload&) = delete;
   Upload& operator=(const Upload&) = delete;
 
-  // Called once. If the upload is not admitted at once, `on_admitted` follows. `on_stalled` runs if
-  // the client then stops sending while other uploads wait.
-  void Start(std::function<void()> on_admitted, std::function<void(const Status&)> on_stalled) {
-    auto granted = [this, next = std::move(on_admitted)] {
-      Admit();
-      next();
-    };
-    if (reservation_.Acquire(bytes_, std::move(granted))) Admit();
-    // Progress is the connection's, because other requests may be ahead of this one on the wire.
-    reservation_.EvictIfStalled(
-        [this] {
-          return admitted_ && !arrived_ ? std::optional(totals_.received_bytes) : std::nullopt;
-        },
-        std::move(on_stalled));
-  }
-  bool admitted() const { return admitted_; }
-  void OnReceived(std::size_t bytes) {
-    step_bytes_ += bytes;
-    if (step_bytes_ >= kStepBytes) Advance();
-  }
-  // When the time limit for sending last restarted: at admission, and then every kStepBytes.
+  // The request is incomplete, and has `bytes` so far. They may pass granted() by one read.
+  void OnReceived(std::size_t bytes);
+  // The request is complete, and decodes to at most `bytes`. Returns true if it may be served now.
+  bool OnComplete(std::size_t bytes);
+  // As Call's.
+  bool MayDelay(bool refused) const;
+  void OnDelayed();
+
+  bool waiting() const { return state_ == State::kAwaitsRest || state_ == State::kAwaitsWork; }
+  bool complete() const { return state_ >= State::kAwaitsWork; }
+  std::size_t granted() const { return granted_; }  // how much of the request may arrive
+  std::size_t expected() const { return size_.exact ? size_.bytes : granted_; }
+  // The most that the request and its copies add to the connection's account.
+  std::size_t covered() const { return state_ >= State::kWorking ? kCopies * granted_ : granted_; }
+  // When the time limit for sending last restarted: after a wait, and every kPaceBytes.
   Time advanced_at() const { return advanced_at_; }
-  void OnArrived() { arrived_ = true; }  // the whole request
 
  private:
+  enum class State : std::uint8_t {
+    kStepping,    // holds steps
+    kAwaitsRest,  // holds steps, and queues for the receiving pool
+    kReserved,    // holds its whole size in the receiving pool
+    kAwaitsWork,  // keeps what it held, and queues for the working pool
+    kWorking,     // holds kCopies times its size in the working pool
+    kDelayed,     // holds kDelayedCopies times its size outside of the pools
+  };
   // The call, the edge, the command or the proxy, and the log or the link each have one.
   static constexpr std::size_t kCopies = 4;
-  static constexpr std::size_t kStepBytes = 128U << 10;
+  static constexpr std::size_t kDelayedCopies = 2;
+  static constexpr std::size_t kPaceBytes = 128U << 10;
 
-  void Admit() {
-    admitted_ = true;
-    totals_.reserved_bytes += bytes_;
-    Advance();
-  }
-  void Advance() {
-    step_bytes_ = 0;
-    advanced_at_ = loop_.now();
-  }
+  bool Step();
+  bool TakeSteps(std::size_t granted, std::size_t total_max);
+  void ReturnSteps();
+  void AwaitRest();
+  void RetryStep();
+  void Enter(State state);
+  void Resume(State state);
 
   io::Loop& loop_;
-  io::Reservation reservation_;
-  UploadTotals& totals_;
-  const std::size_t bytes_;
-  std::size_t step_bytes_ = 0;
-  Time advanced_at_ = 0;
-  bool admitted_ = false;
-  bool arrived_ = false;
+  Budget* const budget_;
+  Sender& sender_;
+  const Size size_;
+  State state_ = State::kStepping;
+  std::size_t granted_;
+  std::size_t received_ = 0;
+  std::size_t step_bytes_ = 0;  // its part of Budget::Inbound::step_bytes
+  std::unique_ptr<io::Reservation> receiving_;
+  std::unique_ptr<io::Reservation> working_;
+  Micros sending_for_ = 0;  // up to counted_at_, without its waits
+  Time counted_at_ = loop_.now();
+  Time advanced_at_ = loop_.now();
 };
 
 }  // namespace coppice::rpc

@@ -9,6 +9,7 @@ import concurrent.futures
 import contextlib
 import http.client
 import json
+import random
 import re
 import resource
 import socket
@@ -17,6 +18,8 @@ import sys
 import tempfile
 import time
 from pathlib import Path
+
+import grpc
 
 import harness
 from cluster.gateway import b64
@@ -31,27 +34,32 @@ VALUE = b"x" * 1_000_000
 PUT = field(1, b"k") + field(2, VALUE)
 JSON_PUT = json.dumps({"key": b64("k"), "value": b64(VALUE)}).encode()
 PUT_PATH = "/etcdserverpb.KV/Put"
-POOL_HOLDS = 9  # such puts
+CROWD = 40  # such puts are more than a node lets arrive at once
 
 
 def waiting(cluster, name="p1"):
     return cluster.scrape(name).sum("coppice_requests_waiting")
 
 
-def start_put(channel):
-    return channel.unary_unary(PUT_PATH).future(PUT, timeout=PATIENCE_S)
+def start_put(channel, put=PUT, **options):
+    return channel.unary_unary(PUT_PATH).future(put, timeout=PATIENCE_S, **options)
 
 
-def grpc_storm(cluster, name, clients, puts_each=1):
+def grpc_storm(cluster, name, clients, puts_each=1, **options):
     with contextlib.ExitStack() as stack:
         channels = [stack.enter_context(stubs.channel(cluster.node(name).client)) for _ in range(clients)]
         for channel in channels:
             stubs.ask(channel, "KV", "Range", {"key": b64("small"), "serializable": True})
-        calls = [start_put(channel) for channel in channels * puts_each]
+        calls = [start_put(channel, **options) for channel in channels * puts_each]
         for channel in channels[::10]:
             stubs.ask(channel, "KV", "Put", {"key": b64("small")}, PATIENCE_S)
         errors = collections.Counter(call.details() for call in calls if call.exception())
     assert not errors, errors
+
+
+def gzip_storm(cluster):
+    put = field(1, b"k") + field(2, random.Random(1).randbytes(70_000) + VALUE)
+    grpc_storm(cluster, "p1", 300, put=put, compression=grpc.Compression.Gzip)
 
 
 def go_storm(cluster, program, name, *flags):
@@ -85,7 +93,7 @@ class Sender(http2.Caller):
 
     def __init__(self, address, as_json=False):
         super().__init__(address)
-        self.unsent = JSON_PUT if as_json else http2.message(PUT)
+        self.unsent = memoryview(JSON_PUT if as_json else http2.message(PUT))
         if as_json:
             self.streams[1] = 0
             self.connection.send(http2.frame(http2.HEADERS, http2.END_HEADERS, 1, http2.headers(
@@ -93,7 +101,6 @@ class Sender(http2.Caller):
         else:
             self.open(1, PUT_PATH.encode())
         self.answered = False
-        self.send(20_000)
 
     def send(self, size=sys.maxsize):
         """Returns whether the call is over."""
@@ -102,8 +109,46 @@ class Sender(http2.Caller):
         return self.answered
 
 
-def senders(stack, cluster, count, as_json=False):
-    return [stack.enter_context(contextlib.closing(Sender(cluster.node("p1").client, as_json))) for _ in range(count)]
+class SocketSender:
+    """SocketSender is a Sender for HTTP/1 or WebSocket."""
+
+    def __init__(self, address, websocket=False):
+        self.socket = socket.create_connection(address.split(":"))
+        self.close = self.socket.close
+        if websocket:
+            self.socket.sendall(b"GET /v3/kv/put HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
+                                b"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n")
+            assert b" 101 " in self.socket.recv(1000)
+            self.socket.sendall(b"\x81\xff" + len(JSON_PUT).to_bytes(8, "big") + bytes(4))
+        else:
+            self.socket.sendall(b"POST /v3/kv/put HTTP/1.0\r\nContent-Length: %d\r\n\r\n" % len(JSON_PUT))
+        self.socket.setblocking(False)
+        self.unsent = memoryview(JSON_PUT)
+
+    def send(self, size=sys.maxsize):
+        with contextlib.suppress(BlockingIOError):
+            if self.unsent:
+                self.unsent = self.unsent[self.socket.send(self.unsent[:size]):]
+            return bool(self.socket.recv(1, socket.MSG_PEEK))
+        return False
+
+
+WAYS_IN = {"gRPC": Sender, "JSON over HTTP/2": lambda address: Sender(address, as_json=True),
+           "HTTP/1": SocketSender, "WebSocket": lambda address: SocketSender(address, websocket=True)}
+
+
+def senders(stack, cluster, count, way="gRPC"):
+    return [stack.enter_context(contextlib.closing(WAYS_IN[way](cluster.node("p1").client))) for _ in range(count)]
+
+
+def fill_memory(cluster, crowd):
+    """Sends all but the end of each request, until some have to wait."""
+    def send():
+        for sender in crowd:
+            sender.send(min(max(len(sender.unsent) - 300_000, 0), 100_000))
+        return waiting(cluster) >= len(crowd) // 4
+
+    harness.eventually(send, every_s=0.01)
 
 
 def finish(cluster, crowd, puts):
@@ -111,63 +156,87 @@ def finish(cluster, crowd, puts):
     assert stubs.call(cluster.node("p1").client, "Range", {"key": b64("k")})["kvs"][0]["version"] == str(puts)
 
 
-def small_calls_pass_a_put_that_waits_for_slow_senders(cluster, slow_s=0):
+def storm_in_step(cluster, way, clients):
+    """No request ends before the memory is full of incomplete ones."""
+    with contextlib.ExitStack() as stack:
+        crowd = senders(stack, cluster, clients, way)
+        fill_memory(cluster, crowd)
+        finish(cluster, crowd, clients)
+
+
+def a_fast_put_passes_slow_senders(cluster, rounds=5):
     with contextlib.ExitStack() as stack, stubs.channel(cluster.node("p1").client) as channel:
-        slow = senders(stack, cluster, POOL_HOLDS + 1)
+        slow = [sender for way in WAYS_IN for sender in senders(stack, cluster, CROWD // len(WAYS_IN), way)]
 
-        def trickle_until(condition):
-            harness.eventually(lambda: [sender.send(5000) for sender in slow] and condition(), PATIENCE_S, 0.2)
+        def trickle():
+            assert not any([sender.send(5000) for sender in slow])
 
-        def small_calls():
-            lease = stubs.ask(channel, "Lease", "LeaseGrant", {"TTL": 60}).ID
-            assert next(stubs.ask(channel, "Lease", "LeaseKeepAlive", {"ID": lease})).TTL == 60
-            stubs.ask(channel, "KV", "Put", {"key": b64("small"), "value": b64(bytes(10_000))})
-
-        trickle_until(lambda: waiting(cluster) == 1)
+        for _ in range(rounds):
+            trickle()
+            time.sleep(0.2)
         put = start_put(channel)
-        trickle_until(lambda: waiting(cluster) == 2)
-        small = stack.enter_context(concurrent.futures.ThreadPoolExecutor()).submit(small_calls)
-        until = time.monotonic() + slow_s
-        trickle_until(lambda: small.done() and time.monotonic() >= until)
-        small.result()
-        assert not put.done()
-        harness.eventually(lambda: all([sender.send() for sender in slow]) and put.done())
+        harness.eventually(lambda: trickle() or put.done(), 20, 0.2)
+        put.result()
         finish(cluster, slow, len(slow) + 1)
 
 
-def json_over_http2_waits(cluster):
+def small_calls_pass_a_put_that_waits(cluster):
     with contextlib.ExitStack() as stack:
-        crowd = senders(stack, cluster, 8, as_json=True)
-        harness.eventually(lambda: waiting(cluster) > 0)
-        finish(cluster, crowd, len(crowd))
+        crowd = senders(stack, cluster, CROWD)
+        fill_memory(cluster, crowd)
+        for sender in crowd:
+            sender.open(3, PUT_PATH.encode())
+        unsent = dict.fromkeys(crowd, http2.message(field(1, b"small") + field(2, bytes(10_000))))
+
+        def all_answered():
+            for sender, rest in list(unsent.items()):
+                unsent[sender] = rest[sender.data(3, rest, end=True):]
+                if 3 in sender.listen(0):
+                    del unsent[sender]
+            return not unsent
+
+        harness.eventually(all_answered, every_s=0.01)
+        small = stubs.call(cluster.node("p1").client, "Range", {"key": b64("small")})
+        assert small["kvs"][0]["version"] == str(CROWD) and waiting(cluster) > 0
 
 
-def stalled_senders_give_way(cluster, as_json=False):
-    address = cluster.node("p1").client
-    with contextlib.ExitStack() as stack, stubs.channel(address) as channel:
-        if as_json:
-            for _ in range(POOL_HOLDS):
-                stack.enter_context(socket.create_connection(address.split(":"))).sendall(
-                    b"POST /v3/kv/put HTTP/1.0\r\nContent-Length: %d\r\n\r\n{" % len(JSON_PUT))
-        else:
-            senders(stack, cluster, POOL_HOLDS + 1)
-        harness.eventually(lambda: waiting(cluster) > 0)
-        start_put(channel).result()
+def stalled_senders_give_way(cluster, way="gRPC"):
+    with contextlib.ExitStack() as stack, stubs.channel(cluster.node("p1").client) as channel:
+        fill_memory(cluster, senders(stack, cluster, CROWD, way))
         harness.eventually(lambda: "stopped sending" in cluster.log_text("p1"))
+        start_put(channel).result()
+
+
+def rate_limited_puts_leave_the_pool(cluster, way):
+    """If each kept its memory for the second before its refusal, they would need over 20 s."""
+    with contextlib.ExitStack() as stack:
+        crowd = senders(stack, cluster, 200, way)
+        harness.eventually(lambda: all([sender.send() for sender in crowd]), 14, 0.001)
+
+
+def idle_connections_leave_a_writer_its_window(cluster):
+    with contextlib.ExitStack() as stack:
+        callers = [stack.enter_context(contextlib.closing(http2.Caller(cluster.node("p1").client))) for _ in range(300)]
+        for caller in callers:
+            caller.listen(PATIENCE_S)
+        writer = callers[-1]
+        for stream in (1, 3, 5, 7):
+            writer.open(stream, PUT_PATH.encode())
+            writer.data(stream, http2.message(field(1, b"k") + field(2, bytes(15_000))), end=True)
+        harness.eventually(lambda: [writer.listen(0)] and writer.window > 1 << 20 and writer.first_window > 15_000)
 
 
 def a_put_may_be_behind_another_on_the_wire(cluster):
     with contextlib.ExitStack() as stack:
-        crowd = senders(stack, cluster, POOL_HOLDS + 1)
-        for sender in crowd:
-            sender.open(3, PUT_PATH.encode())
-        other = http2.message(PUT)
-        for at in range(0, 50_000, 2000):
+        crowd = senders(stack, cluster, CROWD)
+        fill_memory(cluster, crowd)
+        for stream in range(3, 100, 2):
             for sender in crowd:
-                sender.data(3, other[at:at + 2000])
-            time.sleep(0.25)
-        for sender in crowd:
-            sender.connection.send(http2.frame(http2.RST_STREAM, 0, 3, bytes(4)))
+                sender.listen(0)
+                sender.open(stream, PUT_PATH.encode())
+                sender.data(stream, http2.message(PUT)[:1000])
+                sender.connection.send(http2.frame(http2.RST_STREAM, 0, stream, bytes(4)))
+            time.sleep(0.1)
         finish(cluster, crowd, len(crowd))
 
 
@@ -190,13 +259,15 @@ def slow_links_may_take_longer_than_the_time_limit(cluster, program):
 def a_lone_sender_may_pause(cluster):
     with contextlib.ExitStack() as stack:
         lone = senders(stack, cluster, 1)
+        lone[0].send(20_000)
         time.sleep(6)
         finish(cluster, lone, 1)
 
 
-def run(case, *arguments, voters=1, learners=0, threads=4, tls=False):
+def run(case, *arguments, voters=1, learners=0, threads=4, tls=False, proxy_flags=()):
     flags = [f"--memory-limit={LIMIT_MIB}MiB", f"--threads={threads}"]
-    extra = {"voter": flags + ["--election-timeout=5000"] * (voters > 1), "learner": flags, "proxy": flags}
+    extra = {"voter": flags + ["--election-timeout=5000"] * (voters > 1), "learner": flags,
+             "proxy": [*flags, *proxy_flags]}
     with harness.coppice(voters, learners, 1, extra, timeout_s=60, tls=tls) as cluster:
         try:
             case(cluster, *arguments)
@@ -224,23 +295,34 @@ def go_cases(results, program):
                  through=lambda case: run(case, program))
 
 
+def protocol_cases(results, limits):
+    limits.write_text("all network=::/0 requests=1\n")
+    for way in WAYS_IN:
+        results.case(f"{way}: 500 puts in step", run, storm_in_step, way, 500)
+        results.case(f"{way}: stalled senders give way", run, stalled_senders_give_way, way)
+        results.case(f"{way}: rate-limited puts leave the pool", lambda way=way: run(
+            rate_limited_puts_leave_the_pool, way, proxy_flags=[f"--limits-file={limits}"]))
+
+
 def main():
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     results = harness.Results()
     if "long" in sys.argv[1:]:
         with tempfile.TemporaryDirectory() as folder:
             go_cases(results, f"{folder}/bulk")
+            protocol_cases(results, Path(folder, "limits"))
         results.case("1,000 clients with 2 puts each", run, grpc_storm, "p1", 1000, 2)
         results.case("50 clients with 10 puts each", run, grpc_storm, "v1", 50, 10)
         results.case("1,000 puts through the gateway", run, json_storm, 1000)
-        results.case("slow senders are not evicted", run, small_calls_pass_a_put_that_waits_for_slow_senders, 6)
-        results.case("stalled HTTP/1 senders give way", run, stalled_senders_give_way, True)
-        results.each((a_lone_sender_may_pause, a_put_may_be_behind_another_on_the_wire), through=run)
+        results.case("slow senders are not evicted", run, a_fast_put_passes_slow_senders, 80)
+        results.each((gzip_storm, a_lone_sender_may_pause, a_put_may_be_behind_another_on_the_wire), through=run)
     else:
         results.case("300 puts at a proxy", run, grpc_storm, "p1", 300)
         results.case("40 puts through the gateway", run, json_storm, 40)
-        results.each((small_calls_pass_a_put_that_waits_for_slow_senders, json_over_http2_waits,
-                      stalled_senders_give_way), through=run)
+        for way in ("JSON over HTTP/2", "WebSocket"):
+            results.case(f"{way}: {CROWD} puts in step", run, storm_in_step, way, CROWD)
+        results.each((a_fast_put_passes_slow_senders, small_calls_pass_a_put_that_waits, stalled_senders_give_way,
+                      idle_connections_leave_a_writer_its_window), through=run)
     return results.close()
 
 

@@ -131,9 +131,9 @@ void Throttle::Admit(const Request& request, std::unique_ptr<Replier> replier) {
   const Time now = turns_.loop().now();
   // The other half of the client's time is left for the work and the answer.
   const Micros patience = std::max<Micros>(request.deadline - now, 0) / 2;
-  load::Verdict verdict =
-      load::Reserve(buckets, now, request.bytes.size(),
-                    delayed_.size() < kWaitingMax ? std::min(patience, load::kLimitWaitMax) : 0);
+  const bool may_wait = delayed_.size() < kWaitingMax && replier->MayDelay(/*refused=*/false);
+  load::Verdict verdict = load::Reserve(buckets, now, request.bytes.size(),
+                                        may_wait ? std::min(patience, load::kLimitWaitMax) : 0);
   const bool over = verdict.refused_by != nullptr;
   if (over && MayHoldUpALock(request)) {
     const Micros wait = load::SpendUrgently(buckets, now, request.bytes.size());
@@ -141,7 +141,7 @@ void Throttle::Admit(const Request& request, std::unique_ptr<Replier> replier) {
   } else if (over) {
     limits_.shared()->CountRefused();
     const Status refusal = load::RefusalBy(*verdict.refused_by);
-    if (refused_.size() < kWaitingMax) {
+    if (refused_.size() < kWaitingMax && replier->MayDelay(/*refused=*/true)) {
       return Enqueue(refused_, std::min(patience, load::kRefusalDelay),
                      {request, std::move(replier), refusal});
     }

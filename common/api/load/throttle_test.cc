@@ -14,12 +14,14 @@ class ThrottleTest : public testing::Test, public Node {
  protected:
   struct Client {
     bool awaited = true;
+    bool has_memory = true;
     Micros limited = -1;
     Status refusal;
   };
   struct Answer final : Replier {
     explicit Answer(std::shared_ptr<Client> to) : client(std::move(to)) {}
     bool IsAwaited() const override { return client->awaited; }
+    bool MayDelay(bool /*refused*/) const override { return client->has_memory; }
     void OnLimited(Micros wait) override { client->limited = wait; }
     void Ok(std::span<const std::string_view>, const Served&) override {}
     void Fail(const Status&) override { ADD_FAILURE() << "a refusal must be certain"; }
@@ -46,10 +48,12 @@ class ThrottleTest : public testing::Test, public Node {
     request.origin.low = address;
     request.deadline = driven_.loop().now() + timeout;
     auto client = std::make_shared<Client>();
+    client->has_memory = has_memory_;
     throttle_.Serve(request, std::make_unique<Answer>(client));
     return client;
   }
 
+  bool has_memory_ = true;
   DrivenLoop driven_;
   std::vector<std::unique_ptr<Replier>> served_;  // outlive the throttle
   std::shared_ptr<load::RateLimits> limits_ = std::make_shared<load::RateLimits>();
@@ -73,6 +77,14 @@ TEST_F(ThrottleTest, DelaysThenRefusesAndDropsCanceledRequests) {
   EXPECT_EQ(served_.size(), 2U);
   EXPECT_EQ(limits_->delayed(), 2U);
   EXPECT_EQ(limits_->refused(), 1U);
+}
+
+TEST_F(ThrottleTest, WithoutMemoryToWaitRefusesAtOnceAndSpendsNoSlot) {
+  has_memory_ = false;
+  EXPECT_TRUE(Send()->refusal.ok());
+  EXPECT_FALSE(Send()->refusal.ok());
+  has_memory_ = true;
+  EXPECT_EQ(Send()->limited, kSecond);
 }
 
 TEST_F(ThrottleTest, RefusesBeforeANearDeadline) {

@@ -115,8 +115,7 @@ void Http1Session::Tick(Time now) {
 }
 
 bool Http1Session::Receive(std::string_view bytes, std::string& out) {
-  uploads_.received_bytes += bytes.size();
-  if (upload_ != nullptr) upload_->OnReceived(bytes.size());
+  received_bytes_ += bytes.size();
   unread_.append(bytes);
   std::string_view input = unread_;
   for (int answers = 1; !busy() && !closing_; ++answers) {
@@ -157,32 +156,45 @@ bool Http1Session::ServeRequest(std::string_view& input) {
     Dispatch(request);
   } else if (result == Result::kNeedMore) {
     if (new_head && request.expects_continue) answer_ += "HTTP/1.1 100 Continue\r\n\r\n";
-    if (upload_ == nullptr && options().transcoder != nullptr) StartUpload(request);
+    if (route_ && options().transcoder != nullptr) AdmitPart(request);
     return false;
   } else if (result == Result::kError) {
     closing_ = true;
     Respond({parser_->error().status, "text/plain", parser_->error().message + "\n"});
   } else {
     closing_ = !request.keep_alive;
+    if (upload_ != nullptr && !upload_->OnComplete(request.body.size())) return false;
     Dispatch(request);
   }
-  parser_.reset();
-  if (call_ == nullptr || call_->long_lived() || awaits_memory()) upload_.reset();
-  if (upload_ != nullptr) upload_->OnArrived();
-  if (call_ == nullptr) route_.reset();
+  EndRequest();
   return true;
 }
 
-void Http1Session::StartUpload(const Http1Request& request) {
-  const bool declared = request.content_length > 0;
-  if ((declared ? request.content_length : request.body.size()) <= Upload::kExemptBytes) return;
-  upload_ = std::make_unique<Upload>(*core_, origin(),
-                                     declared ? request.content_length : BodyMax(), uploads_);
-  upload_->Start([this] { host_->WakeFlush(); },
-                 [this](const Status& status) { AbortUpload(status); });
+void Http1Session::EndRequest() {
+  parser_.reset();
+  if (call_ == nullptr || call_->long_lived()) upload_.reset();
+  if (call_ == nullptr) route_.reset();
 }
 
-void Http1Session::AbortUpload(const Status& status) {
+void Http1Session::AdmitPart(const Http1Request& request) {
+  const bool exact = request.content_length > 0;
+  const Upload::Size size{.bytes = exact ? request.content_length : BodyMax(), .exact = exact};
+  if (size.bytes <= Upload::kExemptBytes) return;
+  if (upload_ == nullptr) {
+    Sender& sender = *this;
+    upload_ = std::make_unique<Upload>(core_->loop, options().memory, sender, size);
+  }
+  upload_->OnReceived(request.body.size());
+}
+
+void Http1Session::OnUploadResumed() {
+  host_->WakeFlush();
+  if (!upload_->complete()) return;
+  Dispatch(parser_->request());
+  EndRequest();
+}
+
+void Http1Session::OnUploadStalled(const Status& status) {
   closing_ = true;
   parser_.reset();
   PlainCall::SendError(*options().transcoder, *this, status);
@@ -282,6 +294,7 @@ void Http1Session::End() {
 
 void Http1Session::Evict(const Status& /*status*/) {
   FreeMemory(answer_);
+  upload_.reset();
   produced_ = 0;
   closing_ = true;
   host_->WakeFlush();
@@ -289,14 +302,12 @@ void Http1Session::Evict(const Status& /*status*/) {
 }
 
 void Http1Session::Produce(std::string& out, std::size_t size_max) {
+  if (call_ == nullptr) out += std::exchange(answer_, {});
   if (upgraded()) {
     websocket_->Produce(out);
     if (websocket_->closed()) websocket_.reset();
   }
-  if (call_ == nullptr) {
-    out += std::exchange(answer_, {});  // from AbortUpload
-    return;
-  }
+  if (call_ == nullptr) return;
   if (call_->unsent_bytes() >= Call::kLowWater) above_low_ = true;
   const std::string_view piece =
       std::string_view(answer_).substr(produced_, size_max - std::min(size_max, out.size()));

@@ -20,7 +20,7 @@ class WebSocketSession;
 // Http1Session serves HTTP/1.0 and HTTP/1.1 on a connection (RFC 9112), one request at a time:
 // pages such as /health and, if there is a Transcoder, POSTs that call gRPC methods. After an
 // upgrade it passes everything to a WebSocketSession. Thread: the loop's.
-class Http1Session final : private PlainCall::Client {
+class Http1Session final : private PlainCall::Client, private Upload::Sender {
  public:
   using Host = Http1Host;
 
@@ -40,11 +40,15 @@ class Http1Session final : private PlainCall::Client {
   void CloseAfterNextResponse() { last_response_ = true; }
   void Tick(Time now);  // enforces a WebSocket's time limit
 
-  bool busy() const { return call_ != nullptr || upgraded(); }  // for as long as the call takes
+  // From the end of a request until its response is produced.
+  bool busy() const {
+    return call_ != nullptr || upgraded() || !answer_.empty() ||
+           (upload_ != nullptr && upload_->complete());
+  }
   bool upgraded() const { return websocket_ != nullptr; }
   bool closing() const { return closing_; }  // the connection ends once it is not busy
   bool wants_bytes() const;                  // false: stop reading, and ask again after Produce
-  bool awaits_memory() const { return upload_ != nullptr && !upload_->admitted(); }
+  bool awaits_memory() const { return upload_ != nullptr && upload_->waiting(); }
   Time advanced_at() const { return upload_ == nullptr ? 0 : upload_->advanced_at(); }
   std::size_t held_bytes() const;
   // Held for requests that are incomplete or wait for their turn.
@@ -58,8 +62,8 @@ class Http1Session final : private PlainCall::Client {
   // Returns false if `input` ends within the request.
   bool ServeRequest(std::string_view& input);
   void ReadHead(const Http1Request& request);
-  void StartUpload(const Http1Request& request);
-  void AbortUpload(const Status& status);
+  void AdmitPart(const Http1Request& request);
+  void EndRequest();
   void Dispatch(const Http1Request& request);
   void StartCall(const Http1Request& request);
   void Upgrade(const Http1Request& request, PlainHeaders headers);
@@ -79,6 +83,11 @@ class Http1Session final : private PlainCall::Client {
   int listener() const override { return host_->listener(); }
   io::Origin origin() const override { return host_->origin(); }
   OwnRevision* own_revision() override { return &own_revision_; }
+  Upload* upload() override { return upload_.get(); }
+
+  std::uint64_t received_bytes() const override { return received_bytes_; }
+  void OnUploadResumed() override;
+  void OnUploadStalled(const Status& status) override;
 
   const HttpHandler& handler_;
   ServerCore* const core_ = nullptr;
@@ -88,11 +97,11 @@ class Http1Session final : private PlainCall::Client {
   bool closing_ = false;
   bool last_response_ = false;
   std::unique_ptr<WebSocketSession> websocket_;
-  UploadTotals uploads_;
+  std::uint64_t received_bytes_ = 0;
 
   // The current request.
   std::unique_ptr<Upload> upload_;       // if its body is large
-  std::unique_ptr<Http1Parser> parser_;  // until it is complete
+  std::unique_ptr<Http1Parser> parser_;  // until it is served
   std::optional<HttpRoute> route_;       // from its head until it is answered
   bool http10_ = false;
   bool bodiless_ = false;  // the method is HEAD

@@ -4,6 +4,7 @@
 
 #include "common/rpc/call_observer.h"
 #include "common/rpc/server_core.h"
+#include "common/rpc/upload.h"
 
 namespace coppice::rpc {
 namespace {
@@ -115,6 +116,7 @@ bool PlainCall::Postpone(std::size_t bytes, bool /*shared*/) {
     reservation_ = std::make_unique<io::Reservation>(loop_, budget, origin());
     if (!reservation_->Acquire(kJsonCopies * bytes, [this] { Begin(); })) {
       client_->Postpone(0);  // gives up the connection's room meanwhile
+      if (MayDelay(/*refused=*/false)) OnDelayed();
       return true;
     }
   }
@@ -122,6 +124,14 @@ bool PlainCall::Postpone(std::size_t bytes, bool /*shared*/) {
       [this] { return ended_ ? std::optional(delivered_bytes()) : std::nullopt; },
       [this](const Status& status) { Evict(status); });
   return false;
+}
+
+bool PlainCall::MayDelay(bool refused) const {
+  return upload() == nullptr || upload()->MayDelay(refused);
+}
+
+void PlainCall::OnDelayed() {
+  if (upload() != nullptr) upload()->OnDelayed();
 }
 
 void PlainCall::Evict(const Status& status) {

@@ -18,6 +18,7 @@
 namespace coppice::rpc {
 
 class ServerCore;
+class Upload;
 
 // What a plain HTTP client's request says beside its path and body.
 struct PlainHeaders {
@@ -52,7 +53,8 @@ class PlainCall final : public Call, public std::enable_shared_from_this<PlainCa
     virtual Charge Hold(std::size_t /*bytes*/) { return {}; }  // as Call's
     virtual void Held(std::size_t /*bytes*/) {}                // by the call, from now on
     virtual bool Postpone(std::size_t /*bytes*/) { return false; }  // as Call's; Begin comes again
-    virtual void ResumeReading() {}  // wants_request() may have become true
+    virtual Upload* upload() { return nullptr; }  // of the request, if that is large
+    virtual void ResumeReading() {}               // wants_request() may have become true
     virtual std::size_t unsent_bytes() const = 0;
     virtual std::uint64_t delivered_bytes() const { return 0; }  // as Call's
     virtual int listener() const = 0;
@@ -112,6 +114,8 @@ class PlainCall final : public Call, public std::enable_shared_from_this<PlainCa
     return client_ == nullptr ? Charge() : client_->Hold(bytes);
   }
   bool Postpone(std::size_t bytes, bool shared) override;
+  bool MayDelay(bool refused) const override;
+  void OnDelayed() override;
   std::uint64_t delivered_bytes() const override {
     return client_ == nullptr ? 0 : client_->delivered_bytes();
   }
@@ -125,6 +129,7 @@ class PlainCall final : public Call, public std::enable_shared_from_this<PlainCa
     bool ready = false;
   };
 
+  Upload* upload() const { return client_ == nullptr ? nullptr : client_->upload(); }
   void Start();
   void ReportUnanswered(StatusCode code);
   void ReportEnd(StatusCode code);

@@ -87,7 +87,7 @@ class PlainStream final : private PlainCall::Client {
     call_.EndPlain();
   }
   void Count() {
-    call_.CountPlain(route_.held_bytes() + body_.capacity() +
+    call_.CountPlain(route_.held_bytes() + body_.size() +
                      (plain_ == nullptr ? 0 : plain_->held_bytes()));
   }
 
@@ -104,6 +104,7 @@ class PlainStream final : private PlainCall::Client {
   void Held(std::size_t bytes) override { call_.CountPlain(route_.held_bytes() + bytes); }
   Charge Hold(std::size_t bytes) override { return call_.Hold(bytes); }
   bool Postpone(std::size_t bytes) override { return call_.Postpone(bytes, /*shared=*/false); }
+  Upload* upload() override { return call_.upload(); }
   void Evict(const Status& status) override { call_.Evict(status); }
   std::size_t unsent_bytes() const override { return call_.unsent_bytes(); }
   std::uint64_t delivered_bytes() const override { return call_.delivered_bytes(); }
@@ -157,8 +158,16 @@ void StartPlain(ServerCall& call, const RequestHead& head, bool encrypted) {
   call.context = new PlainStream(call, RouteRequest(call.core().options, input));
 }
 
-bool AbortPlain(ServerCall& call, const Status& status) {
-  return call.context != nullptr && static_cast<PlainStream*>(call.context)->Abort(status);
+void FailPlain(ServerCall& call, const Status& status) {
+  if (call.context != nullptr && static_cast<PlainStream*>(call.context)->Abort(status)) return;
+  if (call.replied()) return call.Cancel();
+  Transcoder* const transcoder = call.core().options.transcoder;
+  const std::string text =
+      transcoder == nullptr ? std::string(status.message()) : transcoder->ErrorText(status, false);
+  call.BeginPlain(transcoder == nullptr ? 503 : transcoder->HttpStatusOf(status.code()),
+                  "application/json", {}, text.size());
+  call.AppendPlain(text);
+  call.EndPlain();
 }
 
 }  // namespace coppice::rpc

@@ -14,7 +14,7 @@ const MethodSpec& PlainMethod();
 // Whether a request without gRPC's content type is answered so.
 bool IsPlain(const ServerCore& core, const RequestHead& head);
 void StartPlain(ServerCall& call, const RequestHead& head, bool encrypted);
-// Ends a gateway call with an error in JSON. False: `call` is none, and nothing was sent.
-bool AbortPlain(ServerCall& call, const Status& status);
+// Ends the call with an error in JSON, or with a reset if it is too late for that.
+void FailPlain(ServerCall& call, const Status& status);
 
 }  // namespace coppice::rpc

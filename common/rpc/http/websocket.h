@@ -10,6 +10,7 @@
 #include "common/rpc/http/json_splitter.h"
 #include "common/rpc/http/plain_call.h"
 #include "common/rpc/http/websocket_codec.h"
+#include "common/rpc/upload.h"
 
 namespace coppice::rpc {
 
@@ -17,9 +18,9 @@ namespace coppice::rpc {
 // messages together form the request body, so a message may hold several JSON objects or part of
 // one. Each response is one text message, and the connection ends with the call.
 //
-// Requests wait while the call takes none, and the connection is not read while too many wait.
-// Thread: the loop's.
-class WebSocketSession final : private PlainCall::Client {
+// Requests wait while the call takes none, and the connection is not read while too many wait
+// or while a large one waits for memory. Thread: the loop's.
+class WebSocketSession final : private PlainCall::Client, private Upload::Sender {
  public:
   // `core` has a Transcoder. Both it and `host` outlive the session.
   WebSocketSession(ServerCore& core, Http1Host& host, std::string path, PlainHeaders headers);
@@ -39,9 +40,14 @@ class WebSocketSession final : private PlainCall::Client {
   bool CanDeliver() const;
   void DeliverRequests();
   void Deliver(std::string_view json);
+  void AdmitPart(bool delivered);
+  void StartCall(std::string_view json);
+  bool awaits_memory() const { return upload_ != nullptr && upload_->waiting(); }
 
   void Begin(int /*status*/, std::string_view /*content_type*/, const PlainCall::Fields& /*fields*/,
-             std::optional<std::size_t> /*size*/) override {}
+             std::optional<std::size_t> /*size*/) override {
+    if (upload_ != nullptr && upload_->complete()) upload_.reset();
+  }
   void Append(std::string_view body) override;
   void End() override;
   void ResumeReading() override { host_.WakeFlush(); }
@@ -49,6 +55,11 @@ class WebSocketSession final : private PlainCall::Client {
   std::size_t unsent_bytes() const override { return codec_.unsent_bytes() + host_.unsent_bytes(); }
   int listener() const override { return host_.listener(); }
   io::Origin origin() const override { return host_.origin(); }
+  Upload* upload() override { return upload_.get(); }
+
+  std::uint64_t received_bytes() const override { return received_bytes_; }
+  void OnUploadResumed() override;
+  void OnUploadStalled(const Status& status) override;
 
   ServerCore& core_;
   Http1Host& host_;
@@ -56,6 +67,9 @@ class WebSocketSession final : private PlainCall::Client {
   const PlainHeaders headers_;
   WebSocketCodec codec_;
   std::shared_ptr<PlainCall> call_;  // null while a method with a single request awaits it
+  std::unique_ptr<Upload> upload_;   // of the input that has not been delivered
+  std::string request_;              // a single request that is complete, while it waits for memory
+  std::uint64_t received_bytes_ = 0;
 
   std::string body_;
   std::size_t delivered_bytes_ = 0;  // of body_

@@ -109,6 +109,10 @@ void WebSocketCodec::ReadPayload(std::string_view& bytes) {
   const std::string_view key = std::string_view(header_).substr(header_.size() - kFrameKeyBytes);
   const std::string_view part = bytes.substr(0, payload_bytes_ - received_bytes_);
   bytes.remove_prefix(part.size());
+  if (discards_ && !in_control_frame()) {
+    received_bytes_ += part.size();
+    return;
+  }
   std::string& payload = in_control_frame() ? control_ : message_;
   for (char& byte : std::span(payload.append(part)).last(part.size())) {
     byte = static_cast<char>(byte ^ key[received_bytes_++ % kFrameKeyBytes]);
@@ -120,7 +124,8 @@ void WebSocketCodec::EndFrame(std::string& lines) {
   if (opcode() == Opcode::kPing) return Send(Opcode::kPong, control_);
   if (opcode() == Opcode::kPong || (header_[0] & kFrameFinal) == 0) return;
   if (message_type_ == Opcode::kText && !IsUtf8(message_)) return Close(CloseCode::kInvalidText);
-  lines.append(message_).push_back('\n');
+  if (lines.empty()) lines.swap(message_);
+  if (!discards_) lines.append(message_).push_back('\n');
   FreeMemory(message_);
   message_type_.reset();
 }
@@ -158,6 +163,11 @@ void WebSocketCodec::Close(CloseCode code, std::string_view reason) {
 
 void WebSocketCodec::CloseTooBig() {
   Close(CloseCode::kTooBig, fmt::format("request is larger than {} bytes", message_bytes_max_));
+}
+
+void WebSocketCodec::DiscardMessages() {
+  discards_ = true;
+  FreeMemory(message_);
 }
 
 void WebSocketCodec::Produce(std::string& out) {

@@ -30,15 +30,15 @@ class WebSocketCodec {
   void SendText(std::string_view text);
   void Close(CloseCode code, std::string_view reason = {});
   void CloseTooBig();
+  void DiscardMessages();  // from now on, only control frames are read
   // Moves the frames that are to be sent to the end of `out`.
   void Produce(std::string& out);
 
   bool closed() const { return closed_; }                // no frame follows those that Produce has
   bool in_message() const { return !message_.empty(); }  // part of one has arrived
+  std::size_t message_bytes() const { return message_.size(); }
   std::size_t unsent_bytes() const { return out_.size(); }
-  std::size_t held_bytes() const {
-    return control_.capacity() + message_.capacity() + out_.capacity();
-  }
+  std::size_t held_bytes() const { return control_.capacity() + message_.size() + out_.capacity(); }
 
  private:
   enum class Opcode : std::uint8_t;
@@ -54,6 +54,7 @@ class WebSocketCodec {
 
   const std::size_t message_bytes_max_;
   bool closed_ = false;
+  bool discards_ = false;
   std::string header_;  // of the frame being received; at most 14 bytes
   std::uint64_t payload_bytes_ = 0;
   std::uint64_t received_bytes_ = 0;    // of the payload

@@ -5,20 +5,21 @@
 #include <string>
 #include <string_view>
 
-#include "common/base/clock.h"
 #include "common/rpc/http/http1.h"
 #include "common/rpc/server_core.h"
+#include "common/rpc/testing/manual_loop.h"
 #include "common/rpc/testing/plain_text.h"
 #include "common/rpc/testing/test_service.h"
 
 namespace coppice::rpc {
 
 // Http1Fixture runs an Http1Session over TestService, without a socket or a real clock.
-struct Http1Fixture : ::testing::Test, Http1Host, Clock {
+struct Http1Fixture : ::testing::Test, Http1Host, ManualLoop {
   static constexpr std::size_t kBodyMax = 300'000;
 
   ServerOptions Options() {
     ServerOptions options;
+    options.memory = &budget;
     options.transcoder = &text;
     options.message_bytes_max = kBodyMax / 3 * 2;
     options.http_access.emplace();
@@ -38,8 +39,6 @@ struct Http1Fixture : ::testing::Test, Http1Host, Clock {
   }
   bool Closed() const { return session.closing() && !session.busy(); }
 
-  Time Now() const override { return now; }
-  std::int64_t UnixMicros() const override { return now; }
   void WakeFlush() override {}
   Charge Hold(std::size_t /*bytes*/) override { return {}; }
   std::size_t unsent_bytes() const override { return socket_backlog; }
@@ -47,11 +46,10 @@ struct Http1Fixture : ::testing::Test, Http1Host, Clock {
   io::Origin origin() const override { return {}; }
   bool encrypted() const override { return false; }
 
-  Time now = kSecond;
+  Budget budget{64U << 20};
   std::size_t socket_backlog = 0;
   PlainText text;
   TestService service;
-  io::Loop loop{"http1", *this};
   ServerCore core{loop, Options(), service.Methods(), nullptr};
   Http1Session session{core, *this};
 };
