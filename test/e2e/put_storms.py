@@ -208,9 +208,9 @@ def stalled_senders_give_way(cluster, way="gRPC"):
 
 
 def rate_limited_puts_leave_the_pool(cluster, way):
-    """If each kept its memory for the second before its refusal, they would need over 20 s."""
+    """If each kept its memory for the second before its refusal, they would need about 20 s."""
     with contextlib.ExitStack() as stack:
-        crowd = senders(stack, cluster, 200, way)
+        crowd = senders(stack, cluster, CROWD, way)
         harness.eventually(lambda: all([sender.send() for sender in crowd]), 14, 0.001)
 
 
@@ -301,7 +301,7 @@ def protocol_cases(results, limits):
         results.case(f"{way}: 500 puts in step", run, storm_in_step, way, 500)
         results.case(f"{way}: stalled senders give way", run, stalled_senders_give_way, way)
         results.case(f"{way}: rate-limited puts leave the pool", lambda way=way: run(
-            rate_limited_puts_leave_the_pool, way, proxy_flags=[f"--limits-file={limits}"]))
+            rate_limited_puts_leave_the_pool, way, proxy_flags=[f"--limits-file={limits}", "--memory-budget=8MiB"]))
 
 
 def main():
