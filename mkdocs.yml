@@ -44,6 +44,7 @@ nav:
       - operating/upgrades.md
       - operating/backup-and-restore.md
       - operating/disaster-recovery.md
+      - operating/kept-stores.md
       - operating/undo.md
       - operating/attach.md
       - operating/migration.md

@@ -1,7 +1,12 @@
 coppice_library(learner
-  SOURCES affiliation_file.cc find_cluster.cc flags.cc identity_file.cc learner.cc log_tail.cc replaced_store.cc
+  SOURCES affiliation_file.cc find_cluster.cc flags.cc identity_file.cc learner.cc log_tail.cc
+          kept_store_monitor.cc kept_stores.cc
   DEPS node disk mvcc_rocksdb replica api io base)
 
 coppice_binary(coppice-learner
   SOURCES main.cc
   DEPS learner allocator)
+
+coppice_test(learner_test
+  SOURCES kept_stores_test.cc
+  DEPS learner)

@@ -1,5 +1,7 @@
 #include "learner/flags.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstdint>
 #include <utility>
@@ -10,6 +12,20 @@
 #include "common/process/listeners.h"
 
 namespace coppice::learner {
+namespace {
+
+// Only a warning, because the port may be forwarded.
+void WarnOfUnboundPeerPorts(LearnerOptions& options) {
+  for (const api::Url& url : options.advertise_peer_urls) {
+    if (std::ranges::count(options.listen_peer_urls, url.port, &api::Url::port) > 0) continue;
+    options.flags.warnings.push_back(fmt::format(
+        "--advertise-peer-urls has {}, whose port is not in --listen-peer-urls: other nodes cannot "
+        "reach this learner there unless the port is forwarded",
+        url.ToString()));
+  }
+}
+
+}  // namespace
 
 std::optional<int> ParseFlags(int argc, const char* const* argv, LearnerOptions& options) {
   process::CommandLine line(
@@ -31,6 +47,9 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, LearnerOptions&
                               "a leader end after three of them without one");
   line.Choice("--store-compression", options.store_compression, {"none", "lz4", "zstd"},
               "Compression of newly written store files");
+  line.Switch("--delete-kept-stores-when-full", options.delete_kept_stores_when_full,
+              "When disk space is short, delete the stores of earlier clusters, oldest first, "
+              "although they may be the last copies");
   line.UseEnvironment({"COPPICE"});
   if (const auto code = line.Parse(argc, argv)) return code;
   options.flags.warnings = std::move(line.warnings());
@@ -53,6 +72,7 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, LearnerOptions&
   }
   if (options.data_dir.empty()) options.data_dir = options.flags.name + ".coppice";
   if (options.listen_peer_urls.empty()) options.listen_peer_urls = {{"localhost", 2380}};
+  WarnOfUnboundPeerPorts(options);
   std::vector<api::Url> peers = options.upstream;
   peers.insert(peers.end(), options.listen_peer_urls.begin(), options.listen_peer_urls.end());
   const Status memory =

@@ -72,6 +72,12 @@ Status Learner::FindIdentity() {
 }
 
 StatusOr<std::unique_ptr<mvcc::Store>> Learner::OpenStore() {
+  COPPICE_ASSIGN_OR_RETURN(const bool set_aside, kept_stores_.Recover());
+  if (set_aside) {
+    // Both were read for the store that is now kept.
+    mark_->Forget();
+    floor_->BeforeOpen(/*first_start=*/false);
+  }
   COPPICE_ASSIGN_OR_RETURN(place_, process::StorePlace::Load(*storage_.disk, options_.data_dir));
   COPPICE_RETURN_IF_ERROR(process::RemoveOtherStores(storage_, place_));
   COPPICE_ASSIGN_OR_RETURN(auto engine, storage_.open_engine(place_.path()));
@@ -97,6 +103,8 @@ void Learner::Wire(std::unique_ptr<mvcc::Store> store) {
   options.core.apply.mark = mark_.get();
   options.core.gate.election_timeout = options_.election_timeout;
   tier_ = std::make_unique<node::StoreTier>(runtime_, std::move(store), std::move(options));
+  kept_monitor_ = std::make_unique<KeptStoreMonitor>(kept_stores_, *tier_,
+                                                     options_.delete_kept_stores_when_full);
   for (int i = 0; i < tier_->io_count(); ++i) {
     tier_->io(i).forwarder().SetFallback(options_.upstream);
   }
@@ -160,7 +168,7 @@ void Learner::Start() {
     tail_->Start(tier_->core().applied(), tier_->core().applied_term());
     lookout_->Start(affiliation_);
     tier_->Start();
-    if (replaced_store_.exists()) RemoveReplacedStoreIfFull();
+    kept_monitor_->Start();
   });
 }
 
@@ -180,12 +188,17 @@ Status Learner::Finish() {
   tail_->Stop();
   const Status closed = tier_->Close();
   if (!replaced()) return closed;
-  const std::uint64_t store_bytes = tier_->core().store().DiskBytes();
+  const bool keep = kept_monitor_->KeepsStore();
+  if (keep && !closed.ok()) {
+    COPPICE_LOG(kError, "the kept store lacks the writes since its last flush: {}",
+                MessageOf(closed));
+  }
   // They have the store open, and maybe another node's state that was being fetched.
+  kept_monitor_.reset();
   lookout_.reset();
   tail_.reset();
   tier_.reset();
-  return LetGoOfState(store_bytes);
+  return LetGoOfState(keep);
 }
 
 // If this fails, the next start confirms the cluster again.
@@ -216,17 +229,17 @@ std::vector<links::Lookout::Place> Learner::Places() const {
 }
 
 bool Learner::OnReplaced(const links::Replacement& replacement) {
-  if (stopping_) return true;
+  if (stopping_ || !kept_monitor_->RequestSwitch()) return false;
   const std::uint64_t cluster_id = replacement.cluster_id;
   if (cluster_id == identity_.cluster_id) {
     COPPICE_LOG(kWarn,
-                "cluster {:x} was recreated with the same ID: this learner cancels its watches, "
-                "discards its data and resynchronizes",
+                "cluster {:x} was recreated with the same ID: this learner cancels its watches "
+                "and resynchronizes",
                 cluster_id);
   } else {
     COPPICE_LOG(kWarn,
-                "cluster {:x} has replaced cluster {:x}: this learner cancels its watches, "
-                "discards its data and follows the new cluster",
+                "cluster {:x} has replaced cluster {:x}: this learner cancels its watches "
+                "and follows the new cluster",
                 cluster_id, identity_.cluster_id);
   }
   replaced_by_ = replacement;
@@ -236,33 +249,13 @@ bool Learner::OnReplaced(const links::Replacement& replacement) {
 
 // The state goes first: with the new cluster's id it would be taken for that one's. A start after a
 // crash between the two has no state and the old id, and comes here again.
-Status Learner::LetGoOfState(std::uint64_t store_bytes) {
+Status Learner::LetGoOfState(bool keep) {
   io::Disk& disk = *storage_.disk;
-  COPPICE_ASSIGN_OR_RETURN(auto place, process::StorePlace::Load(disk, options_.data_dir));
-  COPPICE_RETURN_IF_ERROR(storage_.remove_engine(place.next_path()));
-  Status kept = replaced_store_.Prepare(store_bytes);
-  COPPICE_RETURN_IF_ERROR(place.Move(disk, Index(0)));
-  if (kept.ok()) kept = replaced_store_.MoveIn(place.old_path());
-  if (kept.ok()) {
-    COPPICE_LOG(kWarn, "the old cluster's data is kept in {}; delete it when you no longer need it",
-                replaced_store_.path());
-  } else {
-    COPPICE_LOG(kWarn, "cannot keep the old cluster's data: {}", MessageOf(kept));
-  }
+  const Status moved = keep ? kept_stores_.Keep(identity_) : kept_stores_.Discard();
+  if (!moved.ok()) return Annotate(moved, "cannot set the old cluster's store aside");
   COPPICE_RETURN_IF_ERROR(SaveAffiliation(disk, options_.data_dir, *replaced_by_));
   identity_.cluster_id = replaced_by_->cluster_id;
   return SaveIdentity(disk, options_.data_dir, identity_);
-}
-
-void Learner::RemoveReplacedStoreIfFull() {
-  if (!tier_->core().applier().out_of_space() &&
-      tier_->catch_up().fetcher().counts().disks_full == 0) {
-    runtime_.core().RunAt(runtime_.core().now() + kSecond, [this] { RemoveReplacedStoreIfFull(); });
-  } else if (replaced_store_.exists()) {
-    const Status removed = replaced_store_.Remove();
-    COPPICE_LOG(kWarn, "the disk is full: removing {}: {}", replaced_store_.path(),
-                removed.ok() ? "done" : MessageOf(removed));
-  }
 }
 
 }  // namespace coppice::learner

@@ -11,8 +11,9 @@
 #include "common/node/requests/tuning.h"
 #include "common/node/store_tier.h"
 #include "learner/identity_file.h"
+#include "learner/kept_store_monitor.h"
+#include "learner/kept_stores.h"
 #include "learner/log_tail.h"
-#include "learner/replaced_store.h"
 
 namespace coppice::learner {
 
@@ -25,6 +26,7 @@ struct LearnerOptions {
   Micros ready_max_staleness = 5 * kSecond;
   Micros election_timeout = kSecond;      // the voters'
   std::string store_compression = "lz4";  // mvcc::CompressionNamed
+  bool delete_kept_stores_when_full = false;
   node::Tuning tuning;
   // Called within Learner::Open with the reason why a new learner cannot choose its cluster yet.
   std::function<void(const std::string&)> on_undecided;
@@ -34,7 +36,7 @@ struct LearnerOptions {
 // serves reads and watches from it, and relays the log to learners below.
 //
 // Where another cluster has taken the place of its own (Lookout), nothing of what it has is true
-// any more: it ends its clients' watches, stops, and lets go of its state. Another Learner is to be
+// any more: it ends its clients' watches, stops, and sets its store aside. Another Learner is to be
 // made in the same process, which begins as an empty one of the new cluster, with the same id.
 // Thread: built on main's, then the core loop's.
 class Learner final : private links::Lookout::Owner {
@@ -77,8 +79,7 @@ class Learner final : private links::Lookout::Owner {
   Time log_differed_at() const override { return tail_->other_history_at(); }
   std::vector<links::Lookout::Place> Places() const override;
   bool OnReplaced(const links::Replacement& replacement) override;
-  Status LetGoOfState(std::uint64_t store_bytes);
-  void RemoveReplacedStoreIfFull();
+  Status LetGoOfState(bool keep);
 
   const LearnerOptions options_;
   const process::Storage storage_;
@@ -95,7 +96,8 @@ class Learner final : private links::Lookout::Owner {
   std::unique_ptr<LogTail> tail_;
   std::unique_ptr<io::Transport> lookout_transport_;
   std::unique_ptr<links::Lookout> lookout_;
-  ReplacedStore replaced_store_{storage_, options_.data_dir};
+  const KeptStores kept_stores_{storage_, options_.data_dir};
+  std::unique_ptr<KeptStoreMonitor> kept_monitor_;
   bool stopping_ = false;
   std::optional<links::Replacement> replaced_by_;
 };

@@ -204,6 +204,12 @@ class ClusterCommand final : public Command {
         node.set_healthy(false);
         findings.unready.emplace(node.id(), "its /readyz gives the reason");
       }
+      if (!answers || !findings.unreachable_at.contains(node.id())) continue;
+      node.set_healthy(false);
+      findings.problems.push_back(
+          fmt::format("Peer URL unreachable: {} answers clients, but not at {}. Check its "
+                      "--advertise-peer-urls.",
+                      Printable(node.name()), findings.unreachable_at.at(node.id())));
     }
   }
 

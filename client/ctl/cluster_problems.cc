@@ -34,9 +34,12 @@ ClusterFindings FindingsOf(const nlohmann::json& report) {
     findings.verdict = ReportedText(verdict.at("text"));
   }
   for (const nlohmann::json& node : report.at("nodes")) {
-    if (!node.contains("unready")) continue;
+    if (!node.contains("unready") && !node.contains("peer_urls")) continue;
     const std::uint64_t id = std::strtoull(node.at("id").get<std::string>().c_str(), nullptr, 16);
-    findings.unready[id] = ReportedText(node.at("unready"));
+    if (node.contains("unready")) findings.unready[id] = ReportedText(node.at("unready"));
+    if (!node.contains("peer_urls")) continue;
+    findings.unreachable_at[id] = fmt::format("{} ({})", ReportedText(node.at("peer_urls")),
+                                              ReportedText(node.value("error", "no answer")));
   }
   return findings;
 }

@@ -24,6 +24,8 @@ struct ClusterFindings {
   std::string limited_by;  // a resource; empty without a verdict
   std::string verdict;
   std::map<std::uint64_t, std::string> unready;  // the reason, by node ID
+  // Learners whose peer port the server cannot reach, as "URLS (REASON)".
+  std::map<std::uint64_t, std::string> unreachable_at;
 
   std::string UtilizationLine() const;
 };

@@ -107,6 +107,7 @@ void StatusPage::ReadLoop(int index, ui::Sample& sample, bool with_proxies) {
   if (index == 0) {
     replica::DecodeNodeState(io.StateBytes(), own.state.emplace());
     own.parent = facts.parent;
+    if (kept_) own.SetKeptStores(kept_());
     for (const auto& [member, type] : facts.alarms) {
       if (member == self_) own.own_alarms |= api::BitOf(type);
     }

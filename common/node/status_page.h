@@ -4,6 +4,9 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string>
+#include <utility>
+#include <vector>
 
 #include "common/base/status.h"
 #include "common/process/flags/flags.h"
@@ -29,6 +32,8 @@ class StatusPage {
 
   // At a voter, before Start. `syncs` outlives this.
   void SetLogSyncs(const metrics::Histogram& syncs) { syncs_ = &syncs; }
+  // At a learner, before Start. The first I/O loop calls `paths`.
+  void SetKeptStores(std::function<std::vector<std::string>()> paths) { kept_ = std::move(paths); }
   // Before the loops run: begins to measure the load, and at a voter to export the cluster's.
   void Start(rpc::HttpHandler http, NodeRole role);
   // The server of the metrics port, on the core loop. Called once, or never.
@@ -54,6 +59,7 @@ class StatusPage {
   std::deque<ui::Responder> responders_;  // by I/O loop
   ui::Gatherer gatherer_;                 // on the first I/O loop
   const metrics::Histogram* syncs_ = nullptr;
+  std::function<std::vector<std::string>()> kept_;
   std::optional<ui::CapacityMetrics> capacity_;
   std::optional<ui::StopNotice> stop_notice_;
   std::unique_ptr<ui::PageServer> page_;

@@ -144,6 +144,11 @@ rpc::HttpHandler StoreTier::Http(bool client_port) {
     if (condition.stalled && !condition.memory.empty()) {
       condition.not_serving = condition.memory;
     }
+    if (const std::string reason = why_unready_ ? why_unready_() : ""; !reason.empty()) {
+      condition.not_serving = reason;
+      // The status page and coppicectl show only the first check that fails.
+      if (!condition.no_quorum.empty()) condition.no_quorum = reason;
+    }
     // Whoever sees that it is ready finds its gauges, which another loop writes.
     if (condition.not_serving.empty() && condition.no_quorum.empty() &&
         !ios_.front()->figures().ready.load(std::memory_order_acquire)) {

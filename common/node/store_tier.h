@@ -1,8 +1,10 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/api/http/http.h"
@@ -50,6 +52,8 @@ class StoreTier {
   // one that could not be. Under the simulator no client comes through a socket.
   Status ListenForPeers();
   Status ListenForClients();
+  // Before Start. /readyz fails while `check` returns a reason. Any loop may call it.
+  void SetReadinessCheck(std::function<std::string()> check) { why_unready_ = std::move(check); }
   void Start();
   // Tells proxies and load balancers, after --shutdown-delay listens no more and drains clients
   // (GOAWAY), then stops the loops.
@@ -102,6 +106,7 @@ class StoreTier {
   std::unique_ptr<StoreMetrics> store_metrics_;  // null where nothing can scrape them
   std::unique_ptr<StatusPage> status_page_;
   process::ClientListeners listeners_{runtime_, options_.flags};
+  std::function<std::string()> why_unready_;
   int next_io_ = 0;
   bool stopping_ = false;
   bool reopens_ = false;

@@ -1,5 +1,7 @@
 #include "common/ui/figures.h"
 
+#include <utility>
+
 #include "common/base/coding.h"
 
 namespace coppice::ui {
@@ -17,6 +19,8 @@ constexpr std::uint32_t kFirstLatencyField = 8;  // one for each of kRequestKind
 constexpr std::uint32_t kLoadField = 14;
 constexpr std::uint32_t kUnreadyField = 15;
 constexpr std::size_t kUnreadyBytesMax = 512;
+constexpr std::uint32_t kKeptPathField = 43;
+constexpr std::size_t kKeptPathBytesMax = 4096;
 
 // Their field numbers count from 1.
 constexpr std::array kLoadMembers = {&NodeLoad::mean,        &NodeLoad::busiest, &NodeLoad::core,
@@ -92,6 +96,7 @@ std::string EncodeFigures(const Figures& figures) {
   }
   if (figures.load) PutMessageField(out, kLoadField, EncodeLoad(*figures.load));
   PutBytesField(out, kUnreadyField, figures.unready);
+  for (const std::string& path : figures.kept_paths) PutBytesField(out, kKeptPathField, path);
   for (const FigureField& field : kFigureFields) {
     PutIntField(out, field.number, figures.*field.member);
   }
@@ -132,6 +137,9 @@ bool DecodeFigures(std::string_view bytes, Figures& out) {
     if (number == kUsageField) return load::DecodeUsage(value, out.usage.emplace());
     if (number == kLoadField) return DecodeLoad(value, out.load.emplace());
     if (number == kUnreadyField) out.unready = value.substr(0, kUnreadyBytesMax);
+    if (number == kKeptPathField && !value.empty() && out.kept_paths.size() < kKeptPathsMax) {
+      out.kept_paths.emplace_back(value.substr(0, kKeptPathBytesMax));
+    }
     if (number == kEventField) {
       return out.events.size() < kEventsMax && DecodeClusterEvent(value, out.events.emplace_back());
     }
@@ -144,6 +152,12 @@ bool DecodeFigures(std::string_view bytes, Figures& out) {
 }
 
 }  // namespace
+
+void Figures::SetKeptStores(std::vector<std::string> paths) {
+  kept_stores = paths.size();
+  if (paths.size() > kKeptPathsMax) paths.resize(kKeptPathsMax);
+  kept_paths = std::move(paths);
+}
 
 void Figures::AddLatency(std::size_t kind, const metrics::Histogram& histogram) {
   for (int i = 0; i < metrics::Histogram::kBuckets; ++i) {

@@ -25,6 +25,7 @@ namespace coppice::ui {
 
 constexpr std::size_t kLoopsMax = 64;
 constexpr std::size_t kProxiesMax = 256;  // in one frame
+constexpr std::size_t kKeptPathsMax = 4;
 
 // The positions are those of api::RequestLatency, and determine the field numbers on the wire.
 constexpr std::array<std::string_view, 5> kRequestKinds = {"linearizable", "bounded",
@@ -74,6 +75,9 @@ struct Figures {
   std::uint64_t nonvoters = 0;    // members that have no vote yet
   std::uint64_t nonvoter = 0;     // 1 if this is one of them
 
+  std::uint64_t kept_stores = 0;        // at a learner
+  std::vector<std::string> kept_paths;  // of the oldest of them
+
   std::vector<ClusterEvent> events;  // that a voter has seen, oldest first
 
   // Successful calls of its own clients, by kRequestKinds, in the buckets of metrics::Histogram.
@@ -86,6 +90,7 @@ struct Figures {
   std::optional<NodeLoad> load;
   std::string unready;  // why /readyz fails, if it does
 
+  void SetKeptStores(std::vector<std::string> paths);
   void AddLatency(std::size_t kind, const metrics::Histogram& histogram);
 };
 
@@ -95,7 +100,7 @@ struct FigureField {
   std::string_view name;
   std::uint64_t Figures::*member;
 };
-constexpr std::array<FigureField, 29> kFigureFields = {{
+constexpr std::array<FigureField, 30> kFigureFields = {{
     {16, "started_us", &Figures::started_us},
     {17, "clock_us", &Figures::clock_us},
     {18, "own_alarms", &Figures::own_alarms},
@@ -125,6 +130,7 @@ constexpr std::array<FigureField, 29> kFigureFields = {{
     {39, "nonvoters", &Figures::nonvoters},
     {40, "nonvoter", &Figures::nonvoter},
     {41, "memory_needed_bytes", &Figures::memory_needed_bytes},
+    {42, "kept_stores", &Figures::kept_stores},
 }};
 
 // The payload of frame kFigures: the sender's figures, and those of the proxies it was asked for.

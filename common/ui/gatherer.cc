@@ -1,9 +1,14 @@
 #include "common/ui/gatherer.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <utility>
 
 #include "common/api/urls.h"
+#include "common/base/log.h"
+#include "common/base/printable.h"
 
 namespace coppice::ui {
 namespace {
@@ -12,6 +17,8 @@ constexpr int kRelays = 2;
 constexpr Micros kSecondAskAfter = 150 * kMillisecond;
 constexpr Micros kPause = 2 * kSecond;  // between rounds; the page polls more often
 constexpr int kDialsPerRoundMax = 64;   // some milliseconds of work
+// A learner that has stopped leaves the registry sooner.
+constexpr Micros kWarnAfter = 15 * kSecond;
 
 }  // namespace
 
@@ -161,7 +168,10 @@ void Gatherer::OnUp(links::Link& link, io::Connection& connection) {
         MakeStatus(StatusCode::kFailedPrecondition, "another node listens at its peer URL"));
   }
   report_.OnConnecting(loop_.now(), id);
-  if (HasFigures(connection)) Ask(peers_.at(id));
+  Peer& peer = peers_.at(id);
+  peer.down_since = kNever;
+  peer.warned = false;
+  if (HasFigures(connection)) Ask(peer);
 }
 
 void Gatherer::OnFrame(links::Link& link, const io::Frame& frame) {
@@ -182,7 +192,20 @@ void Gatherer::OnFrame(links::Link& link, const io::Frame& frame) {
 
 void Gatherer::OnFailed(links::Link& link, const Status& reason) {
   report_.OnUnreachable(NodeId(link.tag), std::string(MessageOf(reason)));
+  WarnIfUnreachable(NodeId(link.tag), reason);
   StopAwaiting(NodeId(link.tag));
+}
+
+// Voters report their connections to each other themselves.
+void Gatherer::WarnIfUnreachable(NodeId id, const Status& reason) {
+  const auto found = peers_.find(id);
+  if (found == peers_.end() || found->second.voter) return;
+  Peer& peer = found->second;
+  peer.down_since = std::min(peer.down_since, loop_.now());
+  if (loop_.now() - peer.down_since < kWarnAfter || std::exchange(peer.warned, true)) return;
+  COPPICE_LOG(kWarn, "cannot reach learner {:x} at {}: {}; check its --advertise-peer-urls",
+              id.value(), Printable(fmt::format("{}", fmt::join(peer.urls, ","))),
+              MessageOf(reason));
 }
 
 void Gatherer::OnSample(Sample sample) {

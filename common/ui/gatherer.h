@@ -59,6 +59,8 @@ class Gatherer final : private links::Link::Observer {
     std::vector<std::string> urls;
     bool voter = false;
     std::unique_ptr<links::Link> link;  // null: it has no peer URL
+    Time down_since = kNever;
+    bool warned = false;  // since then
 
     bool Answers() const;  // it is connected, and not of an older release
   };
@@ -68,6 +70,7 @@ class Gatherer final : private links::Link::Observer {
   void OnDown(links::Link& link, const Status& reason) override { OnFailed(link, reason); }
   void OnFailed(links::Link& link, const Status& reason) override;
 
+  void WarnIfUnreachable(NodeId id, const Status& reason);
   void BeginRound();
   void UpdatePeers();
   Peer Dial(const replica::Registration& node);

@@ -84,6 +84,7 @@ class ProblemFinder {
       if (names.empty()) continue;
       Add({"warning", fmt::format("{} {}", Counted(names.size(), "node"), status), Listed(names)});
     }
+    FindKeptStores();
     FindUnmeasured();
     if (omitted > 0)
       Add({"quiet", Counted(omitted, "more node") + " not shown", "The figures leave them out."});
@@ -217,6 +218,22 @@ class ProblemFinder {
     Add({"warning", title,
          fmt::format("{} uses {:.0f}% of {}.", node->name, percent(*node),
                      FormatMiB(node->figures->*limit))});
+  }
+
+  void FindKeptStores() {
+    std::size_t count = 0;
+    std::vector<std::string> holders;
+    for (const NodeView& node : nodes_) {
+      if (node.figures == nullptr || node.figures->kept_stores == 0) continue;
+      count += node.figures->kept_stores;
+      std::vector<std::string> paths;
+      for (const std::string& path : node.figures->kept_paths) paths.push_back(Printable(path));
+      if (node.figures->kept_stores > paths.size()) paths.emplace_back("...");
+      holders.push_back(fmt::format("{} ({})", node.name, Listed(paths)));
+    }
+    if (holders.empty()) return;
+    Add({"warning", Counted(count, "kept store"),
+         Listed(holders) + ". Back up or delete this data of an earlier cluster."});
   }
 
   void FindUnmeasured() {

@@ -52,6 +52,12 @@ TEST_F(ProblemsTest, AnOldTermsLeaderDoesNotCountButAnUnaskedVoterMayKnowOne) {
   EXPECT_FALSE(QuorumOf(views()).spare);
 }
 
+TEST_F(ProblemsTest, KeptStoresAreListedWithTheirPaths) {
+  Node("l1").SetKeptStores({"a", "b", "c", "d", "e"});
+  Node("l2").SetKeptStores({"f"});
+  EXPECT_THAT(Lines(), ElementsAre(StartsWith("6 kept stores: l1 (a, b, c, d, ...), l2 (f).")));
+}
+
 TEST_F(ProblemsTest, AMemberWithoutAVoteIsNoPartOfTheQuorum) {
   Node("v4").nonvoter = Node("v1").nonvoters = 1;
   EXPECT_EQ(QuorumOf(views()).voters, 3);

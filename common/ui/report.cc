@@ -251,6 +251,9 @@ void Report::AppendNode(const NodeView& view, const replica::Registration& node,
   if (fresh && !view.figures->unready.empty())
     out += R"(,"unready":)" + JsonString(view.figures->unready);
   if (!news.error.empty()) out += R"(,"error":)" + JsonString(news.error);
+  if (view.down() && view.role == NodeRole::kLearner && !node.peer_urls.empty()) {
+    out += R"(,"peer_urls":)" + JsonString(fmt::format("{}", fmt::join(node.peer_urls, ",")));
+  }
   if (news.figures) out += R"(,"version":)" + JsonString(news.figures->version);
   if (fresh) AppendState(*news.figures->state, out);
   if (fresh && !news.older) AppendFigures(*news.figures, out);

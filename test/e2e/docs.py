@@ -45,6 +45,7 @@ OTHER_SUITES = {
     "docs/operating/helm.md": "helm.py",
     "docs/operating/helm-backups.md": "helm.py",
     "docs/operating/install.md": "packages.py and from_source.py",
+    "docs/operating/kept-stores.md": "kept_stores.py",
     "docs/operating/kubernetes-store.md": "kube_manual.py",
 }
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.7", "10.0.1.1", "10.0.1.2", "10.0.2.1", "10.0.2.2"]

@@ -11,7 +11,7 @@ FLAG_SECTIONS = {"voter": ("All servers", "TLS", "Authentication", "Voters and l
                  "learner": ("All servers", "TLS", "Authentication", "Voters and learners", "Learners"),
                  "proxy": ("All servers", "TLS", "Authentication", "Proxies")}
 METRIC_SECTIONS = {"v1": ("All servers", "Voters and learners", "Voters"),
-                   "l1": ("All servers", "Voters and learners"),
+                   "l1": ("All servers", "Voters and learners", "Learners"),
                    "p1": ("All servers", "Proxies")}
 
 

@@ -200,7 +200,7 @@ def the_voters_are_restored_on_new_hosts(cluster):
         new.start("v1")
         expect(first_listing(cluster, "l1"), first_listing(new, "v1"))
     name = cluster.add("l")
-    os.rename(f"{cluster.folder}/l1/replaced", f"{cluster.folder}/{name}")
+    os.rename(f"{cluster.folder}/l1/kept/1", f"{cluster.folder}/{name}")
     cluster.start(name)
     expect(eventually(lambda: try_listing(cluster.client(name))), old)
     etcdctl(cluster.node(name).client, "snapshot", "save", f"{cluster.folder}/kept.db")

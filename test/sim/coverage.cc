@@ -218,7 +218,7 @@ constexpr CoverageLine kReplaceLines[] = {
     {"survivors-paused", "... or was paused"},
     {"survivors-back-early", "they returned before the new voters had a leader"},
     {"survivors-crashed", "a learner or proxy crashed around the time of its switch"},
-    {"learners-switched", "a learner discarded its state to follow a new history"},
+    {"learners-switched", "a learner set its store aside to follow a new history"},
     {"proxies-switched", "a proxy did so"},
     {"old-watches-ended", "a watch of an old history ended with an error"},
     {"old-tokens-refused", "a node that had switched refused a token of an old history"},

@@ -102,6 +102,8 @@ process::Storage Machine::StorageOf() {
   process::Storage storage;
   storage.disk = &disk_;
   storage.open_engine = [this](const std::string& path) {
+    // The rows are elsewhere, but a learner that switches clusters renames this directory.
+    if (role_ == NodeRole::kLearner) (void)disk_.memory().CreateDirectories(path);
     return OpenStore(path.substr(path.rfind('/') + 1));
   };
   storage.remove_engine = [this](const std::string& path) {

@@ -212,7 +212,7 @@ def between_elections(commit, version):
                 elect_each_voter(cluster)
             wait_for_version(cluster, version if programs == old else CURRENT)
             check_replicas_agree(cluster)
-        for text in ("another history", "discards its data", "follows the new cluster"):
+        for text in ("another history", "discards its data", "cancels its watches", "follows the new cluster"):
             assert text not in cluster.log_text(*ORDER), text
         assert not os.path.exists(os.path.join(cluster.folder, "l1", "store.place")), "the learner has another store"
         check_recreation_is_detected(cluster)

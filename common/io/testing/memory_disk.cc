@@ -91,6 +91,9 @@ struct MemoryDisk::DirectoryChange {
   std::string removed;  // empty: none
   std::string added;    // empty: none
   NodePtr node;         // what `added` names
+  // Shared by the two halves of a rename between directories, which a journal keeps or loses
+  // together. Empty until a sync or a crash decides.
+  std::shared_ptr<std::optional<bool>> survives{};
 };
 
 struct MemoryDisk::Node {
@@ -115,7 +118,10 @@ struct MemoryDisk::Node {
   }
   void CrashNames(Rng& rng);
   void SyncNames() {
-    for (const DirectoryChange& change : directory_changes) ApplyTo(durable_entries, change);
+    for (const DirectoryChange& change : directory_changes) {
+      if (change.survives != nullptr) *change.survives = true;
+      ApplyTo(durable_entries, change);
+    }
     directory_changes.clear();
   }
 };
@@ -123,7 +129,10 @@ struct MemoryDisk::Node {
 void MemoryDisk::Node::CrashNames(Rng& rng) {
   const std::uint64_t mode = rng.Below(4);
   for (const DirectoryChange& change : directory_changes) {
-    if (mode == 1 || (mode > 1 && rng.Chance(0.5))) ApplyTo(durable_entries, change);
+    bool survives = mode == 1 || (mode > 1 && rng.Chance(0.5));
+    if (change.survives != nullptr)
+      *change.survives = survives = change.survives->value_or(survives);
+    if (survives) ApplyTo(durable_entries, change);
   }
   directory_changes.clear();
   entries = durable_entries;
@@ -324,12 +333,17 @@ Status MemoryDisk::Rename(const std::string& from, const std::string& to) {
   COPPICE_ASSIGN_OR_RETURN(const NodePtr to_parent, FindParent(to, to_name));
   const auto it = parent->entries.find(from_name);
   if (it == parent->entries.end()) return NotFoundAt("rename", from);
-  COPPICE_CHECK(parent == to_parent, "a rename stays in its directory");
-  if (from_name == to_name) return OkStatus();
+  if (parent == to_parent && from_name == to_name) return OkStatus();
   const NodePtr node = it->second;
-  const auto replaced = parent->entries.find(to_name);
-  if (replaced != parent->entries.end()) used_ -= replaced->second->data.size();
-  parent->Record(DirectoryChange{from_name, to_name, node});
+  const auto replaced = to_parent->entries.find(to_name);
+  if (replaced != to_parent->entries.end()) used_ -= replaced->second->data.size();
+  if (parent == to_parent) {
+    parent->Record(DirectoryChange{from_name, to_name, node});
+  } else {
+    const auto survives = std::make_shared<std::optional<bool>>();
+    parent->Record(DirectoryChange{from_name, "", nullptr, survives});
+    to_parent->Record(DirectoryChange{"", to_name, node, survives});
+  }
   return OkStatus();
 }
 

@@ -29,7 +29,7 @@ struct HelpSection {
 constexpr HelpSection kHelpSections[] = {
     {"Attaching to etcd", "attach"},
     {"Cluster", "cluster discovery election heartbeat learners rejoin upstream zone"},
-    {"Storage", "backend cache compaction corrupt gates snapshot store wal"},
+    {"Storage", "backend cache compaction corrupt gates snapshot store stores wal"},
     {"Client connections",
      "connection connections cors grpc http protocol socket streams whitelist"},
     {"Resources and limits", "budget bytes limits memory threads txn watch"},

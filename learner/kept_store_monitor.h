@@ -1,0 +1,67 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <vector>
+
+#include "common/node/store_tier.h"
+#include "learner/kept_stores.h"
+
+namespace coppice::learner {
+
+// KeptStoreMonitor reports a running learner's kept stores, and a lack of disk space that involves
+// them. While there are any, it lists them every second on a worker thread. With `may_delete`, it
+// deletes the oldest when space is short. Thread: built on main's, then the core loop's.
+class KeptStoreMonitor {
+ public:
+  // Adds its metrics and status to `tier`. Both references outlive this, which outlives the running
+  // of the loops.
+  KeptStoreMonitor(const KeptStores& stores, node::StoreTier& tier, bool may_delete);
+  ~KeptStoreMonitor();
+  KeptStoreMonitor(const KeptStoreMonitor&) = delete;
+  KeptStoreMonitor& operator=(const KeptStoreMonitor&) = delete;
+
+  void Start() { Schedule(); }
+  // Whether the learner can switch to another cluster now. If not, it is unready while the calls
+  // are repeated.
+  bool RequestSwitch();
+  // After RequestSwitch has returned true and the loops have stopped: whether to keep the store.
+  bool KeepsStore() const { return !gives_up_store_ && HasKeys(); }
+
+ private:
+  struct Published {
+    std::vector<std::string> paths;
+    std::string shortage;  // why the learner is unready, with the remedy
+  };
+
+  bool HasKeys() const;
+  std::uint64_t FreeBytes() const;
+  void Schedule();
+  void CheckSpace();
+  void DeleteOldest();
+  void ListStores();  // on the worker
+  void SetShortage(const std::string& cause);
+  Published published() const;  // any thread
+  process::Host::Worker& worker();
+
+  const KeptStores& stores_;
+  node::StoreTier& tier_;
+  io::Loop& loop_;
+  const bool may_delete_;
+  io::Loop::TimerId timer_ = 0;
+  Time switch_wanted_until_ = 0;
+  int disks_full_ = 0;           // as in StateFetcher::Counts, at the last check
+  bool snapshot_stuck_ = false;  // the snapshot that is needed did not fit
+  bool gives_up_store_ = false;  // although it has keys
+  bool deleting_ = false;
+  Status last_deletion_;  // belongs to the worker
+
+  mutable std::mutex mutex_;
+  Published published_;  // guarded by mutex_
+
+  std::unique_ptr<process::Host::Worker> worker_;  // null until needed; dies before what it writes
+};
+
+}  // namespace coppice::learner

@@ -1,0 +1,26 @@
+#!/usr/bin/python3
+"""A learner advertises a peer port where nothing listens. With the argument `long`, it waits for the leader's log."""
+
+import sys
+
+import harness
+from harness import coppicectl, eventually
+
+
+def the_wrong_address_is_named():
+    url = f"http://{harness.HOST}:{harness.free_port()}"
+    with harness.coppice(1, 1, 1, extra={"learner": [f"--advertise-peer-urls={url}"]}) as cluster:
+        def reported(name):
+            done = coppicectl.run(cluster.node(name).client, "cluster")
+            return f"l1 answers clients, but not at {url} (" in done.stderr and " unreachable " in done.stdout
+        eventually(lambda: reported("v1") and reported("p1"))
+        assert f"--advertise-peer-urls has {url}" in cluster.log_text("l1")
+        if "long" in sys.argv:
+            eventually(lambda: any("cannot reach learner" in line and url in line
+                                   for line in cluster.log_text("v1").splitlines()), 60)
+
+
+if __name__ == "__main__":
+    results = harness.Results()
+    results.each([the_wrong_address_is_named])
+    sys.exit(results.close())
