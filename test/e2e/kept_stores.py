@@ -13,7 +13,9 @@ import harness
 import attach_rig
 from harness import coppicectl, eventually
 from support import namespaces
+from support.auth_client import Client
 from support.docs_pages import Page
+from support.stubs import channel
 
 FLAG = "--delete-kept-stores-when-full"
 MIB = 1 << 20
@@ -66,6 +68,7 @@ def check_store(path, keys):
     """A learner without an upstream serves a copy of the directory."""
     with attach_rig.coppice([], (1, 1, 0), start=False) as other:
         shutil.copytree(path, f"{other.folder}/l1")
+        Path(other.log_path("v1")).touch()  # the rig checks every node's log
         other.start("l1")
         await_keys(other, "l1", keys, "--consistency=s")
 
@@ -129,7 +132,8 @@ def every_store_with_keys_is_kept():
         for key in "abc":
             switch(cluster, key)
         cluster.kill("l1")
-        cluster.start_all()
+        cluster.start("l1")
+        cluster.wait_ready(["l1"])
         assert count(cluster) == 2
         check_store(kept(cluster, 1), ["a"])
         check_store(kept(cluster, 2), ["b"])
@@ -164,7 +168,8 @@ def a_waiting_learner_returns_to_its_own_cluster():
         cluster.stop(["v1"])
         shutil.rmtree(voter)
         os.rename(f"{voter}.old", voter)
-        cluster.start_all()
+        cluster.start("v1")
+        cluster.wait_ready(["l1"])
         await_keys(cluster, "l1", ["a"])
 
 
@@ -186,8 +191,9 @@ def outgrown(*flags):
     with cluster_with("a", "--memory-limit=256MiB", *flags, small_disk=True) as cluster:
         switch(cluster, "b")
         fill_disk(kept(cluster, 1), 1)
-        for _ in range(90):
-            coppicectl(cluster.node("v1").client, "put", "b", stdin=os.urandom(MIB // 2).hex())
+        with channel(cluster.node("v1").client) as voter:
+            for _ in range(90):
+                Client(voter).put(b"b", os.urandom(MIB))
         yield cluster
 
 
