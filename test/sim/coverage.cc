@@ -205,7 +205,7 @@ constexpr CoverageLine kReplaceLines[] = {
     {"voters-rolled-back", "all voters returned to an earlier disk image"},
     {"voters-restarted", "all voters restarted with their data, which began a term"},
     {"voters-stray", "one voter led an empty cluster of its own, while survivors restarted"},
-    {"voters-unformed", "most voters were empty, and waited for another founder in vain"},
+    {"voters-unformed", "empty voters waited for another founder in vain"},
     {"voters-returning", "lost voters returned after --force-new-cluster"},
     {"new-histories-longer", "absent survivors returned to a higher index and revision"},
     {"new-histories-shorter", "... or to a lower one"},

@@ -295,8 +295,9 @@ class ReplaceWorld {
 
   void RunUnformed() {
     Note("voters-unformed");
-    voters_.back().Kill(/*power_loss=*/false, rng_);
-    for (std::size_t i = 0; i + 1 < voters_.size(); ++i) Reinstall(voters_[i], /*alone=*/false);
+    for (Machine& voter : voters_) voter.Kill(/*power_loss=*/false, rng_);
+    // With one more founder, they would admit each other (ADR 0013).
+    for (std::size_t i = 0; 2 * i < voters_.size(); ++i) Reinstall(voters_[i], /*alone=*/false);
     RunFor(kFollowWithin);
     Heal();
     RestartVoters(0);
