@@ -40,7 +40,7 @@ TEST_F(AffiliationFileTest, OnlyAbandonedClustersOutliveASwitchByAnEarlierReleas
 }
 
 TEST_F(AffiliationFileTest, AnyFlippedByteOrTruncationIsDataLoss) {
-  const std::string whole = disk_.Image().at("data/affiliation");
+  const std::string whole = disk_.Image().at("/data/affiliation");
   for (std::size_t i = 0; i < whole.size(); ++i) {
     std::string flipped = whole;
     flipped[i] ^= 1;
