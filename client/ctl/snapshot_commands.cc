@@ -63,6 +63,11 @@ class Backup {
     if (std::error_code ignored; std::filesystem::file_size(path, ignored) == 0) {
       return MakeStatus(StatusCode::kDataLoss, "cannot read it as a backup: the file is empty");
     }
+    if (std::error_code ignored; std::filesystem::is_directory(path, ignored)) {
+      return MakeStatus(StatusCode::kNotFound,
+                        "cannot read it as a backup: it is a directory. `snapshot save --data-dir` "
+                        "makes a backup from a data directory or a kept store");
+    }
     std::unique_ptr<Backup> opened(new Backup());
     try {
       opened->region_ =

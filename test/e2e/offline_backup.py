@@ -151,6 +151,7 @@ def wrong_directories_are_refused(top):
     for name, text in {"none": "No such file", "l1/identity": "Not a directory", "l1/store": "found no store",
                        "v1/member": "found no store", "etcd": "an etcd server"}.items():
         refused(top / name, top / "no", text)
+    assert "snapshot save --data-dir" in offline.fails(None, "snapshot", "status", str(top / "l1"))
     refused("", top / "no", "--data-dir is empty")
     refused(top / "l1", top / "l1/store/no", "inside --data-dir")
     for table in top.glob("l1/store/*.sst"):
