@@ -197,7 +197,8 @@ class ClusterCommand final : public Command {
       if (proxy) node.set_requests_per_second(-1);
       bool answers = node.id() == reply.member_id();
       if (!answers && !node.client_urls().empty())
-        answers = proxy ? AskHealth(context, node) : AskRow(context, node);
+        answers =
+            proxy ? AskHealth(context, node) : AskRow(context, reply.cluster_id(), node, findings);
       if (!answers) {
         findings.unready.erase(node.id());
       } else if (!node.healthy() || findings.unready.contains(node.id())) {
@@ -225,7 +226,8 @@ class ClusterCommand final : public Command {
     return called.ok();
   }
 
-  static bool AskRow(Context& context, coppice::Node& node) {
+  static bool AskRow(Context& context, std::uint64_t cluster_id, coppice::Node& node,
+                     ClusterFindings& findings) {
     coppice::ClusterStatusResponse own;
     const client::CallResult called =
         context.session.CallAt(node.client_urls(0), Kind::kRead, own,
@@ -236,6 +238,14 @@ class ClusterCommand final : public Command {
     if (!called.ok()) {
       return called.reached && called.status.code() == StatusCode::kUnavailable &&
              AskHealth(context, node);
+    }
+    // A voter keeps its member ID through --force-new-cluster.
+    if (own.cluster_id() != cluster_id) {
+      findings.problems.push_back(fmt::format(
+          "Another cluster: The address of {} belongs to cluster {:x}, not {:x}. Stop the nodes of "
+          "the wrong one.",
+          Printable(node.name()), own.cluster_id(), cluster_id));
+      return false;
     }
     if (own.member_id() != node.id()) return false;
     for (const coppice::Node& row : own.nodes()) {

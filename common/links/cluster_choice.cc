@@ -193,8 +193,8 @@ Choice ChooseAmongGroups(const Standing& own, const Census& census) {
   Choice choice = census.own.members.empty() ? Wait() : Stay(own, census);
   if (!rivals.empty()) {
     choice.advice = fmt::format(
-        "cannot choose between {}: stop the nodes of the wrong cluster, or "
-        "correct --upstream",
+        "cannot choose between {}: start the missing voters, stop the nodes of the wrong cluster, "
+        "or correct --upstream",
         Describe(rivals));
   } else if (!abandoned.empty()) {
     choice.advice = fmt::format("{} was abandoned with --force-new-cluster: stop its nodes. {}",

@@ -4,7 +4,8 @@
 
 namespace coppice::proxy {
 
-bool ClusterGuard::Admit(Time now, const Address& address, std::uint64_t cluster_id) {
+bool ClusterGuard::Admit(Time now, const Address& address, const io::Hello& peer) {
+  const std::uint64_t cluster_id = peer.cluster_id;
   cluster_id_ = own_.cluster_id();
   if (cluster_id == cluster_id_) {
     refused_.erase(address);
@@ -12,8 +13,12 @@ bool ClusterGuard::Admit(Time now, const Address& address, std::uint64_t cluster
   }
   Refused& refused = refused_[address];
   if (refused.cluster_id != cluster_id) {
-    COPPICE_LOG(kError, "{}:{} belongs to cluster {:x}, this proxy to {:x}: not used",
-                address.first, address.second, cluster_id, cluster_id_);
+    COPPICE_LOG(kError, "{}:{} belongs to cluster {:x}, this proxy to {:x}: not used{}",
+                address.first, address.second, cluster_id, cluster_id_,
+                peer.replaced_cluster != cluster_id_
+                    ? ""
+                    : ". It was made from this proxy's cluster with --force-new-cluster: if that "
+                      "was a recovery, stop the old voters, or this proxy sends writes to them");
   }
   refused = {cluster_id, now};
   return false;

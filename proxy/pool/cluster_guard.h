@@ -4,6 +4,7 @@
 #include <map>
 
 #include "common/base/time.h"
+#include "common/io/transport/hello.h"
 #include "common/links/own_lineage.h"
 #include "proxy/routing/address.h"
 
@@ -16,8 +17,8 @@ class ClusterGuard {
   // `own` is shared by the proxy's loops. A refused address is not dialed for `pause`.
   ClusterGuard(const links::OwnLineage& own, Micros pause) : own_(own), pause_(pause) {}
 
-  // Whether the node that answered at `address` with `cluster_id` belongs to this proxy's cluster.
-  bool Admit(Time now, const Address& address, std::uint64_t cluster_id);
+  // Whether the node that answered at `address` belongs to this proxy's cluster.
+  bool Admit(Time now, const Address& address, const io::Hello& peer);
   bool MayDial(Time now, const Address& address) const;
 
   bool has_refused() const { return !refused_.empty(); }

@@ -208,7 +208,7 @@ void Pool::OnUp(links::Backend& backend) {
   if (entry == nullptr) return;
   const io::Hello& peer = backend.connection()->peer();
   const Address address{backend.host(), backend.port()};
-  if (!guard_.Admit(loop_.now(), address, peer.cluster_id)) {
+  if (!guard_.Admit(loop_.now(), address, peer)) {
     backend.connection()->Close(
         MakeStatus(StatusCode::kFailedPrecondition, "belongs to another cluster"));
     return dialer_.Retire(address);

@@ -120,6 +120,8 @@ def a_healthy_cluster_keeps_its_nodes_beside_a_forced_copy(cluster):
     added = [cluster.add(kind) for kind in "lp"]
     start(cluster, added)
     follow(cluster, "real", TIER + added)
+    eventually(lambda: "if that was a recovery, stop the old voters" in cluster.log_text(added[1]))
+    assert "Another cluster: The address of v1" in harness.coppicectl.run(cluster.node("p1").client, "cluster").stderr
 
 
 def no_node_follows_founders_that_never_form_a_cluster(cluster):
