@@ -353,7 +353,8 @@ def the_flag_opens_the_data(cluster):
 def a_node_that_has_not_joined_serves_no_data():
     """It cannot know whether authentication is on."""
     def once_it_listens(node):
-        with contextlib.suppress(ConnectionRefusedError):
+        # While the learner waits for its silent upstreams, its startup probes answer in plain text.
+        with contextlib.suppress(ConnectionError, json.JSONDecodeError):
             return data(node)
 
     with harness.coppice(3, 1, 1, started=["v1", "l1", "p1"], ready=False) as cluster:
