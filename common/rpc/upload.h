@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -47,7 +48,8 @@ class Upload {
   Upload(const Upload&) = delete;
   Upload& operator=(const Upload&) = delete;
 
-  // The request is incomplete, and has `bytes` so far. They may pass granted() by one read.
+  // The request is incomplete, and has `bytes` so far. They may pass granted() by one read, or by a
+  // window that has since shrunk.
   void OnReceived(std::size_t bytes);
   // The request is complete, and decodes to at most `bytes`. Returns true if it may be served now.
   bool OnComplete(std::size_t bytes);
@@ -60,7 +62,9 @@ class Upload {
   std::size_t granted() const { return granted_; }  // how much of the request may arrive
   std::size_t expected() const { return size_.exact ? size_.bytes : granted_; }
   // The most that the request and its copies add to the connection's account.
-  std::size_t covered() const { return state_ >= State::kWorking ? kCopies * granted_ : granted_; }
+  std::size_t covered() const {
+    return state_ >= State::kWorking ? kCopies * granted_ : std::max(granted_, received_);
+  }
   // When the time limit for sending last restarted: after a wait, and every kPaceBytes.
   Time advanced_at() const { return advanced_at_; }
 

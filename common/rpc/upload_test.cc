@@ -58,6 +58,15 @@ TEST_F(UploadTest, ALoneRequestNeedsOneRoundTrip) {
   EXPECT_EQ(Add().upload.granted(), 1'000'000U);
 }
 
+// Uncovered bytes would fill a small account, and hold back the connection's other requests.
+TEST_F(UploadTest, AWaitingRequestCoversWhatArrivedBeforeItsWindowShrank) {
+  UseUpSteps();
+  Upload& upload = Add(20).upload;
+  for (Client& client : clients) client.upload.OnReceived(65'000);
+  ASSERT_TRUE(upload.waiting());
+  EXPECT_EQ(upload.covered(), 65'000U);
+}
+
 TEST_F(UploadTest, ASlowSenderInACrowdHoldsAboutWhatItHasSent) {
   const Client& last = Add(10);
   for (int i = 0; i < 20; ++i) {
