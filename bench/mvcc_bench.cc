@@ -183,7 +183,7 @@ class Writer {
       Prepare(64, keys);
       Apply(64);
     }
-    COPPICE_CHECK(store_.Flush().ok());
+    COPPICE_CHECK(store_.upkeep().Flush().ok());
   }
 
  private:
@@ -273,7 +273,7 @@ void BM_ApplyPut(benchmark::State& state) {
       state.ResumeTiming();
     }
     writer.Apply(batch);
-    if (store->unflushed_bytes() > 32U << 20) COPPICE_CHECK(store->Flush().ok());
+    if (store->upkeep().unflushed_bytes() > 32U << 20) COPPICE_CHECK(store->upkeep().Flush().ok());
   }
   state.SetItemsProcessed(state.iterations() * state.range(0));
 }

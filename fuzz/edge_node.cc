@@ -142,7 +142,7 @@ void EdgeNode::Turn() {
   hub_.OnView(view.revision, view.compact_revision);
   ReadHistory();
   store_->Quiesce(0, false);
-  store_->CollectGarbage();
+  store_->upkeep().CollectGarbage();
   for (Late& late : std::exchange(late_, {})) Send(std::move(late.replier), late.response);
   feed_.Arrive();
 }

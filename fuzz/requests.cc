@@ -90,7 +90,7 @@ class Replica {
     mvcc::ApplyOutput out;
     COPPICE_CHECK(store_->Apply({.entries = {&entry, 1}}, out).ok(), "an accepted command applies");
     COPPICE_CHECK(out.results.size() == 1);
-    while (store_->CollectGarbage()) {
+    while (store_->upkeep().CollectGarbage()) {
     }
     return std::move(out.results.front().second);
   }

@@ -294,7 +294,7 @@ void RaftLog::ProposeOwnCommands(Time now, const Input& input) {
 }
 
 void RaftLog::DropOldEntries(Time now) {
-  Index flushed = env_.store.flushed();
+  Index flushed = env_.store.upkeep().flushed();
   if (COPPICE_MUTANT(kCutUnflushedLog)) {
     env_.store.Visit([&flushed](const mvcc::ReadView& view) { flushed = view.applied; });
   }

@@ -6,7 +6,6 @@ coppice_library(mvcc_types
 coppice_library(mvcc
   SOURCES
     apply.cc
-    compaction.cc
     cost.cc
     cursor.cc
     discarded.cc
@@ -27,8 +26,12 @@ coppice_library(mvcc
     record.cc
     ring.cc
     rows.cc
+    snapshots.cc
     store.cc
+    store_state.cc
+    sweep.cc
     txn.cc
+    upkeep.cc
     values.cc
     views.cc
     index/btree.cc
@@ -98,6 +101,7 @@ coppice_test(mvcc_test
     read_failure_test.cc
     ring_test.cc
     rows_test.cc
+    snapshots_test.cc
     store_test.cc
     values_test.cc
     index/btree_test.cc

@@ -234,11 +234,11 @@ TEST_F(ApplyTest, WhatALargeBatchLeavesIsFreedAPartAtATime) {
   ApplyOutput out;
   store().View(0);  // a reader holds what the delete replaces
   ASSERT_TRUE(store().Apply({.entries = std::span(entries_).last(1)}, out).ok());
-  EXPECT_FALSE(store().CollectGarbage());
+  EXPECT_FALSE(store().upkeep().CollectGarbage());
   store().Quiesce(0, true);
-  EXPECT_TRUE(store().CollectGarbage());
+  EXPECT_TRUE(store().upkeep().CollectGarbage());
   h_.CollectAll();
-  EXPECT_FALSE(store().CollectGarbage());
+  EXPECT_FALSE(store().upkeep().CollectGarbage());
 }
 
 TEST(Discarded, ALargeBatchIsFreedAPartAtATimeOnceNobodyHasIt) {

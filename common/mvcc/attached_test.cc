@@ -92,7 +92,7 @@ TEST_F(AttachedTest, ALoadSurvivesARestartAndShowsAllAtOnce) {
   ASSERT_EQ(Mirror({Written("a", 2), Written("b", 3), Written("c", 4)}), Error::kNone);
   Stage({Written("d", 7), Written("e", 9)}, /*erase=*/{"a", "b"});
   EXPECT_EQ(store_.View().revision, 4);
-  ASSERT_TRUE(store_.store().Flush().ok());
+  ASSERT_TRUE(store_.store().upkeep().Flush().ok());
   store_.Reopen();
   EXPECT_FALSE(IsReadable(store_.View().attachment));
   EXPECT_EQ(Mirror({Written("x", 5)}), Error::kAttached);

@@ -37,7 +37,7 @@ std::vector<std::string> RowKeysOf(Store& store) {
 
 bool CollectSlice(Harness& harness) {
   harness.store().Quiesce(0, true);
-  return harness.store().CollectGarbage();
+  return harness.store().upkeep().CollectGarbage();
 }
 
 int SlicesToCompact(Harness& harness) {
@@ -45,7 +45,7 @@ int SlicesToCompact(Harness& harness) {
   EXPECT_EQ(harness.Compact(harness.View().revision), Error::kNone);
   int slices = 1;
   while (CollectSlice(harness)) ++slices;
-  EXPECT_TRUE(harness.store().Erased());
+  EXPECT_TRUE(harness.store().upkeep().Erased());
   return slices;
 }
 
@@ -117,7 +117,7 @@ TEST(Compaction, ACrashBetweenSlicesBringsNoDeletedKeyBack) {
     ASSERT_EQ(harness.Compact(harness.View().revision), Error::kNone);
     bool more = true;
     for (int i = 0; i < slices && more; ++i) more = CollectSlice(harness);
-    ASSERT_TRUE(harness.store().Flush().ok());
+    ASSERT_TRUE(harness.store().upkeep().Flush().ok());
     harness.Reopen();
     ASSERT_EQ(harness.store().KeyCount(), 1U) << "after " << slices << " slices";
     harness.CollectAll();
@@ -132,10 +132,10 @@ TEST(Compaction, RowsThatAFullDiskRefusedAreErasedLater) {
   ASSERT_EQ(harness.Compact(harness.View().revision), Error::kNone);
   ASSERT_TRUE(harness.place().FailWrites(true));
   for (int attempt = 0; attempt < 3; ++attempt) harness.CollectAll();
-  EXPECT_FALSE(harness.store().Erased());
+  EXPECT_FALSE(harness.store().upkeep().Erased());
   harness.place().FailWrites(false);
   harness.CollectAll();
-  EXPECT_TRUE(harness.store().Erased());
+  EXPECT_TRUE(harness.store().upkeep().Erased());
   EXPECT_EQ(RowKeysOf(harness.store()).size(), 1000U);
 }
 

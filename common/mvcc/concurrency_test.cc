@@ -62,10 +62,10 @@ class Concurrency : public ::testing::Test {
     }
     if (round % 50 == 49) commands.emplace_back(CompactOp{last_ - 20});
     last_ = h.Apply(std::move(commands)).results.back().second.revision;
-    h.store().CollectGarbage();
+    h.store().upkeep().CollectGarbage();
     if (round % 10 == 0) h.store().PublishFresh(round);
     if (round % 100 == 0) {
-      ASSERT_TRUE(h.store().Flush().ok());
+      ASSERT_TRUE(h.store().upkeep().Flush().ok());
     }
   }
 
@@ -75,7 +75,7 @@ class Concurrency : public ::testing::Test {
       Write(ahead_, round);
       if (round % 40 < 30) {
         h_.Follow(ahead_);
-        h_.store().CollectGarbage();
+        h_.store().upkeep().CollectGarbage();
       } else if (round % 40 == 39) {
         std::unique_ptr<Generation> snapshot;
         std::thread other([&] { snapshot = h_.Prepare(ahead_).value(); });
@@ -83,17 +83,17 @@ class Concurrency : public ::testing::Test {
         other.join();
         ASSERT_TRUE(h_.Install(ahead_, std::move(snapshot)).ok());
       }
-      h_.store().TakeRetired();
+      h_.store().snapshots().TakeRetired();
     }
   }
 
   void FlushAllTheTime() {
     Store& store = h_.store();
     while (!done_) {
-      const Index flushed = store.flushed();
-      ASSERT_TRUE(store.Flush().ok());
-      ASSERT_GE(store.flushed(), flushed);
-      ASSERT_TRUE(store.Defragment().ok());
+      const Index flushed = store.upkeep().flushed();
+      ASSERT_TRUE(store.upkeep().Flush().ok());
+      ASSERT_GE(store.upkeep().flushed(), flushed);
+      ASSERT_TRUE(store.upkeep().Defragment().ok());
       ASSERT_GT(store.KeyCount(), 0U);
       ASSERT_GT(store.DiskBytes(), 0U);
     }
@@ -214,9 +214,9 @@ class Concurrency : public ::testing::Test {
     WriteAndInstall(rounds);
     done_ = true;
     for (std::thread& other : others) other.join();
-    ASSERT_TRUE(h_.store().Flush().ok());
-    EXPECT_EQ(h_.store().flushed(), h_.View().applied);
-    EXPECT_EQ(h_.store().unflushed_bytes(), 0U);
+    ASSERT_TRUE(h_.store().upkeep().Flush().ok());
+    EXPECT_EQ(h_.store().upkeep().flushed(), h_.View().applied);
+    EXPECT_EQ(h_.store().upkeep().unflushed_bytes(), 0U);
   }
 
   // Of its loops 0 is the writer's, the last one that of FollowEvents.

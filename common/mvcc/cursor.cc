@@ -1,8 +1,9 @@
+#include "common/mvcc/cursor.h"
+
 #include <algorithm>
 #include <utility>
 
 #include "common/base/check.h"
-#include "common/mvcc/store_impl.h"
 
 namespace coppice::mvcc {
 namespace {
@@ -15,7 +16,7 @@ constexpr int kStepKeysMax = 4096;
 // answer is then taken from the records step by step.
 class KeyCursor final : public RangeCursor {
  public:
-  KeyCursor(const StoreImpl& store, ViewPtr view, const RangeOp& op, Effort* effort)
+  KeyCursor(const StoreState& store, ViewPtr view, const RangeOp& op, Effort* effort)
       : store_(store),
         op_(op),
         revision_(view->revision),
@@ -102,7 +103,7 @@ class KeyCursor final : public RangeCursor {
     return left_ > 0;
   }
 
-  const StoreImpl& store_;
+  const StoreState& store_;
   const RangeOp op_;
   const Revision revision_;
   ViewPtr view_;      // null once it was given back
@@ -156,20 +157,20 @@ bool SeesNewestState(const ReadState& state, const RangeOp& op) {
 
 }  // namespace
 
-std::unique_ptr<RangeCursor> StoreImpl::NewCursor(ViewPtr view, const RangeOp& op,
-                                                  Effort* effort) const {
-  const ReadState state = StateOf(*view, effort);
+std::unique_ptr<RangeCursor> NewCursor(const StoreState& store, ViewPtr view, const RangeOp& op,
+                                       Effort* effort) {
+  const ReadState state = store.StateOf(*view, effort);
   const bool by_key = op.sort_target == SortTarget::kKey && op.sort_order != SortOrder::kDescend;
   if (by_key && !op.count_only && SeesNewestState(state, op)) {
-    return std::make_unique<KeyCursor>(*this, std::move(view), op, effort);
+    return std::make_unique<KeyCursor>(store, std::move(view), op, effort);
   }
   return std::make_unique<BufferedCursor>(state, op);
 }
 
-RangeCost StoreImpl::Estimate(const ReadView& view, const RangeOp& op) const {
+RangeCost Estimate(const StoreState& store, const ReadView& view, const RangeOp& op) {
   const auto& root = *static_cast<const Inner*>(view.root);
   const Rank extent = Extent(root, op.range);
-  const bool latest = SeesNewestState(StateOf(view), op);
+  const bool latest = SeesNewestState(store.StateOf(view), op);
   if (latest && AsksForOldest(op)) {
     const Record* const oldest = OldestOf(root, op.range);
     return {std::min(extent.live, kOldestSteps), oldest == nullptr ? 0 : FramedSize(*oldest)};

@@ -93,13 +93,13 @@ void PutGroup(std::vector<RecordPtr>& group, Tree& tree) {
 // options say to stop there, the loader only verifies and counts the remaining rows.
 class RowLoader {
  public:
-  RowLoader(GenerationImpl& generation, const StoreOptions& options)
-      : generation_(generation), tree_(generation.tree), options_(options) {}
+  RowLoader(GenerationImpl& generation, const StoreOptions& options, LoadProgress* progress)
+      : generation_(generation), tree_(generation.tree), options_(options), progress_(progress) {}
 
   Status Run() {
     COPPICE_RETURN_IF_ERROR(generation_.engine->Scan(
         Family::kRev, "", "", [this](auto key, auto value) { return TakeRow(key, value); }));
-    COPPICE_RETURN_IF_ERROR(damage_);
+    COPPICE_RETURN_IF_ERROR(failure_);
     generation_.history_bytes = history_bytes_;
     if (!too_large_) EndBatch();
     if (!too_large_ && leased_rows_ > 0) AttachKeys();
@@ -120,11 +120,18 @@ class RowLoader {
     if (ParseRowKey(key, id)) record = ParseRow(id, value);
     const AppliedState& state = generation_.state;
     if (record == nullptr || (id.main > state.revision && IsReadable(state.attachment))) {
-      damage_ = Damaged("bad row at revision " + std::to_string(id.main));
+      failure_ = Damaged("bad row at revision " + std::to_string(id.main));
       return false;
     }
     ++rows_;
     history_bytes_ += record->encoded_size() + kQuotaRowBytes;
+    if (progress_ != nullptr) {
+      progress_->bytes.store(history_bytes_, std::memory_order_relaxed);
+      if (progress_->canceled) {
+        failure_ = MakeStatus(StatusCode::kCancelled, "store: loading was canceled");
+        return false;
+      }
+    }
     if (too_large_) return true;
     indexed_rows_ = rows_;
     if (record->lease() != 0) ++leased_rows_;
@@ -176,6 +183,7 @@ class RowLoader {
   GenerationImpl& generation_;
   Tree& tree_;
   const StoreOptions& options_;
+  LoadProgress* const progress_;
   std::vector<RecordPtr> group_;
   std::uint64_t rows_ = 0;
   std::uint64_t history_bytes_ = 0;
@@ -183,7 +191,7 @@ class RowLoader {
   std::uint64_t leased_rows_ = 0;  // of those that are indexed
   std::size_t batch_bytes_ = 0;
   bool too_large_ = false;
-  Status damage_;
+  Status failure_;
 };
 
 }  // namespace
@@ -218,7 +226,8 @@ Status CheckFormat(KvEngine& engine) {
 }
 
 StatusOr<std::unique_ptr<GenerationImpl>> GenerationImpl::Load(std::unique_ptr<KvEngine> from,
-                                                               const StoreOptions& options) {
+                                                               const StoreOptions& options,
+                                                               LoadProgress* progress) {
   auto loaded = std::make_unique<GenerationImpl>(std::move(from), options);
   COPPICE_RETURN_IF_ERROR(CheckFormat(*loaded->engine));
   COPPICE_RETURN_IF_ERROR(LoadMeta(*loaded));
@@ -226,7 +235,7 @@ StatusOr<std::unique_ptr<GenerationImpl>> GenerationImpl::Load(std::unique_ptr<K
                            auth::LoadRules([&](auto prefix, const auto& visit) {
                              return loaded->ScanMeta(prefix, visit);
                            }));
-  COPPICE_RETURN_IF_ERROR(RowLoader(*loaded, options).Run());
+  COPPICE_RETURN_IF_ERROR(RowLoader(*loaded, options, progress).Run());
   loaded->ring.Reset(loaded->state.revision + 1);
   return loaded;
 }

@@ -21,7 +21,7 @@
 
 namespace coppice::mvcc {
 
-// How far garbage collection has come (compaction.cc).
+// How far garbage collection has come (sweep.h).
 struct Sweep {
   Revision revision = -1;  // of the compaction that it works for
   Revision done = -1;      // the last one that it finished
@@ -39,7 +39,8 @@ struct Sweep {
 struct GenerationImpl final : Generation {
   // Reads all rows. Of the values it keeps as many as their budget allows. Errors: Store::Open's.
   static StatusOr<std::unique_ptr<GenerationImpl>> Load(std::unique_ptr<KvEngine> from,
-                                                        const StoreOptions& options);
+                                                        const StoreOptions& options,
+                                                        LoadProgress* progress = nullptr);
   GenerationImpl(std::unique_ptr<KvEngine> from, const StoreOptions& options)
       : engine(std::move(from)), tree(nodes, options.values.value_min), ring(options.ring_bytes) {}
 

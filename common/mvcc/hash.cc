@@ -1,3 +1,5 @@
+#include "common/mvcc/hash.h"
+
 #include <algorithm>
 #include <optional>
 #include <utility>
@@ -5,7 +7,6 @@
 
 #include "common/base/crc32c.h"
 #include "common/mvcc/etcd_row.h"
-#include "common/mvcc/store_impl.h"
 
 namespace coppice::mvcc {
 namespace {
@@ -32,8 +33,6 @@ bool SomeKeyExistsAt(const Inner& root, Revision revision) {
   return false;
 }
 
-}  // namespace
-
 // Hashing hashes the history of all keys once, as etcd does (etcd server/storage/mvcc/hash.go).
 // Of the rows through the compact revision each replica may have erased some, or none yet. So only
 // those count that are still shown by a Range at the hash's revision. If no key is there at that
@@ -42,9 +41,9 @@ bool SomeKeyExistsAt(const Inner& root, Revision revision) {
 // Rows come from a snapshot of the engine, and what is shown from the newest index, so that nothing
 // keeps what is replaced meanwhile. A later compaction may make the index forget it: then the hash
 // is lost, and made again with a view that is held.
-class StoreImpl::Hashing {
+class Hashing {
  public:
-  Hashing(const StoreImpl& store, const HashOp& op, bool hold) : store_(store) {
+  Hashing(const StoreState& store, const HashOp& op, bool hold) : store_(store) {
     const ViewTable::Guest guest = store.Visit();
     const PublishedView& view = guest.view();
     generation_ = view.generation;
@@ -56,13 +55,13 @@ class StoreImpl::Hashing {
     if (error_ != Error::kNone) return;
     // While this view is visited, nothing is erased that it shows.
     rows_ = generation_->engine->TakeSnapshot();
-    if (hold) held_ = Keep(view);
+    if (hold) held_ = StoreState::Keep(view);
     any_shown_ = SomeKeyExistsAt(view.tree(), out_.revision);
   }
 
   // The hash as of just before a compaction. Valid only if it is still pending afterwards: until
   // then garbage collection leaves its rows, and their versions in the index.
-  Hashing(const StoreImpl& store, const HashMemory::Compaction& compaction)
+  Hashing(const StoreState& store, const HashMemory::Compaction& compaction)
       : store_(store),
         generation_(store.Newest()),
         rows_(generation_->engine->TakeSnapshot()),
@@ -157,7 +156,7 @@ class StoreImpl::Hashing {
     return version.exists && version.id == record.id();
   }
 
-  const StoreImpl& store_;
+  const StoreState& store_;
   std::shared_ptr<GenerationImpl> generation_;  // whose engine the rows are of
   std::unique_ptr<KvSnapshot> rows_;
   bool uncollected_ = false;  // the index still has what the compaction released
@@ -173,7 +172,9 @@ class StoreImpl::Hashing {
   Error error_ = Error::kNone;
 };
 
-void StoreImpl::NoteCompactions(std::span<const Revision> revisions, Revision previous) {
+}  // namespace
+
+void Hasher::NoteCompactions(std::span<const Revision> revisions, Revision previous) {
   for (const Revision revision : revisions) {
     // To HashKv revision 0 means the newest.
     if (revision > 0) hashes_.Add({revision, std::max<Revision>(previous, 0)});
@@ -181,8 +182,8 @@ void StoreImpl::NoteCompactions(std::span<const Revision> revisions, Revision pr
   }
 }
 
-Error StoreImpl::HashCompaction(const HashMemory::Compaction& compaction, Effort* effort) const {
-  Hashing hashing(*this, compaction);
+Error Hasher::HashCompaction(const HashMemory::Compaction& compaction, Effort* effort) const {
+  Hashing hashing(store_, compaction);
   const Error error = hashing.Run(effort);
   if (error == Error::kNone && (effort == nullptr || !effort->over())) {
     hashes_.Complete(compaction.revision, hashing.result().hash, hashing.etcds_at_compaction());
@@ -190,7 +191,7 @@ Error StoreImpl::HashCompaction(const HashMemory::Compaction& compaction, Effort
   return error;
 }
 
-void StoreImpl::HashCompactions(Effort* effort) {
+void Hasher::HashCompactions(Effort* effort) {
   while (const auto compaction = hashes_.OldestPending()) {
     // A row that cannot be read must not stop garbage collection.
     if (HashCompaction(*compaction, effort) != Error::kNone) return hashes_.DropPending();
@@ -198,7 +199,7 @@ void StoreImpl::HashCompactions(Effort* effort) {
   }
 }
 
-Error StoreImpl::HashKv(const HashOp& op, Effort* effort, HistoryHash& out) const {
+Error Hasher::HashKv(const HashOp& op, Effort* effort, HistoryHash& out) const {
   auto compaction = op.remembered ? hashes_.Find(op.revision) : std::nullopt;
   if (compaction && !compaction->hash) {
     if (const Error error = HashCompaction(*compaction, effort); error != Error::kNone)
@@ -207,12 +208,12 @@ Error StoreImpl::HashKv(const HashOp& op, Effort* effort, HistoryHash& out) cons
   }
   if (compaction && compaction->hash) {
     const std::uint32_t hash = op.as_etcd ? compaction->etcd_hash : *compaction->hash;
-    out = {hash, compaction->revision, compaction->previous, Visit().view().revision};
+    out = {hash, compaction->revision, compaction->previous, store_.Visit().view().revision};
     return Error::kNone;
   }
   Error error = Error::kNone;
   for (const bool hold : {false, true}) {
-    Hashing hashing(*this, op, hold);
+    Hashing hashing(store_, op, hold);
     error = hashing.Run(effort);
     out = hashing.result();
     if (!hashing.lost()) break;

@@ -1,3 +1,5 @@
+#include "common/mvcc/history.h"
+
 #include <algorithm>
 #include <iterator>
 #include <limits>
@@ -5,7 +7,6 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "common/mvcc/store_impl.h"
 
 namespace coppice::mvcc {
 namespace {
@@ -196,10 +197,10 @@ bool AddChangedKeys(const Inner& root, const RangeHistoryOp& op, Revision revisi
 
 }  // namespace
 
-Error StoreImpl::LookUpHistory(const RangeHistoryOp& op, Revision to, std::size_t rows_max,
-                               RangeHistory& out, const HistoryLimit& limit) const {
-  const ViewTable::Guest guest = Visit();
-  const ReadState state = StateOf(guest.view());
+Error LookUpHistory(const StoreState& store, const RangeHistoryOp& op, Revision to,
+                    std::size_t rows_max, RangeHistory& out, const HistoryLimit& limit) {
+  const ViewTable::Guest guest = store.Visit();
+  const ReadState state = store.StateOf(guest.view());
   out = {.next = op.from};
   if (op.from < state.compact_revision) return Error::kCompacted;
   to = std::min(to, state.revision);
@@ -230,15 +231,15 @@ Error StoreImpl::LookUpHistory(const RangeHistoryOp& op, Revision to, std::size_
   if (!reads.status().ok()) return reads.Or(Error::kNone);
   out.scan_rows = static_cast<std::uint64_t>(out.next - op.from) *
                   (out.rows == 0 ? 1 : revision_rows / out.rows);
-  for (auto& batch : batches) out.batches.push_back(discarded_.Share(std::move(batch)));
+  for (auto& batch : batches) out.batches.push_back(store.discarded().Share(std::move(batch)));
   return Error::kNone;
 }
 
-Error StoreImpl::ScanHistory(Revision from, Revision to, std::size_t rows_max, bool with_prev,
-                             std::vector<EventBatchPtr>& out, Revision& next,
-                             const HistoryLimit& limit) const {
-  const ViewTable::Guest guest = Visit();
-  const ReadState state = StateOf(guest.view());
+Error ScanHistory(const StoreState& store, Revision from, Revision to, std::size_t rows_max,
+                  bool with_prev, std::vector<EventBatchPtr>& out, Revision& next,
+                  const HistoryLimit& limit) {
+  const ViewTable::Guest guest = store.Visit();
+  const ReadState state = store.StateOf(guest.view());
   if (from < state.compact_revision) return Error::kCompacted;
   to = std::min(to, state.revision);
   next = std::max(from, to + 1);
@@ -266,15 +267,15 @@ Error StoreImpl::ScanHistory(Revision from, Revision to, std::size_t rows_max, b
   const ReadFailure reads;
   if (with_prev) next = std::min(next, AddPredecessors(state, batches, limit));
   if (!reads.status().ok()) return reads.Or(Error::kNone);
-  for (auto& batch : batches) out.push_back(discarded_.Share(std::move(batch)));
+  for (auto& batch : batches) out.push_back(store.discarded().Share(std::move(batch)));
   return Error::kNone;
 }
 
-Error StoreImpl::LoadPredecessors(std::vector<EventBatchPtr>& batches,
-                                  const HistoryLimit& limit) const {
+Error LoadPredecessors(const StoreState& store, std::vector<EventBatchPtr>& batches,
+                       const HistoryLimit& limit) {
   // As long as the visit takes, nothing is erased that its view has not compacted.
-  const ViewTable::Guest guest = Visit();
-  const ReadState state = StateOf(guest.view());
+  const ViewTable::Guest guest = store.Visit();
+  const ReadState state = store.StateOf(guest.view());
   const ReadFailure reads;
   std::size_t bytes = 0;
   for (std::size_t i = 0; i < batches.size(); ++i) {
@@ -284,7 +285,7 @@ Error StoreImpl::LoadPredecessors(std::vector<EventBatchPtr>& batches,
       break;
     }
     if (Exceeds(batches[i]->bytes, limit) && limit.exceeded != nullptr) break;
-    batches[i] = discarded_.Share(WithPredecessors(state, *batches[i], limit));
+    batches[i] = store.discarded().Share(WithPredecessors(state, *batches[i], limit));
     bytes += batches[i]->bytes;
   }
   return reads.Or(Error::kNone);

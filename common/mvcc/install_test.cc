@@ -63,7 +63,7 @@ class Install : public ::testing::TestWithParam<bool> {
     store_.store().Quiesce(0, true);
     store_.CollectAll();
     int count = 0;
-    while (store_.store().TakeRetired() != nullptr) ++count;
+    while (store_.store().snapshots().TakeRetired() != nullptr) ++count;
     return count;
   }
 
@@ -93,8 +93,8 @@ TEST_P(Install, TheStoreHoldsWhatTheSnapshotHoldsAndGoesOnFromThere) {
   EXPECT_EQ(view.term, theirs.term);
   EXPECT_EQ(view.compact_revision, 60);
   EXPECT_EQ(view.fresh_as_of, 77) << "it has all that the store had before";
-  EXPECT_EQ(store.flushed(), view.applied);
-  EXPECT_EQ(store.unflushed_bytes(), 0U);
+  EXPECT_EQ(store.upkeep().flushed(), view.applied);
+  EXPECT_EQ(store.upkeep().unflushed_bytes(), 0U);
   EXPECT_EQ(store.KeyCount(), 51U);
   EXPECT_GT(store.DiskBytes(), disk_bytes);
   EXPECT_EQ(store.Alarms(), std::vector(1, std::pair(NodeId(8), AlarmType::kNoSpace)));
@@ -107,7 +107,7 @@ TEST_P(Install, TheStoreHoldsWhatTheSnapshotHoldsAndGoesOnFromThere) {
   store_.Follow(ahead_);
   EXPECT_EQ(store_.Read(Get("k1"))[0].value, "1");
   EXPECT_EQ(HashOf(store_), HashOf(ahead_));
-  EXPECT_LT(store.flushed(), store_.View().applied);
+  EXPECT_LT(store.upkeep().flushed(), store_.View().applied);
   EXPECT_EQ(Retired(), 1);
 }
 
@@ -126,7 +126,7 @@ TEST_P(Install, ReadersGoOnWithWhatTheyBeganOn) {
   ASSERT_EQ(ahead_.Compact(ahead_.View().revision), Error::kNone);
   ahead_.CollectAll();
   ASSERT_TRUE(InstallNow().ok());
-  EXPECT_EQ(store.TakeRetired(), nullptr) << "the loop has a view still";
+  EXPECT_EQ(store.snapshots().TakeRetired(), nullptr) << "the loop has a view still";
 
   RangeResult now;
   ASSERT_EQ(store.Range(held, {.range = All()}, now, nullptr), Error::kNone);
@@ -191,7 +191,7 @@ TEST_P(Install, AnEarlierStateIsRefusedAndNothingChanges) {
   ahead_.Put("k1", "1");
   store_.Follow(ahead_);
   const void* const root = store_.View().root;
-  const Status refused = store_.store().Install(std::move(early).value());
+  const Status refused = store_.store().snapshots().Install(std::move(early).value());
   EXPECT_EQ(refused.code(), StatusCode::kFailedPrecondition);
   EXPECT_EQ(MessageOf(refused),
             "store: the snapshot's applied index is 75, below 76, which this store has reached");
@@ -205,7 +205,7 @@ TEST_P(Install, GarbageCollectionBeginsAnew) {
   for (int i = 0; i < 600; ++i) ahead_.Put("many", std::to_string(i));
   ASSERT_EQ(ahead_.Compact(ahead_.View().revision), Error::kNone);
   store_.Follow(ahead_);
-  ASSERT_TRUE(store_.store().CollectGarbage()) << "one slice is not enough";
+  ASSERT_TRUE(store_.store().upkeep().CollectGarbage()) << "one slice is not enough";
   ahead_.Put("k1", "later");
   ASSERT_TRUE(InstallNow().ok());
   EXPECT_EQ(Retired(), 1);
@@ -311,27 +311,27 @@ TEST_F(InstallBeside, AFlushOfWhatWasReplacedMarksNothingFlushed) {
   ahead_.Put("a", "1");
   store_.Follow(ahead_);
   Status flushed;
-  std::thread flusher([&] { flushed = store_.store().Flush(); });
+  std::thread flusher([&] { flushed = store_.store().upkeep().Flush(); });
   flush_.AwaitCall();
   InstallAndWrite();
-  const std::size_t unflushed = store_.store().unflushed_bytes();
+  const std::size_t unflushed = store_.store().upkeep().unflushed_bytes();
   EXPECT_GT(unflushed, 0U);
   store_.CollectAll();
-  EXPECT_EQ(store_.store().TakeRetired(), nullptr) << "it is being flushed";
+  EXPECT_EQ(store_.store().snapshots().TakeRetired(), nullptr) << "it is being flushed";
   flush_.GoOn();
   flusher.join();
   EXPECT_TRUE(flushed.ok());
-  EXPECT_EQ(store_.store().flushed(), Index(2));
-  EXPECT_EQ(store_.store().unflushed_bytes(), unflushed);
-  EXPECT_NE(store_.store().TakeRetired(), nullptr);
-  ASSERT_TRUE(store_.store().Flush().ok());
-  EXPECT_EQ(store_.store().flushed(), Index(3));
-  EXPECT_EQ(store_.store().unflushed_bytes(), 0U);
+  EXPECT_EQ(store_.store().upkeep().flushed(), Index(2));
+  EXPECT_EQ(store_.store().upkeep().unflushed_bytes(), unflushed);
+  EXPECT_NE(store_.store().snapshots().TakeRetired(), nullptr);
+  ASSERT_TRUE(store_.store().upkeep().Flush().ok());
+  EXPECT_EQ(store_.store().upkeep().flushed(), Index(3));
+  EXPECT_EQ(store_.store().upkeep().unflushed_bytes(), 0U);
 }
 
 TEST_F(InstallBeside, ADefragmentationLeavesWhatWasReplaced) {
   Status defragmented;
-  std::thread worker([&] { defragmented = store_.store().Defragment(); });
+  std::thread worker([&] { defragmented = store_.store().upkeep().Defragment(); });
   compaction_.AwaitCall();
   InstallAndWrite();
   worker.join();
@@ -344,7 +344,7 @@ TEST(InstallDamaged, ASnapshotThatCannotBeReadChangesNothing) {
   const auto refused = [&h](KvEngine::Family family, const std::string& key) {
     auto engine = h.place().Snapshot(*h.store().engine());
     EXPECT_TRUE(engine->Apply(std::vector<KvEngine::Write>{{family, key, "?"}}).ok());
-    return h.store().Prepare(std::move(engine)).status().code();
+    return h.store().snapshots().Prepare(std::move(engine)).status().code();
   };
   EXPECT_EQ(refused(KvEngine::Family::kRev, "no row"), StatusCode::kDataLoss);
   EXPECT_EQ(refused(KvEngine::Family::kMeta, "mvcc/applied"), StatusCode::kDataLoss);

@@ -154,7 +154,7 @@ TEST_F(LongRead, ACursorThatLetGoKeepsNothingOfThePast) {
   // A view from before a compaction would hold up its garbage collection.
   h.Compact(900);
   h.CollectAll();
-  EXPECT_FALSE(h.store().CollectGarbage());
+  EXPECT_FALSE(h.store().upkeep().CollectGarbage());
   while (cursor->Next(1000, kvs)) {
   }
   EXPECT_EQ(cursor->error(), Error::kNone);

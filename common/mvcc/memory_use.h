@@ -38,8 +38,8 @@ bool MayLoad(const MemoryPlan& plan, const MemoryUse& use);
 std::string DescribeVoterShortage(const MemoryPlan& plan, const MemoryUse& use);
 std::string DescribeLearnerShortage(const MemoryPlan& plan, const MemoryUse& use);
 
-// Store::Open and Store::Prepare return this code if the rows are intact but their index does not
-// fit.
+// Store::Open and Snapshots::Prepare return this code if the rows are intact but their index does
+// not fit.
 constexpr StatusCode kIndexTooLarge = StatusCode::kOutOfRange;
 
 }  // namespace coppice::mvcc

@@ -79,7 +79,7 @@ TEST(MemoryUse, ValuesYieldToTheIndexAlsoAtARestart) {
     const MemoryUse use = store.store().Memory();
     EXPECT_LT(use.values, before / 2);
     EXPECT_LE(use.index + use.demand().deletion + use.values, kSmallStoreBytes);
-    ASSERT_TRUE(store.store().Flush().ok());
+    ASSERT_TRUE(store.store().upkeep().Flush().ok());
     store.Reopen();
   }
   EXPECT_EQ(store.Read(Get("large0")).at(0).value.size(), 20'000U);
@@ -95,7 +95,7 @@ TEST(MemoryUse, AVoterReportsAShortageAndStillAppliesAndOpens) {
   Harness store(std::make_unique<MemoryPlace>(), WithSmallMemory(false));
   EXPECT_EQ(store.store().MemoryShortage(), "");
   PutNumbered(store, "key", 20'000, 1);
-  ASSERT_TRUE(store.store().Flush().ok());
+  ASSERT_TRUE(store.store().upkeep().Flush().ok());
   store.Reopen();
   EXPECT_TRUE(store.store().MemoryShortage().starts_with("out of memory: 20000 keys"));
   EXPECT_TRUE(TryApply(store, MakePut("more", "")).ok());
@@ -118,7 +118,7 @@ TEST(MemoryUse, ASnapshotThatDoesNotFitBesideTheStoreIsNotIndexed) {
   while (ahead.store().Memory().index < kSmallStoreBytes * 2 / 3) {
     PutNumbered(ahead, std::to_string(++batches) + "/", 500, 1);
   }
-  ASSERT_TRUE(ahead.store().Flush().ok());
+  ASSERT_TRUE(ahead.store().upkeep().Flush().ok());
   EXPECT_TRUE(store.Prepare(ahead).ok());
   store.Follow(ahead);
   EXPECT_EQ(store.Prepare(ahead).status().code(), kIndexTooLarge);

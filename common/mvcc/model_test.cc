@@ -41,12 +41,12 @@ class Comparison {
     while (operations > 0 && !::testing::Test::HasFatalFailure()) {
       operations -= ApplyBatch();
       CompareRead();
-      if (rng().Chance(0.3)) harness_.store().CollectGarbage();
+      if (rng().Chance(0.3)) harness_.store().upkeep().CollectGarbage();
       if (rng().Chance(0.05)) CompareCursor();
       if (rng().Chance(0.05)) CompareRing();
       if (rng().Chance(0.02)) CompareHistory();
       if (rng().Chance(0.01)) {
-        ASSERT_TRUE(harness_.store().Flush().ok());
+        ASSERT_TRUE(harness_.store().upkeep().Flush().ok());
       }
       if (rng().Chance(0.001)) harness_.Reopen();
     }
@@ -161,7 +161,7 @@ class Comparison {
       }
       if (lets_go) cursor->LetGo();
       ApplyBatch();
-      harness_.store().CollectGarbage();
+      harness_.store().upkeep().CollectGarbage();
     }
     ASSERT_EQ(Describe(actual), Describe(expected));
     ASSERT_EQ(cursor->bytes(), expected.kvs.size());

@@ -29,7 +29,7 @@ TEST(Quota, TheCountOfHistoryMatchesARecountAtRestart) {
   }
   h.CollectAll();
   const std::uint64_t counted = h.store().HistoryBytes();
-  ASSERT_TRUE(h.store().Flush().ok());
+  ASSERT_TRUE(h.store().upkeep().Flush().ok());
   h.Reopen();
   EXPECT_EQ(h.store().HistoryBytes(), counted);
 }

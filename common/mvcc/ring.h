@@ -17,6 +17,7 @@ class EventRing {
   static constexpr std::size_t kEvictedBytesMax = 1U << 20;
 
   explicit EventRing(std::size_t bytes_max) : bytes_max_(bytes_max) {}
+  void set_bytes_max(std::size_t bytes_max) { bytes_max_ = bytes_max; }  // from the next Push on
 
   // Up to kEvictedBytesMax of the batches that it evicts stay allocated until the next Push or
   // Trim.
@@ -33,7 +34,7 @@ class EventRing {
   void Reset(Revision next);
 
  private:
-  const std::size_t bytes_max_;
+  std::size_t bytes_max_;               // Thread: the writer
   std::vector<EventBatchPtr> evicted_;  // Thread: the writer
   mutable Mutex mutex_;
   std::deque<EventBatchPtr> batches_ ABSL_GUARDED_BY(mutex_);

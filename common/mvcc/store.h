@@ -14,9 +14,12 @@
 #include "common/base/status.h"
 #include "common/base/time.h"
 #include "common/mvcc/effort.h"
+#include "common/mvcc/kv_engine.h"
 #include "common/mvcc/memory_use.h"
 #include "common/mvcc/record.h"
+#include "common/mvcc/snapshots.h"
 #include "common/mvcc/types/ops.h"
+#include "common/mvcc/upkeep.h"
 
 namespace coppice::auth {
 struct Rules;
@@ -60,8 +63,6 @@ struct RangeHistory {
   std::size_t rows = 0;                  // read
   std::uint64_t scan_rows = 0;           // an estimate of what ScanHistory would have read instead
 };
-
-class KvEngine;
 
 // What a read is admitted by and served from: one consistent state. Immutable. Valid on a loop
 // until the loop's next quiescence (Store::Quiesce), or longer through Store::Pin.
@@ -214,92 +215,38 @@ struct StoreOptions {
   // For learners: Open and Apply fail rather than exceed `memory`.
   bool stops_at_memory_limit = false;
   std::uint64_t (*fragmented_bytes)() = nullptr;  // of the allocator; called by any thread
-};
-
-class KvSnapshot;
-
-// Ordered, transactional key-value storage below the Store: RocksDB (rocksdb_engine.h) or memory
-// (memory_engine.h, which models flush and crash). Two column families.
-class KvEngine {
- public:
-  enum class Family : std::uint8_t { kRev = 0, kMeta = 1 };
-  struct Write {
-    Family family;
-    std::string key;
-    std::string value;
-    bool erase = false;
-  };
-  virtual ~KvEngine() = default;
-  // Atomic, across families; ordered with other batches; lost in a crash unless flushed.
-  // Never waits for the disk. Errors of this and of Flush: ResourceExhausted (no space: it may be
-  // tried again); Internal or DataLoss: what is on disk is in doubt, and the process must not go on
-  // writing there. Of this alone, Unavailable: it stalls until what came before is on disk. Nothing
-  // was written; it is to be tried again soon.
-  virtual Status Apply(std::span<const Write> batch) = 0;
-  // Whether Apply would answer that it stalls: to be asked before the batch is made once more.
-  // Thread: Apply's.
-  virtual bool Stalled() const = 0;
-  virtual Status Get(Family family, std::string_view key,
-                     std::string& value) const = 0;  // NotFound
-  // Visits [begin, end) in order until `visit` returns false. Empty end: to the last key.
-  virtual Status Scan(
-      Family family, std::string_view begin, std::string_view end,
-      const std::function<bool(std::string_view, std::string_view)>& visit) const = 0;
-  // What is applied now. The engine must outlive it, and keeps the space of what is erased
-  // meanwhile. Any thread.
-  virtual std::unique_ptr<KvSnapshot> TakeSnapshot() const = 0;
-  // Makes everything applied so far durable, all families atomically. After ResourceExhausted it
-  // may still complete, once there is space. Any thread.
-  virtual Status Flush() = 0;
-  // The same, but returns DeadlineExceeded rather than wait for more than about a second.
-  virtual Status TryFlush() { return Flush(); }
-  // Gives the space of erased rows of kRev in [begin, end) back to the system (etcd's Defragment);
-  // an empty end: to the last key. The engine also does so by itself in time. Slow; any thread.
-  virtual Status CompactRange(std::string_view begin, std::string_view end) = 0;
-  // Before the end: a CompactRange that is under way, or comes later, fails soon, and so does what
-  // waits for space on the disk. Any thread.
-  virtual void StopCompacting() = 0;
-  virtual std::uint64_t DiskBytes() const = 0;
-  // Frees spare buffers, and cached blocks if no row was read since the last call. Thread: Apply's.
-  virtual void ReleaseMemory() {}
-};
-
-// KvSnapshot is what an engine held at one moment: whole batches, whatever was written since.
-// Thread: any, one at a time.
-class KvSnapshot {
- public:
-  virtual ~KvSnapshot() = default;
-  // As KvEngine::Scan.
-  virtual Status Scan(
-      KvEngine::Family family, std::string_view begin, std::string_view end,
-      const std::function<bool(std::string_view, std::string_view)>& visit) const = 0;
-};
-
-// Generation is all that a Store holds from one Install to the next: an engine and the index over
-// it. Opaque. To destroy one takes long: it frees the index and closes the engine.
-class Generation {
- public:
-  virtual ~Generation() = default;
+  // How many threads Open and Prepare may keep busy, the caller's included. 1 starts no thread.
+  int load_threads = 1;
+  void (*on_load_thread)() = nullptr;  // runs first on each thread that they start
 };
 
 // The multi-version state machine: etcd's model (one revision per write transaction) over a
 // engine, with the index in memory, and the latest values as far as their budget goes
 // (docs/internals/architecture.md, ADRs on state layout and on values beyond memory).
 //
-// Threads: Apply, PublishFresh, CollectGarbage and everything else without a note are the writer's:
-// one thread at a time, which may hand the role to another (what it did before happens before what
-// the other does). View, Pin and Quiesce run on any loop, each loop naming its id. Range, ReadTxn
-// and NewCursor run on the loop that has the view, or on any thread if the view is pinned. Readers
-// never block the writer, nor it them. Flush, Defragment, Prepare, TakeRetired, EventsFrom,
-// ScanHistory, LoadPredecessors, Visit, flushed, unflushed_bytes, KeyCount, ValueBytes, Values,
-// DiskBytes and engine may be called by any thread. A loop that never calls Quiesce, and a cursor
-// that is kept, keep all that later batches replace.
+// Store itself applies entries and serves reads. snapshots() replaces its whole state, and upkeep()
+// flushes it and frees disk space and memory.
+//
+// Threads: Apply, PublishFresh and everything else without a note are the writer's: one thread at a
+// time, which may hand the role to another (what it did before happens before what the other does).
+// Snapshots::Install and Upkeep's garbage collection and trimming change the index too, so they
+// belong to the same role. View, Pin and Quiesce run on any loop, each loop naming its id. Range,
+// ReadTxn and NewCursor run on the loop that has the view, or on any thread if the view is pinned.
+// Readers never block the writer, nor it them. EventsFrom, ScanHistory, LoadPredecessors, Visit,
+// KeyCount, ValueBytes, Values, DiskBytes and engine may be called by any thread. A loop that never
+// calls Quiesce, and a cursor that is kept, keep all that later batches replace.
 class Store {
  public:
-  // Errors as for Prepare; kIndexTooLarge only with `stops_at_memory_limit`.
+  // Errors as for Snapshots::Prepare; kIndexTooLarge only with `stops_at_memory_limit`.
   static StatusOr<std::unique_ptr<Store>> Open(std::unique_ptr<KvEngine> engine,
                                                const StoreOptions& options);
   virtual ~Store() = default;
+
+  // Both live as long as the store. Any thread.
+  virtual Snapshots& snapshots() = 0;
+  virtual const Snapshots& snapshots() const = 0;
+  virtual Upkeep& upkeep() = 0;
+  virtual const Upkeep& upkeep() const = 0;
 
   // --- The writer.
   // Applies entries as one engine batch and publishes one view: all of them, or as many from the
@@ -309,50 +256,12 @@ class Store {
   // the same again.
   virtual Status Apply(const ApplyInput& input, ApplyOutput& out) = 0;
   virtual void PublishFresh(Time fresh_as_of) = 0;
-  // Asks the engine to flush what is applied now. Slow; any thread.
-  virtual Status Flush() = 0;
-  virtual Index flushed() const = 0;
-  virtual std::size_t unflushed_bytes() const = 0;
-  // Gives the space of erased rows back to the system (KvEngine::CompactRange). Slow; any thread.
-  virtual Status Defragment() = 0;
-  // One bounded slice of garbage collection after a Compact (about half a millisecond of CPU time).
-  // True if there is more to do at once. False: nothing is left, or it has to wait for readers or
-  // the disk; call it again in some later turn.
-  virtual bool CollectGarbage() = 0;
-  virtual bool Erased() const = 0;             // no row is left that a compaction has released
-  virtual Revision ErasedThrough() const = 0;  // the newest compaction of which that is true
-  // One bounded slice of keeping the newest values within their budget, as many as were written
-  // since the last: to be called in every turn. True if there is more to do at once.
-  virtual bool TrimValues() = 0;
-  // Shrinks the ring of recent events to `bytes_max`. It grows again with the next writes.
-  virtual void TrimEvents(std::size_t bytes_max) = 0;
   virtual StatusOr<std::string> GetMeta(std::string_view key) const = 0;  // empty if absent
   virtual Status ScanMeta(
       std::string_view prefix,
       const std::function<void(std::string_view, std::string_view)>& visit) const = 0;
   virtual bool AlarmActive(AlarmType type) const = 0;                    // any thread
   virtual std::vector<std::pair<NodeId, AlarmType>> Alarms() const = 0;  // any thread
-
-  // --- A snapshot in place of what the store holds, for a node that is too far behind its log.
-  // Reads all of `engine`, of which everything is on disk, and makes the index: about a second for
-  // a million keys. Any thread. Errors: the engine's; DataLoss if it is damaged;
-  // FailedPrecondition if it is in a format that this release does not know; kIndexTooLarge if
-  // its index does not fit in memory beside the current one.
-  virtual StatusOr<std::unique_ptr<Generation>> Prepare(std::unique_ptr<KvEngine> engine) const = 0;
-  // Replaces all that the store holds by what a Prepare of this store made, and publishes a view of
-  // it, within microseconds. `next` must be a state of the same log, at the applied index of this
-  // store or later: else FailedPrecondition, and nothing changes.
-  // - Views, pins and cursors from before go on reading what was replaced, and keep it whole. A
-  //   cursor that let go of its view goes on in the new state.
-  // - What happened in between comes in no ApplyOutput: who follows the events is told the new
-  //   revision. EventsFrom begins after it, ScanHistory has what is older and not compacted.
-  // - Alarms and meta rows are the new ones: who keeps something made of them reads them again.
-  // - A Flush that is under way ends soon and marks nothing flushed; a Defragment begins anew.
-  virtual Status Install(std::unique_ptr<Generation> next) = 0;
-  // A generation that Install replaced or refused, once nobody uses it any more; null if there is
-  // none. Destroy it on a thread that may take long. Ask in every turn after an Install: what
-  // nobody takes stays in memory, and its files open, until the store is destroyed. Any thread.
-  virtual std::unique_ptr<Generation> TakeRetired() = 0;
 
   // --- Readers.
   virtual const ReadView& View(int loop) const = 0;
@@ -419,11 +328,6 @@ class Store {
   // this replica has erased. Reads every row: seconds for millions of them. Of no use if `effort`,
   // which may be null, is over afterwards. Any thread.
   virtual Error HashKv(const HashOp& op, Effort* effort, HistoryHash& out) const = 0;
-  // A compaction's rows are not erased until its hash is computed, which reads every row, or
-  // skipped. Any thread.
-  virtual bool HasUnhashedCompactions() const = 0;
-  virtual void HashCompactions(Effort* effort) = 0;
-  virtual void SkipCompactionHashes() = 0;
   virtual std::uint64_t DiskBytes() const = 0;
   // Of all versions that no compaction has removed, uncompressed. Any thread.
   virtual std::uint64_t HistoryBytes() const = 0;

@@ -220,7 +220,7 @@ TYPED_TEST(StoreTest, AlarmsRefuseWhatTheyMust) {
   EXPECT_EQ(h.Apply(Command(std::move(txn))).error, Error::kNoSpace);
   EXPECT_EQ(h.Delete(Key("a")), 1);
   EXPECT_EQ(h.Compact(2), Error::kNone);
-  h.store().Flush().IgnoreError();
+  h.store().upkeep().Flush().IgnoreError();
   h.Reopen();
   EXPECT_THAT(h.store().Alarms(), ElementsAre(std::pair(NodeId(7), AlarmType::kNoSpace)));
   h.Apply(AlarmOp{false, NodeId(7), AlarmType::kNoSpace});
@@ -251,13 +251,13 @@ TYPED_TEST(StoreTest, ReopenFindsWhatWasFlushed) {
   h.Put("a", "1");
   h.Put("b", std::string(10000, 'x'));
   h.Apply({}, {{"conf/x", "7"}});
-  EXPECT_GT(h.store().unflushed_bytes(), 10000U);
-  ASSERT_TRUE(h.store().Flush().ok());
-  EXPECT_EQ(h.store().flushed(), Index(2));
-  EXPECT_EQ(h.store().unflushed_bytes(), 0U);
+  EXPECT_GT(h.store().upkeep().unflushed_bytes(), 10000U);
+  ASSERT_TRUE(h.store().upkeep().Flush().ok());
+  EXPECT_EQ(h.store().upkeep().flushed(), Index(2));
+  EXPECT_EQ(h.store().upkeep().unflushed_bytes(), 0U);
   h.Put("a", "2");
   h.Reopen();  // and the last entry is applied again
-  EXPECT_EQ(h.store().flushed(), Index(2));
+  EXPECT_EQ(h.store().upkeep().flushed(), Index(2));
   EXPECT_EQ(h.View().revision, 4);
   EXPECT_EQ(h.View().applied, Index(3));
   EXPECT_EQ(h.store().GetMeta("conf/x").value(), "7");
@@ -284,7 +284,7 @@ TYPED_TEST(StoreTest, GarbageCollectionKeepsWhatReadsMayAsk) {
   EXPECT_TRUE(batches[0]->events[0].record->tombstone());
   EXPECT_EQ(batches[0]->events[0].prev, nullptr);
   EXPECT_EQ(batches[1]->events[0].prev->mod_revision(), 3);
-  ASSERT_TRUE(h.store().Flush().ok());
+  ASSERT_TRUE(h.store().upkeep().Flush().ok());
   h.Reopen();
   EXPECT_EQ(h.View().compact_revision, 7);
   EXPECT_THAT(h.Read(Get("a", 7)), ElementsAre(Kv{"a", "2", 2, 3, 2, 0}));
@@ -482,10 +482,10 @@ TEST(Store, RingForgetsTheOldestFirst) {
 TEST(Store, TrimmedEventsComeFromTheEngineAndTheRingRefills) {
   Harness h(std::make_unique<testing::MemoryPlace>());
   for (int i = 0; i < 100; ++i) h.Put("k", "v");
-  h.store().TrimEvents(2000);
+  h.store().upkeep().TrimEvents(2000);
   EXPECT_GT(h.store().RingFirst(), 2);
   EXPECT_LT(h.store().RingFirst(), 101);
-  h.store().TrimEvents(0);
+  h.store().upkeep().TrimEvents(0);
   EXPECT_EQ(h.store().RingFirst(), 102);
   h.Put("k", "v");
   EXPECT_EQ(h.store().RingFirst(), 102);

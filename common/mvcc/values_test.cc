@@ -146,7 +146,7 @@ TEST_F(Values, CountForTheStoresSizeWhereverTheyAre) {
 }
 
 TEST_F(Values, AreWithinTheirBudgetAfterAStart) {
-  ASSERT_TRUE(h.store().Flush().ok());
+  ASSERT_TRUE(h.store().upkeep().Flush().ok());
   h.Reopen();
   EXPECT_LE(held(), 10 * kValueSize);
   EXPECT_GE(held(), 8 * kValueSize);

@@ -223,7 +223,7 @@ Status Machine::Apply(mvcc::ApplyInput input, Output& out) {
 }
 
 Status Machine::Install(std::unique_ptr<mvcc::Generation> snapshot) {
-  COPPICE_RETURN_IF_ERROR(store_.Install(std::move(snapshot)));
+  COPPICE_RETURN_IF_ERROR(store_.snapshots().Install(std::move(snapshot)));
   return Load();
 }
 

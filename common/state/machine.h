@@ -67,8 +67,8 @@ class Machine {
   // Applies one batch, or as much of it as the bounds in `input` allow (mvcc::Store::Apply).
   // `input.meta` is not looked at: it follows from the entries.
   Status Apply(mvcc::ApplyInput input, Output& out);
-  // Replaces everything by a snapshot (mvcc::Store::Install). On the core loop's thread, while no
-  // Apply is under way.
+  // Replaces everything by a snapshot (mvcc::Snapshots::Install). On the core loop's thread, while
+  // no Apply is under way.
   Status Install(std::unique_ptr<mvcc::Generation> snapshot);
   // Apply has succeeded. What it has changed of the registry; null: nothing.
   replica::RegistryChangesPtr Took(Output& out);

@@ -226,8 +226,8 @@ TEST_F(MachineTest, ASnapshotTakesThePlaceOfEverything) {
     Machine::Output out;
     ASSERT_TRUE(other.Apply(input, out).ok());
   }
-  ASSERT_TRUE(store->Flush().ok());
-  auto snapshot = store_->Prepare(std::make_unique<mvcc::MemoryEngine>(disk));
+  ASSERT_TRUE(store->upkeep().Flush().ok());
+  auto snapshot = store_->snapshots().Prepare(std::make_unique<mvcc::MemoryEngine>(disk));
   ASSERT_TRUE(snapshot.ok()) << snapshot.status();
   ASSERT_TRUE(machine_.Install(*std::move(snapshot)).ok());
   EXPECT_EQ(machine_.registry().Find(NodeId(1)), nullptr);

@@ -86,7 +86,7 @@ void SpaceWatch::CheckMemory(bool failing) {
 void SpaceWatch::CheckDisk() {
   const StoreDisk disk = MeasureStoreDisk(disk_, options_.data_dir + "/member");
   log_free_bytes_ = disk_.FreeBytes(options_.data_dir + "/member/wal").value_or(UINT64_MAX);
-  const std::uint64_t unflushed = store_.unflushed_bytes();
+  const std::uint64_t unflushed = store_.upkeep().unflushed_bytes();
   const std::uint64_t free_bytes =
       std::min(log_free_bytes_, disk.free_bytes - std::min(disk.free_bytes, unflushed));
   const std::uint64_t needed =

@@ -42,7 +42,7 @@ TEST_F(SpaceWatchTest, AFollowerConfirmsThatItsValuesExceedTheQuota) {
 
 TEST_F(SpaceWatchTest, OnlyALeaderThatHasCaughtUpCountsHistory) {
   for (int i = 0; i < 5; ++i) Put(1, 9'000);
-  ASSERT_TRUE(store_->Flush().ok());
+  ASSERT_TRUE(store_->upkeep().Flush().ok());
   store_->PublishFresh(kSecond);
   EXPECT_FALSE(Follow(kSecond).over_quota);
   EXPECT_FALSE(watch_.Step(2 * kSecond, Term(2), false).over_quota);

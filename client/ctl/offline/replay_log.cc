@@ -26,7 +26,7 @@ class LazyMachine {
     COPPICE_RETURN_IF_ERROR(
         machine_->Apply({.entries = {&entry, 1}, .wanted_last = Index(0)}, out));
     machine_->Took(out);
-    while (store_->TrimValues() || store_->CollectGarbage()) {
+    while (store_->upkeep().TrimValues() || store_->upkeep().CollectGarbage()) {
     }
     return OkStatus();
   }

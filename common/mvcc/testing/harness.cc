@@ -83,9 +83,9 @@ void Harness::TryInVain(std::span<const EntryPtr> entries) {
   COPPICE_CHECK(!store_->Apply({.entries = entries}, out).ok());
   COPPICE_CHECK(out.results.empty() && View().root == before.root);
   store_->Quiesce(0, true);
-  store_->CollectGarbage();
+  store_->upkeep().CollectGarbage();
   place_->FailWrites(false);
-  store_->CollectGarbage();
+  store_->upkeep().CollectGarbage();
 }
 
 CommandResult Harness::Apply(Command command) {
@@ -107,12 +107,12 @@ Error Harness::Compact(Revision revision) {
 }
 
 void Harness::TrimAll() {
-  while (store_->TrimValues()) {
+  while (store_->upkeep().TrimValues()) {
   }
 }
 
 void Harness::CollectAll() {
-  while (store_->CollectGarbage()) {
+  while (store_->upkeep().CollectGarbage()) {
   }
 }
 
@@ -128,11 +128,11 @@ void Harness::Follow(const Harness& ahead, std::size_t entries_max) {
 }
 
 StatusOr<std::unique_ptr<Generation>> Harness::Prepare(Harness& ahead) const {
-  return store_->Prepare(ahead.place().Snapshot(*ahead.store().engine()));
+  return store_->snapshots().Prepare(ahead.place().Snapshot(*ahead.store().engine()));
 }
 
 Status Harness::Install(const Harness& ahead, std::unique_ptr<Generation> snapshot) {
-  COPPICE_RETURN_IF_ERROR(store_->Install(std::move(snapshot)));
+  COPPICE_RETURN_IF_ERROR(store_->snapshots().Install(std::move(snapshot)));
   log_ = ahead.log_;
   return OkStatus();
 }

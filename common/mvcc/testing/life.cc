@@ -93,10 +93,10 @@ Status Life::LiveOn() {
     Command(CompactOp{revisions_.front()});
     revisions_.clear();
     COPPICE_RETURN_IF_ERROR(Apply());
-    while (store_->CollectGarbage()) {
+    while (store_->upkeep().CollectGarbage()) {
     }
   }
-  return store_->Flush();
+  return store_->upkeep().Flush();
 }
 
 LifeSample Life::Sample() const {

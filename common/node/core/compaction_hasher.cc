@@ -10,11 +10,11 @@ CompactionHasher::CompactionHasher(io::Turns& turns, process::Host& host, mvcc::
       worker_(host.MakeWorker(turns.loop(), "compact-hash", process::Host::Urgency::kOneWaits)) {}
 
 void CompactionHasher::Step(Time now, bool awaited) {
-  if (!store_.HasUnhashedCompactions() || worker_ == nullptr) return;
+  if (!store_.upkeep().HasUnhashedCompactions() || worker_ == nullptr) return;
   if (effort_ == nullptr) {
     began_ = now;
     effort_ = std::make_shared<LongEffort>(nullptr);
-    return worker_->Run([this, effort = effort_] { store_.HashCompactions(effort.get()); },
+    return worker_->Run([this, effort = effort_] { store_.upkeep().HashCompactions(effort.get()); },
                         [this] {
                           effort_ = nullptr;
                           turns_.Now();
@@ -26,7 +26,7 @@ void CompactionHasher::Step(Time now, bool awaited) {
               "remember this compaction",
               (now - began_) / kSecond);
   effort_->Cancel();
-  store_.SkipCompactionHashes();
+  store_.upkeep().SkipCompactionHashes();
 }
 
 void CompactionHasher::Stop() {

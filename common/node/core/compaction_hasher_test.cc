@@ -43,9 +43,9 @@ class CompactionHasherTest : public testing::Test, private io::TurnTask {
   }
   bool Erases() {
     h.store().Quiesce(0, true);
-    while (h.store().CollectGarbage()) {
+    while (h.store().upkeep().CollectGarbage()) {
     }
-    return h.store().Erased();
+    return h.store().upkeep().Erased();
   }
   void Settle() {
     hasher.Step(clock.now, /*awaited=*/false);
@@ -114,14 +114,14 @@ TEST_F(CompactionHasherTest, AHashThatIsSkippedWhileItRunsIsNotRemembered) {
   struct Skipping final : mvcc::Effort {
     explicit Skipping(mvcc::testing::Harness& of) : Effort(0, true), harness(of) {}
     std::int64_t More() override {
-      harness.store().SkipCompactionHashes();
+      harness.store().upkeep().SkipCompactionHashes();
       harness.CollectAll();
       return 1;
     }
     mvcc::testing::Harness& harness;
   } effort(h);
   h.Compact(8);
-  h.store().HashCompactions(&effort);
+  h.store().upkeep().HashCompactions(&effort);
   EXPECT_EQ(HashAt(8), HashAt(0));
 }
 

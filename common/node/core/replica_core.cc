@@ -85,7 +85,7 @@ Status ReplicaCore::Stop() {
   applier_.Stop();
   if (catch_up_ != nullptr) catch_up_->Stop();
   if (snapshots_.discards_store()) return OkStatus();
-  COPPICE_RETURN_IF_ERROR(store().Flush());
+  COPPICE_RETURN_IF_ERROR(store().upkeep().Flush());
   applier_.SaveFloor();
   return OkStatus();
 }
@@ -427,7 +427,7 @@ void ReplicaCore::StepGate(Time now) {
 void ReplicaCore::TrimIfIdle(Time now) {
   const std::optional<std::size_t> bytes = idle_.Step(now);
   if (!bytes || applier_.lent()) return;
-  store().TrimEvents(*bytes);
+  store().upkeep().TrimEvents(*bytes);
   tail_.Trim(*bytes);
   log_->TrimCache(*bytes);
   if (*bytes == IdleTrim::kKeptBytes) upkeep_.ReleaseMemory();

@@ -219,7 +219,7 @@ TEST_F(ReplicaCoreTest, WhatTheWorkerCannotWriteIsTriedAgain) {
 TEST_F(ReplicaCoreTest, AnEndInBetweenLeavesWhatIsAppliedAndNothingElse) {
   CommitLarge();
   EXPECT_TRUE(core_->Stop().ok());
-  EXPECT_EQ(store_->flushed(), Index(100));
+  EXPECT_EQ(store_->upkeep().flushed(), Index(100));
 }
 
 TEST_F(ReplicaCoreTest, ALargeCommitIsAppliedInSlices) {
@@ -329,7 +329,7 @@ TEST_F(CachingReplicaCoreTest, AnIdleNodeShrinksItsCachesAndFlushes) {
   EXPECT_EQ(tail.last_index(), Index(60));
   EXPECT_EQ(store_->RingFirst(), 52) << "10 events fit, with their predecessors";
   EXPECT_EQ(log_.trimmed_to, IdleTrim::kKeptBytes);
-  EXPECT_EQ(store_->unflushed_bytes(), 0U);
+  EXPECT_EQ(store_->upkeep().unflushed_bytes(), 0U);
   Write(30);
   EXPECT_EQ(tail.first_index(), Index(41));
   EXPECT_EQ(tail.last_index(), Index(90));

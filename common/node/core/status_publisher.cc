@@ -119,7 +119,7 @@ const char* StatusPublisher::CheckProgress(Time now, const Log::Standing& standi
 std::uint64_t StatusPublisher::UnerasedIndexBytes() const {
   const std::uint64_t told = board_.facts().unerased_index_bytes;
   if (from_.applier.lent()) return told;
-  if (from_.machine.store().Erased()) return 0;
+  if (from_.machine.store().upkeep().Erased()) return 0;
   return told != 0 ? told : from_.machine.store().Memory().index;
 }
 

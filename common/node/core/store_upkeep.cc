@@ -51,7 +51,7 @@ void StoreUpkeep::AwaitErased() {
 
 void StoreUpkeep::ReleaseMemory() {
   store_.engine()->ReleaseMemory();
-  flush_wanted_ = store_.unflushed_bytes() >= kIdleFlushBytes;
+  flush_wanted_ = store_.upkeep().unflushed_bytes() >= kIdleFlushBytes;
 }
 
 void StoreUpkeep::Stop() {
@@ -62,17 +62,19 @@ void StoreUpkeep::Stop() {
 
 void StoreUpkeep::Step(Time now, Index applied, bool lent) {
   lent_ = lent;
-  const bool urgent =
-      defragment_ || (!lent && !store_.Erased() && (hurry_ || !store_.MemoryShortage().empty()));
+  const bool urgent = defragment_ || (!lent && !store_.upkeep().Erased() &&
+                                      (hurry_ || !store_.MemoryShortage().empty()));
   hasher_.Step(now, erasing_awaited_ || urgent);
   if (!lent) {
-    if (store_.TrimValues()) turns_.Now();
+    if (store_.upkeep().TrimValues()) turns_.Now();
     // Without ErasePace's pauses.
-    for (int i = 0; urgent && i < kEraseSlices && store_.CollectGarbage(); ++i) turns_.Now();
+    for (int i = 0; urgent && i < kEraseSlices && store_.upkeep().CollectGarbage(); ++i)
+      turns_.Now();
     EraseRows(now);
   }
   const bool defragment =
-      defragment_ && !lent && std::max<Revision>(store_.ErasedThrough(), 0) >= defragment_after_;
+      defragment_ && !lent &&
+      std::max<Revision>(store_.upkeep().ErasedThrough(), 0) >= defragment_after_;
   if (!flushing_ && (defragment || FlushDue(now, applied))) BeginFlush(now, defragment);
 }
 
@@ -91,9 +93,9 @@ void StoreUpkeep::EraseRows(Time now) {
   // An idle loop does several at a time: its turns cost something too.
   for (int slices = 0; slices < kEraseSlices && erase_pace_.next() <= slice.ended.now; ++slices) {
     slice.began = slice.ended;
-    if (!store_.CollectGarbage()) {
+    if (!store_.upkeep().CollectGarbage()) {
       // It also stops for readers of old views, or a disk that is behind.
-      if (erasing_awaited_ && store_.Erased()) {
+      if (erasing_awaited_ && store_.upkeep().Erased()) {
         erasing_awaited_ = false;
         erased_ = true;
         turns_.Now();
@@ -120,12 +122,13 @@ Micros StoreUpkeep::DrawInterval() {
 
 bool StoreUpkeep::FlushDue(Time now, Index applied) const {
   // Erasures have no entry, and free no space before they are flushed.
-  if (store_.flushed() == applied && store_.unflushed_bytes() == 0) return false;
+  if (store_.upkeep().flushed() == applied && store_.upkeep().unflushed_bytes() == 0) return false;
   const Time since = now - last_flush_;
   // A flush that failed leaves the bytes where they are: no second one at once.
   if (since < kFlushCheck) return false;
-  if (store_.flushed() < flush_through_ && flush_through_ <= applied) return true;
-  return flush_wanted_ || since >= interval_ || store_.unflushed_bytes() >= options_.flush_bytes ||
+  if (store_.upkeep().flushed() < flush_through_ && flush_through_ <= applied) return true;
+  return flush_wanted_ || since >= interval_ ||
+         store_.upkeep().unflushed_bytes() >= options_.flush_bytes ||
          failpoint::Reached("flush.due") != failpoint::Fault::kNone;
 }
 
@@ -142,12 +145,12 @@ void StoreUpkeep::BeginFlush(Time now, bool defragment) {
 // On the flush thread.
 void StoreUpkeep::RunFlush(bool defragment) {
   failpoint::Pass("flush.before");
-  const Status status = store_.Flush();
+  const Status status = store_.upkeep().Flush();
   EndProcessIfInDoubt(host_, status);
   failpoint::Pass("flush.after");
   std::optional<Status> defragmented;
   if (defragment) {
-    defragmented = status.ok() ? store_.Defragment() : status;
+    defragmented = status.ok() ? store_.upkeep().Defragment() : status;
   }
   turns_.loop().Post([this, status, defragmented] { Flushed(status, defragmented); });
 }

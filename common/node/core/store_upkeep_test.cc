@@ -15,9 +15,9 @@ TEST(StoreUpkeep, FlushesErasuresThoughNothingNewWasApplied) {
   mvcc::testing::Harness h{std::make_unique<mvcc::testing::MemoryPlace>()};
   for (const char* value : {"old", "new"}) h.Put("k", value);
   ASSERT_EQ(h.Compact(h.View().revision), mvcc::Error::kNone);
-  ASSERT_TRUE(h.store().Flush().ok());
+  ASSERT_TRUE(h.store().upkeep().Flush().ok());
   h.CollectAll();
-  ASSERT_GT(h.store().unflushed_bytes(), 0U);
+  ASSERT_GT(h.store().upkeep().unflushed_bytes(), 0U);
 
   struct Idle final : io::TurnTask {
     void OnTurn(Time /*now*/) override {}
@@ -30,7 +30,7 @@ TEST(StoreUpkeep, FlushesErasuresThoughNothingNewWasApplied) {
   StoreUpkeep upkeep(turns, host, h.store(), options);
   upkeep.Step(loop.now() + options.flush_interval, h.View().applied, /*lent=*/false);
   upkeep.Stop();  // waits for the flush
-  EXPECT_EQ(h.store().unflushed_bytes(), 0U);
+  EXPECT_EQ(h.store().upkeep().unflushed_bytes(), 0U);
 }
 
 }  // namespace

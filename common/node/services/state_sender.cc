@@ -28,7 +28,7 @@ constexpr Micros kReplacedKept = 1 * kSecond;
 Status CheckSnapshotFits(const mvcc::Store& store, const Facts& facts,
                          const StateQuestion& question) {
   const bool erased = facts.unerased_index_bytes == 0;
-  const std::uint64_t disk = std::min(store.DiskBytes() + store.unflushed_bytes(),
+  const std::uint64_t disk = std::min(store.DiskBytes() + store.upkeep().unflushed_bytes(),
                                       erased ? store.HistoryBytes() : UINT64_MAX);
   if (question.disk_bytes_max != 0 && disk > question.disk_bytes_max) {
     return MakeStatus(StatusCode::kResourceExhausted,

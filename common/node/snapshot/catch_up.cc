@@ -131,7 +131,7 @@ void CatchUp::Remove(const std::string& path) const {
 
 // Once nobody reads it. To close an engine and to free its index take long.
 void CatchUp::CloseOld() {
-  std::shared_ptr<mvcc::Generation> old = store_.TakeRetired();
+  std::shared_ptr<mvcc::Generation> old = store_.snapshots().TakeRetired();
   if (old == nullptr) return;
   closing_old_ = false;
   cleaner_->Run(

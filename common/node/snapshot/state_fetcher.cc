@@ -181,7 +181,7 @@ void StateFetcher::Write(StatePart part) {
         if (!target->status.ok() || !written->last) return;
         if (!COPPICE_MUTANT(kUnflushedState)) target->status = target->engine->Flush();
         if (!target->status.ok()) return;
-        auto state = store_.Prepare(std::move(target->engine));
+        auto state = store_.snapshots().Prepare(std::move(target->engine));
         if (state.status().code() != mvcc::kIndexTooLarge) target->status = state.status();
         if (state.ok()) target->state = *std::move(state);
         target->complete = target->status.ok();

@@ -32,10 +32,10 @@ void ModelEtcd::Tick() {
     if (deadline <= now()) Apply(mvcc::LeaseRevokeOp{id}, true);
   }
   mvcc::Store& store = keys_->store();
-  if (!store.Erased() && rng_.Chance(0.5)) {
-    store.HashCompactions(nullptr);
-    COPPICE_CHECK(store.Flush().ok());
-    while (store.CollectGarbage()) {
+  if (!store.upkeep().Erased() && rng_.Chance(0.5)) {
+    store.upkeep().HashCompactions(nullptr);
+    COPPICE_CHECK(store.upkeep().Flush().ok());
+    while (store.upkeep().CollectGarbage()) {
     }
   }
   fabric_.scheduler.After(kEtcdTick, [this] { Tick(); });

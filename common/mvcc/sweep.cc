@@ -1,3 +1,5 @@
+#include "common/mvcc/sweep.h"
+
 #include <algorithm>
 #include <span>
 #include <utility>
@@ -5,7 +7,6 @@
 #include "common/base/check.h"
 #include "common/base/mutant.h"
 #include "common/mvcc/quota.h"
-#include "common/mvcc/store_impl.h"
 
 namespace coppice::mvcc {
 namespace {
@@ -15,7 +16,6 @@ constexpr int kSlotsMax = 1024;
 constexpr std::size_t kTrimsMax = 128;
 constexpr std::size_t kCollectedMax = 4096;
 constexpr std::size_t kErasedMax = 512;
-constexpr std::size_t kFreedMax = 8192;  // parts of the index, and as many events
 
 // The versions of a key, oldest first: those that were superseded, then the newest.
 class Versions {
@@ -92,8 +92,8 @@ std::vector<KvEngine::Write> Erasures(const std::vector<RowId>& rows) {
   return writes;
 }
 
-// Moves the released versions of the next keys from the index to the sweep's queue. Returns whether
-// the index changed.
+}  // namespace
+
 bool SweepIndex(GenerationImpl& generation) {
   Tree& tree = generation.tree;
   Sweep& sweep = generation.sweep;
@@ -133,7 +133,6 @@ bool SweepIndex(GenerationImpl& generation) {
   return !trims.empty();
 }
 
-// After a failure, such as a full disk, the next call tries the same rows.
 Status EraseReleased(GenerationImpl& generation) {
   Sweep& sweep = generation.sweep;
   if (sweep.erasing.empty()) sweep.erasing = sweep.released.Take(kErasedMax);
@@ -141,38 +140,6 @@ Status EraseReleased(GenerationImpl& generation) {
   COPPICE_RETURN_IF_ERROR(generation.Write(Erasures(sweep.erasing)));
   sweep.erasing.clear();
   return OkStatus();
-}
-
-}  // namespace
-
-// A sweep removes what no read can ask for any more, a slice at a time: first from the index, then
-// from the engine, oldest row first. It begins when no reader holds a view from before the
-// compaction. The erasures follow the compact revision in the engine's order, and a tombstone goes
-// after the versions that it hides. So a crash loses no history that the compact revision promises,
-// and brings back no deleted key.
-bool StoreImpl::CollectGarbage() {
-  // What a large batch left. Until it is gone its views hold a sweep up.
-  const bool more_garbage = views_.Reclaim(kFreedMax);
-  if (discarded_.Free(kFreedMax) || more_garbage) return true;
-  GenerationImpl& current = *generation_;
-  Sweep& sweep = current.sweep;
-  const auto unhashed = hashes_.OldestPending();
-  const Revision compact = unhashed ? unhashed->previous : current.state.compact_revision;
-  if (sweep.done >= compact || current.engine->Stalled()) return false;
-  if (sweep.revision <= sweep.done) {
-    if (views_.oldest().compact_revision < compact) return false;
-    sweep.revision = compact;
-    sweep.in_index = true;
-  }
-  if (sweep.in_index && SweepIndex(current)) {
-    Garbage garbage;
-    current.tree.Commit(garbage);
-    Publish(std::move(garbage));
-  }
-  if (sweep.in_index) return true;
-  if (!EraseReleased(current).ok()) return false;
-  if (sweep.released.empty()) sweep.done = sweep.revision;
-  return sweep.done < compact;
 }
 
 }  // namespace coppice::mvcc

@@ -1,0 +1,73 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "common/base/status.h"
+
+namespace coppice::mvcc {
+
+class KvSnapshot;
+
+// Ordered, transactional key-value storage below the Store: RocksDB (rocksdb_engine.h) or memory
+// (memory_engine.h, which models flush and crash). Two column families.
+class KvEngine {
+ public:
+  enum class Family : std::uint8_t { kRev = 0, kMeta = 1 };
+  struct Write {
+    Family family;
+    std::string key;
+    std::string value;
+    bool erase = false;
+  };
+  virtual ~KvEngine() = default;
+  // Atomic, across families; ordered with other batches; lost in a crash unless flushed.
+  // Never waits for the disk. Errors of this and of Flush: ResourceExhausted (no space: it may be
+  // tried again); Internal or DataLoss: what is on disk is in doubt, and the process must not go on
+  // writing there. Of this alone, Unavailable: it stalls until what came before is on disk. Nothing
+  // was written; it is to be tried again soon.
+  virtual Status Apply(std::span<const Write> batch) = 0;
+  // Whether Apply would answer that it stalls: to be asked before the batch is made once more.
+  // Thread: Apply's.
+  virtual bool Stalled() const = 0;
+  virtual Status Get(Family family, std::string_view key,
+                     std::string& value) const = 0;  // NotFound
+  // Visits [begin, end) in order until `visit` returns false. Empty end: to the last key.
+  virtual Status Scan(
+      Family family, std::string_view begin, std::string_view end,
+      const std::function<bool(std::string_view, std::string_view)>& visit) const = 0;
+  // What is applied now. The engine must outlive it, and keeps the space of what is erased
+  // meanwhile. Any thread.
+  virtual std::unique_ptr<KvSnapshot> TakeSnapshot() const = 0;
+  // Makes everything applied so far durable, all families atomically. After ResourceExhausted it
+  // may still complete, once there is space. Any thread.
+  virtual Status Flush() = 0;
+  // The same, but returns DeadlineExceeded rather than wait for more than about a second.
+  virtual Status TryFlush() { return Flush(); }
+  // Gives the space of erased rows of kRev in [begin, end) back to the system (etcd's Defragment);
+  // an empty end: to the last key. The engine also does so by itself in time. Slow; any thread.
+  virtual Status CompactRange(std::string_view begin, std::string_view end) = 0;
+  // Before the end: a CompactRange that is under way, or comes later, fails soon, and so does what
+  // waits for space on the disk. Any thread.
+  virtual void StopCompacting() = 0;
+  virtual std::uint64_t DiskBytes() const = 0;
+  // Frees spare buffers, and cached blocks if no row was read since the last call. Thread: Apply's.
+  virtual void ReleaseMemory() {}
+};
+
+// KvSnapshot is what an engine held at one moment: whole batches, whatever was written since.
+// Thread: any, one at a time.
+class KvSnapshot {
+ public:
+  virtual ~KvSnapshot() = default;
+  // As KvEngine::Scan.
+  virtual Status Scan(
+      KvEngine::Family family, std::string_view begin, std::string_view end,
+      const std::function<bool(std::string_view, std::string_view)>& visit) const = 0;
+};
+
+}  // namespace coppice::mvcc

@@ -1,0 +1,17 @@
+#pragma once
+
+#include "common/base/status.h"
+#include "common/mvcc/generation.h"
+
+namespace coppice::mvcc {
+
+// The two phases of Upkeep::CollectGarbage, one slice per call. Thread: the writer.
+
+// Moves the released versions of the next keys from the index to the sweep's queue. Returns whether
+// the index changed.
+bool SweepIndex(GenerationImpl& generation);
+// Erases the oldest rows of that queue from the engine.
+// After a failure, such as a full disk, the next call tries the same rows.
+Status EraseReleased(GenerationImpl& generation);
+
+}  // namespace coppice::mvcc
