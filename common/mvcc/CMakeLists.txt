@@ -6,6 +6,7 @@ coppice_library(mvcc_types
 coppice_library(mvcc
   SOURCES
     apply.cc
+    checkpoint.cc
     cost.cc
     cursor.cc
     discarded.cc
@@ -67,6 +68,7 @@ coppice_library(mvcc_rocksdb
     rocksdb/space_keeper.cc
     rocksdb/private_files.cc rocksdb/rocksdb_engine.cc
     rocksdb/rocksdb_activity.cc
+    rocksdb/rocksdb_checkpoint.cc
     rocksdb/rocksdb_faults.cc
     rocksdb/rocksdb_log.cc
     rocksdb/rocksdb_merger.cc
@@ -106,6 +108,7 @@ coppice_test(mvcc_test
     values_test.cc
     index/btree_test.cc
     rocksdb/merges_test.cc
+    rocksdb/rocksdb_checkpoint_test.cc
     rocksdb/rocksdb_engine_test.cc
     rocksdb/rocksdb_space_test.cc
   DEPS mvcc_testing)

@@ -11,6 +11,7 @@
 
 namespace coppice::mvcc {
 
+class Checkpoint;
 class KvSnapshot;
 
 // Ordered, transactional key-value storage below the Store: RocksDB (rocksdb_engine.h) or memory
@@ -57,6 +58,14 @@ class KvEngine {
   virtual std::uint64_t DiskBytes() const = 0;
   // Frees spare buffers, and cached blocks if no row was read since the last call. Thread: Apply's.
   virtual void ReleaseMemory() {}
+
+  // --- Snapshots as files (checkpoint.h). Any thread.
+  // Engines that return the same name open each other's checkpoints. Empty: it has none.
+  virtual std::string FileFormat() const { return {}; }
+  // Has at least what is applied now. May flush, and so be slow.
+  virtual StatusOr<std::unique_ptr<Checkpoint>> TakeCheckpoint();
+  // Reads all files that opening the engine has not checked. DataLoss if one is damaged.
+  virtual Status VerifyChecksums() const { return OkStatus(); }
 };
 
 // KvSnapshot is what an engine held at one moment: whole batches, whatever was written since.

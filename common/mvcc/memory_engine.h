@@ -19,6 +19,8 @@ class MemoryDisk {
   void Crash();
   // A disk with a copy of what is applied, flushed: a snapshot.
   std::shared_ptr<MemoryDisk> Clone() const;
+  // Adds one file of a MemoryEngine's checkpoint, flushed. DataLoss if it is damaged.
+  Status Import(std::string_view file);
   // Makes Apply and Flush return `status` and change nothing, until it is set to OK again. A stall
   // (Unavailable) is of Apply alone: flushing is what ends one.
   void SetFailure(const Status& status);
@@ -57,6 +59,8 @@ class MemoryEngine final : public KvEngine {
   Status CompactRange(std::string_view begin, std::string_view end) override;
   void StopCompacting() override {}
   std::uint64_t DiskBytes() const override;
+  std::string FileFormat() const override { return "memory"; }
+  StatusOr<std::unique_ptr<Checkpoint>> TakeCheckpoint() override;
 
  private:
   const std::shared_ptr<MemoryDisk> disk_;

@@ -19,6 +19,7 @@
 #include "common/mvcc/rocksdb/private_files.h"
 #include "common/mvcc/rocksdb/reclaim.h"
 #include "common/mvcc/rocksdb/rocksdb_activity.h"
+#include "common/mvcc/rocksdb/rocksdb_checkpoint.h"
 #include "common/mvcc/rocksdb/rocksdb_faults.h"
 #include "common/mvcc/rocksdb/rocksdb_log.h"
 #include "common/mvcc/rocksdb/rocksdb_merger.h"
@@ -30,7 +31,6 @@
 #include "rocksdb/db.h"
 #include "rocksdb/options.h"
 #include "rocksdb/table.h"
-#include "rocksdb/utilities/checkpoint.h"
 #include "rocksdb/utilities/table_properties_collectors.h"
 #include "rocksdb/version.h"
 #include "rocksdb/write_batch.h"
@@ -359,14 +359,14 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
     if (!rows_read_.exchange(false, std::memory_order_relaxed)) cache_->EraseUnRefEntries();
   }
 
-  Status Checkpoint(const std::string& path) {
-    rocksdb::Checkpoint* raw = nullptr;
-    if (const rocksdb::Status status = rocksdb::Checkpoint::Create(db_.get(), &raw); !status.ok()) {
-      return ToStatus(status);
-    }
-    const std::unique_ptr<rocksdb::Checkpoint> checkpoint(raw);
-    return ToStatus(checkpoint->CreateCheckpoint(path, 0));
+  std::string FileFormat() const override { return std::string(kRocksDbFileFormat); }
+
+  StatusOr<std::unique_ptr<Checkpoint>> TakeCheckpoint() override {
+    return LinkCheckpoint(*db_, std::bind_front(&CompactionSpace::FreeBytes, disk_.compactions),
+                          [this] { return Flush(); });
   }
+
+  Status VerifyChecksums() const override { return ToStatus(db_->VerifyChecksum()); }
 
  private:
   // It checks first, so that concurrent readers do not contend for the cache line.
@@ -436,6 +436,7 @@ RocksDbOptions ServerOptions(std::string_view compression, const MemoryPlan& mem
 StatusOr<std::unique_ptr<KvEngine>> OpenRocksDb(const std::string& path,
                                                 const RocksDbOptions& options) {
   if (options.keeps_reserve) COPPICE_RETURN_IF_ERROR(StartRocksDbThreads());
+  RemoveCheckpoints(path);
   const auto cache = rocksdb::NewLRUCache(options.block_cache_bytes, 2);
   rocksdb::ColumnFamilyOptions small = FamilyOptions(options, cache);
   small.write_buffer_size = std::max<std::size_t>(options.write_buffer_bytes / 4, 1U << 20);
@@ -477,10 +478,6 @@ Status RemoveRocksDb(const std::string& path) {
   // A mount point stays.
   if (!error || std::filesystem::is_empty(path, unused)) return OkStatus();
   return MakeStatus(StatusCode::kInternal, path + " cannot be removed: " + error.message());
-}
-
-Status CheckpointRocksDb(KvEngine& engine, const std::string& path) {
-  return static_cast<RocksDbEngine&>(engine).Checkpoint(path);
 }
 
 }  // namespace coppice::mvcc

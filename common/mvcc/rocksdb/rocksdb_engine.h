@@ -41,8 +41,4 @@ StatusOr<std::unique_ptr<KvEngine>> OpenRocksDb(const std::string& path,
 // Removes the database in the directory `path`, which nobody has open; none is fine.
 Status RemoveRocksDb(const std::string& path);
 
-// A consistent copy of what is applied (it flushes first), in a new directory `path` on the same
-// file system: hard links to immutable files. `engine` came from OpenRocksDb. Any thread.
-Status CheckpointRocksDb(KvEngine& engine, const std::string& path);
-
 }  // namespace coppice::mvcc

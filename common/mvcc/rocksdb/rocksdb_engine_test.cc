@@ -46,7 +46,7 @@ TEST(RocksDbEngine, CheckpointHoldsWhatWasApplied) {
   h.Put("a", "1");
   h.Put("b", std::string(5000, 'x'));
   const std::string path = place.NewPath();
-  ASSERT_TRUE(CheckpointRocksDb(*h.store().engine(), path).ok());
+  testing::SaveCheckpoint(*h.store().engine()->TakeCheckpoint().value(), path);
   h.Put("c", "later");
   auto copy = Store::Open(OpenRocksDb(path).value(), {});
   ASSERT_TRUE(copy.ok());

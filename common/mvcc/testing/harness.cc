@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <fstream>
 
 #include "common/base/check.h"
 #include "common/mvcc/rocksdb/rocksdb_engine.h"
@@ -26,10 +27,19 @@ std::unique_ptr<KvEngine> RocksDbPlace::Open() {
 
 std::unique_ptr<KvEngine> RocksDbPlace::Snapshot(KvEngine& open) {
   const std::string path = NewPath() + std::to_string(++snapshots_);
-  COPPICE_CHECK(CheckpointRocksDb(open, path).ok());
+  SaveCheckpoint(*open.TakeCheckpoint().value(), path);
   auto engine = OpenRocksDb(path);
   COPPICE_CHECK(engine.ok());
   return std::move(engine).value();
+}
+
+void SaveCheckpoint(const Checkpoint& checkpoint, const std::string& directory) {
+  std::filesystem::create_directory(directory);
+  for (std::size_t i = 0; i < checkpoint.files().size(); ++i) {
+    std::string bytes;
+    COPPICE_CHECK(checkpoint.Read(i, 0, checkpoint.files()[i].size, bytes).ok());
+    std::ofstream(directory + "/" + checkpoint.files()[i].name, std::ios::binary) << bytes;
+  }
 }
 
 Kv ToKv(const Record& record) {

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/mvcc/checkpoint.h"
 #include "common/mvcc/memory_engine.h"
 #include "common/mvcc/record.h"
 #include "common/mvcc/store.h"
@@ -59,6 +60,7 @@ class RocksDbPlace final : public Place {
   int snapshots_ = 0;
 };
 
+void SaveCheckpoint(const Checkpoint& checkpoint, const std::string& directory);
 Kv ToKv(const Record& record);
 
 // A store with the entries it was given, so that it can be opened again after a crash.
@@ -67,6 +69,7 @@ class Harness {
   explicit Harness(std::unique_ptr<Place> place, StoreOptions options = {});
 
   Store& store() { return *store_; }
+  const std::vector<EntryPtr>& log() const { return log_; }
   Place& place() { return *place_; }
   void Reopen();  // applies again what the crash lost
   // The disk is full when the next Apply is tried first; then garbage is collected, and it is tried

@@ -1,0 +1,23 @@
+#include "common/mvcc/checkpoint.h"
+
+#include "common/mvcc/kv_engine.h"
+
+namespace coppice::mvcc {
+
+StatusOr<std::unique_ptr<Checkpoint>> KvEngine::TakeCheckpoint() {
+  return MakeStatus(StatusCode::kUnimplemented, "this engine has no files");
+}
+
+StatusOr<AppliedMark> ReadAppliedMark(const KvSnapshot& rows) {
+  AppliedMark mark;
+  bool good = true;
+  COPPICE_RETURN_IF_ERROR(
+      rows.Scan(KvEngine::Family::kMeta, kMetaApplied, "", [&](auto key, auto value) {
+        if (key == kMetaApplied) good = DecodeApplied(value, mark);
+        return false;
+      }));
+  if (!good) return MakeStatus(StatusCode::kDataLoss, "store: bad applied mark");
+  return mark;
+}
+
+}  // namespace coppice::mvcc
