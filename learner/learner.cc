@@ -86,7 +86,11 @@ StatusOr<std::unique_ptr<mvcc::Store>> Learner::OpenStore() {
   mvcc::StoreOptions options =
       node::StoreTier::StoreOptions(runtime_, options_.flags, options_.tuning);
   options.stops_at_memory_limit = true;
-  return mvcc::Store::Open(std::move(engine), options);
+  COPPICE_ASSIGN_OR_RETURN(auto store, mvcc::Store::Open(std::move(engine), options));
+  // A learner does not depend on the flush, and its next one reports a full disk.
+  const Status flushed = node::RecoverSpool(*storage_.disk, place_, *store, /*replay=*/true);
+  if (flushed.code() != StatusCode::kResourceExhausted) COPPICE_RETURN_IF_ERROR(flushed);
+  return store;
 }
 
 void Learner::Wire(std::unique_ptr<mvcc::Store> store) {

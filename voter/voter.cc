@@ -95,14 +95,20 @@ Status Voter::OpenDirectories(const std::string& member) {
 }
 
 // Whether the log goes on where the state ends. One that a snapshot was to replace is replaced now.
-Status Voter::CheckLog(wal::Wal& wal, std::optional<BootLog>& boot) {
+Status Voter::CheckLog(wal::Wal& wal, mvcc::Store& store, std::optional<BootLog>& boot) {
   const Index taken_at = place_.taken_at();
   const bool keep = COPPICE_MUTANT(kKeepOldLog);
-  if (taken_at != Index(0) && recovered_.first_index <= taken_at && !keep) {
-    COPPICE_RETURN_IF_ERROR(wal.Restart(taken_at));
-    recovered_.first_index = taken_at + 1;
-    recovered_.last_index = taken_at;
-    boot.emplace(boot->applied(), boot->applied_term(), options_.raft_window_bytes);
+  const bool replaced = taken_at != Index(0) && recovered_.first_index <= taken_at && !keep;
+  COPPICE_RETURN_IF_ERROR(node::RecoverSpool(*storage_.disk, place_, store, replaced));
+  if (replaced) {
+    store.Visit([&](const mvcc::ReadView& view) {
+      boot.emplace(view.applied, view.term, options_.raft_window_bytes);
+    });
+    // The spool may have taken the store beyond the snapshot, also in an interrupted start.
+    const Index last = std::max(taken_at, boot->applied());
+    COPPICE_RETURN_IF_ERROR(wal.Restart(last));
+    recovered_.first_index = last + 1;
+    recovered_.last_index = last;
   }
   const Index applied = boot->applied();
   if (applied <= recovered_.last_index && applied + 1 >= recovered_.first_index) return OkStatus();
@@ -150,7 +156,7 @@ StatusOr<raft::BootState> Voter::OpenState(std::unique_ptr<mvcc::Store>& store,
   COPPICE_RETURN_IF_ERROR(directories_.SetStage(Directories::Stage::kTakesPart));
   COPPICE_ASSIGN_OR_RETURN(auto restored, process::Restored::Load(*storage_.disk, member));
   COPPICE_RETURN_IF_ERROR(restored.Start(*storage_.disk));
-  COPPICE_RETURN_IF_ERROR(CheckLog(*wal, boot));
+  COPPICE_RETURN_IF_ERROR(CheckLog(*wal, *store, boot));
   raft::BootState state = boot->Finish(recovered_, {});
   if (!CommitThrough(mark_->recovered().index, mark_->recovered().term, state)) mark_->Forget();
   COPPICE_RETURN_IF_ERROR(SettleMembers(*store, new_cluster.due(), state));

@@ -26,7 +26,10 @@ class LineageTransport::Dialed final : public io::ConnectionHandler {
     checks_ = transport_.Covers(peer) && transport_.own_.cluster_id() == peer.cluster_id;
     if (is_proxy() && COPPICE_MUTANT(kProxyIgnoresHistory)) checks_ = false;
     if (!is_proxy() && COPPICE_MUTANT(kLearnerIgnoresHistory)) checks_ = false;
-    relays_ = !is_proxy() && peer.connection_class == io::ConnectionClass::kRequest &&
+    // A snapshot counts as relayed, so that the entries spooled for it are of the same history.
+    const bool has_replies = peer.connection_class == io::ConnectionClass::kRequest ||
+                             (checks_ && peer.connection_class == io::ConnectionClass::kSnapshot);
+    relays_ = !is_proxy() && has_replies &&
               (transport_.role_ == NodeRole::kLearner || peer.role == NodeRole::kVoter);
     if (!checks_) return Open(connection);
     io::Loop& loop = transport_.loop_;

@@ -49,8 +49,13 @@ coppice_library(node
     services/state_sender.cc
     services/watch_service.cc
     snapshot/catch_up.cc
+    snapshot/snapshot_reader.cc
+    snapshot/snapshot_writer.cc
     snapshot/source_link.cc
     snapshot/source_race.cc
+    snapshot/spool.cc
+    snapshot/spool_feed.cc
+    snapshot/spool_replay.cc
     snapshot/state_fetcher.cc
     snapshot/state_rows.cc
     status_page.cc
@@ -86,6 +91,7 @@ coppice_test(node_test
     services/backup_service_test.cc
     services/maintenance_service_test.cc
     services/watch_service_test.cc
+    snapshot/catch_up_test.cc
     snapshot/state_fetcher_test.cc
     snapshot/state_rows_test.cc
     event_feed_test.cc

@@ -58,7 +58,7 @@ IoNode::IoNode(io::Loop& loop, const Options& options, mvcc::Store& store, CoreP
       downgrade_(loop, state_, core),
       read_leases_(state_),
       key_usage_(state_),
-      sender_(loop, state_, options.tuning.state_part_bytes),
+      sender_(loop, options.host, state_, options.tuning.state_part_bytes),
       backups_(loop, options.host, state_),
       hashes_(loop, options.host, state_) {
   kv_.Register(methods_);

@@ -44,6 +44,16 @@ ReplicaCore::Options CoreOptions(const process::Runtime& runtime, const StoreTie
   return core;
 }
 
+CatchUp::Options CatchUpOptions(const StoreTier::Options& options) {
+  const std::size_t part = options.tuning.state_part_bytes;
+  const SpoolFeed::Options feed{
+      .cluster_id = options.hello.cluster_id,
+      .self = NodeId(options.hello.node_id),
+      .voters_only = options.hello.role == NodeRole::kVoter,
+      .window_bytes = std::clamp(options.flags.memory.buffer_bytes, 2 * part, 16 * part)};
+  return {options.storage, options.place, options.flags.snapshot_rate, {feed, part}};
+}
+
 }  // namespace
 
 mvcc::StoreOptions StoreTier::StoreOptions(process::Runtime& runtime,
@@ -86,8 +96,7 @@ StoreTier::StoreTier(process::Runtime& runtime, std::unique_ptr<mvcc::Store> sto
       peer_listener_(runtime.host().MakeListener(
           runtime.core(), PeerTransport(),
           [this](const io::Hello& hello) { return ChooseLoop(hello); })),
-      catch_up_(core_.turns(), runtime.host(), core_transport_, *store_,
-                {options_.storage, options_.place, options_.flags.snapshot_rate}) {
+      catch_up_(core_.turns(), runtime.host(), core_transport_, *store_, CatchUpOptions(options_)) {
   core_.SetCatchUp(catch_up_);
   const IoSettings settings = Settings();
   for (int i = 0; i < runtime_.io_count(); ++i) {

@@ -15,7 +15,7 @@ import sys
 from pathlib import Path
 
 from harness import BIN_DIR, ROOT, Results, coppice, skip_suite
-from support import minimal_root
+from support import minimal_root, snapshots
 from support.docs_pages import Page
 from support.install_support import PROGRAMS, example, publish, run
 from support.minimal_root import DOWNLOADS, USER, MinimalRoot
@@ -202,6 +202,7 @@ def main():
         if build_in_a_minimal_root(results):
             results.each([the_sbom_lists_every_library, no_library_reads_from_the_checkout,
                           the_tarball_serves_tls_on_the_oldest_glibc, data_moves_between_the_builds])
+            results.case("snapshots move between the builds", snapshots.check_transfers_with, ON_OLD_GLIBC, "files")
     finally:
         shutil.rmtree(FOLDER / "run")
     return results.close()

@@ -72,6 +72,8 @@ constexpr CoverageLine kLines[] = {
     {"snapshots-taken-by-learners", "a learner took over the state of another node"},
     {"snapshots-taken-by-voters", "... and a voter did"},
     {"snapshots-resumed", "... and went on with it where a connection had been lost"},
+    {"snapshots-of-files", "a snapshot arrived as the files of a checkpoint"},
+    {"spooled-entries-replayed", "an entry was applied to a snapshot before its installation"},
     {"snapshots-whose-source-was-lost", "a source gave a part of its state, and not the rest"},
     {"snapshots-stopped-by-a-full-disk", "a node had no room for the state that it fetched"},
     {"snapshots-soon-after-another", "a node took over a state twice within 3 s"},

@@ -91,10 +91,12 @@ StatusOr<std::unique_ptr<io::File>> SimDisk::Lock(const std::string& path) {
   return memory_.Lock(path);
 }
 
-SimEngine::SimEngine(std::shared_ptr<mvcc::MemoryDisk> disk, Process& process, double flush_chance)
+SimEngine::SimEngine(std::shared_ptr<mvcc::MemoryDisk> disk, Process& process, double flush_chance,
+                     bool sends_files)
     : rows_(std::make_unique<mvcc::MemoryEngine>(std::move(disk))),
       process_(process),
       flush_chance_(flush_chance),
+      sends_files_(sends_files),
       rng_(process.fabric().seed, 0xbac0000 + process.incarnation()) {}
 
 SimEngine::SimEngine(std::unique_ptr<mvcc::KvEngine> rocksdb, const Status& failure,

@@ -8,6 +8,7 @@
 
 #include "common/base/rng.h"
 #include "common/io/testing/memory_disk.h"
+#include "common/mvcc/checkpoint.h"
 #include "common/mvcc/memory_engine.h"
 #include "test/sim/process.h"
 
@@ -68,7 +69,8 @@ class SimDisk final : public io::Disk {
 // the last flush. It also flushes by itself now and then, always whole batches, as RocksDB does.
 class SimEngine final : public mvcc::KvEngine {
  public:
-  SimEngine(std::shared_ptr<mvcc::MemoryDisk> disk, Process& process, double flush_chance);
+  SimEngine(std::shared_ptr<mvcc::MemoryDisk> disk, Process& process, double flush_chance,
+            bool sends_files);
   // `failure`, unless it is OK, is what writing returns; a stall as in mvcc::MemoryDisk. Outlives
   // the engine.
   SimEngine(std::unique_ptr<mvcc::KvEngine> rocksdb, const Status& failure, Process& process,
@@ -94,6 +96,12 @@ class SimEngine final : public mvcc::KvEngine {
   void StopCompacting() override {}
   // RocksDB's depends on more than what was written.
   std::uint64_t DiskBytes() const override { return failure_ != nullptr ? 0 : rows_->DiskBytes(); }
+  // Never RocksDB's, for the same reason.
+  std::string FileFormat() const override { return sends_files_ ? rows_->FileFormat() : ""; }
+  StatusOr<std::unique_ptr<mvcc::Checkpoint>> TakeCheckpoint() override {
+    COPPICE_RETURN_IF_ERROR(Flush());
+    return rows_->TakeCheckpoint();
+  }
 
  private:
   Status CheckFailure() const;
@@ -102,6 +110,7 @@ class SimEngine final : public mvcc::KvEngine {
   const Status* const failure_ = nullptr;  // of RocksDB
   Process& process_;
   const double flush_chance_;
+  const bool sends_files_ = false;
   Rng rng_;
 };
 

@@ -9,6 +9,7 @@
 #include "common/base/check.h"
 #include "common/io/disk/replace_file.h"
 #include "common/mvcc/rocksdb/rocksdb_engine.h"
+#include "common/node/testing/memory_files.h"
 #include "learner/affiliation_file.h"
 #include "learner/identity_file.h"
 
@@ -104,11 +105,12 @@ process::Storage Machine::StorageOf() {
   storage.open_engine = [this](const std::string& path) {
     // The rows are elsewhere, but a learner that switches clusters renames this directory.
     if (role_ == NodeRole::kLearner) (void)disk_.memory().CreateDirectories(path);
-    return OpenStore(path.substr(path.rfind('/') + 1));
+    return OpenStore(path);
   };
   storage.remove_engine = [this](const std::string& path) {
     const std::string name = path.substr(path.rfind('/') + 1);
     rows_.erase(name);
+    node::RemoveMemoryFiles(disk_.memory(), path);
     return plan_.rocksdb ? mvcc::RemoveRocksDb(RocksDbPath(name)) : OkStatus();
   };
   return storage;
@@ -122,12 +124,15 @@ std::string Machine::RocksDbPath(const std::string& name) {
   return rocksdb_ + "/" + name;
 }
 
-StatusOr<std::unique_ptr<mvcc::KvEngine>> Machine::OpenStore(const std::string& name) {
+StatusOr<std::unique_ptr<mvcc::KvEngine>> Machine::OpenStore(const std::string& path) {
+  const std::string name = path.substr(path.rfind('/') + 1);
   if (!plan_.rocksdb) {
     std::shared_ptr<mvcc::MemoryDisk>& rows = rows_[name];
     if (rows == nullptr) rows = std::make_shared<mvcc::MemoryDisk>();
+    COPPICE_RETURN_IF_ERROR(node::ImportMemoryFiles(disk_.memory(), path, *rows));
+    node::RemoveMemoryFiles(disk_.memory(), path);
     rows->SetFailure(store_failure_);
-    return std::make_unique<SimEngine>(rows, *process_, plan_.flush_chance);
+    return std::make_unique<SimEngine>(rows, *process_, plan_.flush_chance, plan_.snapshot_files);
   }
   fabric_.coverage.Add("stores-in-rocksdb");
   mvcc::RocksDbOptions options;

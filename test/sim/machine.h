@@ -130,7 +130,7 @@ class Machine {
   void StartProxy();
   void OpenPort();
   process::Storage StorageOf();
-  StatusOr<std::unique_ptr<mvcc::KvEngine>> OpenStore(const std::string& name);
+  StatusOr<std::unique_ptr<mvcc::KvEngine>> OpenStore(const std::string& path);
   std::string RocksDbPath(const std::string& name);
   process::CommonFlags Flags() const;
   void Refuse(const Status& status);

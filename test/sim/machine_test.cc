@@ -117,13 +117,13 @@ TEST_F(MachineTest, AStoreFallsBackToItsLastFlushWholeBatchesOnly) {
     return store.Apply(batch).ok();
   };
   {
-    SimEngine store(rows, process_, 0);
+    SimEngine store(rows, process_, 0, /*sends_files=*/true);
     ASSERT_TRUE(put(store, "1"));
     ASSERT_TRUE(store.Flush().ok());
     ASSERT_TRUE(put(store, "2"));
   }
   rows->Crash();
-  SimEngine store(rows, process_, 0);
+  SimEngine store(rows, process_, 0, /*sends_files=*/true);
   std::string value;
   ASSERT_TRUE(store.Get(Family::kRev, "a", value).ok());
   EXPECT_EQ(value, "1");

@@ -189,9 +189,15 @@ inline void NoValues(Plan& plan) {
   plan.tuning.value_min = 1;
 }
 
+// Many snapshots of rows, which no file's checksum protects.
+inline void RowSnapshots(Plan& plan) {
+  ManySnapshots(plan);
+  plan.snapshot_files = false;
+}
+
 // Snapshots one after the other, in small parts, whose sources die.
 inline void LostSources(Plan& plan) {
-  ManySnapshots(plan);
+  RowSnapshots(plan);
   Only(plan, {FaultKind::kKill, FaultKind::kPause}, 1500 * kMillisecond);
   plan.tuning.state_part_bytes = 512;
   plan.latency = 2 * kMillisecond;

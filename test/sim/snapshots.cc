@@ -74,7 +74,7 @@ void Snapshots::DisturbLater(Machine& machine) {
 
 void Snapshots::Disturb(Machine& machine, FaultKind kind) {
   node::StoreTier* const tier = machine.tier_of_store();
-  if (!faults_ || tier == nullptr || !tier->catch_up().fetcher().busy()) return;
+  if (!faults_ || tier == nullptr || !tier->catch_up().busy()) return;
   switch (kind) {
     case FaultKind::kReset:
       world_.network().Reset([&machine](HostId a, HostId b, std::uint64_t /*flow*/) {
@@ -124,6 +124,8 @@ void Snapshots::Ending(Machine& machine) {
   const bool votes = machine.voter() != nullptr;
   add(votes ? "snapshots-taken-by-voters" : "snapshots-taken-by-learners", catch_up.moved());
   add("snapshots-resumed", counts.resumed);
+  add("snapshots-of-files", counts.as_files);
+  world_.coverage().Add("spooled-entries-replayed", catch_up.replayed());
   add("snapshots-whose-source-was-lost", counts.sources_lost);
   add("snapshots-stopped-by-a-full-disk", counts.disks_full);
   Seen& seen = seen_[machine.host()];

@@ -15,6 +15,7 @@ import tempfile
 import threading
 
 from harness import BIN_DIR, LOADGEN, ROOT, Results, coppice, eventually
+from support import snapshots
 from support.load import forwarded
 from support.releases import (add_unix_member, ctl, downgrade, grant, leased_read, make_leader, overview, post,
                               read_lease, try_ctl, try_read_lease)
@@ -245,6 +246,7 @@ def from_format_3(commit, version):
 
 
 def from_fc24daec():
+    snapshots.check_transfers_with(build("fc24daec", "coppicectl"), "rows")
     from_format_3("fc24daec", "0.14")
     between_elections("fc24daec", "0.14")
 

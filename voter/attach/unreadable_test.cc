@@ -6,6 +6,7 @@
 #include "common/api/errors.h"
 #include "common/mvcc/testing/harness.h"
 #include "common/node/requests/reads.h"
+#include "common/node/services/state_sender.h"
 #include "common/node/testing/test_client.h"
 #include "common/node/testing/test_ports.h"
 
@@ -21,7 +22,7 @@ class UnreadableCopyTest : public testing::Test {
     ASSERT_EQ(store_.Apply(mvcc::AttachOp{.state = {mode}}).error, mvcc::Error::kNone);
     store_.store().PublishFresh(clock_.now);
   }
-  // Asks for a view of the store, as the services of snapshots and hashes do.
+  // Asks for a view of the store, as the hash service does.
   void Ask(api::Method method, Client& client) {
     api::Request request;
     request.method = method;
@@ -37,6 +38,25 @@ class UnreadableCopyTest : public testing::Test {
     store_.store().Quiesce(0, true);
   }
 
+  std::size_t SnapshotRows() {
+    NoForwarder forwarder;
+    StateAccess state(loop_, {.limits = {}, .host = &host_, .tuning = {}}, store_.store(), core_,
+                      forwarder);
+    StateSender sender(loop_, &host_, state, Tuning().state_part_bytes);
+    MethodTable methods;
+    sender.Register(methods);
+    const std::string question = EncodeStateQuestion({});
+    api::Request request;
+    request.method = api::Method::kState;
+    request.bytes = question;
+    methods.Handle(request, std::make_unique<TestReplier>(peer_));
+    while (host_.Work()) {
+    }
+    StatePart part;
+    EXPECT_TRUE(DecodeStatePart(peer_.body, part));
+    return part.rows.size();
+  }
+
   GivenClock clock_;
   io::Loop loop_{"test", clock_};
   HeldWork host_;
@@ -49,9 +69,8 @@ class UnreadableCopyTest : public testing::Test {
 
 TEST_F(UnreadableCopyTest, ALoadingNodeSendsSnapshotsWhileReadsWait) {
   Enter(mvcc::AttachMode::kLoading);
-  Ask(api::Method::kState, peer_);
   Ask(api::Method::kHashKv, user_);
-  EXPECT_EQ(peer_.body, "rows");
+  EXPECT_GT(SnapshotRows(), 0U);
   EXPECT_EQ(user_.answers, 0);
 }
 
@@ -59,9 +78,8 @@ TEST_F(UnreadableCopyTest, ALoadingNodeSendsSnapshotsWhileReadsWait) {
 TEST_F(UnreadableCopyTest, ADivergedNodeSendsSnapshotsWhileReadsFail) {
   Enter(mvcc::AttachMode::kLoading);
   Enter(mvcc::AttachMode::kDiverged);
-  Ask(api::Method::kState, peer_);
   Ask(api::Method::kHashKv, user_);
-  EXPECT_EQ(peer_.body, "rows");
+  EXPECT_GT(SnapshotRows(), 0U);
   EXPECT_EQ(user_.status, api::ToStatus(mvcc::Error::kDiverged));
 }
 

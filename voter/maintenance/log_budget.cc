@@ -22,7 +22,7 @@ constexpr std::uint64_t kLogBytesPerStoreByte = 4;
 std::optional<LogBudget::Drop> LogBudget::Step(Time now, const Input& input) {
   next_ = now + kLogBudgetInterval;
   const bool has_flushed = std::exchange(flushed_, input.flushed) != input.flushed;
-  // A larger store takes longer to transfer, and the log has to cover that time.
+  // A larger store takes longer to restart, and the log has to cover that time.
   std::uint64_t limit = std::clamp(options_.quota_bytes / 2, kLogLimitMin, kLogLimitMax);
   // Replaying a much longer log would take more time and disk space than a snapshot does.
   limit = std::min(limit, std::max(kLogBytesPerStoreByte * input.store_bytes, kLogSegmentBytes));

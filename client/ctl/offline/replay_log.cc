@@ -65,7 +65,7 @@ StatusOr<Index> ReplayLog(io::Disk& disk, const std::string& directory, Index ta
                           const mvcc::AppliedMark& stored, std::unique_ptr<mvcc::KvEngine> engine) {
   COPPICE_ASSIGN_OR_RETURN(const wal::Log log, ReadWholeLog(disk, directory));
   // The voter stopped after it had installed a snapshot, and would discard this log at its start.
-  if (log.first_index <= taken_at && stored.applied == taken_at) return taken_at;
+  if (log.first_index <= taken_at && stored.applied >= taken_at) return stored.applied;
   if (stored.applied > log.last_index || stored.applied + 1 < log.first_index) {
     return MakeStatus(
         StatusCode::kDataLoss,

@@ -37,10 +37,9 @@ Status StatusOf(replica::ReadVerdict verdict) {
 }
 
 // Members and alarms are the cluster's own, whatever the state of the attached etcd's keys.
-// A node that is behind the log needs a snapshot in any mode.
 mvcc::Error Unreadable(api::Method method, const mvcc::ReadView& view) {
   if (mvcc::IsReadable(view.attachment) || method == api::Method::kMemberList ||
-      method == api::Method::kAlarm || method == api::Method::kState) {
+      method == api::Method::kAlarm) {
     return mvcc::Error::kNone;
   }
   const bool loading = view.attachment->mode == mvcc::AttachMode::kLoading;

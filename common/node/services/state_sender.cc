@@ -6,20 +6,23 @@
 #include <string>
 #include <utility>
 
-#include "common/api/errors.h"
-#include "common/api/wire/parse.h"
-#include "common/mvcc/meta.h"
-#include "common/mvcc/rows.h"
+#include "common/base/log.h"
 #include "common/node/services/response.h"
+#include "common/node/snapshot/transfer_patience.h"
 
 namespace coppice::node {
 namespace {
 
-using Family = mvcc::KvEngine::Family;
-
-constexpr std::size_t kServedMax = 4;   // nodes at a time
-constexpr Micros kKept = 10 * kSecond;  // a node that asks gives up after as long without an answer
-constexpr Micros kIdle = 5 * kSecond;   // of one whose place another wants
+constexpr std::size_t kServedMax = 4;  // nodes at a time
+constexpr std::size_t kReadingMax = kServedMax * StateQuestion::kSkipMax;
+constexpr Micros kKept = 10 * kSecond;  // for a fetcher that is not known to wait any longer
+// Shorter than for files, because it is not known how much space a snapshot of rows holds.
+constexpr Micros kRowsKept = 60 * kSecond;
+// Before another node may take a fetcher's place: one that has probably left, and any other.
+constexpr Micros kIdle = 5 * kSecond;
+constexpr Micros kStalledIdle = 30 * kSecond;
+constexpr Micros kRowsAfterFullDisk = 600 * kSecond;
+constexpr std::uint64_t kGarbageBytesMax = 16U << 20;  // in files, beyond the size of the history
 // Of a state whose place another node's has taken here: that one cannot be replaced in its turn
 // before nobody has the old one any more (CatchUp).
 constexpr Micros kReplacedKept = 1 * kSecond;
@@ -44,6 +47,13 @@ Status CheckSnapshotFits(const mvcc::Store& store, const Facts& facts,
 
 }  // namespace
 
+StateSender::StateSender(io::Loop& loop, process::Host* host, StateAccess& state,
+                         std::size_t part_bytes)
+    : loop_(loop), state_(state), part_bytes_(part_bytes) {
+  if (host != nullptr)
+    worker_ = host->MakeWorker(loop, "sender", process::Host::Urgency::kOneWaits);
+}
+
 StateSender::~StateSender() {
   if (timer_ != 0) loop_.Cancel(timer_);
 }
@@ -58,125 +68,139 @@ void StateSender::Send(const api::Request& request, std::unique_ptr<api::Replier
     return replier->Fail(
         MakeStatus(StatusCode::kInvalidArgument, "malformed question for a state"));
   }
-  if (question.snapshot == 0) {
-    const Status fits = CheckSnapshotFits(state_.store(), *state_.facts(), question);
-    if (!fits.ok()) return replier->Fail(fits);
-    MakeRoom();
-    if (pinned_.size() >= kServedMax) {
-      return replier->Fail(MakeStatus(StatusCode::kResourceExhausted,
-                                      "this node gives its state to others already"));
-    }
-    // Numbers of an earlier process mean nothing here.
-    if (last_ == 0) last_ = static_cast<std::uint64_t>(loop_.now());
-    question.snapshot = ++last_;
-    pinned_[last_] = std::make_shared<Pinned>();
-    pinned_[last_]->head.snapshot = last_;
-    pinned_[last_]->engine = state_.store().engine();
+  if (reading_.size() >= kReadingMax) {
+    return replier->Fail(MakeStatus(StatusCode::kUnavailable, "its disk does not keep up"));
   }
+  if (question.snapshot == 0) return Begin(request.origin.low, question, std::move(replier));
   const auto found = pinned_.find(question.snapshot);
-  if (found == pinned_.end()) {
-    std::string gone;
-    BeginStatePart({}, gone);
-    const std::string_view piece = gone;
-    return replier->Ok({&piece, 1}, ServedBy(*state_.facts()));
+  if (found == pinned_.end()) return SendHead({}, *replier);
+  found->second.asked_at = loop_.now();
+  found->second.resumes = question.files.has_value();
+  Read(question, std::move(replier));
+}
+
+void StateSender::Begin(std::uint64_t fetcher, StateQuestion question,
+                        std::unique_ptr<api::Replier> replier) {
+  mvcc::Store& store = state_.store();
+  if (const Status fits = CheckSnapshotFits(store, *state_.facts(), question); !fits.ok()) {
+    return replier->Fail(fits);
   }
-  found->second->asked_at = loop_.now();
+  MakeRoom(fetcher);
+  if (pinned_.size() >= kServedMax) {
+    return replier->Fail(
+        MakeStatus(StatusCode::kResourceExhausted, "this node gives its state to others already"));
+  }
+  // Numbers of an earlier process mean nothing here.
+  if (last_ == 0) last_ = static_cast<std::uint64_t>(loop_.now());
+  question.snapshot = ++last_;
+  const SnapshotReader::Options options{last_, part_bytes_, store.HistoryBytes(),
+                                        MaySendFiles(question)};
+  const std::shared_ptr<mvcc::KvEngine> engine = store.engine();
+  pinned_[last_] = {std::make_shared<SnapshotReader>(engine, options), engine.get(), fetcher,
+                    loop_.now()};
+  pinned_[last_].files = options.files;
   if (timer_ == 0) DropUnused();
-  state_.Survey(
-      request,
-      [pinned = found->second, question, part_bytes = part_bytes_, sent = sent_](
-          const mvcc::ReadView& /*view*/, const api::ResponseHeader& /*header*/,
-          mvcc::Effort& /*effort*/, std::string& out) {
-        const mvcc::Error begun = Begin(*pinned);
-        if (begun != mvcc::Error::kNone) return begun;
-        const bool sent_before = pinned->sent;
-        const mvcc::Error error = Read(*pinned, question, part_bytes, out);
-        if (pinned->sent && !sent_before) ++*sent;
-        return error;
-      },
-      std::move(replier));
+  if (!options.files) return Read(question, std::move(replier));
+  // A checkpoint needs a flush, during which the fetcher would turn to worse sources. An empty part
+  // wins its race first.
+  const mvcc::ReadView& view = state_.view();
+  SendHead({last_, view.applied, view.term, false, {}}, *replier);
 }
 
-mvcc::Error StateSender::Begin(Pinned& pinned) {
-  if (pinned.rows != nullptr) return mvcc::Error::kNone;
-  pinned.rows = pinned.engine->TakeSnapshot();
-  mvcc::AppliedMark mark;
-  const Status status =
-      pinned.rows->Scan(Family::kMeta, mvcc::kMetaApplied, "", [&mark](auto key, auto value) {
-        if (key == mvcc::kMetaApplied) mvcc::DecodeApplied(value, mark);
-        return false;
-      });
-  if (!status.ok()) return mvcc::ReadErrorOf(status);
-  pinned.head.applied = mark.applied;
-  pinned.head.term = mark.term;
-  return mvcc::Error::kNone;
+// Rows leave out what a compaction has erased, so they are smaller after a large delete.
+bool StateSender::MaySendFiles(const StateQuestion& question) {
+  if (!question.files || question.files->format.empty() || loop_.now() < rows_until_) return false;
+  mvcc::Store& store = state_.store();
+  const std::uint64_t bytes = store.DiskBytes();
+  return question.files->format == store.engine()->FileFormat() && question.disk_bytes_max == 0 &&
+         bytes <= std::min(question.files->bytes_max, 2 * store.HistoryBytes() + kGarbageBytesMax);
 }
 
-// Reads the part that begins at starts[part], and notes where the next one begins.
-Status StateSender::Scan(Pinned& pinned, std::size_t part, std::size_t part_bytes,
-                         std::string& rows) {
-  const Start start = pinned.starts[part];
-  Start next = start;
-  const auto add = [&rows, &next, part_bytes](Family family) {
-    return [&rows, &next, part_bytes, family](std::string_view key, std::string_view value) {
-      AddStateRow(family, key, value, rows);
-      next.family = family;
-      next.from.assign(key).push_back('\0');
-      return rows.size() < part_bytes;
-    };
+void StateSender::Read(const StateQuestion& question, std::unique_ptr<api::Replier> replier) {
+  struct Result {
+    StatusOr<std::string> part;
+    bool files = false;
+    bool sent = false;
   };
-  rows.clear();
-  const bool meta = start.family == Family::kMeta;
-  if (meta) {
-    COPPICE_RETURN_IF_ERROR(pinned.rows->Scan(Family::kMeta, start.from, "", add(Family::kMeta)));
-  }
-  if (rows.size() < part_bytes) {
-    const std::string from = meta ? std::string() : start.from;
-    COPPICE_RETURN_IF_ERROR(pinned.rows->Scan(Family::kRev, from, "", add(Family::kRev)));
-  }
-  if (part + 1 == pinned.starts.size()) pinned.starts.push_back(std::move(next));
-  return OkStatus();
+  const auto result = std::make_shared<Result>();
+  const auto waiting = reading_.insert(reading_.end(), std::move(replier));
+  worker_->Run(
+      [reader = pinned_.at(question.snapshot).reader, question, result] {
+        *result = {reader->Read(question), reader->sends_files(), reader->reached_end()};
+      },
+      [this, id = question.snapshot, waiting, result] {
+        const std::unique_ptr<api::Replier> to = std::move(*waiting);
+        reading_.erase(waiting);
+        if (const auto pin = pinned_.find(id); pin != pinned_.end()) {
+          pin->second.asked_at = loop_.now();
+          pin->second.files = result->files;
+          if (result->sent && !std::exchange(pin->second.sent, true)) ++sent_;
+        }
+        if (!result->part.ok()) return to->Fail(result->part.status());
+        const std::string_view piece = *result->part;
+        to->Ok({&piece, 1}, ServedBy(*state_.facts()));
+      });
 }
 
-mvcc::Error StateSender::Read(Pinned& pinned, const StateQuestion& question, std::size_t part_bytes,
-                              std::string& out) {
-  std::deque<Start>& starts = pinned.starts;
-  const Start named{question.family, question.from};
-  starts.erase(starts.begin(), std::find(starts.begin(), starts.end(), named));
-  if (starts.empty()) starts.push_back(named);
-  // Parts that are passed over were normally read for earlier questions, so this reads only one.
-  const std::size_t wanted = question.skip.value_or(0);
-  std::string rows;
-  for (std::size_t part = std::min(wanted, starts.size() - 1); part <= wanted; ++part) {
-    const Status status = Scan(pinned, part, part_bytes, rows);
-    if (!status.ok()) return mvcc::ReadErrorOf(status);
-  }
-  StatePart head = pinned.head;
-  head.skips = question.skip.has_value();
-  head.last = rows.size() < part_bytes;
-  if (head.last) pinned.sent = true;
-  BeginStatePart(head, out);
-  out += rows;
-  return mvcc::Error::kNone;
+void StateSender::SendHead(const StatePart& head, api::Replier& replier) {
+  std::string bytes;
+  BeginStatePart(head, bytes);
+  const std::string_view piece = bytes;
+  replier.Ok({&piece, 1}, ServedBy(*state_.facts()));
 }
 
-// Whoever has got all, or has not asked for a while, is not served any more.
-void StateSender::MakeRoom() {
+// Drops the transfer that is least likely to continue, if any is unlikely to.
+void StateSender::MakeRoom(std::uint64_t fetcher) {
   if (pinned_.size() < kServedMax) return;
-  std::erase_if(pinned_, [now = loop_.now()](const auto& each) {
-    return each.second->sent || now >= each.second->asked_at + kIdle;
-  });
+  const auto yields_at = [fetcher](const Pins::value_type& pin) -> Time {
+    const Pinned& pinned = pin.second;
+    if (pinned.sent) return pinned.asked_at;
+    return pinned.asked_at + (pinned.resumes && pinned.fetcher != fetcher ? kStalledIdle : kIdle);
+  };
+  const auto first =
+      std::min_element(pinned_.begin(), pinned_.end(),
+                       [&](const auto& a, const auto& b) { return yields_at(a) < yields_at(b); });
+  if (loop_.now() >= yields_at(*first)) Drop(first);
 }
 
-// What somebody reads from stays for as long as that takes.
+Micros StateSender::KeptFor(const Pinned& pinned) {
+  if (pinned.engine != state_.store().engine().get()) return kReplacedKept;
+  if (!pinned.resumes || pinned.sent || state_.facts()->low_on_disk) return kKept;
+  return pinned.files ? kTransferSilenceMax : kRowsKept;
+}
+
 void StateSender::DropUnused() {
-  std::erase_if(pinned_, [now = loop_.now(), engine = state_.store().engine()](const auto& each) {
-    const bool replaced = each.second->engine != engine;
-    return now >= each.second->asked_at + (replaced ? kReplacedKept : kKept);
-  });
+  for (auto pin = pinned_.begin(); pin != pinned_.end();) {
+    if (loop_.now() >= pin->second.asked_at + KeptFor(pin->second)) {
+      pin = Drop(pin);
+    } else {
+      CheckSpace((pin++)->first);
+    }
+  }
   timer_ = 0;
   if (pinned_.empty()) return;
   timer_ = loop_.RunAt(loop_.now() + kReplacedKept / 2, [this] { DropUnused(); });
+}
+
+void StateSender::CheckSpace(std::uint64_t id) {
+  Pinned& pinned = pinned_.at(id);
+  if (!pinned.files || std::exchange(pinned.checking, true)) return;
+  const auto needed = std::make_shared<bool>();
+  worker_->Run([reader = pinned.reader, needed] { *needed = reader->HoldsNeededSpace(); },
+               [this, id, needed] {
+                 const auto pin = pinned_.find(id);
+                 if (pin == pinned_.end()) return;
+                 pin->second.checking = false;
+                 if (!*needed) return;
+                 COPPICE_LOG(kWarn, "the disk is nearly full: released the files of a snapshot");
+                 rows_until_ = loop_.now() + kRowsAfterFullDisk;
+                 Drop(pin);
+               });
+}
+
+StateSender::Pins::iterator StateSender::Drop(Pins::iterator pin) {
+  worker_->Run([reader = std::move(pin->second.reader)]() mutable { reader = nullptr; }, [] {});
+  return pinned_.erase(pin);
 }
 
 }  // namespace coppice::node

@@ -25,15 +25,16 @@ CatchUp::CatchUp(io::Turns& turns, process::Host& host, io::Transport& transport
       place_(std::move(options.place)),
       bytes_per_s_(options.bytes_per_s),
       cleaner_(host.MakeWorker(turns.loop(), "cleaner", process::Host::Urgency::kOneWaits)),
-      fetcher_(turns, host, transport, store, NextDirectory(), Rng(host.RandomId())) {}
+      fetcher_(turns, host, transport, store, storage_),
+      spool_(turns, host, transport, *storage_.disk, options.spool),
+      replay_(turns, host, *storage_.disk, store, spool_),
+      voter_(options.spool.feed.voters_only) {}
 
-StateFetcher::Directory CatchUp::NextDirectory() {
-  const auto open_empty = [this]() -> StatusOr<std::unique_ptr<mvcc::KvEngine>> {
-    const std::string path = place_.next_path();
-    COPPICE_RETURN_IF_ERROR(storage_.remove_engine(path));
-    return storage_.open_engine(path);
-  };
-  return {open_empty, [this] { Remove(place_.next_path()); }};
+void CatchUp::Stop() {
+  cleaner_.reset();
+  fetcher_.Stop();
+  replay_.Stop();
+  spool_.Stop();
 }
 
 void CatchUp::Want(Time now, const std::vector<api::Url>& sources, Index at_least,
@@ -49,29 +50,82 @@ void CatchUp::Want(Time now, const std::vector<api::Url>& sources, Index at_leas
   } else if (now >= quiet_until_) {
     COPPICE_LOG(kInfo, "the log entries that this node needs were truncated: fetching a snapshot");
   }
-  fetcher_.Begin(sources, at_least, bytes_per_s_, room);
+  // Such a voter still receives the log.
+  upstreams_ = voter_ && room.strict ? std::vector<api::Url>() : sources;
+  fetcher_.Begin({sources, place_.next_path(), at_least, bytes_per_s_, room,
+                  storage_.disk->FreeBytes(place_.parent()).value_or(UINT64_MAX)});
 }
 
 void CatchUp::Step(Time now) {
+  stepped_at_ = now;
   if (now >= look_at_) look_at_ = kNever;
   if (now >= needed_until_) needed_until_ = kNever;
   fetcher_.Step(now);
+  if (busy()) StepSpool(now);
   if (auto result = fetcher_.Take()) {
     if (result->ok()) {
-      fetched_ = *std::move(*result);
-      quiet_until_ = 0;
-      needed_until_ = kNever;
+      COPPICE_LOG(kInfo, "received a snapshot at entry {} as {}", (*result)->applied.value(),
+                  (*result)->files ? "files" : "rows");
+    }
+    if (result->ok() && (*result)->state != nullptr && !spool_.files().empty()) {
+      replay_.Begin(now, *std::move(*result));
     } else {
-      retry_at_ = now + kRetry;
-      needed_until_ = now + kStillNeeded;
-      if (now >= quiet_until_) {
-        quiet_until_ = now + kLogRetriesEvery;
-        COPPICE_LOG(kWarn, "could not fetch a snapshot from any node: {}; trying again",
-                    MessageOf(result->status()));
-      }
+      Conclude(now, *std::move(result));
     }
   }
+  if (auto result = replay_.Step(now)) {
+    if (!result->ok()) fetcher_.Reject(result->status());
+    Conclude(now, *std::move(result));
+  }
   if (closing_old_) CloseOld();
+}
+
+void CatchUp::StepSpool(Time now) {
+  if (fetcher_.busy() && head_ != fetcher_.head()) {
+    head_ = fetcher_.head();
+    spool_.Clear();
+    if (head_ && !upstreams_.empty()) {
+      std::stable_partition(upstreams_.begin(), upstreams_.end(),
+                            [this](const api::Url& url) { return url == head_->source; });
+      spool_.Begin(place_.next_spool_path(), {upstreams_, head_->applied, head_->term});
+    }
+  }
+  spool_.Step(now, fetcher_.remaining_bytes());
+}
+
+void CatchUp::Conclude(Time now, StatusOr<StateFetcher::Fetched> result) {
+  head_.reset();
+  // A snapshot without a state is loaded at the next start, which replays the spool.
+  if (!result.ok() || result->state != nullptr) spool_.Clear();
+  failure_ = MessageOf(result.status());
+  if (result.ok()) {
+    fetched_ = *std::move(result);
+    quiet_until_ = 0;
+    needed_until_ = kNever;
+    return;
+  }
+  retry_at_ = now + kRetry;
+  needed_until_ = now + kStillNeeded;
+  if (now < quiet_until_) return;
+  quiet_until_ = now + kLogRetriesEvery;
+  COPPICE_LOG(kWarn, "could not fetch a snapshot from any node: {}; trying again", failure_);
+}
+
+Time CatchUp::NextDeadline() const {
+  return std::min({fetcher_.NextDeadline(), spool_.NextDeadline(), look_at_, needed_until_,
+                   busy() ? stepped_at_ + kSecond : kNever});
+}
+
+SnapshotProgress CatchUp::progress() const {
+  using enum SnapshotProgress::Phase;
+  if (!needed() || fetched_) return {};
+  SnapshotProgress progress = replay_.busy() ? replay_.progress() : fetcher_.progress();
+  if (progress.phase == kNone || progress.phase == kChoosingSource) {
+    return {.phase = kChoosingSource, .problem = failure_};
+  }
+  if (head_) progress.source = HostAndPort(head_->source);
+  if (progress.problem.empty()) progress.problem = spool_.problem();
+  return progress;
 }
 
 Status CatchUp::Move(bool keeps_log) {
@@ -83,7 +137,6 @@ Status CatchUp::Move(bool keeps_log) {
 }
 
 Status CatchUp::MoveToEmpty() {
-  fetcher_.Stop();
   COPPICE_RETURN_IF_ERROR(storage_.remove_engine(place_.next_path()));
   return place_.Move(*storage_.disk, Index(0));
 }
@@ -118,6 +171,7 @@ StatusOr<std::unique_ptr<mvcc::Generation>> CatchUp::EndMove() {
 }
 
 void CatchUp::Drop() {
+  spool_.Clear();
   fetcher_.Discard(std::move(fetched_->state));
   fetched_.reset();
 }

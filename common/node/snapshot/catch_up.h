@@ -9,6 +9,8 @@
 #include "common/api/urls.h"
 #include "common/io/turns.h"
 #include "common/mvcc/store.h"
+#include "common/node/snapshot/spool.h"
+#include "common/node/snapshot/spool_replay.h"
 #include "common/node/snapshot/state_fetcher.h"
 #include "common/process/data_dir/store_place.h"
 #include "common/process/host.h"
@@ -17,14 +19,16 @@ namespace coppice::node {
 
 // CatchUp helps a node whose log does not have the entries that it needs next, and neither have the
 // others', or that lacks the space to replay them: it fetches the state of another node into a
-// directory beside the store's, and then makes that the store's directory. What was there is
-// removed once nobody reads it any more. Thread: the core loop's.
+// directory beside the store's, applies what was committed meanwhile, and then makes that the
+// store's directory. What was there is removed once nobody reads it any more. Thread: the core
+// loop's.
 class CatchUp {
  public:
   struct Options {
     process::Storage storage;
     process::StorePlace place;      // where the store is
     std::uint64_t bytes_per_s = 0;  // at which a state is fetched at most; not 0
+    Spool::Options spool{};
   };
 
   // `turns` are those of whoever steps it. The storage's disk and the store outlive it.
@@ -36,12 +40,13 @@ class CatchUp {
   // happens while one is fetched already, or waits to be taken. To be said again until then.
   void Want(Time now, const std::vector<api::Url>& sources, Index at_least, SnapshotRoom room);
   void Step(Time now);
-  bool busy() const { return fetcher_.busy() || fetched_; }
-  bool receiving() const { return fetcher_.receiving() || fetched_; }
+  bool busy() const { return fetcher_.busy() || replay_.busy() || fetched_; }
+  bool receiving() const { return fetcher_.receiving() || replay_.busy() || fetched_; }
   // Whether the node needs a snapshot, and so is not ready: also between two attempts.
   bool needed() const { return busy() || needed_until_ != kNever; }
   // A node that has no upstream has no other reason to take a turn.
-  Time NextDeadline() const { return std::min({fetcher_.NextDeadline(), look_at_, needed_until_}); }
+  Time NextDeadline() const;
+  SnapshotProgress progress() const;
 
   // What was fetched and can take the store's place; null: nothing.
   const StateFetcher::Fetched* fetched() const { return fetched_ ? &*fetched_ : nullptr; }
@@ -54,8 +59,8 @@ class CatchUp {
   // Returns the state, to be installed at once. After an error, the snapshot is gone and nothing
   // else has changed, unless it is Internal: then the process must exit.
   StatusOr<std::unique_ptr<mvcc::Generation>> EndMove();
-  // Waits for the worker thread. After it, only the next two may be called.
-  void Stop() { cleaner_.reset(); }
+  // Waits for the worker threads. After it, only the next two may be called.
+  void Stop();
   // The next start opens the fetched snapshot. Errors are as for EndMove.
   Status Move(bool keeps_log);
   // The next start removes the store and begins with an empty one.
@@ -64,9 +69,11 @@ class CatchUp {
   void Drop();
   int moved() const { return moved_; }  // how often, since the start
   const StateFetcher& fetcher() const { return fetcher_; }
+  std::uint64_t replayed() const { return replay_.replayed(); }
 
  private:
-  StateFetcher::Directory NextDirectory();
+  void StepSpool(Time now);
+  void Conclude(Time now, StatusOr<StateFetcher::Fetched> result);
   void Remove(const std::string& path) const;
   void CloseOld();
 
@@ -77,6 +84,13 @@ class CatchUp {
   const std::uint64_t bytes_per_s_;
   std::unique_ptr<process::Host::Worker> cleaner_;  // moves, and removes what is old
   StateFetcher fetcher_;
+  Spool spool_;
+  SpoolReplay replay_;
+  const bool voter_;
+  std::vector<api::Url> upstreams_;         // of the spool; empty: there is to be none
+  std::optional<StateFetcher::Head> head_;  // of the snapshot that the spool continues
+  std::string failure_;                     // of the last attempt
+  Time stepped_at_ = 0;
   std::optional<StateFetcher::Fetched> fetched_;
   Time retry_at_ = 0;
   Time needed_until_ = kNever;  // after a failure

@@ -64,15 +64,27 @@ void SourceLink::Ask(Time now, const StateQuestion& question) {
   request.method = api::Method::kState;
   request.principal = api::kClusterPrincipal;
   request.consistency.mode = ReadMode::kSerializable;
-  request.deadline = now + Patience();
+  request.deadline = kNever;  // the fetcher decides when to give up
   api::MakeOwnRequest(*this, request, EncodeStateQuestion(question), *asked_.back());
 }
 
 std::optional<SourceLink::Answer> SourceLink::Take() {
-  if (asked_.empty() || !asked_.front()->answer) return std::nullopt;
+  if (closing_ || asked_.empty() || !asked_.front()->answer) return std::nullopt;
   const std::unique_ptr<Question> question = std::move(asked_.front());
   asked_.pop_front();
   return Answer{*std::move(question->answer), question->asked_at, question->latency};
+}
+
+void SourceLink::Reconnect() {
+  if (!backend_.up()) return asked_.clear();
+  closing_ = true;
+  backend_.connection()->Close(MakeStatus(StatusCode::kUnavailable, "a part was aborted"));
+}
+
+bool SourceLink::Offers(Index at_least) const {
+  if (asked_.empty()) return false;
+  const std::optional<StatusOr<StatePart>>& first = asked_.front()->answer;
+  return !first || (first->ok() && (*first)->applied >= at_least);
 }
 
 void SourceLink::Serve(const api::Request& request, std::unique_ptr<api::Replier> replier) {
@@ -91,6 +103,7 @@ void SourceLink::OnDown(links::Backend& backend, const Status& reason,
   // All have their answers now. The next connection asks again from the first that failed.
   const auto failed = [](const auto& each) { return !each->answer || !each->answer->ok(); };
   asked_.erase(std::find_if(asked_.begin(), asked_.end(), failed), asked_.end());
+  if (std::exchange(closing_, false)) asked_.clear();
   ++losses_;
   if (!answered_ || backend.refused()) failure_ = lost;
   turns_.Now();

@@ -4,6 +4,7 @@
 #include <deque>
 #include <memory>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -15,6 +16,10 @@
 #include "common/node/snapshot/state_rows.h"
 
 namespace coppice::node {
+
+inline std::string HostAndPort(const api::Url& url) {
+  return url.host + ":" + std::to_string(url.port);
+}
 
 // SourceLink is the connection to one snapshot source, with the requests for parts that are in
 // flight on it. It dials at once, and wakes `turns` whenever something happens.
@@ -38,16 +43,20 @@ class SourceLink final : private links::Backend::Observer, private api::Node {
   void Ask(Time now, const StateQuestion& question);
   // The answer to the oldest request, once it is complete.
   std::optional<Answer> Take();
+  // Forgets all requests, and connects again.
+  void Reconnect();
+  // False if the first answer is complete, and is no snapshot as of `at_least` or later.
+  bool Offers(Index at_least) const;
 
   const api::Url& url() const { return url_; }
-  bool up() const { return backend_.up(); }
+  bool up() const { return backend_.up() && !closing_; }
   std::size_t asked() const { return asked_.size(); }  // and not taken
   bool answered() const { return answered_; }          // an answer has at least begun to arrive
   const Status& failure() const { return failure_; }
   int losses() const { return losses_; }  // of the connection
   Micros round_trip() const { return backend_.round_trip(); }
   MinorVersion version() const { return version_; }  // the source's, once it was up
-  // How long to wait for an answer.
+  // How long to wait for the first answer.
   Micros Patience() const;
 
  private:
@@ -64,6 +73,7 @@ class SourceLink final : private links::Backend::Observer, private api::Node {
   io::Turns& turns_;
   const api::Url url_;
   bool answered_ = false;
+  bool closing_ = false;
   int losses_ = 0;
   MinorVersion version_ = kUnknownVersion;
   Status failure_;

@@ -14,8 +14,23 @@ constexpr std::size_t kFailuresNamedMax = 8;
 
 }  // namespace
 
-void SourceRace::Reset(const std::vector<api::Url>& sources, SnapshotRoom room) {
+void SourceRace::Reset(const std::vector<api::Url>& sources, SnapshotRoom room,
+                       StateQuestion::Files files) {
   room_ = room;
+  question_ = {.from = "",
+               .skip = 0,
+               .index_bytes_max = room.index_bytes,
+               .disk_bytes_max = room.disk_bytes,
+               .files = std::move(files)};
+  Retry(sources);
+}
+
+void SourceRace::Suspend() {
+  for (; !runners_.empty(); runners_.pop_back()) waiting_.push_front(runners_.back().link->url());
+  next_deadline_ = kNever;
+}
+
+void SourceRace::Retry(const std::vector<api::Url>& sources) {
   waiting_.assign(sources.begin(), sources.end());
   runners_.clear();
   next_deadline_ = kNever;
@@ -81,10 +96,7 @@ Time SourceRace::Advance(Time now) {
   for (Runner& runner : runners_) {
     if (runner.link->asked() > 0) continue;
     if (runner.link->up()) {
-      runner.link->Ask(now, {.from = "",
-                             .skip = 0,
-                             .index_bytes_max = room_.index_bytes,
-                             .disk_bytes_max = room_.disk_bytes});
+      runner.link->Ask(now, question_);
       runner.since = now;
     }
     if (now < runner.since + kHeadStart) return runner.since + kHeadStart;
@@ -102,7 +114,7 @@ Time SourceRace::Advance(Time now) {
 
 void SourceRace::NoteFailure(const api::Url& url, std::string_view cause) {
   if (++failed_ > kFailuresNamedMax) return;
-  failures_ += fmt::format("{}{}:{}: {}", failures_.empty() ? "" : "; ", url.host, url.port, cause);
+  failures_ += fmt::format("{}{}: {}", failures_.empty() ? "" : "; ", HostAndPort(url), cause);
 }
 
 std::string SourceRace::TakeFailures() {

@@ -36,7 +36,12 @@ class SourceRace {
       : turns_(turns), transport_(transport), rng_(rng) {}
 
   // Forgets everything, and begins with these sources, best first.
-  void Reset(const std::vector<api::Url>& sources, SnapshotRoom room = {});
+  void Reset(const std::vector<api::Url>& sources, SnapshotRoom room, StateQuestion::Files files);
+  // The same, with the question of the last Reset.
+  void Retry(const std::vector<api::Url>& sources);
+  // Closes the connections. The next Step dials them again.
+  void Suspend();
+  const StateQuestion& first_question() const { return question_; }
   // Returns the winner, with its request for the first part, or null. Stepped again after that, it
   // races the remaining sources, the silent ones last.
   std::unique_ptr<SourceLink> Step(Time now);
@@ -61,6 +66,7 @@ class SourceRace {
   io::Transport& transport_;
   Rng rng_;
   SnapshotRoom room_;
+  StateQuestion question_;
   std::deque<api::Url> waiting_;  // not dialed yet
   std::vector<Runner> runners_;   // best first
   Time next_deadline_ = kNever;

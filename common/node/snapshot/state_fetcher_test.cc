@@ -1,186 +1,9 @@
 #include "common/node/snapshot/state_fetcher.h"
 
-#include <gtest/gtest.h>
-
-#include <memory>
-#include <string>
-#include <utility>
-#include <vector>
-
-#include "common/io/testing/delayed_handler.h"
-#include "common/io/testing/memory_transport.h"
-#include "common/links/request_server.h"
-#include "common/mvcc/testing/harness.h"
-#include "common/node/services/state_sender.h"
-#include "common/node/snapshot/catch_up.h"
-#include "common/node/testing/test_client.h"
-#include "common/node/testing/test_ports.h"
+#include "common/node/testing/state_fetcher_fixture.h"
 
 namespace coppice::node {
 namespace {
-
-// Dials to the host "hole" never end, as if its packets were dropped.
-class HoledTransport final : public io::Transport {
- public:
-  explicit HoledTransport(const std::unique_ptr<io::Transport>& real) : real_(real) {}
-  void Dial(const std::string& host, std::uint16_t port, io::ConnectionClass connection_class,
-            io::ConnectionHandler& handler, OnFailure on_failure) override {
-    ++dials;
-    if (host != "hole")
-      return real_->Dial(host, port, connection_class, handler, std::move(on_failure));
-    held_.push_back(std::move(on_failure));
-  }
-  void FailHeld() {
-    for (const auto& fail : std::exchange(held_, {}))
-      fail({MakeStatus(StatusCode::kUnavailable, "timed out")});
-  }
-
-  int dials = 0;
-
- private:
-  const std::unique_ptr<io::Transport>& real_;
-  std::vector<OnFailure> held_;
-};
-
-// A fetcher that is 100 ms from its source, on the test's clock.
-class StateFetcherTest : public testing::Test, public api::Node, public io::TurnTask {
- protected:
-  StateFetcherTest() {
-    delayed_.delay = 100 * kMillisecond;
-    slow_.delay = 1050 * kMillisecond;
-    sender_.Register(methods_);
-    io::TransportOptions options;
-    options.hello.node_id = 1;
-    near_ = network_.Join(options);
-    options.hello.node_id = 2;
-    far_ = network_.Join(options);
-    network_.Listen(*far_, "far", 1, [this](const io::Hello&) { return &delayed_; });
-    network_.Listen(*far_, "mute", 1, [this](const io::Hello&) { return &mute_; });
-    network_.Listen(*far_, "slow", 1, [this](const io::Hello&) { return &slow_; });
-    const auto open = [this]() -> StatusOr<std::unique_ptr<mvcc::KvEngine>> {
-      return place_.Open();
-    };
-    fetcher_.emplace(turns_, host_, dialer_, target_.store(), StateFetcher::Directory{open, [] {}},
-                     Rng(1));
-  }
-  ~StateFetcherTest() override {
-    while (host_.Work()) {
-    }
-    fetcher_.reset();
-    dialer_.FailHeld();
-    network_.DeliverAll();
-  }
-
-  void Serve(const api::Request& request, std::unique_ptr<api::Replier> replier) override {
-    StateQuestion question;
-    ASSERT_TRUE(DecodeStateQuestion(request.bytes, question));
-    ++(question.snapshot == 0 ? first_parts_ : later_parts_);
-    most_skipped_ = std::max(most_skipped_, question.skip.value_or(0));
-    if (old_source_) question.skip.reset();
-    const std::string bytes = EncodeStateQuestion(question);
-    api::Request passed = request;
-    passed.bytes = bytes;
-    methods_.Handle(passed, std::move(replier));
-  }
-  // The fetcher gets only the turns that it asks for.
-  void OnTurn(Time now) override {
-    ++turn_count_;
-    fetcher_->Step(now);
-    turns_.At(fetcher_->NextDeadline());
-  }
-
-  void Fill(int megabytes) {
-    for (int i = 0; i < 10 * megabytes; ++i) {
-      source_.Put("k" + std::to_string(i), std::string(100'000, static_cast<char>('a' + i % 26)));
-    }
-  }
-  static std::vector<api::Url> UrlsOf(const std::vector<std::string>& hosts) {
-    std::vector<api::Url> urls;
-    for (const std::string& host : hosts) {
-      urls.emplace_back().host = host;
-      urls.back().port = 1;
-    }
-    return urls;
-  }
-  // "closed" refuses, "hole" never connects, "mute" never answers, and "slow" answers late.
-  void BeginWith(const std::vector<std::string>& hosts, std::uint64_t bytes_per_s = 128U << 20) {
-    began_ = clock_.now;
-    fetcher_->Begin(UrlsOf(hosts), Index(1), bytes_per_s);
-  }
-  void Begin(std::uint64_t bytes_per_s = 128U << 20) { BeginWith({"far"}, bytes_per_s); }
-  Micros elapsed() const { return clock_.now - began_; }
-  void Step() {
-    clock_.now += kMillisecond;
-    loop_.DriveWake();
-    loop_.DriveTurn([this] {
-      delayed_.Release();
-      slow_.Release();
-      while (host_.Work()) {
-      }
-      network_.DeliverAll();
-    });
-  }
-  // Returns the rate in MB/s, and expects the copy to have the source's rows.
-  double Finish() {
-    while (fetcher_->busy()) Step();
-    StatusOr<StateFetcher::Fetched> fetched = *fetcher_->Take();
-    EXPECT_TRUE(fetched.ok()) << fetched.status();
-    if (!fetched.ok()) return 0;
-    fetched->state = nullptr;
-    EXPECT_TRUE(RowsOf(*place_.Open()) == RowsOf(*source_.store().engine()));
-    return static_cast<double>(fetched->bytes) / static_cast<double>(clock_.now - began_);
-  }
-  static std::vector<std::pair<std::string, std::size_t>> RowsOf(mvcc::KvEngine& engine) {
-    std::vector<std::pair<std::string, std::size_t>> rows;
-    const auto note = [&rows](std::string_view key, std::string_view value) {
-      rows.emplace_back(key, std::hash<std::string_view>()(value));
-      return true;
-    };
-    EXPECT_TRUE(engine.TakeSnapshot()->Scan(mvcc::KvEngine::Family::kRev, "", "", note).ok());
-    return rows;
-  }
-  std::string Ask(const StateQuestion& question) {
-    Client client;
-    const std::string bytes = EncodeStateQuestion(question);
-    api::Request request;
-    request.method = api::Method::kState;
-    request.bytes = bytes;
-    methods_.Handle(request, std::make_unique<TestReplier>(client));
-    while (client.answers == 0) Step();
-    while (client.source && client.source->Take(client.body) == api::PartSource::Next::kMore) {
-    }
-    return client.body;
-  }
-
-  mvcc::testing::Harness source_{std::make_unique<mvcc::testing::MemoryPlace>()};
-  mvcc::testing::Harness target_{std::make_unique<mvcc::testing::MemoryPlace>()};
-  mvcc::testing::MemoryPlace place_;
-  GivenClock clock_;
-  io::Loop loop_{"test", clock_};
-  HeldWork host_;
-  NoCore core_;
-  NoForwarder forwarder_;
-  links::RequestServer server_{loop_, *this, nullptr};
-  StateAccess state_{
-      loop_, {.limits = {}, .host = &host_, .tuning = {}}, source_.store(), core_, forwarder_};
-  StateSender sender_{loop_, state_, Tuning().state_part_bytes};
-  MethodTable methods_;
-  io::DelayedHandler delayed_{clock_, server_};
-  io::DelayedHandler slow_{clock_, server_};
-  io::DelayedHandler mute_{clock_, server_};  // never released
-  io::MemoryNetwork network_;
-  std::unique_ptr<io::Transport> near_;
-  std::unique_ptr<io::Transport> far_;
-  HoledTransport dialer_{near_};
-  io::Turns turns_{loop_, *this};
-  std::optional<StateFetcher> fetcher_;
-  Time began_ = 0;
-  int turn_count_ = 0;
-  int first_parts_ = 0;  // that were requested
-  int later_parts_ = 0;
-  bool old_source_ = false;  // it does not know StateQuestion::skip
-  std::size_t most_skipped_ = 0;
-};
 
 TEST_F(StateFetcherTest, AFarTransferExceedsThirtyMegabytesASecond) {
   Fill(45);
@@ -306,7 +129,7 @@ TEST_F(StateFetcherTest, TheErrorNamesEachSourceAndItsCause) {
 
 TEST_F(StateFetcherTest, WhenAllSourcesRefuseEachIsDialedOnceASecond) {
   CatchUp catch_up(turns_, host_, dialer_, target_.store(),
-                   {.storage = {}, .place = {}, .bytes_per_s = 1});
+                   {.storage = storage_, .place = {}, .bytes_per_s = 1});
   for (int ms = 0; ms < 4500; ++ms) {
     catch_up.Step(clock_.now);
     catch_up.Want(clock_.now, UrlsOf({"closed", "closed"}), Index(1), {});
@@ -339,50 +162,125 @@ TEST_F(StateFetcherTest, PartsMayBeRequestedInAnyOrder) {
   EXPECT_TRUE(beyond.last && beyond.rows.empty());
 }
 
-class CatchUpTest : public StateFetcherTest {
- protected:
-  process::Storage Storage() {
-    process::Storage storage;
-    storage.open_engine = [this](const std::string&) -> StatusOr<std::unique_ptr<mvcc::KvEngine>> {
-      on_disk_ = true;
-      if (disk_full_) return MakeStatus(StatusCode::kResourceExhausted, "no space");
-      return place_.Open();
-    };
-    storage.remove_engine = [this](const std::string&) {
-      on_disk_ = false;
-      return OkStatus();
-    };
-    return storage;
-  }
-  void Fetch() {
-    Fill(1);
-    catch_up_.Want(clock_.now, UrlsOf({"far"}), Index(1), {});
-    while (catch_up_.fetcher().busy()) {
-      Step();
-      catch_up_.Step(clock_.now);
-    }
-    Step();
-  }
-
-  bool on_disk_ = false;
-  bool disk_full_ = false;
-  CatchUp catch_up_{turns_, host_, dialer_, target_.store(), {Storage(), {}, 128U << 20}};
-};
-
-TEST_F(CatchUpTest, ASnapshotThatIsNoLongerNeededLeavesTheDisk) {
-  Fetch();
-  ASSERT_NE(catch_up_.fetched(), nullptr);
-  EXPECT_TRUE(on_disk_);
-  catch_up_.Drop();
-  Step();
-  EXPECT_FALSE(on_disk_);
+TEST_F(StateFetcherTest, ASourceWithoutFilesSendsPipelinedRowsAndResumes) {
+  rows_source_ = true;
+  Fill(15);
+  Begin();
+  while (most_skipped_ < 4) Step();
+  network_.Cut([](const io::Hello&, const io::Hello&) { return true; });
+  Finish();
+  EXPECT_EQ(fetcher_->counts().resumed, 1);
+  EXPECT_EQ(fetcher_->counts().as_files, 0);
 }
 
-TEST_F(CatchUpTest, AFailedTransferLeavesNothingOnTheDisk) {
-  disk_full_ = true;
-  Fetch();
-  EXPECT_EQ(catch_up_.fetcher().counts().disks_full, 1);
-  EXPECT_FALSE(on_disk_);
+TEST_F(StateFetcherTest, RowsAreSentIfTheFetcherCannotOpenOrHoldTheFiles) {
+  Fill(2);
+  const auto gets_rows = [this](StateQuestion::Files files) {
+    StatePart part;
+    EXPECT_TRUE(DecodeStatePart(Ask({.from = "", .skip = 0, .files = std::move(files)}), part));
+    return !part.rows.empty();
+  };
+  EXPECT_FALSE(gets_rows({"memory", UINT64_MAX}));
+  EXPECT_TRUE(gets_rows({"rocksdb/6", UINT64_MAX}));
+  EXPECT_TRUE(gets_rows({"memory", 1U << 20}));
+}
+
+TEST_F(StateFetcherTest, FetchedFilesSurviveAPowerLoss) {
+  Fill(2);
+  Begin();
+  Finish();
+  EXPECT_EQ(fetcher_->counts().as_files, 1);
+  const auto before = disk_.Image();
+  Rng rng(1);
+  disk_.Crash(rng);
+  EXPECT_TRUE(disk_.Image() == before);
+}
+
+class InterruptedFetchTest : public StateFetcherTest {
+ protected:
+  void FetchHalf(const std::vector<std::string>& hosts) {
+    Fill(6);
+    BeginWith(hosts, 4U << 20);
+    while (disk_.UsedBytes() < 2U << 20) Step();
+  }
+};
+
+TEST_F(InterruptedFetchTest, ItResumesAfterMinutesOfSilence) {
+  FetchHalf({"far", "closed"});
+  far_stalls_ = true;
+  Wait(200 * kSecond);
+  EXPECT_EQ(fetcher_->progress().problem, "the source does not answer");
+  EXPECT_FALSE(fetcher_->receiving());
+  far_stalls_ = false;
+  Finish();
+  EXPECT_EQ(first_parts_, 1);
+}
+
+TEST_F(InterruptedFetchTest, BothEndsGiveUpAfterALongerSilence) {
+  const std::shared_ptr<mvcc::KvEngine> engine = source_.store().engine();
+  FetchHalf({"far"});
+  const auto users = engine.use_count();
+  far_stalls_ = true;
+  Wait(kTransferSilenceMax + 5 * kSecond);
+  EXPECT_FALSE(fetcher_->busy());
+  EXPECT_EQ(disk_.UsedBytes(), 0U);
+  EXPECT_EQ(engine.use_count(), users - 1) << "the source still has the checkpoint";
+}
+
+TEST_F(InterruptedFetchTest, ASilentSourceIsReplacedByOneThatAnswers) {
+  slow_.delay = delayed_.delay;
+  FetchHalf({"far", "slow"});
+  far_stalls_ = true;
+  Finish();
+  EXPECT_EQ(fetcher_->counts().sources_lost, 1);
+  EXPECT_LT(elapsed(), 2 * TransferPatience::kWaitMin);
+}
+
+TEST_F(InterruptedFetchTest, ASuspendedFetcherKeepsItsSource) {
+  FetchHalf({"far", "slow"});
+  far_stalls_ = true;
+  Step(100 * kSecond);
+  Wait(kSecond);
+  far_stalls_ = false;
+  Finish();
+  EXPECT_EQ(dialer_.dials, 1);
+}
+
+TEST_F(InterruptedFetchTest, AnAbortedPartIsRequestedAgain) {
+  FetchHalf({"far"});
+  refusal_ = MakeStatus(StatusCode::kUnavailable, "response aborted");
+  Finish();
+  EXPECT_EQ(first_parts_, 1);
+  EXPECT_EQ(fetcher_->counts().resumed, 1);
+}
+
+TEST_F(InterruptedFetchTest, DamagedFilesAreRejectedAndTheNextAttemptAsksForRows) {
+  FetchHalf({"far"});
+  ASSERT_TRUE(disk_.FlipBit("/d/store-1/rev.rows", 5000, 3).ok());
+  while (fetcher_->busy()) Step();
+  EXPECT_EQ(MessageOf(fetcher_->Take()->status()),
+            "far:1: its snapshot is unusable: checksum mismatch");
+  Begin();
+  Finish();
+  EXPECT_EQ(fetcher_->counts().as_files, 0);
+}
+
+TEST(TransferPatience, WaitsForAsLongAsStartingOverWouldTake) {
+  TransferPatience patience;
+  Time now = 0;
+  const auto seconds_until_stalled = [&] {
+    while (!patience.stalled()) patience.Step(now += kSecond, /*waiting=*/true);
+    return patience.silent_for() / kSecond;
+  };
+  for (int i = 0; i < 50; ++i) {
+    patience.Step(now += kSecond, /*waiting=*/i % 2 == 0);
+    patience.Heard();
+  }
+  EXPECT_EQ(seconds_until_stalled(), 50);
+  patience.NewSource(now);
+  EXPECT_EQ(seconds_until_stalled(), 20);
+  patience.NewSource(now);
+  EXPECT_EQ(seconds_until_stalled(), 40);
 }
 
 TEST(FetchDepth, ShrinksWhenPartsOnlyQueue) {

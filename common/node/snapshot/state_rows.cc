@@ -1,5 +1,8 @@
 #include "common/node/snapshot/state_rows.h"
 
+#include <algorithm>
+#include <cctype>
+
 #include "common/base/coding.h"
 
 namespace coppice::node {
@@ -9,6 +12,11 @@ using Family = mvcc::KvEngine::Family;
 
 constexpr std::uint64_t kPartIsLast = 1;
 constexpr std::uint64_t kSenderSkips = 2;
+constexpr std::uint64_t kPartHasHistoryBytes = 4;
+constexpr std::uint64_t kPartHasChunk = 8;
+constexpr std::size_t kFileNameBytesMax = 64;
+constexpr std::uint64_t kSnapshotFilesMax = 1U << 20;
+constexpr std::uint64_t kSnapshotFileBytesMax = std::uint64_t{1} << 40;
 
 bool ReadFamily(WireReader& reader, Family& family) {
   std::uint64_t number = 0;
@@ -22,17 +30,51 @@ void PutBytes(std::string& out, std::string_view bytes) {
   out.append(bytes);
 }
 
+bool IsFileName(std::string_view name) {
+  const auto plain = [](unsigned char c) { return std::isalnum(c) != 0 || c == '-' || c == '.'; };
+  return !name.empty() && name.size() <= kFileNameBytesMax && name.front() != '.' &&
+         std::all_of(name.begin(), name.end(), plain);
+}
+
+bool ReadChunk(WireReader& reader, StatePart::Chunk& chunk) {
+  std::uint64_t files = 0;
+  if (!reader.Varint(chunk.offset) || !reader.Varint(files) || files > kSnapshotFilesMax) {
+    return false;
+  }
+  while (chunk.files.size() < files) {
+    std::string_view name;
+    std::uint64_t size = 0;
+    if (!reader.Bytes(name) || !reader.Varint(size)) return false;
+    if (!IsFileName(name) || size > kSnapshotFileBytesMax) return false;
+    chunk.files.push_back({std::string(name), size});
+  }
+  std::string_view bytes;
+  reader.Raw(reader.left(), bytes);
+  chunk.bytes = bytes;
+  return true;
+}
+
 }  // namespace
+
+std::uint64_t TotalSize(const std::vector<mvcc::CheckpointFile>& files) {
+  std::uint64_t total = 0;
+  for (const mvcc::CheckpointFile& file : files) total += file.size;
+  return total;
+}
 
 std::string EncodeStateQuestion(const StateQuestion& question) {
   std::string out;
   PutVarint(out, question.snapshot);
   PutVarint(out, static_cast<std::uint64_t>(question.family));
   PutBytes(out, question.from);
-  if (question.skip) PutVarint(out, *question.skip);
-  if (!question.skip || question.index_bytes_max == 0) return out;
+  if (!question.skip) return out;
+  PutVarint(out, *question.skip);
   PutVarint(out, question.index_bytes_max);
-  if (question.disk_bytes_max != 0) PutVarint(out, question.disk_bytes_max);
+  PutVarint(out, question.disk_bytes_max);
+  if (!question.files) return out;
+  PutBytes(out, question.files->format);
+  PutVarint(out, question.files->bytes_max);
+  PutVarint(out, question.files->received);
   return out;
 }
 
@@ -49,14 +91,29 @@ bool DecodeStateQuestion(std::string_view bytes, StateQuestion& question) {
   if (!reader.Varint(skip) || skip > StateQuestion::kSkipMax) return false;
   question.skip = skip;
   if (!reader.done() && !reader.Varint(question.index_bytes_max)) return false;
-  return reader.done() || reader.Varint(question.disk_bytes_max);
+  if (!reader.done() && !reader.Varint(question.disk_bytes_max)) return false;
+  if (reader.done()) return true;
+  std::string_view format;
+  if (!reader.Bytes(format)) return false;
+  question.files = {.format = std::string(format)};
+  return reader.Varint(question.files->bytes_max) && reader.Varint(question.files->received);
 }
 
 void BeginStatePart(const StatePart& part, std::string& out) {
   PutVarint(out, part.snapshot);
   PutVarint(out, part.applied.value());
   PutVarint(out, part.term.value());
-  PutVarint(out, (part.last ? kPartIsLast : 0) | (part.skips ? kSenderSkips : 0));
+  PutVarint(out, (part.last ? kPartIsLast : 0) | (part.skips ? kSenderSkips : 0) |
+                     (part.history_bytes != 0 ? kPartHasHistoryBytes : 0) |
+                     (part.chunk ? kPartHasChunk : 0));
+  if (part.history_bytes != 0) PutVarint(out, part.history_bytes);
+  if (!part.chunk) return;
+  PutVarint(out, part.chunk->offset);
+  PutVarint(out, part.chunk->files.size());
+  for (const mvcc::CheckpointFile& file : part.chunk->files) {
+    PutBytes(out, file.name);
+    PutVarint(out, file.size);
+  }
 }
 
 void AddStateRow(Family family, std::string_view key, std::string_view value, std::string& out) {
@@ -78,6 +135,11 @@ bool DecodeStatePart(std::string_view bytes, StatePart& part) {
   part.term = Term(term);
   part.last = (flags & kPartIsLast) != 0;
   part.skips = (flags & kSenderSkips) != 0;
+  if ((flags & kPartHasHistoryBytes) != 0 && !reader.Varint(part.history_bytes)) return false;
+  if ((flags & kPartHasChunk) != 0) {
+    part.chunk = StatePart::Chunk{};
+    return ReadChunk(reader, *part.chunk);
+  }
   while (!reader.done()) {
     Family family{};
     std::string_view key;

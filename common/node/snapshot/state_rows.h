@@ -8,13 +8,14 @@
 #include <vector>
 
 #include "common/base/ids.h"
-#include "common/mvcc/store.h"
+#include "common/mvcc/checkpoint.h"
+#include "common/mvcc/kv_engine.h"
 
 namespace coppice::node {
 
 // What a node that is too far behind its log asks of another one's state, and a part of that state
-// (docs/internals/formats.md, "Snapshot transfer"). The rows are those of the store's engine, in
-// their order: first the family kMeta, then kRev.
+// (docs/internals/formats.md, "Snapshot transfer"). A snapshot is either the files of a checkpoint,
+// one after the other, or the engine's rows in their order: first the family kMeta, then kRev.
 struct StateQuestion {
   std::uint64_t snapshot = 0;  // that an earlier part was of; 0: take one now
   mvcc::KvEngine::Family family = mvcc::KvEngine::Family::kMeta;
@@ -25,7 +26,13 @@ struct StateQuestion {
   // The sender refuses a new snapshot whose index is larger; 0: no limit. Sent only with `skip`.
   // Releases before kHealthVersion ignore it.
   std::uint64_t index_bytes_max = 0;
-  std::uint64_t disk_bytes_max = 0;  // likewise for its size on disk; sent only with the former
+  std::uint64_t disk_bytes_max = 0;  // likewise for its size on disk
+  struct Files {
+    std::string format{};         // that the fetcher's engine opens; empty: it wants rows
+    std::uint64_t bytes_max = 0;  // it wants rows if the files are larger
+    std::uint64_t received = 0;   // bytes of the files; takes the place of `from`
+  };
+  std::optional<Files> files{};  // sent only with `skip`; releases before 0.15 ignore it
   static constexpr std::size_t kSkipMax = 32;
 };
 
@@ -36,14 +43,25 @@ struct StatePart {
   bool last = false;
   std::vector<mvcc::KvEngine::Write> rows;
   bool skips = false;  // the question had a `skip`, and the sender honours it
+  // The rest is sent only if the question had `files`.
+  std::uint64_t history_bytes = 0;  // of the store, for estimates; 0: unknown
+  struct Chunk {
+    std::uint64_t offset = 0;                   // in all files together
+    std::vector<mvcc::CheckpointFile> files{};  // only at offset 0
+    std::string bytes{};
+  };
+  std::optional<Chunk> chunk{};  // in place of rows
 };
+
+std::uint64_t TotalSize(const std::vector<mvcc::CheckpointFile>& files);
 
 std::string EncodeStateQuestion(const StateQuestion& question);
 bool DecodeStateQuestion(std::string_view bytes, StateQuestion& question);
 
-void BeginStatePart(const StatePart& part, std::string& out);  // without rows
+void BeginStatePart(const StatePart& part, std::string& out);  // without rows, or a chunk's bytes
 void AddStateRow(mvcc::KvEngine::Family family, std::string_view key, std::string_view value,
                  std::string& out);
+// Accepts no file name that could lead out of a directory.
 bool DecodeStatePart(std::string_view bytes, StatePart& part);
 
 }  // namespace coppice::node

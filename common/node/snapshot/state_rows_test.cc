@@ -44,5 +44,19 @@ TEST(StateRows, QuestionsComeBackAndNonsenseDoesNot) {
   EXPECT_FALSE(DecodeStateQuestion("\1\5\1a", read)) << "there is no such family";
 }
 
+TEST(StateRows, AFileNameCannotLeaveItsDirectory) {
+  const auto decodes = [](std::string name) {
+    StatePart part;
+    part.chunk = {.files = {{std::move(name), 3}}};
+    std::string bytes;
+    BeginStatePart(part, bytes);
+    return DecodeStatePart(bytes + "abc", part) && part.chunk->bytes == "abc";
+  };
+  EXPECT_TRUE(decodes("000012.sst"));
+  EXPECT_TRUE(decodes("MANIFEST-000005"));
+  for (const char* name : {"", "..", "../store.place", "/a", "a/b"}) EXPECT_FALSE(decodes(name));
+  EXPECT_FALSE(decodes(std::string("a\0b", 3)));
+}
+
 }  // namespace
 }  // namespace coppice::node

@@ -22,6 +22,10 @@ class StorePlace {
 
   std::string path() const { return PathOf(number_); }
   std::string next_path() const { return PathOf(number_ + 1); }
+  const std::string& parent() const { return parent_; }
+  // Where the entries that follow those two stores' snapshots are spooled.
+  std::string spool_path() const { return parent_ + "/spool-" + std::to_string(number_); }
+  std::string next_spool_path() const { return parent_ + "/spool-" + std::to_string(number_ + 1); }
   // Where the one before was; empty if there was none.
   std::string old_path() const { return number_ == 0 ? std::string() : PathOf(number_ - 1); }
   // The entry up to which the store came from another node: its log goes on after it. 0: the store
