@@ -10,6 +10,7 @@ import time
 
 import harness
 from support import snapshots, space
+from support.load import generate
 from support.snapshots import write_store
 from support.space import MIB, wait
 
@@ -92,9 +93,10 @@ def truncate_logs(cluster, voters):
 
     old = {name: set(segments(name)) for name in voters}
     while any(old[name] & set(segments(name)) for name in voters):
-        for _ in range(4):
-            space.put(cluster, voters[0], "k", bytes(MIB))
-        space.compact(cluster, voters[0])
+        generate("put", cluster.node(voters[0]).client,
+                 f"--keys=1 --value-size={MIB // 4} --operations=64 --connections=1 --streams=8")
+        space.request(cluster, voters[0], "kv/compaction", {"revision": space.put(cluster, voters[0])})
+    space.compact(cluster, voters[0])
 
 
 @contextlib.contextmanager
@@ -103,7 +105,7 @@ def joining_on_volumes():
         cluster.stop(["l1"])
         write_store(cluster, 15)
         truncate_logs(cluster, ["v1"])
-        space.call(cluster, "v1", "maintenance/defragment", {})
+        harness.etcdctl(cluster.node("v1").client, "defrag")
         space.restart(cluster, "l1", SLOW)
         incoming_table(space.volume(cluster, "l1"))
         yield cluster
@@ -114,7 +116,7 @@ def a_source_releases_its_files_when_its_disk_fills(_):
     with joining_on_volumes() as cluster:
         write_store(cluster, 1)
         space.compact(cluster, "v1")
-        space.call(cluster, "v1", "maintenance/defragment", {})
+        harness.etcdctl(cluster.node("v1").client, "defrag")
         assert pinned(space.volume(cluster, "v1"))
         space.fill(cluster, "v1", 200)
         wait(lambda: "released the files of a snapshot" in cluster.log_text("v1"))

@@ -107,7 +107,7 @@ TEST_F(StateFetcherTest, ASourceThatDiesInATransferIsReplacedAtOnce) {
   const std::unique_ptr<io::Transport> doomed = network_.Join(options);
   network_.Listen(*doomed, "doomed", 1, [this](const io::Hello&) { return &delayed_; });
   BeginWith({"doomed", "far"});
-  while (later_parts_ == 0) Step();
+  while (!fetcher_->receiving()) Step();
   // The handler is shared with "far", so it must hear of the close, which a crash would not tell
   // it.
   network_.Cut([](const io::Hello&, const io::Hello&) { return true; });
