@@ -36,7 +36,6 @@ StoreMetrics::StoreMetrics(process::Host& host, ReplicaCore& core, const CatchUp
       catch_up_(catch_up),
       syncs_(registry.AddHistogram("etcd_disk_backend_commit_duration_seconds",
                                    "Duration of the syncs that commit the store's files to disk")),
-      // At a lower priority, the worker could be preempted while it holds a lock that apply needs.
       worker_(host.MakeWorker(core.turns().loop(), "metrics", process::Host::Urgency::kAllWait)) {
   SampleEngine();
   AddViewMetrics(registry);

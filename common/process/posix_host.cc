@@ -49,7 +49,6 @@ class BackgroundThread final : public Host::Background {
 
 void PrepareStandbyThread() {
   prctl(PR_SET_NAME, "standby");
-  LowerThreadPriority();
 }
 
 }  // namespace

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <cstdlib>
+#include <future>
 #include <string>
 
 namespace coppice::process {
@@ -48,6 +49,15 @@ TEST(PosixHost, SystemdIsToldThatItIsReady) {
   EXPECT_STREQ(said, "READY=1");
   close(systemd);
   unlink(path.c_str());
+}
+
+TEST(PosixHost, WorkThatAClientWaitsForHasThePriorityOfTheLoops) {
+  PosixHost host;
+  const auto loop = host.MakeLoop("test");
+  std::promise<int> nice;
+  const auto worker = host.MakeWorker(*loop, "json", Host::Urgency::kOneWaits);
+  worker->Run([&nice] { nice.set_value(getpriority(PRIO_PROCESS, 0)); }, [] {});
+  EXPECT_EQ(nice.get_future().get(), getpriority(PRIO_PROCESS, 0));
 }
 
 }  // namespace

@@ -1,7 +1,6 @@
 #include "common/process/thread_worker.h"
 
 #include <sys/prctl.h>
-#include <sys/resource.h>
 
 #include <condition_variable>
 #include <deque>
@@ -13,11 +12,6 @@
 #include "common/io/thread_id.h"
 
 namespace coppice::process {
-
-void LowerThreadPriority() {
-  constexpr int kNice = 10;             // a tenth of what a loop gets, where both want a processor
-  setpriority(PRIO_PROCESS, 0, kNice);  // Linux applies it to this thread alone
-}
 
 class ThreadWorker::Impl : public std::enable_shared_from_this<Impl> {
  public:
@@ -58,10 +52,7 @@ class ThreadWorker::Impl : public std::enable_shared_from_this<Impl> {
  private:
   // Requires the mutex.
   void Schedule() {
-    thread_ = TryStartThread([this] {
-      LowerThreadPriority();
-      Serve();
-    });
+    thread_ = TryStartThread([this] { Serve(); });
     if (!thread_.joinable()) standby_.Post([self = shared_from_this()] { self->ServeOnStandby(); });
   }
 

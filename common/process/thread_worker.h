@@ -9,9 +9,6 @@
 
 namespace coppice::process {
 
-// Gives the calling thread the priority of Urgency::kOneWaits, for good.
-void LowerThreadPriority();
-
 // ThreadWorker is PosixHost's worker. Unlike an event loop, it needs no file descriptor.
 //
 // An urgent worker gets its thread at once. The others are many and mostly unused, so each starts a

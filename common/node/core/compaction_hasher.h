@@ -10,7 +10,7 @@
 
 namespace coppice::node {
 
-// CompactionHasher computes the hash of each compaction on a low-priority worker thread, for
+// CompactionHasher computes the hash of each compaction on a worker thread, for
 // HashKV to remember. The compaction's rows are not erased meanwhile, so it gives up on hashes that
 // take too long. Thread: the core loop's.
 class CompactionHasher {

@@ -11,7 +11,7 @@
 
 namespace coppice::node {
 
-// PasswordWork hashes passwords on a low-priority worker thread. Clients share its queue fairly.
+// PasswordWork hashes passwords on a worker thread. Clients share its queue fairly.
 // Thread: its I/O loop's.
 class PasswordWork {
  public:
