@@ -116,6 +116,14 @@ TEST_F(ReplicaCoreTest, WhoWaitsForACompactionsRowsHearsWhenTheyAreGone) {
   EXPECT_EQ(io_.erased, 2);
 }
 
+TEST_F(ReplicaCoreTest, ACompactionThatAClientWaitsForIsNotPaced) {
+  for (int i = 0; i < 5'000; ++i) Commit(1);
+  CommitCompaction(5'001);
+  Turn([&] { core_->AwaitErased(); });
+  Pass(10 * kMillisecond);  // less than ErasePace's first pause
+  EXPECT_EQ(io_.erased, 1);
+}
+
 TEST_F(ReplicaCoreTest, TheLoopDoesNotSpinWhileAWorkerHasTheStoreAndRowsAreToBeErased) {
   for (int i = 0; i < 5'000; ++i) Commit(1);
   log_.Commit(mvcc::CompactOp{5'001});

@@ -13,6 +13,8 @@ namespace coppice::node {
 namespace {
 
 constexpr Micros kFlushCheck = 1 * kSecond;
+// Nothing announces that the last reader of a compacted view has left.
+constexpr Micros kAwaitedCheck = 20 * kMillisecond;
 constexpr int kEraseSlices = 4;  // in one turn
 // Smaller write buffers are not worth an early flush, which adds a file.
 constexpr std::size_t kIdleFlushBytes = 4U << 20;
@@ -62,14 +64,19 @@ void StoreUpkeep::Stop() {
 
 void StoreUpkeep::Step(Time now, Index applied, bool lent) {
   lent_ = lent;
-  const bool urgent = defragment_ || (!lent && !store_.upkeep().Erased() &&
-                                      (hurry_ || !store_.MemoryShortage().empty()));
-  hasher_.Step(now, erasing_awaited_ || urgent);
+  const bool awaited = erasing_awaited_ || defragment_;
+  const bool urgent =
+      !lent && !store_.upkeep().Erased() && (hurry_ || !store_.MemoryShortage().empty());
+  hasher_.Step(now, awaited || urgent);
   if (!lent) {
     if (store_.upkeep().TrimValues()) turns_.Now();
     // Without ErasePace's pauses.
-    for (int i = 0; urgent && i < kEraseSlices && store_.upkeep().CollectGarbage(); ++i)
-      turns_.Now();
+    for (int i = 0; (awaited || urgent) && i < kEraseSlices && store_.upkeep().CollectGarbage();
+         ++i) {
+      if (urgent) turns_.Now();
+      turns_.At(now);  // unlike Now, this lets the loop serve its connections first
+    }
+    if (awaited) erase_pace_.Finished();
     EraseRows(now);
   }
   const bool defragment =
@@ -79,7 +86,8 @@ void StoreUpkeep::Step(Time now, Index applied, bool lent) {
 }
 
 Time StoreUpkeep::NextDeadline() const {
-  const Time check = turns_.loop().now() + kFlushCheck;
+  const bool polls = !lent_ && (erasing_awaited_ || (defragment_ && !flushing_));
+  const Time check = turns_.loop().now() + (polls ? kAwaitedCheck : kFlushCheck);
   return lent_ || erase_pace_.next() == 0 ? check : std::min(check, erase_pace_.next());
 }
 

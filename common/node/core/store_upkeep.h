@@ -28,7 +28,7 @@ class StoreUpkeep {
   // Erases what compactions have released so far, then gives the store's unused space back.
   // TakeDefragmented says how that ended.
   void Defragment();
-  // TakeErased is true once after nothing is left to erase.
+  // Erases without pauses. TakeErased is true once after nothing is left to erase.
   void AwaitErased();
   // Releases the engine's caches and write buffers, for a node that is idle. The store must not be
   // lent.
