@@ -13,6 +13,7 @@ coppice_library(replica
     registry/registry_keeper.cc
     tail/tail_sink.cc
     tail/tail_source.cc
+    tail/upstream_list.cc
     tail/zone_plan.cc
     version/cluster_version.cc
     version/version_keeper.cc
@@ -29,6 +30,7 @@ coppice_test(replica_test
     registry/registry_feed_test.cc
     registry/registry_test.cc
     tail/tail_credit_test.cc
+    tail/tail_search_test.cc
     tail/tail_sink_test.cc
     tail/tail_source_test.cc
     tail/zone_plan_test.cc

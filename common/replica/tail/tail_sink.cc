@@ -9,11 +9,8 @@ namespace coppice::replica {
 namespace {
 
 constexpr int kFailuresMax = 16;
-
-// It counts as one until it has said that it is a voter.
-bool IsConfiguredRelay(const TailSink::Candidate& candidate) {
-  return candidate.configured && !candidate.voter;
-}
+constexpr Micros kSearchTime = 3 * kSecond;  // after which no further node is asked
+constexpr Micros kEntriesTimeout = 2 * kSecond;
 
 }  // namespace
 
@@ -34,27 +31,9 @@ void TailSink::Step(Time now, const Input& input, Output& out) {
 void TailSink::On(Time /*now*/, const Timer& /*in*/, Output& /*out*/) {}
 
 void TailSink::On(Time now, const Candidates& in, Output& out) {
-  std::vector<Peer> peers;
-  for (const Candidate& candidate : in.list) {
-    if (candidate.address.empty() || candidate.id == config_.self) continue;
-    Peer peer;
-    if (const Peer* known = Find(candidate.address)) peer = *known;
-    peer.learned = false;
-    const bool voter = peer.candidate.voter || candidate.voter;
-    peer.candidate = candidate;
-    peer.candidate.voter = voter;
-    peers.push_back(std::move(peer));
-  }
-  for (const Peer& peer : peers_) {
-    const auto same = [&](const Peer& p) { return p.candidate.address == peer.candidate.address; };
-    const bool in_use = peer.candidate.address == current_.address;
-    if ((peer.learned || in_use) && std::none_of(peers.begin(), peers.end(), same)) {
-      peers.push_back(peer);
-    }
-  }
-  peers_ = std::move(peers);
+  peers_.Replace(in.list, config_.self, current_.address);
   zone_.SetPlan(in.zone);
-  if (probe_.id != 0 && Find(probe_.address) == nullptr) DropProbe(now, false, out);
+  if (probe_.id != 0 && peers_.Find(probe_.address) == nullptr) DropProbe(now, false, out);
 }
 
 void TailSink::On(Time now, const ConnectionUp& in, Output& /*out*/) {
@@ -91,7 +70,7 @@ std::string TailSink::Objection(const TailState& state) const {
 }
 
 void TailSink::OnProbeState(Time now, const TailState& state, Output& out) {
-  if (Peer* peer = Find(probe_.address)) {
+  if (Peer* peer = peers_.Find(probe_.address)) {
     peer->leader = state.leader;
     peer->unrooted = !state.rooted;
     peer->candidate.voter = state.rooted && state.path.size() == 1;
@@ -110,7 +89,7 @@ void TailSink::OnProbeState(Time now, const TailState& state, Output& out) {
 
 // Whether the probed node, which has reported this state, is to become the upstream.
 bool TailSink::Wanted(Time now, const TailState& state) const {
-  if (current_.id == 0) return true;
+  if (current_.id == 0) return !search_until_ || state.commit > last_index_;
   if (probe_.purpose == Purpose::kReturn) return MayReturn();
   if (state.round_age < 0) return false;
   const Micros newer_by = now - state.round_age - patience_.round_sent_at();
@@ -124,7 +103,7 @@ bool TailSink::Wanted(Time now, const TailState& state) const {
   if (zone_.Tier(id, state.leader ? id : NodeId()) < zone_.Tier(upstream_id(), leader_))
     return true;
   return RelayAt() != kNever && std::any_of(peers_.begin(), peers_.end(), [&](const Peer& peer) {
-           return peer.candidate.address == probe_.address && IsConfiguredRelay(peer.candidate);
+           return peer.candidate.address == probe_.address && peer.IsConfiguredRelay();
          });
 }
 
@@ -132,7 +111,7 @@ void TailSink::OnCurrentState(Time now, const TailState& state, Output& out) {
   if (const std::string objection = Objection(state); !objection.empty()) {
     return Leave(now, objection, true, out);
   }
-  if (Peer* peer = Find(current_.address)) peer->leader = state.leader;
+  if (Peer* peer = peers_.Find(current_.address)) peer->leader = state.leader;
   patience_.GotHeartbeat(now);
   leader_ = state.leader_id;
   current_.term = state.term;
@@ -155,12 +134,13 @@ void TailSink::Adopt(Time now, const TailState& state, Output& out) {
   if (cluster_id_ == 0) cluster_id_ = state.cluster_id;
   current_ = std::exchange(probe_, {});
   current_.since = now;
+  current_.entries_due = now + kEntriesTimeout;
   patience_.Subscribed(now);
   current_.backlog = state.commit;
   const NodeId id = state.path.front();
   const bool preferred = zone_.Tier(id, state.leader ? id : NodeId()) != ZonePreference::kNone;
   if (current_.address == home_ || preferred) home_.clear();
-  const Peer* peer = Find(current_.address);
+  const Peer* peer = peers_.Find(current_.address);
   relay_return_.Subscribed(now, peer != nullptr && peer->candidate.configured);
   TailSubscribe message;
   message.cluster_id = cluster_id_;
@@ -188,7 +168,9 @@ void TailSink::On(Time now, const Entries& in, Output& out) {
 }
 
 void TailSink::On(Time now, const Receiving& in, Output& /*out*/) {
-  if (in.link == current_.id) patience_.GotPartialFrame(now);
+  if (in.link == 0 || in.link != current_.id) return;
+  patience_.GotPartialFrame(now);
+  current_.entries_due = now + kEntriesTimeout;
 }
 
 bool TailSink::TakeEntry(const EntryPtr& entry, std::string& error, Output& out) {
@@ -203,6 +185,7 @@ bool TailSink::TakeEntry(const EntryPtr& entry, std::string& error, Output& out)
                     entry->term().value(), last_index_.value(), last_term_.value());
     return false;
   }
+  search_until_.reset();
   last_index_ = entry->index();
   last_term_ = entry->term();
   NoteCommit(last_index_);
@@ -224,27 +207,52 @@ void TailSink::GrantCredit(Output& out) {
 
 void TailSink::On(Time now, const Behind& in, Output& out) {
   if (in.link == 0 || in.link != current_.id) return;
-  Peer* peer = Find(current_.address);
+  Peer* peer = peers_.Find(current_.address);
   const bool from_voter = path_.nodes.size() == 2 && path_.rooted;
   const std::string relay = current_.address;
+  const NodeId peer_id = upstream_id();
   const bool again = Recovering() && peer != nullptr && peer->first_index > last_index_ + 1;
   if (peer != nullptr) peer->first_index = in.message.first_index;
-  LearnVoters(in.message.voters);
+  peers_.LearnVoters(in.message.voters);
   Leave(now, "we are below its memory", false, out);
   const bool others = std::any_of(peers_.begin(), peers_.end(), [&](const Peer& p) {
     return p.candidate.address != relay && Rank(now, p) < 50;
   });
-  if (from_voter || !others || again) {
-    wants_snapshot_ = out.need_snapshot = true;
-    if (probe_.id != 0) DropProbe(now, false, out);  // a new upstream would prevent the snapshot
-  } else {
-    home_ = relay;
+  if (search_until_) return;
+  if (!others || again || (from_voter && last_index_ == Index())) return WantSnapshot(now, out);
+  if (!from_voter || (home_.empty() && peer_id != leader_)) home_ = relay;
+  if (!from_voter) return;
+  search_until_ = now + kSearchTime;
+  for (Peer& each : peers_) each.asked = each.candidate.address == relay;
+  if (probe_.id != 0) DropProbe(now, false, out);
+}
+
+// Back-offs do not apply, so that a search among healthy nodes takes only round trips.
+void TailSink::Search(Time now, Output& out) {
+  if (now >= current_.entries_due) Leave(now, "it sends no entries", true, out);
+  if (current_.id != 0 || probe_.id != 0) return;
+  const auto order = [&](const Peer& peer) { return std::pair(peer.failures, Rank(now, peer)); };
+  Peer* next = nullptr;
+  for (Peer& peer : peers_) {
+    if (peer.asked || peer.first_index > last_index_ + 1) continue;
+    if (!peer.candidate.voter && !peer.candidate.configured) continue;
+    if (next == nullptr || order(peer) < order(*next)) next = &peer;
   }
+  if (next == nullptr || now >= *search_until_) return WantSnapshot(now, out);
+  next->asked = true;
+  StartProbe(now, *next, Purpose::kReplace, out);
+}
+
+void TailSink::WantSnapshot(Time now, Output& out) {
+  wants_snapshot_ = out.need_snapshot = true;
+  search_until_.reset();
+  if (const Peer* home = peers_.Find(home_); home != nullptr && home->candidate.voter) home_ = {};
+  if (probe_.id != 0) DropProbe(now, false, out);  // a new upstream would prevent the snapshot
 }
 
 void TailSink::On(Time now, const Refused& in, Output& out) {
   if (in.link == 0 || in.link != current_.id) return;
-  Peer* peer = Find(current_.address);
+  Peer* peer = peers_.Find(current_.address);
   switch (in.message.reason) {
     case TailRefusal::kMismatch:
       // No state may take this one's place under its readers, who would miss what it has before.
@@ -259,8 +267,9 @@ void TailSink::On(Time now, const Refused& in, Output& out) {
     case TailRefusal::kUseFollower:
       break;
   }
+  if (peer != nullptr) peer->asked = peer->sent_away;  // a search returns to it, and insists
   if (peer != nullptr) peer->leader = peer->sent_away = true;
-  LearnVoters(in.message.instead);
+  peers_.LearnVoters(in.message.instead);
   Leave(now, "it leads, and followers are alive", false, out);
 }
 
@@ -271,24 +280,18 @@ void TailSink::On(Time now, const Diverged& /*in*/, Output& out) {
   Leave(now, "it has another history", true, out);
 }
 
-void TailSink::LearnVoters(const std::vector<std::string>& addresses) {
-  for (const std::string& address : addresses) {
-    if (Find(address) != nullptr) continue;
-    Peer voter;
-    voter.candidate = {address, NodeId(0), true, false};
-    voter.learned = true;
-    peers_.push_back(std::move(voter));
-  }
-}
-
 void TailSink::On(Time now, const RoundCompleted& in, Output& /*out*/) {
   patience_.RoundCompleted(now, in.sent_at);
   relay_return_.Served(now - current_.since);
-  if (Peer* peer = Find(current_.address)) peer->failures = 0;
+  if (Peer* peer = peers_.Find(current_.address)) peer->failures = 0;
 }
 
 void TailSink::On(Time /*now*/, const SnapshotInstalled& in, Output& /*out*/) {
+  for (Peer& peer : peers_) {
+    if (wants_snapshot_ && peer.failures == 0) peer.not_before = 0;
+  }
   wants_snapshot_ = false;
+  search_until_.reset();
   last_index_ = in.index;
   last_term_ = in.term;
   commit_ = std::max(commit_, in.index);
@@ -304,9 +307,10 @@ void TailSink::NoteCommit(Index commit) {
 
 void TailSink::Act(Time now, Output& out) {
   ExpireProbe(now, out);
+  if (search_until_) return Search(now, out);
   if (wants_snapshot_ || probe_.id != 0 || now < probe_pause_until_) return;
   if (current_.id != 0 && MayReturn()) {
-    Peer* home = Find(home_);
+    Peer* home = peers_.Find(home_);
     if (home->not_before <= now) return StartProbe(now, *home, Purpose::kReturn, out);
   }
   if (current_.id != 0 && now < StuckAt()) return StartMove(now, out);
@@ -326,7 +330,8 @@ void TailSink::StartMove(Time now, Output& out) {
   }
   if (now >= RelayAt()) {
     relay_return_.Attempted(now);
-    if (Peer* relay = PickRelay()) return StartProbe(now, *relay, Purpose::kMove, out);
+    if (Peer* relay = peers_.PickRelay(current_.address))
+      return StartProbe(now, *relay, Purpose::kMove, out);
   }
   probe_pause_until_ = now + config_.heartbeat;  // it is in its back-off, or has said Behind
 }
@@ -346,7 +351,7 @@ void TailSink::StartProbe(Time now, Peer& peer, Purpose purpose, Output& out) {
 
 void TailSink::DropProbe(Time now, bool failed, Output& out) {
   out.disconnect.push_back(probe_.id);
-  if (Peer* peer = Find(probe_.address)) {
+  if (Peer* peer = peers_.Find(probe_.address)) {
     zone_.Rejected(now, peer->candidate.id, failed);
     if (failed) {
       Failed(now, *peer);
@@ -363,7 +368,7 @@ void TailSink::Leave(Time now, const std::string& why, bool failed, Output& out)
   out.disconnect.push_back(current_.id);
   out.upstream = 0;
   if (failed) zone_.Failed(now, upstream_id(), now - current_.since);
-  if (Peer* peer = Find(current_.address)) {
+  if (Peer* peer = peers_.Find(current_.address)) {
     if (failed) {
       Failed(now, *peer);
     } else {
@@ -388,13 +393,6 @@ void TailSink::SetPath(Path path, Output& out) {
   if (path == path_) return;
   path_ = std::move(path);
   out.path = path_;
-}
-
-TailSink::Peer* TailSink::Find(const std::string& address) {
-  for (Peer& peer : peers_) {
-    if (peer.candidate.address == address) return &peer;
-  }
-  return nullptr;
 }
 
 // Lower is better. What said Behind is of no use until the gap is filled; a relay without a voter
@@ -447,25 +445,16 @@ Time TailSink::MoveAt() const {
 }
 
 Time TailSink::RelayAt() const {
-  const auto relay = [](const Peer& peer) { return IsConfiguredRelay(peer.candidate); };
+  const auto relay = [](const Peer& peer) { return peer.IsConfiguredRelay(); };
   const bool wanted = relay_return_.due() != kNever &&
                       zone_.Tier(upstream_id(), leader_) == ZonePreference::kNone &&
                       std::any_of(peers_.begin(), peers_.end(), relay);
   return wanted ? relay_return_.due() : kNever;
 }
 
-// Each in turn, beginning with the one whose back-off ended first.
-TailSink::Peer* TailSink::PickRelay() {
-  Peer* best = nullptr;
-  for (Peer& peer : peers_) {
-    if (!IsConfiguredRelay(peer.candidate) || peer.candidate.address == current_.address) continue;
-    if (best == nullptr || peer.not_before < best->not_before) best = &peer;
-  }
-  return best;
-}
-
 Time TailSink::NextTry() const {
   if (wants_snapshot_) return kNever;
+  if (search_until_) return current_.entries_due;
   Time due = kNever;
   if (current_.id == 0) {
     for (const Peer& peer : peers_) due = std::min(due, peer.not_before);

@@ -14,6 +14,7 @@
 #include "common/replica/replica_wire.h"
 #include "common/replica/tail/relay_return.h"
 #include "common/replica/tail/tail_buffer.h"
+#include "common/replica/tail/upstream_list.h"
 #include "common/replica/tail/upstream_patience.h"
 #include "common/replica/tail/zone_plan.h"
 
@@ -42,6 +43,10 @@ struct TailSinkConfig {
 // while it is being sent its backlog or a large entry, behind which the answers to its rounds wait.
 // After Behind a voter fills the gap, then the sink returns to the relay it came from.
 //
+// If a voter says Behind, the sink searches for the entries: it asks each other voter and
+// configured upstream once, and then wants a snapshot. A sink without any entries wants one at
+// once, because that costs less than replaying a whole log.
+//
 // The upstreams of a ZonePlan come before all others. A sink that has caught up also leaves a
 // working upstream for a better one of the plan, once that one has reported a recent round.
 // Outside its plan, it returns in the same way to a configured relay that it had to leave.
@@ -52,12 +57,7 @@ struct TailSinkConfig {
 // Pure. Thread: the core loop. `link` names one connection attempt and is never reused.
 class TailSink {
  public:
-  struct Candidate {
-    std::string address;
-    NodeId id;                // 0 = not known yet
-    bool voter = false;       // as far as known
-    bool configured = false;  // by --upstream
-  };
+  using Candidate = UpstreamList::Candidate;
 
   struct Timer {};
   struct Candidates {  // all there are now: configuration and registry
@@ -150,24 +150,16 @@ class TailSink {
   std::uint64_t upstream() const { return current_.id; }  // link; 0 = none
   std::string upstream_address() const { return current_.address; }
   NodeId leader() const { return leader_; }  // as the upstream says; 0 = unknown
+  const UpstreamList& upstreams() const { return peers_; }
   bool rooted() const { return path_.rooted; }
   Term leader_term() const { return leader_term_; }
   NodeId upstream_id() const { return path_.nodes.size() > 1 ? path_.nodes[1] : NodeId(0); }
 
  private:
-  struct Peer {
-    Candidate candidate;
-    bool leader = false;
-    bool unrooted = false;   // it had no voter above it when last asked
-    bool learned = false;    // from an upstream that sent us away
-    bool sent_away = false;  // by this leader: the next time we insist
-    int failures = 0;
-    Time not_before = 0;
-    Index first_index;  // said Behind: useless until we have what is before this
-  };
+  using Peer = UpstreamList::Peer;
   enum class Purpose : std::uint8_t {
     kReplace,  // there is no upstream, or it is stuck
-    kReturn,   // to the relay that said Behind
+    kReturn,   // to the upstream that said Behind
     kMove,     // to a better upstream of the zone plan, or back to a configured relay
   };
   struct Link {
@@ -175,8 +167,9 @@ class TailSink {
     std::string address;
     Time since = 0;  // of the attempt, then of the subscription
     Purpose purpose = Purpose::kReplace;
-    Term term{};      // of its leader
-    Index backlog{};  // what the upstream had committed at the subscription
+    Term term{};                // of its leader
+    Index backlog{};            // what the upstream had committed at the subscription
+    Time entries_due = kNever;  // during a search
   };
 
   void On(Time now, const Timer&, Output& out);
@@ -194,6 +187,8 @@ class TailSink {
   void On(Time now, const SnapshotInstalled& in, Output& out);
 
   void Act(Time now, Output& out);
+  void Search(Time now, Output& out);
+  void WantSnapshot(Time now, Output& out);
   void ExpireProbe(Time now, Output& out);
   std::string Objection(const TailState& state) const;
   void OnProbeState(Time now, const TailState& state, Output& out);
@@ -208,10 +203,7 @@ class TailSink {
   void GrantCredit(Output& out);
   bool TakeEntry(const EntryPtr& entry, std::string& error, Output& out);
   void NoteCommit(Index commit);
-  void LearnVoters(const std::vector<std::string>& addresses);
-  Peer* Find(const std::string& address);
   Peer* Pick(Time now);
-  Peer* PickRelay();
   int Rank(Time now, const Peer& peer) const;
   void Failed(Time now, Peer& peer);
   Time StuckAt() const;
@@ -224,20 +216,21 @@ class TailSink {
   const TailSinkConfig config_;
   Rng rng_;
   std::uint64_t cluster_id_;
-  std::vector<Peer> peers_;
+  UpstreamList peers_;
   ZonePreference zone_;
   RelayReturn relay_return_{config_.self};
   Link current_;
   Link probe_;
   std::uint64_t last_link_ = 0;
   Time probe_pause_until_ = 0;  // between looks at others while stuck
-  std::string home_;            // the relay that said Behind; empty = none
+  std::string home_;            // the upstream that said Behind; empty = none
   Path path_;
   NodeId leader_;
   Term leader_term_;
   // The leader of another history, and its term. Its log may since have outgrown this node's.
   std::optional<std::pair<NodeId, Term>> foreign_leader_;
   UpstreamPatience patience_{config_.heartbeat};
+  std::optional<Time> search_until_;  // set while it asks others for entries that a voter lacks
   bool wants_snapshot_ = false;
   Index last_index_;
   Term last_term_;
