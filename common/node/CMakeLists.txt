@@ -16,6 +16,7 @@ coppice_library(node
     core/replica_core.cc
     core/snapshot_planner.cc
     core/snapshot_sources.cc
+    core/source_finder.cc
     core/status_publisher.cc
     core/store_upkeep.cc
     core/tail_server.cc
@@ -78,7 +79,7 @@ coppice_test(node_test
     core/progress_check_test.cc
     core/replica_core_test.cc
     core/rules_durability_test.cc
-    core/snapshot_sources_test.cc
+    core/source_finder_test.cc
     core/store_upkeep_test.cc
     core/view_audience_test.cc
     core/wait_tracker_test.cc

@@ -97,7 +97,7 @@ StoreTier::StoreTier(process::Runtime& runtime, std::unique_ptr<mvcc::Store> sto
           runtime.core(), PeerTransport(),
           [this](const io::Hello& hello) { return ChooseLoop(hello); })),
       catch_up_(core_.turns(), runtime.host(), core_transport_, *store_, CatchUpOptions(options_)) {
-  core_.SetCatchUp(catch_up_);
+  core_.SetCatchUp(catch_up_, source_finder_);
   const IoSettings settings = Settings();
   for (int i = 0; i < runtime_.io_count(); ++i) {
     ios_.push_back(

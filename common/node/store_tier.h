@@ -13,6 +13,7 @@
 #include "common/io/transport/transport.h"
 #include "common/mvcc/store.h"
 #include "common/node/core/replica_core.h"
+#include "common/node/core/source_finder.h"
 #include "common/node/io_services.h"
 #include "common/node/requests/tuning.h"
 #include "common/node/store_metrics.h"
@@ -102,6 +103,7 @@ class StoreTier {
   links::LineageTransport core_transport_;
   const std::unique_ptr<io::Listener> peer_listener_;
   std::vector<std::unique_ptr<IoServices>> ios_;
+  SourceFinder source_finder_{core_.turns(), core_transport_, Rng(runtime_.host().RandomId())};
   CatchUp catch_up_;
   std::unique_ptr<StoreMetrics> store_metrics_;  // null where nothing can scrape them
   std::unique_ptr<StatusPage> status_page_;

@@ -58,8 +58,11 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   // Before Start. The log outlives the last turn.
   void SetLog(Log& log) { log_ = &log; }
   void AddIo(IoPort* port) { ios_.push_back(port); }
-  // Outlives the last turn. Without it a node that is too far behind its log stays so.
-  void SetCatchUp(CatchUp& catch_up) { catch_up_ = &catch_up; }
+  // Both outlive the last turn. Without them a node that is too far behind its log stays so.
+  void SetCatchUp(CatchUp& catch_up, SourceFinder& finder) {
+    catch_up_ = &catch_up;
+    snapshots_.SetSourceFinder(finder);
+  }
   void SetStaticMembers(Members members) { board_.SetStaticMembers(std::move(members)); }
   void Start();
   // Says to everybody that this node is about to end.

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/node/core/snapshot_sources.h"
+#include "common/node/core/source_finder.h"
 
 namespace coppice::node {
 
@@ -33,13 +33,14 @@ const char* SnapshotPlanner::WhyReopen(const CatchUp& catch_up) const {
 bool SnapshotPlanner::Step(Time now, std::optional<Index> truncated, const Log& log,
                            CatchUp& catch_up) {
   constexpr Micros kAskInterval = 3 * kSecond;
+  if (const auto earlier = std::exchange(awaits_sources_, {}); !truncated) truncated = earlier;
   const auto want = [&](Index at_least, std::uint64_t kept_free, bool strict) {
     const std::uint64_t room = memory_.store_bytes - std::min(kept_free, memory_.store_bytes - 1);
     const std::uint64_t disk = strict && OutOfDisk() ? machine_.store().DiskBytes() / 4 * 3 : 0;
-    catch_up.Want(now,
-                  SnapshotSources(machine_.registry().nodes(), log.Own(), log.standing().leader,
-                                  log.Neighbors()),
-                  at_least, {room, strict, disk});
+    const std::vector<api::Url>* const sources =
+        finder_->Find(machine_.registry(), {log.Own(), log.standing().leader, log.Neighbors()});
+    if (sources != nullptr) return catch_up.Want(now, *sources, at_least, {room, strict, disk});
+    awaits_sources_ = truncated;
   };
   catch_up.Step(now);
   const int disks_full = catch_up.fetcher().counts().disks_full;

@@ -10,6 +10,8 @@
 
 namespace coppice::node {
 
+class SourceFinder;
+
 // SnapshotPlanner decides when a node fetches a snapshot, and whether it still wants one that has
 // arrived. A node needs one if its next entries were truncated, or if it lacks the memory to apply
 // them: the data may have shrunk since.
@@ -24,6 +26,8 @@ class SnapshotPlanner {
                   const Applier& applier)
       : memory_(memory), learner_(learner), machine_(machine), applier_(applier) {}
 
+  // Before the first Step. `finder` outlives the last one.
+  void SetSourceFinder(SourceFinder& finder) { finder_ = &finder; }
   // Steps `catch_up`. `truncated` is Log::Output::needs_state. Returns true if the fetched snapshot
   // is to be installed now, or the store to be discarded.
   bool Step(Time now, std::optional<Index> truncated, const Log& log, CatchUp& catch_up);
@@ -50,6 +54,9 @@ class SnapshotPlanner {
   const bool learner_;
   const state::Machine& machine_;
   const Applier& applier_;
+  SourceFinder* finder_ = nullptr;
+  // `truncated`, while the finder searches. A voter repeats it only once per election timeout.
+  std::optional<Index> awaits_sources_;
   Time ask_at_ = 0;     // while out of memory or disk space
   int disks_full_ = 0;  // as in StateFetcher::Counts, at the last step
   bool discards_store_ = false;
