@@ -196,6 +196,7 @@ class ClusterCommand final : public Command {
       const bool proxy = node.role() == coppice::Node::PROXY;
       if (proxy) node.set_requests_per_second(-1);
       bool answers = node.id() == reply.member_id();
+      answers = answers || FillJoiningRow(findings, node);
       if (!answers && !node.client_urls().empty())
         answers =
             proxy ? AskHealth(context, node) : AskRow(context, reply.cluster_id(), node, findings);
@@ -212,6 +213,17 @@ class ClusterCommand final : public Command {
                       "--advertise-peer-urls.",
                       Printable(node.name()), findings.unreachable_at.at(node.id())));
     }
+  }
+
+  // A joining node may be unable to answer clients, or to log them in, until it has the data.
+  static bool FillJoiningRow(const ClusterFindings& findings, coppice::Node& node) {
+    const auto found = findings.joining.find(node.id());
+    if (found == findings.joining.end()) return false;
+    node.set_term(found->second.term);
+    node.set_revision(found->second.revision);
+    node.set_applied_index(found->second.applied);
+    node.set_lag_entries(findings.newest_applied - found->second.applied);
+    return true;
   }
 
   // These two return whether the node answers.

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <nlohmann/json.hpp>
 
@@ -34,9 +35,16 @@ ClusterFindings FindingsOf(const nlohmann::json& report) {
     findings.verdict = ReportedText(verdict.at("text"));
   }
   for (const nlohmann::json& node : report.at("nodes")) {
+    const nlohmann::json state = node.value("state", nlohmann::json::object());
+    const auto applied = state.value("applied", std::uint64_t{0});
+    findings.newest_applied = std::max(findings.newest_applied, applied);
     if (!node.contains("unready") && !node.contains("peer_urls")) continue;
     const std::uint64_t id = std::strtoull(node.at("id").get<std::string>().c_str(), nullptr, 16);
     if (node.contains("unready")) findings.unready[id] = ReportedText(node.at("unready"));
+    if (node.value("unready", "").starts_with("joining: ")) {
+      findings.joining[id] = {state.value("term", std::uint64_t{0}),
+                              state.value("revision", std::int64_t{0}), applied};
+    }
     if (!node.contains("peer_urls")) continue;
     findings.unreachable_at[id] = fmt::format("{} ({})", ReportedText(node.at("peer_urls")),
                                               ReportedText(node.value("error", "no answer")));

@@ -23,6 +23,13 @@ struct ClusterFindings {
   std::vector<Use> utilization;
   std::string limited_by;  // a resource; empty without a verdict
   std::string verdict;
+  struct Position {
+    std::uint64_t term = 0;
+    std::int64_t revision = 0;
+    std::uint64_t applied = 0;
+  };
+  std::map<std::uint64_t, Position> joining;     // by node ID
+  std::uint64_t newest_applied = 0;              // of all nodes
   std::map<std::uint64_t, std::string> unready;  // the reason, by node ID
   // Learners whose peer port the server cannot reach, as "URLS (REASON)".
   std::map<std::uint64_t, std::string> unreachable_at;

@@ -11,6 +11,7 @@ coppice_library(node
     core/erase_pace.cc
     core/facts_board.cc
     core/idle_trim.cc
+    core/join_progress.cc
     core/peer_admission.cc
     core/progress_check.cc
     core/replica_core.cc
@@ -74,6 +75,7 @@ coppice_test(node_test
     core/enrollment_test.cc
     core/erase_pace_test.cc
     core/idle_trim_test.cc
+    core/join_progress_test.cc
     core/peer_admission_test.cc
     core/crash_recovery_test.cc
     core/progress_check_test.cc

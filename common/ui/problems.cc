@@ -82,7 +82,8 @@ class ProblemFinder {
         return HealthOf(node).status == status && !(node.voter() && node.down());
       });
       if (names.empty()) continue;
-      Add({"warning", fmt::format("{} {}", Counted(names.size(), "node"), status), Listed(names)});
+      Add({"warning", fmt::format("{} {}", Counted(names.size(), "node"), status), Listed(names),
+           status == "not ready" ? Joins() : ""});
     }
     FindKeptStores();
     FindUnmeasured();
@@ -106,6 +107,17 @@ class ProblemFinder {
   std::vector<std::string> Reporting(const std::function<bool(const Figures&)>& wanted) const {
     return Names(
         [&](const NodeView& node) { return node.figures != nullptr && wanted(*node.figures); });
+  }
+
+  std::string Joins() const {
+    std::vector<std::string> joins;
+    for (const NodeView& node : nodes_) {
+      if (node.figures == nullptr || !node.figures->unready.starts_with(kJoiningPrefix)) continue;
+      joins.push_back(fmt::format("{} is {}.", node.name, Printable(node.figures->unready)));
+    }
+    std::ranges::sort(joins);
+    joins.resize(std::min(joins.size(), kListedMax));
+    return fmt::format("{}", fmt::join(joins, " "));
   }
 
   void FindAttachment() {

@@ -11,6 +11,9 @@
 // The rules for the problems that the status page and `coppicectl cluster` show. Pure.
 namespace coppice::ui {
 
+// Figures::unready begins with this while it describes the progress of a join.
+constexpr std::string_view kJoiningPrefix = "joining: ";
+
 // A level is "ok", "quiet", "warning" or "error".
 struct NodeHealth {
   std::string_view status;

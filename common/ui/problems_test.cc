@@ -42,6 +42,13 @@ TEST_F(ProblemsTest, DescribeAnOutage) {
                                    "1 node unreachable: l1", "1 node not ready: v1"));
 }
 
+TEST_F(ProblemsTest, ThePageShowsTheProgressOfAJoin) {
+  Node("l1").state->ready = false;
+  Node("l1").unready = "joining: replaying the log";
+  EXPECT_THAT(Lines(), ElementsAre("1 node not ready: l1"));
+  EXPECT_EQ(FindProblems(views()).at(0).detail, "l1 is joining: replaying the log.");
+}
+
 TEST_F(ProblemsTest, AnOldTermsLeaderDoesNotCountButAnUnaskedVoterMayKnowOne) {
   Node("v1").attach_mode = 2;  // etcd is not blamed without a leader
   Node("v2").state->term = Term(2);

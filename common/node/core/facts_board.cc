@@ -5,6 +5,7 @@
 #include <string>
 
 #include "common/base/log.h"
+#include "common/node/core/progress_check.h"
 
 namespace coppice::node {
 namespace {
@@ -87,6 +88,21 @@ bool FactsBoard::Set(Facts next) {
   return true;
 }
 
+void FactsBoard::SetJoinProgress(std::string text) {
+  const std::lock_guard lock(mutex_);
+  join_progress_ = std::move(text);
+}
+
+void FactsBoard::AddJoinProgress(api::Condition& condition) const {
+  // Any other stall, such as a full disk, needs the operator.
+  if (condition.stalled && condition.not_serving != ProgressCheck::kAwaitsSnapshot) return;
+  const std::lock_guard lock(mutex_);
+  if (join_progress_.empty()) return;
+  condition.not_serving = join_progress_;
+  // The status page and coppicectl show only the first check that fails.
+  if (!condition.no_quorum.empty()) condition.no_quorum = join_progress_;
+}
+
 api::Condition FactsBoard::condition() const {
   api::Condition condition;
   condition.has_leader = has_leader();
@@ -111,6 +127,7 @@ api::Condition FactsBoard::condition() const {
   if (condition.not_serving.empty() && !readable_.load(std::memory_order_relaxed)) {
     condition.not_serving = api::kNoDataYet;
   }
+  AddJoinProgress(condition);
   return condition;
 }
 

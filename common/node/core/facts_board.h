@@ -3,6 +3,8 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <mutex>
+#include <string>
 #include <utility>
 
 #include "common/api/http/http.h"
@@ -33,6 +35,8 @@ class FactsBoard {
   // Why this voter cannot use the leader, as a string literal; null: it can.
   void SetCutOff(const char* why) { cut_off_.store(why, std::memory_order_relaxed); }
   bool cut_off() const { return cut_off_.load(std::memory_order_relaxed) != nullptr; }
+  // JoinProgress::text, which the health checks give as the reason why the node is not ready.
+  void SetJoinProgress(std::string text);
   // In every turn: the commit index moves more often than facts are set. It never falls.
   void SetCommit(Index index) {
     if (index.value() > commit()) commit_.store(index.value(), std::memory_order_relaxed);
@@ -49,6 +53,7 @@ class FactsBoard {
 
  private:
   std::shared_ptr<const Members> AllMembers() const;
+  void AddJoinProgress(api::Condition& condition) const;
 
   const replica::Registry& registry_;
   Members static_members_;
@@ -68,6 +73,8 @@ class FactsBoard {
   std::atomic<std::uint64_t> leader_changes_{0};
   std::atomic<api::AlarmBits> alarms_{0};
   std::atomic<MinorVersion> cluster_version_{kUnknownVersion};
+  mutable std::mutex mutex_;  // protects join_progress_
+  std::string join_progress_;
 };
 
 }  // namespace coppice::node

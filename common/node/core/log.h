@@ -98,6 +98,8 @@ class Log {
   virtual bool AwaitsSync() const { return false; }
   // Signs of life can be sent towards the leader, or this node is it.
   virtual bool HasWay() const = 0;
+  // The HOST:PORT of Standing::parent, or empty.
+  virtual std::string UpstreamAddress() const { return {}; }
   // What this node tells the registry of itself.
   virtual replica::Registration Own() const = 0;
 

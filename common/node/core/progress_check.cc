@@ -21,7 +21,7 @@ const char* ProgressCheck::Step(Time now, const Input& input) {
   if (input.awaits_etcd && input.etcd_unreachable) return "the attached etcd cannot be reached";
   if (awaited_etcd >= kPatience) return kAwaitsEtcd;
   if (waited < kPatience) return nullptr;
-  return input.needs_snapshot ? "this node is waiting for a snapshot: see its log"
+  return input.needs_snapshot ? kAwaitsSnapshot
                               : "this node is behind, and has stopped applying entries";
 }
 

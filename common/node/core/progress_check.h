@@ -28,6 +28,7 @@ class ProgressCheck {
   // The only stall that does not hold up writes.
   static constexpr const char* kAwaitsEtcd =
       "etcd is not being followed: see `coppicectl attach status`";
+  static constexpr const char* kAwaitsSnapshot = "this node is waiting for a snapshot: see its log";
 
   struct Input {
     Index applied{};

@@ -440,7 +440,7 @@ void ReplicaCore::TellRegistry(const replica::RegistryChangesPtr& changes) {
 }
 
 void ReplicaCore::TellFacts(Time now) {
-  status_.StepRecovery(now, *log_, catch_up_ != nullptr && catch_up_->receiving());
+  status_.StepJoin(now, *log_, catch_up_);
   if (status_.Update(now, *log_, catch_up_ != nullptr && catch_up_->needed())) SendFacts();
 }
 

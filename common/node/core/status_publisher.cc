@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/log.h"
+#include "common/node/snapshot/catch_up.h"
 
 namespace coppice::node {
 namespace {
@@ -61,6 +62,31 @@ Time StatusPublisher::NextDeadline(const Log& log) const {
       log.standing().commit == told.known_commit ? kNever : told_at_ + kTellCommit;
   const Time stale_at = from_.gate.fresh_as_of() + options_.ready_max_staleness + 1;
   return std::min(commit_due, told.ready ? stale_at : recovery_.NextDeadline());
+}
+
+void StatusPublisher::StepJoin(Time now, const Log& log, const CatchUp* catch_up) {
+  StepRecovery(now, log, catch_up != nullptr && catch_up->receiving());
+  const SnapshotProgress replay = ReplayProgress(log);
+  const bool fetches = catch_up != nullptr && catch_up->needed();
+  const JoinProgress::Effects effects = join_.Step(now, fetches ? catch_up->progress() : replay);
+  if (effects.changed) board_.SetJoinProgress(join_.text());
+  if (effects.log) COPPICE_LOG(kInfo, "{}", join_.text());
+}
+
+// A learner may also join by replaying its upstream's log, after a snapshot or without one.
+SnapshotProgress StatusPublisher::ReplayProgress(const Log& log) {
+  constexpr std::uint64_t kBacklogMin = 1000;
+  if (!options_.learner || said_ready_) return {};
+  const Log::Standing standing = log.standing();
+  const Index applied = from_.applier.applied();
+  if (standing.parent == NodeId() || standing.commit <= applied || !refusal_.empty()) {
+    replay_from_.reset();
+  } else if (!replay_from_ && standing.commit - applied >= kBacklogMin) {
+    replay_from_ = applied;
+  }
+  if (!replay_from_) return {};
+  return {SnapshotProgress::Phase::kReplaying, log.UpstreamAddress(), applied - *replay_from_,
+          standing.commit - *replay_from_};
 }
 
 void StatusPublisher::StepRecovery(Time now, const Log& log, bool receives_snapshot) {

@@ -2,12 +2,14 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 
 #include "common/node/core/applier.h"
 #include "common/node/core/crash_recovery.h"
 #include "common/node/core/enrollment.h"
 #include "common/node/core/facts_board.h"
+#include "common/node/core/join_progress.h"
 #include "common/node/core/log.h"
 #include "common/node/core/progress_check.h"
 #include "common/node/read_lease/read_leases.h"
@@ -16,6 +18,8 @@
 #include "common/state/machine.h"
 
 namespace coppice::node {
+
+class CatchUp;
 
 // StatusPublisher derives the node's status, such as its leader and whether it is ready, from the
 // other parts of the ReplicaCore, and puts it on the FactsBoard. Thread: the core loop's.
@@ -53,8 +57,8 @@ class StatusPublisher {
   bool had_round() const { return had_round_; }
   void ForwardingDown(int loop, Time since);  // as in CorePort
 
-  // Before each Update.
-  void StepRecovery(Time now, const Log& log, bool receives_snapshot);
+  // Before each Update. `catch_up` may be null.
+  void StepJoin(Time now, const Log& log, const CatchUp* catch_up);
   // Returns true if the board has a new status, which the I/O loops must be told.
   bool Update(Time now, const Log& log, bool needs_snapshot);
   // When the status changes without any event.
@@ -67,6 +71,8 @@ class StatusPublisher {
     const char* why = nullptr;
   };
 
+  void StepRecovery(Time now, const Log& log, bool receives_snapshot);
+  SnapshotProgress ReplayProgress(const Log& log);
   CutOff NextCutOff(const Log& log) const;
   bool IsReady(Time now, NodeId leader) const;
   bool IsRegistered() const { return from_.machine.registry().Find(options_.self) != nullptr; }
@@ -90,6 +96,8 @@ class StatusPublisher {
   std::string refusal_;  // why the registry refuses this learner, if it does
   Time told_at_ = 0;
   ProgressCheck progress_;
+  JoinProgress join_;
+  std::optional<Index> replay_from_;     // while ReplayProgress reports a replay
   std::map<int, Time> forwarding_down_;  // since when, by I/O loop
 };
 
