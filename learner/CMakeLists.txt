@@ -1,6 +1,6 @@
 coppice_library(learner
-  SOURCES affiliation_file.cc find_cluster.cc flags.cc identity_file.cc learner.cc log_tail.cc
-          kept_store_monitor.cc kept_stores.cc
+  SOURCES affiliation_file.cc find_cluster.cc flags.cc heartbeat_link.cc identity_file.cc
+          learner.cc log_tail.cc kept_store_monitor.cc kept_stores.cc
   DEPS node disk mvcc_rocksdb replica api io base)
 
 coppice_binary(coppice-learner

@@ -64,7 +64,9 @@ void LogTail::Step(Time now, Input input, Output& output) {
   if (input.registry_changed) TellCandidates(now, output);
   if (now >= sink_.NextDeadline()) Take(now, TailSink::Timer{}, output);
   for (const ReadGate::SendRound& round : input.rounds) {
-    const replica::ReadRound request{round.id, round.relaxed, Term(), std::string(round.traces)};
+    // A relaxed round waits for the leader's next heartbeat, which would delay readiness.
+    const bool relaxed = round.relaxed && heard_at_ != 0;
+    const replica::ReadRound request{round.id, relaxed, Term(), std::string(round.traces)};
     Send(current_, io::FrameType::kReadRound, replica::EncodeReadRound(request));
     sent_rounds_.push_back({round.id, sink_.last_index()});
     if (sent_rounds_.size() > kSentRoundsMax) sent_rounds_.pop_front();
@@ -76,7 +78,35 @@ void LogTail::Step(Time now, Input input, Output& output) {
     const replica::ReadLeaseFrame frame = replica::EncodeReadLease(message);
     Send(current_, frame.type, frame.payload);
   }
+  StepHeartbeats(input.renewals, output);
   if (sink_.wants_snapshot()) output.needs_state = sink_.last_index() + 1;
+}
+
+void LogTail::StepHeartbeats(const replica::RenewBundle& renewals, Output& output) {
+  if (!sink_.wants_snapshot()) {
+    heartbeats_.reset();
+  } else if (!heartbeats_) {
+    std::vector<api::Url> addresses;
+    for (const replica::UpstreamList::Peer& peer : sink_.upstreams()) {
+      const auto url = api::ParseUrl("upstream", peer.candidate.address);
+      if (url.ok() && (peer.candidate.configured || peer.candidate.voter))
+        addresses.push_back(*url);
+    }
+    if (addresses.empty()) return;
+    heartbeats_.emplace(turns_, transport_, std::move(addresses), Rng(rng_.Next()));
+  }
+  io::Connection* const connection = heartbeats_ ? heartbeats_->connection() : nullptr;
+  const bool was_up = std::exchange(heartbeats_up_, connection != nullptr);
+  if (connection == nullptr) return;
+  if (!was_up) output.way_changed = true;
+  if (renewals.empty()) return;
+  const std::string bundle = replica::EncodeRenewBundle(renewals);
+  connection->Send({.type = io::FrameType::kRegistryRenew, .stream = {}, .payload = bundle});
+}
+
+std::string LogTail::UpstreamAddress() const {
+  const std::string url = sink_.upstream_address();
+  return url.substr(url.rfind('/') + 1);
 }
 
 // What this learner had when it asked was committed, so the leader had it too, unless its history

@@ -4,6 +4,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -17,6 +18,7 @@
 #include "common/replica/registry/registry.h"
 #include "common/replica/replica_wire.h"
 #include "common/replica/tail/tail_sink.h"
+#include "learner/heartbeat_link.h"
 
 namespace coppice::learner {
 
@@ -42,7 +44,10 @@ class LogTail final : public node::Log, public links::Link::Observer {
 
   // The state at the start is that of (index, term).
   void Start(Index index, Term term);
-  void Stop() { links_.clear(); }
+  void Stop() {
+    links_.clear();
+    heartbeats_.reset();
+  }
   const replica::TailSink& sink() const { return sink_; }
   // When a read round was last confirmed, and so the leader heard of; 0: never.
   Time heard_at() const { return heard_at_; }
@@ -58,7 +63,8 @@ class LogTail final : public node::Log, public links::Link::Observer {
   void StateTaken(Index index, Term term) override;
   void SkippedTo(Index index) override;
   std::vector<api::Url> Neighbors() const override { return options_.upstreams; }
-  bool HasWay() const override { return current_ != 0; }
+  bool HasWay() const override { return current_ != 0 || heartbeats_up_; }
+  std::string UpstreamAddress() const override;
   replica::Registration Own() const override;
   void Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& out) override;
 
@@ -88,6 +94,7 @@ class LogTail final : public node::Log, public links::Link::Observer {
   void Take(Time now, const replica::TailSink::Input& input, Output& output);
   void TakeReply(Time now, const replica::ReadRoundReply& reply, Output& output);
   void ChangeUpstream(std::uint64_t link, Output& output);
+  void StepHeartbeats(const replica::RenewBundle& renewals, Output& output);
   void TellCandidates(Time now, Output& output);
   void Connect(const replica::TailSink::Connect& connect);
   void Send(std::uint64_t link, io::FrameType type, std::string_view payload);
@@ -101,10 +108,12 @@ class LogTail final : public node::Log, public links::Link::Observer {
   replica::TailSink::Output out_;  // empty between steps
   std::vector<Arrived> arrived_;
   std::map<std::uint64_t, std::unique_ptr<links::Link>> links_;
-  std::uint64_t current_ = 0;          // the upstream's link; 0: none
-  std::deque<SentRound> sent_rounds_;  // there
-  bool commit_stalled_ = false;        // by the last ReadRoundReply
-  bool failing_ = false;               // Input::failing
+  std::uint64_t current_ = 0;                // the upstream's link; 0: none
+  std::deque<SentRound> sent_rounds_;        // there
+  bool commit_stalled_ = false;              // by the last ReadRoundReply
+  bool failing_ = false;                     // Input::failing
+  std::optional<HeartbeatLink> heartbeats_;  // while the sink wants a snapshot
+  bool heartbeats_up_ = false;
   Time heard_at_ = 0;
   Time other_history_at_ = 0;
   std::pair<NodeId, Term> told_leader_;  // to subscribers
