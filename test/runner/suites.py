@@ -15,7 +15,7 @@ PARALLEL_MAX = 4
 # CI leaves these to the step `e2e-long`: they keep both cores busy with a load, large values or process starts.
 # Suites about keeping data and members do not belong here.
 HEAVY = [["chaos.py"], ["ctl.py"], ["ctl_auth.py"], ["watch_scale.py", "stalled"], ["large.py"], ["nginx.py"],
-         ["leases.py", "long"], ["offline_backup.py", "long"],
+         ["leases.py", "long"], ["offline_backup.py", "long"], ["snapshot_joins.py", "long"],
          ["bursts.py"], ["auth_jwt.py"], ["huge_revision.py"], ["proxy_links.py", "long"], ["list_storms.py", "long"],
          ["undo.py", "long"], ["undo_space.py", "long"], ["put_storms.py", "long"], ["histories.py", "long"],
          ["cluster_choice.py", "long"], ["kept_stores.py", "long"], ["peer_urls.py", "long"],
