@@ -123,7 +123,7 @@ SnapshotProgress CatchUp::progress() const {
   if (progress.phase == kNone || progress.phase == kChoosingSource) {
     return {.phase = kChoosingSource, .problem = failure_};
   }
-  if (head_) progress.source = HostAndPort(head_->source);
+  if (head_) progress.source = head_->source.Address().ToString();
   if (progress.problem.empty()) progress.problem = spool_.problem();
   return progress;
 }

@@ -4,7 +4,6 @@
 #include <deque>
 #include <memory>
 #include <optional>
-#include <string>
 #include <string_view>
 #include <vector>
 
@@ -16,10 +15,6 @@
 #include "common/node/snapshot/state_rows.h"
 
 namespace coppice::node {
-
-inline std::string HostAndPort(const api::Url& url) {
-  return url.host + ":" + std::to_string(url.port);
-}
 
 // SourceLink is the connection to one snapshot source, with the requests for parts that are in
 // flight on it. It dials at once, and wakes `turns` whenever something happens.

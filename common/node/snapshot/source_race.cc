@@ -114,7 +114,8 @@ Time SourceRace::Advance(Time now) {
 
 void SourceRace::NoteFailure(const api::Url& url, std::string_view cause) {
   if (++failed_ > kFailuresNamedMax) return;
-  failures_ += fmt::format("{}{}: {}", failures_.empty() ? "" : "; ", HostAndPort(url), cause);
+  failures_ +=
+      fmt::format("{}{}: {}", failures_.empty() ? "" : "; ", url.Address().ToString(), cause);
 }
 
 std::string SourceRace::TakeFailures() {

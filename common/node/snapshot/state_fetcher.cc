@@ -294,7 +294,7 @@ SnapshotProgress StateFetcher::progress() const {
   using enum SnapshotProgress::Phase;
   if (!source_) return {busy_ ? kChoosingSource : kNone};
   const bool indexing = transfer_.head.last;
-  SnapshotProgress progress{indexing ? kIndexing : kReceiving, HostAndPort(source_->url())};
+  SnapshotProgress progress{indexing ? kIndexing : kReceiving, source_->url().Address().ToString()};
   progress.done = indexing ? transfer_.target->indexed.bytes.load() : transfer_.bytes;
   progress.total = indexing ? transfer_.head.history_bytes : transfer_.total;
   if (progress.total != 0) progress.total = std::max(progress.total, progress.done);
