@@ -51,7 +51,7 @@ void Footprint::Add(const Record& record, std::size_t value_min) {
   const std::uint64_t head_size = record.encoded_without_value().size();
   const std::uint64_t whole = AllocatedSize(record.footprint());
   const bool evictable = HeldValues::Counted(record, value_min) > 0;
-  const std::uint64_t stays = evictable ? AllocatedSize(sizeof(Record) + head_size) : whole;
+  const std::uint64_t stays = evictable ? AllocatedSize(record.head_footprint()) : whole;
   index += stays;
   values += whole - stays;
   if (!record.tombstone()) deletion += DeletionOf(head_size);

@@ -140,7 +140,8 @@ class OldestRows {
     if (slot.record->mod_revision() < from_) return;
     const RowId newest = slot.record->id();
     if (slot.older != nullptr) {
-      const auto items = slot.older->items();
+      Superseded scratch{};
+      const auto items = slot.older.items(scratch);
       auto it = std::partition_point(items.begin(), items.end(), [this](const Superseded& version) {
         return version.id().main < from_;
       });

@@ -218,8 +218,8 @@ class KeyUsageWalk {
       __builtin_prefetch(record);
       __builtin_prefetch(record + sizeof(Record) - 1);
     }
-    if (slot.older == nullptr) return;
-    const char* const older = reinterpret_cast<const char*>(slot.older);
+    const char* const older = reinterpret_cast<const char*>(slot.older.list());
+    if (older == nullptr) return;
     __builtin_prefetch(older);
     __builtin_prefetch(older + sizeof(Older) + sizeof(Superseded) - 1);
   }
@@ -276,7 +276,8 @@ class KeyUsageWalk {
     std::int64_t versions = newest.tombstone() ? 1 : 0;
     std::size_t bytes = newest.tombstone() ? newest.encoded_size() : 0;
     if (slot.older != nullptr) {
-      const auto older = slot.older->items();
+      Superseded scratch{};
+      const auto older = slot.older.items(scratch);
       for (auto it = older.rbegin(); it != older.rend(); ++it) {
         if (it->id() >= newest.id()) continue;  // appended after this view
         const bool last = it->id().main <= compacted_;

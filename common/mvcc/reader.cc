@@ -18,8 +18,8 @@ Version VersionAt(const Slot& slot, Revision revision) {
 
 Version VersionBefore(const Slot& slot, RowId id) {
   if (slot.record->id() < id) return {slot.record, slot.record->id(), !slot.record->tombstone()};
-  if (slot.older == nullptr) return {};
-  const auto items = slot.older->items();
+  Superseded scratch{};
+  const auto items = slot.older.items(scratch);
   const auto after =
       std::lower_bound(items.begin(), items.end(), id,
                        [](const Superseded& version, RowId at) { return version.id() < at; });

@@ -84,13 +84,12 @@ std::int64_t FindIntField(std::string_view numbers, std::uint32_t wanted) {
 
 }  // namespace
 
-static_assert(sizeof(Record) == 40, "it is part of every key's memory");
+static_assert(sizeof(Record) == 32, "it is part of every key's memory");
 
 Record::Record(const Fields& fields, std::size_t head_size)
     : size_(static_cast<std::uint32_t>(head_size + BytesSize(fields.value))),
       head_size_(static_cast<std::uint32_t>(head_size)),
       key_size_(static_cast<std::uint32_t>(fields.key.size())),
-      create_(fields.create),
       mod_(fields.id.main),
       sub_(fields.id.sub),
       key_offset_(OffsetOf(fields.key)),
@@ -103,7 +102,6 @@ Record::Record(const Record& whole, HeadOnly /*tag*/)
     : size_(whole.size_),
       head_size_(whole.head_size_),
       key_size_(whole.key_size_),
-      create_(whole.create_),
       mod_(whole.mod_),
       sub_(whole.sub_),
       key_offset_(whole.key_offset_),
@@ -114,8 +112,14 @@ Record::Record(const Record& whole, HeadOnly /*tag*/)
       used_(false) {}
 
 Record* Record::Allocate(const Fields& fields, std::size_t head_size) {
-  void* const memory = ::operator new(sizeof(Record) + head_size + BytesSize(fields.value));
-  return new (memory) Record(fields, head_size);
+  const std::size_t size = HeaderSize(fields.version == 0) + head_size + BytesSize(fields.value);
+  auto* record = new (::operator new(size)) Record(fields, head_size);
+  record->SetCreateRevision(fields.create);
+  return record;
+}
+
+void Record::SetCreateRevision(Revision create) {
+  if (!tombstone_) std::memcpy(bytes() - sizeof(create), &create, sizeof(create));
 }
 
 std::string_view Record::numbers() const {
@@ -169,7 +173,8 @@ RecordPtr Record::Parse(std::string_view encoded, RowId id, bool tombstone) {
 
 RecordPtr Record::MakeHead(const Record& whole) {
   const std::size_t size = whole.head_size_;
-  auto* head = new (::operator new(sizeof(Record) + size)) Record(whole, HeadOnly{});
+  auto* head = new (::operator new(whole.head_footprint())) Record(whole, HeadOnly{});
+  head->SetCreateRevision(whole.create_revision());
   std::memcpy(head->bytes(), whole.bytes(), size);
   return RecordPtr::Adopt(head);
 }

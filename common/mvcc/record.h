@@ -3,6 +3,7 @@
 #include <atomic>
 #include <compare>
 #include <cstdint>
+#include <cstring>
 #include <string_view>
 #include <utility>
 
@@ -31,7 +32,8 @@ class RecordPtr;
 //
 // Ownership: counted; the index, the watch ring and whoever holds a RecordPtr share it, and any
 // thread may drop the last reference. One allocation: the bytes follow the object. There is one for
-// every key, so the version and the lease, which few reads need, are decoded on demand.
+// every key, so the version and the lease, which few reads need, are decoded on demand. The create
+// revision lies between the object and the bytes, except in a tombstone, which has none.
 class Record {
  public:
   struct Fields {
@@ -63,9 +65,14 @@ class Record {
   // Also of a head.
   std::size_t value_size() const { return size_ - head_size_ - value_offset_; }
   // What it takes in memory.
-  std::size_t footprint() const { return sizeof(Record) + (has_value_ ? size_ : head_size_); }
+  std::size_t footprint() const { return header_size() + (has_value_ ? size_ : head_size_); }
+  std::size_t head_footprint() const { return header_size() + head_size_; }  // without the value
   RowId id() const { return {mod_, sub_}; }
-  Revision create_revision() const { return create_; }
+  Revision create_revision() const {
+    Revision create = 0;
+    if (!tombstone_) std::memcpy(&create, start() + sizeof(Record), sizeof(create));
+    return create;
+  }
   Revision mod_revision() const { return mod_; }
   std::int64_t version() const;
   std::int64_t lease() const { return has_lease_ ? DecodeLease() : 0; }
@@ -97,14 +104,19 @@ class Record {
   std::int64_t DecodeLease() const;
   std::string_view numbers() const;  // the encoded fields between key and value
   void Destroy() const;
-  const char* bytes() const { return reinterpret_cast<const char*>(this + 1); }
-  char* bytes() { return reinterpret_cast<char*>(this + 1); }
+  static std::size_t HeaderSize(bool tombstone) {
+    return sizeof(Record) + (tombstone ? 0 : sizeof(Revision));
+  }
+  std::size_t header_size() const { return HeaderSize(tombstone_); }
+  void SetCreateRevision(Revision create);
+  const char* start() const { return reinterpret_cast<const char*>(this); }
+  const char* bytes() const { return start() + header_size(); }
+  char* bytes() { return reinterpret_cast<char*>(this) + header_size(); }
 
   mutable std::atomic<std::uint32_t> refs_{1};
   std::uint32_t size_;
   std::uint32_t head_size_;
   std::uint32_t key_size_;
-  Revision create_;
   Revision mod_;
   std::uint32_t sub_;
   std::uint8_t key_offset_;    // the size of the key's tag and length

@@ -23,7 +23,7 @@ class Versions {
   explicit Versions(const Slot& slot) : newest_(*slot.record) {
     if (slot.older == nullptr) return;
     // A batch that the engine refused may have left its own behind; they are not older.
-    older_ = slot.older->items();
+    older_ = slot.older.items(scratch_);
     older_ = older_.first(CountBelow(newest_.id()));
   }
   std::size_t size() const { return older_.size() + 1; }
@@ -46,6 +46,7 @@ class Versions {
   }
 
   const Superseded newest_;
+  Superseded scratch_{};  // older_ may point to it
   std::span<const Superseded> older_;
 };
 

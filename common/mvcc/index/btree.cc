@@ -19,7 +19,7 @@ void DeleteTree(Node* node, NodePool& pool) {
     auto* leaf = static_cast<Leaf*>(node);
     for (int i = 0; i < leaf->count; ++i) {
       leaf->slots[i].record->Unref();
-      if (leaf->slots[i].older != nullptr) Older::Delete(leaf->slots[i].older);
+      if (Older* older = leaf->slots[i].older.list()) Older::Delete(older);
     }
   } else {
     auto* inner = static_cast<Inner*>(node);
@@ -215,19 +215,29 @@ void Tree::SplitLeaf(Inner& parent, int i, std::string_view key) {
   UpdateSums(parent, i + 1);
 }
 
+// Returns the slot's superseded versions with its record added. A delete allocates no spare
+// capacity, because memory is reserved for deleting all keys at once.
+OlderRef Tree::Supersede(const Slot& slot, bool deleted) {
+  if (deleted && slot.older == nullptr && OlderRef::CanPack(*slot.record)) {
+    return OlderRef::Pack(*slot.record);
+  }
+  Older* list = slot.older.list();
+  if (list == nullptr || list->full()) {
+    if (list != nullptr) retired_.Add(list);
+    Superseded scratch{};
+    const auto versions = slot.older.items(scratch);
+    const auto size = static_cast<std::uint32_t>(versions.size());
+    list = Older::New(deleted ? size + 1 : std::max(kOlderFirst, size * 2));
+    made_.Add(list);
+    for (const Superseded& version : versions) list->Append(version);
+  }
+  list->Append(Superseded(*slot.record));
+  return list;
+}
+
 void Tree::Replace(Leaf& leaf, int pos, const Record* record) {
   Slot slot = leaf.slots[pos];
-  if (slot.older == nullptr || slot.older->full()) {
-    const std::size_t size = slot.older == nullptr ? 0 : slot.older->items().size();
-    Older* grown = Older::New(std::max<std::uint32_t>(kOlderFirst, static_cast<int>(size) * 2));
-    made_.Add(grown);
-    if (slot.older != nullptr) {
-      for (const Superseded& version : slot.older->items()) grown->Append(version);
-      retired_.Add(slot.older);
-    }
-    slot.older = grown;
-  }
-  slot.older->Append(Superseded(*slot.record));
+  slot.older = Supersede(slot, record->tombstone());
   held_.Remove(*slot.record, value_min_);
   retired_.Add(slot.record, value_min_);
   slot.record = record;
@@ -296,7 +306,7 @@ void Tree::SetRecord(RecordPtr owned) {
 void Tree::SetOlder(std::string_view key, Older* older) {
   if (older != nullptr) made_.Add(older);
   Slot& slot = EditSlot(key);
-  if (slot.older != nullptr) retired_.Add(slot.older);
+  if (Older* before = slot.older.list()) retired_.Add(before);
   slot.older = older;
 }
 
@@ -316,7 +326,7 @@ bool Tree::RemoveBelow(Inner& node, std::string_view key) {
     if (!equal) return false;
     held_.Remove(*leaf->slots[pos].record, value_min_);
     retired_.Add(leaf->slots[pos].record, value_min_);
-    if (leaf->slots[pos].older != nullptr) retired_.Add(leaf->slots[pos].older);
+    if (Older* older = leaf->slots[pos].older.list()) retired_.Add(older);
     EraseSlot(*leaf, pos);
   }
   // Compaction removes tombstones, which must not cost a look at every record of the leaf.
@@ -373,6 +383,12 @@ void Tree::Collapse() {
   while (root_->count == 1 && !root_->children[0]->leaf) {
     retired_.Add(root_);
     root_ = static_cast<Inner*>(root_->children[0]);
+  }
+}
+
+void Tree::Reserve(std::size_t records) {
+  for (Parts* parts : {&made_, &retired_}) {
+    parts->list.records.reserve(parts->list.records.size() + records);
   }
 }
 

@@ -75,6 +75,8 @@ class Tree {
   void SetOlder(std::string_view key, Older* older);
   // The key must exist.
   void Remove(std::string_view key);
+  // The batch will replace about so many more records.
+  void Reserve(std::size_t records);
 
   void Commit(Garbage& out);
   void Rollback();
@@ -115,6 +117,7 @@ class Tree {
   Slot& EditSlot(std::string_view key);
   void SplitInner(Inner& parent, int i);
   void SplitLeaf(Inner& parent, int i, std::string_view key);
+  OlderRef Supersede(const Slot& slot, bool deleted);
   void Replace(Leaf& leaf, int pos, const Record* record);
   bool RemoveBelow(Inner& node, std::string_view key);
   void Rebalance(Inner& node, int i);

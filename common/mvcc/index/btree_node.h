@@ -20,7 +20,7 @@ constexpr Revision kNoneCreated = INT64_MAX;  // the lowest create revision of n
 // One key: its newest version, tombstones included, and those before it.
 struct Slot {
   const Record* record = nullptr;
-  Older* older = nullptr;  // null if none
+  OlderRef older{};  // null if none
 };
 
 // The bytes by which an inner node tells two children apart; shared by copies of the node.

@@ -56,7 +56,8 @@ void WarmGroup(const Inner& root, std::span<const std::string_view> keys) {
   for (std::size_t i = 0; i < keys.size(); ++i) {
     if (slots[i] == nullptr) continue;
     PrefetchLines(slots[i]->record, kForPut ? 2 * kCacheLineBytes : kWarmRecordBytes);
-    if (kForPut && slots[i]->older != nullptr) PrefetchLines(slots[i]->older, 4 * kCacheLineBytes);
+    const Older* const older = slots[i]->older.list();
+    if (kForPut && older != nullptr) PrefetchLines(older, 4 * kCacheLineBytes);
   }
 }
 

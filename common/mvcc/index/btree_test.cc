@@ -187,7 +187,7 @@ TEST(Tree, AnOlderRootStaysAsItWas) {
   tree.Commit(garbage);
   EXPECT_EQ(Total(*old).live, 1000);
   EXPECT_EQ(Find(*old, "999")->record->mod_revision(), 1001);
-  EXPECT_EQ(Find(*tree.root(), "999")->older->items().size(), 1U);
+  EXPECT_EQ(Find(*tree.root(), "999")->older.list()->items().size(), 1U);
   tree.Free(garbage);
 }
 

@@ -25,4 +25,21 @@ void Older::Append(const Superseded& version) {
   size_.store(size + 1, std::memory_order_release);
 }
 
+OlderRef OlderRef::Pack(const Record& record) {
+  COPPICE_DCHECK(CanPack(record));
+  const auto id = static_cast<std::uint64_t>(record.id().main) << kSubBits | record.id().sub;
+  OlderRef ref;
+  ref.word_ = (id << kSizeBits | record.encoded_size()) << 1 | 1;
+  return ref;
+}
+
+Superseded OlderRef::Unpack() const {
+  const std::uint64_t id = word_ >> (1 + kSizeBits);
+  Superseded version{};
+  version.main_ = static_cast<Revision>(id >> kSubBits);
+  version.sub_ = id & ((1U << kSubBits) - 1);
+  version.size_ = (word_ >> 1) & ((1U << kSizeBits) - 1);
+  return version;
+}
+
 }  // namespace coppice::mvcc

@@ -1,6 +1,8 @@
 #pragma once
 
 #include <atomic>
+#include <bit>
+#include <cstddef>
 #include <cstdint>
 #include <span>
 
@@ -11,6 +13,7 @@ namespace coppice::mvcc {
 // A version of a key that a later one replaced; its row is in the engine only.
 class Superseded {
  public:
+  Superseded() = default;
   explicit Superseded(const Record& record)
       : main_(record.id().main),
         sub_(record.id().sub),
@@ -21,6 +24,8 @@ class Superseded {
   std::size_t encoded_size() const { return size_; }
 
  private:
+  friend class OlderRef;
+
   // Not a RowId, whose padding would make this half as large again.
   Revision main_;
   std::uint32_t sub_;
@@ -54,6 +59,42 @@ class Older {
 
   std::atomic<std::uint32_t> size_{0};
   std::uint32_t capacity_;
+};
+
+// OlderRef holds a key's superseded versions in one word: none, a pointer to their list, or a single
+// put packed into the word itself. With that, deleting a key without history allocates no list.
+// It does not own the list.
+class OlderRef {
+ public:
+  OlderRef() = default;
+  OlderRef(Older* list) : word_(std::bit_cast<std::uint64_t>(list)) {}  // NOLINT: like a pointer
+
+  static bool CanPack(const Record& record) {
+    return !record.tombstone() && record.id().main >> kMainBits == 0 &&
+           record.id().sub >> kSubBits == 0 && record.encoded_size() >> kSizeBits == 0;
+  }
+  static OlderRef Pack(const Record& record);  // requires CanPack
+
+  bool operator==(std::nullptr_t) const { return word_ == 0; }
+  Older* list() const { return packed() ? nullptr : std::bit_cast<Older*>(word_); }
+  // Oldest first. The result may point to `scratch`.
+  std::span<const Superseded> items(Superseded& scratch) const {
+    if (word_ == 0) return {};
+    if (!packed()) return list()->items();
+    scratch = Unpack();
+    return {&scratch, 1};
+  }
+
+ private:
+  // From the highest bit down. The lowest bit marks a packed word.
+  static constexpr int kMainBits = 36;
+  static constexpr int kSubBits = 11;
+  static constexpr int kSizeBits = 16;
+
+  bool packed() const { return (word_ & 1) != 0; }
+  Superseded Unpack() const;
+
+  std::uint64_t word_ = 0;
 };
 
 }  // namespace coppice::mvcc
