@@ -24,9 +24,10 @@ constexpr MinorVersion kLeasesVersion = 2;     // leases, member changes, snapsh
 constexpr MinorVersion kUnixPeersVersion = 3;  // unix:// peer URLs in the member list
 constexpr MinorVersion kAuthVersion = 3;       // users and roles
 constexpr MinorVersion kReadLeasesVersion = 4;
-constexpr MinorVersion kRejoinVersion = 6;  // a voter asks for its member to be replaced
-constexpr MinorVersion kAttachVersion = 7;  // entries that copy an etcd
-constexpr MinorVersion kHealthVersion = 9;  // voters report their health to the leader
+constexpr MinorVersion kRejoinVersion = 6;         // a voter asks for its member to be replaced
+constexpr MinorVersion kAttachVersion = 7;         // entries that copy an etcd
+constexpr MinorVersion kHealthVersion = 9;         // voters report their health to the leader
+constexpr MinorVersion kCheapDeletesVersion = 15;  // a smaller memory reserve for deletes
 constexpr MinorVersion kOwnVersion = 15;
 
 // Returns "0.N", or "unknown".

@@ -17,6 +17,7 @@ coppice_library(mvcc
     hash.cc
     hash_memory.cc
     history.cc
+    large_batch.cc
     lease_index.cc
     memory_engine.cc
     memory_use.cc
@@ -31,6 +32,7 @@ coppice_library(mvcc
     store.cc
     store_state.cc
     sweep.cc
+    trial.cc
     txn.cc
     upkeep.cc
     values.cc
@@ -63,6 +65,7 @@ coppice_library(mvcc_rocksdb
     rocksdb/directory_sync.cc
     rocksdb/disk_space.cc
     rocksdb/flush_thread.cc
+    rocksdb/large_write.cc
     rocksdb/merges.cc
     rocksdb/reclaim.cc
     rocksdb/space_keeper.cc
@@ -115,6 +118,7 @@ coppice_test(mvcc_test
 
 coppice_test(mvcc_space_test
   SOURCES quota_test.cc rocksdb/directory_sync_test.cc rocksdb/full_disk_test.cc
+          rocksdb/large_write_test.cc
   DEPS mvcc_testing)
 
 coppice_test(mvcc_key_usage_test
@@ -130,6 +134,9 @@ if(NOT COPPICE_SANITIZE)
   coppice_test(mvcc_life_test LONG
     SOURCES life_test.cc
     DEPS mvcc_testing)
+  coppice_test(mvcc_footprint_test
+    SOURCES footprint_test.cc
+    DEPS mvcc_testing allocator)
 endif()
 
 coppice_test(mvcc_concurrency_test

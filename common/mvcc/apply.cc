@@ -14,11 +14,14 @@
 #include "common/mvcc/attach_codec.h"
 #include "common/mvcc/cost.h"
 #include "common/mvcc/meta.h"
+#include "common/mvcc/trial.h"
 
 namespace coppice::mvcc {
 namespace {
 
 constexpr std::size_t kRowBytes = 2048;  // a row that has more counts as several
+// A delete collects this many keys at a time, because its changes invalidate the iterator.
+constexpr std::size_t kDeleteGroup = 1024;
 
 bool HasPut(const std::vector<Op>& ops);
 bool HasPut(const TxnOp& txn) {
@@ -53,50 +56,6 @@ bool FollowWithoutGap(Revision revision, const std::vector<MirrorRow>& rows) {
   }
   return true;
 }
-
-// A command that is done in vain, to see whether all the values that it needs are in memory: the
-// state's effort is over if one is not. The operations of a transaction are all tried on the state
-// before it.
-class Trial final : public TxnWriter {
- public:
-  Trial(const ReadState& state, bool wanted) : state_(state), wanted_(wanted) {}
-
-  void Range(const RangeOp& op, RangeResult& /*out*/) override {
-    if (wanted_) Read(op);
-  }
-  void Put(const PutOp& op, PutResult& /*out*/) override {
-    if (op.ignore_value || (op.prev_kv && wanted_)) {
-      Read({.range = KeyRange::FromWire(op.key, "")});
-    }
-  }
-  void Delete(const DeleteOp& op, DeleteResult& /*out*/) override {
-    if (op.prev_kv && wanted_) Read({.range = op.range});
-  }
-
-  void Run(const PutOp& op) {
-    PutResult ignored;
-    Put(op, ignored);
-  }
-  void Run(const DeleteOp& op) {
-    DeleteResult ignored;
-    Delete(op, ignored);
-  }
-  void Run(const TxnOp& op) {
-    TxnRun run(state_, op);
-    TxnResult ignored;
-    if (run.Prepare() == Error::kNone && !state_.effort->over()) run.Execute(this, ignored);
-  }
-  void Run(const auto& /*op*/) {}  // the others need none
-
- private:
-  void Read(const RangeOp& op) {
-    RangeResult ignored;
-    if (!state_.effort->over()) ReadRange(state_, op, ignored);
-  }
-
-  const ReadState state_;
-  const bool wanted_;
-};
 
 }  // namespace
 
@@ -140,7 +99,7 @@ void BatchWriter::Reserve(std::size_t commands) {
 
 void BatchWriter::Execute(const Proposed& proposed, bool wanted, CommandResult& out) {
   const Command& command = proposed.command;
-  actor_ = &proposed.actor;
+  proposed_ = &proposed;
   wanted_ = wanted;
   dropped_ = false;
   const std::size_t left = result_bytes_left_;
@@ -166,7 +125,7 @@ bool BatchWriter::Keeps(std::uint64_t bytes) {
 
 std::uint64_t BatchWriter::KeysOf(const Command& command, bool wanted, std::uint64_t max) const {
   if (const auto* revoke = std::get_if<LeaseRevokeOp>(&command)) {
-    return KeysOfLease(*leases_.root(), revoke->id, max);
+    return KeysOfLease(*leases_.root(), revoke->id);
   }
   if (const auto* checkpoint = std::get_if<LeaseCheckpointOp>(&command)) {
     return checkpoint->items.size();
@@ -179,14 +138,7 @@ std::uint64_t BatchWriter::KeysOf(const Command& command, bool wanted, std::uint
 }
 
 bool BatchWriter::MustWait(const Command& command, bool wanted) const {
-  if (tree_.held().heads == 0) return false;
-  constexpr std::int64_t kSteps = 40'000;  // about 2 ms; what needs more is better done elsewhere
-  Effort effort(kSteps);
-  ReadState before = state();
-  before.effort = &effort;
-  Trial trial(before, wanted);
-  std::visit([&trial](const auto& op) { trial.Run(op); }, command);
-  return effort.over();
+  return tree_.held().heads != 0 && ReadsFromEngine(state(), command, wanted);
 }
 
 void BatchWriter::Passed(Index index, Term term) {
@@ -270,12 +222,29 @@ Error BatchWriter::Run(const LeaseRevokeOp& op, CommandResult& out) {
 
 void BatchWriter::DeleteKeysOf(std::int64_t lease) {
   std::vector<std::string> keys;
-  std::string_view key;
-  for (Iterator at = SeekLeaseKeys(*leases_.root(), lease); KeyOfLease(at, lease, key); at.Next()) {
-    keys.emplace_back(key);
+  do {
+    keys.clear();
+    std::string_view key;
+    Iterator at = SeekLeaseKeys(*leases_.root(), lease);
+    for (; keys.size() < kDeleteGroup && KeyOfLease(at, lease, key); at.Next()) {
+      keys.emplace_back(key);
+    }
+    if (COPPICE_MUTANT(kKeyOutlivesLease) && !keys.empty()) keys.pop_back();
+    for (const std::string& doomed : keys) DeleteKey(doomed);
+  } while (keys.size() == kDeleteGroup);
+}
+
+void BatchWriter::DeleteKey(std::string_view key) {
+  // Doubling these lists would hold them twice.
+  if (running_.size() >= kDeleteGroup && running_.size() == running_.capacity()) {
+    const auto live = static_cast<std::uint64_t>(Total(*tree_.root()).live);
+    const std::size_t more = std::min(KeysOf(proposed_->command, false, live), live) + kDeleteGroup;
+    running_.reserve(running_.size() + more);
+    tree_.Reserve(more);
   }
-  if (COPPICE_MUTANT(kKeyOutlivesLease) && !keys.empty()) keys.pop_back();
-  for (const std::string& doomed : keys) Add(Record::MakeTombstone(doomed, NextId()));
+  RecordPtr tombstone = Record::MakeTombstone(key, NextId());
+  deleted_bytes_ += sizeof(KvEngine::Write) + tombstone->encoded_size();
+  Add(std::move(tombstone));
 }
 
 // One that is gone by now is passed over.
@@ -301,9 +270,9 @@ Error BatchWriter::Run(const AuthOp& op, CommandResult& /*out*/) {
     WriteMeta(std::move(key), std::move(value));
   });
   if (change.kind != auth::Change::Kind::kTick) {
-    audit_.push_back(fmt::format("{} {} (entry {}, auth revision {})", auth::Describe(*actor_),
-                                 auth::Describe(change), after_.rules->index.value(),
-                                 after_.rules->revision));
+    audit_.push_back(fmt::format("{} {} (entry {}, auth revision {})",
+                                 auth::Describe(proposed_->actor), auth::Describe(change),
+                                 after_.rules->index.value(), after_.rules->revision));
   }
   return Error::kNone;
 }
@@ -392,7 +361,8 @@ RowId BatchWriter::NextId() const {
 
 // Returns the key's record before.
 const Record* BatchWriter::Insert(const RecordPtr& record) {
-  rows_.push_back(RowWrite(*record, buffers_.Take()));
+  // Later operations of the batch may read the row of a put, but never that of a tombstone.
+  if (!large() || !record->tombstone()) rows_.push_back(RowWrite(*record, buffers_.Take()));
   row_count_ += 1 + record->encoded_size() / kRowBytes;
   const Record* const before = tree_.Put(record);
   leases_.KeyChanged(before, *record);
@@ -450,21 +420,24 @@ void BatchWriter::Put(const PutOp& op, PutResult& out) {
 }
 
 void BatchWriter::Delete(const DeleteOp& op, DeleteResult& out) {
-  std::vector<RecordPtr> doomed;
-  Iterator it = Iterator::Live(*tree_.root());
-  if (!op.range.Empty()) {
-    for (it.Seek(op.range.begin); it.valid() && !Beyond(op.range, it.key()); it.Next()) {
-      doomed.push_back(RecordPtr::Share(it.slot().record));
+  out.deleted = 0;
+  std::vector<const Record*> doomed;  // valid until the batch ends
+  for (bool more = !op.range.Empty(); more; more = doomed.size() == kDeleteGroup) {
+    Iterator it = Iterator::Live(*tree_.root());
+    it.Seek(doomed.empty() ? std::string_view(op.range.begin) : doomed.back()->key());
+    doomed.clear();
+    for (; doomed.size() < kDeleteGroup && it.valid() && !Beyond(op.range, it.key()); it.Next()) {
+      doomed.push_back(it.slot().record);
     }
-  }
-  for (const RecordPtr& record : doomed) {
-    if (op.prev_kv && Keeps(FramedSize(*record))) {
-      RecordPtr loaded;
-      AppendFramed(out.prev_kvs, kPrevKvsTag, WithValue(state(), *record, loaded)->encoded());
+    for (const Record* record : doomed) {
+      if (op.prev_kv && Keeps(FramedSize(*record))) {
+        RecordPtr loaded;
+        AppendFramed(out.prev_kvs, kPrevKvsTag, WithValue(state(), *record, loaded)->encoded());
+      }
+      DeleteKey(record->key());
     }
-    Add(Record::MakeTombstone(record->key(), NextId()));
+    out.deleted += std::ssize(doomed);
   }
-  out.deleted = static_cast<std::int64_t>(doomed.size());
   out.revision = after_.revision + (running_.empty() ? 0 : 1);
 }
 
@@ -472,6 +445,8 @@ void BatchWriter::FinishRevision() {
   if (running_.empty()) return;
   auto batch = std::make_shared<EventBatch>();
   batch->revision = ++after_.revision;
+  // The estimate in DeleteKey may have been far too high.
+  if (running_.capacity() / 2 > running_.size()) running_.shrink_to_fit();
   batch->events.swap(running_);
   batch->bytes = sizeof(EventBatch);
   for (Event& event : batch->events) {
@@ -486,6 +461,7 @@ void BatchWriter::FinishRevision() {
 }
 
 std::vector<KvEngine::Write> BatchWriter::TakeWrites() {
+  if (large()) rows_ = std::vector<KvEngine::Write>();
   std::move(meta_.begin(), meta_.end(), std::back_inserter(rows_));
   return std::move(rows_);
 }

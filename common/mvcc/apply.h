@@ -75,7 +75,9 @@ class BatchWriter final : public TxnWriter {
   std::uint64_t KeysOf(const Command& command, bool wanted, std::uint64_t max) const;
   // Whether the command has to read from the engine.
   bool MustWait(const Command& command, bool wanted) const;
-  // Everything for the engine; call once, at the end.
+  // Whether it deletes so much that its rows must be written from its events, as a LargeBatch.
+  bool large() const { return deleted_bytes_ > kDeletedBytesMax; }
+  // Everything for the engine, or only the meta rows if it is large. Call once, at the end.
   std::vector<KvEngine::Write> TakeWrites();
 
   // TxnWriter:
@@ -84,6 +86,8 @@ class BatchWriter final : public TxnWriter {
   void Delete(const DeleteOp& op, DeleteResult& out) override;
 
  private:
+  static constexpr std::size_t kDeletedBytesMax = 1U << 20;
+
   Error Refusal(const Proposed& proposed) const;
   Error Run(const PutOp& op, CommandResult& out);
   Error Run(const DeleteOp& op, CommandResult& out);
@@ -100,6 +104,7 @@ class BatchWriter final : public TxnWriter {
   void Stage(const AttachOp& op, Attachment& next);
   void EndLoad(Revision revision, Attachment& next);
   void DeleteKeysOf(std::int64_t lease);
+  void DeleteKey(std::string_view key);
   ReadState state() const;
   bool Keeps(std::uint64_t bytes);
   RowId NextId() const;
@@ -115,16 +120,17 @@ class BatchWriter final : public TxnWriter {
   const Discarded& discarded_;
   AppliedState after_;
   std::size_t result_bytes_left_;
-  const Actor* actor_ = nullptr;  // of the running command
-  bool wanted_ = false;           // the running command's result
-  bool dropped_ = false;          // it was too much
-  std::vector<Event> running_;    // of the revision being made
+  const Proposed* proposed_ = nullptr;  // the running command
+  bool wanted_ = false;                 // the running command's result
+  bool dropped_ = false;                // it was too much
+  std::vector<Event> running_;          // of the revision being made
   std::vector<EventBatchPtr> events_;
   std::vector<Revision> compactions_;
   std::vector<LeaseChange> lease_changes_;
   std::vector<std::string> audit_;
   std::vector<KvEngine::Write> rows_;
   std::size_t row_count_ = 0;
+  std::size_t deleted_bytes_ = 0;  // of the rows that DeleteKey would add to rows_
   Revision loaded_ = 0;
   std::vector<KvEngine::Write> meta_;
 };

@@ -14,7 +14,11 @@ struct Node;
 struct Footprint {
   std::uint64_t index = 0;   // nodes, keys, superseded versions, and values that are never evicted
   std::uint64_t values = 0;  // values that can be evicted
-  std::uint64_t deletion = 0;  // what one command that deletes all keys would allocate
+  std::uint64_t nodes = 0;   // the part of `index` that a change of all keys copies
+  // Of one command that deletes all keys:
+  std::uint64_t deletion = 0;      // what it allocates besides those copies
+  std::uint64_t old_deletion = 0;  // the same in releases before 0.15
+  std::uint64_t tombstones = 0;    // the encoded size of its records
 
   void Add(const Node& node);
   void Add(const Separator& separator);

@@ -6,6 +6,7 @@
 
 #include "common/auth/rows.h"
 #include "common/mvcc/attach_codec.h"
+#include "common/mvcc/large_batch.h"
 #include "common/mvcc/leases.h"
 #include "common/mvcc/meta.h"
 #include "common/mvcc/quota.h"
@@ -246,12 +247,19 @@ MemoryUse GenerationImpl::Memory() const {
   const Rank total = Total(*tree.root());
   ReadView view;
   view.leases = leases.root();
+  const auto lease_count = static_cast<std::uint64_t>(LeaseCount(view));
   MemoryUse use;
   use.keys = static_cast<std::uint64_t>(total.live);
   use.index = of_keys.index + total.bytes / kRowBytesPerIndexByte + of_leases.index +
-              of_leases.values + kLessorBytes * static_cast<std::uint64_t>(LeaseCount(view));
+              of_leases.values + kLessorBytes * lease_count;
   use.values = of_keys.values;
-  if (use.keys > 0) use.key_delete_cost = of_keys.deletion / use.keys;
+  if (use.keys == 0) return use;
+  use.leased_keys = static_cast<std::uint64_t>(Total(*leases.root()).live) - lease_count;
+  // A leased key also leaves the lease index, whose list of garbage is then appended to the other.
+  const std::uint64_t detaching = of_leases.nodes + 3 * sizeof(void*) * use.leased_keys;
+  use.key_delete_cost = (of_keys.nodes + of_keys.deletion + detaching) / use.keys;
+  use.old_key_delete_cost = (of_keys.nodes + of_keys.old_deletion) / use.keys;
+  use.tombstone_size = of_keys.tombstones / use.keys;
   return use;
 }
 
@@ -280,6 +288,14 @@ Status GenerationImpl::Write(const std::vector<KvEngine::Write>& writes) {
   }
   unflushed_bytes += bytes;
   history_bytes += history;
+  return OkStatus();
+}
+
+Status GenerationImpl::Write(const LargeBatch& batch) {
+  bool durable = false;
+  COPPICE_RETURN_IF_ERROR(engine->ApplyLarge(batch, durable));
+  if (!durable) unflushed_bytes += StoredRowBytes(batch.rows(), batch.record_bytes());
+  history_bytes += batch.record_bytes() + kQuotaRowBytes * batch.rows();
   return OkStatus();
 }
 

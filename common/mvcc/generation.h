@@ -49,6 +49,7 @@ struct GenerationImpl final : Generation {
   ValueBudget BudgetOfValues(const StoreOptions& options, const MemoryUse& use) const;
 
   Status Write(const std::vector<KvEngine::Write>& writes);
+  Status Write(const LargeBatch& batch);
   // `applied` is written. Marks it flushed.
   Status Flush(Index applied, Status (KvEngine::*flush)() = &KvEngine::Flush);
   Status ScanMeta(std::string_view prefix,

@@ -79,6 +79,10 @@ void AddPredecessors(const ReadState& state, EventBatch& batch, const HistoryLim
     if (Creates(*event.record)) continue;
     const Slot* slot = Find(*state.root, event.record->key());
     COPPICE_CHECK(slot != nullptr, "a row that is not compacted has its key in the index");
+    // The copies of a large delete's tombstones make room for their predecessors.
+    if (slot->record->tombstone() && slot->record->id() == event.record->id()) {
+      event.record = RecordPtr::Share(slot->record);
+    }
     // Before the transaction, whatever else it did with the key.
     const Version before = VersionBefore(*slot, {batch.revision, 0});
     if (!before.exists) continue;

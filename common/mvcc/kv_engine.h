@@ -13,6 +13,7 @@ namespace coppice::mvcc {
 
 class Checkpoint;
 class KvSnapshot;
+class LargeBatch;
 
 // Ordered, transactional key-value storage below the Store: RocksDB (rocksdb_engine.h) or memory
 // (memory_engine.h, which models flush and crash). Two column families.
@@ -32,6 +33,9 @@ class KvEngine {
   // writing there. Of this alone, Unavailable: it stalls until what came before is on disk. Nothing
   // was written; it is to be tried again soon.
   virtual Status Apply(std::span<const Write> batch) = 0;
+  // As Apply, but it may wait for the disk in order to save memory. It sets `flushed` if success
+  // means that the batch is durable. By default it copies the rows and calls Apply.
+  virtual Status ApplyLarge(const LargeBatch& batch, bool& flushed);
   // Whether Apply would answer that it stalls: to be asked before the batch is made once more.
   // Thread: Apply's.
   virtual bool Stalled() const = 0;

@@ -4,7 +4,6 @@
 #include <vector>
 
 #include "common/base/coding.h"
-#include "common/mvcc/cost.h"
 #include "common/mvcc/leases.h"
 
 namespace coppice::mvcc {
@@ -121,11 +120,12 @@ auth::LeaseKeys LeaseKeysOf(const ReadView& view) {
   return LeaseKeysOf(RootOf(view));
 }
 
-std::uint64_t KeysOfLease(const Inner& root, std::int64_t id, std::uint64_t max) {
-  const KeyRange range{
-      .begin = TreeKey(kKeyTag, id),
-      .end = TreeKey(kKeyTag, static_cast<std::int64_t>(static_cast<std::uint64_t>(id) + 1))};
-  return range.Empty() ? max : KeysWithin(root, range, max);
+std::uint64_t KeysOfLease(const Inner& root, std::int64_t id) {
+  const std::uint64_t next = static_cast<std::uint64_t>(id) + 1;
+  const std::string end =
+      next == 0 ? std::string(1, kKeyTag + 1) : TreeKey(kKeyTag, static_cast<std::int64_t>(next));
+  return static_cast<std::uint64_t>(CountBefore(root, end) -
+                                    CountBefore(root, TreeKey(kKeyTag, id)));
 }
 
 bool FindLease(const ReadView& view, std::int64_t id, Lease& lease) {

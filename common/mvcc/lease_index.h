@@ -52,7 +52,7 @@ Iterator SeekLeaseKeys(const Inner& root, std::int64_t id);
 // false.
 bool KeyOfLease(const Iterator& at, std::int64_t id, std::string_view& key);
 auth::LeaseKeys LeaseKeysOf(const Inner& root);
-// As KeysWithin (cost.h).
-std::uint64_t KeysOfLease(const Inner& root, std::int64_t id, std::uint64_t max);
+// The number of the lease's keys.
+std::uint64_t KeysOfLease(const Inner& root, std::int64_t id);
 
 }  // namespace coppice::mvcc

@@ -6,8 +6,25 @@
 
 namespace coppice::mvcc {
 
-MemoryDemand MemoryUse::demand() const {
-  return {index, std::min(keys, kDeleteKeysReserved) * key_delete_cost};
+std::uint64_t MemoryUse::reserved_keys() const {
+  if (for_old_release || key_delete_cost == 0) return std::min(keys, kOldDeleteKeysReserved);
+  // A lease's expiry can be neither refused nor split.
+  return std::min(
+      keys, std::max(leased_keys, kOldDeleteKeysReserved * old_key_delete_cost / key_delete_cost));
+}
+
+std::uint64_t RoomForRows(const MemoryPlan& plan, const MemoryUse& use, std::uint64_t keys) {
+  const std::uint64_t held = use.index + use.values + keys * use.key_delete_cost;
+  return plan.store_bytes - std::min(plan.store_bytes, held);
+}
+
+std::uint64_t DiskForDelete(const MemoryPlan& plan, const MemoryUse& use) {
+  const std::uint64_t keys = use.reserved_keys();
+  const std::uint64_t bytes = keys * use.tombstone_size;
+  // The margin is for the writes that precede the alarm.
+  const bool fits =
+      BufferedRowBytes(keys, bytes) + plan.margin_bytes <= RoomForRows(plan, use, keys);
+  return fits ? 0 : StoredRowBytes(keys, bytes);
 }
 
 std::uint64_t RoomForValues(const MemoryPlan& plan, const MemoryUse& use,
@@ -21,15 +38,16 @@ std::uint64_t RoomForValues(const MemoryPlan& plan, const MemoryUse& use,
 }
 
 std::uint64_t DeletableKeys(const MemoryPlan& plan, const MemoryUse& use) {
-  if (use.key_delete_cost == 0) return UINT64_MAX;
+  const std::uint64_t cost = use.delete_cost();
+  if (cost == 0) return UINT64_MAX;
   const auto keys_beside = [&](std::uint64_t held) {
     // The margin is granted on top, in case the writes before the alarm have used it all, and so
     // that a store which is far too large can still shrink.
     const std::uint64_t room = plan.store_bytes - std::min(plan.store_bytes, held);
-    return room / use.key_delete_cost + plan.margin_bytes / use.key_delete_cost + 1;
+    return room / cost + plan.margin_bytes / cost + 1;
   };
   // Values have yielded to the reserve, but not to more.
-  const std::uint64_t keys = std::max(std::min(keys_beside(use.index), kDeleteKeysReserved),
+  const std::uint64_t keys = std::max(std::min(keys_beside(use.index), use.reserved_keys()),
                                       keys_beside(use.index + use.values));
   return keys >= use.keys ? UINT64_MAX : keys;
 }
@@ -43,10 +61,14 @@ bool MayLoad(const MemoryPlan& plan, const MemoryUse& use) {
 }
 
 std::string DescribeVoterShortage(const MemoryPlan& plan, const MemoryUse& use) {
+  MemoryUse upgraded = use;
+  upgraded.for_old_release = false;
+  const bool upgrade_helps = use.for_old_release && plan.Fits(upgraded.demand());
   return fmt::format(
       "out of memory: {} keys and their history need a --memory-limit of {}, and this voter has "
-      "{}. Raise the limit, or delete keys and compact",
-      use.keys, FormatMiB(plan.LimitFor(use.demand())), FormatMiB(plan.flags.limit));
+      "{}. Raise the limit, or delete keys and compact{}",
+      use.keys, FormatMiB(plan.LimitFor(use.demand())), FormatMiB(plan.flags.limit),
+      upgrade_helps ? ". The data fits once the cluster version is 0.15" : "");
 }
 
 std::string DescribeLearnerShortage(const MemoryPlan& plan, const MemoryUse& use) {

@@ -10,18 +10,42 @@
 // (docs/internals/adr/0042-memory-limit.md). Pure.
 namespace coppice::mvcc {
 
-// Memory is always reserved for one request that deletes this many keys.
-constexpr std::uint64_t kDeleteKeysReserved = 2'000'000;
+// Releases before 0.15 reserve memory for deleting at most this many keys. Only leased keys make
+// the reserve larger than theirs, so that their stores still fit after an upgrade.
+constexpr std::uint64_t kOldDeleteKeysReserved = 2'000'000;
 
 // In bytes, with the allocator's rounding.
 struct MemoryUse {
-  std::uint64_t index = 0;            // keys, history, leases and the engine's block index
-  std::uint64_t values = 0;           // values that can be evicted
-  std::uint64_t keys = 0;             // the number of live keys
-  std::uint64_t key_delete_cost = 0;  // the average
+  std::uint64_t index = 0;        // keys, history, leases and the engine's block index
+  std::uint64_t values = 0;       // values that can be evicted
+  std::uint64_t keys = 0;         // the number of live keys
+  std::uint64_t leased_keys = 0;  // of those
+  // Averages for one key:
+  std::uint64_t key_delete_cost = 0;
+  std::uint64_t old_key_delete_cost = 0;  // in releases before 0.15
+  std::uint64_t tombstone_size = 0;
+  bool for_old_release = false;  // deletes must also fit such a release
 
-  MemoryDemand demand() const;
+  std::uint64_t delete_cost() const {
+    return for_old_release ? old_key_delete_cost : key_delete_cost;
+  }
+  std::uint64_t reserved_keys() const;  // that one command can delete while the store fits
+  MemoryDemand demand() const { return {index, reserved_keys() * delete_cost()}; }
 };
+
+// The most that rows take in an SST file or a write batch, given the encoded size of their records.
+constexpr std::uint64_t StoredRowBytes(std::uint64_t rows, std::uint64_t record_bytes) {
+  return record_bytes + 28 * rows;
+}
+// What they take in a write batch and in the memtable together.
+constexpr std::uint64_t BufferedRowBytes(std::uint64_t rows, std::uint64_t record_bytes) {
+  return 2 * StoredRowBytes(rows, record_bytes);
+}
+// The memory that is left for the rows of a command that deletes `keys`.
+std::uint64_t RoomForRows(const MemoryPlan& plan, const MemoryUse& use, std::uint64_t keys);
+// The free disk space without which the reserved delete cannot be applied: 0 if its rows fit in
+// memory.
+std::uint64_t DiskForDelete(const MemoryPlan& plan, const MemoryUse& use);
 
 // The memory that evictable values may take. `fragmented_bytes` is what the allocator wastes now.
 std::uint64_t RoomForValues(const MemoryPlan& plan, const MemoryUse& use,

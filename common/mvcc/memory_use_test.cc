@@ -74,8 +74,9 @@ TEST(MemoryUse, ValuesYieldToTheIndexAlsoAtARestart) {
   PutNumbered(store, "large", 100, 20'000);
   const std::uint64_t before = store.store().Memory().values;
   EXPECT_GT(before, kSmallStoreBytes / 2);
-  PutNumbered(store, "small", 1500, 1);
+  PutNumbered(store, "small", 3000, 1);
   for (int pass = 0; pass < 2; ++pass) {
+    store.store().upkeep().ReserveForOldRelease(false);
     const MemoryUse use = store.store().Memory();
     EXPECT_LT(use.values, before / 2);
     EXPECT_LE(use.index + use.demand().deletion + use.values, kSmallStoreBytes);
@@ -126,18 +127,41 @@ TEST(MemoryUse, ASnapshotThatDoesNotFitBesideTheStoreIsNotIndexed) {
 
 TEST(MemoryUse, ADeleteBeyondTheReserveNeedsFreeMemory) {
   const MemoryPlan plan = PlanMemory({.limit = 6ULL << 30});
-  const MemoryUse use{
-      .index = 2'500'000'000, .values = 1'000'000'000, .keys = 10'000'000, .key_delete_cost = 600};
+  const MemoryUse use{.index = 2'500'000'000,
+                      .values = 1'000'000'000,
+                      .keys = 15'000'000,
+                      .key_delete_cost = 150,
+                      .old_key_delete_cost = 600};
   EXPECT_TRUE(plan.Fits(use.demand()));
-  EXPECT_GE(DeletableKeys(plan, use), kDeleteKeysReserved);
+  EXPECT_EQ(use.demand().deletion, kOldDeleteKeysReserved * 600) << "an upgrade needs no more";
+  EXPECT_GE(DeletableKeys(plan, use), 8'000'000U);
   EXPECT_LT(DeletableKeys(plan, use), use.keys);
   EXPECT_EQ(DeletableKeys(PlanMemory({.limit = 16ULL << 30}), use), UINT64_MAX);
+}
+
+TEST(MemoryUse, TheReserveCoversAnyNumberOfLeasedKeys) {
+  const MemoryUse use{.keys = 30'000'000,
+                      .leased_keys = 20'000'000,
+                      .key_delete_cost = 200,
+                      .old_key_delete_cost = 500};
+  EXPECT_EQ(use.reserved_keys(), use.leased_keys);
+}
+
+TEST(MemoryUse, DiskSpaceIsKeptForADeleteOnlyIfItsRowsDoNotFitInMemory) {
+  const MemoryUse use{.index = 400'000'000,
+                      .keys = 2'500'000,
+                      .key_delete_cost = 145,
+                      .old_key_delete_cost = 470,
+                      .tombstone_size = 32};
+  EXPECT_GT(DiskForDelete(PlanMemory({.limit = 1U << 30}), use), use.keys * use.tombstone_size);
+  EXPECT_EQ(DiskForDelete(PlanMemory({.limit = 2U << 30}), use), 0U);
 }
 
 TEST(MemoryUse, AStoreThatIsTooLargeIsDeletedInParts) {
   const MemoryPlan plan = PlanMemory({.limit = 128U << 20});
   for (const std::uint64_t index : {60U << 20, 600U << 20}) {
-    const MemoryUse use{.index = index, .keys = 400'000, .key_delete_cost = 500};
+    const MemoryUse use{
+        .index = index, .keys = 400'000, .key_delete_cost = 500, .old_key_delete_cost = 1500};
     EXPECT_GT(DeletableKeys(plan, use), 5'000U);
     EXPECT_LT(DeletableKeys(plan, use), 30'000U);
   }

@@ -5,6 +5,7 @@
 #include "common/auth/change.h"
 #include "common/base/check.h"
 #include "common/base/prefetch.h"
+#include "common/mvcc/large_batch.h"
 #include "common/mvcc/meta.h"
 #include "common/mvcc/quota.h"
 #include "common/mvcc/rows.h"
@@ -181,6 +182,31 @@ StatusOr<std::size_t> StoreImpl::Execute(const ApplyInput& input, BatchWriter& b
   return passed;
 }
 
+Status StoreImpl::Write(BatchWriter& batch) {
+  std::vector<KvEngine::Write> writes = batch.TakeWrites();
+  if (batch.large()) {
+    std::uint64_t keys = 0;
+    for (const EventBatchPtr& revision : batch.events()) keys += revision->events.size();
+    const std::uint64_t room = RoomForRows(state_.options().memory, state_.memory(), keys);
+    return state_.current().Write(LargeBatch(batch.events(), writes, room));
+  }
+  Status status = state_.current().Write(writes);
+  row_buffers_.Recycle(std::move(writes));
+  return status;
+}
+
+void StoreImpl::Rollback(BatchWriter& batch, ApplyOutput& out) {
+  GenerationImpl& current = state_.current();
+  current.tree.Rollback();
+  current.leases.Rollback();
+  batch.events().clear();
+  // The next attempt needs the memory of these events.
+  while (batch.large() && state_.discarded().Free(SIZE_MAX)) {
+  }
+  out.Clear();
+  out.applied = current.state.applied;
+}
+
 Status StoreImpl::Apply(const ApplyInput& input, ApplyOutput& out) {
   GenerationImpl& current = state_.current();
   out.Clear();
@@ -189,6 +215,10 @@ Status StoreImpl::Apply(const ApplyInput& input, ApplyOutput& out) {
                     current.state, state_.discarded(), input.result_bytes_max);
   const ReadFailure reads;
   const StatusOr<std::size_t> passed = Execute(input, batch, out);
+  if (batch.large() && !input.may_wait) {
+    Rollback(batch, out);
+    out.too_long = true;
+  }
   if (out.too_long) return OkStatus();
   if (passed.ok() && *passed == input.entries.size()) {
     for (const MetaWrite& write : input.meta) {
@@ -202,20 +232,13 @@ Status StoreImpl::Apply(const ApplyInput& input, ApplyOutput& out) {
   batch.WriteMeta(std::string(kMetaApplied),
                   EncodeApplied({after.applied, after.term, after.revision}));
   Status status = passed.ok() ? WaitForReader(reads.status()) : passed.status();
-  if (status.ok()) {
-    std::vector<KvEngine::Write> writes = batch.TakeWrites();
-    status = current.Write(writes);
-    row_buffers_.Recycle(std::move(writes));
-  }
+  if (status.ok()) status = Write(batch);
   if (status.ok() && input.flush_rules && after.rules != current.state.rules) {
     // flushed() must not pass the newest view.
     status = current.Flush(current.state.applied, &KvEngine::TryFlush);
   }
   if (!status.ok()) {
-    current.tree.Rollback();
-    current.leases.Rollback();
-    out.Clear();
-    out.applied = current.state.applied;
+    Rollback(batch, out);
     return status;
   }
   upkeep_.NoteWritten(rows);

@@ -146,7 +146,7 @@ struct ApplyInput {
   Index wanted_last{UINT64_MAX};
   std::size_t result_bytes_max = SIZE_MAX;  // of all results; one that passes it is dropped
   std::uint64_t keys_max = UINT64_MAX;      // that its commands walk over
-  bool may_wait = true;  // for the disk, where a command needs a value that is not in memory
+  bool may_wait = true;  // for the disk, to read an evicted value or to write a large delete
   std::size_t rows_max = SIZE_MAX;  // that it writes; a row counts again for each 2 KiB
   // If the entry changes the rules, KvEngine::TryFlush must succeed before the view is published.
   // Only for a single entry, which can be written again after a failed flush.
@@ -168,7 +168,8 @@ struct ApplyOutput {
   std::vector<EventBatchPtr> events;                     // one per revision made
   std::vector<LeaseChange> leases;                       // in their order
   Index applied;  // the last entry done: the input's last unless a bound was reached
-  // The first entry alone walks over more than `keys_max`, or has to wait: nothing was done.
+  // The first entry alone walks over more than `keys_max`, or the batch has to wait: nothing was
+  // done.
   bool too_long = false;
   bool alarms_changed = false;
   bool attachment_changed = false;

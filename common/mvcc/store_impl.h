@@ -89,7 +89,7 @@ class StoreImpl final : public Store {
   ValueFigures Values() const override {
     return {state_.Visit().view().value_bytes, state_.recalls().count()};
   }
-  MemoryUse Memory() const override { return state_.Visit().view().memory; }
+  MemoryUse Memory() const override { return state_.AdmittedMemory(); }
   std::string MemoryShortage() const override;
   std::shared_ptr<KvEngine> engine() override {
     const std::shared_ptr<GenerationImpl> newest = state_.Newest();
@@ -99,6 +99,8 @@ class StoreImpl final : public Store {
  private:
   StatusOr<std::size_t> Execute(const ApplyInput& input, BatchWriter& batch, ApplyOutput& out);
   bool HasMemoryFor(const Command& command, const BatchWriter& batch, bool is_short);
+  Status Write(BatchWriter& batch);
+  void Rollback(BatchWriter& batch, ApplyOutput& out);
 
   StoreState state_;
   Hasher hasher_{state_};

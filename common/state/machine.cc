@@ -95,7 +95,7 @@ Status Machine::LoadVersion() {
   if (!record.empty() && !replica::DecodeClusterVersion(record, *version)) {
     return MakeStatus(StatusCode::kDataLoss, "the cluster version in the store is malformed");
   }
-  version_ = std::move(version);
+  SetVersion(std::move(version));
   RaiseStorage(VersionFor(*membership_));
   store_.Visit([this](const mvcc::ReadView& view) {
     if (mvcc::LeaseCount(view) > 0) RaiseStorage(kLeasesVersion);
@@ -148,6 +148,11 @@ replica::TermStartsPtr Machine::PlanTerms(std::span<const EntryPtr> entries,
   if (terms == terms_) return nullptr;
   rows.push_back({std::string(replica::kTermStartsKey), replica::EncodeTermStarts(*terms)});
   return terms;
+}
+
+void Machine::SetVersion(replica::ClusterVersionPtr version) {
+  version_ = std::move(version);
+  store_.upkeep().ReserveForOldRelease(version_->HasReleaseBefore(kCheapDeletesVersion));
 }
 
 void Machine::RaiseStorage(MinorVersion needed) {
@@ -230,7 +235,7 @@ Status Machine::Install(std::unique_ptr<mvcc::Generation> snapshot) {
 replica::RegistryChangesPtr Machine::Took(Output& out) {
   if (!out.registry.refused.empty()) COPPICE_LOG(kWarn, "registry: {}", out.registry.refused);
   for (const mvcc::MetaWrite& row : out.rows) registry_.Take(row);
-  if (out.version != nullptr) version_ = std::move(out.version);
+  if (out.version != nullptr) SetVersion(std::move(out.version));
   if (out.terms != nullptr) terms_ = std::move(out.terms);
   if (!out.store.leases.empty()) RaiseStorage(kLeasesVersion);
   if (out.rules_changed) {

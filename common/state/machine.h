@@ -98,6 +98,7 @@ class Machine {
   PrefixChange PlanPrefixChange(const Entry& entry, std::vector<mvcc::MetaWrite>& rows) const;
   replica::TermStartsPtr PlanTerms(std::span<const EntryPtr> entries,
                                    std::vector<mvcc::MetaWrite>& rows) const;
+  void SetVersion(replica::ClusterVersionPtr version);
   void RaiseStorage(MinorVersion needed);
 
   mvcc::Store& store_;

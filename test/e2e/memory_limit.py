@@ -79,7 +79,7 @@ def small_keys_raise_the_alarm_once_no_quorum_has_room(cluster):
     assert [alarm["memberID"] for alarm in alarms(cluster)] == [2 ** 64 - 1]
     refused = releases.try_ctl(cluster, "v1", "put", "k", "v")
     assert "Error: etcdserver: mvcc: database space exceeded\n" in refused.stderr, refused
-    assert count(cluster, "v3") > LIMIT_MIB * 400
+    assert count(cluster, "v3") > LIMIT_MIB * 1000
     health = releases.try_ctl(cluster, "v3", "endpoint", "health", program=COPPICECTL)
     for text in (cluster.log_text("v3"), " ".join(status["errors"]), health.stdout + health.stderr,
                  harness.http_get(cluster.node("v3").metrics, "/health")[1]):
@@ -125,7 +125,7 @@ def a_backlog_raises_no_alarm_for_deleted_keys(cluster):
 
 def a_store_over_the_limit_is_deleted_in_parts():
     with harness.coppice(1) as cluster:
-        put(cluster, "k/", LIMIT_MIB * 1500, 64)
+        put(cluster, "k/", LIMIT_MIB * 2200, 64)
         cluster.stop(["v1"])
         start(cluster, "v1", LIMIT_MIB)
         cluster.wait_ready(["v1"], PATIENCE_S)

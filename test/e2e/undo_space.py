@@ -157,7 +157,7 @@ def an_attached_etcd_counts():
 
 
 def tiny_keys_stop_at_the_memory_limit():
-    extract = save_backup(200_000, 60)
+    extract = save_backup(300_000, 60)
     with serve("Coppice", "--memory-limit=128MiB") as store:
         stops(store, *extract, cause="--memory-limit")
 

@@ -26,7 +26,7 @@ CONSUMERS = [["clients.py", "python", "etcdctl", "go", "old_go", "java", "rust"]
 DEPLOYMENT: list[list[str]] = [
     ["helm.py"], ["containers.py"],
     ["kube_store.py"], ["kube_manual.py"], ["nginx.py", "long"],
-    ["haproxy.py"], ["memory_limit.py"], ["space_long.py"], ["file_systems.py"],
+    ["haproxy.py"], ["memory_limit.py"], ["mass_delete.py"], ["space_long.py"], ["file_systems.py"],
     ["tracing_otlp.py"],
     ["monitoring.py"],
     ["status_browser.py"], ["capacity.py"],

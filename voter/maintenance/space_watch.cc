@@ -86,16 +86,18 @@ void SpaceWatch::CheckMemory(bool failing) {
 void SpaceWatch::CheckDisk() {
   const StoreDisk disk = MeasureStoreDisk(disk_, options_.data_dir + "/member");
   log_free_bytes_ = disk_.FreeBytes(options_.data_dir + "/member/wal").value_or(UINT64_MAX);
-  const std::uint64_t unflushed = store_.upkeep().unflushed_bytes();
+  // The next flush must fit, and so must a delete whose rows cannot wait in memory.
+  const std::uint64_t owed =
+      store_.upkeep().unflushed_bytes() + mvcc::DiskForDelete(options_.memory, store_.Memory());
   const std::uint64_t free_bytes =
-      std::min(log_free_bytes_, disk.free_bytes - std::min(disk.free_bytes, unflushed));
+      std::min(log_free_bytes_, disk.free_bytes - std::min(disk.free_bytes, owed));
   const std::uint64_t needed =
       mvcc::kShortOfDiskBytes + (state_.short_of_disk ? kDiskHysteresis : 0);
   const auto lacks = [&](std::uint64_t free, std::uint64_t wanted, bool gets_reserve) {
     return free < wanted && wanted - free > (gets_reserve ? disk.reserved_bytes : 0);
   };
   // The log can count on the reserve only when the store is about to release it.
-  state_.short_of_disk = lacks(disk.free_bytes, needed + unflushed, true) ||
+  state_.short_of_disk = lacks(disk.free_bytes, needed + owed, true) ||
                          lacks(log_free_bytes_, needed, disk.free_bytes < mvcc::kShortOfDiskBytes);
   const bool low = free_bytes < kDiskLow + (state_.low_on_disk ? kDiskHysteresis : 0);
   if (std::exchange(state_.low_on_disk, low) == low) return;

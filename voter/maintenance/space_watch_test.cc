@@ -76,6 +76,15 @@ TEST_F(SpaceWatchTest, AShortageInABacklogCountsOnlyIfItStopsApply) {
   EXPECT_TRUE(watch_.Step(kSecond, Term(), true).short_of_memory);
 }
 
+TEST_F(SpaceWatchTest, TheDiskMustHoldADeleteThatMemoryCannot) {
+  ASSERT_TRUE(disk_.CreateDirectories("d/member/store").ok());
+  disk_.SetCapacity((32U << 20) + 50'000);
+  EXPECT_FALSE(Follow(kSecond).short_of_disk);
+  Put(60'000, 0);
+  ASSERT_TRUE(store_->upkeep().Flush().ok());
+  EXPECT_TRUE(Follow(2 * kSecond).short_of_disk);
+}
+
 TEST_F(SpaceWatchTest, WatchesTheStoreThatASnapshotInstalled) {
   disk_.SetCapacity(1000);
   ASSERT_TRUE(disk_.CreateDirectories("d/member").ok());

@@ -191,5 +191,25 @@ TEST(Tree, AnOlderRootStaysAsItWas) {
   tree.Free(garbage);
 }
 
+TEST(OlderRef, ADeleteKeepsTheVersionWhetherOrNotItCanBePacked) {
+  for (const Revision main : {(Revision{1} << 36) - 1, Revision{1} << 36}) {
+    for (const std::uint32_t sub : {2047U, 2048U}) {
+      for (const std::size_t size : {65'500U, 65'536U}) {
+        const std::string value(size, 'v');
+        const RecordPtr put = Record::Make({"k", value, 2, {main, sub}, 1});
+        Tree tree;
+        tree.Put(put);
+        tree.Put(Record::MakeTombstone("k", {main + 1, 0}));
+        Superseded scratch{};
+        const auto versions = Find(*tree.root(), "k")->older.items(scratch);
+        ASSERT_EQ(versions.size(), 1U);
+        EXPECT_EQ(versions[0].id(), put->id());
+        EXPECT_EQ(versions[0].encoded_size(), put->encoded_size());
+        EXPECT_FALSE(versions[0].tombstone());
+      }
+    }
+  }
+}
+
 }  // namespace
 }  // namespace coppice::mvcc

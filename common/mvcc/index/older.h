@@ -61,9 +61,9 @@ class Older {
   std::uint32_t capacity_;
 };
 
-// OlderRef holds a key's superseded versions in one word: none, a pointer to their list, or a single
-// put packed into the word itself. With that, deleting a key without history allocates no list.
-// It does not own the list.
+// OlderRef holds a key's superseded versions in one word: none, a pointer to their list, or a
+// single put packed into the word itself. With that, deleting a key without history allocates no
+// list. It does not own the list.
 class OlderRef {
  public:
   OlderRef() = default;

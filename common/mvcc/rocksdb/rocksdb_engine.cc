@@ -16,6 +16,7 @@
 #include "common/base/log.h"
 #include "common/mvcc/rocksdb/directory_sync.h"
 #include "common/mvcc/rocksdb/flush_thread.h"
+#include "common/mvcc/rocksdb/large_write.h"
 #include "common/mvcc/rocksdb/private_files.h"
 #include "common/mvcc/rocksdb/reclaim.h"
 #include "common/mvcc/rocksdb/rocksdb_activity.h"
@@ -263,6 +264,23 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
                                          : batch_.Put(Handle(write.family), write.key, write.value);
       if (!status.ok()) return ToStatus(status);
     }
+    return WriteToMemtables(erased);
+  }
+
+  Status ApplyLarge(const LargeBatch& batch, bool& flushed) override {
+    const LargeWrite write(*db_, *Handle(Family::kRev), *Handle(Family::kMeta), disk_.compactions,
+                           batch);
+    if (write.PrefersMemory(disk_.space->waiting())) {
+      COPPICE_RETURN_IF_ERROR(ToStatus(write.FillWriteBatch(batch_)));
+      return WriteToMemtables(0);
+    }
+    COPPICE_RETURN_IF_ERROR(Apply(std::vector{write.Anchor()}));
+    COPPICE_RETURN_IF_ERROR(no_background_work_ ? FlushHere() : disk_.flusher->Flush(std::nullopt));
+    flushed = true;
+    return ToStatus(write.Ingest());
+  }
+
+  Status WriteToMemtables(std::uint64_t erased) {
     const rocksdb::Status status = db_->Write(write_, &batch_);
     if (batch_.GetDataSize() > kKeptBatchBytes) batch_ = rocksdb::WriteBatch();
     if (erased > 0 && status.ok()) disk_.activity->RowsErased(erased);
@@ -459,6 +477,7 @@ StatusOr<std::unique_ptr<KvEngine>> OpenRocksDb(const std::string& path,
     db_options.listeners.push_back(disk.activity);
     db_options.listeners.push_back(disk.compactions);
     status = rocksdb::DB::Open(db_options, path, families, &handles, &db);
+    if (status.ok()) RemoveStagedTables(path).PermitUncheckedError();
     if (disk.reserve) disk.reserve->Adjust();
   }
   // Its lock comes back as one as well.

@@ -24,8 +24,8 @@ class Forwarding final : public rocksdb::Logger {
     if (std::vsnprintf(line.data(), line.size(), format, values) < 0) return;
     // RocksDB repeats these every second. SpaceKeeper logs the condition once.
     if (std::string_view(line.data()).find(kNoRoomToCompact) != std::string_view::npos) return;
-    // DB::VerifyChecksum opens each table outside the manifest, and then warns of that.
-    if (std::string_view(line.data()).ends_with("without unique ID to verify: 0.sst")) return;
+    // It says this of a file that it ingests or verifies, which it opens outside the MANIFEST.
+    if (std::string_view(line.data()).find("without unique ID") != std::string_view::npos) return;
     if (level == rocksdb::InfoLogLevel::WARN_LEVEL) {
       COPPICE_LOG(kWarn, "rocksdb: {}", line.data());
     } else {

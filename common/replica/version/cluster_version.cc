@@ -55,6 +55,13 @@ MinorVersion ClusterVersion::Current() const {
   return std::max(lowest, storage);
 }
 
+bool ClusterVersion::HasReleaseBefore(MinorVersion version) const {
+  if (!decided() || (downgrade != 0 && downgrade < version)) return true;
+  return std::any_of(nodes.begin(), nodes.end(), [version](const auto& node) {
+    return node.second != kUnknownVersion && node.second < version;
+  });
+}
+
 std::string ClusterVersion::WhyUnavailable(MinorVersion needed,
                                            std::span<const Registration> members,
                                            NodeId leaving) const {

@@ -27,6 +27,9 @@ struct ClusterVersion {
   MinorVersion Of(NodeId node) const;
   // Returns the newest version whose features may be used.
   MinorVersion Current() const;
+  // Returns whether a release before `version` runs or is the target of a downgrade; true if
+  // undecided. Unlike Current, it ignores nodes that have not reported yet, such as a new member.
+  bool HasReleaseBefore(MinorVersion version) const;
   // Returns why a feature of version `needed` may not be used, naming the `members` that are
   // behind, or an empty string if it may. The node `leaving` does not count.
   std::string WhyUnavailable(MinorVersion needed, std::span<const Registration> members,

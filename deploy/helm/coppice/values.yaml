@@ -48,7 +48,7 @@ voters:
     size: 8Gi
     # Empty selects the default storage class.
     className: ""
-  # The memory limit sizes the caches and bounds the keys: about a million small ones per GiB.
+  # The memory limit sizes the caches and bounds the keys: about 2.5 million small ones per GiB.
   resources:
     requests: {cpu: 250m, memory: 1Gi}
     limits: {memory: 2Gi}
