@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "common/base/log.h"
+#include "common/io/cpus.h"
 #include "common/io/disk/posix_disk.h"
 #include "common/mvcc/rocksdb/rocksdb_engine.h"
 #include "common/process/allocator.h"
@@ -46,6 +47,8 @@ int main(int argc, char** argv) {
   if (const auto code = voter::ParseFlags(argc, argv, options)) return *code;
   process::KeepResidentBelow(options.flags.memory.flags.limit);
   options.tuning.fragmented_bytes = process::FragmentedBytes;
+  options.tuning.load_threads = io::UsableCpus();
+  options.tuning.on_load_thread = process::TakeMainArena;
   process::BeginLog(options.flags);
   process::ChooseIpStacks(options.flags, options.listen_peer_urls);
   if (const Status free = process::CheckListening(options.flags, options.listen_peer_urls);

@@ -42,7 +42,14 @@ coppice_library(mvcc
     index/btree_read.cc
     index/older.cc
     key_usage.cc
-  DEPS auth mvcc_types base)
+    load/key_table.cc
+    load/load_budget.cc
+    load/load_threads.cc
+    load/row_loader.cc
+    load/row_ranges.cc
+    load/slot_sort.cc
+    load/tree_builder.cc
+  DEPS auth mvcc_types base absl::hash)
 
 # Static, so that only what is used is mapped: an idle process stays small. The archives after it
 # are what librocksdb.a needs. Without the archive, the shared library is used.
@@ -140,6 +147,6 @@ if(NOT COPPICE_SANITIZE)
 endif()
 
 coppice_test(mvcc_concurrency_test
-  SOURCES concurrency_test.cc install_test.cc
+  SOURCES concurrency_test.cc install_test.cc load/row_loader_test.cc
   DEPS mvcc_testing
   LABELS threads)

@@ -1,13 +1,13 @@
 #include "common/mvcc/generation.h"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
 #include "common/auth/rows.h"
 #include "common/mvcc/attach_codec.h"
 #include "common/mvcc/large_batch.h"
 #include "common/mvcc/leases.h"
+#include "common/mvcc/load/row_loader.h"
 #include "common/mvcc/meta.h"
 #include "common/mvcc/quota.h"
 #include "common/mvcc/rows.h"
@@ -17,9 +17,6 @@ namespace {
 
 using Family = KvEngine::Family;
 
-constexpr std::size_t kLoadGroup = 32;
-constexpr std::size_t kLoadBatch = 4096;
-constexpr std::size_t kLoadBytes = 2U << 20;  // of one
 // What a row costs in the engine's memory besides its key and value.
 constexpr std::size_t kWriteOverhead = 32;
 // RocksDB keeps an index entry of up to 32 bytes in memory for each block of 16 KiB. It has no
@@ -77,124 +74,6 @@ Status LoadMeta(GenerationImpl& generation) {
   return good ? OkStatus() : Damaged("bad lease");
 }
 
-// Rows come in the order of their revisions, so their keys are all over the index. The walks to a
-// group of them wait for memory together.
-void PutGroup(std::vector<RecordPtr>& group, Tree& tree) {
-  std::array<std::string_view, kLoadGroup> keys;
-  for (std::size_t i = 0; i < group.size(); ++i) keys[i] = group[i]->key();
-  const std::span<const std::string_view> wanted(keys.data(), group.size());
-  // Keys that ascend are mostly neighbors.
-  if (!std::is_sorted(wanted.begin(), wanted.end())) WarmForPut(*tree.root(), wanted);
-  for (RecordPtr& record : group) tree.Put(std::move(record));
-  group.clear();
-  tree.Settle();  // what was replaced is still in the cache, and its memory serves the next group
-}
-
-// RowLoader builds the index from the engine's rows. If the index outgrows the memory limit and the
-// options say to stop there, the loader only verifies and counts the remaining rows.
-class RowLoader {
- public:
-  RowLoader(GenerationImpl& generation, const StoreOptions& options, LoadProgress* progress)
-      : generation_(generation), tree_(generation.tree), options_(options), progress_(progress) {}
-
-  Status Run() {
-    COPPICE_RETURN_IF_ERROR(generation_.engine->Scan(
-        Family::kRev, "", "", [this](auto key, auto value) { return TakeRow(key, value); }));
-    COPPICE_RETURN_IF_ERROR(failure_);
-    generation_.history_bytes = history_bytes_;
-    if (!too_large_) EndBatch();
-    if (!too_large_ && leased_rows_ > 0) AttachKeys();
-    if (too_large_) {
-      return MakeStatus(kIndexTooLarge, DescribeLearnerShortage(options_.memory, Extrapolate()));
-    }
-    Garbage garbage;
-    tree_.Commit(garbage);
-    generation_.leases.Commit(garbage);
-    tree_.Free(garbage);
-    return OkStatus();
-  }
-
- private:
-  bool TakeRow(std::string_view key, std::string_view value) {
-    RowId id;
-    RecordPtr record;
-    if (ParseRowKey(key, id)) record = ParseRow(id, value);
-    const AppliedState& state = generation_.state;
-    if (record == nullptr || (id.main > state.revision && IsReadable(state.attachment))) {
-      failure_ = Damaged("bad row at revision " + std::to_string(id.main));
-      return false;
-    }
-    ++rows_;
-    history_bytes_ += record->encoded_size() + kQuotaRowBytes;
-    if (progress_ != nullptr) {
-      progress_->bytes.store(history_bytes_, std::memory_order_relaxed);
-      if (progress_->canceled) {
-        failure_ = MakeStatus(StatusCode::kCancelled, "store: loading was canceled");
-        return false;
-      }
-    }
-    if (too_large_) return true;
-    indexed_rows_ = rows_;
-    if (record->lease() != 0) ++leased_rows_;
-    group_.push_back(std::move(record));
-    if (group_.size() == kLoadGroup) PutGroup(group_, tree_);
-    batch_bytes_ += value.size();
-    if (rows_ % kLoadBatch == 0 || batch_bytes_ >= kLoadBytes) EndBatch();
-    return true;
-  }
-
-  void EndBatch() {
-    batch_bytes_ = 0;
-    PutGroup(group_, tree_);
-    MemoryUse use = generation_.Memory();
-    CheckSize(use);
-    // Values leave room for AttachKeys, which takes about as much again for a key with a lease.
-    if (leased_rows_ > 0) use.index += use.index / rows_ * leased_rows_;
-    const ValueBudget budget = generation_.BudgetOfValues(options_, use);
-    if (generation_.hand.Advance(tree_, budget, SIZE_MAX)) tree_.Settle();
-  }
-
-  // Which keys belong to a lease follows from their newest records.
-  void AttachKeys() {
-    std::size_t attached = 0;
-    Iterator at(*tree_.root());
-    for (at.Seek(""); at.valid() && !too_large_; at.Next()) {
-      if (at.slot().record->lease() == 0) continue;
-      generation_.leases.KeyChanged(nullptr, *at.slot().record);
-      if (++attached % kLoadBatch != 0) continue;
-      generation_.leases.Settle();
-      CheckSize(generation_.Memory());
-    }
-  }
-
-  void CheckSize(const MemoryUse& use) {
-    too_large_ = options_.stops_at_memory_limit && !MayLoad(options_.memory, use);
-  }
-
-  // Assumes that the rows which were left out are like the others.
-  MemoryUse Extrapolate() const {
-    MemoryUse use = generation_.Memory();
-    if (indexed_rows_ == 0) return use;
-    const double factor = static_cast<double>(rows_) / static_cast<double>(indexed_rows_);
-    use.index = static_cast<std::uint64_t>(factor * static_cast<double>(use.index));
-    use.keys = static_cast<std::uint64_t>(factor * static_cast<double>(use.keys));
-    return use;
-  }
-
-  GenerationImpl& generation_;
-  Tree& tree_;
-  const StoreOptions& options_;
-  LoadProgress* const progress_;
-  std::vector<RecordPtr> group_;
-  std::uint64_t rows_ = 0;
-  std::uint64_t history_bytes_ = 0;
-  std::uint64_t indexed_rows_ = 0;
-  std::uint64_t leased_rows_ = 0;  // of those that are indexed
-  std::size_t batch_bytes_ = 0;
-  bool too_large_ = false;
-  Status failure_;
-};
-
 }  // namespace
 
 Status CheckFormat(KvEngine& engine) {
@@ -236,15 +115,18 @@ StatusOr<std::unique_ptr<GenerationImpl>> GenerationImpl::Load(std::unique_ptr<K
                            auth::LoadRules([&](auto prefix, const auto& visit) {
                              return loaded->ScanMeta(prefix, visit);
                            }));
-  COPPICE_RETURN_IF_ERROR(RowLoader(*loaded, options, progress).Run());
+  LoadProgress unobserved;
+  COPPICE_RETURN_IF_ERROR(LoadRows(*loaded, options, progress != nullptr ? *progress : unobserved));
   loaded->ring.Reset(loaded->state.revision + 1);
   return loaded;
 }
 
 MemoryUse GenerationImpl::Memory() const {
-  const Footprint& of_keys = tree.footprint();
-  const Footprint& of_leases = leases.footprint();
-  const Rank total = Total(*tree.root());
+  return MemoryWith(tree.footprint(), leases.footprint(), Total(*tree.root()), 0);
+}
+
+MemoryUse GenerationImpl::MemoryWith(const Footprint& of_keys, const Footprint& of_leases,
+                                     const Rank& total, std::uint64_t unattached) const {
   ReadView view;
   view.leases = leases.root();
   const auto lease_count = static_cast<std::uint64_t>(LeaseCount(view));
@@ -254,7 +136,8 @@ MemoryUse GenerationImpl::Memory() const {
               of_leases.values + kLessorBytes * lease_count;
   use.values = of_keys.values;
   if (use.keys == 0) return use;
-  use.leased_keys = static_cast<std::uint64_t>(Total(*leases.root()).live) - lease_count;
+  use.leased_keys =
+      static_cast<std::uint64_t>(Total(*leases.root()).live) - lease_count + unattached;
   // A leased key also leaves the lease index, whose list of garbage is then appended to the other.
   const std::uint64_t detaching = of_leases.nodes + 3 * sizeof(void*) * use.leased_keys;
   use.key_delete_cost = (of_keys.nodes + of_keys.deletion + detaching) / use.keys;

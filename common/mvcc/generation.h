@@ -45,6 +45,9 @@ struct GenerationImpl final : Generation {
       : engine(std::move(from)), tree(nodes, options.values.value_min), ring(options.ring_bytes) {}
 
   MemoryUse Memory() const;  // as of the trees' last Commit or Settle
+  // The same if the trees had these sizes, and the lease index had `unattached` more keys.
+  MemoryUse MemoryWith(const Footprint& of_keys, const Footprint& of_leases, const Rank& total,
+                       std::uint64_t unattached) const;
   // The configured budget, or less if `use` leaves less.
   ValueBudget BudgetOfValues(const StoreOptions& options, const MemoryUse& use) const;
 

@@ -22,8 +22,8 @@ std::string TreeKey(char tag, std::int64_t id, std::string_view key = {}) {
   return out;
 }
 
-RecordPtr MakeRecord(std::string_view key, std::string_view value) {
-  return Record::Make({.key = key, .value = value, .create = 1, .id = {1, 0}, .version = 1});
+RecordPtr MakeRecord(std::string_view key, std::string_view value, std::uint32_t sub = 0) {
+  return Record::Make({.key = key, .value = value, .create = 1, .id = {1, sub}, .version = 1});
 }
 
 bool Parse(const Record& record, Lease& lease) {
@@ -73,11 +73,22 @@ void LeaseIndex::Erase(std::int64_t id) {
   tree_.Remove(TreeKey(kLeaseTag, id));
 }
 
+// The sub-revision, which takes no space, tells BuildTree in which order the keys were created.
+RecordPtr LeaseIndex::KeyRecord(const Record& leased) {
+  return MakeRecord(TreeKey(kKeyTag, leased.lease(), leased.key()), {},
+                    static_cast<std::uint32_t>(leased.create_revision()));
+}
+
+std::uint64_t LeaseIndex::KeyRecordBytes(const Record& leased) {
+  static const std::size_t kWithoutKey = MakeRecord({}, {})->footprint();
+  return AllocatedSize(kWithoutKey + FramedSize(kPrefix + leased.key().size()));
+}
+
 void LeaseIndex::KeyChanged(const Record* before, const Record& now) {
   const std::int64_t was = before == nullptr ? 0 : before->lease();
   if (was == now.lease()) return;
   if (was != 0) tree_.Remove(TreeKey(kKeyTag, was, now.key()));
-  if (now.lease() != 0) tree_.Put(MakeRecord(TreeKey(kKeyTag, now.lease(), now.key()), {}));
+  if (now.lease() != 0) tree_.Put(KeyRecord(now));
 }
 
 void LeaseIndex::Commit(Garbage& garbage) {

@@ -35,6 +35,11 @@ class LeaseIndex {
   void Rollback() { tree_.Rollback(); }
   void Settle() { tree_.Settle(); }
 
+  // For building the tree in bulk: the record that it has for a leased key, and that one's memory.
+  static RecordPtr KeyRecord(const Record& leased);
+  static std::uint64_t KeyRecordBytes(const Record& leased);
+  void Adopt(const BuiltTree& built) { tree_.Adopt(built); }
+
  private:
   Tree tree_;
 };

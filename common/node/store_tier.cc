@@ -67,6 +67,8 @@ mvcc::StoreOptions StoreTier::StoreOptions(process::Runtime& runtime,
                     tuning.value_min};
   options.memory = flags.memory;
   options.fragmented_bytes = tuning.fragmented_bytes;
+  options.load_threads = tuning.load_threads;
+  options.on_load_thread = tuning.on_load_thread;
   return options;
 }
 

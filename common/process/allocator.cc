@@ -130,6 +130,11 @@ void TakeArena() {
   (void)mallctl("thread.arena", nullptr, nullptr, &arena, sizeof(arena));
 }
 
+void TakeMainArena() {
+  unsigned arena = 0;
+  (void)mallctl("thread.arena", nullptr, nullptr, &arena, sizeof(arena));
+}
+
 std::uint64_t FragmentedBytes() {
   return g_fragmented.load(std::memory_order_relaxed);
 }

@@ -25,6 +25,10 @@ void PlanArenas(int loops);
 // holds the store that it has loaded.
 void TakeArena();
 
+// Moves a thread that helps to load the store to the main thread's arena, so that later writes
+// reuse the memory of the records that they replace.
+void TakeMainArena();
+
 // Bytes in partly used pages that no allocation occupies, as of that thread's last sample. Any
 // thread.
 std::uint64_t FragmentedBytes();

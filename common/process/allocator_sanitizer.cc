@@ -10,6 +10,8 @@ void PlanArenas(int /*loops*/) {}
 
 void TakeArena() {}
 
+void TakeMainArena() {}
+
 std::uint64_t FragmentedBytes() {
   return 0;
 }

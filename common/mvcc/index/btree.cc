@@ -17,10 +17,7 @@ constexpr std::size_t kFreeAhead = 16;  // parts that are prefetched
 void DeleteTree(Node* node, NodePool& pool) {
   if (node->leaf) {
     auto* leaf = static_cast<Leaf*>(node);
-    for (int i = 0; i < leaf->count; ++i) {
-      leaf->slots[i].record->Unref();
-      if (Older* older = leaf->slots[i].older.list()) Older::Delete(older);
-    }
+    for (int i = 0; i < leaf->count; ++i) FreeSlot(leaf->slots[i]);
   } else {
     auto* inner = static_cast<Inner*>(node);
     for (int i = 0; i < inner->count; ++i) {
@@ -29,13 +26,6 @@ void DeleteTree(Node* node, NodePool& pool) {
     }
   }
   pool.Delete(node);
-}
-
-// The shortest bytes above `low` and not above `high`.
-std::string_view Between(std::string_view low, std::string_view high) {
-  std::size_t i = 0;
-  while (i < low.size() && low[i] == high[i]) ++i;
-  return high.substr(0, i + 1);
 }
 
 Revision CreatedIfLive(const Record* record) {
@@ -208,7 +198,7 @@ void Tree::SplitLeaf(Inner& parent, int i, std::string_view key) {
   MoveTail(*left, appending ? left->count - 4 : left->count / 2, *right);
   Reindex(*left);
   Reindex(*right);
-  const Separator* separator = Separator::New(Between(left->Key(left->count - 1), right->Key(0)));
+  const Separator* separator = NewSeparator(*left, *right);
   made_.Add(separator);
   InsertChild(parent, i + 1, {separator, right, 0, 0});
   UpdateSums(parent, i);
@@ -409,6 +399,14 @@ void Tree::Rollback() {
   Free(made_.list);
   made_ = Parts();
   ++batch_;
+}
+
+void Tree::Adopt(const BuiltTree& built) {
+  Rollback();
+  DeleteTree(root_, *pool_);
+  root_ = committed_ = built.root;
+  held_ = committed_held_ = built.held;
+  footprint_ = built.footprint;
 }
 
 void Tree::Settle() {

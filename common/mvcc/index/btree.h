@@ -44,6 +44,13 @@ struct HeldValues {
   }
 };
 
+// A tree that was built in bulk (load/tree_builder.h). Tree::Adopt takes ownership of it.
+struct BuiltTree {
+  Inner* root;
+  Footprint footprint;
+  HeldValues held;
+};
+
 // The index: a copy-on-write B+-tree from keys to their newest record. A root stands for one
 // immutable state; the writer's batch copies the nodes it touches, edits its own copies in place,
 // and hands what they replaced to Commit's caller, or returns to the committed root by Rollback.
@@ -83,6 +90,8 @@ class Tree {
   // While no reader has seen any root: keeps the changes, frees what they replaced, and lets the
   // batch go on editing in place.
   void Settle();
+  // While no reader has seen any root: frees the contents, and commits `built` in their place.
+  void Adopt(const BuiltTree& built);
   void Free(Garbage& garbage);
   // Frees up to `parts_max` parts of it and takes those from that number; true once all are gone.
   bool FreeSome(Garbage& garbage, std::size_t& parts_max);

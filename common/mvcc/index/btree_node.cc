@@ -192,6 +192,29 @@ int ChildOf(const Inner& node, std::string_view key) {
   return MayEqual(node, pos, key) && node.Key(pos) == key ? pos : pos - 1;
 }
 
+std::uint64_t KeyHead(std::string_view key, std::size_t prefix_size) {
+  return Head(key, prefix_size);
+}
+
+std::size_t CountHeadsBelow(std::span<const std::uint64_t> sorted, std::uint64_t head) {
+  const std::uint64_t* const end =
+      LowerBoundOf(sorted.data(), static_cast<int>(sorted.size()), head);
+  return static_cast<std::size_t>(end - sorted.data());
+}
+
+const Separator* NewSeparator(const Leaf& left, const Leaf& right) {
+  const std::string_view low = left.Key(left.count - 1);
+  const std::string_view high = right.Key(0);
+  std::size_t i = 0;
+  while (i < low.size() && low[i] == high[i]) ++i;
+  return Separator::New(high.substr(0, i + 1));
+}
+
+void FreeSlot(const Slot& slot) {
+  slot.record->Unref();
+  if (Older* older = slot.older.list()) Older::Delete(older);
+}
+
 void Reindex(Leaf& leaf) {
   ReindexFrom(leaf, 0);
 }

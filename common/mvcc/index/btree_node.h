@@ -2,6 +2,7 @@
 
 #include <array>
 #include <cstdint>
+#include <span>
 #include <string_view>
 #include <vector>
 
@@ -107,6 +108,11 @@ int HeadLowerBound(const Leaf& leaf, std::string_view key);
 int ChildOf(const Inner& node, std::string_view key);
 
 // --- For the writer.
+std::uint64_t KeyHead(std::string_view key, std::size_t prefix_size);  // as in Node::heads
+std::size_t CountHeadsBelow(std::span<const std::uint64_t> sorted, std::uint64_t head);
+// The shortest bytes above the keys of `left` and not above those of `right`.
+const Separator* NewSeparator(const Leaf& left, const Leaf& right);
+void FreeSlot(const Slot& slot);  // its reference to the record, and its list
 // Recomputes prefix and heads from the keys.
 void Reindex(Leaf& leaf);
 void Reindex(Inner& node);

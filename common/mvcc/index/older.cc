@@ -1,5 +1,7 @@
 #include "common/mvcc/index/older.h"
 
+#include <algorithm>
+#include <memory>
 #include <new>
 
 #include "common/base/check.h"
@@ -23,6 +25,18 @@ void Older::Append(const Superseded& version) {
   COPPICE_CHECK(size < capacity_);
   new (data() + size) Superseded(version);
   size_.store(size + 1, std::memory_order_release);
+}
+
+void Older::AppendUnsorted(std::span<const Superseded> versions) {
+  const std::uint32_t size = size_.load(std::memory_order_relaxed);
+  COPPICE_CHECK(size + versions.size() <= capacity_);
+  std::uninitialized_copy(versions.begin(), versions.end(), data() + size);
+  size_.store(size + static_cast<std::uint32_t>(versions.size()), std::memory_order_relaxed);
+}
+
+void Older::Sort() {
+  std::sort(data(), data() + items().size(),
+            [](const Superseded& a, const Superseded& b) { return a.id() < b.id(); });
 }
 
 OlderRef OlderRef::Pack(const Record& record) {

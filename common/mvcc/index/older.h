@@ -51,6 +51,9 @@ class Older {
   // Ignored unless it is newer than the last element: a batch that the engine refused may have
   // appended it before, and the same entries will be applied again.
   void Append(const Superseded& version);
+  // For loading, before there are readers: append in any order, then sort once.
+  void AppendUnsorted(std::span<const Superseded> versions);
+  void Sort();
 
  private:
   explicit Older(std::uint32_t capacity) : capacity_(capacity) {}

@@ -28,6 +28,8 @@ struct Tuning {
   std::size_t state_part_bytes = 1U << 20;        // of a node's whole state, for one that lags
   ReadGrant::Options read_grant{};                // of each io loop
   std::uint64_t (*fragmented_bytes)() = nullptr;  // as in mvcc::StoreOptions
+  int load_threads = 1;                           // likewise
+  void (*on_load_thread)() = nullptr;             // likewise
 
   std::optional<mvcc::EventLimits> event_limits{};  // none: they follow the budget
 
