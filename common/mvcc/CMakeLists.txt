@@ -82,6 +82,7 @@ coppice_library(mvcc_rocksdb
     rocksdb/rocksdb_faults.cc
     rocksdb/rocksdb_log.cc
     rocksdb/rocksdb_merger.cc
+    rocksdb/rocksdb_options.cc
     rocksdb/rocksdb_reader.cc
     rocksdb/rocksdb_space.cc
     rocksdb/rocksdb_threads.cc
