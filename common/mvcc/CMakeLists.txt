@@ -72,6 +72,7 @@ coppice_library(mvcc_rocksdb
     rocksdb/directory_sync.cc
     rocksdb/disk_space.cc
     rocksdb/flush_thread.cc
+    rocksdb/garbage_collector.cc
     rocksdb/large_write.cc
     rocksdb/merges.cc
     rocksdb/reclaim.cc
@@ -86,6 +87,10 @@ coppice_library(mvcc_rocksdb
     rocksdb/rocksdb_reader.cc
     rocksdb/rocksdb_space.cc
     rocksdb/rocksdb_threads.cc
+    rocksdb/table_boundaries.cc
+    rocksdb/table_catalog.cc
+    rocksdb/table_contents.cc
+    rocksdb/table_layout.cc
   DEPS mvcc base ${COPPICE_ROCKSDB_LIBS} Threads::Threads ${CMAKE_DL_LIBS})
 
 # The reference that tests and the simulator compare the store with: none of its code.
@@ -126,6 +131,7 @@ coppice_test(mvcc_test
 
 coppice_test(mvcc_space_test
   SOURCES quota_test.cc rocksdb/directory_sync_test.cc rocksdb/full_disk_test.cc
+          rocksdb/garbage_collector_test.cc
           rocksdb/large_write_test.cc
   DEPS mvcc_testing)
 

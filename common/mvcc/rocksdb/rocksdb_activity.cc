@@ -16,10 +16,11 @@ void ActivityListener::OnFlushCompleted(rocksdb::DB* /*db*/, const rocksdb::Flus
   activity_.flushed_bytes += info.table_properties.data_size;
 }
 
-void ActivityListener::OnCompactionCompleted(rocksdb::DB* /*db*/,
-                                             const rocksdb::CompactionJobInfo& info) {
+// OnCompactionCompleted would miss DB::CompactFiles.
+void ActivityListener::OnTableFileCreated(const rocksdb::TableFileCreationInfo& info) {
+  if (info.reason != rocksdb::TableFileCreationReason::kCompaction || !info.status.ok()) return;
   const std::lock_guard lock(mutex_);
-  activity_.compacted_bytes += info.stats.total_output_bytes;
+  activity_.compacted_bytes += info.file_size;
 }
 
 void ActivityListener::OnFileSyncFinish(const rocksdb::FileOperationInfo& info) {

@@ -20,7 +20,7 @@ class ActivityListener final : public rocksdb::EventListener {
   EngineFigures::Activity Take();
 
   void OnFlushCompleted(rocksdb::DB* db, const rocksdb::FlushJobInfo& info) override;
-  void OnCompactionCompleted(rocksdb::DB* db, const rocksdb::CompactionJobInfo& info) override;
+  void OnTableFileCreated(const rocksdb::TableFileCreationInfo& info) override;
   bool ShouldBeNotifiedOnFileIO() override { return true; }
   void OnFileSyncFinish(const rocksdb::FileOperationInfo& info) override;
 

@@ -16,6 +16,7 @@
 #include "common/base/log.h"
 #include "common/mvcc/rocksdb/directory_sync.h"
 #include "common/mvcc/rocksdb/flush_thread.h"
+#include "common/mvcc/rocksdb/garbage_collector.h"
 #include "common/mvcc/rocksdb/large_write.h"
 #include "common/mvcc/rocksdb/private_files.h"
 #include "common/mvcc/rocksdb/reclaim.h"
@@ -28,6 +29,7 @@
 #include "common/mvcc/rocksdb/rocksdb_space.h"
 #include "common/mvcc/rocksdb/rocksdb_threads.h"
 #include "common/mvcc/rocksdb/space_keeper.h"
+#include "common/mvcc/rocksdb/table_boundaries.h"
 #include "rocksdb/cache.h"
 #include "rocksdb/convenience.h"
 #include "rocksdb/db.h"
@@ -79,6 +81,7 @@ struct Disk {
   std::unique_ptr<rocksdb::Env> env = rocksdb::NewCompositeEnv(
       DeferDirectorySyncs(WaitForSpace(PrivateFiles(StoreFileSystem()), space, compactions)));
   std::shared_ptr<ActivityListener> activity = std::make_shared<ActivityListener>();
+  std::shared_ptr<TableAligner> aligner = std::make_shared<TableAligner>();
 };
 
 using Handles = std::vector<rocksdb::ColumnFamilyHandle*>;  // default, rev, meta
@@ -136,22 +139,27 @@ class RocksDbSnapshot final : public KvSnapshot {
 class RocksDbEngine final : public KvEngine, public MeasuredEngine {
  public:
   RocksDbEngine(Disk disk, std::unique_ptr<rocksdb::DB> db, Handles families,
-                std::shared_ptr<rocksdb::Cache> cache, bool no_background_work)
+                std::shared_ptr<rocksdb::Cache> cache, const RocksDbOptions& options)
       : disk_(std::move(disk)),
         cache_(std::move(cache)),
         db_(std::move(db)),
         families_(std::move(families)),
-        no_background_work_(no_background_work) {
+        no_background_work_(options.no_background_work) {
     disk_.space->Begin();
     write_.disableWAL = true;
     write_.no_slowdown = true;
     flush_.wait = true;
-    flush_.allow_write_stall = no_background_work;
-    if (no_background_work) return;
+    flush_.allow_write_stall = no_background_work_;
+    if (no_background_work_) return;
+    disk_.aligner->Attach(*db_, *Handle(Family::kRev));
+    collector_.emplace(
+        GarbageCollector::Environment{*db_, *Handle(Family::kRev), *disk_.compactions, merging_,
+                                      stop_compacting_},
+        LargeTableBytes(options));
     disk_.flusher->Start([this] { return FlushHere(); });
     keeper_.emplace(SpaceKeeper::Environment{*db_, *Handle(Family::kRev), *Handle(Family::kMeta),
                                              *disk_.compactions, *disk_.space, *disk_.flusher,
-                                             stop_compacting_},
+                                             *collector_, stop_compacting_},
                     disk_.reserve);
   }
 
@@ -160,6 +168,8 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
     disk_.space->End();
     rocksdb::CancelAllBackgroundWork(db_.get(), /*wait=*/false);
     keeper_.reset();
+    collector_.reset();
+    disk_.aligner->Detach();
     disk_.flusher->Stop();
     for (auto* family : families_) db_->DestroyColumnFamilyHandle(family);
     db_->Close();
@@ -238,10 +248,12 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
     if (const Status status = MergeTables(); !status.ok()) {
       COPPICE_LOG(kError, "cannot merge the store's small SST files: {}", MessageOf(status));
     }
+    if (collector_) collector_->Poll();
     return OkStatus();
   }
 
   Status CompactRange(std::string_view begin, std::string_view end) override {
+    const std::lock_guard lock(merging_);
     if (keeper_ && !disk_.compactions->Spares(DiskBytes())) return CompactInParts(*keeper_);
     rocksdb::CompactRangeOptions compact;
     compact.canceled = &stop_compacting_;
@@ -341,7 +353,8 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
   const bool no_background_work_;
   std::atomic<bool> stop_compacting_{false};
   mutable std::atomic<bool> rows_read_{false};  // since the last ReleaseMemory
-  std::mutex merging_;                          // held by who merges
+  std::mutex merging_;                          // held while merging, collecting or defragmenting
+  std::optional<GarbageCollector> collector_;   // none without background work
   std::optional<SpaceKeeper> keeper_;           // none without background work
 };
 
@@ -381,7 +394,8 @@ StatusOr<std::unique_ptr<KvEngine>> OpenRocksDb(const std::string& path,
     rocksdb::DBOptions db_options = DbOptions(options, *disk.env);
     db_options.listeners.push_back(disk.activity);
     db_options.listeners.push_back(disk.compactions);
-    status = rocksdb::DB::Open(db_options, path, Families(options, cache), &handles, &db);
+    status =
+        rocksdb::DB::Open(db_options, path, Families(options, cache, disk.aligner), &handles, &db);
     if (status.ok()) RemoveStagedTables(path).PermitUncheckedError();
     if (disk.reserve) disk.reserve->Adjust();
   }
@@ -390,9 +404,8 @@ StatusOr<std::unique_ptr<KvEngine>> OpenRocksDb(const std::string& path,
     return MakeStatus(StatusCode::kUnavailable, MessageOf(ToStatus(status)));
   }
   if (!status.ok()) return ToStatus(status);
-  return std::unique_ptr<KvEngine>(
-      std::make_unique<RocksDbEngine>(std::move(disk), std::unique_ptr<rocksdb::DB>(db),
-                                      std::move(handles), cache, options.no_background_work));
+  return std::unique_ptr<KvEngine>(std::make_unique<RocksDbEngine>(
+      std::move(disk), std::unique_ptr<rocksdb::DB>(db), std::move(handles), cache, options));
 }
 
 Status RemoveRocksDb(const std::string& path) {

@@ -1,12 +1,14 @@
 #include "common/mvcc/rocksdb/rocksdb_merger.h"
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <unordered_map>
 #include <utility>
 #include <vector>
 
 #include "common/mvcc/rocksdb/merges.h"
+#include "common/mvcc/rocksdb/table_boundaries.h"
 #include "rocksdb/metadata.h"
 #include "rocksdb/options.h"
 
@@ -47,18 +49,48 @@ Merge MergeOfLevel0(const rocksdb::LevelMetaData& level) {
   return merge;
 }
 
-Merge MergeOf(const rocksdb::LevelMetaData& level, const Sizes& sizes) {
+Merge MergeAmong(std::span<const rocksdb::SstFileMetaData> files, int level, const Sizes& sizes) {
   std::vector<TableFile> tables;
-  tables.reserve(level.files.size());
-  for (const auto& table : level.files) tables.push_back({sizes.Of(table), table.being_compacted});
+  tables.reserve(files.size());
+  for (const auto& table : files) tables.push_back({sizes.Of(table), table.being_compacted});
   const TableRun run = ChooseMerge(tables);
   Merge merge;
-  merge.output_level = level.level;
+  merge.output_level = level;
   for (std::size_t i = run.begin; i < run.end; ++i) {
-    merge.files.push_back(level.files[i].name);
+    merge.files.push_back(files[i].name);
     merge.bytes += tables[i].bytes;
   }
   return merge;
+}
+
+// Whether a file above `level` lies between the two keys. RocksDB may be moving it there.
+bool MayMoveBetween(const rocksdb::ColumnFamilyMetaData& family, int level, const std::string& low,
+                    const std::string& high) {
+  for (const rocksdb::LevelMetaData& upper : family.levels) {
+    if (upper.level == level) break;
+    for (const auto& table : upper.files) {
+      if (low < table.smallestkey && table.largestkey < high) return true;
+    }
+  }
+  return false;
+}
+
+// No merge crosses the boundary of a lower file, where TableAligner would cut it again.
+Merge MergeOf(const rocksdb::ColumnFamilyMetaData& family, const rocksdb::LevelMetaData& level,
+              const Sizes& sizes) {
+  const TableBoundaries boundaries(family, level.level);
+  const std::span<const rocksdb::SstFileMetaData> files(level.files);
+  const auto adjacent = [&](const auto& a, const auto& b) {
+    return !boundaries.Separate(a.smallestkey, b.largestkey) &&
+           !MayMoveBetween(family, level.level, a.largestkey, b.smallestkey);
+  };
+  for (std::size_t begin = 0, end = 1; end <= files.size(); ++end) {
+    if (end < files.size() && adjacent(files[end - 1], files[end])) continue;
+    Merge merge = MergeAmong(files.subspan(begin, end - begin), level.level, sizes);
+    if (!merge.files.empty()) return merge;
+    begin = end;
+  }
+  return {};
 }
 
 Merge NextMerge(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family, bool all_levels) {
@@ -67,7 +99,7 @@ Merge NextMerge(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family, bool all_l
   const Sizes sizes(metadata);
   for (const rocksdb::LevelMetaData& level : metadata.levels) {
     if (level.level == 0 && !all_levels) continue;
-    Merge merge = level.level == 0 ? MergeOfLevel0(level) : MergeOf(level, sizes);
+    Merge merge = level.level == 0 ? MergeOfLevel0(level) : MergeOf(metadata, level, sizes);
     if (!merge.files.empty()) return merge;
   }
   return {};

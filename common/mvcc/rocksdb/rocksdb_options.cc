@@ -5,8 +5,8 @@
 #include "common/mvcc/rocksdb/reclaim.h"
 #include "common/mvcc/rocksdb/rocksdb_log.h"
 #include "common/mvcc/rocksdb/rocksdb_threads.h"
+#include "common/mvcc/rocksdb/table_contents.h"
 #include "rocksdb/table.h"
-#include "rocksdb/utilities/table_properties_collectors.h"
 #include "rocksdb/version.h"
 
 namespace coppice::mvcc {
@@ -39,7 +39,7 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const RocksDbOptions& options,
   family.soft_pending_compaction_bytes_limit = family.hard_pending_compaction_bytes_limit;
   rocksdb::BlockBasedTableOptions table;
   table.block_cache = cache;
-  table.block_size = 16U << 10;
+  table.block_size = kTableBlockBytes;
   table.format_version = 5;  // RocksDB 7 cannot read 6, the default of RocksDB 9
   family.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
   return family;
@@ -53,19 +53,17 @@ rocksdb::ColumnFamilyOptions RevOptions(const RocksDbOptions& options,
   // Earlier releases kept large values in blob files; they go when their tables are merged.
   rev.enable_blob_garbage_collection = true;
   rev.blob_garbage_collection_age_cutoff = 1.0;
-  // The oldest rows go down first, so that levels do not interleave: a table that spans another of
-  // the next level has to be merged with it. Nor are tables cut where those of the next level end,
-  // which would undo the merges of small ones.
-  rev.compaction_pri = rocksdb::kOldestSmallestSeqFirst;
+  // No level is compacted for its size. GarbageCollector decides when erasures leave level 1.
+  rev.max_bytes_for_level_base = 1ULL << 50;
+  rev.max_bytes_for_level_multiplier = 1;
+  // RocksDB's own cuts at the next level's boundaries would undo the merges of small tables.
 #if ROCKSDB_MAJOR < 9  // later versions always cut there
   rev.level_compaction_dynamic_file_size = false;
 #endif
   // Tables with erasures overlap all that has what they erase, which is then written anew: for more
   // flushes at a time it costs less.
   rev.level0_file_num_compaction_trigger = 8;
-  // Files in which a compaction left mostly erasures are rewritten soon.
-  rev.table_properties_collector_factories.push_back(
-      rocksdb::NewCompactOnDeletionCollectorFactory(4096, 1024));
+  rev.table_properties_collector_factories.push_back(TableSampler(LargeTableBytes(options)));
   rev.compaction_filter_factory = ReclaimFilter();
   rev.periodic_compaction_seconds = 0;  // a filter would turn them on
   return rev;
@@ -103,12 +101,13 @@ rocksdb::DBOptions DbOptions(const RocksDbOptions& options, rocksdb::Env& env) {
 }
 
 std::vector<rocksdb::ColumnFamilyDescriptor> Families(
-    const RocksDbOptions& options, const std::shared_ptr<rocksdb::Cache>& cache) {
+    const RocksDbOptions& options, const std::shared_ptr<rocksdb::Cache>& cache,
+    const std::shared_ptr<rocksdb::SstPartitionerFactory>& aligner) {
+  rocksdb::ColumnFamilyOptions rev = RevOptions(options, cache);
+  rev.sst_partitioner_factory = aligner;
   rocksdb::ColumnFamilyOptions small = FamilyOptions(options, cache);
   small.write_buffer_size = std::max<std::size_t>(options.write_buffer_bytes / 4, 1U << 20);
-  return {{rocksdb::kDefaultColumnFamilyName, small},
-          {"rev", RevOptions(options, cache)},
-          {"meta", small}};
+  return {{rocksdb::kDefaultColumnFamilyName, small}, {"rev", rev}, {"meta", small}};
 }
 
 }  // namespace coppice::mvcc

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <vector>
 
@@ -9,11 +11,19 @@
 
 namespace coppice::mvcc {
 
+constexpr std::size_t kTableBlockBytes = 16U << 10;
+
+// An SST file with this many bytes of values leaves level 1.
+inline std::uint64_t LargeTableBytes(const RocksDbOptions& options) {
+  return options.write_buffer_bytes / 4;
+}
+
 // Returns RocksDB's options for a store. `env` must outlive the database.
 rocksdb::DBOptions DbOptions(const RocksDbOptions& options, rocksdb::Env& env);
 
 // Returns the column families "default", "rev" and "meta", in this order.
-std::vector<rocksdb::ColumnFamilyDescriptor> Families(const RocksDbOptions& options,
-                                                      const std::shared_ptr<rocksdb::Cache>& cache);
+std::vector<rocksdb::ColumnFamilyDescriptor> Families(
+    const RocksDbOptions& options, const std::shared_ptr<rocksdb::Cache>& cache,
+    const std::shared_ptr<rocksdb::SstPartitionerFactory>& aligner);
 
 }  // namespace coppice::mvcc

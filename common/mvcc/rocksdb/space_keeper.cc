@@ -56,6 +56,7 @@ void SpaceKeeper::Run() {
     MeasureQuotas();
     if (reserve_) reserve_->Adjust();
     const bool pinned = env_.wait.waiting();  // see BeforeFlush
+    if (!pinned) env_.collector.Poll();
     const bool starved = CheckStarved() && !pinned;
     for (auto* family : {&env_.rev, &env_.meta}) {
       if (starved && !ShortenLevel0(env_.db, *family, env_.space)) {

@@ -10,6 +10,7 @@
 #include "common/mvcc/rocksdb/compaction_space.h"
 #include "common/mvcc/rocksdb/disk_space.h"
 #include "common/mvcc/rocksdb/flush_thread.h"
+#include "common/mvcc/rocksdb/garbage_collector.h"
 #include "common/mvcc/rocksdb/reclaim.h"
 #include "common/mvcc/rocksdb/rocksdb_space.h"
 #include "rocksdb/db.h"
@@ -28,6 +29,7 @@ class SpaceKeeper {
     CompactionSpace& space;
     const SpaceWait& wait;
     FlushThread& flusher;
+    GarbageCollector& collector;  // polled by the thread
     const std::atomic<bool>& stop_reclaiming;
   };
   SpaceKeeper(const Environment& environment, std::optional<DiskReserve> reserve);
