@@ -2,8 +2,8 @@
 """Measures Coppice beside etcd, and regenerates the benchmarks page. It needs an idle machine for over an hour.
 
 Without options it replaces docs/benchmarks.md, its plots, the README's table and results/benchmarks. So do --resume,
---redo and --redraw. With any option that changes what is measured, it writes them to --out or a new temporary folder.
-It saves after each row, goes on after a failure, and then exits with status 1.
+--redo, --update and --redraw. With any option that changes what is measured, it writes them to --out or a new temporary
+folder. It saves after each row, goes on after a failure, and then exits with status 1.
 
 COPPICE_BIN_DIR names Coppice's programs, and COPPICE_ETCD etcd's. Needs Go.
 """
@@ -46,6 +46,7 @@ class Runner:
         self.run, self.root, self.names, self.profiles = run, root, list(names), profiles
         self.plan = Plan(**run["plan"])
         self.end = time.monotonic() + 60 * minutes
+        self.labels: Json = {}  # added to each measured row
 
     def save(self) -> None:
         results.write(self.root / pages.RESULTS / "run.json", results.to_json(self.run))
@@ -92,7 +93,7 @@ class Runner:
             found = compare(row.name, sides, 1 if row.exact else plan.rounds, row.value)
         except Exception as error:
             found = {"rounds": [], "failures": [failure(row.name, error)]}
-        self.run["rows"][row.name] = found | {"took_s": round(time.monotonic() - began, 1)}
+        self.run["rows"][row.name] = found | self.labels | {"took_s": round(time.monotonic() - began, 1)}
         self.save()
         ours, theirs, ratio = pages.compared(self.run, row.name, row.value)
         progress(f"{row.name}: {row.value} {ours} against {theirs}, ratio {ratio.strip('*')}")
@@ -148,6 +149,7 @@ def parse() -> tuple[argparse.Namespace, Plan]:
     add, what = parser.add_argument, parser.add_mutually_exclusive_group().add_argument
     what("--only", "--rows", type=names_of, metavar="NAME[,NAME]", help="measure only these sections or rows")
     what("--redo", type=names_of, metavar="NAME[,NAME]", help="measure these again into the saved run, with its plan")
+    what("--update", type=names_of, metavar="NAME[,NAME]", help="like --redo, for another commit or machine")
     what("--resume", action="store_true", help="measure the saved run's missing and failed rows, with its plan")
     what("--redraw", action="store_true", help="write the pages from the saved run, without measuring")
     add("--out", type=Path, metavar="DIR", help="write below this folder, in the checkout's layout")
@@ -160,6 +162,9 @@ def parse() -> tuple[argparse.Namespace, Plan]:
                              ("cap", float, "a CPU quota for each node of scale-out, which adds etcd and needs root")):
         add(f"--{flag}", type=kind, help=f"{text}; default {getattr(Plan, flag.replace('-', '_'))}")
     args = parser.parse_args()
+    if SCALE_OUT in (args.update or ()):
+        parser.error("--update cannot measure the section scale-out")
+    args.redo = args.redo or args.update
     given = {field.name: value for field in dataclasses.fields(Plan)
              if (value := getattr(args, field.name, None)) is not None}
     if args.against:
@@ -168,7 +173,7 @@ def parse() -> tuple[argparse.Namespace, Plan]:
     if not (min(plan.rounds, plan.seconds, plan.low_rate, plan.high_rate, args.minutes) > 0 and 0 <= plan.cap <= 1):
         parser.error("numbers must be positive, and --cap at most 1")
     if (args.redo or args.resume or args.redraw) and (args.quick or set(given) - {"cap"}):
-        parser.error("--redo, --resume and --redraw keep the plan of the saved run")
+        parser.error("--redo, --update, --resume and --redraw keep the plan of the saved run")
     if args.cap and (args.redraw or args.resume or args.redo and SCALE_OUT not in args.redo):
         parser.error("--cap needs the section scale-out")
     for folder in () if args.redraw else filter(None, (BIN, plan.against)):
@@ -197,7 +202,7 @@ def open_run(args: argparse.Namespace, plan: Plan) -> tuple[Json, Path]:
     if not args.redraw:
         saved = (run["commit"], run["peer"], run["machine"]["cpu"])
         now = (results.commit(), peer_of(Plan(**run["plan"])), results.provenance()["machine"]["cpu"])
-        if saved != now:
+        if saved != now and not (args.update and run["peer"] in now):
             raise RuntimeError(f"the saved run is of {', '.join(saved)}, not of {', '.join(now)}")
         run["plan"]["cap"] = args.cap or run["plan"]["cap"]
     return run, root
@@ -222,16 +227,20 @@ def main() -> int:
             clients.etcd_benchmark()
     except (*FAILURES, ValueError) as error:
         sys.exit(f"benchmarks.py: {error}")
+    runner = Runner(run, root, names, args.minutes, args.profile)
+    if args.update:
+        runner.labels["provenance"] = results.provenance()
+    again = f"--out {root} " + (f"--update {','.join(names)}" if args.update else "--resume")
     try:
-        Runner(run, root, names, args.minutes, args.profile).measure_all()
+        runner.measure_all()
     except KeyboardInterrupt:
-        sys.exit(f"benchmarks.py: interrupted; continue with --out {root} --resume")
+        sys.exit(f"benchmarks.py: interrupted; continue with {again}")
     plotted = pages.publish(run, root)
     print(pages.details(run), flush=True)
     failed = pages.incomplete(run, names)
     progress(f"see {root / pages.RESULTS / 'README.md'}")
     if failed:
-        progress(f"incomplete; repeat with --out {root} --resume")
+        progress(f"incomplete; repeat with {again}")
     return 0 if plotted and not failed else 1
 
 

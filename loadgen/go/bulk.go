@@ -27,6 +27,19 @@ func (w *workload) fill(ctx context.Context, client *clientv3.Client) error {
 	return err
 }
 
+// update writes random keys in one transaction, which may not repeat a key.
+func (w *workload) update(ctx context.Context, client *clientv3.Client) error {
+	var puts []clientv3.Op
+	for taken := map[string]bool{}; len(puts) < min(txnKeys, w.keys); {
+		if key := w.data.key(rand.IntN(w.keys)); !taken[key] {
+			taken[key] = true
+			puts = append(puts, clientv3.OpPut(key, w.data.value(key)))
+		}
+	}
+	_, err := client.Txn(ctx).Then(puts...).Commit()
+	return err
+}
+
 // batch reads random keys in one transaction, which is linearizable.
 func (w *workload) batch(ctx context.Context, client *clientv3.Client) error {
 	keys, gets := make([]string, txnKeys), make([]clientv3.Op, txnKeys)

@@ -24,6 +24,7 @@ scenarios
   batch         transactions of 100 gets
   list | pages  reads of all --keys, in one range or in pages of 500
   fill          transactions of 100 puts, which cover --keys in a scattered order
+  update        transactions of 100 puts to random keys
   watch-open    opens watches on --keys in turn, and keeps them open
   fan-out       writes each of --keys, and waits until all --watchers have the event
   watch-delay   writes --keys in turn at --write-to, and waits for each event at the target

@@ -55,7 +55,7 @@ var requests = map[string]func(*workload, context.Context, *clientv3.Client) err
 	},
 	"batch": (*workload).batch, "fill": (*workload).fill, "pages": (*workload).pages,
 	"watch-open": (*workload).openWatch, "fan-out": (*workload).checkWatches, "keepalive": (*workload).keepAlive,
-	"watch-delay": (*workload).awaitEvent,
+	"watch-delay": (*workload).awaitEvent, "update": (*workload).update,
 }
 
 // send calls a request's function with the deadline of --timeout.

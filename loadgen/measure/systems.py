@@ -80,6 +80,7 @@ class Store(System):
     """Store is a ready cluster in a temporary folder. Leaving its `with` block kills it and removes the folder."""
 
     program: str  # of a voter
+    cluster: Any  # its counterpart in deploy/cluster
     far_pid = 0  # the node that a relay delays, if any
 
     def __init__(self) -> None:
@@ -109,6 +110,10 @@ class Store(System):
     @abc.abstractmethod
     def start(self, empty: bool = False) -> None:
         """Starts the killed processes, without their data if `empty`. Does not wait until they are ready."""
+
+    @abc.abstractmethod
+    def restore(self, backup: str) -> None:
+        """Restarts the cluster with the data of a backup, and waits until it is ready."""
 
     def call(self, method: str, body: object) -> Any:
         return gateway.call(next(iter(self.nodes().values())), method, body, timeout_s=MAINTENANCE_LIMIT_S)
@@ -171,6 +176,15 @@ class Coppice(Store):
                 shutil.rmtree(os.path.join(self.folder, node.name))
             self.cluster.start(node.name)
 
+    def restore(self, backup: str) -> None:
+        self.kill()
+        for node in self.running():
+            shutil.rmtree(os.path.join(self.folder, node.name))
+            if node.role == "voter":
+                self.cluster.restore(node.name, backup)
+        self.start()
+        self.cluster.wait_ready([node.name for node in self.running()])
+
     def use_learners(self, count: int) -> None:
         """Runs only the first `count` learners. Returns once each proxy reaches exactly those and the voters."""
         names = [node.name for node in self.cluster.nodes("learner")]
@@ -232,6 +246,12 @@ class Etcd(Store):
         for member in self.cluster.members if empty else ():
             shutil.rmtree(member.data_dir)
         self.cluster.start_again()
+
+    def restore(self, backup: str) -> None:
+        self.kill()
+        self.cluster.restore(backup)
+        self.start()
+        self.cluster.wait_ready()
 
 
 @contextlib.contextmanager

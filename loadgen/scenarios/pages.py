@@ -11,7 +11,7 @@ from measure.stats import ROUNDS_MIN
 from measure.tables import number, quotient, spread, table
 from scale_out import benchmark
 
-from . import scale_out_sections
+from . import joining, scale_out_sections
 from .rows import ROWS, SCALE_OUT, SECTIONS
 from .setups import ROUND_TRIP_MS
 
@@ -24,7 +24,10 @@ FIGURES = {"cpu_us": "Server CPU, µs", "voter_us": "- voters", "learner_us": "-
            "client_us": "Client CPU, µs", "per_s": "Per second", "p50_ms": "p50, ms", "p99_ms": "p99, ms",
            "write_ms": "Write p50, ms", "cpu_ms": "Server CPU, ms", "seconds": "Seconds", "mib": "MiB",
            "max_ms": "Longest, ms", "etcd_cores": "etcd's cores", "etcd_ms": "etcd's CPU per write, ms",
-           "alone_ms": "p99 alone, ms", "slowdown": "p99 over p99 alone"}
+           "alone_ms": "p99 alone, ms", "slowdown": "p99 over p99 alone", "source_s": "Source's CPU for the join, s",
+           "joiner_s": "Learner's CPU for the join, s", "restart_s": "Restart, to the first read, s",
+           "restart_cpu_s": "Learner's CPU for the restart, s", "written": "Bytes written per byte put",
+           "store_mib": "Largest store after a cycle, MiB"}
 
 
 def rounds_of(run: Json, name: str) -> Rounds:
@@ -41,7 +44,7 @@ def names_in(*sections: str) -> list[str]:
 
 def known(run: Json, names: Sequence[str]) -> list[str]:
     """Drops the rows that were added to the driver after the run."""
-    return [name for name in names if name in run.get("known_rows", run["rows"])]
+    return [name for name in names if name in run.get("known_rows", ()) or name in run["rows"]]
 
 
 def left_out(run: Json) -> list[str]:
@@ -99,6 +102,28 @@ def attach_section(run: Json) -> str:
                                                       for side in ("coppice", "peer", "proxied"))})
 
 
+def joining_section(run: Json) -> str:
+    shown = {"join": ("seconds", "source_s", "joiner_s", "restart_s", "restart_cpu_s"),
+             "disk-writes": ("written", "store_mib")}
+    names, labels = known(run, list(shown)), FIGURES | {"seconds": "Join, to the first read, s"}
+    if not names:
+        return ""
+    rows = [[labels[value], *compared(run, name, value)] for name in names for value in shown[name]]
+    sources = dict.fromkeys(results.describe(run["rows"].get(name, {}).get("provenance", run)) for name in names)
+    return filled("joining.md.in", {"table": table(["Measurement", "Coppice", "etcd", "Ratio"], rows),
+                                    "provenance": " ".join(sources), "cycles": joining.CYCLES}).rstrip()
+
+
+def provenance(run: Json) -> str:
+    """Describes the run, and names the rows that --update measured with other programs."""
+    updated: dict[str, list[str]] = {}
+    for name, row in run["rows"].items():
+        if own := row.get("provenance"):
+            updated.setdefault(f"Coppice {own['release']} at `{own['commit']}`", []).append(f"`{name}`")
+    return results.describe(run) + "".join(f" Measured separately, with {build}: {', '.join(names)}."
+                                           for build, names in updated.items())
+
+
 def incomplete(run: Json, names: Sequence[str]) -> list[str]:
     """Returns those of the rows, or SCALE_OUT, that are missing or had a failure."""
     found: Json = {**run["rows"], SCALE_OUT: run.get(SCALE_OUT)}
@@ -139,11 +164,11 @@ def fields(run: Json) -> Json:
     head = ["Coppice", "etcd", "Ratio"]
     product = f"Coppice {run.get('release', '')}".strip()
     return {
-        "warnings": warnings(run), "provenance": results.describe(run), "peer": run["peer"],
+        "warnings": warnings(run), "provenance": provenance(run), "peer": run["peer"],
         "seconds": f"{run['plan']['seconds']:g}", "round_trip": ROUND_TRIP_MS,
         "rounds": " to ".join(map(str, sorted({counts[0], counts[-1]}))),
         "loops": " against ".join(both(run, "read-loops", "cpu_us")).replace("*", ""), **scale_out_fields(run),
-        "attach": attach_section(run), "product": product,
+        "attach": attach_section(run), "joining": joining_section(run), "product": product,
         "requests": table(["Server CPU per request, µs", *head, "Floor"], [
             [label(run, name), *compared(run, name, "cpu_us"),
              figure(run, name, "floor", "cpu_us") if ROWS[name].beside else ""]
@@ -175,7 +200,7 @@ def details_of(run: Json, name: str) -> str:
 
 
 def details(run: Json) -> str:
-    parts = ["# Benchmarks in detail", f"{results.describe(run)} Figures are medians with their range over the rounds. "
+    parts = ["# Benchmarks in detail", f"{provenance(run)} Figures are medians with their range over the rounds. "
              "[run.json](run.json) has every sample.", *(details_of(run, name) for name in ROWS if name in run["rows"])]
     if SCALE_OUT in run:
         parts += [f"## {SCALE_OUT}", scale_out_fields(run)["scale_out_details"]]

@@ -7,7 +7,7 @@ from functools import partial
 from measure.rounds import Sample
 from measure.systems import Store
 
-from . import attach, limits, samples
+from . import attach, joining, limits, samples
 from .samples import WRITTEN, Keys, Load
 from .setups import Plan, Setup, in_front, many_loops, only_etcd, shaped, two_regions
 
@@ -23,7 +23,7 @@ class Row:
     keys: Keys | None = None  # written before the first round
     beside: Mapping[str, Measure] = field(default_factory=dict)  # further sides, which are given Coppice
     value: str = "cpu_us"  # the main figure of its samples
-    exact: bool = False  # its value cannot vary, so it has one round
+    exact: bool = False  # its value hardly varies, so it has one round
     at_peer: Mapping[str, Measure] = field(default_factory=dict)  # sides that are given the peer, "peer" included
     note: str = ""  # printed below its table
 
@@ -119,6 +119,10 @@ SECTIONS = (
             samples.MILLION, value="seconds"),
         Row("du", "Count a million keys, CPU ms", LARGE, samples.key_usage, samples.MILLION,
             value="cpu_ms"))),
+    Section("joining", 290, (
+        Row("join", "A learner joins and restarts", joining.restored, joining.join, value="seconds"),
+        Row("disk-writes", "Scattered updates with compactions", joining.restored, joining.disk_writes,
+            value="written", exact=True))),
     Section("loops", 30, (
         Row("read-loops", "Read with 32 event loops in each proxy, against one loop", many_loops,
             SPREAD_READS.measure, SPREAD),)),

@@ -179,7 +179,7 @@ def outage(store: Store, plan: Plan) -> Sample:
     return {"seconds": result["longest_gap_s"]}
 
 
-def answers(store: Store, method: str, body: object) -> bool:
+def answers(store: System, method: str, body: object) -> bool:
     try:
         return gateway.request(store.target(), f"/v3/{method}", body).status == 200
     except (OSError, http.client.HTTPException):

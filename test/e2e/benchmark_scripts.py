@@ -50,6 +50,21 @@ def a_row_is_redone_only_into_a_run_of_the_same_commit(out):
     assert "saved run is of 0000000" in run("benchmarks.py", "--redo", "cold-start", "--out", out, status=1).stderr
 
 
+def updated_rows_name_their_own_commit(out):
+    before = saved(ROOT) | {"commit": "0000000"}
+    before["plan"] |= {"scale": 0.01, "rounds": 2}
+    (out / "results/benchmarks").mkdir(parents=True)
+    (out / "results/benchmarks/run.json").write_text(json.dumps(before))
+    run("benchmarks.py", "--update", "joining", "--out", out)
+    after, page = saved(out), (out / "docs/benchmarks.md").read_text()
+    assert after["commit"] == "0000000" and after["rows"]["read"] == before["rows"]["read"]
+    older, _, section = page.partition("## Joining and disk writes")
+    assert "Commit `0000000`" in older and f"Commit `{after['rows']['join']['provenance']['commit']}`" in section
+    assert all(sample["written"] > 1 for sample in after["rows"]["disk-writes"]["rounds"][0].values())
+    run("benchmarks.py", "--redraw", "--out", out)
+    assert (out / "docs/benchmarks.md").read_text() == page
+
+
 def a_stopped_run_resumes_with_the_rows_that_it_lacks(out):
     stopped = run("benchmarks.py", "--quick", "--only", "cold-start,program-size", "--minutes=1e-6", "--out", out,
                   status=1)
@@ -116,7 +131,7 @@ def every_part_of_the_scale_out_benchmark_runs(out):
 def main():
     results = harness.Results()
     for case in (a_quick_run_fills_every_table, a_row_is_redone_only_into_a_run_of_the_same_commit,
-                 a_stopped_run_resumes_with_the_rows_that_it_lacks,
+                 a_stopped_run_resumes_with_the_rows_that_it_lacks, updated_rows_name_their_own_commit,
                  the_manual_is_what_the_saved_run_gives, a_failed_setup_is_recorded_and_the_run_goes_on,
                  an_old_etcd_leaves_out_the_section_that_attaches, earlier_scripts_forward_and_leave_the_manual_alone,
                  every_part_of_the_scale_out_benchmark_runs):
