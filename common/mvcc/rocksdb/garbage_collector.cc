@@ -39,7 +39,12 @@ GarbageCollector::~GarbageCollector() {
 void GarbageCollector::Poll() {
   const Version version = CurrentVersion();
   const std::lock_guard lock(mutex_);
-  if (!scheduled_ && done_ != version) Schedule();
+  if (scheduled_ || done_ == version) return;
+  // The hang detector takes any work on RocksDB's threads for progress, so futile turns would hide
+  // a merge that hangs.
+  if (!env_.merging.try_lock()) return;
+  env_.merging.unlock();
+  Schedule();
 }
 
 GarbageCollector::Version GarbageCollector::CurrentVersion() const {
@@ -82,7 +87,8 @@ GarbageCollector::Outcome GarbageCollector::TakeTurn() {
     if (!Compact(*next)) {
       due_.clear();
       surveyed_ = 0;
-      return Outcome::kPostponed;
+      // The compaction that holds the files changes the version when it ends.
+      return next->busy ? Outcome::kDone : Outcome::kPostponed;
     }
     bytes += next->bytes;
   }
