@@ -5,6 +5,7 @@
 
 #include "common/base/check.h"
 #include "common/base/coding.h"
+#include "common/base/flatten.h"
 
 namespace coppice::mvcc {
 namespace {
@@ -44,22 +45,42 @@ bool ReadIntField(WireReader& in, std::int64_t& value) {
   return true;
 }
 
-bool ReadField(WireReader& in, std::uint32_t field, WireType type, Record::Fields& fields) {
-  const bool bytes = field == kKey || field == kValue;
-  if (type != (bytes ? WireType::kBytes : WireType::kVarint)) return false;
-  switch (field) {
-    case kKey:
-      return in.Bytes(fields.key);
-    case kCreateRevision:
-      return ReadIntField(in, fields.create);
-    case kModRevision:
-      return ReadIntField(in, fields.id.main);
-    case kVersion:
-      return ReadIntField(in, fields.version);
-    case kLease:
-      return ReadIntField(in, fields.lease);
-    case kValue:
-      return in.Bytes(fields.value) && in.done();
+bool TakeFieldVarint(std::string_view& in, std::uint64_t& value) {
+  for (int shift = 0; shift < 64 && !in.empty(); shift += 7) {
+    const auto byte = static_cast<unsigned char>(in.front());
+    in.remove_prefix(1);
+    value |= static_cast<std::uint64_t>(byte & 0x7f) << shift;
+    if (byte < 0x80) return true;
+  }
+  return false;
+}
+
+// `in` is not empty. Loading parses every row, and WireReader's calls show in its profile.
+bool TakeField(std::string_view& in, Record::Fields& fields) {
+  const auto tag = static_cast<unsigned char>(in.front());
+  in.remove_prefix(1);
+  std::uint64_t number = 0;
+  if (!TakeFieldVarint(in, number)) return false;
+  switch (tag) {
+    case WireTag(kKey, WireType::kBytes):
+      fields.key = in.substr(0, number);
+      in.remove_prefix(fields.key.size());
+      return fields.key.size() == number;
+    case WireTag(kCreateRevision, WireType::kVarint):
+      fields.create = static_cast<std::int64_t>(number);
+      return true;
+    case WireTag(kModRevision, WireType::kVarint):
+      fields.id.main = static_cast<std::int64_t>(number);
+      return true;
+    case WireTag(kVersion, WireType::kVarint):
+      fields.version = static_cast<std::int64_t>(number);
+      return true;
+    case WireTag(kLease, WireType::kVarint):
+      fields.lease = static_cast<std::int64_t>(number);
+      return true;
+    case WireTag(kValue, WireType::kBytes):
+      fields.value = std::exchange(in, {});
+      return fields.value.size() == number;
     default:
       return false;
   }
@@ -155,13 +176,10 @@ RecordPtr Record::MakeTombstone(std::string_view key, RowId id) {
 }
 
 // It comes from the engine: whether anybody reads it will show.
-RecordPtr Record::Parse(std::string_view encoded, RowId id, bool tombstone) {
+COPPICE_FLATTEN RecordPtr Record::Parse(std::string_view encoded, RowId id, bool tombstone) {
   Fields fields;
-  WireReader in(encoded);
-  while (!in.done()) {
-    std::uint32_t field = 0;
-    WireType type{};
-    if (!in.Tag(field, type) || !ReadField(in, field, type, fields)) return nullptr;
+  for (std::string_view in = encoded; !in.empty();) {
+    if (!TakeField(in, fields)) return nullptr;
   }
   if (fields.id.main != id.main || tombstone != (fields.version == 0)) return nullptr;
   fields.id.sub = id.sub;
