@@ -6,8 +6,9 @@
 
 namespace coppice::mvcc {
 
-// A table of this size is never merged again only because it is small.
-constexpr std::uint64_t kFullTableBytes = 32U << 20;
+// A table of this size is never merged again only because it is small. A full write buffer that
+// compresses to half is well above it.
+constexpr std::uint64_t kFullTableBytes = 24U << 20;
 
 // What ChooseMerge has to know of a table file.
 struct TableFile {
