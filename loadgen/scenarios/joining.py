@@ -23,7 +23,7 @@ from .setups import Pair, Plan, shaped
 
 DATA = Keys("fleet/", 250_000, 1024)
 FIRST_KEY = DATA.prefix + "00000000"
-CYCLES = 12  # Coppice rewrites a file after about six
+CYCLES = 14  # Coppice rewrites a file after about seven
 CYCLE_PUTS = DATA.count // 20
 
 

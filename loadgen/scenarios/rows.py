@@ -119,7 +119,7 @@ SECTIONS = (
             samples.MILLION, value="seconds"),
         Row("du", "Count a million keys, CPU ms", LARGE, samples.key_usage, samples.MILLION,
             value="cpu_ms"))),
-    Section("joining", 290, (
+    Section("joining", 310, (
         Row("join", "A learner joins and restarts", joining.restored, joining.join, value="seconds"),
         Row("disk-writes", "Scattered updates with compactions", joining.restored, joining.disk_writes,
             value="written", exact=True))),

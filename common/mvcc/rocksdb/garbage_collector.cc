@@ -8,8 +8,8 @@
 namespace coppice::mvcc {
 namespace {
 
-// A rewrite then copies three bytes for each that it frees, and garbage adds a third to the store.
-constexpr double kGarbageShare = 0.25;
+// A rewrite then copies 2.3 bytes for each that it frees, and garbage adds up to 43% to the store.
+constexpr double kGarbageShare = 0.3;
 // Level 0 is compacted early only to free this share of what that compaction reads.
 constexpr double kDrainGainMin = 0.125;
 constexpr std::uint64_t kTurnBytes = 512U << 20;  // as much as a compaction of level 0

@@ -17,7 +17,7 @@
 
 namespace coppice::mvcc {
 
-// GarbageCollector rewrites an SST file once a quarter of its bytes are erased, and maintains the
+// GarbageCollector rewrites an SST file once 30% of its bytes are erased, and maintains the
 // TableLayout that makes this possible for one file at a time (ADR 0014). It only chooses ordinary
 // compactions, so a wrong estimate costs space or writes, never data.
 //

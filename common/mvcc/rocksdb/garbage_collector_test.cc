@@ -134,7 +134,7 @@ TEST_F(GarbageTest, NewRowsMoveDownWithoutARewrite) {
 TEST_F(GarbageTest, OnlyTheFileWithMuchGarbageIsRewritten) {
   Fill();
   TakeWritten();
-  for (std::size_t i = 0; i < kRowCount / 12; ++i) Erase(2 * i);  // a third of the first file
+  for (std::size_t i = 0; i < kRowCount / 8; ++i) Erase(i);  // half of the first file
   EraseRandom(kRowCount / 50);
   Settle();
   EXPECT_LT(engine_->DiskBytes(), kStoreBytes * 95 / 100);
