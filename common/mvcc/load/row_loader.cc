@@ -75,12 +75,10 @@ class RowLoader {
   }
 
   Status ReadRanges() {
-    // Unlike the engine's own scans, a snapshot's do not fill the block cache.
-    const std::unique_ptr<KvSnapshot> rows = generation_.engine->TakeSnapshot();
     Batch batch;
     Status status;
     while (auto range = ranges_.Take()) {
-      if (!Stopped()) status = Read(*rows, *range, batch);
+      if (!Stopped()) status = Read(*range, batch);
       if (!status.ok()) failed_ = true;
       ranges_.Finish();
     }
@@ -88,7 +86,8 @@ class RowLoader {
     return status;
   }
 
-  Status Read(const KvSnapshot& rows, const RowRanges::Range& whole, Batch& batch) {
+  // It takes no snapshot, because releasing one makes RocksDB rewrite files of the last level.
+  Status Read(const RowRanges::Range& whole, Batch& batch) {
     const AppliedState& state = generation_.state;
     RowRanges::Range own = whole;
     Status damage;
@@ -109,7 +108,8 @@ class RowLoader {
       ranges_.Share(own, id.main);
       return !Stopped();
     };
-    COPPICE_RETURN_IF_ERROR(rows.Scan(KvEngine::Family::kRev, whole.begin, whole.end, visit));
+    COPPICE_RETURN_IF_ERROR(
+        generation_.engine->Scan(KvEngine::Family::kRev, whole.begin, whole.end, visit));
     return damage;
   }
 

@@ -231,7 +231,10 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
   Status Scan(Family family, std::string_view begin, std::string_view end,
               const std::function<bool(std::string_view, std::string_view)>& visit) const override {
     NoteRead(family);
-    return ScanRows(*db_, *Handle(family), read_, begin, end, visit);
+    rocksdb::ReadOptions read = read_;
+    // Before the first write, scans build the index and read each row once.
+    read.fill_cache = db_->GetLatestSequenceNumber() != opened_at_;
+    return ScanRows(*db_, *Handle(family), read, begin, end, visit);
   }
 
   std::unique_ptr<KvSnapshot> TakeSnapshot() const override {
@@ -346,6 +349,7 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
   const std::shared_ptr<rocksdb::Cache> cache_;
   const std::unique_ptr<rocksdb::DB> db_;
   const Handles families_;
+  const rocksdb::SequenceNumber opened_at_ = db_->GetLatestSequenceNumber();
   rocksdb::WriteOptions write_;
   rocksdb::ReadOptions read_;
   rocksdb::FlushOptions flush_;

@@ -72,8 +72,12 @@ StatusOr<std::unique_ptr<mvcc::KvEngine>> SnapshotWriter::OpenFiles(const StateP
   COPPICE_ASSIGN_OR_RETURN(auto engine, storage_.open_engine(path_));
   COPPICE_RETURN_IF_ERROR(engine->VerifyChecksums());
   // RocksDB may take damage at the end of a manifest for a torn write, and open an older state.
-  COPPICE_ASSIGN_OR_RETURN(const auto mark, mvcc::ReadAppliedMark(*engine->TakeSnapshot()));
-  if (mark.applied == last.applied && mark.term == last.term) return engine;
+  std::string row;
+  mvcc::AppliedMark mark;
+  COPPICE_RETURN_IF_ERROR(engine->Get(mvcc::KvEngine::Family::kMeta, mvcc::kMetaApplied, row));
+  if (mvcc::DecodeApplied(row, mark) && mark.applied == last.applied && mark.term == last.term) {
+    return engine;
+  }
   return MakeStatus(StatusCode::kDataLoss, "the files end at another entry than announced");
 }
 
