@@ -1,5 +1,6 @@
 #include "common/api/own_request.h"
 
+#include <algorithm>
 #include <span>
 #include <utility>
 
@@ -7,6 +8,8 @@
 
 namespace coppice::api {
 namespace {
+
+constexpr std::uint64_t kOwnReplyReserveMax = 2U << 20;  // before the bytes have arrived
 
 // Holds the request's bytes and principal for as long as the node holds the replier.
 class OwnReplier final : public Replier {
@@ -40,6 +43,7 @@ class OwnReplier final : public Replier {
     if (Postpone(total)) return;
     // Whoever answers may destroy the replier on return: what is to come holds itself.
     const auto rest = std::make_shared<Rest>(Rest{std::move(source), {}, &answers_});
+    rest->bytes.reserve(std::min<std::uint64_t>(total, kOwnReplyReserveMax));
     answered_ = true;
     rest->source->SetReady([rest] { Gather(rest); });
     Gather(rest);

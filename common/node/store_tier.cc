@@ -45,13 +45,13 @@ ReplicaCore::Options CoreOptions(const process::Runtime& runtime, const StoreTie
 }
 
 CatchUp::Options CatchUpOptions(const StoreTier::Options& options) {
-  const std::size_t part = options.tuning.state_part_bytes;
+  const std::size_t file = options.tuning.spool_file_bytes;
   const SpoolFeed::Options feed{
       .cluster_id = options.hello.cluster_id,
       .self = NodeId(options.hello.node_id),
       .voters_only = options.hello.role == NodeRole::kVoter,
-      .window_bytes = std::clamp(options.flags.memory.buffer_bytes, 2 * part, 16 * part)};
-  return {options.storage, options.place, options.flags.snapshot_rate, {feed, part}};
+      .window_bytes = std::clamp(options.flags.memory.buffer_bytes, 2 * file, 16 * file)};
+  return {options.storage, options.place, options.flags.snapshot_rate, {feed, file}};
 }
 
 }  // namespace

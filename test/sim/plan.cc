@@ -110,6 +110,7 @@ void DrawLogKept(Plan& plan) {
   plan.wal_segment_bytes = 4U << 10;
   plan.tuning.flush_interval = rng.Between(1, 4) * kSecond;
   // Of some ten thousand bytes: so a connection, or a source, is lost in the middle.
+  plan.tuning.spool_file_bytes = 64;
   plan.snapshot_files = Rng(plan.seed, kSnapshotFiles).Chance(0.7);
   if (Rng(plan.seed, kStateParts).Chance(0.7)) plan.tuning.state_part_bytes = 1U << 10;
 }

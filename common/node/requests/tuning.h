@@ -26,6 +26,7 @@ struct Tuning {
   std::size_t read_part_bytes = 64U << 10;        // larger answers leave in parts
   Micros view_kept = 1 * kSecond;                 // by an answer that its client takes slowly
   std::size_t state_part_bytes = 1U << 20;        // of a node's whole state, for one that lags
+  std::size_t spool_file_bytes = 1U << 20;        // of entries, while a snapshot is fetched
   ReadGrant::Options read_grant{};                // of each io loop
   std::uint64_t (*fragmented_bytes)() = nullptr;  // as in mvcc::StoreOptions
   int load_threads = 1;                           // likewise

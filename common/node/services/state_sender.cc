@@ -137,8 +137,12 @@ void StateSender::Read(const StateQuestion& question, std::unique_ptr<api::Repli
           if (result->sent && !std::exchange(pin->second.sent, true)) ++sent_;
         }
         if (!result->part.ok()) return to->Fail(result->part.status());
-        const std::string_view piece = *result->part;
-        to->Ok({&piece, 1}, ServedBy(*state_.facts()));
+        const auto hand_over = [result](std::string& out) {
+          out = out.empty() ? *std::move(result->part) : out + *result->part;
+          return false;
+        };
+        to->Parts(result->part->size(),
+                  std::make_unique<api::MadeParts>(hand_over, ServedBy(*state_.facts())));
       });
 }
 

@@ -53,7 +53,7 @@ struct CommonFlags {
   std::string second_peer_secret;  // the same of --peer-second-secret-file
   bool peer_secret_optional = false;
   Micros hang_timeout = 120 * kSecond;       // 0: a hung process does not exit
-  std::uint64_t snapshot_rate = 128U << 20;  // bytes/s of another node's state (AddStoreFlags)
+  std::uint64_t snapshot_rate = 256U << 20;  // bytes/s of another node's state (AddStoreFlags)
   Micros watch_progress_interval = 600 * kSecond;  // of watches with progress_notify
   TlsFlags tls;
   auth::Settings auth;
