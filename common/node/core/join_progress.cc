@@ -31,7 +31,7 @@ std::string DescribeAmount(const SnapshotProgress& progress) {
 JoinProgress::Effects JoinProgress::Step(Time now, const SnapshotProgress& progress) {
   if (progress.phase == JoinPhase::kNone && last_.phase == JoinPhase::kNone) return {};
   if (progress.phase != last_.phase || progress.source != last_.source ||
-      progress.done < last_.done) {
+      progress.done < last_.done || (last_.total == 0 && progress.total != 0)) {
     samples_.clear();
   }
   if (!samples_.empty() && now < samples_.back().at + kJoinSampleInterval) return {};

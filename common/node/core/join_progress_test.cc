@@ -36,6 +36,13 @@ TEST_F(JoinProgressTest, TheEstimateFollowsTheRecentRate) {
   EXPECT_EQ(After(2, 100U << 20), begin + "20% of 1000MiB, about 8 s left");
 }
 
+TEST_F(JoinProgressTest, TheEstimateBeginsWhenTheSizeIsKnown) {
+  progress_.total = 0;
+  After(1, 0);
+  progress_.total = 100U << 20;
+  EXPECT_TRUE(After(2, 10U << 20).ends_with("about 8 s left"));
+}
+
 TEST_F(JoinProgressTest, AReplayAllowsForNewEntries) {
   progress_ = {Phase::kReplaying, "", 0, 1000};
   EXPECT_EQ(After(5, 300, 200), "joining: replaying the log, 75% of 2000 entries, about 5 s left");
