@@ -5,12 +5,12 @@ import contextlib
 import glob
 import os
 import signal
+import subprocess
 import sys
 import time
 
 import harness
 from support import snapshots, space
-from support.load import generate
 from support.snapshots import write_store
 from support.space import MIB, wait
 
@@ -92,9 +92,12 @@ def truncate_logs(cluster, voters):
         return glob.glob(space.volume(cluster, name) + "/member/wal/*.wal")
 
     old = {name: set(segments(name)) for name in voters}
+    deadline = time.monotonic() + space.PATIENCE_S
     while any(old[name] & set(segments(name)) for name in voters):
-        generate("put", cluster.node(voters[0]).client,
-                 f"--keys=1 --value-size={MIB // 4} --operations=64 --connections=1 --streams=8")
+        assert time.monotonic() < deadline, "the logs were not truncated"
+        subprocess.run([harness.LOADGEN, "run", "put", "--target", cluster.node(voters[0]).client, "--keys=1",
+                        f"--value-size={MIB // 4}", "--operations=64", "--connections=1", "--streams=8"],
+                       capture_output=True, timeout=space.PATIENCE_S, check=False)  # it may meet an election
         space.request(cluster, voters[0], "kv/compaction", {"revision": space.put(cluster, voters[0])})
     space.compact(cluster, voters[0])
 
@@ -118,8 +121,8 @@ def a_source_releases_its_files_when_its_disk_fills(_):
         space.compact(cluster, "v1")
         harness.etcdctl(cluster.node("v1").client, "defrag")
         assert pinned(space.volume(cluster, "v1"))
-        space.fill(cluster, "v1", 200)
-        wait(lambda: "released the files of a snapshot" in cluster.log_text("v1"))
+        # The voter frees space by cutting its log.
+        wait(lambda: space.fill(cluster, "v1", 200) or "released the files of a snapshot" in cluster.log_text("v1"))
         wait(lambda: not pinned(space.volume(cluster, "v1")))
         wait(lambda: "as rows" in cluster.log_text("l1"))
 
