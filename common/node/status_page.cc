@@ -94,10 +94,17 @@ std::unique_ptr<rpc::Server> StatusPage::MakeServer(rpc::HttpHandler http) {
   return page_->MakeServer(process::MetricsServerOptions(tier_.runtime()), std::move(http));
 }
 
-void StatusPage::AnnounceStop(std::function<void()> done) {
+void StatusPage::AnnounceStop(const std::vector<api::Url>& upstreams, std::function<void()> done) {
   IoServices& io = tier_.io(0);
   if (!io.node().state().facts()->learner) return done();
-  stop_notice_.emplace(io.loop(), io.transport(), MakeRoster(), std::move(done));
+  ui::Roster roster = MakeRoster();
+  if (roster.nodes.size() == 1) {
+    for (const api::Url& url : upstreams) {
+      roster.nodes.emplace_back().role = NodeRole::kVoter;
+      roster.nodes.back().peer_urls = {url.ToString()};
+    }
+  }
+  stop_notice_.emplace(io.loop(), io.transport(), roster, std::move(done));
 }
 
 void StatusPage::ReadLoop(int index, ui::Sample& sample, bool with_proxies) {

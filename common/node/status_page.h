@@ -38,8 +38,9 @@ class StatusPage {
   void Start(rpc::HttpHandler http, NodeRole role);
   // The server of the metrics port, on the core loop. Called once, or never.
   std::unique_ptr<rpc::Server> MakeServer(rpc::HttpHandler http);
-  // At a learner, sends a ui::StopNotice before it calls `done`. Thread: the first I/O loop's.
-  void AnnounceStop(std::function<void()> done);
+  // At a learner, sends a ui::StopNotice before it calls `done`: to the voters or, before it has a
+  // registry, to `upstreams`. Thread: the first I/O loop's.
+  void AnnounceStop(const std::vector<api::Url>& upstreams, std::function<void()> done);
   // At a voter, adds the change of a Raft connection to the recent events. Thread: any.
   void OnVoterConnection(NodeId voter, bool connected);
 

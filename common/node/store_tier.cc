@@ -339,8 +339,10 @@ void StoreTier::EndClients(Micros delay, bool announce_stop) {
   using Done = process::ClientListeners::Done;
   listeners_.Drain(
       delay,
-      [this, announce_stop](int index, Done done) {
-        if (index == 0 && announce_stop) done = [this, done] { status_page_->AnnounceStop(done); };
+      [this, announce_stop, upstreams = core_.log().Neighbors()](int index, Done done) {
+        if (index == 0 && announce_stop) {
+          done = [this, upstreams, done] { status_page_->AnnounceStop(upstreams, done); };
+        }
         io(index).Drain(announce_stop ? rpc::kShutdownGrace : kDrainGrace, std::move(done));
       },
       [this](const Done& done) {

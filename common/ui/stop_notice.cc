@@ -19,8 +19,8 @@ StopNotice::StopNotice(io::Loop& loop, io::Transport& transport, const Roster& r
     links::Link::Observer& observer = *this;
     links_.push_back(std::make_unique<links::Link>(loop_, transport, std::move(*options), observer,
                                                    Rng(node.id.value())));
-    links_.back()->tag = node.id.value();
-    awaited_.insert(node.id.value());
+    links_.back()->tag = links_.size();
+    awaited_.insert(links_.size());
   }
   FinishAfter(awaited_.empty() ? 0 : kTimeout);
   for (const auto& link : links_) link->Start();

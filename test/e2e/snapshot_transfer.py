@@ -86,6 +86,19 @@ def a_transfer_resumes_after_either_end_stalls(backup):
         wait(lambda: not pinned(cluster.folder))
 
 
+def a_joiner_that_is_stopped_does_not_count_as_lost(backup):
+    with joining(backup) as (cluster, _):
+        def overview():
+            return cluster.coppicectl().run(cluster.node("v1").client, "cluster")
+
+        wait(lambda: "l1" in overview().stdout)
+        assert not cluster.stop(["l1"])
+        wait(lambda: "l1" not in overview().stdout)
+        time.sleep(2)  # a report is reused for a second
+        assert "lost" not in overview().stderr
+        space.restart(cluster, "l1")
+
+
 def truncate_logs(cluster, voters):
     """Writes until these voters have dropped every entry that they have now."""
     def segments(name):
@@ -174,7 +187,7 @@ def the_spool_survives_reopening_for_memory(_):
 SHORT = [a_killed_joiner_starts_over, a_killed_source_leaves_no_pinned_files, a_damaged_file_is_not_installed]
 LONG = [a_transfer_resumes_after_either_end_stalls, a_source_releases_its_files_when_its_disk_fills,
         a_joiner_whose_disk_fills_says_so_and_joins_later, one_snapshot_outlasts_the_log,
-        the_spool_survives_reopening_for_memory]
+        the_spool_survives_reopening_for_memory, a_joiner_that_is_stopped_does_not_count_as_lost]
 
 if __name__ == "__main__":
     words = sys.argv[1:]

@@ -75,6 +75,9 @@ void StateSender::Send(const api::Request& request, std::unique_ptr<api::Replier
   const auto found = pinned_.find(question.snapshot);
   if (found == pinned_.end()) return SendHead({}, *replier);
   found->second.asked_at = loop_.now();
+  if (question.files && !found->second.resumes) {
+    COPPICE_LOG(kInfo, "sending a snapshot to node {:x}", found->second.fetcher);
+  }
   found->second.resumes = question.files.has_value();
   Read(question, std::move(replier));
 }

@@ -298,9 +298,7 @@ SnapshotProgress StateFetcher::progress() const {
   progress.done = indexing ? transfer_.target->indexed.bytes.load() : transfer_.bytes;
   progress.total = indexing ? transfer_.head.history_bytes : transfer_.total;
   if (progress.total != 0) progress.total = std::max(progress.total, progress.done);
-  if (patience_.silent_for() >= TransferPatience::kWaitMin / 2) {
-    progress.problem = "the source does not answer";
-  }
+  if (patience_.stalled()) progress.problem = "the source does not answer";
   return progress;
 }
 

@@ -214,7 +214,7 @@ void TailSink::On(Time now, const Behind& in, Output& out) {
   const bool again = Recovering() && peer != nullptr && peer->first_index > last_index_ + 1;
   if (peer != nullptr) peer->first_index = in.message.first_index;
   peers_.LearnVoters(in.message.voters);
-  Leave(now, "we are below its memory", false, out);
+  Leave(now, "it no longer has the entries that this node needs", false, out);
   const bool others = std::any_of(peers_.begin(), peers_.end(), [&](const Peer& p) {
     return p.candidate.address != relay && Rank(now, p) < 50;
   });
