@@ -52,6 +52,7 @@ class UnreadableCopyTest : public testing::Test {
     methods.Handle(request, std::make_unique<TestReplier>(peer_));
     while (host_.Work()) {
     }
+    if (peer_.source != nullptr) peer_.source->Take(peer_.body);
     StatePart part;
     EXPECT_TRUE(DecodeStatePart(peer_.body, part));
     return part.rows.size();
