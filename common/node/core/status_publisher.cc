@@ -166,7 +166,10 @@ bool StatusPublisher::Update(Time now, const Log& log, bool needs_snapshot) {
   const bool confirmed = HasLeader(standing) || only_slow;
   const bool ready = stalled == nullptr && !needs_snapshot && IsReady(now, standing.leader);
   // Its own registration shows, even after a restart without a quorum, that it has caught up once.
-  caught_up_once_ = caught_up_once_ || had_round_ || IsRegistered();
+  // A node that had nothing to serve when its recovery gave up does not serve a partial replay.
+  const bool gave_up =
+      !recovery_.pending() && from_.applier.applied() < from_.applier.served_before();
+  caught_up_once_ = caught_up_once_ || had_round_ || (IsRegistered() && !gave_up);
   const bool has_state = caught_up_once_ && !WithholdsData();
   const bool joining = !caught_up_once_ && !WithholdsData();
   const bool below_mark = caught_up_once_ && ReachedFloor() && recovery_.pending();
