@@ -17,6 +17,7 @@ namespace coppice::links {
 // change. A dialer opens the connection only if that lineage is compatible with its own, and closes
 // it as soon as it is not. Before a voter or learner gets a successful reply that it may relay, the
 // peer's terms are added to its own lineage. Error replies are relayed without that.
+// The parts of a snapshot count as such replies, so that its spool comes from the same history.
 //
 // Connections between voters, to other clusters and to peers without io::kFeatureLineage pass
 // unchecked. The process's own Hello must have that feature. Thread: its loop's.

@@ -59,7 +59,7 @@ class CatchUp {
   // Returns the state, to be installed at once. After an error, the snapshot is gone and nothing
   // else has changed, unless it is Internal: then the process must exit.
   StatusOr<std::unique_ptr<mvcc::Generation>> EndMove();
-  // Waits for the worker threads. After it, only the next two may be called.
+  // Waits for the worker threads. After it, only Move and MoveToEmpty may be called.
   void Stop();
   // The next start opens the fetched snapshot. Errors are as for EndMove.
   Status Move(bool keeps_log);
