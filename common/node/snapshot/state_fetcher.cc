@@ -12,6 +12,7 @@ namespace {
 
 constexpr int kWritingMax = 4;             // parts in memory; the others wait while one is synced
 constexpr Micros kPauseMax = 2 * kSecond;  // older sources forget a node that is silent for 5 s
+constexpr Micros kMadeUpMax = 100 * kMillisecond;  // of time that was lost, such as to a sync
 
 static_assert(FetchDepth::kPartsMax <= StateQuestion::kSkipMax);
 
@@ -80,7 +81,7 @@ void StateFetcher::Step(Time now) {
   if (now >= transfer_.paused_until.value_or(kNever)) transfer_.paused_until.reset();
   while (MayAsk()) {
     transfer_.next.skip = source_->asked();
-    Pace(now);
+    Pace(now, transfer_.part_bytes);  // the next part is taken to be as large as the latest
     source_->Ask(now, transfer_.next);
   }
 }
@@ -115,6 +116,7 @@ void StateFetcher::Adopt(Time now, std::unique_ptr<SourceLink> source) {
   }
   source_ = std::move(source);
   patience_.NewSource(now);
+  transfer_.due = now;
   transfer_.next = race_.first_question();
   transfer_.target = std::make_shared<Target>();
   transfer_.target->writer = std::make_unique<SnapshotWriter>(storage_, request_.path);
@@ -193,9 +195,10 @@ void StateFetcher::TakePart(Time asked_at, StatePart part) {
   if (patience_.stalled()) race_.Suspend();
   patience_.Heard();
   if (std::exchange(transfer_.resumes, false)) ++counts_.resumed;
+  const std::uint64_t expected = transfer_.part_bytes;
   Advance(part);
   if (COPPICE_MUTANT(kLoseStateRow) && !part.rows.empty()) part.rows.pop_back();
-  Pace(asked_at);
+  if (transfer_.part_bytes > expected) Pace(asked_at, transfer_.part_bytes - expected);
   if (transfer_.part_bytes > 0 || part.last) Write(std::move(part));
 }
 
@@ -218,12 +221,11 @@ void StateFetcher::Advance(const StatePart& part) {
   t.next.from = part.rows.back().key + '\0';
 }
 
-// A part that has not arrived yet is taken to be as large as the latest one.
-void StateFetcher::Pace(Time asked_at) {
-  const auto takes = static_cast<Micros>(transfer_.part_bytes * kSecond / request_.bytes_per_s);
+void StateFetcher::Pace(Time now, std::uint64_t bytes) {
+  const auto takes = static_cast<Micros>(bytes * kSecond / request_.bytes_per_s);
   if (takes == 0) return;
-  transfer_.paused_until =
-      std::max(transfer_.paused_until.value_or(0), asked_at + std::min(takes, kPauseMax));
+  transfer_.due = std::max(transfer_.due, now - kMadeUpMax) + std::min(takes, kPauseMax);
+  transfer_.paused_until = transfer_.due;
 }
 
 void StateFetcher::Write(StatePart part) {

@@ -102,6 +102,7 @@ class StateFetcher {
     int writing = 0;             // parts at the worker
     FetchDepth depth;
     std::optional<Time> paused_until;  // the next question waits, to keep to the rate
+    Time due = 0;                      // when the rate allows all bytes that were requested
     int losses = 0;                    // of the connection, as of the last step
     bool resumes = false;              // the next part is the first since the connection was lost
     std::optional<Status> refusal;     // the next source is to be asked
@@ -116,7 +117,7 @@ class StateFetcher {
   void TakeAnswers(Time now);
   void TakePart(Time asked_at, StatePart part);
   void Advance(const StatePart& part);
-  void Pace(Time asked_at);
+  void Pace(Time now, std::uint64_t bytes);
   void Write(StatePart part);
   void Written(const Status& status, bool last);
   void End(StatusOr<Fetched> result);
