@@ -38,10 +38,14 @@ Status AppendFromFile(const std::string& path, std::uint64_t offset, std::size_t
                       std::string& out) {
   const int file = open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (file < 0) return CheckpointError("open", path, errno);
-  out.resize(out.size() + size);
+  constexpr std::size_t kStep = 64U << 10;  // what resize has zeroed is still in the CPU's cache
+  out.reserve(out.size() + size);
   int error = 0;
   while (size > 0 && error == 0) {
-    const ssize_t got = pread(file, &out[out.size() - size], size, static_cast<off_t>(offset));
+    const std::size_t at = out.size();
+    out.resize(at + std::min(size, kStep));
+    const ssize_t got = pread(file, &out[at], out.size() - at, static_cast<off_t>(offset));
+    out.resize(at + static_cast<std::size_t>(std::max<ssize_t>(got, 0)));
     if (got > 0) {
       size -= static_cast<std::size_t>(got);
       offset += static_cast<std::uint64_t>(got);
