@@ -83,7 +83,9 @@ class Peers::Outgoing final : public io::ConnectionHandler {
     Dial();
   }
 
-  void Send(const raft::Message& message) { peers_.SendOver(connection_, address_.id, message); }
+  void Send(raft::Message message) {
+    peers_.SendOver(connection_, address_.id, std::move(message));
+  }
   Micros round_trip() const { return connection_ == nullptr ? 0 : connection_->round_trip(); }
   io::Connection* connection() const { return connection_; }
   bool connected() const { return connection_ != nullptr; }
@@ -171,7 +173,7 @@ class Peers::Incoming final : public io::ConnectionHandler {
     if (connection_ == &connection) connection_ = nullptr;
   }
 
-  void Send(const raft::Message& message) { peers_.SendOver(connection_, id_, message); }
+  void Send(raft::Message message) { peers_.SendOver(connection_, id_, std::move(message)); }
   io::Connection* connection() const { return connection_; }
   void SayRemoved() {
     if (connection_ != nullptr) TellRemoved(*connection_);
@@ -220,7 +222,7 @@ void Peers::Sample(Time now, const std::function<void(NodeId, bool)>& on_change)
   unreachable_ = unreachable;
 }
 
-void Peers::SendOver(io::Connection* connection, NodeId to, const raft::Message& message) {
+void Peers::SendOver(io::Connection* connection, NodeId to, raft::Message message) {
   if (connection == nullptr || connection->unsent_bytes() > kUnsentMax) {
     if (metrics_) metrics_->Dropped(to);
     return;
@@ -231,9 +233,10 @@ void Peers::SendOver(io::Connection* connection, NodeId to, const raft::Message&
   if (metrics_) metrics_->Sent(turns_.loop().now(), to, message, size);
   io::Frame frame;
   frame.type = io::FrameType::kRaft;
-  std::string& out = connection->BeginFrame(frame, size);
-  out.reserve(out.size() + size);
-  raft::EncodeMessageTo(message, out);
+  connection->SendEncoded(frame, size, [size, message = std::move(message)](std::string& out) {
+    out.reserve(out.size() + size);
+    raft::EncodeMessageTo(message, out);
+  });
 }
 
 void Peers::Arrived(raft::Input input) {
@@ -291,9 +294,11 @@ void Peers::Stop() {
   for (auto& [id, peer] : outgoing_) peer->Stop();
 }
 
-void Peers::Send(NodeId to, const raft::Message& message) {
-  if (const auto it = outgoing_.find(to); it != outgoing_.end()) return it->second->Send(message);
-  if (const auto it = incoming_.find(to); it != incoming_.end()) it->second->Send(message);
+void Peers::Send(NodeId to, raft::Message message) {
+  if (const auto it = outgoing_.find(to); it != outgoing_.end())
+    return it->second->Send(std::move(message));
+  if (const auto it = incoming_.find(to); it != incoming_.end())
+    it->second->Send(std::move(message));
 }
 
 // Earlier releases ignore a receipt only on a connection that they have dialed. A peer has none if

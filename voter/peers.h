@@ -49,7 +49,7 @@ class Peers final : public RaftSender {
   bool removed() const { return removed_; }
   // Another voter, which this one does not know, has met it with another data directory.
   bool forgetful() const { return forgetful_; }
-  void Send(NodeId to, const raft::Message& message) override;
+  void Send(NodeId to, raft::Message message) override;
   void Send(NodeId to, const Receipt& receipt);
   // The last receipt that has arrived since the previous call.
   std::optional<Receipt> TakeReceipt() { return std::exchange(receipt_, std::nullopt); }
@@ -75,7 +75,7 @@ class Peers final : public RaftSender {
   class Incoming;
   class Farewell;
 
-  void SendOver(io::Connection* connection, NodeId to, const raft::Message& message);
+  void SendOver(io::Connection* connection, NodeId to, raft::Message message);
   void Arrived(raft::Input input);
   void Take(NodeId from, const io::Frame& frame, io::Connection& connection);
 

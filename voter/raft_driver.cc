@@ -171,7 +171,7 @@ void RaftDriver::StepCore(Time now, raft::Input input) {
 
 // False: nothing more happens until there is space; or ever, as the log failed.
 bool RaftDriver::Perform(Time now, Output& output) {
-  Send(std::exchange(out_.send_now, {}));
+  Send(out_.send_now);
   if (COPPICE_MUTANT(kApplyPastDisk)) TakeCommitted(output);
   if (write_) {
     ReadLog(now);
@@ -195,8 +195,9 @@ bool RaftDriver::Perform(Time now, Output& output) {
   return true;
 }
 
-void RaftDriver::Send(std::span<const raft::Outbound> messages) {
-  for (const raft::Outbound& outbound : messages) sender_.Send(outbound.to, outbound.message);
+void RaftDriver::Send(std::vector<raft::Outbound>& messages) {
+  for (raft::Outbound& outbound : messages) sender_.Send(outbound.to, std::move(outbound.message));
+  messages.clear();
 }
 
 void RaftDriver::TellHealth(Time now) {
@@ -274,7 +275,7 @@ void RaftDriver::SyncLog(Time now) {
 }
 
 void RaftDriver::OnSynced(const Synced& synced) {
-  const Write write = std::move(*std::exchange(write_, std::nullopt));
+  Write write = std::move(*std::exchange(write_, std::nullopt));
   if (!synced.status.ok()) return EndProcess(synced.status);
   failpoint::Pass("wal.after_sync");
   sync_times_.Ended(synced.began + synced.took);

@@ -24,7 +24,7 @@ namespace coppice::voter {
 class RaftSender {
  public:
   virtual ~RaftSender() = default;
-  virtual void Send(NodeId to, const raft::Message& message) = 0;
+  virtual void Send(NodeId to, raft::Message message) = 0;
 };
 
 // RaftDriver runs the Raft core against the log on disk. It gathers inputs. A step hands them to
@@ -121,7 +121,7 @@ class RaftDriver {
   bool Perform(Time now, Output& output);
   void Stall(Time now, Output& output);
   void Report(const raft::Status& status, Output& output);
-  void Send(std::span<const raft::Outbound> messages);
+  void Send(std::vector<raft::Outbound>& messages);
   bool WriteLog();
   void SyncLog(Time now);
   void OnSynced(const Synced& synced);

@@ -70,7 +70,7 @@ class RaftDriverSyncTest : public testing::Test, public io::TurnTask, public Raf
     Turn();
   }
 
-  void Send(NodeId to, const raft::Message& message) override { sent_.emplace_back(to, message); }
+  void Send(NodeId to, raft::Message message) override { sent_.emplace_back(to, message); }
   void OnTurn(Time now) override {
     do {
       RaftDriver::Output output;

@@ -94,7 +94,7 @@ class RaftDriverTest : public testing::Test, public io::TurnTask {
   io::Loop loop_{"test"};
   io::Turns turns_{loop_, *this};
   struct Nobody final : RaftSender {
-    void Send(NodeId /*to*/, const raft::Message& /*message*/) override {}
+    void Send(NodeId /*to*/, raft::Message /*message*/) override {}
   } nobody_;
   std::unique_ptr<RaftDriver> driver_;
   std::function<void()> on_lead_;

@@ -32,6 +32,7 @@ coppice_library(io
     transport/asio_transport.cc
     transport/envelope.cc
     transport/frame.cc
+    transport/frame_writer.cc
     transport/handshake_failures.cc
     transport/hello.cc
     transport/restored_state.cc
@@ -61,6 +62,7 @@ coppice_test(io_test
     testing/memory_transport_test.cc
     transport/asio_connection_test.cc
     transport/asio_transport_test.cc
+    transport/send_stage_test.cc
     transport/envelope_test.cc
     transport/frame_test.cc
     transport/handshake_failures_test.cc

@@ -156,6 +156,10 @@ class LineageTransport::Accepted final : public io::ConnectionHandler, public io
     return connection_->BeginFrame(frame, payload_size);
   }
   const io::Hello& peer() const override { return connection_->peer(); }
+  void SendEncoded(const io::Frame& frame, std::size_t payload_size, Encode&& encode) override {
+    if (sent_version_ != transport_.own_.version()) SendLineage();
+    connection_->SendEncoded(frame, payload_size, std::move(encode));
+  }
   std::size_t unsent_bytes() const override { return connection_->unsent_bytes(); }
   std::size_t undelivered_bytes() const override { return connection_->undelivered_bytes(); }
   void Close(const Status& reason) override { connection_->Close(reason); }

@@ -69,13 +69,21 @@ bool DecodeTailSubscribe(std::string_view bytes, TailSubscribe& out) {
   });
 }
 
-std::string EncodeTailEntries(const TailEntries& m) {
-  std::string out;
+std::size_t TailEntriesSize(const TailEntries& m) {
   std::size_t size = sizeof(std::uint64_t);
   for (const EntryPtr& entry : m.entries) size += entry->record().size();
-  out.reserve(size);
+  return size;
+}
+
+void AppendTailEntries(const TailEntries& m, std::string& out) {
+  out.reserve(out.size() + TailEntriesSize(m));
   PutLe<std::uint64_t>(out, m.commit.value());
   for (const EntryPtr& entry : m.entries) out.append(entry->record());
+}
+
+std::string EncodeTailEntries(const TailEntries& m) {
+  std::string out;
+  AppendTailEntries(m, out);
   return out;
 }
 

@@ -109,6 +109,8 @@ std::string EncodeTailSubscribe(const TailSubscribe& message);
 bool DecodeTailSubscribe(std::string_view bytes, TailSubscribe& out);
 // Entries keep their bytes: the payload is the commit index (u64) and the records.
 std::string EncodeTailEntries(const TailEntries& message);
+std::size_t TailEntriesSize(const TailEntries& message);
+void AppendTailEntries(const TailEntries& message, std::string& out);
 // Verifies each record's checksums and that the entries are contiguous.
 bool DecodeTailEntries(std::string_view bytes, TailEntries& out);
 std::string EncodeTailBehind(const TailBehind& message);

@@ -17,8 +17,7 @@
 namespace coppice::io {
 namespace {
 
-constexpr std::size_t kReadBytes = 256U << 10;    // at most per readiness, so that loops stay fair
-constexpr std::size_t kPacketTarget = 64U << 10;  // a turn's frames beyond this start a new packet
+constexpr std::size_t kReadBytes = 256U << 10;  // at most per readiness, so that loops stay fair
 constexpr std::size_t kFullBytes = 256U << 10;
 constexpr std::size_t kReadInPlaceMin = 16U << 10;  // missing bytes of a packet
 constexpr std::size_t kHelloBytesMax = 1024;
@@ -151,22 +150,22 @@ void AsioConnection::SendHello(ConnectionClass connection_class, std::string pro
 }
 
 std::string& AsioConnection::BeginFrame(const Frame& frame, std::size_t payload_size) {
-  if (packet_ != std::string::npos) {
-    const std::size_t open = out_.size() - packet_;
-    if (open > kPacketTarget || open + kFrameHeaderSize + payload_size > kPacketBytesMax) {
-      ClosePacket(out_, packet_);
-      packet_ = std::string::npos;
-    }
-  }
-  if (packet_ == std::string::npos) packet_ = OpenPacket(out_);
-  PutFrameHeader(out_, frame, payload_size);
+  NoteSent();
+  return writer_.BeginFrame(frame, payload_size);
+}
+
+void AsioConnection::SendEncoded(const Frame& frame, std::size_t payload_size, Encode&& encode) {
+  NoteSent();
+  writer_.AddEncoded(frame, payload_size, std::move(encode));
+}
+
+void AsioConnection::NoteSent() {
   if (liveness_) liveness_->Sent();
   loop_.Wake(*this, Loop::Phase::kFlush);
-  return out_;
 }
 
 void AsioConnection::OnTurn(Time /*now*/) {
-  Flush();
+  Flush(/*may_lend=*/true);
 }
 
 void AsioConnection::AwaitTick() {
@@ -191,31 +190,30 @@ void AsioConnection::Tick() {
   AwaitTick();
 }
 
-void AsioConnection::Flush() {
+void AsioConnection::Flush(bool may_lend) {
   if (EndIfRefused() || !stream_.is_open() || stream_.awaits_writable()) return;
-  if (packet_ != std::string::npos) {
-    ClosePacket(out_, packet_);
-    packet_ = std::string::npos;
-  }
   // Before the stream takes it: a sender may have stopped at what one write empties.
   if (unsent_bytes() >= kFullBytes) was_full_ = true;
-  if (unsent_bytes() > 0) {
-    const auto sent = stream_.Write(std::string_view(out_).substr(sent_));
-    if (!sent.has_value()) {
-      return End(MakeStatus(StatusCode::kUnavailable, stream_.end_reason()));
-    }
-    sent_ += *sent;
+  if (may_lend && writer_.lent()) return;
+  if (may_lend && state_ == State::kOpen && writer_.WorthLending()) {
+    return writer_.Lend([self = shared_from_this()] { self->AfterLentWrite(); });
   }
-  if (unsent_bytes() > 0 || !stream_.Flush()) {
-    stream_.AwaitWritable(shared_from_this(), [](AsioConnection& self) { self.Flush(); });
-  }
-  if (sent_ == out_.size()) {
-    out_.clear();
-    if (out_.capacity() > 4 * kFullBytes) out_.shrink_to_fit();
-    sent_ = 0;
-  } else if (sent_ > std::max(kFullBytes, unsent_bytes())) {
-    out_.erase(0, sent_);
-    sent_ = 0;
+  writer_.Reclaim();
+  writer_.Write();
+  AfterWrite();
+}
+
+void AsioConnection::AfterLentWrite() {
+  AfterWrite();
+  if (std::exchange(read_waits_, false)) ReadSome();
+  if (unsent_bytes() > 0) loop_.Wake(*this, Loop::Phase::kFlush);
+}
+
+void AsioConnection::AfterWrite() {
+  if (writer_.failed()) return End(MakeStatus(StatusCode::kUnavailable, stream_.end_reason()));
+  if (writer_.refused() || !stream_.Flush()) {
+    stream_.AwaitWritable(shared_from_this(),
+                          [](AsioConnection& self) { self.Flush(/*may_lend=*/true); });
   }
   if (was_full_ && unsent_bytes() < kFullBytes) {
     was_full_ = false;
@@ -241,6 +239,8 @@ void AsioConnection::AwaitRead() {
 }
 
 void AsioConnection::ReadSome() {
+  read_waits_ = writer_.lent();
+  if (read_waits_) return;
   for (std::size_t total = 0; total < kReadBytes && state_ != State::kClosed;) {
     const Stream::Input input = stream_.Read(RestOfPacket());
     total += input.bytes.size();
@@ -318,7 +318,7 @@ void AsioConnection::RefuseOtherProtocol() {
   std::string why = "sent something else than a Hello first";
   if (plain && acceptor_ && unparsed_.starts_with(kTlsRecordStart)) {
     // An answer that is no TLS record lets the dialer name the cause too.
-    out_ += "this peer port does not speak TLS\n";
+    writer_.AddRaw("this peer port does not speak TLS\n");
     why =
         "speaks TLS, and this peer port does not: give it http:// peer URLs, or give this node "
         "peer certificates and --peer-tls-optional";
@@ -478,6 +478,7 @@ void AsioConnection::End(const Status& reason) {
   const bool was_open = state_ == State::kOpen;
   state_ = State::kClosed;
   if (tick_timer_ != 0) loop_.Cancel(tick_timer_);
+  writer_.Reclaim();
   stream_.Close();
   loop_.Post([self = shared_from_this(), reason, was_open] {
     if (self->events_.on_end) self->events_.on_end(*self, reason, was_open);

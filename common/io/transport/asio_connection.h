@@ -10,6 +10,7 @@
 
 #include "common/io/loop.h"
 #include "common/io/stream.h"
+#include "common/io/transport/frame_writer.h"
 #include "common/io/transport/liveness.h"
 #include "common/io/transport/transport.h"
 
@@ -45,9 +46,10 @@ class AsioConnection final : public Connection,
 
   const Hello& peer() const override { return peer_; }
   std::string& BeginFrame(const Frame& frame, std::size_t payload_size) override;
-  std::size_t unsent_bytes() const override { return out_.size() - sent_; }
+  void SendEncoded(const Frame& frame, std::size_t payload_size, Encode&& encode) override;
+  std::size_t unsent_bytes() const override { return writer_.unsent_bytes(); }
   std::size_t undelivered_bytes() const override {
-    return unsent_bytes() + stream_.unacknowledged_bytes();
+    return unsent_bytes() + (writer_.lent() ? 0 : stream_.unacknowledged_bytes());
   }
   void Close(const Status& reason) override;
   std::uint64_t id() const override { return id_; }
@@ -76,7 +78,10 @@ class AsioConnection final : public Connection,
   void BecomeReady();
   void AwaitTick();
   void Tick();
-  void Flush();
+  void NoteSent();
+  void Flush(bool may_lend = false);
+  void AfterWrite();
+  void AfterLentWrite();
   void TellWritable();
   void End(const Status& reason);
   void FailWith(StatusCode code, const std::string& why);
@@ -98,12 +103,11 @@ class AsioConnection final : public Connection,
   std::string in_;             // starts with the part of a packet that has come...
   std::size_t in_size_ = 0;    // ...which is so long
   std::string_view unparsed_;  // during Take
-  std::string out_;
-  std::size_t sent_ = 0;
+  FrameWriter writer_{stream_, options_.send_stage};
+  bool read_waits_ = false;    // for the end of a lent write
   Time writable_at_ = kNever;  // wake time of the turn in which the handler last heard OnWritable
   std::optional<Liveness> liveness_;  // while open, with a peer that pings
   Loop::TimerId tick_timer_ = 0;
-  std::size_t packet_ = std::string::npos;  // offset in out_ of the packet that is open
 };
 
 }  // namespace coppice::io

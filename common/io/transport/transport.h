@@ -28,6 +28,12 @@ class Connection {
   // next call of any method.
   virtual std::string& BeginFrame(const Frame& frame, std::size_t payload_size) = 0;
   void Send(const Frame& frame) { BeginFrame(frame, frame.payload.size()).append(frame.payload); }
+  // Sends a frame whose `payload_size` bytes `encode` appends. That may happen later, on another
+  // thread, so `encode` must own what it reads.
+  using Encode = std::function<void(std::string& out)>;
+  virtual void SendEncoded(const Frame& frame, std::size_t payload_size, Encode&& encode) {
+    encode(BeginFrame(frame, payload_size));
+  }
   virtual std::size_t unsent_bytes() const = 0;
   // Also counts the bytes that the peer's kernel has not acknowledged.
   virtual std::size_t undelivered_bytes() const { return unsent_bytes(); }
@@ -62,6 +68,13 @@ struct DialFailure {
   bool refused = false;  // the host is there and nobody listens: the process is gone
 };
 
+// SendStage is a worker thread for a transport's large writes (ADR 0058).
+struct SendStage {
+  // Runs `work` there, and then `done` on the transport's loop. Null: the loop does all writes.
+  std::function<void(std::function<void()> work, std::function<void()> done)> run = nullptr;
+  std::size_t bytes_min = 32U << 10;  // at least 1
+};
+
 struct TransportOptions {
   Hello hello;              // connection_class, nonce and proof are filled in for each connection
   std::string peer_secret;  // empty: none
@@ -76,6 +89,7 @@ struct TransportOptions {
   Micros liveness_tick = kSecond;
   ListenOptions listen = {};
   std::shared_ptr<PeerGate> gate = nullptr;  // null: authentication refuses no peer
+  SendStage send_stage = {};
 };
 
 // Who takes an accepted connection; null refuses it.

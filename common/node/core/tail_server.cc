@@ -116,7 +116,7 @@ void TailServer::Step(Time now, const Log& log) {
 void TailServer::Perform(Time now, const Log& log) {
   // What the log has is an input again, with an output of its own.
   for (;;) {
-    const TailSource::Output out = std::exchange(out_, {});
+    TailSource::Output out = std::exchange(out_, {});
     SendAll(out);
     to_read_.insert(to_read_.end(), out.read_wal.begin(), out.read_wal.end());
     if (to_read_.empty()) return;
@@ -127,12 +127,19 @@ void TailServer::Perform(Time now, const Log& log) {
   }
 }
 
-void TailServer::SendAll(const TailSource::Output& out) {
+void TailServer::SendAll(TailSource::Output& out) {
   for (const auto& e : out.state) {
     Send(e.conn, io::FrameType::kTailState, EncodeTailState(e.message));
   }
-  for (const auto& e : out.entries) {
-    Send(e.conn, io::FrameType::kTailEntries, EncodeTailEntries(e.message));
+  for (auto& e : out.entries) {
+    const auto it = connections_.find(e.conn);
+    if (it == connections_.end()) continue;
+    io::Frame frame;
+    frame.type = io::FrameType::kTailEntries;
+    const std::size_t size = TailEntriesSize(e.message);
+    it->second->SendEncoded(frame, size, [message = std::move(e.message)](std::string& bytes) {
+      AppendTailEntries(message, bytes);
+    });
   }
   for (const auto& e : out.behind) {
     Send(e.conn, io::FrameType::kTailBehind, EncodeTailBehind(e.message));

@@ -57,7 +57,7 @@ class TailServer final : public io::ConnectionHandler {
   bool Handle(io::Connection& connection, const io::Frame& frame);
   void Arrive(replica::TailSource::Input input);
   void Perform(Time now, const Log& log);
-  void SendAll(const replica::TailSource::Output& out);
+  void SendAll(replica::TailSource::Output& out);
   std::size_t ReadLog(Time now, const replica::TailSource::ReadWal& wanted, const Log& log);
   void Answer(std::uint64_t child, const replica::ReadRoundReply& reply);
   void Send(std::uint64_t conn, io::FrameType type, std::string_view payload);
