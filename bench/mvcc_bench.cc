@@ -230,7 +230,10 @@ void BM_ViewPublish(benchmark::State& state) {
   const Dir dir;
   const auto store = dir.OpenStore();
   Time now = 0;
-  for (auto _ : state) store->PublishFresh(++now);
+  for (auto _ : state) {
+    store->PublishFresh(++now);
+    store->upkeep().CollectGarbage();
+  }
 }
 BENCHMARK(BM_ViewPublish);
 

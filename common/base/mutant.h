@@ -100,6 +100,9 @@ enum class Mutant : std::uint8_t {
   kIgnoreGap,              // a revision that etcd's watch has left out is skipped
   kNoSpaceFence,           // the cutover fences etcd with NOSPACE
   kLateKeepAlive,          // a keep-alive is answered although its round is no longer valid
+  kServeAtHandOver,        // an entry counts as applied once the pipeline has it
+  kReadPastQueue,          // reads of the engine miss the rows that are queued for it
+  kFlushPastQueue,         // ...or a flush does
   kEnd,
 };
 

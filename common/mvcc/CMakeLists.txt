@@ -37,6 +37,7 @@ coppice_library(mvcc
     upkeep.cc
     values.cc
     views.cc
+    write_behind_engine.cc
     index/btree.cc
     index/btree_node.cc
     index/btree_read.cc
@@ -154,6 +155,6 @@ if(NOT COPPICE_SANITIZE)
 endif()
 
 coppice_test(mvcc_concurrency_test
-  SOURCES concurrency_test.cc install_test.cc load/row_loader_test.cc
+  SOURCES concurrency_test.cc install_test.cc load/row_loader_test.cc write_behind_engine_test.cc
   DEPS mvcc_testing
   LABELS threads)

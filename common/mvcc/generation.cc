@@ -11,6 +11,7 @@
 #include "common/mvcc/meta.h"
 #include "common/mvcc/quota.h"
 #include "common/mvcc/rows.h"
+#include "common/mvcc/write_behind_engine.h"
 
 namespace coppice::mvcc {
 namespace {
@@ -108,6 +109,7 @@ Status CheckFormat(KvEngine& engine) {
 StatusOr<std::unique_ptr<GenerationImpl>> GenerationImpl::Load(std::unique_ptr<KvEngine> from,
                                                                const StoreOptions& options,
                                                                LoadProgress* progress) {
+  if (options.write_behind) from = std::make_unique<WriteBehindEngine>(std::move(from));
   auto loaded = std::make_unique<GenerationImpl>(std::move(from), options);
   COPPICE_RETURN_IF_ERROR(CheckFormat(*loaded->engine));
   COPPICE_RETURN_IF_ERROR(LoadMeta(*loaded));
@@ -159,8 +161,7 @@ ValueBudget GenerationImpl::BudgetOfValues(const StoreOptions& options,
   return budget;
 }
 
-Status GenerationImpl::Write(const std::vector<KvEngine::Write>& writes) {
-  COPPICE_RETURN_IF_ERROR(engine->Apply(writes));
+Status GenerationImpl::Write(std::vector<KvEngine::Write>& writes, bool behind) {
   std::size_t bytes = 0;
   std::uint64_t history = 0;
   for (const KvEngine::Write& write : writes) {
@@ -169,6 +170,7 @@ Status GenerationImpl::Write(const std::vector<KvEngine::Write>& writes) {
     }
     bytes += write.key.size() + write.value.size() + kWriteOverhead;
   }
+  COPPICE_RETURN_IF_ERROR(behind ? engine->Enqueue(writes) : engine->Apply(writes));
   unflushed_bytes += bytes;
   history_bytes += history;
   return OkStatus();

@@ -23,9 +23,9 @@ namespace coppice::mvcc {
 
 // How far garbage collection has come (sweep.h).
 struct Sweep {
-  Revision revision = -1;  // of the compaction that it works for
-  Revision done = -1;      // the last one that it finished
-  bool in_index = false;   // the first phase, in which keys below `key` are done
+  Revision revision = -1;          // of the compaction that it works for
+  std::atomic<Revision> done{-1};  // the last one that it finished
+  bool in_index = false;           // the first phase, in which keys below `key` are done
   std::string key;
   std::size_t collected = 0;   // versions of `key` that are in `released`, and still in the index
   ErasureQueue released;       // rows that the second phase erases
@@ -51,7 +51,8 @@ struct GenerationImpl final : Generation {
   // The configured budget, or less if `use` leaves less.
   ValueBudget BudgetOfValues(const StoreOptions& options, const MemoryUse& use) const;
 
-  Status Write(const std::vector<KvEngine::Write>& writes);
+  // `behind`: through KvEngine::Enqueue.
+  Status Write(std::vector<KvEngine::Write>& writes, bool behind = false);
   Status Write(const LargeBatch& batch);
   // `applied` is written. Marks it flushed.
   Status Flush(Index applied, Status (KvEngine::*flush)() = &KvEngine::Flush);

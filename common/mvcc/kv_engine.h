@@ -6,6 +6,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "common/base/status.h"
 
@@ -36,6 +37,12 @@ class KvEngine {
   // As Apply, but it may wait for the disk in order to save memory. It sets `flushed` if success
   // means that the batch is durable. By default it copies the rows and calls Apply.
   virtual Status ApplyLarge(const LargeBatch& batch, bool& flushed);
+  // As Apply, but it may leave the work to Drain, and replace `batch` by an old one whose memory
+  // can be reused. The batch must neither erase nor change a row of kRev.
+  virtual Status Enqueue(std::vector<Write>& batch) { return Apply(batch); }
+  // Does the work that Enqueue has left so far, which changes no read's result. Errors: Apply's.
+  // Any thread.
+  virtual Status Drain() const { return OkStatus(); }
   // Whether Apply would answer that it stalls: to be asked before the batch is made once more.
   // Thread: Apply's.
   virtual bool Stalled() const = 0;

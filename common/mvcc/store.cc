@@ -182,7 +182,7 @@ StatusOr<std::size_t> StoreImpl::Execute(const ApplyInput& input, BatchWriter& b
   return passed;
 }
 
-Status StoreImpl::Write(BatchWriter& batch) {
+Status StoreImpl::Write(BatchWriter& batch, bool behind) {
   std::vector<KvEngine::Write> writes = batch.TakeWrites();
   if (batch.large()) {
     std::uint64_t keys = 0;
@@ -190,7 +190,7 @@ Status StoreImpl::Write(BatchWriter& batch) {
     const std::uint64_t room = RoomForRows(state_.options().memory, state_.memory(), keys);
     return state_.current().Write(LargeBatch(batch.events(), writes, room));
   }
-  Status status = state_.current().Write(writes);
+  Status status = state_.current().Write(writes, behind);
   row_buffers_.Recycle(std::move(writes));
   return status;
 }
@@ -232,7 +232,7 @@ Status StoreImpl::Apply(const ApplyInput& input, ApplyOutput& out) {
   batch.WriteMeta(std::string(kMetaApplied),
                   EncodeApplied({after.applied, after.term, after.revision}));
   Status status = passed.ok() ? WaitForReader(reads.status()) : passed.status();
-  if (status.ok()) status = Write(batch);
+  if (status.ok()) status = Write(batch, input.write_behind);
   if (status.ok() && input.flush_rules && after.rules != current.state.rules) {
     // flushed() must not pass the newest view.
     status = current.Flush(current.state.applied, &KvEngine::TryFlush);

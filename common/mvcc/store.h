@@ -154,6 +154,7 @@ struct ApplyInput {
   // For voters: a command that does not fit in memory fails, with Unavailable while compacted
   // versions remain to be erased, and otherwise with ResourceExhausted.
   bool keeps_memory_limit = false;
+  bool write_behind = false;  // the caller will have another thread call KvEngine::Drain
 };
 
 // What became of a lease; `lease` as it is now, or was.
@@ -219,6 +220,7 @@ struct StoreOptions {
   // How many threads Open and Prepare may keep busy, the caller's included. 1 starts no thread.
   int load_threads = 1;
   void (*on_load_thread)() = nullptr;  // runs first on each thread that they start
+  bool write_behind = false;           // without this, ApplyInput::write_behind has no effect
 };
 
 // The multi-version state machine: etcd's model (one revision per write transaction) over a
@@ -228,7 +230,7 @@ struct StoreOptions {
 // Store itself applies entries and serves reads. snapshots() replaces its whole state, and upkeep()
 // flushes it and frees disk space and memory.
 //
-// Threads: Apply, PublishFresh and everything else without a note are the writer's: one thread at a
+// Threads: Apply and everything else without a note are the writer's: one thread at a
 // time, which may hand the role to another (what it did before happens before what the other does).
 // Snapshots::Install and Upkeep's garbage collection and trimming change the index too, so they
 // belong to the same role. View, Pin and Quiesce run on any loop, each loop naming its id. Range,
@@ -256,6 +258,7 @@ class Store {
   // (disk full, or a stall: KvEngine::Apply) leaves the state as it was: stop applying, and try
   // the same again.
   virtual Status Apply(const ApplyInput& input, ApplyOutput& out) = 0;
+  // Publishes the newest view again with this time. Any thread; the writer frees the old view.
   virtual void PublishFresh(Time fresh_as_of) = 0;
   virtual StatusOr<std::string> GetMeta(std::string_view key) const = 0;  // empty if absent
   virtual Status ScanMeta(

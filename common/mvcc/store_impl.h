@@ -27,7 +27,7 @@ class StoreImpl final : public Store {
   const Upkeep& upkeep() const override { return upkeep_; }
 
   Status Apply(const ApplyInput& input, ApplyOutput& out) override;
-  void PublishFresh(Time fresh_as_of) override { state_.PublishFresh(fresh_as_of); }
+  void PublishFresh(Time fresh_as_of) override { state_.views().PublishFresh(fresh_as_of); }
   StatusOr<std::string> GetMeta(std::string_view key) const override;
   Status ScanMeta(
       std::string_view prefix,
@@ -99,7 +99,7 @@ class StoreImpl final : public Store {
  private:
   StatusOr<std::size_t> Execute(const ApplyInput& input, BatchWriter& batch, ApplyOutput& out);
   bool HasMemoryFor(const Command& command, const BatchWriter& batch, bool is_short);
-  Status Write(BatchWriter& batch);
+  Status Write(BatchWriter& batch, bool behind);
   void Rollback(BatchWriter& batch, ApplyOutput& out);
 
   StoreState state_;

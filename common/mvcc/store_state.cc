@@ -27,7 +27,6 @@ void StoreState::Publish(Garbage garbage) {
   view->compact_revision = std::max<Revision>(state.compact_revision, 0);
   view->rules = state.rules;
   view->attachment = state.attachment;
-  view->fresh_as_of = fresh_as_of_;
   view->root = generation_->tree.root();
   view->leases = generation_->leases.root();
   view->rows = generation_->engine.get();
@@ -37,11 +36,6 @@ void StoreState::Publish(Garbage garbage) {
   view->memory = memory_;
   view->generation = generation_;
   views_.Publish(std::move(view), std::move(garbage));
-}
-
-void StoreState::PublishFresh(Time fresh_as_of) {
-  fresh_as_of_ = fresh_as_of;
-  Publish({});
 }
 
 void StoreState::PublishAlarms() {

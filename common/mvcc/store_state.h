@@ -32,7 +32,6 @@ class StoreState {
   void Use(std::shared_ptr<GenerationImpl> generation);
   // `garbage`: what the trees' last Commit replaced.
   void Publish(Garbage garbage);
-  void PublishFresh(Time fresh_as_of);
   void PublishAlarms();
   void set_out_of_memory(bool value) { out_of_memory_.store(value, std::memory_order_relaxed); }
   void set_for_old_release(bool value) { for_old_release_ = value; }
@@ -61,7 +60,6 @@ class StoreState {
 
   // The writer's.
   std::shared_ptr<GenerationImpl> generation_;
-  Time fresh_as_of_ = 0;
   MemoryUse memory_;
 
   // With their own synchronization.

@@ -138,7 +138,8 @@ Status EraseReleased(GenerationImpl& generation) {
   Sweep& sweep = generation.sweep;
   if (sweep.erasing.empty()) sweep.erasing = sweep.released.Take(kErasedMax);
   if (sweep.erasing.empty()) return OkStatus();
-  COPPICE_RETURN_IF_ERROR(generation.Write(Erasures(sweep.erasing)));
+  std::vector<KvEngine::Write> erasures = Erasures(sweep.erasing);
+  COPPICE_RETURN_IF_ERROR(generation.Write(erasures));
   sweep.erasing.clear();
   return OkStatus();
 }

@@ -84,11 +84,13 @@ bool Upkeep::CollectGarbage() {
 }
 
 bool Upkeep::Erased() const {
-  return ErasedThrough() >= state_.current().state.compact_revision;
+  const ViewTable::Guest guest = state_.Visit();
+  return std::max<Revision>(guest.view().generation->sweep.done, 0) >=
+         guest.view().compact_revision;
 }
 
 Revision Upkeep::ErasedThrough() const {
-  return state_.current().sweep.done;
+  return state_.Visit().view().generation->sweep.done;
 }
 
 // The work follows what was written, so that a budget holds whatever comes; a key that is passed

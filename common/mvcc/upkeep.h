@@ -31,14 +31,14 @@ class Upkeep {
   bool HasUnhashedCompactions() const;
   void HashCompactions(Effort* effort);
   void SkipCompactionHashes();
+  bool Erased() const;             // no row is left that a compaction has released
+  Revision ErasedThrough() const;  // the newest compaction of which that is true
 
   // --- The writer (store.h).
   // One bounded slice of garbage collection after a Compact (about half a millisecond of CPU time).
   // True if there is more to do at once. False: nothing is left, or it has to wait for readers or
   // the disk; call it again in some later turn.
   bool CollectGarbage();
-  bool Erased() const;             // no row is left that a compaction has released
-  Revision ErasedThrough() const;  // the newest compaction of which that is true
   // One bounded slice of keeping the newest values within their budget, as many as were written
   // since the last: to be called in every turn. True if there is more to do at once.
   bool TrimValues();

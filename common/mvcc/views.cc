@@ -36,13 +36,40 @@ void ViewTable::Quiesce(int loop, bool blocking) {
 }
 
 void ViewTable::Publish(std::unique_ptr<PublishedView> view, Garbage garbage) {
-  view->sequence = views_.empty() ? 1 : views_.back()->sequence + 1;
   const std::size_t parts_max = kReclaimMin + 2 * garbage.size();
-  if (!views_.empty()) views_.back()->garbage = std::move(garbage);
+  {
+    const MutexLock lock(mutex_);
+    if (!views_.empty()) {
+      views_.back()->garbage = std::move(garbage);
+      view->fresh_as_of = views_.back()->fresh_as_of;
+    }
+    Append(std::move(view));
+  }
+  Reclaim(parts_max);
+}
+
+void ViewTable::PublishFresh(Time fresh_as_of) {
+  auto view = std::make_unique<PublishedView>();
+  const MutexLock lock(mutex_);
+  const PublishedView& newest = *views_.back();
+  static_cast<ReadView&>(*view) = newest;
+  view->fresh_as_of = fresh_as_of;
+  view->value_bytes = newest.value_bytes;
+  view->memory = newest.memory;
+  view->generation = newest.generation;
+  Append(std::move(view));
+}
+
+void ViewTable::Append(std::unique_ptr<PublishedView> view) {
+  view->sequence = sequence_.load() + 1;
   views_.push_back(std::move(view));
   current_.store(views_.back().get());
   sequence_.store(views_.back()->sequence);
-  Reclaim(parts_max);
+}
+
+const PublishedView& ViewTable::oldest() const {
+  const ReaderLock lock(mutex_);
+  return *views_.front();
 }
 
 std::uint64_t ViewTable::LowestAnnounced() const {
@@ -52,13 +79,23 @@ std::uint64_t ViewTable::LowestAnnounced() const {
 }
 
 bool ViewTable::Reclaim(std::size_t parts_max) {
-  if (views_.size() == 1) return false;
+  // Before the announcements: a reader that they miss takes this view or a later one.
+  const std::uint64_t newest = sequence_.load();
+  PublishedView* first = nullptr;
+  {
+    const ReaderLock lock(mutex_);
+    first = views_.front().get();
+  }
+  if (first->sequence == newest) return false;
   // Pins are read after the announcements: a loop pins before it announces the end of its turn.
-  const std::uint64_t lowest = LowestAnnounced();
-  while (views_.size() > 1 && views_.front()->sequence < lowest && views_.front()->pins == 0) {
-    PublishedView& oldest = *views_.front();
-    if (!oldest.generation->tree.FreeSome(oldest.garbage, parts_max)) return true;
+  const std::uint64_t lowest = std::min(newest, LowestAnnounced());
+  while (first->sequence < lowest && first->pins == 0) {
+    if (!first->generation->tree.FreeSome(first->garbage, parts_max)) return true;
+    std::unique_ptr<PublishedView> dropped;  // declared first: freed once the lock is gone
+    const MutexLock lock(mutex_);
+    dropped = std::move(views_.front());
     views_.pop_front();
+    first = views_.front().get();
   }
   return false;
 }

@@ -8,6 +8,7 @@
 
 #include "common/mvcc/generation.h"
 #include "common/mvcc/index/btree.h"
+#include "common/mvcc/mutex.h"
 #include "common/mvcc/store.h"
 
 namespace coppice::mvcc {
@@ -47,12 +48,14 @@ class ViewTable {
 
   // `garbage`: what the view before `view` reaches and `view` does not, if both are of one
   // generation; else none. Frees a little more than it is given, so that what a large batch left is
-  // gone in time, and no call takes long for it.
+  // gone in time, and no call takes long for it. `view` inherits fresh_as_of.
   void Publish(std::unique_ptr<PublishedView> view, Garbage garbage);
+  // Publishes a copy of the newest view with another fresh_as_of.
+  void PublishFresh(Time fresh_as_of);
   // Frees up to `parts_max` parts of what no reader can reach any more; true if there are more.
   bool Reclaim(std::size_t parts_max);
   // The oldest view that a reader may still hold.
-  const PublishedView& oldest() const { return *views_.front(); }
+  const PublishedView& oldest() const;
 
   // A short visit of a thread that is no loop.
   class Guest {
@@ -73,9 +76,10 @@ class ViewTable {
     std::atomic<std::uint64_t> announced;
   };
   std::uint64_t LowestAnnounced() const;
+  void Append(std::unique_ptr<PublishedView> view) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
-  // Written by the writer only.
-  std::deque<std::unique_ptr<PublishedView>> views_;  // oldest first; the last is the newest
+  mutable Mutex mutex_;  // readers never take it, and nothing is freed under it
+  std::deque<std::unique_ptr<PublishedView>> views_ ABSL_GUARDED_BY(mutex_);  // oldest first
 
   std::atomic<const PublishedView*> current_{nullptr};
   std::atomic<std::uint64_t> sequence_{0};  // of current_, stored after it

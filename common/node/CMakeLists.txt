@@ -6,6 +6,7 @@ coppice_library(node
     store_metrics.cc
     store_tier.cc
     core/applier.cc
+    core/apply_stage.cc
     core/compaction_hasher.cc
     core/enrollment.cc
     core/erase_pace.cc
@@ -22,6 +23,7 @@ coppice_library(node
     core/store_upkeep.cc
     core/tail_server.cc
     core/wait_tracker.cc
+    core/writer_upkeep.cc
     read_lease/board.cc
     read_lease/held_writes.cc
     read_lease/read_leases.cc
@@ -80,6 +82,7 @@ coppice_test(node_test
     core/crash_recovery_test.cc
     core/progress_check_test.cc
     core/replica_core_test.cc
+    core/write_pipeline_test.cc
     core/rules_durability_test.cc
     core/source_finder_test.cc
     core/store_upkeep_test.cc

@@ -117,8 +117,7 @@ void StoreMetrics::AddConditionMetrics(metrics::Registry& registry) {
 void StoreMetrics::Tick() {
   io::Loop& loop = core_.turns().loop();
   timer_ = loop.RunAt(loop.now() + kStoreSampleInterval, [this] { Tick(); });
-  if (!core_.applier().lent())
-    erased_through_ = std::max<Revision>(store_.upkeep().ErasedThrough(), 0);
+  erased_through_ = std::max<Revision>(store_.upkeep().ErasedThrough(), 0);
   const StateFetcher::Counts& counts = catch_up_.fetcher().counts();
   fetching_ = catch_up_.busy() ? 1 : 0;
   installed_ = static_cast<std::uint64_t>(catch_up_.moved());

@@ -18,6 +18,14 @@ namespace {
 constexpr Micros kDrainGrace = 2 * kSecond;
 constexpr Micros kReadLeasesCheck = 10 * kMillisecond;
 
+// Returns ApplyStage::Options::pipeline_entries.
+std::size_t PipelineEntries(const process::Runtime& runtime, const process::CommonFlags& flags,
+                            const Tuning& tuning) {
+  if (flags.write_pipeline != "auto") return flags.write_pipeline == "always" ? 1 : 0;
+  const int threads = runtime.one_loop() ? 1 : runtime.io_count() + 1;
+  return threads >= tuning.pipeline_threads ? tuning.pipeline_entries : 0;
+}
+
 ReplicaCore::Options CoreOptions(const process::Runtime& runtime, const StoreTier::Options& options,
                                  std::shared_ptr<io::PeerGate> gate, NodeTracing* tracing,
                                  std::function<void(const char*)> reopen) {
@@ -35,6 +43,7 @@ ReplicaCore::Options CoreOptions(const process::Runtime& runtime, const StoreTie
   core.tail.window_bytes = tuning.tail_window_bytes;
   core.apply.waiting_bytes_max = tuning.unapplied_bytes;
   core.apply.keys_max = tuning.apply_keys;
+  core.apply.pipeline_entries = PipelineEntries(runtime, options.flags, tuning);
   core.upkeep = {tuning.flush_interval, tuning.flush_bytes};
   core.peers = {std::move(gate),
                 process::IsPeerPortUnprotected(options.flags, options.listen_peer_urls)};
@@ -69,6 +78,7 @@ mvcc::StoreOptions StoreTier::StoreOptions(process::Runtime& runtime,
   options.fragmented_bytes = tuning.fragmented_bytes;
   options.load_threads = tuning.load_threads;
   options.on_load_thread = tuning.on_load_thread;
+  options.write_behind = PipelineEntries(runtime, flags, tuning) != 0;
   return options;
 }
 
@@ -89,7 +99,7 @@ StoreTier::StoreTier(process::Runtime& runtime, std::unique_ptr<mvcc::Store> sto
       core_transport_(
           runtime.core(), core_.lineage(), options_.hello.role,
           [&](io::Accept accept) {
-            return runtime.host().MakeTransport(runtime.core(), PeerTransport(), std::move(accept));
+            return runtime.host().MakeTransport(runtime.core(), CoreTransport(), std::move(accept));
           },
           [this](const io::Hello& hello) -> io::ConnectionHandler* {
             if (hello.connection_class == io::ConnectionClass::kTail) return &core_.tail();
@@ -120,6 +130,15 @@ io::TransportOptions StoreTier::PeerTransport() const {
   io::TransportOptions transport = process::PeerTransport(options_.flags, options_.hello);
   transport.gate = peer_gate_;
   transport.hello.features |= io::kFeatureLineage;
+  return transport;
+}
+
+io::TransportOptions StoreTier::CoreTransport() const {
+  io::TransportOptions transport = PeerTransport();
+  if (PipelineEntries(runtime_, options_.flags, options_.tuning) == 0) return transport;
+  transport.send_stage.run =
+      runtime_.host().MakeOffload(runtime_.core(), "send", process::Host::Urgency::kAllWait);
+  if (options_.flags.write_pipeline == "always") transport.send_stage.bytes_min = 1;
   return transport;
 }
 

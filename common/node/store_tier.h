@@ -81,6 +81,7 @@ class StoreTier {
 
  private:
   io::TransportOptions PeerTransport() const;
+  io::TransportOptions CoreTransport() const;
   IoSettings Settings();
   rpc::HttpHandler Http(bool client_port);
   io::Transport* ChooseLoop(const io::Hello& hello);

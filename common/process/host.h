@@ -64,6 +64,7 @@ class Host {
     // Waits for the work that has begun; no `done` is called any more.
     virtual ~Worker() = default;
     // Does `work` on the worker's thread, each in its turn, then calls `done` on the loop's.
+    // Any thread.
     virtual void Run(std::function<void()> work, std::function<void()> done) = 0;
   };
   // Whether a worker's work holds up everybody (a write's), or only the one client that asked for
@@ -73,9 +74,9 @@ class Host {
   // Dies after `loop` has stopped, or on its thread.
   virtual std::unique_ptr<Worker> MakeWorker(io::Loop& loop, const std::string& name,
                                              Urgency urgency) = 0;
-  // Returns Run of a new worker for single clients' work. The worker ends with the last copy.
-  auto MakeOffload(io::Loop& loop, const std::string& name) {
-    const std::shared_ptr<Worker> worker = MakeWorker(loop, name, Urgency::kOneWaits);
+  // Returns Run of a new worker. The worker ends with the last copy.
+  auto MakeOffload(io::Loop& loop, const std::string& name, Urgency urgency = Urgency::kOneWaits) {
+    const std::shared_ptr<Worker> worker = MakeWorker(loop, name, urgency);
     return [worker](std::function<void()> work, std::function<void()> done) {
       worker->Run(std::move(work), std::move(done));
     };

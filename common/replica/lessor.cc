@@ -99,6 +99,8 @@ Lessor::Slot Lessor::Load(Time now, const mvcc::Lease& lease) {
   const Slot slot = at->second;
   Held& held = held_[slot];
   if (!added && Leading(held) && held.granted == lease.granted) return slot;
+  // A view can show the next lease with this ID before the last one's revocation is reported.
+  if (!added && Leading(held) && held.proposed == Proposed::kRevocation) --revoking_;
   due_.Remove(slot);
   ended_.Remove(slot);
   early_.Remove(slot);

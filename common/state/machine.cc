@@ -36,13 +36,6 @@ bool HasTermId(const Entry& entry) {
   return entry.kind() == RecordKind::kNoop && !entry.payload().empty();
 }
 
-// New rules are thus published before anything that is written after them is in the store.
-bool ChangesMoreThanKeys(const Entry& entry) {
-  return entry.kind() == RecordKind::kRegistry || entry.kind() == RecordKind::kConfiguration ||
-         ChangesRules(entry) || ChangesLeasedPrefixes(entry) || ChangesAttachment(entry) ||
-         HasTermId(entry);
-}
-
 StatusOr<replica::MembershipPtr> MembershipOf(std::string_view configuration) {
   auto membership = std::make_shared<replica::Membership>();
   if (configuration.empty() || replica::MembershipIn(configuration, *membership)) {
@@ -52,6 +45,13 @@ StatusOr<replica::MembershipPtr> MembershipOf(std::string_view configuration) {
 }
 
 }  // namespace
+
+// New rules are thus published before anything that is written after them is in the store.
+bool ChangesMoreThanKeys(const Entry& entry) {
+  return entry.kind() == RecordKind::kRegistry || entry.kind() == RecordKind::kConfiguration ||
+         ChangesRules(entry) || ChangesLeasedPrefixes(entry) || ChangesAttachment(entry) ||
+         HasTermId(entry);
+}
 
 bool ChangesLeasedPrefixes(const Entry& entry) {
   return entry.kind() == RecordKind::kCommand && mvcc::IsReadLeaseCommand(entry.payload());

@@ -28,6 +28,8 @@ bool ChangesLeasedPrefixes(const Entry& entry);
 bool ChangesRules(const Entry& entry);
 // Whether the entry is an mvcc::AttachOp.
 bool ChangesAttachment(const Entry& entry);
+// Whether applying the entry depends on, or changes, what Machine keeps beside the store.
+bool ChangesMoreThanKeys(const Entry& entry);
 
 // Returns the lineage of a snapshot that is about to be installed.
 replica::Lineage LineageOf(const mvcc::Generation& snapshot, replica::LogPosition last);
@@ -39,6 +41,7 @@ replica::Lineage LineageOf(const mvcc::Generation& snapshot, replica::LogPositio
 //
 // Thread: the store's writer's (mvcc::Store), which may be a worker's for the length of an Apply.
 // Took, and whoever reads the registry, are on the core loop's thread, and not beside Load.
+// Took may run beside a later Apply unless either batch ChangesMoreThanKeys.
 class Machine {
  public:
   explicit Machine(mvcc::Store& store) : store_(store) {}

@@ -44,6 +44,7 @@ std::string Replay(const RunOptions& run, std::uint64_t seed) {
   add("--auth", run.auth);
   add("--regions", run.regions);
   add("--slow-nodes", run.slow_nodes);
+  add("--pipeline", run.pipeline);
   add("--read-leases", run.read_leases);
   add("--rejoin", run.rejoin);
   if (run.attach != 0) add("--attach", run.attach);
@@ -222,6 +223,8 @@ void AddFlags(process::CommandLine& line, Flags& flags) {
   line.Number("--auth", flags.run.auth, "1: every seed uses authentication; 0: none does");
   line.NumberIn("--regions", flags.run.regions, 1, Regions::kCountMax,
                 "Instead of what the seed says");
+  line.Number("--pipeline", flags.run.pipeline,
+              "1: writes pass through the apply and engine workers; 0: only long commands do");
   line.Number("--slow-nodes", flags.run.slow_nodes,
               "1: nodes stutter and answer slowly in every seed; 0: in none");
   line.Number("--read-leases", flags.run.read_leases,

@@ -283,4 +283,19 @@ inline void LostRecallsBelowRelays(Plan& plan) {
   plan.learner_parents = {-1, 0, 1};
 }
 
+// Every write is pipelined, and events are soon read from the engine.
+inline void Pipelined(Plan& plan) {
+  plan.tuning.pipeline_threads = 1;
+  plan.tuning.pipeline_entries = 1;
+  plan.tuning.event_ring_bytes = 1;
+  plan.operations_per_second = 200;
+}
+
+// Voters crash after they have dropped what their pipelined stores have flushed.
+inline void PipelinedCrashes(Plan& plan) {
+  ManySnapshots(plan);
+  Pipelined(plan);
+  plan.wal_segment_bytes = 1U << 10;
+}
+
 }  // namespace coppice::sim

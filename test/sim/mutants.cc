@@ -426,6 +426,21 @@ constexpr Planted kPlanted[] = {
      .by = "E1, rival",
      .known = 4,
      .attach = true},
+    {.mutant = Mutant::kServeAtHandOver,
+     .name = "pipeline: count an entry as applied at its hand-over",
+     .by = "L1, B3, register",
+     .known = 1,
+     .bias = Pipelined},
+    {.mutant = Mutant::kReadPastQueue,
+     .name = "pipeline: read the engine without its queued rows",
+     .by = "W1",
+     .known = 1,
+     .bias = Pipelined},
+    {.mutant = Mutant::kFlushPastQueue,
+     .name = "pipeline: flush the engine without its queued rows",
+     .by = "U3, Start",
+     .known = 1,
+     .bias = PipelinedCrashes},
 };
 static_assert(std::size(kPlanted) == static_cast<std::size_t>(Mutant::kEnd));
 

@@ -53,6 +53,7 @@ RunResult RunPacked(std::uint64_t number) {
   options.auth = 0;  // unless the bias asks for it
   options.regions = 1;
   options.slow_nodes = 0;
+  options.pipeline = 0;
   options.read_leases = planted.read_leases ? 1 : 0;
   options.rejoin = 0;  // unless the bias asks for it
   options.attach = planted.attach ? 1 : 0;

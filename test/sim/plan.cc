@@ -54,6 +54,7 @@ enum Stream : std::uint64_t {
   kRejoinTimes,
   kEventMemory,
   kSnapshotFiles,
+  kPipeline,
 };
 
 void DrawTree(Plan& plan, double share_at_voters) {
@@ -100,6 +101,15 @@ void DrawStores(Plan& plan) {
   plan.rocksdb = Rng(plan.seed, kRocksDb).Chance(0.02);
   plan.tuning.watch_response_bytes = rng.Chance(0.5) ? 400 : 2U << 20;
   plan.watch_progress_interval = rng.Chance(0.5) ? 2 * kSecond : 600 * kSecond;
+}
+
+// In a third of the worlds writes are pipelined: all of them, or only batches of two or more.
+void DrawPipeline(Plan& plan, int wanted) {
+  Rng rng(plan.seed, kPipeline);
+  const bool drawn = rng.Chance(0.33);
+  if (wanted < 0 ? !drawn : wanted == 0) return;
+  plan.tuning.pipeline_threads = 1;
+  plan.tuning.pipeline_entries = rng.Chance(0.5) ? 1 : 2;
 }
 
 // In half the worlds voters drop what their stores have, so that who lags gets a snapshot.
@@ -385,6 +395,7 @@ Plan MakePlan(std::uint64_t seed, const PlanChanges& changes) {
   DrawTimes(plan);
   DrawNetwork(plan);
   DrawStores(plan);
+  DrawPipeline(plan, changes.pipeline);
   DrawLogKept(plan);
   DrawValues(plan);
   DrawEventMemory(plan);

@@ -121,6 +121,7 @@ struct PlanChanges {
   int auth = -1;         // 0 or 1
   int regions = -1;      // 1 to Regions::kCountMax
   int slow_nodes = -1;   // 0 or 1: both kStutter and kSlowNode
+  int pipeline = -1;     // 0 or 1
   int read_leases = -1;  // 0, or 1: a small, short run that has little but that scenario
   int rejoin = -1;       // 0 or 1: kVolumeLoss
 };

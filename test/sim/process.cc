@@ -289,6 +289,9 @@ std::unique_ptr<process::Host::Worker> Process::MakeWorker(io::Loop& loop, const
     return std::make_unique<SideWorker>(*this, loop, "commands-applied-beside-the-loops",
                                         kApplyMax);
   }
+  if (name == "engine") {
+    return std::make_unique<SideWorker>(*this, loop, "rows-written-behind", kApplyMax);
+  }
   if (name == "passwords") {
     return std::make_unique<SideWorker>(*this, loop, "passwords-hashed", kApplyMax);
   }

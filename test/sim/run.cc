@@ -18,6 +18,7 @@ RunResult RunSeed(const RunOptions& options) {
   changes.auth = options.auth;
   changes.regions = options.regions;
   changes.slow_nodes = options.slow_nodes;
+  changes.pipeline = options.pipeline;
   changes.read_leases = options.read_leases;
   changes.rejoin = options.rejoin;
   if (options.attach != 0 || options.replace != 0) {

@@ -22,6 +22,7 @@ struct RunOptions {
   int auth = -1;         // 1: with authentication; 0: without; -1: as the seed says
   int regions = -1;      // 1 to 3; -1: as the seed says
   int slow_nodes = -1;   // 1: nodes stutter and answer slowly; 0: neither; -1: as the seed says
+  int pipeline = -1;     // 1: writes are pipelined; 0: they are not; -1: as the seed says
   int read_leases = -1;  // 1: a run that is focused on them; 0: none; -1: as the seed says
   int rejoin = -1;  // 1: voters lose their volumes and rejoin; 0: none do; -1: as the seed says
   int attach = 0;   // 1: the cluster attaches to a model of etcd (attach/world.h)

@@ -138,6 +138,7 @@ TEST(Run, TheSeedsThatOnceFailedPass) {
     RunOptions options;
     options.regions = 1;
     options.slow_nodes = 0;
+    options.pipeline = 0;
     options.read_leases = 0;
     options.rejoin = 0;
     words >> options.seed;
@@ -146,6 +147,7 @@ TEST(Run, TheSeedsThatOnceFailedPass) {
       if (next == "--auth") words >> options.auth;
       if (next == "--regions") words >> options.regions;
       if (next == "--slow-nodes") words >> options.slow_nodes;
+      if (next == "--pipeline") words >> options.pipeline;
       if (next == "--read-leases") words >> options.read_leases;
       if (next == "--rejoin") words >> options.rejoin;
       if (next == "--attach") words >> options.attach;

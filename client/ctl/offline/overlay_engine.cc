@@ -2,6 +2,8 @@
 
 #include <vector>
 
+#include "common/mvcc/overlay_scan.h"
+
 namespace coppice::ctl {
 
 Status OverlayEngine::Apply(std::span<const Write> batch) {
@@ -31,26 +33,15 @@ Status OverlayEngine::Get(Family family, std::string_view key, std::string& valu
 Status OverlayEngine::Rows::Scan(Family family, std::string_view begin, std::string_view end,
                                  const Visitor& visit) const {
   const auto& newer = written[static_cast<std::size_t>(family)];
-  auto next = newer.lower_bound(begin);
-  bool more = true;
   Outcome failed;
   std::string buffer;
-  const auto visit_next = [&] {
-    const auto& [key, place] = *next++;
-    if (!place) return;
+  const auto visit_newer = [&](std::string_view key, const std::optional<Spool::Place>& place) {
+    if (!place) return true;
     failed = values->Read(*place, buffer);
-    more = !failed && visit(key, buffer);
+    return !failed && visit(key, buffer);
   };
-  COPPICE_RETURN_IF_ERROR(base->Scan(family, begin, end, [&](auto key, auto value) {
-    bool replaced = false;
-    while (more && next != newer.end() && next->first <= key) {
-      replaced = next->first == key;
-      visit_next();
-    }
-    if (more && !replaced) more = visit(key, value);
-    return more;
-  }));
-  while (more && next != newer.end() && (end.empty() || next->first < end)) visit_next();
+  COPPICE_RETURN_IF_ERROR(
+      mvcc::ScanOverlay(*base, {family, begin, end}, visit, newer, visit_newer));
   return failed ? MakeStatus(StatusCode::kInternal, failed->message) : OkStatus();
 }
 

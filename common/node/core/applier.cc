@@ -7,11 +7,9 @@
 
 #include "common/auth/change.h"
 #include "common/base/check.h"
-#include "common/base/failpoint.h"
 #include "common/base/log.h"
 #include "common/load/slow_log.h"
 #include "common/node/core/store_upkeep.h"
-#include "common/node/tracing/node_tracing.h"
 
 namespace coppice::node {
 namespace {
@@ -27,6 +25,14 @@ constexpr std::size_t kTurnEntries = 512;
 // Of one batch. The leader admits half as much, by what the index says before: only what grew since
 // can pass this.
 constexpr std::size_t kBatchResultBytes = 128U << 20;
+// Enough to keep the worker busy through a long turn of the core loop.
+constexpr std::size_t kPipelineSlices = 8;
+constexpr std::size_t kBytesPerEntryCost = 4096;  // so many cost about as much as one small put
+
+// Returns the entries of a batch that may share the worker with others.
+std::span<const EntryPtr> BeforeBarrier(std::span<const EntryPtr> entries) {
+  return entries.first(entries.size() - (state::ChangesMoreThanKeys(*entries.back()) ? 1 : 0));
+}
 
 bool IsSessionTick(const Entry& entry) {
   mvcc::Command command;
@@ -40,13 +46,13 @@ bool IsSessionTick(const Entry& entry) {
 }  // namespace
 
 Applier::Applier(io::Turns& turns, process::Host& host, state::Machine& machine,
-                 const Options& options)
+                 const Options& options, std::function<void()> upkeep)
     : turns_(turns),
       host_(host),
       machine_(machine),
       options_(options),
       floor_(options.floor == nullptr ? Index(0) : options.floor->recovered()),
-      worker_(host.MakeWorker(turns.loop(), "apply", process::Host::Urgency::kAllWait)) {
+      stage_(turns, host, machine, options, std::move(upkeep)) {
   mvcc::Store& store = machine.store();
   const mvcc::ReadView& view = store.View(0);
   applied_ = queued_ = given_ = view.applied;
@@ -64,28 +70,42 @@ Applier::Applier(io::Turns& turns, process::Host& host, state::Machine& machine,
 }
 
 void Applier::Resume(Time now, const Log& log, std::vector<Applied>& applied) {
-  turn_entries_ = 0;
-  if (work_ != nullptr && work_->ended) {
-    const std::shared_ptr<Work> work = std::exchange(work_, nullptr);
-    floor_ = std::max(floor_, work->floor);
-    const StatusCode code = work->status.code();
-    if (work->input.flush_rules && options_.floor != nullptr &&
-        (code == StatusCode::kDeadlineExceeded || code == StatusCode::kResourceExhausted)) {
-      unflushable_ = work->input.entries.front()->index();
-    } else {
-      Took(now, work->status, work->out, applied);
-    }
-    // The store's owner does what else it has to (StoreUpkeep, PublishFresh) before it is lent
-    // again.
-    turn_entries_ = kTurnEntries;
-    return;
+  // Without a pipeline, the store's owner gets it for a turn before it is lent again.
+  const bool pauses = TakeResults(now, applied) && options_.pipeline_entries == 0;
+  turn_entries_ = pauses ? kTurnEntries : 0;
+  if (pauses || now < retry_at_) return;
+  if (lent()) {
+    if (may_follow_ && handed_ == queued_ && waiting_bytes_ < options_.waiting_bytes_max)
+      ReadBack(now, log);
+    return FillPipeline(log);
   }
-  if (lent() || now < retry_at_) return;
   std::size_t bytes = 0;
   while (bytes < kSliceBytes && (!batches_.empty() || ReadBack(now, log))) {
     bytes += batches_.front().bytes;
     if (!TryFirst(now, log, applied)) break;
   }
+}
+
+// Returns true if the worker had any.
+bool Applier::TakeResults(Time now, std::vector<Applied>& applied) {
+  std::vector<ApplyStage::Result> results = stage_.TakeResults();
+  for (ApplyStage::Result& result : results) {
+    floor_ = std::max(floor_, result.floor);
+    if (!result.status.ok()) may_follow_ = false;
+    const StatusCode code = result.status.code();
+    if (result.flush_rules && options_.floor != nullptr &&
+        (code == StatusCode::kDeadlineExceeded || code == StatusCode::kResourceExhausted)) {
+      unflushable_ = applied_ + 1;
+    } else {
+      Took(now, result.status, result.out, applied);
+    }
+  }
+  return !results.empty();
+}
+
+bool Applier::keeps_up() const {
+  return caught_up() ||
+         (lent() && may_follow_ && given_ - applied_ <= 2 * kPipelineSlices * kTurnEntries);
 }
 
 void Applier::Restart(Index applied, Term term) {
@@ -105,20 +125,18 @@ void Applier::Restart(Index applied, Term term) {
   stalled_since_.reset();
   stuck_reason_ = OkStatus();
   if (options_.mark != nullptr) options_.mark->Bind();
-  RefreshFloor();  // the file names the store that was replaced
+  stage_.RefreshFloor(floor_);  // the file names the store that was replaced
 }
 
 void Applier::LowerFloor() {
-  if (options_.mark != nullptr && !lent()) options_.mark->Forget();
-  if (floor_ != process::RulesFloor::kUnknown || lent()) return;
+  if (lowering_ == Lowering::kDone) return;
+  lowering_ = lent() ? Lowering::kAwaitsStore : Lowering::kDone;
+  may_follow_ = false;
+  if (lent()) return;
+  if (options_.mark != nullptr) options_.mark->Forget();
+  if (floor_ != process::RulesFloor::kUnknown) return;
   floor_ = machine_.rules()->index;
-  RefreshFloor();
-}
-
-// The worker takes its jobs in order, so this cannot undo a higher floor that is saved later.
-void Applier::RefreshFloor() {
-  if (options_.floor == nullptr) return;
-  worker_->Run([file = options_.floor, floor = floor_] { file->Refresh(floor); }, [] {});
+  stage_.RefreshFloor(floor_);
 }
 
 void Applier::SaveFloor() {
@@ -142,6 +160,7 @@ void Applier::Apply(Time now, std::span<const EntryPtr> committed, const Log& lo
     }
     fitting = Fitting(committed, log);
   }
+  if (lent()) FillPipeline(log);
 }
 
 // How many of them may wait in memory. Where no log is kept, whoever gives them out bounds them.
@@ -162,10 +181,17 @@ void Applier::Queue(std::span<const EntryPtr> entries) {
   queued_ = entries.back()->index();
   while (!entries.empty()) {
     const std::size_t count = state::Machine::BatchSize(entries);
-    Batch& batch = batches_.emplace_back();
-    batch.entries.assign(entries.begin(), entries.begin() + static_cast<std::ptrdiff_t>(count));
-    for (const EntryPtr& entry : batch.entries) batch.bytes += entry->record().size();
-    waiting_bytes_ += batch.bytes;
+    // Small commits that wait for the worker become one batch.
+    const bool merges = lent() && batches_.back().entries.front()->index() > handed_ &&
+                        batches_.back().entries.size() < kTurnEntries &&
+                        !state::ChangesMoreThanKeys(*batches_.back().entries.back());
+    Batch& batch = merges ? batches_.back() : batches_.emplace_back();
+    const std::span<const EntryPtr> added = entries.first(count);
+    batch.entries.insert(batch.entries.end(), added.begin(), added.end());
+    std::size_t bytes = 0;
+    for (const EntryPtr& entry : added) bytes += entry->record().size();
+    batch.bytes += bytes;
+    waiting_bytes_ += bytes;
     entries = entries.subspan(count);
   }
 }
@@ -188,26 +214,57 @@ bool Applier::ReadBack(Time now, const Log& log) {
 bool Applier::TryFirst(Time now, const Log& log, std::vector<Applied>& applied) {
   if (lent() || turn_entries_ >= kTurnEntries) return false;
   const Batch& batch = batches_.front();
-  state::Machine::Output out;
   // A batch is executed before the backend is asked: not in vain every few milliseconds.
   if (stalled_since_ && machine_.store().engine()->Stalled()) {
+    state::Machine::Output out;
     return Took(now, MakeStatus(StatusCode::kUnavailable, "the store still stalls"), out, applied);
   }
+  if (StartsPipeline(batch)) {
+    handed_ = applied_;
+    may_follow_ = true;
+    FillPipeline(log);
+    return false;
+  }
   turns_.loop().Doing({"applying entries", batch.bytes});
-  mvcc::ApplyInput input = InputOf(batch, log);
+  mvcc::ApplyInput input = InputOf(batch.left(), log);
   if (state::ChangesRules(*input.entries.front()) && ApplyRulesBeside(input)) return false;
-  input.entries = input.entries.first(std::min(input.entries.size(), kTurnEntries));
-  input.keys_max = options_.keys_max;
-  input.may_wait = false;
-  const Status status = Write(input, out);
-  if (!status.ok() || !out.store.too_long) return Took(now, status, out, applied);
-  ApplyBeside(InputOf(batch, log));
+  ApplyStage::Result result = stage_.ApplyShort(input);
+  if (!result.out.store.too_long) return Took(now, result.status, result.out, applied);
+  if (input.entries.size() > 1) input.entries = BeforeBarrier(input.entries);
+  HandOver({input, /*is_long=*/true});
   return false;
 }
 
-mvcc::ApplyInput Applier::InputOf(const Batch& batch, const Log& log) const {
+bool Applier::StartsPipeline(const Batch& batch) const {
+  if (options_.pipeline_entries == 0 || lowering_ == Lowering::kAwaitsStore) return false;
+  // Queued rows would make a retry look like a success.
+  if (stuck() || stalled_since_) return false;
+  const std::size_t count = BeforeBarrier(batch.left()).size();
+  return count > 0 && count + batch.bytes / kBytesPerEntryCost >= options_.pipeline_entries;
+}
+
+// Hands over the entries after handed_, until the stage is full or a barrier is next.
+void Applier::FillPipeline(const Log& log) {
+  for (const Batch& batch : batches_) {
+    const std::span<const EntryPtr> all = batch.entries;
+    while (handed_ < all.back()->index()) {
+      if (!may_follow_ || stage_.slices() >= kPipelineSlices) return;
+      const auto next = BeforeBarrier(all.subspan(handed_ + 1 - all.front()->index()));
+      if (next.empty()) return;
+      HandOver({InputOf(next, log)});
+    }
+  }
+}
+
+void Applier::HandOver(const ApplyStage::Slice& slice) {
+  handed_ = slice.input.entries.back()->index();
+  may_follow_ = !slice.is_long;
+  stage_.HandOver(slice);
+}
+
+mvcc::ApplyInput Applier::InputOf(std::span<const EntryPtr> entries, const Log& log) const {
   mvcc::ApplyInput input;
-  input.entries = batch.left();
+  input.entries = entries.first(std::min(entries.size(), kTurnEntries));
   if (input.entries.size() > 1 && state::ChangesRules(*input.entries.back())) {
     input.entries = input.entries.first(input.entries.size() - 1);  // that one is applied alone
   }
@@ -216,28 +273,6 @@ mvcc::ApplyInput Applier::InputOf(const Batch& batch, const Log& log) const {
   input.rows_max = kBatchRows;
   input.keeps_memory_limit = keeps_memory_limit_;
   return input;
-}
-
-// On the loop, or on the worker's thread.
-Status Applier::Write(const mvcc::ApplyInput& input, state::Machine::Output& out) {
-  failpoint::Pass("apply.before");
-  const Time began = host_.clock().Now();
-  Mark(input.entries.back()->index(), input.entries.back()->term());
-  Status status = machine_.Apply(input, out);
-  const Time ended = host_.clock().Now();
-  busy_us_.Add(static_cast<std::uint64_t>(ended - began));
-  if (!status.ok() || out.store.too_long) return status;
-  if (options_.tracing != nullptr) {
-    options_.tracing->writes.Record(
-        WriteTimeline::Stage::kApply,
-        {input.entries.front()->index(), out.store.applied, began, ended});
-  }
-  failpoint::Pass("apply.after");
-  return status;
-}
-
-void Applier::Mark(Index index, Term term) const {
-  if (options_.mark != nullptr) options_.mark->Set({index, term});
 }
 
 // Of the entries that wait in memory. Such an entry is the last of its batch.
@@ -259,29 +294,8 @@ bool Applier::ApplyRulesBeside(mvcc::ApplyInput input) {
   input.flush_rules = entry.index() == last && last != unflushable_ && !IsSessionTick(entry);
   const bool raises = !input.flush_rules && options_.floor != nullptr && entry.index() > floor_;
   if (!input.flush_rules && !raises) return false;
-  ApplyBeside(input, raises ? last : Index(0));
+  HandOver({input, /*is_long=*/true, raises ? last : Index(0)});
   return true;
-}
-
-// Lends the store's writing side to the worker until the first batch's command is applied. The
-// batch stays where it is, and as it is.
-void Applier::ApplyBeside(const mvcc::ApplyInput& input, Index floor) {
-  work_ = std::make_shared<Work>();
-  work_->input = input;
-  work_->floor = floor;
-  const auto apply = [this, work = work_] {
-    if (work->floor != Index(0)) work->status = options_.floor->Save(work->floor);
-    if (work->status.ok()) {
-      work->status = Write(work->input, work->out);
-    } else {
-      work->floor = Index(0);
-    }
-  };
-  worker_->Run(apply, [this, work = work_, began = turns_.loop().now()] {
-    work->out.store.worker_us = turns_.loop().now() - began;
-    work->ended = true;
-    turns_.Now();
-  });
 }
 
 // What the store said to the first batch. True if all of it is applied.
@@ -291,7 +305,8 @@ bool Applier::Took(Time now, const Status& status, state::Machine::Output& out,
   const std::span<const EntryPtr> left = batch.left();
   if (!status.ok()) {
     EndProcessIfInDoubt(host_, status);
-    Mark(applied_, applied_term_);  // the next start must not wait for an entry that does not fit
+    // The next start must not wait for an entry that does not fit.
+    if (options_.mark != nullptr) options_.mark->Set({applied_, applied_term_});
     CannotApply(now, left.front()->index(), status);
     return false;
   }
@@ -306,12 +321,15 @@ bool Applier::Took(Time now, const Status& status, state::Machine::Output& out,
   applied_term_ = left[count - 1]->term();
   replica::RegistryChangesPtr registry = machine_.Took(out);
   for (const mvcc::EventBatchPtr& events : out.store.events) LogLargeDelete(now, *events);
-  applied.push_back({{left.begin(), left.begin() + static_cast<std::ptrdiff_t>(count)},
-                     std::move(out.store),
-                     std::move(registry)});
+  applied.push_back({{}, std::move(out.store), std::move(registry)});
   turn_entries_ += count;
   batch.done += count;
-  if (batch.done < batch.entries.size()) return false;
+  if (count == batch.entries.size()) {
+    applied.back().entries.swap(batch.entries);
+  } else {
+    applied.back().entries.assign(left.begin(), left.begin() + static_cast<std::ptrdiff_t>(count));
+    if (batch.done < batch.entries.size()) return false;
+  }
   waiting_bytes_ -= batch.bytes;
   batches_.pop_front();
   return true;

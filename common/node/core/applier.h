@@ -3,18 +3,16 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <memory>
+#include <functional>
 #include <optional>
 #include <span>
 #include <vector>
 
 #include "common/base/entry.h"
-#include "common/base/metrics.h"
 #include "common/io/turns.h"
 #include "common/load/delete_log.h"
+#include "common/node/core/apply_stage.h"
 #include "common/node/core/log.h"
-#include "common/process/data_dir/rules_floor.h"
-#include "common/process/data_dir/served_mark.h"
 #include "common/process/host.h"
 #include "common/state/machine.h"
 
@@ -24,27 +22,21 @@ namespace coppice::node {
 // waits and is tried again: after milliseconds if the store stalls, twice a second if it cannot be
 // written (a full disk). An entry of a kind that this release does not know stops it.
 //
-// A command that takes long is applied by a worker thread, and what follows waits for it
-// (docs/internals/adr/0015-large-commands.md). What waits is kept in memory up to a bound. The rest
-// stays in the log, and is read back.
+// ApplyStage's worker thread applies long commands (ADR 0015), and in a pipeline all large batches
+// (ADR 0058). What waits is kept in memory up to a bound. The rest stays in the log, and is read
+// back.
 //
 // Invariant: before a view has new rules, either they are flushed or the rules floor on disk covers
 // their entry (docs/internals/adr/0040-rules-after-a-restart.md). The worker does both.
-// Invariant: the served mark covers an entry before any view has it (ADR 0054).
+// Invariant: an entry that state::ChangesMoreThanKeys never shares the worker with another.
 // Thread: the core loop's.
 class Applier {
  public:
-  struct Options {
+  struct Options : ApplyStage::Options {
     // Of committed entries in memory that the store has not taken, where the log can be read back.
     std::size_t waiting_bytes_max = 64U << 20;
     // A store that has stalled for so long is one that cannot be written.
     Micros stall_max = 1 * kSecond;
-    // Keys that a command may walk over on the loop; one that needs more is applied beside it, as
-    // is one that needs values which are not in memory.
-    std::uint64_t keys_max = 1000;
-    NodeTracing* tracing = nullptr;
-    process::RulesFloor* floor = nullptr;  // outlives the applier; null in tests without a disk
-    process::ServedMark* mark = nullptr;   // likewise
   };
   // Entries that the store has taken as one batch, and what came of them.
   struct Applied {
@@ -53,8 +45,10 @@ class Applier {
     replica::RegistryChangesPtr registry;  // null: unchanged
   };
 
-  // `turns` are those of whoever steps it. Before the loops run.
-  Applier(io::Turns& turns, process::Host& host, state::Machine& machine, const Options& options);
+  // `turns` are those of whoever steps it. `upkeep` is ApplyStage's. Before the loops run.
+  Applier(
+      io::Turns& turns, process::Host& host, state::Machine& machine, const Options& options,
+      std::function<void()> upkeep = [] {});
 
   // Once a turn: applies a slice of what had to wait. Here and below, what the store has taken is
   // appended to `applied`, and `log` is where the entries come from.
@@ -69,7 +63,7 @@ class Applier {
   void KeepMemoryLimit(bool keep) { keeps_memory_limit_ = keep; }  // as in mvcc::ApplyInput
   Time NextDeadline() const;
   // Ends the worker, and with it what it applies: the store's writing side is here again.
-  void Stop() { worker_.reset(); }
+  void Stop() { stage_.Stop(); }
   // A ReadIndex round has shown that the rules are current, so no floor above them is needed.
   // Neither is the served mark of the previous process.
   void LowerFloor();
@@ -84,7 +78,7 @@ class Applier {
   // The last entry that the previous process may have served; 0: unknown.
   Index served_before() const { return served_before_; }
   // The worker has the store's writing side.
-  bool lent() const { return work_ != nullptr; }
+  bool lent() const { return stage_.busy(); }
   // Nothing can be applied for now. A stall alone, while it is short, is not that.
   bool stuck() const { return !stuck_reason_.ok(); }
   // It is stuck on an error, and does not merely wait for the store's background work.
@@ -92,10 +86,12 @@ class Applier {
   bool out_of_space() const { return stuck_reason_.code() == StatusCode::kResourceExhausted; }
   // All that was committed is applied.
   bool caught_up() const { return applied_ == given_; }
+  // The same, but for what a full pipeline holds: under steady load it never empties.
+  bool keeps_up() const;
   // So much waits that a part of it is in the log alone.
   bool behind() const { return given_ > queued_; }
   // The time spent applying entries, on the loop or the worker. Thread: any.
-  std::uint64_t busy_us() const { return busy_us_.value(); }
+  std::uint64_t busy_us() const { return stage_.busy_us(); }
   std::size_t waiting_bytes() const { return waiting_bytes_; }
 
  private:
@@ -105,26 +101,19 @@ class Applier {
     std::size_t bytes = 0;
     std::span<const EntryPtr> left() const { return std::span(entries).subspan(done); }
   };
-  struct Work {  // the first batch, at the worker
-    mvcc::ApplyInput input;
-    Index floor;  // to be saved first; 0 if there is none, or after that has failed
-    Status status;
-    state::Machine::Output out;
-    bool ended = false;
-  };
 
   bool waiting() const { return !batches_.empty() || behind(); }
   std::size_t Fitting(std::span<const EntryPtr> entries, const Log& log) const;
   void Queue(std::span<const EntryPtr> entries);
   bool ReadBack(Time now, const Log& log);
   bool TryFirst(Time now, const Log& log, std::vector<Applied>& applied);
-  mvcc::ApplyInput InputOf(const Batch& batch, const Log& log) const;
-  Status Write(const mvcc::ApplyInput& input, state::Machine::Output& out);
-  void Mark(Index index, Term term) const;
+  bool TakeResults(Time now, std::vector<Applied>& applied);
+  bool StartsPipeline(const Batch& batch) const;
+  void FillPipeline(const Log& log);
+  mvcc::ApplyInput InputOf(std::span<const EntryPtr> entries, const Log& log) const;
   Index LastRulesChange() const;
   bool ApplyRulesBeside(mvcc::ApplyInput input);
-  void ApplyBeside(const mvcc::ApplyInput& input, Index floor = {});
-  void RefreshFloor();
+  void HandOver(const ApplyStage::Slice& slice);
   bool Took(Time now, const Status& status, state::Machine::Output& out,
             std::vector<Applied>& applied);
   void LogLargeDelete(Time now, const mvcc::EventBatch& batch);
@@ -148,12 +137,14 @@ class Applier {
   Time retry_at_ = 0;  // of the first one
   std::optional<Time> stalled_since_;
   Status stuck_reason_;
-  metrics::Counter busy_us_;  // written by the thread that has the store's writing side
   load::DeleteLog delete_log_;
   bool keeps_memory_limit_ = false;
-  std::shared_ptr<Work> work_;
-  std::size_t turn_entries_ = 0;                   // applied in this turn
-  std::unique_ptr<process::Host::Worker> worker_;  // dies before what it works on
+  std::size_t turn_entries_ = 0;  // applied on the loop in this turn
+  Index handed_;                  // while lent(): the last entry that the stage was given
+  bool may_follow_ = false;       // and whether later ones may join it there
+  enum class Lowering : std::uint8_t { kNotAsked, kAwaitsStore, kDone };
+  Lowering lowering_ = Lowering::kNotAsked;  // by LowerFloor
+  ApplyStage stage_;                         // dies before the entries that it works on
 };
 
 }  // namespace coppice::node

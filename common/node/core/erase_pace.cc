@@ -40,7 +40,9 @@ void ErasePace::Measure(const EraseSlice& slice) {
   if (passed <= 0) return;
   const Micros own = slice.ended.cpu - slice.began.cpu;
   const Micros kept_waiting = std::max<Micros>(slice.ended.now - slice.began.now - own, 0);
-  const Micros other_work = slice.began.cpu - last_.cpu;
+  // Two threads' CPU times do not compare, and only a busy node changes threads.
+  const bool same_thread = slice.began.on_worker == last_.on_worker;
+  const Micros other_work = same_thread ? slice.began.cpu - last_.cpu : passed;
   const double share = static_cast<double>(other_work + kept_waiting) / static_cast<double>(passed);
   const double weight = others_ < 0 ? 1 : 1 - std::exp(-static_cast<double>(passed) / kWindow);
   others_ = std::max(others_, 0.0) * (1 - weight) + std::min(share, 1.0) * weight;

@@ -8,7 +8,8 @@ namespace coppice::node {
 struct EraseSlice {
   struct Moment {
     Time now = 0;
-    Micros cpu = 0;  // that the thread has used in all
+    Micros cpu = 0;          // that the thread has used in all
+    bool on_worker = false;  // which thread that is
   };
   Moment began;
   Moment ended;

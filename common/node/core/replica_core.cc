@@ -34,8 +34,8 @@ ReplicaCore::ReplicaCore(process::Runtime& runtime, mvcc::Store& store, const Op
       machine_(store),
       audience_(runtime.io_count()),
       feed_(runtime.one_loop() ? nullptr : std::make_shared<EventFeed>(runtime.io_count())),
-      applier_(turns_, runtime.host(), machine_, options.apply),
       upkeep_(turns_, runtime.host(), store, options.upkeep),
+      applier_(turns_, runtime.host(), machine_, options.apply, [this] { upkeep_.StepWriter(); }),
       gate_(options.gate),
       tail_(turns_, options.tail, options.tracing),
       read_leases_(options.self, runtime.io_count(), machine_, tail_),
@@ -336,12 +336,11 @@ void ReplicaCore::Apply(Time now) {
     from_log_.committed.clear();
   }
   tail_.Step(now, *log_);
-  if (COPPICE_MUTANT(kServeBesideApply) && applier_.lent()) {
+  if ((COPPICE_MUTANT(kServeBesideApply) || COPPICE_MUTANT(kServeAtHandOver)) && applier_.lent()) {
     to_gate_.emplace_back(ReadGate::Applied{applied() + 1});
   }
   for (Applier::Applied& batch : applied_) Publish(now, batch);
   applied_.clear();
-  if (fresh_as_of_ && !applier_.lent()) store().PublishFresh(*std::exchange(fresh_as_of_, {}));
 }
 
 // The store has taken these entries: tells whoever waits for it.
@@ -407,8 +406,7 @@ void ReplicaCore::StepGate(Time now) {
   to_gate_.clear();
   if (out.publish_fresh) {
     // A view that is newer than the round's index is as fresh.
-    fresh_as_of_ = out.publish_fresh;
-    if (!applier_.lent()) store().PublishFresh(*std::exchange(fresh_as_of_, {}));
+    store().PublishFresh(*out.publish_fresh);
     to_log_.round_confirmed = *out.publish_fresh;
     tail_.Add(TailSource::RoundConfirmed{*out.publish_fresh});
   }

@@ -149,8 +149,8 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   ViewAudience audience_;
   const std::shared_ptr<EventFeed> feed_;
   Revision published_ = 0;  // the newest revision that a batch added
-  Applier applier_;
   StoreUpkeep upkeep_;
+  Applier applier_;
   SnapshotPlanner snapshots_{options_.memory, options_.learner, machine_, applier_};
   replica::ReadGate gate_;
   std::atomic<Micros> round_trip_{0};  // the gate's, for the I/O loops
@@ -171,9 +171,8 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   std::vector<Applier::Applied> applied_;
   std::vector<replica::ReadGate::Input> to_gate_;
   replica::Lessor::Output from_lessor_;
-  std::optional<Time> fresh_as_of_;  // confirmed, and not in a view yet
-  Term published_term_;              // of the last entry that the facts reflect
-  Micros refresh_ = 0;               // as the read gate was told last
+  Term published_term_;  // of the last entry that the facts reflect
+  Micros refresh_ = 0;   // as the read gate was told last
 };
 
 }  // namespace coppice::node

@@ -196,15 +196,14 @@ TEST_F(ReplicaCoreTest, ACommandThatTakesLongIsAppliedBesideTheLoopAndWhatFollow
   EXPECT_EQ(core_->applied(), Index(104));
 }
 
-TEST_F(ReplicaCoreTest, FreshnessIsPublishedOnceTheWorkerIsDone) {
+TEST_F(ReplicaCoreTest, FreshnessDoesNotWaitForTheWorker) {
   CommitLarge();
   Answer(replica::ReadGate::UpstreamUp{});
   Turn([&] { core_->ReadsWait(0, 0); });
   ASSERT_FALSE(log_.rounds.empty());
   Answer(replica::ReadGate::UpstreamAnswer{log_.rounds.back(), Index(100)});
-  EXPECT_EQ(FreshAsOf(), 0);
+  EXPECT_EQ(FreshAsOf(), host_.time.now);
   Work();
-  EXPECT_EQ(FreshAsOf(), 0);
   Finish();
   EXPECT_EQ(FreshAsOf(), host_.time.now);
 }

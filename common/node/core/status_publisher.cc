@@ -49,7 +49,7 @@ bool StatusPublisher::IsReady(Time now, NodeId leader) const {
   if (!IsRegistered()) return false;
   if (!options_.learner) {
     if (!had_round_ || board_.cut_off()) return false;
-    return leader != NodeId() && (board_.facts().ready || from_.applier.caught_up());
+    return leader != NodeId() && (board_.facts().ready || from_.applier.keeps_up());
   }
   const Time fresh_as_of = from_.gate.fresh_as_of();
   return fresh_as_of != 0 && now - fresh_as_of <= options_.ready_max_staleness && refusal_.empty();
@@ -144,7 +144,6 @@ const char* StatusPublisher::CheckProgress(Time now, const Log::Standing& standi
 
 std::uint64_t StatusPublisher::UnerasedIndexBytes() const {
   const std::uint64_t told = board_.facts().unerased_index_bytes;
-  if (from_.applier.lent()) return told;
   if (from_.machine.store().upkeep().Erased()) return 0;
   return told != 0 ? told : from_.machine.store().Memory().index;
 }

@@ -7,7 +7,6 @@
 
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
-#include "common/io/thread_cpu.h"
 
 namespace coppice::node {
 namespace {
@@ -15,7 +14,6 @@ namespace {
 constexpr Micros kFlushCheck = 1 * kSecond;
 // Nothing announces that the last reader of a compacted view has left.
 constexpr Micros kAwaitedCheck = 20 * kMillisecond;
-constexpr int kEraseSlices = 4;  // in one turn
 // Smaller write buffers are not worth an early flush, which adds a file.
 constexpr std::size_t kIdleFlushBytes = 4U << 20;
 
@@ -37,6 +35,7 @@ StoreUpkeep::StoreUpkeep(io::Turns& turns, process::Host& host, mvcc::Store& sto
       store_(store),
       options_(options),
       hasher_(turns, host, store),
+      writer_(turns.loop(), host.clock(), store),
       last_flush_(turns.loop().now()),
       interval_(DrawInterval()) {}
 
@@ -65,60 +64,29 @@ void StoreUpkeep::Stop() {
 void StoreUpkeep::Step(Time now, Index applied, bool lent) {
   lent_ = lent;
   const bool awaited = erasing_awaited_ || defragment_;
-  const bool urgent =
-      !lent && !store_.upkeep().Erased() && (hurry_ || !store_.MemoryShortage().empty());
+  const bool urgent = !store_.upkeep().Erased() && (hurry_ || !store_.MemoryShortage().empty());
   hasher_.Step(now, awaited || urgent);
+  writer_.SetUnpaced(awaited || urgent);
   if (!lent) {
-    if (store_.upkeep().TrimValues()) turns_.Now();
-    // Without ErasePace's pauses.
-    for (int i = 0; (awaited || urgent) && i < kEraseSlices && store_.upkeep().CollectGarbage();
-         ++i) {
-      if (urgent) turns_.Now();
-      turns_.At(now);  // unlike Now, this lets the loop serve its connections first
-    }
-    if (awaited) erase_pace_.Finished();
-    EraseRows(now);
+    turns_.loop().Doing({"garbage collection"});
+    const WriterUpkeep::Pending pending = writer_.Step(now);
+    if (pending.values || (pending.rows && urgent)) turns_.Now();
+    if (pending.rows) turns_.At(now);  // unlike Now, this lets the loop serve its connections first
+  }
+  if (erasing_awaited_ && store_.upkeep().Erased()) {
+    erasing_awaited_ = false;
+    erased_ = true;
+    turns_.Now();
   }
   const bool defragment =
-      defragment_ && !lent &&
-      std::max<Revision>(store_.upkeep().ErasedThrough(), 0) >= defragment_after_;
+      defragment_ && std::max<Revision>(store_.upkeep().ErasedThrough(), 0) >= defragment_after_;
   if (!flushing_ && (defragment || FlushDue(now, applied))) BeginFlush(now, defragment);
 }
 
 Time StoreUpkeep::NextDeadline() const {
   const bool polls = !lent_ && (erasing_awaited_ || (defragment_ && !flushing_));
   const Time check = turns_.loop().now() + (polls ? kAwaitedCheck : kFlushCheck);
-  return lent_ || erase_pace_.next() == 0 ? check : std::min(check, erase_pace_.next());
-}
-
-void StoreUpkeep::EraseRows(Time now) {
-  if (now < erase_pace_.next()) return;
-  turns_.loop().Doing({"garbage collection"});
-  // Most turns have nothing to collect, and need not know the time for it.
-  const bool goes_on = erase_pace_.next() != 0;
-  EraseSlice slice;
-  if (goes_on) slice.ended = MomentNow();
-  // An idle loop does several at a time: its turns cost something too.
-  for (int slices = 0; slices < kEraseSlices && erase_pace_.next() <= slice.ended.now; ++slices) {
-    slice.began = slice.ended;
-    if (!store_.upkeep().CollectGarbage()) {
-      // It also stops for readers of old views, or a disk that is behind.
-      if (erasing_awaited_ && store_.upkeep().Erased()) {
-        erasing_awaited_ = false;
-        erased_ = true;
-        turns_.Now();
-      }
-      return erase_pace_.Finished();
-    }
-    slice.ended = MomentNow();
-    erase_pace_.Erased(slice);
-  }
-}
-
-// A driven loop has no thread whose time could be told.
-EraseSlice::Moment StoreUpkeep::MomentNow() const {
-  const bool real = turns_.loop().watch()->thread() != 0;
-  return {host_.clock().Now(), real ? io::ThreadCpu() : 0};
+  return lent_ ? check : std::min(check, writer_.NextDeadline());
 }
 
 // Up to a third less, at random: voters that flush together are slow together, and so is the

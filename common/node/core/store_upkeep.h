@@ -7,14 +7,14 @@
 #include "common/io/turns.h"
 #include "common/mvcc/store.h"
 #include "common/node/core/compaction_hasher.h"
-#include "common/node/core/erase_pace.h"
+#include "common/node/core/writer_upkeep.h"
 #include "common/process/host.h"
 
 namespace coppice::node {
 
 // StoreUpkeep does what a store needs besides being written: it saves what is applied to disk now
-// and then, on a thread of its own, erases rows that a compaction has released, and keeps the
-// values in memory within their budget. Thread: the core loop's.
+// and then, on a thread of its own, and tells WriterUpkeep how urgent its work is.
+// Thread: the core loop's.
 class StoreUpkeep {
  public:
   struct Options {
@@ -35,6 +35,8 @@ class StoreUpkeep {
   void ReleaseMemory();
   // `applied`: the last entry that the store has taken. `lent`: somebody else has its writing side.
   void Step(Time now, Index applied, bool lent);
+  // For the thread that the store is lent to.
+  void StepWriter() { writer_.Step(host_.clock().Now()); }
   // Flushes without waiting for the interval, until entry `index` is on disk.
   void FlushThrough(Index index) { flush_through_ = index; }
   // While set, compacted rows are erased without pauses.
@@ -46,8 +48,6 @@ class StoreUpkeep {
   void Stop();
 
  private:
-  void EraseRows(Time now);
-  EraseSlice::Moment MomentNow() const;
   Micros DrawInterval();
   bool FlushDue(Time now, Index applied) const;
   void BeginFlush(Time now, bool defragment);
@@ -59,7 +59,7 @@ class StoreUpkeep {
   mvcc::Store& store_;
   const Options options_;
   CompactionHasher hasher_;
-  ErasePace erase_pace_;
+  WriterUpkeep writer_;
   bool lent_ = false;  // as of the last Step; who has it says when it is back
   bool erasing_awaited_ = false;
   bool erased_ = false;

@@ -17,6 +17,8 @@ struct Tuning {
   std::size_t flush_bytes = 64U << 20;          // applied and not flushed
   std::size_t unapplied_bytes = 64U << 20;      // of a voter: committed, not in the store yet
   std::uint64_t apply_keys = 1000;              // that a command walks over on the core loop
+  int pipeline_threads = 4;                     // from so many on, a node pipelines its writes
+  std::size_t pipeline_entries = 16;            // smaller batches stay on the core loop
   std::size_t tail_window_bytes = 64U << 20;    // committed entries in memory for subscribers
   std::size_t event_ring_bytes = 64U << 20;     // recent events in memory for watchers
   std::size_t value_min = 128;                  // smaller values always stay in memory

@@ -4,7 +4,9 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -28,13 +30,16 @@ struct ManualClock final : Clock {
 struct TestHost final : process::Host {
   struct Done final : Background {};
   struct TestWorker final : Worker {
-    explicit TestWorker(TestHost& the_host) : host(the_host) {}
+    TestWorker(TestHost& the_host, std::string its_name)
+        : host(the_host), name(std::move(its_name)) {}
     void Run(std::function<void()> work, std::function<void()> done) override {
+      if (host.queues_jobs) return host.jobs[name].push_back({std::move(work), std::move(done)});
       EXPECT_EQ(host.work, nullptr) << "one at a time";
       host.work = std::move(work);
       host.done = std::move(done);
     }
     TestHost& host;
+    std::string name;
   };
   const Clock& clock() override { return time; }
   std::uint64_t RandomId() override { return 1; }
@@ -56,13 +61,15 @@ struct TestHost final : process::Host {
     work();
     return std::make_unique<Done>();
   }
-  std::unique_ptr<Worker> MakeWorker(io::Loop& /*loop*/, const std::string& /*name*/,
+  std::unique_ptr<Worker> MakeWorker(io::Loop& /*loop*/, const std::string& name,
                                      Urgency /*urgency*/) override {
-    return std::make_unique<TestWorker>(*this);
+    return std::make_unique<TestWorker>(*this, name);
   }
   void EndProcess(int code) override { ended_with = code; }
   std::function<void()> work;
   std::function<void()> done;
+  bool queues_jobs = false;  // by the worker's name, instead of the two above
+  std::map<std::string, std::deque<std::pair<std::function<void()>, std::function<void()>>>> jobs;
   ManualClock time;
   int ended_with = 0;
 };
@@ -163,8 +170,12 @@ class ReplicaCoreTest : public testing::Test {
  protected:
   explicit ReplicaCoreTest(std::size_t waiting_bytes_max = 64U << 20,
                            std::size_t window_bytes = 1U << 20,
-                           process::RulesFloor* floor = nullptr) {
+                           process::RulesFloor* floor = nullptr, std::size_t pipeline_entries = 0) {
+    host_.queues_jobs = pipeline_entries != 0;
+    store_ = *mvcc::Store::Open(std::make_unique<CountingEngine>(disk_, writes_, largest_write_),
+                                {.write_behind = pipeline_entries != 0});
     ReplicaCore::Options options;
+    options.apply.pipeline_entries = pipeline_entries;
     options.self = NodeId(1);
     options.apply.waiting_bytes_max = waiting_bytes_max;
     options.apply.stall_max = kSecond;
@@ -259,8 +270,7 @@ class ReplicaCoreTest : public testing::Test {
   std::shared_ptr<mvcc::MemoryDisk> disk_ = std::make_shared<mvcc::MemoryDisk>();
   int writes_ = 0;
   std::size_t largest_write_ = 0;
-  std::unique_ptr<mvcc::Store> store_ =
-      *mvcc::Store::Open(std::make_unique<CountingEngine>(disk_, writes_, largest_write_), {});
+  std::unique_ptr<mvcc::Store> store_;
   NoIo io_;
   TestLog log_;
   std::optional<ReplicaCore> core_;

@@ -377,6 +377,9 @@ void AddStoreFlags(CommandLine& line, CommonFlags& flags) {
   line.BytesIn("--snapshot-rate-bytes", flags.snapshot_rate, std::uint64_t{1} << 20,
                std::uint64_t{1} << 40,
                "Rate limit for fetching a snapshot from another node, in bytes per second");
+  line.Choice("--write-pipeline", flags.write_pipeline, {"auto", "always", "never"},
+              "When writes are applied, stored and sent on threads of their own; auto: under load, "
+              "with 4 or more threads");
   line.Switch("--auth-allow-unverified-peers", flags.allow_unverified_peers,
               "With authentication enabled, admit learners and proxies that have no peer secret or "
               "certificate; they get full access");

@@ -54,6 +54,7 @@ struct CommonFlags {
   bool peer_secret_optional = false;
   Micros hang_timeout = 120 * kSecond;       // 0: a hung process does not exit
   std::uint64_t snapshot_rate = 256U << 20;  // bytes/s of another node's state (AddStoreFlags)
+  std::string write_pipeline = "auto";       // or always, or never
   Micros watch_progress_interval = 600 * kSecond;  // of watches with progress_notify
   TlsFlags tls;
   auth::Settings auth;
