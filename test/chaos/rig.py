@@ -47,7 +47,8 @@ class ChaosCluster(Cluster):
     def launch(self, node):
         before = (self.network.before(node.name) if self.network else []) + self.before.get(
             node.name, [])
-        return before, dict(os.environ, COPPICE_FAILPOINTS=self._failpoints(node.name))
+        staged = {"COPPICE_WRITE_PIPELINE": "always"} if node.name in ("v1", "v3", "l1") else {}
+        return before, dict(staged | os.environ, COPPICE_FAILPOINTS=self._failpoints(node.name))
 
     def _failpoints(self, name):
         path = os.path.join(self.folder, name + ".failpoints")

@@ -193,6 +193,8 @@ def main():
     extra["proxy"].append("--connections-per-thread=1")
     # A slow machine is no reason for an election here.
     extra["voter"] = [f"--threads={args.threads}", "--heartbeat-interval=200", "--election-timeout=3000"]
+    for role in ("voter", "learner"):
+        extra[role].append("--write-pipeline=always")
     results = harness.Results()
     with tempfile.TemporaryDirectory(prefix="coppice-tsan-") as folder:
         with tsan_options(folder), harness.coppice(3, 2, 1, extra, READY_S, bin_dir=args.servers) as cluster:

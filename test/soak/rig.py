@@ -52,6 +52,8 @@ class SoakCluster(Cluster):
             words[words.index("--upstream") + 1] = f"https://{self.node(RELAY).peer}"
         if node.role == "proxy":
             words.append("--connections-per-thread=1")
+        elif self.threads[node.name] > min(self.setup.threads):
+            words.append("--write-pipeline=always")
         return [*words, f"--threads={self.threads[node.name]}", f"--auth-token-ttl={TOKEN_TTL_S}",
                 f"--memory-limit={self.setup.limit_mib}MiB"]
 
