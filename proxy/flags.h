@@ -16,7 +16,7 @@ struct ProxyOptions {
   std::vector<api::Url> upstreams;                          // peer addresses of voters or learners
   std::size_t watch_buffer_bytes = std::size_t{256} << 20;  // of all loops together
   Micros election_timeout = kSecond;                        // the voters'
-  std::size_t connections_per_thread = 64;
+  std::size_t connections_per_thread = 1;
   ConnectionPlanOptions connections;              // no flag sets them
   std::optional<mvcc::EventLimits> event_limits;  // for tests; none: they follow the budget
 };
