@@ -1,6 +1,7 @@
 #include "common/mvcc/types/event_memory.h"
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <map>
 #include <mutex>
@@ -52,28 +53,35 @@ struct EventMemory::State {
 
   // Returns events that are probably equal, or else lists `events` and returns null.
   EncodedEventsPtr FindOrList(const EncodedEventsPtr& events) {
-    const Key key{events->revision, events->bytes.size(),
-                  Crc32c(0, std::string_view(events->bytes).substr(0, 256))};
-    const std::lock_guard lock(mutex);
-    if (listed.size() >= sweep_at) {
-      std::erase_if(listed, [](const auto& entry) { return entry.second.expired(); });
-      sweep_at = 2 * listed.size() + 64;
+    const std::uint32_t checksum = Crc32c(0, std::string_view(events->bytes).substr(0, 256));
+    const Key key{events->revision, events->bytes.size(), checksum};
+    Shard& shard = shards[(static_cast<std::size_t>(events->revision) + checksum) % shards.size()];
+    const std::lock_guard lock(shard.mutex);
+    if (shard.listed.size() >= shard.sweep_at) {
+      std::erase_if(shard.listed, [](const auto& entry) { return entry.second.expired(); });
+      shard.sweep_at = 2 * shard.listed.size() + 4;
     }
-    std::weak_ptr<const EncodedEvents>& entry = listed[key];
+    std::weak_ptr<const EncodedEvents>& entry = shard.listed[key];
     EncodedEventsPtr found = entry.lock();
     if (found == nullptr) entry = events;
     return found;
   }
 
   using Key = std::tuple<Revision, std::size_t, std::uint32_t>;
+  // Loops that intern different events rarely share a lock or its cache line.
+  struct alignas(64) Shard {
+    std::mutex mutex;  // protects the rest
+    std::map<Key, std::weak_ptr<const EncodedEvents>> listed;
+    std::size_t sweep_at = 0;
+  };
+
+  std::array<Shard, 64> shards;
   const EventLimits limits;
   Budget& budget;
   std::atomic<std::size_t> used{0};
   std::atomic<std::uint64_t> pauses{0};
 
   std::mutex mutex;  // protects the rest
-  std::map<Key, std::weak_ptr<const EncodedEvents>> listed;
-  std::size_t sweep_at = 0;
   std::set<std::uint64_t> tickets;
   std::uint64_t last_ticket = 0;
 };
