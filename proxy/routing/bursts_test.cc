@@ -76,5 +76,12 @@ TEST_F(BurstsTest, TheLeaderKeepsItsReserve) {
   EXPECT_LT(Node(1).asked, 2000);
 }
 
+TEST_F(BurstsTest, TheLeaderKeepsItsReserveWhenAllOtherGrantsAreFull) {
+  StartWith(1);
+  for (TimedNode& node : nodes) node.state.reads_max = 16;
+  Read(100, 3 * kSecond, ReadMode::kBounded);
+  EXPECT_NEAR(Node(1).asked, 1500, 300);
+}
+
 }  // namespace
 }  // namespace coppice::proxy

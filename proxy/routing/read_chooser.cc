@@ -126,6 +126,8 @@ const ReadChooser::Candidate* ReadChooser::LeastLoaded(bool costly) {
   for (const Candidate& each : candidates_) {
     const Backend& backend = *each.backend;
     if (!backend.has_room()) continue;
+    // Grants cannot keep the leader's reserve: if reads need no round, the smallest ones fill it.
+    if (each.weight == 0 && backend.leads() && backend.busy()) continue;
     if (best == nullptr) best = &each;
     if (each.weight == 0) continue;
     draw_ = Mix64(draw_ + static_cast<std::uint64_t>(table_.now()));

@@ -34,7 +34,8 @@ bool MayServe(const Backend& backend, const Want& want);
 // - Light load stays on the first backends of the best tier, whose reads then share ReadIndex
 //   rounds. Once one of them is loaded, the whole tier has weight. For costly reads it always has.
 // - The next tier gains weight as the one before it approaches its limit, so it takes the excess.
-// - If all backends with weight have used up their grants, the first with room gets the read.
+// - If all backends with weight have used up their grants, the first with room gets the read,
+//   unless that is the leader and it is busy.
 //
 // Pure. Thread: its loop's.
 class ReadChooser {

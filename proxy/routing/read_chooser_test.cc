@@ -39,6 +39,16 @@ TEST_F(RoutingTest, ReadsFillLearnersThenFollowersThenTheLeader) {
   EXPECT_EQ(reads.came_back(), 1U);
 }
 
+TEST_F(RoutingTest, ABusyLeaderGetsReadsOnlyIfNoOtherNodeServes) {
+  const BackendId leader = Voter(1);
+  const BackendId follower = Voter(2);
+  table[leader].state.busy = 50;
+  EXPECT_EQ(Fill(), follower);
+  EXPECT_EQ(Read(Bounded(kSecond)), follower) << "where it is to wait";
+  table.Down(follower);
+  EXPECT_EQ(Read(Bounded(kSecond)), leader);
+}
+
 TEST_F(RoutingTest, SaysOnceThatReadsLackRoomAtLearners) {
   const BackendId learner = Learner(8);
   Learner(9);
