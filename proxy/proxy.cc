@@ -96,6 +96,8 @@ rpc::HttpHandler ProxyLoop::Http(bool client_port) {
       if (!pool().AnyHasData()) {
         condition.not_serving = "no voter or learner has the cluster's data";
       }
+    } else if (!settings_.started()) {  // the next client may land on any loop
+      condition.no_quorum = "some threads are still connecting to the cluster";
     }
     return condition;
   };
@@ -167,6 +169,7 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host, links::Affiliatio
   settings.watches.events.AddMetrics(metrics_);
   settings.watches.loops = runtime_.io_count();
   settings.on_change = [this](ProxyLoop& loop) { OnChange(loop); };
+  settings.started = [this] { return ready_loops_ == runtime_.io_count(); };
   settings.node.pool.on_replaced = [this](const links::Replacement& replacement) {
     runtime_.core().Post([this, replacement] { OnReplaced(replacement); });
   };

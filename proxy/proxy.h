@@ -39,6 +39,7 @@ class ProxyLoop {
     Watches::Options watches;
     api::Frontend::Options frontend;
     std::function<void(ProxyLoop&)> on_change;
+    std::function<bool()> started;  // whether every loop has been ready; any thread
   };
   ProxyLoop(io::Loop& loop, Settings settings);
 

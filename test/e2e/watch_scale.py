@@ -25,10 +25,8 @@ class Tier:
 
     def __init__(self, stack, learners, proxies):
         flags = [f"--memory-limit={LIMIT_MIB}MiB", "--threads=4"]
-        extra = {"voter": flags, "learner": flags, "proxy": [*flags, "--connections-per-thread=1"]}
+        extra = {"voter": flags, "learner": flags, "proxy": flags}
         self.stack, self.cluster = stack, stack.enter_context(harness.coppice(1, learners, proxies, extra))
-        for node in self.cluster.nodes("proxy"):  # the health check speaks for one loop
-            harness.eventually(lambda: "ready to serve client requests" in self.cluster.log_text(node.name))
         self.writer = self.connect("v1")
 
     def connect(self, name):
