@@ -33,6 +33,18 @@ constexpr MethodInfo ReadStream(Method method, std::string_view path) {
   info.client_streams = info.server_streams = true;
   return info;
 }
+constexpr MethodInfo Routed(Route route, MethodInfo info) {
+  info.route = route;
+  return info;
+}
+constexpr MethodInfo Hedged(Hedging hedging, MethodInfo info) {
+  info.hedging = hedging;
+  return info;
+}
+constexpr MethodInfo ReadingKeys(MethodInfo info) {
+  info.reads_keys = true;
+  return Routed(Route::kReader, Hedged(Hedging::kAsRead, info));
+}
 
 template <std::size_t kCount>
 constexpr std::array<MethodInfo, kCount> Named(std::array<MethodInfo, kCount> methods) {
@@ -42,25 +54,26 @@ constexpr std::array<MethodInfo, kCount> Named(std::array<MethodInfo, kCount> me
 }
 
 constexpr auto kMethods = Named(std::to_array<MethodInfo>({
-    Read(Method::kRange, "/etcdserverpb.KV/Range"),
+    ReadingKeys(Read(Method::kRange, "/etcdserverpb.KV/Range")),
     ServerStream(Method::kRangeStream, "/etcdserverpb.KV/RangeStream"),
     Write(Method::kPut, "/etcdserverpb.KV/Put"),
     Write(Method::kDeleteRange, "/etcdserverpb.KV/DeleteRange"),
-    Write(Method::kTxn, "/etcdserverpb.KV/Txn"),
+    ReadingKeys(Write(Method::kTxn, "/etcdserverpb.KV/Txn")),
     Write(Method::kCompact, "/etcdserverpb.KV/Compact"),
 
     Stream(Method::kWatch, "/etcdserverpb.Watch/Watch"),
 
     Write(Method::kLeaseGrant, "/etcdserverpb.Lease/LeaseGrant"),
     Write(Method::kLeaseRevoke, "/etcdserverpb.Lease/LeaseRevoke"),
-    ReadStream(Method::kLeaseKeepAlive, "/etcdserverpb.Lease/LeaseKeepAlive"),
+    Hedged(Hedging::kAsKeepAlive,
+           ReadStream(Method::kLeaseKeepAlive, "/etcdserverpb.Lease/LeaseKeepAlive")),
     Read(Method::kLeaseTimeToLive, "/etcdserverpb.Lease/LeaseTimeToLive"),
     Read(Method::kLeaseLeases, "/etcdserverpb.Lease/LeaseLeases"),
 
     Write(Method::kMemberAdd, "/etcdserverpb.Cluster/MemberAdd"),
     Write(Method::kMemberRemove, "/etcdserverpb.Cluster/MemberRemove"),
     Write(Method::kMemberUpdate, "/etcdserverpb.Cluster/MemberUpdate"),
-    Read(Method::kMemberList, "/etcdserverpb.Cluster/MemberList"),
+    Routed(Route::kMembers, Read(Method::kMemberList, "/etcdserverpb.Cluster/MemberList")),
     Write(Method::kMemberPromote, "/etcdserverpb.Cluster/MemberPromote"),
 
     Write(Method::kAlarm, "/etcdserverpb.Maintenance/Alarm"),
@@ -68,14 +81,14 @@ constexpr auto kMethods = Named(std::to_array<MethodInfo>({
     Read(Method::kDefragment, "/etcdserverpb.Maintenance/Defragment"),
     Read(Method::kHash, "/etcdserverpb.Maintenance/Hash"),
     Read(Method::kHashKv, "/etcdserverpb.Maintenance/HashKV"),
-    ServerStream(Method::kSnapshot, "/etcdserverpb.Maintenance/Snapshot"),
+    Routed(Route::kBackup, ServerStream(Method::kSnapshot, "/etcdserverpb.Maintenance/Snapshot")),
     Write(Method::kMoveLeader, "/etcdserverpb.Maintenance/MoveLeader"),
     Write(Method::kDowngrade, "/etcdserverpb.Maintenance/Downgrade"),
 
     Write(Method::kAuthEnable, "/etcdserverpb.Auth/AuthEnable"),
     Write(Method::kAuthDisable, "/etcdserverpb.Auth/AuthDisable"),
     Read(Method::kAuthStatus, "/etcdserverpb.Auth/AuthStatus"),
-    Read(Method::kAuthenticate, "/etcdserverpb.Auth/Authenticate"),
+    Routed(Route::kHashed, Read(Method::kAuthenticate, "/etcdserverpb.Auth/Authenticate")),
     Write(Method::kUserAdd, "/etcdserverpb.Auth/UserAdd"),
     Read(Method::kUserGet, "/etcdserverpb.Auth/UserGet"),
     Read(Method::kUserList, "/etcdserverpb.Auth/UserList"),
@@ -102,15 +115,15 @@ constexpr auto kMethods = Named(std::to_array<MethodInfo>({
     Direct(Method::kHealthCheck, "/grpc.health.v1.Health/Check"),
     ServerStream(Method::kHealthWatch, "/grpc.health.v1.Health/Watch"),
 
-    Read(Method::kClusterStatus, "/coppice.Admin/ClusterStatus"),
+    Routed(Route::kAnyNode, Read(Method::kClusterStatus, "/coppice.Admin/ClusterStatus")),
     Write(Method::kReadLeaseAdd, "/coppice.Admin/ReadLeaseAdd"),
     Write(Method::kReadLeaseRemove, "/coppice.Admin/ReadLeaseRemove"),
     Write(Method::kReadLeaseSetDuration, "/coppice.Admin/ReadLeaseSetDuration"),
     Read(Method::kReadLeaseList, "/coppice.Admin/ReadLeaseList"),
-    Read(Method::kAttachStatus, "/coppice.Admin/AttachStatus"),
-    Write(Method::kAttachCutover, "/coppice.Admin/AttachCutover"),
-    Read(Method::kTop, "/coppice.Admin/Top"),
-    Read(Method::kKeyUsage, "/coppice.Admin/KeyUsage"),
+    Routed(Route::kAnyNode, Read(Method::kAttachStatus, "/coppice.Admin/AttachStatus")),
+    Routed(Route::kAnyNode, Write(Method::kAttachCutover, "/coppice.Admin/AttachCutover")),
+    Routed(Route::kAnyNode, Read(Method::kTop, "/coppice.Admin/Top")),
+    Routed(Route::kAnyNode, Read(Method::kKeyUsage, "/coppice.Admin/KeyUsage")),
 }));
 
 constexpr std::array<const MethodInfo*, kMethodsEnd> ByNumber() {

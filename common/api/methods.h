@@ -11,6 +11,19 @@ namespace coppice::api {
 // How long a client that names no deadline waits for an answer, as in etcd.
 constexpr Micros kDefaultTimeout = 7 * kSecond;
 
+// Where a proxy sends a request.
+enum class Route : std::uint8_t {
+  kLeader,
+  kReader,   // to a node that meets its consistency; a Txn that writes goes to the leader
+  kMembers,  // as kReader, but if linearizable to the leader, which knows unregistered voters too
+  kBackup,   // to a fresh node, or else to the one that has applied the most
+  kHashed,   // by its bytes, so that a repeated one finds the node that remembers it
+  kAnyNode,  // to any node with data, ready or not, which answers or forwards it
+};
+
+// When a proxy also sends a late request to a second node.
+enum class Hedging : std::uint8_t { kNever, kAsRead, kAsKeepAlive };
+
 // One RPC of those that etcd, Coppice and gRPC's health service define.
 struct MethodInfo {
   Method method = Method::kUnknown;
@@ -28,6 +41,10 @@ struct MethodInfo {
   bool writes = false;
   // Answering twice does no harm: a lost try may be sent elsewhere.
   bool retry_safe = false;
+  Route route = Route::kLeader;
+  Hedging hedging = Hedging::kNever;
+  // If it only reads, its cost and the rights that it needs depend on the keys that it names.
+  bool reads_keys = false;
 };
 
 // All of them, in the order of the .proto files.

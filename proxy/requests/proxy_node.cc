@@ -29,14 +29,23 @@ constexpr int kHurriedTries = 2;
 constexpr Micros kExtendInterval = kSecond;
 constexpr int kExtendedTriesMax = 2;  // a read that backends keep refusing must time out
 
-bool IsRead(const api::Request& request) {
-  if (request.method == api::Method::kRange || request.method == api::Method::kMemberList ||
-      request.method == api::Method::kSnapshot) {
-    return true;
-  }
+bool IsRead(const api::MethodInfo& info, const api::Request& request) {
+  if (info.route == api::Route::kMembers || info.route == api::Route::kBackup) return true;
+  if (info.route != api::Route::kReader) return false;
   api::TxnRouting routing;
-  return request.method == api::Method::kTxn && api::ScanTxnRouting(request.bytes, routing) &&
-         routing.read_only;
+  return !info.writes || (api::ScanTxnRouting(request.bytes, routing) && routing.read_only);
+}
+
+Want WantOf(api::Route route, const api::Request& request, bool read) {
+  if (route == api::Route::kHashed) return {.hash = Mix64(Crc32c(0, request.bytes))};
+  if (route == api::Route::kAnyNode) return {.mode = ReadMode::kSerializable};
+  const Consistency& asked = request.consistency;
+  return {
+      .leader = !read || (route == api::Route::kMembers && asked.mode == ReadMode::kLinearizable),
+      .mode = WithoutLease(asked.mode),  // it may need a ReadIndex round
+      .max_staleness = asked.max_staleness.value_or(-1),
+      .min_revision = asked.min_revision,
+      .backup = route == api::Route::kBackup};
 }
 
 Micros HurriedWait(const Want& want) {
@@ -106,7 +115,7 @@ void ProxyNode::Serve(const api::Request& request, std::unique_ptr<api::Replier>
   if (coalescer_.requests() >= kRequestsMax) {
     return replier->FailNotProposed(api::ToStatus(api::EtcdError::kRequestTooManyRequests));
   }
-  const bool read = IsRead(request);
+  const bool read = IsRead(*info, request);
   const std::size_t groups = coalescer_.groups();
   GroupId id;
   api::Request asked = request;
@@ -147,40 +156,23 @@ std::vector<const replica::Registration*> ProxyNode::Unreachable() const {
 }
 
 void ProxyNode::BeginTrip(GroupId id, const api::Request& request, bool read, bool retry_safe) {
+  static constexpr api::MethodInfo kInternal;  // calls between nodes are not in the table
+  const api::MethodInfo* const found = api::FindMethod(request.method);
+  const api::MethodInfo& info = found != nullptr ? *found : kInternal;
   Trip& trip = ClaimSlot(id);
   trip = {};
   trip.may_repeat = read || retry_safe;
-  const api::MethodInfo* const info = read ? nullptr : api::FindMethod(request.method);
-  trip.path = api::WaitPathOf(info != nullptr && info->writes, request.consistency.mode);
-  trip.may_hedge =
-      read && (request.method == api::Method::kRange || request.method == api::Method::kTxn);
-  if (trip.may_hedge) {
+  trip.path = api::WaitPathOf(!read && info.writes, request.consistency.mode);
+  trip.want = WantOf(info.route, request, read);
+  if (read || info.hedging != api::Hedging::kAsRead) trip.hedging = info.hedging;
+  trip.reads_keys = read && info.reads_keys;
+  if (trip.reads_keys) {
     trip.shape = request.method == api::Method::kRange ? ReadCosts::OfRange(request.bytes)
                                                        : ReadCosts::OfTxn(request.bytes);
     trip.want.costly = costs_.Costly(trip.shape);
   }
-  trip.want.backup = request.method == api::Method::kSnapshot;
   // A backup has no default deadline, and would wait for ever.
   trip.hurried = request.consistency.require_leader || trip.want.backup;
-  // Voters know each other even before they have registered.
-  const bool members = request.method == api::Method::kMemberList &&
-                       request.consistency.mode == ReadMode::kLinearizable;
-  trip.want.leader = !read || members;
-  trip.want.mode = WithoutLease(request.consistency.mode);  // it may need a ReadIndex round
-  trip.want.max_staleness = request.consistency.max_staleness.value_or(-1);
-  trip.want.min_revision = request.consistency.min_revision;
-  if (request.method == api::Method::kAuthenticate) {
-    // Logins are spread as watches are. A repeated one finds the node that remembers it.
-    trip.want = {.hash = Mix64(Crc32c(0, request.bytes))};
-  }
-  // Any node can answer these, so they go where reads go and need no leader.
-  if (request.method == api::Method::kKeyUsage || request.method == api::Method::kTop ||
-      request.method == api::Method::kClusterStatus) {
-    trip.want = {.mode = ReadMode::kSerializable};
-  }
-  // While etcd is away no node is ready, but any of them can forward to the leader.
-  if (request.method == api::Method::kAttachStatus || request.method == api::Method::kAttachCutover)
-    trip.want = {.mode = ReadMode::kSerializable};
 }
 
 void ProxyNode::OnTurn(Time now) {
@@ -216,9 +208,7 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
   trip.want.own_revision = 0;
   std::optional<BackendId> backend = pool_.Choose(trip.want, trip.avoid);
   // An attached cluster serves logins while it loads, as it does writes.
-  if (!backend && request->method == api::Method::kAuthenticate) {
-    backend = pool_.Choose({.leader = true}, trip.avoid);
-  }
+  if (!backend && trip.want.hash) backend = pool_.Choose({.leader = true}, trip.avoid);
   if (!backend) {
     if (!trip.leg.stranded()) delays_.Move(trip, now, {NodeId(), now});
     const Time give_up_at = trip.hurried ? trip.leg.since + HurriedWait(trip.want) : kNever;
@@ -248,9 +238,8 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
   trip.sent = {.backend = *backend, .sent_at = now};
   trip.leg = {pool_.table()[*backend].state.id, now};
   if (++trip.tries > 1) Count(counters_.retried);
-  if (trip.may_hedge) hedger_.Sent(now, id.slot, trip.want);
-  if (request->method == api::Method::kLeaseKeepAlive)
-    hedger_.SentKeepAlive(now, id.slot, *backend);
+  if (trip.hedging == api::Hedging::kAsRead) hedger_.Sent(now, id.slot, trip.want);
+  if (trip.hedging == api::Hedging::kAsKeepAlive) hedger_.SentKeepAlive(now, id.slot, *backend);
   pool_.Send(*backend, *request,
              std::make_unique<GroupReplier>(*this, id, trip.attempt, *backend, /*hedge=*/false),
              trip.want.costly);
@@ -303,7 +292,7 @@ void ProxyNode::HedgeLate(Time now) {
 void ProxyNode::NoteAnswer(GroupId id, BackendId backend, std::uint64_t bytes,
                            const api::Served& served) {
   Trip& trip = TripOf(id);
-  if (!trip.may_hedge) return;
+  if (trip.hedging != api::Hedging::kAsRead) return;
   if (backend != trip.sent.backend) {
     const Time hedged_at = trip.sent.HedgeTo(backend).sent_at;
     delays_.Move(trip, hedged_at, {pool_.table()[backend].state.id, hedged_at});
@@ -315,14 +304,14 @@ void ProxyNode::NoteAnswer(GroupId id, BackendId backend, std::uint64_t bytes,
     const auto& other = static_cast<const GroupReplier&>(replier);
     if (!other.IsAwaited()) return true;
     const Trip& its = TripOf(other.id());
-    return its.may_hedge && its.tries <= 2 && !its.sent.racing;
+    return its.hedging == api::Hedging::kAsRead && its.tries <= 2 && !its.sent.racing;
   });
 }
 
 // A backend that was cut off or down must not give a client what this proxy has refused it before.
 bool ProxyNode::PassesNewestRules(GroupId id, BackendId backend) {
   if (!check_.enabled() || check_.HasNewestRules(pool_.ConnectionOf(backend))) return true;
-  const Status status = check_.Recheck(*coalescer_.Find(id), /*reads_keys=*/TripOf(id).may_hedge);
+  const Status status = check_.Recheck(*coalescer_.Find(id), TripOf(id).reads_keys);
   if (!status.ok()) Refused(id, status, /*not_proposed=*/false);
   return status.ok();
 }
@@ -379,7 +368,7 @@ void ProxyNode::AnsweredInParts(GroupId id, std::uint64_t total,
     Answered(id, {&piece, 1}, from.served(), &answer);
   };
   const bool rewritten = request->method == api::Method::kMemberList;
-  const bool shared = TripOf(id).may_hedge && coalescer_.waiters(id) > 1;
+  const bool shared = TripOf(id).reads_keys && coalescer_.waiters(id) > 1;
   if ((shared || rewritten) && shared_.Gather(total, rewritten, source, done)) return;
   ContinueTrip(TripOf(id), coalescer_.Scatter(loop_.now(), id, total));
   coalescer_.Parts(id, total, std::move(source));
@@ -466,7 +455,7 @@ void ProxyNode::ExtendDeadlines(Time now) {
   for (std::uint32_t slot = 0; slot < coalescer_.slots(); ++slot) {
     const GroupId id = coalescer_.InSlot(slot);
     const Trip& trip = TripOf(id);
-    if (!trip.may_hedge || trip.leg.stranded() || trip.tries > kExtendedTriesMax) continue;
+    if (!trip.reads_keys || trip.leg.stranded() || trip.tries > kExtendedTriesMax) continue;
     if (trip.answered || trip.place != 0 ||
         std::find(busy.begin(), busy.end(), trip.sent.backend) != busy.end()) {
       coalescer_.ExtendDeadlines(id);

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 
+#include "common/api/methods.h"
 #include "common/load/wait_history.h"
 #include "proxy/routing/read_chooser.h"
 #include "proxy/routing/read_costs.h"
@@ -38,10 +39,11 @@ struct Leg {
 struct Trip {
   std::uint32_t attempt = 0;  // grows when one ends (GroupReplier)
   bool may_repeat = false;
-  bool may_hedge = false;
+  api::Hedging hedging = api::Hedging::kNever;
+  bool reads_keys = false;     // and writes none
   bool hurried = false;        // it does not wait for a backend until its deadline
   bool answered = false;       // its clients are taking turns to get the answer
-  ReadCosts::Shape shape = 0;  // if it may be hedged
+  ReadCosts::Shape shape = 0;  // if it reads keys
   int tries = 0;
   Want want;
   std::optional<BackendId> avoid;  // has refused or lost it
