@@ -72,6 +72,7 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
     : loop_(loop),
       host_(*settings.host),
       index_(index),
+      loops_(settings.loops),
       store_(store),
       waits_(*settings.waits),
       metrics_(metrics),
@@ -273,6 +274,8 @@ std::string IoServices::StateBytes() {
   state.has_state = facts_->has_readable_state();
   state.overloaded = loop_.now() < overloaded_until_;
   state.waits = waits_.Report(loop_.now());
+  state.loop = static_cast<std::uint32_t>(index_);
+  state.loops = static_cast<std::uint32_t>(loops_);
   return replica::EncodeNodeState(state);
 }
 

@@ -34,6 +34,7 @@ class WaitTracker;
 // What all io loops of a store-holding process are made from.
 struct IoSettings {
   process::Host* host = nullptr;
+  int loops = 1;
   std::uint64_t cluster_id = 0;
   io::TransportOptions transport;
   links::OwnLineage* lineage = nullptr;
@@ -130,6 +131,7 @@ class IoServices final : public IoPort, private api::DelaySource {
   io::Loop& loop_;
   const process::Host& host_;
   const int index_;
+  const int loops_;
   mvcc::Store& store_;
   WaitTracker& waits_;
   load::Gaps pauses_{WaitStage::kPause};

@@ -145,6 +145,7 @@ io::TransportOptions StoreTier::CoreTransport() const {
 IoSettings StoreTier::Settings() {
   IoSettings settings;
   settings.host = &runtime_.host();
+  settings.loops = runtime_.io_count();
   settings.cluster_id = options_.hello.cluster_id;
   settings.transport = PeerTransport();
   settings.lineage = &core_.lineage();

@@ -309,6 +309,8 @@ std::string EncodeNodeState(const NodeState& m) {
   if (m.commit_stalled) PutIntField(out, 18, 1);
   if (m.attached) PutIntField(out, 19, 1);
   for (const Wait& wait : m.waits) PutIntField(out, 20, PackWait(wait));
+  PutIntField(out, 21, m.loop);
+  PutIntField(out, 22, m.loops);
   return out;
 }
 
@@ -334,6 +336,8 @@ bool DecodeNodeState(std::string_view bytes, NodeState& out) {
     if (field == 18) out.commit_stalled = value != 0;
     if (field == 19) out.attached = value != 0;
     if (field == 20 && out.waits.size() < kWaitsMax) UnpackWait(value, out.waits);
+    if (field == 21) out.loop = static_cast<std::uint32_t>(value);
+    if (field == 22) out.loops = static_cast<std::uint32_t>(value);
     return true;
   });
   if (!ok || role < 1 || role > 3) return false;

@@ -96,6 +96,8 @@ struct NodeState {
   bool commit_stalled = false;  // as in ReadRoundReply
   bool attached = false;        // writes go to an etcd, so they may work although no node is ready
   std::vector<Wait> waits{};    // with the report as time 0, in whole milliseconds; from 0.14
+  std::uint32_t loop = 0;       // the index of this I/O loop
+  std::uint32_t loops = 0;      // how many the node has; 0 before 0.15
 };
 
 // kRegistryFollow: proxy -> learner or voter, which from then on sends what changes in the
