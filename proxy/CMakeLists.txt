@@ -9,7 +9,7 @@ include(watch.cmake)
 
 # The loops of a proxy, and what is around them.
 coppice_library(proxy
-  SOURCES pool/cluster_guard.cc pool/dialer.cc pool/discovery.cc flags.cc requests/member_calls.cc
+  SOURCES pool/cluster_guard.cc pool/dialer.cc pool/discovery.cc pool/extra_links.cc flags.cc requests/member_calls.cc
           requests/member_list.cc pool/pool.cc proxy.cc requests/proxy_node.cc requests/shared_answers.cc requests/shared_read.cc
           requests/hedger.cc pool/registrar.cc status_page.cc requests/term_floor.cc
           pool/watch_placement.cc requests/revision_gate.cc requests/trip_delays.cc watches.cc
@@ -29,5 +29,5 @@ coppice_test(proxy_core_test
 coppice_test(proxy_test
   SOURCES requests/hedging_test.cc requests/member_calls_test.cc pool/pool_test.cc requests/proxy_node_test.cc
           requests/regions_test.cc routing/bursts_test.cc routing/costly_reads_test.cc requests/term_floor_test.cc
-          requests/revision_gate_test.cc
+          requests/revision_gate_test.cc pool/extra_links_test.cc
   DEPS proxy)

@@ -32,6 +32,7 @@ Pool::Pool(io::Loop& loop, io::Transport& transport, const Options& options, Rng
       discovery_(options.zone, Rng(rng.Next())),
       plan_(options.connections),
       dialer_(loop, transport, table_, *this, rng),
+      extras_(loop, transport, owner),
       placement_(dialer_, table_, plan_, options.self) {
   for (const api::Url& url : options.upstreams)
     upstreams_.emplace(Address{url.host, url.port}, NodeId());
@@ -69,6 +70,7 @@ std::size_t Pool::BeginTurn(Time now) {
     row.costly = entry.backend->costly_outstanding();
     total += row.requests;
   }
+  extras_.ForEach({}, [&total](links::Backend& link) { total += link.outstanding(); });
   return total;
 }
 
@@ -79,17 +81,23 @@ std::optional<BackendId> Pool::Choose(const Want& want, std::optional<BackendId>
   return want.backup ? reads_.ChooseForBackup(avoid) : reads_.Choose(want, avoid);
 }
 
-void Pool::Send(BackendId id, const api::Request& request, std::unique_ptr<api::Replier> replier,
-                bool costly) {
+links::Backend& Pool::LinkFor(BackendId id, bool costly) {
+  const Entry& entry = dialer_.At(id);
+  return costly ? extras_.Choose(entry, table_[id]) : *entry.backend;
+}
+
+void Pool::Send(BackendId id, links::Backend& link, const api::Request& request,
+                std::unique_ptr<api::Replier> replier, bool costly) {
   if (COPPICE_MUTANT(kSpillWithoutRound) && request.counts_as_read &&
       request.consistency.mode == ReadMode::kLinearizable && table_[id].voter()) {
     api::Request unconfirmed = request;
     unconfirmed.consistency.mode = ReadMode::kSerializable;
-    return Send(id, unconfirmed, std::move(replier), costly);
+    return Send(id, link, unconfirmed, std::move(replier), costly);
   }
   Entry& entry = dialer_.At(id);
   entry.read = entry.read || request.counts_as_read;
-  entry.backend->Send(request, std::move(replier), links::Backend::Keep::kNo, costly);
+  link.Send(request, std::move(replier), links::Backend::Keep::kNo, costly);
+  if (&link != entry.backend.get()) return;
   Backend& row = table_[id];
   ++row.requests;
   row.reads += request.counts_as_read ? 1 : 0;
@@ -98,19 +106,26 @@ void Pool::Send(BackendId id, const api::Request& request, std::unique_ptr<api::
 
 void Pool::Withdraw(BackendId id, const std::function<bool(const api::Replier&)>& which) {
   auto left = dialer_.At(id).backend->Withdraw(which);
+  extras_.ForEach(dialer_.At(id).connection, [&](links::Backend& link) {
+    for (links::Unanswered& request : link.Withdraw(which)) left.push_back(std::move(request));
+  });
   if (!left.empty()) owner_.OnLost(std::move(left));
 }
 
 bool Pool::Expire(Time now) {
   bool more = false;
   for (auto& [address, entry] : dialer_.entries()) more = entry.backend->Expire(now) || more;
+  extras_.ForEach({}, [&](links::Backend& link) { more = link.Expire(now) || more; });
   return more;
 }
 
 std::vector<BackendId> Pool::SendingBulk(Time since) const {
   std::vector<BackendId> ids;
   for (const auto& [address, entry] : dialer_.entries()) {
-    if (entry.backend->bulk_at() > since) ids.push_back(entry.id);
+    Time bulk_at = entry.backend->bulk_at();
+    extras_.ForEach(entry.connection,
+                    [&](links::Backend& link) { bulk_at = std::max(bulk_at, link.bulk_at()); });
+    if (bulk_at > since) ids.push_back(entry.id);
   }
   return ids;
 }
@@ -121,7 +136,12 @@ std::optional<BackendId> Pool::FindBackend(std::uint64_t connection) const {
 
 io::Connection* Pool::FindConnection(std::uint64_t connection) const {
   const auto id = FindBackend(connection);
-  return id ? ConnectionOf(*id) : nullptr;
+  if (id) return ConnectionOf(*id);
+  io::Connection* found = nullptr;
+  extras_.ForEach({}, [&](links::Backend& link) {
+    if (link.up() && link.connection()->id() == connection) found = link.connection();
+  });
+  return found;
 }
 
 bool Pool::AnyMakesProgress() const {
@@ -355,7 +375,7 @@ void Pool::UpdateStatus(const Entry& entry) {
 void Pool::GiveUpHung() {
   if (!table_.First([](const Backend& each) { return each.usable() && !each.silent; })) return;
   for (const auto& [address, entry] : dialer_.entries()) {
-    if (!table_[entry.id].silent || entry.backend->outstanding() == 0) continue;
+    if (!table_[entry.id].silent) continue;
     Withdraw(entry.id, [this](const api::Replier& replier) { return owner_.MayRepeat(replier); });
   }
 }
@@ -408,6 +428,7 @@ void Pool::Tick() {
   for (auto& [address, entry] : dialer_.entries()) UpdateStatus(entry);
   if (watches_ != &no_watches_) placement_.Tick(loop_.now(), registry(), *watches_);
   GiveUpHung();
+  if (lateness <= kTickLate) extras_.Tick(dialer_, table_);
   // After a pause of this process, what others said meanwhile may be unread.
   if (lateness < kTick) GiveUpDeposed();
   // A backend that is not ready may be a learner that was left behind, and never will be.

@@ -21,6 +21,7 @@
 #include "proxy/pool/connection_plan.h"
 #include "proxy/pool/dialer.h"
 #include "proxy/pool/discovery.h"
+#include "proxy/pool/extra_links.h"
 #include "proxy/pool/watch_placement.h"
 #include "proxy/routing/read_chooser.h"
 
@@ -30,7 +31,7 @@ namespace coppice::proxy {
 // learners that the ConnectionPlan wants, and sends requests to them. It passes what each
 // connection reports on to its parts:
 //
-// - Dialer owns the connections.
+// - Dialer owns one connection to each node, and ExtraLinks those to a learner's other loops.
 // - ClusterGuard refuses nodes of other clusters, and links::Lookout detects a replacement.
 // - Discovery follows the registry.
 // - BackendTable ranks the backends, for the choosers of reads, writes and watches.
@@ -41,20 +42,13 @@ namespace coppice::proxy {
 class Pool final : public links::Backend::Observer, private links::Lookout::Owner {
  public:
   // Who uses the connections. It may call the pool from within.
-  class Owner {
+  class Owner : public ExtraLinks::Owner {
    public:
-    virtual ~Owner() = default;
     // A backend came, went, or reports something else: what could not be routed may go now.
     virtual void OnChange() = 0;
-    // A request was answered: there is room for another.
-    virtual void OnRoom() = 0;
     virtual void OnTick() = 0;  // every 100 ms
-    virtual void OnLost(std::vector<links::Unanswered> left) = 0;
     // Of a request that was sent: whether another backend may get it too.
     virtual bool MayRepeat(const api::Replier& replier) const = 0;
-    // An update of the users and roles. `connection` is io::Connection::id().
-    virtual void OnRules(std::uint64_t connection, std::string_view update) = 0;
-    virtual void OnConnectionLost(std::uint64_t connection) = 0;
   };
 
   using WatchHome = proxy::WatchHome;
@@ -96,8 +90,10 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   std::optional<BackendId> Choose(const Want& want, std::optional<BackendId> avoid = {});
   // Before a turn's choices; returns the number of requests outstanding.
   std::size_t BeginTurn(Time now);
-  void Send(BackendId id, const api::Request& request, std::unique_ptr<api::Replier> replier,
-            bool costly = false);
+  // Chooses among the backend's connections, for Send.
+  links::Backend& LinkFor(BackendId id, bool costly);
+  void Send(BackendId id, links::Backend& link, const api::Request& request,
+            std::unique_ptr<api::Replier> replier, bool costly);
   // Cancels the backend's unanswered requests that `which` selects, and gives them to OnLost.
   void Withdraw(BackendId id, const std::function<bool(const api::Replier&)>& which);
   // Ends what is past its deadline; true if there is more than was ended at once.
@@ -178,6 +174,7 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   Discovery discovery_;
   ConnectionPlan plan_;
   Dialer dialer_;
+  ExtraLinks extras_;
   WatchPlacement placement_;
   std::function<void(std::uint64_t connection)> on_figures_request_;
   metrics::Counter* watch_dials_ = nullptr;

@@ -16,8 +16,14 @@ namespace coppice::proxy {
 // the group may be waiting for a retry, with clients that joined after this copy was sent.
 class ProxyNode::GroupReplier final : public api::Replier, public Recycled<GroupReplier> {
  public:
-  GroupReplier(ProxyNode& node, GroupId id, std::uint32_t attempt, BackendId backend, bool hedge)
-      : node_(node), id_(id), attempt_(attempt), backend_(backend), hedge_(hedge) {}
+  GroupReplier(ProxyNode& node, GroupId id, BackendId backend, const links::Backend& link,
+               bool hedge)
+      : node_(node),
+        link_(link),
+        id_(id),
+        attempt_(node.TripOf(id).attempt),
+        backend_(backend),
+        hedge_(hedge) {}
 
   bool IsAwaited() const override {
     return node_.TripOf(id_).attempt == attempt_ && node_.coalescer_.Find(id_) != nullptr;
@@ -57,10 +63,11 @@ class ProxyNode::GroupReplier final : public api::Replier, public Recycled<Group
     if (!IsAwaited()) return false;
     node_.EndAttempt(id_);
     node_.NoteAnswer(id_, backend_, bytes, served);
-    return node_.PassesNewestRules(id_, backend_);
+    return node_.PassesNewestRules(id_, link_);
   }
 
   ProxyNode& node_;
+  const links::Backend& link_;  // used only while it delivers the answer
   const GroupId id_;
   const std::uint32_t attempt_;
   const BackendId backend_;

@@ -240,10 +240,15 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
   if (++trip.tries > 1) Count(counters_.retried);
   if (trip.hedging == api::Hedging::kAsRead) hedger_.Sent(now, id.slot, trip.want);
   if (trip.hedging == api::Hedging::kAsKeepAlive) hedger_.SentKeepAlive(now, id.slot, *backend);
-  pool_.Send(*backend, *request,
-             std::make_unique<GroupReplier>(*this, id, trip.attempt, *backend, /*hedge=*/false),
-             trip.want.costly);
+  SendCopy(id, *request, *backend, /*hedge=*/false);
   return Routed::kDone;
+}
+
+void ProxyNode::SendCopy(GroupId id, const api::Request& request, BackendId backend, bool hedge) {
+  const bool costly = TripOf(id).want.costly;
+  links::Backend& link = pool_.LinkFor(backend, costly);
+  auto replier = std::make_unique<GroupReplier>(*this, id, backend, link, hedge);
+  pool_.Send(backend, link, request, std::move(replier), costly);
 }
 
 void ProxyNode::EndAttempt(GroupId id) {
@@ -280,9 +285,7 @@ void ProxyNode::HedgeLate(Time now) {
     const api::Request* const request = coalescer_.Find(id);
     if (request == nullptr) continue;
     if (const auto second = hedger_.Hedge(now, slot, trip.want, trip.sent)) {
-      pool_.Send(*second, *request,
-                 std::make_unique<GroupReplier>(*this, id, trip.attempt, *second, /*hedge=*/true),
-                 trip.want.costly);
+      SendCopy(id, *request, *second, /*hedge=*/true);
     }
   }
 }
@@ -309,8 +312,8 @@ void ProxyNode::NoteAnswer(GroupId id, BackendId backend, std::uint64_t bytes,
 }
 
 // A backend that was cut off or down must not give a client what this proxy has refused it before.
-bool ProxyNode::PassesNewestRules(GroupId id, BackendId backend) {
-  if (!check_.enabled() || check_.HasNewestRules(pool_.ConnectionOf(backend))) return true;
+bool ProxyNode::PassesNewestRules(GroupId id, const links::Backend& link) {
+  if (!check_.enabled() || check_.HasNewestRules(link.connection())) return true;
   const Status status = check_.Recheck(*coalescer_.Find(id), TripOf(id).reads_keys);
   if (!status.ok()) Refused(id, status, /*not_proposed=*/false);
   return status.ok();

@@ -99,7 +99,7 @@ class ProxyNode final : public api::Node,
   void AnsweredInParts(GroupId id, std::uint64_t total, std::unique_ptr<api::PartSource> source);
   void DetachUnauthorized(GroupId id);
   // Returns whether the group may have the answer of `backend`. If not, it is refused or retried.
-  bool PassesNewestRules(GroupId id, BackendId backend);
+  bool PassesNewestRules(GroupId id, const links::Backend& link);
   // The groups go on as `from` would have.
   void ContinueTrip(Trip from, const std::vector<GroupId>& groups);
   void Refused(GroupId id, const Status& status, bool not_proposed);
@@ -115,6 +115,7 @@ class ProxyNode final : public api::Node,
   Trip& TripOf(GroupId id) const { return coalescer_.TripOf(id); }
   void BeginTrip(GroupId id, const api::Request& request, bool read, bool retry_safe);
   void Count(metrics::Counter* counter);
+  void SendCopy(GroupId id, const api::Request& request, BackendId backend, bool hedge);
   void HedgeLate(Time now);
   void NoteAnswer(GroupId id, BackendId backend, std::uint64_t bytes, const api::Served& served);
 

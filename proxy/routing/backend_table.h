@@ -48,8 +48,9 @@ struct Backend {
   Time heard_at = 0;
   Micros round_trip = 0;  // of the network; 0 is unknown, and counts as near
   bool other_zone = false;
+  std::uint32_t other_loop_busy = 100;  // the lowest utilization that its ExtraLinks reach
 
-  // In flight from this loop. Each includes the next.
+  // In flight from this loop, without ExtraLinks. Each includes the next.
   std::size_t requests = 0;
   std::size_t reads = 0;
   std::size_t costly = 0;
@@ -87,6 +88,9 @@ struct Backend {
   // Voters keep the same reserves as in their grants.
   std::uint32_t busy_percent() const { return !voter() ? 90 : leads() ? 50 : 80; }
   bool busy() const { return state.busy >= busy_percent(); }
+  std::uint32_t utilization(bool of_costly) const {
+    return of_costly ? std::min(state.busy, other_loop_busy) : state.busy;
+  }
   bool loaded() const { return state.busy >= kLoadedPercent; }
   std::uint32_t grant() const { return state.reads_max == 0 ? kDefaultGrant : state.reads_max; }
   bool has_room() const { return reads < grant(); }

@@ -61,7 +61,7 @@ const Backend* ReadChooser::Pick(const Want& want, std::optional<BackendId> avoi
     lacks_room_ = true;
     return candidates_.front().backend;
   }
-  Record(*chosen);
+  Record(*chosen, want.costly);
   return chosen->backend;
 }
 
@@ -72,9 +72,9 @@ std::span<ReadChooser::Candidate> ReadChooser::TierAt(std::size_t begin) {
   return {&candidates_[begin], end - begin};
 }
 
-double ReadChooser::MeanUtilization(std::span<const Candidate> tier) {
+double ReadChooser::MeanUtilization(std::span<const Candidate> tier, bool costly) {
   double sum = 0;
-  for (const Candidate& each : tier) sum += each.backend->state.busy;
+  for (const Candidate& each : tier) sum += each.backend->utilization(costly);
   return sum / static_cast<double>(tier.size());
 }
 
@@ -110,7 +110,7 @@ void ReadChooser::Weigh(bool costly) {
       if (best ? costly || at < width_ : !reserved) each.weight = weight;
       ++at;
     }
-    const double excess = MeanUtilization(tier) - tier.front().backend->busy_percent();
+    const double excess = MeanUtilization(tier, costly) - tier.front().backend->busy_percent();
     weight *= std::clamp(1 + excess / kHelpPoints, 0.0, 1.0);
   }
 }
@@ -144,14 +144,15 @@ const ReadChooser::Candidate* ReadChooser::LeastLoaded(bool costly) {
   return best;
 }
 
-void ReadChooser::Record(const Candidate& chosen) {
+void ReadChooser::Record(const Candidate& chosen, bool costly) {
   const Backend& backend = *chosen.backend;
   const Backend& first = *candidates_.front().backend;
   const bool spills = chosen.weight == 0 || backend.rank != first.rank;
   if (spills) ++spilled_;
   if (std::exchange(spilling_, spills) && !spills) ++came_back_;
-  const auto spare_learner = [](const Candidate& each) {
-    return each.weight > 0 && !each.backend->voter() && !each.backend->busy();
+  const auto spare_learner = [costly](const Candidate& each) {
+    return each.weight > 0 && !each.backend->voter() &&
+           each.backend->utilization(costly) < each.backend->busy_percent();
   };
   overflowed_ =
       backend.busy() && std::none_of(candidates_.begin(), candidates_.end(), spare_learner);

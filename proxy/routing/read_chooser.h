@@ -79,11 +79,11 @@ class ReadChooser {
 
   const Backend* Pick(const Want& want, std::optional<BackendId> avoid);
   std::span<Candidate> TierAt(std::size_t begin);
-  static double MeanUtilization(std::span<const Candidate> tier);
+  static double MeanUtilization(std::span<const Candidate> tier, bool costly = false);
   void AdjustWidth();
   void Weigh(bool costly);
   const Candidate* LeastLoaded(bool costly);
-  void Record(const Candidate& chosen);
+  void Record(const Candidate& chosen, bool costly);
 
   const BackendTable& table_;
   std::vector<Candidate> candidates_;  // of the current choice, in order, all of the same health

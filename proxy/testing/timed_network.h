@@ -40,7 +40,8 @@ class TimedNetwork final : public Clock, public io::Transport {
   std::int64_t UnixMicros() const override { return now_; }
   io::Loop& loop() { return loop_; }
 
-  void Listen(std::uint16_t port, Host& host) { hosts_[port] = &host; }
+  // Several hosts on one port accept connections in rotation, as a node's loops do.
+  void Listen(std::uint16_t port, Host& host) { hosts_[port].push_back(&host); }
   void At(Time time, std::function<void()> event) { events_.emplace(time, std::move(event)); }
   // At `time`, or when the host runs again.
   void OnHost(Host& host, Time time, std::function<void()> event) {
@@ -64,7 +65,9 @@ class TimedNetwork final : public Clock, public io::Transport {
 
   void Dial(const std::string& /*host*/, std::uint16_t port, io::ConnectionClass /*kind*/,
             io::ConnectionHandler& handler, OnFailure /*on_failure*/) override {
-    Host& host = *hosts_.at(port);
+    std::vector<Host*>& hosts = hosts_.at(port);
+    Host& host = *hosts.front();
+    std::rotate(hosts.begin(), hosts.begin() + 1, hosts.end());
     ++host.dials;
     End& dialer = ends_.emplace_back(*this, host, handler, /*at_host=*/false);
     End& acceptor = ends_.emplace_back(*this, host, *host.handler, /*at_host=*/true);
@@ -129,7 +132,7 @@ class TimedNetwork final : public Clock, public io::Transport {
   io::Loop loop_{"test", *this};
   io::Hello proxy_;
   std::uint64_t last_id_ = 0;
-  std::map<std::uint16_t, Host*> hosts_;
+  std::map<std::uint16_t, std::vector<Host*>> hosts_;
   std::deque<End> ends_;
   std::multimap<Time, std::function<void()>> events_;
 };
