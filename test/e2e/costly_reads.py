@@ -3,9 +3,11 @@
 are saturated."""
 
 import collections
+import contextlib
 import random
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import harness
 from cluster.gateway import b64
@@ -62,13 +64,9 @@ def values_on_disk_are_spread():
         require_shares(cluster, {}, evenly_by_learners)
 
 
-def saturated_workers_call_for_a_learner(cluster):
-    def signals():
-        queued = cluster.scrape("p1").sum("coppice_proxy_held_total")
-        return queued > before and cluster.scrape("l1").sum("coppice_busy_ratio") >= 0.8
-
-    cluster.stop(LEARNERS[1:])
-    before = cluster.scrape("p1").sum("coppice_proxy_held_total")
+@contextlib.contextmanager
+def sorting(cluster):
+    """Keeps 16 costly reads in flight on one connection."""
     # Each transaction sorts ten times, so that the learner and not this client is the bottleneck.
     sorts = [{"request_range": {**SORTED, "key": pod(0), "sort_target": "VALUE"}}] * 10
     done = threading.Event()
@@ -79,10 +77,38 @@ def saturated_workers_call_for_a_learner(cluster):
 
         clients = pool.map(keep_sorting, range(16))
         try:
-            harness.eventually(signals)
+            yield
         finally:
             done.set()
         list(clients)
+
+
+def one_connection_uses_all_loops_of_a_learner():
+    def cpu_by_thread():
+        stats = Path(f"/proc/{cluster.pid('l1')}/task").glob("*/schedstat")
+        return collections.Counter({stat: int(stat.read_text().split()[0]) for stat in stats})
+
+    def three_workers_sort():
+        used = sorted((cpu_by_thread() - before).values(), reverse=True)
+        return len(used) >= 3 and used[2] > max(used[0] / 3, 2e8)
+
+    with harness.coppice(1, 1, 1, {"learner": ["--threads=4"]}) as cluster:
+        fill(cluster, 200)
+        stubs.call(cluster.node("l1").client, "Range", {"key": pod(0)})
+        before = cpu_by_thread()
+        with sorting(cluster):
+            harness.eventually(three_workers_sort)
+
+
+def saturated_workers_call_for_a_learner(cluster):
+    def signals():
+        queued = cluster.scrape("p1").sum("coppice_proxy_held_total")
+        return queued > before and cluster.scrape("l1").sum("coppice_busy_ratio") >= 0.8
+
+    cluster.stop(LEARNERS[1:])
+    before = cluster.scrape("p1").sum("coppice_proxy_held_total")
+    with sorting(cluster):
+        harness.eventually(signals)
     harness.eventually(lambda: cluster.scrape("l1").sum("coppice_busy_ratio") < 0.5)
 
 
@@ -95,7 +121,7 @@ def main():
         for kind, options in {"single keys": {}, "short ranges": {**LIST, "limit": 3}}.items():
             results.case(f"{kind} stay together", require_shares, cluster, options, by_one)
         results.each([saturated_workers_call_for_a_learner], cluster)
-    results.each([values_on_disk_are_spread])
+    results.each([values_on_disk_are_spread, one_connection_uses_all_loops_of_a_learner])
     return results.close()
 
 
