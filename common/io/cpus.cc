@@ -1,6 +1,7 @@
 #include "common/io/cpus.h"
 
 #include <sched.h>
+#include <unistd.h>
 
 #include <algorithm>
 
@@ -8,12 +9,21 @@
 
 namespace coppice::io {
 
+int AllowedCpus() {
+  cpu_set_t allowed;
+  CPU_ZERO(&allowed);
+  for (const pid_t thread : {getpid(), 0}) {
+    cpu_set_t set;
+    // The call fails on a machine with more CPUs than the set holds.
+    if (sched_getaffinity(thread, sizeof set, &set) != 0) return CPU_SETSIZE;
+    CPU_OR(&allowed, &allowed, &set);
+  }
+  return CPU_COUNT(&allowed);
+}
+
 int UsableCpus() {
-  cpu_set_t set;
-  CPU_ZERO(&set);
-  // The call fails on a machine with more CPUs than the set holds.
-  const int allowed = sched_getaffinity(0, sizeof set, &set) == 0 ? CPU_COUNT(&set) : CPU_SETSIZE;
-  return static_cast<int>(std::min(static_cast<std::uint64_t>(allowed), ReadCgroupLimits().cpus));
+  return static_cast<int>(
+      std::min(static_cast<std::uint64_t>(AllowedCpus()), ReadCgroupLimits().cpus));
 }
 
 }  // namespace coppice::io

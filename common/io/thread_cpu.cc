@@ -30,6 +30,7 @@ Micros RunnableTime::Take() {
   char* rest = nullptr;
   const auto ran_ns = std::strtoll(text.data(), &rest, 10);
   const auto waited_ns = std::strtoll(rest, nullptr, 10);
+  waited_ = waited_ns / 1000;
   const Micros total = (ran_ns + waited_ns) / 1000;
   return total - std::exchange(before_, total);
 }

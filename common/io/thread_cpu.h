@@ -18,10 +18,13 @@ class RunnableTime {
 
   // Since the last call; 0 if the kernel does not tell. Costs a system call.
   Micros Take();
+  // How long the thread had waited in all, at the last Take.
+  Micros waited() const { return waited_; }
 
  private:
   const int file_;
   Micros before_ = 0;
+  Micros waited_ = 0;
 };
 
 }  // namespace coppice::io

@@ -4,6 +4,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "common/base/clock.h"
@@ -81,6 +82,9 @@ class Host {
       worker->Run(std::move(work), std::move(done));
     };
   }
+  // The time that the busiest worker called `name` has spent in `work`, blocked or not, since the
+  // last call with that name. 0 if there is no such worker.
+  virtual Micros TakeWorkerTime(std::string_view /*name*/) { return 0; }
   // The process serves clients from now on: tells whoever started it.
   virtual void SayReady() {}
   // Ends the process at once, as a crash: no destructor runs, nothing that is queued leaves. In a

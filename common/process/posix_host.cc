@@ -129,7 +129,8 @@ std::unique_ptr<Host::Background> PosixHost::Run(std::function<void()> work) {
 
 std::unique_ptr<Host::Worker> PosixHost::MakeWorker(io::Loop& loop, const std::string& name,
                                                     Urgency urgency) {
-  return std::make_unique<ThreadWorker>(loop, name, urgency, WatchWorker(name, urgency), standby_);
+  ThreadWorker::Probes probes{WatchWorker(name, urgency), worker_times_.Add(name)};
+  return std::make_unique<ThreadWorker>(loop, name, urgency, std::move(probes), standby_);
 }
 
 // To systemd, for units of Type=notify, as sd_notify(3) describes.

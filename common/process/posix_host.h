@@ -7,6 +7,7 @@
 #include "common/io/standby_threads.h"
 #include "common/io/watchdog.h"
 #include "common/process/host.h"
+#include "common/process/worker_times.h"
 
 namespace coppice::process {
 
@@ -31,6 +32,7 @@ class PosixHost : public Host {
   std::unique_ptr<Background> Run(std::function<void()> work) override;
   std::unique_ptr<Worker> MakeWorker(io::Loop& loop, const std::string& name,
                                      Urgency urgency) override;
+  Micros TakeWorkerTime(std::string_view name) override { return worker_times_.Take(name); }
   void SayReady() override;
   void EndProcess(int code) override;
   std::uint64_t stalls(io::Stall kind) const override { return watchdog_.found(kind); }
@@ -41,6 +43,7 @@ class PosixHost : public Host {
 
   void (*const on_loop_start_)();
   const io::SystemClock clock_{};
+  WorkerTimes worker_times_{clock_};
   io::HangDetector hangs_;  // outlives the watchdog, which may hang when it is joined
   io::Watchdog watchdog_;
   io::StandbyThreads standby_;

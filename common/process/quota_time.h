@@ -20,6 +20,8 @@ class QuotaTime {
 
   // The time in which the quota allows the CPU time used since the last call. 0 without a quota.
   Micros Take();
+  // The quota in cores; 0: none.
+  double Quota();
 
  private:
   void Refresh();

@@ -20,9 +20,12 @@ class ThreadWorker::Impl : public std::enable_shared_from_this<Impl> {
     std::function<void()> done;
   };
 
-  Impl(io::Loop& home, std::string name, std::shared_ptr<io::LoopWatch> watch,
-       io::StandbyThreads& standby)
-      : home_(home), name_(std::move(name)), watch_(std::move(watch)), standby_(standby) {}
+  Impl(io::Loop& home, std::string name, Probes probes, io::StandbyThreads& standby)
+      : home_(home),
+        name_(std::move(name)),
+        watch_(std::move(probes.watch)),
+        time_(std::move(probes.time)),
+        standby_(standby) {}
 
   void StartUrgent() {
     scheduled_ = true;
@@ -86,12 +89,14 @@ class ThreadWorker::Impl : public std::enable_shared_from_this<Impl> {
     Task task = std::move(tasks_.front());
     tasks_.pop_front();
     lock.unlock();
+    time_->Begin();
     if (failpoint::Armed()) failpoint::Pass("worker." + name_);
     task.work();
     task.work = nullptr;  // frees its captures on this thread
     home_.Post([alive = alive_, done = std::move(task.done)] {
       if (*alive) done();
     });
+    time_->End();
     lock.lock();
     watch_->End();
   }
@@ -99,6 +104,7 @@ class ThreadWorker::Impl : public std::enable_shared_from_this<Impl> {
   io::Loop& home_;
   const std::string name_;
   const std::shared_ptr<io::LoopWatch> watch_;
+  const std::shared_ptr<TaskTime> time_;
   io::StandbyThreads& standby_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);  // for the home loop's thread
   Thread urgent_thread_;
@@ -112,9 +118,9 @@ class ThreadWorker::Impl : public std::enable_shared_from_this<Impl> {
   bool stopped_ = false;
 };
 
-ThreadWorker::ThreadWorker(io::Loop& home, std::string name, Host::Urgency urgency,
-                           std::shared_ptr<io::LoopWatch> watch, io::StandbyThreads& standby)
-    : impl_(std::make_shared<Impl>(home, std::move(name), std::move(watch), standby)) {
+ThreadWorker::ThreadWorker(io::Loop& home, std::string name, Host::Urgency urgency, Probes probes,
+                           io::StandbyThreads& standby)
+    : impl_(std::make_shared<Impl>(home, std::move(name), std::move(probes), standby)) {
   if (urgency == Host::Urgency::kAllWait) impl_->StartUrgent();
 }
 

@@ -6,6 +6,7 @@
 
 #include "common/io/standby_threads.h"
 #include "common/process/host.h"
+#include "common/process/worker_times.h"
 
 namespace coppice::process {
 
@@ -16,8 +17,14 @@ namespace coppice::process {
 // at a time and in order. `standby` outlives the worker. Thread: the home loop's.
 class ThreadWorker final : public Host::Worker {
  public:
-  ThreadWorker(io::Loop& home, std::string name, Host::Urgency urgency,
-               std::shared_ptr<io::LoopWatch> watch, io::StandbyThreads& standby);
+  // Through these, other threads see the worker's progress and its busy time.
+  struct Probes {
+    std::shared_ptr<io::LoopWatch> watch;
+    std::shared_ptr<TaskTime> time;
+  };
+
+  ThreadWorker(io::Loop& home, std::string name, Host::Urgency urgency, Probes probes,
+               io::StandbyThreads& standby);
   ~ThreadWorker() override;
 
   void Run(std::function<void()> work, std::function<void()> done) override;
