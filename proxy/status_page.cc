@@ -1,10 +1,8 @@
 #include "proxy/status_page.h"
 
 #include <cstddef>
-#include <ctime>
 #include <utility>
 
-#include "common/io/cpus.h"
 #include "common/process/page_logins.h"
 #include "common/process/process_metrics.h"
 #include "proxy/proxy.h"
@@ -41,12 +39,11 @@ StatusPage::StatusPage(Proxy& proxy, NodeId self)
 }
 
 void StatusPage::Start(metrics::Registry& registry) {
-  cpus_ = io::UsableCpus();
   sampler_.Start(proxy_.loop(0).Http(/*client_port=*/false));
   registry.AddGauge(
       "coppice_busy_ratio",
       "Recent mean utilization of the I/O loops, or that of the CPUs or the CPU quota", {},
-      [this] { return sampler_.busy_ratio(); });
+      [this] { return static_cast<double>(sampler_.Load(1).mean) / 100; });
 }
 
 void StatusPage::CountLoop(int index, const ui::LoopFigures& times, ui::LoadCounters& counters) {
@@ -54,15 +51,7 @@ void StatusPage::CountLoop(int index, const ui::LoopFigures& times, ui::LoadCoun
   counters.reads += ui::CountReads(proxy_.loop(index).edge_metrics().latency());
   if (index != 0) return;
   counters.queued_reads = proxy_.metrics().Total("coppice_proxy_held_total");
-  cpu_us_ += static_cast<std::uint64_t>(TakeCpuTime());
-  counters.cpu_us = cpu_us_;
-}
-
-// With more loops than cores, the CPU runs out while most loops are idle.
-Micros StatusPage::TakeCpuTime() {
-  const Micros before = std::exchange(process_time_, std::clock());
-  const Micros of_quota = quota_time_.Take();
-  return quota_->load() > 0 ? of_quota : (process_time_ - before) / cpus_;
+  counters.cores = quota_time_.Quota();
 }
 
 std::unique_ptr<rpc::Server> StatusPage::MakeServer(std::function<replica::Registration()> own,

@@ -36,7 +36,6 @@ class StatusPage {
   // These run on the loop that they read.
   void ReadLoop(int index, ui::Figures& own) const;
   void CountLoop(int index, const ui::LoopFigures& times, ui::LoadCounters& counters);
-  Micros TakeCpuTime();
   void SendFigures(std::uint64_t connection);
   ui::Roster MakeRoster(replica::Registration own) const;
 
@@ -45,9 +44,6 @@ class StatusPage {
   const std::shared_ptr<process::QuotaTime::Cores> quota_ =
       std::make_shared<process::QuotaTime::Cores>(0);
   process::QuotaTime quota_time_;
-  int cpus_ = 1;
-  Micros process_time_ = 0;   // at the last TakeCpuTime
-  std::uint64_t cpu_us_ = 0;  // as in ui::LoadCounters
   ui::Sampler sampler_;
   std::optional<ui::Gatherer> gatherer_;
   std::optional<ui::StopNotice> stop_notice_;

@@ -239,11 +239,13 @@ void IoServices::UpdateGrant() {
   // Reads on workers count as busy time, but not against the grant: small reads would queue
   // behind them at the proxies.
   const std::size_t most = requests_.TakeMostOutstanding();
-  grant_.Observe({length, TakeIdle(length), most - std::min(most, reads.beside()),
+  const Micros idle = TakeIdle(length);
+  const Micros worker = reads.TakeWorkerTime();
+  grant_.Observe({length, idle, most - std::min(most, reads.beside()),
                   answered - std::exchange(answered_before_, answered), reads.TakeShortestRound(),
-                  reads.TakeWorkerTime(), quota_time_.Take()},
+                  worker, quota_time_.Take()},
                  ReserveOf(*facts_));
-  figures_.busy_us.Add(static_cast<std::uint64_t>(length) * grant_.busy() / 100);
+  figures_.busy_us.Add(static_cast<std::uint64_t>(std::max(length - idle, worker)));
   if (grant_.overloaded()) overloaded_until_ = now + kOverloadedFor;
 }
 

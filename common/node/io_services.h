@@ -61,7 +61,7 @@ struct ViewFigures {
   std::atomic<std::uint64_t> received{0};
   std::atomic<std::uint32_t> granted{0};  // reads in flight, to each proxy
   std::atomic<std::uint32_t> busy{0};     // ReadGrant::busy
-  metrics::Counter busy_us;               // its integral over time
+  metrics::Counter busy_us;               // of the loop or its read workers, whichever is busier
   std::atomic<std::uint64_t> watchers{0};
   std::atomic<std::uint64_t> slow_watchers{0};
 };
@@ -87,6 +87,7 @@ class IoServices final : public IoPort, private api::DelaySource {
   IoNode& node() { return node_; }
   api::Meter& meter() { return meter_; }
   LeaderForwarder& forwarder() { return forwarder_; }
+  double CpuQuota() { return quota_time_.Quota(); }
   const ViewFigures& figures() const { return figures_; }
   links::RequestServer& requests() { return requests_; }
   const api::EdgeMetrics& edge_metrics() const { return metrics_; }

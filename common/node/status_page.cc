@@ -1,5 +1,7 @@
 #include "common/node/status_page.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <bit>
 #include <cstddef>
@@ -63,6 +65,7 @@ StatusPage::StatusPage(StoreTier& tier, const process::CommonFlags& flags, NodeI
 
 void StatusPage::Start(rpc::HttpHandler http, NodeRole role) {
   sampler_.Start(std::move(http));
+  AddLoadGauges(role);
   if (role != NodeRole::kVoter) return;
   // One poller keeps the cost linear. While there is no leader, each voter stands in for it.
   capacity_.emplace(tier_.io(0).loop(), gatherer_, tier_.metrics(), [this] {
@@ -71,12 +74,41 @@ void StatusPage::Start(rpc::HttpHandler http, NodeRole role) {
   });
 }
 
-void StatusPage::CountLoop(int index, ui::LoadCounters& counters) const {
+void StatusPage::AddLoadGauges(NodeRole role) {
+  metrics::Registry& metrics = tier_.metrics();
+  metrics.AddGauge(
+      "coppice_busy_ratio",
+      "Recent utilization of the busiest I/O loop, read worker or the usable CPUs", {}, [this] {
+        std::uint64_t percent = sampler_.Load(1).cpu;
+        for (int i = 0; i < tier_.io_count(); ++i) {
+          percent = std::max<std::uint64_t>(percent, tier_.io(i).figures().busy.load());
+        }
+        return static_cast<double>(percent) / 100;
+      });
+  for (const ui::WriteStage& stage : ui::kWriteStages) {
+    metrics.AddGauge("coppice_write_stage_busy_ratio", "Utilization of the write stage over 5 s",
+                     fmt::format(R"(stage="{}")", stage.name), [this, stage] {
+                       return static_cast<double>(sampler_.Load().*stage.busy) / 100;
+                     });
+  }
+  if (role != NodeRole::kLearner) return;
+  metrics.AddGauge("coppice_read_busy_ratio",
+                   "Use of the capacity for reads and watches over 5 s, without the write stages",
+                   {}, [this] { return static_cast<double>(sampler_.Load().serving) / 100; });
+}
+
+void StatusPage::CountLoop(int index, ui::LoadCounters& counters) {
   IoServices& io = tier_.io(index);
-  // Unlike the loop's own times, this includes its read workers and the CPU quota.
+  // Unlike the loop's own times, this includes its read workers.
   counters.io.push_back({.awake_us = io.figures().busy_us.value()});
   counters.reads += io.requests().reads_received() + ui::CountReads(io.edge_metrics().latency());
   if (index != 0) return;
+  counters.cores = io.CpuQuota();
+  for (std::size_t i = 0; i < worker_us_.size(); ++i) {
+    const Micros time = tier_.runtime().host().TakeWorkerTime(ui::kWriteStages[i].name);
+    worker_us_[i] += static_cast<std::uint64_t>(time);
+  }
+  counters.worker_us = worker_us_;
   counters.apply_us = tier_.core().applier().busy_us();
   counters.entries = io.node().state().view().applied.value();
   if (syncs_ == nullptr) return;

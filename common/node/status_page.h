@@ -1,5 +1,7 @@
 #pragma once
 
+#include <array>
+#include <cstdint>
 #include <deque>
 #include <functional>
 #include <memory>
@@ -34,7 +36,7 @@ class StatusPage {
   void SetLogSyncs(const metrics::Histogram& syncs) { syncs_ = &syncs; }
   // At a learner, before Start. The first I/O loop calls `paths`.
   void SetKeptStores(std::function<std::vector<std::string>()> paths) { kept_ = std::move(paths); }
-  // Before the loops run: begins to measure the load, and at a voter to export the cluster's.
+  // Before the loops run: begins to measure and export the load, at a voter also the cluster's.
   void Start(rpc::HttpHandler http, NodeRole role);
   // The server of the metrics port, on the core loop. Called once, or never.
   std::unique_ptr<rpc::Server> MakeServer(rpc::HttpHandler http);
@@ -45,9 +47,10 @@ class StatusPage {
   void OnVoterConnection(NodeId voter, bool connected);
 
  private:
+  void AddLoadGauges(NodeRole role);
   // These run on the I/O loop that they read.
   void ReadLoop(int index, ui::Sample& sample, bool with_proxies);
-  void CountLoop(int index, ui::LoadCounters& counters) const;
+  void CountLoop(int index, ui::LoadCounters& counters);
   void PollForTop(int index);
   void OnStopping(NodeId node);
   ui::Roster MakeRoster() const;
@@ -57,8 +60,9 @@ class StatusPage {
   const process::CommonFlags& flags_;
   const NodeId self_;
   ui::Sampler sampler_;
-  std::deque<ui::Responder> responders_;  // by I/O loop
-  ui::Gatherer gatherer_;                 // on the first I/O loop
+  std::deque<ui::Responder> responders_;                         // by I/O loop
+  ui::Gatherer gatherer_;                                        // on the first I/O loop
+  std::array<std::uint64_t, ui::kWriteStageCount> worker_us_{};  // on the first I/O loop
   const metrics::Histogram* syncs_ = nullptr;
   std::function<std::vector<std::string>()> kept_;
   std::optional<ui::CapacityMetrics> capacity_;

@@ -250,14 +250,6 @@ void StoreTier::AddGauges() {
 }
 
 void StoreTier::AddIoGauges() {
-  metrics_.AddGauge("coppice_busy_ratio",
-                    "Recent utilization of the busiest I/O loop, read worker or the CPU quota", {},
-                    [this] {
-                      std::uint32_t percent = 0;
-                      for (const auto& io : ios_)
-                        percent = std::max(percent, io->figures().busy.load());
-                      return percent / 100.0;
-                    });
   for (const auto& io : ios_) {
     const ViewFigures& figures = io->figures();
     metrics_.AddGauge("etcd_debugging_mvcc_watcher_total",

@@ -16,7 +16,7 @@ target_link_libraries(ui_files PRIVATE coppice_flags)
 
 coppice_library(ui
   SOURCES event_log.cc figures.cc gatherer.cc login.cc page_server.cc report.cc responder.cc sampler.cc top.cc
-          stop_notice.cc capacity.cc capacity_metrics.cc load_window.cc problems.cc
+          stop_notice.cc capacity.cc capacity_metrics.cc load_window.cc node_use.cc problems.cc
   DEPS ui_files links api_gateway api load rpc replica io base nlohmann_json::nlohmann_json)
 
 coppice_test(ui_test

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "common/ui/node_use.h"
 #include "common/ui/problems.h"
 
 namespace coppice::ui {
@@ -16,107 +17,114 @@ constexpr double kVotersSaturated = 75;
 constexpr double kSaturatedWithHelp = 70;
 constexpr double kSaturatedWithQueue = 45;
 constexpr double kNodeSaturated = 90;
+constexpr double kStarvedWait = 25;
 constexpr double kHelpShareMin = 0.1;     // of all reads
 constexpr double kQueuedShareMin = 0.05;  // of the proxies' reads
-
-// Group commit keeps the leader and the disks busy at almost any rate, because batches only shrink.
-// Their busy time counts in full from these sizes, in entries per sync, and this length of a sync.
-constexpr double kFullCpuBatch = 32;
-constexpr double kFullDiskBatch = 8;
-constexpr double kSlowSyncUs = 10'000;
-// With large batches or values, apply is at least half of a node's work on writes.
-constexpr double kWorkPerApply = 2;
+constexpr std::size_t kNamedNodesMax = 4;
 
 using Tier = std::vector<const NodeView*>;
 using Measure = double (*)(const NodeView& node);
-
-double Real(std::uint64_t number) {
-  return static_cast<double>(number);
-}
-
-double Ratio(std::uint64_t part, std::uint64_t whole) {
-  return whole == 0 ? 0 : Real(part) / Real(whole);
-}
-
-double BatchFill(const NodeLoad& load, double full) {
-  return std::min(Ratio(load.entries, load.syncs) / full, 1.0);
-}
-
-// A proxy moves clients off a saturated loop, so its idle loops are capacity.
-double ProxyUse(const NodeView& node) {
-  return Real(node.figures->load->mean);
-}
-
-double ThreadUse(const NodeView& node) {
-  const NodeLoad& load = *node.figures->load;
-  return Real(std::max({load.mean, load.busiest, load.core, load.apply}));
-}
-
-// Whether a voter's or learner's time goes into work that another learner could take over.
-bool MostlyReads(const NodeView& node) {
-  const Figures& figures = *node.figures;
-  const NodeLoad& load = *figures.load;
-  if (load.reads == 0 && figures.watchers == 0 && figures.subscriptions == 0) return false;
-  if (load.core > load.busiest) return false;
-  // Lists and watches are few but costly. They show as busy time that apply does not explain.
-  const double apply = Ratio(load.apply, load.busiest);
-  if (figures.state->leader == node.id) return load.reads >= 2 * load.entries || apply < 0.04;
-  if (load.core > 0) return Real(load.core) < kTierSaturated;
-  return apply < (2 * load.reads >= load.entries ? 0.5 : 0.25);
-}
-
-double ReadUse(const NodeView& node) {
-  return MostlyReads(node) ? Real(node.figures->load->busiest) : 0;
-}
-
-// A learner that applies small batches is busy too, but spends little of that time in apply.
-double ApplyUse(const NodeView& node) {
-  return MostlyReads(node)
-             ? 0
-             : std::min(ThreadUse(node), kWorkPerApply * Real(node.figures->load->apply));
-}
-
-double LeaderUse(const NodeView& node) {
-  const NodeLoad& load = *node.figures->load;
-  const double writing = MostlyReads(node) ? Real(load.core) : ThreadUse(node);
-  const double applying = load.core > 0 ? Real(std::max(load.core, load.apply)) : ThreadUse(node);
-  return std::max(writing * BatchFill(load, kFullCpuBatch),
-                  std::min(applying, kWorkPerApply * Real(load.apply)));
-}
-
-double DiskUse(const NodeView& node) {
-  const NodeLoad& load = *node.figures->load;
-  const double slowness = std::min(Ratio(load.sync_us, load.syncs) / kSlowSyncUs, 1.0);
-  return Real(load.sync) * BatchFill(load, kFullDiskBatch) * slowness;
-}
-
-// Resident memory would follow the caches (ADR 0042).
-double MemoryUse(const NodeView& node) {
-  return 100 * Ratio(node.figures->memory_needed_bytes, node.figures->memory_limit_bytes);
-}
 
 std::optional<double> MeanOf(const Tier& tier, Measure measure) {
   if (tier.empty()) return std::nullopt;
   double sum = 0;
   for (const NodeView* node : tier) sum += measure(*node);
-  return sum / Real(tier.size());
+  return sum / static_cast<double>(tier.size());
 }
 
 struct Peak {
   std::optional<double> use;  // empty for an empty tier
-  std::string_view name;
+  const NodeView* node = nullptr;
 };
 
 Peak PeakOf(const Tier& tier, Measure measure) {
   Peak peak;
   for (const NodeView* node : tier) {
-    if (measure(*node) > peak.use) peak = {measure(*node), node->name};
+    if (measure(*node) > peak.use) peak = {measure(*node), node};
   }
   return peak;
 }
 
-Verdict Limited(Resource resource, std::string_view by, double busy, std::string_view advice) {
-  return {resource, fmt::format("Limited by {} ({:.0f}% busy): {}.", by, busy, advice)};
+// The nodes at or above `threshold`.
+Tier Reaching(Tier tier, Measure measure, double threshold) {
+  std::erase_if(tier, [&](const NodeView* node) { return measure(*node) < threshold; });
+  return tier;
+}
+
+// "l1", "l1 and l2", or "l1, l2, l3, l4 and 5 more".
+std::string ListNodes(const Tier& tier) {
+  std::string list;
+  for (std::size_t i = 0; i < tier.size(); ++i) {
+    if (i == kNamedNodesMax) return fmt::format("{} and {} more", list, tier.size() - i);
+    if (i > 0) list += i + 1 == tier.size() ? " and " : ", ";
+    list += tier[i]->name;
+  }
+  return list;
+}
+
+double UnevenLoopUse(const NodeView& node) {
+  return HasIdleLoops(node) ? BusiestLoopUse(node) : 0;
+}
+
+// Limit is what one rule finds.
+struct Limit {
+  Resource resource;
+  std::string by;
+  std::string evidence;
+  std::string advice;
+  Tier busy_nodes{};  // whose threads are the limit
+};
+
+std::string PercentBusy(double use, std::string_view stage = "") {
+  if (stage.empty()) return fmt::format("{:.0f}% busy", use);
+  return fmt::format("{:.0f}% busy in the {} stage", use, stage);
+}
+
+std::optional<Limit> Applying(Resource resource, const Tier& tier, std::string_view tier_name) {
+  const Tier full = Reaching(tier, ApplyUse, kNodeSaturated);
+  if (full.empty()) return std::nullopt;
+  const Peak peak = PeakOf(full, ApplyUse);
+  return Limit{
+      resource, "applying writes at " + ListNodes(full),
+      PercentBusy(*peak.use, LimitingStage(*peak.node)),
+      fmt::format("give the {} faster CPUs, or write less. More nodes would not help", tier_name),
+      full};
+}
+
+// A connection stays on one I/O loop.
+std::optional<Limit> HotLoops(Resource resource, const Tier& tier, double threshold) {
+  const Tier hot = Reaching(tier, UnevenLoopUse, threshold);
+  if (hot.empty()) return std::nullopt;
+  return Limit{resource, "one thread of " + ListNodes(hot),
+               PercentBusy(*MeanOf(hot, BusiestLoopUse)),
+               "spread the load over more connections. Other threads have capacity", hot};
+}
+
+std::optional<Limit> HotProxies(const Tier& proxies) {
+  if (const Tier hot = Reaching(proxies, MeanLoopUse, kNodeSaturated); !hot.empty()) {
+    const bool one = hot.size() == 1;
+    return Limit{kProxies, ListNodes(hot) + (one ? " alone" : ""),
+                 PercentBusy(*MeanOf(hot, MeanLoopUse)),
+                 fmt::format("spread {} clients over the proxies. More nodes would not help",
+                             one ? "its" : "their"),
+                 hot};
+  }
+  const Tier hot = Reaching(proxies, BusiestLoopUse, kNodeSaturated);
+  if (hot.empty()) return std::nullopt;
+  return Limit{kProxies, "one thread of " + ListNodes(hot),
+               PercentBusy(*MeanOf(hot, BusiestLoopUse)),
+               "spread the load over more connections or proxies", hot};
+}
+
+std::optional<Limit> HotReaders(const Tier& tier) {
+  const Tier hot = Reaching(tier, ReadUse, kNodeSaturated);
+  if (hot.empty()) return std::nullopt;
+  const bool one = hot.size() == 1;
+  return Limit{kLearners, "reads at " + ListNodes(hot) + (one ? " alone" : ""),
+               PercentBusy(*MeanOf(hot, ReadUse)),
+               fmt::format("spread {} clients over the other nodes. More learners would not help",
+                           one ? "its" : "their"),
+               hot};
 }
 
 class CapacityFinder {
@@ -130,16 +138,23 @@ class CapacityFinder {
 
   Capacity Find() const {
     Capacity capacity{
-        {MeanOf(proxies_, ProxyUse), MeanOf(readers(), has_learners_ ? ThreadUse : ReadUse),
+        {MeanOf(proxies_, MeanLoopUse), MeanOf(readers(), has_learners_ ? ThreadUse : ReadUse),
          MeanOf(leader_, LeaderUse), QuorumDiskUse(), PeakOf(stores_, MemoryUse).use},
         !has_learners_,
         std::nullopt};
     if (leader_id_ == NodeId()) return capacity;
     // The first one wins. Limits that more nodes cannot lift precede the advice to add one.
-    for (const auto& verdict :
-         {Memory(100), Leader(kNodeSaturated), Applying(), BusierTier(), Leader(kTierSaturated),
-          Disks(), HotNode(), Memory(kNodeSaturated)}) {
-      if (!capacity.verdict) capacity.verdict = verdict;
+    for (const auto& found :
+         {Memory(100), Leader(kNodeSaturated), Applying(kLearners, learners_, "learners"),
+          BusierTier(), Leader(kTierSaturated), Disks(), Applying(kLeader, followers_, "voters"),
+          HotProxies(proxies_), HotLoops(kLeader, leader_, kNodeSaturated),
+          HotLoops(kLearners, serving_, kNodeSaturated), HotReaders(serving_),
+          Memory(kNodeSaturated)}) {
+      if (!found) continue;
+      const Limit limit = Starvation(*found).value_or(*found);
+      capacity.verdict = {limit.resource, fmt::format("Limited by {} ({}): {}.", limit.by,
+                                                      limit.evidence, limit.advice)};
+      break;
     }
     return capacity;
   }
@@ -156,6 +171,7 @@ class CapacityFinder {
     has_learners_ = has_learners_ || node.role == NodeRole::kLearner;
     has_followers_ = has_followers_ || (node.voter() && !leads);
     if (!figures.load) return;
+    measured_.push_back(&node);
     if (node.role == NodeRole::kProxy) return proxies_.push_back(&node);
     serving_.push_back(&node);
     if (!node.voter()) return learners_.push_back(&node);
@@ -179,29 +195,21 @@ class CapacityFinder {
     return std::max(uses[std::min(quorum_, uses.size()) - 1], MeanOf(leader_, DiskUse));
   }
 
-  std::optional<Verdict> Memory(double threshold) const {
+  std::optional<Limit> Memory(double threshold) const {
     const Peak peak = PeakOf(stores_, MemoryUse);
     if (peak.use < threshold) return std::nullopt;
-    return Verdict{
-        kMemory,
-        fmt::format("Limited by memory ({} needs {:.0f}% of its limit): raise --memory-limit, or "
-                    "delete keys and compact. More nodes would not help.",
-                    peak.name, *peak.use)};
+    return Limit{kMemory, "memory",
+                 fmt::format("{} needs {:.0f}% of its limit", peak.node->name, *peak.use),
+                 "raise --memory-limit, or delete keys and compact. More nodes would not help"};
   }
 
-  std::optional<Verdict> Leader(double threshold) const {
-    const double use = MeanOf(leader_, LeaderUse).value_or(0);
-    if (use < threshold) return std::nullopt;
-    return Limited(
-        kLeader, "the leader's CPU", use,
-        "give the voters faster CPUs, or write less. More voters or learners would not help");
-  }
-
-  std::optional<Verdict> Applying() const {
-    const Peak peak = PeakOf(learners_, ApplyUse);
-    if (peak.use < kNodeSaturated) return std::nullopt;
-    return Limited(kLearners, fmt::format("applying writes at {}", peak.name), *peak.use,
-                   "give the learners faster CPUs, or write less. More nodes would not help");
+  std::optional<Limit> Leader(double threshold) const {
+    const Peak peak = PeakOf(leader_, LeaderUse);
+    if (peak.use < threshold) return std::nullopt;
+    return Limit{
+        kLeader, "the leader's CPU", PercentBusy(*peak.use, LimitingStage(*peak.node)),
+        "give the voters faster CPUs, or write less. More voters or learners would not help",
+        leader_};
   }
 
   // Proxies hold saturated learners near 80%, by sending the excess to the voters.
@@ -225,39 +233,42 @@ class CapacityFinder {
     return Ratio(queued, reads) >= kQueuedShareMin;
   }
 
-  std::optional<Verdict> BusierTier() const {
-    const double proxies = MeanOf(proxies_, ProxyUse).value_or(0);
+  double ReadThreshold() const {
+    if (has_learners_) return VotersHelp() ? kSaturatedWithHelp : kTierSaturated;
+    return ReadsQueue() ? kSaturatedWithQueue : kVotersSaturated;
+  }
+
+  // A proxy moves clients off a saturated loop, so its idle loops are capacity.
+  std::optional<Limit> BusierTier() const {
+    const double proxies = MeanOf(proxies_, MeanLoopUse).value_or(0);
     const double reads = MeanOf(readers(), ReadUse).value_or(0);
     if (proxies >= std::max(kTierSaturated, reads))
-      return Limited(kProxies, "the proxies", proxies, "add a proxy");
-    if (has_learners_) {
-      if (reads < (VotersHelp() ? kSaturatedWithHelp : kTierSaturated)) return std::nullopt;
-      return Limited(kLearners, "the learners", reads, "add a learner");
-    }
-    if (reads < (ReadsQueue() ? kSaturatedWithQueue : kVotersSaturated)) return std::nullopt;
-    return Limited(kLearners, "reads at the voters", reads, "add a learner");
+      return Limit{kProxies, "the proxies", PercentBusy(proxies), "add a proxy", proxies_};
+    if (reads < ReadThreshold()) return std::nullopt;
+    if (auto limit = HotLoops(kLearners, readers(), ReadThreshold())) return limit;
+    return Limit{kLearners, has_learners_ ? "the learners" : "reads at the voters",
+                 PercentBusy(reads), "add a learner", readers()};
   }
 
-  std::optional<Verdict> Disks() const {
+  std::optional<Limit> Disks() const {
     const double use = QuorumDiskUse().value_or(0);
     if (use < kTierSaturated) return std::nullopt;
-    return Limited(kDisks, "the voters' disks", use,
-                   "put their logs on faster disks. More nodes would not help");
+    return Limit{kDisks, "the voters' disks", PercentBusy(use),
+                 "put their logs on faster disks. More nodes would not help"};
   }
 
-  std::optional<Verdict> HotNode() const {
-    if (const Peak peak = PeakOf(proxies_, ProxyUse); peak.use >= kNodeSaturated) {
-      return Limited(kProxies, fmt::format("{} alone", peak.name), *peak.use,
-                     "spread its clients over the proxies. More nodes would not help");
+  // Waiting for a CPU counts as busy time, so it can be the cause of `limit`. Other nodes that wait
+  // are named too, after those at the limit.
+  std::optional<Limit> Starvation(const Limit& limit) const {
+    if (MeanOf(limit.busy_nodes, CpuWait) < kStarvedWait) return std::nullopt;
+    Tier starved = Reaching(limit.busy_nodes, CpuWait, kStarvedWait);
+    for (const NodeView* node : Reaching(measured_, CpuWait, kStarvedWait)) {
+      if (std::ranges::find(starved, node) == starved.end()) starved.push_back(node);
     }
-    if (const Peak peak = PeakOf(proxies_, ThreadUse); peak.use >= kNodeSaturated) {
-      return Limited(kProxies, fmt::format("one thread of {}", peak.name), *peak.use,
-                     "spread the load over more connections or proxies");
-    }
-    const Peak peak = PeakOf(serving_, ReadUse);
-    if (peak.use < kNodeSaturated) return std::nullopt;
-    return Limited(kLearners, fmt::format("reads at {} alone", peak.name), *peak.use,
-                   "spread its clients over the other nodes. More learners would not help");
+    return Limit{limit.resource, "CPU contention at " + ListNodes(starved),
+                 fmt::format("waiting for a CPU {:.0f}% of the time", *MeanOf(starved, CpuWait)),
+                 "give each node CPUs that no other process uses. More nodes on the same CPUs "
+                 "would not help"};
   }
 
   const NodeId leader_id_;
@@ -267,6 +278,7 @@ class CapacityFinder {
   Tier stores_;  // that report the memory that they need
   Tier voters_;  // that answer
   // These are in service and report their load.
+  Tier measured_;  // all of them
   Tier proxies_;
   Tier learners_;
   Tier followers_;

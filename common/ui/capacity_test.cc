@@ -10,7 +10,8 @@ namespace {
 
 using testing::HasSubstr;
 
-constexpr NodeLoad kFullBatches = {.busiest = 98, .apply = 28, .entries = 400'000, .syncs = 2000};
+constexpr NodeLoad kFullBatches = {
+    .mean = 98, .busiest = 98, .apply = 28, .entries = 400'000, .syncs = 2000};
 constexpr NodeLoad kSlowSyncs = {.sync = 99, .entries = 25'000, .sync_us = 4'950'000, .syncs = 250};
 
 class CapacityTest : public testing::Test, public PolledCluster {
@@ -47,6 +48,95 @@ TEST_F(CapacityTest, OneHotNodeOrThreadNeedsNoNewNode) {
   EXPECT_THAT(Text(), HasSubstr("p2 alone"));
 }
 
+TEST_F(CapacityTest, OneFullLoopAmongIdleOnesNeedsMoreConnections) {
+  Node("l1").load = {.mean = 7, .busiest = 99, .core = 1, .reads = 500'000};
+  EXPECT_EQ(Text(),
+            "Limited by one thread of l1 (99% busy): spread the load over more connections. "
+            "Other threads have capacity.");
+  Node("l1").load->busiest = 76;
+  EXPECT_EQ(Text(), "");
+  Reads("v2", 60);
+  EXPECT_THAT(Text(), HasSubstr("more connections")) << "a proxy sends the excess to a voter";
+  Node("l1").load->mean = 68;
+  EXPECT_THAT(Text(), HasSubstr("add a learner"));
+  Node("l1").load = {.mean = 7, .busiest = 99, .reads = 500'000};
+  Reads("l2", 0);
+  EXPECT_THAT(Text(), HasSubstr("one thread of l1"));
+}
+
+TEST_F(CapacityTest, WritesOnOneConnectionDoNotSaturateTheLeader) {
+  Node("v1").load = {
+      .mean = 7, .busiest = 99, .core = 50, .apply = 25, .entries = 400'000, .syncs = 2000};
+  EXPECT_THAT(Text(), HasSubstr("one thread of v1"));
+  EXPECT_EQ(FindCapacity(views()).utilization[kLeader], 50);
+}
+
+TEST_F(CapacityTest, EachWriteStageLimitsEachKindOfNode) {
+  for (const WriteStage& stage : kWriteStages) {
+    for (const char* name : {"v1", "v2", "l1"}) {
+      NodeLoad& load = *Node(name).load;
+      load = {.mean = 99,
+              .busiest = 99,
+              .core = 40,
+              .apply = 50,
+              .entries = 400'000,
+              .syncs = 2000,
+              .reads = 900'000};
+      load.*stage.busy = 98;
+      EXPECT_THAT(Text(), HasSubstr("faster CPUs"))
+          << "busy readers hide " << stage.name << " at " << name;
+      load.mean = load.busiest = 13;
+      EXPECT_THAT(Text(), HasSubstr("98% busy in the " + std::string(stage.name) + " stage"))
+          << name;
+      load = {};
+    }
+  }
+}
+
+TEST_F(CapacityTest, StagesThatFillTheCpusTogetherNeedNoLearner) {
+  Node("l1").load = {.mean = 99,
+                     .busiest = 99,
+                     .core = 50,
+                     .apply = 70,
+                     .reads = 100,
+                     .engine = 60,
+                     .cpu = 99,
+                     .serving = 4};
+  EXPECT_THAT(Text(), HasSubstr("applying writes at l1 (99% busy)"));
+  Node("l1").load = {.mean = 99, .busiest = 99, .core = 5, .reads = 100, .cpu = 99, .serving = 95};
+  EXPECT_THAT(Text(), HasSubstr("add a learner"));
+}
+
+TEST_F(CapacityTest, AllStarvedNodesAreNamedWithTheCause) {
+  Reads("l1", 60);
+  Reads("l2", 70);
+  Reads("l3", 5);
+  Node("l1").load->cpu_wait = 40;
+  Node("l2").load->cpu_wait = 60;
+  EXPECT_EQ(Text(), "") << "they keep up";
+  Node("l2").load->mean = Node("l2").load->busiest = 95;
+  EXPECT_THAT(Text(), HasSubstr("CPU contention at l2 and l1 (waiting for a CPU 50% of the time)"));
+  Reads("p1", 99);
+  EXPECT_THAT(Text(), HasSubstr("add a proxy")) << "the proxy does not wait";
+}
+
+TEST_F(CapacityTest, ThreadsThatWaitForEachOtherAreNotStarved) {
+  Reads("l1", 99);
+  Node("l1").load->cpu_wait = 50;
+  Node("l1").load->cpu = 50;
+  EXPECT_THAT(Text(), HasSubstr("CPU contention at l1 ("));
+  Node("l1").load->cpu = 98;
+  EXPECT_THAT(Text(), HasSubstr("add a learner"));
+}
+
+TEST_F(CapacityTest, SeveralHotNodesAreNotAlone) {
+  for (const char* name : {"l1", "l2"}) Reads(name, 95);
+  for (const char* name : {"l8", "l9"}) Reads(name, 0);
+  EXPECT_THAT(Text(), HasSubstr("reads at l1 and l2 (95% busy): spread their clients"));
+  for (const char* name : {"l3", "l4", "l5", "l6"}) Reads(name, 95);
+  EXPECT_THAT(Text(), HasSubstr("reads at l1, l2, l3, l4 and 2 more ("));
+}
+
 TEST_F(CapacityTest, VotersThatAreBusyWithReadsNeedALearner) {
   Reads("v2", 78);
   Reads("v3", 78);
@@ -66,9 +156,9 @@ TEST_F(CapacityTest, ALoneVoterIsFullOnceProxiesQueueBehindItsReserve) {
 }
 
 TEST_F(CapacityTest, LearnersThatApplyWritesAreNotHelpedByMore) {
-  Node("l1").load = {.busiest = 97, .apply = 60, .entries = 400'000, .reads = 300'000};
+  Node("l1").load = {.mean = 97, .busiest = 97, .apply = 60, .entries = 400'000, .reads = 300'000};
   EXPECT_THAT(Text(), HasSubstr("applying writes at l1"));
-  Node("l1").load = {.busiest = 97, .apply = 30, .entries = 20'000};
+  Node("l1").load = {.mean = 97, .busiest = 97, .apply = 30, .entries = 20'000};
   EXPECT_EQ(Text(), "") << "its batches can grow";
   Node("l1").load->apply = 70;
   Node("l1").state->ready = false;
@@ -76,7 +166,7 @@ TEST_F(CapacityTest, LearnersThatApplyWritesAreNotHelpedByMore) {
 }
 
 TEST_F(CapacityTest, AFewCostlyListsAreReads) {
-  Node("l1").load = {.busiest = 97, .apply = 3, .entries = 5000, .reads = 50};
+  Node("l1").load = {.mean = 97, .busiest = 97, .apply = 3, .entries = 5000, .reads = 50};
   EXPECT_THAT(Text(), HasSubstr("add a learner"));
 }
 
@@ -84,12 +174,14 @@ TEST_F(CapacityTest, ASaturatedLeaderPrecedesAdviceToAddNodes) {
   Reads("p1", 100);
   Node("v1").load = kFullBatches;
   EXPECT_THAT(Text(), HasSubstr("the leader's CPU (98% busy)"));
-  Node("v1").load = {.busiest = 10, .core = 95, .apply = 50, .entries = 900, .syncs = 300};
-  EXPECT_THAT(Text(), HasSubstr("the leader's CPU (95% busy)")) << "large values";
+  Node("v1").load = {
+      .mean = 10, .busiest = 10, .core = 95, .apply = 50, .entries = 900, .syncs = 300};
+  EXPECT_THAT(Text(), HasSubstr("the leader's CPU (95% busy in the core stage)")) << "large values";
 }
 
 TEST_F(CapacityTest, ASequentialWriterLeavesHeadroom) {
-  Node("v1").load = {.busiest = 100, .apply = 15, .entries = 20'000, .syncs = 20'000, .reads = 5};
+  Node("v1").load = {
+      .mean = 100, .busiest = 100, .apply = 15, .entries = 20'000, .syncs = 20'000, .reads = 5};
   EXPECT_EQ(Text(), "");
   Node("v1").load = kSlowSyncs;
   Node("v1").load->entries = kSlowSyncs.syncs;

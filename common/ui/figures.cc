@@ -23,10 +23,11 @@ constexpr std::uint32_t kKeptPathField = 43;
 constexpr std::size_t kKeptPathBytesMax = 4096;
 
 // Their field numbers count from 1.
-constexpr std::array kLoadMembers = {&NodeLoad::mean,        &NodeLoad::busiest, &NodeLoad::core,
-                                     &NodeLoad::apply,       &NodeLoad::sync,    &NodeLoad::entries,
-                                     &NodeLoad::sync_us,     &NodeLoad::syncs,   &NodeLoad::reads,
-                                     &NodeLoad::queued_reads};
+constexpr std::array kLoadMembers = {
+    &NodeLoad::mean,  &NodeLoad::busiest,      &NodeLoad::core,     &NodeLoad::apply,
+    &NodeLoad::sync,  &NodeLoad::entries,      &NodeLoad::sync_us,  &NodeLoad::syncs,
+    &NodeLoad::reads, &NodeLoad::queued_reads, &NodeLoad::loops,    &NodeLoad::engine,
+    &NodeLoad::send,  &NodeLoad::cpu,          &NodeLoad::cpu_wait, &NodeLoad::serving};
 
 std::string EncodeLoad(const NodeLoad& load) {
   std::string out;

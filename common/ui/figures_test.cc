@@ -18,7 +18,7 @@ Sample FullSample() {
   sample.own.parent = NodeId(3);
   sample.own.latency[1][27] = 5;
   sample.own.latency[4][2] = 6;
-  sample.own.load = {1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
+  sample.own.load = {1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16};
   sample.own.unready = "stopping";
   sample.own.loops = {{10, 20}, {30, 0}};
   for (const FigureField& field : kFigureFields) sample.own.*field.member = 1000 + field.number;
@@ -101,6 +101,28 @@ TEST(Figures, ANodeWithoutReadLeasesKeepsItsWritesAndReportsNoLeases) {
   EXPECT_EQ(got.own.latency[api::RequestLatency::kLeasedReads], Figures::Buckets{});
   EXPECT_EQ(got.own.subscriptions, 40U);
   EXPECT_EQ(got.own.read_lease_prefixes, 0U);
+}
+
+TEST(Figures, TheLoadOfRelease14KeepsItsFieldNumbers) {
+  std::string load;
+  for (std::uint32_t number = 1; number <= 10; ++number) PutIntField(load, number, number);
+  std::string own;
+  PutBytesField(own, 14, load);
+  std::string bytes;
+  PutBytesField(bytes, 1, own);
+  Sample got;
+  ASSERT_TRUE(DecodeSample(bytes, got));
+  const NodeLoad expected{.mean = 1,
+                          .busiest = 2,
+                          .core = 3,
+                          .apply = 4,
+                          .sync = 5,
+                          .entries = 6,
+                          .sync_us = 7,
+                          .syncs = 8,
+                          .reads = 9,
+                          .queued_reads = 10};
+  EXPECT_EQ(got.own.load, expected);
 }
 
 TEST(Figures, UnknownFieldsAreSkipped) {

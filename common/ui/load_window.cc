@@ -16,7 +16,32 @@ std::uint64_t BusyTime(const LoopFigures& from, const LoopFigures& to) {
   return std::max(Increase(from.awake_us, to.awake_us), Increase(from.runnable_us, to.runnable_us));
 }
 
+std::uint64_t PerCore(std::uint64_t us, double cores) {
+  return cores > 0 ? static_cast<std::uint64_t>(static_cast<double>(us) / cores) : 0;
+}
+
+std::uint64_t LongestCpuWait(const LoadCounters& from, const LoadCounters& to) {
+  std::uint64_t longest = 0;
+  for (std::size_t i = 0; i < to.cpu_wait_us.size(); ++i) {
+    longest = std::max(longest, Increase(from.cpu_wait_us[i], to.cpu_wait_us[i]));
+  }
+  return longest;
+}
+
+// Divides the I/O loops' total busy time, less their work on the log, among as many of them as can
+// run at once.
+std::uint64_t ServingTime(const LoadCounters& from, const LoadCounters& to, std::uint64_t io_us) {
+  if (to.core == LoopFigures()) {
+    io_us -= std::min(io_us, kWorkPerApply * Increase(from.apply_us, to.apply_us));
+  }
+  return std::max(PerCore(io_us, static_cast<double>(to.io.size())), PerCore(io_us, to.cores));
+}
+
 }  // namespace
+
+WriteStage BusiestWriteStage(const NodeLoad& load) {
+  return std::ranges::max(kWriteStages, {}, [&load](WriteStage stage) { return load.*stage.busy; });
+}
 
 void LoadWindow::Add(LoadCounters counters) {
   if (readings_.size() > kIntervals) readings_.pop_front();
@@ -33,23 +58,34 @@ NodeLoad LoadWindow::Average(std::size_t intervals) const {
   const auto percent = [elapsed](std::uint64_t us) {
     return (100 * std::min(us, elapsed) + elapsed / 2) / elapsed;
   };
-  std::uint64_t mean_us = 0;
-  std::uint64_t busiest_us = 0;
+  const std::uint64_t cpu_us = PerCore(Increase(from.cpu_us, to.cpu_us), to.cores);
+  std::uint64_t io_us = 0;
+  std::uint64_t busiest_us = cpu_us;
   for (std::size_t i = 0; i < to.io.size(); ++i) {
     const std::uint64_t busy_us = BusyTime(from.io[i], to.io[i]);
-    mean_us += busy_us / to.io.size();
+    io_us += busy_us;
     busiest_us = std::max(busiest_us, busy_us);
   }
-  return {.mean = percent(std::max(mean_us, Increase(from.cpu_us, to.cpu_us))),
-          .busiest = percent(busiest_us),
-          .core = percent(BusyTime(from.core, to.core)),
-          .apply = percent(Increase(from.apply_us, to.apply_us)),
-          .sync = percent(Increase(from.sync_us, to.sync_us)),
-          .entries = Increase(from.entries, to.entries),
-          .sync_us = Increase(from.sync_us, to.sync_us),
-          .syncs = Increase(from.syncs, to.syncs),
-          .reads = Increase(from.reads, to.reads),
-          .queued_reads = Increase(from.queued_reads, to.queued_reads)};
+  const std::uint64_t mean_us = std::max(PerCore(io_us, static_cast<double>(to.io.size())), cpu_us);
+  NodeLoad load{.mean = percent(mean_us),
+                .busiest = percent(busiest_us),
+                .core = percent(BusyTime(from.core, to.core)),
+                .apply = percent(Increase(from.apply_us, to.apply_us)),
+                .sync = percent(Increase(from.sync_us, to.sync_us)),
+                .entries = Increase(from.entries, to.entries),
+                .sync_us = Increase(from.sync_us, to.sync_us),
+                .syncs = Increase(from.syncs, to.syncs),
+                .reads = Increase(from.reads, to.reads),
+                .queued_reads = Increase(from.queued_reads, to.queued_reads),
+                .loops = to.io.size(),
+                .cpu = percent(cpu_us),
+                .cpu_wait = percent(LongestCpuWait(from, to)),
+                .serving = percent(std::min(ServingTime(from, to, io_us), mean_us))};
+  for (std::size_t i = 0; i < kWriteStages.size(); ++i) {
+    std::uint64_t& busy = load.*kWriteStages[i].busy;
+    busy = std::max(busy, percent(Increase(from.worker_us[i], to.worker_us[i])));
+  }
+  return load;
 }
 
 }  // namespace coppice::ui

@@ -1,13 +1,19 @@
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <string_view>
 #include <vector>
 
 #include "common/base/time.h"
 
 namespace coppice::ui {
+
+// With large batches or values, apply is at least half of a node's work on writes.
+constexpr std::uint64_t kWorkPerApply = 2;
+constexpr std::size_t kWriteStageCount = 4;
 
 struct LoopFigures {
   std::uint64_t awake_us = 0;     // the clock, less the time that the loop has waited for events
@@ -15,15 +21,18 @@ struct LoopFigures {
   bool operator==(const LoopFigures&) const = default;
 };
 
-// A process's counters at one moment. They never decrease.
+// A process's counters at one moment. Only `cores` can decrease.
 struct LoadCounters {
   Time at = 0;
   std::vector<LoopFigures> io{};
-  LoopFigures core{};        // zero unless the core loop has its own thread
-  std::uint64_t cpu_us = 0;  // at a proxy: CPU time, divided by the cores that it may use
-  std::uint64_t apply_us = 0;
-  std::uint64_t entries = 0;  // applied
-  std::uint64_t sync_us = 0;  // of the log
+  LoopFigures core{};                        // zero unless the core loop has its own thread
+  std::vector<std::uint64_t> cpu_wait_us{};  // of each event loop
+  std::uint64_t cpu_us = 0;
+  double cores = 0;  // that its affinity and CPU quota allow; 0: unknown
+  std::array<std::uint64_t, kWriteStageCount> worker_us{};  // by kWriteStages
+  std::uint64_t apply_us = 0;                               // on any thread
+  std::uint64_t entries = 0;                                // applied
+  std::uint64_t sync_us = 0;                                // of the log
   std::uint64_t syncs = 0;
   std::uint64_t reads = 0;
   std::uint64_t queued_reads = 0;
@@ -32,8 +41,8 @@ struct LoadCounters {
 // What a process did during the last few seconds.
 struct NodeLoad {
   // Percentages of the time.
-  std::uint64_t mean = 0;     // of the I/O loops, or LoadCounters::cpu_us if that is more
-  std::uint64_t busiest = 0;  // I/O loop
+  std::uint64_t mean = 0;     // of the I/O loops, or `cpu` if that is more
+  std::uint64_t busiest = 0;  // I/O loop, or `cpu` if that is more
   std::uint64_t core = 0;
   std::uint64_t apply = 0;
   std::uint64_t sync = 0;
@@ -43,8 +52,32 @@ struct NodeLoad {
   std::uint64_t syncs = 0;
   std::uint64_t reads = 0;
   std::uint64_t queued_reads = 0;
+  // Release 0.14 neither sends nor relays the rest, which is then 0.
+  std::uint64_t loops = 0;  // the number of I/O loops
+  // Percentages again.
+  std::uint64_t engine = 0;
+  std::uint64_t send = 0;
+  std::uint64_t cpu = 0;       // of LoadCounters::cores
+  std::uint64_t cpu_wait = 0;  // of the event loop that waited longest for a CPU
+  std::uint64_t serving =
+      0;  // the part of `mean` that is neither a write stage nor background work
   bool operator==(const NodeLoad&) const = default;
 };
+
+// WriteStage is a serial step of the write path. A worker that has its name counts towards it. A
+// stage that runs inline counts towards the thread that runs it.
+struct WriteStage {
+  std::string_view name;
+  std::uint64_t NodeLoad::*busy;
+};
+inline constexpr std::array<WriteStage, kWriteStageCount> kWriteStages = {{
+    {"core", &NodeLoad::core},
+    {"apply", &NodeLoad::apply},
+    {"engine", &NodeLoad::engine},
+    {"send", &NodeLoad::send},
+}};
+
+WriteStage BusiestWriteStage(const NodeLoad& load);
 
 // LoadWindow turns counters that are read every kInterval into averages. Pure. Thread: one.
 class LoadWindow {

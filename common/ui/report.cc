@@ -37,6 +37,12 @@ int RankOf(NodeRole role) {
   return role == NodeRole::kProxy ? 1 : 2;
 }
 
+// Grows with the fields that the releases on the load's way have kept.
+int DetailOf(const std::optional<NodeLoad>& load) {
+  if (!load) return 0;
+  return load->loops == 0 ? 1 : 2;
+}
+
 void AppendState(const replica::NodeState& state, std::string& out) {
   out +=
       fmt::format(R"(,"state":{{"ready":{},"draining":{},"leader":{},"term":{},"applied":{},)"
@@ -65,9 +71,11 @@ void AppendFigures(const Figures& figures, std::string& out) {
   if (const auto& load = figures.load) {
     out += fmt::format(
         R"("load":{{"mean":{},"busiest":{},"core":{},"apply":{},"sync":{},"entries":{},)"
-        R"("syncs":{},"reads":{},"queued_reads":{}}},)",
+        R"("syncs":{},"reads":{},"queued_reads":{},"engine":{},"send":{},"cpu":{},)"
+        R"("cpu_wait":{},"serving":{},"write_stage":"{}"}},)",
         load->mean, load->busiest, load->core, load->apply, load->sync, load->entries, load->syncs,
-        load->reads, load->queued_reads);
+        load->reads, load->queued_reads, load->engine, load->send, load->cpu, load->cpu_wait,
+        load->serving, BusiestWriteStage(*load).name);
   }
   out += R"("loops":[)";
   for (const LoopFigures& loop : figures.loops) {
@@ -165,15 +173,18 @@ void Report::OnFigures(Time now, Figures figures) {
   const bool repeated = figures.state && news->figures &&
                         news->figures->started_us == figures.started_us &&
                         news->figures->clock_us >= figures.clock_us;
-  if (figures.load) news->load_at = now;
+  // One of the two may be of a release that drops the load, or a part of it.
+  if (news->figures && DetailOf(figures.load) < DetailOf(news->figures->load) &&
+      now - news->load_at < kFreshFor) {
+    figures.load = news->figures->load;
+  } else if (figures.load) {
+    news->load_at = now;
+  }
   if (repeated) {
     if (figures.load) news->figures->load = figures.load;
     return;
   }
-  // One of the two may be of a release that drops the load.
   const Time load_at = news->load_at;
-  if (!figures.load && news->figures && now - load_at < kFreshFor)
-    figures.load = news->figures->load;
   *news = {};
   news->load_at = load_at;
   news->heard_at = now;

@@ -1,9 +1,11 @@
 #include "common/ui/sampler.h"
 
 #include <algorithm>
+#include <ctime>
 #include <string>
 
 #include "common/base/version.h"
+#include "common/io/cpus.h"
 
 namespace coppice::ui {
 namespace {
@@ -47,6 +49,14 @@ std::string WhyUnready(const rpc::HttpHandler& http) {
   return checks.substr(begin, checks.find('\n', begin) - begin);
 }
 
+// The CPUs can run out while every loop has idle time. Affinity can change at any moment.
+void CountCpu(LoadCounters& counters) {
+  static_assert(CLOCKS_PER_SEC == kSecond);
+  counters.cpu_us = static_cast<std::uint64_t>(std::clock());
+  const double allowed = io::AllowedCpus();
+  counters.cores = counters.cores > 0 ? std::min(counters.cores, allowed) : allowed;
+}
+
 }  // namespace
 
 struct Sampler::Job {
@@ -74,13 +84,21 @@ void Sampler::CountFrom(std::size_t index, LoadCounters counters) {
     if (!*alive) return;
     if (index < stages_.size()) {
       stage.count(FiguresOf(stage), counters);
+      counters.cpu_wait_us.push_back(
+          static_cast<std::uint64_t>(stage.runnable ? stage.runnable->waited() : 0));
       return CountFrom(index + 1, std::move(counters));
     }
     counters.at = stage.loop.now();
-    window_.Add(std::move(counters));
-    busy_ratio_ = static_cast<double>(window_.Average(1).mean) / 100;
+    if (stage.runnable) CountCpu(counters);  // a driven loop has no process of its own
     stage.loop.RunAt(stage.loop.now() + LoadWindow::kInterval, [this] { CountFrom(0, {}); });
+    const std::lock_guard lock(window_mutex_);
+    window_.Add(std::move(counters));
   });
+}
+
+NodeLoad Sampler::Load(std::size_t seconds) const {
+  const std::lock_guard lock(window_mutex_);
+  return window_.Average(seconds);
 }
 
 void Sampler::Take(io::Loop& home, bool with_proxies, Done done) {
@@ -112,7 +130,7 @@ void Sampler::Visit(std::size_t index, std::unique_ptr<Job> job) {
     Stage& stage = stages_[index];
     job->sample.own.loops.push_back(FiguresOf(stage));
     if (index == 0 && http_) {
-      job->sample.own.load = window_.Average();
+      job->sample.own.load = Load();
       job->sample.own.unready = WhyUnready(http_);
     }
     if (stage.read) stage.read(job->sample, job->with_proxies);

@@ -6,6 +6,7 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <utility>
 
@@ -27,7 +28,7 @@ class Sampler {
  public:
   // Adds a loop's part to the sample, on that loop.
   using Read = std::function<void(Sample& sample, bool with_proxies)>;
-  // The same for the load. `times` are those of the loop.
+  // The same for the load. `times` are those of the loop. One loop sets `cores` to the CPU quota.
   using Count = std::function<void(const LoopFigures& times, LoadCounters& counters)>;
   using Done = std::function<void(Sample sample)>;
 
@@ -40,8 +41,8 @@ class Sampler {
   void AddLoop(io::Loop& loop, Read read, Count count = nullptr);
   // After AddLoop: begins to measure the load. The first loop asks `http` for /readyz.
   void Start(rpc::HttpHandler http);
-  // NodeLoad::mean of the last second, from 0 to 1. Thread: any.
-  double busy_ratio() const { return busy_ratio_; }
+  // The load of the last `seconds`. Thread: any.
+  NodeLoad Load(std::size_t seconds = LoadWindow::kIntervals) const;
   // Calls `done` later on `home`, which is the caller's loop. While a hung loop holds up many
   // samples, further ones are dropped. Thread: any loop's.
   void Take(io::Loop& home, bool with_proxies, Done done);
@@ -68,8 +69,8 @@ class Sampler {
   const metrics::Registry& metrics_;
   std::deque<Stage> stages_;
   rpc::HttpHandler http_;  // null until Start
-  LoadWindow window_;      // belongs to the first loop
-  std::atomic<double> busy_ratio_{0};
+  mutable std::mutex window_mutex_;
+  LoadWindow window_;
   std::atomic<int> jobs_{0};
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };

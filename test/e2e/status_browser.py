@@ -68,6 +68,33 @@ def computations_are_right(page):
     assert not failures, failures
 
 
+def the_busiest_write_stage_is_shown(page):
+    def report():
+        made = status_mock.made_up_report(1)
+        made["nodes"][0]["figures"]["load"] = {"core": 40, "engine": 98, "cpu": 75, "write_stage": "engine"}
+        return made
+
+    with status_mock.serve(report) as url:
+        page.open(url)
+        eventually(lambda: rows(page).get("v1", {}).get("Busy") == "75%")
+        assert [rows(page)[name]["Write stage"] for name in ("v1", "v2", "p1")] == ["engine 98%", "–", "–"]
+
+
+def a_healthy_leader_does_not_look_unreachable(page):
+    def report():
+        made = status_mock.made_up_report(1)
+        for index, level in ((1, "error"), (-1, "warning")):
+            made["nodes"][index].update(contact="unreachable", status="unreachable", level=level)
+        return made
+
+    with status_mock.serve(report) as url:
+        page.open(url)
+        eventually(lambda: page.texts("#topology .node.warning"))
+        colours = [page.evaluate(f"getComputedStyle(document.querySelector('.node.{kind} .frame')).stroke")
+                   for kind in ("leader", "warning", "error")]
+    assert len(set(colours)) == 3, colours
+
+
 def a_new_learner_appears_and_takes_load(page, cluster):
     page.open(f"http://{cluster.node('p1').metrics}/ui/")
     with reads(cluster):
@@ -269,6 +296,7 @@ def main():
     with browser.chromium() as page:
         for case in (computations_are_right, a_hundred_learners_stay_usable, read_leases_show_while_prefixes_are_marked,
                      etcd_is_the_root_while_attached, trouble_is_ranked_and_the_top_lists_sort,
+                     the_busiest_write_stage_is_shown, a_healthy_leader_does_not_look_unreachable,
                      a_login_shows_the_data):
             results.case(case.__name__, case, page)
         with harness.coppice(3, 0, 1) as cluster:

@@ -68,6 +68,7 @@ export function rates(before, after) {
 function describeNode(node, nodeRates, leader, newestApplied) {
   const proxy = node.role === 'proxy';
   const voterTier = node.id === leader ? 'leader' : 'follower';
+  const load = node.figures?.load;
   return {
     ...node,
     down: ['unreachable', 'silent'].includes(node.contact),
@@ -78,7 +79,8 @@ function describeNode(node, nodeRates, leader, newestApplied) {
     rates: nodeRates,
     reads: nodeRates && readsOf(nodeRates.latency) + nodeRates.forwarded,
     // Only the node's own figure includes its read workers.
-    busy: nodeRates && Math.max(nodeRates.busy, (node.state?.busy ?? 0) / 100),
+    busy: nodeRates && Math.max(nodeRates.busy, (node.state?.busy ?? 0) / 100, (load?.cpu ?? 0) / 100),
+    writeStage: load?.write_stage && !proxy ? {name: load.write_stage, busy: load[load.write_stage] / 100} : null,
     lag: node.figures && !proxy ? newestApplied - node.state.applied : null,
     staleness: node.state?.staleness_us >= 0 ? node.state.staleness_us : null,
     leases: node.figures && !proxy ? node.figures.read_leases_held ?? 0 : null,

@@ -30,6 +30,8 @@ const COLUMNS = [
     view: (node) => [percent(node.share), meter(node.weight, node.tier)]},
   {label: 'Read leases', number: true, key: (node) => node.leases, view: (node) => whole(node.leases)},
   {label: 'Busy', number: true, key: (node) => node.busy, view: (node) => percent(node.busy)},
+  {label: 'Write stage', number: true, key: (node) => node.writeStage?.busy ?? null,
+    view: ({writeStage: stage}) => stage?.busy ? `${stage.name} ${percent(stage.busy)}` : percent(stage ? 0 : null)},
   {label: 'Watchers', number: true, key: (node) => node.figures?.watchers ?? null,
     view: (node) => whole(node.figures?.watchers ?? null)},
   {label: 'Subscriptions', number: true, key: (node) => node.figures?.subscriptions ?? null,

@@ -147,6 +147,7 @@ function tooltipOf(node) {
     node.version && `version ${node.version}`,
     node.figures && detailOf(node),
     node.rates && `${count(node.reads)} reads/s (${percent(node.share)}), ${percent(node.busy)} busy`,
+    node.writeStage?.busy > 0 && `busiest write stage: ${node.writeStage.name}, ${percent(node.writeStage.busy)}`,
     node.leases > 0 && `holds ${plural(node.leases, 'read lease')}`,
     node.error,
   ].filter(Boolean).join('\n');
