@@ -193,6 +193,7 @@ def deployment(step: Step) -> None:
     compile_programs(step)
     suites.run(step, suites.DEPLOYMENT)
     suites.run(step, suites.AUTOSCALING)
+    suites.run(step, suites.SATURATION)
 
 
 def clone(step: Step) -> None:

@@ -49,6 +49,7 @@ ON_DISK = {"chaos.py", "clients.py", "packages.py", "patroni.py", "scale_out_hos
 WAITING = [["../soak/soak.py", "--minutes", "3", "--keys", "20000", "--seed", "1"], ["../soak/self_test.py"],
            ["rejoin.py"], ["degraded.py"]]
 SOAK_LONG = [["../soak/soak.py", "--minutes", "9", "--keys", "200000", "--no-huge-pages"]]
+SATURATION = [["saturation.py", "long"]]  # it needs idle CPUs, so the step `deployment` runs it alone
 TMPFS = "/dev/shm"
 TMPFS_FREE_BYTES_MIN = 8 << 30
 
