@@ -404,6 +404,22 @@ tests:
               summary: The learners of coppice are more than 80% busy on average.
               description: Add learners.
 
+  - name: learners that are busy with writes need no more learners, until reads fill them
+    interval: 1m
+    input_series:
+      - {series: 'coppice_build_info{job="coppice", instance="a", role="learner"}', values: '1x40'}
+      - {series: 'coppice_busy_ratio{job="coppice", instance="a"}', values: '1x40'}
+      - {series: 'coppice_read_busy_ratio{job="coppice", instance="a"}', values: '0.1x20 0.9x20'}
+    alert_rule_test:
+      - {alertname: CoppiceLearnersBusy, eval_time: 20m}
+      - alertname: CoppiceLearnersBusy
+        eval_time: 38m
+        exp_alerts:
+          - exp_labels: {job: coppice, severity: warning}
+            exp_annotations:
+              summary: The learners of coppice are more than 80% busy on average.
+              description: Add learners.
+
   - name: all proxies that report their load are busy, and the learners are not
     interval: 1m
     input_series:
