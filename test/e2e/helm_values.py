@@ -17,6 +17,7 @@ ATTACH = "attach.endpoints={http://etcd:2379}"
 ATTACH_SECURELY = ("attach.endpoints={https://a:2379,https://b:2379},attach.tlsSecret=certs,attach.user=ann,"
                    "attach.passwordSecret=login")
 SCALE_PROXIES = "proxies.autoscaling.enabled=true"
+SCALE_ON_READS = "learners.autoscaling.enabled=true,learners.autoscaling.targetReadUtilization=65"
 # Together with the defaults, these reach every branch of the templates.
 VARIANTS = [
     "voters.replicas=1,learners.replicas=0,proxies.replicas=0,backup.enabled=false,tls.peer.enabled=false,"
@@ -31,7 +32,7 @@ VARIANTS = [
     f"{APART}.topologyKey=r,{APART}.labelSelector.matchLabels.k=l,"
     "podSecurityContext.runAsUser=null,podSecurityContext.runAsGroup=null,podSecurityContext.fsGroup=null",
     ATTACH_SECURELY,
-    SCALE_PROXIES,
+    f"{SCALE_PROXIES},{SCALE_ON_READS}",
 ]
 # Bad values, and what the error must mention.
 REJECTED = {
@@ -53,6 +54,8 @@ REJECTED = {
     SCALE_PROXIES + ",proxies.autoscaling.minReplicas=21": "proxies.autoscaling.minReplicas is greater",
     SCALE_PROXIES + ",proxies.autoscaling.minReplicas=0": "minReplicas",
     SCALE_PROXIES + ",proxies.resources.requests.cpu=null": "needs proxies.resources.requests.cpu",
+    SCALE_PROXIES + ",proxies.autoscaling.targetReadUtilization=65": "only learners",
+    "learners.autoscaling.targetReadUtilization=100": "targetReadUtilization",
     SCALE_PROXIES + ",flags.max-connection-age=0": "new proxies get no clients",
     SCALE_PROXIES + ",flags.max-connection-age=1m,proxies.flags.max-connection-age=0s": "new proxies get no clients",
     "tls.client.existingSecret=mine": "needs tls.client.existingRootSecret",
@@ -113,6 +116,15 @@ def autoscaled_proxies_serve_the_clients(helm):
     # An older chart's values have no proxies.autoscaling.
     assert proxies("proxies.autoscaling=null,flags.max-connection-age=0") == (2, False, "proxy")
     assert proxies("proxies.autoscaling=null,proxies.replicas=0") == (0, False, "learner")
+
+
+def a_read_target_replaces_the_cpu_target(helm):
+    done = render(helm, "--set", SCALE_ON_READS + ",learners.resources.requests.cpu=null")
+    assert done.returncode == 0, done.stderr
+    metrics, = (each["spec"]["metrics"] for each in yaml.safe_load_all(done.stdout)
+                if each and each["kind"] == "HorizontalPodAutoscaler")
+    assert metrics == [{"type": "Pods", "pods": {"metric": {"name": "coppice_read_busy_ratio"},
+                                                 "target": {"type": "AverageValue", "averageValue": "650m"}}}], metrics
 
 
 def a_cpu_limit_lowers_the_default_request(helm):
@@ -237,6 +249,7 @@ def versions_match_the_project(_helm):
 CASES = [lint_finds_nothing, bad_values_are_named, flags_reach_their_tiers, the_reference_lists_every_value,
          changing_voters_leaves_the_pod_template_alone, versions_match_the_project,
          voters_rejoin_unless_that_is_turned_off, only_voters_attach_and_backups_wait_for_the_cutover,
+         a_read_target_replaces_the_cpu_target,
          spreading_keeps_the_users_affinity, generated_keys_are_pkcs8, no_upgrade_in_the_manual_can_time_out,
          rate_limits_change_only_their_config_map, autoscaled_proxies_serve_the_clients,
          a_cpu_limit_lowers_the_default_request]

@@ -70,6 +70,9 @@ learners:
     maxReplicas: 10
     # Percent of the CPU request. Keep the product near 0.7 cores; see docs/reference/chart.md.
     targetCPUUtilization: 70
+    # Percent of the capacity for reads, such as 65. Unless it is 0, it replaces the CPU target, so that writes add no
+    # learners. The custom metrics API must serve coppice_read_busy_ratio.
+    targetReadUtilization: 0
   storage:
     # Without a persistent volume, a new pod copies the data from another node.
     persistent: false

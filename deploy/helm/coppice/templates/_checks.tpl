@@ -63,7 +63,10 @@ values over to later ones. */}}
 {{- if gt (int $tier.autoscaling.minReplicas) (int $tier.autoscaling.maxReplicas) }}
 {{- fail (printf "%s.autoscaling.minReplicas is greater than maxReplicas" $path) }}
 {{- end }}
-{{- if not (or (dig "requests" "cpu" "" $tier.resources) (dig "limits" "cpu" "" $tier.resources)) }}
+{{- if and $tier.autoscaling.targetReadUtilization (eq $path "proxies") }}
+{{- fail "proxies.autoscaling.targetReadUtilization: only learners have this target; use targetCPUUtilization" }}
+{{- end }}
+{{- if not (or $tier.autoscaling.targetReadUtilization (dig "requests" "cpu" "" $tier.resources) (dig "limits" "cpu" "" $tier.resources)) }}
 {{- fail (printf "%s.autoscaling needs %s.resources.requests.cpu" $path $path) }}
 {{- end }}
 {{- end }}

@@ -42,8 +42,16 @@ spec:
   minReplicas: {{ int $scaling.minReplicas }}
   maxReplicas: {{ int $scaling.maxReplicas }}
   metrics:
+    {{- if $scaling.targetReadUtilization }}
+    {{- /* It replaces the CPU target, because an autoscaler follows whichever metric asks for more pods. */}}
+    - type: Pods
+      pods:
+        metric: {name: coppice_read_busy_ratio}
+        target: {type: AverageValue, averageValue: {{ mul 10 $scaling.targetReadUtilization }}m}
+    {{- else }}
     - type: Resource
       resource:
         name: cpu
         target: {type: Utilization, averageUtilization: {{ int $scaling.targetCPUUtilization }}}
+    {{- end }}
 {{- end }}
