@@ -4,7 +4,7 @@
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 case " $* " in
-  *" --help "* | *" -h "* | *" --list "*) command -v python3 >/dev/null || "$here/setup.sh" ;;
+  *" --help "* | *" -h "* | *" --list "* | *" --report "*) command -v python3 >/dev/null || "$here/setup.sh" ;;
   *" --ci "*) "$here/setup.sh" --ci ;;
   *" --all "* | *" --extra "* | *" --only"*) "$here/setup.sh" --all ;;
   *) "$here/setup.sh" ;;

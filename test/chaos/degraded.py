@@ -112,6 +112,8 @@ def table_line(row, scores, verdict):
 def judge(trials, row, once):
     """Returns the table's line, the losses and the errors. After a loss, the majority of three runs decides."""
     for attempt in (1, 2, 3):
+        if attempt > 1:
+            harness.note_retry(f"{row.name}: run {attempt}, after a loss in the first")
         ours, theirs = trials.run(row, attempt)
         worse = (attached_losses(ours, theirs, row.where.startswith("etcd")) if trials.attached else
                  losses(ours, theirs, sum(row.layout), leader_affected="leader" in row.roles))

@@ -135,7 +135,7 @@ def run_one(scenario, seconds, args, repeats=2):
                 "expected": [("the cluster starts", False)]}
     failed = {what for what, holds in rig.expected if not holds}
     if repeats and failed and failed <= rig.needs_more_load:
-        print(f"  repeated with a longer load, to reach: {'; '.join(sorted(failed))}", flush=True)
+        print(f"retry with a longer load, to reach: {'; '.join(sorted(failed))}", flush=True)
         return run_one(scenario, 2 * seconds, args, repeats - 1)
     for (what, holds), count in collections.Counter(rig.expected).items():
         print(("ok   " if holds else "FAIL ") + f"{scenario.name}: {what}"

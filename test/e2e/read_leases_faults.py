@@ -35,7 +35,7 @@ def until_reached(case, *args, voters=1, flags=()):
             try:
                 return case(cluster, *args)
             except NotReached as reason:
-                print(f"     repeated, because {reason}", flush=True)
+                harness.note_retry(str(reason))
     raise AssertionError(f"the situation was not reached in {ATTEMPTS} attempts")
 
 

@@ -83,6 +83,7 @@ def expect(cluster, fault, at, command, cause, ending):
             if re.fullmatch(cause, longest_phase(line)) and re.search(ending, line):
                 return
             lines.append(line)
+        harness.note_retry(f"{at} did not name {cause} as the longest phase")
     raise AssertionError(lines)
 
 

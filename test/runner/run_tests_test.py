@@ -16,7 +16,7 @@ import builds
 import run_tests
 import suites
 from harness import eventually
-from cluster import start_time
+from cluster import is_paused, start_time
 from step import Failure, Options, Step
 from steps import Definition, Level
 
@@ -63,7 +63,8 @@ class SelectionTest(unittest.TestCase):
             self.assertEqual(run_tests.parse_args(words).options, run_tests.parse_args(["--ci"]).options)
 
     def test_contradictory_options_are_refused(self):
-        for words in (["--ci", "--only", "tsan"], ["--ci", "--all"], ["--jobs", "0"]):
+        for words in (["--ci", "--only", "tsan"], ["--ci", "--all"], ["--jobs", "0"], ["--resume"], ["--report"],
+                      ["--all", "--resume", "no-such-commit"]):
             with contextlib.redirect_stderr(io.StringIO()), self.assertRaises(SystemExit):
                 selected(*words)
 
@@ -165,7 +166,7 @@ class RunTest(unittest.TestCase):
     def test_only_a_failed_build_ends_the_run(self):
         plan = [Definition(name, lambda step: step.must("false"), Level.CI) for name in ("lint", "build", "unit")]
         done = run_tests.run_steps(plan, self.options, 300)
-        self.assertEqual([(step.name, step.failed) for step in done], [("lint", 1), ("build", 1)])
+        self.assertEqual([(result.step, result.failed) for result in done], [("lint", 1), ("build", 1)])
         self.assertIn("FAIL failed: false", self.printed.getvalue())
 
     def test_steps_fail_once_the_whole_run_is_out_of_time(self):
@@ -184,10 +185,31 @@ class RunTest(unittest.TestCase):
         def define(name, **options):
             return Definition(name, lambda step: events.append(step.name), Level.CI, **options)
 
-        with mock.patch.object(run_tests, "in_idle_time", in_idle_time):
+        with mock.patch.object(run_tests.COMPILERS, "running", in_idle_time):
             run_tests.run_steps([define("a"), define("b", waits=True), define("c", waits=True),
                                  define("d", precompile=lambda _: ["ninja"])], self.options, 300)
         self.assertEqual(events, ["a", [["ninja"]], "b", "c", "stopped", "d"])
+
+    def test_compilers_pause_until_the_last_timed_suite_ends(self):
+        file, compilers = self.folder / "pid", suites.COMPILERS
+        # As under ninja, the compiler has its own process group.
+        ninja = ("import os, subprocess; child = subprocess.Popen('cat', stdin=subprocess.PIPE, process_group=0); "
+                 f"os.symlink(str(child.pid), '{file}'); child.wait()")
+        self.script("bin/chrt", 'shift 2; exec "$@"')  # a busy machine has no idle time
+        self.enterContext(mock.patch.dict(os.environ, PATH=f"{self.folder}/bin:{os.environ['PATH']}"))
+        with compilers.running([[sys.executable, "-Sc", ninja]], self.folder / "idle.log"):
+            eventually(file.is_symlink, 240)
+            pid = int(os.readlink(file))
+            stopped = f"grep -q '^State:.T' /proc/{pid}/status"
+            self.script("chaos.py", f"until {stopped}; do sleep 0.05; done; echo '1 passed, 1 failed'")
+            self.script("other.py", f"{stopped} || echo '1 passed, 0 failed'")
+            for name in ("other.py", "chaos.py", "other.py"):
+                suites.run(self.step, [[name]], self.folder)
+            self.assertEqual(self.counts(), (3, 1))
+            with compilers.paused():
+                suites.run(self.step, [["chaos.py"]], self.folder)
+                self.assertTrue(is_paused(pid))
+        eventually(lambda: start_time(pid) is None, 240)
 
     def test_idle_seeds_fail_only_a_large_sample(self):
         self.script("bin/coppice-sim", "echo '10 seeds in 1.0 s (0 of them twice), 0 failed, 1 invalid (10.0 %), "

@@ -10,10 +10,13 @@ import subprocess
 import tempfile
 import threading
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 
+from record import Record, Result
+
 ROOT = Path(__file__).resolve().parents[2]
+RESUMED = "# resumed"  # in a log, this line follows the output of earlier runs
 STOP_GRACE_S = 30  # a suite stops its servers when it gets SIGTERM
 
 
@@ -26,6 +29,8 @@ class Options:
     jobs: int
     short: bool  # the form that deploy/test.sh runs without options
     logs: Path = ROOT / "build" / "test-logs"
+    strict: bool = False  # an unexpected skip fails
+    record: Record | None = None
 
 
 def stop_group(process: subprocess.Popen[bytes]) -> None:
@@ -46,11 +51,16 @@ class Step:
         self.name, self.options = name, options
         self.passed = self.failed = 0
         self.skips: list[str] = []  # what did not run on this machine, and why
+        self.retries: list[str] = []  # what needed another attempt
+        self.carried: list[str] = []  # what passed on another commit and was not repeated
         self.log_path = options.logs / f"{name}.log"
         self._deadline = time.monotonic() + limit_s
         self._lock = threading.Lock()
         options.logs.mkdir(parents=True, exist_ok=True)
-        self.log_path.write_text("")
+        if options.record and options.record.resumes:
+            self.log(RESUMED)
+        else:
+            self.log_path.write_text("")
 
     def log(self, text: str) -> None:
         with self._lock, self.log_path.open("a", encoding="utf-8") as log:
@@ -65,6 +75,13 @@ class Step:
     def skip(self, what: str) -> None:
         with self._lock:
             self.skips.append(what)
+
+    def include(self, result: Result) -> None:
+        self.count(result.passed, result.failed)
+        with self._lock:
+            self.skips += result.skips
+            self.retries += result.retries
+            self.carried += result.carried
 
     def cancel(self) -> None:
         """Makes running and later commands raise Failure."""
@@ -112,38 +129,39 @@ class Step:
         self.count(int(code == 0), 0, code)
 
     def suite(self, *command: str | Path, env: Mapping[str, str] | None = None, limit_s: float = float("inf")) -> None:
-        """Runs a program that prints `skip WHAT: WHY` for what it leaves out, and ends with `N passed, N failed`.
-        It fails without that last line, or if it neither ran nor skipped a case."""
+        """Runs a program that ends with `N passed, N failed`, unless the record has a pass to resume from.
+
+        It prints `skip WHAT: WHY` for what it leaves out, and `retry WHY` for each further attempt. It fails
+        without its last line, or if it neither ran nor skipped a case.
+        """
+        name, record = shlex.join([Path(command[0]).name, *map(str, command[1:])]), self.options.record
+        if record and (earlier := record.reusable(self.name, name)):
+            self.log(f"$ {name}  # passed on {earlier.commit} at {earlier.ended}")
+            self.include(earlier)
+            return
+        result, begun = Result(self.name, name), time.monotonic()
         try:
-            code, output = self.run(*command, env=env, limit_s=limit_s)
-            totals = re.findall(r"^(\d+) passed, (\d+) failed$", output, re.M)
-            skips = re.findall(r"^skip (.*)$", output, re.M)
-            if not totals or (totals[-1] == ("0", "0") and not skips):
-                raise Failure(f"{command[0]} exited with {code} and did not report its cases")
-            if code != 0 and totals[-1][1] == "0":
-                self.log(f"FAIL {command[0]} exited with {code} after its cases had passed: {output[-300:]!r}")
-            self.count(int(totals[-1][0]), int(totals[-1][1]), code)
-            for what in skips:
-                self.skip(f"{Path(command[0]).name}: {what}")
+            self._read_cases(result, command[0], *self.run(*command, env=env, limit_s=limit_s))
         except Failure as error:
-            self.fail(error)
+            self.log(f"FAIL {error}")
+            result.failed = 1
+            if begun >= self._deadline:  # it was canceled or never started, which says nothing about the suite
+                record = None
+        result.seconds = round(time.monotonic() - begun)
+        if record:
+            record.add(result)
+        self.include(result)
+
+    def _read_cases(self, result: Result, program: str | Path, code: int, output: str) -> None:
+        totals = re.findall(r"^(\d+) passed, (\d+) failed$", output, re.M)
+        result.skips = [f"{Path(program).name}: {what}" for what in re.findall(r"^skip (.*)$", output, re.M)]
+        result.retries = [f"{result.suite}: {why}" for why in re.findall(r"^retry (.*)$", output, re.M)]
+        if not totals or (totals[-1] == ("0", "0") and not result.skips):
+            raise Failure(f"{program} exited with {code} and did not report its cases")
+        if code != 0 and totals[-1][1] == "0":
+            self.log(f"FAIL {program} exited with {code} after its cases had passed: {output[-300:]!r}")
+        result.passed, result.failed = int(totals[-1][0]), max(int(totals[-1][1]), int(code != 0))
 
     def fail(self, error: Failure) -> None:
         self.log(f"FAIL {error}")
         self.count(0, 1)
-
-
-@contextlib.contextmanager
-def in_idle_time(commands: Sequence[Sequence[str]], log_path: Path) -> Iterator[None]:
-    """Runs the commands in turn, on CPU time that no other process wants, until the block ends."""
-    # With autogroups (sched(7)), SCHED_IDLE counts only within a session, and every server under test has its own.
-    # So the commands' new session gets the lowest weight too.
-    lines = ["echo 19 > /proc/self/autogroup", "trap exit TERM"]  # with the trap, the shell waits for its command
-    lines += [shlex.join(["chrt", "--idle", "0", *command]) for command in commands]
-    with log_path.open("a") as log:
-        process = subprocess.Popen(["sh", "-c", "\n".join(lines)], cwd=ROOT, stdin=subprocess.DEVNULL, stdout=log,
-                                   stderr=log, start_new_session=True)
-    try:
-        yield
-    finally:
-        stop_group(process)

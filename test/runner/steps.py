@@ -74,6 +74,13 @@ def compile_programs(step: Step) -> None:
         RELEASE.compile(step, programs(step))
 
 
+def build_etcd(step: Step, wanted: list[tuple[str, str]]) -> None:
+    """Builds each (program, release) now, so that no suite compiles it beside another. The suites report a failure."""
+    for program, release in wanted:
+        step.run(sys.executable, "-c", f"from cluster import etcd; etcd.build({program!r}, etcd.RELEASES[{release!r}])",
+                 env={"PYTHONPATH": "deploy"})
+
+
 def compare_traces(step: Step, seeds: str) -> None:
     """Runs seeds under ASan and UBSan (clang++) and as released (g++), and requires the same traces."""
     if ASAN.simulate(step, "--seeds", seeds, few=True) != RELEASE.simulate(step, "--seeds", seeds, few=True):
@@ -179,26 +186,31 @@ def end_to_end_long(step: Step) -> None:
 def consumers(step: Step) -> None:
     """Patroni, and the Go, Java and Rust clients"""
     compile_programs(step)
-    suites.run(step, suites.CONSUMERS)
+    for suite in suites.CONSUMERS:  # one at a time, because the clients' suite runs compilers
+        suites.run(step, [suite])
 
 
 def attach(step: Step) -> None:
     """attaches to etcd 3.5, 3.6 and 3.7, which are built with Go"""
     compile_programs(step)
+    build_etcd(step, [("etcd", release) for _, release in suites.ATTACH])
     suites.run(step, suites.ATTACH)
 
 
 def deployment(step: Step) -> None:
     """packages, the image, Kubernetes, HAProxy, memory limits, Prometheus and the status page"""
     compile_programs(step)
+    build_etcd(step, [("etcd", "3.7"), ("etcdctl", "3.7")])
     suites.run(step, suites.DEPLOYMENT)
     suites.run(step, suites.AUTOSCALING)
     suites.run(step, suites.SATURATION)
 
 
 def clone(step: Step) -> None:
-    """a clone that is built without a preset, installed and deleted; the image, built from source"""
-    step.suite(suites.FOLDER / "from_source.py", "clone", "image")
+    """FetchContent; a clone that is built without a preset, installed and deleted; the image, built from source"""
+    compile_programs(step)
+    step.suite(suites.FOLDER / suites.FROM_SOURCE)
+    step.suite(suites.FOLDER / suites.FROM_SOURCE, "clone", "image")
 
 
 def optimized(step: Step) -> None:
@@ -307,7 +319,7 @@ class Definition:
     level: Level
     # A limit only ends a hang. It leaves room for a cold build on a slow machine, as the step may run alone.
     limit_minutes: int = 45
-    waits: bool = False  # it leaves CPU time unused, if only while its last job runs
+    waits: bool = False  # it leaves CPU time unused, if only while its last job runs, and tolerates compilers
     precompile: Callable[[Step], list[str]] | None = None  # gives a command to run while earlier steps wait
 
 
@@ -325,17 +337,17 @@ STEPS = [
     Definition("model", model, Level.EXTRA, 10),
     Definition("scripts", scripts, Level.CI, 10, waits=True),
     Definition("e2e", end_to_end, Level.DEFAULT, 60, waits=True),
-    Definition("e2e-long", end_to_end_long, Level.EXTRA, waits=True),
-    Definition("consumers", consumers, Level.EXTRA, waits=True),
-    Definition("attach", attach, Level.EXTRA, waits=True),
-    Definition("deployment", deployment, Level.EXTRA, 60, waits=True),
-    Definition("clone", clone, Level.EXTRA, 60),
+    Definition("e2e-long", end_to_end_long, Level.EXTRA),
+    Definition("consumers", consumers, Level.EXTRA),
+    Definition("attach", attach, Level.EXTRA),
+    Definition("deployment", deployment, Level.EXTRA, 60),
+    Definition("clone", clone, Level.EXTRA, 90),
     Definition("optimized", optimized, Level.EXTRA),
     Definition("conda-forge", conda_forge, Level.EXTRA, 60),
-    Definition("hostile", hostile, Level.EXTRA, waits=True),
-    Definition("chaos", chaos, Level.EXTRA, 60, waits=True),
+    Definition("hostile", hostile, Level.EXTRA),
+    Definition("chaos", chaos, Level.EXTRA, 60),
     Definition("degraded", degraded, Level.EXTRA),
-    Definition("soak", soak, Level.EXTRA, waits=True),
+    Definition("soak", soak, Level.EXTRA),
     Definition("upgrade", upgrade, Level.EXTRA, 120),
     Definition("clang-tidy", clang_tidy, Level.CI, precompile=clang_tidy_command),
     Definition("mutants", mutants, Level.EXTRA),

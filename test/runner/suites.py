@@ -1,12 +1,14 @@
 """Finds the end-to-end suites and runs several at a time."""
 
 import concurrent.futures
+import contextlib
 import itertools
 import os
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
+from idle import COMPILERS
 from step import ROOT, Step
 
 FOLDER = ROOT / "test" / "e2e"
@@ -30,12 +32,13 @@ DEPLOYMENT: list[list[str]] = [
     ["tracing_otlp.py"],
     ["monitoring.py"],
     ["status_browser.py"], ["capacity.py"],
-    ["packages.py"], ["from_source.py"],
+    ["packages.py"],
     ["ctl_etcdctl.py"],
     ["benchmark_scripts.py"], ["scale_out_dilation.py", "long"], ["scale_out_hosts.py"],
 ]
 AUTOSCALING = [["autoscaling.py"]]  # it measures CPU, so that step runs it alone
 CONDA_FORGE = "conda_forge.py"  # it builds everything again, so it is a step of its own
+FROM_SOURCE = "from_source.py"  # likewise
 # CI attaches to etcd 3.5. The step `attach` builds these releases of etcd, and attaches to them.
 ATTACH = [["attach.py", release] for release in ("3.5", "3.6", "3.7")]
 # CI runs a part of these, and another step the whole.
@@ -48,6 +51,8 @@ ON_DISK = {"chaos.py", "clients.py", "packages.py", "patroni.py", "scale_out_hos
 # These mostly wait, so CI gives them a lane of their own.
 WAITING = [["../soak/soak.py", "--minutes", "3", "--keys", "20000", "--seed", "1"], ["../soak/self_test.py"],
            ["rejoin.py"], ["degraded.py"]]
+# These of CI's suites judge delays, so idle-time compilation pauses for them. It never runs beside those of --extra.
+TIMED = {"chaos.py", "degraded.py", "own_writes.py", "read_leases_faults.py", "slow_requests.py"}
 SOAK_LONG = [["../soak/soak.py", "--minutes", "9", "--keys", "200000", "--no-huge-pages"]]
 SATURATION = [["saturation.py", "long"]]  # it needs idle CPUs, so the step `deployment` runs it alone
 TMPFS = "/dev/shm"
@@ -56,7 +61,7 @@ TMPFS_FREE_BYTES_MIN = 8 << 30
 
 def for_ci(folder: Path = FOLDER) -> list[list[str]]:
     """Returns the name and arguments of each suite that CI runs beside WAITING. Every executable is a suite."""
-    elsewhere = HEAVY + CONSUMERS + DEPLOYMENT + AUTOSCALING + WAITING + [[CONDA_FORGE]]
+    elsewhere = HEAVY + CONSUMERS + DEPLOYMENT + AUTOSCALING + WAITING + [[CONDA_FORGE], [FROM_SOURCE]]
     names = [path.name for path in folder.iterdir() if path.is_file() and os.access(path, os.X_OK)
              and (path.name in CI_ARGUMENTS or [path.name] not in elsewhere)]
     return [[name, *CI_ARGUMENTS.get(name, [])] for name in sorted(names, key=lambda n: (n not in LONGEST, n))]
@@ -80,7 +85,8 @@ def run(step: Step, suites: Sequence[Sequence[str]], folder: Path = FOLDER,
         name, *arguments = suite
         with tempfile.TemporaryDirectory(prefix="e2e-", dir=scratch_parent(name), ignore_cleanup_errors=True) as data:
             os.chmod(data, 0o755)  # some servers run as another user
-            step.suite(folder / name, *arguments, env={"TMPDIR": data}, limit_s=SUITE_LIMIT_S)
+            with COMPILERS.paused() if name in TIMED else contextlib.nullcontext():
+                step.suite(folder / name, *arguments, env={"TMPDIR": data}, limit_s=SUITE_LIMIT_S)
 
     with concurrent.futures.ThreadPoolExecutor(min(step.options.jobs, PARALLEL_MAX)) as pool, \
             concurrent.futures.ThreadPoolExecutor(1) as lane:

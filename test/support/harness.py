@@ -98,6 +98,11 @@ def raft_term(cluster):
     return max(cluster.scrape(node.name, required=False).count("coppice_raft_term") for node in cluster.nodes("voter"))
 
 
+def note_retry(reason):
+    """Reports that a case needs another attempt. The runner lists this line in its summary."""
+    print(f"retry {' '.join(reason.split())[:300]}", flush=True)
+
+
 def with_stable_leader(make_cluster, case, *args):
     """Runs case(cluster, *args), which assumes that no election happens, on a cluster from make_cluster().
 
@@ -114,7 +119,7 @@ def with_stable_leader(make_cluster, case, *args):
                 crashed = any(cluster.pid(node.name) is None for node in cluster.nodes("voter"))
                 if attempt == ELECTION_ATTEMPTS or crashed or raft_term(cluster) <= term:
                     raise
-                print(f"     repeated after an unplanned election: {str(error)[:300]}", flush=True)
+                note_retry(f"an unplanned election: {error}")
 
 
 class Skip(Exception):
