@@ -56,10 +56,34 @@ jobs:
         with:
           fetch-depth: 0  # the upgrade tests build earlier releases
           persist-credentials: false
-      - if: matrix.part == 'ci'
+      - if: github.event_name != 'schedule'
         run: .ci/run
-      - if: matrix.part != 'ci'
-        run: .ci/run --all --only ${{ matrix.part }}
+      - if: github.event_name == 'schedule'
+        uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476  # v3.0.0
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+          generate-run-shell: false
+          post-cleanup: none
+      - name: Install the clients' toolchains
+        if: matrix.part == 'consumers'
+        run: |
+          apt-get install -y --no-install-recommends default-jdk-headless maven
+          micromamba create --yes --prefix /opt/clients --override-channels --channel conda-forge go-nocgo rust
+          ln -s /opt/clients/bin/go /opt/clients/bin/cargo /opt/clients/bin/rustc /usr/local/bin/
+      - name: Let the suites create cgroups
+        if: github.event_name == 'schedule'
+        # A cgroup that has processes cannot pass controllers to its children.
+        run: |
+          cd /sys/fs/cgroup
+          mkdir job
+          xargs -n 1 <cgroup.procs >job/cgroup.procs || true
+          echo '+cpu +memory +pids' >cgroup.subtree_control
+          echo TEST_CGROUP=/sys/fs/cgroup >>"$GITHUB_ENV"
+      - if: github.event_name == 'schedule'
+        run: |
+          deploy/setup.sh --all
+          .ci/run --strict ${{ matrix.part != 'ci' && format('--all --only {0}', matrix.part) || '' }}
       - if: failure()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f  # v7.0.0
         with:

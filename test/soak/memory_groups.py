@@ -38,7 +38,7 @@ class MemoryGroups:
 def own_group() -> MemoryGroups:
     paths = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
     if "memory" not in paths:
-        return MemoryGroups(MOUNT / paths.get("", "").lstrip("/"), v1=False)
+        return MemoryGroups(Path(os.environ.get("TEST_CGROUP") or MOUNT / paths.get("", "").lstrip("/")), v1=False)
     own = MOUNT / "memory" / paths["memory"].lstrip("/")
     return MemoryGroups(own if own.is_dir() else MOUNT / "memory", v1=True)  # a container sees its group as the root
 
