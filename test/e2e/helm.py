@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """The Helm chart on a real control plane, following the manual's pages. kubelet.py runs the pods.
 
-Arguments select parts: values, variants, defaults, operate, voters and restore. The default is all of them.
+Arguments select parts: values, variants, defaults, changes, operate, voters and restore. The default is all.
 """
 
 import base64
@@ -21,6 +21,7 @@ from pathlib import Path
 
 import harness
 import helm_backups
+import helm_changes
 import helm_defaults
 import helm_values
 from harness import eventually
@@ -389,6 +390,7 @@ INSTALL = [the_installation_spreads_over_zones, clients_need_a_certificate_of_th
 PARTS = {
     "variants": [the_api_server_accepts_every_variant, one_voter_without_tls_serves_alone],
     "defaults": helm_defaults.CASES,
+    "changes": helm_changes.CASES,
     "operate": [rate_limits_reach_every_tier_without_a_restart, scaling_adds_learners,
                 an_upgrade_keeps_secrets_and_scale_and_reloads_a_certificate,
                 a_rolling_restart_loses_no_write, the_budget_allows_one_eviction,
@@ -406,7 +408,7 @@ PARTS = {
 
 def cases_of(parts):
     cases = [case for part in ("operate", "voters", "restore") if part in parts for case in PARTS[part]]
-    alone = [case for part in ("variants", "defaults") if part in parts for case in PARTS[part]]
+    alone = [case for part in ("variants", "defaults", "changes") if part in parts for case in PARTS[part]]
     return (alone + (INSTALL + cases if cases else [])
             + ([every_example_was_run] if set(PARTS) <= set(parts) else []))
 

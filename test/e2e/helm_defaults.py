@@ -72,10 +72,10 @@ def enabling_autoscaling_keeps_the_replicas(operator):
         return ",".join(f"{tier}.{value}" for tier in ("learners", "proxies") for value in values)
     pending = f"{SMALL},backup.enabled=false,voters.nodeSelector.no=node,{both('nodeSelector.no=node')}"
     operator.run(f"helm install coppice {CHART} --set {pending}")
-    operator.follow("autoscaling.enabled")
+    assert "do not roll back" in operator.run(f"{UPGRADE} --set {both('autoscaling.enabled=true')}")
     assert replicas() == {2}, "an autoscaler does not scale up from 0"
     operator.run(f"{UPGRADE} --set {both('autoscaling.enabled=false', 'replicas=8')}")
-    operator.follow("autoscaling.enabled")
+    assert "do not roll back" in operator.run(f"{UPGRADE} --set {both('autoscaling.enabled=true')}")
     assert replicas() == {8}, replicas()
     operator.run(f"kubectl scale {' '.join(workloads)} --replicas=5; {UPGRADE}")
     assert replicas() == {5}, replicas()

@@ -59,11 +59,11 @@ class Kubelet:
         (folder / "bin" / "kubectl").chmod(0o755)
         self.api.call("POST", "/apis/storage.k8s.io/v1/storageclasses", {
             "metadata": {"name": "local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
-            "provisioner": "test/directory", "volumeBindingMode": "WaitForFirstConsumer"})
+            "provisioner": "test/directory", "volumeBindingMode": "WaitForFirstConsumer", "allowVolumeExpansion": True})
         for name, zone in ZONES.items():
             self.api.call("POST", "/api/v1/nodes", {
                 "metadata": {"name": name, "labels": {ZONE_LABEL: zone, "kubernetes.io/hostname": name}},
-                "status": {"capacity": {"cpu": "8", "memory": "32Gi", "pods": "110"},
+                "status": {"capacity": {"cpu": "8", "memory": "32Gi", "ephemeral-storage": "100Gi", "pods": "110"},
                            "conditions": [{"type": "Ready", "status": "True"}]}})
             self.api.call("PATCH", f"/api/v1/nodes/{name}", {"spec": {"taints": None}})
         sandbox.serve_dns(self.resolve)

@@ -45,6 +45,7 @@ voters:
   # A voter that has lost its volume replaces its member by itself, unless it is the only one or `bootstrap` is restore.
   rejoin: true
   storage:
+    # To raise it later, follow docs/operating/helm.md#grow-the-volumes.
     size: 8Gi
     # Empty selects the default storage class.
     className: ""
@@ -76,6 +77,7 @@ learners:
   storage:
     # Without a persistent volume, a new pod copies the data from another node.
     persistent: false
+    # The size of that volume, or else the pod's request for ephemeral storage.
     size: 8Gi
     className: ""
   resources:

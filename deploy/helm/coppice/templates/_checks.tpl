@@ -21,6 +21,7 @@
 {{- fail "attach.endpoints cannot be added to an installed release, because only a new cluster can attach to etcd: install another release" }}
 {{- end }}
 {{- include "coppice.checkChange" (list $ (splitList "," .data.UPSTREAM)) }}
+{{- include "coppice.checkStorage" $ }}
 {{- include "coppice.checkRestart" $ }}
 {{- else }}
 {{- if .Release.IsUpgrade }}{{ include "coppice.checkNoVoters" . }}{{ end }}
@@ -55,6 +56,31 @@ values over to later ones. */}}
 {{- fail (printf "this upgrade restarts the voters, but only %d of %d are ready, so the cluster could lose its quorum: repair them first, or if this upgrade is the repair, add --set voters.forceRestart=%s" $ready (int .spec.replicas) $override) }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{/* Kubernetes refuses to change a StatefulSet's claim templates, and that would leave a failed release. */}}
+{{- define "coppice.checkStorage" -}}
+{{- range $component, $storage := dict "voter" .Values.voters.storage "learner" .Values.learners.storage }}
+{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace (print (include "coppice.name" $) "-" $component) }}
+{{- $before := "" }}{{ $after := "" }}
+{{- range .spec.volumeClaimTemplates }}
+{{- $before = print (include "coppice.bytes" .spec.resources.requests.storage) " " (get .spec "storageClassName") }}
+{{- end }}
+{{- if or (eq $component "voter") $storage.persistent }}
+{{- $after = print (include "coppice.bytes" $storage.size) " " ($storage.className | default "") }}
+{{- end }}
+{{- if ne $before $after }}
+{{- fail (printf "%ss.storage cannot change while the StatefulSet %s exists: follow docs/operating/helm.md#grow-the-volumes" $component .metadata.name) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Takes a quantity. Kubernetes rewrites those, such as 1.5Gi to 1536Mi, so their texts cannot be compared. */}}
+{{- define "coppice.bytes" -}}
+{{- $unit := regexFind "[a-zA-Z]*$" (toString .) }}
+{{- $factors := dict "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 }}
+{{- printf "%.0f" (mulf (trimSuffix $unit (toString .)) (get $factors $unit | default 1)) }}
 {{- end }}
 
 {{- define "coppice.checkAutoscaling" -}}

@@ -6,6 +6,30 @@ proxies.autoscaling. */}}
 {{- if (.autoscaling).enabled }}true{{ end }}
 {{- end }}
 
+{{/* "true" if an autoscaled workload must repeat its running number of replicas, which a rollback would then apply again.
+Kubernetes resets the field to 1 when an upgrade drops it, unless Helm uses server-side apply and another field manager
+owns it. Takes (list $ COMPONENT KIND VALUES). */}}
+{{- define "coppice.pinsReplicas" -}}
+{{- $ := first . }}
+{{- $live := lookup "apps/v1" (index . 2) $.Release.Namespace (print (include "coppice.name" $) "-" (index . 1)) }}
+{{- $before := dig "metadata" "annotations" "coppice/replicas" "" $live }}
+{{- if and $live (include "coppice.autoscaled" (last .)) (ne $before "autoscaled") }}
+{{- $serverSide := false }}{{ $owned := false }}
+{{- range $live.metadata.managedFields }}
+{{- $fields := dig "fieldsV1" "f:spec" dict . }}
+{{- if and (eq .operation "Apply") (hasKey $fields "f:selector") }}
+{{- $serverSide = not (hasPrefix "v3." $.Capabilities.HelmVersion.Version) }}
+{{- $owned = or $owned (hasKey $fields "f:replicas") }}
+{{- end }}
+{{- end }}
+{{- /* After an upgrade that repeated the number, Helm shares it with whoever scaled the workload. */}}
+{{- range $live.metadata.managedFields }}
+{{- if eq (get . "subresource") "scale" }}{{ $owned = false }}{{ end }}
+{{- end }}
+{{- if or $owned (not $serverSide) (not $live.spec.replicas) }}true{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* A workload from its kind to its number of replicas. That is the running number, which `kubectl scale` or an
 autoscaler may have set, unless the value has changed since the last upgrade. Takes (list $ COMPONENT KIND VALUES). */}}
 {{- define "coppice.scalable" -}}
@@ -15,13 +39,14 @@ autoscaler may have set, unless the value has changed since the last upgrade. Ta
 apiVersion: apps/v1
 kind: {{ $kind }}
 metadata: {{- include "coppice.metadata" (list $ $component (print "-" $component)) | nindent 2 }}
-{{- if include "coppice.autoscaled" $tier }}
+{{- if include "coppice.pinsReplicas" . }}
 spec:
-  {{- /* Kubernetes resets the field to 1 when an upgrade drops it, so repeat the current number. An autoscaler does not
-  scale up from 0, so it must not begin there. */}}
-  {{- with $live }}
-  replicas: {{ .spec.replicas | default (ternary 0 $tier.autoscaling.minReplicas (empty $before)) | int }}
-  {{- end }}
+  {{- /* An autoscaler does not scale up from 0, so it must not begin there. */}}
+  replicas: {{ $live.spec.replicas | default (ternary 0 $tier.autoscaling.minReplicas (empty $before)) | int }}
+{{- else if include "coppice.autoscaled" $tier }}
+  annotations:
+    coppice/replicas: autoscaled
+spec:
 {{- else }}
   {{- $wanted := int $tier.replicas }}
   annotations:

@@ -1,6 +1,12 @@
 {{- $name := include "coppice.name" . }}
 {{- $host := printf "$(POD_NAME).%s-learner-pods.%s" $name (include "coppice.domain" .) }}
-{{- $learners := .Values.learners -}}
+{{- $learners := deepCopy .Values.learners }}
+{{- if not $learners.storage.persistent }}
+{{- /* The cluster autoscaler would never remove a node with an emptyDir. It still obeys the disruption budget. */}}
+{{- $annotations := dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" "data" }}
+{{- $size := dig "limits" "ephemeral-storage" $learners.storage.size ($learners.resources | default dict) }}
+{{- $learners = mergeOverwrite (dict "podAnnotations" $annotations "resources" (dict "requests" (dict "ephemeral-storage" $size))) $learners }}
+{{- end -}}
 # A StatefulSet gives each learner a DNS name that the certificates cover.
 {{ include "coppice.scalable" (list . "learner" "StatefulSet" $learners) }}
   serviceName: {{ $name }}-learner-pods
