@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdio>
+#include <nlohmann/json.hpp>
 #include <thread>
 
 #include "client/ctl/cluster_problems.h"
@@ -192,9 +193,11 @@ class ClusterCommand final : public Command {
   // `findings.unready` has the nodes that answer but are not ready.
   static void AskOthers(Context& context, coppice::ClusterStatusResponse& reply,
                         ClusterFindings& findings) {
+    std::vector<coppice::Node*> unanswered;
     for (coppice::Node& node : *reply.mutable_nodes()) {
       const bool proxy = node.role() == coppice::Node::PROXY;
       if (proxy) node.set_requests_per_second(-1);
+      const std::size_t problems_before = findings.problems.size();
       bool answers = node.id() == reply.member_id();
       answers = answers || FillJoiningRow(findings, node);
       if (!answers && !node.client_urls().empty())
@@ -202,6 +205,7 @@ class ClusterCommand final : public Command {
             proxy ? AskHealth(context, node) : AskRow(context, reply.cluster_id(), node, findings);
       if (!answers) {
         findings.unready.erase(node.id());
+        if (findings.problems.size() == problems_before) unanswered.push_back(&node);
       } else if (!node.healthy() || findings.unready.contains(node.id())) {
         node.set_healthy(false);
         findings.unready.emplace(node.id(), "its /readyz gives the reason");
@@ -213,6 +217,47 @@ class ClusterCommand final : public Command {
                       "--advertise-peer-urls.",
                       Printable(node.name()), findings.unreachable_at.at(node.id())));
     }
+    if (!unanswered.empty()) FillFromReport(FetchReport(context), unanswered, findings);
+  }
+
+  // A client URL may be valid only on another network, as with containers or a forwarded port.
+  // `report` must be newer than the failed calls, or it could vouch for a node that has just died.
+  static void FillFromReport(const std::string& report, const std::vector<coppice::Node*>& nodes,
+                             ClusterFindings& findings) {
+    const std::optional<ClusterFindings> fresh = ParseFindings(report);
+    if (!fresh) return;
+    std::vector<std::string> names;
+    try {
+      const nlohmann::json rows = nlohmann::json::parse(report).at("nodes");
+      for (coppice::Node* node : nodes) {
+        const std::string id = fmt::format("{:x}", node->id());
+        const auto row = std::find_if(rows.begin(), rows.end(), [&](const nlohmann::json& each) {
+          return each.at("id") == id;
+        });
+        if (row == rows.end() || row->at("contact") != "ok" || !row->contains("state")) continue;
+        const nlohmann::json& state = row->at("state");
+        if (node->role() != coppice::Node::PROXY) {
+          node->set_is_leader(state.at("leader") == id);
+          node->set_term(state.at("term").get<std::uint64_t>());
+          node->set_revision(state.at("revision").get<std::int64_t>());
+          node->set_applied_index(state.at("applied").get<std::uint64_t>());
+          node->set_lag_entries(fresh->newest_applied - node->applied_index());
+          node->set_staleness_us(state.at("staleness_us").get<std::int64_t>());
+        }
+        node->set_requests_per_second(-1);
+        const auto unready = fresh->unready.find(node->id());
+        if (unready != fresh->unready.end()) findings.unready.insert(*unready);
+        node->set_healthy(state.at("ready").get<bool>() && !state.at("draining").get<bool>() &&
+                          unready == fresh->unready.end());
+        names.push_back(Printable(node->name()));
+      }
+    } catch (const nlohmann::json::exception&) {
+      findings.problems.emplace_back("Malformed report: Some nodes' health is unknown.");
+    }
+    if (names.empty()) return;
+    findings.caveats.push_back(
+        fmt::format("Client URL not reachable from here: The rows of {} come from the server.",
+                    fmt::join(names, ", ")));
   }
 
   // A joining node may be unable to answer clients, or to log them in, until it has the data.

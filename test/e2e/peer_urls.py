@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""A learner advertises a peer port where nothing listens. With the argument `long`, it waits for the leader's log."""
+"""Nodes advertise ports where nothing listens. With the argument `long`, it waits for the leader's log."""
 
+import re
 import sys
 
 import harness
@@ -20,7 +21,18 @@ def the_wrong_address_is_named():
                                    for line in cluster.log_text("v1").splitlines()), 60)
 
 
+def a_client_url_of_another_network_is_no_failure():
+    flags = [f"--advertise-client-urls=http://{harness.HOST}:{harness.free_port()}"]
+    with harness.coppice(1, 1, 1, extra={"learner": flags, "proxy": flags}) as cluster:
+        def shows(health, names):
+            done = coppicectl.run(cluster.node("v1").client, "cluster", "--utilization", "--dial-timeout=500ms")
+            return re.findall(r" (ok|unre\w+) ", done.stdout) == health and f"rows of {names} come" in done.stderr
+        eventually(lambda: shows(["ok"] * 3, "l1, p1"))
+        cluster.kill("l1")
+        eventually(lambda: shows(["ok", "unreachable", "ok"], "p1"))
+
+
 if __name__ == "__main__":
     results = harness.Results()
-    results.each([the_wrong_address_is_named])
+    results.each([the_wrong_address_is_named, a_client_url_of_another_network_is_no_failure])
     sys.exit(results.close())
