@@ -1,3 +1,4 @@
+#include <csignal>
 #include <cstdio>
 
 #include "common/base/log.h"
@@ -35,6 +36,7 @@ void WaitForMoreMemory(const process::CommonFlags& flags, const Status& shortage
 int main(int argc, char** argv) {
   using namespace coppice;
   process::ExitOnStopSignals();
+  std::signal(SIGHUP, SIG_IGN);  // systemd would take it for a clean exit, and not restart
   process::UseHugePages();
   learner::LearnerOptions options;
   if (const auto code = learner::ParseFlags(argc, argv, options)) return *code;

@@ -1,3 +1,5 @@
+#include <csignal>
+
 #include "common/base/log.h"
 #include "common/process/allocator.h"
 #include "common/process/listen_check.h"
@@ -11,6 +13,7 @@
 int main(int argc, char** argv) {
   using namespace coppice;
   process::ExitOnStopSignals();
+  std::signal(SIGHUP, SIG_IGN);  // systemd would take it for a clean exit, and not restart
   process::UseHugePages();
   proxy::ProxyOptions options;
   if (const auto code = proxy::ParseFlags(argc, argv, options)) return *code;

@@ -1,3 +1,4 @@
+#include <csignal>
 #include <cstdio>
 #include <memory>
 #include <utility>
@@ -42,6 +43,7 @@ Status RunAndReopen(std::unique_ptr<voter::Voter> voter, const voter::VoterOptio
 int main(int argc, char** argv) {
   using namespace coppice;
   process::ExitOnStopSignals();
+  std::signal(SIGHUP, SIG_IGN);  // systemd would take it for a clean exit, and not restart
   process::UseHugePages();
   voter::VoterOptions options;
   if (const auto code = voter::ParseFlags(argc, argv, options)) return *code;

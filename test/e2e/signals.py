@@ -159,6 +159,13 @@ def ends(case, status):
             assert program.process.returncode == expected, (first, number, program.process.returncode)
 
 
+def servers_ignore_sighup():
+    with harness.coppice(1, 1, 1) as cluster:
+        for node in cluster.nodes():
+            os.kill(cluster.require_pid(node.name), signal.SIGHUP)
+            harness.etcdctl(node.client, "get", "key")
+
+
 def main():
     if not namespaces.permitted(AS_PROCESS_1):
         return harness.skip_suite("PID namespaces are not permitted here")
@@ -167,6 +174,7 @@ def main():
         for cases in (server_cases, tool_cases):
             for name, status, case in cases(cluster.node("v1")):
                 results.case(name, ends, case, status)
+    results.each([servers_ignore_sighup])
     return results.close()
 
 
