@@ -13,7 +13,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from harness import BIN_DIR, ROOT, Results
+from harness import BIN_DIR, ROOT, Results, eventually
 from support import minimal_root
 from support.install_support import PROGRAMS, assert_support_files, example, run
 from support.minimal_root import TIERED_CLUSTER, USER, MinimalRoot, NoBoot
@@ -127,7 +127,7 @@ def services_run(root):
     for unit in UNITS:
         status = root.run(f"cat /proc/$(systemctl show --value --property=MainPID {unit})/status")
         assert not re.search(r"^Uid:\t0\t", status, re.M) and "Seccomp:\t2" in status, status
-    root.run("systemctl restart " + " ".join(UNITS))
+    root.run("systemctl restart " + " ".join(UNITS), "systemctl kill --signal=HUP " + " ".join(UNITS))
     assert "green" in root.run(READ_COLOUR), "the data survives a restart"
     assert root.run("systemctl show --value --property=NRestarts " + " ".join(UNITS)).split() == ["0"] * 3
 
@@ -136,6 +136,23 @@ def timer_backs_up(root):
     root.run(*example("coppice-backup.timer"), "systemctl is-active coppice-backup.timer")
     metrics = root.run("cd /var/lib/coppice/backup", "test ! -r latest.db", "cat coppice-backup.prom", user=USER)
     assert int(metrics.split()[-1]) > 0, metrics
+
+
+def a_protected_directory_is_explained(root):
+    root.run("install -d -m 700 -o coppice /var/lib/coppice/other", "cp /etc/coppice/voter.yml voter.yml",
+             "sed -i s,coppice/voter,coppice/other, /etc/coppice/voter.yml", "systemctl restart coppice-voter || true",
+             "cp voter.yml /etc/coppice/voter.yml", "systemctl restart coppice-voter")
+    log = root.run("journalctl --sync", "journalctl --unit=coppice-voter | grep coppice/other")
+    assert "ReadWritePaths" in log, log
+
+
+def the_backup_is_restored(root):
+    for token in ("restore-1", "restore-2"):  # the second replaces the first one's token
+        root.run("coppicectl put colour red", *example("systemctl stop"),
+                 *(line.replace("restore-1", token) for line in example("snapshot restore")))
+        for port in (2379, 2479, 2579):
+            eventually(lambda: "green" in root.run(f"coppicectl --endpoints=127.0.0.1:{port} get colour || true"),
+                       120, 1)
 
 
 def removal_keeps_the_data(root):
@@ -172,6 +189,7 @@ def with_the_deb(results, root):
         with root.booted():
             results.case("systemd runs the three tiers", services_run, root)
             results.case("the timer's service saves a private backup", timer_backs_up, root)
+            results.each((a_protected_directory_is_explained, the_backup_is_restored), root)
             results.case("remove and purge stop them and keep the data", removal_keeps_the_data, root)
             results.case("the tarball's units serve that data", tarball_takes_over, root)
     except NoBoot as reason:

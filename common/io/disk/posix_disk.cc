@@ -58,7 +58,8 @@ const char* AdviceFor(int error) {
     case EPERM:
       return "; give this user read and write permission";
     case EROFS:
-      return "; mount the file system writable";
+      return "; mount the file system writable or, under systemd's ProtectSystem, add the "
+             "directory to the unit's ReadWritePaths";
     case EIO:
       return "; check the device and the kernel log, do not trust this disk";
     case ENOTDIR:
