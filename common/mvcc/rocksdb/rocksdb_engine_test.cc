@@ -256,7 +256,9 @@ TEST_F(FilesTest, TheirFormatAndLevelsDoNotDependOnTheRocksDbVersion) {
   std::vector<rocksdb::ColumnFamilyDescriptor> families;
   ASSERT_TRUE(rocksdb::LoadLatestOptions(rocksdb::ConfigOptions(), Store(), &db, &families).ok());
   EXPECT_FALSE(db.write_dbid_to_manifest);
+#if ROCKSDB_MAJOR * 100 + ROCKSDB_MINOR < 1002
   EXPECT_FALSE(db.fail_if_options_file_error);
+#endif
   ASSERT_EQ(families.size(), 3U);
   for (const auto& family : families) {
     EXPECT_FALSE(family.options.level_compaction_dynamic_level_bytes) << family.name;

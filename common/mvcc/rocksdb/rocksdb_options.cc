@@ -93,7 +93,9 @@ rocksdb::DBOptions DbOptions(const RocksDbOptions& options, rocksdb::Env& env) {
   db.allow_fallocate = false;  // it would take 70 MiB for every file, or all that is left
   db.bytes_per_sync = 1U << 20;
   // RocksDB 9 turns these two on. Nothing reads the OPTIONS file or the database's ID.
+#if ROCKSDB_MAJOR * 100 + ROCKSDB_MINOR < 1002  // 10.2 removed the option
   db.fail_if_options_file_error = false;
+#endif
   db.write_dbid_to_manifest = false;
   // compaction_readahead_size keeps each version's default: 0 reads ahead only in RocksDB 7.
   if (options.no_background_work) db.max_background_jobs = 1;
