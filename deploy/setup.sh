@@ -43,6 +43,9 @@ EXTRA=(patroni postgresql python3-matplotlib python3-venv prometheus chromium sp
 EXTRA+=(haproxy nginx libnginx-mod-stream openssh-client)
 EXTRA+=(btrfs-progs)  # for the tests of full disks
 EXTRA+=("${PACKAGING[@]}" buildah lintian mmdebstrap systemd-container)
+EXTRA+=(podman netavark aardvark-dns iptables)
+# Docker's containerd.io has its own runc, and apt would remove it to install Debian's.
+[ -x /usr/bin/runc ] || EXTRA+=(runc)
 EXTRA+=(zsh fish)  # for coppicectl's completion scripts
 EXTRA+=(libwslay-dev)  # the upgrade test builds releases 0.3 to 0.10, which need it
 

@@ -31,5 +31,6 @@ USER 10001:10001
 WORKDIR /var/lib/coppice
 # Clients, peers, and metrics with health checks.
 EXPOSE 2379 2380 2381
-CMD ["coppice-voter", "--listen-client-urls=http://0.0.0.0:2379", "--advertise-client-urls=http://localhost:2379", \
-     "--listen-metrics-urls=http://0.0.0.0:2381"]
+# Flags would override the user's variables, and ENV would also apply to other commands. ETCD_* has the lowest priority.
+CMD ["sh", "-c", "ETCD_LISTEN_CLIENT_URLS=${ETCD_LISTEN_CLIENT_URLS:-http://0.0.0.0:2379} \
+ETCD_LISTEN_METRICS_URLS=${ETCD_LISTEN_METRICS_URLS:-http://0.0.0.0:2381} exec coppice-voter"]

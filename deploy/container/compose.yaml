@@ -51,6 +51,7 @@ x-proxy: &proxy
     <<: [*environment, *upstream]
   volumes: ["secret:/etc/coppice:ro"]
 
+# Clients need no login, so ports are published on loopback only. Nodes advertise those ports, for clients on the host.
 services:
   # Generates the peer secret at the first start.
   secret:
@@ -63,39 +64,53 @@ services:
 
   voter-1:
     <<: *voter
-    command: [coppice-voter, --name=voter-1, "--initial-advertise-peer-urls=http://voter-1:2380"]
+    command: [coppice-voter, --name=voter-1, "--initial-advertise-peer-urls=http://voter-1:2380",
+              "--advertise-client-urls=http://127.0.0.1:22379"]
+    ports: ["127.0.0.1:22379:2379"]
     volumes: ["secret:/etc/coppice:ro", "voter-1:/var/lib/coppice"]
   voter-2:
     <<: *voter
-    command: [coppice-voter, --name=voter-2, "--initial-advertise-peer-urls=http://voter-2:2380"]
+    command: [coppice-voter, --name=voter-2, "--initial-advertise-peer-urls=http://voter-2:2380",
+              "--advertise-client-urls=http://127.0.0.1:23379"]
+    ports: ["127.0.0.1:23379:2379"]
     volumes: ["secret:/etc/coppice:ro", "voter-2:/var/lib/coppice"]
   voter-3:
     <<: *voter
-    command: [coppice-voter, --name=voter-3, "--initial-advertise-peer-urls=http://voter-3:2380"]
+    command: [coppice-voter, --name=voter-3, "--initial-advertise-peer-urls=http://voter-3:2380",
+              "--advertise-client-urls=http://127.0.0.1:24379"]
+    ports: ["127.0.0.1:24379:2379"]
     volumes: ["secret:/etc/coppice:ro", "voter-3:/var/lib/coppice"]
 
-  # Each replica takes its name from its container, publishes the container's address, and has an anonymous volume.
+  # Replicas cannot have a named volume each, and `down` would orphan anonymous ones. So they share a volume, in which
+  # each locks the first free number. They advertise their containers' addresses.
   learner:
     <<: *server
-    command: [sh, -c, 'exec coppice-learner --name="learner-$$(hostname)"']
+    command:
+      - sh
+      - -ec
+      - |
+        for n in $$(seq 1000); do
+          exec 9>"$$n.lock"
+          if flock --nonblock 9; then exec coppice-learner --name="learner-$$n" --data-dir="/var/lib/coppice/$$n"; fi
+        done
+        exit 1
     environment:
       <<: [*environment, *upstream]
-      COPPICE_DATA_DIR: /var/lib/coppice/data
       COPPICE_LISTEN_PEER_URLS: http://0.0.0.0:2380
-    volumes: ["secret:/etc/coppice:ro", /var/lib/coppice]
+    volumes: ["secret:/etc/coppice:ro", "learners:/var/lib/coppice"]
     deploy: {replicas: 2}
 
-  # Clients need no login, so the ports are published on loopback only.
   proxy-1:
     <<: *proxy
-    command: [coppice-proxy, --name=proxy-1]
+    command: [coppice-proxy, --name=proxy-1, "--advertise-client-urls=http://127.0.0.1:2379"]
     ports: ["127.0.0.1:2379:2379", "127.0.0.1:2381:2381"]
   proxy-2:
     <<: *proxy
-    command: [coppice-proxy, --name=proxy-2]
+    command: [coppice-proxy, --name=proxy-2, "--advertise-client-urls=http://127.0.0.1:12379"]
     ports: ["127.0.0.1:12379:2379", "127.0.0.1:12381:2381"]
 
 volumes:
+  learners:
   secret:
   voter-1:
   voter-2:

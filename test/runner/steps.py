@@ -198,12 +198,18 @@ def attach(step: Step) -> None:
 
 
 def deployment(step: Step) -> None:
-    """packages, the image, Kubernetes, HAProxy, memory limits, Prometheus and the status page"""
+    """Kubernetes, HAProxy, memory limits, Prometheus and the status page"""
     compile_programs(step)
     build_etcd(step, [("etcd", "3.7"), ("etcdctl", "3.7")])
     suites.run(step, suites.DEPLOYMENT)
     suites.run(step, suites.AUTOSCALING)
     suites.run(step, suites.SATURATION)
+
+
+def containers(step: Step) -> None:
+    """the image and Compose under Podman, and the packages under systemd"""
+    compile_programs(step)
+    suites.run(step, suites.CONTAINERS)
 
 
 def clone(step: Step) -> None:
@@ -341,6 +347,7 @@ STEPS = [
     Definition("consumers", consumers, Level.EXTRA),
     Definition("attach", attach, Level.EXTRA),
     Definition("deployment", deployment, Level.EXTRA, 60),
+    Definition("containers", containers, Level.EXTRA, 60),
     Definition("clone", clone, Level.EXTRA, 90),
     Definition("optimized", optimized, Level.EXTRA),
     Definition("conda-forge", conda_forge, Level.EXTRA, 60),

@@ -26,16 +26,16 @@ HEAVY = [["chaos.py"], ["ctl.py"], ["ctl_auth.py"], ["watch_scale.py", "stalled"
 CONSUMERS = [["clients.py", "python", "etcdctl", "go", "old_go", "java", "rust"], ["patroni.py"]]
 # CI leaves these to the step `deployment`: they are slow, or need packaging tools, Kubernetes, Prometheus or a browser.
 DEPLOYMENT: list[list[str]] = [
-    ["helm.py"], ["containers.py"],
+    ["helm.py"],
     ["kube_store.py"], ["kube_manual.py"], ["nginx.py", "long"],
     ["haproxy.py"], ["memory_limit.py"], ["mass_delete.py"], ["space_long.py"], ["file_systems.py"],
     ["tracing_otlp.py"],
     ["monitoring.py"],
     ["status_browser.py"], ["capacity.py"],
-    ["packages.py"],
     ["ctl_etcdctl.py"],
     ["benchmark_scripts.py"], ["scale_out_dilation.py", "long"], ["scale_out_hosts.py"],
 ]
+CONTAINERS = [["containers.py"], ["packages.py"]]  # the step `containers`
 AUTOSCALING = [["autoscaling.py"]]  # it measures CPU, so that step runs it alone
 CONDA_FORGE = "conda_forge.py"  # it builds everything again, so it is a step of its own
 FROM_SOURCE = "from_source.py"  # likewise
@@ -46,8 +46,8 @@ CI_ARGUMENTS = {"clients.py": ["python"], "chaos.py": ["kill-points", "partition
                 "attach.py": ["3.5"]}
 # These start first, so that the step does not end with one long suite running alone.
 LONGEST = {"attach.py", "auth_table.py", "chaos.py", "conformance.py", "docs.py", "old_data.py"}
-# Chaos expects elections and should see real syncs. Consumers run programs from their folders, as does packages.py.
-ON_DISK = {"chaos.py", "clients.py", "packages.py", "patroni.py", "scale_out_hosts.py"}
+# Chaos expects elections and should see real syncs. Consumers run programs from their folders, as do CONTAINERS.
+ON_DISK = {"chaos.py", "clients.py", "containers.py", "packages.py", "patroni.py", "scale_out_hosts.py"}
 # These mostly wait, so CI gives them a lane of their own.
 WAITING = [["../soak/soak.py", "--minutes", "3", "--keys", "20000", "--seed", "1"], ["../soak/self_test.py"],
            ["rejoin.py"], ["degraded.py"]]
@@ -61,7 +61,7 @@ TMPFS_FREE_BYTES_MIN = 8 << 30
 
 def for_ci(folder: Path = FOLDER) -> list[list[str]]:
     """Returns the name and arguments of each suite that CI runs beside WAITING. Every executable is a suite."""
-    elsewhere = HEAVY + CONSUMERS + DEPLOYMENT + AUTOSCALING + WAITING + [[CONDA_FORGE], [FROM_SOURCE]]
+    elsewhere = HEAVY + CONSUMERS + DEPLOYMENT + CONTAINERS + AUTOSCALING + WAITING + [[CONDA_FORGE], [FROM_SOURCE]]
     names = [path.name for path in folder.iterdir() if path.is_file() and os.access(path, os.X_OK)
              and (path.name in CI_ARGUMENTS or [path.name] not in elsewhere)]
     return [[name, *CI_ARGUMENTS.get(name, [])] for name in sorted(names, key=lambda n: (n not in LONGEST, n))]

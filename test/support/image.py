@@ -20,6 +20,8 @@ from support.network import namespaces
 
 FOLDER = ROOT / "build" / "image"
 DOCKERFILE = ROOT / "deploy" / "container" / "Dockerfile"
+BASE = re.search(r"^ARG BASE=(.*)", DOCKERFILE.read_text(), re.M)[1]
+BASE_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 class Image:
@@ -52,7 +54,7 @@ def _example(text):
     return next(block for block in Page("docs/operating/containers.md").shell_blocks() if text in block[0])
 
 
-def build_from_source(checkout, base_archive):
+def build_from_source(checkout, archive):
     """Runs the manual's command in `checkout`, on a base that has apt. Returns the image's tree, which is beside it."""
     last_stages = {file.read_text().rpartition("\nFROM ")[2] for file in DOCKERFILE.parent.glob("Dockerfile*")}
     assert len(last_stages) == 1, "the Dockerfiles' last stages differ"
@@ -61,7 +63,7 @@ def build_from_source(checkout, base_archive):
     cache.mkdir(parents=True, exist_ok=True)
     tree = checkout.with_name("root")
     _build_tree(checkout, [f"--volume={cache}:{os.path.expanduser('~root')}/.cache/ccache", *docker[2:]],
-                base_archive, tree)
+                archive, tree)
     return tree
 
 
@@ -85,11 +87,11 @@ def build():
             run(*package, "--bin-dir", BIN_DIR, "--out", checkout / "build" / "packages", cwd=ROOT)
             (checkout / "deploy").symlink_to(ROOT / "deploy")
             name = docker[docker.index("-t") + 1]
-            config = _build_tree(checkout, docker[2:], _debian(), FOLDER / "root")
+            config = _build_tree(checkout, docker[2:], base_archive(), FOLDER / "root")
         record.write_text(json.dumps({"inputs": inputs.hexdigest(), "name": name, "config": config}))
 
 
-def _build_tree(checkout, arguments, base_archive, tree):
+def _build_tree(checkout, arguments, archive, tree):
     """Builds the image, copies its files to `tree` and returns its configuration."""
     def buildah(*words):
         return run("buildah", "--storage-driver=vfs", "--root", checkout.with_name("storage"),
@@ -97,19 +99,20 @@ def _build_tree(checkout, arguments, base_archive, tree):
 
     name = arguments[arguments.index("-t") + 1]
     base = buildah("from", "scratch")
-    buildah("add", base, base_archive)
-    buildah("config", "--env", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", base)
-    buildah("commit", "--rm", base, re.search(r"^ARG BASE=(.*)", DOCKERFILE.read_text(), re.M)[1])
+    buildah("add", base, archive)
+    buildah("config", "--env", f"PATH={BASE_PATH}", base)
+    buildah("commit", "--rm", base, BASE)
     buildah("build", "--isolation=chroot", "--pull-never", *arguments)
     shutil.rmtree(tree, ignore_errors=True)
     run("cp", "-a", buildah("mount", buildah("from", "--pull-never", name)), tree)
     return json.loads(buildah("inspect", "--type=image", name))["OCIv1"]["config"]
 
 
-def _debian():
+def base_archive():
     """An archive with a subset of the base image's packages."""
     archive = FOLDER / "debian.tar"
     if not archive.exists():
+        FOLDER.mkdir(parents=True, exist_ok=True)
         run("mmdebstrap", "--variant=essential", "--include=passwd", "--dpkgopt=path-exclude=/usr/share/locale/*",
             "--dpkgopt=path-exclude=/usr/share/doc/*", "bookworm", FOLDER / "new.tar")
         (FOLDER / "new.tar").rename(archive)
