@@ -59,7 +59,8 @@ void Channel::Connect() {
 }
 
 void Channel::Prepare() {
-  put_ = connection_->Prepare(kPutPath, token_, options_.timeout);
+  put_ = connection_->Prepare(options_.scenario == Scenario::kTxn ? kTxnPath : kPutPath, token_,
+                              options_.timeout);
   for (const ReadMode mode : kReadModes) {
     const auto prepare = [&](bool in_session) {
       std::vector<rpc::Header> metadata = Metadata(options_, mode, in_session);

@@ -150,7 +150,8 @@ bool Engine::Issue(std::uint32_t index, Time intended, Time now) {
   bool sent = false;
   if (op.kind == OpKind::kPut) {
     op.sequence = puts_.Add(intended);
-    EncodePut(request_, key, values_.Make(key, op.sequence));
+    const auto encode = options_.scenario == Scenario::kTxn ? EncodeUpdate : EncodePut;
+    encode(request_, key, values_.Make(key, op.sequence));
     sent = channel.Put(request_, index, *this);
   } else {
     EncodeGet(request_, key, options_.etcd && op.mode == ReadMode::kSerializable, range_end);
@@ -179,7 +180,8 @@ void Engine::OnTrailer(std::uint64_t tag, std::string_view name, std::string_vie
 void Engine::Scan(Slot& slot, std::string_view message) {
   OpResult& result = slot.result;
   if (slot.op.kind == OpKind::kPut) {
-    if (!ScanPutReply(message, result.revision) || result.revision == 0) {
+    const auto scan = options_.scenario == Scenario::kTxn ? ScanUpdateReply : ScanPutReply;
+    if (!scan(message, result.revision) || result.revision == 0) {
       result.outcome = Outcome::kWrong;
     }
     return;

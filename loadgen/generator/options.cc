@@ -17,6 +17,7 @@ namespace coppice::loadgen {
 const char kRunUsage[] = R"(usage: coppice-loadgen run SCENARIO --target ADDR[,ADDR] [options]
 scenarios
   put | range | mixed      puts, reads of single keys, both (--read-ratio)
+  txn                      puts in Kubernetes' update transaction; --watchers get all, with prev_kv
   list                     reads of --list-keys consecutive keys, each of them checked
   watch                    --watchers on --keys, written at --rate; order, gaps and repeats are checked
   grant | keepalive        leases: granted; --keys of them renewed, each reply checked
@@ -50,8 +51,8 @@ how
   --await-start            print "ready" once connected, and start after a line on standard input
   --timeout D              per request; none
   --seed N                 1
-watches (watch, and mixed with --record)
-  --watchers N             watch: 1000; single keys in turn; with --record: 0; all keys
+watches (watch, txn, and mixed with --record)
+  --watchers N             watch: 1000; single keys in turn; otherwise: 0; all keys
   --watch-streams N  --watch-connections N    8, 8
 what comes out
   --cpu-of NAME=PID[+PID][,NAME=...]  CPU of processes, in tiers
@@ -267,7 +268,7 @@ Status ValidateThreads(const Options& options) {
     return MakeStatus(StatusCode::kInvalidArgument, fmt::format("--threads: {}", why));
   };
   if (options.threads == 1) return OkStatus();
-  if (!UsesEngine(options.scenario)) return fail("only with put, range, mixed, list or watch");
+  if (!UsesEngine(options.scenario)) return fail("only with put, txn, range, mixed, list or watch");
   if (!options.record_path.empty()) return fail("--record needs a single thread");
   if (options.threads > options.connections) return fail("at most --connections");
   if (options.operations > 0 && static_cast<std::uint64_t>(options.threads) > options.operations) {
@@ -291,18 +292,20 @@ Status Validate(Options& options) {
     return fail("--etcd: etcd has no leased or bounded reads, --min-revision or --sessions");
   }
   if ((options.await_start || options.send_interval > 0) && !UsesEngine(options.scenario)) {
-    return fail("--await-start and --send-interval: only with put, range, mixed, list or watch");
+    return fail(
+        "--await-start and --send-interval: only with put, txn, range, mixed, list or watch");
   }
   if (options.operations > 0 &&
       (!UsesEngine(options.scenario) || options.scenario == Scenario::kWatch)) {
-    return fail("--operations: only with put, range, mixed or list");
+    return fail("--operations: only with put, txn, range, mixed or list");
   }
   if (options.prefix.empty()) return fail("--prefix: must not be empty");
   // The key and what makes the value unique stand in the value.
   if (options.prefix.size() > 24) return fail("--prefix: at most 24 bytes");
   if (options.scenario == Scenario::kWatch && options.watchers == 0) options.watchers = 1000;
-  if (options.scenario != Scenario::kWatch && options.watchers > 0 && options.record_path.empty()) {
-    return fail("--watchers: only with the scenario watch, or with --record");
+  if (options.scenario != Scenario::kWatch && options.scenario != Scenario::kTxn &&
+      options.watchers > 0 && options.record_path.empty()) {
+    return fail("--watchers: only with the scenario watch or txn, or with --record");
   }
   if ((options.scenario == Scenario::kWatch || options.scenario == Scenario::kList) &&
       !options.record_path.empty()) {
@@ -325,7 +328,7 @@ StatusOr<Options> ParseRun(const std::vector<std::string>& args) {
   static const std::map<std::string_view, Scenario> kScenarios = {
       {"put", Scenario::kPut},     {"range", Scenario::kRange}, {"mixed", Scenario::kMixed},
       {"watch", Scenario::kWatch}, {"grant", Scenario::kGrant}, {"keepalive", Scenario::kKeepAlive},
-      {"kube", Scenario::kKube},   {"list", Scenario::kList}};
+      {"kube", Scenario::kKube},   {"list", Scenario::kList},   {"txn", Scenario::kTxn}};
   Options options;
   if (args.empty()) return MakeStatus(StatusCode::kInvalidArgument, "run: the scenario is missing");
   COPPICE_RETURN_IF_ERROR(SetName("run", args[0], kScenarios, options.scenario));
@@ -370,8 +373,8 @@ StatusOr<Options> ParseRun(const std::vector<std::string>& args) {
 }
 
 const char* ScenarioName(Scenario scenario) {
-  static constexpr const char* kNames[] = {"put",   "range",     "mixed", "watch",
-                                           "grant", "keepalive", "kube",  "list"};
+  static constexpr const char* kNames[] = {"put",       "range", "mixed", "watch", "grant",
+                                           "keepalive", "kube",  "list",  "txn"};
   return kNames[static_cast<int>(scenario)];
 }
 

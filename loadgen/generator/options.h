@@ -20,7 +20,8 @@ enum class Scenario : std::uint8_t {
   kGrant,
   kKeepAlive,
   kKube,
-  kList
+  kList,
+  kTxn
 };
 enum class Distribution : std::uint8_t { kUniform, kZipf, kHot };
 

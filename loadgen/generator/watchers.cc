@@ -16,6 +16,7 @@ constexpr int kRefusedTokensMax = 5;
 Watchers::Watchers(io::Loop& loop, const Options& options, Revision start, Listener& listener)
     : loop_(loop),
       single_keys_(options.scenario == Scenario::kWatch),
+      prev_kv_(options.scenario == Scenario::kTxn),
       names_(options.prefix, options.keys, Distribution::kUniform, 0),
       listener_(listener),
       watchers_(static_cast<std::size_t>(options.watchers)),
@@ -66,6 +67,7 @@ void Watchers::Open(Stream& stream) {
     create.range_end = range_end;
     create.start_revision = watchers_[i].next;
     create.watch_id = static_cast<std::int64_t>(i) + 1;
+    create.prev_kv = prev_kv_;
     EncodeWatchCreate(message, create);
     channel.Send(stream.call, message);
   }

@@ -72,6 +72,7 @@ class Watchers {
 
   io::Loop& loop_;
   const bool single_keys_;
+  bool prev_kv_;
   KeySpace names_;
   Listener& listener_;
   std::vector<Watcher> watchers_;

@@ -38,6 +38,7 @@ bool ScanKeyValue(std::string_view bytes, KeyValueView& kv) {
 }  // namespace
 
 const std::string_view kPutPath = "/etcdserverpb.KV/Put";
+const std::string_view kTxnPath = "/etcdserverpb.KV/Txn";
 const std::string_view kRangePath = "/etcdserverpb.KV/Range";
 const std::string_view kWatchPath = "/etcdserverpb.Watch/Watch";
 
@@ -45,6 +46,25 @@ void EncodePut(std::string& out, std::string_view key, std::string_view value) {
   out.clear();
   PutBytesField(out, 1, key);
   PutBytesField(out, 2, value);
+}
+
+void EncodeUpdate(std::string& out, std::string_view key, std::string_view value) {
+  std::string part;
+  PutIntField(part, 1, 3);  // NOT_EQUAL
+  PutIntField(part, 2, 2);  // MOD
+  PutBytesField(part, 3, key);
+  PutIntField(part, 6, 1);  // the empty store's revision, which no key has
+  out.clear();
+  PutBytesField(out, 1, part);
+  const auto add_operation = [&](std::uint32_t branch, std::uint32_t kind) {
+    std::string operation;
+    PutBytesField(operation, kind, part);
+    PutBytesField(out, branch, operation);
+  };
+  EncodePut(part, key, value);
+  add_operation(2, 2);  // success, request_put
+  EncodeGet(part, key, /*serializable=*/false);
+  add_operation(3, 1);  // failure, request_range
 }
 
 void EncodeGet(std::string& out, std::string_view key, bool serializable,
@@ -60,6 +80,7 @@ void EncodeWatchCreate(std::string& out, const WatchCreate& create) {
   PutBytesField(body, 1, create.key);
   PutBytesField(body, 2, create.range_end);
   PutIntField(body, 3, static_cast<std::uint64_t>(create.start_revision));
+  PutIntField(body, 6, create.prev_kv ? 1 : 0);
   PutIntField(body, 7, static_cast<std::uint64_t>(create.watch_id));
   out.clear();
   PutBytesField(out, 1, body);
@@ -70,6 +91,17 @@ bool ScanPutReply(std::string_view message, Revision& revision) {
   return ForEach(message, [&](std::uint32_t number, std::uint64_t, std::string_view bytes) {
     return number != 1 || ScanHeader(bytes, revision);
   });
+}
+
+bool ScanUpdateReply(std::string_view message, Revision& revision) {
+  revision = 0;
+  bool succeeded = false;
+  const bool valid =
+      ForEach(message, [&](std::uint32_t number, std::uint64_t varint, std::string_view bytes) {
+        if (number == 2) succeeded = varint != 0;
+        return number != 1 || ScanHeader(bytes, revision);
+      });
+  return valid && succeeded;
 }
 
 bool ScanRangeReply(std::string_view message, RangeReply& reply) {

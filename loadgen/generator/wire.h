@@ -13,10 +13,14 @@ namespace coppice::loadgen {
 // generated parser would cost a load generator more than the server pays for the request.
 
 extern const std::string_view kPutPath;
+extern const std::string_view kTxnPath;
 extern const std::string_view kRangePath;
 extern const std::string_view kWatchPath;
 
 void EncodePut(std::string& out, std::string_view key, std::string_view value);
+// Kubernetes' update: compare the key's mod revision, then put it, or else read it. This comparison
+// always holds, so that concurrent requests for one key all write.
+void EncodeUpdate(std::string& out, std::string_view key, std::string_view value);
 void EncodeGet(std::string& out, std::string_view key, bool serializable,
                std::string_view range_end = {});
 
@@ -25,6 +29,7 @@ struct WatchCreate {
   std::string_view range_end;  // empty: one key
   Revision start_revision = 0;
   std::int64_t watch_id = 0;  // chosen by the client; not 0
+  bool prev_kv = false;
 };
 void EncodeWatchCreate(std::string& out, const WatchCreate& create);
 
@@ -42,6 +47,7 @@ struct RangeReply {
 };
 // False: malformed.
 bool ScanPutReply(std::string_view message, Revision& revision);
+bool ScanUpdateReply(std::string_view message, Revision& revision);  // or the comparison failed
 bool ScanRangeReply(std::string_view message, RangeReply& reply);
 // Calls `accept` for each key of a range response. False: malformed, or one was not accepted.
 bool ScanListReply(std::string_view message, Revision& revision,

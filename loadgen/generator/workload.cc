@@ -8,6 +8,7 @@ namespace {
 double ReadRatio(const Options& options) {
   switch (options.scenario) {
     case Scenario::kPut:
+    case Scenario::kTxn:
     case Scenario::kWatch:
       return 0;
     case Scenario::kRange:

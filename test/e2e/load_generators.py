@@ -15,6 +15,7 @@ import urllib.request
 
 import harness
 from cluster import Cluster, Node
+from cluster.metrics import Scrape
 
 LOADGEN = os.path.join(harness.ROOT, "loadgen")
 sys.path.append(LOADGEN)
@@ -118,6 +119,16 @@ def threads_divide_the_preload_and_the_operations(cluster):
     assert (result["series"][0]["ok"], revision(cluster) - before) == (101, 111), result
 
 
+def every_transaction_writes_and_reaches_the_watchers(cluster):
+    def transactions():
+        return Scrape(cluster.endpoints("voter")).count("grpc_server_handled_total", grpc_method="Txn")
+
+    before, handled = revision(cluster), transactions()
+    result, _ = generate(cluster, "txn", "--operations=50", "--keys=2", "--watchers=3", "--prefix=txn/")
+    assert (result["series"][0]["ok"], result["watch"]["watchers"], result["bad"]) == (50, 3, 0), result
+    assert revision(cluster) - before == transactions() - handled == 51, "the last one ends the watches"
+
+
 def threads_take_turns_at_a_low_rate(cluster):
     before = revision(cluster)
     generate(cluster, "put", "--threads=16", "--rate=1", "--warmup=0s", "--duration=2s")
@@ -217,6 +228,7 @@ def main():
     with one_voter(isolated) as cluster:
         for case in (threads_divide_the_preload_and_the_operations, lists_notice_absent_keys,
                      watchers_time_the_puts_of_every_thread, a_missed_rate_is_reported,
+                     every_transaction_writes_and_reaches_the_watchers,
                      threads_take_turns_at_a_low_rate, reads_of_unwritten_keys_name_preload,
                      the_demo_load_fails_on_a_wrong_reply_and_leaves_no_keys):
             results.case(case.__name__.replace("_", " "), case, cluster)
