@@ -1,5 +1,5 @@
 // A preloaded library that puts a process on an emulated machine (ADR 0056). The machine's
-// monotonic clocks and its one core are slower than the real ones by the same factor, so a
+// monotonic clocks and its cores are slower than the real ones by the same factor, so a
 // microsecond of CPU time takes a microsecond on its clock.
 //
 // DILATION_FILE names the file that holds the Machine. Times are in nanoseconds. Thread: any.
@@ -7,14 +7,17 @@
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <sched.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <cerrno>
 #include <csignal>
@@ -29,26 +32,40 @@ namespace {
 
 using Nanos = std::int64_t;
 constexpr Nanos kNanosPerSecond = 1'000'000'000;
-// A thread uses this much CPU at full speed before it waits for the emulated core.
+// A thread uses this much CPU at full speed before it waits for an emulated core.
 constexpr Nanos kSlice = 250'000;
+constexpr std::size_t kCoresMax = 64;
+constexpr std::size_t kAccountsMax = 1024;
+
+struct ThreadAccount {
+  std::atomic<std::int64_t> thread_id;  // 0: unused
+  std::atomic<Nanos> charged;
+};
 
 // loadgen/scale_out/dilation.py has the same layout. It writes the first four fields.
 struct Machine {
-  std::int64_t has_one_core;  // 0: only the clock is slow
-  Nanos sync_time;            // on the emulated clock
+  std::int64_t cores;  // 0: only the clock is slow
+  Nanos sync_time;     // on the emulated clock
   std::int64_t factor;
   std::atomic<Nanos> slow_from;  // real time; 0: not yet. It is written last, and once.
   std::atomic<Nanos> charged;    // CPU time
   std::atomic<Nanos> lost;       // emulated time for which the real machine kept a thread waiting
+  std::array<ThreadAccount, kAccountsMax> accounts;  // further threads share the last one
 };
 
 Machine* g_machine = nullptr;
-std::atomic<Nanos> g_core_free_at{0};  // real time
+std::array<std::atomic<Nanos>, kCoresMax> g_core_free_at{};  // real time
+std::atomic<std::size_t> g_accounts_used{0};
+std::atomic<int (*)(pthread_mutex_t*)> g_mutex_lock{nullptr};
 decltype(&clock_gettime) g_clock_gettime = nullptr;
 int (*g_cond_clockwait)(pthread_cond_t*, pthread_mutex_t*, clockid_t, const timespec*) = nullptr;
 
 thread_local Nanos t_charged_through = 0;   // of the thread's CPU clock
 thread_local Nanos t_slice_ends_after = 0;  // real time
+thread_local Nanos t_done_at = 0;           // real time at which its last slice was to end
+thread_local Nanos t_late_by = 0;           // real time from then until it woke
+thread_local std::int64_t t_waits = -1;     // CountWaits when it woke
+thread_local ThreadAccount* t_account = nullptr;
 
 Nanos ToNanos(const timespec& time) {
   return time.tv_sec * kNanosPerSecond + time.tv_nsec;
@@ -95,24 +112,71 @@ void SleepUntil(Nanos real_time) {
   if (t_charged_through != 0) t_charged_through += Real(CLOCK_THREAD_CPUTIME_ID) - cpu;
 }
 
-// Queues work behind that of the process's other threads, and waits until the core has done it.
-// An idle core may start one slice in the past, so that a late wake-up costs no capacity.
+// Counts how often the thread has blocked, whether on a condition variable, a lock or a socket.
+std::int64_t CountWaits() {
+  rusage usage{};
+  getrusage(RUSAGE_THREAD, &usage);
+  return usage.ru_nvcsw;
+}
+
+// Returns the real time from which a core could have run the work that the thread has just done.
+// The thread makes up for the real scheduler's delays, but not for time in which it was blocked.
+// Otherwise threads that wait for each other would seem to overlap, which one core rules out.
+Nanos ReadySince(Nanos now, Nanos cpu) {
+  const Nanos earliest = now - kSlice * g_machine->factor;
+  if (g_machine->cores == 1) return earliest;
+  return std::max(earliest - cpu, CountWaits() == t_waits ? t_done_at : now - cpu - t_late_by);
+}
+
+// Takes the core that can start first, and returns when the work ends. Of several idle cores it
+// takes the one that was used last, which keeps the others for threads that are further behind.
+Nanos ReserveCore(Nanos ready_at, Nanos duration) {
+  const std::size_t cores = std::min(static_cast<std::size_t>(g_machine->cores), kCoresMax);
+  while (true) {
+    std::size_t best = 0;
+    Nanos free_at = g_core_free_at[0];
+    for (std::size_t core = 1; core < cores; ++core) {
+      const Nanos other = g_core_free_at[core];
+      if (free_at > ready_at ? other < free_at : other > free_at && other <= ready_at) {
+        best = core;
+        free_at = other;
+      }
+    }
+    const Nanos done_at = std::max(free_at, ready_at) + duration;
+    if (g_core_free_at[best].compare_exchange_weak(free_at, done_at)) return done_at;
+  }
+}
+
+void Account(Nanos cpu) {
+  if (t_account == nullptr) {
+    t_account = &g_machine->accounts[std::min(g_accounts_used++, kAccountsMax - 1)];
+    t_account->thread_id = syscall(SYS_gettid);
+  }
+  t_account->charged += cpu;
+  g_machine->charged += cpu;
+}
+
+// Waits until the machine has done the thread's work. Long work, such as a flush, takes turns with
+// the other threads slice by slice, and is counted as the emulated time passes.
 void RunOnCore(Nanos now, Nanos cpu) {
   const Nanos factor = g_machine->factor;
-  Nanos free_at = g_core_free_at.load();
-  Nanos done_at = 0;
-  do {
-    done_at = std::max(free_at, now - kSlice * factor) + cpu * factor;
-  } while (!g_core_free_at.compare_exchange_weak(free_at, done_at));
-  g_machine->charged += cpu;
-  SleepUntil(done_at);
-  g_machine->lost += std::max<Nanos>((Real() - done_at) / factor - kSlice, 0);
+  t_done_at = ReadySince(now, cpu);
+  while (cpu > 0) {
+    const Nanos part = cpu < 2 * kSlice ? cpu : kSlice;
+    cpu -= part;
+    t_done_at = ReserveCore(t_done_at, part * factor);
+    Account(part);
+    SleepUntil(t_done_at);
+  }
+  t_late_by = Real() - t_done_at;
+  t_waits = CountWaits();
+  g_machine->lost += std::max<Nanos>(t_late_by / factor - kSlice, 0);
 }
 
 // Charges the thread's slice if it is used up. Returns the real time afterwards.
 Nanos ChargeThread() {
   const Nanos now = Real();
-  if (now < t_slice_ends_after || !IsSlowAt(now) || g_machine->has_one_core == 0) return now;
+  if (now < t_slice_ends_after || !IsSlowAt(now) || g_machine->cores == 0) return now;
   const Nanos cpu = Real(CLOCK_THREAD_CPUTIME_ID);
   if (t_charged_through == 0) t_charged_through = cpu;
   const Nanos used = cpu - t_charged_through;
@@ -172,6 +236,27 @@ int pthread_cond_clockwait(pthread_cond_t* condition, pthread_mutex_t* mutex, cl
                            const timespec* deadline) {
   const timespec real = clock == CLOCK_MONOTONIC ? ToRealDeadline(*deadline) : *deadline;
   return g_cond_clockwait(condition, mutex, clock, &real);
+}
+
+// A worker may never read the clock, but it takes a lock to hand over its result. It is charged
+// first, so the result is not early, and the worker does not hold that lock while it sleeps.
+int pthread_mutex_lock(pthread_mutex_t* mutex) noexcept {
+  auto lock = g_mutex_lock.load(std::memory_order_relaxed);
+  if (lock == nullptr) {  // other libraries' constructors can run before ours
+    lock = reinterpret_cast<decltype(lock)>(dlsym(RTLD_NEXT, "pthread_mutex_lock"));
+    g_mutex_lock = lock;
+  }
+  if (g_machine != nullptr && g_machine->cores != 0) ChargeThread();
+  return lock(mutex);
+}
+
+// A server with several cores must not size its threads or judge its load by the real CPUs.
+int sched_getaffinity(pid_t thread, size_t size, cpu_set_t* cpus) noexcept {
+  CPU_ZERO_S(size, cpus);
+  const auto cores = static_cast<std::size_t>(g_machine == nullptr ? 0 : g_machine->cores);
+  if (cores <= 1) return syscall(SYS_sched_getaffinity, thread, size, cpus) < 0 ? -1 : 0;
+  for (std::size_t core = 0; core < cores; ++core) CPU_SET_S(core, size, cpus);
+  return 0;
 }
 
 // Work is charged before its output leaves. This also reaches the threads that rarely read the

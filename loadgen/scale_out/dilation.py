@@ -10,7 +10,8 @@ from measure.systems import BIN
 
 LIBRARY = "lib/coppice-loadgen/libdilation.so"  # beside the folder `bin`
 SYNC_US = 250
-HAS_ONE_CORE, SYNC_TIME, FACTOR, SLOW_FROM, CHARGED, LOST = range(6)  # the library's struct Machine
+CORES, SYNC_TIME, FACTOR, SLOW_FROM, CHARGED, LOST, ACCOUNTS = range(7)  # the library's struct Machine
+CORES_MAX, ACCOUNTS_MAX = 64, 1024
 NOTICE_S = 0.1  # so that no process reads a time that the slow clock would then take back
 
 
@@ -25,19 +26,25 @@ def find_library() -> Path:
 class Machine:
     """Machine runs at the real speed until `slow_down`. A process runs on it if its command begins with `prefix`."""
 
-    def __init__(self, folder: Path, name: str, one_core: bool) -> None:
+    def __init__(self, folder: Path, name: str, cores: int) -> None:
+        """With 0 cores, only the clock is slow."""
         path, library = folder / f"{name}.machine", folder / "libdilation.so"
         if not library.exists():  # LD_PRELOAD cannot name a path with spaces
             library.symlink_to(find_library())
-        path.write_bytes(bytes(mmap.PAGESIZE))
+        path.write_bytes(bytes(8 * (ACCOUNTS + 2 * ACCOUNTS_MAX)))
         with path.open("r+b") as file:
             self.fields = memoryview(mmap.mmap(file.fileno(), 0)).cast("q")
-        self.fields[HAS_ONE_CORE], self.fields[SYNC_TIME] = one_core, 1000 * SYNC_US
+        self.fields[CORES], self.fields[SYNC_TIME] = cores, 1000 * SYNC_US
         self.prefix = ("env", f"LD_PRELOAD={library}", f"DILATION_FILE={path}")
 
     @property
     def charged_s(self) -> float:
         return self.fields[CHARGED] / 1e9
+
+    @property
+    def charged_s_by_thread(self) -> dict[str, float]:
+        accounts = zip(self.fields[ACCOUNTS::2], self.fields[ACCOUNTS + 1::2])
+        return {str(thread): charged / 1e9 for thread, charged in accounts if thread}
 
     @property
     def lost_s(self) -> float:

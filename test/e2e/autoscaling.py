@@ -86,7 +86,7 @@ class Machines:
         cluster.launch = self.launch
 
     def launch(self, node):
-        machine = self.machines[node.name] = dilation.Machine(Path(self.cluster.folder), node.name, one_core=True)
+        machine = self.machines[node.name] = dilation.Machine(Path(self.cluster.folder), node.name, cores=1)
         if self.slow:
             dilation.slow_down([machine], DILATION)
         self.taken[node.name] = time.monotonic(), 0

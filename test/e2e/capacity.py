@@ -32,9 +32,9 @@ class Rig:
 
     def __init__(self, cluster):
         self.cluster = cluster
-        self.machines = {node.name: dilation.Machine(Path(cluster.folder), node.name, one_core=True)
+        self.machines = {node.name: dilation.Machine(Path(cluster.folder), node.name, cores=1)
                          for node in cluster.nodes()}
-        self.machines["generator"] = dilation.Machine(Path(cluster.folder), "generator", one_core=False)
+        self.machines["generator"] = dilation.Machine(Path(cluster.folder), "generator", cores=0)
         self.generator = fleet.Generator(self.machines["generator"].prefix)
         cluster.launch = lambda node: (list(self.machines[node.name].prefix), None)
 
@@ -144,7 +144,7 @@ def leader():
     with emulated("v1 v2 v3 p1 p2 p3") as rig:
         rig.expect_silence(ONE_WRITER)
         rig.expect_verdict(PUTS, "leader", "faster CPUs")
-        assert rig.gain(PUTS, lambda: rig.set("voter", dilation.HAS_ONE_CORE, False)) > GAIN_MIN
+        assert rig.gain(PUTS, lambda: rig.set("voter", dilation.CORES, 0)) > GAIN_MIN
 
 
 def disks():
