@@ -25,11 +25,10 @@ x-server: &server
     secret: {condition: service_completed_successfully}
   healthcheck:
     # The image has no HTTP client, and this works without a login.
-    test:
-      - CMD
-      - bash
-      - -c
-      - exec 3<>/dev/tcp/127.0.0.1/2381 && printf 'GET /readyz HTTP/1.0\r\n\r\n' >&3 && grep -q '^HTTP/1.. 200' <&3
+    # It is one string, because Podman 4.3 splits a list's items at spaces, and the check would always pass.
+    test: >-
+      bash -c "exec 3<>/dev/tcp/127.0.0.1/2381 && printf 'GET /readyz HTTP/1.0\r\n\r\n' >&3 &&
+      grep -q '^HTTP/1.. 200' <&3"
     interval: 2s
     timeout: 2s
     start_period: 5m
