@@ -5,6 +5,8 @@
   servers              the processes of a layout    fleet                      several generators as one
   hosts, hosts_file    the hosts                    agent                      what runs on each host
   results_page, plots  the output                   figures                    the numbers in both
+  core_rows            the rows of the part cores   cores_page                 their tables
+  threads              CPU by thread, and flushes
 """
 
 import measure  # noqa: F401  (puts the package `cluster` on the path)

@@ -24,6 +24,7 @@ from measure import clients, results
 from measure.rounds import Json
 from measure.systems import BIN
 
+from . import threads
 from .caps import Caps
 
 REPLY = "coppice-agent: "  # distinguishes replies from a login script's output
@@ -51,6 +52,7 @@ class Agent:
         path = f"{BIN}:{os.environ.get('PATH', os.defpath)}:/usr/sbin"
         return {**results.provenance(), "folder": str(self.folder), "base_port": self.base_port(0),
                 "address": "".join(os.environ.get("SSH_CONNECTION", "").split()[2:3]),
+                "cpus": sorted(os.sched_getaffinity(0)),
                 "version": self.version(os.path.join(BIN, "coppice-voter")),
                 "programs": {name: shutil.which(name, path=path) for name in PROGRAMS}}
 
@@ -60,6 +62,13 @@ class Agent:
 
     def version(self, program: str) -> str:
         return clients.output_of([program, "--version"]).splitlines()[0].split()[-1]
+
+    def baseline(self, folder: str) -> Json:
+        """Finds the servers of --against."""
+        programs = {role: os.path.abspath(f"{folder}/coppice-{role}") for role in ("voter", "learner", "proxy")}
+        if missing := [path for path in programs.values() if not os.access(path, os.X_OK)]:
+            raise RuntimeError(f"--against: there is no {missing[0]}")
+        return {**programs, "version": self.version(programs["voter"])}
 
     def listen(self, address: str, port: int) -> None:
         try:
@@ -103,11 +112,13 @@ class Agent:
             if process.poll() is not None:
                 raise RuntimeError(f"{name} exited with status {process.returncode}: {self.log(name)}")
 
-    def usage(self) -> Json:
+    def usage(self, by_thread: bool) -> Json:
         """Returns counters, without any work for the servers."""
         self.check()
         return {"time": time.monotonic(), "ticks": clients.machine_ticks(),
-                "cpu_s": {name: time.clock_gettime(~one.pid << 3 | 2) for name, one in self.processes.items()}}
+                "cpu_s": {name: time.clock_gettime(~one.pid << 3 | 2) for name, one in self.processes.items()},
+                "threads": {name: threads.read(one.pid, self.folder / name)
+                            for name, one in self.processes.items() if by_thread}}
 
     def get(self, address: str, path: str) -> tuple[int, str]:
         return gateway.http_get(address, path, timeout_s=30)

@@ -26,13 +26,13 @@ from .servers import homes
 
 # The options that may differ when a run resumes.
 INCIDENTAL = {"name", "resume", "check", "minutes", "rounds", "hosts", "ssh_config", "base_port", "fit_cap", "only",
-              "factor"}
+              "factor", "row_seconds", "event_rate"}
 
 
 def check_programs(connected: Sequence[hosts.Host], args: Namespace) -> list[str]:
     """Drops HAProxy or etcd from a default run if a host lacks it, and returns why."""
     notes = []
-    if args.machines == "emulated" or "calibration" in args.parts:
+    if "emulated" in (args.machines, *(cell.machines for cell in plan.cells(args))):
         dilation.find_library()
     if "etcd" in args.parts and not args.hosts:
         with contextlib.suppress(PeerError):
@@ -53,6 +53,9 @@ def check_programs(connected: Sequence[hosts.Host], args: Namespace) -> list[str
 def new_report(connected: Sequence[hosts.Host], args: Namespace, argv: Sequence[str]) -> Json:
     left_out = check_programs(connected, args)
     facts, member = homes(connected)["voter"][0].facts, homes(connected)["etcd"][0]
+    if args.against:  # the report identifies the baseline by its version, wherever it was installed
+        hidden = {args.against: "BIN_DIR", f"--against={args.against}": "--against=BIN_DIR"}
+        argv, args.against = [hidden.get(word, word) for word in argv], facts["baseline"]["version"]
     command = ("" if INSTALLED else "build/bin/") + shlex.join(["coppice-loadgen", "run", "read-scale-out", *argv])
     return {"command": command,
             **{name: facts[name] for name in ("when", "commit", "release", "optimized", "machine")},
@@ -173,6 +176,7 @@ def main() -> None:
     results.write(folder / "README.md", page)
     print(f"\n{page}\n\n{report['minutes']:.1f} minutes; see {os.path.relpath(folder)}/README.md")
     if any(one.disturbed for one in figures.of(report)):
-        progress(f"figures with † are invalid, so stop other work on the machines; {hint}")
+        progress(f"figures with † are invalid, so stop other work on the machines, or raise --row-seconds if a node "
+                 f"did not flush; {hint}")
     if report["failures"]:
         sys.exit(f"read-scale-out: failed; {hint}")

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from measure.rounds import Json, progress
 
-from . import fleet, machines, plan
+from . import core_rows, fleet, machines, plan
 from .hosts import Host, call_all
 from .plan import Cell
 from .servers import Servers
@@ -16,6 +16,7 @@ from .trials import Load, Trials, delivered, disturbances, timed
 IDLE_TRIM_S = 12  # nodes free their caches 10 s after a large preload
 OPEN_LOOP_SHARE = 0.7  # of the capacity
 SEND_INTERVAL_US = 500
+KEPT_UP_SHARE = 0.97  # of the offered events
 
 
 def without_histograms(result: Json) -> Json:
@@ -47,8 +48,9 @@ class Experiment:
             for group in plan.groups(self.args):
                 left = [cell for cell in group[::1 if number % 2 else -1]
                         if all(sample["round"] != number for sample in cell.samples(self.report))]
-                emulated = [cell for cell in left if cell.machines == "emulated"]
-                for cells in filter(None, [emulated, *([cell] for cell in left if cell not in emulated)]):
+                at_once = [cell for cell in left
+                           if cell.machines == "emulated" or cell.cpu_only and not self.args.hosts]
+                for cells in filter(None, [at_once, *([cell] for cell in left if cell not in at_once)]):
                     self.add(number, self.measure(cells))
             if "puts" in self.args.parts and not any((sample["part"], sample["round"]) == ("puts", number)
                                                      for sample in self.report["samples"]):
@@ -74,9 +76,12 @@ class Experiment:
         progress(f"starting {sum(len(one.of()) for one in clusters)} {cells[0].machines} servers"
                  + f", {cpu.factor} times slower than real ones" * (cpu.factor > 1))
         for one in clusters:
+            progress(f"loading the keys: {one.cell.name}")
             one.start("etcd", "voter", "learner")
             trials.preload(one)
-        trimmed_at = time.monotonic() + IDLE_TRIM_S * (self.args.keys > 10_000)
+        if (row := cells[0].core_row) and row.flushes:
+            trials.fill_buffers(clusters, row)
+        trimmed_at = time.monotonic() + IDLE_TRIM_S * (self.args.keys > 10_000 and not row)
         for one in clusters:
             one.start("proxy", "haproxy")
         time.sleep(max(0, trimmed_at - time.monotonic()))
@@ -84,11 +89,20 @@ class Experiment:
         yield trials, clusters
         call_all(self.hosts, "reset")
 
+    def offered_events(self, servers: Servers) -> float:
+        """Returns the events per second of a load that is meant to exceed the capacity, or 0 for other loads."""
+        return float(self.args.event_rate * servers.width) if servers.cell.mix == "proxy-events" else 0
+
     def load(self, servers: Servers, rate: float = 0) -> Load:
         """Returns a closed loop, or with each generator's `rate` an open one."""
         cell, layout = servers.cell, servers.cell.layout
         mode = "serializable" if (layout.front, cell.mode) == ("etcd", "bounded") else cell.mode
         options = [*cell.workload.options, f"--consistency={mode}"]
+        if events := self.offered_events(servers):  # every generator's watchers get all generators' puts
+            generators = sum(host.entry.roles.count("generator") for host in self.hosts)
+            options += [f"--rate={events / core_rows.FAN_OUT / generators ** 2:.3f}"]
+        if cell.clients:
+            return Load(servers, options, self.args.in_flight or cell.clients.in_flight)
         in_flight = self.args.in_flight or cell.in_flight * servers.width
         if rate:
             options += [f"--rate={rate:.3f}", f"--send-interval={SEND_INTERVAL_US}us"]
@@ -99,15 +113,22 @@ class Experiment:
         """Finds the cells' capacities at the same time, and then their latencies."""
         args = self.args
         seconds = args.mix_seconds if all(cell.workload.writes for cell in cells) else args.seconds
+        warmup = args.settle + args.warmup
+        if row := cells[0].core_row:
+            warmup, seconds = row.warmup, args.row_seconds or (row.quick_seconds if args.quick else row.seconds)
         with self.clusters(cells) as (trials, clusters):
-            closed = trials.run([self.load(one) for one in clusters], args.settle + args.warmup, seconds)
+            closed = trials.run([self.load(one) for one in clusters], warmup, seconds)
             samples: list[Json] = [
                 {**one.cell.fields, "rate": round(delivered(result)), "cores": round(one.cores, 4),
                  "factor": trials.machines.factor, "problems": disturbances(result),
+                 "p99_ms": max((series["latency_us"]["p99"] for series in timed(result)), default=0) / 1000,
                  "result": without_histograms(result)} for one, result in zip(clusters, closed)]
-            for cell, sample in zip(cells, samples):
-                progress("; ".join([cell.row, f"{cell.layout.name}: {sample['rate']:,}", *sample["problems"]]))
-            if not args.no_latency:
+            for cell, one, sample in zip(cells, clusters, samples):
+                if 0 < KEPT_UP_SHARE * self.offered_events(one) < sample["rate"]:
+                    sample["problems"].append("--event-rate is too low to saturate the proxy")
+                progress("; ".join([*[cell.row] * (not row), f"{cell.name}: {sample['rate']:,}/s",
+                                    *sample["problems"]]))
+            if not args.no_latency and not row:
                 loads = [self.load(one, OPEN_LOOP_SHARE * request_capacity(result, len(trials.hosts)))
                          for one, result in zip(clusters, closed)]
                 for sample, result in zip(samples, trials.run(loads, args.warmup, seconds / 2)):

@@ -39,7 +39,7 @@ class Figure:
     @property
     def doubts(self) -> list[str]:
         """Why it is invalid; empty if it is not. Layouts that are measured in turn need rounds to cancel drift."""
-        in_turn = self.cell.machines != "emulated" and self.cell.part != "calibration"
+        in_turn = self.cell.machines != "emulated" and self.cell.part != "calibration" and not self.cell.cpu_only
         return (self.disturbed + ["nothing was served"] * (self.rate.median == 0)
                 + [f"fewer than {stats.ROUNDS_MIN} rounds"] * (in_turn and self.rate.rounds < stats.ROUNDS_MIN))
 
@@ -70,10 +70,14 @@ class Figure:
             for sample in self.samples))
 
     @property
+    def median_result(self) -> Json:
+        by_rate = sorted(self.samples, key=lambda sample: float(sample["rate"]))
+        return dict(by_rate[len(by_rate) // 2]["result"])
+
+    @property
     def busy(self) -> dict[str, list[float]]:
         """The share of its CPU that each server used, by tier, in the median round."""
-        by_rate = sorted(self.samples, key=lambda sample: float(sample["rate"]))
-        return dict(by_rate[len(by_rate) // 2]["result"]["busy"])
+        return dict(self.median_result["busy"])
 
     @property
     def bottleneck(self) -> str:
@@ -103,7 +107,7 @@ def rows(report: Json) -> dict[str, list[Figure]]:
     """Returns the figures that are on no curve, by workload."""
     found: dict[str, list[Figure]] = {}
     for one in of(report):
-        if one.cell.part != "calibration" and one not in curve(report, one.cell.part):
+        if one.cell.part not in ("calibration", "cores") and one not in curve(report, one.cell.part):
             found.setdefault(one.cell.row, []).append(one)
     return found
 

@@ -69,6 +69,8 @@ class Host:
     def open(self, args: Namespace) -> None:
         self.facts = self.call("open", self.entry.data, args.base_port,
                                args.cap < 1 and set(self.entry.roles) != {"generator"})
+        if args.against and set(self.entry.roles) - {"generator", "etcd"}:
+            self.facts["baseline"] = self.call("baseline", args.against)
         if self.entry.destination:
             self.address = self.entry.address or self.facts["address"]
         if not is_ipv4(self.address):
@@ -120,6 +122,8 @@ def connected(entries: Sequence[Entry], args: Namespace) -> Iterator[list[Host]]
                                    f"but {other.name} has {other.facts['version']}")
             if one.address == other.address:
                 raise RuntimeError(f"{one.name} and {other.name} have the same address, {one.address}")
+        if len(versions := {host.facts["baseline"]["version"] for host in hosts if "baseline" in host.facts}) > 1:
+            raise RuntimeError(f"--against: the hosts have different versions there: {', '.join(sorted(versions))}")
         servers = [host for host in hosts if set(host.entry.roles) != {"generator"}]
         on_each(hosts, lambda host: host.reach(servers))
         yield hosts

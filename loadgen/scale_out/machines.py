@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from measure.clients import machine_ticks
-from measure.rounds import progress
+from measure.rounds import Json, progress
 
 from . import dilation, fleet, plan
 from .hosts import Host, call_all
@@ -42,6 +42,7 @@ class Usage:
     time: float
     ticks: tuple[int, int]  # idle and total
     cpu_s: dict[str, float]
+    threads: dict[str, Json]  # from threads.read; only in the part cores
     lost_s: dict[str, float]  # while the real machine kept it waiting
 
 
@@ -57,7 +58,7 @@ class Machines:
         """Returns the CPU that one server may use."""
         return float(host.facts["machine"]["cores"] if self.args.hosts else 1)
 
-    def prefix(self, name: str, role: str) -> Sequence[str]:
+    def prefix(self, name: str, role: str, cores: float) -> Sequence[str]:
         """Reserves a server's CPU, and returns the words to put before its command."""
         return ()
 
@@ -70,12 +71,16 @@ class Machines:
     def limit(self) -> None:
         """Ends the setup, which runs at full speed."""
 
+    def release(self) -> None:
+        """Follows the last measurement, so that the servers may deliver their backlog at full speed."""
+
     def must_have_idle_time(self, host: Host) -> bool:
         """A host with only unlimited servers is meant to be the bottleneck."""
-        return "generator" in host.entry.roles
+        return "generator" in host.entry.roles and not self.cells[0].cpu_only
 
     def usage(self) -> dict[Host, Usage]:
-        return {host: Usage(**found, lost_s={}) for host, found in zip(self.hosts, call_all(self.hosts, "usage"))}
+        counters = call_all(self.hosts, "usage", self.cells[0].part == "cores")
+        return {host: Usage(**found, lost_s={}) for host, found in zip(self.hosts, counters)}
 
 
 class Capped(Machines):
@@ -87,8 +92,8 @@ class Capped(Machines):
     def cores(self, host: Host, role: str) -> float:
         return self.by_role[role]
 
-    def prefix(self, name: str, role: str) -> Sequence[str]:
-        self.by_name[name] = self.by_role[role]
+    def prefix(self, name: str, role: str, cores: float) -> Sequence[str]:
+        self.by_name[name] = cores
         return ()
 
     def limit(self) -> None:
@@ -105,7 +110,7 @@ class Pinned(Machines):
         super().__init__(hosts, args, cells)
         self.cpus, self.taken = physical_cpus(), 0
 
-    def prefix(self, name: str, role: str) -> Sequence[str]:
+    def prefix(self, name: str, role: str, cores: float) -> Sequence[str]:
         self.taken += 1
         return ("taskset", "--cpu-list", str(self.cpus[(self.taken - 1) % len(self.cpus)]))
 
@@ -126,13 +131,13 @@ class Emulated(Machines):
         super().__init__(hosts, args, cells)
         self.folder = Path(hosts[0].facts["folder"])
         self.servers: dict[str, dilation.Machine] = {}
-        self.generators = dilation.Machine(self.folder, "generators", one_core=False)
+        self.generators = dilation.Machine(self.folder, "generators", cores=0)
         if (idle := idle_cores()) <= IDLE_CORES_MIN:
             progress("warning: this machine is busy, so the run will be slow and probably invalid")
         self.factor = args.factor or max(FACTOR_MIN, math.ceil(sum(cell.demand for cell in cells) / idle))
 
-    def prefix(self, name: str, role: str) -> Sequence[str]:
-        self.servers[name] = dilation.Machine(self.folder, name, one_core=True)
+    def prefix(self, name: str, role: str, cores: float) -> Sequence[str]:
+        self.servers[name] = dilation.Machine(self.folder, name, round(cores))
         return self.servers[name].prefix
 
     def generator(self, host: Host) -> fleet.Generator:
@@ -141,10 +146,15 @@ class Emulated(Machines):
     def limit(self) -> None:
         dilation.slow_down([*self.servers.values(), self.generators], self.factor)
 
+    def release(self) -> None:
+        for machine in self.servers.values():
+            machine.fields[dilation.CORES] = 0
+
     def usage(self) -> dict[Host, Usage]:
-        self.hosts[0].call("check")
+        threads = {name: real | {"cpu_s": self.servers[name].charged_s_by_thread}
+                   for name, real in super().usage()[self.hosts[0]].threads.items()}
         return {self.hosts[0]: Usage(time.monotonic() / self.factor, machine_ticks(),
-                                     {name: one.charged_s for name, one in self.servers.items()},
+                                     {name: one.charged_s for name, one in self.servers.items()}, threads,
                                      {name: one.lost_s for name, one in self.servers.items()})}
 
 

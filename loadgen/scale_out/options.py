@@ -12,6 +12,11 @@ the servers and generators run on your machines, over ssh. The parts:
   calibration  a lone voter on a real core and on an emulated one
   etcd         reads and the other chosen workloads, on etcd; on one machine it implies --cap, which needs root
   puts         put latency beside a saturating load of reads; runs only if --only names it
+  cores        servers with 16 cores each, or whole hosts; runs only if --only names it, or some of its rows:
+                 mix20, mix20-bounded, mix5-bounded   reads with 20% or 5% writes, at the learners
+                 put-rate, txn-rate                   puts, and Kubernetes' transactions, at the leader
+                 put-cpu                              each thread's CPU time per put, on real cores
+                 proxy-reads, proxy-events            reads and watch events of one proxy
 
 It writes run.json, README.md and plots to results/NAME, in the checkout or, if installed, in the current folder.
 On two idle cores, the default run takes about half an hour, and the curve alone under ten minutes:
@@ -27,25 +32,31 @@ from collections.abc import Sequence
 
 from cluster import PORT_SPAN
 
-from . import hosts_file, machines, plan
+from . import core_rows, dilation, hosts_file, machines, plan
+from .core_rows import ROWS
 from .hosts_file import Entry
 from .plan import MODES, PARTS
 
+KEYS = 100_000
 CAP = 0.04
 PROXY_CAPS = 20  # all proxies together, in caps of a node
 LIMIT_MS, CAPPED_LIMIT_MS = 100, 250
 FIT_SHARE = 0.6  # of the machine, for all servers
 LEARNERS, PROXY_COUNTS = [2, 5, 10], [1, 4, 8, 16]  # with one core each
 # The defaults on real and on emulated machines, where a second takes about a minute.
-DURATIONS = {"rounds": (5, 1), "seconds": (2, 1), "mix_seconds": (4, 1), "warmup": (0.7, 0.25), "settle": (10, 1.25)}
+DURATIONS = {"rounds": (5, 1), "seconds": (2, 1), "mix_seconds": (4, 1), "warmup": (0.7, 0.25), "settle": (10, 1.25),
+             "event_rate": core_rows.EVENT_RATES}
 NUMBERS = (
-    ("--rounds", int, None, "samples of each figure"), ("--keys", int, 100_000, "in the store"),
+    ("--rounds", int, None, "samples of each figure"), ("--keys", int, None, f"in the store; default {KEYS}"),
     ("--mix-keys", int, None, "in the store for writes; default: --keys"), ("--value-size", int, 256, "in bytes"),
     ("--seconds", float, None, "measured in a read-only closed loop, and half as many in the open one"),
     ("--mix-seconds", float, None, "the same with writes"), ("--warmup", float, None, "seconds before each loop"),
     ("--settle", float, None, "further seconds before the closed loop, for the routing"),
     ("--in-flight", int, None, "requests of the closed loop; by default enough to reach every node"),
     ("--factor", int, None, "emulate machines that are so many times slower; by default, the idle cores decide"),
+    ("--cores", int, None, f"of each server in the part cores; default {core_rows.CORES}"),
+    ("--row-seconds", float, None, "measured in each row of the part cores; by default, enough for a flush"),
+    ("--event-rate", int, None, "watch events/s that the row proxy-events offers to each core"),
     ("--voters", int, None, "default 5"),
     ("--proxies", int, None, "by default enough for each layout, or 2 with --cap"),
     ("--put-learners", int, None, "of the part puts; default 3"),
@@ -76,12 +87,15 @@ def make_parser() -> argparse.ArgumentParser:
     add("--ssh-config", metavar="FILE", help="instead of ~/.ssh/config")
     add("--check", action="store_true", help="check and list the hosts, and start no server")
     add("--only", default="", metavar="WORD[,WORD]",
-        help=f"parts, or consistencies ({', '.join(MODES)}; default: the first two); without a part, reads")
+        help=f"parts, rows or consistencies ({', '.join(MODES)}; default: the first two); without a part, reads")
     add("--learners", type=numbers, metavar="N[,N]",
         help="of the curve, besides 0; default 2,5,10; with --cap 1 to 5; with --hosts 1 to all")
     add("--mix-learners", type=numbers, metavar="N[,N]", help="of mixes, besides 0; default 5, or the most")
     add("--proxy-counts", type=numbers, metavar="N[,N]",
         help="of the part proxies; default 1,4,8,16, or 1 to all hosts")
+    add("--against", metavar="BIN_DIR", help="in the part cores, also measure the servers in this folder of each host")
+    add("--quick", action="store_true",
+        help=f"in the part cores, take short samples, with {core_rows.QUICK_KEYS} keys and small memtables")
     add("--no-latency", action="store_true", help="run only the closed loops")
     for flag, kind, default, text in NUMBERS:
         if both := DURATIONS.get(flag[2:].replace("-", "_")):
@@ -97,15 +111,19 @@ def validate(args: argparse.Namespace) -> None:
         if value is not None and not (0 < value < math.inf or value == 0 and flag in ("--warmup", "--settle")):
             raise ValueError(f"{flag} must be above 0")
     for flag, value, low, high in (("--cap", args.cap, 0.001, 1), ("--value-size", args.value_size, 64, 1 << 20),
-                                   ("--factor", args.factor, 1, 1000),
+                                   ("--factor", args.factor, 1, 1000), ("--cores", args.cores, 2, dilation.CORES_MAX),
                                    ("--base-port", args.base_port, 1024, 65536 - PORT_SPAN)):
         if value and not low <= value <= high:
             raise ValueError(f"{flag} must be from {low} to {high}")
     if args.hosts and (args.voters or args.proxies):
         raise ValueError("--voters and --proxies cannot be combined with --hosts, whose file sets them")
     words = set(args.only.split(",")) - {""}
-    if unknown := words - {*PARTS, *MODES}:
-        raise ValueError(f"--only: there is no {', '.join(sorted(unknown))}; choose from {', '.join((*PARTS, *MODES))}")
+    if unknown := words - set(known := (*PARTS, *ROWS, *MODES)):
+        raise ValueError(f"--only: there is no {', '.join(sorted(unknown))}; choose from {', '.join(known)}")
+    if args.hosts and args.cores:
+        raise ValueError("--cores cannot be combined with --hosts, where servers use all cores")
+    if (args.against or args.quick or args.cores or args.row_seconds) and not words & {"cores", *ROWS}:
+        raise ValueError("--against, --quick, --cores and --row-seconds need --only cores, or some of its rows")
     if 0 in (args.proxy_counts or ()):
         raise ValueError("--proxy-counts must be above 0")
 
@@ -120,7 +138,14 @@ def choose_parts(args: argparse.Namespace) -> None:
         raise ValueError("--factor and the part calibration cannot be combined with --hosts, caps or etcd")
     args.cap = args.cap or 1
     args.machines = "emulated" if one_core else "capped" if args.cap < 1 else "unlimited"
-    unusual = ("puts", "etcd") if one_core else ("puts", "calibration", "proxies")
+    args.rows = [name for name in ROWS if name in words] or list(ROWS) * ("cores" in words)
+    if args.rows:
+        words.add("cores")
+        if args.cap < 1:
+            raise ValueError("the part cores cannot run under caps; to compare it with etcd, use --hosts or --cap 1")
+    unusual = ("puts", "cores", "etcd") if one_core else ("puts", "cores", "calibration", "proxies")
+    args.cores = args.cores or core_rows.CORES
+    args.keys = args.keys or (core_rows.QUICK_KEYS if args.quick else KEYS)
     args.mix_keys = args.mix_keys or args.keys
     args.modes = [mode for mode in MODES if mode in words] or list(MODES[:2])
     args.parts = [part for part in PARTS if (part in words if words else part not in unusual)] or ["reads"]
@@ -134,6 +159,8 @@ def choose_hosts(args: argparse.Namespace) -> list[Entry]:
     args.put_learners = args.put_learners or min(3, learners or 3)
     args.voters, args.proxies = voters or args.voters or 5, proxies or args.proxies or (0 if one_core else 2)
     args.proxy_counts = args.proxy_counts or (PROXY_COUNTS if one_core else list(range(1, args.proxies + 1)))
+    if args.rows and not max(args.learners):
+        raise ValueError("the part cores needs --learners above 0")
     args.etcd_members = hosts_file.count(entries, "etcd") or args.voters
     most = max(*args.learners, *args.mix_learners or [], args.put_learners * ("puts" in args.parts))
     for needed, listed, role in ((most, learners, "learners"), (max(args.proxy_counts), proxies, "proxies")):
@@ -151,7 +178,7 @@ def choose_cores(args: argparse.Namespace) -> None:
     if not args.hosts and largest > PORT_SPAN // 3:
         raise ValueError(f"a layout has {largest} servers, but one machine holds {PORT_SPAN // 3} at most; "
                          "lower --learners or --proxy-counts, set --proxies, or use --hosts")
-    needed = 1.5 * largest
+    needed = math.inf if args.parts == ["cores"] else 1.5 * largest
     if args.machines == "emulated" and not args.factor and len(machines.physical_cpus()) >= needed:
         args.machines = "pinned" if machines.idle_cores() >= needed else "emulated"
     for name, both in DURATIONS.items():

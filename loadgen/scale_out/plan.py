@@ -2,12 +2,14 @@
 
 import math
 from argparse import Namespace
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from measure.rounds import Json
 
+from .core_rows import ROWS, Clients, Row
+
 MODES = ("linearizable", "bounded", "serializable")
-PARTS = ("reads", "proxies", "mixes", "lists", "watches", "puts", "haproxy", "etcd", "calibration")
+PARTS = ("reads", "proxies", "mixes", "lists", "watches", "puts", "haproxy", "etcd", "calibration", "cores")
 ONE_CORE = ("emulated", "pinned")  # the kinds of machines on which every server has one core
 LIST_KEYS = 100
 WATCHED_KEYS = 10
@@ -78,14 +80,36 @@ class Cell:
     mix: str
     mode: str
     machines: str
+    # Only in the part cores, where `mix` names the row:
+    one_core: bool = False  # of each server of the role `front`
+    baseline: bool = False  # it runs the servers of --against
+
+    @property
+    def core_row(self) -> Row | None:
+        return ROWS.get(self.mix)
+
+    @property
+    def clients(self) -> Clients | None:
+        row = self.core_row
+        return (row.one_core if self.one_core else row.clients) if row else None
+
+    @property
+    def cpu_only(self) -> bool:
+        return bool(self.core_row and self.core_row.cpu_only)
 
     @property
     def workload(self) -> Workload:
-        return WORKLOADS[self.mix]
+        row = self.core_row
+        return Workload("cores", row.title, row.options, row.flushes) if row else WORKLOADS[self.mix]
 
     @property
     def row(self) -> str:
-        return self.workload.name.format(mode=self.mode).capitalize()
+        return self.core_row.title if self.core_row else self.workload.name.format(mode=self.mode).capitalize()
+
+    @property
+    def name(self) -> str:
+        return f"{self.mix}, " * bool(self.core_row) + self.layout.name + (
+            ", one core" * self.one_core + ", baseline" * self.baseline)
 
     @property
     def in_flight(self) -> int:
@@ -95,8 +119,10 @@ class Cell:
 
     @property
     def demand(self) -> float:
-        """The cores that its one-core servers and its generator can keep busy, with a margin."""
+        """The cores that its servers and its generator can keep busy, with a margin."""
         nodes, proxies = self.layout.voters + self.layout.learners, self.layout.proxies
+        if self.core_row and not self.one_core:
+            return self.core_row.demand
         if self.layout.front == "proxy" and not self.workload.writes:
             nodes = min(nodes, proxies // 2 + 2)
         elif self.layout.front == "haproxy" and not self.workload.writes:
@@ -107,7 +133,8 @@ class Cell:
     def fields(self) -> Json:
         """The fields that identify its samples in a report."""
         return {"part": self.part, "learners": self.layout.learners, "proxies": self.layout.proxies,
-                "front": self.layout.front, "mix": self.mix, "mode": self.mode, "machines": self.machines}
+                "front": self.layout.front, "mix": self.mix, "mode": self.mode, "machines": self.machines,
+                **({"one_core": self.one_core, "baseline": self.baseline} if self.core_row else {})}
 
     def samples(self, report: Json) -> list[Json]:
         return [sample for sample in report["samples"] if self.fields.items() <= sample.items()]
@@ -119,11 +146,29 @@ def proxied(args: Namespace, learners: int, workload: Workload) -> Layout:
     return Layout("proxy", args.voters, learners, args.proxies or enough)
 
 
+def table_learners(args: Namespace) -> int:
+    return TABLE_LEARNERS if args.machines in ONE_CORE and TABLE_LEARNERS in args.learners else int(max(args.learners))
+
+
+def core_cells(args: Namespace, name: str) -> list[Cell]:
+    """Returns the layouts and systems of one row of the part cores."""
+    row = ROWS[name]
+    has_proxy = row.front == "proxy"
+    layout = Layout(row.front, min(args.voters, 3) if has_proxy else args.voters,
+                    table_learners(args) if row.learners is None else row.learners, int(has_proxy))
+    machines = "emulated" if args.machines in ONE_CORE and not row.cpu_only else "unlimited"
+    ours = [Cell("cores", layout, name, row.mode, machines)]
+    ours += [replace(ours[0], one_core=True)] * bool(row.one_core)
+    with_etcd = "etcd" in args.parts and not has_proxy and not row.cpu_only
+    return [*ours, *(replace(cell, baseline=True) for cell in ours if args.against),
+            *(replace(cell, layout=Layout("etcd", args.etcd_members)) for cell in ours if with_etcd)]
+
+
 def row_cells(args: Namespace, name: str, mode: str) -> list[Cell]:
     """Returns the layouts of one workload. Only the curve has every number of learners."""
     workload, one_core = WORKLOADS[name], args.machines in ONE_CORE
     is_curve = (name, mode) == ("read-only", args.modes[0])
-    most = TABLE_LEARNERS if one_core and TABLE_LEARNERS in args.learners else max(args.learners)
+    most = table_learners(args)
     counts = sorted({0, *(args.learners if is_curve else workload.part == "mixes" and args.mix_learners or [most])})
     layouts = [proxied(args, count, workload) for count in counts]
     if name == "watches" and not args.proxies:  # proxies do the fan-out
@@ -152,6 +197,8 @@ def groups(args: Namespace) -> list[list[Cell]]:
                     args.machines) for count in sorted(set(args.proxy_counts)) if "proxies" in args.parts]
     # The lone emulated voters share the caches with the curve's servers, as each of those does.
     found = [calibration(args, "pinned"), curve + calibration(args, "emulated"), proxies, *rows]
+    if "cores" in args.parts:
+        found += [core_cells(args, name) for name in args.rows]
     return [group for group in found if group]
 
 

@@ -9,7 +9,7 @@ from measure.results import describe
 from measure.rounds import Json
 from measure.tables import number, quotient, spread, table
 
-from . import figures, plan
+from . import cores_page, figures, plan
 from .experiment import OPEN_LOOP_SHARE
 from .figures import Figure
 from .plan import Layout, counted
@@ -44,7 +44,7 @@ def method(report: Json) -> str:
     if not args.no_latency:
         text += (f" Latency is that of an open loop at {OPEN_LOOP_SHARE:.0%} of the capacity; bold marks a p99 above "
                  f"{args.p99_ms:g} ms.")
-    if any(one.cell.workload.writes for one in figures.of(report)):
+    if any(one.cell.workload.writes and not one.cell.core_row for one in figures.of(report)):
         text += f" With writes, the closed loop lasts {args.mix_seconds:g} s, on {args.mix_keys:,} keys."
         text += f" {machines_text(report, writes=True)}" * (args.machines == "capped")
     return text
@@ -129,7 +129,7 @@ def details(report: Json) -> str:
 
     return table(["Workload", "Layout", "Rate", "Machines", "Cores", "Busy, %: median and range", "CPU per request, µs",
                   "Real machine idle", "Invalid because"],
-                 [[one.cell.row, one.cell.layout.name, one.text,
+                 [["Puts/s" if one.cell.cpu_only else one.cell.row, one.cell.name, one.text,
                    one.cell.machines + f", factor {factors(one)}" * (one.cell.machines == "emulated"),
                    f"{one.cores:g}", tiers(one),
                    ", ".join(f"{role} {number(one.cost_us(role), 2)}"
@@ -169,10 +169,12 @@ def page(report: Json, plotted: Sequence[str]) -> str:
                                       *images("reads", "latency", "haproxy")),
         "Adding proxies": paragraphs(curve_table(report, "proxies"), *images("proxies")),
         "Other workloads": paragraphs(workloads_table(report), *images("mixes", "lists", "watches")),
+        "Machines with many cores": paragraphs(*cores_page.section(report, all_threads=True)),
         "Emulated and real cores": calibration_table(report),
         "Put latency": puts_table(report), "Details": details(report),
         "Hosts": hosts_table(report) if report["args"]["hosts"] else ""}
     return paragraphs("# Read scale-out",
                       f"`{report['command']}` took {report['minutes']:.1f} minutes. {describe(report)}",
-                      f"{method(report)} [run.json](run.json) has every sample.", caveats(report),
+                      f"{method(report)} " * (report["args"]["parts"] != ["cores"])
+                      + "[run.json](run.json) has every sample.", caveats(report),
                       *(f"## {title}\n\n{text}" for title, text in sections.items() if text))

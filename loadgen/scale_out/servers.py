@@ -66,18 +66,33 @@ class Servers:
     def of(self, *roles: str) -> list[Server]:
         return [server for server in self.all if server.role in roles or not roles]
 
+    def targets(self) -> list[Server]:
+        """Returns the servers to which the clients connect."""
+        row = self.cell.core_row
+        return [self.leader()] if row and row.front == "voter" else self.of(self.cell.layout.front)
+
+    def has_one_core(self, server: Server) -> bool:
+        return self.cell.one_core and server.role == self.cell.layout.front
+
+    def cores_of(self, server: Server) -> float:
+        if self.has_one_core(server):
+            return 1
+        if self.cell.core_row and not self.machines.args.hosts:
+            return float(self.machines.args.cores)
+        return self.machines.cores(server.host, server.role)
+
     @property
     def cores(self) -> float:
         """The CPU that the cluster may use."""
         if self.cell.machines == "unlimited":
             return float(sum(host.facts["machine"]["cores"] for host in {server.host for server in self.all}))
-        return sum(self.machines.cores(server.host, server.role) for server in self.all)
+        return sum(map(self.cores_of, self.all))
 
     @property
     def width(self) -> float:
         """The number of event loops that parse the clients' requests."""
         role = self.cell.layout.front.replace("haproxy", "learner")
-        return sum(math.ceil(self.machines.cores(server.host, role)) for server in self.of(role))
+        return sum(math.ceil(self.cores_of(server)) for server in self.of(role))
 
     def leader(self) -> Server:
         for _ in range(READY_TIMEOUT_S):
@@ -88,7 +103,7 @@ class Servers:
         raise RuntimeError(f"{self.cell.layout.name}: no leader after {READY_TIMEOUT_S} s")
 
     def command(self, server: Server, threads: int) -> list[str]:
-        program = server.host.program(server.role)
+        program = server.host.facts["baseline"][server.role] if self.cell.baseline else server.host.program(server.role)
         if server.role == "haproxy":
             return [program, "-db", "-f", f"{server.name}.cfg"]
         peers = {one.name: f"http://{one.peer}" for one in self.of("etcd", "voter")}
@@ -104,7 +119,21 @@ class Servers:
             f"--upstream={','.join(peers.values())}"]
         if server.role == "learner":
             command += [f"--data-dir={data}", f"--listen-peer-urls={peer}", f"--advertise-peer-urls={peer}"]
-        return command + [f"--threads={threads}"] * bool(threads)
+        return command + [f"--threads={threads}"] * bool(threads) + self.row_flags(server.role)
+
+    def row_flags(self, role: str) -> list[str]:
+        if not (row := self.cell.core_row):
+            return []
+        if role == "proxy":
+            return list(row.proxy_flags)
+        return (["--quota-backend-bytes=-1"] * (role == "voter")  # these rows do not compact
+                + [f"--memory-limit={row.quick_memory_mib}MiB"] * (self.machines.args.quick and row.flushes))
+
+    def prefix(self, server: Server) -> Sequence[str]:
+        if self.has_one_core(server) and self.cell.machines == "unlimited":
+            cpus = server.host.facts["cpus"]
+            return ("taskset", "--cpu-list", str(cpus[self.all.index(server) % len(cpus)]))
+        return self.machines.prefix(server.name, server.role, self.cores_of(server))
 
     def await_page(self, server: Server, path: str) -> None:
         def served() -> bool:
@@ -122,11 +151,10 @@ class Servers:
             for server in self.of(role):
                 # An unlimited server on its own host chooses its threads.
                 chooses = self.machines.args.hosts and self.cell.machines == "unlimited"
-                threads = 0 if chooses else math.ceil(self.machines.cores(server.host, role))
+                threads = 0 if chooses and not self.has_one_core(server) else math.ceil(self.cores_of(server))
                 if role == "haproxy":
                     server.host.call("write", f"{server.name}.cfg",
                                      haproxy_configuration(server, self.of("learner"), threads))
-                server.host.call("start", server.name,
-                                 [*self.machines.prefix(server.name, role), *self.command(server, threads)])
+                server.host.call("start", server.name, [*self.prefix(server), *self.command(server, threads)])
             for server in self.of(role):
                 self.await_page(server, "/health" if role in ("etcd", "haproxy") else "/readyz")

@@ -1,5 +1,6 @@
 """Turns a run into the manual's page, the README's table, the plot, and a report with every figure."""
 
+import json
 import re
 import string
 from collections.abc import Sequence
@@ -16,6 +17,7 @@ from .rows import ROWS, SCALE_OUT, SECTIONS
 from .setups import ROUND_TRIP_MS
 
 RESULTS = Path("results", "benchmarks")
+CORES_RUN = RESULTS / "cores" / "run.json"  # from read-scale-out --only cores --name benchmarks/cores
 README_PART = re.compile(r"(?<=<!-- loadgen/benchmarks.py writes from here -->\n).*?(?=<!-- to here -->)", re.S)
 README_TEMPLATES = ("README.md.in", "README-scale-out.md.in")  # one for each part, in order
 LEFT_OUT = "The section `attach` is left out: it needs etcd 3.5.18 or newer, and the peer is {peer}."
@@ -216,6 +218,8 @@ def publish(run: Json, root: Path) -> bool:
     results.write(root / RESULTS / "README.md", details(run))
     if not run["plan"]["against"]:  # the manual is about etcd
         found, readme = fields(run), root / "README.md"
+        cores = json.loads((root / CORES_RUN).read_bytes()) if (root / CORES_RUN).exists() else None
+        found["many_cores"] = scale_out_sections.cores_section(cores)
         results.write(root / "docs" / "benchmarks.md", filled("benchmarks.md.in", found))
         if readme.exists():
             parts = (f"\n{filled(template, found)}\n" for template in README_TEMPLATES)

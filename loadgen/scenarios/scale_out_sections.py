@@ -2,7 +2,7 @@
 
 from measure.results import describe
 from measure.rounds import Json
-from scale_out import figures
+from scale_out import cores_page, figures
 from scale_out import results_page as text
 
 PLOT = "![Reads per second by number of learners]({}scale-out.png)"
@@ -23,10 +23,20 @@ def gain_rows(report: Json) -> list[list[str]]:
 def short_method(report: Json) -> str:
     args = report["args"]
     machines = ("Each server has one emulated core, which lowers the rates and can overstate the gain; the dashed "
-                "line is [calculated](docs/benchmarks.md#read-scale-out) from a real core's cost per read."
+                "line is the gain [calculated](docs/benchmarks.md#read-scale-out) from a real core's cost per read."
                 if args["machines"] == "emulated" else text.machines_text(report))
     return (f"Clients read {args['keys']:,} keys at random, as fast as they can, while learners and proxies are added "
             f"to {args['voters']} voters.\n{machines}")
+
+
+def cores_section(report: Json | None) -> str:
+    """Returns the section that follows the curves, or nothing if the part cores has no saved run."""
+    if not report:
+        return ""
+    return "\n\n" + text.paragraphs(
+        "## Machines with many cores", f"{describe(report)} The command was `{report['command']}`. "
+        "[Measure scale-out](operating/scale-out.md#machines-with-many-cores) describes the rows.",
+        *cores_page.section(report, all_threads=False), text.caveats(report))
 
 
 def fields(report: Json | None) -> dict[str, str]:
@@ -41,6 +51,7 @@ def fields(report: Json | None) -> dict[str, str]:
             text.headline(report), PLOT.format(""), text.curve_table(report, "reads", "haproxy", "etcd"),
             proxies and PROXIES_PLOT, proxies, text.workloads_table(report),
             calibration and "Emulated machines share the real one's caches, so a request costs them more. The dashed "
-            "lines follow from the real costs in the last two rows.", calibration, text.caveats(report)),
+            "lines start at the first measured point, and show the gain at the real costs in the last two rows.",
+            calibration, text.caveats(report)),
         "scale_out_summary": text.paragraphs(PLOT.format("docs/"), short_method(report)),
         "scale_out_details": text.paragraphs(describe(report), text.details(report), text.caveats(report))}

@@ -126,6 +126,21 @@ def two_generators_measure_every_layout():
     assert "| root@10.79.0.2 | voter, learner |" in Path("results/all/README.md").read_text()
 
 
+def the_rows_for_many_cores_run_beside_a_baseline():
+    write_hosts()
+    assert "there is no /absent/coppice-voter" in run("--only=cores", "--against=/absent", status=1).stderr
+    os.mkdir("old")
+    for role in ("voter", "learner", "proxy"):
+        wrapper = Path(f"old/coppice-{role}").absolute()
+        wrapper.write_text(f'#!/bin/sh\necho >>{wrapper}.starts\nexec {Path.cwd()}/usr/bin/{wrapper.name} "$@"\n')
+        wrapper.chmod(0o700)
+    run("--name=cores", "--only=txn-rate,proxy-events", "--quick", "--row-seconds=2", "--in-flight=8",
+        "--event-rate=50000", f"--against={Path.cwd()}/old")
+    assert len(samples("cores")) == 6 and Path("old/coppice-learner.starts").read_text() == "\n" * 3
+    for sample in samples("cores"):
+        assert sample["rate"] and sample["result"]["threads"]["leader"]["main"], sample
+
+
 def a_killed_run_leaves_nothing_and_resumes():
     write_hosts()
     arguments = ["--name=killed", "--only=watches"]
@@ -163,6 +178,7 @@ def run_cases(sshd, outer_mounts, *words):
     subprocess.run(["sh", "-c", SETUP, sshd], check=True)
     harness.eventually(lambda: len(list(Path().glob("sshd*.pid"))) == len(ROLES))
     for case in (mistakes_are_named_before_anything_starts, two_generators_measure_every_layout,
+                 the_rows_for_many_cores_run_beside_a_baseline,
                  a_killed_run_leaves_nothing_and_resumes, a_server_that_exits_fails_the_run):
         if all(word in case.__name__ for word in words):
             results.case(case.__name__.replace("_", " "), case)

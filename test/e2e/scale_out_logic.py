@@ -2,16 +2,20 @@
 """The scale-out benchmark's plan, statistics and hosts file. It starts no process."""
 
 import copy
+import json
 import math
 import os
 import sys
+import tempfile
+from pathlib import Path
 from unittest import mock
 
 import harness
 
 sys.path.append(os.path.join(harness.ROOT, "loadgen"))
 
-from scale_out import benchmark, figures, hosts_file, machines, options, plan, results_page  # noqa: E402
+from scale_out import benchmark, figures, hosts_file, machines, options, plan, results_page, threads  # noqa: E402
+from scenarios import pages  # noqa: E402
 
 HOSTS = "# the lab\nvoter a\nlearner,proxy me@b address=10.0.0.2 data='/mnt/a b'  # Bob's\ngenerator c\n"
 
@@ -107,6 +111,45 @@ def resuming_keeps_sound_samples_and_refuses_other_conditions():
     assert "has commit def" in error_of(benchmark.resume, report, {**saved, "commit": "def"})
 
 
+def rows_with_many_cores_are_chosen_by_name_and_are_the_same_on_hosts():
+    puts, cpu = plan.groups(parsed(128, "--only=put-cpu,put-rate", "--against=old"))
+    assert len({(cell.one_core, cell.baseline) for cell in puts if cell.machines == "emulated"}) == 4
+    assert [cell.machines for cell in cpu] == ["unlimited"] * 2
+    with mock.patch.object(hosts_file, "read", lambda _: hosts_file.parse(HOSTS.encode(), "f")):
+        remote = [cell for cell in plan.cells(parsed(2, "--only=cores,etcd", "--hosts=f")) if cell.part == "cores"]
+    assert [(cell.mix, cell.one_core) for cell in remote if cell.layout.front != "etcd"] == [
+        (cell.mix, cell.one_core) for cell in plan.cells(parsed(2, "--only=cores"))]
+    assert len({cell.mix for cell in remote if cell.layout.front == "etcd"}) == 5
+
+
+def only_a_flush_counts_as_flushed():
+    before = {"names": {"1": "rocksdb:high", "2": "rocksdb:low"}, "cpu_s": {"1": 1}, "sst_bytes": {"a": 1 << 20}}
+    for cpu_s, files, expected in (({"1": 2}, "abc", 2), ({"1": 2}, "a", 0), ({"1": 1, "2": 1}, "b", 0)):
+        after = before | {"cpu_s": cpu_s, "sst_bytes": dict.fromkeys(files, 1 << 20)}
+        assert threads.flushed_mib(before, after) == expected
+
+
+def the_manual_shows_many_cores_once_they_are_measured():
+    run = json.loads(Path(harness.ROOT, pages.RESULTS, "run.json").read_bytes())
+    args = parsed(2, "--only=put-rate,put-cpu", "--against=0.1")
+    result = {"seconds": 1, "cpu": [], "flushed_mib": [9, 6], "threads": {"leader": {"main": [0.4], "io": [0.3, 0.3]}}}
+    samples = [{**cell.fields, "rate": rate, "p99_ms": 5, "problems": [], "result": result}
+               for cell, rate in zip(plan.cells(args), (800, 200, 400, 160, 100_000, 50_000))]
+    with tempfile.TemporaryDirectory() as folder, mock.patch.object(benchmark, "draw"):
+        def page():
+            pages.publish(run, Path(folder))
+            return Path(folder, "docs/benchmarks.md").read_text()
+
+        assert "## Machines with many cores" not in page()
+        saved = Path(folder, pages.CORES_RUN)
+        saved.parent.mkdir()
+        saved.write_text(json.dumps(run["scale-out"] | {"args": vars(args), "samples": samples}))
+        text = page()
+    for cells in ("| 800 | 400 | 2.00x |", "| Gain over one core | 4.00x | 2.50x |", "| 4.00 | 8.00 | 0.500x |",
+                  "| leader's `main`, 40% | 6.0 |", "| Baseline 0.1 | leader | 8.00 | 12.0 | 20.0 |"):
+        assert cells in text, cells
+
+
 def a_hosts_file_is_read_however_it_was_saved():
     entries = hosts_file.parse(HOSTS.encode(), "f")
     assert entries[1] == hosts_file.Entry(("learner", "proxy"), "me@b", "10.0.0.2", "", "/mnt/a b")
@@ -133,7 +176,9 @@ def main():
                  every_server_is_capped_and_the_compared_layouts_have_equal_cpu,
                  a_ratio_equals_its_columns_or_is_inconclusive,
                  resuming_keeps_sound_samples_and_refuses_other_conditions, a_hosts_file_is_read_however_it_was_saved,
-                 a_malformed_hosts_file_is_named_with_its_line):
+                 a_malformed_hosts_file_is_named_with_its_line, only_a_flush_counts_as_flushed,
+                 rows_with_many_cores_are_chosen_by_name_and_are_the_same_on_hosts,
+                 the_manual_shows_many_cores_once_they_are_measured):
         results.case(case.__name__.replace("_", " "), case)
     return results.close()
 
