@@ -37,13 +37,15 @@ def curve(axes: Any, report: Json, part: str) -> None:
     line(axes, found, count, "Behind proxies" if part == "reads" else f"With {found[0].cell.layout.learners} learners")
     if part == "reads" and (balanced := figures.curve(report, "haproxy")):
         line(axes, balanced, count, "Learners alone, behind HAProxy")
-    if all(limits := [figures.limit(report, one) for one in found]):
-        axes.plot(counts, limits, "--", color="dimgray", label="Limit at a real core's cost per read")
+    if all(limits := [figures.limit(report, one) or 0 for one in found]):
+        # Real cores are several times faster, so the line starts at the first measured point.
+        axes.plot(counts, [found[0].rate.median * limit / limits[0] for limit in limits], "--", color="dimgray",
+                  label=f"Gain at a real core's cost per read: {number(limits[-1] / limits[0], 2)}x")
     for etcd in figures.curve(report, "etcd"):
         axes.axhline(etcd.rate.median, color=COLOURS["etcd"], label=f"etcd on {number(etcd.cores)} cores: {etcd.label}")
     axes.set_xticks(counts, [f"{at}\n{one.cores:.3g} cores" for at, one in zip(counts, found)])
-    axes.set(xlabel=f"{count.capitalize()}, and the cores of all voters, learners and proxies", xmargin=0.17,
-             ylabel=found[0].cell.row + ", emulated" * emulated, ylim=(0, 1.1 * axes.get_ylim()[1]))
+    axes.set(xlabel=f"{count.capitalize()}, and the cores of all voters, learners and proxies", xmargin=0.08,
+             ylabel=found[0].cell.row + ", emulated" * emulated, ylim=(0, 1.03 * axes.get_ylim()[1]))
     axes.yaxis.set_major_formatter(ticker.StrMethodFormatter(THOUSANDS))
     axes.legend(loc="upper left", frameon=False)
 
