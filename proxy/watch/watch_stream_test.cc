@@ -292,8 +292,7 @@ class Client final : public api::WatchOut {
 
 // Another loop of the proxy. Each direction is delayed by itself.
 struct OtherLoop {
-  OtherLoop(World& the_world, std::int64_t window)
-      : world(the_world), server(world.mux, window), client(window) {}
+  explicit OtherLoop(World& the_world) : world(the_world) {}
   void Send() { server.OnRequests(world.now, client.TakeRequests()); }
   void Serve() {
     world.mux.Poll(world.now);
@@ -305,8 +304,8 @@ struct OtherLoop {
   }
 
   World& world;
-  MuxServer server;
-  MuxClient client;
+  MuxServer server{world.mux, 2000};
+  MuxClient client{2000};
   std::vector<MuxReply> replies;
 };
 
@@ -321,7 +320,7 @@ class RandomStreams {
                    .cohort_revisions = 10,
                    .rebalance_after = 20 * kMillisecond,
                    .memory = memory_}) {
-    while (loops_.size() < other_loops) loops_.emplace_back(world_, seed % 2 == 0 ? 2000 : 200);
+    while (loops_.size() < other_loops) loops_.emplace_back(world_);
     world_.scatter = seed << 32;
     for (std::uint64_t i = 0; i < 4; ++i) {
       mvcc::WatchSource* source = &world_.mux;

@@ -14,7 +14,7 @@ void MuxShared::Link(replica::Cursor& cursor) {
   auto& watcher = static_cast<MuxWatcher&>(cursor);
   Subscription& s = *watcher.subscription;
   if (watcher.state == State::kLive) {
-    s.live_.Add(watcher);
+    replica::AddToList(s.live_[watcher.variant()], watcher);
     marks.Add(*watcher.sink, s.mark_.follows);
   } else if (watcher.state == State::kBehind) {
     replica::AddToList(s.behind_, watcher);
@@ -28,7 +28,7 @@ void MuxShared::Unlink(replica::Cursor& cursor) {
   auto& watcher = static_cast<MuxWatcher&>(cursor);
   Subscription& s = *watcher.subscription;
   if (watcher.state == State::kLive) {
-    s.live_.Remove(watcher);
+    replica::RemoveFromList(s.live_[watcher.variant()], watcher);
     marks.Remove(*watcher.sink, s.mark_.follows);
   } else if (watcher.state == State::kWaiting) {
     --s.waiting_;
@@ -47,9 +47,9 @@ void MuxShared::Delete(replica::Cursor& cursor) {
 Subscription::~Subscription() {
   if (timer_) shared_.timers.erase(*timer_);
   shared_.ring_bytes -= ring_bytes_;
-  live_.ForEachList([](const auto& list) {
+  for (auto& list : live_) {
     for (MuxWatcher* watcher : list) delete watcher;
-  });
+  }
   for (MuxWatcher* watcher : behind_) delete watcher;
   for (MuxWatcher* watcher : prepared_) delete watcher;
 }
@@ -71,7 +71,7 @@ void Subscription::OnCreated(Revision at) {
   mark_.complete = at;
   ring_first_ = at + 1;
   // A start that lay in the future before Reset may now be history.
-  live_.ForEachList([&](const auto& list) { shared_.watchers.Skip(list, 0, at); });
+  for (const auto& list : live_) shared_.watchers.Skip(list, 0, at);
   NotifyPrepared();
 }
 
@@ -83,15 +83,14 @@ void Subscription::OnEvents(EncodedEventsPtr received) {
   const std::size_t cost = CostOf(*ring_.back());
   ring_bytes_ += cost;
   shared_.ring_bytes += cost;
-  if (COPPICE_MUTANT(kWaitForSlowest) && waiting_ != 0) {
-    live_.ForEachList([&](const auto& list) { shared_.watchers.Skip(list, revision, revision); });
-  }
-  if (watchers_ > 1) live_.Regroup();
-  for (std::size_t variant = 0; variant < MuxWatcher::kVariants; ++variant) {
-    const MuxWatcher* const any = live_.Find(variant);
-    if (any == nullptr) continue;
-    const EncodedEventsPtr wanted = Visible(ring_.back(), any->filters);
-    if (wanted != nullptr) live_.Deliver(variant, wanted, shared_.watchers);
+  for (const auto& list : live_) {
+    if (list.empty()) continue;
+    const EncodedEventsPtr wanted = Visible(ring_.back(), list.front()->filters);
+    if (wanted == nullptr) continue;
+    if (COPPICE_MUTANT(kWaitForSlowest) && waiting_ != 0) {
+      shared_.watchers.Skip(list, revision, revision);
+    }
+    shared_.watchers.Deliver(list, wanted);
   }
   TrimRing(shared_.options.ring_bytes);
 }
@@ -99,12 +98,12 @@ void Subscription::OnEvents(EncodedEventsPtr received) {
 void Subscription::Follow(const Mark* mark) {
   mark_.complete = complete();
   if (mark == mark_.follows) return;
-  live_.ForEachList([&](const auto& list) {
+  for (const auto& list : live_) {
     for (const MuxWatcher* watcher : list) {
       shared_.marks.Remove(*watcher->sink, mark_.follows);
       shared_.marks.Add(*watcher->sink, mark);
     }
-  });
+  }
   mark_.follows = mark;
 }
 
@@ -144,7 +143,7 @@ void Subscription::Reset(Gap gap) {
       shared_.watchers.Cancel(*list[i], gap.compact_revision, gap.reason);
     }
   };
-  live_.ForEachList(cancel);
+  for (const auto& list : live_) cancel(list);
   cancel(behind_);
 }
 
