@@ -98,7 +98,7 @@ class ProxyNode final : public api::Node,
                 const SharedBytes* gathered = nullptr);
   void AnsweredInParts(GroupId id, std::uint64_t total, std::unique_ptr<api::PartSource> source);
   void DetachUnauthorized(GroupId id);
-  // Returns whether the group may have the answer of `backend`. If not, it is refused or retried.
+  // Returns whether the group may have the answer from `link`. If not, it is refused or retried.
   bool PassesNewestRules(GroupId id, const links::Backend& link);
   // The groups go on as `from` would have.
   void ContinueTrip(Trip from, const std::vector<GroupId>& groups);

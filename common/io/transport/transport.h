@@ -35,7 +35,8 @@ class Connection {
     encode(BeginFrame(frame, payload_size));
   }
   virtual std::size_t unsent_bytes() const = 0;
-  // Also counts the bytes that the peer's kernel has not acknowledged.
+  // Also counts the bytes that the peer's kernel has not acknowledged, except during a write by the
+  // SendStage.
   virtual std::size_t undelivered_bytes() const { return unsent_bytes(); }
   // Sends what is queued as far as the socket takes it at once, then closes. OnClosed follows.
   virtual void Close(const Status& reason) = 0;

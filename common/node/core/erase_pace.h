@@ -20,7 +20,7 @@ struct EraseSlice {
 // is busy, or has to share its CPU, erases for 2 % of the time, so that clients do not notice.
 // That share doubles every 30 s that the work takes, up to a half: on a node which is always busy
 // the disk would fill otherwise.
-// Pure. Thread: one.
+// Pure. Thread: one at a time.
 class ErasePace {
  public:
   // When the next slice is due; 0 if nothing is known to be left, so that any turn may look.
