@@ -6,6 +6,7 @@ namespace coppice::mvcc {
 namespace {
 
 constexpr std::uint64_t kGrowth = 8;
+constexpr std::uint64_t kStrandedBytesMax = 1U << 20;
 
 bool MayMerge(const TableFile& table) {
   return !table.busy && table.bytes < kFullTableBytes;
@@ -29,12 +30,23 @@ TableRun RunUpTo(std::span<const TableFile> tables, std::size_t end) {
   return worth ? TableRun{begin, end} : TableRun{};
 }
 
+// The longest run that ends before table `next`, and is at most half as large as that table.
+TableRun StrandedBefore(std::span<const TableFile> tables, std::size_t next) {
+  std::uint64_t left = std::min(tables[next].bytes / 2, kStrandedBytesMax);
+  std::size_t begin = next;
+  while (begin > 0 && MayMerge(tables[begin - 1]) && tables[begin - 1].bytes <= left) {
+    left -= tables[--begin].bytes;
+  }
+  return next - begin > 1 ? TableRun{begin, next} : TableRun{};
+}
+
 }  // namespace
 
 TableRun ChooseMerge(std::span<const TableFile> tables) {
   // The newest tables are the smallest: from the end on, a merge takes like with like.
   for (std::size_t end = tables.size(); end > 1; --end) {
     if (const TableRun run = RunUpTo(tables, end); !run.empty()) return run;
+    if (const TableRun run = StrandedBefore(tables, end - 1); !run.empty()) return run;
   }
   return {};
 }

@@ -31,6 +31,9 @@ struct TableRun {
 // three times if a flush writes 64 KiB. Small tables that lie between two full ones have together
 // less than kFullTableBytes when nothing is left to merge, so that their number follows from the
 // size of the data, however many flushes wrote it.
+//
+// Tables of up to 1 MiB in all are also merged once a table of twice their size follows them. No
+// later flush extends such a run, so each pause in the writes would otherwise leave several files.
 TableRun ChooseMerge(std::span<const TableFile> tables);
 
 }  // namespace coppice::mvcc

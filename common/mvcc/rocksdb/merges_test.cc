@@ -106,6 +106,25 @@ TEST(Merges, FlushesOfAnySizeLeaveFewTables) {
   }
 }
 
+TEST(Merges, TinyTablesAreMergedOnceALargerOneFollows) {
+  EXPECT_TRUE(ChooseMerge(Tables({kMiB, 9, 90, 9})).empty());
+  EXPECT_EQ(Chosen(Tables({kMiB, 9, 90, 9, kMiB})), std::pair(1UL, 4UL));
+  EXPECT_EQ(Chosen(Tables({9, 9, kFullTableBytes})), std::pair(0UL, 2UL));
+  EXPECT_TRUE(ChooseMerge(Tables({kMiB, kMiB, kFullTableBytes})).empty());
+}
+
+// Each pause leaves too few tables for a merge among themselves.
+TEST(Merges, PausesBetweenBurstsLeaveFewTables) {
+  Level level;
+  std::size_t most = 0;
+  for (int flush = 1; flush <= 2'000; ++flush) {
+    level.Flush(flush % 49 == 0 ? 512 * kKiB : flush % 7 == 0 ? 16 * kKiB : kKiB);
+    most = std::max(most, level.tables().size());
+  }
+  EXPECT_LE(most, 35U);
+  EXPECT_LT(level.rewrites(), 3);
+}
+
 // What an earlier release left: it never merged any.
 TEST(Merges, AnOldStoreIsMergedInLargeSteps) {
   Level level;
