@@ -32,6 +32,27 @@ bool ReadsOnly(const Ops& ops) {
   });
 }
 
+// Makes etcd serve a read-only transaction linearizably. Returns true if that took an extra range
+// in the failure branch: etcd counts a transaction with only comparisons as serializable.
+bool MakeLinearizable(etcdserverpb::TxnRequest& txn) {
+  for (auto* ops : {txn.mutable_success(), txn.mutable_failure()}) {
+    for (etcdserverpb::RequestOp& op : *ops) {
+      if (op.has_request_range()) op.mutable_request_range()->set_serializable(false);
+    }
+  }
+  if (!txn.success().empty() || !txn.failure().empty() || txn.compare().empty()) return false;
+  etcdserverpb::RangeRequest& range = *txn.add_failure()->mutable_request_range();
+  range.set_key(txn.compare(0).key());
+  range.set_count_only(true);
+  return true;
+}
+
+// Returns the options for repeating a call that began at `begun`, within its timeout.
+CallOptions WithTimeLeft(CallOptions options, Micros default_timeout, Time begun) {
+  options.timeout = options.timeout.value_or(default_timeout) - (Now() - begun);
+  return options;
+}
+
 }  // namespace
 
 Client::Client(const ClientOptions& options)
@@ -86,6 +107,10 @@ void Client::RunAttempt(const Send& send, Mailbox& mailbox, const Attempt& attem
   const grpc::Status status = attempt(stubs, context, header);
   driver_.SetRunning(mailbox, nullptr);
   if (!status.ok()) return driver_.Fail(FailedBy(send, status, stubs), *token);
+  if (header.read_keys) {
+    const Status met = CheckMinRevision(send.metadata, header);
+    if (!met.ok()) return driver_.Put(Failed{send.id, send.attempt, met});
+  }
   ReadTrailer(context, "coppice-served-by", result.served.by);
   ReadTrailer(context, "coppice-served-consistency", result.served.consistency);
   ReadTrailer(context, "coppice-staleness", result.served.staleness);
@@ -94,10 +119,20 @@ void Client::RunAttempt(const Send& send, Mailbox& mailbox, const Attempt& attem
 
 Result<etcdserverpb::RangeResponse> Client::Range(const etcdserverpb::RangeRequest& request,
                                                   const CallOptions& options) {
-  return Call<etcdserverpb::RangeResponse>(
-      Kind::kRead, options, [&](const Stubs& stubs, grpc::ClientContext& context, auto& reply) {
-        return stubs.kv->Range(&context, request, &reply);
-      });
+  const auto send = [this](const etcdserverpb::RangeRequest& range, const CallOptions& how) {
+    return Call<etcdserverpb::RangeResponse>(
+        Kind::kRead, how, [&](const Stubs& stubs, grpc::ClientContext& context, auto& reply) {
+          return stubs.kv->Range(&context, range, &reply);
+        });
+  };
+  const Time begun = Now();
+  auto result = send(request, options);
+  if (!IsBehindMinRevision(result.status) || !request.serializable() || !options.retry) {
+    return result;
+  }
+  etcdserverpb::RangeRequest linearizable = request;
+  linearizable.set_serializable(false);
+  return send(linearizable, WithTimeLeft(options, options_.timeout, begun));
 }
 
 Result<etcdserverpb::PutResponse> Client::Put(const etcdserverpb::PutRequest& request,
@@ -118,11 +153,21 @@ Result<etcdserverpb::DeleteRangeResponse> Client::DeleteRange(
 
 Result<etcdserverpb::TxnResponse> Client::Txn(const etcdserverpb::TxnRequest& request,
                                               const CallOptions& options) {
-  return Call<etcdserverpb::TxnResponse>(
-      ReadsOnly(request) ? Kind::kRead : Kind::kMutation, options,
-      [&](const Stubs& stubs, grpc::ClientContext& context, auto& reply) {
-        return stubs.kv->Txn(&context, request, &reply);
-      });
+  const auto send = [this](const etcdserverpb::TxnRequest& txn, const CallOptions& how) {
+    return Call<etcdserverpb::TxnResponse>(
+        ReadsOnly(txn) ? Kind::kRead : Kind::kMutation, how,
+        [&](const Stubs& stubs, grpc::ClientContext& context, auto& reply) {
+          return stubs.kv->Txn(&context, txn, &reply);
+        });
+  };
+  const Time begun = Now();
+  auto result = send(request, options);
+  if (!IsBehindMinRevision(result.status) || !options.retry) return result;
+  etcdserverpb::TxnRequest linearizable = request;
+  const bool padded = MakeLinearizable(linearizable);
+  result = send(linearizable, WithTimeLeft(options, options_.timeout, begun));
+  if (padded) result.reply.clear_responses();
+  return result;
 }
 
 Result<etcdserverpb::CompactionResponse> Client::Compact(

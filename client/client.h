@@ -3,6 +3,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -72,6 +73,10 @@ struct Result : CallResult {
 // Reads are tried again elsewhere until they are answered or out of time. A mutation is sent again
 // only when it was certainly not done. Endpoint choice, pauses and the session are core.h's.
 //
+// etcd ignores coppice-min-revision, so the client checks the revision of each range and read-only
+// transaction itself. Range and Txn repeat one that is too old as a linearizable read. If that is
+// too old as well, or the read was made with Call, it fails with kOutOfRange.
+//
 // Given a name and password, the client logs in at its first call. When the server refuses the
 // token, it logs in again and repeats the call or resumes the watch. While authentication is
 // disabled it sends no token. A `token` or `authorization` in a call's metadata overrides all this.
@@ -99,13 +104,16 @@ class Client {
   // and runs once for each attempt.
   template <typename Reply, typename Fn>
   Result<Reply> Call(Kind kind, const CallOptions& options, Fn&& call) {
+    constexpr bool kHasKeys = std::is_same_v<Reply, etcdserverpb::RangeResponse> ||
+                              std::is_same_v<Reply, etcdserverpb::TxnResponse>;
     Result<Reply> result;
     static_cast<CallResult&>(result) =
         Run(kind, options, [&](const Stubs& stubs, grpc::ClientContext& context, ReplyHeader& out) {
           result.reply.Clear();
           grpc::Status status = call(stubs, context, result.reply);
           if constexpr (requires { result.reply.header().revision(); }) {
-            out = {result.reply.header().cluster_id(), result.reply.header().revision()};
+            out = {result.reply.header().cluster_id(), result.reply.header().revision(),
+                   kHasKeys && kind == Kind::kRead};
           }
           return status;
         });

@@ -30,7 +30,7 @@ class FakeEtcd final : public etcdserverpb::KV::Service, public etcdserverpb::Wa
   void Stop() { server_->Shutdown(std::chrono::system_clock::now()); }
   std::string endpoint() const { return "127.0.0.1:" + std::to_string(port_); }
 
-  grpc::Status Range(ServerContext* context, const etcdserverpb::RangeRequest*,
+  grpc::Status Range(ServerContext* context, const etcdserverpb::RangeRequest* request,
                      etcdserverpb::RangeResponse* reply) override {
     ++ranges;
     const std::lock_guard lock(mutex_);
@@ -39,6 +39,7 @@ class FakeEtcd final : public etcdserverpb::KV::Service, public etcdserverpb::Wa
       seen_[{name.data(), name.size()}] = {value.data(), value.size()};
     }
     FillHeader(*reply->mutable_header());
+    if (request->serializable()) reply->mutable_header()->set_revision(revision - lag);
     context->AddTrailingMetadata("coppice-served-by", "b1");
     return fail_reads;
   }
@@ -85,6 +86,7 @@ class FakeEtcd final : public etcdserverpb::KV::Service, public etcdserverpb::Wa
   }
 
   std::atomic<std::int64_t> revision{10};
+  std::atomic<std::int64_t> lag{0};  // of serializable ranges, in revisions
   std::atomic<int> ranges{0}, puts{0}, watches{0};
   grpc::Status fail_reads, fail_puts;
   std::int64_t watch_until = 0;
@@ -126,6 +128,32 @@ TEST(Client, ReadsItsOwnWritesByTheSessionsRevision) {
   EXPECT_EQ(etcd.seen("coppice-min-revision"), "c0/11");
   EXPECT_EQ(etcd.seen("coppice-consistency"), "serializable");
   EXPECT_EQ(client.session().revision(), 11);
+}
+
+TEST(Client, RepeatsAReadLinearizablyIfTheServerIgnoredTheSession) {
+  FakeEtcd etcd;
+  etcd.lag = 1;
+  Client client(InOrder({etcd.endpoint()}));
+  etcdserverpb::RangeRequest range;
+  range.set_serializable(true);
+  ASSERT_TRUE(client.Put({}).ok());
+  EXPECT_EQ(client.Range(range, {.in_session = false}).reply.header().revision(), 10);
+  EXPECT_EQ(client.Range(range, {.retry = false}).status.code(), StatusCode::kOutOfRange);
+  const auto read = client.Range(range);
+  EXPECT_TRUE(read.ok());
+  EXPECT_EQ(read.reply.header().revision(), 11);
+  EXPECT_EQ(etcd.ranges, 4);
+}
+
+TEST(Client, FailsAReadIfTheClusterLostTheSessionsRevision) {
+  FakeEtcd etcd;
+  Client client(InOrder({etcd.endpoint()}));
+  ASSERT_TRUE(client.Put({}).ok());
+  etcd.revision = 5;
+  const auto read = client.Range({});
+  EXPECT_EQ(read.outcome, Outcome::kNotDone);
+  EXPECT_EQ(read.status.code(), StatusCode::kOutOfRange);
+  EXPECT_TRUE(client.Put({}).ok());  // it was applied, so it must not be reported as failed
 }
 
 TEST(Client, PassesOverAnEndpointThatIsNotThere) {

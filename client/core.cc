@@ -43,8 +43,9 @@ void Core::On(const Begin& begin) {
   request.deadline = begin.deadline;
   request.options = begin.options;
   if (begin.kind == Kind::kWatch) {
+    const Revision seen = begin.options.in_session ? session_.revision() : 0;
     request.watch =
-        WatchResume(begin.watch_start, begin.options.in_session ? session_.revision() : 0);
+        WatchResume(begin.watch_start, std::max(seen, MinRevisionOf(begin.options.metadata)));
   }
   if (endpoints_.size() == 0 || begin.options.endpoint.value_or(0) >= endpoints_.size()) {
     return FinishWith(entry, Outcome::kNotDone,

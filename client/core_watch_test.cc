@@ -48,6 +48,13 @@ class ClientCoreWatch : public testing::Test {
   Send stream;
 };
 
+TEST_F(ClientCoreWatch, StartsAfterAMinimumRevisionThatTheServerIgnored) {
+  h.Start(Kind::kWatch, {.metadata = {{"coppice-min-revision", "20"}}});
+  stream = h.Sent();
+  Receive(Created(10));
+  EXPECT_EQ(h.Only<WatchOpened>().value_or(WatchOpened{}).revision, 20);
+}
+
 TEST_F(ClientCoreWatch, AStreamThatBreaksIsResumedAfterTheLastRevisionDelivered) {
   Begin(0);
   EXPECT_EQ(stream.watch_start, 0);

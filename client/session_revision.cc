@@ -3,7 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <charconv>
+#include <optional>
 #include <string_view>
+#include <vector>
 
 namespace coppice::client {
 namespace {
@@ -11,6 +14,7 @@ namespace {
 constexpr std::string_view kConsistency = "coppice-consistency";
 constexpr std::string_view kMaxStaleness = "coppice-max-staleness";
 constexpr std::string_view kMinRevision = "coppice-min-revision";
+constexpr std::string_view kBehindMinRevision = "the server ignored coppice-min-revision";
 
 std::string_view NameOf(ReadMode mode) {
   switch (mode) {
@@ -24,6 +28,41 @@ std::string_view NameOf(ReadMode mode) {
       return "serializable";
   }
   return "";
+}
+
+// The metadata key can be repeated, and each value can be a comma-separated list.
+std::vector<std::string_view> MinRevisionValues(const Metadata& metadata) {
+  constexpr std::string_view kSeparators = ", \t";
+  std::vector<std::string_view> values;
+  for (const auto& [name, text] : metadata) {
+    if (name != kMinRevision) continue;
+    const std::string_view list = text;
+    std::size_t begin = list.find_first_not_of(kSeparators);
+    while (begin != std::string_view::npos) {
+      const std::size_t end = list.find_first_of(kSeparators, begin);
+      values.push_back(list.substr(begin, end - begin));
+      begin = list.find_first_not_of(kSeparators, end);
+    }
+  }
+  return values;
+}
+
+template <typename Int>
+bool ParseEntireInteger(std::string_view text, int base, Int& out) {
+  const char* const end = text.data() + text.size();
+  const auto [rest, error] = std::from_chars(text.data(), end, out, base);
+  return error == std::errc() && rest == end;
+}
+
+// Parses [<cluster ID in hex>/]<revision>.
+std::optional<ReplyHeader> ParseMinRevision(std::string_view text) {
+  ReplyHeader out;
+  if (const std::size_t slash = text.find('/'); slash != std::string_view::npos) {
+    if (!ParseEntireInteger(text.substr(0, slash), 16, out.cluster_id)) return std::nullopt;
+    text.remove_prefix(slash + 1);
+  }
+  if (!ParseEntireInteger(text, 10, out.revision) || out.revision < 0) return std::nullopt;
+  return out;
 }
 
 }  // namespace
@@ -54,6 +93,40 @@ Metadata MetadataFor(const CallOptions& options, const SessionRevision& session)
   if (options.max_staleness) add(kMaxStaleness, fmt::format("{}us", *options.max_staleness));
   if (options.in_session) add(kMinRevision, session.Token());
   return out;
+}
+
+Revision MinRevisionOf(const Metadata& metadata) {
+  Revision highest = 0;
+  for (const std::string_view value : MinRevisionValues(metadata)) {
+    highest = std::max(highest, ParseMinRevision(value).value_or(ReplyHeader{}).revision);
+  }
+  return highest;
+}
+
+Status CheckMinRevision(const Metadata& sent, const ReplyHeader& header) {
+  for (const std::string_view value : MinRevisionValues(sent)) {
+    const std::optional<ReplyHeader> wanted = ParseMinRevision(value);
+    if (!wanted) {
+      return MakeStatus(
+          StatusCode::kInvalidArgument,
+          fmt::format("{}: \"{}\" is not [<cluster id in hex>/]<revision>", kMinRevision, value));
+    }
+    if (wanted->cluster_id != 0 && header.cluster_id != 0 &&
+        wanted->cluster_id != header.cluster_id) {
+      return MakeStatus(StatusCode::kFailedPrecondition, "etcdserver: cluster ID mismatch");
+    }
+    if (header.revision < wanted->revision) {
+      return MakeStatus(StatusCode::kOutOfRange,
+                        fmt::format("{}: it answered at revision {}, but the read needs {}",
+                                    kBehindMinRevision, header.revision, wanted->revision));
+    }
+  }
+  return OkStatus();
+}
+
+bool IsBehindMinRevision(const Status& status) {
+  return status.code() == StatusCode::kOutOfRange &&
+         MessageOf(status).starts_with(kBehindMinRevision);
 }
 
 }  // namespace coppice::client

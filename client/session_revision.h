@@ -30,4 +30,15 @@ class SessionRevision {
 // The metadata of one attempt.
 Metadata MetadataFor(const CallOptions& options, const SessionRevision& session);
 
+// Returns the highest coppice-min-revision in `metadata`, or 0. Malformed values count as 0.
+Revision MinRevisionOf(const Metadata& metadata);
+
+// Checks the reply to a read of keys against the coppice-min-revision that was sent with it,
+// because etcd ignores that metadata. Fails as Coppice would have: with kOutOfRange if the reply is
+// older, kFailedPrecondition if it is another cluster's, and kInvalidArgument for a malformed
+// value.
+Status CheckMinRevision(const Metadata& sent, const ReplyHeader& header);
+// Whether CheckMinRevision returned `status` because the reply was older.
+bool IsBehindMinRevision(const Status& status);
+
 }  // namespace coppice::client

@@ -64,5 +64,36 @@ TEST(MetadataFor, WhatIsGivenByNameWins) {
   EXPECT_EQ(MetadataFor(options, session), options.metadata);
 }
 
+StatusCode CodeOfCheck(const std::string& min_revision, const ReplyHeader& header) {
+  return CheckMinRevision({{"token", "t"}, {"coppice-min-revision", min_revision}}, header).code();
+}
+
+TEST(CheckMinRevision, AcceptsAReplyAtOrAfterTheMinimum) {
+  EXPECT_TRUE(CheckMinRevision({}, {0x2a, 1}).ok());
+  for (const char* value : {"0", "7", "2a/7", "3, 2a/7,"}) {
+    EXPECT_EQ(CodeOfCheck(value, {0x2a, 7}), StatusCode::kOk) << value;
+  }
+}
+
+TEST(CheckMinRevision, RefusesAnOlderReply) {
+  for (const char* value : {"8", "2a/8", "3,8"}) {
+    EXPECT_TRUE(IsBehindMinRevision(CheckMinRevision({{"coppice-min-revision", value}}, {0x2a, 7})))
+        << value;
+  }
+  EXPECT_FALSE(IsBehindMinRevision(MakeStatus(StatusCode::kOutOfRange, "compacted")));
+}
+
+TEST(CheckMinRevision, RefusesAnotherClusterAndMalformedValues) {
+  EXPECT_EQ(CodeOfCheck("2b/1", {0x2a, 7}), StatusCode::kFailedPrecondition);
+  for (const char* value : {"seven", "-1", "2a/", "/7", "99999999999999999999"}) {
+    EXPECT_EQ(CodeOfCheck(value, {0x2a, 7}), StatusCode::kInvalidArgument) << value;
+  }
+}
+
+TEST(MinRevisionOf, IsTheHighestValue) {
+  EXPECT_EQ(MinRevisionOf({{"other", "99"}}), 0);
+  EXPECT_EQ(MinRevisionOf({{"coppice-min-revision", "2a/9,x"}, {"coppice-min-revision", "4"}}), 9);
+}
+
 }  // namespace
 }  // namespace coppice::client

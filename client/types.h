@@ -51,6 +51,7 @@ struct CallOptions {
 struct ReplyHeader {
   std::uint64_t cluster_id = 0;
   Revision revision = 0;
+  bool read_keys = false;  // the reply has keys as of `revision`, so it must meet the minimum
 };
 
 // A WatchResponse without its events.
