@@ -1,0 +1,201 @@
+package coppice
+
+import (
+	"context"
+	"io"
+
+	"github.com/golang/protobuf/proto" // It handles both etcd 3.5's gogo messages and later ones.
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+)
+
+const rangeStreamMethod = "/etcdserverpb.KV/RangeStream"
+
+func (s *Session) unary(ctx context.Context, method string, request, response any, conn *grpc.ClientConn,
+	invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
+	if !isRead(request) {
+		err := invoke(ctx, method, request, response, conn, options...)
+		if err == nil {
+			s.observe(headerOf(response))
+		}
+		return err
+	}
+	strict, err := checkChoice(ctx)
+	if err != nil {
+		return err
+	}
+	minimum := s.minimum(ctx)
+	ctx = metadata.AppendToOutgoingContext(ctx, minRevisionKey, minimum.token())
+	var trailer metadata.MD
+	options = append([]grpc.CallOption{grpc.Trailer(&trailer)}, options...)
+	send := func(request any) error { return invoke(ctx, method, request, response, conn, options...) }
+
+	if strict {
+		request = withoutSerializable(request)
+	}
+	if err := send(request); err != nil {
+		return err
+	}
+	// A member of etcd that lags catches up for a linearizable read.
+	stale := minimum.check(headerOf(response))
+	if status.Code(stale) == codes.OutOfRange || (strict && len(trailer[servedByKey]) == 0 && onlyCompares(request)) {
+		if err := sendLinearizable(request, response, send); err != nil {
+			return err
+		}
+		stale = minimum.check(headerOf(response))
+	}
+	if stale != nil {
+		return stale
+	}
+	s.observe(headerOf(response))
+	record(ctx, headerOf(response), trailer)
+	return nil
+}
+
+func (s *Session) stream(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string,
+	open grpc.Streamer, options ...grpc.CallOption) (grpc.ClientStream, error) {
+	if method != rangeStreamMethod {
+		stream, err := open(ctx, desc, conn, method, options...)
+		if err != nil {
+			return nil, err
+		}
+		return &observedStream{stream, s}, nil
+	}
+	strict, err := checkChoice(ctx)
+	if err != nil {
+		return nil, err
+	}
+	minimum := s.minimum(ctx)
+	stream, err := open(metadata.AppendToOutgoingContext(ctx, minRevisionKey, minimum.token()),
+		desc, conn, method, options...)
+	if err != nil {
+		return nil, err
+	}
+	return &rangeStream{observedStream: observedStream{stream, s}, ctx: ctx, strict: strict, minimum: minimum}, nil
+}
+
+// observedStream advances the session with each response, such as a watch event.
+type observedStream struct {
+	grpc.ClientStream
+	session *Session
+}
+
+func (o *observedStream) RecvMsg(response any) error {
+	err := o.ClientStream.RecvMsg(response)
+	if err == nil {
+		o.session.observe(headerOf(response))
+	}
+	return err
+}
+
+// rangeStream checks the read of GetStream. Only its last message has the header, so a read that
+// is too old cannot be repeated, and fails.
+type rangeStream struct {
+	observedStream
+	ctx     context.Context
+	strict  bool
+	minimum position
+	header  *etcdserverpb.ResponseHeader
+}
+
+func (r *rangeStream) SendMsg(request any) error {
+	if r.strict {
+		request = withoutSerializable(request)
+	}
+	return r.ClientStream.SendMsg(request)
+}
+
+func (r *rangeStream) RecvMsg(response any) error {
+	err := r.observedStream.RecvMsg(response)
+	if err == io.EOF {
+		record(r.ctx, r.header, r.Trailer())
+	}
+	if err != nil || headerOf(response).GetRevision() == 0 {
+		return err
+	}
+	r.header = headerOf(response)
+	return r.minimum.check(r.header)
+}
+
+// headerOf returns nil if the response has no header.
+func headerOf(response any) *etcdserverpb.ResponseHeader {
+	switch message := response.(type) {
+	case interface {
+		GetHeader() *etcdserverpb.ResponseHeader
+	}:
+		return message.GetHeader()
+	case interface {
+		GetRangeResponse() *etcdserverpb.RangeResponse
+	}:
+		return message.GetRangeResponse().GetHeader()
+	}
+	return nil
+}
+
+// rangesOf returns the ranges in a request, and whether it is a range or a read-only transaction.
+func rangesOf(request any) (ranges []*etcdserverpb.RangeRequest, readOnly bool) {
+	switch request := request.(type) {
+	case *etcdserverpb.RangeRequest:
+		return append(ranges, request), true
+	case *etcdserverpb.RequestOp:
+		if nested := request.GetRequestTxn(); nested != nil {
+			return rangesOf(nested)
+		}
+		return append(ranges, request.GetRequestRange()), request.GetRequestRange() != nil
+	case *etcdserverpb.TxnRequest:
+		for _, branch := range [][]*etcdserverpb.RequestOp{request.Success, request.Failure} {
+			for _, op := range branch {
+				more, readOnly := rangesOf(op)
+				if !readOnly {
+					return nil, false
+				}
+				ranges = append(ranges, more...)
+			}
+		}
+		return ranges, true
+	}
+	return nil, false
+}
+
+func isRead(request any) bool {
+	_, readOnly := rangesOf(request)
+	return readOnly
+}
+
+// onlyCompares reports a transaction without operations, which etcd always serves as serializable.
+func onlyCompares(request any) bool {
+	txn, ok := request.(*etcdserverpb.TxnRequest)
+	return ok && len(txn.Compare) > 0 && len(txn.Success)+len(txn.Failure) == 0
+}
+
+// withoutSerializable returns the read without etcd's serializable field. It copies before it changes.
+func withoutSerializable(request any) any {
+	ranges, _ := rangesOf(request)
+	for _, original := range ranges {
+		if original.Serializable {
+			request = proto.Clone(request.(proto.Message))
+			copies, _ := rangesOf(request)
+			for _, copied := range copies {
+				copied.Serializable = false
+			}
+			break
+		}
+	}
+	return request
+}
+
+// sendLinearizable sends a read in a form that etcd serves linearizably.
+func sendLinearizable(request, response any, send func(any) error) error {
+	if !onlyCompares(request) {
+		return send(withoutSerializable(request))
+	}
+	compare := request.(*etcdserverpb.TxnRequest).Compare
+	count := &etcdserverpb.RequestOp{Request: &etcdserverpb.RequestOp_RequestRange{
+		RequestRange: &etcdserverpb.RangeRequest{Key: compare[0].Key, CountOnly: true}}}
+	err := send(&etcdserverpb.TxnRequest{Compare: compare, Failure: []*etcdserverpb.RequestOp{count}})
+	response.(*etcdserverpb.TxnResponse).Responses = nil
+	return err
+}
