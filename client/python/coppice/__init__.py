@@ -1,0 +1,18 @@
+"""Adds Coppice's read consistencies and sessions to the etcd clients aetcd and etcd3.
+
+    client = coppice.attach(aetcd.Client("localhost", 2379))
+    with coppice.bounded(0.5) as reads:
+        await client.get(b"colour")
+    print(reads.served)
+
+A `with` block applies to the attached clients' reads in its thread or task, and in tasks that it creates.
+Outside any block, the listener's default applies. etcd serves all four consistencies as linearizable, except for
+a read in serializable() that also passes serializable=True.
+"""
+
+from ._attach import attach
+from ._blocks import Reads, Served, bounded, leased, linearizable, record, serializable, without_session
+from ._session import Session, SessionError
+
+__all__ = ["Reads", "Served", "Session", "SessionError", "attach", "bounded", "leased", "linearizable", "record",
+           "serializable", "without_session"]

@@ -1,0 +1,130 @@
+"""The session, and the decisions about one read. Nothing here does I/O or depends on a client library."""
+
+import copy
+import math
+import re
+import threading
+from typing import Any
+
+from ._blocks import CONSISTENCY, MAX_STALENESS, SCOPE, Metadata, Served
+
+
+class SessionError(Exception):
+    """A server that ignores the session, such as etcd, answered from older data or from another cluster."""
+
+
+class Session:
+    """Session gives its clients read-your-writes and monotonic reads, at any consistency.
+
+    It tracks the highest revision of all responses, and no later read returns an older one. It stays bound to the
+    first cluster that answers, so reads from a restored cluster fail. Threads, tasks and clients can share it.
+    """
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._cluster = 0
+        self._revision = 0
+
+    def position(self) -> tuple[int, int]:
+        """Returns the cluster ID and the highest revision seen. Both are 0 before the first response."""
+        with self._lock:
+            return self._cluster, self._revision
+
+    def observe(self, response: Any) -> Any:
+        """Advances the session to a response's header, and returns the response."""
+        with self._lock:
+            self._cluster = self._cluster or response.header.cluster_id
+            if response.header.cluster_id == self._cluster:
+                self._revision = max(self._revision, response.header.revision)
+        return response
+
+
+def ranges_of(request: Any) -> list[Any] | None:
+    """Returns the ranges of a range or read-only transaction, and None for any other request."""
+    if request.DESCRIPTOR.name == "RangeRequest":
+        return [request]
+    if request.DESCRIPTOR.name != "TxnRequest":
+        return None
+    ranges = []
+    for op in (*request.success, *request.failure):
+        kind = op.WhichOneof("request")
+        more = ranges_of(getattr(op, kind)) if kind else None
+        if more is None:
+            return None
+        ranges += more
+    return ranges
+
+
+def _values(metadata: Metadata, key: str) -> list[str]:
+    """Returns the list that a server reads from both spellings of a key."""
+    return [word for name, value in metadata if name.replace("_", "-") == key
+            for word in value.replace(",", " ").split()]
+
+
+def _seconds(staleness: str) -> float:
+    found = re.fullmatch(r"(\d+)(us|ms)", staleness)
+    return int(found[1]) / (1e6 if found[2] == "us" else 1e3) if found else math.inf
+
+
+class Read:
+    """Read prepares one read and checks its response. Send `request` with `metadata` until accept() returns True."""
+
+    def __init__(self, session: Session, request: Any, metadata: Metadata) -> None:
+        self._session, self._scope = session, SCOPE.get()
+        self._cluster, self._revision = session.position() if self._scope.in_session else (0, 0)
+        if self._scope.choice:  # It replaces the client's own, and keeps the rest, such as the login token.
+            kept = [pair for pair in metadata if pair[0].replace("_", "-") not in (CONSISTENCY, MAX_STALENESS)]
+            metadata = (*kept, *self._scope.choice)
+        consistencies = set(_values(metadata, CONSISTENCY))
+        if "bounded" in consistencies and not _values(metadata, MAX_STALENESS):
+            # Beside the minimum revision, a server would accept this and serve data of any age.
+            raise ValueError("a bounded read needs a maximum staleness; use coppice.bounded()")
+        # A minimum of 0 asks only for the trailers.
+        minimum = f"{self._cluster:x}/{self._revision}" if self._cluster else "0"
+        self.metadata = (*metadata, ("coppice-min-revision", minimum))
+        self.request = copy.deepcopy(request)
+        self._strict = bool(consistencies - {"serializable"})
+        self._repeated = self._padded = False
+        if self._strict:
+            self._clear_serializable()
+
+    def accept(self, response: Any, trailers: Metadata) -> bool:
+        """Returns False, at most once, if the read must be repeated. Raises SessionError if that cannot help."""
+        header, said = response.header, dict(trailers)
+        if self._cluster and header.cluster_id != self._cluster:
+            raise SessionError(f"the session belongs to cluster {self._cluster:x}, "
+                               f"but cluster {header.cluster_id:x} answered")
+        behind = header.revision < self._revision
+        too_weak = self._strict and "coppice-served-by" not in said and self._only_compares()
+        if (behind or too_weak) and not self._repeated:
+            self._repeat_linearizably()
+            return False
+        if behind:
+            raise SessionError(f"the session has seen revision {self._revision}, "
+                               f"but the server answered at revision {header.revision}")
+        if self._padded:
+            del response.responses[:]
+        self._session.observe(response)
+        served = Served(said.get("coppice-served-by", f"{header.member_id:x}"), said.get("coppice-served-consistency"),
+                        _seconds(said.get("coppice-staleness", "")))
+        for reads in self._scope.recorders:
+            reads.served = served
+        return True
+
+    def _only_compares(self) -> bool:
+        """Whether this is a transaction without operations, which etcd always serves as serializable."""
+        txn = self.request
+        return bool(txn.DESCRIPTOR.name == "TxnRequest" and txn.compare and not txn.success and not txn.failure)
+
+    def _clear_serializable(self) -> None:
+        for each in ranges_of(self.request) or ():
+            each.serializable = False
+
+    def _repeat_linearizably(self) -> None:
+        """etcd ignores the minimum revision, but a member that lags catches up for a linearizable read."""
+        self._repeated = True
+        self._clear_serializable()
+        if self._only_compares():
+            self._padded = True
+            count = self.request.failure.add().request_range
+            count.key, count.count_only = self.request.compare[0].key, True
