@@ -69,8 +69,8 @@ jobs:
         if: matrix.part == 'consumers'
         run: |
           apt-get install -y --no-install-recommends default-jdk-headless maven
-          micromamba create --yes --prefix /opt/clients --override-channels --channel conda-forge go-nocgo rust
-          ln -s /opt/clients/bin/go /opt/clients/bin/cargo /opt/clients/bin/rustc /usr/local/bin/
+          micromamba create --yes --prefix /opt/clients --override-channels --channel conda-forge go-nocgo rust nodejs
+          ln -s /opt/clients/bin/{go,cargo,rustc,node,npm} /usr/local/bin/
       - name: Let the suites create cgroups
         if: github.event_name == 'schedule'
         # A cgroup that has processes cannot pass controllers to its children.

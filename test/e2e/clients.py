@@ -18,7 +18,6 @@ import tempfile
 import harness
 from support import auth_cluster
 from support.auth_client import password_of
-from support.docs_pages import Page
 from support.relayed import relayed
 
 CLIENTS = os.path.join(harness.ROOT, "test", "clients")
@@ -164,17 +163,6 @@ def run_with_connection_age(command):
         run("env", "AGING_SECONDS=5", *command, cluster.node("p1").client)
 
 
-def run_manual_example(module, endpoint):
-    """Runs the Go program of clients.md in a module that already has its dependencies."""
-    page = Page("docs/using/clients.md")
-    os.mkdir(os.path.join(module, "manual"))
-    with open(os.path.join(module, "manual", "main.go"), "w", encoding="utf-8") as file:
-        file.write(page.code("go")[0])
-    done = subprocess.run(["go", "run", "./manual", endpoint], cwd=module, capture_output=True, text=True,
-                          timeout=BUILD_S, check=False, env=environment())
-    assert done.stdout == page.code("text")[0], (done.stdout + done.stderr)[-3000:]
-
-
 def main():
     results, modes, systems = harness.Results(), chosen("plain", "auth"), auth_cluster.systems()
     with tempfile.TemporaryDirectory() as folder:
@@ -185,9 +173,6 @@ def main():
                     run_old_go(results, folder, cluster.node("p1").client)
                 for name, command in programs.items():
                     results.case(name, run, *command, cluster.node("p1").client)
-                    if name.startswith("Go"):
-                        results.case("Go: the manual's program", run_manual_example, os.path.join(folder, "go"),
-                                     cluster.node("v1").client)
             for name, command in programs.items():
                 if name != "etcdctl":
                     results.case(f"{name}, while connections are retired", run_with_connection_age, command)

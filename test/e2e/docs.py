@@ -25,7 +25,8 @@ NOT_RUN = {
     "deploy/test.sh": "runs this test",
     "test/e2e/docs": "this test and docs_text.py",
     "cmake": "covered by the build step of deploy/test.sh",
-    "go ": "clients.py builds and runs the program",
+    **dict.fromkeys(("go ", "export GOPRIVATE", "pip ", "python3 main.py", "npm ", "node "),
+                    "client_packages.py installs the packages and runs the programs"),
     "mkdocs": "covered by the docs step",
     "build-mutants/bin/coppice-sim-mutants": "covered by the mutants step",
     "build/bin/coppice-sim --seeds": "covered by the sim step",
@@ -90,9 +91,9 @@ def one_voter(block, shell):
     assert "bounded" in shell.run("coppicectl --endpoints=localhost:2481 get colour --show-served"), "the default"
     response = shell.run_all(block("clients", "curl"))
     assert '"kvs"' in response and "bounded" in response, response
-    for python in Page("docs/using/clients.md").code("python"):
-        command = ["env", f"PYTHONPATH={ROOT}/client/examples/python", "/usr/bin/python3", "-c", python]
-        assert "blue" in shell.run(shlex.join(command)), "the Python example prints the value"
+    python, = (code for code in Page("docs/using/clients.md").code("python") if "import etcd3" in code)
+    command = ["env", f"PYTHONPATH={ROOT}/client/python", "/usr/bin/python3", "-c", python]
+    assert "blue" in shell.run(shlex.join(command)), "the Python example prints the value"
 
     assert "services/web" in shell.run_all(block("leases-and-locks", "lease grant")), "the lease has its key"
     assert "locked" in shell.run_all(block("leases-and-locks", "lock")), "the command runs under the lock"

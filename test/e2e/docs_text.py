@@ -19,7 +19,7 @@ NOT_A_MESSAGE = re.compile(
     r"|--\S+( \S+)?( --.*)?$"  # flags and their values
     r"|kubectl \w+$"
     r"|server \w+ [\d.:]+$"  # HAProxy configuration
-    r"|\w+\(|\w+ - \w+$")  # expressions
+    r"|[\w.]+\(|\w+ - \w+$")  # expressions
 
 
 @functools.cache

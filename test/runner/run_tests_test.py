@@ -76,6 +76,8 @@ class SelectionTest(unittest.TestCase):
         self.assertIn(["attach.py", "3.5"], in_ci)
         self.assertIn(["clients.py", "python", "etcdctl", "go", "old_go", "java", "rust"], in_all)
         self.assertIn(["clients.py", "python"], in_ci)
+        self.assertIn(["client_packages.py"], in_ci)
+        self.assertIn(["client_packages.py", "install"], in_all)
         self.assertNotIn(["patroni.py"], in_ci)
         self.assertLessEqual({"attach.py", "chaos.py", "conformance.py", "docs.py", "old_data.py", "../soak/soak.py"},
                              {suite[0] for suite in in_ci})

@@ -184,7 +184,7 @@ def end_to_end_long(step: Step) -> None:
 
 
 def consumers(step: Step) -> None:
-    """Patroni, and the Go, Java and Rust clients"""
+    """Patroni, the Go, Java and Rust clients, and installing our client packages"""
     compile_programs(step)
     for suite in suites.CONSUMERS:  # one at a time, because the clients' suite runs compilers
         suites.run(step, [suite])

@@ -23,7 +23,8 @@ HEAVY = [["chaos.py"], ["ctl.py"], ["ctl_auth.py"], ["watch_scale.py", "stalled"
          ["cluster_choice.py", "long"], ["kept_stores.py", "long"], ["peer_urls.py", "long"],
          ["snapshot_transfer.py", "long"]]
 # CI leaves these to the step `consumers`: they need PostgreSQL, or download and compile client libraries.
-CONSUMERS = [["clients.py", "python", "etcdctl", "go", "old_go", "java", "rust"], ["patroni.py"]]
+CONSUMERS = [["clients.py", "python", "etcdctl", "go", "old_go", "java", "rust"],
+             ["client_packages.py", "install"], ["patroni.py"]]
 # CI leaves these to the step `deployment`: they are slow, or need packaging tools, Kubernetes, Prometheus or a browser.
 DEPLOYMENT: list[list[str]] = [
     ["helm.py"],
@@ -47,7 +48,8 @@ CI_ARGUMENTS = {"clients.py": ["python"], "chaos.py": ["kill-points", "partition
 # These start first, so that the step does not end with one long suite running alone.
 LONGEST = {"attach.py", "auth_table.py", "chaos.py", "conformance.py", "docs.py", "old_data.py"}
 # Chaos expects elections and should see real syncs. Consumers run programs from their folders, as do CONTAINERS.
-ON_DISK = {"chaos.py", "clients.py", "containers.py", "packages.py", "patroni.py", "scale_out_hosts.py"}
+ON_DISK = {"chaos.py", "client_packages.py", "clients.py", "containers.py", "packages.py", "patroni.py",
+           "scale_out_hosts.py"}
 # These mostly wait, so CI gives them a lane of their own.
 WAITING = [["../soak/soak.py", "--minutes", "3", "--keys", "20000", "--seed", "1"], ["../soak/self_test.py"],
            ["rejoin.py"], ["degraded.py"]]

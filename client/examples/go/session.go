@@ -1,5 +1,8 @@
 // Package session gives etcd's Go client read-your-writes and monotonic reads on Coppice, at any
 // consistency. Copy this file into your program.
+//
+// Prefer the module in client/go. It also chooses consistencies, refuses a bounded read without a
+// bound, and keeps its session with etcd. See docs/using/clients.md.
 package session
 
 import (

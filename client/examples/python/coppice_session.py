@@ -1,4 +1,8 @@
-"""Gives python-etcd3 read-your-writes and monotonic reads on Coppice. Copy this file into your program."""
+"""Gives python-etcd3 read-your-writes and monotonic reads on Coppice. Copy this file into your program.
+
+Prefer the package in client/python. It also supports aetcd, chooses consistencies, refuses a bounded read without a
+bound, and keeps its session with etcd. See docs/using/clients.md.
+"""
 
 import threading
 from collections.abc import Iterator

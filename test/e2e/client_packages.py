@@ -1,0 +1,241 @@
+#!/usr/bin/python3
+"""Tests the Go and Python packages and coppicectl's minimum revision, on Coppice and on etcd, with TLS and a login.
+
+  test/e2e/client_packages.py            with the etcd clients of Debian and of client/go/go.mod
+  test/e2e/client_packages.py install    follows the manual in empty folders, with today's clients from the registries
+"""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import textwrap
+from pathlib import Path
+
+import harness
+from support import lagging
+from support.docs_pages import ROOT, Page
+
+MANUAL = Page("docs/using/clients.md")
+PYTHON_TESTS = ROOT / "test/clients/python_package.py"
+# The module has the soak client's versions, so with these settings the two share Go's build cache.
+GO_SETTINGS = {"CGO_ENABLED": "0", "GOFLAGS": "-buildvcs=false", "GOTOOLCHAIN": "local"}
+LATEST_GO_CLIENT_NEEDS = (1, 26)
+MANUAL_PROXIES = "10.0.2.1:2379 10.0.2.2:2379"
+README_PROGRAM = """package main
+import ("context"; "fmt"; "os"; "time"; "coppice.example/coppice"; clientv3 "go.etcd.io/etcd/client/v3")
+func main() {{
+ctx, proxies := context.Background(), os.Args[1:]
+{}if err != nil {{ panic(err) }}
+}}
+"""
+
+
+class Rig:
+    """Rig runs shell commands with the clusters' environment."""
+
+    def __init__(self, coppice, etcd, etcd_link, variables):
+        self.coppice, self.etcd, self.etcd_link = coppice, etcd, etcd_link
+        self.environment = {**os.environ, **GO_SETTINGS, **variables, "COPPICE": str(ROOT)}
+        self.proxies = [coppice.node(name).client for name in ("p1", "p2")]
+        self.tls_proxies = [coppice.tls_address(name) for name in ("p1", "p2")]
+
+    def run(self, folder, script, **variables):
+        done = subprocess.run(["bash", "-ec", script], cwd=folder, env={**self.environment, **variables}, text=True,
+                              capture_output=True, timeout=1200, check=False)
+        assert done.returncode == 0, f"{script}\n{(done.stdout + done.stderr)[-4000:]}"
+        return done.stdout
+
+    def copy_certificates(self, folder):
+        for name, variable in (("ca.crt", "APP_CA"), ("app.crt", "APP_CERT"), ("app.key", "APP_KEY")):
+            shutil.copy(self.environment[variable], folder / name)
+
+
+def snippet(language, text):
+    return next(code for code in MANUAL.code(language) if text in code)
+
+
+def replaced(text, old, new):
+    assert old in text, f"the manual no longer has `{old}`"
+    return text.replace(old, new, 1)
+
+
+def require(program):
+    if not shutil.which(program):
+        raise harness.Skip(f"there is no {program}")
+
+
+def require_latest_go(rig):
+    require("go")
+    if tuple(map(int, re.search(r"go(\d+)\.(\d+)", rig.run(ROOT, "go version")).groups())) < LATEST_GO_CLIENT_NEEDS:
+        raise harness.Skip("go is too old for etcd's latest client")
+
+
+def check_output(output):
+    """Each read of the manual's program must see the write before it, at the consistency that the manual shows."""
+    def columns(text):
+        return [line.split()[:2] for line in text.splitlines()]
+    assert columns(output) == columns(snippet("text", "serializable")), output
+
+
+def run_go_tests(rig, module):
+    rig.run(module, "go test -count=1 -vet=off -timeout=5m -parallel=8")
+
+
+def go_package_passes_its_tests(rig):
+    require("go")
+    run_go_tests(rig, ROOT / "client/go")
+
+
+def python_package_passes_its_tests(rig):
+    # The cases mostly wait for a lagging node, so the two classes run at once.
+    rig.run(ROOT, f"printf '%s\\n' OnCoppice OnEtcd | xargs -P2 -n1 /usr/bin/python3 {PYTHON_TESTS} etcd3",
+            PYTHONPATH=str(ROOT / "client/python"))
+
+
+def coppicectl_enforces_the_minimum_revision_at_etcd(rig):
+    tool, variables = rig.coppice.coppicectl(), rig.environment
+    flags = rig.etcd.client_ca.client_flags("root")  # a login with a password would wait for the lagging member
+    current, behind = variables["ETCD_CURRENT"], variables["ETCD_LAGGING"]
+    get, comparison = ["get", "/app/ctl", "--consistency=s"], 'value("/app/ctl") = "first"\n\n\n\n'
+
+    def put(value):
+        return f"--min-revision={tool.json(current, *flags, 'put', '/app/ctl', value)['header']['revision']}"
+
+    rig.etcd_link.delay_s = 0.25  # longer than coppicectl takes to start
+    try:
+        assert "first" in tool(behind, *flags, *get, put("first")), "the get missed the write"
+        assert tool(behind, *flags, "txn", put("second"), stdin=comparison).split() == ["FAILURE"]
+    finally:
+        rig.etcd_link.delay_s = lagging.LAG_S
+    for minimum, message in (("99999999", "but the read needs 99999999"), ("1/1", "cluster ID mismatch"),
+                             ("latest", "is not")):
+        assert message in tool.fails(behind, *flags, *get, f"--min-revision={minimum}"), minimum
+    assert "needs 99999999" in tool.fails(behind, *flags, "txn", "--min-revision=99999999", stdin=comparison)
+
+
+def commit_packages(folder):
+    """Makes a git repository of the packages, and returns the variables that lead the manual's commands to it."""
+    clone, path = folder / "coppice.git", "coppice.example/clone.git"
+    for package in ("client/go", "client/python"):
+        shutil.copytree(ROOT / package, clone / package, ignore=shutil.ignore_patterns("__pycache__"))
+    subprocess.run("git init -qb main && git add . && git -c user.name=test -c user.email=test commit -qm packages",
+                   shell=True, cwd=clone, check=True)
+    # Go takes only a path with a host name. Git maps that to the folder, and may use no other protocol.
+    return {"COPPICE_GIT_URL": f"file://localhost{clone}", "COPPICE_GIT_PATH": path, "GIT_ALLOW_PROTOCOL": "file",
+            "GIT_CONFIG_COUNT": "2", "GIT_CONFIG_KEY_0": f"url.file://{clone}.insteadOf",
+            "GIT_CONFIG_VALUE_0": f"https://{path.removesuffix('.git')}",
+            "GIT_CONFIG_KEY_1": "url.file://.insteadOf", "GIT_CONFIG_VALUE_1": "file://localhost"}
+
+
+def run_go_manual(rig, folder, source):
+    require_latest_go(rig)
+    program, command = snippet("go", "package main"), snippet("sh", "go run")
+    (folder / "main.go").write_text(program)
+    rig.run(folder, snippet("sh", f"coppice.example/coppice={source}/"))
+    check_output(rig.run(folder, replaced(command, MANUAL_PROXIES, " ".join(rig.proxies))))
+
+    program = replaced(program, "\tclientv3 ", '\t"go.etcd.io/etcd/client/pkg/v3/transport"\n\tclientv3 ')
+    (folder / "main.go").write_text(replaced(program, "\tclient, err :=", snippet("go", "TLSInfo") + "client, err :="))
+    rig.copy_certificates(folder)
+    check_output(rig.run(folder, "go run . " + " ".join(f"https://{proxy}" for proxy in rig.tls_proxies)))
+
+
+def go_program_installs_from_a_checkout(rig, folder):
+    run_go_manual(rig, folder, "$COPPICE")
+    (folder / "main.go").write_text(README_PROGRAM.format(*Page("README.md").code("go")))
+    with harness.coppice(1, 0, 2) as cluster:
+        output = rig.run(folder, f"go run . {cluster.node('p1').client} {cluster.node('p2').client}")
+    assert re.fullmatch(r"green [0-9a-f]+ \S+s\n", output), output
+
+
+def go_program_installs_from_git(rig, folder):
+    run_go_manual(rig, folder, "$COPPICE_GIT_PATH")
+
+
+def go_package_passes_its_tests_with_newer_clients(rig, folder):
+    require_latest_go(rig)
+    for version in ("v3.6", "latest"):
+        module = shutil.copytree(ROOT / "client/go", folder / version)
+        rig.run(module, f"go get -t . go.etcd.io/etcd/client/v3@{version} && go mod tidy")
+        run_go_tests(rig, module)
+
+
+def in_new_venv(rig, folder, install):
+    """Returns a function that runs a script in a new virtual environment, in which `install` has run."""
+    def run(script):
+        return rig.run(folder, ". venv/bin/activate\n" + script)
+    rig.run(folder, "/usr/bin/python3 -m venv venv")
+    run(install)
+    return run
+
+
+def run_python_manual(rig, folder, source):
+    run = in_new_venv(rig, folder, snippet("sh", source))
+    program, command = snippet("python", "import aetcd"), snippet("sh", "main.py")
+    (folder / "main.py").write_text(program)
+    check_output(run(replaced(command, MANUAL_PROXIES, " ".join(rig.proxies))))
+
+    plain = re.search(r" +return coppice.attach.*\n", program)[0]
+    secure = replaced(program, plain, textwrap.indent(snippet("python", "tls="), "    "))
+    (folder / "secure.py").write_text("import grpc, pathlib\n" + secure)
+    rig.copy_certificates(folder)
+    check_output(run("python3 secure.py " + " ".join(rig.tls_proxies)))
+    return run
+
+
+def python_program_installs_from_a_checkout(rig, folder):
+    run = run_python_manual(rig, folder, "$COPPICE/client/python")
+    run(f"python3 {PYTHON_TESTS} aetcd")
+    # The installed package's types must reach its users.
+    (folder / "mistake.py").write_text("import coppice\ncoppice.bounded()  # type: ignore[call-arg]\n")
+    run("/usr/bin/python3 -m mypy --strict --python-executable=venv/bin/python3 mistake.py")
+
+
+def python_program_installs_from_git(rig, folder):
+    run_python_manual(rig, folder, "git+$COPPICE_GIT_URL")
+
+
+def python_package_passes_its_tests_with_etcd3_from_pip(rig, folder):
+    run = in_new_venv(rig, folder, replaced(snippet("sh", "$COPPICE/client/python"), "[aetcd]", "[etcd3]"))
+    run(f"python3 {PYTHON_TESTS} etcd3")
+
+
+def node_recipe_leaves_plain_reads_alone(rig, folder):
+    require("npm")
+    rig.run(folder, "echo {} > package.json\n" + snippet("sh", "npm install"))
+    program = snippet("js", "Etcd3")
+    command = replaced(snippet("sh", "main.mjs"), "localhost:2379", rig.coppice.node("v1").client)
+    checked = replaced(program, "client.close();", (ROOT / "test/clients/node_checks.mjs").read_text())
+    for text in (program, checked):
+        (folder / "main.mjs").write_text(text)
+        assert rig.run(folder, command) == "green\n"
+    (folder / "main.mjs").write_text(replaced(checked, ".clone()", ""))
+    assert "an earlier read's metadata" in rig.run(folder, f"! {command.strip()} 2>&1"), "the copy is not needed"
+
+
+def in_an_empty_folder(case, rig):
+    with tempfile.TemporaryDirectory() as folder:
+        case(rig, Path(folder))
+
+
+def main():
+    results = harness.Results()
+    with lagging.clusters() as started, tempfile.TemporaryDirectory() as folder:
+        rig = Rig(*started)
+        if "install" in sys.argv[1:]:
+            rig.environment |= commit_packages(Path(folder))
+            results.each((python_program_installs_from_a_checkout, python_program_installs_from_git,
+                          python_package_passes_its_tests_with_etcd3_from_pip, node_recipe_leaves_plain_reads_alone,
+                          go_program_installs_from_a_checkout, go_program_installs_from_git,
+                          go_package_passes_its_tests_with_newer_clients), rig, through=in_an_empty_folder)
+        else:
+            results.each((go_package_passes_its_tests, python_package_passes_its_tests,
+                          coppicectl_enforces_the_minimum_revision_at_etcd), rig)
+    return results.close()
+
+
+if __name__ == "__main__":
+    harness.finish(main())
