@@ -188,6 +188,10 @@ def run_python_manual(rig, folder, source):
 
 def python_program_installs_from_a_checkout(rig, folder):
     run = run_python_manual(rig, folder, "$COPPICE/client/python")
+    unshared = replaced(snippet("python", "import aetcd"), "attach(client, session)", "attach(client)")
+    (folder / "unshared.py").write_text(unshared)
+    outputs = (run("python3 unshared.py " + " ".join(rig.proxies)) for _ in range(10))
+    assert any("3 serializable" not in output for output in outputs), "the second proxy does not lag"
     run(f"python3 {PYTHON_TESTS} aetcd")
     # The installed package's types must reach its users.
     (folder / "mistake.py").write_text("import coppice\ncoppice.bounded()  # type: ignore[call-arg]\n")

@@ -62,6 +62,7 @@ def clusters():
                                  "read-lease", "add", LEASED_PREFIX)
             leader, follower = harness.leader(etcd), harness.follower(etcd)
             ours.delay("v1", "l1", LAG_S)
+            ours.delay("v1", "p2", 4 * LAG_S)  # or p2 would avoid the learner
             theirs.delay(leader, follower, LAG_S)
             certificate, key = ca.certify("client")
             yield coppice, etcd, theirs.link(leader, follower), {
