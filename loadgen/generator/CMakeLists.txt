@@ -5,16 +5,18 @@ coppice_library(loadgen_keys
   DEPS base)
 
 coppice_library(loadgen
-  SOURCES channel.cc cpu.cc engine.cc histogram.cc kube_run.cc lease_run.cc login.cc options.cc report.cc run.cc watchers.cc wire.cc
-          threads.cc workload.cc
-  DEPS checkers client_core loadgen_keys coppice_proto rpc tls io base Boost::headers)
+  SOURCES channel.cc control.cc cpu.cc effects.cc engine.cc existing_keys.cc histogram.cc kube_run.cc lease_run.cc
+          login.cc options.cc outputs.cc probe.cc read_modes.cc report.cc run.cc threads.cc watchers.cc wire.cc
+          workload.cc
+  DEPS checkers client_core loadgen_keys process_signals process_values coppice_proto rpc tls io base Boost::headers)
 
 coppice_binary(coppice-loadgen
   SOURCES main.cc
   DEPS loadgen check_log process_signals)
 
 coppice_test(loadgen_test
-  SOURCES histogram_test.cc login_test.cc report_test.cc threads_test.cc
+  SOURCES effects_test.cc histogram_test.cc login_test.cc options_test.cc read_modes_test.cc report_test.cc
+          threads_test.cc
   DEPS loadgen)
 
 # g++ 12 with sanitizers sees an uninitialized boost::optional in property_tree that is none.

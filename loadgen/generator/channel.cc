@@ -1,34 +1,17 @@
 #include "loadgen/generator/channel.h"
 
-#include <fmt/format.h>
-
+#include <algorithm>
 #include <utility>
 #include <vector>
 
 #include "client/credentials.h"
+#include "loadgen/generator/read_modes.h"
 #include "loadgen/generator/wire.h"
 
 namespace coppice::loadgen {
 namespace {
 
 constexpr Micros kRetryAfter = 50 * kMillisecond;
-constexpr std::string_view kMinRevision = "coppice-min-revision";
-
-// What a read in `mode` carries. A linearizable one is what servers do unasked.
-std::vector<rpc::Header> Metadata(const Options& options, ReadMode mode, bool in_session) {
-  std::vector<rpc::Header> metadata;
-  if (options.etcd) return metadata;
-  if (mode != ReadMode::kLinearizable) {
-    metadata.emplace_back("coppice-consistency", ModeName(mode));
-  }
-  if (mode == ReadMode::kBounded) {
-    metadata.emplace_back("coppice-max-staleness", fmt::format("{}us", options.max_staleness));
-  }
-  if (options.min_revision > 0 || in_session) {
-    metadata.emplace_back(kMinRevision, std::to_string(options.min_revision));
-  }
-  return metadata;
-}
 
 }  // namespace
 
@@ -61,14 +44,23 @@ void Channel::Connect() {
 void Channel::Prepare() {
   put_ = connection_->Prepare(options_.scenario == Scenario::kTxn ? kTxnPath : kPutPath, token_,
                               options_.timeout);
-  for (const ReadMode mode : kReadModes) {
-    const auto prepare = [&](bool in_session) {
-      std::vector<rpc::Header> metadata = Metadata(options_, mode, in_session);
+  sends_metadata_ = SendsMetadata(options_, target());
+  names_linearizable_ = MustNameLinearizable(options_, target());
+  linearizable_reads_ = 0;
+  for (std::size_t i = 0; i < get_.size(); ++i) {
+    const auto prepare = [&](bool with_revision) {
+      std::vector<rpc::Header> metadata;
+      if (sends_metadata_ && i != kUnnamed) {
+        metadata = MetadataNaming(options_, static_cast<ReadMode>(i));
+      }
+      if (sends_metadata_ && with_revision) {
+        metadata.emplace_back(kMinRevisionKey, std::to_string(options_.min_revision));
+      }
       metadata.insert(metadata.end(), token_.begin(), token_.end());
       return connection_->Prepare(kRangePath, metadata, options_.timeout);
     };
-    get_[static_cast<std::size_t>(mode)] = prepare(false);
-    get_in_session_[static_cast<std::size_t>(mode)] = prepare(true);
+    get_[i] = prepare(options_.min_revision > 0);
+    get_in_session_[i] = prepare(true);
   }
   watch_ = connection_->Prepare(kWatchPath, token_);
   authenticate_ = Login::Prepare(*connection_);
@@ -121,13 +113,16 @@ bool Channel::Put(std::string_view message, std::uint64_t tag, Observer& observe
   return connected_ && connection_->Unary(put_, message, tag, observer) >= 0;
 }
 
-bool Channel::Get(ReadMode mode, Revision session, std::string_view message, std::uint64_t tag,
+bool Channel::Get(const Read& read, std::string_view message, std::uint64_t tag,
                   Observer& observer) {
   if (!connected_) return false;
-  auto headers = get_[static_cast<std::size_t>(mode)];
-  if (session > 0) {
-    headers = get_in_session_[static_cast<std::size_t>(mode)];
-    connection_->Set(headers, kMinRevision, std::to_string(session));
+  const bool unnamed = read.mode == ReadMode::kLinearizable && !names_linearizable_ && !read.named;
+  const std::size_t index = unnamed ? kUnnamed : static_cast<std::size_t>(read.mode);
+  auto headers = get_[index];
+  if (sends_metadata_ && (read.session > 0 || (unnamed && IsAudited(++linearizable_reads_)))) {
+    headers = get_in_session_[index];
+    connection_->Set(headers, kMinRevisionKey,
+                     std::to_string(std::max(read.session, options_.min_revision)));
   }
   return connection_->Unary(headers, message, tag, observer) >= 0;
 }

@@ -18,6 +18,11 @@ class Channel {
  public:
   using Observer = rpc::ClientConnection::Observer;
   using CallHandle = rpc::ClientConnection::CallHandle;
+  struct Read {
+    ReadMode mode = ReadMode::kLinearizable;
+    Revision session = 0;  // a minimum revision besides the run's
+    bool named = false;    // name even the consistency that the probe found to be the default
+  };
 
   // `first` is the target it begins with, and selects its user. `on_state`: OK when connected, else
   // why not; outlives the channel.
@@ -34,9 +39,7 @@ class Channel {
 
   // False: not connected; nothing will be heard.
   bool Put(std::string_view message, std::uint64_t tag, Observer& observer);
-  // `session` > 0: the minimum revision, instead of the run's.
-  bool Get(ReadMode mode, Revision session, std::string_view message, std::uint64_t tag,
-           Observer& observer);
+  bool Get(const Read& read, std::string_view message, std::uint64_t tag, Observer& observer);
   CallHandle Watch(std::uint64_t tag, Observer& observer);  // -1: not connected
   void Send(CallHandle call, std::string_view message) { connection_->Send(call, message); }
   void Cancel(CallHandle call) { connection_->Cancel(call); }
@@ -46,6 +49,9 @@ class Channel {
   bool RenewToken(const Status& status);
 
  private:
+  // Templates of reads are indexed by ReadMode. This one names no consistency.
+  static constexpr std::size_t kUnnamed = kReadModes.size();
+
   void Prepare();
   void OnState(const Status& status);
   void Retry();
@@ -65,8 +71,11 @@ class Channel {
   rpc::ClientConnection::Template put_ = 0;
   rpc::ClientConnection::Template authenticate_ = 0;
   rpc::ClientConnection::Template watch_ = 0;
-  std::array<rpc::ClientConnection::Template, kReadModes.size()> get_{};
-  std::array<rpc::ClientConnection::Template, kReadModes.size()> get_in_session_{};
+  std::array<rpc::ClientConnection::Template, kUnnamed + 1> get_{};
+  std::array<rpc::ClientConnection::Template, kUnnamed + 1> get_in_session_{};
+  bool sends_metadata_ = false;
+  bool names_linearizable_ = false;
+  std::uint64_t linearizable_reads_ = 0;  // unnamed ones, on this connection
   io::Loop::TimerId retry_ = 0;
   bool connected_ = false;
 };

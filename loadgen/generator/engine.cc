@@ -4,6 +4,7 @@
 #include <cmath>
 #include <utility>
 
+#include "common/base/check.h"
 #include "loadgen/generator/wire.h"
 
 namespace coppice::loadgen {
@@ -89,6 +90,16 @@ void Engine::Stop() {
   loop_.Wake(*this, io::Loop::Phase::kCore);
 }
 
+void Engine::Abandon(const std::function<void(const Op&, const OpResult&)>& record) {
+  for (Slot& slot : slots_) {
+    if (!std::exchange(slot.in_flight, false)) continue;
+    slot.result.outcome = Outcome::kError;
+    slot.result.found = false;
+    slot.result.end = clock_.Now();
+    record(slot.op, slot.result);
+  }
+}
+
 void Engine::OnTurn(Time now) {
   if (source_ == nullptr) return;
   Time intended = now;
@@ -143,28 +154,51 @@ bool Engine::Issue(std::uint32_t index, Time intended, Time now) {
   OpResult& result = slot.result;
   result.outcome = Outcome::kOk;
   result.revision = result.mod_revision = result.min_revision = 0;
-  result.found = result.by_lease = false;
-  Channel& channel = *channels_[slot.channel];
-  const std::string range_end(op.kind == OpKind::kList ? names_.Name(op.end_key) : "");
-  const std::string_view key = names_.Name(op.key);
-  bool sent = false;
-  if (op.kind == OpKind::kPut) {
-    op.sequence = puts_.Add(intended);
-    const auto encode = options_.scenario == Scenario::kTxn ? EncodeUpdate : EncodePut;
-    encode(request_, key, values_.Make(key, op.sequence));
-    sent = channel.Put(request_, index, *this);
-  } else {
-    EncodeGet(request_, key, options_.etcd && op.mode == ReadMode::kSerializable, range_end);
-    const Revision session = result.in_session ? slot.seen : 0;
-    result.min_revision = std::max(options_.min_revision, session);
-    sent = channel.Get(op.mode, session > 0 ? result.min_revision : 0, request_, index, *this);
-  }
+  result.found = false;
+  result.served = {};
+  result.verdict = Verdict::kUnconfirmed;
+  result.values = {};
+  const bool sent = op.kind == OpKind::kPut ? SendPut(index) : SendRead(index);
+  slot.in_flight = true;
   ++in_flight_;
   if (!sent) {
     result.outcome = Outcome::kNotSent;
     OnFinish(index, MakeStatus(StatusCode::kUnavailable, "not sent"));
   }
   return true;
+}
+
+bool Engine::SendPut(std::uint32_t index) {
+  COPPICE_CHECK(!options_.existing_keys, "a run on existing keys must not write");
+  Slot& slot = slots_[index];
+  slot.op.sequence = puts_.Add(slot.op.intended);
+  const std::string_view key = names_.Name(slot.op.key);
+  const std::string_view value = values_.Make(key, slot.op.sequence);
+  slot.result.values.Add(value.size());
+  const auto encode = options_.scenario == Scenario::kTxn ? EncodeUpdate : EncodePut;
+  encode(request_, key, value);
+  return channels_[slot.channel]->Put(request_, index, *this);
+}
+
+bool Engine::SendRead(std::uint32_t index) {
+  Slot& slot = slots_[index];
+  const Op& op = slot.op;
+  const bool is_list = op.kind == OpKind::kList;
+  const std::string range_end(is_list ? Name(op.end_key) : "");
+  // The owner of existing keys can add any number of them to the range.
+  const std::uint64_t limit = is_list && options_.found ? options_.list_keys : 0;
+  // etcd's flag also goes to Coppice, so the read is serializable wherever it arrives.
+  EncodeGet(request_, Name(op.key), op.mode == ReadMode::kSerializable, range_end, limit);
+  const Revision session = slot.result.in_session ? slot.seen : 0;
+  slot.result.min_revision = std::max(options_.min_revision, session);
+  return channels_[slot.channel]->Get({op.mode, session, default_is_weaker_}, request_, index,
+                                      *this);
+}
+
+std::string_view Engine::Name(std::uint64_t key) {
+  if (!options_.found) return names_.Name(key);
+  const FoundKeys& found = *options_.found;
+  return key < found.names.size() ? found.names[key] : found.end;
 }
 
 void Engine::OnMessage(std::uint64_t tag, std::string_view message) {
@@ -174,7 +208,7 @@ void Engine::OnMessage(std::uint64_t tag, std::string_view message) {
 }
 
 void Engine::OnTrailer(std::uint64_t tag, std::string_view name, std::string_view value) {
-  if (name == "coppice-served-consistency") slots_[tag].result.by_lease = value == "leased";
+  slots_[tag].result.served.OnTrailer(name, value);
 }
 
 void Engine::Scan(Slot& slot, std::string_view message) {
@@ -195,9 +229,10 @@ void Engine::Scan(Slot& slot, std::string_view message) {
   result.revision = reply.revision;
   result.found = reply.kvs == 1;
   if (!result.found) return;
-  const std::string_view key = names_.Name(slot.op.key);
+  const std::string_view key = Name(slot.op.key);
   result.mod_revision = reply.kv.mod_revision;
-  if (reply.kv.key != key || !Values::BelongsTo(reply.kv.value, key)) {
+  result.values.Add(reply.kv.value.size());
+  if (reply.kv.key != key || !(options_.found || Values::BelongsTo(reply.kv.value, key))) {
     result.outcome = Outcome::kWrong;
   } else if (!options_.record_path.empty()) {
     slot.value_id = Values::IdOf(reply.kv.value, key);
@@ -208,14 +243,30 @@ void Engine::Scan(Slot& slot, std::string_view message) {
 void Engine::ScanList(Slot& slot, std::string_view message) {
   const Op& op = slot.op;
   std::uint64_t next = op.key;
-  std::uint64_t count = 0;
-  const bool valid = ScanListReply(message, slot.result.revision, [&](const KeyValueView& kv) {
+  const auto generated = [&](const KeyValueView& kv) {
     while (next < op.end_key && names_.Name(next) != kv.key) ++next;
-    ++count;
     return next++ < op.end_key && Values::BelongsTo(kv.value, kv.key);
+  };
+  std::string_view previous;
+  const auto existing = [&](const KeyValueView& kv) {
+    return std::exchange(previous, kv.key) < kv.key && Name(op.key) <= kv.key &&
+           kv.key < Name(op.end_key);
+  };
+  OpResult& result = slot.result;
+  const bool valid = ScanListReply(message, result.revision, [&](const KeyValueView& kv) {
+    result.values.Add(kv.value.size());
+    return options_.found ? existing(kv) : generated(kv);
   });
-  if (!valid || slot.result.revision == 0) slot.result.outcome = Outcome::kWrong;
-  slot.result.found = count == op.end_key - op.key;
+  if (!valid || result.revision == 0) result.outcome = Outcome::kWrong;
+  result.found = result.values.count >= op.end_key - op.key;
+}
+
+void Engine::CheckConsistency(Slot& slot) {
+  OpResult& result = slot.result;
+  result.verdict = Judge(slot.op.mode, result.served);
+  if (result.verdict != Verdict::kWrong) return;
+  result.outcome = Outcome::kWrong;
+  if (slot.op.mode == ReadMode::kLinearizable) default_is_weaker_ = true;
 }
 
 void Engine::OnFinish(std::uint64_t tag, const Status& status) {
@@ -229,7 +280,10 @@ void Engine::OnFinish(std::uint64_t tag, const Status& status) {
     if (result.outcome != Outcome::kNotSent) result.outcome = Outcome::kError;
   } else if (!slot.replied) {
     result.outcome = Outcome::kWrong;
+  } else if (slot.op.kind != OpKind::kPut) {
+    CheckConsistency(slot);
   }
+  slot.in_flight = false;
   slot.seen = std::max(slot.seen, result.revision);
   --in_flight_;
   listener_->OnOp(slot.op, result);

@@ -11,7 +11,9 @@
 #include "loadgen/generator/channel.h"
 #include "loadgen/generator/key_space.h"
 #include "loadgen/generator/options.h"
+#include "loadgen/generator/read_modes.h"
 #include "loadgen/generator/threads.h"
+#include "loadgen/generator/value_sizes.h"
 
 namespace coppice::loadgen {
 
@@ -38,7 +40,7 @@ class OpSource {
 enum class Outcome : std::uint8_t {
   kOk,
   kError,    // grpc-status is not OK
-  kWrong,    // a reply that cannot be: malformed, or another key's
+  kWrong,    // a reply that cannot be: malformed, another key's, or of another consistency
   kNotSent,  // certainly not executed
 };
 
@@ -51,7 +53,9 @@ struct OpResult {
   Revision min_revision = 0;  // of a read: what was asked for
   Revision revision = 0;      // of the header
   bool found = false;
-  bool by_lease = false;  // the trailer says that a read lease served it
+  ServedAs served;
+  Verdict verdict = Verdict::kUnconfirmed;  // on the consistency of a read
+  ValueSizes values;                        // read or written
   Revision mod_revision = 0;
   std::string_view value_id;  // Values::IdOf what was read
 };
@@ -77,6 +81,8 @@ class Engine final : public rpc::ClientConnection::Observer, public io::TurnTask
   // `rate` 0: closed loop.
   void Start(OpSource& source, OpListener& listener, double rate, std::function<void()> done);
   void Stop();
+  // Passes each request in flight to `record` as failed. Call it after the loop has stopped.
+  void Abandon(const std::function<void(const Op&, const OpResult&)>& record);
 
   bool AnyUsable() const;  // whether a connection takes requests
   std::uint64_t reconnects() const { return reconnects_; }
@@ -93,6 +99,7 @@ class Engine final : public rpc::ClientConnection::Observer, public io::TurnTask
     OpResult result;
     Revision seen = 0;  // by a client that keeps a session
     std::string value_id;
+    bool in_flight = false;
     bool replied = false;
   };
 
@@ -101,6 +108,10 @@ class Engine final : public rpc::ClientConnection::Observer, public io::TurnTask
   Time SendTime(Time intended) const;
   bool TakeIdle(std::uint32_t& slot);
   bool Issue(std::uint32_t slot, Time intended, Time now);
+  bool SendPut(std::uint32_t slot);
+  bool SendRead(std::uint32_t slot);
+  std::string_view Name(std::uint64_t key);  // valid until the next call
+  void CheckConsistency(Slot& slot);
   void Scan(Slot& slot, std::string_view message);
   void ScanList(Slot& slot, std::string_view message);
   void Rest(std::uint32_t slot);
@@ -119,6 +130,7 @@ class Engine final : public rpc::ClientConnection::Observer, public io::TurnTask
   std::vector<std::vector<std::uint32_t>> idle_;  // of each channel
   std::uint32_t next_channel_ = 0;
   std::string request_;
+  bool default_is_weaker_ = false;  // an audit contradicted the probe
 
   std::function<void(const Status&)> connected_;
   std::size_t connecting_ = 0;

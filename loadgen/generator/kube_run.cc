@@ -12,8 +12,10 @@
 #include "common/io/loop.h"
 #include "common/rpc/client.h"
 #include "etcd/rpc.pb.h"
+#include "loadgen/generator/control.h"
 #include "loadgen/generator/cpu.h"
 #include "loadgen/generator/login.h"
+#include "loadgen/generator/read_modes.h"
 
 namespace coppice::loadgen {
 namespace {
@@ -51,17 +53,28 @@ class Caller final : public ClientConnection::Observer {
       }
       next_ = [next, reply = std::move(reply)] { next(reply); };
     };
+    served_ = {};
     connection_.Unary(method, request.SerializeAsString(), 0, *this);
   }
 
   void OnMessage(std::uint64_t, std::string_view message) override { answer_(message); }
+  void OnTrailer(std::uint64_t, std::string_view name, std::string_view value) override {
+    served_.OnTrailer(name, value);
+  }
   void OnFinish(std::uint64_t, const Status& status) override {
     if (!status.ok()) return failure_(status);
+    if (Judge(ReadMode::kLinearizable, served_) == Verdict::kWrong) {
+      return failure_(
+          MakeStatus(StatusCode::kDataLoss, WrongConsistency(ReadMode::kLinearizable, served_)));
+    }
     if (next_) std::exchange(next_, nullptr)();
   }
 
+  bool confirmed() const { return served_.mode.has_value(); }  // the last call's consistency
+
  private:
   ClientConnection& connection_;
+  ServedAs served_;
   Failure failure_;
   Answer answer_;
   std::function<void()> next_;
@@ -107,14 +120,19 @@ class KubeRun {
     for (int i = 0; i < options_.connections; ++i) {
       auto& connection = connections_.emplace_back(std::make_unique<ClientConnection>(loop_));
       const auto token = TokenMetadata(options_, static_cast<std::size_t>(i));
-      range_ = connection->Prepare("/etcdserverpb.KV/Range", token);
+      const Endpoint& target =
+          options_.targets[static_cast<std::size_t>(i) % options_.targets.size()];
+      std::vector<rpc::Header> metadata;
+      if (MustNameLinearizable(options_, target)) {
+        metadata = MetadataNaming(options_, ReadMode::kLinearizable);
+      }
+      metadata.insert(metadata.end(), token.begin(), token.end());
+      range_ = connection->Prepare("/etcdserverpb.KV/Range", metadata);
       txn_ = connection->Prepare("/etcdserverpb.KV/Txn", token);
       put_ = connection->Prepare("/etcdserverpb.KV/Put", token);
       compact_ = connection->Prepare("/etcdserverpb.KV/Compact", token);
       grant_ = connection->Prepare("/etcdserverpb.Lease/LeaseGrant", token);
       watch_ = connection->Prepare("/etcdserverpb.Watch/Watch", token);
-      const Endpoint& target =
-          options_.targets[static_cast<std::size_t>(i) % options_.targets.size()];
       connection->Connect(
           target.host, target.port,
           [this](const Status& status) {
@@ -124,6 +142,9 @@ class KubeRun {
           options_.filter);
     }
     loop_.Run();
+    over_ = true;
+    End();
+    SummarizeWatches();
     connections_.clear();
     COPPICE_RETURN_IF_ERROR(failure_);
     return std::move(result_);
@@ -133,8 +154,10 @@ class KubeRun {
   void Fail(const Status& status) {
     if (over_) return;
     over_ = true;
-    failure_ = status.ok() ? MakeStatus(StatusCode::kUnavailable, "a stream has ended") : status;
     loop_.Stop();
+    // The signal may have reached the server too.
+    if (InterruptSignal() != 0 && status.code() != StatusCode::kDataLoss) return;
+    failure_ = status.ok() ? MakeStatus(StatusCode::kUnavailable, "a stream has ended") : status;
   }
   void Wrong(const std::string& what) { Fail(MakeStatus(StatusCode::kDataLoss, what)); }
 
@@ -142,9 +165,6 @@ class KubeRun {
     ClientConnection& connection = *connections_[callers_.size() % connections_.size()];
     return *callers_.emplace_back(
         std::make_unique<Caller>(connection, [this](const Status& status) { Fail(status); }));
-  }
-  std::string KeyOf(std::uint64_t object) const {
-    return fmt::format("{}{:02}/pod-{:08}", kRoot, object % kNamespaces, object);
   }
   pb::PutRequest PutOf(std::string key) const {
     pb::PutRequest put;
@@ -164,7 +184,7 @@ class KubeRun {
       if (++idle_ == callers_.size()) Begin();
       return;
     }
-    caller.Call<pb::PutResponse>(put_, PutOf(KeyOf(object)), [&, object](const auto& reply) {
+    caller.Call<pb::PutResponse>(put_, PutOf(KubeKey(object)), [&, object](const auto& reply) {
       known_[object] = reply.header().revision();
       newest_ = std::max(newest_, known_[object]);
       FillNext(caller);
@@ -178,7 +198,13 @@ class KubeRun {
     Compact(background);
     NewLease(NewCaller());
     AskProgress();
+    OnInterrupt(loop_, options_, [this] {
+      End();
+      loop_.RunAt(loop_.now() + kWindDownMax, [this] { loop_.Stop(); });
+    });
     loop_.RunAt(loop_.now() + options_.warmup, [this] {
+      if (stopping_) return;
+      events_before_ = WatchEvents();
       measured_since_ = loop_.Refresh();
       meter_.Begin();
       loop_.RunAt(measured_since_ + options_.duration, [this] { End(); });
@@ -224,19 +250,30 @@ class KubeRun {
     if (dice < 98) return Event(caller);
     List(caller, kRoot, 0, 0);
   }
-  void Done(Caller& caller, SeriesIndex index, Time began) {
-    if (measured_since_ > 0 && !stopping_) {
-      Series& series = result_.series[index];
-      ++series.ok;
-      series.latency.Add(clock_.Now() - began);
-    }
+  // Returns the request's series, or null if it is outside the measured time.
+  Series* Count(SeriesIndex index, Time began) {
+    if (measured_since_ == 0 || stopping_) return nullptr;
+    Series& series = result_.series[index];
+    ++series.ok;
+    series.latency.Add(clock_.Now() - began);
+    return &series;
+  }
+  void CountRead(const Caller& caller, SeriesIndex index, Time began,
+                 const pb::RangeResponse& reply) {
+    Series* series = Count(index, began);
+    if (series == nullptr) return;
+    series->confirmed += caller.confirmed();
+    for (const auto& kv : reply.kvs()) series->values.Add(kv.value().size());
+  }
+  void Written(Caller& caller, SeriesIndex index, Time began) {
+    if (Series* series = Count(index, began)) series->values.Add(options_.value_size);
     Work(caller);
   }
 
   // As the apiserver's GuaranteedUpdate: who lost the race tries again with what is there.
   void Update(Caller& caller, std::uint64_t object, Time began) {
     const Revision expected = known_[object];
-    const std::string key = KeyOf(object);
+    const std::string key = KubeKey(object);
     pb::TxnRequest txn;
     auto& compare = *txn.add_compare();
     compare.set_key(key);
@@ -251,7 +288,7 @@ class KubeRun {
         known_[object] = std::max(known_[object], revision);
         newest_ = std::max(newest_, revision);
         ++watches_[object % kNamespaces]->expected;
-        return Done(caller, kUpdate, began);
+        return Written(caller, kUpdate, began);
       }
       const auto& found = reply.responses(0).response_range();
       if (found.kvs_size() != 1 || found.kvs(0).mod_revision() <= expected) {
@@ -264,7 +301,7 @@ class KubeRun {
 
   void Get(Caller& caller, std::uint64_t object) {
     pb::RangeRequest range;
-    range.set_key(KeyOf(object));
+    range.set_key(KubeKey(object));
     range.set_limit(1);
     const Revision atleast = known_[object];
     caller.Call<pb::RangeResponse>(
@@ -272,7 +309,8 @@ class KubeRun {
           if (reply.kvs_size() != 1 || reply.kvs(0).mod_revision() < atleast) {
             return Wrong("a read is older than an update that was answered before");
           }
-          Done(caller, kGet, began);
+          CountRead(caller, kGet, began, reply);
+          Work(caller);
         });
   }
 
@@ -294,11 +332,7 @@ class KubeRun {
           if (!reply.more() && count != options_.keys) {
             return Wrong(fmt::format("a list has {} of {} objects", count, options_.keys));
           }
-          if (measured_since_ > 0 && !stopping_) {
-            Series& series = result_.series[kList];
-            ++series.ok;
-            series.latency.Add(clock_.Now() - began);
-          }
+          CountRead(caller, kList, began, reply);
           if (!reply.more()) return Work(caller);
           List(caller, last + '\0', revision == 0 ? reply.header().revision() : revision, count);
         });
@@ -308,7 +342,7 @@ class KubeRun {
     pb::PutRequest put = PutOf(fmt::format("/registry/events/{}", ++events_));
     put.set_lease(lease_);
     caller.Call<pb::PutResponse>(
-        put_, put, [&, began = clock_.Now()](const auto&) { Done(caller, kEvent, began); });
+        put_, put, [&, began = clock_.Now()](const auto&) { Written(caller, kEvent, began); });
   }
   void NewLease(Caller& caller) {
     pb::LeaseGrantRequest grant;
@@ -355,30 +389,40 @@ class KubeRun {
     });
   }
 
-  void End() {
-    result_.seconds = static_cast<double>(loop_.Refresh() - measured_since_) / 1e6;
-    result_.cpu = meter_.End();
-    stopping_ = true;
-    give_up_ = loop_.now() + kKubeCatchUpMax;
+  std::uint64_t WatchEvents() const {
+    std::uint64_t events = 0;
+    for (const auto& watched : watches_) events += watched->events;
+    return events;
   }
 
-  // Each watch must have had all updates of its namespace, once.
+  void End() {
+    if (std::exchange(stopping_, true)) return;
+    give_up_ = loop_.Refresh() + kKubeCatchUpMax;
+    if (measured_since_ == 0) return;
+    result_.seconds = static_cast<double>(loop_.now() - measured_since_) / 1e6;
+    result_.cpu = meter_.End();
+    result_.watch.events = WatchEvents() - events_before_;
+  }
+
   void AwaitWatches() {
-    WatchSummary summary;
+    const bool behind = std::any_of(watches_.begin(), watches_.end(), [this](const auto& watched) {
+      return watched->header < newest_;
+    });
+    if (!behind || loop_.Refresh() >= give_up_) return loop_.Stop();
+    loop_.RunAt(loop_.now() + 20 * kMillisecond, [this] { AwaitWatches(); });
+  }
+
+  // Each watch must have had all updates of its namespace, once. Their number is unknown while
+  // requests are in flight, as they can be after an interruption.
+  void SummarizeWatches() {
+    WatchSummary& summary = result_.watch;
     summary.watchers = watches_.size();
     for (const auto& watched : watches_) {
-      summary.events += watched->events;
       summary.repeats += watched->disorder;
       summary.behind += watched->header < newest_;
-      summary.gaps += watched->header >= newest_ && watched->events != watched->expected;
+      summary.gaps +=
+          idle_ == 0 && watched->header >= newest_ && watched->events != watched->expected;
     }
-    if (summary.behind > 0 && loop_.Refresh() < give_up_) {
-      loop_.RunAt(loop_.now() + 20 * kMillisecond, [this] { AwaitWatches(); });
-      return;
-    }
-    result_.watch = summary;
-    over_ = true;
-    loop_.Stop();
   }
 
   const Options& options_;
@@ -396,6 +440,7 @@ class KubeRun {
   std::uint64_t filled_ = 0;
   std::size_t idle_ = 0;
   std::uint64_t events_ = 0;
+  std::uint64_t events_before_ = 0;  // that watches got before the measured time
   std::int64_t lease_ = 0;
   std::int64_t compactions_ = 0;
   Revision compacted_ = 0;
@@ -408,6 +453,10 @@ class KubeRun {
 };
 
 }  // namespace
+
+std::string KubeKey(std::uint64_t object) {
+  return fmt::format("{}{:02}/pod-{:08}", kRoot, object % kNamespaces, object);
+}
 
 StatusOr<RunResult> ExecuteKube(const Options& options) {
   return std::make_unique<KubeRun>(options)->Execute();

@@ -1,5 +1,8 @@
 #pragma once
 
+#include <cstdint>
+#include <string>
+
 #include "common/base/status.h"
 #include "loadgen/generator/options.h"
 #include "loadgen/generator/report.h"
@@ -11,5 +14,7 @@ namespace coppice::loadgen {
 // that 1,000 of them share; each namespace is watched, and asked for progress ten times a second;
 // once a second what is old is compacted. `keys` objects. The first failure ends the run.
 StatusOr<RunResult> ExecuteKube(const Options& options);
+
+std::string KubeKey(std::uint64_t object);
 
 }  // namespace coppice::loadgen

@@ -11,6 +11,7 @@
 #include "common/base/rng.h"
 #include "common/io/loop.h"
 #include "common/rpc/client.h"
+#include "loadgen/generator/control.h"
 #include "loadgen/generator/cpu.h"
 #include "loadgen/generator/login.h"
 
@@ -88,6 +89,7 @@ class LeaseRun final : public ClientConnection::Observer {
 
   void Fail(const Status& status) {
     if (over_) return;
+    if (InterruptSignal() != 0) return End();  // the signal may have reached the server too
     over_ = true;
     failure_ = status.ok() ? MakeStatus(StatusCode::kUnavailable, "the stream has ended") : status;
     loop_.Stop();
@@ -102,6 +104,7 @@ class LeaseRun final : public ClientConnection::Observer {
 
   // The load itself.
   void Begin() {
+    OnInterrupt(loop_, options_, [this] { End(); });
     granting_ = !renews();
     began_ = loop_.Refresh();
     for (std::size_t place = 0; place < places_.size(); ++place) {
@@ -136,9 +139,10 @@ class LeaseRun final : public ClientConnection::Observer {
   }
 
   void End() {
-    over_ = true;
-    result_.seconds = static_cast<double>(loop_.Refresh() - measured_since_) / 1e6;
-    result_.cpu = meter_.End();
+    if (!std::exchange(over_, true) && measured_since_ > 0) {
+      result_.seconds = static_cast<double>(loop_.Refresh() - measured_since_) / 1e6;
+      result_.cpu = meter_.End();
+    }
     loop_.Stop();
   }
 

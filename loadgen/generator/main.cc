@@ -1,6 +1,7 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <cstdio>
 #include <filesystem>
 #include <fstream>
 #include <iterator>
@@ -8,8 +9,13 @@
 #include <vector>
 
 #include "common/process/signals.h"
+#include "loadgen/generator/control.h"
+#include "loadgen/generator/effects.h"
+#include "loadgen/generator/existing_keys.h"
 #include "loadgen/generator/login.h"
 #include "loadgen/generator/options.h"
+#include "loadgen/generator/outputs.h"
+#include "loadgen/generator/probe.h"
 #include "loadgen/generator/report.h"
 #include "loadgen/generator/run.h"
 #include "test/check/check.h"
@@ -17,7 +23,8 @@
 #include "test/check/surviving_log.h"
 
 // coppice-loadgen run SCENARIO | report FILE... | check FILE... [--log VOTER_DATA_DIR]
-// Exit: 0 well; 1 it could not be done, or what was checked is wrong; 2 wrong usage.
+// Exit: 0 well; 1 it could not be done, or what was checked is wrong; 2 wrong usage. An
+// interrupted run ends by its signal, after the report.
 
 namespace coppice::loadgen {
 namespace {
@@ -59,6 +66,38 @@ int RunReadScaleOut(const std::vector<std::string>& args) {
   return Fail(1, "run read-scale-out: cannot start python3, which this benchmark needs");
 }
 
+void Warn(const Options& options, const std::vector<std::string>& warnings) {
+  if (options.quiet) return;
+  for (const std::string& warning : warnings) fmt::print(stderr, "warning: {}\n", warning);
+}
+
+// Completes the options with what only the servers can tell.
+Status SetUp(Options& options) {
+  COPPICE_ASSIGN_OR_RETURN(options.tokens, LogInAll(options));
+  COPPICE_RETURN_IF_ERROR(ProbeTargets(options));
+  return options.existing_keys ? FindExistingKeys(options) : OkStatus();
+}
+
+// Writes the files first, because Ctrl-C may also have ended the reader of standard output.
+int Publish(const Options& options, const RunResult& result, Outputs& outputs) {
+  if (result.partial && result.seconds == 0) {
+    return Fail(1, "interrupted during the warm-up; nothing was measured");
+  }
+  const std::string json = ToJson(options, result);
+  const Status written = outputs.Write(json);
+  const bool print_json = options.json_path == "-";
+  fmt::print("{}", print_json ? json : TableOf(json).value());
+  std::fflush(stdout);
+  if (print_json) Warn(options, Warnings(options, result));  // the table includes them
+  if (!written.ok()) return Fail(1, MessageOf(written));
+  if (const std::uint64_t reads = result.Sum(&Series::wrong_consistency); reads > 0) {
+    return Fail(1, fmt::format("{} reads did not get the consistency that they asked for", reads));
+  }
+  if (result.ok() == 0) return Fail(1, "no request was answered");
+  if (!result.watch.clean()) return Fail(1, "watches were not served right");
+  return 0;
+}
+
 int Run(const std::vector<std::string>& args) {
   if (args.empty() || args[0] == "--help") {
     fmt::print("{}", kRunUsage);
@@ -67,25 +106,14 @@ int Run(const std::vector<std::string>& args) {
   if (args[0] == "read-scale-out") return RunReadScaleOut({args.begin() + 1, args.end()});
   auto options = ParseRun(args);
   if (!options.ok()) return Fail(2, MessageOf(options.status()));
-  auto tokens = LogInAll(*options);
-  if (!tokens.ok()) return Fail(1, MessageOf(tokens.status()));
-  options->tokens = std::move(*tokens);
-  const auto result = Execute(*options);
+  const auto outputs = Outputs::Open(*options);
+  if (!outputs.ok()) return Fail(1, MessageOf(outputs.status()));
+  if (const Status status = SetUp(*options); !status.ok()) return Fail(1, MessageOf(status));
+  Warn(*options, SetupWarnings(*options));
+  auto result = Execute(*options, (*outputs)->history());
   if (!result.ok()) return Fail(1, MessageOf(result.status()));
-  const std::string json = ToJson(*options, *result);
-  const bool print_json = options->json_path == "-";
-  if (!options->json_path.empty() && !print_json) {
-    std::ofstream out(options->json_path);
-    if (!(out << json << std::flush)) return Fail(1, "cannot write " + options->json_path);
-  }
-  fmt::print("{}", print_json ? json : TableOf(json).value());
-  if (print_json && !options->quiet) {  // the table includes them
-    for (const std::string& warning : Warnings(*options, *result))
-      fmt::print(stderr, "warning: {}\n", warning);
-  }
-  if (result->ok() == 0) return Fail(1, "no request was answered");
-  if (!result->watch.clean()) return Fail(1, "watches were not served right");
-  return 0;
+  result->partial = InterruptSignal() != 0;
+  return Publish(*options, *result, **outputs);
 }
 
 int Report(const std::vector<std::string>& files) {
@@ -148,7 +176,11 @@ int main(int argc, char** argv) {
     return 2;
   }
   const std::vector<std::string> rest(args.begin() + 1, args.end());
-  if (args[0] == "run") return Run(rest);
+  if (args[0] == "run") {
+    const int code = Run(rest);
+    if (InterruptSignal() != 0) coppice::process::ExitBySignal(InterruptSignal());
+    return code;
+  }
   if (args[0] == "report") return Report(rest);
   if (args[0] == "check") return Check(rest);
   return Fail(2, "unknown command " + args[0] + "; there are run, report and check");

@@ -8,15 +8,15 @@
 #include <iterator>
 #include <map>
 #include <optional>
-#include <set>
 
 #include "common/base/duration.h"
+#include "common/process/flags/flag_values.h"
 
 namespace coppice::loadgen {
 
 const char kRunUsage[] = R"(usage: coppice-loadgen run SCENARIO --target ADDR[,ADDR] [options]
 scenarios
-  put | range | mixed      puts, reads of single keys, both (--read-ratio)
+  put | range | mixed      puts, reads of single keys, both (--read-ratio, --list-ratio)
   txn                      puts in Kubernetes' update transaction; --watchers get all, with prev_kv
   list                     reads of --list-keys consecutive keys, each of them checked
   watch                    --watchers on --keys, written at --rate; order, gaps and repeats are checked
@@ -24,17 +24,20 @@ scenarios
   kube                     what a kube-apiserver does, on --keys objects
   read-scale-out           the headline run; `run read-scale-out --help` has its own options
 what is asked for
+  --endpoints ADDR[,ADDR]  the same as --target
   --keys N                 100000; --prefix P before each key (bench/)
-  --value-size BYTES       256
-  --list-keys N            of list: 100
+  --existing-keys          read the first --keys keys that exist under --prefix; never writes
+  --value-size SIZE        of the values written, such as 512 or 1KiB; 256
+  --list-keys N            in each list: 100
   --distribution D         uniform, zipf (0.99, scattered) or hot (one key)
   --read-ratio F           of mixed: 0.95
+  --list-ratio F           the share of its reads that are lists: 0
   --consistency M[,M]      linearizable, leased, bounded, serializable; several are used in turn
   --max-staleness D        of bounded: 500ms
   --min-revision R         coppice-min-revision of each read
   --sessions F             that part of the clients, 0 to 1, sends the highest revision that it has
                            seen as coppice-min-revision of its reads; 0
-  --etcd                   the target is a plain etcd: its serializable flag, no coppice-* metadata
+  --etcd                   send no coppice-* metadata, as etcd's clients; etcd itself is detected
   --preload                write each key once before the run
   --cacert FILE  --cert FILE  --key FILE    TLS, as etcdctl's
   --user NAME:PASSWORD     log in as this user before the run
@@ -48,7 +51,8 @@ how
   --send-interval D        with --rate: send the due requests in a batch every D, to save CPU
   --duration D  --warmup D 10s, 2s
   --operations N           send N requests and measure all, instead of warm-up and duration
-  --await-start            print "ready" once connected, and start after a line on standard input
+  --await-start            print "ready" once connected, and start after a line on standard input;
+                           a later line "stop" interrupts the run
   --timeout D              per request; none
   --seed N                 1
 watches (watch, txn, and mixed with --record)
@@ -61,6 +65,7 @@ what comes out
   --histograms             add the latency histograms to it, so that results can be merged
   --record FILE            each operation, for `coppice-loadgen check FILE`
   --quiet                  no progress lines
+Ctrl-C or SIGTERM ends the measurement early, with a report that is marked as partial.
 )";
 
 namespace {
@@ -116,7 +121,17 @@ Status SetName(std::string_view option, std::string_view text,
   return OkStatus();
 }
 
-Status SetTargets(std::string_view text, std::vector<Endpoint>& targets) {
+Status SetValueSize(const std::string& text, Options& options) {
+  auto size = ParseNumber<std::uint64_t>(text, 0, UINT64_MAX);  // a leading zero is not octal
+  if (!size) size = process::ParseSizeValue<std::uint64_t>(text);
+  if (!size || *size < 64 || *size > 1 << 20) {
+    return Bad("--value-size", text, "a size from 64 to 1MiB");
+  }
+  options.value_size = *size;
+  return OkStatus();
+}
+
+Status SetTargets(std::string_view option, std::string_view text, std::vector<Endpoint>& targets) {
   targets.clear();
   for (const std::string& part : Split(text, ',')) {
     std::string_view address = part;
@@ -127,7 +142,7 @@ Status SetTargets(std::string_view text, std::vector<Endpoint>& targets) {
     const auto port = colon == std::string_view::npos
                           ? std::nullopt
                           : ParseNumber<std::uint16_t>(address.substr(colon + 1), 1, 65535);
-    if (!port || colon == 0) return Bad("--target", part, "host:port");
+    if (!port || colon == 0) return Bad(option, part, "host:port");
     targets.push_back({std::string(address.substr(0, colon)), *port});
   }
   return OkStatus();
@@ -144,6 +159,14 @@ Status SetModes(std::string_view text, std::vector<ReadMode>& modes) {
     COPPICE_RETURN_IF_ERROR(SetName("--consistency", part, kNames, modes.emplace_back()));
   }
   return OkStatus();
+}
+
+Status SetDistribution(const std::string& text, Options& options) {
+  static const std::map<std::string_view, Distribution> kNames = {
+      {"uniform", Distribution::kUniform},
+      {"zipf", Distribution::kZipf},
+      {"hot", Distribution::kHot}};
+  return SetName("--distribution", text, kNames, options.distribution);
 }
 
 Status SetCpuOf(std::string_view text, std::vector<CpuGroup>& groups) {
@@ -200,27 +223,22 @@ const std::map<std::string_view, Setter>& Setters() {
       return OkStatus();
     });
   };
-  static const std::map<std::string_view, Distribution> kDistributions = {
-      {"uniform", Distribution::kUniform},
-      {"zipf", Distribution::kZipf},
-      {"hot", Distribution::kHot}};
   constexpr std::uint64_t kMany = 1'000'000'000;
   static const std::map<std::string_view, Setter> kSetters = {
-      {"--target", [](const auto& v, Options& o) { return SetTargets(v, o.targets); }},
+      {"--target", [](const auto& v, Options& o) { return SetTargets("--target", v, o.targets); }},
+      {"--endpoints",
+       [](const auto& v, Options& o) { return SetTargets("--endpoints", v, o.targets); }},
       {"--consistency", [](const auto& v, Options& o) { return SetModes(v, o.modes); }},
       {"--cpu-of", [](const auto& v, Options& o) { return SetCpuOf(v, o.cpu_of); }},
-      {"--distribution",
-       [](const auto& v, Options& o) {
-         return SetName("--distribution", v, kDistributions, o.distribution);
-       }},
+      {"--distribution", SetDistribution},
       {"--keys", kNumber("--keys", std::uint64_t{1}, std::uint64_t{99'999'999}, &Options::keys)},
       {"--list-keys", kNumber("--list-keys", 1, 1'000'000, &Options::list_keys)},
       {"--threads", kNumber("--threads", 1, 256, &Options::threads)},
-      {"--value-size",
-       kNumber("--value-size", std::uint64_t{64}, std::uint64_t{1 << 20}, &Options::value_size)},
+      {"--value-size", SetValueSize},
       {"--seed", kNumber("--seed", std::uint64_t{0}, kMany, &Options::seed)},
       {"--operations", kNumber("--operations", std::uint64_t{1}, kMany, &Options::operations)},
       {"--read-ratio", kNumber("--read-ratio", 0.0, 1.0, &Options::read_ratio)},
+      {"--list-ratio", kNumber("--list-ratio", 0.0, 1.0, &Options::list_ratio)},
       {"--min-revision",
        kNumber("--min-revision", std::int64_t{0}, std::int64_t{1} << 62, &Options::min_revision)},
       {"--sessions", kNumber("--sessions", 0.0, 1.0, &Options::sessions)},
@@ -251,6 +269,7 @@ const std::map<std::string_view, Setter>& Setters() {
 const std::map<std::string_view, bool Options::*>& Flags() {
   static const std::map<std::string_view, bool Options::*> kFlags = {
       {"--etcd", &Options::etcd},
+      {"--existing-keys", &Options::existing_keys},
       {"--preload", &Options::preload},
       {"--quiet", &Options::quiet},
       {"--await-start", &Options::await_start},
@@ -258,9 +277,23 @@ const std::map<std::string_view, bool Options::*>& Flags() {
   return kFlags;
 }
 
-bool UsesEngine(Scenario scenario) {
-  return scenario != Scenario::kGrant && scenario != Scenario::kKeepAlive &&
-         scenario != Scenario::kKube;
+Status ValidateKeys(const Options& options) {
+  const auto fail = [](std::string_view why) {
+    return MakeStatus(StatusCode::kInvalidArgument, why);
+  };
+  if (!options.existing_keys) {
+    if (options.prefix.empty()) return fail("--prefix: must not be empty");
+    // The key and what makes the value unique stand in the value.
+    return options.prefix.size() > 24 ? fail("--prefix: at most 24 bytes") : OkStatus();
+  }
+  if (ReadShare(options) < 1) {
+    return fail("--existing-keys never writes: use range, list, or mixed with --read-ratio 1");
+  }
+  // Watchers need --record here, and a recorded run ends with a put.
+  if (options.preload || !options.record_path.empty()) {
+    return fail("--existing-keys never writes, but --preload and --record do");
+  }
+  return OkStatus();
 }
 
 Status ValidateThreads(const Options& options) {
@@ -285,12 +318,7 @@ Status Validate(Options& options) {
     return MakeStatus(StatusCode::kInvalidArgument, why);
   };
   if (options.targets.empty()) return fail("--target ADDR[,ADDR] is required");
-  const bool extended = std::any_of(options.modes.begin(), options.modes.end(), [](ReadMode mode) {
-    return mode == ReadMode::kBounded || mode == ReadMode::kLeased;
-  });
-  if (options.etcd && (extended || options.min_revision > 0 || options.sessions > 0)) {
-    return fail("--etcd: etcd has no leased or bounded reads, --min-revision or --sessions");
-  }
+  if (options.etcd && NeedsCoppice(options)) return fail(fmt::format("--etcd: {}", kEtcdLacks));
   if ((options.await_start || options.send_interval > 0) && !UsesEngine(options.scenario)) {
     return fail(
         "--await-start and --send-interval: only with put, txn, range, mixed, list or watch");
@@ -299,9 +327,7 @@ Status Validate(Options& options) {
       (!UsesEngine(options.scenario) || options.scenario == Scenario::kWatch)) {
     return fail("--operations: only with put, txn, range, mixed or list");
   }
-  if (options.prefix.empty()) return fail("--prefix: must not be empty");
-  // The key and what makes the value unique stand in the value.
-  if (options.prefix.size() > 24) return fail("--prefix: at most 24 bytes");
+  COPPICE_RETURN_IF_ERROR(ValidateKeys(options));
   if (options.scenario == Scenario::kWatch && options.watchers == 0) options.watchers = 1000;
   if (options.scenario != Scenario::kWatch && options.scenario != Scenario::kTxn &&
       options.watchers > 0 && options.record_path.empty()) {
@@ -310,6 +336,9 @@ Status Validate(Options& options) {
   if ((options.scenario == Scenario::kWatch || options.scenario == Scenario::kList) &&
       !options.record_path.empty()) {
     return fail("--record: with put, range or mixed; there, --watchers adds watches");
+  }
+  if (ListShare(options) > 0 && !options.record_path.empty()) {
+    return fail("--record: a history cannot hold the lists of --list-ratio");
   }
   options.watch_streams = std::min(options.watch_streams, std::max(options.watchers, 1));
   options.watch_connections = std::min(options.watch_connections, options.watch_streams);
@@ -332,7 +361,7 @@ StatusOr<Options> ParseRun(const std::vector<std::string>& args) {
   Options options;
   if (args.empty()) return MakeStatus(StatusCode::kInvalidArgument, "run: the scenario is missing");
   COPPICE_RETURN_IF_ERROR(SetName("run", args[0], kScenarios, options.scenario));
-  std::set<std::string> given;
+  std::set<std::string>& given = options.given;
   for (std::size_t i = 1; i < args.size(); ++i) {
     std::string name = args[i];
     std::optional<std::string> value;
@@ -340,6 +369,7 @@ StatusOr<Options> ParseRun(const std::vector<std::string>& args) {
       value = name.substr(equals + 1);
       name.resize(equals);
     }
+    given.insert(name);
     if (const auto flag = Flags().find(name); flag != Flags().end()) {
       if (value) return Bad(name, *value, "needed: it takes no value");
       options.*flag->second = true;
@@ -353,7 +383,6 @@ StatusOr<Options> ParseRun(const std::vector<std::string>& args) {
       return MakeStatus(StatusCode::kInvalidArgument, name + ": a value is missing");
     }
     COPPICE_RETURN_IF_ERROR(setter->second(value ? *value : args[i], options));
-    given.insert(name);
   }
   for (const auto& [name, count] : {std::pair{"--connections", &options.connections},
                                     std::pair{"--watch-streams", &options.watch_streams},
@@ -370,6 +399,44 @@ StatusOr<Options> ParseRun(const std::vector<std::string>& args) {
     COPPICE_ASSIGN_OR_RETURN(options.filter, tls::MakeFilters(options.tls));
   }
   return options;
+}
+
+bool UsesEngine(Scenario scenario) {
+  return scenario != Scenario::kGrant && scenario != Scenario::kKeepAlive &&
+         scenario != Scenario::kKube;
+}
+
+double ReadShare(const Options& options) {
+  switch (options.scenario) {
+    case Scenario::kPut:
+    case Scenario::kTxn:
+    case Scenario::kWatch:
+    case Scenario::kGrant:
+    case Scenario::kKeepAlive:
+      return 0;
+    case Scenario::kRange:
+    case Scenario::kList:
+      return 1;
+    case Scenario::kKube:
+      return 0.32;  // the gets and lists of KubeRun::Work
+    case Scenario::kMixed:
+      break;
+  }
+  return options.read_ratio;
+}
+
+double ListShare(const Options& options) {
+  if (options.scenario == Scenario::kList) return 1;
+  return options.scenario == Scenario::kMixed && options.read_ratio > 0 ? options.list_ratio : 0;
+}
+
+bool MeasuresReads(const Options& options) {
+  return UsesEngine(options.scenario) && ReadShare(options) > 0;
+}
+
+bool NeedsCoppice(const Options& options) {
+  return !std::all_of(options.modes.begin(), options.modes.end(), EtcdHas) ||
+         options.min_revision > 0 || options.sessions > 0;
 }
 
 const char* ScenarioName(Scenario scenario) {

@@ -1,7 +1,10 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
+#include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "common/base/consistency.h"
@@ -25,11 +28,28 @@ enum class Scenario : std::uint8_t {
 };
 enum class Distribution : std::uint8_t { kUniform, kZipf, kHot };
 
+// What the probe found at a target; see probe.h.
+enum class TargetKind : std::uint8_t {
+  kUnknown,
+  kEtcd,         // it ignores coppice-* metadata
+  kCoppice,      // reads without metadata are linearizable
+  kWeakDefault,  // Coppice, and they may not be
+};
+
 struct Endpoint {
   std::string host;
   std::uint16_t port = 0;
+  TargetKind kind = TargetKind::kUnknown;
+  std::string probe_error{};
 
   std::string Name() const { return host + ":" + std::to_string(port); }
+};
+
+// The keys of --existing-keys; see existing_keys.h.
+struct FoundKeys {
+  std::vector<std::string> names;  // in order
+  std::string end;                 // the smallest key after them
+  std::uint64_t total = 0;         // under the prefix, including those that were not kept
 };
 
 // Processes whose CPU is counted together: one tier.
@@ -50,6 +70,7 @@ struct ThreadOffsets {
 // makes sense (docs in kRunUsage).
 struct Options {
   Scenario scenario = Scenario::kRange;
+  std::set<std::string> given;  // the options on the command line
   std::vector<Endpoint> targets;
   // Of connections by TLS: etcdctl's flags. Any of them: all connections are.
   tls::Options tls;
@@ -68,8 +89,11 @@ struct Options {
   Distribution distribution = Distribution::kUniform;
   std::string prefix = "bench/";
   std::uint64_t seed = 1;
+  bool existing_keys = false;              // implies that the run never writes
+  std::shared_ptr<const FoundKeys> found;  // from FindExistingKeys, before the run
 
   double read_ratio = 0.95;                                 // of a mixed run
+  double list_ratio = 0;                                    // of its reads
   std::vector<ReadMode> modes = {ReadMode::kLinearizable};  // reads take them in turn
   Micros max_staleness = 500 * kMillisecond;
   Revision min_revision = 0;
@@ -104,6 +128,21 @@ extern const char kRunUsage[];
 // `args` follow `run`: the scenario, then options. InvalidArgument says which is wrong and what is
 // accepted.
 StatusOr<Options> ParseRun(const std::vector<std::string>& args);
+
+// Whether the scenario runs on an Engine, with the keys of --prefix: all but the leases and kube.
+bool UsesEngine(Scenario scenario);
+double ReadShare(const Options& options);  // of the requests; it includes lists
+double ListShare(const Options& options);  // of the reads; not the pages of kube
+// Whether the load has reads that follow --consistency.
+bool MeasuresReads(const Options& options);
+
+constexpr bool EtcdHas(ReadMode mode) {
+  return mode == ReadMode::kLinearizable || mode == ReadMode::kSerializable;
+}
+// Whether the options ask for any of kEtcdLacks.
+bool NeedsCoppice(const Options& options);
+constexpr std::string_view kEtcdLacks =
+    "etcd has no leased or bounded reads, --min-revision or --sessions";
 
 const char* ScenarioName(Scenario scenario);
 const char* DistributionName(Distribution distribution);

@@ -7,6 +7,8 @@
 #include <boost/property_tree/ptree.hpp>
 #include <sstream>
 
+#include "loadgen/generator/effects.h"
+
 namespace coppice::loadgen {
 namespace {
 
@@ -28,8 +30,8 @@ double BusyShare(const RunResult& result) {
 // last batch of --send-interval.
 bool MissedRate(const Options& options, const RunResult& result) {
   const double seconds = result.seconds - static_cast<double>(options.send_interval) / kSecond;
-  return options.scenario != Scenario::kKube && static_cast<double>(result.ok()) + options.threads <
-                                                    kRateShareMin * options.rate * seconds;
+  return HasEffect(options, "--rate") && static_cast<double>(result.ok()) + options.threads <
+                                             kRateShareMin * options.rate * seconds;
 }
 
 std::string Quoted(std::string_view text) {
@@ -57,12 +59,19 @@ std::string HistogramJson(const Histogram& latency) {
   return ", \"histogram_us\": [" + out + "]";
 }
 
+std::string ValuesJson(const ValueSizes& values) {
+  return fmt::format("{{\"count\": {}, \"bytes\": {}, \"min\": {}, \"max\": {}}}", values.count,
+                     values.total, std::min(values.min, values.max), values.max);
+}
+
 std::string SeriesJson(const char* name, const Series& series, double seconds, bool histogram) {
   return fmt::format(
       "    {{\"name\": \"{}\", \"ok\": {}, \"per_s\": {:.1f}, \"errors\": {}, \"wrong\": {}, "
-      "\"missing\": {}, \"by_lease\": {}, \"latency_us\": {}{}}}",
+      "\"missing\": {}, \"by_lease\": {}, \"confirmed\": {}, \"stricter\": {}, "
+      "\"wrong_consistency\": {}, \"values\": {}, \"latency_us\": {}{}}}",
       name, series.ok, static_cast<double>(series.ok) / seconds, series.errors, series.wrong,
-      series.missing, series.by_lease, LatencyJson(series.latency),
+      series.missing, series.by_lease, series.confirmed, series.stricter, series.wrong_consistency,
+      ValuesJson(series.values), LatencyJson(series.latency),
       histogram ? HistogramJson(series.latency) : "");
 }
 
@@ -84,24 +93,47 @@ std::string WatchJson(const WatchSummary& watch, double seconds, bool histogram)
       LatencyJson(watch.latency), histogram ? HistogramJson(watch.latency) : "");
 }
 
-std::string OptionsJson(const Options& options) {
+const char* ServerName(const std::vector<Endpoint>& targets) {
+  bool etcd = false;
+  bool ours = false;
+  for (const Endpoint& target : targets) {
+    if (target.kind != TargetKind::kUnknown)
+      (target.kind == TargetKind::kEtcd ? etcd : ours) = true;
+  }
+  if (etcd) return ours ? "mixed" : "etcd";
+  return ours ? "coppice" : "unknown";
+}
+
+// Describes the run that took place, so an option without effect does not show.
+std::string RunJson(const Options& options, const RunResult& result) {
+  const auto used = [&options](std::string_view option, auto value, decltype(value) otherwise) {
+    return HasEffect(options, option) ? value : otherwise;
+  };
   std::string modes;
-  for (const ReadMode mode : options.modes) {
+  for (const ReadMode mode : used("--consistency", options.modes, {ReadMode::kLinearizable})) {
     modes += (modes.empty() ? "" : ",") + std::string(ModeName(mode));
   }
   std::string targets;
   for (const Endpoint& target : options.targets) {
     targets += (targets.empty() ? "" : ",") + target.Name();
   }
+  ValueSizes values;
+  for (const Series& series : result.series) values.Merge(series.values);
+  const std::string_view server = ServerName(options.targets);
   return fmt::format(
       "{{\"scenario\": \"{}\", \"targets\": {}, \"etcd\": {}, \"keys\": {}, \"value_size\": {}, "
       "\"distribution\": \"{}\", \"read_ratio\": {}, \"consistency\": \"{}\", \"connections\": {}, "
       "\"streams\": {}, \"rate\": {}, \"seed\": {}, \"users\": {}, \"threads\": {}, \"list_keys\": "
-      "{}}}",
-      ScenarioName(options.scenario), Quoted(targets), options.etcd, options.keys,
-      options.value_size, DistributionName(options.distribution), options.read_ratio, modes,
-      options.connections, options.streams, options.rate, options.seed, options.tokens.size(),
-      options.threads, options.list_keys);
+      "{}, \"list_ratio\": {}, \"max_staleness_us\": {}, \"existing_keys\": {}, \"server\": "
+      "\"{}\"}}",
+      ScenarioName(options.scenario), Quoted(targets), options.etcd || server == "etcd",
+      used("--keys", options.keys, 0), values.mean(),
+      DistributionName(used("--distribution", options.distribution, Distribution::kUniform)),
+      ReadShare(options), modes, options.connections, options.streams,
+      used("--rate", options.rate, 0), options.seed, used("--user", options.tokens.size(), 0),
+      options.threads, used("--list-keys", std::min(options.list_keys, options.keys), 0),
+      ListShare(options), used("--max-staleness", options.max_staleness, 0), options.existing_keys,
+      server);
 }
 
 template <typename Items, typename Format>
@@ -122,11 +154,11 @@ std::string Row(const Tree& tree, double of) {
                      ms("p90"), ms("p99"), ms("p99_9"), ms("max"));
 }
 
-std::string WatchTable(const Tree& watch) {
+std::string WatchTable(const Tree& watch, std::size_t width) {
   return fmt::format(
-      "{:<14}{}\n  {} watchers, {} events; {} gaps, {} repeats, {} wrong, {} "
+      "{:<{}}{}\n  {} watchers, {} events; {} gaps, {} repeats, {} wrong, {} "
       "canceled, {} behind at the end, {} streams resumed\n",
-      "events", Row(watch, watch.get<double>("per_s")), watch.get<std::string>("watchers"),
+      "events", width, Row(watch, watch.get<double>("per_s")), watch.get<std::string>("watchers"),
       watch.get<std::string>("events"), watch.get<std::string>("gaps"),
       watch.get<std::string>("repeats"), watch.get<std::string>("wrong"),
       watch.get<std::string>("canceled"), watch.get<std::string>("behind"),
@@ -135,29 +167,63 @@ std::string WatchTable(const Tree& watch) {
 
 std::string LeaseShare(const Tree& series) {
   const auto ok = series.get<double>("ok");
-  if (ok == 0 || series.get<std::string>("name") != kSeriesNames[kLeasedSeries]) return "";
+  if (ok == 0 || !series.get<std::string>("name").ends_with("leased")) return "";
   return fmt::format("  {:.1f}% by lease", 100 * series.get<double>("by_lease") / ok);
 }
 
-std::string Table(const Tree& tree) {
-  std::string out = fmt::format(
-      "{} {} on {}: {} keys of {} B, {}, {} x {} in flight, {:.1f} s\n{:<14}{:>12} {:>9} {:>9} "
-      "{:>9} {:>9} {:>9}\n",
-      tree.get<std::string>("run.scenario"), tree.get<std::string>("run.consistency"),
-      tree.get<std::string>("run.targets"), tree.get<std::string>("run.keys"),
-      tree.get<std::string>("run.value_size"), tree.get<std::string>("run.distribution"),
-      tree.get<std::string>("run.connections"), tree.get<std::string>("run.streams"),
-      tree.get<double>("seconds"), "", "per s", "p50 ms", "p90 ms", "p99 ms", "p99.9 ms", "max ms");
+// Results of release 0.14 and earlier have no `values`, only the size that was asked for.
+std::string SizesText(const Tree& tree) {
+  std::uint64_t min = UINT64_MAX;
+  std::uint64_t max = 0;
+  const auto mean = tree.get<std::uint64_t>("run.value_size");
   for (const auto& [unused, series] : tree.get_child("series")) {
-    out += fmt::format("{:<14}{}", series.get<std::string>("name"),
+    if (series.get<std::uint64_t>("values.count", 1) == 0) continue;
+    min = std::min(min, series.get("values.min", mean));
+    max = std::max(max, series.get("values.max", mean));
+  }
+  if (min > max) return "";
+  if (min == max) return fmt::format(" of {} B", min);
+  return fmt::format(" of {} to {} B (mean {})", min, max, mean);
+}
+
+std::string Heading(const Tree& tree) {
+  const auto run = [&tree](const std::string& name) {
+    return tree.get<std::string>("run." + name);
+  };
+  std::string data;
+  if (run("scenario") == "keepalive") {
+    data = run("keys") + " leases, ";
+  } else if (run("scenario") != "grant") {
+    data = fmt::format("{} {}keys{}, {}, ", run("keys"),
+                       tree.get("run.existing_keys", false) ? "existing " : "", SizesText(tree),
+                       run("distribution"));
+  }
+  return fmt::format("{} {} on {}{}: {}{} x {} in flight, {:.1f} s{}\n", run("scenario"),
+                     run("consistency"), run("targets"),
+                     tree.get<std::string>("run.server", "") == "etcd" ? " (etcd)" : "", data,
+                     run("connections"), run("streams"), tree.get<double>("seconds"),
+                     tree.get("partial", false) ? ", partial" : "");
+}
+
+std::string Table(const Tree& tree) {
+  std::size_t width = 14;
+  for (const auto& [unused, series] : tree.get_child("series")) {
+    width = std::max(width, series.get<std::string>("name").size());
+  }
+  std::string out =
+      Heading(tree) + fmt::format("{:<{}}{:>12} {:>9} {:>9} {:>9} {:>9} {:>9}\n", "", width,
+                                  "per s", "p50 ms", "p90 ms", "p99 ms", "p99.9 ms", "max ms");
+  for (const auto& [unused, series] : tree.get_child("series")) {
+    out += fmt::format("{:<{}}{}", series.get<std::string>("name"), width,
                        Row(series, series.get<double>("per_s")));
-    for (const char* bad : {"errors", "wrong", "missing"}) {
-      const auto count = series.get<std::uint64_t>(bad);
-      if (count > 0) out += fmt::format("  {} {}", count, bad);
+    for (const char* unusual : {"errors", "wrong", "missing", "stricter"}) {
+      const auto count = series.get<std::uint64_t>(unusual, 0);
+      if (count > 0) out += fmt::format("  {} {}", count, unusual);
     }
     out += LeaseShare(series) + '\n';
   }
-  if (tree.get<std::uint64_t>("watch.watchers") > 0) out += WatchTable(tree.get_child("watch"));
+  if (tree.get<std::uint64_t>("watch.watchers") > 0)
+    out += WatchTable(tree.get_child("watch"), width);
   for (const auto& [unused, error] : tree.get_child("errors")) {
     out += fmt::format("  {} x {}\n", error.get<std::string>("count"),
                        error.get<std::string>("message"));
@@ -187,8 +253,10 @@ void RunResult::Merge(const RunResult& other) {
   for (const auto& [message, count] : other.errors) errors[message] += count;
   for (std::size_t i = 0; i < series.size(); ++i) {
     series[i].latency.Merge(other.series[i].latency);
+    series[i].values.Merge(other.series[i].values);
     for (const auto count :
-         {&Series::ok, &Series::errors, &Series::wrong, &Series::missing, &Series::by_lease}) {
+         {&Series::ok, &Series::errors, &Series::wrong, &Series::missing, &Series::by_lease,
+          &Series::confirmed, &Series::stricter, &Series::wrong_consistency}) {
       series[i].*count += other.series[i].*count;
     }
   }
@@ -200,20 +268,26 @@ void RunResult::Merge(const RunResult& other) {
   }
 }
 
-std::uint64_t RunResult::ok() const {
+std::uint64_t RunResult::Sum(std::uint64_t Series::*count) const {
   std::uint64_t sum = 0;
-  for (const Series& one : series) sum += one.ok;
+  for (const Series& one : series) sum += one.*count;
   return sum;
 }
 
+std::uint64_t RunResult::ok() const {
+  return Sum(&Series::ok);
+}
+
 std::uint64_t RunResult::bad() const {
-  std::uint64_t sum = 0;
-  for (const Series& one : series) sum += one.errors + one.wrong;
-  return sum;
+  return Sum(&Series::errors) + Sum(&Series::wrong);
 }
 
 std::vector<std::string> Warnings(const Options& options, const RunResult& result) {
   std::vector<std::string> warnings;
+  if (result.partial) {
+    warnings.push_back(fmt::format(
+        "the result is partial: the run was interrupted after measuring {:.1f} s", result.seconds));
+  }
   if (MissedRate(options, result)) {
     warnings.push_back(
         fmt::format("missed the requested rate: {:.0f} of {:.0f} requests/s succeeded, with at "
@@ -227,12 +301,12 @@ std::vector<std::string> Warnings(const Options& options, const RunResult& resul
                     "--threads, cores or generators",
                     100 * BusyShare(result)));
   }
-  std::uint64_t missing = 0;
-  for (const Series& series : result.series) missing += series.missing;
+  const std::uint64_t missing = result.Sum(&Series::missing);
   if (missing > 0 && !options.preload) {
-    warnings.push_back(
-        fmt::format("keys were missing in {} of {} reads; add --preload to write them first",
-                    missing, result.ok() - result.series[0].ok));
+    warnings.push_back(fmt::format(
+        "keys were missing in {} of {} reads; {}", missing, result.ok() - result.series[0].ok,
+        options.existing_keys ? "they were deleted after the listing, or a node is behind"
+                              : "add --preload to write them first, or use --existing-keys"));
   }
   return warnings;
 }
@@ -241,6 +315,8 @@ std::string ToJson(const Options& options, const RunResult& result) {
   const double seconds = result.seconds > 0 ? result.seconds : 1;
   const bool events = options.scenario == Scenario::kWatch;
   const auto units = static_cast<double>(events ? result.watch.events : result.ok());
+  std::vector<std::string> warnings = SetupWarnings(options);
+  for (std::string& warning : Warnings(options, result)) warnings.push_back(std::move(warning));
   std::string series;
   for (std::size_t i = 0; i < kSeriesNames.size(); ++i) {
     const Series& one = result.series[i];
@@ -253,8 +329,8 @@ std::string ToJson(const Options& options, const RunResult& result) {
       "  \"reconnects\": {},\n  \"unit\": \"{}\",\n  \"series\": [\n{}\n  ],\n"
       "  \"watch\": {},\n  \"errors\": [\n{}\n  ],\n  \"cpu\": [\n{}\n  ],\n"
       "  \"missed_rate\": {},\n  \"generator_busy\": {:.3f},\n  \"generator_saturated\": {},\n"
-      "  \"warnings\": [\n{}\n  ]\n}}\n",
-      OptionsJson(options), seconds, static_cast<double>(result.ok()) / seconds, result.bad(),
+      "  \"partial\": {},\n  \"warnings\": [\n{}\n  ]\n}}\n",
+      RunJson(options, result), seconds, static_cast<double>(result.ok()) / seconds, result.bad(),
       result.reconnects, events ? "event" : "request", series,
       WatchJson(result.watch, seconds, options.histograms),
       Joined(result.errors,
@@ -264,8 +340,8 @@ std::string ToJson(const Options& options, const RunResult& result) {
              }),
       Joined(result.cpu, [&](const CpuUse& use) { return CpuJson(use, seconds, units); }),
       MissedRate(options, result), BusyShare(result), BusyShare(result) >= kSaturatedFrom,
-      Joined(Warnings(options, result),
-             [](const std::string& text) { return "    " + Quoted(text); }));
+      result.partial,
+      Joined(warnings, [](const std::string& text) { return "    " + Quoted(text); }));
 }
 
 StatusOr<std::string> TableOf(const std::string& json) {

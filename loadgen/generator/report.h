@@ -10,6 +10,7 @@
 #include "loadgen/generator/cpu.h"
 #include "loadgen/generator/histogram.h"
 #include "loadgen/generator/options.h"
+#include "loadgen/generator/value_sizes.h"
 
 namespace coppice::loadgen {
 
@@ -17,16 +18,22 @@ namespace coppice::loadgen {
 struct Series {
   Histogram latency;  // of those that ended well
   std::uint64_t ok = 0;
-  std::uint64_t errors = 0;    // grpc-status was not OK
-  std::uint64_t wrong = 0;     // the reply cannot be right
-  std::uint64_t missing = 0;   // well, and the key was not there (part of ok)
-  std::uint64_t by_lease = 0;  // served under a read lease (part of ok)
+  std::uint64_t errors = 0;             // grpc-status was not OK
+  std::uint64_t wrong = 0;              // the reply cannot be right
+  std::uint64_t missing = 0;            // well, and the key was not there (part of ok)
+  std::uint64_t by_lease = 0;           // served under a read lease (part of ok)
+  std::uint64_t confirmed = 0;          // the reply's trailers named its consistency (part of ok)
+  std::uint64_t stricter = 0;           // than was asked for (part of confirmed)
+  std::uint64_t wrong_consistency = 0;  // see Verdict::kWrong (part of wrong)
+  ValueSizes values;                    // of those that ended well
 };
 
-constexpr std::array<const char*, 9> kSeriesNames = {
-    "put",       "linearizable",   "bounded",   "serializable", "grant",
-    "keepalive", "guarded update", "list page", "leased"};
+constexpr std::array<const char*, 13> kSeriesNames = {
+    "put",          "linearizable",      "bounded",    "serializable", "grant",
+    "keepalive",    "guarded update",    "list page",  "leased",       "list linearizable",
+    "list bounded", "list serializable", "list leased"};
 constexpr std::size_t kLeasedSeries = 8;
+constexpr std::size_t kMixedListSeries = 9;  // the lists of `mixed`, in the order of ReadMode
 
 struct WatchSummary {
   std::uint64_t watchers = 0;
@@ -44,6 +51,7 @@ struct WatchSummary {
 
 struct RunResult {
   double seconds = 0;
+  bool partial = false;  // the run was interrupted
   std::array<Series, kSeriesNames.size()> series;
   std::map<std::string, std::uint64_t> errors;  // by message
   std::uint64_t reconnects = 0;
@@ -55,10 +63,11 @@ struct RunResult {
   void Merge(const RunResult& other);
   std::uint64_t ok() const;
   std::uint64_t bad() const;  // errors and wrong replies
+  std::uint64_t Sum(std::uint64_t Series::*count) const;
 };
 
-// Says why the result may not be what was asked for: a missed rate, a saturated generator, or reads
-// of keys that were never written.
+// Says why the result may not be what was asked for: an interruption, a missed rate, a saturated
+// generator, or reads of missing keys. The report has these after the SetupWarnings.
 std::vector<std::string> Warnings(const Options& options, const RunResult& result);
 std::string ToJson(const Options& options, const RunResult& result);
 // The table of a result as ToJson wrote it.

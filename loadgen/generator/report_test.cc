@@ -49,5 +49,36 @@ TEST(Report, OneBusyThreadSaturatesTheGenerator) {
   EXPECT_TRUE(WarningsAt(1000, result).starts_with("warning: the generator is saturated"));
 }
 
+std::string HeadingOf(const std::vector<std::string>& words, const RunResult& result) {
+  const std::string table = TableOf(ToJson(ParseRun(words).value(), result)).value();
+  return table.substr(0, table.find('\n'));
+}
+
+TEST(Report, DescribesWhatWasMeasured) {
+  RunResult result = OneSecond(1, 0.1);
+  result.series[0].values.Add(256);
+  EXPECT_EQ(HeadingOf({"range", "--target=a:1", "--keys=5", "--value-size=1024"}, result),
+            "range linearizable on a:1: 5 keys of 256 B, uniform, 8 x 32 in flight, 1.0 s");
+  RunResult other = OneSecond(1, 0.1);
+  other.series[0].values.Add(1024);
+  result.Merge(other);
+  result.partial = true;
+  EXPECT_EQ(HeadingOf({"put", "--target=a:1", "--keys=5", "--consistency=bounded"}, result),
+            "put linearizable on a:1: 5 keys of 256 to 1024 B (mean 640), uniform, 8 x 32 in "
+            "flight, 1.0 s, partial");
+  EXPECT_EQ(HeadingOf({"grant", "--target=a:1"}, OneSecond(1, 0.1)),
+            "grant linearizable on a:1: 8 x 32 in flight, 1.0 s");
+}
+
+TEST(Report, PrintsAResultOfAnEarlierRelease) {
+  const auto table = TableOf(R"({
+    "run": {"scenario": "put", "consistency": "linearizable", "targets": "a:1", "keys": 5,
+            "value_size": 64, "distribution": "hot", "connections": 1, "streams": 2},
+    "seconds": 1, "unit": "request", "watch": {"watchers": 0}, "errors": [], "cpu": [],
+    "series": [{"name": "put", "ok": 1, "per_s": 1, "errors": 0, "wrong": 0, "missing": 0}]})");
+  ASSERT_TRUE(table.ok()) << table.status();
+  EXPECT_TRUE(table->starts_with("put linearizable on a:1: 5 keys of 64 B, hot, 1 x 2 in flight"));
+}
+
 }  // namespace
 }  // namespace coppice::loadgen

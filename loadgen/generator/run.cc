@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <charconv>
-#include <iostream>
 #include <memory>
 #include <optional>
 #include <thread>
@@ -13,6 +12,7 @@
 #include <vector>
 
 #include "common/io/loop.h"
+#include "loadgen/generator/control.h"
 #include "loadgen/generator/cpu.h"
 #include "loadgen/generator/engine.h"
 #include "loadgen/generator/kube_run.h"
@@ -20,7 +20,6 @@
 #include "loadgen/generator/threads.h"
 #include "loadgen/generator/watchers.h"
 #include "loadgen/generator/workload.h"
-#include "test/check/history.h"
 
 namespace coppice::loadgen {
 namespace {
@@ -30,9 +29,19 @@ constexpr Micros kSweepStallMax = 15 * kSecond;
 constexpr int kUnreachableSecondsMax = 60;
 constexpr std::size_t kErrorKindsMax = 20;
 
-std::size_t SeriesOf(const Op& op) {
+std::size_t SeriesOf(Scenario scenario, const Op& op) {
   if (op.kind == OpKind::kPut) return 0;
+  if (op.kind == OpKind::kList && scenario == Scenario::kMixed) {
+    return kMixedListSeries + static_cast<std::size_t>(op.mode);
+  }
   return op.mode == ReadMode::kLeased ? kLeasedSeries : 1 + static_cast<std::size_t>(op.mode);
+}
+
+std::string FailureOf(const Op& op, const OpResult& result) {
+  if (result.verdict == Verdict::kWrong) return WrongConsistency(op.mode, result.served);
+  if (result.outcome == Outcome::kWrong) return "a reply that is malformed or another key's";
+  return fmt::format("{}: {}", absl::StatusCodeToString(result.status.code()),
+                     MessageOf(result.status));
 }
 
 std::uint64_t RunId() {
@@ -49,18 +58,12 @@ struct SharedRun {
   PutLog puts;
 };
 
-Status AwaitStartLine() {
-  std::cout << "ready\n" << std::flush;
-  if (std::string line; std::getline(std::cin, line)) return OkStatus();
-  return MakeStatus(StatusCode::kCancelled, "--await-start: standard input was closed");
-}
-
 // The phases of a thread, one after the other: connect, preload, where the watches start, watches,
 // warm-up, measured load, and for watches and histories: a fence that each watch must see, a read
 // of every key, the watches' end.
 class Run final : public OpListener, public Watchers::Listener {
  public:
-  Run(const Options& options, SharedRun& shared, std::optional<HistoryWriter> history)
+  Run(const Options& options, SharedRun& shared, HistoryWriter* history)
       : options_(options),
         loop_("loadgen"),
         shared_(shared),
@@ -68,7 +71,7 @@ class Run final : public OpListener, public Watchers::Listener {
         names_(options.prefix, options.keys, Distribution::kUniform, 0),
         mixed_(options),
         meter_(options.cpu_of),
-        history_(std::move(history)) {}
+        history_(history) {}
 
   StatusOr<RunResult> Execute() {
     engine_.Connect([this](const Status& status) {
@@ -77,7 +80,10 @@ class Run final : public OpListener, public Watchers::Listener {
       Preload();
     });
     loop_.Run();
-    if (history_) COPPICE_RETURN_IF_ERROR(history_->Close());
+    EndMeasure();
+    // Others may have read a put that is still in flight, so the history must have it.
+    if (history_) engine_.Abandon([this](const auto&... call) { RecordOp(call...); });
+    if (watchers_ && started_) EndWatches();
     COPPICE_RETURN_IF_ERROR(shared_.barrier.status());
     return std::move(result_);
   }
@@ -91,7 +97,7 @@ class Run final : public OpListener, public Watchers::Listener {
     if (sweep_) {
       if (result.outcome != Outcome::kOk) sweep_->Retry(op.key);
       if (!watchers_) start_revision_ = std::max(start_revision_, result.revision);
-      CheckSweep(result);
+      CheckSweep(op, result);
     } else if (measuring_) {
       Count(op, result);
     }
@@ -112,7 +118,7 @@ class Run final : public OpListener, public Watchers::Listener {
 
  private:
   void Fail(const Status& status) {
-    shared_.barrier.Fail(status);
+    if (InterruptSignal() == 0) shared_.barrier.Fail(status);
     loop_.Stop();
   }
 
@@ -129,11 +135,11 @@ class Run final : public OpListener, public Watchers::Listener {
   }
 
   // A sweep that gets nothing but errors for long ends the run.
-  void CheckSweep(const OpResult& result) {
+  void CheckSweep(const Op& op, const OpResult& result) {
     if (result.outcome == Outcome::kOk) {
       swept_ = result.end;
     } else if (result.end - swept_ > kSweepStallMax) {
-      Fail(result.status.ok() ? MakeStatus(StatusCode::kDataLoss, "replies are malformed")
+      Fail(result.status.ok() ? MakeStatus(StatusCode::kDataLoss, FailureOf(op, result))
                               : result.status);
     }
   }
@@ -150,7 +156,7 @@ class Run final : public OpListener, public Watchers::Listener {
 
   void Preload() {
     if (!options_.preload) return FindStart();
-    preloading_ = history_ == std::nullopt;
+    preloading_ = history_ == nullptr;
     if (!options_.quiet) fmt::print(stderr, "writing {} keys\n", options_.keys);
     const auto first_of = [this](int thread) {
       return options_.keys * static_cast<std::uint64_t>(thread) /
@@ -184,6 +190,7 @@ class Run final : public OpListener, public Watchers::Listener {
 
   void StartLoad() {
     started_ = true;
+    OnInterrupt(loop_, options_, [this] { Interrupt(); });
     if (options_.operations == 0) return WarmUp();
     Measure();
     engine_.Start(mixed_, *this, options_.rate, [this] {
@@ -192,11 +199,20 @@ class Run final : public OpListener, public Watchers::Listener {
     });
   }
 
+  // The run goes through its last phases as usual, but has little time for them.
+  void Interrupt() {
+    EndMeasure();
+    if (!sweep_) engine_.Stop();
+    loop_.RunAt(loop_.now() + kWindDownMax, [this] { loop_.Stop(); });
+  }
+
   void WarmUp() {
     engine_.Start(mixed_, *this, options_.rate, [this] { Fence(); });
     loop_.RunAt(loop_.now() + options_.warmup, [this] {
+      if (InterruptSignal() != 0) return;
       Measure();
       loop_.RunAt(began_ + options_.duration, [this] {
+        if (!measuring_) return;
         EndMeasure();
         engine_.Stop();
       });
@@ -213,7 +229,8 @@ class Run final : public OpListener, public Watchers::Listener {
   }
 
   void EndMeasure() {
-    result_.seconds = static_cast<double>(loop_.Refresh() - began_) / 1e6;
+    if (!measuring_) return;
+    result_.seconds = static_cast<double>(std::max<Micros>(loop_.Refresh() - began_, 1)) / 1e6;
     result_.busy =
         1 - static_cast<double>(loop_.idle_time() - idle_before_) / 1e6 / result_.seconds;
     result_.cpu = meter_.End();
@@ -235,23 +252,21 @@ class Run final : public OpListener, public Watchers::Listener {
   }
 
   void AwaitWatches() {
-    if (!watchers_) return loop_.Stop();
-    const auto behind = CountBehind();
-    if (behind > 0 && loop_.Refresh() < give_up_) {
-      loop_.RunAt(loop_.now() + 20 * kMillisecond, [this] { AwaitWatches(); });
-      return;
-    }
+    if (!watchers_ || CountBehind() == 0 || loop_.Refresh() >= give_up_) return loop_.Stop();
+    loop_.RunAt(loop_.now() + 20 * kMillisecond, [this] { AwaitWatches(); });
+  }
+
+  void EndWatches() {
     if (history_) RecordWatches(RecordKind::kWatchEnd, 0);
     const WatchSummary& end = watchers_->summary();
     // Faults count to the end, rates and latencies as measured.
     result_.watch.watchers = watchers_->watchers().size();
-    result_.watch.behind = behind;
+    result_.watch.behind = CountBehind();
     result_.watch.gaps = end.gaps;
     result_.watch.repeats = end.repeats;
     result_.watch.wrong = end.wrong;
     result_.watch.canceled = end.canceled;
     result_.watch.resumed = end.resumed;
-    loop_.Stop();
   }
 
   std::uint64_t CountBehind() const {
@@ -266,21 +281,21 @@ class Run final : public OpListener, public Watchers::Listener {
 
   void Count(const Op& op, const OpResult& result) {
     counted_ = result.end;
-    Series& series = result_.series[SeriesOf(op)];
+    Series& series = result_.series[SeriesOf(options_.scenario, op)];
     if (result.outcome == Outcome::kOk) {
       ++series.ok;
       series.missing += op.kind != OpKind::kPut && !result.found;
-      series.by_lease += result.by_lease;
+      series.by_lease += result.served.mode == ReadMode::kLeased;
+      series.confirmed += result.verdict != Verdict::kUnconfirmed;
+      series.stricter += result.verdict == Verdict::kStricter;
+      series.values.Merge(result.values);
       series.latency.Add(result.end - op.intended);
       second_.Add(result.end - op.intended);
       return;
     }
     ++(result.outcome == Outcome::kWrong ? series.wrong : series.errors);
-    const std::string message =
-        result.outcome == Outcome::kWrong
-            ? "a reply that is malformed or another key's"
-            : fmt::format("{}: {}", absl::StatusCodeToString(result.status.code()),
-                          MessageOf(result.status));
+    series.wrong_consistency += result.verdict == Verdict::kWrong;
+    const std::string message = FailureOf(op, result);
     if (result_.errors.size() < kErrorKindsMax || result_.errors.contains(message)) {
       ++result_.errors[message];
     }
@@ -385,7 +400,7 @@ class Run final : public OpListener, public Watchers::Listener {
   KeySpace names_;
   MixedSource mixed_;
   CpuMeter meter_;
-  std::optional<HistoryWriter> history_;
+  HistoryWriter* history_;
   std::unique_ptr<SweepSource> sweep_;
   Time swept_ = 0;  // when a sweep last got on
   std::optional<Watchers> watchers_;
@@ -407,29 +422,24 @@ class Run final : public OpListener, public Watchers::Listener {
 
 }  // namespace
 
-StatusOr<RunResult> Execute(const Options& options) {
+StatusOr<RunResult> Execute(const Options& options, HistoryWriter* history) {
   if (options.scenario == Scenario::kGrant || options.scenario == Scenario::kKeepAlive) {
     return ExecuteLeases(options);
   }
   if (options.scenario == Scenario::kKube) return ExecuteKube(options);
-  std::optional<HistoryWriter> history;
-  if (!options.record_path.empty()) {
-    COPPICE_ASSIGN_OR_RETURN(HistoryWriter writer, HistoryWriter::Create(options.record_path));
-    history.emplace(std::move(writer));
-  }
   SharedRun shared{RunId(), Barrier(options.threads),
                    PutLog(options.watchers > 0 ? options.keys : 0)};
   std::vector<StatusOr<RunResult>> results(static_cast<std::size_t>(options.threads));
-  const auto run = [&](int thread, std::optional<HistoryWriter> writer) {
+  const auto run = [&](int thread, HistoryWriter* writer) {
     const Options own = OptionsOfThread(options, thread);
     results[static_cast<std::size_t>(thread)] =
-        std::make_unique<Run>(own, shared, std::move(writer))->Execute();
+        std::make_unique<Run>(own, shared, writer)->Execute();
   };
   std::vector<std::thread> others;
   others.reserve(results.size());
   for (int thread = 1; thread < options.threads; ++thread)
-    others.emplace_back(run, thread, std::nullopt);
-  run(0, std::move(history));
+    others.emplace_back(run, thread, nullptr);
+  run(0, history);
   for (std::thread& other : others) other.join();
   RunResult merged;
   for (const auto& result : results) {

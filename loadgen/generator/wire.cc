@@ -68,10 +68,11 @@ void EncodeUpdate(std::string& out, std::string_view key, std::string_view value
 }
 
 void EncodeGet(std::string& out, std::string_view key, bool serializable,
-               std::string_view range_end) {
+               std::string_view range_end, std::uint64_t limit) {
   out.clear();
   PutBytesField(out, 1, key);
   if (!range_end.empty()) PutBytesField(out, 2, range_end);
+  if (limit > 0) PutIntField(out, 3, limit);
   PutIntField(out, 7, serializable ? 1 : 0);
 }
 

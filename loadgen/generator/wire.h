@@ -22,7 +22,7 @@ void EncodePut(std::string& out, std::string_view key, std::string_view value);
 // always holds, so that concurrent requests for one key all write.
 void EncodeUpdate(std::string& out, std::string_view key, std::string_view value);
 void EncodeGet(std::string& out, std::string_view key, bool serializable,
-               std::string_view range_end = {});
+               std::string_view range_end = {}, std::uint64_t limit = 0);
 
 struct WatchCreate {
   std::string_view key;

@@ -3,33 +3,13 @@
 #include <algorithm>
 
 namespace coppice::loadgen {
-namespace {
-
-double ReadRatio(const Options& options) {
-  switch (options.scenario) {
-    case Scenario::kPut:
-    case Scenario::kTxn:
-    case Scenario::kWatch:
-      return 0;
-    case Scenario::kRange:
-    case Scenario::kList:
-      return 1;
-    case Scenario::kMixed:
-    case Scenario::kGrant:
-    case Scenario::kKeepAlive:
-    case Scenario::kKube:
-      break;
-  }
-  return options.read_ratio;
-}
-
-}  // namespace
 
 MixedSource::MixedSource(const Options& options)
     : keys_(options.prefix, options.keys, options.distribution, options.seed),
       rng_(options.seed, 1),
-      read_ratio_(ReadRatio(options)),
-      list_keys_(options.scenario == Scenario::kList ? options.list_keys : 0),
+      read_ratio_(ReadShare(options)),
+      list_ratio_(ListShare(options)),
+      list_keys_(options.list_keys),
       modes_(options.modes),
       remaining_(options.operations > 0 ? options.operations : UINT64_MAX) {}
 
@@ -37,12 +17,12 @@ bool MixedSource::Next(Op& op) {
   if (remaining_ == 0) return false;
   --remaining_;
   op.key = keys_.Draw();
-  if (read_ratio_ < 1 && (read_ratio_ == 0 || !rng_.Chance(read_ratio_))) {
+  if (!Chance(read_ratio_)) {
     op.kind = OpKind::kPut;
     return true;
   }
   op.kind = OpKind::kGet;
-  if (list_keys_ > 0) {  // the ranges do not overlap, like prefixes
+  if (Chance(list_ratio_)) {  // the ranges do not overlap, like prefixes
     op.kind = OpKind::kList;
     op.key -= op.key % list_keys_;
     op.end_key = std::min(op.key + list_keys_, keys_.keys());
@@ -50,6 +30,10 @@ bool MixedSource::Next(Op& op) {
   op.mode = modes_[next_mode_];
   next_mode_ = (next_mode_ + 1) % modes_.size();
   return true;
+}
+
+bool MixedSource::Chance(double share) {
+  return share >= 1 || (share > 0 && rng_.Chance(share));
 }
 
 bool SweepSource::Next(Op& op) {

@@ -7,17 +7,21 @@
 
 namespace coppice::loadgen {
 
-// Puts and gets of drawn keys, up to --operations. Reads take the run's consistencies in turn.
+// Puts, gets and lists of drawn keys, up to --operations. Reads take the run's consistencies in
+// turn.
 class MixedSource final : public OpSource {
  public:
   explicit MixedSource(const Options& options);
   bool Next(Op& op) override;
 
  private:
+  bool Chance(double share);
+
   KeySpace keys_;
   Rng rng_;
   double read_ratio_;
-  std::uint64_t list_keys_;  // 0: reads are of single keys
+  double list_ratio_;
+  std::uint64_t list_keys_;
   std::vector<ReadMode> modes_;
   std::size_t next_mode_ = 0;
   std::uint64_t remaining_;

@@ -100,7 +100,8 @@ def one_voter(block, shell):
     assert "counter 1\nunlocked" in shell.run_all(block("cpp-client", "example-lock")), "the C++ example counts"
     for command in block("leases-and-locks", "elect"):
         shell.await_text(shell.start(command), "node-a")
-    shell.run_all(block("load-generator", "report") + block("history-checker", "--record"))
+    shell.run_all(block("load-generator", "report") + block("load-generator", "--existing-keys")
+                  + block("history-checker", "--record"))
 
 
 def read_leases(block, shell):
