@@ -5,17 +5,21 @@
 
 Each generator connects, and all start on one signal, so their clocks need not agree. --rate and --operations are
 divided among them; all other options apply to each. Percentiles come from the sum of their histograms.
+Ctrl-C stops the generators and gives a partial result.
 """
 
 import argparse
 import json
+import os
 import shlex
 import subprocess
 import sys
 import tempfile
 from collections.abc import Sequence
 
-from scale_out.fleet import LOADGEN, Generator, merge, over_ssh, run_together
+from scale_out.fleet import LOADGEN, Generator, Json, merge, over_ssh, run_together
+
+INTERRUPTED = 130  # the exit status
 
 
 def arguments_of(args: argparse.Namespace, shared: Sequence[str], index: int, count: int) -> list[str]:
@@ -53,20 +57,42 @@ def parse() -> tuple[argparse.Namespace, list[str], list[Generator]]:
     return args, shared, generators
 
 
+def check_writable(path: str) -> None:
+    """Raises OSError if the file cannot be written. Changes nothing."""
+    if not os.path.exists(path):
+        open(path, "ab").close()
+        os.remove(os.path.realpath(path))
+    elif os.path.isdir(path) or not os.access(path, os.W_OK):
+        raise OSError(f"cannot write {path}")
+
+
+def table_of(result: Json) -> str:
+    with tempfile.NamedTemporaryFile("w") as file:
+        json.dump(result, file)
+        file.flush()
+        report = subprocess.run([LOADGEN, "report", file.name], stdout=subprocess.PIPE, text=True, check=True)
+    return report.stdout.partition("\n")[2].rstrip()
+
+
 def main() -> int:
     args, shared, generators = parse()
     arguments = [arguments_of(args, shared, index, len(generators)) for index in range(len(generators))]
     arguments[0] += ["--preload"] * args.preload  # it becomes ready only after that
     try:
-        merged = merge(run_together(generators, arguments))
-        with open(args.json, "w", encoding="utf-8") if args.json else tempfile.NamedTemporaryFile("w") as out:
-            json.dump(merged, out)
-            out.flush()
-            report = subprocess.run([LOADGEN, "report", out.name], stdout=subprocess.PIPE, text=True, check=True)
+        if args.json:
+            check_writable(args.json)
+        merged = merge(run_together(generators, arguments, stoppable=True))
+        try:
+            if args.json:
+                with open(args.json, "w", encoding="utf-8") as file:
+                    json.dump(merged, file)
+        finally:
+            print(f"generators: {len(generators)}\n{table_of(merged)}")
     except (RuntimeError, OSError, subprocess.CalledProcessError) as error:
         sys.exit(f"fleet.py: {error}")
-    print(f"generators: {len(generators)}\n" + report.stdout.partition("\n")[2].rstrip())
-    return 0
+    except KeyboardInterrupt:
+        return INTERRUPTED
+    return INTERRUPTED if merged["partial"] else 0
 
 
 if __name__ == "__main__":

@@ -6,9 +6,11 @@ import json
 import math
 import os
 import shlex
+import signal
 import subprocess
 import tempfile
 import threading
+import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -19,7 +21,7 @@ Json = dict[str, Any]
 
 LOADGEN = os.path.join(BIN, "coppice-loadgen")
 QUANTILES = {"p50": 0.5, "p90": 0.9, "p99": 0.99, "p99_9": 0.999}
-COUNTS = ("ok", "errors", "wrong", "missing", "by_lease")
+COUNTS = ("ok", "errors", "wrong", "missing", "by_lease", "confirmed", "stricter", "wrong_consistency")
 WATCH_COUNTS = ("watchers", "events", "gaps", "repeats", "wrong", "canceled", "behind", "resumed")
 SSH_OPTIONS = ("-T", "-oBatchMode=yes", "-oConnectTimeout=15", "-oServerAliveInterval=10")
 
@@ -56,15 +58,20 @@ def after(seconds: float, action: Callable[[], object]) -> Iterator[None]:
         timer.cancel()
 
 
+def ignore_ctrl_c() -> None:
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+
+
 class Running:
     """Running is one generator's process, from its start to its result."""
 
-    def __init__(self, generator: Generator, arguments: Sequence[str]) -> None:
-        self.generator = generator
+    def __init__(self, generator: Generator, arguments: Sequence[str], stoppable: bool = False) -> None:
+        """If `stoppable`, the process ignores Ctrl-C, which would end ssh and lose the result, and obeys `stop`."""
+        self.generator, self.stoppable = generator, stoppable
         self.log = tempfile.TemporaryFile("w+")
         command = generator.command([*arguments, "--await-start", "--histograms", "--quiet", "--json", "-"])
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.log,
-                                        text=True)
+                                        text=True, preexec_fn=ignore_ctrl_c if stoppable else None)
 
     def close(self) -> None:
         self.process.kill()
@@ -85,32 +92,68 @@ class Running:
         if "ready\n" not in self.process.stdout:  # skips what a login script prints
             raise self.failure()
 
-    def start(self) -> None:
+    def send(self, line: bytes) -> None:
         assert self.process.stdin
         with contextlib.suppress(BrokenPipeError):  # `result` reports why
-            print(file=self.process.stdin)
+            os.write(self.process.stdin.fileno(), line)
+
+    def start(self) -> None:
+        assert self.process.stdin
+        self.send(b"\n")
+        if not self.stoppable:
             self.process.stdin.close()
+
+    def stop(self) -> None:
+        self.send(b"stop\n")
 
     def result(self, strict: bool) -> Json:
         assert self.process.stdout
         output = self.process.stdout.read()
-        if self.process.wait() != 0 and (strict or not output.endswith("\n}\n")):
+        if self.process.wait() != 0 and not output.endswith("\n}\n"):
             raise self.failure()
-        return dict(json.loads(output))
+        result = dict(json.loads(output))
+        if self.process.returncode != 0 and strict and not (self.stoppable and result.get("partial")):
+            raise self.failure()
+        return result
+
+
+@contextlib.contextmanager
+def stopped_by_signals(running: Sequence[Running]) -> Iterator[None]:
+    """Passes SIGINT and SIGTERM on to the generators. Another one, a second or more later, gives up their results."""
+    times: list[float] = []
+
+    def on_signal(*_: object) -> None:
+        times.append(time.monotonic())
+        if times[-1] - times[0] >= 1:
+            raise KeyboardInterrupt
+        for one in running:
+            one.stop()
+
+    earlier = {number: signal.signal(number, on_signal) for number in (signal.SIGINT, signal.SIGTERM)
+               if signal.getsignal(number) != signal.SIG_IGN}
+    try:
+        yield
+    finally:
+        for number, handler in earlier.items():
+            signal.signal(number, handler)
 
 
 def run_together(generators: Sequence[Generator], arguments: Sequence[Sequence[str]],
-                 meanwhile: Callable[[], object] = lambda: None, limit_s: float = 0, strict: bool = True) -> list[Json]:
+                 meanwhile: Callable[[], object] = lambda: None, limit_s: float = 0, strict: bool = True, *,
+                 stoppable: bool = False) -> list[Json]:
     """Runs each generator with its arguments. None sends load unless all are connected. Unless `strict`, it also
-    returns results without a reply or with failed watches."""
+    returns results without a reply or with failed watches. If `stoppable`, a signal gives partial results."""
     with contextlib.ExitStack() as stack:
-        running = [stack.enter_context(contextlib.closing(Running(*one))) for one in zip(generators, arguments)]
+        running = [stack.enter_context(contextlib.closing(Running(generator, words, stoppable)))
+                   for generator, words in zip(generators, arguments)]
         for one in running if limit_s else ():
             stack.enter_context(after(limit_s, one.time_out))
         for one in running:
             one.await_ready()
         for one in running:
             one.start()
+        if stoppable:
+            stack.enter_context(stopped_by_signals(running))
         meanwhile()
         results = [one.result(strict) for one in running]
     return results
@@ -135,9 +178,20 @@ def merge_latency(parts: Sequence[Json]) -> Json:
     return {"latency_us": {**latency, "max": slowest}, "histogram_us": histogram}
 
 
+def merge_values(series: Sequence[Json]) -> Json:
+    """Returns the field `values` for these series together, or nothing for generators of 0.14, which lack it."""
+    if not all("values" in one for one in series):
+        return {}
+    parts = [one["values"] for one in series if one["values"]["count"]]
+    return {"values": {"count": sum(part["count"] for part in parts), "bytes": sum(part["bytes"] for part in parts),
+                       "min": min((part["min"] for part in parts), default=0),
+                       "max": max((part["max"] for part in parts), default=0)}}
+
+
 def merge_series(parts: Sequence[Json], seconds: float) -> Json:
     counts = {name: sum(part.get(name, 0) for part in parts) for name in COUNTS}
-    return {"name": parts[0]["name"], **counts, "per_s": counts["ok"] / seconds, **merge_latency(parts)}
+    return {"name": parts[0]["name"], **counts, "per_s": counts["ok"] / seconds, **merge_values(parts),
+            **merge_latency(parts)}
 
 
 def merge_watches(parts: Sequence[Json], seconds: float) -> Json:
@@ -159,12 +213,14 @@ def merge(results: Sequence[Json]) -> Json:
     ok = sum(one["ok"] for one in series)
     watch = merge_watches([result["watch"] for result in results], seconds)
     units = watch["events"] if results[0]["unit"] == "event" else ok
+    values = merge_values(series).get("values")
+    value_size = round(values["bytes"] / max(values["count"], 1)) if values else results[0]["run"]["value_size"]
     return {**results[0], "seconds": seconds, "requests_per_s": ok / seconds, "series": series, "watch": watch,
-            **{name: max(result.get(name, False) for result in results)  # absent before 0.12
-               for name in ("missed_rate", "generator_busy", "generator_saturated")},
+            **{name: max(result.get(name, False) for result in results)  # old generators lack some
+               for name in ("missed_rate", "generator_busy", "generator_saturated", "partial")},
             "warnings": [f"generator {number}: {warning}" for number, result in enumerate(results, 1)
                          for warning in result.get("warnings", [])],
-            "run": {**results[0]["run"], "generators": len(results),
+            "run": {**results[0]["run"], "generators": len(results), "value_size": value_size,
                     **{name: sum(result["run"][name] for result in results) for name in ("connections", "rate")}},
             **{name: sum(result[name] for result in results) for name in ("bad", "reconnects")},
             "errors": [{"message": message, "count": count} for message, count in errors.items()],

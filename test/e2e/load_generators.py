@@ -8,6 +8,7 @@ namespaces are not permitted, the cases that need them are reported as skipped.
 import contextlib
 import json
 import os
+import signal
 import subprocess
 import sys
 import tempfile
@@ -104,6 +105,25 @@ def no_generator_starts_if_one_cannot_connect(cluster):
     assert revision(cluster) == before
     done = run_fleet(cluster, "put", "--on", "ip netns exec a", "--operations", "10", "--duration", "1s")
     assert done.returncode == 1 and "--operations cannot be combined" in done.stderr, done.stderr
+
+
+def ctrl_c_gives_the_partial_results_of_all_generators(cluster):
+    before, path = revision(cluster), os.path.join(cluster.folder, "partial.json")
+    command = [sys.executable, os.path.join(LOADGEN, "fleet.py"), "put", "--on=env", "--on=env", "--rate=100",
+               "--warmup=0s", "--duration=60s", "--value-size=1KiB", f"--endpoints={cluster.endpoints('voter')}"]
+    refused = subprocess.run([*command, f"--json={path}/absent"], capture_output=True, timeout=30, check=False)
+    assert refused.returncode == 1 and revision(cluster) == before, refused
+    with subprocess.Popen([*command, f"--json={path}"], stdout=subprocess.PIPE, text=True,
+                          start_new_session=True) as process:
+        try:
+            harness.eventually(lambda: revision(cluster) > before + 40)
+        finally:
+            os.killpg(process.pid, signal.SIGINT)  # as a terminal does
+        table = process.communicate(timeout=30)[0]
+    assert process.returncode == 130 and "of 1024 B" in table and ", partial" in table, table
+    with open(path, encoding="utf-8") as file:
+        merged = json.load(file)
+    assert merged["partial"] and merged["series"][0]["values"]["count"] == merged["series"][0]["ok"] > 0, merged
 
 
 def generate(cluster, *arguments):
@@ -230,6 +250,7 @@ def main():
                      watchers_time_the_puts_of_every_thread, a_missed_rate_is_reported,
                      every_transaction_writes_and_reaches_the_watchers,
                      threads_take_turns_at_a_low_rate, reads_of_unwritten_keys_name_preload,
+                     ctrl_c_gives_the_partial_results_of_all_generators,
                      the_demo_load_fails_on_a_wrong_reply_and_leaves_no_keys):
             results.case(case.__name__.replace("_", " "), case, cluster)
         for case in (generators_on_two_hosts_send_the_operations_asked_for, no_generator_starts_if_one_cannot_connect):
