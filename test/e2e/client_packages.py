@@ -118,16 +118,19 @@ def coppicectl_enforces_the_minimum_revision_at_etcd(rig):
 
 def commit_packages(folder):
     """Makes a git repository of the packages, and returns the variables that lead the manual's commands to it."""
-    clone, path = folder / "coppice.git", "coppice.example/clone.git"
+    clone = folder / "clone.git"
     for package in ("client/go", "client/python"):
         shutil.copytree(ROOT / package, clone / package, ignore=shutil.ignore_patterns("__pycache__"))
     subprocess.run("git init -qb main && git add . && git -c user.name=test -c user.email=test commit -qm packages",
                    shell=True, cwd=clone, check=True)
     # Go takes only a path with a host name. Git maps that to the folder, and may use no other protocol.
-    return {"COPPICE_GIT_URL": f"file://localhost{clone}", "COPPICE_GIT_PATH": path, "GIT_ALLOW_PROTOCOL": "file",
-            "GIT_CONFIG_COUNT": "2", "GIT_CONFIG_KEY_0": f"url.file://{clone}.insteadOf",
-            "GIT_CONFIG_VALUE_0": f"https://{path.removesuffix('.git')}",
-            "GIT_CONFIG_KEY_1": "url.file://.insteadOf", "GIT_CONFIG_VALUE_1": "file://localhost"}
+    settings = {f"url.file://{folder}/.insteadOf": "https://coppice.example/", "protocol.allow": "never",
+                "protocol.file.allow": "always"}
+    variables = {"COPPICE_GIT_URL": f"file://localhost{clone}", "COPPICE_GIT_PATH": "coppice.example/clone.git",
+                 "GIT_CONFIG_COUNT": str(len(settings))}
+    for i, (key, value) in enumerate(settings.items()):
+        variables |= {f"GIT_CONFIG_KEY_{i}": key, f"GIT_CONFIG_VALUE_{i}": value}
+    return variables
 
 
 def run_go_manual(rig, folder, source):
