@@ -12,7 +12,7 @@ coppice_library(proxy
   SOURCES pool/cluster_guard.cc pool/dialer.cc pool/discovery.cc pool/extra_links.cc flags.cc requests/member_calls.cc
           requests/member_list.cc pool/pool.cc proxy.cc requests/proxy_node.cc requests/shared_answers.cc requests/shared_read.cc
           requests/hedger.cc pool/registrar.cc status_page.cc requests/term_floor.cc
-          pool/watch_placement.cc requests/revision_gate.cc requests/trip_delays.cc watches.cc
+          pool/watch_placement.cc requests/revision_gate.cc requests/trip_delays.cc requests/wants.cc watches.cc
   DEPS ui proxy_core proxy_watch api_frontend api_watch_edge links process rpc api replica io base)
 
 coppice_binary(coppice-proxy

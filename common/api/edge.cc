@@ -226,7 +226,7 @@ void Edge::Unary::OnMessage(rpc::Call& call, std::string_view message) {
     }
     return call.Finish(status);
   }
-  AwaitOwnRevision(call, edge_.loop_.now(), request);
+  AwaitOwnRevisions(call, edge_.loop_.now(), request);
   const PendingCall::Context context{call, pending_, options.observer, info_.timeout, edge_.loop_};
   std::unique_ptr<Replier> pending = edge_.meter_ != nullptr
                                          ? edge_.meter_->Track(context, request)

@@ -210,7 +210,7 @@ COPPICE_FLATTEN void PendingCall::Ok(std::span<const std::string_view> pieces,
   rpc::Call* const call = Take();
   if (call == nullptr) return;
   Count(StatusCode::kOk, &served);
-  if (MayChangeKeys(method_, bytes_) && size > 0) RaiseOwnRevision(*call, method_, pieces.front());
+  if (size > 0) NoteResponse(*call, method_, bytes_, pieces.front());
   if (shared_ != nullptr) {
     call->BeginParts(size);
     call->AppendShared(*shared_);
@@ -237,8 +237,8 @@ void PendingCall::Parts(std::uint64_t total, std::unique_ptr<PartSource> source)
   if (Postpone(total)) return;
   rpc::Call* const call = Take();
   if (call == nullptr) return;
-  // Parts that cannot be peeked at are made from the local store, which has the write.
-  if (MayChangeKeys(method_, bytes_)) RaiseOwnRevision(*call, method_, source->Peek());
+  // Parts that cannot be peeked at are made from the local store, which has their revision.
+  NoteResponse(*call, method_, bytes_, source->Peek());
   const bool gathered = call->NeedsWholeMessages() && total > 0 &&
                         GatherParts(loop_, call->Hold(0).budget(), total, source);
   auto* const sender =

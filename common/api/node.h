@@ -124,7 +124,9 @@ struct Request {
   trace::SpanRef span;  // null unless the request is traced
   // Of the listener that the client is connected to; null if another node sent the request.
   const Consistency* listener_default = nullptr;
-  OwnRevision own{};  // of a weak read's connection; it is not forwarded
+  // The OwnRevisions of a weak read's connection when the read arrived. They are not forwarded.
+  OwnRevision own{};   // the read waits for it
+  OwnRevision seen{};  // a proxy repeats the read if the answer is older
 
   std::size_t viewed_bytes() const {
     return bytes.size() + principal.token.size() + principal.name.size();

@@ -8,7 +8,7 @@
 #include "common/base/own_revision.h"
 #include "common/rpc/server.h"
 
-// These functions maintain the OwnRevision of a call's connection. Thread: the call's loop's.
+// These functions maintain the OwnRevisions of a call's connection. Thread: the call's loop's.
 namespace coppice::api {
 
 inline bool MayChangeKeys(Method method, std::string_view request) {
@@ -17,8 +17,8 @@ inline bool MayChangeKeys(Method method, std::string_view request) {
 }
 
 inline void RaiseOwnRevision(rpc::Call& call, Revision revision) {
-  OwnRevision* const own = call.own_revision();
-  if (own != nullptr && revision > own->revision) *own = {.revision = revision};
+  OwnRevisions* const own = call.own_revisions();
+  if (own != nullptr && revision > own->written.revision) own->written = {.revision = revision};
 }
 
 // `response` needs to have only the header.
@@ -27,14 +27,34 @@ inline void RaiseOwnRevision(rpc::Call& call, Method method, std::string_view re
   if (ReadResponseHeader(method, response, header) != 0) RaiseOwnRevision(call, header.revision);
 }
 
-// Makes a read of keys wait for the revision. Linearizable and leased reads see it anyway.
-inline void AwaitOwnRevision(rpc::Call& call, Time now, Request& read) {
+// An answer at the same revision shows that it is available, so the next read may wait for it anew.
+inline void RaiseReadRevision(rpc::Call& call, Revision revision) {
+  OwnRevisions* const own = call.own_revisions();
+  if (own != nullptr && revision >= own->read.revision) own->read = {.revision = revision};
+}
+
+// Raises the revision that a successful response shows. `response` needs to have only the header.
+inline void NoteResponse(rpc::Call& call, Method method, std::string_view request,
+                         std::string_view response) {
+  if (MayChangeKeys(method, request)) return RaiseOwnRevision(call, method, response);
+  if (method != Method::kRange && method != Method::kTxn) return;
+  ResponseHeader header;
+  if (ReadResponseHeader(method, response, header) != 0) RaiseReadRevision(call, header.revision);
+}
+
+// Makes a read of keys wait for the revisions. Linearizable and leased reads see current keys
+// anyway.
+inline void AwaitOwnRevisions(rpc::Call& call, Time now, Request& read) {
   if (WithoutLease(read.consistency.mode) == ReadMode::kLinearizable) return;
-  OwnRevision* const own = call.own_revision();
-  if (own == nullptr || own->revision <= read.consistency.min_revision) return;
-  if (!OnlyReads(read.method, read.bytes)) return;
-  if (own->since == 0) own->since = now;
-  read.own = *own;
+  OwnRevisions* const own = call.own_revisions();
+  if (own == nullptr || !OnlyReads(read.method, read.bytes)) return;
+  const auto await = [&](OwnRevision& of_connection, OwnRevision& of_read) {
+    if (of_connection.revision <= read.consistency.min_revision) return;
+    if (of_connection.since == 0) of_connection.since = now;
+    of_read = of_connection;
+  };
+  await(own->written, read.own);
+  await(own->read, read.seen);
 }
 
 }  // namespace coppice::api

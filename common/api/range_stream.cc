@@ -106,7 +106,7 @@ class RangeStream::Pages final : private OwnAnswers {
     request.consistency = consistency_;
     request.consistency.require_leader = false;  // LeaderMonitor enforces it
     request.deadline = deadline_;
-    if (!begun_) AwaitOwnRevision(*call_, sent_at_, request);
+    if (!begun_) AwaitOwnRevisions(*call_, sent_at_, request);
     asking_ = true;
     MakeOwnRequest(begun_ ? owner_.node_ : owner_.limited_, request, next_.SerializeAsString(),
                    *this);
@@ -207,6 +207,7 @@ class RangeStream::Pages final : private OwnAnswers {
     begun_ = true;
     header_ = page.header();
     count_ = page.count();
+    RaiseReadRevision(*call_, header_.revision());
     if (next_.revision() <= 0) next_.set_revision(header_.revision());
     consistency_ = {};
     consistency_.mode = ReadMode::kSerializable;

@@ -41,8 +41,8 @@ io::Origin ServerCall::origin() const {
   return session_ == nullptr ? io::Origin() : session_->origin();
 }
 
-OwnRevision* ServerCall::own_revision() {
-  return session_ == nullptr ? nullptr : &session_->own_revision();
+OwnRevisions* ServerCall::own_revisions() {
+  return session_ == nullptr ? nullptr : &session_->own_revisions();
 }
 
 std::string_view ServerCall::common_name() const {

@@ -95,7 +95,7 @@ class Call {
   virtual Time opened_at() const { return kNever; }  // when its headers came; kNever: unknown
   virtual io::Origin origin() const { return {}; }
   // Shared by the connection's calls. Null if it is gone, or carries no other call.
-  virtual OwnRevision* own_revision() { return nullptr; }
+  virtual OwnRevisions* own_revisions() { return nullptr; }
   // The common name of a gRPC client's verified certificate, if that may name a user; else empty.
   // The view lives as long as the call.
   virtual std::string_view common_name() const { return {}; }

@@ -32,10 +32,11 @@ class ProxyNode::GroupReplier final : public api::Replier, public Recycled<Group
 
   void Ok(std::span<const std::string_view> pieces, const api::Served& served) override {
     // A backend gives its answer in one piece.
-    if (TakeAnswer(pieces.front().size(), served)) node_.Answered(id_, pieces, served);
+    if (TakeAnswer(pieces.front(), pieces.front().size(), served))
+      node_.Answered(id_, pieces, served);
   }
   void Parts(std::uint64_t total, std::unique_ptr<api::PartSource> source) override {
-    if (TakeAnswer(total, {})) node_.AnsweredInParts(id_, total, std::move(source));
+    if (TakeAnswer(source->Peek(), total, {})) node_.AnsweredInParts(id_, total, std::move(source));
   }
   void Fail(const Status& status) override {
     if (TakeFailure()) node_.Refused(id_, status, false);
@@ -59,11 +60,12 @@ class ProxyNode::GroupReplier final : public api::Replier, public Recycled<Group
   GroupId id() const { return id_; }
 
  private:
-  bool TakeAnswer(std::uint64_t bytes, const api::Served& served) {
+  // `start` has at least the header.
+  bool TakeAnswer(std::string_view start, std::uint64_t bytes, const api::Served& served) {
     if (!IsAwaited()) return false;
     node_.EndAttempt(id_);
     node_.NoteAnswer(id_, backend_, bytes, served);
-    return node_.PassesNewestRules(id_, link_);
+    return node_.PassesNewestRules(id_, link_) && node_.RepeatIfOlder(id_, backend_, start);
   }
 
   ProxyNode& node_;

@@ -8,12 +8,12 @@
 #include "common/api/relayed.h"
 #include "common/api/wire/parse.h"
 #include "common/base/coding.h"
-#include "common/base/crc32c.h"
 #include "common/base/flatten.h"
 #include "common/base/log.h"
 #include "common/base/mutant.h"
 #include "proxy/requests/group_replier.h"
 #include "proxy/requests/member_list.h"
+#include "proxy/requests/wants.h"
 
 namespace coppice::proxy {
 namespace {
@@ -21,9 +21,7 @@ namespace {
 constexpr Micros kExpireInterval = 50 * kMillisecond;
 // After a refusal that another backend could not mend: news of a leader takes about as long.
 constexpr Micros kRefusedPause = 20 * kMillisecond;
-constexpr std::size_t kHedgedAtOnceMax = 1000;     // late reads that one turn looks at
-constexpr Micros kHurriedWait = 3 * kSecond;       // 3 election timeouts without a leader
-constexpr Micros kVoterWait = 600 * kMillisecond;  // for one voter: the pool redials within this
+constexpr std::size_t kHedgedAtOnceMax = 1000;  // late reads that one turn looks at
 constexpr std::size_t kRequestsMax = 1U << 18;
 constexpr int kHurriedTries = 2;
 constexpr Micros kExtendInterval = kSecond;
@@ -34,33 +32,6 @@ bool IsRead(const api::MethodInfo& info, const api::Request& request) {
   if (info.route != api::Route::kReader) return false;
   api::TxnRouting routing;
   return !info.writes || (api::ScanTxnRouting(request.bytes, routing) && routing.read_only);
-}
-
-Want WantOf(api::Route route, const api::Request& request, bool read) {
-  if (route == api::Route::kHashed) return {.hash = Mix64(Crc32c(0, request.bytes))};
-  if (route == api::Route::kAnyNode) return {.mode = ReadMode::kSerializable};
-  const Consistency& asked = request.consistency;
-  return {
-      .leader = !read || (route == api::Route::kMembers && asked.mode == ReadMode::kLinearizable),
-      .mode = WithoutLease(asked.mode),  // it may need a ReadIndex round
-      .max_staleness = asked.max_staleness.value_or(-1),
-      .min_revision = asked.min_revision,
-      .backup = route == api::Route::kBackup};
-}
-
-Micros HurriedWait(const Want& want) {
-  return want.node == NodeId() ? kHurriedWait : kVoterWait;
-}
-
-Status NoBackendFor(const Want& want) {
-  if (want.node != NodeId())
-    return MakeStatus(StatusCode::kUnavailable, "unreachable from this proxy");
-  if (!want.backup) return api::ToStatus(api::EtcdError::kNoLeader);
-  // Not Unavailable: etcdctl would retry for minutes.
-  return MakeStatus(
-      StatusCode::kFailedPrecondition,
-      "coppice-proxy: no node with the cluster's data is reachable; start a voter, or "
-      "take the backup at a voter's or learner's own client URL");
 }
 
 // What kRewriteHeader does to an answer: a header that comes twice is merged, so its revision
@@ -115,24 +86,30 @@ void ProxyNode::Serve(const api::Request& request, std::unique_ptr<api::Replier>
   if (coalescer_.requests() >= kRequestsMax) {
     return replier->FailNotProposed(api::ToStatus(api::EtcdError::kRequestTooManyRequests));
   }
-  const bool read = IsRead(*info, request);
-  const std::size_t groups = coalescer_.groups();
-  GroupId id;
   api::Request asked = request;
   if (asked.deadline == kNever && info->timeout > 0) {
     asked.deadline = loop_.now() + info->timeout;
   }
   if (IsMemberCall(request.method)) return ServeMemberCall(*this, asked, std::move(replier));
-  asked.counts_as_read = read;
-  asked.own_reached = gate_.Reached(asked.own);
+  if (Enqueue(asked, std::move(replier), IsRead(*info, request), info->retry_safe)) {
+    Count(counters_.coalesced);
+  }
+}
+
+bool ProxyNode::Enqueue(api::Request& request, std::unique_ptr<api::Replier> replier, bool read,
+                        bool retry_safe) {
+  const std::size_t groups = coalescer_.groups();
+  request.counts_as_read = read;
+  request.own_reached = gate_.Reached(request.own);
   // The refusal of a caller without a login would send all who share its read back to the start.
   const bool shares =
       read &&
       authenticator_.AccessOf(check_.rules(), request.principal).CheckUser() == mvcc::Error::kNone;
-  id = coalescer_.Add(loop_.now(), asked, std::move(replier), shares);
+  const GroupId id = coalescer_.Add(loop_.now(), request, std::move(replier), shares);
   turns_.Now();  // also for one that joins a group: it may complete a batch
-  if (coalescer_.groups() == groups) return Count(counters_.coalesced);
-  BeginTrip(id, request, read, info->retry_safe);
+  if (coalescer_.groups() == groups) return true;
+  BeginTrip(id, request, read, retry_safe);
+  return false;
 }
 
 void ProxyNode::Send(NodeId voter, const api::Request& request,
@@ -206,6 +183,7 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
   }
   Trip& trip = TripOf(id);
   trip.want.own_revision = 0;
+  trip.want.seen_revision = std::max(request->seen.revision, request->own.revision);
   std::optional<BackendId> backend = pool_.Choose(trip.want, trip.avoid);
   // An attached cluster serves logins while it loads, as it does writes.
   if (!backend && trip.want.hash) backend = pool_.Choose({.leader = true}, trip.avoid);
@@ -317,6 +295,24 @@ bool ProxyNode::PassesNewestRules(GroupId id, const links::Backend& link) {
   const Status status = check_.Recheck(*coalescer_.Find(id), TripOf(id).reads_keys);
   if (!status.ok()) Refused(id, status, /*not_proposed=*/false);
   return status.ok();
+}
+
+// The repeated read waits for the revision in the gate, and its answer is not checked again.
+bool ProxyNode::RepeatIfOlder(GroupId id, BackendId backend, std::string_view response) {
+  if (!TripOf(id).reads_keys) return true;
+  const api::Request& request = *coalescer_.Find(id);
+  api::ResponseHeader header;
+  if (api::ReadResponseHeader(request.method, response, header) == 0) return true;
+  if (!gate_.Missed(backend, header.revision, request.seen.revision)) return true;
+  const auto ahead = [&](const OwnRevision& seen) {
+    return seen.revision > header.revision && gate_.MayReach(seen);
+  };
+  coalescer_.TakeSeen(id, ahead, [this](api::Request& again, std::unique_ptr<api::Replier> to) {
+    again.own = std::exchange(again.seen, {});
+    Enqueue(again, std::move(to), /*read=*/true, /*retry_safe=*/true);
+    Count(counters_.reread);
+  });
+  return coalescer_.Find(id) != nullptr;
 }
 
 void ProxyNode::DetachUnauthorized(GroupId id) {

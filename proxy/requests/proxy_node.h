@@ -93,6 +93,9 @@ class ProxyNode final : public api::Node,
   std::vector<const replica::Registration*> Unreachable() const override;
   Time Now() const override { return loop_.now(); }
 
+  // Returns whether the request has joined another's group.
+  bool Enqueue(api::Request& request, std::unique_ptr<api::Replier> replier, bool read,
+               bool retry_safe);
   // `gathered`, unless null, holds the one piece.
   void Answered(GroupId id, std::span<const std::string_view> pieces, const api::Served& served,
                 const SharedBytes* gathered = nullptr);
@@ -100,6 +103,9 @@ class ProxyNode final : public api::Node,
   void DetachUnauthorized(GroupId id);
   // Returns whether the group may have the answer from `link`. If not, it is refused or retried.
   bool PassesNewestRules(GroupId id, const links::Backend& link);
+  // Repeats the read for the clients that have read a newer revision than that of the response.
+  // Returns whether others remain.
+  bool RepeatIfOlder(GroupId id, BackendId backend, std::string_view response);
   // The groups go on as `from` would have.
   void ContinueTrip(Trip from, const std::vector<GroupId>& groups);
   void Refused(GroupId id, const Status& status, bool not_proposed);

@@ -12,6 +12,7 @@ struct RequestCounters {
   metrics::Counter* spilled = nullptr;
   metrics::Counter* came_back = nullptr;
   metrics::Counter* held = nullptr;
+  metrics::Counter* reread = nullptr;
 
   void AddTo(metrics::Registry& registry) {
     coalesced = &registry.AddCounter("coppice_proxy_coalesced_total",
@@ -28,6 +29,9 @@ struct RequestCounters {
         "Times that the first node in order had room again after reads had spilled");
     held = &registry.AddCounter("coppice_proxy_held_total",
                                 "Reads that queued because no node had room");
+    reread = &registry.AddCounter(
+        "coppice_proxy_reread_total",
+        "Reads repeated because the answer was older than an earlier one on their connection");
   }
 };
 

@@ -46,13 +46,13 @@ std::optional<BackendId> RevisionGate::Pass(std::uint32_t slot, OwnRevision own,
                                             Want& want) {
   const BackendTable& table = pool_.table();
   const replica::NodeState& state = table[usual].state;
-  reached_ = state.revision;
+  reached_ = table[usual].revision();
   want.own_revision = own.revision;
-  if (state.revision >= own.revision) return usual;
+  if (reached_ >= own.revision) return usual;
 
   const Time now = nodes_.Now();
   const std::optional<BackendId> leader = table.leader();
-  const Time until = own.WaitUntil(table[leader.value_or(usual)].round_trip);
+  const Time until = WaitUntil(own, table[usual].round_trip);
   const Time lags_at = std::min(own.since, OldestProbe(state.id)) + kBackendLags;
   const bool lags = now >= lags_at;
   if (const std::optional<BackendId> other = pool_.reads().ChooseHeardSince(want, own.since)) {
@@ -67,6 +67,29 @@ std::optional<BackendId> RevisionGate::Pass(std::uint32_t slot, OwnRevision own,
   Probe(state.id, own.revision);
   if (lags && leader) Probe(table[*leader].state.id, own.revision);
   return std::nullopt;
+}
+
+bool RevisionGate::Missed(BackendId backend, Revision revision, Revision seen) {
+  Backend& row = pool_.table()[backend];
+  row.answered_revision = std::max(row.answered_revision, revision);
+  if (revision >= seen) return false;
+  if (!row.behind() && row.revision() < seen) {
+    row.missed_revision = seen;
+    Probe(row.state.id, seen);  // it may get no read until then, and reports only every 100 ms
+  }
+  return true;
+}
+
+bool RevisionGate::MayReach(const OwnRevision& seen) const {
+  const auto has_it = [&seen](const Backend& each) {
+    return each.health < Health::kSilent && each.revision() >= seen.revision;
+  };
+  return nodes_.Now() < WaitUntil(seen, 0) || pool_.table().First(has_it).has_value();
+}
+
+Time RevisionGate::WaitUntil(const OwnRevision& own, Micros without_leader) const {
+  const std::optional<BackendId> leader = pool_.table().leader();
+  return own.WaitUntil(leader ? pool_.table()[*leader].round_trip : without_leader);
 }
 
 Time RevisionGate::OldestProbe(NodeId node) const {

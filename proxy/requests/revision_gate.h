@@ -18,6 +18,10 @@ namespace coppice::proxy {
 // understands. If that backend lags, the read goes to any other that has the revision, and the
 // leader is probed too. When the wait is over, the usual backend gets the read.
 //
+// A revision that the connection has only read does not hold a read back: what is known of a
+// backend is a round trip old, so that would favor the one that answered last. The answer is
+// checked instead. If it is too old, the read is repeated, with that revision as its own.
+//
 // It must outlive its probes, whose failure uses none of the other parts. Thread: its loop's.
 class RevisionGate {
  public:
@@ -32,10 +36,17 @@ class RevisionGate {
   // group waits.
   std::optional<BackendId> Pass(std::uint32_t slot, OwnRevision own, BackendId usual, Want& want);
 
+  // Notes that `backend` has answered at `revision`, and returns whether that is below `seen`. The
+  // backend then counts as behind, until it is known to have that revision.
+  bool Missed(BackendId backend, Revision revision, Revision seen);
+  // Whether repeating a read could get it the revision.
+  bool MayReach(const OwnRevision& seen) const;
+
  private:
   class ProbeReplier;
   using ProbeKey = std::pair<NodeId, Revision>;
 
+  Time WaitUntil(const OwnRevision& own, Micros without_leader) const;
   Time OldestProbe(NodeId node) const;
   void Probe(NodeId node, Revision revision);
 

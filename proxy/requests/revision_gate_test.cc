@@ -76,5 +76,89 @@ TEST_F(RevisionGateTest, AHedgeGoesOnlyWhereTheRevisionOfEverySharerIs) {
   EXPECT_EQ(After(200, Get(7)), "2");
 }
 
+// Reads of connections that have only read. A response is a header and the node's ID.
+class SeenRevisionTest : public RevisionGateTest {
+ protected:
+  SeenRevisionTest() {
+    for (TimedNode& node : nodes) node.headers = true;
+    Node(4).state.revision = 5;
+  }
+  Outcome& GetAfter(Revision seen) {
+    api::Request request;
+    request.method = api::Method::kRange;
+    request.bytes = "key";
+    request.consistency.mode = ReadMode::kSerializable;
+    request.seen = {seen, since};
+    proxy->Serve(request, std::make_unique<NotingReplier>(outcomes.emplace_back()));
+    return outcomes.back();
+  }
+  char ServerAfter(Micros ms, const Outcome& outcome) {
+    return After(ms, outcome).empty() ? '-' : outcome.body.back();
+  }
+  void AwaitReports() {
+    network.RunFor(kSecond);
+    since = network.Now();
+  }
+};
+
+TEST_F(SeenRevisionTest, ReadsAreSharedAndGoWhereTheRevisionIsNotYetKnownToBe) {
+  Node(5).state.revision = 7;
+  AwaitReports();
+  Node(4).state.revision = 7;
+  GetAfter(0);
+  GetAfter(6);
+  EXPECT_EQ(ServerAfter(2, GetAfter(7)), '4');
+  EXPECT_EQ(Node(4).asked, 1);
+  EXPECT_EQ(Node(4).probes, 0);
+  EXPECT_EQ(Total("reread"), 0U);
+}
+
+TEST_F(SeenRevisionTest, OnlyTheSharersThatHaveSeenMoreAreRepeatedAndTheyShareAgain) {
+  Node(5).state.revision = 7;
+  AwaitReports();
+  const Outcome& first = GetAfter(7);
+  const Outcome& modest = GetAfter(5);
+  EXPECT_EQ(ServerAfter(4, GetAfter(7)), '5');
+  EXPECT_EQ(first.body.back(), '5');
+  EXPECT_EQ(modest.body.back(), '4');
+  EXPECT_EQ(Node(5).asked, 1);
+  EXPECT_EQ(Total("reread"), 2U);
+}
+
+TEST_F(SeenRevisionTest, ABackendIsSparedOnlyWhileItIsBehind) {
+  Node(5).state.revision = 7;
+  AwaitReports();
+  EXPECT_EQ(ServerAfter(4, GetAfter(7)), '5');
+  EXPECT_EQ(ServerAfter(2, GetAfter(7)), '5');
+  EXPECT_EQ(Node(4).asked, 1);
+  Node(4).state.revision = 7;
+  EXPECT_EQ(ServerAfter(2, GetAfter(0)), '4');
+  Node(4).state.revision = Node(5).state.revision = 9;
+  EXPECT_EQ(ServerAfter(2, GetAfter(9)), '4');
+}
+
+TEST_F(SeenRevisionTest, TheLeaderStandsInForLaggingLearners) {
+  Node(1).state.revision = 7;
+  EXPECT_EQ(ServerAfter(45, GetAfter(7)), '1');
+}
+
+TEST_F(SeenRevisionTest, ALostRevisionDelaysOnlyItsConnectionAndOnlyOnce) {
+  const Outcome& ahead = GetAfter(7);
+  EXPECT_EQ(ServerAfter(2, GetAfter(5)), '4');
+  EXPECT_EQ(ServerAfter(80, ahead), '-');
+  EXPECT_EQ(ServerAfter(20, ahead), '4');
+  EXPECT_EQ(ServerAfter(2, GetAfter(7)), '4');
+  EXPECT_EQ(Total("reread"), 1U);
+}
+
+TEST_F(SeenRevisionTest, AnOlderAnswerToAHedgeIsNotReturned) {
+  Node(2).state.revision = Node(4).state.revision = 7;
+  Read(1, kSecond, ReadMode::kSerializable);
+  since = network.Now();
+  Node(4).StopFor(kSecond);
+  EXPECT_EQ(ServerAfter(200, GetAfter(7)), '2');
+  EXPECT_EQ(Node(5).asked, 1);
+}
+
 }  // namespace
 }  // namespace coppice::proxy

@@ -62,6 +62,10 @@ struct Backend {
   Outlier outlier;
   bool stalled = false;
 
+  // The RevisionGate maintains these.
+  Revision answered_revision = 0;  // the highest in its answers to reads
+  Revision missed_revision = 0;    // one that a read needed, and its answer lacked
+
   // BackendTable::Update derives these.
   Micros quiet_for = 0;
   bool silent = false;  // its connection stands, but it hangs or is cut off
@@ -69,6 +73,9 @@ struct Backend {
   Health health = Health::kAbsent;
   std::uint32_t rank = 0;  // lower is preferred; backends of one rank form a tier
 
+  // The newest revision that it is known to have.
+  Revision revision() const { return std::max(state.revision, answered_revision); }
+  bool behind() const { return revision() < missed_revision; }
   bool voter() const { return state.role == NodeRole::kVoter; }
   bool leads() const { return state.leader == state.id && state.id != NodeId(); }
   bool present() const { return heard && !state.draining; }

@@ -18,7 +18,7 @@ constexpr double kHelpPoints = 10;
 }  // namespace
 
 bool MayServe(const Backend& backend, const Want& want) {
-  if (!backend.present() || backend.state.revision < want.own_revision) return false;
+  if (!backend.present() || backend.revision() < want.own_revision) return false;
   if (backend.state.ready) return true;
   if (backend.state.revision < want.min_revision) return false;
   if (backend.staleness() < 0)
@@ -39,12 +39,25 @@ std::optional<BackendId> ReadChooser::Choose(const Want& want, std::optional<Bac
     batch_left_ = kBatch - 1;
     all_full_ = !chosen->has_room();
   }
+  if (chosen->behind() && chosen->revision() < want.seen_revision) {
+    if (const BackendId other = Relieve(*chosen, want, avoid); other != chosen->id) return other;
+  }
   if (chosen->state.revision >= want.min_revision) return chosen->id;
   const auto need_not_wait = [&](const Backend& other) {
     return other.rank == chosen->rank && other.state.revision >= want.min_revision &&
            other.has_room() && other.id != avoid;
   };
   return table_.First(need_not_wait).value_or(chosen->id);
+}
+
+BackendId ReadChooser::Relieve(const Backend& behind, const Want& want,
+                               std::optional<BackendId> avoid) const {
+  const auto load = [&](const Backend& other) { return want.costly ? other.costly : other.reads; };
+  const auto fit = [&](const Backend& other) {
+    return other.rank == behind.rank && other.revision() >= want.seen_revision &&
+           other.has_room() && other.id != avoid && MayServe(other, want);
+  };
+  return table_.Least(load, fit).value_or(behind.id);
 }
 
 const Backend* ReadChooser::Pick(const Want& want, std::optional<BackendId> avoid) {

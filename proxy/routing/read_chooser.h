@@ -20,8 +20,9 @@ struct Want {
   std::optional<std::uint64_t> hash{};  // it is placed by this, as a watch is
   NodeId node{};                        // this node and no other; 0: any
   bool backup = false;
-  bool costly = false;        // a read, as ReadCosts predicts
-  Revision own_revision = 0;  // only a node that is known to have it
+  bool costly = false;         // a read, as ReadCosts predicts
+  Revision own_revision = 0;   // only a node that is known to have it
+  Revision seen_revision = 0;  // preferably no node that is behind and lacks it
 };
 
 // A ready backend may get any read, which waits there for its ReadIndex round. One that is not
@@ -36,6 +37,7 @@ bool MayServe(const Backend& backend, const Want& want);
 // - The next tier gains weight as the one before it approaches its limit, so it takes the excess.
 // - If all backends with weight have used up their grants, the first with room gets the read,
 //   unless that is the leader and it is busy.
+// - A backend that is behind leaves the reads that it would answer too old to others of its tier.
 //
 // Pure. Thread: its loop's.
 class ReadChooser {
@@ -78,6 +80,7 @@ class ReadChooser {
   };
 
   const Backend* Pick(const Want& want, std::optional<BackendId> avoid);
+  BackendId Relieve(const Backend& behind, const Want& want, std::optional<BackendId> avoid) const;
   std::span<Candidate> TierAt(std::size_t begin);
   static double MeanUtilization(std::span<const Candidate> tier, bool costly = false);
   void AdjustWidth();

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/api/wire/encode.h"
 #include "common/links/registry_sender.h"
 #include "common/links/request_server.h"
 #include "common/mvcc/store.h"
@@ -58,7 +59,9 @@ class TimedNode final : public api::Node {
     pending_[key] = std::move(replier);
     if (request.consistency.min_revision > state.revision) return;
     network_.OnHost(host, done, [this, key, keys] {
-      const std::string body = std::to_string(state.id.value()) + padding;
+      std::string body;
+      if (headers) api::EncodeHeaderOnly({77, state.id, state.revision, state.term}, body);
+      body += std::to_string(state.id.value()) + padding;
       const std::string_view piece = body;
       pending_.extract(key).mapped()->Ok({&piece, 1}, {.by = state.id, .keys = keys});
     });
@@ -89,6 +92,7 @@ class TimedNode final : public api::Node {
   std::string padding;
   int asked = 0;  // by clients
   int probes = 0;
+  bool headers = false;   // its responses begin with one
   bool measures = false;  // state.busy follows its work, as a real node's does
 
  private:

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A connection's weak reads see its own writes and the events that it was sent, on every tier."""
+"""A connection's weak reads see its own writes, the events that it was sent and its earlier reads."""
 
 import contextlib
 import http.client
@@ -7,6 +7,7 @@ import json
 import time
 
 import harness
+from cluster.metrics import Scrape
 from support import stubs
 from support.auth_client import Client, Refused, expect, to_json
 from support.relayed import relayed
@@ -77,6 +78,12 @@ def the_gateway(_client, address, _other):
         check(lambda: post("put", {"key": b"k"}), lambda _: post("range", GET))
 
 
+def lag(cluster, network, lagging, delay_s):
+    for voter in cluster.nodes("voter"):
+        for name in ("l1", "l2"):
+            network.delay(voter.name, name, delay_s if name == lagging else 0)
+
+
 def events_through_a_proxy(cluster, network, other):
     """The watches are spread over both learners, and each learner lags in turn."""
     with stubs.channel(cluster.node("p1").client) as channel:
@@ -90,10 +97,52 @@ def events_through_a_proxy(cluster, network, other):
             return revision(watch.next())
 
         for lagging in ("l1", "l2"):
-            for voter in cluster.nodes("voter"):
-                for name in ("l1", "l2"):
-                    network.delay(voter.name, name, 0.02 if name == lagging else 0)
+            lag(cluster, network, lagging, 0.02)
             check(event, lambda _: revision(client.call("Range", **GET)))
+
+
+def reads_through_a_proxy(cluster, network, other):
+    """Large lists are spread over both learners, and one of them lags. Another connection writes."""
+    for number in range(4):
+        other.put(b"list/%d" % number, b"x" * 30_000)
+    weak = {"key": b"list/", "range_end": b"list0", "serializable": True}
+    lag(cluster, network, "l2", 0.15)
+    with stubs.channel(cluster.node("p1").client) as channel:
+        client = Client(channel)
+
+        def ranged():
+            return client.call("Range", **weak)
+
+        def in_txn():
+            return client.call("Txn", success=[{"request_range": weak}])
+
+        def streamed():
+            return client.stream("RangeStream", **weak).next()["range_response"]
+
+        servers = set()
+        for first, second in ((ranged, ranged), (in_txn, in_txn), (streamed, streamed),
+                              (lambda: client.call("Range", key=b"list/", range_end=b"list0"), ranged)):
+            for _ in range(ROUNDS):
+                other.put(b"k")
+                seen = revision(first())
+                began = time.monotonic()
+                found = second()
+                assert revision(found) >= seen or time.monotonic() - began >= WAIT_S, \
+                    f"{second.__name__} read {revision(found)} after {seen}"
+        assert Scrape(cluster.node("p1").metrics).sum("coppice_proxy_reread_total") > 0, "no answer was too old"
+        # Once the writes stop, the lagging learner gets its share again.
+        harness.eventually(lambda: servers.add(ranged()["header"]["member_id"]) or len(servers) > 1)
+
+
+def a_revision_that_is_lost_does_not_stop_reads():
+    with relayed(1, 1) as (cluster, network), stubs.channel(cluster.node("p1").client) as channel:
+        client = Client(channel)
+        expect(stubs.call(cluster.node("l1").client, "Range", to_json({"key": b"k"})), {})
+        network.block("v1", "l1")
+        stubs.call(cluster.node("v1").client, "Put", to_json({"key": b"k"}))
+        expect(len(client.call("Range", key=b"k")["kvs"]), 1)
+        cluster.kill("v1")
+        expect(client.call("Range", **GET).get("kvs"), None)
 
 
 def a_node_that_cannot_catch_up_still_answers():
@@ -120,8 +169,8 @@ def main():
                     with stubs.channel(address) as channel:
                         results.case(f"{tier}: {case.__name__.replace('_', ' ')}", case, Client(channel), address,
                                      Client(to_leader))
-            results.each([events_through_a_proxy], cluster, network, Client(to_leader))
-    results.each([a_node_that_cannot_catch_up_still_answers])
+            results.each([events_through_a_proxy, reads_through_a_proxy], cluster, network, Client(to_leader))
+    results.each([a_node_that_cannot_catch_up_still_answers, a_revision_that_is_lost_does_not_stop_reads])
     return results.close()
 
 

@@ -48,7 +48,7 @@ class GrpcPort::ServerCall final : public rpc::Call {
   const rpc::Metadata& metadata() const override { return metadata_; }
   Time deadline() const override { return due_; }
   int listener() const override { return 0; }
-  OwnRevision* own_revision() override;
+  OwnRevisions* own_revisions() override;
   void Write(std::span<const std::string_view> pieces) override;
   void BeginParts(std::size_t total) override;
   void AppendPart(std::string_view part) override;
@@ -102,7 +102,7 @@ class GrpcPort::Channel final : public SocketHandler,
   }
 
   io::Loop& loop() { return target_.slot->loop(); }
-  OwnRevision& own_revision() { return own_revision_; }
+  OwnRevisions& own_revisions() { return own_revisions_; }
   Streams* streams() { return target_.slot->process().fabric().streams; }
   const rpc::MethodSpec* FindMethod(std::string_view path) const {
     for (const rpc::MethodSpec& method : *target_.methods) {
@@ -210,7 +210,7 @@ class GrpcPort::Channel final : public SocketHandler,
   GrpcPort& port_;
   const Target target_;
   const std::uint64_t flow_;
-  OwnRevision own_revision_;
+  OwnRevisions own_revisions_;
   bool closed_ = false;
   std::string out_;
   std::map<std::uint32_t, std::unique_ptr<ServerCall>> calls_;
@@ -231,8 +231,8 @@ GrpcPort::ServerCall::ServerCall(Channel& channel, std::uint32_t number, std::st
   if (timeout > 0) due_ = channel_.loop().Refresh() + timeout;
 }
 
-OwnRevision* GrpcPort::ServerCall::own_revision() {
-  return &channel_.own_revision();
+OwnRevisions* GrpcPort::ServerCall::own_revisions() {
+  return &channel_.own_revisions();
 }
 
 LifetimeChecker* GrpcPort::ServerCall::checker() const {

@@ -48,7 +48,7 @@ using ReadBody = std::variant<mvcc::RangeOp, mvcc::TxnOp, Question, Survey>;
 // admitted at the end of the turn in which they arrived, by a clock that is read after their bytes.
 // A leased read is served at once if the ReadLeaseBoard covers it, and otherwise as linearizable.
 // The linearizable reads of clients that are connected here wait for the replica::Pacer.
-// A weak read first waits a short time for its connection's OwnRevision.
+// A weak read first waits a short time for the revision that its connection has written.
 //
 // No read holds up the loop (docs/internals/adr/0016-long-reads.md): a turn serves reads for 1 ms,
 // and the next one goes on. A read that would take long, or needs the disk, is done beside the

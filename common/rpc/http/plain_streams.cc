@@ -110,7 +110,7 @@ class PlainStream final : private PlainCall::Client {
   std::uint64_t delivered_bytes() const override { return call_.delivered_bytes(); }
   int listener() const override { return call_.listener(); }
   io::Origin origin() const override { return call_.origin(); }
-  OwnRevision* own_revision() override { return call_.own_revision(); }
+  OwnRevisions* own_revisions() override { return call_.own_revisions(); }
 
   ServerCall& call_;
   const HttpRoute route_;
