@@ -299,7 +299,7 @@ bool ProxyNode::PassesNewestRules(GroupId id, const links::Backend& link) {
 
 // The repeated read waits for the revision in the gate, and its answer is not checked again.
 bool ProxyNode::RepeatIfOlder(GroupId id, BackendId backend, std::string_view response) {
-  if (!TripOf(id).reads_keys) return true;
+  if (!TripOf(id).reads_keys || COPPICE_MUTANT(kKeepOlderAnswer)) return true;
   const api::Request& request = *coalescer_.Find(id);
   api::ResponseHeader header;
   if (api::ReadResponseHeader(request.method, response, header) == 0) return true;

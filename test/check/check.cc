@@ -6,6 +6,8 @@
 #include <iterator>
 #include <utility>
 
+#include "common/base/own_revision.h"
+#include "test/check/check_connections.h"
 #include "test/check/check_keys.h"
 #include "test/check/check_revisions.h"
 #include "test/check/check_sessions.h"
@@ -44,6 +46,7 @@ CheckReport CheckHistory(const History& history) {
   const WriteModel model(history, report);
   CheckRevisions(history, model, report);
   CheckSessions(history, report);
+  CheckConnections(history, OwnRevision::kWait, report);
   CheckWatches(history, model, report);
   CheckKeys(history, kStepsMax, report);
   return report;

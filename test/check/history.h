@@ -33,9 +33,10 @@ enum class RecordOutcome : std::uint8_t {
 struct Record {
   RecordKind kind = RecordKind::kGet;
   RecordOutcome outcome = RecordOutcome::kOk;
-  std::uint64_t client = 0;  // or the watcher's number
-  bool session = false;      // one of its client's session
-  Time invoke = 0;           // when an event arrived
+  std::uint64_t client = 0;      // or the watcher's number
+  bool session = false;          // one of its client's session
+  std::uint64_t connection = 0;  // that carried the call; 0: unknown
+  Time invoke = 0;               // when an event arrived
   Time end = 0;
   std::string key;
   std::string range_end;             // of a watch; empty: one key

@@ -48,6 +48,7 @@ class SimClient::Channel final : public SocketHandler,
   }
   bool lost() const { return lost_; }
   bool connected() const { return connected_; }
+  std::uint64_t flow() const { return flow_; }
   Time heard_at() const { return heard_at_; }
 
   void OnConnected() override {
@@ -145,6 +146,7 @@ class SimClient::ClientCall final : public Call {
   }
   void Ended(std::string_view payload) {
     CallEnd end;
+    end.connection = channel_->flow();
     const auto code = static_cast<StatusCode>(payload[0]);
     payload.remove_prefix(1);
     const std::string_view message = TakeText(payload);

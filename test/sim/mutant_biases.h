@@ -121,6 +121,19 @@ inline void NoRoom(Plan& plan) {
   plan.healed_for = 22 * kSecond;
 }
 
+// Small grants spread each connection's reads over nodes, of which some get the log late.
+inline void SpreadReads(Plan& plan) {
+  OneLateLearner(plan);
+  plan.voters = 3;
+  plan.learners = 2;
+  plan.learner_parents = {-1, 0};
+  plan.operations_per_second = 800;
+  plan.latency = 2 * kMillisecond;
+  plan.tuning.read_grant = {.first = 1, .min = 1, .max = 1};
+  plan.faults_for = 10 * kSecond;
+  plan.healed_for = 2 * kSecond;
+}
+
 // Followers that do not know yet what was acknowledged.
 inline void LateFollowers(Plan& plan) {
   Only(plan, {FaultKind::kSlowLink}, 700 * kMillisecond);

@@ -441,6 +441,11 @@ constexpr Planted kPlanted[] = {
      .by = "U3, Start",
      .known = 1,
      .bias = PipelinedCrashes},
+    {.mutant = Mutant::kKeepOlderAnswer,
+     .name = "return a read that is older than its connection's last",
+     .by = "connection-reads",
+     .known = 1,
+     .bias = SpreadReads},
 };
 static_assert(std::size(kPlanted) == static_cast<std::size_t>(Mutant::kEnd));
 

@@ -39,6 +39,7 @@ struct CallEnd {
   bool certainly_not_sent = false;
   // Of a call that was not answered: when the other end of its connection was last heard.
   Time heard_at = 0;
+  std::uint64_t connection = 0;  // of a call that was answered; unique in a run
 };
 
 class CallEvents {

@@ -207,6 +207,20 @@ TEST(CheckOps, NamesWhatASessionLost) {
   }
 }
 
+TEST(CheckOps, FindsAConnectionThatGoesBack) {
+  for (const NodeRole role : {NodeRole::kLearner, NodeRole::kProxy}) {
+    RunScript script;
+    Fill(script);
+    for (const Revision revision : {4, 3}) {
+      EXPECT_THAT(script.Broken(), testing::IsEmpty());
+      OpRecord& read = script.Get("k/a", ReadMode::kSerializable, revision);
+      read.role = role;
+      read.connection = 1;
+    }
+    EXPECT_THAT(script.Broken(), Contains("connection-reads"));
+  }
+}
+
 TEST(CheckOps, FindsAWriteThatDoesNotFollowTheSessionsReads) {
   RunScript script;
   Fill(script);

@@ -102,6 +102,7 @@ std::vector<Violation> CheckRun(const RunHistory& history, const Aftermath& afte
                           aftermath.faultless};
   CheckAuth(evidence, findings, coverage);
   CheckOps(evidence, findings);
+  CheckConnections(evidence, findings);
   CheckReadLeases(evidence, findings, coverage);
   CheckWatches(evidence, findings, coverage);
   CheckRegisters(evidence, findings);

@@ -133,6 +133,7 @@ void UnaryLoop::OnEnd(const CallEnd& end) {
   if (std::exchange(give_up_set_, false)) world_.Cancel(give_up_);
   call_.reset();
   record_->heard_at = end.heard_at;
+  record_->connection = end.connection;
   if (end.status.ok()) {
     ReadHeader();
     ReadTrailers(end);
