@@ -5,6 +5,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "common/base/status.h"
+#include "common/rpc/metadata_keys.h"
 
 namespace coppice::rpc {
 namespace {
@@ -132,7 +133,7 @@ const HeaderField::Rule& HeaderField::RuleFor(std::string_view name) {
   for (const Rule& rule : kHttp) {
     if (rule.name == name) return rule;
   }
-  const std::string_view key = WithoutGatewayPrefix(name);
+  const std::string_view key = CanonicalKey(WithoutGatewayPrefix(name));
   for (const Rule& rule : kMetadata) {
     if (rule.name == key) return rule;
   }

@@ -9,6 +9,7 @@
 #include "common/rpc/framing.h"
 #include "common/rpc/http/websocket.h"
 #include "common/rpc/http/websocket_handshake.h"
+#include "common/rpc/metadata_keys.h"
 #include "common/rpc/server_core.h"
 
 namespace coppice::rpc {
@@ -49,6 +50,7 @@ Status ReadCallHeaders(const Http1Request& request, io::Loop& loop, PlainHeaders
   for (const auto& [key, value] : request.headers) {
     std::string_view name = key;
     if (name.starts_with(kGatewayPrefix)) name.remove_prefix(kGatewayPrefix.size());
+    name = CanonicalKey(name);
     if (name == "grpc-timeout" && !value.empty()) {
       const std::optional<Micros> timeout = ParseTimeout(value);
       if (!timeout) {
