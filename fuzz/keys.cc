@@ -89,7 +89,7 @@ void CheckMetadata(Input& input) {
   metadata.any_coppice = !metadata.consistency.empty() || !metadata.max_staleness.empty() ||
                          !metadata.min_revision.empty() || !metadata.unknown_coppice.empty();
   metadata.has_leader = (flags & 2) != 0;
-  Consistency by_listener;
+  ListenerDefault by_listener;
   if (!api::ParseListenerDefault(input.Chunk(), by_listener).ok()) by_listener = {};
   CheckConsistency(by_listener);
   Consistency out;

@@ -14,6 +14,7 @@
 #include "common/api/watch/watch_request.h"
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
+#include "common/api/wire/prefixes.h"
 #include "common/api/wire/validate.h"
 #include "common/auth/change.h"
 #include "common/base/check.h"
@@ -74,6 +75,29 @@ void CheckAccepted(const mvcc::TxnOp& txn, int ops_left) {
       for (const std::string& key : puts) COPPICE_CHECK(!erase->range.Contains(key));
     }
   }
+}
+
+// The keys of the seeds begin with "a" or "k".
+std::vector<std::string> ListenerPrefixes() {
+  return {"a", "k"};
+}
+
+bool InPrefixes(const mvcc::KeyRange& range) {
+  if (range.Empty()) return true;
+  return !range.unbounded &&
+         ((range.begin >= "a" && range.end <= "b") || (range.begin >= "k" && range.end <= "l"));
+}
+
+bool InPrefixes(const mvcc::TxnOp& txn) {
+  const auto compares = [](const mvcc::Compare& compare) { return InPrefixes(compare.range); };
+  const auto reads = [](const mvcc::Op& op) {
+    if (const auto* range = std::get_if<mvcc::RangeOp>(&op)) return InPrefixes(range->range);
+    const auto* nested = std::get_if<std::unique_ptr<mvcc::TxnOp>>(&op);
+    return nested != nullptr && InPrefixes(**nested);
+  };
+  return std::all_of(txn.compares.begin(), txn.compares.end(), compares) &&
+         std::all_of(txn.success.begin(), txn.success.end(), reads) &&
+         std::all_of(txn.failure.begin(), txn.failure.end(), reads);
 }
 
 // One store, to which commands come as entries.
@@ -185,8 +209,10 @@ void World::Range(std::string_view bytes) {
   proxy::ReadCosts().Answered(proxy::ReadCosts::OfRange(bytes), 0, {});
   api::RangeRouting routing;
   COPPICE_CHECK(api::ScanRangeRouting(bytes, routing) == (status.code() != StatusCode::kInternal));
+  const bool within = api::RangeIsWithin(bytes, ListenerPrefixes());
   if (!want) return;
   const mvcc::RangeOp& op = parsed.op;
+  COPPICE_CHECK(!within || InPrefixes(op.range));
   COPPICE_CHECK(op.range == mvcc::KeyRange::FromWire(want->key(), want->range_end()));
   COPPICE_CHECK(op.limit == std::max<std::int64_t>(0, want->limit()));
   COPPICE_CHECK(op.revision == std::max<Revision>(0, want->revision()));
@@ -257,7 +283,9 @@ void World::Txn(std::string_view bytes) {
   constexpr int kOpsMax = 16;
   mvcc::TxnOp op;
   const Status status = api::ParseTxn(bytes, {.txn_ops_max = kOpsMax}, op);
+  const bool within = api::TxnIsWithin(bytes, ListenerPrefixes());
   if (!Oracle<etcdserverpb::TxnRequest>(bytes, status)) return;
+  COPPICE_CHECK(!within || InPrefixes(op));
   CheckAccepted(op, kOpsMax);
   proxy::ReadCosts().Answered(proxy::ReadCosts::OfTxn(bytes), 0, {});
   api::TxnRouting routing;

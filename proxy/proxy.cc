@@ -161,8 +161,9 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host, links::Affiliatio
   settings.frontend = process::FrontendOptions(options_.flags, runtime_);
   settings.frontend.edge.election_timeout = options_.election_timeout;
   settings.frontend.edge.tracer = tracing_.tracer();
-  settings.watches = {id_, settings.frontend.edge.listener_defaults, options_.watch_buffer_bytes,
-                      &runtime_.memory(), options_.flags.watch_progress_interval};
+  settings.watches = {id_, WatchDefaults(settings.frontend.edge.listener_defaults),
+                      options_.watch_buffer_bytes, &runtime_.memory(),
+                      options_.flags.watch_progress_interval};
   const auto limits =
       mvcc::EventLimits::For(runtime_.memory().limit(), 1, options_.watch_buffer_bytes);
   settings.watches.events = {options_.event_limits.value_or(limits), runtime_.memory()};

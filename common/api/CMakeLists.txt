@@ -36,6 +36,7 @@ coppice_library(api
     wire/ownership.cc
     wire/parse.cc
     wire/parse_txn.cc
+    wire/prefixes.cc
     wire/validate.cc
   DEPS api_wire auth auth_tokens absl::flat_hash_map base load mvcc_types io rpc trace coppice_proto fmt::fmt)
 # In a larger source, g++ 12 gives a false -Warray-bounds in Abseil's B-tree.
@@ -60,6 +61,7 @@ coppice_test(api_test
     wire/encode_test.cc
     wire/parse_fuzz_test.cc
     wire/parse_test.cc
+    wire/prefixes_test.cc
     wire/validate_test.cc
   DEPS api api_watch)
 

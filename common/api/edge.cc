@@ -191,12 +191,14 @@ void Edge::Expire(Time now) {
   } else if (request.method == Method::kMemberList) {
     serializable = !ScanMemberListLinearizable(request.bytes);
   }
-  static const Consistency kLinearizable;
-  const auto listener = static_cast<std::size_t>(call.listener());
-  const auto& defaults = options_.listener_defaults;
-  request.listener_default = listener < defaults.size() ? &defaults[listener] : &kLinearizable;
-  Status status = ResolveConsistency(call.metadata(), serializable, *request.listener_default,
-                                     request.consistency);
+  const ListenerDefault& by_listener = DefaultAt(options_.listener_defaults, call.listener());
+  request.listener_default = &by_listener;
+  Status status =
+      ResolveConsistency(call.metadata(), serializable, by_listener, request.consistency);
+  if (!serializable && !by_listener.prefixes.empty()) {
+    LimitToPrefixes(call.metadata(), by_listener, request.method, request.bytes,
+                    request.consistency);
+  }
   if (request.method != Method::kRange && request.method != Method::kTxn) {
     request.consistency.mode = WithoutLease(request.consistency.mode);
   } else if (!serializable) {  // no recipe sets etcd's flag

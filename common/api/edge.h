@@ -10,7 +10,7 @@
 #include "common/api/methods.h"
 #include "common/api/node.h"
 #include "common/api/stream_handler.h"
-#include "common/base/consistency.h"
+#include "common/base/listener_default.h"
 #include "common/io/loop.h"
 #include "common/rpc/server.h"
 #include "common/trace/context.h"
@@ -25,10 +25,10 @@ class Meter;
 
 struct EdgeOptions {
   Limits limits;
-  std::vector<Consistency> listener_defaults;  // by rpc::Call::listener(); missing: linearizable
-  EdgeObserver* observer = nullptr;            // outlives the edge and its repliers
-  Micros election_timeout = kSecond;           // for LeaderMonitor
-  trace::Tracer* tracer = nullptr;             // null while tracing is off
+  std::vector<ListenerDefault> listener_defaults;  // for DefaultAt
+  EdgeObserver* observer = nullptr;                // outlives the edge and its repliers
+  Micros election_timeout = kSecond;               // for LeaderMonitor
+  trace::Tracer* tracer = nullptr;                 // null while tracing is off
 };
 
 // Where clients' gRPC calls become requests to a node, and its answers responses: consistency from

@@ -8,8 +8,10 @@
 #include "common/api/edge_metrics.h"
 #include "common/api/errors.h"
 #include "common/api/health.h"
+#include "common/api/metadata.h"
 #include "common/api/methods.h"
 #include "common/api/testing/fake_call.h"
+#include "common/api/wire/encode.h"
 #include "etcd/health.pb.h"
 #include "etcd/rpc.pb.h"
 
@@ -210,6 +212,59 @@ TEST_F(EdgeTest, FlagListenerAndMetadataChooseTheConsistency) {
   EXPECT_EQ(mode_of(range, RangeBytes(), 2), ReadMode::kLinearizable);
   EXPECT_EQ(mode_of(list, "", 0), ReadMode::kSerializable);
   EXPECT_EQ(mode_of(list, "\x08\x01", 0), ReadMode::kLinearizable);
+}
+
+TEST_F(EdgeTest, ADefaultWithPrefixesHoldsOnlyForReadsWithinThem) {
+  EdgeOptions options;
+  ASSERT_TRUE(ParseListenerDefault("consistency=bounded&max-staleness=1s&prefix=k",
+                                   options.listener_defaults.emplace_back())
+                  .ok());
+  Make(options);
+  const auto mode_of = [this](std::string_view path, std::string_view bytes,
+                              const rpc::Metadata& metadata) {
+    FakeCall call;
+    call.metadata_ = metadata;
+    Handler(path).OnMessage(call, bytes);
+    Handler(path).OnDone(call);
+    EXPECT_FALSE(call.finished_) << call.status_;
+    return Last().consistency.mode;
+  };
+  const char* const range = "/etcdserverpb.KV/Range";
+  const std::string outside = "\x0a\x01z";
+  EXPECT_EQ(mode_of(range, RangeBytes(), {}), ReadMode::kBounded);
+  EXPECT_EQ(mode_of(range, outside, {}), ReadMode::kLinearizable);
+  EXPECT_EQ(mode_of(range, outside + "\x38\x01", {}), ReadMode::kSerializable);
+  EXPECT_EQ(mode_of("/etcdserverpb.Cluster/MemberList", "\x08\x01", {}), ReadMode::kLinearizable);
+  rpc::Metadata metadata;
+  metadata.any_coppice = true;
+  metadata.max_staleness = "5ms";
+  EXPECT_EQ(mode_of(range, outside, metadata), ReadMode::kLinearizable);
+  EXPECT_FALSE(Last().consistency.max_staleness);
+  metadata.consistency = "bounded";
+  EXPECT_EQ(mode_of(range, outside, metadata), ReadMode::kBounded);
+}
+
+TEST_F(EdgeTest, AWeakReadCarriesTheNewestRevisionThatItsConnectionHasRead) {
+  OwnRevisions connection;
+  const auto read = [&](bool serializable, Revision answer) {
+    FakeCall call;
+    call.connection_ = &connection;
+    Range().OnMessage(call, RangeBytes(serializable));
+    std::string response;
+    EncodeHeaderOnly({1, NodeId(1), answer, Term(1)}, response);
+    const std::string_view piece = response;
+    node_.repliers_.back()->Ok({&piece, 1}, {});
+    After(kSecond);
+    EXPECT_EQ(Last().own.revision, 0);
+    return Last().seen;
+  };
+  read(false, 7);
+  const OwnRevision first = read(true, 5);
+  EXPECT_EQ(first.revision, 7);
+  EXPECT_EQ(read(true, 7).since, first.since);  // it waits once for a revision that is missing
+  EXPECT_GT(read(true, 9).since, first.since);
+  EXPECT_EQ(read(false, 9).revision, 0);
+  EXPECT_EQ(read(true, 9).revision, 9);
 }
 
 TEST_F(EdgeTest, AMemberListIsNeverLeased) {

@@ -1,10 +1,14 @@
 #include "common/api/metadata.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <charconv>
 #include <string>
 
 #include "common/api/duration.h"
+#include "common/api/wire/prefixes.h"
+#include "common/base/crc32c.h"
 #include "common/rpc/server.h"
 
 namespace coppice::api {
@@ -178,6 +182,58 @@ Status ApplyMetadata(const rpc::Metadata& metadata, Consistency& out) {
   return CheckBounds(kMetadataNames, out);
 }
 
+Status AddPrefix(std::string_view value, ListenerDefault& out) {
+  if (value.empty()) return Invalid("prefix is empty; leave it out to cover all keys");
+  std::string& prefix = out.prefixes.emplace_back();
+  for (std::size_t i = 0; i < value.size(); ++i) {
+    auto byte = static_cast<std::uint8_t>(value[i]);
+    if (byte == '%') {
+      const std::string_view digits = value.substr(i + 1, 2);
+      if (digits.size() != 2 || !ParseWhole(digits, 16, byte)) {
+        return BadValue("prefix", value, "percent-encoded; write %25 for a percent sign");
+      }
+      i += 2;
+    }
+    prefix += static_cast<char>(byte);
+  }
+  return OkStatus();
+}
+
+Status SetScope(ListenerDefault& out) {
+  std::vector<std::string>& prefixes = out.prefixes;
+  if (prefixes.empty()) return OkStatus();
+  if (out.mode == ReadMode::kLinearizable) {
+    return Invalid(
+        "prefix needs consistency=leased, bounded or serializable; reads outside the prefixes are "
+        "linearizable");
+  }
+  std::sort(prefixes.begin(), prefixes.end());
+  prefixes.erase(std::unique(prefixes.begin(), prefixes.end()), prefixes.end());
+  for (const std::string& prefix : prefixes) {
+    out.scope = Crc32c(out.scope, fmt::format("{}:{}", prefix.size(), prefix));
+  }
+  out.scope = std::max(out.scope, 1U);
+  return OkStatus();
+}
+
+void WarnOfOption(std::string_view key, std::string_view value,
+                  std::vector<std::string>& warnings) {
+  constexpr int kUnlikelyMinutes = 10;
+  const std::string_view number = value.substr(0, value.size() - 1);
+  int minutes = 0;
+  if (key == kQueryNames.max_staleness && value.ends_with('m') && ParseWhole(number, 10, minutes) &&
+      minutes >= kUnlikelyMinutes) {
+    warnings.push_back(fmt::format(
+        "max-staleness={0}m means {0} minutes; write {0}ms for milliseconds, or {1}h{2}m if you "
+        "mean it",
+        minutes, minutes / 60, minutes % 60));
+  }
+  if (key == "prefix" && value.find('*') != std::string_view::npos) {
+    warnings.push_back(fmt::format(
+        "prefix={} matches only keys with a literal *; a prefix needs no wildcard", value));
+  }
+}
+
 }  // namespace
 
 std::string_view NameOf(ReadMode mode) {
@@ -207,7 +263,18 @@ Status ResolveConsistency(const rpc::Metadata& metadata, bool serializable,
   return metadata.any_coppice ? ApplyMetadata(metadata, out) : OkStatus();
 }
 
-Status ParseListenerDefault(std::string_view query, Consistency& out) {
+void LimitToPrefixes(const rpc::Metadata& metadata, const ListenerDefault& listener_default,
+                     Method method, std::string_view request, Consistency& out) {
+  const std::vector<std::string>& prefixes = listener_default.prefixes;
+  if (prefixes.empty() || !metadata.consistency.empty()) return;
+  if (method == Method::kRange && RangeIsWithin(request, prefixes)) return;
+  if (method == Method::kTxn && TxnIsWithin(request, prefixes)) return;
+  out.mode = ReadMode::kLinearizable;
+  out.max_staleness.reset();
+}
+
+Status ParseListenerDefault(std::string_view query, ListenerDefault& out,
+                            std::vector<std::string>* warnings) {
   out = {};
   while (!query.empty()) {
     const std::string_view pair = query.substr(0, query.find('&'));
@@ -220,12 +287,16 @@ Status ParseListenerDefault(std::string_view query, Consistency& out) {
       COPPICE_RETURN_IF_ERROR(ParseMode(key, value, out.mode));
     } else if (key == kQueryNames.max_staleness) {
       COPPICE_RETURN_IF_ERROR(ParseStaleness(key, value, out));
+    } else if (key == "prefix") {
+      COPPICE_RETURN_IF_ERROR(AddPrefix(value, out));
     } else {
       return Invalid("unknown listener option \"" + std::string(key) +
-                     "\"; accepted are consistency and max-staleness");
+                     "\"; accepted are consistency, max-staleness and prefix");
     }
+    if (warnings != nullptr) WarnOfOption(key, value, *warnings);
   }
-  return CheckBounds(kQueryNames, out);
+  COPPICE_RETURN_IF_ERROR(CheckBounds(kQueryNames, out));
+  return SetScope(out);
 }
 
 }  // namespace coppice::api

@@ -1,8 +1,12 @@
 #pragma once
 
+#include <string>
 #include <string_view>
+#include <vector>
 
+#include "common/api/node.h"
 #include "common/base/consistency.h"
+#include "common/base/listener_default.h"
 #include "common/base/status.h"
 
 namespace coppice::rpc {
@@ -21,9 +25,16 @@ namespace coppice::api {
 Status ResolveConsistency(const rpc::Metadata& metadata, bool serializable,
                           const Consistency& listener_default, Consistency& out);
 
-// A listener's default from its URL's query: "consistency=bounded&max-staleness=500ms". Empty:
-// linearizable. InvalidArgument as above.
-Status ParseListenerDefault(std::string_view query, Consistency& out);
+// Follows ResolveConsistency for a request without etcd's flag. If its consistency came from a
+// listener's default with prefixes, and it is not a read within them, it becomes linearizable.
+void LimitToPrefixes(const rpc::Metadata& metadata, const ListenerDefault& listener_default,
+                     Method method, std::string_view request, Consistency& out);
+
+// A listener's default from its URL's query: "consistency=bounded&max-staleness=500ms&prefix=/a/".
+// Empty: linearizable. `prefix` may be repeated, and is percent-decoded. InvalidArgument as above.
+// Appends to `warnings`, unless it is null, what is valid but probably a mistake.
+Status ParseListenerDefault(std::string_view query, ListenerDefault& out,
+                            std::vector<std::string>* warnings = nullptr);
 
 // "linearizable", ...
 std::string_view NameOf(ReadMode mode);

@@ -73,7 +73,7 @@ TEST(Consistency, MetadataBeatsTheFlagAndTheListener) {
 
 TEST(Consistency, LeasedComesFromMetadataOrTheListenerAndTakesNoStalenessBound) {
   EXPECT_EQ(Accepted({.consistency = "leased"}).mode, ReadMode::kLeased);
-  Consistency listener;
+  ListenerDefault listener;
   ASSERT_TRUE(ParseListenerDefault("consistency=leased", listener).ok());
   EXPECT_EQ(Accepted({.listener = listener}).mode, ReadMode::kLeased);
   EXPECT_THAT(Refused({.consistency = "leased", .max_staleness = "1s"}), HasSubstr("leased"));
@@ -150,19 +150,55 @@ TEST(Consistency, RequireLeaderComesFromHasLeader) {
 }
 
 TEST(Consistency, ListenerOptionsAreReadFromTheQuery) {
-  Consistency out;
+  ListenerDefault out;
+  const Consistency& parsed = out;
   ASSERT_TRUE(ParseListenerDefault("consistency=bounded&max-staleness=500ms", out).ok());
-  EXPECT_EQ(out, kBoundedListener);
+  EXPECT_EQ(parsed, kBoundedListener);
   ASSERT_TRUE(ParseListenerDefault("max-staleness=500ms&consistency=bounded", out).ok());
-  EXPECT_EQ(out, kBoundedListener);
+  EXPECT_EQ(parsed, kBoundedListener);
   ASSERT_TRUE(ParseListenerDefault("consistency=serializable", out).ok());
   EXPECT_EQ(out.mode, ReadMode::kSerializable);
   ASSERT_TRUE(ParseListenerDefault("", out).ok());
-  EXPECT_EQ(out, Consistency());
+  EXPECT_EQ(out, ListenerDefault());
   for (std::string_view bad : {"consistency=bounded", "max-staleness=1s", "consistency", "x=1",
                                "consistency=linearizable&max-staleness=1s", "&", "consistency=",
                                "consistency=bounded&max-staleness=1s&min-revision=3"}) {
     EXPECT_EQ(ParseListenerDefault(bad, out).code(), StatusCode::kInvalidArgument) << bad;
+  }
+}
+
+TEST(Consistency, ListenerPrefixesAreDecodedAndTheirOrderDoesNotMatter) {
+  ListenerDefault one;
+  ListenerDefault other;
+  ASSERT_TRUE(ParseListenerDefault("prefix=/b=+&consistency=leased&prefix=a%2C%ff", one).ok());
+  EXPECT_THAT(one.prefixes, testing::ElementsAre("/b=+", "a,\xff"));
+  ASSERT_TRUE(ParseListenerDefault("consistency=leased&prefix=a%2c%FF&prefix=/b=+", other).ok());
+  EXPECT_EQ(one, other);
+  ASSERT_TRUE(ParseListenerDefault("consistency=leased&prefix=/b=+", other).ok());
+  EXPECT_NE(one.scope, other.scope);
+  EXPECT_EQ(WatchDefaults({one}).at(0), Consistency());
+  for (const auto& [query, why] : {std::pair{"prefix=/a/", "prefix needs consistency="},
+                                   {"consistency=leased&prefix=", "prefix is empty"},
+                                   {"consistency=leased&prefix", "prefix is empty"},
+                                   {"consistency=leased&prefix=a%", "percent-encoded"},
+                                   {"consistency=leased&prefix=%4", "percent-encoded"},
+                                   {"consistency=leased&prefix=%-1", "percent-encoded"}}) {
+    EXPECT_THAT(std::string(MessageOf(ParseListenerDefault(query, one))), HasSubstr(why)) << query;
+  }
+}
+
+TEST(Consistency, LikelyMistakesOfAListenerAreWarnedOf) {
+  const auto warnings = [](const std::string& options) {
+    std::vector<std::string> said;
+    ListenerDefault out;
+    EXPECT_TRUE(
+        ParseListenerDefault("consistency=bounded&max-staleness=" + options, out, &said).ok());
+    return said;
+  };
+  EXPECT_THAT(warnings("500m"), testing::ElementsAre(HasSubstr("write 500ms")));
+  EXPECT_THAT(warnings("1s&prefix=/config/*"), testing::ElementsAre(HasSubstr("literal *")));
+  for (const char* meant : {"500ms", "2m", "8h20m", "0h30m", "1s&prefix=/a/%2A"}) {
+    EXPECT_THAT(warnings(meant), testing::IsEmpty()) << meant;
   }
 }
 

@@ -10,6 +10,7 @@
 
 #include "common/api/part_source.h"
 #include "common/base/consistency.h"
+#include "common/base/listener_default.h"
 #include "common/base/own_revision.h"
 #include "common/base/shared_bytes.h"
 #include "common/base/status.h"
@@ -123,7 +124,7 @@ struct Request {
   io::Origin origin;
   trace::SpanRef span;  // null unless the request is traced
   // Of the listener that the client is connected to; null if another node sent the request.
-  const Consistency* listener_default = nullptr;
+  const ListenerDefault* listener_default = nullptr;
   // The OwnRevisions of a weak read's connection when the read arrived. They are not forwarded.
   OwnRevision own{};   // the read waits for it
   OwnRevision seen{};  // a proxy repeats the read if the answer is older

@@ -258,14 +258,14 @@ void RangeStream::OnMessage(rpc::Call& call, std::string_view message) {
   Consistency consistency;
   Status status = Check(message);
   if (status.ok() && !ScanRangeRouting(message, routing)) status = Malformed("RangeRequest");
-  const auto listener = static_cast<std::size_t>(call.listener());
+  const ListenerDefault& by_listener = DefaultAt(listener_defaults_, call.listener());
   if (status.ok()) {
-    status = ResolveConsistency(
-        call.metadata(), routing.serializable,
-        listener < listener_defaults_.size() ? listener_defaults_[listener] : Consistency(),
-        consistency);
+    status = ResolveConsistency(call.metadata(), routing.serializable, by_listener, consistency);
   }
   if (!status.ok()) return call.Finish(status);
+  if (!routing.serializable) {
+    LimitToPrefixes(call.metadata(), by_listener, Method::kRange, message, consistency);
+  }
   consistency.mode = WithoutLease(consistency.mode);
   auto* const pages = new Pages(*this, call, consistency);
   call.context = pages;

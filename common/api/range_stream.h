@@ -7,7 +7,7 @@
 
 #include "common/api/node.h"
 #include "common/api/stream_handler.h"
-#include "common/base/consistency.h"
+#include "common/base/listener_default.h"
 #include "common/io/loop.h"
 #include "common/load/rate_limits.h"
 
@@ -22,7 +22,7 @@ class RangeStream final : public StreamHandler {
   // `listener_defaults`: as of the Edge. The first page is asked of `limited`, which may refuse it.
   // Later ones are asked of `node`, at the pace of `limits`, which may be null.
   RangeStream(io::Loop& loop, Node& limited, Node& node, std::shared_ptr<load::RateLimits> limits,
-              std::vector<Consistency> listener_defaults)
+              std::vector<ListenerDefault> listener_defaults)
       : loop_(loop),
         limited_(limited),
         node_(node),
@@ -40,7 +40,7 @@ class RangeStream final : public StreamHandler {
   Node& limited_;
   Node& node_;
   load::LimitsView limits_;
-  const std::vector<Consistency> listener_defaults_;
+  const std::vector<ListenerDefault> listener_defaults_;
 };
 
 }  // namespace coppice::api

@@ -159,13 +159,20 @@ StatusOr<std::vector<Url>> ParseUrls(std::string_view flag, std::string_view tex
   return urls;
 }
 
-StatusOr<std::vector<ListenUrl>> ParseListenUrls(std::string_view flag, std::string_view text) {
+StatusOr<std::vector<ListenUrl>> ParseListenUrls(std::string_view flag, std::string_view text,
+                                                 std::vector<std::string>* warnings) {
   std::vector<ListenUrl> urls;
   COPPICE_RETURN_IF_ERROR(Split(flag, text, [&](std::string_view element) -> Status {
     ListenUrl listen;
     std::string_view query;
+    if (!urls.empty() && !urls.back().default_consistency.prefixes.empty() &&
+        element.find(":/") == std::string_view::npos) {
+      return Invalid(flag, element,
+                     "a comma begins the next URL; write prefix=A&prefix=B for two prefixes, or "
+                     "%2C for a comma");
+    }
     COPPICE_RETURN_IF_ERROR(ParseWithQuery(flag, element, listen.url, query));
-    const Status parsed = ParseListenerDefault(query, listen.default_consistency);
+    const Status parsed = ParseListenerDefault(query, listen.default_consistency, warnings);
     if (!parsed.ok()) return Invalid(flag, element, MessageOf(parsed));
     AddUnlessRepeated(urls, listen, listen.url);
     return OkStatus();

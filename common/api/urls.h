@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/base/consistency.h"
+#include "common/base/listener_default.h"
 #include "common/base/status.h"
 #include "common/io/net/address.h"
 
@@ -34,7 +34,7 @@ struct Url {
 // An address to listen on for clients, with the consistency of those who ask for none there.
 struct ListenUrl {
   Url url;
-  Consistency default_consistency;
+  ListenerDefault default_consistency;
   bool operator==(const ListenUrl&) const = default;
 };
 
@@ -43,8 +43,9 @@ struct ListenUrl {
 // dropped; an empty list and a path after a port are refused.
 StatusOr<Url> ParseUrl(std::string_view flag, std::string_view text);
 StatusOr<std::vector<Url>> ParseUrls(std::string_view flag, std::string_view text);
-// With "?consistency=bounded&max-staleness=500ms".
-StatusOr<std::vector<ListenUrl>> ParseListenUrls(std::string_view flag, std::string_view text);
+// With "?consistency=bounded&max-staleness=500ms", as ParseListenerDefault reads it.
+StatusOr<std::vector<ListenUrl>> ParseListenUrls(std::string_view flag, std::string_view text,
+                                                 std::vector<std::string>* warnings = nullptr);
 // --initial-cluster: "v1=http://127.0.0.1:2380,v2=http://127.0.0.1:12380". A name may have several
 // addresses; they are one element each, in the order given.
 StatusOr<std::vector<std::pair<std::string, Url>>> ParseNamedUrls(std::string_view flag,

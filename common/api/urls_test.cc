@@ -53,10 +53,16 @@ TEST(Urls, AListenerHasItsOwnConsistency) {
       "http://0.0.0.0:2379,http://0.0.0.0:2381?consistency=bounded&max-staleness=500ms");
   ASSERT_TRUE(urls.ok()) << urls.status();
   ASSERT_EQ(urls->size(), 2u);
-  EXPECT_EQ((*urls)[0].default_consistency, Consistency());
+  EXPECT_EQ((*urls)[0].default_consistency, ListenerDefault());
   EXPECT_EQ((*urls)[1].default_consistency.mode, ReadMode::kBounded);
   EXPECT_EQ((*urls)[1].default_consistency.max_staleness, 500 * kMillisecond);
   EXPECT_TRUE((*urls)[1].url.Wildcard());
+}
+
+TEST(Urls, ACommaBetweenPrefixesIsExplained) {
+  const auto urls = ParseListenUrls("--flag", "http://a:1?consistency=leased&prefix=/a/,/b/");
+  EXPECT_THAT(std::string(MessageOf(urls.status())), HasSubstr("prefix=A&prefix=B"));
+  EXPECT_TRUE(ParseListenUrls("--flag", "http://a:1?consistency=leased&prefix=/a/,unix:/b").ok());
 }
 
 TEST(Urls, WhatIsWrongIsSaid) {

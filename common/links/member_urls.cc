@@ -28,15 +28,27 @@ std::pair<int, Micros> Weakness(const Consistency& consistency) {
   return {3, 0};
 }
 
-void KeepWeaker(std::optional<Consistency>& kept, const Consistency& other) {
-  if (!kept || Weakness(other) > Weakness(*kept)) kept = other;
+// Whether `a` may be weaker than `b` for some key.
+bool MayBeWeaker(const ListenerDefault& a, const ListenerDefault& b) {
+  const bool other_keys = b.scope != 0 && a.scope != b.scope && a.mode != ReadMode::kLinearizable;
+  return other_keys || Weakness(a) > Weakness(b);
+}
+
+// Makes `kept` at least as weak as `other` for every key.
+void KeepWeaker(std::optional<ListenerDefault>& kept, const ListenerDefault& other) {
+  if (!kept || !MayBeWeaker(*kept, other)) {
+    kept = other;
+  } else if (MayBeWeaker(other, *kept)) {
+    if (Weakness(other) > Weakness(*kept)) kept = other;
+    kept->scope = 0;
+  }
 }
 
 // The weakest default of the listeners that match `url`, which are marked in `claimed`.
-std::optional<Consistency> DefaultByAddress(const api::Url& url,
-                                            const std::vector<api::ListenUrl>& listeners,
-                                            std::vector<bool>& claimed) {
-  std::optional<Consistency> found;
+std::optional<ListenerDefault> DefaultByAddress(const api::Url& url,
+                                                const std::vector<api::ListenUrl>& listeners,
+                                                std::vector<bool>& claimed) {
+  std::optional<ListenerDefault> found;
   for (const bool any_host : {false, true}) {
     for (std::size_t i = 0; i < listeners.size(); ++i) {
       const api::Url& own = listeners[i].url;
@@ -52,13 +64,13 @@ std::optional<Consistency> DefaultByAddress(const api::Url& url,
 struct PublishedUrl {
   NodeId node;
   std::string_view url;
-  Consistency read_default;
+  ListenerDefault read_default;
 };
 
 std::vector<PublishedUrl> UrlsOfTier(const std::vector<const replica::Registration*>& nodes,
                                      NodeRole tier) {
   // By number of URLs and position: the weakest default that a node has published.
-  std::map<std::pair<std::size_t, std::size_t>, std::optional<Consistency>> usual;
+  std::map<std::pair<std::size_t, std::size_t>, std::optional<ListenerDefault>> usual;
   for (const replica::Registration* node : nodes) {
     if (node->role != tier) continue;
     for (std::size_t i = 0; i < node->read_defaults.size(); ++i) {
@@ -69,7 +81,7 @@ std::vector<PublishedUrl> UrlsOfTier(const std::vector<const replica::Registrati
   for (const replica::Registration* node : nodes) {
     if (node->role != tier) continue;
     const std::size_t count = node->client_urls.size();
-    Consistency assumed;
+    ListenerDefault assumed;
     if (count > 1) assumed.mode = ReadMode::kSerializable;
     for (std::size_t i = 0; i < count; ++i) {
       const bool published = node->read_defaults.size() == count;
@@ -80,44 +92,47 @@ std::vector<PublishedUrl> UrlsOfTier(const std::vector<const replica::Registrati
   return urls;
 }
 
-std::vector<PublishedUrl> MatchingUrls(std::vector<PublishedUrl> urls, const Consistency& wanted) {
+std::vector<PublishedUrl> MatchingUrls(std::vector<PublishedUrl> urls,
+                                       const ListenerDefault& wanted) {
   const auto same = [&](const PublishedUrl& each) {
-    return Weakness(each.read_default) == Weakness(wanted);
+    return Weakness(each.read_default) == Weakness(wanted) &&
+           each.read_default.scope == wanted.scope;
   };
   const bool any_same = std::any_of(urls.begin(), urls.end(), same);
   std::erase_if(urls, [&](const PublishedUrl& each) {
-    return any_same ? !same(each) : Weakness(each.read_default) > Weakness(wanted);
+    return any_same ? !same(each) : MayBeWeaker(each.read_default, wanted);
   });
   return urls;
 }
 
 }  // namespace
 
-std::vector<Consistency> ReadDefaultsOf(const std::vector<api::Url>& advertised,
-                                        const std::vector<api::ListenUrl>& listeners) {
-  std::vector<Consistency> defaults;
-  std::optional<Consistency> weakest;
+std::vector<ListenerDefault> ReadDefaultsOf(const std::vector<api::Url>& advertised,
+                                            const std::vector<api::ListenUrl>& listeners) {
+  std::vector<ListenerDefault> defaults;
+  std::optional<ListenerDefault> weakest;
   for (const api::ListenUrl& listener : listeners) {
     if (advertised.empty()) defaults.push_back(listener.default_consistency);
     KeepWeaker(weakest, listener.default_consistency);
   }
   std::vector<bool> claimed(listeners.size());
-  std::vector<std::optional<Consistency>> by_address;
+  std::vector<std::optional<ListenerDefault>> by_address;
   by_address.reserve(advertised.size());
   for (const api::Url& url : advertised) {
     by_address.push_back(DefaultByAddress(url, listeners, claimed));
   }
   std::size_t next = 0;
-  for (std::optional<Consistency>& found : by_address) {
+  for (std::optional<ListenerDefault>& found : by_address) {
     while (next < listeners.size() && claimed[next]) ++next;
     if (!found && next < listeners.size()) found = listeners[next++].default_consistency;
-    defaults.push_back(found.value_or(weakest.value_or(Consistency())));
+    defaults.push_back(found.value_or(weakest.value_or(ListenerDefault())));
   }
+  for (ListenerDefault& each : defaults) each.prefixes.clear();
   return defaults;
 }
 
 void ChooseClientUrls(const std::vector<const replica::Registration*>& nodes, NodeRole tier,
-                      const Consistency& wanted, etcdserverpb::MemberListResponse& list) {
+                      const ListenerDefault& wanted, etcdserverpb::MemberListResponse& list) {
   const auto of_voters = UrlsOfTier(nodes, NodeRole::kVoter);
   std::set<std::string_view> of_tier;  // proxies behind one load balancer publish the same URL
   if (tier != NodeRole::kVoter) {

@@ -3,7 +3,7 @@
 #include <vector>
 
 #include "common/api/urls.h"
-#include "common/base/consistency.h"
+#include "common/base/listener_default.h"
 #include "common/base/node_role.h"
 #include "common/replica/registry/registration.h"
 
@@ -20,8 +20,8 @@ namespace coppice::links {
 // An advertised URL stands for the listener with its address, or else with its port. The remaining
 // URLs stand for the remaining listeners, in order. If that leaves several listeners or none, the
 // URL has the weakest default in question.
-std::vector<Consistency> ReadDefaultsOf(const std::vector<api::Url>& advertised,
-                                        const std::vector<api::ListenUrl>& listeners);
+std::vector<ListenerDefault> ReadDefaultsOf(const std::vector<api::Url>& advertised,
+                                            const std::vector<api::ListenUrl>& listeners);
 
 // Sets the client URLs of `list` for a client that asked a node of `tier`, at a listener with the
 // default `wanted`. `nodes` are all registered nodes.
@@ -29,11 +29,12 @@ std::vector<Consistency> ReadDefaultsOf(const std::vector<api::Url>& advertised,
 // At a learner or proxy, each started voter gets the URLs of that whole tier. At a voter, members
 // keep their own. Only URLs with the default `wanted` are listed. If the tier or member has none,
 // stricter ones are listed, and failing that the voters'. A weaker one is never listed.
+// A default for other prefixes, or for all keys, is weaker than one with prefixes.
 //
 // Releases before 0.5 do not publish their defaults. Such a node is assumed to be configured like
 // the nodes of its tier that publish as many URLs. Without those, a single URL is assumed to be
 // linearizable, and several to be serializable.
 void ChooseClientUrls(const std::vector<const replica::Registration*>& nodes, NodeRole tier,
-                      const Consistency& wanted, etcdserverpb::MemberListResponse& list);
+                      const ListenerDefault& wanted, etcdserverpb::MemberListResponse& list);
 
 }  // namespace coppice::links

@@ -15,8 +15,8 @@ constexpr char kHalfSecond[] = "consistency=bounded&max-staleness=500ms";
 constexpr char kMinuteOld[] = "consistency=bounded&max-staleness=1m";
 constexpr char kAnyAge[] = "consistency=serializable";
 
-Consistency DefaultOf(std::string_view query) {
-  Consistency consistency;
+ListenerDefault DefaultOf(std::string_view query) {
+  ListenerDefault consistency;
   EXPECT_TRUE(api::ParseListenerDefault(query, consistency).ok());
   return consistency;
 }
@@ -79,6 +79,20 @@ TEST_F(MemberUrlsTest, AnUnadvertisedDefaultGetsStricterUrlsAndNeverWeakerOnes) 
   EXPECT_EQ(Listed(NodeRole::kProxy, "consistency=leased"), "v1 ;;");
 }
 
+TEST_F(MemberUrlsTest, ADefaultWithPrefixesIsNeverReplacedByOneForOtherKeys) {
+  const char* const of_a = "consistency=serializable&prefix=a";
+  const char* const of_b = "consistency=serializable&prefix=b";
+  Add(NodeRole::kVoter, {"v1"}, {""});
+  Add(NodeRole::kProxy, {"p", "pa", "ph"}, {"", of_a, kHalfSecond});
+  EXPECT_EQ(Listed(NodeRole::kProxy, ""), "p ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, of_a), "pa ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, of_b), "p ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, kAnyAge), "p pa ph ;");
+  const std::vector<api::ListenUrl> one_port = {{{"a", 1}, DefaultOf(of_a)},
+                                                {{"b", 1}, DefaultOf(of_b)}};
+  EXPECT_EQ(ReadDefaultsOf({{"c", 1}}, one_port).at(0), DefaultOf(kAnyAge));
+}
+
 TEST_F(MemberUrlsTest, AnOlderNodeIsAssumedToBeConfiguredLikeItsTier) {
   Add(NodeRole::kVoter, {"v1"}, {});
   Add(NodeRole::kProxy, {"p1", "p1b"}, {"", kHalfSecond});
@@ -91,9 +105,9 @@ TEST_F(MemberUrlsTest, AnOlderNodeIsAssumedToBeConfiguredLikeItsTier) {
 }
 
 TEST(ReadDefaultsOf, MatchesByAddressThenByPortThenInOrder) {
-  const Consistency strict;
-  const Consistency loose = DefaultOf(kHalfSecond);
-  using Defaults = std::vector<Consistency>;
+  const ListenerDefault strict{};
+  const ListenerDefault loose = DefaultOf(kHalfSecond);
+  using Defaults = std::vector<ListenerDefault>;
   const std::vector<api::ListenUrl> two = {{{"0.0.0.0", 1}, strict}, {{"0.0.0.0", 2}, loose}};
   EXPECT_EQ(ReadDefaultsOf({}, two), (Defaults{strict, loose}));
   EXPECT_EQ(ReadDefaultsOf({{"h", 2}, {"h", 1}}, two), (Defaults{loose, strict}));

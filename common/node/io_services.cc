@@ -40,7 +40,7 @@ WatchService::Options WatchOptions(int index, const IoSettings& settings, links:
   return {index,
           settings.cluster_id,
           settings.transport.hello.node_id,
-          settings.frontend.edge.listener_defaults,
+          WatchDefaults(settings.frontend.edge.listener_defaults),
           settings.tuning,
           settings.frontend.server.memory,
           settings.host,

@@ -261,7 +261,7 @@ TEST_F(ProxyNodeTest, MemberListShowsProxiesWhereTheVotersAre) {
   });
   Until([&] { return proxy->pool().registry().version() == 1; });
   // Identical requests of one turn, at two listeners.
-  for (const Consistency& each : registration.read_defaults) {
+  for (const ListenerDefault& each : registration.read_defaults) {
     listener_default = &each;
     Ask(api::Method::kMemberList, "");
   }

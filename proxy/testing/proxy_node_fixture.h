@@ -164,7 +164,7 @@ class ProxyNodeTest : public testing::Test {
   std::deque<FakeBackend> strangers;
   std::unique_ptr<io::AsioTransport> transport;
   io::Origin client{0, 1, 1000};  // that asks
-  const Consistency* listener_default = nullptr;
+  const ListenerDefault* listener_default = nullptr;
   std::deque<Outcome> outcomes;
   std::deque<std::string> requests;
   // Fake backends report only when told to, so a slow test would otherwise find them all hung.

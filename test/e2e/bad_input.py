@@ -57,6 +57,7 @@ def wrong_flags(role):
             (["--listen-client-urls=https://127.0.0.1:1"], ["https://127.0.0.1:1", "--cert-file"]),
             (["--listen-client-urls=http://127.0.0.1:1?consistency=foo"], ["consistency", "foo"]),
             (["--listen-client-urls=http://127.0.0.1:1?max-staleness=1s"], ["max-staleness"]),
+            (["--listen-client-urls=http://127.0.0.1:1?prefix=/a/"], ["prefix needs consistency"]),
             (["--threads=0"], ["--threads"]),
             (["--log-level=loud"], ["--log-level", "loud"]),
             (["--peer-secret-file=/nonexistent"], ["--peer-secret-file", "/nonexistent"])):

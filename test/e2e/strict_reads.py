@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Repeated metadata never weakens a read, and the reads that decide who owns a lock are linearizable."""
+"""Repeated metadata never weakens a read, and lock reads and those outside a listener's prefixes are linearizable."""
 
 import contextlib
 import http.client
@@ -49,6 +49,43 @@ def strictest_value_holds(ask, address):
             assert (got := ask(address, metadata)) == expected, (metadata, got)
 
 
+def underscores_are_honored(ask, address):
+    def underscored(metadata):
+        return [(name.replace("-", "_"), value) for name, value in metadata]
+
+    for metadata, expected in ((underscored(BOUNDED), "bounded"),
+                               (underscored([(REVISION, "1000")]), "OUT_OF_RANGE"),
+                               (BOUNDED + underscored([(MODE, "linearizable")]), "linearizable"),
+                               (underscored(BOUNDED) + [(MODE, "linearizable")], "linearizable"),
+                               (BOUNDED + [("coppice_trace", "the application's own")], "bounded")):
+        for ordered in (metadata, metadata[::-1]):
+            assert (got := ask(address, ordered)) == expected, (ordered, got)
+
+
+def a_default_is_limited_to_its_prefixes(address):
+    report = [(REVISION, "0")]
+    inside = [{"key": b"/config/a"}, {"key": b"/config/", "range_end": b"/config0"}, {"key": b"a,b"}]
+    outside = [{"key": b"/config"}, {"key": b"/config/", "range_end": b"b"}, {"key": b"a,", "range_end": b"\0"}]
+    for read in inside + outside:
+        both = [{"request_range": inside[0]}, {"request_range": read}]
+        got = {served(address, report, **read), served(address, report, "Txn", success=both),
+               served(address, report, "Txn", compare=[read])}
+        assert got == {"bounded" if read in inside else "linearizable"}, (read, got)
+    assert served(address, BOUNDED, **outside[0]) == "bounded"
+    assert served_by_gateway(address, report) == "linearizable"
+
+
+def without_a_quorum_only_the_prefixes_are_read(address):
+    path, _, request, _ = stubs.METHODS["KV", "RangeStream"]
+    with stubs.channel(address) as channel:
+        def stream(key, timeout_s):
+            return list(channel.unary_stream(path)(request(key=key).SerializeToString(), timeout=timeout_s))
+
+        assert stream(b"/config/a", harness.WAIT_S)
+        with contextlib.suppress(grpc.RpcError):
+            assert not stream(b"/other", 0.3)
+
+
 def ownership_reads_are_linearizable(address, metadata, otherwise):
     own = b"lock/%x" % int(stubs.call(address, "LeaseGrant", {"TTL": 60})["ID"])
     ahead = {**QUEUE, "sort_order": "DESCEND", "limit": 1}
@@ -69,17 +106,25 @@ def ownership_reads_are_linearizable(address, metadata, otherwise):
 def on_every_tier(nodes, results):
     peer = network.url()
     for role in ("voter", "learner", "proxy"):
-        urls = network.url(), network.url()
+        urls = network.url(), network.url(), network.url()
         flags = {"listen_peer_urls": peer} if role == "voter" else {"upstream": peer}
-        nodes.start(role, role, listen_client_urls=",".join(urls) + "?consistency=bounded&max-staleness=60s", **flags)
+        queries = ("", "?consistency=bounded&max-staleness=60s",
+                   "?consistency=bounded&max-staleness=500m&prefix=/config/&prefix=a%2C")
+        nodes.start(role, role, listen_client_urls=",".join(map("".join, zip(urls, queries))), **flags)
         network.await_ok(urls[0], "/readyz")
-        plain, bounded = (url.removeprefix("http://") for url in urls)
+        plain, bounded, limited = (url.removeprefix("http://") for url in urls)
         results.case(f"{role}: the strictest metadata holds", strictest_value_holds, served, plain)
         results.case(f"{role}: the strictest header holds", strictest_value_holds, served_by_gateway, plain)
+        results.case(f"{role}: metadata with underscores", underscores_are_honored, served, plain)
+        results.case(f"{role}: headers with underscores", underscores_are_honored, served_by_gateway, plain)
+        results.case(f"{role}: a default for prefixes", a_default_is_limited_to_its_prefixes, limited)
+        results.case(f"{role}: 500m is warned of", network.await_log, role, "warn", "500m means 500 minutes")
         for name, *arguments in (("bounded metadata", plain, BOUNDED, "bounded"),
                                  ("serializable metadata", plain, [(MODE, "serializable")], "serializable"),
                                  ("a bounded listener", bounded, [(REVISION, "0")], "bounded")):
             results.case(f"{role}: ownership reads with {name}", ownership_reads_are_linearizable, *arguments)
+    nodes.stop("voter")
+    results.each([without_a_quorum_only_the_prefixes_are_read], limited)
 
 
 def main():

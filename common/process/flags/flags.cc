@@ -233,13 +233,18 @@ void AddListenUrls(CommandLine& line, std::string_view flag, std::vector<api::Li
   std::vector<std::string> defaults;
   defaults.reserve(out.size());
   for (const api::ListenUrl& listener : out) defaults.push_back(listener.url.ToString());
-  const auto parse = [flag, &out](const std::string& text) -> std::string {
-    auto urls = api::ParseListenUrls(flag, text);
+  const auto parse = [flag, &out, &line](const std::string& text) -> std::string {
+    std::vector<std::string> warnings;
+    auto urls = api::ParseListenUrls(flag, text, &warnings);
     if (!urls.ok()) return WithoutFlag(urls.status(), flag);
+    for (const std::string& warning : warnings) {
+      line.warnings().push_back(fmt::format("{}: {}", flag, warning));
+    }
     out = *std::move(urls);
     return {};
   };
-  line.Parsed(flag, "URL[?consistency=..&max-staleness=..][,URL]", help, parse, Join(defaults));
+  line.Parsed(flag, "URL[?consistency=..&max-staleness=..&prefix=..][,URL]", help, parse,
+              Join(defaults));
 }
 
 std::string ParseNetworks(const std::string& text, std::vector<load::Network>& out) {

@@ -12,10 +12,11 @@ namespace {
 // The read defaults and the zone are encoded as fragments of the metrics URL, which earlier
 // releases store, compare and forward without parsing it. They would drop a new field, and their
 // registries would then diverge from the others' (ADR 0035).
+constexpr std::string_view kScopesFragment = "#scopes=";
 constexpr std::string_view kReadsFragment = "#reads=";
 constexpr std::string_view kZoneFragment = "#zone=";
 
-std::string ReadDefaultsFragment(const std::vector<Consistency>& defaults) {
+std::string ReadDefaultsFragment(const std::vector<ListenerDefault>& defaults) {
   std::string text;
   for (const Consistency& each : defaults) {
     text += text.empty() ? kReadsFragment : ",";
@@ -25,11 +26,38 @@ std::string ReadDefaultsFragment(const std::vector<Consistency>& defaults) {
   return text;
 }
 
+// It precedes the defaults, so that releases before 0.15 still find those.
+std::string ScopesFragment(const std::vector<ListenerDefault>& defaults) {
+  std::string text;
+  bool any = false;
+  for (const ListenerDefault& each : defaults) {
+    text += text.empty() ? kScopesFragment : ",";
+    text += std::to_string(each.scope);
+    any = any || each.scope != 0;
+  }
+  return any ? text : std::string();
+}
+
+void SplitScopes(Registration& out) {
+  const std::size_t at = out.metrics_url.rfind(kScopesFragment);
+  if (at == std::string::npos) return;
+  std::vector<ListenerDefault> defaults = out.read_defaults;
+  const char* const end = out.metrics_url.data() + out.metrics_url.size();
+  const char* next = out.metrics_url.data() + at + kScopesFragment.size();
+  for (ListenerDefault& each : defaults) {
+    next = std::from_chars(next, end, each.scope).ptr;
+    if (next != end) ++next;
+  }
+  if (ScopesFragment(defaults) != out.metrics_url.substr(at)) return;
+  out.read_defaults = std::move(defaults);
+  out.metrics_url.resize(at);
+}
+
 // Text that would not be encoded to the same bytes again stays part of the URL.
 void SplitReadDefaults(Registration& out) {
   const std::size_t at = out.metrics_url.rfind(kReadsFragment);
   if (at == std::string::npos) return;
-  std::vector<Consistency> defaults;
+  std::vector<ListenerDefault> defaults;
   const char* const end = out.metrics_url.data() + out.metrics_url.size();
   const char* next = out.metrics_url.data() + at + kReadsFragment.size();
   while (next != end && defaults.size() < kRegistrationUrlsMax) {
@@ -46,10 +74,12 @@ void SplitReadDefaults(Registration& out) {
   if (ReadDefaultsFragment(defaults) != out.metrics_url.substr(at)) return;
   out.read_defaults = std::move(defaults);
   out.metrics_url.resize(at);
+  SplitScopes(out);
 }
 
 std::string JoinMetricsUrlAndZone(const Registration& r) {
-  const std::string url = r.metrics_url + ReadDefaultsFragment(r.read_defaults);
+  const std::string url =
+      r.metrics_url + ScopesFragment(r.read_defaults) + ReadDefaultsFragment(r.read_defaults);
   return r.zone.empty() ? url : url + std::string(kZoneFragment) + r.zone;
 }
 

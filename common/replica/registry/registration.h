@@ -5,8 +5,8 @@
 #include <string_view>
 #include <vector>
 
-#include "common/base/consistency.h"
 #include "common/base/ids.h"
+#include "common/base/listener_default.h"
 #include "common/base/node_role.h"
 #include "common/base/time.h"
 #include "common/base/version.h"
@@ -26,8 +26,9 @@ struct Registration {
                           // with one name is the newer
   Micros ttl = 10 * kSecond;
   std::string zone{};  // --zone: empty, or a name that IsZoneName accepts
-  // The default consistency at each of client_urls; empty from a release before 0.5.
-  std::vector<Consistency> read_defaults{};
+  // The default consistency at each of client_urls, without its prefixes; empty from a release
+  // before 0.5.
+  std::vector<ListenerDefault> read_defaults{};
 
   bool operator==(const Registration&) const = default;
 };

@@ -91,6 +91,25 @@ TEST(Registration, ReadDefaultsAreAFragmentBeforeTheZone) {
   }
 }
 
+TEST(Registration, ScopesAreAFragmentBeforeTheReadDefaults) {
+  Registration sent = Make(1, "l1");
+  Registration opaque = sent;
+  opaque.metrics_url = "#scopes=0,77#reads=0,2";
+  sent.read_defaults.resize(2);
+  sent.read_defaults[1].mode = ReadMode::kSerializable;
+  sent.read_defaults[1].scope = 77;
+  EXPECT_EQ(Encoded(sent), Encoded(opaque));
+  Registration read;
+  ASSERT_TRUE(ReadRegistration(Encoded(sent), read));
+  EXPECT_EQ(read, sent);
+  for (const char* malformed : {"", "1", "0,0", "1,2,3", "01,2", "1;2", "1,4294967296"}) {
+    opaque.metrics_url = std::string("#scopes=") + malformed + "#reads=0,2";
+    ASSERT_TRUE(ReadRegistration(Encoded(opaque), read));
+    EXPECT_EQ(read.metrics_url, std::string("#scopes=") + malformed);
+    EXPECT_EQ(Encoded(read), Encoded(opaque));
+  }
+}
+
 TEST(Registration, AFragmentThatIsNoZoneNameStaysInTheMetricsUrl) {
   for (const std::string& name : {std::string(), std::string("a b"), std::string(64, 'z')}) {
     Registration sent = Make(1, "l1");
