@@ -50,6 +50,12 @@ class ReadLeaseAddCommand final : public Command {
   }
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     if (arguments.size() != 1) return BadArgs("read-lease add needs one argument, the prefix");
+    if (arguments[0].find('*') != std::string::npos) {
+      fmt::print(
+          stderr,
+          "Warning: the prefix {} matches only keys with a literal *; a prefix needs no wildcard\n",
+          QuoteIfNeeded(arguments[0]));
+    }
     coppice::ReadLeaseAddRequest request;
     request.set_prefix(arguments[0]);
     return ChangeReadLeases(context, &AdminStub::ReadLeaseAdd, request,
