@@ -3,6 +3,7 @@ coppice_library(proxy_watch
   SOURCES
     watch/catch_ups.cc
     watch/feeds.cc
+    watch/live_watchers.cc
     watch/mux_client.cc
     watch/mux_server.cc
     watch/sink_marks.cc
@@ -15,6 +16,7 @@ coppice_test(proxy_watch_test
   SOURCES
     watch/cancellations_test.cc
     watch/feeds_test.cc
+    watch/mux_groups_test.cc
     watch/watch_fan_out_test.cc
     watch/watch_mux_flow_test.cc
     watch/watch_mux_moves_test.cc

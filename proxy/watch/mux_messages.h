@@ -13,10 +13,12 @@ namespace coppice::proxy {
 struct MuxRequest {
   enum class Kind : std::uint8_t {
     kPrepare,
-    kOpen,      // `value`: the revision at which the sink was told that it opened
-    kClose,     // also after kCanceled
-    kCredit,    // `value`: bytes
-    kProgress,  // of the watcher; without one, of the sink once it has reached `value`
+    kOpen,        // `value`: the revision at which the sink was told that it opened
+    kClose,       // also after kCanceled
+    kCredit,      // `value`: bytes; negative for events of groups that the sink has queued
+    kProgress,    // of the watcher; without one, of the sink once it has reached `value`
+    kRewind,      // the watcher has dropped its group's events from revision `value` on
+    kLoopCredit,  // `value`: bytes of kGroupEvents
   };
   Kind kind{};
   std::uint64_t sink = 0;
@@ -31,17 +33,24 @@ struct MuxReply {
     kEvents,
     kCanceled,  // `revision`: the compaction's, or 0
     kProgress,
-    kSinkProgress,  // `watcher`: how many kOpen of the sink it covers
+    kSinkProgress,  // `watcher`: how many kOpen and kRewind of the sink it covers
+    kJoined,        // the watcher gets the events of `group`, but none below `revision`
+    kLeft,
+    kGroupEvents,
+    kRewound,  // answers kRewind; the watcher's events and progress between the two are void
   };
   Kind kind{};
   std::uint64_t sink = 0;
   std::uint64_t watcher = 0;
   Revision revision = 0;
+  std::uint64_t group = 0;
   mvcc::EncodedEventsPtr events{};
   std::unique_ptr<const std::string> reason{};  // of kCanceled
 };
 
 // The credit of each sink, in bytes by CostOf. One revision may overdraw it.
 constexpr std::int64_t kMuxWindow = 256 << 10;
+// The credit of a loop for kGroupEvents, in such windows.
+constexpr std::int64_t kLoopWindows = 4;
 
 }  // namespace coppice::proxy

@@ -9,6 +9,7 @@ namespace {
 // Watcher::flags: what the watcher waits for at the mux.
 constexpr std::uint8_t kAwaitsReady = 1;
 constexpr std::uint8_t kAwaitsOpen = 2;
+constexpr std::uint8_t kAwaitsClose = 3;
 
 std::uint64_t NumberOf(const mvcc::Watcher& watcher) {
   return static_cast<std::uint64_t>(watcher.id);
@@ -16,8 +17,9 @@ std::uint64_t NumberOf(const mvcc::Watcher& watcher) {
 
 }  // namespace
 
-struct MuxServer::Sink final : mvcc::WatchSink {
-  Sink(MuxServer& the_server, std::uint64_t the_number) : server(the_server), number(the_number) {}
+struct MuxServer::Sink final : RemoteSink {
+  Sink(MuxServer& the_server, std::uint64_t the_number)
+      : RemoteSink(the_server), server(the_server), number(the_number) {}
 
   MuxReply& Reply(MuxReply::Kind kind, std::uint64_t watcher, Revision revision) {
     return server.replies_.emplace_back(MuxReply{kind, number, watcher, revision});
@@ -45,14 +47,30 @@ struct MuxServer::Sink final : mvcc::WatchSink {
   const std::uint64_t number;
   std::int64_t credit = server.window_;
   std::size_t watchers = 0;  // that the client has not closed
-  std::uint64_t opened = 0;  // by the client, so far
-  std::size_t opening = 0;   // of those, not yet at the mux
+  std::uint64_t epoch = 0;   // counts kOpen and kRewind
+  std::size_t opening = 0;   // watchers that are open at the client, but not yet at the mux
 };
 
 MuxServer::MuxServer(WatchMux& mux, std::int64_t window) : mux_(mux), window_(window) {}
 
 MuxServer::~MuxServer() {
   for (const auto& [number, watcher] : watchers_) mux_.Close(*watcher);
+}
+
+void MuxServer::OnJoined(const MuxWatcher& watcher, std::uint64_t group) {
+  replies_.push_back({MuxReply::Kind::kJoined, 0, NumberOf(watcher), watcher.next, group});
+}
+
+void MuxServer::OnLeft(const MuxWatcher& watcher) {
+  if (watcher.flags == kAwaitsClose) return;
+  replies_.push_back({MuxReply::Kind::kLeft, 0, NumberOf(watcher)});
+}
+
+bool MuxServer::OnGroupEvents(std::uint64_t group, const mvcc::EncodedEventsPtr& events) {
+  if (loop_credit_ <= 0) return false;
+  loop_credit_ -= static_cast<std::int64_t>(CostOf(*events));
+  replies_.push_back({.kind = MuxReply::Kind::kGroupEvents, .group = group, .events = events});
+  return true;
 }
 
 void MuxServer::OnRequests(Time now, std::span<const MuxRequest> requests) {
@@ -71,7 +89,7 @@ void MuxServer::Handle(Sink& sink, const MuxRequest& request) {
   const auto it = watchers_.find(request.watcher);
   switch (request.kind) {
     case MuxRequest::Kind::kPrepare: {
-      mvcc::Watcher* const watcher = mux_.Prepare(*request.spec, sink);
+      mvcc::Watcher* const watcher = mux_.PrepareRemote(*request.spec, sink);
       watcher->id = static_cast<std::int64_t>(request.watcher);
       watcher->flags = kAwaitsReady;
       watchers_.emplace(request.watcher, watcher);
@@ -79,7 +97,7 @@ void MuxServer::Handle(Sink& sink, const MuxRequest& request) {
       return Advance(*watcher);
     }
     case MuxRequest::Kind::kOpen:  // the mux cancels no watcher before it is open
-      ++sink.opened;
+      ++sink.epoch;
       ++sink.opening;
       it->second->flags = kAwaitsOpen;
       WatchMux::StartAfter(*it->second, request.value);
@@ -88,13 +106,23 @@ void MuxServer::Handle(Sink& sink, const MuxRequest& request) {
       --sink.watchers;
       if (it == watchers_.end()) return;
       if (it->second->flags == kAwaitsOpen) --sink.opening;
+      it->second->flags = kAwaitsClose;
       mux_.Close(*it->second);
       watchers_.erase(it);
       return;
     case MuxRequest::Kind::kCredit:
       sink.credit += request.value;
       sink.blocked_since = now_;
-      if (sink.credit > 0 && !std::exchange(sink.writable, true)) mux_.Drained(sink);
+      if (!std::exchange(sink.writable, sink.credit > 0) && sink.writable) mux_.Drained(sink);
+      return;
+    case MuxRequest::Kind::kLoopCredit:
+      loop_credit_ += request.value;
+      return;
+    case MuxRequest::Kind::kRewind:
+      ++sink.epoch;
+      if (it == watchers_.end()) return;
+      mux_.Rewind(*it->second, request.value);
+      sink.Reply(MuxReply::Kind::kRewound, request.watcher, 0);
       return;
     case MuxRequest::Kind::kProgress:
       if (request.watcher == 0) asking_[sink.number] = request.value;
@@ -123,7 +151,7 @@ std::vector<MuxReply> MuxServer::Poll(Time now) {
     Sink& sink = *sinks_.at(asked.first);
     const Revision complete = sink.opening == 0 ? mux_.CompleteAll(sink) : 0;
     if (complete < std::max(asked.second, sink.floor)) return false;
-    sink.Reply(MuxReply::Kind::kSinkProgress, sink.opened, complete);
+    sink.Reply(MuxReply::Kind::kSinkProgress, sink.epoch, complete);
     return true;
   });
   return std::exchange(replies_, {});

@@ -14,10 +14,10 @@ namespace coppice::proxy {
 
 // MuxServer represents the sinks and watchers of one MuxClient at the WatchMux, which outlives it.
 // Pure. Thread: the mux's loop.
-class MuxServer {
+class MuxServer final : private RemoteLoop {
  public:
   explicit MuxServer(WatchMux& mux, std::int64_t window = kMuxWindow);
-  ~MuxServer();
+  ~MuxServer() override;
   MuxServer(const MuxServer&) = delete;
   MuxServer& operator=(const MuxServer&) = delete;
 
@@ -28,11 +28,17 @@ class MuxServer {
  private:
   struct Sink;
 
+  std::uint64_t NewGroup() override { return ++last_group_; }
+  void OnJoined(const MuxWatcher& watcher, std::uint64_t group) override;
+  void OnLeft(const MuxWatcher& watcher) override;
+  bool OnGroupEvents(std::uint64_t group, const mvcc::EncodedEventsPtr& events) override;
   void Handle(Sink& sink, const MuxRequest& request);
   void Advance(mvcc::Watcher& watcher);
 
   WatchMux& mux_;
   const std::int64_t window_;
+  std::int64_t loop_credit_ = kLoopWindows * window_;
+  std::uint64_t last_group_ = 0;
   Time now_ = 0;
   std::unordered_map<std::uint64_t, std::unique_ptr<Sink>> sinks_;
   std::unordered_map<std::uint64_t, mvcc::Watcher*> watchers_;  // Watcher::id is the number

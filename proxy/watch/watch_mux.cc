@@ -14,6 +14,17 @@ mvcc::Watcher* WatchMux::Prepare(const mvcc::WatchSpec& spec, mvcc::WatchSink& s
   return it->second.Add(spec, sink);
 }
 
+mvcc::Watcher* WatchMux::PrepareRemote(const mvcc::WatchSpec& spec, RemoteSink& sink) {
+  auto* const watcher = static_cast<MuxWatcher*>(Prepare(spec, sink));
+  watcher->remote = true;
+  return watcher;
+}
+
+void WatchMux::Rewind(mvcc::Watcher& watcher, Revision next) {
+  shared_.watchers.FallBehind(static_cast<MuxWatcher&>(watcher), next);
+  SubscriptionOf(watcher).Touch();  // it may have left a catch-up's cohort
+}
+
 bool WatchMux::TryOpen(mvcc::Watcher& watcher) {
   return SubscriptionOf(watcher).TryOpen(static_cast<MuxWatcher&>(watcher));
 }

@@ -56,6 +56,10 @@ class WatchMux final : public mvcc::WatchSource {
   bool MoreFollows() const override { return shared_.more_follows; }
   Revision revision() const override { return shared_.revision; }
 
+  // Prepare, for a watcher on another loop.
+  mvcc::Watcher* PrepareRemote(const mvcc::WatchSpec& spec, RemoteSink& sink);
+  // An open watcher gets the events from `next` on again, because its loop has dropped them.
+  void Rewind(mvcc::Watcher& watcher, Revision next);
   // TryOpen in two steps, for a watcher on another loop. OpensAt returns the lowest revision at
   // which it could open now, if any. StartAfter fixes the start of one that asked for none.
   static std::optional<Revision> OpensAt(const mvcc::Watcher& watcher);

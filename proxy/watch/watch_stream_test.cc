@@ -92,6 +92,7 @@ class Client final : public api::WatchOut {
       if (!w.canceled && w.created) Check(w, world_.model.revision());
     }
   }
+  int responses() const { return told_; }  // with events
   int progress_seen = 0;
   int fragments_seen = 0;
   int shared_seen = 0;
@@ -292,7 +293,8 @@ class Client final : public api::WatchOut {
 
 // Another loop of the proxy. Each direction is delayed by itself.
 struct OtherLoop {
-  explicit OtherLoop(World& the_world) : world(the_world) {}
+  OtherLoop(World& the_world, std::int64_t window)
+      : world(the_world), server(world.mux, window), client(window) {}
   void Send() { server.OnRequests(world.now, client.TakeRequests()); }
   void Serve() {
     world.mux.Poll(world.now);
@@ -304,8 +306,8 @@ struct OtherLoop {
   }
 
   World& world;
-  MuxServer server{world.mux, 2000};
-  MuxClient client{2000};
+  MuxServer server;
+  MuxClient client;
   std::vector<MuxReply> replies;
 };
 
@@ -320,7 +322,7 @@ class RandomStreams {
                    .cohort_revisions = 10,
                    .rebalance_after = 20 * kMillisecond,
                    .memory = memory_}) {
-    while (loops_.size() < other_loops) loops_.emplace_back(world_);
+    while (loops_.size() < other_loops) loops_.emplace_back(world_, seed % 2 == 0 ? 2000 : 200);
     world_.scatter = seed << 32;
     for (std::uint64_t i = 0; i < 4; ++i) {
       mvcc::WatchSource* source = &world_.mux;
@@ -333,7 +335,8 @@ class RandomStreams {
   void Run(int steps) {
     for (int i = 0; i < steps && !testing::Test::HasFailure(); ++i) Step();
     ballast_ = nullptr;
-    for (int round = 0; round < 1000; ++round) {
+    // A small window passes one revision per round, so only rounds without events are limited.
+    for (int idle_rounds = 0, before = 0; idle_rounds < 100; ++idle_rounds) {
       for (OtherLoop& loop : loops_) {
         loop.Send();
         loop.Serve();
@@ -341,13 +344,15 @@ class RandomStreams {
       }
       if (world_.links.empty()) world_.Connect(0);
       world_.mux.OnBackendUp(world_.now);
-      bool done = true;
+      int responses = 0;
       for (auto& client : clients_) {
         client->Settle();
-        done = done && client->Done();
+        responses += client->responses();
       }
       world_.Settle();
-      if (done) break;
+      if (std::exchange(before, responses) != responses && !testing::Test::HasFailure()) {
+        idle_rounds = 0;
+      }
     }
     for (auto& client : clients_) {
       EXPECT_TRUE(client->Done()) << "reaches the final revision";

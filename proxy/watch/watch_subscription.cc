@@ -14,7 +14,7 @@ void MuxShared::Link(replica::Cursor& cursor) {
   auto& watcher = static_cast<MuxWatcher&>(cursor);
   Subscription& s = *watcher.subscription;
   if (watcher.state == State::kLive) {
-    replica::AddToList(s.live_[watcher.variant()], watcher);
+    s.live_.Add(watcher);
     marks.Add(*watcher.sink, s.mark_.follows);
   } else if (watcher.state == State::kBehind) {
     replica::AddToList(s.behind_, watcher);
@@ -28,7 +28,7 @@ void MuxShared::Unlink(replica::Cursor& cursor) {
   auto& watcher = static_cast<MuxWatcher&>(cursor);
   Subscription& s = *watcher.subscription;
   if (watcher.state == State::kLive) {
-    replica::RemoveFromList(s.live_[watcher.variant()], watcher);
+    s.live_.Remove(watcher);
     marks.Remove(*watcher.sink, s.mark_.follows);
   } else if (watcher.state == State::kWaiting) {
     --s.waiting_;
@@ -47,9 +47,9 @@ void MuxShared::Delete(replica::Cursor& cursor) {
 Subscription::~Subscription() {
   if (timer_) shared_.timers.erase(*timer_);
   shared_.ring_bytes -= ring_bytes_;
-  for (auto& list : live_) {
+  live_.ForEachList([](const auto& list) {
     for (MuxWatcher* watcher : list) delete watcher;
-  }
+  });
   for (MuxWatcher* watcher : behind_) delete watcher;
   for (MuxWatcher* watcher : prepared_) delete watcher;
 }
@@ -71,7 +71,7 @@ void Subscription::OnCreated(Revision at) {
   mark_.complete = at;
   ring_first_ = at + 1;
   // A start that lay in the future before Reset may now be history.
-  for (const auto& list : live_) shared_.watchers.Skip(list, 0, at);
+  live_.ForEachList([&](const auto& list) { shared_.watchers.Skip(list, 0, at); });
   NotifyPrepared();
 }
 
@@ -83,14 +83,15 @@ void Subscription::OnEvents(EncodedEventsPtr received) {
   const std::size_t cost = CostOf(*ring_.back());
   ring_bytes_ += cost;
   shared_.ring_bytes += cost;
-  for (const auto& list : live_) {
-    if (list.empty()) continue;
-    const EncodedEventsPtr wanted = Visible(ring_.back(), list.front()->filters);
-    if (wanted == nullptr) continue;
-    if (COPPICE_MUTANT(kWaitForSlowest) && waiting_ != 0) {
-      shared_.watchers.Skip(list, revision, revision);
-    }
-    shared_.watchers.Deliver(list, wanted);
+  if (COPPICE_MUTANT(kWaitForSlowest) && waiting_ != 0) {
+    live_.ForEachList([&](const auto& list) { shared_.watchers.Skip(list, revision, revision); });
+  }
+  if (watchers_ > 1) live_.Regroup();
+  for (std::size_t variant = 0; variant < MuxWatcher::kVariants; ++variant) {
+    const MuxWatcher* const any = live_.Find(variant);
+    if (any == nullptr) continue;
+    const EncodedEventsPtr wanted = Visible(ring_.back(), any->filters);
+    if (wanted != nullptr) live_.Deliver(variant, wanted, shared_.watchers);
   }
   TrimRing(shared_.options.ring_bytes);
 }
@@ -98,12 +99,12 @@ void Subscription::OnEvents(EncodedEventsPtr received) {
 void Subscription::Follow(const Mark* mark) {
   mark_.complete = complete();
   if (mark == mark_.follows) return;
-  for (const auto& list : live_) {
+  live_.ForEachList([&](const auto& list) {
     for (const MuxWatcher* watcher : list) {
       shared_.marks.Remove(*watcher->sink, mark_.follows);
       shared_.marks.Add(*watcher->sink, mark);
     }
-  }
+  });
   mark_.follows = mark;
 }
 
@@ -143,7 +144,7 @@ void Subscription::Reset(Gap gap) {
       shared_.watchers.Cancel(*list[i], gap.compact_revision, gap.reason);
     }
   };
-  for (const auto& list : live_) cancel(list);
+  live_.ForEachList(cancel);
   cancel(behind_);
 }
 

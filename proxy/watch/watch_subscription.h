@@ -1,6 +1,5 @@
 #pragma once
 
-#include <array>
 #include <cstdint>
 #include <deque>
 #include <map>
@@ -13,6 +12,7 @@
 #include "common/replica/watch/range_index.h"
 #include "common/replica/watch/watcher_set.h"
 #include "proxy/watch/cancellations.h"
+#include "proxy/watch/live_watchers.h"
 #include "proxy/watch/mux_options.h"
 #include "proxy/watch/sink_marks.h"
 
@@ -20,17 +20,6 @@ namespace coppice::proxy {
 
 class CatchUp;
 class Feed;
-class Subscription;
-
-// One watcher of a proxy: 56 bytes, and 8 in its subscription's list.
-struct MuxWatcher final : replica::Cursor {
-  static constexpr std::size_t kVariants = 4;  // combinations of filters
-  using Cursor::Cursor;
-  std::size_t variant() const { return (filters.no_put ? 1U : 0U) | (filters.no_delete ? 2U : 0U); }
-
-  mvcc::WatchFilters filters;
-  Subscription* subscription = nullptr;
-};
 
 inline Subscription& SubscriptionOf(const mvcc::Watcher& watcher) {
   return *static_cast<const MuxWatcher&>(watcher).subscription;
@@ -148,7 +137,7 @@ class Subscription final : public replica::RangeEntry {
   Revision ring_first_ = 0;
   std::size_t ring_bytes_ = 0;
   std::vector<MuxWatcher*> prepared_;
-  std::array<std::vector<MuxWatcher*>, MuxWatcher::kVariants> live_;
+  LiveWatchers live_;
   std::vector<MuxWatcher*> behind_;
   std::size_t waiting_ = 0;
   std::size_t watchers_ = 0;  // in any state
