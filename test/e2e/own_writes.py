@@ -143,6 +143,7 @@ def a_revision_that_is_lost_does_not_stop_reads():
         expect(len(client.call("Range", key=b"k")["kvs"]), 1)
         cluster.kill("v1")
         expect(client.call("Range", **GET).get("kvs"), None)
+        cluster.kill("l1")  # a graceful stop would wait for the linearizable read that it cannot serve
 
 
 def a_node_that_cannot_catch_up_still_answers():
