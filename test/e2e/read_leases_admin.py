@@ -44,9 +44,9 @@ def manages_the_list(cluster):
     done = tool.run("read-lease remove 'a b' -w json")
     expect((done.returncode, done.stdout), (0, 'Read lease prefix "a b" removed\n'))
     assert "--write-out has no effect" in done.stderr, done
-    done = tool.run("read-lease add '/config/*'")
+    done = tool.run("read-lease add '/flags/*'")
     assert done.returncode == 0 and "matches only keys with a literal *" in done.stderr, done
-    tool.ok("read-lease remove '/config/*'")
+    tool.ok("read-lease remove '/flags/*'")
     expect(cluster.listed(), (1500, [PREFIX]))
     assert all(f"read-lease {line.split()[0]} " in tool.ok("read-lease --help") for line in COMMANDS)
 
