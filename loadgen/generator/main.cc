@@ -93,7 +93,7 @@ int Publish(const Options& options, const RunResult& result, Outputs& outputs) {
   if (const std::uint64_t reads = result.Sum(&Series::wrong_consistency); reads > 0) {
     return Fail(1, fmt::format("{} reads did not get the consistency that they asked for", reads));
   }
-  if (result.ok() == 0) return Fail(1, "no request was answered");
+  if (result.ok() == 0) return Fail(1, "no request was answered without an error");
   if (!result.watch.clean()) return Fail(1, "watches were not served right");
   return 0;
 }

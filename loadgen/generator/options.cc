@@ -389,6 +389,10 @@ StatusOr<Options> ParseRun(const std::vector<std::string>& args) {
                                     std::pair{"--watch-connections", &options.watch_connections}}) {
     if (!given.contains(name)) *count = std::max(*count, options.threads);
   }
+  if (given.contains("--target") && given.contains("--endpoints")) {
+    return MakeStatus(StatusCode::kInvalidArgument,
+                      "--endpoints is another name for --target; give only one of them");
+  }
   if ((given.contains("--duration") || given.contains("--warmup")) && options.operations > 0) {
     return MakeStatus(StatusCode::kInvalidArgument,
                       "--operations cannot be combined with --duration or --warmup");

@@ -14,6 +14,7 @@ TEST(Options, EndpointsIsTarget) {
   EXPECT_EQ(options->targets[0].Name(), "a:1");
   EXPECT_EQ(MessageOf(ParseRun({"range", "--endpoints=a"}).status()),
             "--endpoints: 'a' is not host:port");
+  EXPECT_FALSE(ParseRun({"range", "--endpoints=a:1", "--target=b:2"}).ok());
 }
 
 TEST(Options, SizesTakeUnits) {

@@ -97,8 +97,8 @@ const char* ServerName(const std::vector<Endpoint>& targets) {
   bool etcd = false;
   bool ours = false;
   for (const Endpoint& target : targets) {
-    if (target.kind != TargetKind::kUnknown)
-      (target.kind == TargetKind::kEtcd ? etcd : ours) = true;
+    if (target.kind == TargetKind::kUnknown) return "unknown";
+    (target.kind == TargetKind::kEtcd ? etcd : ours) = true;
   }
   if (etcd) return ours ? "mixed" : "etcd";
   return ours ? "coppice" : "unknown";
