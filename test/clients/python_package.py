@@ -194,6 +194,7 @@ class OnCoppice(Sessions, Case):
     async def test_mistakes_are_refused(self):
         for bound in (None, "500ms", -1, math.inf, math.nan):
             self.assertRaises(ValueError, coppice.bounded, bound)
+        self.assertWarnsRegex(UserWarning, "means 500 seconds; write 0.5", coppice.bounded, 500)
         self.assertRaisesRegex(ValueError, "already attached", coppice.attach, self.current)
         self.assertRaises(TypeError, coppice.attach, object())
         connected = (library.Client if AETCD else library.client)(*os.environ["COPPICE_CURRENT"].split(":"))

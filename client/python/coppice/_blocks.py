@@ -4,11 +4,13 @@ import contextlib
 import contextvars
 import dataclasses
 import math
+import warnings
 from collections.abc import Iterator
 from datetime import timedelta
 
 CONSISTENCY = "coppice-consistency"
 MAX_STALENESS = "coppice-max-staleness"
+UNLIKELY_SECONDS = 100  # a plain number from here on was probably meant as milliseconds
 
 Metadata = tuple[tuple[str, str], ...]
 
@@ -24,7 +26,7 @@ class Served:
 
 @dataclasses.dataclass
 class Reads:
-    """Reads is the value of a `with` block. It describes the block's last range or read-only transaction."""
+    """Reads is the value of a `with` block. It describes the block's last successful read."""
 
     served: Served | None = None  # None until one has succeeded
 
@@ -66,6 +68,9 @@ def bounded(max_staleness: float | timedelta) -> contextlib.AbstractContextManag
     seconds = max_staleness.total_seconds() if isinstance(max_staleness, timedelta) else max_staleness
     if not isinstance(seconds, (int, float)) or not 0 <= seconds < math.inf:
         raise ValueError(f"max_staleness must be finite, non-negative seconds or a timedelta, not {max_staleness!r}")
+    if seconds >= UNLIKELY_SECONDS and not isinstance(max_staleness, timedelta):
+        warnings.warn(f"bounded({seconds}) means {seconds} seconds; write {seconds / 1000} for milliseconds, "
+                      f"or timedelta(seconds={seconds}) if you mean it", stacklevel=2)
     return _block(((CONSISTENCY, "bounded"), (MAX_STALENESS, f"{round(seconds * 1e6)}us")))
 
 
