@@ -89,6 +89,9 @@ def one_voter(block, shell):
     assert shell.run_all(block("consistency", "=bounded")).count("blue") == 3, "each consistency sees the value"
     shell.serve(*block("consistency", "coppice-proxy"))
     assert "bounded" in shell.run("coppicectl --endpoints=localhost:2481 get colour --show-served"), "the default"
+    shell.serve(*block("consistency", "prefix="))
+    for key, served in (("/config/a", "bounded"), ("colour", "linearizable")):
+        assert served in shell.run(f"coppicectl --endpoints=localhost:2483 get {key} --show-served"), key
     response = shell.run_all(block("clients", "curl"))
     assert '"kvs"' in response and "bounded" in response, response
     python, = (code for code in Page("docs/using/clients.md").code("python") if "import etcd3" in code)
