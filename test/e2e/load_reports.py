@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """The load generator gets what it asks for, reports what it measured, and keeps its results. Nothing asserts a time."""
 
 import concurrent.futures
