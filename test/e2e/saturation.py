@@ -5,16 +5,18 @@ With the argument `long`, it runs the cases that need two idle CPUs instead.
 """
 
 import contextlib
+import itertools
 import os
 import subprocess
 import sys
+import threading
 import time
 from pathlib import Path
 
 import harness
 from cluster import gateway
 from cluster.wait import becomes_true
-from harness import coppicectl, eventually
+from harness import eventually
 
 STAGES = "coppice_write_stage_busy_ratio"
 READS = ("range", "--consistency=serializable", "--streams=1000")
@@ -68,14 +70,26 @@ def a_busy_worker_shows_as_its_write_stage():
         cluster.launch = lambda _: ([], dict(harness.server_environment(), COPPICE_FAILPOINTS=str(failpoints)))
         cluster.start("l1")
         cluster.wait_ready(["l1"])
-        failpoints.write_text("worker.apply delay=30000\n", encoding="utf-8")
+        # One long task would count as a hang, and an unready node is left out of the verdict.
+        failpoints.write_text("worker.apply delay=1000\n", encoding="utf-8")
+        stopping = threading.Event()
+
+        def add_roles():  # the worker applies changes to roles
+            for number in itertools.count():
+                gateway.request(cluster.node("v1").client, "/v3/auth/role/add", {"name": f"reader{number}"})
+                if stopping.wait(0.85):
+                    return
+
+        writer = threading.Thread(target=add_roles)
+        writer.start()
         try:
-            coppicectl(cluster.node("v1").client, "role", "add", "reader")  # the worker applies changes to roles
             expect_verdict(cluster, "applying writes at l1", "apply stage", "More nodes would not help")
             scrape = cluster.scrape("l1")
             assert scrape.sum(STAGES, stage="apply") >= 0.9 and loads(cluster)["l1"]["write_stage"] == "apply"
             assert max(scrape.sum(STAGES, stage="send"), scrape.sum("coppice_read_busy_ratio")) < 0.65
         finally:
+            stopping.set()
+            writer.join()
             cluster.kill("l1")
 
 
