@@ -113,7 +113,7 @@ class Client {
           grpc::Status status = call(stubs, context, result.reply);
           if constexpr (requires { result.reply.header().revision(); }) {
             out = {result.reply.header().cluster_id(), result.reply.header().revision(),
-                   kHasKeys && kind == Kind::kRead};
+                   kHasKeys && kind == Kind::kRead && result.reply.has_header()};
           }
           return status;
         });
