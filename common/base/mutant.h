@@ -103,6 +103,7 @@ enum class Mutant : std::uint8_t {
   kServeAtHandOver,        // an entry counts as applied once the pipeline has it
   kReadPastQueue,          // reads of the engine miss the rows that are queued for it
   kFlushPastQueue,         // ...or a flush does
+  kSendPastQueue,          // a frame overtakes those that wait for the send stage
   kKeepOlderAnswer,        // a proxy returns a read that is older than its connection's last one
   kEnd,
 };

@@ -135,10 +135,11 @@ io::TransportOptions StoreTier::PeerTransport() const {
 
 io::TransportOptions StoreTier::CoreTransport() const {
   io::TransportOptions transport = PeerTransport();
-  if (PipelineEntries(runtime_, options_.flags, options_.tuning) == 0) return transport;
+  const std::size_t entries = PipelineEntries(runtime_, options_.flags, options_.tuning);
+  if (entries == 0) return transport;
   transport.send_stage.run =
       runtime_.host().MakeOffload(runtime_.core(), "send", process::Host::Urgency::kAllWait);
-  if (options_.flags.write_pipeline == "always") transport.send_stage.bytes_min = 1;
+  if (entries == 1) transport.send_stage.bytes_min = 1;  // everything is handed over
   return transport;
 }
 

@@ -38,6 +38,7 @@ constexpr CoverageLine kLines[] = {
     {"log-syncs-beside-the-loops", "a voter synced its log on the thread for it"},
     {"commands-applied-beside-the-loops", "a worker thread applied a long command or a batch"},
     {"rows-written-behind", "a view was published before the engine had its rows"},
+    {"sends-handed-over", "the send stage encoded and wrote frames for a peer"},
     {"reads-beside-the-loops", "a long read, or old history for a watch, had a thread for it"},
     {"keys-compared-by-a-leader", "a leader hashed its keys, to compare them with all voters'"},
     {"values-read-from-disk", "a newest value was needed that was not in memory"},

@@ -14,6 +14,7 @@ constexpr Micros kTurnCost = 3;  // so that loops which wake each other make tim
 constexpr Micros kBackgroundMax = 30 * kMillisecond;
 constexpr Micros kHandOverMax = 30;              // to another thread
 constexpr Micros kApplyMax = 20 * kMillisecond;  // of a command beside the loops
+constexpr Micros kSendMax = kMillisecond;        // until the send stage writes
 
 }  // namespace
 
@@ -291,6 +292,9 @@ std::unique_ptr<process::Host::Worker> Process::MakeWorker(io::Loop& loop, const
   }
   if (name == "engine") {
     return std::make_unique<SideWorker>(*this, loop, "rows-written-behind", kApplyMax);
+  }
+  if (name == "send") {
+    return std::make_unique<SideWorker>(*this, loop, "sends-handed-over", kSendMax);
   }
   if (name == "passwords") {
     return std::make_unique<SideWorker>(*this, loop, "passwords-hashed", kApplyMax);

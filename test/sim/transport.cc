@@ -2,15 +2,17 @@
 
 #include <fmt/format.h>
 
+#include <deque>
+#include <optional>
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/io/transport/frame_writer.h"
 #include "common/replica/replica_wire.h"
 
 namespace coppice::sim {
 namespace {
 
-constexpr std::size_t kPacketTarget = 64U << 10;  // as on a socket
 constexpr std::size_t kFullBytes = 256U << 10;
 constexpr Micros kDialTimeout = 5 * kSecond;
 constexpr Micros kHelloTimeout = 10 * kSecond;
@@ -74,11 +76,15 @@ class SimConnection final : public io::Connection,
                             public std::enable_shared_from_this<SimConnection> {
  public:
   SimConnection(LoopSlot& slot, const io::TransportOptions& options)
-      : slot_(&slot), options_(options) {}
+      : slot_(&slot), options_(options) {
+    MakeWriter(options.send_stage);
+  }
   ~SimConnection() override {
     if (slot_->alive()) slot_->loop().Forget(*this);
     if (state_ != State::kClosed) network().Close(flow_, *this, Depart());
     if (timer_ != 0 && slot_->alive()) slot_->loop().Cancel(timer_);
+    state_ = State::kClosed;
+    writer_.reset();
   }
 
   // Either on_ready, or on_end.
@@ -105,10 +111,11 @@ class SimConnection final : public io::Connection,
     for (std::string& packet : std::exchange(early_, {})) HandlePacket(packet);
   }
   bool closed() const { return state_ == State::kClosed; }
-  void MoveTo(LoopSlot& slot) {
+  void MoveTo(LoopSlot& slot, const io::SendStage& stage) {
     StopTimer();
     slot_->loop().Forget(*this);
     slot_ = &slot;
+    MakeWriter(stage);
   }
   // Without a word to anyone, as its owner goes.
   void Drop() {
@@ -119,24 +126,20 @@ class SimConnection final : public io::Connection,
 
   const io::Hello& peer() const override { return peer_; }
   std::string& BeginFrame(const io::Frame& frame, std::size_t payload_size) override {
-    if (frame.type == io::FrameType::kReadLeaseRecall && process().fabric().recall_sent) {
-      process().fabric().recall_sent(process().host_id(), NodeId(peer_.node_id));
-    }
-    if (packet_open_ && out_.size() > kPacketTarget) SendPacket();
-    if (!packet_open_) {
-      packet_open_ = true;
-      io::OpenPacket(out_);
-    }
-    io::PutFrameHeader(out_, frame, payload_size);
-    slot_->loop().Wake(*this, io::Loop::Phase::kFlush);
-    return out_;
+    NoteSent(frame, payload_size);
+    return writer_->BeginFrame(frame, payload_size);
+  }
+  void SendEncoded(const io::Frame& frame, std::size_t payload_size, Encode&& encode) override {
+    NoteSent(frame, payload_size);
+    writer_->AddEncoded(frame, payload_size, std::move(encode));
   }
   std::size_t unsent_bytes() const override {
-    return out_.size() + const_cast<SimConnection*>(this)->network().unsent_bytes(flow_, *this);
+    return writer_->unsent_bytes() +
+           const_cast<SimConnection*>(this)->network().unsent_bytes(flow_, *this);
   }
   void Close(const Status& reason) override {
     if (state_ == State::kClosed) return;
-    SendPacket();
+    WriteNow();
     network().Close(flow_, *this, Depart());
     End(reason, false);
   }
@@ -151,32 +154,53 @@ class SimConnection final : public io::Connection,
   Network& network() { return process().fabric().network; }
   Time Depart() { return process().Depart(); }
 
+  void MakeWriter(const io::SendStage& stage) {
+    writer_.emplace([this](std::string_view bytes) { return Transmit(bytes); }, stage);
+  }
+  void NoteSent(const io::Frame& frame, std::size_t payload_size) {
+    if (frame.type == io::FrameType::kReadLeaseRecall && process().fabric().recall_sent) {
+      process().fabric().recall_sent(process().host_id(), NodeId(peer_.node_id));
+    }
+    unsent_.emplace_back(frame.type, payload_size);
+    slot_->loop().Wake(*this, io::Loop::Phase::kFlush);
+  }
   void OnTurn(Time /*now*/) override {
     // Before the network takes it: a sender may have stopped at what one write empties.
     if (unsent_bytes() >= kFullBytes) was_full_ = true;
-    SendPacket();
+    if (writer_->lent()) return;
+    if (state_ == State::kOpen && writer_->WorthLending()) {
+      writer_->Lend([this] { slot_->loop().Wake(*this, io::Loop::Phase::kFlush); });
+    } else {
+      writer_->Write();
+    }
     if (was_full_ && unsent_bytes() < kFullBytes) Post(&SimConnection::Taken);
   }
-  void SendPacket() {
-    if (!std::exchange(packet_open_, false)) return;
-    io::ClosePacket(out_, 0);
-    std::string packet = std::exchange(out_, {});
-    if (process().dead()) return;
-    if (Traffic* const traffic = process().fabric().traffic; traffic != nullptr) {
-      traffic->Sent(NodeId(options_.hello.node_id), NodeId(peer_.node_id), packet);
-    }
-    TellOfRaft(packet);
-    network().Send(flow_, *this, std::move(packet), Depart());
+  void WriteNow() {
+    writer_->Reclaim();
+    writer_->Write();
   }
-  void TellOfRaft(std::string_view packet) {
+  // In a turn, or in the send stage. The network takes all bytes, a packet at a time.
+  std::size_t Transmit(std::string_view bytes) {
+    for (std::string_view left = bytes; !left.empty() && !closed() && !process().dead();) {
+      std::string_view frames;
+      std::size_t size = 0;
+      COPPICE_CHECK(io::ReadPacket(left, frames, size) == io::PacketError::kOk);
+      std::string packet(left.substr(0, size));
+      left.remove_prefix(size);
+      if (Traffic* const traffic = process().fabric().traffic; traffic != nullptr) {
+        traffic->Sent(NodeId(options_.hello.node_id), NodeId(peer_.node_id), packet);
+      }
+      CheckFrames(frames);
+      network().Send(flow_, *this, std::move(packet), Depart());
+    }
+    return bytes.size();
+  }
+  void CheckFrames(std::string_view frames) {
     const Fabric& fabric = process().fabric();
-    if (state_ != State::kOpen || class_ != io::ConnectionClass::kRaft || !fabric.raft_sent) return;
-    std::string_view frames;
-    std::size_t size = 0;
-    COPPICE_CHECK(io::ReadPacket(packet, frames, size) == io::PacketError::kOk);
-    io::Frame frame;
-    while (!frames.empty() && io::ReadFrame(frames, frame)) {
-      if (frame.type != io::FrameType::kRaft) continue;
+    for (io::Frame frame; !frames.empty() && io::ReadFrame(frames, frame); unsent_.pop_front()) {
+      const std::pair sent(frame.type, frame.payload.size());
+      COPPICE_CHECK(!unsent_.empty() && unsent_.front() == sent, "frames keep their order");
+      if (frame.type != io::FrameType::kRaft || !fabric.raft_sent) continue;
       fabric.raft_sent(process().name(), NodeId(peer_.node_id), frame.payload);
     }
   }
@@ -257,7 +281,7 @@ class SimConnection final : public io::Connection,
     if (acceptor_) {
       class_ = peer_.connection_class;
       SendHello();
-      SendPacket();  // alone: another loop may take over behind it
+      WriteNow();  // alone: another loop may take over behind it
     }
     state_ = State::kReady;
     if (on_ready) on_ready();
@@ -300,10 +324,10 @@ class SimConnection final : public io::Connection,
   io::ConnectionClass class_ = io::ConnectionClass::kRequest;
   std::uint64_t flow_ = 0;
   bool acceptor_ = false;
-  bool packet_open_ = false;
   bool was_full_ = false;
   io::Hello peer_;
-  std::string out_;
+  std::optional<io::FrameWriter> writer_;
+  std::deque<std::pair<io::FrameType, std::size_t>> unsent_;  // with their payloads' sizes
   std::vector<std::string> early_;  // behind the Hello
   io::Loop::TimerId timer_ = 0;
 };
@@ -398,7 +422,7 @@ void SimListener::HandOver(const std::shared_ptr<SimConnection>& connection) {
     }
     connection->on_ready = nullptr;
     connection->on_end = nullptr;
-    connection->MoveTo(target->slot());
+    connection->MoveTo(target->slot(), target->options_.send_stage);
     target->slot().loop().Post([target, connection] { target->Adopt(connection); });
   });
 }

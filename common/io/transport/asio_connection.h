@@ -103,7 +103,8 @@ class AsioConnection final : public Connection,
   std::string in_;             // starts with the part of a packet that has come...
   std::size_t in_size_ = 0;    // ...which is so long
   std::string_view unparsed_;  // during Take
-  FrameWriter writer_{stream_, options_.send_stage};
+  FrameWriter writer_{[this](std::string_view bytes) { return stream_.Write(bytes); },
+                      options_.send_stage};
   bool read_waits_ = false;    // for the end of a lent write
   Time writable_at_ = kNever;  // wake time of the turn in which the handler last heard OnWritable
   std::optional<Liveness> liveness_;  // while open, with a peer that pings

@@ -4,6 +4,8 @@
 #include <mutex>
 #include <utility>
 
+#include "common/base/mutant.h"
+
 namespace coppice::io {
 namespace {
 
@@ -27,7 +29,8 @@ struct FrameWriter::Job {
 };
 
 std::string& FrameWriter::BeginFrame(const Frame& frame, std::size_t payload_size) {
-  if (!lent() && deferred_.empty()) return Append(frame, payload_size);
+  const bool is_next = !lent() && deferred_.empty();
+  if (is_next || COPPICE_MUTANT(kSendPastQueue)) return Append(frame, payload_size);
   return Defer(frame, payload_size).bytes;
 }
 
@@ -74,7 +77,7 @@ void FrameWriter::Write(const std::vector<Deferred>& frames) {
   }
   EndPacket();
   if (out_.empty() || failed_) return;
-  const auto sent = stream_.Write(std::string_view(out_).substr(sent_));
+  const auto sent = sink_(std::string_view(out_).substr(sent_));
   failed_ = !sent.has_value();
   sent_ += sent.value_or(0);
   if (sent_ == out_.size()) {

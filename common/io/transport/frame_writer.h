@@ -3,11 +3,12 @@
 #include <cstddef>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
-#include "common/io/stream.h"
 #include "common/io/transport/transport.h"
 
 namespace coppice::io {
@@ -20,8 +21,11 @@ namespace coppice::io {
 // close the stream.
 class FrameWriter {
  public:
-  // `stream` outlives the writer, and `stage` every call but the destructor.
-  FrameWriter(Stream& stream, const SendStage& stage) : stream_(stream), stage_(stage) {}
+  // Writes to the stream, as Stream::Write does.
+  using Sink = std::function<std::optional<std::size_t>(std::string_view bytes)>;
+
+  // The stream outlives the writer, and `stage` every call but the destructor.
+  FrameWriter(Sink sink, const SendStage& stage) : sink_(std::move(sink)), stage_(stage) {}
   ~FrameWriter() { Reclaim(); }
   FrameWriter(const FrameWriter&) = delete;
   FrameWriter& operator=(const FrameWriter&) = delete;
@@ -63,7 +67,7 @@ class FrameWriter {
   void EndPacket();
   void Write(const std::vector<Deferred>& frames);
 
-  Stream& stream_;
+  const Sink sink_;
   const SendStage& stage_;
   const bool has_stage_ = stage_.run != nullptr;
 
