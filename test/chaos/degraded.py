@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs Coppice and etcd under the same degraded conditions, and prints the table of docs/internals/chaos.md.
+"""Runs Coppice and etcd under the same degraded conditions, and prints a table (docs/internals/chaos.md).
 
 It fails if Coppice is worse in any row. COPPICE_BIN_DIR names Coppice's programs, and COPPICE_ETCD etcd's.
 """
@@ -8,7 +8,6 @@ import argparse
 import concurrent.futures
 import fnmatch
 import json
-import re
 import subprocess
 import sys
 import tempfile
@@ -20,9 +19,9 @@ from cluster import etcd
 from degraded_rows import ATTACHED_ROWS, ROWS
 from degraded_score import TIMEOUT_S, Score, attached_losses, losses, violations
 from namespaces import why_unavailable
+from run_report import RunReport
 from support.go_clients import go
 
-PAGE = Path(harness.ROOT, "docs", "internals", "chaos.md")
 COLUMNS = {"failed_writes": "Failed writes", "failed_reads": "Failed reads", "sessions": "Ended sessions",
            "leases": "Expired leases", "elections": "Elections", "falsely_ready": "Falsely ready",
            "lost_writes": "Lost writes", "heal_s": "Heals in, s"}
@@ -39,9 +38,8 @@ def parse_args():
     parser.add_argument("--threads", type=int, help="of each Coppice node")
     parser.add_argument("--once", action="store_true", help="do not repeat a row that is worse")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="keep the logs and requests in this new directory")
-    mode = parser.add_mutually_exclusive_group()
-    mode.add_argument("--without-etcd", action="store_true", help="compare with a flawless run instead")
-    mode.add_argument("--update", action="store_true", help="replace the measured rows on the page")
+    parser.add_argument("--without-etcd", action="store_true", help="compare with a flawless run instead")
+    parser.add_argument("--report", metavar="FILE", help="write the table as Markdown, with the programs' commit")
     args = parser.parse_args()
     if args.attached and args.without_etcd:
         parser.error("--attached needs etcd")
@@ -125,15 +123,6 @@ def judge(trials, row, once):
     return table_line(row, (ours, theirs), verdict), worse, ours.errors
 
 
-def update_page(lines, attached):
-    """The page's last table is that of the attached cluster."""
-    before, _, rest = (str.rpartition if attached else str.partition)(PAGE.read_text(encoding="utf-8"), HEADER)
-    table = re.match(r"(\|.*\n)*", rest)[0]
-    lines = {line.split("`")[1]: line for line in table.splitlines(keepends=True)} | lines
-    PAGE.write_text(before + HEADER + "".join(lines.get(name, "") for name in ATTACHED_ROWS) + rest[len(table):],
-                    encoding="utf-8")
-
-
 def run_rows(args, trials, results):
     """Returns the table's lines by row name."""
     def report(name, future):
@@ -162,12 +151,17 @@ def main():
     control = f"etcd {etcd.version_of(program)}" if program else "a flawless run"
     if control.startswith("etcd 3.4."):
         return harness.skip_suite(f"{control} has no /readyz; install Go 1.26 or set COPPICE_ETCD")
+    title = "Degraded conditions" + (", attached to etcd" if args.attached else "")
+    report = args.report and RunReport(args.report, title, "test/chaos/degraded.py")
     results = harness.Results()
     with tempfile.TemporaryDirectory(prefix="coppice-degraded-") as scratch:
         lines = run_rows(args, Trials(args, Path(scratch), program), results)
-    print(f"\nCoppice / {control}\n\n{HEADER}{''.join(lines.values())}")
-    if args.update:
-        update_page(lines, args.attached)
+    table = HEADER + "".join(lines.values())
+    print(f"\nCoppice / {control}\n\n{table}")
+    if report:
+        report.write(f"{results.passed} rows passed, {results.failed} failed and {results.skipped} were skipped. "
+                     f"Each cell gives Coppice's figure, then that of {control}.", table,
+                     "\n".join(f"- `{name}` was skipped or broke off." for name in args.rows if name not in lines))
     return results.close()
 
 

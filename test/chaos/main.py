@@ -41,6 +41,7 @@ import read_lease_faults
 import replaced_voters
 import rig as rig_module
 from namespaces import Namespaces, why_unavailable
+from run_report import RunReport
 from support.fault_proxy import FaultProxy
 from support.namespaces import unshare
 
@@ -68,6 +69,7 @@ def parse_args(words=None):
                         help="proxy: no namespaces, even where they are permitted")
     parser.add_argument("--keep-history", metavar="FILE", help="of the last scenario")
     parser.add_argument("--keep-log", metavar="DIR", help="that it was compared with; a new directory")
+    parser.add_argument("--report", metavar="FILE", help="write the results as Markdown, with the programs' commit")
     args = parser.parse_args(words)
     args.only += args.names
     for name in set(args.only) - {s.name for s in SCENARIOS}:
@@ -78,14 +80,13 @@ def parse_args(words=None):
 
 
 def chosen(args):
+    """Returns the scenarios to run, and a line about each that cannot run here."""
     wanted = [s for s in SCENARIOS if s.name in args.only]
     if not args.only:
         group = FAULTS if args.faults else SCENARIOS
         wanted = HOSTILE if args.hostile else [s for s in group if s.short or not args.short]
-    for scenario in wanted:
-        if scenario.needs_mounts and not inside():
-            print(f"skip {scenario.name}: it needs mounts: {os.environ[INSIDE]}")
-    return [s for s in wanted if inside() or not s.needs_mounts]
+    able = [s for s in wanted if inside() or not s.needs_mounts]
+    return able, [f"skip {s.name}: it needs mounts: {os.environ[INSIDE]}" for s in wanted if s not in able]
 
 
 def enter_namespaces():
@@ -136,7 +137,7 @@ def run_one(scenario, seconds, args, repeats=2):
     failed = {what for what, holds in rig.expected if not holds}
     if repeats and failed and failed <= rig.needs_more_load:
         print(f"retry with a longer load, to reach: {'; '.join(sorted(failed))}", flush=True)
-        return run_one(scenario, 2 * seconds, args, repeats - 1)
+        return run_one(scenario, 2 * seconds, args, repeats - 1) | {"retried": True}
     for (what, holds), count in collections.Counter(rig.expected).items():
         print(("ok   " if holds else "FAIL ") + f"{scenario.name}: {what}"
               + (f" ({count} times)" if count > 1 else ""), flush=True)
@@ -155,24 +156,27 @@ def print_counts(rig):
           flush=True)
 
 
-def print_report(results):
-    print(f"\n{'scenario':<18}{'minutes':>8}{'faults':>8}{'puts':>8}{'reads':>9}{'events':>9}"
-          f"{'with log':>10}{'violations':>12}{'back in':>9}  verdict")
-    total = {}
+def summary(results):
+    """Returns the cells of the closing table, with its heading and totals."""
+    def cells(name, counts, *rest):
+        return [name, f"{counts['minutes']:.2f}",
+                *(str(counts[each]) for each in ("faults", "puts", "reads", "events", "log", "violations")), *rest]
+
+    rows = [["scenario", "minutes", "faults", "puts", "reads", "events", "with log", "violations", "back in",
+             "verdict"]]
+    total = collections.Counter()
     for result in results:
-        row = dict(result["checked"], minutes=result["seconds"] / 60,
-                   faults=sum(result["faults"].values()))
-        for name, value in row.items():
-            total[name] = total.get(name, 0) + value
-        print_row(result["name"], row, f"{result.get('recovery', 0):.1f} s",
-                  "FAILED" if any(not h for _, h in result["expected"]) else "clean")
-    print_row("all", total, "", "")
+        counts = collections.Counter(result["checked"], minutes=result["seconds"] / 60,
+                                     faults=sum(result["faults"].values()))
+        total.update(counts)
+        verdict = "clean" if all(holds for _, holds in result["expected"]) else "FAILED"
+        rows.append(cells(result["name"], counts, f"{result.get('recovery', 0):.1f} s",
+                          verdict + (", repeated with a longer load" if result.get("retried") else "")))
+    return [*rows, cells("all", total, "", "")]
 
 
-def print_row(name, row, recovery, verdict):
-    print(f"{name:<18}{row.get('minutes', 0):>8.2f}{row.get('faults', 0):>8}"
-          f"{row.get('puts', 0):>8}{row.get('reads', 0):>9}{row.get('events', 0):>9}"
-          f"{row.get('log', 0):>10}{row.get('violations', 0):>12}{recovery:>9}  {verdict}")
+def markdown_table(heading, *rows):
+    return "\n".join(f"| {' | '.join(row)} |" for row in (heading, ["---"] * len(heading), *rows))
 
 
 def main():
@@ -185,19 +189,28 @@ def main():
         os.environ.setdefault(INSIDE, "--network=proxy")
     enter_namespaces()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped by SIGTERM"))  # unwinding stops the cluster
-    scenarios = chosen(args)
+    report = args.report and RunReport(args.report, "Chaos scenarios", "deploy/chaos.sh")
+    scenarios, notes = chosen(args)
     if not inside():
-        print(f"no namespaces, so the network's faults come from a TCP proxy: {os.environ[INSIDE]}")
+        notes.append(f"no namespaces, so the network's faults come from a TCP proxy: {os.environ[INSIDE]}")
+    for note in notes:
+        print(note)
     brief = args.short or args.hostile
     seconds = share_out(scenarios, 0 if brief else args.minutes * 60)
     print(f"seed {args.seed}, {len(scenarios)} scenarios, {sum(seconds.values()):.0f} s of load",
           flush=True)
     results = [run_one(scenario, seconds[scenario.name], args) for scenario in scenarios]
-    print_report(results)
-    failed = sum(not holds for r in results for _, holds in r["expected"])
+    rows = summary(results)
+    print()
+    for row in rows:
+        print("{:<18}{:>8}{:>8}{:>8}{:>9}{:>9}{:>10}{:>12}{:>9}  {}".format(*row))
+    failures = [f"FAIL {r['name']}: {what}" for r in results for what, holds in r["expected"] if not holds]
     passed = sum(bool(holds) for r in results for _, holds in r["expected"])
-    print(f"{passed} passed, {failed} failed")
-    return failed > 0
+    if report:
+        report.write(f"With seed {args.seed}, {passed} checks passed and {len(failures)} failed.",
+                     "\n".join(f"- {line}" for line in failures + notes), markdown_table(*rows))
+    print(f"{passed} passed, {len(failures)} failed")
+    return bool(failures)
 
 
 if __name__ == "__main__":
