@@ -7,6 +7,8 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include <cerrno>
+
 #include "common/base/check.h"
 #include "common/rpc/framing.h"
 
@@ -211,8 +213,9 @@ int RawClient::AwaitGoAway() {
 }
 
 bool RawClient::AwaitClosed() {
+  errno = 0;
   while (ReadFrame().has_value()) continue;
-  return true;
+  return errno != EAGAIN;  // the read timed out
 }
 
 }  // namespace coppice::rpc
