@@ -57,6 +57,7 @@ coppice_test(rpc_test
     burst_test.cc
     client_test.cc
     connection_age_test.cc
+    connection_errors_test.cc
     deadlines_test.cc
     delivery_test.cc
     filter_test.cc

@@ -4,6 +4,7 @@
 #include <cstdlib>
 
 #include "common/base/check.h"
+#include "common/rpc/glitch_limit.h"
 
 namespace coppice::rpc {
 namespace {
@@ -103,6 +104,7 @@ ClientSession::ClientSession(io::Loop& loop, Host& host)
   COPPICE_CHECK(nghttp2_option_new(&options) == 0);
   nghttp2_option_set_no_auto_window_update(options, 1);
   nghttp2_option_set_no_closed_streams(options, 1);
+  AllowLateFrames(options);
   COPPICE_CHECK(
       nghttp2_session_client_new3(&session_, Callbacks::Get(), this, options, memory_.get()) == 0);
   nghttp2_option_del(options);

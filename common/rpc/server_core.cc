@@ -3,7 +3,9 @@
 #include <algorithm>
 
 #include "common/base/check.h"
+#include "common/base/log.h"
 #include "common/rpc/call.h"
+#include "common/rpc/glitch_limit.h"
 
 namespace coppice::rpc {
 namespace {
@@ -13,6 +15,7 @@ constexpr int kLookedAtMax = 2'000;
 // Answers to a client's SETTINGS and PINGs that wait to be sent. Nobody needs more, and each
 // SETTINGS may have nghttp2 walk over all streams.
 constexpr std::size_t kAcksMax = 32;
+constexpr Micros kErrorLogInterval = 10 * kSecond;
 
 }  // namespace
 
@@ -34,6 +37,7 @@ ServerCore::ServerCore(io::Loop& the_loop, const ServerOptions& the_options,
   nghttp2_option_set_max_outbound_ack(session_options, kAcksMax);
   // nghttp2 would count every reset; ServerSession::OnReset counts the harmful ones.
   nghttp2_option_set_stream_reset_rate_limit(session_options, UINT32_MAX, UINT32_MAX);
+  AllowLateFrames(session_options);
 }
 
 ServerCore::~ServerCore() {
@@ -53,6 +57,13 @@ void ServerCore::EndHangingCalls(Time now) {
     open_calls.PushBack(call);
     call.EndIfHanging(now);
   }
+}
+
+void ServerCore::LogConnectionError(const io::Origin& client, const std::string& reason) {
+  Time& next = next_error_log_[reason];
+  if (loop.now() < next) return;
+  next = loop.now() + kErrorLogInterval;
+  COPPICE_LOG(kWarn, "rpc: closing the HTTP/2 connection of {}: {}", client.ToString(), reason);
 }
 
 void ServerCore::MakeChunk() {

@@ -5,6 +5,7 @@
 #include <array>
 #include <cstdint>
 #include <memory>
+#include <string>
 #include <string_view>
 #include <unordered_map>
 #include <vector>
@@ -41,6 +42,10 @@ class ServerCore {
   // request, and to take its answer: ends the calls where it does neither.
   void EndHangingCalls(Time now);
 
+  // Logs why the server ends an HTTP/2 connection, at most once in 10 s for each reason. Reasons
+  // are kept, so they must not contain anything that a client has sent.
+  void LogConnectionError(const io::Origin& client, const std::string& reason);
+
   io::Loop& loop;
   const ServerOptions options;
   const HttpHandler http;
@@ -74,6 +79,7 @@ class ServerCore {
   std::vector<std::uint32_t> roomy_;  // chunks that have calls to give
   std::vector<std::uint32_t> gone_;   // those that were given back
   std::size_t calls_ = 0;
+  std::unordered_map<std::string, Time> next_error_log_;  // by reason
 };
 
 }  // namespace coppice::rpc

@@ -5,7 +5,6 @@
 
 #include "common/base/check.h"
 #include "common/base/flatten.h"
-#include "common/base/log.h"
 
 namespace coppice::rpc {
 namespace {
@@ -18,6 +17,12 @@ constexpr Micros kRetryRoom = 100 * kMillisecond;
 constexpr Micros kCloseGrace = kSecond;
 constexpr Micros kCloseCheckInterval = 10 * kMillisecond;
 constexpr Micros kLongLivedAfter = kSecond;
+
+std::string DescribeGoAway(std::uint32_t error, std::string_view reason) {
+  return std::string(nghttp2_http2_strerror(error))
+      .append(reason.empty() ? "" : ": ")
+      .append(reason);
+}
 
 }  // namespace
 
@@ -163,10 +168,7 @@ bool ServerSession::Receive(std::string_view bytes) {
   last_received_ = core_.loop.wake_time();
   const ssize_t taken = nghttp2_session_mem_recv(
       session_, reinterpret_cast<const std::uint8_t*>(bytes.data()), bytes.size());
-  if (taken < 0) {
-    COPPICE_LOG(kInfo, "rpc: connection closed: {}", nghttp2_strerror(static_cast<int>(taken)));
-    broken_ = true;
-  }
+  if (taken < 0) Fail(nghttp2_strerror(static_cast<int>(taken)));
   host_.WakeFlush();
   return !broken_;
 }
@@ -183,10 +185,7 @@ void ServerSession::Produce(std::string& out, std::size_t size_max, Insertions* 
   while (!FramesAreFull()) {
     const std::uint8_t* data = nullptr;
     const ssize_t size = nghttp2_session_mem_send(session_, &data);
-    if (size < 0) {
-      COPPICE_LOG(kWarn, "rpc: connection closed: {}", nghttp2_strerror(static_cast<int>(size)));
-      broken_ = true;
-    }
+    if (size < 0) Fail(nghttp2_strerror(static_cast<int>(size)));
     if (size <= 0) break;
     out.append(reinterpret_cast<const char*>(data), static_cast<std::size_t>(size));
   }
@@ -408,18 +407,27 @@ void ServerSession::GoAway(std::uint32_t error, std::string_view reason) {
   nghttp2_submit_goaway(session_, NGHTTP2_FLAG_NONE,
                         nghttp2_session_get_last_proc_stream_id(session_), error,
                         reinterpret_cast<const std::uint8_t*>(reason.data()), reason.size());
-  if (error != NGHTTP2_NO_ERROR) {
-    COPPICE_LOG(kInfo, "rpc: connection closed: {}", reason);
-    broken_ = true;
+  if (error != NGHTTP2_NO_ERROR) Fail(DescribeGoAway(error, reason));
+}
+
+void ServerSession::Fail(const std::string& reason) {
+  if (!std::exchange(broken_, true)) core_.LogConnectionError(origin(), reason);
+}
+
+void ServerSession::OnGoAwaySent(const nghttp2_goaway& frame) {
+  // nghttp2 answers most protocol errors itself, and returns no error for them.
+  if (frame.error_code != NGHTTP2_NO_ERROR && !broken_) {
+    const std::string_view reason(reinterpret_cast<const char*>(frame.opaque_data),
+                                  frame.opaque_data_len);
+    core_.LogConnectionError(origin(), DescribeGoAway(frame.error_code, reason));
   }
+  // A PING that was submitted with the GOAWAY would overtake it. Its answer would then not prove
+  // that the client has stopped opening streams, and the final GOAWAY would refuse some.
+  if (draining_ == Draining::kAnnounced) nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, nullptr);
 }
 
 void ServerSession::OnFrameSent(const nghttp2_frame& frame) {
-  // A PING that was submitted with the GOAWAY would overtake it. Its answer would then not prove
-  // that the client has stopped opening streams, and the final GOAWAY would refuse some.
-  if (frame.hd.type == NGHTTP2_GOAWAY && draining_ == Draining::kAnnounced) {
-    nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, nullptr);
-  }
+  if (frame.hd.type == NGHTTP2_GOAWAY) return OnGoAwaySent(frame.goaway);
   if (frame.hd.type != NGHTTP2_DATA && frame.hd.type != NGHTTP2_HEADERS) return;
   sent_since_ping_ = true;
   if ((frame.hd.flags & NGHTTP2_FLAG_END_STREAM) == 0) return;

@@ -129,6 +129,8 @@ class ServerSession {
   void Unlink(ServerCall& call);
   bool FramesAreFull() const;
   void GoAway(std::uint32_t error, std::string_view reason);
+  [[gnu::noinline]] void OnGoAwaySent(const nghttp2_goaway& frame);
+  void Fail(const std::string& reason);
   void GiveTurns();
   std::size_t QueuedMax() const;
   void CloseWhenQuiet(Time latest);
