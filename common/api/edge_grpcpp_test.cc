@@ -9,7 +9,7 @@
 #include <map>
 #include <memory>
 #include <string>
-#include <thread>
+#include <vector>
 
 #include "common/api/edge.h"
 #include "common/api/errors.h"
@@ -48,9 +48,13 @@ class MapNode final : public Node {
  public:
   static constexpr std::size_t kLargeValue = 3U << 20;
   std::function<void()> on_never;
+  std::vector<std::uint16_t> client_ports;  // of each request
+
+  Replier& unanswered() { return *waiting_.at(0); }
 
   void Serve(const Request& request, std::unique_ptr<Replier> replier) override {
     last_ = request.consistency;
+    client_ports.push_back(request.origin.port);
     if (request.bytes.ends_with("lost")) return replier->Parts(100, std::make_unique<LostParts>());
     switch (request.method) {
       case Method::kRange:
@@ -259,14 +263,20 @@ TEST_F(EdgeEndToEnd, ACallWithoutADeadlineTimesOut) {
 
 TEST_F(EdgeEndToEnd, ACanceledCallLeavesTheConnectionAlive) {
   grpc::ClientContext context;
-  std::thread canceler([&context] { context.TryCancel(); });
+  thread_.Call([&] { node_.on_never = [&context] { context.TryCancel(); }; });
   etcdserverpb::RangeRequest request;
   request.set_key("never");
   etcdserverpb::RangeResponse response;
-  const grpc::Status status = kv_->Range(&context, request, &response);
-  canceler.join();
-  EXPECT_FALSE(status.ok());
-  EXPECT_TRUE(Get("k", response).ok());
+  EXPECT_EQ(kv_->Range(&context, request, &response).error_code(), grpc::StatusCode::CANCELLED);
+  ASSERT_TRUE(rpc::TestServer::Eventually(
+      [this] { return thread_.Call([this] { return !node_.unanswered().IsAwaited(); }); }));
+  thread_.Call([this] { node_.unanswered().Ok({}, {}); });  // a late answer must do no harm
+  ASSERT_TRUE(Get("k", response).ok());
+  // The channel would reconnect unnoticed, but from another port.
+  const auto ports = thread_.Call([this] { return node_.client_ports; });
+  ASSERT_EQ(ports.size(), 2U);
+  EXPECT_NE(ports[0], 0);
+  EXPECT_EQ(ports[1], ports[0]);
 }
 
 TEST_F(EdgeEndToEnd, ALostResponseEndsWithUnavailable) {
