@@ -35,7 +35,7 @@ coppice_test(sim_distance_test
   DEPS sim)
 
 coppice_test(sim_streams_test
-  SOURCES lifetime_checker_test.cc streams_test.cc
+  SOURCES attach/history_test.cc lifetime_checker_test.cc streams_test.cc
   DEPS sim)
 
 coppice_library(sim_mutants

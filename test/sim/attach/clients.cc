@@ -126,11 +126,9 @@ struct AttachClients::Watcher final : CallEvents {
     response.ParseFromArray(message.data(), static_cast<int>(message.size()));
     const Revision header = response.header().revision();
     if (response.canceled()) return Canceled(response.compact_revision());
-    // A watch with a start is confirmed at the newest revision that its node has returned, which
-    // may be a restored etcd's, in the answer to a keep-alive.
-    const bool echoes = response.created() && next != 0 && history.restored_at() != kNever;
-    if (header > history.model().revision() && !echoes)
+    if (header > history.WatchHeaderMax(response.created() && next != 0)) {
       return Fail("U5", header, "is a future revision");
+    }
     if (response.created()) {
       created = true;
       mode_at_creation = history.mode();

@@ -120,7 +120,9 @@ class EtcdPorts::Dialed final : public attach::Link, private SocketHandler {
       reply.downloaded = 1;
     }
     if (call.method == api::Method::kLeaseKeepAlive) {
-      ports_.history_.Relayed(static_cast<std::int64_t>(VarintFieldOf(call.request, 1)));
+      ports_.history_.Relayed(
+          static_cast<std::int64_t>(VarintFieldOf(call.request, 1)),
+          static_cast<Revision>(VarintFieldOf(BytesFieldOf(reply.message, 1), 3)));
     }
     if (reply.last) calls_.erase(at);
     sink_(std::move(reply));

@@ -93,6 +93,10 @@ Revision TrueHistory::RevisionAt(Time time) const {
   return 1 + (std::lower_bound(made_at_.begin(), made_at_.end(), time) - made_at_.begin());
 }
 
+Revision TrueHistory::WatchHeaderMax(bool confirms_resume) const {
+  return std::max(model().revision(), confirms_resume ? restored_revision_ : 0);
+}
+
 void TrueHistory::AppliedByEtcd(const mvcc::Command& command, bool expiry) {
   if (restored_at_ != kNever) return;
   if (taken_over()) return Violated("fence", "etcd changed after the cutover");
@@ -161,6 +165,11 @@ void TrueHistory::Acknowledged(const mvcc::Command& command, Revision revision,
   if (at->second.revision == revision && at->second.body == body) return;
   Violated("U1", fmt::format("the write of revision {} got another answer, with revision {}",
                              at->second.revision, revision));
+}
+
+void TrueHistory::Relayed(std::int64_t lease, Revision revision) {
+  leases_[lease].relayed_at = now();
+  if (restored_at_ != kNever) restored_revision_ = std::max(restored_revision_, revision);
 }
 
 void TrueHistory::Renewed(std::int64_t lease, Time sent, std::int64_t ttl) {

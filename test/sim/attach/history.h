@@ -64,11 +64,14 @@ class TrueHistory {
   Time taken_over_at() const { return taken_over_at_; }
   Time restored_at() const { return restored_at_; }  // or kNever
   Revision RevisionAt(Time time) const;              // the newest before it
+  // The highest revision that a watch response may carry. A watch with a start revision is
+  // confirmed at the newest one that its node has returned, which may come from a restored etcd.
+  Revision WatchHeaderMax(bool confirms_resume) const;
 
   // A client was told that the command succeeded.
   void Acknowledged(const mvcc::Command& command, Revision revision, std::string_view body);
-  // etcd's answer to a keep-alive has reached a voter.
-  void Relayed(std::int64_t lease) { leases_[lease].relayed_at = now(); }
+  // etcd's answer to a keep-alive has reached a voter, with `revision` in its header.
+  void Relayed(std::int64_t lease, Revision revision);
   // A grant or keep-alive that was sent at `sent` was answered. `ttl` 0: the lease is gone.
   void Renewed(std::int64_t lease, Time sent, std::int64_t ttl);
 
@@ -100,6 +103,7 @@ class TrueHistory {
   std::array<mvcc::Attachment, 2> states_;
   Time taken_over_at_ = kNever;
   Time restored_at_ = kNever;
+  Revision restored_revision_ = 0;          // the highest that a voter may have passed on
   std::vector<Time> made_at_;               // of revision 2, 3, ...
   std::map<std::string, Written> written_;  // by the encoded command, which has a unique tag
   std::map<std::int64_t, LeaseLife> leases_;

@@ -1,0 +1,39 @@
+#include "test/sim/attach/history.h"
+
+#include <gtest/gtest.h>
+
+#include <cstdint>
+#include <vector>
+
+namespace coppice::sim {
+namespace {
+
+class TrueHistoryTest : public testing::Test {
+ protected:
+  static constexpr std::int64_t kLease = 1;
+
+  Scheduler scheduler_;
+  Trace trace_;
+  Coverage coverage_;
+  Network network_{scheduler_, trace_, coverage_, 1};
+  Fabric fabric_{scheduler_, network_, trace_, coverage_, 1, {}};
+  std::vector<Violation> violations_;
+  TrueHistory history_{fabric_, violations_};
+};
+
+TEST_F(TrueHistoryTest, ARestoreAloneExcusesNoFutureRevision) {
+  history_.Relayed(kLease, 9);
+  history_.Restored();
+  EXPECT_EQ(history_.WatchHeaderMax(/*confirms_resume=*/true), 1);
+}
+
+TEST_F(TrueHistoryTest, OnlyAResumedWatchMayRepeatARestoredEtcdsRevision) {
+  history_.Restored();
+  history_.Relayed(kLease, 7);
+  history_.Relayed(kLease, 5);  // from a lagging member
+  EXPECT_EQ(history_.WatchHeaderMax(/*confirms_resume=*/true), 7);
+  EXPECT_EQ(history_.WatchHeaderMax(/*confirms_resume=*/false), 1);
+}
+
+}  // namespace
+}  // namespace coppice::sim
