@@ -171,7 +171,8 @@ void ProxyNode::OnTurn(Time now) {
     counters_.came_back->Add(pool_.reads().came_back() - came_back);
   }
   if (now >= expire_at_) Expire(now);
-  turns_.At(NextTurn(now));
+  // The losing copy of a hedged read outlives its clients, and Expire must still cancel it.
+  turns_.At(std::min(NextTurn(now), outstanding > 0 ? expire_at_ : kNever));
 }
 
 ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
