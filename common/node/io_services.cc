@@ -141,6 +141,7 @@ void IoServices::Drain(Micros grace, std::function<void()> done) {
 }
 
 void IoServices::WaitIdle(Time until, std::function<void()> done) {
+  node_.state().reads().DropAbandoned();  // on a node that is cut off, their round never ends
   if (loop_.now() >= until || (requests_.outstanding() == 0 && node_.idle())) return done();
   loop_.RunAt(loop_.now() + kDrainCheck,
               [this, until, done = std::move(done)]() mutable { WaitIdle(until, done); });

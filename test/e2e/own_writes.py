@@ -143,7 +143,19 @@ def a_revision_that_is_lost_does_not_stop_reads():
         expect(len(client.call("Range", key=b"k")["kvs"]), 1)
         cluster.kill("v1")
         expect(client.call("Range", **GET).get("kvs"), None)
-        cluster.kill("l1")  # a graceful stop would wait for the linearizable read that it cannot serve
+
+
+def an_abandoned_read_does_not_delay_a_stop():
+    with relayed(1, 1) as (cluster, network), stubs.channel(cluster.node("p1").client) as channel:
+        client = Client(channel)
+        with stubs.channel(cluster.node("l1").client) as direct:
+            member = Client(direct).call("Range", key=b"k")["header"]["member_id"]
+        harness.eventually(lambda: client.call("Range", key=b"k")["header"]["member_id"] == member)
+        network.block("v1", "l1")
+        client.call("Range", key=b"k")  # the proxy hedges it, and the voter answers
+        began = time.monotonic()
+        cluster.stop(["l1"])
+        assert (took := time.monotonic() - began) < 5, f"the learner took {took:.1f} s to stop"
 
 
 def a_node_that_cannot_catch_up_still_answers():
@@ -171,7 +183,8 @@ def main():
                         results.case(f"{tier}: {case.__name__.replace('_', ' ')}", case, Client(channel), address,
                                      Client(to_leader))
             results.each([events_through_a_proxy, reads_through_a_proxy], cluster, network, Client(to_leader))
-    results.each([a_node_that_cannot_catch_up_still_answers, a_revision_that_is_lost_does_not_stop_reads])
+    results.each([a_node_that_cannot_catch_up_still_answers, a_revision_that_is_lost_does_not_stop_reads,
+                  an_abandoned_read_does_not_delay_a_stop])
     return results.close()
 
 

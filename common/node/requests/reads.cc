@@ -245,6 +245,14 @@ void Reads::ViewPublished(Time now) {
       [&](replica::ReadNode& node, replica::ReadVerdict verdict) { Answer(node, verdict); });
 }
 
+void Reads::DropAbandoned() {
+  queue_.ExpireIf(
+      [](const replica::ReadNode& node) {
+        return !static_cast<const Pending&>(node).replier->IsAwaited();
+      },
+      [&](replica::ReadNode& node, replica::ReadVerdict verdict) { Answer(node, verdict); });
+}
+
 void Reads::Answer(replica::ReadNode& node, replica::ReadVerdict verdict) {
   PendingPtr read(static_cast<Pending*>(&node));
   if (std::exchange(read->paced, false)) pacer_.Ended();

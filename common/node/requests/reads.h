@@ -82,6 +82,9 @@ class Reads {
   void OnTurn(Time now);
   void ServeAsked(Time now, int slot);
   void ViewPublished(Time now);
+  // Ends the queued reads whose clients are gone. They otherwise stay until their round or
+  // deadline.
+  void DropAbandoned();
   Time NextDeadline() const;
   bool idle() const;
   // Those that are done beside the loop.

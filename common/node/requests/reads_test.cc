@@ -91,6 +91,20 @@ TEST_F(ReadsTest, AReadThatTakesLongIsDoneBesideTheLoop) {
   EXPECT_TRUE(reads->idle());
 }
 
+TEST_F(ReadsTest, OnlyAbandonedReadsAreDroppedBeforeTheirRound) {
+  Make();
+  Client& asked = Ask(Get("k7"), ReadMode::kLinearizable);
+  for (int i = 0; i < 4; ++i) {  // the last ones get no round yet
+    Ask(Get("k7"), ReadMode::kLinearizable).waits = false;
+    Turn();
+  }
+  reads->DropAbandoned();
+  EXPECT_EQ(asked.answers, 0);
+  reads->ServeAsked(clock.now, 0);
+  EXPECT_NE(asked.body.find("k7"), std::string::npos);
+  EXPECT_TRUE(reads->idle());
+}
+
 TEST_F(ReadsTest, AWeakReadWaitsForItsConnectionsRevision) {
   Make();
   own = {302, clock.now};

@@ -120,6 +120,20 @@ class ReadQueue {
       }
     });
   }
+  // Expires the reads that `abandoned` selects, whatever their deadlines.
+  template <typename P, typename F>  // P(const ReadNode&)
+  void ExpireIf(P&& abandoned, F&& answer) {
+    ForEachBucket(*this, [&](Bucket& bucket) {
+      for (List* list : {&bucket.strict, &bucket.early}) {
+        Sweep(*list, [&](ReadNode& node) {
+          if (!abandoned(node)) return false;
+          Unlink(node);
+          answer(node, ReadVerdict::kExpired);
+          return true;
+        });
+      }
+    });
+  }
   // When Expire is due, rounded up to 10 ms so that a crowd of deadlines costs few sweeps.
   Time NextDeadline() const;
 
