@@ -29,20 +29,25 @@ class Budget {
     std::atomic<std::size_t> senders{0};        // connections that are not idle
   };
 
-  explicit Budget(std::size_t limit)
-      : limit_(limit),
-        receiving_(limit / 8),
-        working_(limit / 2),
-        sending_(limit / 2),
-        whole_(limit / 2) {}
+  explicit Budget(std::size_t limit) { SetLimit(limit); }
   Budget(const Budget&) = delete;
   Budget& operator=(const Budget&) = delete;
 
+  // What is taken stays so, even beyond the new limit. Thread: one at a time.
+  void SetLimit(std::size_t limit) {
+    limit_.store(limit, std::memory_order_relaxed);
+    receiving_.SetLimit(limit / 8);
+    working_.SetLimit(limit / 2);
+    sending_.SetLimit(limit / 2);
+    whole_.SetLimit(limit / 2);
+  }
+
   // False, and nothing is taken, if `bytes` more would pass the limit.
   [[nodiscard]] bool Take(std::size_t bytes) {
+    const std::size_t most = limit();
     std::size_t used = used_.load(std::memory_order_relaxed);
     do {
-      if (bytes > limit_ || used > limit_ - bytes) return false;
+      if (bytes > most || used > most - bytes) return false;
     } while (!used_.compare_exchange_weak(used, used + bytes, std::memory_order_relaxed));
     return true;
   }
@@ -52,10 +57,11 @@ class Budget {
 
   std::size_t left() const {
     const std::size_t used = used_.load(std::memory_order_relaxed);
-    return used < limit_ ? limit_ - used : 0;
+    const std::size_t most = limit();
+    return used < most ? most - used : 0;
   }
   std::size_t used() const { return used_.load(std::memory_order_relaxed); }
-  std::size_t limit() const { return limit_; }
+  std::size_t limit() const { return limit_.load(std::memory_order_relaxed); }
 
   ByteSemaphore& pool(Pool which) {
     if (which == Pool::kReceiving) return receiving_;
@@ -67,13 +73,13 @@ class Budget {
   Inbound& inbound() { return inbound_; }
 
  private:
-  const std::size_t limit_;
+  std::atomic<std::size_t> limit_{0};
   std::atomic<std::size_t> used_{0};
   Inbound inbound_;
-  ByteSemaphore receiving_;
-  ByteSemaphore working_;
-  ByteSemaphore sending_;
-  ByteSemaphore whole_;
+  ByteSemaphore receiving_{0};
+  ByteSemaphore working_{0};
+  ByteSemaphore sending_{0};
+  ByteSemaphore whole_{0};
 };
 
 // Held is a part of a budget that its owner has taken; it is returned when the owner dies.

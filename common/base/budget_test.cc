@@ -88,5 +88,31 @@ TEST(ByteSemaphore, AFullFlowDelaysNeitherOtherSizesNorOtherNetworks) {
   slow.clear();
 }
 
+TEST(Budget, ALimitBelowWhatIsTakenRefusesUntilEnoughIsReturned) {
+  Budget budget(100);
+  ASSERT_TRUE(budget.Take(80));
+  budget.SetLimit(40);
+  EXPECT_EQ(budget.left(), 0U);
+  EXPECT_FALSE(budget.Take(1));
+  budget.Return(50);
+  EXPECT_EQ(budget.left(), 10U);
+}
+
+TEST(Budget, WaitersGoOnAfterARaiseAndUnderALimitBelowTheirSize) {
+  Budget budget(200);
+  std::list<ByteSemaphore::Permit> permits;
+  int woken = 0;
+  for (int i = 0; i < 3; ++i) {
+    permits.emplace_back(budget.pool(Budget::Pool::kWhole)).Acquire(100, [&woken] { ++woken; });
+  }
+  budget.SetLimit(400);
+  EXPECT_EQ(woken, 1);
+  budget.SetLimit(1);
+  permits.pop_front();
+  EXPECT_EQ(woken, 1);
+  permits.pop_front();
+  EXPECT_EQ(woken, 2);
+}
+
 }  // namespace
 }  // namespace coppice

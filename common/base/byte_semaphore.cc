@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <map>
 #include <mutex>
 #include <utility>
@@ -69,7 +70,7 @@ struct ByteSemaphore::State {
   }
 
   std::mutex mutex;
-  std::size_t limit = 0;
+  std::atomic<std::size_t> limit{0};  // written under the mutex
   std::size_t used = 0;
   std::array<std::size_t, kClasses + 1> used_by_class{};
   std::size_t waiting = 0;
@@ -82,6 +83,12 @@ ByteSemaphore::ByteSemaphore(std::size_t limit) : state_(std::make_unique<State>
 }
 
 ByteSemaphore::~ByteSemaphore() = default;
+
+void ByteSemaphore::SetLimit(std::size_t limit) {
+  const std::lock_guard lock(state_->mutex);
+  state_->limit = limit;
+  state_->GrantWaiting();
+}
 
 std::size_t ByteSemaphore::limit() const {
   return state_->limit;

@@ -60,6 +60,8 @@ class ByteSemaphore {
   explicit ByteSemaphore(std::size_t limit);
   ~ByteSemaphore();
 
+  // Holders keep their bytes. Waiters that the new limit admits are woken.
+  void SetLimit(std::size_t limit);
   std::size_t limit() const;
   std::size_t waiting() const;
 

@@ -35,6 +35,11 @@ MemoryPlan PlanMemory(const MemoryFlags& flags) {
   return plan;
 }
 
+MemoryPlan MemoryPlan::Current() const {
+  if (!resizable()) return *this;
+  return PlanMemory({current_limit(), flags.client_budget, flags.value_cache});
+}
+
 std::uint64_t MemoryPlan::Spare(const MemoryDemand& demand) const {
   return LeftOf(store_bytes, demand.index + std::max(client_reserve_bytes, demand.deletion));
 }

@@ -1,10 +1,11 @@
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <string>
 
-// How a process divides its --memory-limit (docs/internals/adr/0042-memory-limit.md). Pure.
+// How a process divides its --memory-limit (docs/internals/adr/0042-memory-limit.md).
 namespace coppice {
 
 // The flags that a plan follows, in bytes. Those that are 0 derive from the limit.
@@ -21,6 +22,9 @@ struct MemoryDemand {
 };
 
 // MemoryPlan holds the size of each part of a process. The default plan has no limit.
+//
+// Its fields never change, but a cgroup's limit can. Whatever keeps a plan calls Current for each
+// decision, or resizes itself when current_limit has changed. Thread: any.
 struct MemoryPlan {
   MemoryFlags flags{.limit = UINT64_MAX};
   std::size_t client_bytes = SIZE_MAX;
@@ -34,6 +38,15 @@ struct MemoryPlan {
   std::uint64_t client_reserve_bytes = 0;  // of store_bytes
   std::uint64_t margin_bytes = 0;          // for the writes that precede the alarm in the log
   std::uint64_t allocator_bytes = 0;       // for fragmentation and unreturned pages
+  // The limit in force (process::MemoryLimitWatch), which outlives all uses. Null: it is fixed.
+  const std::atomic<std::uint64_t>* live_limit = nullptr;
+
+  bool resizable() const { return live_limit != nullptr; }
+  std::uint64_t current_limit() const {
+    return resizable() ? live_limit->load(std::memory_order_relaxed) : flags.limit;
+  }
+  // The plan for current_limit, with the same other flags. It is not resizable.
+  MemoryPlan Current() const;
 
   // What is left of store_bytes. A large delete and the clients share one reserve.
   std::uint64_t Spare(const MemoryDemand& demand) const;

@@ -53,5 +53,16 @@ TEST(MemoryPlan, TheDefaultPlanHasNoLimit) {
   EXPECT_TRUE(MemoryPlan().Fits({1ULL << 50, 1ULL << 50}));
 }
 
+TEST(MemoryPlan, CurrentFollowsTheLimitAndKeepsExplicitFlags) {
+  const std::atomic<std::uint64_t> limit{256 * kOneMiB};
+  MemoryPlan plan = PlanMemory({1024 * kOneMiB, 7, 9});
+  EXPECT_EQ(plan.Current().buffer_bytes, 16 * kOneMiB);
+  plan.live_limit = &limit;
+  EXPECT_EQ(plan.Current().buffer_bytes, 4 * kOneMiB);
+  EXPECT_EQ(plan.Current().client_bytes, 7U);
+  EXPECT_EQ(plan.Current().value_bytes, 9U);
+  EXPECT_FALSE(plan.Current().resizable());
+}
+
 }  // namespace
 }  // namespace coppice
