@@ -3,9 +3,11 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <charconv>
 #include <cmath>
 #include <fstream>
 #include <iterator>
+#include <optional>
 #include <sstream>
 #include <vector>
 
@@ -67,16 +69,47 @@ double ReadCores(std::istream& quota_in, std::istream& period_in) {
   return static_cast<double>(quota) / static_cast<double>(period);
 }
 
-// Version 1 also reports the limit of ancestors that a container cannot see.
-std::uint64_t ReadInheritedMemory(const std::string& directory) {
-  std::ifstream file(directory + "/memory.stat");
-  for (std::string word; file >> word;) {
-    if (word == "hierarchical_memory_limit") return ReadLimit(file);
+std::optional<std::uint64_t> ReadMemoryLimit(const std::string& path, const std::string& label) {
+  std::ifstream file(path);
+  std::string word;
+  while (word != label && file >> word) {
   }
-  return CgroupLimits::kNone;
+  if (!(file >> word)) return std::nullopt;
+  if (word == "max") return CgroupLimits::kNone;
+  std::uint64_t bytes = 0;
+  const char* const end = word.data() + word.size();
+  if (std::from_chars(word.data(), end, bytes).ptr != end || bytes == 0) return std::nullopt;
+  return bytes;
 }
 
 }  // namespace
+
+CgroupMemory::CgroupMemory(const std::string& proc) {
+  for (const std::string& directory : CgroupDirectories(proc, "")) {
+    sources_.push_back({directory + "/memory.max"});
+    // Above memory.high the kernel throttles the process, which stalls it if there is no swap.
+    sources_.push_back({directory + "/memory.high"});
+  }
+  bool has_inherited = false;
+  for (const std::string& directory : CgroupDirectories(proc, "memory")) {
+    sources_.push_back({directory + "/memory.limit_in_bytes"});
+    // Version 1 also reports the limit of ancestors that a container cannot see. The innermost
+    // group's report covers them all, and is the cheapest to read.
+    const std::string stat = directory + "/memory.stat";
+    if (has_inherited || ::access(stat.c_str(), R_OK) != 0) continue;
+    sources_.push_back({stat, "hierarchical_memory_limit"});
+    has_inherited = true;
+  }
+}
+
+std::uint64_t CgroupMemory::Read() {
+  std::uint64_t lowest = CgroupLimits::kNone;
+  for (Source& source : sources_) {
+    source.bytes = ReadMemoryLimit(source.path, source.label).value_or(source.bytes);
+    lowest = std::min(lowest, source.bytes);
+  }
+  return lowest;
+}
 
 double ReadCpuQuota(const std::string& proc) {
   double cores = HUGE_VAL;
@@ -93,28 +126,22 @@ double ReadCpuQuota(const std::string& proc) {
 }
 
 CgroupLimits ReadCgroupLimits(const std::string& proc) {
-  CgroupLimits limits;
-  for (const std::string& directory : CgroupDirectories(proc, "")) {
-    std::ifstream memory(directory + "/memory.max");
-    // Above memory.high the kernel throttles the process, which stalls it if there is no swap.
-    std::ifstream high(directory + "/memory.high");
-    limits.memory_bytes = std::min({limits.memory_bytes, ReadLimit(memory), ReadLimit(high)});
-  }
+  CgroupLimits limits{.memory_bytes = CgroupMemory(proc).Read()};
   if (const double cores = ReadCpuQuota(proc); cores > 0) {
     limits.cpus = static_cast<std::uint64_t>(std::ceil(cores));
-  }
-  for (const std::string& directory : CgroupDirectories(proc, "memory")) {
-    std::ifstream memory(directory + "/memory.limit_in_bytes");
-    limits.memory_bytes =
-        std::min({limits.memory_bytes, ReadLimit(memory), ReadInheritedMemory(directory)});
   }
   return limits;
 }
 
 std::size_t UsableMemory() {
+  CgroupMemory cgroup;
+  return UsableMemory(cgroup);
+}
+
+std::size_t UsableMemory(CgroupMemory& cgroup) {
   const auto machine = static_cast<std::size_t>(::sysconf(_SC_PHYS_PAGES)) *
                        static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
-  return std::min<std::uint64_t>(machine, ReadCgroupLimits().memory_bytes);
+  return std::min<std::uint64_t>(machine, cgroup.Read());
 }
 
 }  // namespace coppice::io

@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <vector>
 
 namespace coppice::io {
 
@@ -16,10 +17,28 @@ struct CgroupLimits {
 // `proc` is the directory with the process's files "cgroup" and "mountinfo".
 CgroupLimits ReadCgroupLimits(const std::string& proc = "/proc/self");
 
+// CgroupMemory reads the memory limit repeatedly, from the cgroup that the process is in at first.
+// A file that cannot be read or parsed keeps its last value, so a failure never lifts a limit.
+// Thread: one, which may wait for kernel locks.
+class CgroupMemory {
+ public:
+  explicit CgroupMemory(const std::string& proc = "/proc/self");
+  std::uint64_t Read();  // as CgroupLimits::memory_bytes
+
+ private:
+  struct Source {
+    std::string path;
+    std::string label{};  // the word before the limit; empty: the file begins with it
+    std::uint64_t bytes = CgroupLimits::kNone;
+  };
+  std::vector<Source> sources_;
+};
+
 // The lowest CPU quota in cores, not rounded; 0: none.
 double ReadCpuQuota(const std::string& proc = "/proc/self");
 
 // Bytes of memory that this process may use: the machine's, or less if a cgroup says so.
 std::size_t UsableMemory();
+std::size_t UsableMemory(CgroupMemory& cgroup);
 
 }  // namespace coppice::io

@@ -66,5 +66,24 @@ TEST_F(Cgroups, AVersion1ContainerSeesOnlyItsOwnSubtree) {
   EXPECT_EQ(ReadCgroupLimits(top).memory_bytes, 4096U);
 }
 
+TEST_F(Cgroups, AMemoryLimitThatCannotBeReadKeepsItsLastValue) {
+  Append("cgroup", "0::/app");
+  Mount("/", "fs", "cgroup2 cgroup2 rw");
+  Append("fs/memory.max", "9000");
+  CgroupMemory memory(top);
+  EXPECT_EQ(memory.Read(), 9000U);
+  Append("fs/app/memory.max", "2000");
+  EXPECT_EQ(memory.Read(), 2000U);
+  const std::string path = top + "/fs/app/memory.max";
+  for (const char* text : {"", "ma", "0", "-5", "12x", "99999999999999999999999"}) {
+    std::ofstream(path) << text;
+    EXPECT_EQ(memory.Read(), 2000U) << text;
+  }
+  std::filesystem::remove(path);
+  EXPECT_EQ(memory.Read(), 2000U);
+  Append("fs/app/memory.max", "max");
+  EXPECT_EQ(memory.Read(), 9000U);
+}
+
 }  // namespace
 }  // namespace coppice::io
