@@ -136,6 +136,10 @@ coppice_test(mvcc_space_test
           rocksdb/large_write_test.cc
   DEPS mvcc_testing)
 
+coppice_test(mvcc_resize_test
+  SOURCES resize_test.cc
+  DEPS mvcc_testing)
+
 coppice_test(mvcc_key_usage_test
   SOURCES key_usage_test.cc
   DEPS mvcc_testing)

@@ -118,7 +118,8 @@ StatusOr<std::unique_ptr<GenerationImpl>> GenerationImpl::Load(std::unique_ptr<K
                              return loaded->ScanMeta(prefix, visit);
                            }));
   LoadProgress unobserved;
-  COPPICE_RETURN_IF_ERROR(LoadRows(*loaded, options, progress != nullptr ? *progress : unobserved));
+  COPPICE_RETURN_IF_ERROR(
+      LoadRows(*loaded, options.Current(), progress != nullptr ? *progress : unobserved));
   loaded->ring.Reset(loaded->state.revision + 1);
   return loaded;
 }

@@ -73,8 +73,8 @@ std::string DescribeVoterShortage(const MemoryPlan& plan, const MemoryUse& use) 
 
 std::string DescribeLearnerShortage(const MemoryPlan& plan, const MemoryUse& use) {
   return fmt::format(
-      "out of memory: this learner needs a --memory-limit of at least {}, and has {}. Restart it "
-      "with that limit, or the voters' if that is higher",
+      "out of memory: this learner needs a --memory-limit of at least {}, and has {}. Give it "
+      "that limit, or the voters' if that is higher",
       FormatMiB(plan.LimitFor(use.demand())), FormatMiB(plan.flags.limit));
 }
 

@@ -36,7 +36,7 @@ Status CheckLater(const AppliedState& state, const AppliedState& next) {
 StoreOptions OptionsBeside(const StoreState& state) {
   const ViewTable::Guest guest = state.Visit();
   const PublishedView& held = guest.view();
-  StoreOptions options = state.options();
+  StoreOptions options = state.options().Current();
   const std::uint64_t budget = options.values.bytes;
   options.values.bytes = std::max(budget / 4, budget - std::min(budget, held.value_bytes));
   std::uint64_t& room = options.memory.store_bytes;

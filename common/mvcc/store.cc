@@ -124,9 +124,9 @@ bool StoreImpl::HasMemoryFor(const Command& command, const BatchWriter& batch, b
                      (attach != nullptr && !attach->rows.empty());
   // A voter goes further than a learner, so that it reaches an alarm that is on its way.
   const auto has_room = state_.options().stops_at_memory_limit ? MayGrow : MayLoad;
-  if (grows && !has_room(state_.options().memory, state_.memory())) return false;
+  if (grows && !has_room(state_.Sized().memory, state_.memory())) return false;
   if (is_short) return true;
-  const std::uint64_t deletable = DeletableKeys(state_.options().memory, state_.memory());
+  const std::uint64_t deletable = DeletableKeys(state_.Sized().memory, state_.memory());
   return deletable == UINT64_MAX || batch.KeysOf(command, false, deletable) <= deletable;
 }
 
@@ -187,7 +187,7 @@ Status StoreImpl::Write(BatchWriter& batch, bool behind) {
   if (batch.large()) {
     std::uint64_t keys = 0;
     for (const EventBatchPtr& revision : batch.events()) keys += revision->events.size();
-    const std::uint64_t room = RoomForRows(state_.options().memory, state_.memory(), keys);
+    const std::uint64_t room = RoomForRows(state_.Sized().memory, state_.memory(), keys);
     return state_.current().Write(LargeBatch(batch.events(), writes, room));
   }
   Status status = state_.current().Write(writes, behind);
@@ -279,7 +279,7 @@ std::uint64_t StoreImpl::ValueBytes() const {
 }
 
 std::string StoreImpl::MemoryShortage() const {
-  const MemoryPlan& plan = state_.options().memory;
+  const MemoryPlan plan = state_.options().memory.Current();
   if (state_.options().stops_at_memory_limit) {
     return state_.out_of_memory() ? DescribeLearnerShortage(plan, Memory()) : std::string();
   }
@@ -294,7 +294,9 @@ CommandCost StoreImpl::CostOf(const ReadView& view, const Command& command) cons
   CommandCost cost = mvcc::CostOf(*static_cast<const Inner*>(view.root), command, view.all_values);
   cost.growth = GrowthOf(command);
   constexpr std::uint64_t kFewKeys = 16;  // most commands, which are spared the check
-  if (cost.keys > kFewKeys) cost.keys_that_fit = DeletableKeys(state_.options().memory, Memory());
+  if (cost.keys > kFewKeys) {
+    cost.keys_that_fit = DeletableKeys(state_.options().memory.Current(), Memory());
+  }
   return cost;
 }
 

@@ -221,6 +221,10 @@ struct StoreOptions {
   int load_threads = 1;
   void (*on_load_thread)() = nullptr;  // runs first on each thread that they start
   bool write_behind = false;           // without this, ApplyInput::write_behind has no effect
+
+  // These options, fixed at the limit in force. A resizable `memory` overrides `ring_bytes` and
+  // `values.bytes`.
+  StoreOptions Current() const;
 };
 
 // The multi-version state machine: etcd's model (one revision per write transaction) over a

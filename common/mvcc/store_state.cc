@@ -4,18 +4,33 @@
 
 namespace coppice::mvcc {
 
+StoreOptions StoreOptions::Current() const {
+  StoreOptions current = *this;
+  if (!memory.resizable()) return current;
+  current.memory = memory.Current();
+  current.ring_bytes = current.memory.buffer_bytes;
+  current.values.bytes = current.memory.value_bytes;
+  return current;
+}
+
 StoreState::StoreState(std::unique_ptr<GenerationImpl> first, const StoreOptions& options)
-    : options_(options), views_(options.loops) {
+    : options_(options), sized_(options.Current()), views_(options.loops) {
   Use(retired_.Share(std::move(first)));
 }
 
 void StoreState::Use(std::shared_ptr<GenerationImpl> generation) {
   generation_ = std::move(generation);
-  generation_->ring.set_bytes_max(options_.ring_bytes);
+  generation_->ring.set_bytes_max(sized_.ring_bytes);
   memory_ = generation_->Memory();
   out_of_memory_ = false;
   PublishAlarms();
   Publish({});
+}
+
+void StoreState::Resize() {
+  sized_ = options_.Current();
+  generation_->ring.set_bytes_max(sized_.ring_bytes);
+  generation_->ring.Trim(sized_.ring_bytes);
 }
 
 void StoreState::Publish(Garbage garbage) {

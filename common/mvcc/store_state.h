@@ -28,6 +28,11 @@ class StoreState {
   // --- The writer.
   GenerationImpl& current() { return *generation_; }
   const MemoryUse& memory() { return memory_; }  // of the newest view
+  // Follows a change of the memory limit, and returns options().Current().
+  const StoreOptions& Sized() {
+    if (options_.memory.current_limit() != sized_.memory.flags.limit) Resize();
+    return sized_;
+  }
   // Makes `generation` the current one and publishes it.
   void Use(std::shared_ptr<GenerationImpl> generation);
   // `garbage`: what the trees' last Commit replaced.
@@ -38,7 +43,7 @@ class StoreState {
   Discarded& discarded() { return discarded_; }
 
   // --- Any thread.
-  const StoreOptions& options() const { return options_; }
+  const StoreOptions& options() const { return options_; }  // with the sizes of the start
   const Retired& retired() const { return retired_; }
   const Discarded& discarded() const { return discarded_; }
   ViewTable& views() const { return views_; }
@@ -55,10 +60,13 @@ class StoreState {
   std::vector<std::pair<NodeId, AlarmType>> Alarms() const;
 
  private:
+  void Resize();
+
   const StoreOptions options_;
   const Retired retired_;
 
   // The writer's.
+  StoreOptions sized_;
   std::shared_ptr<GenerationImpl> generation_;
   MemoryUse memory_;
 

@@ -105,7 +105,7 @@ bool Upkeep::TrimValues() {
   rows_written_ -= rows;
   const std::size_t steps = kSteps + kStepsOfRow * rows;
   bool changed = TakeBack(current.tree, state_.recalls().Take());
-  const ValueBudget budget = current.BudgetOfValues(state_.options(), state_.memory());
+  const ValueBudget budget = current.BudgetOfValues(state_.Sized(), state_.memory());
   changed = current.hand.Advance(current.tree, budget, steps) || changed;
   if (changed) {
     Garbage garbage;

@@ -41,9 +41,9 @@ rocksdb::Status AddMeta(const LargeBatch& batch, rocksdb::SstFileWriter& table) 
 
 }  // namespace
 
-bool LargeWrite::PrefersMemory(bool flush_is_waiting) const {
+bool LargeWrite::PrefersMemory(std::size_t write_buffer_bytes, bool flush_is_waiting) const {
   const std::uint64_t bytes = BufferedRowBytes(batch_.rows(), batch_.record_bytes());
-  if (bytes <= db_.GetOptions(&rev_).write_buffer_size) return true;
+  if (bytes <= write_buffer_bytes) return true;
   return bytes <= batch_.memory_bytes() && (flush_is_waiting || !space_->Spares(bytes));
 }
 

@@ -20,7 +20,7 @@ class LargeWrite {
       : db_(db), rev_(rev), meta_(meta), space_(std::move(space)), batch_(batch) {}
 
   // True if the batch fits a write buffer, or if the disk is short and memory is not.
-  bool PrefersMemory(bool flush_is_waiting) const;
+  bool PrefersMemory(std::size_t write_buffer_bytes, bool flush_is_waiting) const;
   rocksdb::Status FillWriteBatch(rocksdb::WriteBatch& out) const;
 
   // An erasure of the batch's first row, which does not exist yet. Flushed before Ingest, it keeps

@@ -15,6 +15,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/mvcc/rocksdb/directory_sync.h"
+#include "common/mvcc/rocksdb/engine_memory.h"
 #include "common/mvcc/rocksdb/flush_thread.h"
 #include "common/mvcc/rocksdb/garbage_collector.h"
 #include "common/mvcc/rocksdb/large_write.h"
@@ -30,16 +31,10 @@
 #include "common/mvcc/rocksdb/rocksdb_threads.h"
 #include "common/mvcc/rocksdb/space_keeper.h"
 #include "common/mvcc/rocksdb/table_boundaries.h"
-#include "rocksdb/cache.h"
 #include "rocksdb/convenience.h"
 #include "rocksdb/db.h"
 #include "rocksdb/options.h"
-#include "rocksdb/version.h"
 #include "rocksdb/write_batch.h"
-
-#if ROCKSDB_MAJOR >= 8
-#include "rocksdb/advanced_cache.h"
-#endif
 
 namespace coppice::mvcc {
 namespace {
@@ -138,13 +133,12 @@ class RocksDbSnapshot final : public KvSnapshot {
 
 class RocksDbEngine final : public KvEngine, public MeasuredEngine {
  public:
-  RocksDbEngine(Disk disk, std::unique_ptr<rocksdb::DB> db, Handles families,
-                std::shared_ptr<rocksdb::Cache> cache, const RocksDbOptions& options)
+  RocksDbEngine(Disk disk, std::unique_ptr<rocksdb::DB> db, Handles families, EngineMemory memory)
       : disk_(std::move(disk)),
-        cache_(std::move(cache)),
+        memory_(std::move(memory)),
         db_(std::move(db)),
         families_(std::move(families)),
-        no_background_work_(options.no_background_work) {
+        no_background_work_(memory_.options().no_background_work) {
     disk_.space->Begin();
     write_.disableWAL = true;
     write_.no_slowdown = true;
@@ -155,7 +149,7 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
     collector_.emplace(
         GarbageCollector::Environment{*db_, *Handle(Family::kRev), *disk_.compactions, merging_,
                                       stop_compacting_},
-        LargeTableBytes(options));
+        LargeTableBytes(memory_.options()));
     disk_.flusher->Start([this] { return FlushHere(); });
     keeper_.emplace(SpaceKeeper::Environment{*db_, *Handle(Family::kRev), *Handle(Family::kMeta),
                                              *disk_.compactions, *disk_.space, *disk_.flusher,
@@ -191,7 +185,7 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
   Status ApplyLarge(const LargeBatch& batch, bool& flushed) override {
     const LargeWrite write(*db_, *Handle(Family::kRev), *Handle(Family::kMeta), disk_.compactions,
                            batch);
-    if (write.PrefersMemory(disk_.space->waiting())) {
+    if (write.PrefersMemory(memory_.write_buffer_bytes(), disk_.space->waiting())) {
       COPPICE_RETURN_IF_ERROR(ToStatus(write.FillWriteBatch(batch_)));
       return WriteToMemtables(0);
     }
@@ -202,6 +196,7 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
   }
 
   Status WriteToMemtables(std::uint64_t erased) {
+    memory_.FollowLimit();
     const rocksdb::Status status = db_->Write(write_, &batch_);
     if (batch_.GetDataSize() > kKeptBatchBytes) batch_ = rocksdb::WriteBatch();
     if (erased > 0 && status.ok()) disk_.activity->RowsErased(erased);
@@ -292,15 +287,17 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
     db_->GetAggregatedIntProperty(Properties::kEstimatePendingCompactionBytes,
                                   &figures.pending_compaction_bytes);
     for (auto* family : families_) figures.table_files += TableFiles(*db_, *family);
-    figures.block_cache_bytes = cache_->GetUsage();
+    figures.block_cache_bytes = memory_.cache()->GetUsage();
     figures.stalled = Stalled();
     figures.activity = disk_.activity->Take();
     return figures;
   }
 
   void ReleaseMemory() override {
+    memory_.FollowLimit();
     batch_ = rocksdb::WriteBatch();
-    if (!rows_read_.exchange(false, std::memory_order_relaxed)) cache_->EraseUnRefEntries();
+    if (!rows_read_.exchange(false, std::memory_order_relaxed))
+      memory_.cache()->EraseUnRefEntries();
   }
 
   std::string FileFormat() const override { return std::string(kRocksDbFileFormat); }
@@ -346,7 +343,7 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
   rocksdb::ColumnFamilyHandle* Handle(Family family) const { return HandleOf(families_, family); }
 
   const Disk disk_;
-  const std::shared_ptr<rocksdb::Cache> cache_;
+  EngineMemory memory_;
   const std::unique_ptr<rocksdb::DB> db_;
   const Handles families_;
   const rocksdb::SequenceNumber opened_at_ = db_->GetLatestSequenceNumber();
@@ -375,6 +372,7 @@ RocksDbOptions ServerOptions(std::string_view compression, const MemoryPlan& mem
   options.compression = CompressionNamed(compression);
   options.write_buffer_bytes = memory.buffer_bytes;
   options.block_cache_bytes = memory.block_cache_bytes;
+  options.memory = memory;
   options.keeps_reserve = true;
   return options;
 }
@@ -383,7 +381,7 @@ StatusOr<std::unique_ptr<KvEngine>> OpenRocksDb(const std::string& path,
                                                 const RocksDbOptions& options) {
   if (options.keeps_reserve) COPPICE_RETURN_IF_ERROR(StartRocksDbThreads());
   RemoveCheckpoints(path);
-  const auto cache = rocksdb::NewLRUCache(options.block_cache_bytes, 2);
+  EngineMemory memory(options);
   std::vector<rocksdb::ColumnFamilyHandle*> handles;
   rocksdb::DB* db = nullptr;
   const auto free = [&](bool as_root) {
@@ -396,10 +394,11 @@ StatusOr<std::unique_ptr<KvEngine>> OpenRocksDb(const std::string& path,
   rocksdb::Status status = disk.env->CreateDirIfMissing(path);
   if (status.ok()) {
     rocksdb::DBOptions db_options = DbOptions(options, *disk.env);
+    db_options.write_buffer_manager = memory.memtables();
     db_options.listeners.push_back(disk.activity);
     db_options.listeners.push_back(disk.compactions);
-    status =
-        rocksdb::DB::Open(db_options, path, Families(options, cache, disk.aligner), &handles, &db);
+    status = rocksdb::DB::Open(
+        db_options, path, Families(memory.options(), memory.cache(), disk.aligner), &handles, &db);
     if (status.ok()) RemoveStagedTables(path).PermitUncheckedError();
     if (disk.reserve) disk.reserve->Adjust();
   }
@@ -409,7 +408,7 @@ StatusOr<std::unique_ptr<KvEngine>> OpenRocksDb(const std::string& path,
   }
   if (!status.ok()) return ToStatus(status);
   return std::unique_ptr<KvEngine>(std::make_unique<RocksDbEngine>(
-      std::move(disk), std::unique_ptr<rocksdb::DB>(db), std::move(handles), cache, options));
+      std::move(disk), std::unique_ptr<rocksdb::DB>(db), std::move(handles), std::move(memory)));
 }
 
 Status RemoveRocksDb(const std::string& path) {

@@ -25,6 +25,9 @@ struct RocksDbOptions {
   bool no_background_work = false;
   bool keeps_reserve = false;  // see DiskReserve
   FreeSpace free_space{};      // for tests; null: the file system's
+  // If resizable, it overrides the two sizes above. The engine follows it at the next Apply or
+  // ReleaseMemory, but write buffers never exceed the size that they had when it was opened.
+  MemoryPlan memory{};
 };
 
 // The options of a server, with the buffers of its memory plan.

@@ -33,23 +33,26 @@ EventLimits EventLimits::For(std::size_t budget, int loops, std::size_t reserved
 }
 
 struct EventMemory::State {
-  State(const EventLimits& the_limits, Budget& the_budget)
-      : limits(the_limits), budget(the_budget) {}
+  State(std::size_t shared_bytes, Budget& the_budget) : shared(shared_bytes), budget(the_budget) {}
 
-  std::size_t Unreserved(std::size_t bytes) const {
-    return bytes - std::min(bytes, limits.reserved);
+  static std::size_t Positive(std::int64_t bytes) {
+    return static_cast<std::size_t>(std::max<std::int64_t>(bytes, 0));
   }
   // The budget is raised first, or another thread's Return could take it below zero.
   void Add(std::size_t bytes) {
     budget.Add(bytes);
-    const std::size_t before = used.fetch_add(bytes);
-    if (before < limits.reserved) budget.Return(bytes - Unreserved(before + bytes));
+    const auto change = static_cast<std::int64_t>(bytes);
+    const std::int64_t before = excess.fetch_add(change);
+    if (before < 0) budget.Return(bytes - Positive(before + change));
   }
   void Return(std::size_t bytes) {
-    const std::size_t before = used.fetch_sub(bytes);
-    if (before > limits.reserved) budget.Return(Unreserved(before) - Unreserved(before - bytes));
+    const std::int64_t before = excess.fetch_sub(static_cast<std::int64_t>(bytes));
+    if (before > 0) budget.Return(std::min(Positive(before), bytes));
   }
-  bool is_short() const { return Unreserved(used) > limits.held; }
+  std::size_t unreserved() const { return Positive(excess); }
+  // Not exact during SetLimits.
+  std::size_t used() const { return Positive(excess + static_cast<std::int64_t>(reserved)); }
+  bool is_short() const { return unreserved() > held; }
 
   // Returns events that are probably equal, or else lists `events` and returns null.
   EncodedEventsPtr FindOrList(const EncodedEventsPtr& events) {
@@ -76,9 +79,16 @@ struct EventMemory::State {
   };
 
   std::array<Shard, 64> shards;
-  const EventLimits limits;
+  // As in EventLimits.
+  std::atomic<std::size_t> reserved{0};
+  std::atomic<std::size_t> held{0};
+  std::atomic<std::size_t> revision{0};
+  std::atomic<std::size_t> step{0};
+  std::atomic<std::size_t> link{0};
+  const std::size_t shared;
   Budget& budget;
-  std::atomic<std::size_t> used{0};
+  // The events' bytes less `reserved`. Invariant: the budget is charged what is above zero.
+  alignas(64) std::atomic<std::int64_t> excess{0};
   std::atomic<std::uint64_t> pauses{0};
 
   std::mutex mutex;  // protects the rest
@@ -109,20 +119,38 @@ void EventMemory::Ticket::Release() {
 }
 
 EventMemory::EventMemory(const EventLimits& limits, Budget& budget)
-    : limits_(limits), state_(std::make_shared<State>(limits, budget)) {}
+    : state_(std::make_shared<State>(limits.shared, budget)) {
+  SetLimits(limits);
+}
+
+EventLimits EventMemory::limits() const {
+  if (state_ == nullptr) return {};
+  return {state_->reserved, state_->held, state_->revision,
+          state_->step,     state_->link, state_->shared};
+}
+
+void EventMemory::SetLimits(const EventLimits& limits) const {
+  state_->held = limits.held;
+  state_->revision = limits.revision;
+  state_->step = limits.step;
+  state_->link = limits.link;
+  const std::size_t reserved = std::min<std::size_t>(limits.reserved, INT64_MAX);
+  const std::size_t before = state_->reserved.exchange(reserved);
+  reserved < before ? state_->Add(before - reserved) : state_->Return(reserved - before);
+}
 
 EncodedEventsPtr EventMemory::Intern(EncodedEventsPtr events) const {
   if (state_ == nullptr || events == nullptr || events->charge.state_ != nullptr) return events;
   events->charge.state_ = state_;
   events->charge.bytes_ = CostOf(*events);
   state_->Add(events->charge.bytes_);
-  if (events->bytes.size() < limits_.shared) return events;
+  if (events->bytes.size() < state_->shared) return events;
   EncodedEventsPtr found = state_->FindOrList(events);
   return found != nullptr && found->bytes == events->bytes ? found : events;
 }
 
 std::size_t EventMemory::used() const {
-  return state_ == nullptr ? 0 : state_->used.load();
+  return state_ == nullptr ? 0 : state_->used();
 }
 
 void EventMemory::CountPause() const {
@@ -131,7 +159,7 @@ void EventMemory::CountPause() const {
 
 void EventMemory::AddMetrics(metrics::Registry& registry) const {
   registry.AddGauge("coppice_watch_event_bytes", "Memory taken by encoded events", {},
-                    [state = state_] { return static_cast<double>(state->used.load()); });
+                    [state = state_] { return static_cast<double>(state->used()); });
   registry.AddCounterFunction(
       "coppice_watch_memory_pauses_total", "Times that events had to wait for memory", {},
       [state = state_] { return static_cast<double>(state->pauses.load()); });
@@ -142,12 +170,13 @@ bool EventMemory::is_short() const {
 }
 
 bool EventMemory::exhausted() const {
-  return state_ != nullptr && state_->Unreserved(used()) / 2 > limits_.held;
+  return state_ != nullptr && state_->unreserved() / 2 > state_->held;
 }
 
 std::size_t EventMemory::Allowance() const {
-  if (!is_short()) return limits_.step;
-  return exhausted() ? limits_.shared : std::min<std::size_t>(limits_.step, 64U << 10);
+  if (state_ == nullptr) return EventLimits().step;
+  if (!is_short()) return state_->step;
+  return exhausted() ? state_->shared : std::min<std::size_t>(state_->step, 64U << 10);
 }
 
 }  // namespace coppice::mvcc

@@ -94,10 +94,12 @@ class EventMemory {
   std::size_t used() const;
   void CountPause() const;
   void AddMetrics(metrics::Registry& registry) const;
-  const EventLimits& limits() const { return limits_; }
+  EventLimits limits() const;
+  // Changes all limits but `shared`. Events that are held stay. Not on the default handle.
+  // Thread: one at a time.
+  void SetLimits(const EventLimits& limits) const;
 
  private:
-  EventLimits limits_;
   std::shared_ptr<State> state_;
 };
 
