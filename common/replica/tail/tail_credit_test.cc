@@ -94,5 +94,20 @@ TEST(TailCredit, ALearnerThatAppliesNothingHoldsNoMoreThanItsBuffer) {
   }
 }
 
+TEST(TailCredit, AResizedBufferHoldsItsNewSizeOnceTheOldCreditIsUsed) {
+  for (const bool reconnects : {false, true}) {
+    Pair pair;
+    pair.Commit(1000);
+    pair.Pass();
+    for (const std::size_t bytes : {kBuffer / 10, 2 * kBuffer, kBuffer}) {
+      pair.sink.ResizeBuffer(bytes);
+      if (reconnects) pair.Reconnect();
+      pair.Step(TailSink::Applied{pair.last});
+      pair.Pass();
+      EXPECT_EQ(pair.sink.buffered_bytes(), bytes);
+    }
+  }
+}
+
 }  // namespace
 }  // namespace coppice::replica

@@ -146,6 +146,7 @@ class TailSink {
   bool wants_snapshot() const { return wants_snapshot_; }  // nothing comes before it has one
   Index last_index() const { return last_index_; }         // received, perhaps not applied
   Index commit() const { return commit_; }                 // the newest that an upstream told of
+  void ResizeBuffer(std::size_t bytes_max) { buffer_.Resize(bytes_max); }
   std::size_t buffered_bytes() const { return buffer_.bytes(); }
   std::uint64_t upstream() const { return current_.id; }  // link; 0 = none
   std::string upstream_address() const { return current_.address; }

@@ -40,6 +40,7 @@ class SharedEvents {
 
   // `bytes_max`: of one encoding. Those between two calls of Clear may take half as much again.
   explicit SharedEvents(std::size_t bytes_max);
+  void set_bytes_max(std::size_t bytes_max) { bytes_max_ = bytes_max; }  // between revisions
 
   // Adds `event` to each of `places`. Returns how many bytes that took.
   std::size_t Add(const mvcc::Event& event, Revision revision, std::span<const Place> places);
@@ -57,7 +58,7 @@ class SharedEvents {
  private:
   std::size_t Extend(const Ptr& from, bool prev, const mvcc::Event& event, Revision revision);
 
-  const std::size_t bytes_max_;
+  std::size_t bytes_max_;
   const Ptr none_;            // the beginning of all
   std::vector<Ptr> changed_;  // during Add
   std::size_t bytes_ = 0;

@@ -117,10 +117,14 @@ void WatchConnection::Credit(Stream& stream, std::uint32_t bytes) {
   GoOn(stream);
 }
 
+bool WatchConnection::HasRoom() const {
+  return out_.unsent_bytes() < std::min(options_.unsent_bytes_max, hub_.memory().limits().link);
+}
+
 // Takes events again, if it has credit and the connection has room.
 void WatchConnection::GoOn(Stream& stream) {
   if (stream.writable) return;
-  if (out_.unsent_bytes() >= options_.unsent_bytes_max) {
+  if (!HasRoom()) {
     if (!std::exchange(stream.full, true)) full_.push_back(Key(stream.id));  // OnDrained comes
     return;
   }
@@ -150,11 +154,11 @@ void WatchConnection::TryOpenAll() {
 
 // What is left of a stream's revision, as far as the connection has room.
 void WatchConnection::SendEvents(Stream& stream) {
-  while (stream.rest != nullptr && out_.unsent_bytes() < options_.unsent_bytes_max) {
+  while (stream.rest != nullptr && HasRoom()) {
     SendPart(stream);
   }
   if (stream.rest != nullptr) NoteLagging(stream);
-  const bool room = stream.rest == nullptr && out_.unsent_bytes() < options_.unsent_bytes_max;
+  const bool room = stream.rest == nullptr && HasRoom();
   if (stream.writable && room && stream.credit > 0) return;
   if (std::exchange(stream.writable, false)) stream.blocked_since = now_;
   GoOn(stream);  // or notes what it waits for

@@ -70,6 +70,7 @@ class WatchConnection {
   }
   bool Create(const io::Frame& frame);
   void Credit(Stream& stream, std::uint32_t bytes);
+  bool HasRoom() const;  // also by the current mvcc::EventLimits::link
   void GoOn(Stream& stream);
   void TryOpenAll();
   void ReleaseStalled();

@@ -82,6 +82,7 @@ void WatchHub::WakePrepared() {
 // False: it takes another step.
 bool WatchHub::Match(Matching& matching, bool more) {
   while (!matching.batches.empty()) {
+    if (matching.event == 0) matching.encoded.set_bytes_max(memory().limits().revision);
     const mvcc::EventBatchPtr batch = matching.batches.front();
     for (; watcher_count_ > 0 && matching.event < batch->events.size(); ++matching.event) {
       if (step_left_ == 0 || !MayEncode(matching)) return false;
