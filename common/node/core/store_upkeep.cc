@@ -16,6 +16,8 @@ constexpr Micros kFlushCheck = 1 * kSecond;
 constexpr Micros kAwaitedCheck = 20 * kMillisecond;
 // Smaller write buffers are not worth an early flush, which adds a file.
 constexpr std::size_t kIdleFlushBytes = 4U << 20;
+// Evicting values can take seconds after the memory limit was lowered, and heartbeats must go on.
+constexpr unsigned kEvictionsPerTurn = 8;
 
 }  // namespace
 
@@ -70,8 +72,10 @@ void StoreUpkeep::Step(Time now, Index applied, bool lent) {
   if (!lent) {
     turns_.loop().Doing({"garbage collection"});
     const WriterUpkeep::Pending pending = writer_.Step(now);
-    if (pending.values || (pending.rows && urgent)) turns_.Now();
-    if (pending.rows) turns_.At(now);  // unlike Now, this lets the loop serve its connections first
+    evictions_ = pending.values ? evictions_ + 1 : 0;
+    if (evictions_ % kEvictionsPerTurn != 0 || (pending.rows && urgent)) turns_.Now();
+    // Unlike Now, this lets the loop serve its connections first.
+    if (pending.values || pending.rows) turns_.At(now);
   }
   if (erasing_awaited_ && store_.upkeep().Erased()) {
     erasing_awaited_ = false;

@@ -41,6 +41,7 @@ class StoreUpkeep {
   void FlushThrough(Index index) { flush_through_ = index; }
   // While set, compacted rows are erased without pauses.
   void Hurry(bool hurry) { hurry_ = hurry; }
+  void set_flush_bytes(std::size_t bytes) { options_.flush_bytes = bytes; }
   Time NextDeadline() const;
   std::optional<Status> TakeDefragmented() { return std::exchange(defragmented_, std::nullopt); }
   bool TakeErased() { return std::exchange(erased_, false); }
@@ -57,13 +58,14 @@ class StoreUpkeep {
   io::Turns& turns_;
   process::Host& host_;
   mvcc::Store& store_;
-  const Options options_;
+  Options options_;
   CompactionHasher hasher_;
   WriterUpkeep writer_;
   bool lent_ = false;  // as of the last Step; who has it says when it is back
   bool erasing_awaited_ = false;
   bool erased_ = false;
   bool hurry_ = false;
+  unsigned evictions_ = 0;  // consecutive steps that left values to evict
   Time last_flush_ = 0;
   Micros interval_ = 0;  // until the next
   Index flush_through_;
