@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 import harness
 from cluster import Cluster, ClusterError, Node
 from cluster.metrics import Scrape
-from memory_groups import MemoryGroups
+from support.memory_groups import MemoryGroups
 
 VOTERS, RELAY, LEARNER, PROXIES = ["v1", "v2", "v3"], "l1", "l2", ["p1", "p2"]
 STORES = [*VOTERS, RELAY, LEARNER]

@@ -6,9 +6,9 @@ import subprocess
 import sys
 
 import harness
-from memory_groups import memory_groups
 from samples import Sample, levels
 from support.go_clients import go
+from support.memory_groups import memory_groups
 
 ROUNDS = 18
 FLAT = Sample(0, "v1", pid=1, at_rest=1, memory_mib=400, descriptors=60, threads=12, store_mib=600, log_mib=300,

@@ -19,10 +19,10 @@ from pathlib import Path
 import harness
 import samples
 import storms
-from memory_groups import memory_groups
 from rig import NODES, Client, Setup, SoakCluster
 from rounds import PATHS, RECOVERY_S, Recovery, Rounds
 from support.go_clients import go
+from support.memory_groups import memory_groups
 
 ROUND_S, ROUND_S_PER_KEY = 180, 120e-6  # which keeps the average load well below one core
 FREE_BYTES_MIN, FREE_BYTES_PER_KEY = 3 << 30, 2000
