@@ -208,6 +208,10 @@ void LogTail::StateTaken(Index index, Term term) {
   Arrive(TailSink::Input(TailSink::SnapshotInstalled{index, term, 0}));
 }
 
+void LogTail::Resize(const MemoryPlan& plan) {
+  sink_.ResizeBuffer(std::min(replica::TailSinkConfig().buffer_bytes_max, plan.buffer_bytes));
+}
+
 void LogTail::SkippedTo(Index index) {
   Arrive(TailSink::Input(TailSink::Applied{index}));
 }

@@ -62,6 +62,7 @@ class LogTail final : public node::Log, public links::Link::Observer {
   Takes TakesState(Index index, Term term) const override;
   void StateTaken(Index index, Term term) override;
   void SkippedTo(Index index) override;
+  void Resize(const MemoryPlan& plan) override;
   std::vector<api::Url> Neighbors() const override { return options_.upstreams; }
   bool HasWay() const override { return current_ != 0 || heartbeats_up_; }
   std::string UpstreamAddress() const override;

@@ -1,5 +1,8 @@
+#include <algorithm>
 #include <csignal>
+#include <cstdint>
 #include <cstdio>
+#include <functional>
 
 #include "common/base/log.h"
 #include "common/io/cpus.h"
@@ -10,6 +13,7 @@
 #include "common/process/data_dir/data_dir.h"
 #include "common/process/listen_check.h"
 #include "common/process/logging.h"
+#include "common/process/memory_limit_watch.h"
 #include "common/process/posix_host.h"
 #include "common/process/signals.h"
 #include "common/process/startup_probes.h"
@@ -20,14 +24,23 @@
 namespace coppice {
 namespace {
 
-// An exit would only lead to a restart with the same limit.
-void WaitForMoreMemory(const process::CommonFlags& flags, const Status& shortage) {
+// An exit would only lead to a restart with the same limit. Returns true once the limit is above
+// `too_low`, and false on a stop signal.
+bool WaitForMoreMemory(const process::CommonFlags& flags, std::uint64_t too_low,
+                       const Status& shortage) {
   COPPICE_LOG(kError, "cannot load the store, so this learner is not ready: {}",
               MessageOf(shortage));
   process::ReturnFreePages();
   const process::StartupProbes probes(flags, std::string(MessageOf(shortage)));
   io::Loop loop("waiting");
-  (void)process::RunBeforeStart(loop, "stopped", [](const auto& /*done*/) {});
+  MemoryPlan tried = flags.memory;
+  tried.flags.limit = too_low;
+  const auto await_raise = [&](const std::function<void()>& done) {
+    process::OnMemoryResize(loop, tried, [too_low, done](const MemoryPlan& plan) {
+      if (plan.flags.limit > too_low) done();
+    });
+  };
+  return process::RunBeforeStart(loop, "stopped", await_raise).ok();
 }
 
 }  // namespace
@@ -45,6 +58,8 @@ int main(int argc, char** argv) {
   options.tuning.load_threads = io::UsableCpus();
   options.tuning.on_load_thread = process::TakeMainArena;
   process::BeginLog(options.flags);
+  process::MemoryLimitWatch memory_watch(options.flags, NodeRole::kLearner,
+                                         process::KeepResidentBelow);
   process::ChooseIpStacks(options.flags, options.listen_peer_urls);
   if (const Status free = process::CheckListening(options.flags, options.listen_peer_urls);
       !free.ok()) {
@@ -63,11 +78,13 @@ int main(int argc, char** argv) {
   for (bool again = true; again;) {
     process::StartupProbes probes(options.flags);
     options.on_undecided = [&probes](const std::string& why) { probes.SetReason(why); };
+    const std::uint64_t limit = options.flags.memory.current_limit();
     auto learner = learner::Learner::Open(options, host, storage);
     if (learner.status().code() == StatusCode::kCancelled) return 0;  // told to stop: it said so
     probes.Stop();
     if (learner.status().code() == mvcc::kIndexTooLarge) {
-      WaitForMoreMemory(options.flags, learner.status());
+      const std::uint64_t too_low = std::min(limit, options.flags.memory.current_limit());
+      if (WaitForMoreMemory(options.flags, too_low, learner.status())) continue;
       return 0;
     }
     const Status started = learner.ok() ? (*learner)->ListenForClients() : learner.status();

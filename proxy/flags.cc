@@ -18,7 +18,8 @@ Status ResolveProxyMemory(ProxyOptions& options) {
   COPPICE_RETURN_IF_ERROR(process::ResolveMemory(flags, NodeRole::kProxy, io::UsableMemory()));
   const MemoryPlan& plan = flags.memory;
   std::size_t& watch_bytes = options.watch_buffer_bytes;
-  if (watch_bytes == kWatchBufferUnset) watch_bytes = plan.watch_bytes;
+  options.watch_buffer_follows_limit = watch_bytes == kWatchBufferUnset;
+  if (options.watch_buffer_follows_limit) watch_bytes = plan.watch_bytes;
   const std::uint64_t room = plan.flags.limit / 4 * 3;
   if (watch_bytes > room || plan.client_bytes > room - watch_bytes) {
     flags.warnings.push_back(fmt::format(

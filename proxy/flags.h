@@ -15,6 +15,7 @@ struct ProxyOptions {
   process::CommonFlags flags;
   std::vector<api::Url> upstreams;                          // peer addresses of voters or learners
   std::size_t watch_buffer_bytes = std::size_t{256} << 20;  // of all loops together
+  bool watch_buffer_follows_limit = false;                  // no flag has set it
   Micros election_timeout = kSecond;                        // the voters'
   std::size_t connections_per_thread = 1;
   ConnectionPlanOptions connections;              // no flag sets them

@@ -4,6 +4,7 @@
 #include "common/process/allocator.h"
 #include "common/process/listen_check.h"
 #include "common/process/logging.h"
+#include "common/process/memory_limit_watch.h"
 #include "common/process/posix_host.h"
 #include "common/process/signals.h"
 #include "common/process/upstream_check.h"
@@ -19,6 +20,8 @@ int main(int argc, char** argv) {
   if (const auto code = proxy::ParseFlags(argc, argv, options)) return *code;
   process::KeepResidentBelow(options.flags.memory.flags.limit);
   process::BeginLog(options.flags);
+  process::MemoryLimitWatch memory_watch(options.flags, NodeRole::kProxy,
+                                         process::KeepResidentBelow);
   process::ChooseIpStacks(options.flags, {});
   process::PosixHost host(options.flags.hang_timeout, process::TakeArena);
   process::PlanArenas(host.ThreadsFor(options.flags.threads));

@@ -6,6 +6,7 @@
 #include "common/base/log.h"
 #include "common/links/member_urls.h"
 #include "common/process/jwt_worker.h"
+#include "common/process/memory_limit_watch.h"
 #include "common/process/process_metrics.h"
 #include "proxy/status_page.h"
 
@@ -220,7 +221,16 @@ Registrar::Options Proxy::RegistrarOptions() const {
   return options;
 }
 
+void Proxy::Resize(const MemoryPlan& plan) {
+  const std::size_t buffer_bytes =
+      options_.watch_buffer_follows_limit ? plan.watch_bytes : options_.watch_buffer_bytes;
+  runtime_.memory().SetLimit(plan.client_bytes);
+  loops_.front()->watches().Resize(mvcc::EventLimits::For(plan.client_bytes, 1, buffer_bytes));
+}
+
 void Proxy::Start() {
+  process::OnMemoryResize(runtime_.core(), options_.flags.memory,
+                          [this](const MemoryPlan& plan) { Resize(plan); });
   registrar_ = std::make_unique<Registrar>(loops_.front()->loop(), loops_.front()->pool(),
                                            RegistrarOptions());
   for (auto& loop : loops_) {

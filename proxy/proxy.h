@@ -116,6 +116,7 @@ class Proxy {
   const links::OwnLineage& lineage() const { return *lineage_; }
 
  private:
+  void Resize(const MemoryPlan& plan);
   void FindCluster();
   void Follow(const links::Affiliation& cluster);
   void OnChange(ProxyLoop& loop);

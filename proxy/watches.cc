@@ -98,6 +98,12 @@ void Watches::OnChange() {
   if (edge_ != nullptr && node_.pool().diverged()) edge_->Diverged();
 }
 
+void Watches::Resize(const mvcc::EventLimits& limits) {
+  mux_.ResizeRings(limits.reserved);
+  options_.events.SetLimits(limits);
+  Step();
+}
+
 void Watches::OnStart(rpc::Call& call) {
   if (edge_ != nullptr) return edge_->OnStart(call);
   call.Finish(api::ToStatus(api::EtcdError::kNoLeader));

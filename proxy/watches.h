@@ -49,6 +49,8 @@ class Watches final : public api::StreamHandler,
 
   // Backends or their states changed.
   void OnChange();
+  // On the first loop, for the whole process. `limits.reserved` replaces Options::buffer_bytes.
+  void Resize(const mvcc::EventLimits& limits);
   void ClusterReplaced() {
     if (edge_ != nullptr) edge_->ClusterReplaced();
   }

@@ -10,6 +10,7 @@
 #include "common/process/allocator.h"
 #include "common/process/listen_check.h"
 #include "common/process/logging.h"
+#include "common/process/memory_limit_watch.h"
 #include "common/process/posix_host.h"
 #include "common/process/signals.h"
 #include "common/process/startup_probes.h"
@@ -52,6 +53,8 @@ int main(int argc, char** argv) {
   options.tuning.load_threads = io::UsableCpus();
   options.tuning.on_load_thread = process::TakeMainArena;
   process::BeginLog(options.flags);
+  process::MemoryLimitWatch memory_watch(options.flags, NodeRole::kVoter,
+                                         process::KeepResidentBelow);
   process::ChooseIpStacks(options.flags, options.listen_peer_urls);
   if (const Status free = process::CheckListening(options.flags, options.listen_peer_urls);
       !free.ok()) {

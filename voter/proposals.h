@@ -22,6 +22,7 @@ class Proposals {
   // `budget_bytes` is the memory budget for clients.
   explicit Proposals(int loops, std::uint64_t budget_bytes = UINT64_MAX)
       : budget_bytes_(budget_bytes), outcomes_(static_cast<std::size_t>(loops)) {}
+  void set_budget_bytes(std::uint64_t bytes) { budget_bytes_ = bytes; }
 
   // Whether there is room for one more that costs so much, beside all that is not applied yet.
   bool HasRoom(const mvcc::CommandCost& cost) const;
@@ -66,7 +67,7 @@ class Proposals {
   std::vector<std::uint64_t> free_;
   mvcc::CommandCost cost_;       // of all askers
   std::deque<Pending> pending_;  // by index
-  const std::uint64_t budget_bytes_;
+  std::uint64_t budget_bytes_;
   std::vector<std::vector<node::WriteOutcome>> outcomes_;  // by loop
   metrics::Counter added_;
   metrics::Counter ended_;

@@ -85,6 +85,10 @@ class RaftLog final : public node::Log {
   Index first_index() const override { return driver_.wal().first_index(); }
   StatusOr<std::vector<EntryPtr>> Read(Index from, Index to, std::size_t bytes_max) const override;
   void TrimCache(std::size_t bytes_max) override { driver_.TrimWindow(bytes_max); }
+  void Resize(const MemoryPlan& plan) override {
+    proposals_.set_budget_bytes(plan.client_bytes);
+    budget_.set_memory_limit(plan.flags.limit);
+  }
   io::ConnectionHandler* Accept(const io::Hello& hello) override;
   Takes TakesState(Index index, Term term) const override {
     return driver_.TakesSnapshot(index, term);

@@ -35,6 +35,10 @@ std::string PeerHostOf(Cluster cluster, const replica::Membership& newest) {
   return own != nullptr ? own->host : std::string();
 }
 
+std::size_t BootWindowBytes(const VoterOptions& options) {
+  return std::min(options.raft_window_bytes, options.flags.memory.Current().buffer_bytes);
+}
+
 }  // namespace
 
 Voter::Voter(const VoterOptions& options, process::Host& host, process::Storage storage)
@@ -63,7 +67,7 @@ Status Voter::OpenStore(std::unique_ptr<mvcc::Store>& store, std::optional<BootL
       store, mvcc::Store::Open(std::move(engine), node::StoreTier::StoreOptions(
                                                       runtime_, options_.flags, options_.tuning)));
   const mvcc::ReadView& view = store->View(0);
-  boot.emplace(view.applied, view.term, options_.raft_window_bytes);
+  boot.emplace(view.applied, view.term, BootWindowBytes(options_));
   store->Quiesce(0, true);
   return OkStatus();
 }
@@ -102,7 +106,7 @@ Status Voter::CheckLog(wal::Wal& wal, mvcc::Store& store, std::optional<BootLog>
   COPPICE_RETURN_IF_ERROR(node::RecoverSpool(*storage_.disk, place_, store, replaced));
   if (replaced) {
     store.Visit([&](const mvcc::ReadView& view) {
-      boot.emplace(view.applied, view.term, options_.raft_window_bytes);
+      boot.emplace(view.applied, view.term, BootWindowBytes(options_));
     });
     // The spool may have taken the store beyond the snapshot, also in an interrupted start.
     const Index last = std::max(taken_at, boot->applied());
@@ -342,7 +346,8 @@ void Voter::Wire(const raft::BootState& boot, std::unique_ptr<mvcc::Store> store
   config.id = cluster_.self;
   config.heartbeat_interval = options_.heartbeat_interval;
   config.election_timeout = options_.election_timeout;
-  config.window_bytes_max = options_.raft_window_bytes;
+  // Otherwise node::CacheSizer trims the window.
+  if (!options_.flags.memory.resizable()) config.window_bytes_max = options_.raft_window_bytes;
   config.term_id_seed = runtime_.host().RandomId();
   // Several founders derive the same cluster ID each time. Distinct terms let learners before 0.14
   // tell the log of a recreated attached cluster from the one that they followed.

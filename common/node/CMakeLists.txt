@@ -7,6 +7,7 @@ coppice_library(node
     store_tier.cc
     core/applier.cc
     core/apply_stage.cc
+    core/cache_sizer.cc
     core/compaction_hasher.cc
     core/enrollment.cc
     core/erase_pace.cc

@@ -10,6 +10,7 @@
 #include "common/node/status_page.h"
 #include "common/node/tracing/node_tracing.h"
 #include "common/process/flags/peer_trust.h"
+#include "common/process/memory_limit_watch.h"
 #include "common/process/process_metrics.h"
 
 namespace coppice::node {
@@ -40,7 +41,8 @@ ReplicaCore::Options CoreOptions(const process::Runtime& runtime, const StoreTie
   core.gate.gap_max = runtime.one_loop() ? 0 : 500;
   core.tail.cluster_id = core.cluster_id;
   core.tail.self = core.self;
-  core.tail.window_bytes = tuning.tail_window_bytes;
+  // Otherwise CacheSizer trims the window.
+  if (!options.flags.memory.resizable()) core.tail.window_bytes = tuning.tail_window_bytes;
   core.apply.waiting_bytes_max = tuning.unapplied_bytes;
   core.apply.keys_max = tuning.apply_keys;
   core.apply.pipeline_entries = PipelineEntries(runtime, options.flags, tuning);
@@ -59,7 +61,7 @@ CatchUp::Options CatchUpOptions(const StoreTier::Options& options) {
       .cluster_id = options.hello.cluster_id,
       .self = NodeId(options.hello.node_id),
       .voters_only = options.hello.role == NodeRole::kVoter,
-      .window_bytes = std::clamp(options.flags.memory.buffer_bytes, 2 * file, 16 * file)};
+      .window_bytes = std::clamp(options.flags.memory.Current().buffer_bytes, 2 * file, 16 * file)};
   return {options.storage, options.place, options.flags.snapshot_rate, {feed, file}};
 }
 
@@ -116,6 +118,11 @@ StoreTier::StoreTier(process::Runtime& runtime, std::unique_ptr<mvcc::Store> sto
         std::make_unique<IoServices>(runtime_.io(i), i, settings, *store_, core_, metrics_));
     core_.AddIo(ios_.back().get());
   }
+  resize_ = [this, events = settings.events](const MemoryPlan& plan) {
+    runtime_.memory().SetLimit(plan.client_bytes);
+    events.SetLimits(mvcc::EventLimits::For(plan.client_bytes, runtime_.io_count()));
+    core_.turns().Now();
+  };
   status_page_ =
       std::make_unique<StatusPage>(*this, options_.flags, NodeId(options_.hello.node_id));
   AddGauges();
@@ -304,6 +311,7 @@ Status StoreTier::ListenForClients() {
 
 void StoreTier::Start() {
   core_.Start();
+  process::OnMemoryResize(runtime_.core(), options_.flags.memory, resize_);
   if (store_metrics_ != nullptr) store_metrics_->Start();
   for (auto& services : ios_) {
     services->loop().Post([&services = *services] { services.Start(); });

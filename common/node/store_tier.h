@@ -110,6 +110,7 @@ class StoreTier {
   std::unique_ptr<StatusPage> status_page_;
   process::ClientListeners listeners_{runtime_, options_.flags};
   std::function<std::string()> why_unready_;
+  std::function<void(const MemoryPlan&)> resize_;  // the budgets of the io loops
   int next_io_ = 0;
   bool stopping_ = false;
   bool reopens_ = false;

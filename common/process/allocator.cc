@@ -108,7 +108,9 @@ void UseHugePages() {
 }
 
 void KeepResidentBelow(std::uint64_t limit_bytes) {
-  g_resident_limit = limit_bytes;
+  const std::uint64_t before = g_resident_limit.exchange(limit_bytes);
+  // The next sample may be a second away.
+  if (before != UINT64_MAX && limit_bytes < before) ReturnFreePages();
 }
 
 void PlanArenas(int loops) {

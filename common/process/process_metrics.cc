@@ -71,8 +71,8 @@ void AddProcessMetrics(Runtime& runtime, const MemoryPlan& plan, metrics::Regist
                    [started] { return started; });
   metrics.AddGauge("process_open_fds", "Open files and connections", "", OpenFiles);
   metrics.AddGauge("process_max_fds", "Files and connections that may be open", "", OpenFilesMax);
-  metrics.AddGauge("coppice_memory_limit_bytes", "The value of --memory-limit", "",
-                   [limit = plan.flags.limit] { return static_cast<double>(limit); });
+  metrics.AddGauge("coppice_memory_limit_bytes", "--memory-limit, or the cgroup's current limit",
+                   "", [plan] { return static_cast<double>(plan.current_limit()); });
   metrics.AddGauge("coppice_memory_budget_used_bytes", "What clients make this process hold", "",
                    [&memory = runtime.memory()] { return static_cast<double>(memory.used()); });
   metrics.AddGauge("coppice_memory_budget_bytes", "What clients may make this process hold", "",

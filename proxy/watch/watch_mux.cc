@@ -131,6 +131,11 @@ void WatchMux::Maintain(Subscription& s) {
   if (!s.has_laggards()) catch_ups_.Remove(s);
 }
 
+void WatchMux::ResizeRings(std::size_t rings_bytes) {
+  shared_.options.rings_bytes = rings_bytes;
+  if (ring_bytes() > rings_bytes) TrimRings();
+}
+
 // The largest rings shrink to the same size, and an eighth stays free, so that this is done once in
 // many events. A watcher that falls off its ring gets a catch-up.
 void WatchMux::TrimRings() {
@@ -141,7 +146,7 @@ void WatchMux::TrimRings() {
   // Stable: a run does not depend on addresses.
   std::ranges::stable_sort(smallest_first, {}, &Subscription::ring_bytes);
   const std::size_t limit = shared_.options.rings_bytes;
-  std::size_t left = limit - limit / 8 - catch_ups_.queued_bytes();
+  std::size_t left = limit - std::min(limit, limit / 8 + catch_ups_.queued_bytes());
   std::size_t rings = smallest_first.size();
   for (Subscription* s : smallest_first) {
     s->TrimRing(left / rings--);

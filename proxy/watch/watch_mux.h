@@ -70,6 +70,7 @@ class WatchMux final : public mvcc::WatchSource {
   const Feeds& feeds() const { return feeds_; }
   // Of the rings and of what catch-ups have queued; WatchMuxOptions::rings_bytes limits it.
   std::size_t ring_bytes() const { return shared_.ring_bytes + catch_ups_.queued_bytes(); }
+  void ResizeRings(std::size_t rings_bytes);  // Poll is to follow
   bool HasUpstreams(ConnectionId connection) const { return upstreams_.Uses(connection); }
 
  private:

@@ -36,7 +36,7 @@ struct MuxShared final : private replica::WatcherSet::Owner {
   }
   Time next_timer() const { return timers.empty() ? kNever : timers.begin()->first; }
 
-  const WatchMuxOptions options;
+  WatchMuxOptions options;
   Time now = 0;
   Revision revision = 0;          // the highest that a backend has reported
   Revision compact_revision = 0;  // likewise

@@ -30,7 +30,7 @@ DEPLOYMENT: list[list[str]] = [
     ["helm.py"],
     ["kube_store.py"], ["kube_manual.py"], ["nginx.py", "long"],
     ["haproxy.py"], ["memory_limit.py"], ["mass_delete.py"], ["space_long.py"], ["file_systems.py"],
-    ["tracing_otlp.py"],
+    ["memory_resize.py"], ["tracing_otlp.py"],
     ["monitoring.py"],
     ["status_browser.py"], ["capacity.py"],
     ["ctl_etcdctl.py"],

@@ -37,6 +37,7 @@ class LogBudget {
   };
 
   explicit LogBudget(const Options& options) : options_(options) {}
+  void set_memory_limit(std::uint64_t bytes) { options_.memory_limit = bytes; }
 
   // Whether to call Step: after each flush, and a few times a second.
   bool IsDue(Time now, Index flushed) const { return now >= next_ || flushed != flushed_; }
@@ -49,7 +50,7 @@ class LogBudget {
   bool backlog_full() const;
 
  private:
-  const Options options_;
+  Options options_;
   Time next_ = 0;
   Index flushed_;
   Index flush_through_;

@@ -72,7 +72,7 @@ void SpaceWatch::Sample(Time now, Term led) {
 void SpaceWatch::CheckMemory(bool failing) {
   const bool counts = state_.caught_up || state_.short_of_memory;
   const bool lacks = failing ? !store_.MemoryShortage().empty()
-                             : counts && !options_.memory.Fits(store_.Memory().demand());
+                             : counts && !options_.memory.Current().Fits(store_.Memory().demand());
   if (std::exchange(state_.short_of_memory, lacks) == lacks) return;
   memory_gauge_ = lacks;
   if (lacks) {
@@ -87,8 +87,8 @@ void SpaceWatch::CheckDisk() {
   const StoreDisk disk = MeasureStoreDisk(disk_, options_.data_dir + "/member");
   log_free_bytes_ = disk_.FreeBytes(options_.data_dir + "/member/wal").value_or(UINT64_MAX);
   // The next flush must fit, and so must a delete whose rows cannot wait in memory.
-  const std::uint64_t owed =
-      store_.upkeep().unflushed_bytes() + mvcc::DiskForDelete(options_.memory, store_.Memory());
+  const std::uint64_t owed = store_.upkeep().unflushed_bytes() +
+                             mvcc::DiskForDelete(options_.memory.Current(), store_.Memory());
   const std::uint64_t free_bytes =
       std::min(log_free_bytes_, disk.free_bytes - std::min(disk.free_bytes, owed));
   const std::uint64_t needed =

@@ -61,6 +61,7 @@ class Applier {
   // Not while lent().
   void Restart(Index applied, Term term);
   void KeepMemoryLimit(bool keep) { keeps_memory_limit_ = keep; }  // as in mvcc::ApplyInput
+  void set_waiting_bytes_max(std::size_t bytes) { options_.waiting_bytes_max = bytes; }
   Time NextDeadline() const;
   // Ends the worker, and with it what it applies: the store's writing side is here again.
   void Stop() { stage_.Stop(); }
@@ -122,7 +123,7 @@ class Applier {
   io::Turns& turns_;
   process::Host& host_;
   state::Machine& machine_;
-  const Options options_;
+  Options options_;
   const Index served_before_ =
       options_.mark == nullptr ? Index(0) : options_.mark->recovered().index;
   Index applied_;

@@ -31,7 +31,7 @@ class IdleTrim {
   Time NextDeadline() const { return due_; }
 
  private:
-  const std::size_t cache_bytes_;
+  std::size_t cache_bytes_;
   std::size_t held_;         // no cache has more
   std::size_t written_ = 0;  // since the wait for due_ began
   Time due_;

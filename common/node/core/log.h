@@ -138,6 +138,8 @@ class Log {
 
   // Keeps at most `bytes_max` of the committed entries in memory, until more are added.
   virtual void TrimCache(std::size_t /*bytes_max*/) {}
+  // The memory limit has changed.
+  virtual void Resize(const MemoryPlan& /*plan*/) {}
 
   // Who hears of a connection that is neither for the log tail nor for requests. Null: refused.
   virtual io::ConnectionHandler* Accept(const io::Hello& /*hello*/) { return nullptr; }

@@ -214,7 +214,7 @@ void ReplicaCore::OnTurn(Time now) {
   waits_.Observe(now, *log_, applier_, gate_);
   Reply();
   TellFacts(now);
-  TrimIfIdle(now);
+  caches_.Step(now, *log_);
   if (status_.had_round()) applier_.LowerFloor();
   upkeep_.FlushThrough(std::max(applier_.floor(), log_->standing().flush_through));
   upkeep_.Hurry((!board_.facts().ready && !applier_.caught_up()) || board_.facts().low_on_disk);
@@ -370,7 +370,7 @@ void ReplicaCore::Publish(Time now, Applier::Applied& batch) {
   std::size_t written = 0;
   for (const EntryPtr& entry : batch.entries) written += entry->record().size();
   for (const mvcc::EventBatchPtr& each : events) written += each->bytes;
-  idle_.Wrote(now, written);
+  caches_.Wrote(now, written);
   TellAudience(events, batch.out.loaded != 0);
   to_gate_.emplace_back(ReadGate::Applied{batch.entries.back()->index()});
 }
@@ -420,15 +420,6 @@ void ReplicaCore::StepGate(Time now) {
   }
   tail_.Answer(now, *log_, out);
   to_log_.rounds = std::move(out.send);
-}
-
-void ReplicaCore::TrimIfIdle(Time now) {
-  const std::optional<std::size_t> bytes = idle_.Step(now);
-  if (!bytes || applier_.lent()) return;
-  store().upkeep().TrimEvents(*bytes);
-  tail_.Trim(*bytes);
-  log_->TrimCache(*bytes);
-  if (*bytes == IdleTrim::kKeptBytes) upkeep_.ReleaseMemory();
 }
 
 void ReplicaCore::TellRegistry(const replica::RegistryChangesPtr& changes) {
@@ -492,7 +483,7 @@ Time ReplicaCore::NextDeadline() const {
                         lessor_.NextDeadline(), sessions_.NextDeadline(), upkeep_.NextDeadline()});
   if (catch_up_ != nullptr) next = std::min(next, catch_up_->NextDeadline());
   return std::min(
-      {next, status_.NextDeadline(*log_), idle_.NextDeadline(), read_leases_.NextDeadline()});
+      {next, status_.NextDeadline(*log_), caches_.NextDeadline(), read_leases_.NextDeadline()});
 }
 
 }  // namespace coppice::node

@@ -12,9 +12,9 @@
 #include "common/io/turns.h"
 #include "common/links/own_lineage.h"
 #include "common/node/core/applier.h"
+#include "common/node/core/cache_sizer.h"
 #include "common/node/core/enrollment.h"
 #include "common/node/core/facts_board.h"
-#include "common/node/core/idle_trim.h"
 #include "common/node/core/log.h"
 #include "common/node/core/peer_admission.h"
 #include "common/node/core/snapshot_planner.h"
@@ -127,7 +127,6 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
     apply();
     waits_.Set(runtime_.host().clock().Now(), WaitPath::kAll, WaitStage::kNone);
   }
-  void TrimIfIdle(Time now);
   void TellRegistry(const replica::RegistryChangesPtr& changes);
   void Reply();
   void TellFacts(Time now);
@@ -163,7 +162,10 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   FactsBoard board_;
   StatusPublisher status_;
   PeerAdmission admission_{options_.peers};
-  IdleTrim idle_{turns_.loop().now(), options_.tail.window_bytes};
+  CacheSizer caches_{turns_.loop().now(),
+                     {machine_.store(), applier_, upkeep_, tail_},
+                     options_.memory,
+                     options_.tail.window_bytes};
 
   // What one part of a turn hands to the next.
   Log::Input to_log_;

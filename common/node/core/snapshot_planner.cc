@@ -34,8 +34,9 @@ bool SnapshotPlanner::Step(Time now, std::optional<Index> truncated, const Log& 
                            CatchUp& catch_up) {
   constexpr Micros kAskInterval = 3 * kSecond;
   if (const auto earlier = std::exchange(awaits_sources_, {}); !truncated) truncated = earlier;
+  const MemoryPlan memory = memory_.Current();
   const auto want = [&](Index at_least, std::uint64_t kept_free, bool strict) {
-    const std::uint64_t room = memory_.store_bytes - std::min(kept_free, memory_.store_bytes - 1);
+    const std::uint64_t room = memory.store_bytes - std::min(kept_free, memory.store_bytes - 1);
     const std::uint64_t disk = strict && OutOfDisk() ? machine_.store().DiskBytes() / 4 * 3 : 0;
     const std::vector<api::Url>* const sources =
         finder_->Find(machine_.registry(), {log.Own(), log.standing().leader, log.Neighbors()});
@@ -52,10 +53,10 @@ bool SnapshotPlanner::Step(Time now, std::optional<Index> truncated, const Log& 
     ask_at_ = now + kAskInterval;
   } else if (truncated) {
     // The same bound as mvcc::MayLoad.
-    want(std::max(*truncated, applier_.given() + 1), memory_.client_reserve_bytes / 2, false);
+    want(std::max(*truncated, applier_.given() + 1), memory.client_reserve_bytes / 2, false);
   } else if (now >= ask_at_ && (OutOfMemory() || OutOfDisk()) && !log.standing().leads) {
     // Without room to grow, the node would need the next snapshot at once.
-    want(applier_.applied() + 1, memory_.client_reserve_bytes + memory_.margin_bytes, true);
+    want(applier_.applied() + 1, memory.client_reserve_bytes + memory.margin_bytes, true);
   }
   if (catch_up.fetched() == nullptr) return false;
   const Log::Takes takes = Takes(log, catch_up);

@@ -56,9 +56,7 @@ class AdmissionReplier final : public api::Replier {
 // A proxy's connection: where its frames go, and the state of its subscriptions.
 struct WatchService::Peer final : replica::FrameOut {
   Peer(io::Connection& connection, replica::WatchHub& hub, links::RulesSender* rules, Time now)
-      : connection(connection),
-        rules(rules),
-        watches({.unsent_bytes_max = hub.memory().limits().link}, hub, *this, now) {}
+      : connection(connection), rules(rules), watches({}, hub, *this, now) {}
 
   void Send(const io::Frame& frame, std::span<const std::string_view> pieces) override {
     if (rules != nullptr && !COPPICE_MUTANT(kRulesAfterEvents)) rules->Update(connection);
