@@ -328,7 +328,7 @@ class SimConnection final : public io::Connection,
   io::Hello peer_;
   std::optional<io::FrameWriter> writer_;
   std::deque<std::pair<io::FrameType, std::size_t>> unsent_;  // with their payloads' sizes
-  std::vector<std::string> early_;  // behind the Hello
+  std::vector<std::string> early_;                            // behind the Hello
   io::Loop::TimerId timer_ = 0;
 };
 
