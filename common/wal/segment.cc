@@ -1,6 +1,7 @@
 #include "common/wal/segment.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "common/base/mutant.h"
@@ -73,11 +74,12 @@ Status WriteZerosAhead(Segment& segment, std::uint64_t needed, const WalOptions&
 }
 
 Status WriteZeros(io::File& file, std::uint64_t from, std::uint64_t to) {
-  if (from >= to) return OkStatus();
-  const std::string zeros(std::min(kZerosChunk, to - from), '\0');
+  // It is never written, so all its pages are the kernel's zero page. A const array would be stored
+  // in the program.
+  static std::array<char, kZerosChunk> zeros;
   while (from < to) {
     const std::uint64_t size = std::min<std::uint64_t>(zeros.size(), to - from);
-    COPPICE_RETURN_IF_ERROR(file.WriteAt(from, std::string_view(zeros).substr(0, size)));
+    COPPICE_RETURN_IF_ERROR(file.WriteAt(from, std::string_view(zeros.data(), size)));
     from += size;
   }
   return OkStatus();
