@@ -53,20 +53,18 @@ std::uint64_t Proposals::Add(int loop, std::uint64_t io_token, const mvcc::Comma
   return token;
 }
 
-void Proposals::Tell(const Asker& asker, WriteOutcome outcome) {
+// Returns the queued outcome, for the caller to complete.
+WriteOutcome& Proposals::Tell(const Asker& asker, WriteOutcome::Kind kind) {
   ended_.Add();
   cost_.bytes -= asker.cost.bytes;
   cost_.keys -= asker.cost.keys;
   cost_.growth -= asker.cost.growth;
+  // One that was not proposed goes to the next leader.
+  if (kind == WriteOutcome::Kind::kBusy || kind == WriteOutcome::Kind::kUnknown) failed_.Add();
+  WriteOutcome& outcome = outcomes_[static_cast<std::size_t>(asker.loop)].emplace_back();
   outcome.token = asker.io_token;
-  outcomes_[static_cast<std::size_t>(asker.loop)].push_back(std::move(outcome));
-}
-
-void Proposals::Tell(const Asker& asker, WriteOutcome::Kind kind) {
-  WriteOutcome outcome;
   outcome.kind = kind;
-  if (kind != WriteOutcome::Kind::kNotProposed) failed_.Add();  // that one goes to the next leader
-  Tell(asker, std::move(outcome));
+  return outcome;
 }
 
 std::pair<Index, Index> Proposals::Awaited() const {
@@ -119,16 +117,14 @@ void Proposals::Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& ou
       Tell(pending.asker, WriteOutcome::Kind::kUnknown);
       continue;
     }
-    WriteOutcome outcome;
-    outcome.kind = WriteOutcome::Kind::kApplied;
+    std::vector<WriteOutcome>& outcomes = outcomes_[static_cast<std::size_t>(pending.asker.loop)];
+    if (outcomes.empty()) outcomes.reserve(out.results.size() / outcomes_.size());
+    WriteOutcome& outcome = Tell(pending.asker, WriteOutcome::Kind::kApplied);
     outcome.term = entry->term();
     outcome.index = entry->index();
     outcome.keys = pending.asker.cost.keys;
     if (entry == entries.front()) outcome.work = out.worker_us;
     outcome.result = std::move(*result);
-    std::vector<WriteOutcome>& outcomes = outcomes_[static_cast<std::size_t>(pending.asker.loop)];
-    if (outcomes.empty()) outcomes.reserve(out.results.size() / outcomes_.size());
-    Tell(pending.asker, std::move(outcome));
   }
 }
 

@@ -59,8 +59,7 @@ class Proposals {
     Asker asker;
   };
 
-  void Tell(const Asker& asker, node::WriteOutcome outcome);
-  void Tell(const Asker& asker, node::WriteOutcome::Kind kind);
+  node::WriteOutcome& Tell(const Asker& asker, node::WriteOutcome::Kind kind);
   void Overwritten(Index from, Term by);
 
   std::vector<Asker> askers_;  // by token

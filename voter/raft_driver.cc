@@ -2,6 +2,7 @@
 
 #include <sysexits.h>
 
+#include <algorithm>
 #include <iterator>
 #include <utility>
 
@@ -19,6 +20,7 @@ constexpr Micros kCommitStall = 6 * kSecond;  // writes time out after 7 s by de
 constexpr int kSlowFraction = 10;  // of the election timeout: a shorter sync or pause is ignored
 constexpr Micros kSlowSyncWarningInterval = 10 * kSecond;
 constexpr std::size_t kQueuedMax = 1U << 16;
+constexpr std::size_t kReservedProposalsMax = 1024;
 constexpr std::size_t kQueuedBytesMax = 64U << 20;
 
 bool Differs(const raft::Status& a, const raft::Status& b) {
@@ -157,7 +159,9 @@ void RaftDriver::StepCore(Time now) {
   }
   if (!proposals_.proposals.empty()) {
     proposal_bytes_ = 0;
+    const std::size_t count = proposals_.proposals.size();
     StepCore(now, std::exchange(proposals_, {}));
+    proposals_.proposals.reserve(std::min(count, kReservedProposalsMax));
   }
 }
 
