@@ -117,7 +117,8 @@ def section(report: Json, all_threads: bool) -> list[str]:
     method = f"Each figure is from a saturating load, in {counted(args['rounds'], 'round')}."
     if any(one.cell.machines == "emulated" for one in found):
         method += (" Rates and latencies are in emulated time, and omit contention between cores. Only `put-cpu` runs "
-                   "on real cores, which all its servers share.")
+                   "on real cores, which all its servers share. A gain over one core can exceed the number of cores, "
+                   "because the larger server gets more requests at once, and so works in larger batches.")
     if args["quick"]:
         method += (f" This is the quick form: short samples on at most {args['keys']:,} keys, with memory limits that "
                    "make the nodes flush smaller memtables more often.")

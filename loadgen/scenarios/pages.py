@@ -149,14 +149,14 @@ def warnings(run: Json) -> str:
     return text
 
 
-def summary(run: Json) -> str:
-    """Returns the README's table, which has only ratios."""
+def summary(run: Json, cores: Json | None = None) -> str:
+    """Returns the README's table. `cores` is the saved run of that part."""
     def against_peer(text: str, name: str, value: str) -> list[str]:
         return [text, re.sub(r"[\d.,]+", r"\g<0>x", ratio(run, name, value)), run["peer"]]
 
     return table(["Measurement", "Coppice", "Relative to"], [
+        *scale_out_sections.cluster_rows(cores),
         against_peer("Server CPU per linearizable read", "read-spread", "cpu_us"),
-        *(scale_out_sections.gain_rows(run[SCALE_OUT]) if has_scale_out(run) else []),
         against_peer("Write outage when the leader hangs", "outage", ROWS["outage"].value)])
 
 
@@ -186,7 +186,7 @@ def fields(run: Json) -> Json:
         "read_leases": table(["Latency, ms", "Leased", "Linearizable", "etcd"], [
             [text, both(run, "far-reader", value, "leased")[0], *both(run, "far-reader", value)]
             for text, value in (("Read, p50", "p50_ms"), ("Read, p99", "p99_ms"), ("Write, p50", "write_ms"))]),
-        "summary": summary(run), "build": results.describe_build(run)}
+        "build": results.describe_build(run)}
 
 
 def details_of(run: Json, name: str) -> str:
@@ -219,7 +219,7 @@ def publish(run: Json, root: Path) -> bool:
     if not run["plan"]["against"]:  # the manual is about etcd
         found, readme = fields(run), root / "README.md"
         cores = json.loads((root / CORES_RUN).read_bytes()) if (root / CORES_RUN).exists() else None
-        found["many_cores"] = scale_out_sections.cores_section(cores)
+        found |= {"many_cores": scale_out_sections.cores_section(cores), "summary": summary(run, cores)}
         results.write(root / "docs" / "benchmarks.md", filled("benchmarks.md.in", found))
         if readme.exists():
             parts = (f"\n{filled(template, found)}\n" for template in README_TEMPLATES)

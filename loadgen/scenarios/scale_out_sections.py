@@ -2,22 +2,27 @@
 
 from measure.results import describe
 from measure.rounds import Json
-from scale_out import cores_page, figures
+from measure.tables import number
+from scale_out import cores_page
 from scale_out import results_page as text
+from scale_out.plan import counted
 
 PLOT = "![Reads per second by number of learners]({}scale-out.png)"
 PROXIES_PLOT = "![Reads per second by number of proxies](scale-out-proxies.png)"
 
 
-def gain_rows(report: Json) -> list[list[str]]:
-    """Returns the README's row for the gain from learners, or none if there is no curve."""
-    curve = figures.curve(report)
-    if len(curve) < 2:
+def cluster_rows(report: Json | None) -> list[list[str]]:
+    """Returns the README's row for a cluster of large machines, or none if the part cores has not compared it."""
+    sides = {one.cell.baseline: one for one in (cores_page.found_in(report) if report else ())
+             if one.cell.mix == "mix20" and one.cell.layout.front != "etcd"}
+    if not report or len(sides) < 2:
         return []
-    first, last = curve[0], curve[-1]
-    emulated = " (emulated machines)" * (last.cell.machines == "emulated")
-    return [[f"{last.cell.row} with {last.cell.layout.name}{emulated}", figures.ratio(last, first),
-             first.cell.layout.name]]
+    ours, baseline = sides[False], sides[True]
+    sample = f"{report['args']['mix_keys']:,} keys, {counted(ours.rate.rounds, 'round')}"
+    return [[f"[{ours.cell.row}](docs/benchmarks.md#machines-with-many-cores) "
+             f"({cores_page.layout(report, ours)} each; {sample}; `{report['commit']}`)",
+             f"{number(ours.rate.median)}, or {cores_page.ratio(ours, baseline)}",
+             f"Coppice {report['args']['against']}"]]
 
 
 def short_method(report: Json) -> str:

@@ -29,11 +29,12 @@ def saved(out):
 
 def a_quick_run_fills_every_table(out):
     shutil.copy(ROOT / "README.md", out)
+    shutil.copytree(ROOT / "results/benchmarks/cores", out / "results/benchmarks/cores")
     run("benchmarks.py", "--quick", "--out", out)
     for name in ("docs/benchmarks.md", "README.md"):
         text = (out / name).read_text()
         assert "| - |" not in text and "failed" not in text, text
-    assert (out / "README.md").read_text().count("| Linearizable reads/s with ") == 1
+    assert (out / "README.md").read_text().count("(5 voters, 5 learners; 16 emulated cores each; ") == 1
     page = (out / "docs/benchmarks.md").read_text()
     assert "| grpc-proxy |" in page.partition("## In front of etcd")[2]
     assert (out / "docs/scale-out.png").read_bytes().startswith(b"\x89PNG")
