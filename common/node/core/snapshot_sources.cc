@@ -37,7 +37,12 @@ std::vector<SnapshotSources::Source> SnapshotSources::All() const {
       if (const auto url = api::ParseUrl("peer", text); url.ok()) add(*url, id);
     }
   }
-  std::erase_if(all, [this](const Source& source) { return source.id == known_.self.id; });
+  std::erase_if(all, [this](const Source& source) {
+    const auto node = nodes_.find(source.id);
+    const bool learner =
+        node != nodes_.end() && node->second.registration.role == NodeRole::kLearner;
+    return source.id == known_.self.id || (learner && known_.self.role == NodeRole::kVoter);
+  });
   return all;
 }
 

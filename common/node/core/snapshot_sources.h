@@ -17,6 +17,9 @@ namespace coppice::node {
 // zone before the others, learners before followers, and then the leader. Equal sources are in
 // random order, so that joiners spread over them. Nodes that are known to be unready or unreachable
 // follow the leader, because their data may be too old to continue from. Pure.
+//
+// A voter gets no learner as a source. After the voters were rolled back, a learner may hold the
+// lost history, and a voter that lags cannot tell that from its leader's (ADR 0052).
 class SnapshotSources {
  public:
   // What the joiner knows by itself. Any of it may be empty or outdated.

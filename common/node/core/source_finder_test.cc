@@ -106,6 +106,11 @@ TEST_F(SourceFinderTest, ANewNodePrefersItsZoneThenLearnersAndAsksTheLeaderLast)
   EXPECT_LT(waited_, 10 * kMillisecond);
 }
 
+TEST_F(SourceFinderTest, AVoterAsksOnlyVoters) {
+  known_.self.role = NodeRole::kVoter;
+  EXPECT_EQ(Find(), "voter-a voter-b leader-a ");
+}
+
 TEST_F(SourceFinderTest, ReplacesAnOutdatedRegistryAndLeader) {
   Find();  // the sender now has these contents cached
   own_registry_ = registry_;
