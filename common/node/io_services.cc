@@ -17,8 +17,7 @@ constexpr int kUnusedEvery = 5;  // intervals: who does not use this node hears 
 // Long enough for all proxies to hear of it, and for what they open elsewhere to stay there.
 constexpr Micros kOverloadedFor = 10 * kSecond;
 
-IoNode::Options NodeOptions(int index, const IoSettings& settings,
-                            std::function<double()> requests_per_second) {
+IoNode::Options NodeOptions(int index, const IoSettings& settings) {
   IoNode::Options options;
   options.index = index;
   options.limits = settings.frontend.edge.limits;
@@ -30,7 +29,9 @@ IoNode::Options NodeOptions(int index, const IoSettings& settings,
   options.authenticates_peers = settings.authenticates_peers;
   options.tracing = settings.tracing;
   options.marks = settings.marks;
-  options.requests_per_second = std::move(requests_per_second);
+  options.requests_per_second = [rate = settings.requests_per_second] {
+    return static_cast<double>(rate->load());
+  };
   options.seed = settings.host->RandomId();
   return options;
 }
@@ -88,8 +89,7 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
           [this](const io::Hello&) { return &requests_; }),
       forwarder_(loop, transport_, Rng(settings.host->RandomId()),
                  [&core, index](Time since) { core.ForwardingDown(index, since); }),
-      node_(loop, NodeOptions(index, settings, [this] { return per_second_; }), store, core,
-            forwarder_),
+      node_(loop, NodeOptions(index, settings), store, core, forwarder_),
       meter_(loop, node_.authenticator(), settings.frontend.load, metrics),
       watches_(loop, WatchOptions(index, settings, rules_, meter_), store, core, node_.state()),
       frontend_(settings.frontend,
@@ -101,7 +101,8 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
                  settings.host->MakeOffload(loop, "json")},
                 metrics),
       grant_(settings.tuning.read_grant),
-      quota_time_(loop, *settings.host, settings.cpu_quota, index == 0) {
+      quota_time_(loop, *settings.host, settings.cpu_quota, index == 0),
+      all_per_second_(settings.requests_per_second) {
   node_.state().reads().SetMeter(meter_);
   meter_.SetDelaySource(*this);
   requests_.SetRegistry(&registry_);
@@ -217,7 +218,8 @@ void IoServices::Tick() {
   const Micros since = loop_.now() - counted_at_;
   if (since < kSecond) return;
   const std::uint64_t count = metrics_.requests() + requests_.received();
-  per_second_ = static_cast<double>(count - counted_) * kSecond / static_cast<double>(since);
+  const auto rate = (static_cast<std::int64_t>(count - counted_) * kSecond + since / 2) / since;
+  *all_per_second_ += rate - std::exchange(per_second_, rate);
   counted_ = count;
   counted_at_ = loop_.now();
 }

@@ -49,6 +49,9 @@ struct IoSettings {
   WaitTracker* waits = nullptr;
   api::HighWaterMarks* marks = nullptr;
   mvcc::EventMemory events;
+  // Of all loops together. Each adds the change of its own rate once a second.
+  std::shared_ptr<std::atomic<std::int64_t>> requests_per_second =
+      std::make_shared<std::atomic<std::int64_t>>(0);
 };
 
 // Of the view that this loop answers from, and of what proxies and other nodes asked of it, as of
@@ -160,7 +163,8 @@ class IoServices final : public IoPort, private api::DelaySource {
   // For requests per second: counts at the last full second.
   Time counted_at_ = 0;
   std::uint64_t counted_ = 0;
-  double per_second_ = 0;
+  std::int64_t per_second_ = 0;
+  const std::shared_ptr<std::atomic<std::int64_t>> all_per_second_;
   ViewFigures figures_;
   ui::EventLog event_log_;
 };

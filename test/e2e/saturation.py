@@ -93,6 +93,17 @@ def a_busy_worker_shows_as_its_write_stage():
             cluster.kill("l1")
 
 
+def the_request_rate_covers_all_loops():
+    """Each call of coppicectl may reach another loop, and the load is on one."""
+    def rate():
+        return harness.coppicectl.json(cluster.node("v1").client, "cluster")["nodes"][0]["requests_per_second"]
+
+    with harness.coppice(1, 0, extra={"voter": ["--threads=16"]}) as cluster:
+        with load(cluster, ["v1"], *READS, "--rate=500"):
+            eventually(lambda: all(250 < rate() < 1000 for _ in range(3)), 20)
+        eventually(lambda: rate() < 100)
+
+
 def one_connection_calls_for_more_connections():
     with harness.coppice(1, 1, extra={"learner": ["--threads=16"]}) as cluster, load(cluster, ["l1"], *READS):
         expect_verdict(cluster, "one thread of l1", "more connections")
@@ -128,7 +139,7 @@ def starved_learners_are_both_named():
 def main():
     results = harness.Results()
     if sys.argv[1:] != ["long"]:
-        results.each([a_busy_worker_shows_as_its_write_stage])
+        results.each([a_busy_worker_shows_as_its_write_stage, the_request_rate_covers_all_loops])
     elif len(CPUS) < 2:
         results.skip("all cases", "they need two CPUs")
     else:

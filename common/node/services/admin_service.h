@@ -15,7 +15,7 @@ namespace coppice::node {
 // loop's.
 class AdminService {
  public:
-  // `requests_per_second`: how busy this loop is; null: not counted.
+  // `requests_per_second`: of the whole node; null: not counted.
   AdminService(io::Loop& loop, StateAccess& state, TopService& top,
                std::function<double()> requests_per_second)
       : loop_(loop),
