@@ -7,6 +7,7 @@ from measure.rounds import Json
 from measure.tables import number, quotient, spread, table
 
 from . import figures
+from .dilation import SYNC_US
 from .figures import Figure
 from .plan import counted
 from .threads import busiest, total
@@ -102,7 +103,8 @@ def threads_table(report: Json, found: Sequence[Figure]) -> str:
     names = sorted({name for _, _, threads in servers for name, shares in threads.items()
                     if sum(shares) >= SHOWN_SHARE_MIN * total(threads)}, key=lambda name: (name != "main", name))
     return ("CPU per request by thread, in µs, at the busiest server of each tier. `main` is a node's core loop, or a "
-            "proxy's first loop. Threads of one name are added up.\n\n"
+            "proxy's first loop. Threads of one name are added up; `pool` and those with the program's name are "
+            "background workers.\n\n"
             + table(["Row", "System", "Server", *(f"`{name}`" for name in names), "All"],
                     [[*label(report, one), tier, *(cost(one, tier, name) for name in names),
                       number(statistics.median(thread_us(one, tier, total)))]
@@ -117,8 +119,11 @@ def section(report: Json, all_threads: bool) -> list[str]:
     method = f"Each figure is from a saturating load, in {counted(args['rounds'], 'round')}."
     if any(one.cell.machines == "emulated" for one in found):
         method += (" Rates and latencies are in emulated time, and omit contention between cores. Only `put-cpu` runs "
-                   "on real cores, which all its servers share. A gain over one core can exceed the number of cores, "
+                   "on real cores, which all its servers share, so it saturates the machine and no single thread. "
+                   f"An emulated sync takes {SYNC_US} µs. A gain over one core can exceed the number of cores, "
                    "because the larger server gets more requests at once, and so works in larger batches.")
+    if "proxy-reads" in args["rows"]:
+        method += " The proxy's reads show how soon it uses its cores, not the rate that it may reach later."
     if args["quick"]:
         method += (f" This is the quick form: short samples on at most {args['keys']:,} keys, with memory limits that "
                    "make the nodes flush smaller memtables more often.")

@@ -22,7 +22,7 @@ def cluster_rows(report: Json | None) -> list[list[str]]:
     return [[f"[{ours.cell.row}](docs/benchmarks.md#machines-with-many-cores) "
              f"({cores_page.layout(report, ours)} each; {sample}; `{report['commit']}`)",
              f"{number(ours.rate.median)}, or {cores_page.ratio(ours, baseline)}",
-             f"Coppice {report['args']['against']}"]]
+             f"Coppice {report['args']['against']}, not etcd"]]
 
 
 def short_method(report: Json) -> str:
