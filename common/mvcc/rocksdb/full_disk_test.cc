@@ -173,10 +173,11 @@ TEST_F(FullDiskTest, AFlushThatDoesNotFitSaysSoAndLeavesRoomForTheLog) {
 
 TEST_F(FullDiskTest, ErasedRowsMakeRoomForAFlush) {
   AddTables(5);
+  const std::uint64_t used = Used();  // before garbage collection can free any of it
   EraseOneIn(2);
   ASSERT_TRUE(engine_->Flush().ok());
   Put(128);
-  LeaveFree(8);
+  capacity_ = used + 8 * kMebibyte;
   EXPECT_TRUE(engine_->Flush().ok());
   EXPECT_EQ(RowsOf(*engine_), live_);
 }
