@@ -64,12 +64,13 @@ def new_learners_spare_the_leader(cluster):
     assert sources[0] != leader and sources[1:] == ["l1", "l2"], f"{sources}, and {leader} leads"
 
 
-def a_new_voter_copies_a_learner_of_its_zone(cluster):
+def a_new_voter_copies_a_follower(cluster):
+    """Its zone has only a learner, which could hold another history."""
     cluster.stop(["l2", "l3"])
     for number in range(5):
         assert ctl(cluster, "put", "missed", str(number)).returncode == 0
     source = source_of(cluster, add_voter(cluster), "--zone=a")
-    assert source == "l1", source
+    assert source in {"v1", "v2", "v3"} - {harness.leader(cluster)}, source
 
 
 def missed_writes_need_no_snapshot(cluster):
@@ -79,7 +80,8 @@ def missed_writes_need_no_snapshot(cluster):
 
 
 def assert_shown_and_live(cluster, name):
-    progress = rf"joining: receiving a snapshot from {cluster.node('l1').peer}, \d+"
+    source = cluster.node("v4" if cluster.node(name).role == "voter" else "l1")  # both are in its zone
+    progress = rf"joining: receiving a snapshot from {source.peer}, \d+"
     shown = ctl(cluster, "cluster")
     assert re.search(rf"^{name} .* unready ", shown.stdout, re.M) and "joining" not in shown.stdout, shown.stdout
     assert re.search(f"^{name} is unready: {progress}", shown.stderr, re.M), shown.stderr
@@ -125,7 +127,7 @@ def main():
         backup = os.path.join(folder, "backup.db")
         write_backup(backup, 48 if long else 1)
         with harness.coppice(3, backup=backup) as cluster:
-            results.each([new_learners_spare_the_leader, a_new_voter_copies_a_learner_of_its_zone,
+            results.each([new_learners_spare_the_leader, a_new_voter_copies_a_follower,
                           missed_writes_need_no_snapshot], cluster)
             if long:
                 results.each([slow_joins_are_shown_and_stay_live, a_slow_load_stays_live], cluster)
