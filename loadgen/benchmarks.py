@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures Coppice beside etcd, and regenerates the benchmarks page. It needs an idle machine for over an hour.
+"""Measures Coppice beside etcd, and regenerates the benchmarks page. It needs an idle machine for two hours.
 
 Without options it replaces docs/benchmarks.md, its plots, the README's table and results/benchmarks. So do --resume,
 --redo, --update and --redraw. With any option that changes what is measured, it writes them to --out or a new temporary
@@ -125,6 +125,8 @@ class Runner:
         if plan.scale < 1:
             argv += ["--only=linearizable", "--learners=5", "--rounds=1", f"--keys={plan.scaled(100_000)}",
                      "--seconds=0.3", "--warmup=0.1", "--settle=0", "--p99-ms=500"]
+        else:
+            argv += ["--curve-rounds=3"]
         resumes = saved and saved["failures"] and saved["command"].endswith(" ".join(argv))
         try:
             report = benchmark.measure(argv, saved if resumes else None, save)

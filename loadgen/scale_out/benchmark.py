@@ -26,7 +26,7 @@ from .servers import homes
 
 # The options that may differ when a run resumes.
 INCIDENTAL = {"name", "resume", "check", "minutes", "rounds", "hosts", "ssh_config", "base_port", "fit_cap", "only",
-              "factor", "row_seconds", "event_rate"}
+              "factor", "row_seconds", "event_rate", "curve_rounds"}
 
 
 def check_programs(connected: Sequence[hosts.Host], args: Namespace) -> list[str]:
@@ -79,8 +79,10 @@ def resume(report: Json, saved: Json) -> None:
         if before.get(name) != value:
             old, new = ("unset" if one is None else one for one in (before.get(name), value))
             raise RuntimeError(f"cannot resume: the saved run has {name} {old}, not {new}")
-    disturbed = {one.cell for one in figures.of(saved) if one.disturbed and one.rate.rounds >= report["args"]["rounds"]}
-    again = [sample for group in plan.groups(Namespace(**saved["args"])) if disturbed & set(group)
+    args = Namespace(**report["args"])
+    disturbed = {one.cell: one.rate.rounds for one in figures.of(saved) if one.disturbed}
+    again = [sample for group in plan.groups(args)
+             if any(disturbed.get(cell, 0) >= plan.rounds(args, group) for cell in group)
              for cell in group for sample in cell.samples(saved)]
     report.update(minutes=saved["minutes"], samples=[sample for sample in saved["samples"] if sample not in again],
                   discarded=saved.get("discarded", []) + again)

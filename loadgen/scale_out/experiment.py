@@ -46,22 +46,25 @@ class Experiment:
         """Every other round has the reverse order, which cancels a steady drift."""
         for number in self.rounds():
             for group in plan.groups(self.args):
+                if number >= plan.rounds(self.args, group):
+                    continue
                 left = [cell for cell in group[::1 if number % 2 else -1]
                         if all(sample["round"] != number for sample in cell.samples(self.report))]
                 at_once = [cell for cell in left
                            if cell.machines == "emulated" or cell.cpu_only and not self.args.hosts]
                 for cells in filter(None, [at_once, *([cell] for cell in left if cell not in at_once)]):
                     self.add(number, self.measure(cells))
-            if "puts" in self.args.parts and not any((sample["part"], sample["round"]) == ("puts", number)
-                                                     for sample in self.report["samples"]):
+            if "puts" in self.args.parts and number < self.args.rounds and not any(
+                    (sample["part"], sample["round"]) == ("puts", number) for sample in self.report["samples"]):
                 self.add(number, self.put_latency())
 
     def rounds(self) -> Iterator[int]:
-        for number in range(self.args.rounds):
+        total = plan.rounds(self.args, plan.cells(self.args))
+        for number in range(total):
             if number and self.args.minutes and time.monotonic() - self.began > 60 * self.args.minutes:
                 progress(f"--minutes {self.args.minutes:g} has passed; starting no further round")
                 return
-            progress(f"round {number + 1} of {self.args.rounds}")
+            progress(f"round {number + 1} of {total}")
             yield number
 
     def add(self, number: int, samples: Sequence[Json]) -> None:

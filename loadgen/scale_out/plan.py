@@ -202,6 +202,12 @@ def groups(args: Namespace) -> list[list[Cell]]:
     return [group for group in found if group]
 
 
+def rounds(args: Namespace, group: list[Cell]) -> int:
+    """The layouts that are measured with the curve share its rounds, so that they stay comparable."""
+    has_curve = any((cell.part, cell.mode) == ("reads", args.modes[0]) for cell in group)
+    return int(max(args.rounds, has_curve and args.curve_rounds or 0))
+
+
 def cells(args: Namespace) -> list[Cell]:
     return [cell for group in groups(args) for cell in group]
 

@@ -96,7 +96,7 @@ SECTIONS = (
         Row("keepalive", "Lease keep-alive", TIERS, Load("keepalive", Keys("lease/", 500), 1000, 100).measure),
         Row("put-one", "Put, one client", TIERS, Load("put", WRITTEN).measure, WRITTEN),
         Row("put", "Put, in a short burst", TIERS, Load("put", WRITTEN, 1000, 100).measure, WRITTEN))),
-    Section("scale-out", 2100, ()),  # runs scale_out/benchmark.py instead of rows
+    Section("scale-out", 3400, ()),  # runs scale_out/benchmark.py instead of rows
     Section("failover", 110, (
         Row("outage", "Write outage when the leader hangs, s", TRIO, samples.outage, value="seconds"),)),
     Section("sustained", 450, (
