@@ -23,6 +23,7 @@ Run it with the programs of the release in question. test/e2e/old_data.py opens 
     release-0.12         --leases --auth --attach
     release-0.13         --leases --auth --attach
     release-0.14         --leases --auth --attach
+    release-0.15         --leases --auth --members --restore --read-leases
 """
 
 import argparse
