@@ -273,6 +273,14 @@ def every_fixtures_backup_restores(top):
                 assert ctl(cluster, "v1", "lease", "timetolive", lease)["ttl"] > 0, backup
 
 
+def peak_mib(*words):
+    """A child inherits its parent's peak resident size, so a small process starts the command."""
+    parent = ("import resource, subprocess, sys; subprocess.check_call(sys.argv[1:]); "
+              "print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss >> 10)")
+    output = subprocess.check_output([sys.executable, "-c", parent, *offline.command(None, *words)], env=environment())
+    return int(output.split()[-1])
+
+
 def a_million_keys_need_little_memory(top):
     with running() as cluster:
         txn = cluster.channel("v1").unary_unary(METHODS["Txn"][0])
@@ -288,10 +296,9 @@ def a_million_keys_need_little_memory(top):
             cluster.client("l1").call("Range", key=b"any")
         cluster.stop(["l1"])
         for name, limit_mib in (("l1", 120), ("v1", 400)):
-            child = offline.start(None, "snapshot", "save", f"--data-dir={cluster.folder}/{name}", f"{top}/db")
-            _, status, usage = os.wait4(child.pid, 0)
-            print(f"     {name}: {usage.ru_maxrss >> 10} MiB, {usage.ru_utime + usage.ru_stime:.1f} s of CPU")
-            assert status == 0 and usage.ru_maxrss >> 10 < limit_mib
+            used = peak_mib("snapshot", "save", f"--data-dir={cluster.folder}/{name}", f"{top}/db")
+            print(f"     {name}: {used} MiB")
+            assert used < limit_mib
             expect(offline.json(None, "snapshot", "status", f"{top}/db")["totalKey"], 1_000_000)
 
 
