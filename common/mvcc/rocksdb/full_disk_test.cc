@@ -171,6 +171,18 @@ TEST_F(FullDiskTest, AFlushThatDoesNotFitSaysSoAndLeavesRoomForTheLog) {
   EXPECT_EQ(RowsOf(*engine_), live_);
 }
 
+// The applier does not write again during a stall, so it would never learn that the disk is full.
+TEST_F(FullDiskTest, AStallEndsWhenItsFlushRunsOutOfSpace) {
+  LeaveFree(8);
+  const std::string value(kMebibyte, 'v');
+  Status status;
+  while (status.ok() || status.code() == StatusCode::kUnavailable) {
+    status = engine_->Apply({{{kRows, std::to_string(next_row_++), value}}});
+  }
+  EXPECT_EQ(status.code(), StatusCode::kResourceExhausted) << status;
+  EXPECT_FALSE(engine_->Stalled());
+}
+
 TEST_F(FullDiskTest, ErasedRowsMakeRoomForAFlush) {
   AddTables(5);
   const std::uint64_t used = Used();  // before garbage collection can free any of it

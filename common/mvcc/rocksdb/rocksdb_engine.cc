@@ -210,7 +210,9 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
                       "rocksdb: it stalls until it has flushed or compacted what it holds");
   }
 
-  bool Stalled() const override {
+  bool Stalled() const override { return WritesStopped() && !disk_.space->waiting(); }
+
+  bool WritesStopped() const {
     std::uint64_t stopped = 0;
     return db_->GetIntProperty(rocksdb::DB::Properties::kIsWriteStopped, &stopped) && stopped != 0;
   }
@@ -288,7 +290,7 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
                                   &figures.pending_compaction_bytes);
     for (auto* family : families_) figures.table_files += TableFiles(*db_, *family);
     figures.block_cache_bytes = memory_.cache()->GetUsage();
-    figures.stalled = Stalled();
+    figures.stalled = WritesStopped();
     figures.activity = disk_.activity->Take();
     return figures;
   }
