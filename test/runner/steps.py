@@ -21,6 +21,7 @@ from step import ROOT, Failure, Step
 SERVERS = {"coppice-voter", "coppice-learner", "coppice-proxy"}
 TOOLS = {"coppicectl", "coppice-loadgen"}
 CLIENT_PROGRAMS = {"client-shell", "example-election", "example-lease", "example-lock"}
+REPORTS = "build/test-logs/chaos"  # relative, because each report quotes its command
 CORPUS_TEST = {"fuzz_corpus_test"}  # the fuzzers replay the same inputs
 # CI leaves these LONG tests to unit-release. Its simulator seeds and its soak test run the same code.
 SLOW_TESTS = {"mvcc_life_test", "replica_sim_test", "sim_test", "sim_tree_test"}
@@ -240,14 +241,14 @@ def hostile(step: Step) -> None:
 def chaos(step: Step) -> None:
     """every fault scenario, with a new seed"""
     compile_programs(step)
-    step.suite("deploy/chaos.sh", "--faults", "--minutes", "5")
+    step.suite("deploy/chaos.sh", "--faults", "--minutes", "5", "--report", f"{REPORTS}/faults.md")
 
 
 def degraded(step: Step) -> None:
     """slow and full disks, bad links and little CPU, compared with etcd"""
     compile_programs(step)
-    step.suite("test/chaos/degraded.py")
-    step.suite("test/chaos/degraded.py", "--attached")
+    step.suite("test/chaos/degraded.py", "--report", f"{REPORTS}/degraded.md")
+    step.suite("test/chaos/degraded.py", "--attached", "--report", f"{REPORTS}/attached.md")
 
 
 def soak(step: Step) -> None:
