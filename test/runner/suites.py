@@ -48,8 +48,9 @@ CI_ARGUMENTS = {"clients.py": ["python"], "chaos.py": ["kill-points", "partition
 # These start first, so that the step does not end with one long suite running alone.
 LONGEST = {"attach.py", "auth_table.py", "chaos.py", "conformance.py", "docs.py", "old_data.py"}
 # Chaos expects elections and should see real syncs. Consumers run programs from their folders, as do CONTAINERS.
-ON_DISK = {"chaos.py", "client_packages.py", "clients.py", "containers.py", "packages.py", "patroni.py",
-           "scale_out_hosts.py"}
+# Files on a tmpfs would count against memory_resize.py's limits.
+ON_DISK = {"chaos.py", "client_packages.py", "clients.py", "containers.py", "memory_resize.py", "packages.py",
+           "patroni.py", "scale_out_hosts.py"}
 # These mostly wait, so CI gives them a lane of their own.
 WAITING = [["../soak/soak.py", "--minutes", "3", "--keys", "20000", "--seed", "1"], ["../soak/self_test.py"],
            ["rejoin.py"], ["degraded.py"]]
