@@ -3,6 +3,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -32,7 +33,8 @@ def a_quick_run_fills_every_table(out):
     shutil.copytree(ROOT / "results/benchmarks/cores", out / "results/benchmarks/cores")
     run("benchmarks.py", "--quick", "--out", out)
     for name in ("docs/benchmarks.md", "README.md"):
-        text = (out / name).read_text()
+        # That section is from the copied run, and has dashes for threads that a server lacks.
+        text = re.sub(r"(?s)## Machines with many cores.*?\n## ", "", (out / name).read_text())
         assert "| - |" not in text and "failed" not in text, text
     assert (out / "README.md").read_text().count("(5 voters, 5 learners; 16 emulated cores each; ") == 1
     page = (out / "docs/benchmarks.md").read_text()
