@@ -124,7 +124,7 @@ def the_busy_ratio_follows_a_new_affinity():
     with harness.coppice(1, 1, extra={"learner": ["--threads=2"]}) as cluster:
         pin(cluster.pid("l1"), CPUS[0])
         pin(cluster.pid("v1"), CPUS[-1])
-        with load(cluster, ["v1"], "put", "--streams=300", "--value-size=16"):
+        with load(cluster, ["v1"], "put", "--streams=300", "--value-size=64"):
             eventually(lambda: ratio_covers_the_cpu() and ratio_covers_the_cpu(), 20)
 
 
