@@ -44,4 +44,4 @@ class CurveRounds(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    unittest.main(buffer=True)
