@@ -119,9 +119,11 @@ def reads_through_a_proxy(cluster, network, other):
         def streamed():
             return client.stream("RangeStream", **weak).next()["range_response"]
 
-        servers = set()
-        for first, second in ((ranged, ranged), (in_txn, in_txn), (streamed, streamed),
-                              (lambda: client.call("Range", key=b"list/", range_end=b"list0"), ranged)):
+        def await_both_learners():
+            servers = set()
+            harness.eventually(lambda: servers.add(ranged()["header"]["member_id"]) or len(servers) > 1)
+
+        def check_order(first, second):
             for _ in range(ROUNDS):
                 other.put(b"k")
                 seen = revision(first())
@@ -129,9 +131,15 @@ def reads_through_a_proxy(cluster, network, other):
                 found = second()
                 assert revision(found) >= seen or time.monotonic() - began >= WAIT_S, \
                     f"{second.__name__} read {revision(found)} after {seen}"
+
+        for read in (ranged, in_txn, streamed):
+            check_order(read, read)
+        await_both_learners()  # once the writes stop, the lagging learner gets its share again
+        check_order(lambda: client.call("Range", key=b"list/", range_end=b"list0"), ranged)
         assert Scrape(cluster.node("p1").metrics).sum("coppice_proxy_reread_total") > 0, "no answer was too old"
-        # Once the writes stop, the lagging learner gets its share again.
-        harness.eventually(lambda: servers.add(ranged()["header"]["member_id"]) or len(servers) > 1)
+        # Its slow linearizable reads may have ejected it, which lasts as long as the delay.
+        lag(cluster, network, "l2", 0)
+        await_both_learners()
 
 
 def a_revision_that_is_lost_does_not_stop_reads():
