@@ -13,9 +13,9 @@ constexpr double kIdleFromFollower = 10 + 2 + kIdleRoundsMax;  // answers, bundl
 // In a second, for each event loop of a proxy that asks the leader for nothing.
 constexpr double kIdleToProxy = 2;      // states of the node
 constexpr double kIdleFromProxy = 0.4;  // renewals
-// In a second, for each learner, however deep: its renewal, in the followers' bundles, and its part
-// in read rounds.
-constexpr double kIdleBytesFromLearner = 35;
+// In a second, for each learner, however deep: its renewal, in the followers' bundles.
+constexpr double kIdleBytesFromLearner = 15;
+constexpr double kIdleMessageBytes = 64;  // at most, on average, without those renewals
 // For each write and follower, if writes come one by one; those of a turn share messages.
 constexpr double kWriteToFollower = 2;  // the entry, then that it is committed
 constexpr double kWriteFromFollower = 1;

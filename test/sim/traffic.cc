@@ -47,6 +47,14 @@ Traffic::Count Traffic::To(NodeId node) const {
   return sum;
 }
 
+std::uint64_t Traffic::FramesTo(NodeId node, io::FrameType type) const {
+  std::uint64_t frames = 0;
+  for (const auto& [ends, pair] : counts_) {
+    if (ends.second == node && pair.types.contains(type)) frames += pair.types.at(type);
+  }
+  return frames;
+}
+
 std::string Traffic::Types(NodeId node, bool sent) const {
   std::map<io::FrameType, std::uint64_t> sum;
   for (const auto& [ends, pair] : counts_) {

@@ -31,6 +31,8 @@ class Traffic {
   // All that a process sent, and all that it was sent.
   Count From(NodeId node) const;
   Count To(NodeId node) const;
+  // How many frames of one type `node` was sent.
+  std::uint64_t FramesTo(NodeId node, io::FrameType type) const;
   // "raft 100, tail-state 50": the frames that `node` sent, or was sent, by their type.
   std::string Types(NodeId node, bool sent) const;
 

@@ -31,6 +31,7 @@ struct Rates {
   double taken = 0;
   double bytes_sent = 0;
   double bytes_taken = 0;
+  double rounds = 0;  // read rounds, each a message in both directions
 };
 
 struct Measured {
@@ -48,7 +49,8 @@ Rates RatesOf(const Traffic& traffic, NodeId node) {
   const Traffic::Count taken = traffic.To(node);
   const double seconds = static_cast<double>(kFor) / kSecond;
   return {static_cast<double>(sent.frames) / seconds, static_cast<double>(taken.frames) / seconds,
-          static_cast<double>(sent.bytes) / seconds, static_cast<double>(taken.bytes) / seconds};
+          static_cast<double>(sent.bytes) / seconds, static_cast<double>(taken.bytes) / seconds,
+          static_cast<double>(traffic.FramesTo(node, io::FrameType::kReadRound)) / seconds};
 }
 
 Micros StalenessOf(Machine& machine) {
@@ -99,10 +101,14 @@ class TreeTest : public testing::Test {
 Measured TreeTest::few_;
 Measured TreeTest::many_;
 
-// Four times the learners: their idle rounds fill the gaps that there were, and then no more leave.
+// Four times the learners. How many idle rounds they share depends on the phases of their timers,
+// so rounds are compared with their limit, and only the other messages with the small tree.
 TEST_F(TreeTest, TheLeadersMessagesDoNotGrowWithLearnersBelowRelays) {
-  EXPECT_LT(many_.idle.sent, few_.idle.sent * 1.4) << many_.types;
-  EXPECT_LT(many_.idle.taken, few_.idle.taken * 1.5) << many_.types;
+  EXPECT_LE(many_.idle.rounds, kFollowers * kIdleRoundsMax) << many_.types;
+  EXPECT_LT(many_.idle.sent - many_.idle.rounds, (few_.idle.sent - few_.idle.rounds) * 1.4)
+      << many_.types;
+  EXPECT_LT(many_.idle.taken - many_.idle.rounds, (few_.idle.taken - few_.idle.rounds) * 1.5)
+      << many_.types;
   EXPECT_NEAR(many_.writing.sent, few_.writing.sent, few_.writing.sent / 10) << many_.types;
   EXPECT_NEAR(many_.writing.taken, few_.writing.taken, few_.writing.taken / 5) << many_.types;
 }
@@ -114,7 +120,9 @@ TEST_F(TreeTest, AnIdleLeaderHasNoMoreMessagesThanTheModelSays) {
   EXPECT_GE(many_.idle.sent, sent * 0.6) << many_.types;
   EXPECT_LE(many_.idle.taken, taken) << many_.types;
   EXPECT_GE(many_.idle.taken, taken * 0.6) << many_.types;
-  EXPECT_LE(many_.idle.bytes_taken - few_.idle.bytes_taken, (kMany - kFew) * kIdleBytesFromLearner);
+  EXPECT_LE(many_.idle.bytes_taken - few_.idle.bytes_taken,
+            (kMany - kFew) * kIdleBytesFromLearner +
+                (many_.idle.taken - few_.idle.taken) * kIdleMessageBytes);
 }
 
 TEST_F(TreeTest, AWriteCostsTheLeaderTheSameMessagesForEachFollower) {
