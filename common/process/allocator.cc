@@ -4,6 +4,7 @@
 #include <malloc.h>
 #include <pthread.h>
 #include <sys/prctl.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <atomic>
@@ -11,6 +12,7 @@
 #include <csignal>
 #include <cstdint>
 #include <cstdlib>
+#include <fstream>
 #include <string>
 #include <thread>
 #include <vector>
@@ -66,6 +68,15 @@ std::uint64_t Read(const char* name) {
   return value;
 }
 
+// Resident anonymous memory as the kernel counts it, or 0 if that cannot be read.
+std::uint64_t AnonymousBytes() {
+  std::uint64_t mapped = 0;
+  std::uint64_t resident = 0;
+  std::uint64_t shared = 0;
+  std::ifstream("/proc/self/statm") >> mapped >> resident >> shared;
+  return (resident - shared) * static_cast<std::uint64_t>(sysconf(_SC_PAGESIZE));
+}
+
 void* FollowHeapSize(void* /*unused*/) {
   using std::chrono::milliseconds;
   HugePagePolicy policy;
@@ -83,7 +94,8 @@ void* FollowHeapSize(void* /*unused*/) {
     if (resident > limit / 3 * 2) ReturnFreePages();
     // A huge page is resident as a whole, however little of it jemalloc counts.
     const bool has_room = limit >= kHugePagesLimitMin && resident <= limit / 3 * 2;
-    const bool wanted = policy.Sample(active) && has_room && g_parent_allows_huge_pages;
+    const std::uint64_t uncounted = has_room ? std::max(AnonymousBytes(), resident) - resident : 0;
+    const bool wanted = policy.Sample(active, uncounted) && has_room && g_parent_allows_huge_pages;
     if (wanted != enabled) AllowHugePages(wanted);
     enabled = wanted;
     const std::uint64_t until_full_ms = (limit - std::min(limit, resident)) / kGrowthPerMillisecond;

@@ -5,7 +5,7 @@
 namespace coppice::process {
 namespace {
 
-constexpr std::size_t kHeapMib = 1U << 20;
+constexpr std::size_t kHeapMib = 1 * kHeapMib;
 
 // Returns the last decision for a heap that keeps this size for a minute.
 bool AfterAMinuteAt(HugePagePolicy& policy, std::size_t mib) {
@@ -36,6 +36,22 @@ TEST(HugePagePolicy, AHeapThatGrowsAgainGetsThemAtOnce) {
   EXPECT_TRUE(policy.Sample(30 * kHeapMib));
   EXPECT_TRUE(policy.Sample(25 * kHeapMib)) << "a write buffer was flushed";
   EXPECT_FALSE(AfterAMinuteAt(policy, 25));
+}
+
+TEST(HugePagePolicy, FilledGapsSuspendThemUntilTheHeapReusesThose) {
+  HugePagePolicy policy;
+  policy.Sample(800 * kHeapMib);
+  policy.Sample(250 * kHeapMib);
+  EXPECT_TRUE(policy.Sample(260 * kHeapMib, 20 * kHeapMib));
+  EXPECT_FALSE(policy.Sample(270 * kHeapMib, 60 * kHeapMib));
+  EXPECT_FALSE(policy.Sample(500 * kHeapMib, 60 * kHeapMib));
+  EXPECT_TRUE(policy.Sample(540 * kHeapMib, 20 * kHeapMib));
+}
+
+TEST(HugePagePolicy, OtherMemoryDoesNotSuspendThemNearThePeak) {
+  HugePagePolicy policy;
+  EXPECT_TRUE(policy.Sample(800 * kHeapMib, 200 * kHeapMib));
+  EXPECT_TRUE(policy.Sample(750 * kHeapMib, 200 * kHeapMib));
 }
 
 }  // namespace
