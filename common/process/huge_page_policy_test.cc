@@ -5,7 +5,7 @@
 namespace coppice::process {
 namespace {
 
-constexpr std::size_t kHeapMib = 1 * kHeapMib;
+constexpr std::size_t kHeapMib = 1U << 20;
 
 // Returns the last decision for a heap that keeps this size for a minute.
 bool AfterAMinuteAt(HugePagePolicy& policy, std::size_t mib) {
