@@ -4,23 +4,27 @@ import contextlib
 import csv
 import os
 import statistics
+import string
 import threading
 import time
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
 import harness  # noqa: F401  (extends sys.path)
-from cluster import Cluster, ClusterError, disk_mib, is_paused, memory_mib
+from cluster import ClusterError, disk_mib, is_paused, memory_mib
 from cluster.metrics import Scrape
+from rig import SoakCluster
 
 SAMPLE_S = 2
 ROUNDS_MIN = 3  # to judge growth
 GROWTH_MAX = 0.1
-# Growth up to these amounts is noise: some threads start on first use, and the log has segments of 64 MiB.
-NOISE = {"memory_mib": 24, "descriptors": 12, "threads": 3, "store_mib": 48, "log_mib": 96}
+# Growth up to these amounts is noise: thread pools grow on demand, and the log has segments of 64 MiB.
+NOISE = {"memory_mib": 24, "descriptors": 12, "extra_threads": 3, "store_mib": 48, "log_mib": 96}
 TITLES = {"memory_mib": "resident memory, MiB", "descriptors": "descriptors", "threads": "threads",
-          "store_mib": "disk without log, MiB", "log_mib": "log on disk, MiB", "requests_per_s": "client requests/s"}
+          "extra_threads": "extra threads", "store_mib": "disk without log, MiB", "log_mib": "log on disk, MiB",
+          "requests_per_s": "client requests/s"}
 COLOURS = {"pause": "gold", "kill": "red", "restart": "darkorange", "snapshot": "royalblue", "NOSPACE": "purple",
            "certificates": "black", "idle": "green", "storm": "deeppink"}
 
@@ -33,9 +37,11 @@ class Sample(NamedTuple):
     memory_mib: int
     descriptors: int
     threads: int
+    extra_threads: int
     store_mib: int
     log_mib: int
     requests_per_s: int
+    thread_names: str = ""  # with their counts, to explain a growth
 
 
 class Mark(NamedTuple):
@@ -72,11 +78,25 @@ def levels(samples: Sequence[Sample]) -> list[Level]:
         parts = [[s for s in own if ends[last - third] < s.seconds <= ends[last]] for last in (-1 - third, -1)]
         logs.append([max(s.log_mib for s in part if s.at_rest) for part in parts])
         survived = parts[0][0].pid == parts[1][-1].pid
-        for resource in ["store_mib", *(["memory_mib", "descriptors", "threads"] if survived else [])]:
+        for resource in ["store_mib", *(["memory_mib", "descriptors", "extra_threads"] if survived else [])]:
             medians = (statistics.median(getattr(s, resource) for s in part if s.at_rest or resource != "memory_mib")
                        for part in parts)
             result.append(Level(node, resource, *medians))
     return result + [Level("any", "log_mib", *map(max, zip(*logs)))] if logs else []
+
+
+def thread_names(pid: int) -> Counter[str]:
+    """Counts a process's threads by name, without a trailing number."""
+    names: Counter[str] = Counter()
+    for task in Path(f"/proc/{pid}/task").iterdir():
+        with contextlib.suppress(OSError):  # the thread has exited
+            names[(task / "comm").read_text().strip().rstrip(string.digits)] += 1
+    return names
+
+
+def extra_threads(names: Counter[str], loops: int) -> int:
+    """Each event loop starts one worker thread of each kind on first use, however late. Counts the other threads."""
+    return sum(max(count - loops, 0) for count in names.values())
 
 
 def cpu_ticks(pids: Sequence[int]) -> tuple[int, int]:
@@ -91,7 +111,7 @@ def cpu_ticks(pids: Sequence[int]) -> tuple[int, int]:
 class Recorder:
     """Recorder samples every node on a thread of its own while it is entered, and then writes its files."""
 
-    def __init__(self, cluster: Cluster, folder: Path) -> None:
+    def __init__(self, cluster: SoakCluster, folder: Path) -> None:
         self.cluster, self.folder = cluster, folder
         self.samples: list[Sample] = []
         self.marks: list[Mark] = []
@@ -141,8 +161,10 @@ class Recorder:
         data = os.path.join(self.cluster.folder, name)
         log = disk_mib(os.path.join(data, "member", "wal"))
         rest = max(disk_mib(data) - log, 0)
+        threads = thread_names(pid)
         return Sample(self.now(), name, pid, at_rest, round(memory_mib(pid)), len(os.listdir(f"/proc/{pid}/fd")),
-                      len(os.listdir(f"/proc/{pid}/task")), round(rest), round(log), self._rate(name, pid))
+                      threads.total(), extra_threads(threads, self.cluster.threads[name]), round(rest), round(log),
+                      self._rate(name, pid), ";".join(f"{kind}={count}" for kind, count in sorted(threads.items())))
 
     def _rate(self, name: str, pid: int) -> int:
         if is_paused(pid):

@@ -4,15 +4,16 @@
 import contextlib
 import subprocess
 import sys
+from collections import Counter
 
 import harness
-from samples import Sample, levels
+from samples import Sample, extra_threads, levels
 from support.go_clients import go
 from support.memory_groups import memory_groups
 
 ROUNDS = 18
-FLAT = Sample(0, "v1", pid=1, at_rest=1, memory_mib=400, descriptors=60, threads=12, store_mib=600, log_mib=300,
-              requests_per_s=0)
+FLAT = Sample(0, "v1", pid=1, at_rest=1, memory_mib=400, descriptors=60, threads=12, extra_threads=2, store_mib=600,
+              log_mib=300, requests_per_s=0)
 
 
 def growing(change) -> list[str]:
@@ -23,7 +24,7 @@ def growing(change) -> list[str]:
 
 
 def a_leak_of_each_resource_is_found() -> None:
-    for resource, per_round in (("memory_mib", 10), ("descriptors", 3), ("threads", 1), ("store_mib", 20),
+    for resource, per_round in (("memory_mib", 10), ("descriptors", 3), ("extra_threads", 1), ("store_mib", 20),
                                 ("log_mib", 20)):
         assert growing(lambda i: {resource: getattr(FLAT, resource) + per_round * i}) == [resource], resource
 
@@ -32,6 +33,14 @@ def warming_up_a_spike_and_a_sawtooth_are_no_leaks() -> None:
     assert not growing(lambda i: {"memory_mib": min(100 * i, 500)})
     assert not growing(lambda i: {"memory_mib": 900 if i == ROUNDS - 1 else 400})
     assert not growing(lambda i: {"log_mib": 300 + i % 7 * 10})
+
+
+def workers_that_start_late_are_no_leak_but_one_more_in_each_round_is() -> None:
+    def with_workers(**workers) -> dict:
+        return {"extra_threads": extra_threads(Counter(loop=4, pool=6, **workers), loops=4)}
+
+    assert not growing(lambda i: with_workers(history=4, sender=4) if i >= 12 else with_workers())
+    assert growing(lambda i: with_workers(sender=i)) == ["extra_threads"]
 
 
 def restarts_do_not_hide_a_growing_disk() -> None:
@@ -52,6 +61,7 @@ def the_kernel_kills_a_process_above_its_limit() -> None:
 def main() -> int:
     results = harness.Results()
     results.each((a_leak_of_each_resource_is_found, warming_up_a_spike_and_a_sawtooth_are_no_leaks,
+                  workers_that_start_late_are_no_leak_but_one_more_in_each_round_is,
                   restarts_do_not_hide_a_growing_disk, the_kernel_kills_a_process_above_its_limit))
     results.case("the history checker finds planted faults", go, "test", "-vet=off", ".")
     return results.close()
