@@ -38,14 +38,32 @@ TEST(HugePagePolicy, AHeapThatGrowsAgainGetsThemAtOnce) {
   EXPECT_FALSE(AfterAMinuteAt(policy, 25));
 }
 
-TEST(HugePagePolicy, FilledGapsSuspendThemUntilTheHeapReusesThose) {
+// A heap of 500 MiB that had 800, and whose filled gaps exceed the allowance.
+HugePagePolicy WithFilledGaps() {
   HugePagePolicy policy;
   policy.Sample(800 * kHeapMib);
-  policy.Sample(250 * kHeapMib);
-  EXPECT_TRUE(policy.Sample(260 * kHeapMib, 20 * kHeapMib));
-  EXPECT_FALSE(policy.Sample(270 * kHeapMib, 60 * kHeapMib));
+  EXPECT_TRUE(policy.Sample(500 * kHeapMib, 20 * kHeapMib));
   EXPECT_FALSE(policy.Sample(500 * kHeapMib, 60 * kHeapMib));
-  EXPECT_TRUE(policy.Sample(540 * kHeapMib, 20 * kHeapMib));
+  return policy;
+}
+
+TEST(HugePagePolicy, FilledGapsSuspendThemUntilTheHeapReusesThose) {
+  HugePagePolicy policy = WithFilledGaps();
+  EXPECT_FALSE(policy.Sample(540 * kHeapMib, 20 * kHeapMib));
+  EXPECT_TRUE(AfterAMinuteAt(policy, 540));
+}
+
+TEST(HugePagePolicy, ABurstThatHidesFilledGapsGetsNone) {
+  HugePagePolicy policy = WithFilledGaps();
+  EXPECT_FALSE(AfterAMinuteAt(policy, 650));
+  EXPECT_FALSE(AfterAMinuteAt(policy, 820));
+  EXPECT_FALSE(policy.Sample(500 * kHeapMib)) << "its freed pages are still counted";
+}
+
+TEST(HugePagePolicy, AHeapThatOutgrowsItsFilledGapsGetsThem) {
+  HugePagePolicy policy = WithFilledGaps();
+  EXPECT_FALSE(policy.Sample(850 * kHeapMib, 70 * kHeapMib));
+  EXPECT_TRUE(policy.Sample(901 * kHeapMib, 70 * kHeapMib));
 }
 
 TEST(HugePagePolicy, OtherMemoryDoesNotSuspendThemNearThePeak) {
