@@ -92,7 +92,9 @@ class Run final : public OpListener, public Watchers::Listener {
     if (history_ && !preloading_) RecordOp(op, result);
     if (op.kind == OpKind::kPut && result.outcome == Outcome::kOk) {
       shared_.puts.Acknowledge(op.key, result.revision);
-      acknowledged_max_ = std::max(acknowledged_max_, result.revision);
+      awaited_revision_ = std::max(awaited_revision_, result.revision);
+    } else if (history_ && result.outcome == Outcome::kOk) {
+      awaited_revision_ = std::max(awaited_revision_, result.mod_revision);
     }
     if (sweep_) {
       if (result.outcome != Outcome::kOk) sweep_->Retry(op.key);
@@ -113,6 +115,7 @@ class Run final : public OpListener, public Watchers::Listener {
     std::from_chars(id.data(), id.data() + dot, run, 16);
     std::from_chars(id.data() + dot + 1, id.data() + id.size(), sequence, 16);
     if (run != shared_.id) return;
+    if (history_) awaited_revision_ = std::max(awaited_revision_, event.kv.mod_revision);
     watchers_->summary().latency.Add(clock_.Now() - shared_.puts.ScheduledAt(sequence));
   }
 
@@ -273,7 +276,7 @@ class Run final : public OpListener, public Watchers::Listener {
     std::uint64_t behind = 0;
     for (const auto& watcher : watchers_->watchers()) {
       const Revision wanted =
-          watchers_->single_keys() ? shared_.puts.LastRevision(watcher.key) : acknowledged_max_;
+          watchers_->single_keys() ? shared_.puts.LastRevision(watcher.key) : awaited_revision_;
       behind += watcher.last < wanted && wanted > start_revision_;
     }
     return behind;
@@ -405,7 +408,9 @@ class Run final : public OpListener, public Watchers::Listener {
   Time swept_ = 0;  // when a sweep last got on
   std::optional<Watchers> watchers_;
   Revision start_revision_ = 0;
-  Revision acknowledged_max_ = 0;
+  // What a watch of all keys must reach. With a history, it includes the puts that only a read or
+  // another watch saw, because a put of unknown outcome can commit after the fence.
+  Revision awaited_revision_ = 0;
 
   RunResult result_;
   bool preloading_ = false;
