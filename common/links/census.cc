@@ -41,7 +41,7 @@ bool IsSameNode(const Sighting& a, const Sighting& b) {
   return a.cluster_id != 0 && a.cluster_id == b.cluster_id && a.node == b.node;
 }
 
-Share ShareOf(const SightingList& nodes) {
+Tally TallyOf(const SightingList& nodes) {
   std::set<const Sighting*> all;
   std::set<const Sighting*> upstreams;
   std::set<NodeId> voters;
@@ -85,10 +85,10 @@ Census TakeCensus(const Standing& own, std::span<const Sighting> sightings) {
     AddMember(fitting.empty() ? census.others.emplace_back() : *fitting.front(), *node);
     grouped.push_back(node);
   }
-  census.own.share = ShareOf(census.own.members);
-  for (HistoryGroup& group : census.others) group.share = ShareOf(group.members);
-  census.asked = ShareOf(asked);
-  census.absent_voters = census.asked.voter_addresses - ShareOf(grouped).voter_addresses;
+  census.own.share = TallyOf(census.own.members);
+  for (HistoryGroup& group : census.others) group.share = TallyOf(group.members);
+  census.asked = TallyOf(asked);
+  census.absent_voters = census.asked.voter_addresses - TallyOf(grouped).voter_addresses;
   return census;
 }
 

@@ -42,8 +42,8 @@ struct Standing {
   Time committed_by = kNever;  // ...and since when it is known
 };
 
-// Share counts distinct nodes in three ways.
-struct Share {
+// Tally counts distinct nodes in three ways.
+struct Tally {
   std::size_t nodes = 0;
   std::size_t upstreams = 0;
   std::size_t voter_addresses = 0;  // of the registered voters, whoever answers there now
@@ -58,13 +58,13 @@ struct HistoryGroup {
   bool has_leader = false;
   const Sighting* voter = nullptr;  // any one
   std::vector<const Sighting*> members{};
-  Share share{};
+  Tally share{};
 };
 
 struct Census {
   HistoryGroup own;  // has no members if the node has no history
   std::vector<HistoryGroup> others;
-  Share asked;                    // including silent addresses
+  Tally asked;                    // including silent addresses
   std::size_t absent_voters = 0;  // registered voters at whose addresses no group has a member
 };
 

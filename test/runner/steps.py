@@ -222,7 +222,8 @@ def clone(step: Step) -> None:
 
 def optimized(step: Step) -> None:
     """the packages' profile-guided build, and a cluster of its programs"""
-    step.must("deploy/optimized_build.py")
+    if "[-Wodr]" in step.must("deploy/optimized_build.py"):  # only link-time optimization detects this
+        raise Failure("the linker found a violation of the One Definition Rule")
     step.suite(suites.FOLDER / "first.py", env={"COPPICE_BIN_DIR": str(ROOT / "build-optimized" / "bin")})
 
 
