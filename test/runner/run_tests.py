@@ -158,6 +158,7 @@ def main() -> int:
     if args.mode:
         record = Record(args.options.logs / "results.jsonl", ROOT, args.resume)
         if args.report:
+            signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # for `| head`
             return 0 if print_report(args.steps, record) else 1
         print(f"testing {record.commit or 'an unknown commit'}")
         args.options = dataclasses.replace(args.options, record=record)
