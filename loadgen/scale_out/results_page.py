@@ -115,7 +115,9 @@ def calibration_table(report: Json) -> str:
 
 def caveats(report: Json) -> str:
     found = figures.of(report)
-    counts = collections.Counter(doubt for one in found for doubt in sorted({*one.doubts, *one.latency_doubts}))
+    # No table shows the calibration's latency.
+    doubts = [{*one.doubts, *(() if one.cell.part == "calibration" else one.latency_doubts)} for one in found]
+    counts = collections.Counter(doubt for each in doubts for doubt in sorted(each))
     reasons = "; ".join(f"{doubt} ({count} of {len(found)} figures)" for doubt, count in counts.items())
     return paragraphs(reasons and f"† Invalid: {reasons}.", *(f"**Left out:** {note}" for note in report["left_out"]),
                       *(f"**Failed:** {failure}" for failure in report["failures"]))
