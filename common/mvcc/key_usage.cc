@@ -224,6 +224,13 @@ class KeyUsageWalk {
     __builtin_prefetch(older + sizeof(Older) + sizeof(Superseded) - 1);
   }
 
+  // A prefetch waits for its TLB miss, and only those of neighbouring instructions overlap.
+  [[gnu::always_inline]] static void PrefetchBatch(const Part& part, int first) {
+    constexpr int kSlots = 8;
+    if (first % kSlots != 0) return;
+    for (int i = first; i < first + kSlots; ++i) PrefetchSlot(part, i);
+  }
+
   static bool MayHaveHistory(const Leaf& leaf, int i) {
     return leaf.bytes[i] == 0 || leaf.slots[i].older != nullptr;
   }
@@ -233,7 +240,7 @@ class KeyUsageWalk {
   [[gnu::flatten]] void CountInGroup(const Leaf& leaf, OpenGroup& group) {
     const Part ahead = due_;
     for (int i = 0; i < leaf.count; ++i) {
-      PrefetchSlot(ahead, i);
+      PrefetchBatch(ahead, i);
       CountSlot(leaf, i, group);
     }
   }
@@ -245,7 +252,7 @@ class KeyUsageWalk {
     const Separators shared = FindSeparators(leaf.prefix());
     OpenGroup* shared_group = nullptr;  // of the key before, if its group ends in the shared bytes
     for (int i = 0; i < leaf.count; ++i) {
-      PrefetchSlot(ahead, i);
+      PrefetchBatch(ahead, i);
       const std::string_view key = leaf.Key(i);
       if (!all_match && !key.starts_with(op_.prefix)) continue;
       const Separators found = FindSeparators(key, shared);
