@@ -261,7 +261,8 @@ def soak(step: Step) -> None:
 def upgrade(step: Step) -> None:
     """rolling upgrades from all earlier releases, which are built from git"""
     compile_programs(step)
-    step.suite("test/upgrade/rolling.py")
+    for release in step.must("test/upgrade/rolling.py", "--list").split():  # so that --resume skips their builds
+        step.suite("test/upgrade/rolling.py", release)
 
 
 def clang_tidy(step: Step) -> None:

@@ -3,6 +3,7 @@
 
 The releases are built from this repository's git history into build/releases/COMMIT, once. Programs that are
 already in that directory are used as they are. With commits as arguments, only those releases are tested.
+--list prints the commits.
 """
 
 import concurrent.futures
@@ -324,8 +325,11 @@ def main():
              "59a3ce5": ("upgrades and rolls back until read leases are used", from_59a3ce5),
              "db6f48a": ("upgrades and rolls back until a new feature is used", from_db6f48a),
              "a464c51": ("upgrades, and leases wait for its last node", from_a464c51)}
+    if sys.argv[1:] == ["--list"]:
+        print(*cases, sep="\n")
+        return 0
     if not set(sys.argv[1:]) <= set(cases):
-        sys.exit(f"usage: rolling.py [{'|'.join(cases)}]...")
+        sys.exit(f"usage: rolling.py --list | [{'|'.join(cases)}]...")
     results = Results()
     for commit in sys.argv[1:] or cases:
         name, case = cases[commit]
