@@ -14,6 +14,7 @@ from unittest import mock
 
 import builds
 import run_tests
+import steps
 import suites
 from harness import eventually
 from cluster import is_paused, start_time
@@ -81,6 +82,15 @@ class SelectionTest(unittest.TestCase):
         self.assertNotIn(["patroni.py"], in_ci)
         self.assertLessEqual({"attach.py", "chaos.py", "conformance.py", "docs.py", "old_data.py", "../soak/soak.py"},
                              {suite[0] for suite in in_ci})
+
+    def test_etcd_is_compiled_before_the_suites_that_attach_to_it(self):
+        for run, release in ((steps.end_to_end, "3.5"), (steps.attach, "3.6"), (steps.deployment, "3.7")):
+            events = []
+            with mock.patch.multiple(steps, compile_programs=mock.Mock(),
+                                     build_etcd=lambda _, wanted: events.extend(wanted)), \
+                    mock.patch.object(suites, "run", lambda *_, **__: events.append("suites")):
+                run(mock.Mock(options=Options(2, short=False)))
+            self.assertLessEqual({("etcd", release), ("etcdutl", release)}, set(events[:events.index("suites")]))
 
     def test_ci_compiles_each_quick_unit_test_once(self):
         plan = planned("--ci")

@@ -21,6 +21,7 @@ from step import ROOT, Failure, Step
 SERVERS = {"coppice-voter", "coppice-learner", "coppice-proxy"}
 TOOLS = {"coppicectl", "coppice-loadgen"}
 CLIENT_PROGRAMS = {"client-shell", "example-election", "example-lease", "example-lock"}
+ATTACH_PROGRAMS = ("etcd", "etcdutl")  # test/support/attached.py builds both if they are missing
 REPORTS = "build/test-logs/chaos"  # relative, because each report quotes its command
 CORPUS_TEST = {"fuzz_corpus_test"}  # the fuzzers replay the same inputs
 # CI leaves these LONG tests to unit-release. Its simulator seeds and its soak test run the same code.
@@ -175,6 +176,8 @@ def end_to_end(step: Step) -> None:
     if step.options.short:
         suites.run(step, [["first.py"]])
     else:
+        build_etcd(step, [(program, release) for release in suites.CI_ARGUMENTS["attach.py"]
+                          for program in ATTACH_PROGRAMS])
         suites.run(step, suites.for_ci(), beside=suites.WAITING)
 
 
@@ -194,14 +197,14 @@ def consumers(step: Step) -> None:
 def attach(step: Step) -> None:
     """attaches to etcd 3.5, 3.6 and 3.7, which are built with Go"""
     compile_programs(step)
-    build_etcd(step, [("etcd", release) for _, release in suites.ATTACH])
+    build_etcd(step, [(program, release) for _, release in suites.ATTACH for program in ATTACH_PROGRAMS])
     suites.run(step, suites.ATTACH)
 
 
 def deployment(step: Step) -> None:
     """Kubernetes, HAProxy, memory limits, Prometheus and the status page"""
     compile_programs(step)
-    build_etcd(step, [("etcd", "3.7"), ("etcdctl", "3.7")])
+    build_etcd(step, [(program, "3.7") for program in (*ATTACH_PROGRAMS, "etcdctl")])
     suites.run(step, suites.DEPLOYMENT)
     suites.run(step, suites.AUTOSCALING)
     suites.run(step, suites.SATURATION)
