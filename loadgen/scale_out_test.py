@@ -2,7 +2,7 @@
 
 import unittest
 
-from scale_out import benchmark, figures, options, results_page
+from scale_out import benchmark, cores_page, figures, options, results_page
 from scale_out.experiment import Experiment
 
 
@@ -41,6 +41,19 @@ class CurveRounds(unittest.TestCase):
         self.assertTrue(measured(saved=saved)["discarded"])
         longer = measured("--curve-rounds=3", saved=saved)
         self.assertEqual((longer["discarded"], rounds_of(figures.curve(longer))), ([], {3}))
+
+
+class CoreRounds(unittest.TestCase):
+    def test_only_mix20_is_repeated_also_in_a_resumed_run(self):
+        for saved in (None, measured("--only=cores")):
+            found = figures.of(measured("--only=cores", "--mix20-rounds=3", saved=saved))
+            self.assertEqual(rounds_of(one for one in found if one.cell.mix == "mix20"), {3})
+            self.assertEqual(rounds_of(one for one in found if one.cell.mix != "mix20"), {1})
+            self.assertIn("in 1 round. The row `mix20` has 3 rounds.", cores_page.rounds_text(found))
+
+    def test_a_run_that_is_cut_short_claims_only_the_rounds_that_it_took(self):
+        found = figures.of(measured("--only=cores", "--rounds=3", "--minutes=1e-12"))
+        self.assertTrue(cores_page.rounds_text(found).endswith("in 1 round."))
 
 
 if __name__ == "__main__":

@@ -111,12 +111,20 @@ def threads_table(report: Json, found: Sequence[Figure]) -> str:
                      for one, tier, _ in servers])) if servers else ""
 
 
+def rounds_text(found: Sequence[Figure]) -> str:
+    """Counts the samples, since a run that was cut short has fewer than it asked for."""
+    fewest = min(one.rate.rounds for one in found)
+    more = {one.cell.mix: one.rate.rounds for one in found if one.rate.rounds > fewest}
+    return (f"Each figure is from a saturating load, in {counted(fewest, 'round')}."
+            + "".join(f" The row `{name}` has {count} rounds." for name, count in more.items()))
+
+
 def section(report: Json, all_threads: bool) -> list[str]:
     """Returns paragraphs. Without `all_threads`, only the row that measures CPU time is broken down by thread."""
     if not (found := found_in(report)):
         return []
     args = report["args"]
-    method = f"Each figure is from a saturating load, in {counted(args['rounds'], 'round')}."
+    method = rounds_text(found)
     if any(one.cell.machines == "emulated" for one in found):
         method += (" Rates and latencies are in emulated time, and omit contention between cores. Only `put-cpu` runs "
                    "on real cores, which all its servers share, so it saturates the machine and no single thread. "
