@@ -2,6 +2,7 @@
 
 #include <grpcpp/security/tls_credentials_options.h>
 
+#include <algorithm>
 #include <chrono>
 #include <string_view>
 #include <utility>
@@ -11,6 +12,7 @@ namespace coppice::client {
 namespace {
 
 constexpr int kReconnectMaxMs = 500;
+constexpr Micros kReconnectPoll = 20 * kMillisecond;
 
 // http://host:port and https://host:port -> host:port; unix://path and unixs://path -> unix:path
 std::string Target(std::string_view endpoint) {
@@ -73,7 +75,14 @@ Stubs::Stubs(std::string address, const Tls& tls)
       auth(etcdserverpb::Auth::NewStub(channel)) {}
 
 bool Stubs::Connected(Micros patience) const {
-  const auto deadline = std::chrono::system_clock::now() + std::chrono::microseconds(patience);
+  const auto now = std::chrono::system_clock::now();
+  const auto deadline = now + std::chrono::microseconds(patience);
+  // A channel stays in this state until it has reconnected. gRPC does the I/O for that only while
+  // a thread waits on the channel, and otherwise once in 5 s.
+  if (channel->GetState(true) == GRPC_CHANNEL_TRANSIENT_FAILURE) {
+    const std::chrono::microseconds poll(std::min(patience, kReconnectPoll));
+    channel->WaitForStateChange(GRPC_CHANNEL_TRANSIENT_FAILURE, now + poll);
+  }
   while (true) {
     const grpc_connectivity_state state = channel->GetState(true);
     if (state == GRPC_CHANNEL_READY) return true;

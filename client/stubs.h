@@ -27,7 +27,7 @@ struct Tls {
 struct Stubs {
   explicit Stubs(std::string address, const Tls& tls = {});
 
-  // Whether it is connected, after `patience` at most; false at once where it is refused.
+  // Whether it is connected, after `patience` at most; false within 20 ms where it is refused.
   bool Connected(Micros patience) const;
   bool connected_now() const { return channel->GetState(false) == GRPC_CHANNEL_READY; }
 

@@ -2,7 +2,7 @@
 """The C++ client's leases, sessions, mutexes and elections, and its example programs.
 
 The cases run through a Coppice proxy, and against etcd as the control. That is Debian's etcd, or the one that
-COPPICE_ETCD names, which also gets the case that stops nodes.
+COPPICE_ETCD names, which also gets the cases that stop nodes.
 Arguments select the cases whose names contain them.
 """
 
@@ -352,6 +352,19 @@ def a_session_survives_hung_and_dead_nodes(scene):
     cluster.wait_ready([leader])
 
 
+def a_client_reconnects_without_the_backup_poller(scene):
+    """That poller of gRPC's runs every 5 s, so a client that depends on it loses its leases when a node restarts."""
+    cluster, front = scene.cluster, scene.cluster.front()
+    shell = scene.shell(GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS="0")
+    cluster.kill(front)
+    try:
+        shell.fails("mutex lock unreachable 500", "DEADLINE_EXCEEDED")
+    finally:
+        cluster.start(front)
+        cluster.wait_ready([front])
+    shell.ok("mutex lock reconnected 30000")
+
+
 def a_user_needs_only_its_prefix(scene):
     for command in (f"user add app:{password_of('app')}", "role add app", "user grant-role app app",
                     "role grant-permission app --prefix readwrite app/"):
@@ -395,6 +408,7 @@ def run_all(results, system):
         check(an_observer_survives_a_compaction)
         if with_faults:
             check(a_session_survives_hung_and_dead_nodes)
+            check(a_client_reconnects_without_the_backup_poller)
         check(a_user_needs_only_its_prefix)  # last, because it enables authentication
 
 

@@ -21,9 +21,9 @@ ETCDCTL = os.path.join(os.path.dirname(CONTROL), "etcdctl") if CONTROL else "etc
 
 
 class Process:
-    def __init__(self, *command):
+    def __init__(self, *command, **variables):
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                        stderr=subprocess.STDOUT, text=True, env=environment())
+                                        stderr=subprocess.STDOUT, text=True, env=environment(**variables))
         self.lines = queue.Queue()
         threading.Thread(target=self._read, daemon=True).start()
 
@@ -92,9 +92,9 @@ class Scene:
         for thing in reversed(self.started):
             thing.close()
 
-    def shell(self, *endpoints, ttl=600, login=()):
+    def shell(self, *endpoints, ttl=600, login=(), **variables):
         shell = self._own(Shell(os.path.join(harness.BIN_DIR, "client-shell"), ",".join(endpoints or [self.front]),
-                                *login))
+                                *login, **variables))
         shell.lease = int(shell.ok(f"session open {ttl}")[0])
         return shell
 
