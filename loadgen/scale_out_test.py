@@ -44,12 +44,10 @@ class CurveRounds(unittest.TestCase):
 
 
 class CoreRounds(unittest.TestCase):
-    def test_only_mix20_is_repeated_also_in_a_resumed_run(self):
-        for saved in (None, measured("--only=cores")):
-            found = figures.of(measured("--only=cores", "--mix20-rounds=3", saved=saved))
-            self.assertEqual(rounds_of(one for one in found if one.cell.mix == "mix20"), {3})
-            self.assertEqual(rounds_of(one for one in found if one.cell.mix != "mix20"), {1})
-            self.assertIn("in 1 round. The row `mix20` has 3 rounds.", cores_page.rounds_text(found))
+    def test_an_interrupted_round_counts_only_for_the_rows_that_it_reached(self):
+        report = measured("--only=cores", "--rounds=2")
+        report["samples"] = [one for one in report["samples"] if one["round"] == 0 or one["mix"] == "mix20"]
+        self.assertTrue(cores_page.rounds_text(figures.of(report)).endswith("1 round. The row `mix20` has 2 rounds."))
 
     def test_a_run_that_is_cut_short_claims_only_the_rounds_that_it_took(self):
         found = figures.of(measured("--only=cores", "--rounds=3", "--minutes=1e-12"))

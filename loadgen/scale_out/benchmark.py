@@ -26,7 +26,7 @@ from .servers import homes
 
 # The options that may differ when a run resumes.
 INCIDENTAL = {"name", "resume", "check", "minutes", "rounds", "hosts", "ssh_config", "base_port", "fit_cap", "only",
-              "factor", "row_seconds", "event_rate", "curve_rounds", "mix20_rounds"}
+              "factor", "row_seconds", "event_rate", "curve_rounds"}
 
 
 def check_programs(connected: Sequence[hosts.Host], args: Namespace) -> list[str]:

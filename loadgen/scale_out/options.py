@@ -49,7 +49,6 @@ DURATIONS = {"rounds": (5, 1), "seconds": (2, 1), "mix_seconds": (4, 1), "warmup
 NUMBERS = (
     ("--rounds", int, None, "samples of each figure"), ("--keys", int, None, f"in the store; default {KEYS}"),
     ("--curve-rounds", int, None, "samples of each figure on the curve of learners, if more than --rounds"),
-    ("--mix20-rounds", int, None, "samples of the row mix20, if more than --rounds"),
     ("--mix-keys", int, None, "in the store for writes; default: --keys"), ("--value-size", int, 256, "in bytes"),
     ("--seconds", float, None, "measured in a read-only closed loop, and half as many in the open one"),
     ("--mix-seconds", float, None, "the same with writes"), ("--warmup", float, None, "seconds before each loop"),

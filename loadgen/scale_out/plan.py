@@ -205,8 +205,7 @@ def groups(args: Namespace) -> list[list[Cell]]:
 def rounds(args: Namespace, group: list[Cell]) -> int:
     """The layouts that are measured with the curve share its rounds, so that they stay comparable."""
     has_curve = any((cell.part, cell.mode) == ("reads", args.modes[0]) for cell in group)
-    has_mix20 = any((cell.part, cell.mix) == ("cores", "mix20") for cell in group)
-    return int(max(args.rounds, has_curve and args.curve_rounds or 0, has_mix20 and args.mix20_rounds or 0))
+    return int(max(args.rounds, has_curve and args.curve_rounds or 0))
 
 
 def cells(args: Namespace) -> list[Cell]:
