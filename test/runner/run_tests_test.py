@@ -85,12 +85,12 @@ class SelectionTest(unittest.TestCase):
 
     def test_etcd_is_compiled_before_the_suites_that_attach_to_it(self):
         for run, release in ((steps.end_to_end, "3.5"), (steps.attach, "3.6"), (steps.deployment, "3.7")):
-            events = []
-            with mock.patch.multiple(steps, compile_programs=mock.Mock(),
-                                     build_etcd=lambda _, wanted: events.extend(wanted)), \
-                    mock.patch.object(suites, "run", lambda *_, **__: events.append("suites")):
-                run(mock.Mock(options=Options(2, short=False)))
-            self.assertLessEqual({("etcd", release), ("etcdutl", release)}, set(events[:events.index("suites")]))
+            step = mock.Mock(options=Options(2, short=False))
+            with mock.patch.object(steps, "compile_programs"), self.assertRaises(Failure), \
+                    mock.patch.object(suites, "run", side_effect=Failure):
+                run(step)
+            for program in ("etcd", "etcdutl"):
+                self.assertIn(f"build({program!r}, etcd.RELEASES[{release!r}])", str(step.run.call_args_list))
 
     def test_ci_compiles_each_quick_unit_test_once(self):
         plan = planned("--ci")

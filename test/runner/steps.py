@@ -21,7 +21,6 @@ from step import ROOT, Failure, Step
 SERVERS = {"coppice-voter", "coppice-learner", "coppice-proxy"}
 TOOLS = {"coppicectl", "coppice-loadgen"}
 CLIENT_PROGRAMS = {"client-shell", "example-election", "example-lease", "example-lock"}
-ATTACH_PROGRAMS = ("etcd", "etcdutl")  # test/support/attached.py builds both if they are missing
 REPORTS = "build/test-logs/chaos"  # relative, because each report quotes its command
 CORPUS_TEST = {"fuzz_corpus_test"}  # the fuzzers replay the same inputs
 # CI leaves these LONG tests to unit-release. Its simulator seeds and its soak test run the same code.
@@ -76,9 +75,9 @@ def compile_programs(step: Step) -> None:
         RELEASE.compile(step, programs(step))
 
 
-def build_etcd(step: Step, wanted: list[tuple[str, str]]) -> None:
-    """Builds each (program, release) now, so that no suite compiles it beside another. The suites report a failure."""
-    for program, release in wanted:
+def build_etcd(step: Step, release: str, *tools: str) -> None:
+    """Builds etcd, etcdutl and `tools` now, so that no suite compiles beside another. The suites report a failure."""
+    for program in ("etcd", "etcdutl", *tools):
         step.run(sys.executable, "-c", f"from cluster import etcd; etcd.build({program!r}, etcd.RELEASES[{release!r}])",
                  env={"PYTHONPATH": "deploy"})
 
@@ -176,8 +175,7 @@ def end_to_end(step: Step) -> None:
     if step.options.short:
         suites.run(step, [["first.py"]])
     else:
-        build_etcd(step, [(program, release) for release in suites.CI_ARGUMENTS["attach.py"]
-                          for program in ATTACH_PROGRAMS])
+        build_etcd(step, suites.CI_ARGUMENTS["attach.py"][0])
         suites.run(step, suites.for_ci(), beside=suites.WAITING)
 
 
@@ -197,14 +195,15 @@ def consumers(step: Step) -> None:
 def attach(step: Step) -> None:
     """attaches to etcd 3.5, 3.6 and 3.7, which are built with Go"""
     compile_programs(step)
-    build_etcd(step, [(program, release) for _, release in suites.ATTACH for program in ATTACH_PROGRAMS])
+    for _, release in suites.ATTACH:
+        build_etcd(step, release)
     suites.run(step, suites.ATTACH)
 
 
 def deployment(step: Step) -> None:
     """Kubernetes, HAProxy, memory limits, Prometheus and the status page"""
     compile_programs(step)
-    build_etcd(step, [(program, "3.7") for program in (*ATTACH_PROGRAMS, "etcdctl")])
+    build_etcd(step, "3.7", "etcdctl")
     suites.run(step, suites.DEPLOYMENT)
     suites.run(step, suites.AUTOSCALING)
     suites.run(step, suites.SATURATION)
