@@ -77,8 +77,8 @@ Stubs::Stubs(std::string address, const Tls& tls)
 bool Stubs::Connected(Micros patience) const {
   const auto now = std::chrono::system_clock::now();
   const auto deadline = now + std::chrono::microseconds(patience);
-  // A channel stays in this state until it has reconnected. gRPC does the I/O for that only while
-  // a thread waits on the channel, and otherwise once in 5 s.
+  // gRPC does the I/O of a reconnect only while a thread waits on the channel, or every 5 s in
+  // its backup poller.
   if (channel->GetState(true) == GRPC_CHANNEL_TRANSIENT_FAILURE) {
     const std::chrono::microseconds poll(std::min(patience, kReconnectPoll));
     channel->WaitForStateChange(GRPC_CHANNEL_TRANSIENT_FAILURE, now + poll);

@@ -353,7 +353,7 @@ def a_session_survives_hung_and_dead_nodes(scene):
 
 
 def a_client_reconnects_without_the_backup_poller(scene):
-    """That poller of gRPC's runs every 5 s, so a client that depends on it loses its leases when a node restarts."""
+    """gRPC's backup poller runs only every 5 s, so a client that depends on it can lose its leases."""
     cluster, front = scene.cluster, scene.cluster.front()
     shell = scene.shell(GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS="0")
     cluster.kill(front)
