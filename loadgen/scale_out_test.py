@@ -30,7 +30,8 @@ class CurveRounds(unittest.TestCase):
         self.assertEqual([rounds_of(figures.curve(report, part)) for part in ("reads", "haproxy", "proxies")],
                          [{3}, {3}, {1}])
         self.assertEqual(rounds_of(one for row in figures.rows(report).values() for one in row), {1})
-        self.assertIn("in 1 round. The curve of learners has 3 rounds.", results_page.method(report))
+        self.assertIn("in 1 round. The curve of learners, and any layout compared with it, has 3 rounds.",
+                      results_page.method(report))
 
     def test_the_curve_never_has_fewer_rounds_than_the_rest(self):
         self.assertEqual(rounds_of(figures.of(measured("--rounds=3", "--curve-rounds=2"))), {3})

@@ -39,7 +39,7 @@ def method(report: Json) -> str:
             f"{args.settle + args.warmup:g} s of warm-up. Compared layouts run "
             f"{'at the same time' if args.machines == 'emulated' else 'in turn'}, in {counted(args.rounds, 'round')}.")
     if (curve := figures.curve(report)) and curve[0].rate.rounds > args.rounds:
-        text += f" The curve of learners has {curve[0].rate.rounds} rounds."
+        text += f" The curve of learners, and any layout compared with it, has {curve[0].rate.rounds} rounds."
     if args.machines == "emulated" and "calibration" not in args.parts:
         text += (" Clocks and cores are slowed by the factor under Details. Emulation lowers the rates and can "
                  "overstate the gains; `--only reads,calibration` shows by how much.")
