@@ -8,6 +8,7 @@
 #include "client/ctl/flags.h"
 #include "client/ctl/printer.h"
 #include "client/ctl/session.h"
+#include "client/keep_alive.h"
 
 namespace coppice::ctl {
 
@@ -75,8 +76,8 @@ struct Endpoints {
 // --endpoints names.
 Outcome ListEndpoints(Context& context, bool cluster, Endpoints& out);
 
-// Renews a lease once. A TTL of 0 in the reply: it is gone.
-Outcome RenewLease(Context& context, std::int64_t id, etcdserverpb::LeaseKeepAliveResponse& reply);
+// Describes a grant or renewal that is about to be sent through `stubs`. The reply has its TTL.
+client::KeepAlive::Start LeaseStart(const Session& session, const Stubs& stubs);
 
 // The flags by which a read says what it may be served from.
 void AddConsistencyFlags(FlagSet& flags, Options& options);

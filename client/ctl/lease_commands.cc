@@ -1,18 +1,22 @@
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <charconv>
 #include <chrono>
 #include <cstdio>
 #include <thread>
+#include <variant>
 
 #include "client/ctl/command.h"
 #include "client/ctl/requests.h"
 #include "client/ctl/text.h"
+#include "client/retry.h"
 
 namespace coppice::ctl {
 namespace {
 
-constexpr int kRenewalsPerTtl = 3;  // as etcd's clients
+using client::KeepAlive;
+using Renewal = client::Result<etcdserverpb::LeaseKeepAliveResponse>;
 
 Outcome IdOf(const std::vector<std::string>& arguments, std::string_view command,
              std::int64_t& id) {
@@ -125,6 +129,49 @@ class ListCommand final : public Command {
   }
 };
 
+// Renews a lease once, on a stream of its own, and updates `start`. A TTL of 0 means it is gone.
+Renewal RenewLease(Session& session, std::int64_t id, const client::CallOptions& options,
+                   KeepAlive::Start& start) {
+  etcdserverpb::LeaseKeepAliveRequest request;
+  request.set_id(id);
+  return session.client().Call<etcdserverpb::LeaseKeepAliveResponse>(
+      Kind::kRead, options, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+        start = LeaseStart(session, stubs);
+        const auto stream = stubs.lease->LeaseKeepAlive(&call);
+        const bool answered = stream->Write(request) && stream->WritesDone() && stream->Read(&out);
+        start.ttl_s = out.ttl();
+        etcdserverpb::LeaseKeepAliveResponse rest;
+        while (answered && stream->Read(&rest)) {
+        }
+        const grpc::Status status = stream->Finish();
+        const bool early = status.ok() && !answered;
+        return early ? grpc::Status(grpc::StatusCode::UNAVAILABLE, "the stream ended early")
+                     : status;
+      });
+}
+
+// Waits until the renewal after `start` is due, and retries it through outages.
+Renewal RenewWhenDue(Session& session, std::int64_t id, KeepAlive::Start& start) {
+  KeepAlive schedule(start, Rng(static_cast<std::uint64_t>(id)));
+  while (schedule.Check(client::Now()).ok()) {
+    std::this_thread::sleep_for(std::chrono::microseconds(schedule.NextDeadline() - client::Now()));
+    const KeepAlive::Action action = schedule.Step(client::Now(), KeepAlive::Tick{});
+    const auto* attempt = std::get_if<KeepAlive::Renew>(&action);
+    if (attempt == nullptr) continue;
+    client::CallOptions options = session.AsFlagsSay();
+    options.endpoint = attempt->endpoint;
+    options.timeout = attempt->deadline - client::Now();
+    options.retry = false;
+    Renewal renewal = RenewLease(session, id, options, start);
+    // Like a watch, it outlives every error but a rejection of the user or the request.
+    const client::Verdict verdict = client::Judge(Kind::kWatch, {.status = renewal.status});
+    if (renewal.ok() || verdict != client::Verdict::kRepeat) return renewal;
+    schedule.Step(client::Now(), KeepAlive::RenewalFailed{renewal.status});
+  }
+  // A lease outlasts its TTL during an election, so a last attempt gets the whole command timeout.
+  return RenewLease(session, id, session.AsFlagsSay(), start);
+}
+
 class KeepAliveCommand final : public Command {
  public:
   std::string name() const override { return "lease keep-alive"; }
@@ -134,13 +181,17 @@ class KeepAliveCommand final : public Command {
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     std::int64_t id = 0;
     if (Outcome failed = IdOf(arguments, "keep-alive", id)) return failed;
+    Session& session = context.session;
+    KeepAlive::Start start;
+    Renewal renewal = RenewLease(session, id, session.AsFlagsSay(), start);
     for (;;) {
-      etcdserverpb::LeaseKeepAliveResponse reply;
-      if (Outcome failed = RenewLease(context, id, reply)) return LeaseFailure(*failed);
+      const auto& reply = renewal.reply;
+      if (Outcome failed = session.Report(renewal)) return LeaseFailure(*failed);
+      if (Outcome failed = session.CheckReplySize(reply)) return LeaseFailure(*failed);
       if (reply.ttl() <= 0) break;
       if (Outcome failed = context.printer.LeaseKeepAlive(reply); failed || once_) return failed;
       std::fflush(stdout);
-      std::this_thread::sleep_for(std::chrono::milliseconds(reply.ttl() * 1000 / kRenewalsPerTtl));
+      renewal = RenewWhenDue(session, id, start);
     }
     if (once_) return Failure{kExitBadConnection, "etcdserver: requested lease not found"};
     if (context.options.write_out == "simple") {
@@ -155,22 +206,12 @@ class KeepAliveCommand final : public Command {
 
 }  // namespace
 
-// On a stream of its own: so a renewal goes to another endpoint as any read does.
-Outcome RenewLease(Context& context, std::int64_t id, etcdserverpb::LeaseKeepAliveResponse& reply) {
-  etcdserverpb::LeaseKeepAliveRequest request;
-  request.set_id(id);
-  return context.session.Call(
-      Kind::kRead, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-        const auto stream = stubs.lease->LeaseKeepAlive(&call);
-        const bool answered = stream->Write(request) && stream->WritesDone() && stream->Read(&out);
-        etcdserverpb::LeaseKeepAliveResponse rest;
-        while (answered && stream->Read(&rest)) {
-        }
-        const grpc::Status status = stream->Finish();
-        const bool early = status.ok() && !answered;
-        return early ? grpc::Status(grpc::StatusCode::UNAVAILABLE, "the stream ended early")
-                     : status;
-      });
+KeepAlive::Start LeaseStart(const Session& session, const Stubs& stubs) {
+  const std::vector<std::string>& endpoints = session.endpoints();
+  const auto used = std::find(endpoints.begin(), endpoints.end(), stubs.endpoint);
+  return {.sent_at = client::Now(),
+          .endpoint = static_cast<std::size_t>(used - endpoints.begin()),
+          .endpoints = endpoints.size()};
 }
 
 void AddLeaseCommands(Commands& out) {

@@ -6,10 +6,12 @@
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
+#include <memory>
 #include <thread>
 
 #include "client/ctl/child.h"
 #include "client/ctl/command.h"
+#include "client/renewer.h"
 
 namespace coppice::ctl {
 namespace {
@@ -33,18 +35,20 @@ class KeptLease {
     etcdserverpb::LeaseGrantRequest request;
     request.set_ttl(ttl);
     etcdserverpb::LeaseGrantResponse reply;
+    client::KeepAlive::Start start;
     failed_ = context.session.Call(Kind::kMutation, reply,
                                    [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+                                     start = LeaseStart(context.session, stubs);
                                      return stubs.lease->LeaseGrant(&call, request, &out);
                                    });
     id_ = reply.id();
-    ttl_ = reply.ttl();
-    if (!failed_) renewing_ = std::thread([this] { Renew(); });
+    start.ttl_s = reply.ttl();
+    if (failed_) return;
+    renewer_ = std::make_unique<client::Renewer>(context.session.client(), id_, start);
   }
   ~KeptLease() {
-    ending_ = true;
-    if (!renewing_.joinable()) return;
-    renewing_.join();
+    if (!renewer_) return;
+    renewer_.reset();
     etcdserverpb::LeaseRevokeRequest request;
     request.set_id(id_);
     etcdserverpb::LeaseRevokeResponse reply;
@@ -58,33 +62,13 @@ class KeptLease {
 
   const Outcome& failed() const { return failed_; }
   std::int64_t id() const { return id_; }
-  bool lost() const { return lost_; }
+  bool lost() const { return !renewer_->status().ok(); }
 
  private:
-  void Renew() {
-    using Clock = std::chrono::steady_clock;
-    auto next = Clock::now();
-    auto ends = next + std::chrono::seconds(ttl_);
-    while (!ending_ && !lost_) {
-      std::this_thread::sleep_for(kLook);
-      if (Clock::now() < next) continue;
-      const auto began = Clock::now();
-      etcdserverpb::LeaseKeepAliveResponse reply;
-      const Outcome failed = RenewLease(context_, id_, reply);
-      if (!failed) ends = began + std::chrono::seconds(reply.ttl());
-      lost_ = Clock::now() >= ends;
-      next = Clock::now() + std::chrono::milliseconds(ttl_ * 1000 / 3);
-      if (failed) next = Clock::now() + kLook;
-    }
-  }
-
   Context& context_;
   Outcome failed_;
   std::int64_t id_ = 0;
-  std::int64_t ttl_ = 0;
-  std::atomic<bool> ending_{false};
-  std::atomic<bool> lost_{false};
-  std::thread renewing_;
+  std::unique_ptr<client::Renewer> renewer_;  // null if the grant failed
 };
 
 // A call that lasts until it is this client's turn.
