@@ -127,11 +127,13 @@ def section(report: Json, all_threads: bool) -> list[str]:
     method = rounds_text(found)
     if any(one.cell.machines == "emulated" for one in found):
         method += (" Rates and latencies are in emulated time, and omit contention between cores. Only `put-cpu` runs "
-                   "on real cores, which all its servers share, so it saturates the machine and no single thread. "
+                   "on real cores, which all its servers share, so it shows costs and not a peak rate. "
                    f"An emulated sync takes {SYNC_US} µs. A gain over one core can exceed the number of cores, "
                    "because the larger server gets more requests at once, and so works in larger batches.")
     if "proxy-reads" in args["rows"]:
         method += " The proxy's reads show how soon it uses its cores, not the rate that it may reach later."
+    if not report.get("optimized"):
+        method += " The programs were built without the packages' profile-guided optimization."
     if args["quick"]:
         method += (f" This is the quick form: short samples on at most {args['keys']:,} keys, with memory limits that "
                    "make the nodes flush smaller memtables more often.")
