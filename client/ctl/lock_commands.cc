@@ -11,6 +11,7 @@
 
 #include "client/ctl/child.h"
 #include "client/ctl/command.h"
+#include "client/lease.h"
 #include "client/renewer.h"
 
 namespace coppice::ctl {
@@ -44,6 +45,7 @@ class KeptLease {
     id_ = reply.id();
     start.ttl_s = reply.ttl();
     if (failed_) return;
+    RenewIfDue(start);
     renewer_ = std::make_unique<client::Renewer>(context.session.client(), id_, start);
   }
   ~KeptLease() {
@@ -65,6 +67,17 @@ class KeptLease {
   bool lost() const { return !renewer_->status().ok(); }
 
  private:
+  // The renewer counts the TTL from the request, so after a slow grant it would give up at once.
+  void RenewIfDue(client::KeepAlive::Start& start) {
+    const Time now = client::Now();
+    if (now - start.sent_at < start.ttl_s * kSecond / 3) return;
+    const auto renewed =
+        client::Leases(context_.session.client()).KeepAliveOnce(id_, {.endpoint = start.endpoint});
+    if (!renewed.ok()) return;
+    start.sent_at = now;
+    start.ttl_s = renewed->ttl_s;
+  }
+
   Context& context_;
   Outcome failed_;
   std::int64_t id_ = 0;
@@ -133,6 +146,7 @@ class LockCommand final : public Command {
     }
     g_signal = 1;
     if (!command_.empty()) {
+      if (lease.lost()) return Error("session expired");
       return RunChild(command_, {"ETCD_LOCK_KEY=" + lock.key(),
                                  fmt::format("ETCD_LOCK_REV={}", lock.header().revision())});
     }

@@ -53,12 +53,24 @@ def renewals_stay_away_from_a_hung_endpoint(cluster, voter, proxy):
         cluster.signal("p1", signal.SIGCONT)
 
 
+def a_slow_grant_does_not_cost_the_lock(cluster, _voter, proxy):
+    proxy.ok("put connected 1")
+    cluster.signal("v1", signal.SIGSTOP)
+    with proxy.background("lock --ttl=3 slow") as holder:
+        time.sleep(3)
+        cluster.signal("v1", signal.SIGCONT)
+        holder.expect("slow/")
+        holder.process.terminate()
+        assert holder.process.wait(harness.WAIT_S) == 0, holder.stderr
+
+
 def main():
     results = harness.Results()
     with harness.coppice(1, 0, 1) as cluster:
         voter, proxy = (Tool(cluster.node(name).client) for name in ("v1", "p1"))
         results.each((keep_alive_survives_a_restart, commands_fail_when_the_outage_outlasts_the_lease,
-                      renewals_stay_away_from_a_hung_endpoint), cluster, voter, proxy)
+                      renewals_stay_away_from_a_hung_endpoint, a_slow_grant_does_not_cost_the_lock),
+                     cluster, voter, proxy)
     return results.close()
 
 
