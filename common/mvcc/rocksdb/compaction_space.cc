@@ -39,6 +39,11 @@ rocksdb::Status CompactionSpace::CompactFiles(rocksdb::DB& db, rocksdb::ColumnFa
   return status;
 }
 
+bool CompactionSpace::Compacting() const {
+  const std::lock_guard lock(mutex_);
+  return !jobs_.empty();
+}
+
 CompactionSpace::Output CompactionSpace::AddOutput(const std::string& path) {
   const std::lock_guard lock(mutex_);
   const auto job = jobs_.find(std::this_thread::get_id());

@@ -39,6 +39,8 @@ class CompactionSpace final : public rocksdb::EventListener {
   rocksdb::Status CompactFiles(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family,
                                const std::vector<std::string>& files, int level,
                                std::vector<std::string>* outputs = nullptr);
+  // Whether a compaction is running. It may stay true once the database is closing.
+  bool Compacting() const;
   // Whether, since the last call, a compaction lacked space; and whether erasures were flushed.
   bool TakeStarved() { return starved_.exchange(false); }
   bool TakeErased() { return erased_.exchange(false); }
@@ -67,7 +69,7 @@ class CompactionSpace final : public rocksdb::EventListener {
   const FreeSpace free_;
   std::atomic<bool> starved_{false};
   std::atomic<bool> erased_{true};  // perhaps before the store was opened
-  std::mutex mutex_;                // protects jobs_
+  mutable std::mutex mutex_;        // protects jobs_
   std::map<std::thread::id, Job> jobs_;
   std::mutex hook_mutex_;
   std::function<void()> before_flush_;

@@ -1,11 +1,14 @@
 // The engine on a small disk, whose free space is its capacity less the store's files.
 #include <gtest/gtest.h>
+#include <pthread.h>
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <filesystem>
 #include <set>
 #include <string>
+#include <string_view>
 #include <thread>
 
 #include "common/base/rng.h"
@@ -18,6 +21,12 @@ namespace {
 constexpr std::uint64_t kMebibyte = 1U << 20;
 constexpr auto kRows = KvEngine::Family::kRev;
 
+bool OnCompactionThread() {
+  std::array<char, 16> name{};
+  pthread_getname_np(pthread_self(), name.data(), name.size());
+  return std::string_view(name.data()).starts_with("rocksdb:low");
+}
+
 class FullDiskTest : public ::testing::Test {
  protected:
   FullDiskTest() { Reopen(); }
@@ -28,6 +37,7 @@ class FullDiskTest : public ::testing::Test {
     options.compression = Compression::kNone;
     options.keeps_reserve = keeps_reserve;
     options.free_space = [this]() -> std::uint64_t {
+      if (OnCompactionThread() && Used() > pause_above_) PauseCompaction();
       const std::uint64_t used = Used();
       if (used > full_above_) return 0;
       return std::max(capacity_.load(), used) - used;
@@ -42,6 +52,11 @@ class FullDiskTest : public ::testing::Test {
       if (!gone) bytes += size;
     }
     return bytes;
+  }
+  void PauseCompaction() {
+    pause_above_ = UINT64_MAX;
+    paused_ = true;
+    while (paused_) std::this_thread::yield();
   }
   void LeaveFree(std::uint64_t mib) { capacity_ = Used() + mib * kMebibyte; }
   void Put(int count, std::size_t bytes = 64U << 10) {
@@ -72,6 +87,9 @@ class FullDiskTest : public ::testing::Test {
   testing::RocksDbPlace place_;
   std::atomic<std::uint64_t> capacity_{1ULL << 40};
   std::atomic<std::uint64_t> full_above_{UINT64_MAX};  // another program takes the rest then
+  // The compaction that passes this size waits until the test clears paused_.
+  std::atomic<std::uint64_t> pause_above_{UINT64_MAX};
+  std::atomic<bool> paused_{false};
   std::unique_ptr<KvEngine> engine_;
   std::set<std::string> live_;
   int next_row_ = 1'000'000;
@@ -191,6 +209,22 @@ TEST_F(FullDiskTest, ErasedRowsMakeRoomForAFlush) {
   Put(128);
   capacity_ = used + 8 * kMebibyte;
   EXPECT_TRUE(engine_->Flush().ok());
+  EXPECT_EQ(RowsOf(*engine_), live_);
+}
+
+// The compaction will run out of space, and until then its files cannot be rewritten.
+TEST_F(FullDiskTest, ErasedRowsMakeRoomForAFlushIfTheDiskFillsDuringACompaction) {
+  AddTables(5);
+  const std::uint64_t used = Used();
+  EraseOneIn(2);
+  pause_above_ = used + kMebibyte;
+  ASSERT_TRUE(engine_->Flush().ok());
+  while (!paused_) std::this_thread::yield();
+  Put(128);
+  capacity_ = used + 8 * kMebibyte;
+  EXPECT_FALSE(engine_->TryFlush().ok());
+  paused_ = false;
+  EXPECT_EQ(engine_->Flush(), OkStatus());
   EXPECT_EQ(RowsOf(*engine_), live_);
 }
 

@@ -15,6 +15,7 @@ namespace {
 
 constexpr std::chrono::milliseconds kSpaceCheckInterval{500};
 constexpr std::chrono::milliseconds kStarvedCheckInterval{50};
+constexpr std::chrono::milliseconds kCompactionCheckInterval{5};
 constexpr std::chrono::seconds kStarvedFor{10};  // RocksDB retries every second
 constexpr std::chrono::seconds kReclaimRetry{2};
 // Below this, erased rows do not wait until RocksDB happens to compact them.
@@ -22,6 +23,7 @@ constexpr std::uint64_t kReclaimFreeBytes = 256U << 20;
 // Below this, a flush waits for them to be reclaimed, while there is still room to rewrite a file.
 constexpr std::uint64_t kReclaimFirstBytes = 64U << 20;
 constexpr double kReclaimShareMin = 0.25;
+constexpr int kPasses = 5;  // for a caller that needs the space, while files are in use
 
 }  // namespace
 
@@ -41,7 +43,6 @@ SpaceKeeper::~SpaceKeeper() {
 }
 
 Reclaimed SpaceKeeper::ReclaimNow() {
-  constexpr int kPasses = 5;
   const std::lock_guard lock(reclaiming_);
   for (int pass = 1;; ++pass) {
     Reclaimed result = ReclaimTables(env_.db, env_.rev, env_.space, 0, env_.stop_reclaiming);
@@ -98,18 +99,31 @@ void SpaceKeeper::ReclaimIfDue() {
 void SpaceKeeper::BeforeFlush() {
   std::uint64_t bytes = 0;
   env_.db.GetIntProperty(&env_.rev, rocksdb::DB::Properties::kCurSizeAllMemTables, &bytes);
-  if (bytes + kReclaimFirstBytes <= env_.space.FreeBytes()) return;
-  const std::lock_guard lock(reclaiming_);
-  const bool fits = env_.space.Fits(bytes, bytes);
-  if (env_.space.TakeErased() || !fits) Reclaim(fits ? kReclaimShareMin : 0);
+  for (int pass = 1; pass <= kPasses && WaitForCompactionsIfShort(bytes); ++pass) {
+    const std::lock_guard lock(reclaiming_);
+    const bool fits = env_.space.Fits(bytes, bytes);
+    if (!env_.space.TakeErased() && fits) return;
+    const Reclaimed result = Reclaim(fits ? kReclaimShareMin : 0);
+    if (!result.postponed || !result.status.ok() || env_.space.Fits(bytes, bytes)) return;
+    std::this_thread::sleep_for(kStarvedCheckInterval);
+  }
+}
+
+// A compaction's files cannot be reclaimed, and if it ends during the flush, both its input and its
+// output stay. The wait is short, because a compaction is abandoned when it runs out of space.
+bool SpaceKeeper::WaitForCompactionsIfShort(std::uint64_t flush_bytes) const {
+  while (!env_.stop_reclaiming && flush_bytes + kReclaimFirstBytes > env_.space.FreeBytes()) {
+    if (!env_.space.Compacting()) return true;
+    std::this_thread::sleep_for(kCompactionCheckInterval);
+  }
+  return false;
 }
 
 // A pass reads the whole store, so the pauses after it follow its duration.
-void SpaceKeeper::Reclaim(double share_min) {
-  if (env_.stop_reclaiming) return;
+Reclaimed SpaceKeeper::Reclaim(double share_min) {
+  if (env_.stop_reclaiming) return {};
   const Clock::time_point began = Clock::now();
-  const Reclaimed result =
-      ReclaimTables(env_.db, env_.rev, env_.space, share_min, env_.stop_reclaiming);
+  Reclaimed result = ReclaimTables(env_.db, env_.rev, env_.space, share_min, env_.stop_reclaiming);
   if (!result.status.ok() && !env_.stop_reclaiming) {
     COPPICE_LOG(kError, "cannot reclaim the store's unused space: {}", result.status.ToString());
   }
@@ -117,6 +131,7 @@ void SpaceKeeper::Reclaim(double share_min) {
   const bool complete = !result.postponed && result.needed_bytes == 0;
   rested_at_ = now + (now - began);
   retry_at_ = complete ? Clock::time_point::max() : now + 10 * (now - began) + kReclaimRetry;
+  return result;
 }
 
 }  // namespace coppice::mvcc

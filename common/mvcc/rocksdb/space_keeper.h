@@ -3,6 +3,7 @@
 #include <atomic>
 #include <chrono>
 #include <condition_variable>
+#include <cstdint>
 #include <mutex>
 #include <optional>
 
@@ -47,7 +48,9 @@ class SpaceKeeper {
   bool CheckStarved();
   void ReclaimIfDue();
   void BeforeFlush();
-  void Reclaim(double share_min);
+  // Returns whether the disk is still short of space, and no compaction is running.
+  bool WaitForCompactionsIfShort(std::uint64_t flush_bytes) const;
+  Reclaimed Reclaim(double share_min);
 
   const Environment env_;
   std::mutex reclaiming_;        // held during a pass; protects the next two
