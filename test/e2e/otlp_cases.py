@@ -14,6 +14,7 @@ import grpc
 from opentelemetry.proto.trace.v1 import trace_pb2
 
 import harness
+from cluster import etcd
 from harness import eventually
 from support.docs_pages import Page
 from support.otlp_collector import collecting
@@ -243,13 +244,14 @@ def main():
     results = harness.Results()
     whole_cluster(results)
     results.each((injected_delays_show_where_they_happen, a_timeout_is_an_error, exiting_sends_the_queued_spans))
-    programs = {"coppice": os.path.join(harness.BIN_DIR, "coppice-voter"), "etcd": os.environ.get("COPPICE_ETCD")}
+    programs = {"coppice": os.path.join(harness.BIN_DIR, "coppice-voter"),
+                "etcd": os.environ.get("COPPICE_ETCD") or etcd.build()}
     for name, program in programs.items():
         if program:
             results.case(f"{name}: the rate starts traces and the caller overrides it",
                          the_rate_starts_traces_and_the_caller_overrides_it, program)
         else:
-            results.skip("the comparison with etcd 3.7", "COPPICE_ETCD is not set")
+            results.skip("the comparison with etcd 3.7", "Go cannot build it, and COPPICE_ETCD is not set")
     return results.close()
 
 

@@ -2,7 +2,7 @@
 """Runs otlp_cases.py, which decodes exported traces with OpenTelemetry's own protobuf package.
 
 Debian has no such package, so the first run installs it from PyPI into build/otlp-venv. The suite is skipped if that
-fails. With COPPICE_ETCD set to the path of etcd 3.7, it also compares a span with etcd's.
+fails. It also compares a span with that of etcd 3.7, which it builds unless COPPICE_ETCD names one.
 """
 
 import os

@@ -21,8 +21,8 @@ EXPECTED_SKIPS = re.compile("|".join([
     # Debian 12 lacks these programs.
     r"^ctl_completion\.py: completion in pwsh:",
     r"^lint\.py: go vet .* needs a newer Go",
+    # The step `deployment` builds that etcd, and repeats the suite.
     r"^backup\.py: the same with etcd v",
-    r"^tracing_otlp\.py: .*COPPICE_ETCD is not set",
 ]))
 
 

@@ -204,7 +204,7 @@ def deployment(step: Step) -> None:
     """Kubernetes, HAProxy, memory limits, Prometheus and the status page"""
     compile_programs(step)
     build_etcd(step, "3.7", "etcdctl")
-    suites.run(step, suites.DEPLOYMENT)
+    suites.run(step, suites.DEPLOYMENT + suites.WITH_NEWEST_ETCD)
     suites.run(step, suites.AUTOSCALING)
     suites.run(step, suites.SATURATION)
 

@@ -36,6 +36,8 @@ DEPLOYMENT: list[list[str]] = [
     ["ctl_etcdctl.py"],
     ["benchmark_scripts.py"], ["scale_out_dilation.py", "long"], ["scale_out_hosts.py"],
 ]
+# CI skips their cases for etcd 3.7 unless it is already built, so `deployment` repeats them.
+WITH_NEWEST_ETCD = [["backup.py"]]
 CONTAINERS = [["containers.py"], ["packages.py"]]  # the step `containers`
 AUTOSCALING = [["autoscaling.py"]]  # it measures CPU, so that step runs it alone
 CONDA_FORGE = "conda_forge.py"  # it builds everything again, so it is a step of its own
