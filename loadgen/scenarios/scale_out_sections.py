@@ -40,6 +40,7 @@ def cores_section(report: Json | None) -> str:
         return ""
     return "\n\n" + text.paragraphs(
         "## Machines with many cores", f"{describe(report)} The command was `{report['command']}`. "
+        "On one machine, it runs with `TMPDIR=/dev/shm`, which keeps the stores in memory. "
         "[Measure scale-out](operating/scale-out.md#machines-with-many-cores) describes the rows.",
         *cores_page.section(report, all_threads=False), text.caveats(report))
 
