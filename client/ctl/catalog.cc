@@ -39,9 +39,9 @@ void AddConnectionFlags(FlagSet& flags, Options& options) {
   flags.Duration("dial-timeout", &options.dial_timeout, "time to connect (default 2s)");
   flags.Duration("command-timeout", &options.command_timeout, "time for a reply (default 5s)");
   flags.Duration("keepalive-time", &options.keepalive_time,
-                 "time between probes of a watch's server; 0s: none (default 10s)");
+                 "time between probes of a waiting call's server; 0s: none (default 10s)");
   flags.Duration("keepalive-timeout", &options.keepalive_timeout,
-                 "time for a probe's reply, before the watch reconnects (default 6s)");
+                 "time for a probe's reply, before the call reconnects (default 6s)");
   flags.Int("max-request-bytes", &options.request_bytes_max,
             "refuse to send a larger get, put, del or txn");
   flags.Int("max-recv-bytes", &options.reply_bytes_max, "fail on a larger response");

@@ -1,4 +1,5 @@
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <atomic>
@@ -6,11 +7,14 @@
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
+#include <functional>
 #include <memory>
+#include <stop_token>
 #include <thread>
 
 #include "client/ctl/child.h"
 #include "client/ctl/command.h"
+#include "client/ctl/server_probe.h"
 #include "client/lease.h"
 #include "client/renewer.h"
 
@@ -20,6 +24,8 @@ namespace {
 constexpr std::int64_t kElectionTtl = 60;  // as etcdctl
 constexpr Micros kForever = 365 * 24 * 3600 * kSecond;
 constexpr std::chrono::milliseconds kLook(50);
+constexpr const char* kLockExpired = "session expired";
+constexpr const char* kElectionExpired = "elect: session expired";
 
 // 0: a signal ends the process, which gives up its place. 1: it is waited for. 2: it has come.
 std::atomic<int> g_signal{0};
@@ -50,14 +56,15 @@ class KeptLease {
   }
   ~KeptLease() {
     if (!renewer_) return;
+    const bool was_lost = lost();
     renewer_.reset();
-    etcdserverpb::LeaseRevokeRequest request;
-    request.set_id(id_);
-    etcdserverpb::LeaseRevokeResponse reply;
-    context_.session.client().Call<etcdserverpb::LeaseRevokeResponse>(
-        Kind::kMutation, {}, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-          return stubs.lease->LeaseRevoke(&call, request, &out);
-        });
+    client::CallOptions options;
+    if (was_lost) options.timeout = kSecond;  // it is about to expire anyway
+    const Status revoked = client::Leases(context_.session.client()).Revoke(id_, options);
+    if (revoked.ok() || revoked.code() == StatusCode::kNotFound || was_lost) return;
+    fmt::print(stderr,
+               "Warning: cannot revoke lease {:016x}, so its key stays until it expires: {}\n", id_,
+               Explain(revoked));
   }
   KeptLease(const KeptLease&) = delete;
   KeptLease& operator=(const KeptLease&) = delete;
@@ -65,6 +72,7 @@ class KeptLease {
   const Outcome& failed() const { return failed_; }
   std::int64_t id() const { return id_; }
   bool lost() const { return !renewer_->status().ok(); }
+  std::stop_token ended() const { return renewer_->ended(); }
 
  private:
   // The renewer counts the TTL from the request, so after a slow grant it would give up at once.
@@ -84,17 +92,44 @@ class KeptLease {
   std::unique_ptr<client::Renewer> renewer_;  // null if the grant failed
 };
 
-// A call that lasts until it is this client's turn.
+// Makes a call without a deadline. It ends at `stop`, or names its endpoint in `silent` if that
+// stops answering.
 template <typename Reply, typename Fn>
-Outcome AwaitTurn(Context& context, Reply& reply, Fn&& call) {
+Outcome Await(Context& context, const std::stop_token& stop, std::string& silent, Reply& reply,
+              const Fn& send) {
   client::ClientOptions options = context.session.OptionsFor(context.session.endpoints());
   options.prefer = client::Prefer::kLeastBusy;
   options.unreached_passes_max = 0;
   options.timeout = options.attempt_timeout = kForever;
   client::Client client(options);
-  auto result = client.Call<Reply>(Kind::kRead, {}, std::forward<Fn>(call));
+  auto result = client.Call<Reply>(
+      Kind::kRead, {.stop = stop}, [&](const Stubs& stubs, grpc::ClientContext& call, Reply& out) {
+        const ServerProbe probe(context.options, {&stubs}, [&](const std::string& endpoint) {
+          silent = endpoint;
+          call.TryCancel();
+        });
+        return send(stubs, call, out);
+      });
+  if (result.ok()) silent.clear();
   reply = std::move(result.reply);
   return context.session.Report(result);
+}
+
+// Runs `contend` with a lease, and again with a new one each time it names a `silent` endpoint.
+// The old lease must not be reused: if that endpoint resumes, it deletes the canceled call's key.
+using Contend = std::function<Outcome(Context&, const KeptLease&, std::string& silent)>;
+Outcome WithLease(Context& context, std::int64_t ttl, const Contend& contend) {
+  std::signal(SIGINT, OnSignal);
+  std::signal(SIGTERM, OnSignal);
+  return ReconnectWhenSilent(context.session, [&](const auto& order, std::string& silent) {
+    Options options = context.options;
+    options.endpoints = fmt::format("{}", fmt::join(order.endpoints, ","));
+    if (order.endpoints.size() == 1) options.keepalive_time = 0;  // there is nowhere else to wait
+    Session session(options);
+    Context attempt{options, session, context.printer};
+    const KeptLease lease(attempt, ttl);
+    return lease.failed() ? lease.failed() : contend(attempt, lease, silent);
+  });
 }
 
 Outcome ShowKey(Context& context, const std::string& key, const char* if_gone) {
@@ -130,31 +165,34 @@ class LockCommand final : public Command {
       return BadArgs("lock takes a lock name argument and an optional command to execute");
     }
     command_.insert(command_.begin(), arguments.begin() + 1, arguments.end());
-    std::signal(SIGINT, OnSignal);
-    std::signal(SIGTERM, OnSignal);
-    const KeptLease lease(context, ttl_);
-    if (lease.failed()) return lease.failed();
-    v3lockpb::LockRequest request;
-    request.set_name(arguments[0]);
-    request.set_lease(lease.id());
-    v3lockpb::LockResponse lock;
-    if (Outcome failed =
-            AwaitTurn(context, lock, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-              return stubs.lock->Lock(&call, request, &out);
-            })) {
-      return failed;
-    }
-    g_signal = 1;
-    if (!command_.empty()) {
-      if (lease.lost()) return Error("session expired");
-      return RunChild(command_, {"ETCD_LOCK_KEY=" + lock.key(),
-                                 fmt::format("ETCD_LOCK_REV={}", lock.header().revision())});
-    }
-    if (Outcome failed = ShowKey(context, lock.key(), "lock lost on init")) return failed;
-    return Hold(lease, "session expired");
+    return WithLease(context, ttl_, std::bind_front(&LockCommand::Lock, this, arguments[0]));
   }
 
  private:
+  Outcome Lock(const std::string& name, Context& context, const KeptLease& lease,
+               std::string& silent) const {
+    v3lockpb::LockRequest request;
+    request.set_name(name);
+    request.set_lease(lease.id());
+    v3lockpb::LockResponse lock;
+    Outcome failed = Await(context, lease.ended(), silent, lock,
+                           [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+                             return stubs.lock->Lock(&call, request, &out);
+                           });
+    if (lease.lost()) return Error(kLockExpired);
+    if (failed) return failed;
+    g_signal = 1;
+    if (!command_.empty()) {
+      const std::stop_callback warn(lease.ended(), [] {
+        fmt::print(stderr, "Warning: session expired; the command continues without the lock\n");
+      });
+      return RunChild(command_, {"ETCD_LOCK_KEY=" + lock.key(),
+                                 fmt::format("ETCD_LOCK_REV={}", lock.header().revision())});
+    }
+    if (Outcome gone = ShowKey(context, lock.key(), "lock lost on init")) return gone;
+    return Hold(lease, kLockExpired);
+  }
+
   std::int64_t ttl_ = 10;
   std::vector<std::string> command_;
 };
@@ -176,28 +214,28 @@ class ElectCommand final : public Command {
       return BadArgs("--listen only observes, so it takes no proposal");
     if (listens_) return Observe(context, arguments[0]);
     if (arguments.size() == 1) return BadArgs("no proposal argument but -l not set");
-    std::signal(SIGINT, OnSignal);
-    std::signal(SIGTERM, OnSignal);
-    const KeptLease lease(context, kElectionTtl);
-    if (lease.failed()) return lease.failed();
-    v3electionpb::CampaignRequest request;
-    request.set_name(arguments[0]);
-    request.set_lease(lease.id());
-    request.set_value(arguments[1]);
-    v3electionpb::CampaignResponse elected;
-    if (Outcome failed = AwaitTurn(context, elected,
-                                   [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-                                     return stubs.election->Campaign(&call, request, &out);
-                                   })) {
-      return failed;
-    }
-    g_signal = 1;
-    const std::string& key = elected.leader().key();
-    if (Outcome failed = ShowKey(context, key, "elect: session expired")) return failed;
-    return Hold(lease, "elect: session expired");
+    return WithLease(context, kElectionTtl, std::bind_front(Campaign, arguments[0], arguments[1]));
   }
 
  private:
+  static Outcome Campaign(const std::string& election, const std::string& proposal,
+                          Context& context, const KeptLease& lease, std::string& silent) {
+    v3electionpb::CampaignRequest request;
+    request.set_name(election);
+    request.set_lease(lease.id());
+    request.set_value(proposal);
+    v3electionpb::CampaignResponse elected;
+    Outcome failed = Await(context, lease.ended(), silent, elected,
+                           [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+                             return stubs.election->Campaign(&call, request, &out);
+                           });
+    if (lease.lost()) return Error(kElectionExpired);
+    if (failed) return failed;
+    g_signal = 1;
+    if (Outcome gone = ShowKey(context, elected.leader().key(), kElectionExpired)) return gone;
+    return Hold(lease, kElectionExpired);
+  }
+
   // A refused Observe ends without an error, so ask Leader, which needs the same permission.
   static grpc::Status WhyObserveEnded(Context& context,
                                       const v3electionpb::LeaderRequest& request) {
@@ -220,20 +258,22 @@ class ElectCommand final : public Command {
     v3electionpb::LeaderRequest request;
     request.set_name(election);
     v3electionpb::LeaderResponse last;
-    return AwaitTurn(context, last,
-                     [&](const Stubs& stubs, grpc::ClientContext& call, auto& leader) {
-                       const auto stream = stubs.election->Observe(&call, request);
-                       while (stream->Read(&leader)) {
-                         etcdserverpb::RangeResponse shown;
-                         *shown.mutable_header() = leader.header();
-                         *shown.add_kvs() = leader.kv();
-                         shown.set_count(1);
-                         context.printer.Get(shown);
-                         std::fflush(stdout);
-                       }
-                       grpc::Status ended = stream->Finish();
-                       return ended.ok() ? WhyObserveEnded(context, request) : ended;
-                     });
+    const auto print = [&](const Stubs& stubs, grpc::ClientContext& call, auto& leader) {
+      const auto stream = stubs.election->Observe(&call, request);
+      while (stream->Read(&leader)) {
+        etcdserverpb::RangeResponse shown;
+        *shown.mutable_header() = leader.header();
+        *shown.add_kvs() = leader.kv();
+        shown.set_count(1);
+        context.printer.Get(shown);
+        std::fflush(stdout);
+      }
+      grpc::Status ended = stream->Finish();
+      return ended.ok() ? WhyObserveEnded(context, request) : ended;
+    };
+    return ReconnectWhenSilent(context.session, [&](const auto& /*order*/, std::string& silent) {
+      return Await(context, {}, silent, last, print);
+    });
   }
 
   bool listens_ = false;
