@@ -43,8 +43,9 @@ if(PROJECT_IS_TOP_LEVEL)
   find_program(CCACHE ccache)
   # ccache rewrites paths in only one of the two stages, and the profile then fits no function.
   if(CCACHE AND NOT COPPICE_PROFILE)
+    # Checkouts share their objects. Without depend mode, a miss would preprocess the source twice.
     set(CMAKE_CXX_COMPILER_LAUNCHER
-      ${CMAKE_COMMAND} -E env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1
+      ${CMAKE_COMMAND} -E env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 CCACHE_DEPEND=1
       CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})
   endif()
   # A unity source takes g++ up to 1.7 GiB, so Ninja must not start more compilers than fit.

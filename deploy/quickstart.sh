@@ -43,7 +43,7 @@ title "Packages and build"
 . "$here/toolchain.sh"
 logged "configuring" cmake --preset release
 note "building (some minutes the first time)"
-NINJA_STATUS='[%f/%t, %e s] ' CCACHE_DEPEND=1 cmake --build build --parallel "$(nproc)" \
+NINJA_STATUS='[%f/%t, %e s] ' cmake --build build --parallel "$(nproc)" \
   --target coppice-voter coppice-learner coppice-proxy coppicectl coppice-loadgen
 
 title "A cluster on loopback: 5 voters, 5 learners, 2 proxies"

@@ -12,7 +12,7 @@ esac
 
 deploy/setup.sh --scale-out
 cmake --preset release >/dev/null
-CCACHE_DEPEND=1 cmake --build build --parallel "$(nproc)" \
+cmake --build build --parallel "$(nproc)" \
   --target coppice-voter coppice-learner coppice-proxy coppice-loadgen
 
 exec build/bin/coppice-loadgen run read-scale-out --only linearizable --no-latency "$@"

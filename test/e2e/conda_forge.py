@@ -35,7 +35,7 @@ def inside(root, path):
 
 def as_user(root, *commands, network=False):
     # ccache hashes the locale, which Python would change for the builds that it starts.
-    return root.run("export CCACHE_DIR=/cache/ccache CCACHE_COMPILERCHECK=content CCACHE_DEPEND=1",
+    return root.run("export CCACHE_DIR=/cache/ccache CCACHE_COMPILERCHECK=content",
                     "export CONDA_PKGS_DIRS=/cache/pkgs PYTHONCOERCECLOCALE=0", f"cd {CHECKOUT}", *commands,
                     user=USER, network=network, timeout_s=BUILD_LIMIT_S)
 

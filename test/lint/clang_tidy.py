@@ -4,8 +4,9 @@
     test/lint/clang_tidy.py [--build build] [--jobs N] [FILE...]
 
 A file that was clean is not looked at again until it, a header of ours that it includes (through
-others too), its compile command or .clang-tidy changes: what was clean is kept by content hash
-under BUILD/clang-tidy/. Tests, fuzz targets and benchmarks get only the bugprone checks.
+others too), its compile command, a schema or .clang-tidy changes: what was clean is kept by content
+hash in ${XDG_CACHE_HOME:-~/.cache}/coppice/clang-tidy, for all checkouts.
+Tests, fuzz targets and benchmarks get only the bugprone checks.
 The files that test/lint/lint_exempt.txt lists are left out.
 Exit 1 if any file has a finding.
 
@@ -49,12 +50,12 @@ def cleaned_command(command):
     return shlex.join(kept)
 
 
-def sources_of(path):
-    """Of a source that CMake made to have several compiled together, those; else itself."""
-    if not re.search(r"/Unity/unity_\d+_cxx\.cxx$", path):
+def sources_of(path, root):
+    """Returns the parts of a unity source (cmake/UnitySources.cmake), or else the source itself."""
+    if not re.search(r"/unity/[^/]+\.cxx$", path):
         return [path]
     with open(path, encoding="utf-8") as f:
-        return re.findall(r'^#include "(.*)"$', f.read(), re.M)
+        return [os.path.join(root, part) for part in re.findall(r'^#include "(.*)"$', f.read(), re.M)]
 
 
 def load_commands(build, folder, root):
@@ -65,7 +66,7 @@ def load_commands(build, folder, root):
     entries = {}
     for entry in listed:
         command = cleaned_command(entry["command"])
-        for source in sources_of(entry["file"]):
+        for source in sources_of(entry["file"], root):
             path = os.path.relpath(os.path.realpath(source), root)
             entries.setdefault(path, dict(entry, file=source,
                                           command=command.replace(entry["file"], source)))
@@ -77,7 +78,7 @@ def load_commands(build, folder, root):
 def digest(tree, path, command, config):
     state = hashlib.sha256()
     ours = sorted(h for h in tree.closure(path) if tree.resolve(h))
-    for piece in [command, config] + [tree.text(p) for p in [path] + ours]:
+    for piece in [command.replace(tree.root, "."), config] + [tree.text(p) for p in [path] + ours]:
         state.update(piece.encode())
         state.update(b"\0")
     return state.hexdigest()
@@ -219,7 +220,8 @@ def header_users(tree, wanted, exempt, commands):
 
 def check(args, tree, tool):
     folder = os.path.join(os.path.abspath(args.build), "clang-tidy")
-    clean = os.path.join(folder, "clean")
+    clean = os.path.join(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "coppice", "clang-tidy")
+    os.makedirs(folder, exist_ok=True)
     os.makedirs(clean, exist_ok=True)
     commands = load_commands(args.build, folder, tree.root)
     config = tree.text(".clang-tidy")
@@ -229,7 +231,8 @@ def check(args, tree, tool):
         wanted += header_users(tree, wanted, exempt, commands)
     # clang-tidy 14 cannot exclude files, so the filter names all the others.
     tool = [tool, "--line-filter=" + json.dumps([{"name": "/" + f} for f in tree.cpp() if f not in exempt])]
-    rules = "\n".join([config, TEST_CHECKS, *sorted(exempt.intersection(tree.cpp()))])
+    schemas = [path.read_text(encoding="utf-8") for path in sorted(Path(tree.root, "proto").rglob("*.proto"))]
+    rules = "\n".join([config, TEST_CHECKS, *sorted(exempt.intersection(tree.cpp())), *schemas])
     stamps = {}
     for path in wanted:
         if path in commands:

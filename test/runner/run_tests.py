@@ -163,7 +163,6 @@ def main() -> int:
         print(f"testing {record.commit or 'an unknown commit'}")
         args.options = dataclasses.replace(args.options, record=record)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # unwinding stops the running commands
-    os.environ.setdefault("CCACHE_DEPEND", "1")  # otherwise a cache miss preprocesses each source twice
     begun = time.monotonic()
     done = run_steps(args.steps, args.options, CI_LIMIT_S if args.mode == "ci" else float("inf"))
     print(f"took {(time.monotonic() - begun) / 60:.1f} minutes")
