@@ -70,7 +70,7 @@ jobs:
         run: |
           apt-get install -y --no-install-recommends default-jdk-headless maven
           micromamba create --yes --prefix /opt/clients --override-channels --channel conda-forge go-nocgo rust nodejs
-          ln -s /opt/clients/bin/{go,cargo,rustc,node,npm} /usr/local/bin/
+          for tool in go cargo rustc node npm; do ln -s "/opt/clients/bin/$tool" /usr/local/bin/; done
       - name: Let the suites create cgroups
         if: github.event_name == 'schedule'
         # A cgroup that has processes cannot pass controllers to its children.
