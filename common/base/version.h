@@ -7,7 +7,7 @@
 namespace coppice {
 
 // Our own release.
-constexpr std::string_view kVersion = "0.15.0";
+constexpr std::string_view kVersion = "0.16.0";
 // The etcd whose behaviour this is. Clients switch features by it: kube-apiserver its progress
 // requests.
 constexpr std::string_view kEtcdVersion = "3.7.0";
@@ -28,7 +28,7 @@ constexpr MinorVersion kRejoinVersion = 6;         // a voter asks for its membe
 constexpr MinorVersion kAttachVersion = 7;         // entries that copy an etcd
 constexpr MinorVersion kHealthVersion = 9;         // voters report their health to the leader
 constexpr MinorVersion kCheapDeletesVersion = 15;  // a smaller memory reserve for deletes
-constexpr MinorVersion kOwnVersion = 15;
+constexpr MinorVersion kOwnVersion = 16;
 
 // Returns "0.N", or "unknown".
 std::string VersionName(MinorVersion version);

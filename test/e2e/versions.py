@@ -11,17 +11,17 @@ IN_PROGRESS = "etcdserver: cluster has a downgrade job in progress"
 
 
 def every_node_reports(cluster):
-    eventually(lambda: [node["version"] for node in overview(cluster, "l1")["nodes"]] == ["0.15"] * 5, 60)
-    eventually(lambda: overview(cluster, "l1")["cluster_version"] == "0.15", 60)
+    eventually(lambda: [node["version"] for node in overview(cluster, "l1")["nodes"]] == ["0.16"] * 5, 60)
+    eventually(lambda: overview(cluster, "l1")["cluster_version"] == "0.16", 60)
 
 
 def earlier_releases_from_the_second_on_are_targets(cluster):
     for version in ("", "2", "0.x", "0.2.0.0"):
         assert downgrade(cluster, "VALIDATE", version) == "etcdserver: wrong downgrade target version format"
-    for version in ("0.1", "0.15", "3.6"):
+    for version in ("0.1", "0.16", "3.6"):
         assert downgrade(cluster, "ENABLE", version) == "etcdserver: invalid downgrade target version"
     for version in ("0.2.0", "0.3", "0.3.0", "0.4", "0.7"):
-        assert downgrade(cluster, "VALIDATE", version) == "0.15"
+        assert downgrade(cluster, "VALIDATE", version) == "0.16"
 
 
 def a_downgrade_holds_back_new_features(cluster):
@@ -34,7 +34,7 @@ def a_downgrade_holds_back_new_features(cluster):
     eventually(lambda: post(cluster, "status").get("downgradeInfo") == {"enabled": True, "targetVersion": "0.2.0"}, 60)
     assert "a downgrade to 0.2 is in progress" in add_unix_member(cluster).stderr
     ctl(cluster, "p1", "lease", "revoke", grant(cluster, "p1", 600))
-    assert downgrade(cluster, "CANCEL") == "0.15"
+    assert downgrade(cluster, "CANCEL") == "0.16"
 
 
 def a_used_feature_rules_out_a_downgrade(cluster):
@@ -53,15 +53,15 @@ def a_member_that_never_started_holds_back_read_leases(cluster):
 
 def a_downgrade_holds_back_read_leases(cluster):
     """The features of 0.3 stay available, and having used one does not rule out this downgrade."""
-    eventually(lambda: downgrade(cluster, "VALIDATE", "0.3") == "0.15", 60)
+    eventually(lambda: downgrade(cluster, "VALIDATE", "0.3") == "0.16", 60)
     eventually(lambda: downgrade(cluster, "ENABLE", "0.3") in ("0.3", IN_PROGRESS), 60)
     for words in (["add", "config/"], ["duration", "3s"]):
         eventually(lambda: "a downgrade to 0.3 is in progress" in try_read_lease(cluster, "p1", *words).stderr, 60)
     assert read_lease_list(cluster, "p1") == NO_READ_LEASES
     eventually(lambda: try_ctl(cluster, "p1", "role", "add", "reader").returncode == 0
                or "reader" in try_ctl(cluster, "p1", "role", "list").stdout, 60)
-    eventually(lambda: downgrade(cluster, "CANCEL") == "0.15", 60)
-    eventually(lambda: downgrade(cluster, "VALIDATE", "0.3") == "0.15", 60)
+    eventually(lambda: downgrade(cluster, "CANCEL") == "0.16", 60)
+    eventually(lambda: downgrade(cluster, "VALIDATE", "0.3") == "0.16", 60)
 
 
 def read_leases_rule_out_a_downgrade_for_good(cluster):
@@ -78,7 +78,7 @@ def read_leases_rule_out_a_downgrade_for_good(cluster):
     for version in ("0.2", "0.3"):
         eventually(lambda: "has used a feature of version 0.4" in downgrade(cluster, "VALIDATE", version), 60)
     eventually(lambda: overview(cluster, "l1")["storage_version"] == "0.4", 60)
-    eventually(lambda: downgrade(cluster, "VALIDATE", "0.4") == "0.15", 60)
+    eventually(lambda: downgrade(cluster, "VALIDATE", "0.4") == "0.16", 60)
 
 
 def main():

@@ -21,7 +21,7 @@ from support.load import forwarded
 from support.releases import (add_unix_member, ctl, downgrade, grant, leased_read, make_leader, overview, post,
                               read_lease, try_ctl, try_read_lease)
 
-CURRENT = "0.15"
+CURRENT = "0.16"
 ORDER = ["v1", "v2", "v3", "l1", "p1", "p2"]
 
 
