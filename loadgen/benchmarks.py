@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures Coppice beside etcd, and regenerates the benchmarks page. It needs an idle machine for two hours.
 
-Without options it replaces docs/benchmarks.md, its plots, the README's table and results/benchmarks. So do --resume,
+Without options it replaces docs/benchmarks.md, its plot, the README's figures and results/benchmarks. So do --resume,
 --redo, --update and --redraw. With any option that changes what is measured, it writes them to --out or a new temporary
 folder. It saves after each row, goes on after a failure, and then exits with status 1.
 

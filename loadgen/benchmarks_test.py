@@ -1,16 +1,18 @@
 """Checks the benchmarks' statistics and their presentation on made-up samples."""
 
+import dataclasses
 import unittest
 
 from measure import clients, rounds, stats, tables
 from scenarios import pages
+from scenarios.setups import Plan
 
 STEADY, NOISY = [10, 11, 12, 13, 20], [10, 11, 12, 13, 21]
 
 
-def run_of(ours, theirs, value="cpu_us"):
+def run_of(ours, theirs, value="cpu_us", row="read"):
     found = [{"coppice": {value: a}, "peer": {value: b}} for a, b in zip(ours, theirs)]
-    return {"rows": {"read": {"rounds": found, "failures": []}}, "plan": {"scale": 1}, "peer": "etcd 3.7.1"}
+    return {"rows": {row: {"rounds": found, "failures": []}}, "plan": dataclasses.asdict(Plan()), "peer": "etcd 3.7.1"}
 
 
 def compare(control):
@@ -56,7 +58,7 @@ class Pages(unittest.TestCase):
     def test_a_noisy_control_is_marked_in_both_kinds_of_table(self):
         run = run_of([52, 37], [4.59, 286])
         self.assertEqual(pages.ratio(run, "read", "cpu_us"), "inconclusive")
-        self.assertEqual(pages.both(run, "read", "cpu_us")[1], "145 (4.59 to 286), inconclusive")
+        self.assertEqual(pages.both(run, "read", "cpu_us")[1], "145, inconclusive")
 
     def test_our_own_noise_does_not_excuse_a_loss(self):
         self.assertEqual(pages.ratio(run_of(NOISY, [6] * 5), "read", "cpu_us"), "**2.0**")
@@ -64,9 +66,22 @@ class Pages(unittest.TestCase):
 
     def test_the_readme_marks_a_loss_and_a_noisy_control(self):
         for control, cell in (([24] * 5, "0.50x"), ([6] * 5, "**2.0x**"), (NOISY, "inconclusive")):
-            run = run_of(STEADY, control)
-            run["rows"]["read-spread"] = run["rows"]["read"]
-            self.assertIn(f"read | {cell} | etcd 3.7.1 |", pages.summary(run))
+            self.assertIn(f" | {cell} | ", pages.summary(run_of(STEADY, control, row="read-spread")))
+
+    def test_the_readme_names_the_commit_of_an_updated_row(self):
+        run = run_of(STEADY, STEADY, "seconds", "outage")
+        run["rows"]["outage"]["provenance"] = {"commit": "abc"}
+        self.assertIn("hangs, s (commit `abc`) | 12.0 |", pages.summary(run))
+
+    def test_any_row_that_etcd_wins_is_listed_as_a_loss(self):
+        lost, won = run_of(STEADY, [6] * 5), run_of(STEADY, [24] * 5)
+        self.assertIn("| Read of one key, CPU µs | 12.0 | 6.00 | **2.0x** |", pages.losses_table(lost))
+        self.assertIn('at "Read of one key".', pages.losses_sentence(lost))
+        self.assertNotIn("Read", pages.losses_table(won))
+        self.assertEqual(pages.losses_sentence(won), "")
+
+    def test_a_comparison_with_ourselves_is_no_loss_to_etcd(self):
+        self.assertEqual(pages.standalone_losses(run_of(STEADY, [6] * 5, row="read-loops")), [])
 
     def test_too_few_rounds_are_disclosed(self):
         self.assertIn("fewer than 5", pages.warnings(run_of([1] * 4, STEADY)))

@@ -25,12 +25,16 @@ def side(report: Json, one: Figure) -> str:
     return f"Baseline {report['args']['against']}" if one.cell.baseline else "Coppice"
 
 
+def servers(one: Figure) -> str:
+    return ", ".join(counted(count, role.replace("etcd", "member"))
+                     for role, count in one.cell.layout.processes.items())
+
+
 def layout(report: Json, one: Figure) -> str:
     cell = one.cell
-    servers = ", ".join(counted(count, role.replace("etcd", "member")) for role, count in cell.layout.processes.items())
     cores = "one core" if cell.one_core else "all cores" if report["args"]["hosts"] else counted(
         report["args"]["cores"], "emulated core" if cell.machines == "emulated" else "loop")
-    return f"{servers}; {cores}"
+    return f"{servers(one)}; {cores}"
 
 
 def thread_us(one: Figure, tier: str, cores: Callable[[dict[str, list[float]]], float]) -> list[float]:
@@ -94,13 +98,13 @@ def samples_table(report: Json) -> str:
                    busiest_thread(one), flushed(one)] for one in found_in(report)])
 
 
-def threads_table(report: Json, found: Sequence[Figure]) -> str:
+def threads_table(report: Json) -> str:
     def cost(one: Figure, tier: str, name: str) -> str:
         return number(statistics.median(thread_us(one, tier, lambda threads: sum(threads.get(name, ())))) or None)
 
-    servers = [(one, tier, threads) for one in found for tier in figures.TIERS
-               if (threads := one.median_result.get("threads", {}).get(tier))]
-    names = sorted({name for _, _, threads in servers for name, shares in threads.items()
+    busy = [(one, tier, threads) for one in found_in(report) for tier in figures.TIERS
+            if (threads := one.median_result.get("threads", {}).get(tier))]
+    names = sorted({name for _, _, threads in busy for name, shares in threads.items()
                     if sum(shares) >= SHOWN_SHARE_MIN * total(threads)}, key=lambda name: (name != "main", name))
     return ("CPU per request by thread, in µs, at the busiest server of each tier. `main` is a node's core loop, or a "
             "proxy's first loop. Threads of one name are added up; `pool` and those with the program's name are "
@@ -108,7 +112,7 @@ def threads_table(report: Json, found: Sequence[Figure]) -> str:
             + table(["Row", "System", "Server", *(f"`{name}`" for name in names), "All"],
                     [[*label(report, one), tier, *(cost(one, tier, name) for name in names),
                       number(statistics.median(thread_us(one, tier, total)))]
-                     for one, tier, _ in servers])) if servers else ""
+                     for one, tier, _ in busy])) if busy else ""
 
 
 def rounds_text(found: Sequence[Figure]) -> str:
@@ -119,8 +123,8 @@ def rounds_text(found: Sequence[Figure]) -> str:
             + "".join(f" The row `{name}` has {count} rounds." for name, count in more.items()))
 
 
-def section(report: Json, all_threads: bool) -> list[str]:
-    """Returns paragraphs. Without `all_threads`, only the row that measures CPU time is broken down by thread."""
+def section(report: Json) -> list[str]:
+    """Returns paragraphs."""
     if not (found := found_in(report)):
         return []
     args = report["args"]
@@ -139,5 +143,4 @@ def section(report: Json, all_threads: bool) -> list[str]:
                    "make the nodes flush smaller memtables more often.")
     return [method, results_table(report),
             "The p99 is that of the slowest kind of request, at the full rate. The last column is the least that any "
-            "node wrote to SST files during a sample.", samples_table(report),
-            threads_table(report, [one for one in found if all_threads or one.cell.cpu_only])]
+            "node wrote to SST files during a sample.", samples_table(report), threads_table(report)]

@@ -27,8 +27,10 @@ def line(axes: Any, found: list[figures.Figure], count: str, label: str) -> None
     axes.errorbar(counts, [one.rate.median for one in found], ranges(found), fmt="o-", color=COLOURS[front],
                   linewidth=2.5, elinewidth=1, label=label)
     for at, one in zip(counts, found):
-        axes.annotate(one.label, (at, one.rate.median), (0, 7), textcoords="offset points", ha="center",
-                      color=COLOURS[front], bbox={"facecolor": "white", "edgecolor": "none", "pad": 0.5})
+        above = count == "learners" or one is found[0]  # clear of the dashed line and the axis
+        axes.annotate(f"{one.label}\n{one.cores:.3g} cores", (at, one.rate.median), (-5, 5) if above else (5, -5),
+                      textcoords="offset points", ha="right" if above else "left", va="bottom" if above else "top",
+                      color=COLOURS[front])
 
 
 def curve(axes: Any, report: Json, part: str) -> None:
@@ -43,9 +45,8 @@ def curve(axes: Any, report: Json, part: str) -> None:
                   label=f"Gain at a real core's cost per read: {number(limits[-1] / limits[0], 2)}x")
     for etcd in figures.curve(report, "etcd"):
         axes.axhline(etcd.rate.median, color=COLOURS["etcd"], label=f"etcd on {number(etcd.cores)} cores: {etcd.label}")
-    axes.set_xticks(counts, [f"{at}\n{one.cores:.3g} cores" for at, one in zip(counts, found)])
-    axes.set(xlabel=f"{count.capitalize()}, and the cores of all voters, learners and proxies", xmargin=0.08,
-             ylabel=found[0].cell.row + ", emulated" * emulated, ylim=(0, 1.03 * axes.get_ylim()[1]))
+    axes.set(xticks=counts, xlabel=f"{count.capitalize()} (cores are those of all servers)", xmargin=0.14,
+             ylabel=found[0].cell.row + ", emulated" * emulated, ylim=(0, 1.06 * axes.get_ylim()[1]))
     axes.yaxis.set_major_formatter(ticker.StrMethodFormatter(THOUSANDS))
     axes.legend(loc="upper left", frameon=False)
 

@@ -54,16 +54,15 @@ def method(report: Json) -> str:
 
 def headline(report: Json) -> str:
     sentences = []
-    for part, counts in (("reads", "learners"), ("proxies", "proxies")):
-        if len(curve := figures.curve(report, part)) > 1:
-            first, last = curve[0], curve[-1]
-            sentences.append(f"From {first.cell.fields[counts]} to {last.cell.fields[counts]} {counts}, "
-                             f"{first.cell.row.lower()} go from {first.label} to {last.label} "
-                             f"({figures.ratio(last, first)}).")
-            if part == "reads" and first.cell.layout.proxies != last.cell.layout.proxies:
-                sentences.append(f"That takes {first.cell.layout.proxies} to {last.cell.layout.proxies} proxies.")
-            if part == "reads" and (gain := quotient(figures.limit(report, last), figures.limit(report, first))):
-                sentences.append(f"At a real core's fixed cost per read, the gain would be {number(gain, 2)}x.")
+    if len(curve := figures.curve(report)) > 1:
+        first, last = curve[0], curve[-1]
+        sentences.append(f"From {first.cell.layout.learners} to {last.cell.layout.learners} learners, "
+                         f"{first.cell.row.lower()} go from {first.label} to {last.label} "
+                         f"({figures.ratio(last, first)}).")
+        if first.cell.layout.proxies != last.cell.layout.proxies:
+            sentences.append(f"That takes {first.cell.layout.proxies} to {last.cell.layout.proxies} proxies.")
+        if gain := quotient(figures.limit(report, last), figures.limit(report, first)):
+            sentences.append(f"At a real core's cost per read, the gain would be {number(gain, 2)}x (dashed).")
     sentences += [f"On {etcd.cores:g} cores, etcd serves {etcd.label}." for etcd in figures.curve(report, "etcd")]
     return " ".join(sentences)
 
@@ -173,7 +172,7 @@ def page(report: Json, plotted: Sequence[str]) -> str:
                                       *images("reads", "latency", "haproxy")),
         "Adding proxies": paragraphs(curve_table(report, "proxies"), *images("proxies")),
         "Other workloads": paragraphs(workloads_table(report), *images("mixes", "lists", "watches")),
-        "Machines with many cores": paragraphs(*cores_page.section(report, all_threads=True)),
+        "Machines with many cores": paragraphs(*cores_page.section(report)),
         "Emulated and real cores": calibration_table(report),
         "Put latency": puts_table(report), "Details": details(report),
         "Hosts": hosts_table(report) if report["args"]["hosts"] else ""}

@@ -1,4 +1,4 @@
-"""Turns a run into the manual's page, the README's table, the plot, and a report with every figure."""
+"""Turns a run into the manual's page, the README's figures, the plots, and a report with every figure."""
 
 import json
 import re
@@ -10,7 +10,7 @@ from measure import results
 from measure.rounds import Json, Rounds, inconclusive, median, values
 from measure.stats import ROUNDS_MIN
 from measure.tables import number, quotient, spread, table
-from scale_out import benchmark
+from scale_out import benchmark, results_page
 
 from . import joining, scale_out_sections
 from .rows import ROWS, SCALE_OUT, SECTIONS
@@ -30,6 +30,23 @@ FIGURES = {"cpu_us": "Server CPU, µs", "voter_us": "- voters", "learner_us": "-
            "joiner_s": "Learner's CPU for the join, s", "restart_s": "Restart, to the first read, s",
            "restart_cpu_s": "Learner's CPU for the restart, s", "written": "Bytes written per byte put",
            "store_mib": "Largest store after a cycle, MiB"}
+TIERS = "5 voters, 5 learners, 2 proxies; 5 etcd members"
+TRIO = "3 voters, 1 learner, {}; 3 etcd members"
+# The README's table: the text, row, figure and layout of each line.
+HEADLINES = (("Linearizable reads/s of 10,000 keys, through proxies", "read-spread", "per_s", TIERS),
+             ("Server CPU per read in that load, µs", "read-spread", "cpu_us", "The same"),
+             ("Server CPU per read of one key, directly at learners, µs", "read-learners", "cpu_us", "The same"),
+             ("Puts/s, sustained with compaction", "put-sustained", "per_s", TRIO.format("1 proxy")),
+             ("Write outage when the leader hangs, s", "outage", "seconds", TRIO.format("2 proxies")))
+# What the README calls a row that etcd wins, if not by its label.
+TOPICS = {"watch-now": "opening a watch without a start revision", "handshake": "TLS handshakes",
+          "program-size": "program size", "compaction": "compaction"}
+# The known reason for a row's loss.
+CAUSES = {"watch-now": "It waits for a ReadIndex round, unlike etcd's.",
+          "far-reader": "It waits for the lease's distant holder.",
+          "attach-reads": "Each ReadIndex round asks etcd too.",
+          **dict.fromkeys(("attach-delay", "attach-lag"), "Events pass through both clusters."),
+          "attach-cutover": "Writes pause once, and none fails. etcd's figure is without a cutover."}
 
 
 def rounds_of(run: Json, name: str) -> Rounds:
@@ -59,24 +76,37 @@ def figure(run: Json, name: str, side: str, value: str) -> str:
     return spread(values(rounds_of(run, name), side, value))
 
 
+def middle(run: Json, name: str, side: str, value: str) -> str:
+    return number(median(values(rounds_of(run, name), side, value)))
+
+
+def is_worse(found: float | None, value: str) -> bool:
+    return found is not None and (found < 1 if value == "per_s" else found > 1)
+
+
 def bold_if_worse(text: str, found: float | None, value: str) -> str:
-    return f"**{text}**" if found is not None and (found < 1 if value == "per_s" else found > 1) else text
+    return f"**{text}**" if is_worse(found, value) else text
 
 
 def relative(run: Json, name: str, value: str, side: str = "coppice") -> float | None:
     return quotient(*(median(values(rounds_of(run, name), each, value)) for each in (side, "peer")))
 
 
-def ratio(run: Json, name: str, value: str) -> str:
-    found = relative(run, name, value)
-    text = number(found, 3 if found and 0.95 < found < 1.05 else 2)
+def ratio(run: Json, name: str, value: str, side: str = "coppice", unit: str = "") -> str:
+    found = relative(run, name, value, side)
+    text = number(found, 3 if found and 0.95 < found < 1.05 else 2) + unit * (found is not None)
     return bold_if_worse("inconclusive" if inconclusive(rounds_of(run, name), value) else text, found, value)
 
 
 def both(run: Json, name: str, value: str, side: str = "coppice") -> list[str]:
-    """Returns the cells of a side and of the peer, for a table without ratios."""
-    return [bold_if_worse(figure(run, name, side, value), relative(run, name, value, side), value),
-            figure(run, name, "peer", value) + (", inconclusive" if inconclusive(rounds_of(run, name), value) else "")]
+    """Returns the medians of a side and of the peer, for a table without ratios."""
+    return [bold_if_worse(middle(run, name, side, value), relative(run, name, value, side), value),
+            middle(run, name, "peer", value) + (", inconclusive" if inconclusive(rounds_of(run, name), value) else "")]
+
+
+def brief(run: Json, name: str, value: str, side: str = "coppice") -> list[str]:
+    """Like `compared`, without the ranges."""
+    return [middle(run, name, side, value), middle(run, name, "peer", value), ratio(run, name, value, side, "x")]
 
 
 def compared(run: Json, name: str, value: str) -> list[str]:
@@ -95,35 +125,54 @@ def scale_out_fields(run: Json) -> Json:
 def attach_section(run: Json) -> str:
     if left_out(run):
         return LEFT_OUT.format(**run)
-    rows = [[label(run, name), *both(run, name, ROWS[name].value),
-             figure(run, name, "proxied", ROWS[name].value) if "proxied" in ROWS[name].at_peer else ""]
-            for name in known(run, names_in("attach"))]
-    return filled("attach.md.in", {"attach": table(["Measurement", "Coppice", "etcd alone", "grpc-proxy"], rows),
-                                   "notes": notes(run, names_in("attach")),
-                                   "rates": ", ".join(figure(run, "attach-tenfold", side, "per_s")
-                                                      for side in ("coppice", "peer", "proxied"))})
+    lines = [(label(run, name), name, ROWS[name].value) for name in ("attach-reads", "attach-total", "attach-watchers")]
+    lines.insert(1, (f"Reads/s served, of {10 * run['plan']['low_rate']:,} offered", "attach-tenfold", "per_s"))
+    return filled("attach.md.in", {"attach": table(["Measurement", "Coppice", "etcd alone", "grpc-proxy"], [
+        [text, *both(run, name, value), middle(run, name, "proxied", value)] for text, name, value in lines])}).rstrip()
 
 
-def joining_section(run: Json) -> str:
-    shown = {"join": ("seconds", "source_s", "joiner_s", "restart_s", "restart_cpu_s"),
-             "disk-writes": ("written", "store_mib")}
-    names, labels = known(run, list(shown)), FIGURES | {"seconds": "Join, to the first read, s"}
-    if not names:
-        return ""
-    rows = [[labels[value], *compared(run, name, value)] for name in names for value in shown[name]]
-    sources = dict.fromkeys(results.describe(run["rows"].get(name, {}).get("provenance", run)) for name in names)
-    return filled("joining.md.in", {"table": table(["Measurement", "Coppice", "etcd", "Ratio"], rows),
-                                    "provenance": " ".join(sources), "cycles": joining.CYCLES}).rstrip()
+def standalone_losses(run: Json) -> list[str]:
+    """Returns the rows whose main figure etcd wins against a cluster that is not attached to it."""
+    return [name for name, row in ROWS.items() if name not in names_in("attach", "loops")  # loops has no etcd
+            and is_worse(relative(run, name, row.value), row.value)]
 
 
-def provenance(run: Json) -> str:
-    """Describes the run, and names the rows that --update measured with other programs."""
+def losses_table(run: Json) -> str:
+    def main(name: str, prefix: str = "") -> tuple[str, str, str, str]:
+        text, value = label(run, name), ROWS[name].value
+        if name in names_in("latency"):
+            text = f"Read p99, ms, at {text}"
+        elif value == "cpu_us" and not prefix:
+            text += ", CPU µs"
+        return prefix + text, name, value, "coppice"
+
+    attached = "In front of etcd: "
+    lines = [*map(main, standalone_losses(run)),
+             ("Write under a read lease, p50, ms", "far-reader", "write_ms", "leased"),
+             (f"{attached}Read at {run['plan']['low_rate']:,}/s, p50, ms", "attach-reads", "p50_ms", "coppice"),
+             *(main(name, attached) for name in names_in("attach"))]
+    return table(["Measurement", "Coppice", "etcd", "Ratio", "Why"],
+                 [[text, *brief(run, name, value, side), CAUSES.get(name, "")] for text, name, value, side in lines
+                  if is_worse(relative(run, name, value, side), value)])
+
+
+def losses_sentence(run: Json) -> str:
+    topics = [TOPICS.get(name, f'"{label(run, name)}"') for name in standalone_losses(run)]
+    listed = " and ".join(filter(None, (", ".join(topics[:-1]), *topics[-1:])))
+    return f"\netcd [does better](docs/benchmarks.md#where-it-loses) at {listed}." if topics else ""
+
+
+def updates(run: Json) -> str:
+    """Names the rows that --update measured with other programs."""
     updated: dict[str, list[str]] = {}
     for name, row in run["rows"].items():
         if own := row.get("provenance"):
-            updated.setdefault(f"Coppice {own['release']} at `{own['commit']}`", []).append(f"`{name}`")
-    return results.describe(run) + "".join(f" Measured separately, with {build}: {', '.join(names)}."
-                                           for build, names in updated.items())
+            updated.setdefault(results.describe(own), []).append(f"`{name}`")
+    return "".join(f" Measured separately: {', '.join(names)}. {source}" for source, names in updated.items())
+
+
+def provenance(run: Json) -> str:
+    return results.describe(run) + updates(run)
 
 
 def incomplete(run: Json, names: Sequence[str]) -> list[str]:
@@ -136,10 +185,6 @@ def round_counts(run: Json) -> list[int]:
     return sorted({len(row["rounds"]) for name, row in run["rows"].items() if not ROWS[name].exact} - {0}) or [0]
 
 
-def notes(run: Json, names: Sequence[str]) -> str:
-    return "".join(f"\n\n{ROWS[name].note}" for name in known(run, names) if ROWS[name].note)
-
-
 def warnings(run: Json) -> str:
     text = "\n**This is a smoke run at reduced sizes. Its figures mean nothing.**\n" if run["plan"]["scale"] < 1 else ""
     if missing := incomplete(run, [*known(run, list(ROWS)), SCALE_OUT]):
@@ -149,44 +194,50 @@ def warnings(run: Json) -> str:
     return text
 
 
-def summary(run: Json, cores: Json | None = None) -> str:
-    """Returns the README's table. `cores` is the saved run of that part."""
-    def against_peer(text: str, name: str, value: str) -> list[str]:
-        return [text, re.sub(r"[\d.,]+", r"\g<0>x", ratio(run, name, value)), run["peer"]]
+def summary(run: Json) -> str:
+    """Returns the README's table."""
+    def source(name: str) -> str:
+        own = run["rows"].get(name, {}).get("provenance")
+        return f" (commit `{own['commit']}`)" if own else ""
 
-    return table(["Measurement", "Coppice", "Relative to"], [
-        *scale_out_sections.cluster_rows(cores),
-        against_peer("Server CPU per linearizable read", "read-spread", "cpu_us"),
-        against_peer("Write outage when the leader hangs", "outage", ROWS["outage"].value)])
+    return table(["On real cores", "Coppice", run["peer"], "Ratio", "Layout"],
+                 [[text + source(name), *brief(run, name, value), layout] for text, name, value, layout in HEADLINES])
 
 
-def fields(run: Json) -> Json:
-    """Returns what the templates may name."""
-    counts, requests = round_counts(run), known(run, names_in("reads", "watches", "writes", "sustained", "tls"))
-    head = ["Coppice", "etcd", "Ratio"]
-    product = f"Coppice {run.get('release', '')}".strip()
+def tables(run: Json) -> Json:
+    head = ["Measurement", "Coppice", "etcd", "Ratio"]
     return {
-        "warnings": warnings(run), "provenance": provenance(run), "peer": run["peer"],
-        "seconds": f"{run['plan']['seconds']:g}", "round_trip": ROUND_TRIP_MS,
-        "rounds": " to ".join(map(str, sorted({counts[0], counts[-1]}))),
-        "loops": " against ".join(both(run, "read-loops", "cpu_us")).replace("*", ""), **scale_out_fields(run),
-        "attach": attach_section(run), "joining": joining_section(run), "product": product,
-        "requests": table(["Server CPU per request, µs", *head, "Floor"], [
-            [label(run, name), *compared(run, name, "cpu_us"),
-             figure(run, name, "floor", "cpu_us") if ROWS[name].beside else ""]
-            for name in requests]) + notes(run, requests),
-        "request_rates": table(["Requests per second", *head],
-                               [[label(run, name), *compared(run, name, "per_s")] for name in requests]),
-        "latency": table(["Reads/s", "Coppice p50", "etcd p50", "Coppice p99", "etcd p99"], [
-            [label(run, name), *both(run, name, "p50_ms"), *both(run, name, "p99_ms")]
-            for name in names_in("latency")]),
-        "operation": table(["Measurement", *head], [
-            [label(run, name), *compared(run, name, ROWS[name].value)]
-            for name in known(run, names_in("failover", "footprint", "large", "limits"))]),
+        "summary": summary(run), "losses": losses_table(run),
+        "requests": table(["Request", "Coppice, per s", "etcd, per s", "Ratio", "Coppice, CPU µs", "etcd, CPU µs",
+                           "Ratio"],
+                          [[label(run, name), *brief(run, name, "per_s"), *brief(run, name, "cpu_us")]
+                           for name in known(run, names_in("reads", "watches", "writes", "sustained", "tls"))]),
+        "latency": table(["Reads/s", "Coppice p50, ms", "etcd p50, ms", "Coppice p99, ms", "etcd p99, ms", "CPU ratio"],
+                         [[label(run, name), *both(run, name, "p50_ms"), *both(run, name, "p99_ms"),
+                           ratio(run, name, "cpu_us", unit="x")] for name in names_in("latency")]),
+        "operation": table(head, [[label(run, name), *brief(run, name, ROWS[name].value)]
+                                  for name in known(run, names_in("failover", "footprint", "large", "limits"))]),
+        "joining": table(head, [["Join, to the first read, s", *brief(run, "join", "seconds")],
+                                [FIGURES["restart_s"], *brief(run, "join", "restart_s")],
+                                *([FIGURES[value], *brief(run, "disk-writes", value)]
+                                  for value in ("written", "store_mib"))]),
         "read_leases": table(["Latency, ms", "Leased", "Linearizable", "etcd"], [
             [text, both(run, "far-reader", value, "leased")[0], *both(run, "far-reader", value)]
-            for text, value in (("Read, p50", "p50_ms"), ("Read, p99", "p99_ms"), ("Write, p50", "write_ms"))]),
-        "build": results.describe_build(run)}
+            for text, value in (("Read, p50", "p50_ms"), ("Read, p99", "p99_ms"), ("Write, p50", "write_ms"))])}
+
+
+def fields(run: Json, cores: Json | None) -> Json:
+    """Returns what the templates may name. `cores` is the saved run of that part."""
+    counts = round_counts(run)
+    light = [found for name in names_in("latency") if (found := relative(run, name, "cpu_us"))]
+    return {
+        "light_load": f"{number(min(light), 2)}x to {number(max(light), 2)}x" if light else "not measured",
+        **tables(run), **scale_out_fields(run), "attach": attach_section(run), "warnings": warnings(run),
+        "many_cores": scale_out_sections.cores_section(cores), "cluster_rate": scale_out_sections.cluster_rate(cores),
+        "provenance": provenance(run), "build": results.describe_build(run), "peer": run["peer"],
+        "cores": run["machine"]["cores"], "seconds": f"{run['plan']['seconds']:g}", "round_trip": ROUND_TRIP_MS,
+        "rounds": " to ".join(map(str, sorted({counts[0], counts[-1]}))), "cycles": joining.CYCLES,
+        "loops": f"{number(relative(run, 'read-loops', 'cpu_us'), 2)} times", "standalone_losses": losses_sentence(run)}
 
 
 def details_of(run: Json, name: str) -> str:
@@ -196,7 +247,7 @@ def details_of(run: Json, name: str) -> str:
              for value, text in FIGURES.items() if values(rounds, "coppice", value) + values(rounds, "peer", value)]
     head = [f"{len(rounds)} rounds", "Coppice", "One loop" if name == "read-loops" else run["peer"], "Ratio",
             *map(str.capitalize, beside)]
-    return "\n\n".join([f"## {name}: {label(run, name)}", table(head, lines),
+    return "\n\n".join([f"## {name}: {label(run, name)}", table(head, lines), *filter(None, [ROWS[name].note]),
                         *([REPEATED] if "discarded" in run["rows"][name] else []),
                         *(f"**Failed:** {failure}" for failure in run["rows"][name]["failures"])])
 
@@ -217,14 +268,16 @@ def publish(run: Json, root: Path) -> bool:
     """Writes the files below `root`, in the checkout's layout. Returns False if the plot could not be drawn."""
     results.write(root / RESULTS / "README.md", details(run))
     if not run["plan"]["against"]:  # the manual is about etcd
-        found, readme = fields(run), root / "README.md"
-        cores = json.loads((root / CORES_RUN).read_bytes()) if (root / CORES_RUN).exists() else None
-        found |= {"many_cores": scale_out_sections.cores_section(cores), "summary": summary(run, cores)}
+        cores, readme = None, root / "README.md"
+        if (saved := root / CORES_RUN).exists():
+            cores = scale_out_sections.without_baseline(json.loads(saved.read_bytes()))
+            results.write(saved.with_name("README.md"), results_page.page(cores, ()))
+        found = fields(run, cores)
         results.write(root / "docs" / "benchmarks.md", filled("benchmarks.md.in", found))
         if readme.exists():
             parts = (f"\n{filled(template, found)}\n" for template in README_TEMPLATES)
             results.write(readme, README_PART.sub(lambda _: next(parts), readme.read_text(encoding="utf-8")))
     if not has_scale_out(run):
         return True
-    benchmark.draw(run[SCALE_OUT], "proxies", root / "docs" / "scale-out-proxies.png")
+    benchmark.draw(run[SCALE_OUT], "proxies", root / RESULTS / scale_out_sections.PROXIES_PLOT)
     return benchmark.draw(run[SCALE_OUT], "reads", root / "docs" / "scale-out.png")

@@ -25,7 +25,7 @@ class Row:
     value: str = "cpu_us"  # the main figure of its samples
     exact: bool = False  # its value hardly varies, so it has one round
     at_peer: Mapping[str, Measure] = field(default_factory=dict)  # sides that are given the peer, "peer" included
-    note: str = ""  # printed below its table
+    note: str = ""  # printed below its table in the detailed report
 
 
 @dataclass(frozen=True)
@@ -146,7 +146,7 @@ SECTIONS = (
         Row("attach-load", "Direct put to etcd while Coppice attaches, p99, ms", only_etcd(1), ATTACHING.during,
             attach.GIGABYTE, value="p99_ms", at_peer={"peer": ATTACHING.without},
             note="For the direct put, one voter copies 1 GB from one etcd member that takes 200 puts/s. They share "
-                 "a disk. In that row and the cutover's, etcd alone is measured for as long as Coppice took."),
+                 "a disk. In this row and the cutover's, etcd alone is measured for as long as Coppice took."),
         Row("attach-cutover", "Longest put during a cutover with 10,000 leases, ms", only_etcd(3), CUTOVER.during,
             attach.LEASES, value="max_ms", at_peer={"peer": CUTOVER.without}))),
 )

@@ -1,63 +1,118 @@
 """Writes the scale-out sections of the manual, the README and the detailed report."""
 
-from measure.results import describe
+import statistics
+
+from measure.results import describe, describe_build
 from measure.rounds import Json
-from measure.tables import number
-from scale_out import cores_page
+from measure.tables import number, table
+from scale_out import cores_page, figures
 from scale_out import results_page as text
+from scale_out.figures import Figure
 from scale_out.plan import counted
+from scale_out.threads import total
 
 PLOT = "![Reads per second by number of learners]({}scale-out.png)"
-PROXIES_PLOT = "![Reads per second by number of proxies](scale-out-proxies.png)"
+PROXIES_PLOT = "scale-out-proxies.png"
+EMULATION = (
+    "**These rates are emulated.** One machine stands in for dozens: each server's clock and cores are slowed by the "
+    "same factor, and rates are counted in that slower time. That [leaves out](operating/scale-out.md#limits-of-the-"
+    "method) network delay and contention between cores. A request also costs more than on a real core, which lowers "
+    "the rates and can overstate the gains. etcd's clock cannot be slowed, so it is not compared here.")
 
 
-def cluster_rows(report: Json | None) -> list[list[str]]:
-    """Returns the README's row for a cluster of large machines, or none if the part cores has not compared it."""
-    sides = {one.cell.baseline: one for one in (cores_page.found_in(report) if report else ())
-             if one.cell.mix == "mix20" and one.cell.layout.front != "etcd"}
-    if not report or len(sides) < 2:
-        return []
-    ours, baseline = sides[False], sides[True]
-    sample = f"{report['args']['mix_keys']:,} keys, {counted(ours.rate.rounds, 'round')}"
-    return [[f"[{ours.cell.row}](docs/benchmarks.md#machines-with-many-cores) "
-             f"({cores_page.layout(report, ours)} each; {sample}; `{report['commit']}`)",
-             f"{number(ours.rate.median)}, or {cores_page.ratio(ours, baseline)}",
-             f"Coppice {report['args']['against']}, not etcd"]]
+def emulated(report: Json) -> bool:
+    return bool(report["args"]["machines"] == "emulated")
 
 
-def short_method(report: Json) -> str:
+def without_baseline(report: Json) -> Json:
+    """Hides the build that --against measured too, because the published pages describe only one."""
+    return report | {"args": report["args"] | {"against": None}}
+
+
+def rates_in(report: Json) -> list[Figure]:
+    """Returns Coppice's rates in a run of the part cores."""
+    return [one for one in cores_page.found_in(report) if one.cell.layout.front != "etcd" and not one.cell.cpu_only]
+
+
+def cores_conditions(report: Json) -> str:
     args = report["args"]
-    machines = ("Each server has one emulated core, which lowers the rates and can overstate the gain; the dashed "
-                "line is the gain [calculated](docs/benchmarks.md#read-scale-out) from a real core's cost per read."
-                if args["machines"] == "emulated" else text.machines_text(report))
-    return (f"Clients read {args['keys']:,} keys at random, as fast as they can, while learners and proxies are added "
-            f"to {args['voters']} voters.\n{machines}")
+    return (f"at most {args['keys']:,} keys" + ", stores in memory" * emulated(report) + ", no compaction"
+            + ", and a build without the packages' profile-guided optimization" * (not report.get("optimized")))
+
+
+def cluster_rate(report: Json | None) -> str:
+    """Returns the README's paragraph on a cluster of large machines, or nothing if that was not measured."""
+    one = next((one for one in rates_in(report) if one.cell.mix == "mix20"), None) if report else None
+    if not report or not one:
+        return ""
+    layout = one.cell.layout
+    cores = f"{report['args']['cores']} **emulated** cores each" if emulated(report) else "real cores"
+    return (f"\n\nOn {cores}, {layout.voters} voters and {layout.learners} learners serve "
+            f"[{one.label} requests/s](docs/benchmarks.md#machines-with-many-cores): linearizable reads with 20% "
+            f"writes.\nThat comes from samples of {number(one.median_result['seconds'], 2)} s at commit "
+            f"`{report['commit']}`, with {cores_conditions(report)}.")
+
+
+def busiest_server(one: Figure) -> str:
+    cores, tier = max((total(threads), tier) for tier, threads in one.median_result["threads"].items())
+    return f"{tier.capitalize()}, {number(cores, 2)} cores"
 
 
 def cores_section(report: Json | None) -> str:
-    """Returns the section that follows the curves, or nothing if the part cores has no saved run."""
-    if not report:
+    """Returns the section that follows the curves, or nothing if the part cores has no saved rates."""
+    if not report or not (found := rates_in(report)):
         return ""
+    single = {one.cell.mix: one.label for one in found if one.cell.one_core}
+    rows = [[one.cell.row, cores_page.servers(one), one.label,
+             number(statistics.median(sample["p99_ms"] for sample in one.samples), 2), busiest_server(one),
+             single.get(one.cell.mix, "")] for one in found if not one.cell.one_core]
+    seconds = sorted(one.median_result["seconds"] for one in found)
+    cores = counted(report["args"]["cores"], "emulated core") if emulated(report) else "all cores of its machine"
     return "\n\n" + text.paragraphs(
-        "## Machines with many cores", f"{describe(report)} The command was `{report['command']}`. "
-        "On one machine, it runs with `TMPDIR=/dev/shm`, which keeps the stores in memory. "
-        "[Measure scale-out](operating/scale-out.md#machines-with-many-cores) describes the rows.",
-        *cores_page.section(report, all_threads=False), text.caveats(report))
+        "### Machines with many cores",
+        f"Each server has {cores}. {cores_page.rounds_text(found)} Samples last {number(seconds[0], 2)} to "
+        f"{number(seconds[-1], 2)} s, with {cores_conditions(report)}.",
+        table(["Measurement", "Layout", "Rate", "p99, ms", "Busiest server", "Rate with one core"], rows),
+        "The mixed loads go directly to the learners, and were not measured without them. The other writes go to the "
+        "leader. A gain can exceed the number of cores, because a busier server works in larger batches. "
+        "`results/benchmarks/cores` has the command, and the CPU of each tier and thread.",
+        describe(report), text.caveats(report))
+
+
+def gains_table(report: Json) -> str:
+    """Compares the smallest and the largest layout of each workload."""
+    groups = [*(figures.curve(report, part) for part in ("reads", "haproxy", "proxies")),
+              *([one for one in row if one.cell.part == row[0].cell.part] for row in figures.rows(report).values())]
+    return table(["Workload", "From", "Rate", "To", "Rate", "Gain", "Rounds"], [
+        [first.cell.row, first.cell.layout.name, first.label, last.cell.layout.name, last.label,
+         figures.ratio(last, first), last.rate.rounds]
+        for first, last in ((group[0], group[-1]) for group in groups if len(group) > 1)])
 
 
 def fields(report: Json | None) -> dict[str, str]:
     if not report:
-        return dict.fromkeys(("scale_out", "scale_out_summary", "scale_out_details"), "Not measured.")
-    proxies, calibration = text.curve_table(report, "proxies"), text.calibration_table(report)
+        return dict.fromkeys(("scale_out", "scale_out_machines", "scale_out_summary", "scale_out_details"),
+                             "Not measured.")
+    args = report["args"]
+    load = (f"Clients read {args['keys']:,} keys at random, as fast as they can, while learners and proxies are added "
+            f"to {args['voters']} voters.")
+    machines = "Each server has one emulated core." if emulated(report) else text.machines_text(report)
+    notice = ("**These rates are [emulated](docs/benchmarks.md#how-it-scales):** one machine plays every server, each "
+              "with one slowed core and clock, and without network delay." if emulated(report) else machines)
+    proxies = text.curve_table(report, "proxies")
     return {
+        "scale_out_machines": "Emulated machines, without etcd" if emulated(report) else "Real cores",
         "scale_out": text.paragraphs(
-            describe(report), text.method(report),
-            "[Measure scale-out](operating/scale-out.md) explains the method and its limits, and how to compare with "
-            "etcd, whose clock cannot be slowed.",
-            text.headline(report), PLOT.format(""), text.curve_table(report, "reads", "haproxy", "etcd"),
-            proxies and PROXIES_PLOT, proxies, text.workloads_table(report),
-            calibration and "Emulated machines share the real one's caches, so a request costs them more. The dashed "
-            "lines start at the first measured point, and show the gain at the real costs in the last two rows.",
-            calibration, text.caveats(report)),
-        "scale_out_summary": text.paragraphs(PLOT.format("docs/"), short_method(report)),
-        "scale_out_details": text.paragraphs(describe(report), text.details(report), text.caveats(report))}
+            EMULATION * emulated(report), "[Measure scale-out](operating/scale-out.md) on your own machines before you "
+            "rely on a gain.", "### Read scale-out", f"{load} {machines}", PLOT.format(""), text.headline(report),
+            "Every learner applies every write, so the gain shrinks as the share of writes grows. Samples last "
+            f"{args['seconds']:g} s, and the machine's speed varies between rows, so compare rates only within a row.",
+            gains_table(report), describe(report), text.caveats(report)),
+        "scale_out_summary": text.paragraphs(
+            PLOT.format("docs/"), f"{notice}\n{load}\n{text.headline(report)} {describe_build(report)}."),
+        "scale_out_details": text.paragraphs(
+            describe(report), text.method(report), text.curve_table(report, "reads", "haproxy", "etcd"),
+            proxies and f"![{text.PLOTS['proxies']}]({PROXIES_PLOT})", proxies, text.workloads_table(report),
+            text.calibration_table(report) and "Emulated machines share the real one's caches, so a request costs them "
+            "more. The plots' dashed lines start at the first measured point, and show the gain at the real costs in "
+            "the last two rows.", text.calibration_table(report), text.details(report), text.caveats(report))}

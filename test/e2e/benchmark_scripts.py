@@ -3,7 +3,6 @@
 
 import json
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -14,7 +13,8 @@ import harness
 
 ROOT = Path(harness.ROOT)
 LOADGEN = ROOT / "loadgen"
-GENERATED = ("README.md", "docs/benchmarks.md", "results/benchmarks/run.json")
+GENERATED = ("README.md", "docs/benchmarks.md", "results/benchmarks/run.json", "results/benchmarks/README.md",
+             "results/benchmarks/cores/README.md")
 
 
 def run(script, *arguments, status=0, **variables):
@@ -33,10 +33,9 @@ def a_quick_run_fills_every_table(out):
     shutil.copytree(ROOT / "results/benchmarks/cores", out / "results/benchmarks/cores")
     run("benchmarks.py", "--quick", "--out", out)
     for name in ("docs/benchmarks.md", "README.md"):
-        # That section is from the copied run, and has dashes for threads that a server lacks.
-        text = re.sub(r"(?s)## Machines with many cores.*?\n## ", "", (out / name).read_text())
+        text = (out / name).read_text()
         assert "| - |" not in text and "failed" not in text, text
-    assert (out / "README.md").read_text().count("(5 voters, 5 learners; 16 emulated cores each; ") == 1
+    assert (out / "README.md").read_text().count("On 16 **emulated** cores each, 5 voters and 5 learners") == 1
     page = (out / "docs/benchmarks.md").read_text()
     assert "| grpc-proxy |" in page.partition("## In front of etcd")[2]
     assert (out / "docs/scale-out.png").read_bytes().startswith(b"\x89PNG")
@@ -61,8 +60,8 @@ def updated_rows_name_their_own_commit(out):
     run("benchmarks.py", "--update", "joining", "--out", out)
     after, page = saved(out), (out / "docs/benchmarks.md").read_text()
     assert after["commit"] == "0000000" and after["rows"]["read"] == before["rows"]["read"]
-    older, _, section = page.partition("## Joining and disk writes")
-    assert "Commit `0000000`" in older and f"Commit `{after['rows']['join']['provenance']['commit']}`" in section
+    older, _, newer = page.partition("Measured separately: `join`, `disk-writes`. ")
+    assert "Commit `0000000`" in older and newer.startswith(f"Commit `{after['rows']['join']['provenance']['commit']}`")
     assert all(sample["written"] > 1 for sample in after["rows"]["disk-writes"]["rounds"][0].values())
     run("benchmarks.py", "--redraw", "--out", out)
     assert (out / "docs/benchmarks.md").read_text() == page

@@ -132,8 +132,9 @@ def only_a_flush_counts_as_flushed():
 def the_manual_shows_many_cores_once_they_are_measured():
     run = json.loads(Path(harness.ROOT, pages.RESULTS, "run.json").read_bytes())
     args = parsed(2, "--only=put-rate,put-cpu", "--against=0.1")
-    result = {"seconds": 1, "cpu": [], "flushed_mib": [9, 6], "threads": {"leader": {"main": [0.4], "io": [0.3, 0.3]}}}
-    samples = [{**cell.fields, "rate": rate, "p99_ms": 5, "problems": [], "result": result}
+    result = {"seconds": 1, "cpu": [], "flushed_mib": [9, 6], "busy": {}, "machine_idle": 0.5,
+              "threads": {"leader": {"main": [0.4], "io": [0.3, 0.3]}}}
+    samples = [{**cell.fields, "rate": rate, "p99_ms": 5, "cores": 1, "factor": 9, "problems": [], "result": result}
                for cell, rate in zip(plan.cells(args), (800, 200, 400, 160, 100_000, 50_000))]
     with tempfile.TemporaryDirectory() as folder, mock.patch.object(benchmark, "draw"):
         def page():
@@ -143,8 +144,11 @@ def the_manual_shows_many_cores_once_they_are_measured():
         assert "## Machines with many cores" not in page()
         saved = Path(folder, pages.CORES_RUN)
         saved.parent.mkdir()
-        saved.write_text(json.dumps(run["scale-out"] | {"args": vars(args), "samples": samples}))
-        text = page()
+        report = run["scale-out"] | {"args": vars(args), "samples": samples}
+        saved.write_text(json.dumps(report))
+        assert "| Puts/s | 5 voters | 800 | 5.0 | Leader, 1.0 cores | 200 |" in page()
+        assert "Baseline" not in page() + saved.with_name("README.md").read_text(), "only one build is published"
+    text = results_page.page(report, ())
     for cells in ("| 800 | 400 | 2.00x |", "| Gain over one core | 4.00x | 2.50x |", "| 4.00 | 8.00 | 0.500x |",
                   "| leader's `main`, 40% | 6.0 |", "| Baseline 0.1 | leader | 8.00 | 12.0 | 20.0 |"):
         assert cells in text, cells
