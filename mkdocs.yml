@@ -31,6 +31,9 @@ nav:
       - operating/load-balancers.md
       - operating/zones.md
       - operating/sizing.md
+      - operating/memory.md
+      - operating/disk.md
+      - operating/threads.md
       - operating/scale-out.md
       - operating/security.md
       - operating/peer-changes.md
