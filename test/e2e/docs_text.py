@@ -20,6 +20,16 @@ NOT_A_MESSAGE = re.compile(
     r"|kubectl \w+$"
     r"|server \w+ [\d.:]+$"  # HAProxy configuration
     r"|[\w.]+\(|\w+ - \w+$")  # expressions
+# A number such as 0.15 can be a ratio, a quantity or another project's version, so only the words around it make it a release.
+NUMBER = r"v?0\.(\d+)(?:\.\d+)?"
+NO_UNIT = r"(?!\.?\d|[x%]|\s+(?:[mµ]?s|seconds|cores?|CPUs?|[kKMG]i?B|times|of)\b)"
+NODE = r"(?:release|chart|node|voter|learner|prox(?:y|ies)|leader|relay|server)s?"
+RELEASE = re.compile(
+    rf"\b(?:releases?|versions?|Coppice|before|since|until|(?:older|newer|earlier|later)\s+than|runs?|running|in"
+    rf"|(?:{NODE}|those)\s+(?:of|after|from)|(?:upgrad\w+|downgrad\w+|back|rollback)\s+(?:from|to))\s+{NUMBER}{NO_UNIT}"
+    rf"|(?<![\w.]){NUMBER}(?:'s\b|\s+(?:or|and)\s+(?:later|earlier|newer|older)\b|\s+{NODE}\b)", re.I)
+MAY_NAME_RELEASES = ("CHANGELOG.md", "docs/operating/upgrades.md", "docs/internals/")
+WITH_GENERATED_FIGURES = ("README.md", "docs/benchmarks.md")
 
 
 @functools.cache
@@ -47,7 +57,8 @@ def product_strings():
 
 
 def source_readmes():
-    return [Page(f"{directory}/README.md") for directory in SOURCE if (ROOT / directory / "README.md").exists()]
+    return [Page(str(path.relative_to(ROOT))) for directory in SOURCE
+            for path in sorted((ROOT / directory).rglob("README.md"))]
 
 
 def broken_links(page):
@@ -84,6 +95,23 @@ def unknown_names(page):
         yield from (f"no {name} in the sources" for name in names if name not in source_words())
 
 
+@functools.cache
+def own_release():
+    """The N of this release, 0.N."""
+    return int(re.search(r'kVersion = "0\.(\d+)', (ROOT / "common/base/version.h").read_text(encoding="utf-8"))[1])
+
+
+def earlier_releases(page):
+    if page.name.startswith(MAY_NAME_RELEASES):
+        return
+    text = page.text
+    if page.name in WITH_GENERATED_FIGURES:  # They say which build was measured.
+        text = re.sub(r"(?im)^(?!\|).*\bmeasured\b.*$", "", text)
+    for match in RELEASE.finditer(text):
+        if 0 < int(match[1] or match[2]) < own_release():
+            yield f"\"{' '.join(match[0].split())}\" belongs in upgrades.md or the changelog"
+
+
 def bad_structure(page):
     if not re.search(r"^# ", page.prose, re.M):
         yield "no title"
@@ -115,8 +143,19 @@ def planted_mistakes_are_found():
     for check, text in [(broken_links, "[a](absent.md)"), (broken_links, "[a](README.md#absent)"),
                         (unknown_messages, "`ready to serve ... breakfast`"), (unknown_paths, "`common/absent.h`"),
                         (unknown_paths, "`absent_test.cc`"), (unknown_names, "`--absent-flag=1`"),
-                        (unknown_names, "`node::AbsentClass`")]:
+                        (unknown_names, "`node::AbsentClass`"), (earlier_releases, "A release before\n0.15 waits."),
+                        (earlier_releases, "## Release 0.14"), (earlier_releases, "It needs 0.11 or later."),
+                        (earlier_releases, "A 0.2 learner"), (earlier_releases, "Coppice 0.14.0+fc24dae was measured."),
+                        (earlier_releases, "a node older than 0.9.")]:
         assert list(check(Page("planted.md", text))), f"{check.__name__} accepts {text[:40]}"
+
+
+def other_numbers_are_no_releases():
+    check_pages(earlier_releases, [
+        Page("planted.md", "| Read | 0.15 | A ratio of 0.14, above 0.7, in 0.5 s, before 0.25 ms, with jetcd 0.8."),
+        Page("planted.md", f"Coppice 0.{own_release()}.0 is release 0.{own_release()}."),
+        Page("docs/benchmarks.md", "Coppice 0.15.0, commit `a948bf4`, measured on 2027-01-02."),
+        Page("docs/operating/upgrades.md", "Releases before 0.15 need more memory.")])
 
 
 def main():
@@ -128,6 +167,8 @@ def main():
     results.case("quoted messages are in the code", check_pages, unknown_messages, pages)
     results.case("flags, metrics and classes are in the code", check_pages, unknown_names, pages)
     results.case("pages have titles and are indexed", check_pages, bad_structure, pages)
+    results.case("earlier releases are named only where upgrades are", check_pages, earlier_releases, pages)
+    results.case("ratios and the measured build do not count as releases", other_numbers_are_no_releases)
     results.case("sources name existing pages", sources_name_existing_pages)
     results.case("planted mistakes are found", planted_mistakes_are_found)
     return results.close()
