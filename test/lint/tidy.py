@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What a compiler cannot see: the include graph of docs/internals/architecture.md, purity, sizes, registration.
+"""What a compiler cannot see: the include graph of common/README.md, purity, sizes, registration.
 
     deploy/tidy.py [--root DIR]
 
@@ -98,7 +98,7 @@ MACHINE_PATH = re.compile(r"(?<![\w.$}/~-])/(" + "|".join(
 
 
 def part_of(path):
-    """The part of docs/internals/architecture.md that a source file or header belongs to; None: no part."""
+    """The part of common/README.md that a source file or header belongs to; None: no part."""
     pieces = path.split("/")
     if path.startswith("client/ctl/"):
         return "ctl"
