@@ -105,8 +105,8 @@ def earlier_releases(page):
     if page.name.startswith(MAY_NAME_RELEASES):
         return
     text = page.text
-    if page.name in WITH_GENERATED_FIGURES:  # They say which build was measured.
-        text = re.sub(r"(?im)^(?!\|).*\bmeasured\b.*$", "", text)
+    if page.name in WITH_GENERATED_FIGURES:  # A paragraph of theirs may say which build was measured.
+        text = "\n\n".join(part for part in text.split("\n\n") if part.startswith("|") or "measured" not in part)
     for match in RELEASE.finditer(text):
         if 0 < int(match[1] or match[2]) < own_release():
             yield f"\"{' '.join(match[0].split())}\" belongs in upgrades.md or the changelog"
