@@ -20,7 +20,7 @@ NOT_A_MESSAGE = re.compile(
     r"|kubectl \w+$"
     r"|server \w+ [\d.:]+$"  # HAProxy configuration
     r"|[\w.]+\(|\w+ - \w+$")  # expressions
-# A number such as 0.15 can be a ratio, a quantity or another project's version, so only the words around it make it a release.
+# A number such as 0.15 can be a ratio, a quantity or another project's version. Only its context makes it a release.
 NUMBER = r"v?0\.(\d+)(?:\.\d+)?"
 NO_UNIT = r"(?!\.?\d|[x%]|\s+(?:[mµ]?s|seconds|cores?|CPUs?|[kKMG]i?B|times|of)\b)"
 NODE = r"(?:release|chart|node|voter|learner|prox(?:y|ies)|leader|relay|server)s?"
@@ -30,6 +30,7 @@ RELEASE = re.compile(
     rf"|(?<![\w.]){NUMBER}(?:'s\b|\s+(?:or|and)\s+(?:later|earlier|newer|older)\b|\s+{NODE}\b)", re.I)
 MAY_NAME_RELEASES = ("CHANGELOG.md", "docs/operating/upgrades.md", "docs/internals/")
 WITH_GENERATED_FIGURES = ("README.md", "docs/benchmarks.md")
+NAMES_MEASURED_BUILD = re.compile(r"(?!\|).*(\bmeasured\b|Coppice \S+ and etcd \d)", re.S | re.I)  # not a table
 
 
 @functools.cache
@@ -106,7 +107,7 @@ def earlier_releases(page):
         return
     text = page.text
     if page.name in WITH_GENERATED_FIGURES:  # A paragraph of theirs may say which build was measured.
-        text = "\n\n".join(part for part in text.split("\n\n") if part.startswith("|") or "measured" not in part)
+        text = "\n\n".join(part for part in text.split("\n\n") if not NAMES_MEASURED_BUILD.match(part))
     for match in RELEASE.finditer(text):
         if 0 < int(match[1] or match[2]) < own_release():
             yield f"\"{' '.join(match[0].split())}\" belongs in upgrades.md or the changelog"
@@ -155,6 +156,7 @@ def other_numbers_are_no_releases():
         Page("planted.md", "| Read | 0.15 | A ratio of 0.14, above 0.7, in 0.5 s, before 0.25 ms, with jetcd 0.8."),
         Page("planted.md", f"Coppice 0.{own_release()}.0 is release 0.{own_release()}."),
         Page("docs/benchmarks.md", "Coppice 0.15.0, commit `a948bf4`, measured on 2027-01-02."),
+        Page("docs/benchmarks.md", "Coppice 0.15.0 and etcd 3.7.1 run in turn."),
         Page("docs/operating/upgrades.md", "Releases before 0.15 need more memory.")])
 
 
