@@ -46,7 +46,7 @@ if(PROJECT_IS_TOP_LEVEL)
     # Checkouts share their objects. Without depend mode, a miss would preprocess the source twice.
     set(CMAKE_CXX_COMPILER_LAUNCHER
       ${CMAKE_COMMAND} -E env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 CCACHE_DEPEND=1
-      CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})
+      CCACHE_SLOPPINESS=pch_defines,time_macros CCACHE_PCH_EXTSUM=1 ${CCACHE})
   endif()
   # A unity source takes g++ up to 1.7 GiB, so Ninja must not start more compilers than fit.
   cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
@@ -136,6 +136,10 @@ if(COPPICE_PCH)
       <condition_variable> <list> <thread> <unordered_set> <absl/container/flat_hash_map.h>
       <absl/status/statusor.h> <absl/functional/any_invocable.h> <fmt/format.h>)
   file(CONFIGURE OUTPUT "${CMAKE_BINARY_DIR}/pch.cc" CONTENT "")
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+    # CMake would also pass the header's source, by an absolute path that ccache 4.7 does not rewrite.
+    set(CMAKE_CXX_COMPILE_OPTIONS_USE_PCH -Xclang -include-pch -Xclang <PCH_FILE>)
+  endif()
   set(pch_targets coppice_pch)
   if(COPPICE_BUILD_TESTS)
     list(APPEND pch_targets coppice_pch_test)
@@ -143,6 +147,11 @@ if(COPPICE_PCH)
   foreach(pch IN LISTS pch_targets)
     add_library(${pch} STATIC "${CMAKE_BINARY_DIR}/pch.cc")
     target_link_libraries(${pch} PRIVATE coppice_flags absl::statusor absl::any_invocable fmt::fmt)
+    # clang++ writes the checkout's path into a precompiled header, so ccache hashes this file in its place.
+    # It still hashes the headers themselves, which clang++ lists among each source's dependencies.
+    if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+      file(CONFIGURE OUTPUT "${CMAKE_BINARY_DIR}/CMakeFiles/${pch}.dir/cmake_pch.hxx.pch.sum" CONTENT "${pch}\n")
+    endif()
   endforeach()
   target_precompile_headers(coppice_pch PRIVATE ${pch_headers})
   if(COPPICE_BUILD_TESTS)

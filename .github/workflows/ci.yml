@@ -46,6 +46,8 @@ jobs:
       image: debian:12
       # Suites that create namespaces, mounts or cgroups are skipped without privileges.
       options: --init --privileged
+    env:
+      CCACHE_MAXSIZE: 2G  # or the saved cache would grow with each commit
     steps:
       - name: Install git
         run: |
@@ -56,6 +58,15 @@ jobs:
         with:
           fetch-depth: 0  # the upgrade tests build earlier releases
           persist-credentials: false
+      # A cache cannot be overwritten, so each commit saves its own, and starts from the newest.
+      # The nightly jobs find the one that the commit's push has saved.
+      - uses: actions/cache@cdf6c1fa76f9f475f3d7449005a359c84ca0f306  # v5.0.3
+        with:
+          path: |
+            ~/.cache/ccache
+            ~/.cache/coppice/clang-tidy
+          key: build-ci-${{ github.sha }}
+          restore-keys: build-ci-
       - if: github.event_name != 'schedule'
         run: .ci/run
       - if: github.event_name == 'schedule'
