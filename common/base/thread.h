@@ -6,7 +6,7 @@
 #include <thread>
 
 // A running server may be refused a new thread at any time, because it shares its limit with the
-// other processes of its user or cgroup (docs/internals/architecture.md, "Thread limits").
+// other processes of its user or cgroup (common/io/README.md, "Thread limits").
 namespace coppice {
 
 // Returns a thread that is not joinable if the system refuses to start one.

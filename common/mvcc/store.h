@@ -229,7 +229,7 @@ struct StoreOptions {
 
 // The multi-version state machine: etcd's model (one revision per write transaction) over a
 // engine, with the index in memory, and the latest values as far as their budget goes
-// (docs/internals/architecture.md, ADRs on state layout and on values beyond memory).
+// (common/mvcc/README.md, ADRs on state layout and on values beyond memory).
 //
 // Store itself applies entries and serves reads. snapshots() replaces its whole state, and upkeep()
 // flushes it and frees disk space and memory.

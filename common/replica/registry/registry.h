@@ -47,7 +47,7 @@ struct RegistryChanges {
 using RegistryChangesPtr = std::shared_ptr<const RegistryChanges>;
 
 // Registry lists the nodes of the cluster: voters, learners and proxies, the same on every node
-// (docs/internals/architecture.md, "Registry"). Kept under "registry/" in the store's meta, outside
+// (common/replica/README.md, "Registry"). Kept under "registry/" in the store's meta, outside
 // revisions and HashKV; renewals are not in it (registry_keeper.h).
 //
 // Rules, the same on each node because they see the entries alone:
