@@ -1,5 +1,6 @@
 coppice_library(voter
   SOURCES
+    apply_backlog.cc
     departure.cc
     leader_link.cc
     peer_metrics.cc
@@ -66,6 +67,7 @@ coppice_library(voter
 
 coppice_test(voter_test
   SOURCES
+    apply_backlog_test.cc
     proposals_test.cc
     raft_driver_sync_test.cc
     raft_driver_test.cc

@@ -17,8 +17,8 @@ namespace {
 
 constexpr Micros kSpaceRetry = 500 * kMillisecond;
 constexpr Micros kCommitStall = 6 * kSecond;  // writes time out after 7 s by default
-constexpr int kSlowFraction = 10;  // of the election timeout: a shorter sync or pause is ignored
-constexpr Micros kSlowSyncWarningInterval = 10 * kSecond;
+constexpr int kSlowFraction = 10;             // of the election timeout: a shorter pause is ignored
+constexpr Micros kSlowWarningInterval = 10 * kSecond;
 constexpr std::size_t kQueuedMax = 1U << 16;
 constexpr std::size_t kReservedProposalsMax = 1024;
 constexpr std::size_t kQueuedBytesMax = 64U << 20;
@@ -61,7 +61,7 @@ RaftDriver::RaftDriver(io::Turns& turns, process::Host& host, RaftSender& sender
       core_(std::move(core)),
       wal_(std::move(wal)),
       syncer_(host.MakeWorker(turns.loop(), "sync", process::Host::Urgency::kAllWait)),
-      sync_times_(options.election_timeout / kSlowFraction),
+      sync_times_(raft::DelayStep(options.election_timeout)),
       syncs_(options.syncs),
       dropper_(host.MakeWorker(turns.loop(), "old log", process::Host::Urgency::kOneWaits)) {
   status_ = core_->status();
@@ -207,15 +207,31 @@ void RaftDriver::Send(std::vector<raft::Outbound>& messages) {
 void RaftDriver::TellHealth(Time now) {
   raft::OwnHealth own{{condition_, sync_times_.RecentMax(now)}, sync_times_.Age(now)};
   own.saves_vote = own.sync_age > 0 && write_ && (write_->hard_state || out_.hard_state);
+  own.health.apply_max = backlog_.RecentMax(now);
+  own.health.backlog_full = backlog_.bytes() > backlog_bytes_max_;
+  if (own.health.backlog_full) own.health.applied_bytes = backlog_.applied_bytes();
+  own.apply_wait = backlog_.LastingWait(now);
   if (std::exchange(health_told_, own) == own) return;
   // Before the messages and timers that it affects, but behind a snapshot, which must come first.
   const bool snapshot = !inputs_.empty() && std::holds_alternative<raft::SnapshotSaved>(inputs_[0]);
   inputs_.insert(inputs_.begin() + (snapshot ? 1 : 0), own);
-  if (own.sync_age < options_.election_timeout || now < warn_at_) return;
-  warn_at_ = now + kSlowSyncWarningInterval;
-  COPPICE_LOG(kWarn,
-              "a Raft log sync exceeded the election timeout: the disk is slow. A leader hands "
-              "over if the other voters' disks are faster");
+  if (now >= warn_at_) WarnIfSlow(now);
+}
+
+void RaftDriver::WarnIfSlow(Time now) {
+  if (health_told_.sync_age >= options_.election_timeout) {
+    COPPICE_LOG(kWarn,
+                "a Raft log sync exceeded the election timeout: the disk is slow. A leader hands "
+                "over if the other voters' disks are faster");
+  } else if (health_told_.apply_wait > 0 && condition_ < raft::Condition::kStuck) {
+    COPPICE_LOG(kWarn,
+                "committed entries wait {} ms to be applied: check this voter's CPU and disk. A "
+                "leader hands over if another voter is faster",
+                health_told_.apply_wait / kMillisecond);
+  } else {
+    return;
+  }
+  warn_at_ = now + kSlowWarningInterval;
 }
 
 void RaftDriver::EndProcess(const coppice::Status& status) {
@@ -353,6 +369,8 @@ void RaftDriver::SnapshotTaken(const raft::SnapshotSaved& snapshot) {
 }
 
 void RaftDriver::TakeCommitted(Output& output) {
+  if (out_.apply.empty()) return;
+  backlog_.Committed(clock_.Now(), out_.apply);
   MoveTo(out_.apply, output.committed);
 }
 

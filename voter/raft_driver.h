@@ -16,6 +16,7 @@
 #include "common/process/host.h"
 #include "common/raft/core.h"
 #include "common/wal/wal.h"
+#include "voter/apply_backlog.h"
 #include "voter/sync_times.h"
 
 namespace coppice::voter {
@@ -34,7 +35,7 @@ class RaftSender {
 //
 // The sync runs on a worker thread, one at a time. The next write, and the messages that need it,
 // gather until it has ended. What needs no disk goes on: the leader's messages, confirmed reads,
-// and entries that are committed and durable. The core is told when syncs are slow.
+// and entries that are committed and durable. The core is told when syncs or apply are slow.
 //
 // A disk without space stops it until there is some; status() then tells of no leader.
 // Thread: the core loop's.
@@ -70,8 +71,13 @@ class RaftDriver {
   [[nodiscard]] bool Propose(raft::Proposal proposal);
   // A leader in a bad condition hands over to a voter in a better one, if there is any.
   void SetCondition(raft::Condition condition) { condition_ = condition; }
+  // Beyond so many bytes of committed entries that are not applied, the leader pauses its appends.
+  void SetBacklogMax(std::uint64_t bytes) { backlog_bytes_max_ = bytes; }
   // The state store has taken every entry up to `index`.
-  void Applied(Index index) { applied_ = index; }
+  void Applied(Index index) {
+    applied_ = index;
+    backlog_.Applied(clock_.Now(), index);
+  }
   // Entries up to `index` are not needed here any more: their files go, but for `bytes_kept` of the
   // log. Some of them, when no write is under way.
   void DropLog(Index index, std::uint64_t bytes_kept) {
@@ -126,6 +132,7 @@ class RaftDriver {
   void SyncLog(Time now);
   void OnSynced(const Synced& synced);
   void TellHealth(Time now);
+  void WarnIfSlow(Time now);
   void EndProcess(const coppice::Status& status);
   void ReadLog(Time now);
   void HandOverUnreadable(Time now, Index from, const coppice::Status& status);
@@ -155,11 +162,13 @@ class RaftDriver {
   std::optional<Write> write_;
   raft::HardState saved_;
   SyncTimes sync_times_;
+  ApplyBacklog backlog_{options_.election_timeout};
+  std::uint64_t backlog_bytes_max_ = UINT64_MAX;
   node::StallTimer commit_timer_;
   bool commit_stalled_ = false;
   raft::Condition condition_ = raft::Condition::kHealthy;
   raft::OwnHealth health_told_;  // to the core
-  Time warn_at_ = 0;             // of a slow sync, at the earliest
+  Time warn_at_ = 0;             // of a slow sync or apply, at the earliest
   metrics::Histogram* const syncs_;
   bool sync_ended_ = false;  // since the last step: what gathered may be written
   bool stalled_ = false;     // out_ waits for space on the disk

@@ -196,6 +196,7 @@ void RaftLog::TakeInput(Time now, Input input) {
   for (const ReadGate::SendRound& round : input.rounds) SendRound(round);
   if (!input.renewals.empty()) leader_link_.SendRenewals(input.renewals);
   for (const replica::ToGrantor& message : input.read_leases) leader_link_.SendReadLease(message);
+  driver_.SetBacklogMax(budget_.backlog_bytes_max());
   driver_.SetCondition(attach_.ConditionWith(commands_.condition()));
 }
 

@@ -43,5 +43,6 @@ coppice_test(raft_test
     pulse_test.cc
     quorum_test.cc
     reads_test.cc
+    slow_apply_test.cc
     snapshot_test.cc
   DEPS raft)

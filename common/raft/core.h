@@ -44,6 +44,7 @@ struct OwnHealth {  // holds until the next one
   Health health;
   Micros sync_age = 0;      // of the running log sync, if that is slow
   bool saves_vote = false;  // the term or vote waits for a slow sync
+  Micros apply_wait = 0;    // of committed entries, if that has been slow for a while
   bool operator==(const OwnHealth&) const = default;
 };
 struct Proposal {           // encoded and checksummed by the io loop

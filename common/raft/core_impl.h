@@ -116,6 +116,9 @@ class Core::Impl {
   void SendEntriesToAll(Leader& leader);
   // `extra`: appends that may be in flight beyond the usual window.
   void SendEntries(Leader& leader, NodeId to, Progress& peer, int extra = 0);
+  // The size of the next append to `to`; 0 while its appends are paused.
+  std::size_t AppendBytesMax(const Leader& leader, NodeId to, const Progress& peer) const;
+  bool CommitsNeed(const Leader& leader, NodeId member) const;
   void SendOneAppend(Leader& leader, NodeId to, Progress& peer, std::vector<EntryPtr> entries);
   // An append without entries: a heartbeat, a read probe, a commit index.
   void SendEmpty(Leader& leader, NodeId to, Progress& peer);
@@ -150,7 +153,7 @@ class Core::Impl {
   void ConfigurationChanged();
   void ConfigurationCommitted(Leader& leader);
   Successors SuccessorsOf(const Leader& leader, Time now) const {
-    return {leader, configuration(), config_.election_timeout, now};
+    return {leader, configuration(), commit_, config_.election_timeout, now};
   }
   void HandOverIfUnhealthy(Leader& leader);
   void StartTransfer(Leader& leader, NodeId to);
@@ -174,6 +177,7 @@ class Core::Impl {
       pulse_term_;  // that leader's: if it speaks again after a false alarm, it is known to be late
   std::uint64_t silent_leaders_ = 0;
   OwnHealth own_;
+  HandOverBackoff slow_hand_overs_;
   Time resumed_at_ = 0;  // of the last pause that extended a timeout
   // Until then, a request to fetch a snapshot may have been sent before the leader heard of the one
   // just installed. A leader that does need a newer one asks again.

@@ -20,10 +20,28 @@ constexpr Condition Rank(Condition condition) {
   return condition == Condition::kOutOfSpace ? Condition::kStuck : condition;
 }
 
-// Health is what a follower reports to its leader. It affects who leads, and never safety.
+// A voter must be this many times faster than the leader to be worth an election.
+constexpr int kFasterBy = 4;
+// The delays in Health are rounded down to a multiple of this.
+constexpr Micros DelayStep(Micros election_timeout) {
+  return election_timeout / 10;
+}
+// The shortest delay that another voter can be measured to beat.
+constexpr Micros SlowDelay(Micros election_timeout) {
+  return kFasterBy * DelayStep(election_timeout);
+}
+
+// Health is what a follower reports to its leader. It affects who leads and how fast entries are
+// sent, and never safety.
 struct Health {
   Condition condition = Condition::kHealthy;
-  Micros sync_max = 0;  // the longest recent log sync, including a running one; 0 if all were fast
+  Micros sync_max = 0;   // the longest recent log sync, including a running one; 0 if all were fast
+  Micros apply_max = 0;  // likewise, of the wait between an entry's commit and its apply
+  bool backlog_full = false;        // too many committed entries wait to be applied
+  std::uint64_t applied_bytes = 0;  // since the process started; 0 unless the backlog is full
+
+  // What a release before 0.16 can decode.
+  Health WithoutApply() const { return {condition, sync_max}; }
   bool operator==(const Health&) const = default;
 };
 

@@ -79,7 +79,12 @@ void Core::Impl::On(const ResignLeadership&) {
 
 void Core::Impl::HandOverIfUnhealthy(Leader& leads) {
   if (own_.health == Health() || leads.transfer || now_ < leads.hand_over_from) return;
-  StartTransfer(leads, SuccessorsOf(leads, now_).Healthier(own_, status()));
+  const Successors successors = SuccessorsOf(leads, now_);
+  StartTransfer(leads, successors.Healthier(own_, durable_));
+  if (!leads.transfer && slow_hand_overs_.Allows(now_)) {
+    StartTransfer(leads, successors.Faster(own_));
+    if (leads.transfer) slow_hand_overs_.Attempted(now_, config_.election_timeout);
+  }
   if (leads.transfer) leads.hand_over_from = leads.transfer->abort_at + config_.election_timeout;
 }
 

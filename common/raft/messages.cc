@@ -23,6 +23,10 @@ class Writer {
   void operator()(const Health& health) {
     Fixed(static_cast<std::uint8_t>(health.condition));
     Fixed(static_cast<std::uint64_t>(health.sync_max));
+    if (health == health.WithoutApply()) return;
+    Fixed(static_cast<std::uint64_t>(health.apply_max));
+    (*this)(health.backlog_full);
+    Fixed(health.applied_bytes);
   }
   void operator()(const std::vector<EntryPtr>& entries) {
     Fixed(static_cast<std::uint32_t>(entries.size()));
@@ -54,12 +58,15 @@ class Reader {
     value = byte == 1;
   }
   void operator()(Health& health) {
-    constexpr std::uint64_t kSyncMax = 1ULL << 56;  // so that multiples do not overflow
     std::uint8_t condition = 0;
     Fixed(condition);
-    const std::uint64_t sync_max = Fixed64();
-    health = {static_cast<Condition>(condition), static_cast<Micros>(sync_max)};
-    ok_ = ok_ && health.condition <= Condition::kOutOfSpace && sync_max < kSyncMax;
+    health = {static_cast<Condition>(condition), Delay()};
+    ok_ = ok_ && health.condition <= Condition::kOutOfSpace;
+    if (bytes_.empty()) return;
+    health.apply_max = Delay();
+    (*this)(health.backlog_full);
+    Fixed(health.applied_bytes);
+    ok_ = ok_ && health != health.WithoutApply();
   }
   void operator()(std::vector<EntryPtr>& entries) {
     std::uint32_t count = 0;
@@ -85,6 +92,12 @@ class Reader {
     std::uint64_t value = 0;
     Fixed(value);
     return value;
+  }
+  Micros Delay() {
+    constexpr std::uint64_t kDelayMax = 1ULL << 56;  // so that multiples do not overflow
+    const std::uint64_t value = Fixed64();
+    ok_ = ok_ && value < kDelayMax;
+    return static_cast<Micros>(value);
   }
 
   std::string_view bytes_;

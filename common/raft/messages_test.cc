@@ -81,6 +81,19 @@ TEST(Messages, CutOrPaddedBytesAreRefused) {
   }
 }
 
+TEST(Messages, OnlyASlowApplyLengthensAHealthReport) {
+  const Health slow{Condition::kStuck, 1, 2, true, 3};
+  const std::string bytes = EncodeMessage(HealthReport{Term(8), slow});
+  const std::string old = EncodeMessage(HealthReport{Term(8), slow.WithoutApply()});
+  EXPECT_EQ(old.size(), 18U);
+  EXPECT_EQ(bytes.size(), 35U);
+  Message out;
+  ASSERT_TRUE(DecodeMessage(bytes, out));
+  EXPECT_EQ(std::get<HealthReport>(out).health, slow);
+  EXPECT_FALSE(DecodeMessage(bytes.substr(0, 34), out));
+  EXPECT_FALSE(DecodeMessage(old + std::string(17, '\0'), out));
+}
+
 TEST(Messages, AFlippedBitInARecordIsRefused) {
   const Append append = SomeAppend();
   const std::string bytes = EncodeMessage(append);

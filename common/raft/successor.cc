@@ -1,29 +1,47 @@
 #include "common/raft/successor.h"
 
 #include <algorithm>
+#include <tuple>
 
 #include "common/raft/quorum.h"
 
 namespace coppice::raft {
 namespace {
 
-// A disk must be this many times faster than the leader's to be worth an election.
-constexpr int kFasterBy = 4;
+constexpr int kSlowPauseTimeoutsMin = 10;
+constexpr int kSlowPauseTimeoutsMax = 300;
+
+// About how long a write would wait if that voter led.
+Micros DelayOf(const Health& health) {
+  return std::max(health.sync_max, health.apply_max);
+}
+
+// Writes are refused until the successor has the whole log.
+bool HasLog(const Successors& among, NodeId id) {
+  const Progress& peer = among.leader.peers.at(id);
+  return peer.match() >= among.leader.term_start && peer.next() > among.commit;
+}
+
+// Lower is better. Under load HasLog comes and goes, so a long delay outweighs it.
+auto Order(const Successors& among, NodeId id, const Health& health) {
+  const Progress& peer = among.leader.peers.at(id);
+  const Micros delay = DelayOf(health);
+  return std::tuple(health.condition >= Condition::kStuck,
+                    peer.state() == Progress::State::kSnapshot,
+                    delay >= SlowDelay(among.election_timeout) ? delay : 0, health.condition,
+                    !HasLog(among, id), delay, ~peer.match().value());
+}
 
 template <typename Predicate>
 NodeId BestVoter(const Successors& among, Predicate eligible) {
   NodeId best;
-  Condition best_condition = Condition::kStuck;
-  Index best_match;
+  Health best_health;
   for (const auto& [id, peer] : among.leader.peers) {
     const std::optional<Health> health = among.HealthOf(id);
     if (!health || !IsVoter(among.configuration, id) || !eligible(id, *health)) continue;
-    const bool better = health->condition != best_condition ? health->condition < best_condition
-                                                            : peer.match() > best_match;
-    if (best != NodeId() && !better) continue;
+    if (best != NodeId() && Order(among, id, *health) >= Order(among, best, best_health)) continue;
     best = id;
-    best_condition = health->condition;
-    best_match = peer.match();
+    best_health = *health;
   }
   return best;
 }
@@ -35,36 +53,54 @@ std::optional<Health> Successors::HealthOf(NodeId member) const {
   if (found == leader.peers.end()) return std::nullopt;
   const Progress& peer = found->second;
   if (now - peer.contact >= election_timeout) return std::nullopt;
-  // A follower repeats its report while the trouble lasts. Its last, healthy one may be lost.
-  return peer.contact - peer.health_at < election_timeout ? peer.health : Health();
+  return peer.ReportLapsed(election_timeout) ? Health() : peer.health;
 }
 
 NodeId Successors::Any() const {
   return BestVoter(*this, [](NodeId, const Health&) { return true; });
 }
 
-NodeId Successors::Healthier(const OwnHealth& own, const Status& status) const {
+NodeId Successors::Healthier(const OwnHealth& own, Index durable) const {
   // Silence proves nothing: a faster voter has synced an entry that the leader still waits for.
   const auto faster = [&](NodeId id) {
     const std::optional<Health> health = HealthOf(id);
     return health && health->sync_max * kFasterBy <= own.sync_age &&
-           leader.peers.at(id).match() > status.durable;
+           leader.peers.at(id).match() > durable;
   };
   // If every quorum includes a slow disk, commits are slow under any leader.
   if (own.sync_age >= election_timeout && IsQuorum(configuration, faster)) {
     return BestVoter(*this, [&](NodeId id, const Health& health) {
-      return faster(id) && health.condition < Condition::kStuck;
+      return faster(id) && health.condition < Condition::kStuck &&
+             health.apply_max <= DelayOf(own.health);
     });
   }
   return BestVoter(*this, [&](NodeId id, const Health& health) {
-    // Writes are refused until the successor has the whole log.
-    const Progress& peer = leader.peers.at(id);
-    const bool keeps_up = peer.match() >= leader.term_start && peer.next() > status.commit;
     const bool would_hand_back =
         own.health.condition < Condition::kStuck &&
-        health.sync_max >= std::max(election_timeout, own.health.sync_max * kFasterBy);
-    return health.condition < Rank(own.health.condition) && keeps_up && !would_hand_back;
+        (health.sync_max >= std::max(election_timeout, own.health.sync_max * kFasterBy) ||
+         health.apply_max >=
+             std::max(SlowDelay(election_timeout), own.health.apply_max * kFasterBy));
+    return health.condition < Rank(own.health.condition) && HasLog(*this, id) && !would_hand_back;
   });
+}
+
+NodeId Successors::Faster(const OwnHealth& own) const {
+  const Condition worst =
+      std::clamp(own.health.condition, Condition::kLowOnDisk, Condition::kShortOfSpace);
+  return BestVoter(*this, [&](NodeId id, const Health& health) {
+    // A voter that lacks the entries has not shown how fast it applies them.
+    const bool has_entries = leader.peers.at(id).match() >= std::max(commit, leader.term_start);
+    // Its delay was rounded down.
+    const Micros delay = DelayOf(health) + DelayStep(election_timeout);
+    return has_entries && health.condition <= worst && delay * kFasterBy <= own.apply_wait;
+  });
+}
+
+void HandOverBackoff::Attempted(Time now, Micros election_timeout) {
+  const Micros pause_max = kSlowPauseTimeoutsMax * election_timeout;
+  if (now - allowed_at_ >= pause_max) pause_ = 0;
+  pause_ = std::clamp(2 * pause_, kSlowPauseTimeoutsMin * election_timeout, pause_max);
+  allowed_at_ = now + pause_;
 }
 
 }  // namespace coppice::raft

@@ -12,17 +12,32 @@ namespace coppice::raft {
 struct Successors {
   // Nothing unless that member has answered within an election timeout.
   std::optional<Health> HealthOf(NodeId member) const;
-  // For a leader that must leave: the voter in the best condition, then with the longest log.
-  // 0 if none answers.
+  // For a leader that must leave: a voter that keeps up, then the one in the best condition, then
+  // the one with the longest log. 0 if none answers.
   NodeId Any() const;
   // A voter that would lead better than this one; 0 if there is none. When all voters have the same
   // trouble, an election would only add to it.
-  NodeId Healthier(const OwnHealth& own, const Status& status) const;
+  NodeId Healthier(const OwnHealth& own, Index durable) const;
+  // A voter that has recently applied entries much faster than this one does; 0 if there is none.
+  NodeId Faster(const OwnHealth& own) const;
 
   const Leader& leader;
   const Configuration& configuration;
+  Index commit;
   Micros election_timeout = 0;
   Time now = 0;
+};
+
+// HandOverBackoff spaces out a voter's hand-overs for slow apply. Leading may be what makes it
+// slow, and leadership would then circle among the voters. It outlives the term. Pure.
+class HandOverBackoff {
+ public:
+  bool Allows(Time now) const { return now >= allowed_at_; }
+  void Attempted(Time now, Micros election_timeout);
+
+ private:
+  Time allowed_at_ = 0;
+  Micros pause_ = 0;
 };
 
 }  // namespace coppice::raft

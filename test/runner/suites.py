@@ -21,7 +21,7 @@ HEAVY = [["chaos.py"], ["ctl.py"], ["ctl_auth.py"], ["watch_scale.py", "stalled"
          ["bursts.py"], ["auth_jwt.py"], ["huge_revision.py"], ["proxy_links.py", "long"], ["list_storms.py", "long"],
          ["undo.py", "long"], ["undo_space.py", "long"], ["put_storms.py", "long"], ["histories.py", "long"],
          ["cluster_choice.py", "long"], ["kept_stores.py", "long"], ["peer_urls.py", "long"],
-         ["snapshot_transfer.py", "long"]]
+         ["snapshot_transfer.py", "long"], ["slow_voters.py", "long"]]
 # CI leaves these to the step `consumers`: they need PostgreSQL, or download and compile client libraries.
 CONSUMERS = [["clients.py", "python", "etcdctl", "go", "old_go", "java", "rust"],
              ["client_packages.py", "install"], ["patroni.py"]]
@@ -57,7 +57,8 @@ ON_DISK = {"chaos.py", "client_packages.py", "clients.py", "containers.py", "mem
 WAITING = [["../soak/soak.py", "--minutes", "3", "--keys", "20000", "--seed", "1"], ["../soak/self_test.py"],
            ["rejoin.py"], ["degraded.py"]]
 # These of CI's suites judge delays, so idle-time compilation pauses for them. It never runs beside those of --extra.
-TIMED = {"chaos.py", "degraded.py", "own_writes.py", "read_leases_faults.py", "slow_requests.py"}
+TIMED = {"chaos.py", "degraded.py", "own_writes.py", "read_leases_faults.py", "slow_requests.py",
+         "slow_voters.py"}
 SOAK_LONG = [["../soak/soak.py", "--minutes", "9", "--keys", "200000", "--no-huge-pages"]]
 SATURATION = [["saturation.py", "long"]]  # it needs idle CPUs, so the step `deployment` runs it alone
 TMPFS = "/dev/shm"

@@ -48,8 +48,8 @@ void LogBudget::Appended(std::span<const EntryPtr> entries, bool out_of_space) {
   for (const EntryPtr& entry : entries) backlog_bytes_ += entry->record().size();
 }
 
-bool LogBudget::backlog_full() const {
-  return backlog_bytes_ > std::min(options_.memory_limit / 8, kLogLimitMin);
+std::uint64_t LogBudget::backlog_bytes_max() const {
+  return std::min(options_.memory_limit / 8, kLogLimitMin);
 }
 
 }  // namespace coppice::voter

@@ -44,10 +44,12 @@ class LogBudget {
   std::optional<Drop> Step(Time now, const Input& input);
   Index flush_through() const { return flush_through_; }  // as in node::Log::Standing
 
+  // Of the entries that are not applied. A restart loads them all into memory.
+  std::uint64_t backlog_bytes_max() const;
   // Call it in every step, with the entries that went into the log.
   void Appended(std::span<const EntryPtr> entries, bool out_of_space);
-  // The voter must accept no more entries: a restart loads all that are not applied into memory.
-  bool backlog_full() const;
+  // The voter is out of space and must accept no more entries, even if the leader sends them.
+  bool backlog_full() const { return backlog_bytes_ > backlog_bytes_max(); }
 
  private:
   Options options_;

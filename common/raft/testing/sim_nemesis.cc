@@ -75,12 +75,19 @@ void LosePower(SimCluster& cluster) {
   }
 }
 
+void ApplySlowly(SimCluster& cluster, int node, Rng& rng) {
+  OwnHealth own;
+  own.apply_wait = own.health.apply_max = rng.Between(0, 3) * kSecond;
+  own.health.backlog_full = own.apply_wait > 0 && rng.Chance(0.7);
+  cluster.Step(node, own);
+}
+
 }  // namespace
 
 void Disturb(SimCluster& cluster, Rng& rng) {
   const int node = static_cast<int>(rng.Below(kNemesisNodes));
   const int target = AnyLeader(cluster, rng);
-  switch (rng.Below(24)) {
+  switch (rng.Below(26)) {
     case 0:
       if (cluster.up(node)) {
         cluster.Crash(node);
@@ -114,6 +121,9 @@ void Disturb(SimCluster& cluster, Rng& rng) {
     case 22:
     case 23:
       return LoseLeader(cluster, rng);
+    case 24:
+    case 25:
+      return ApplySlowly(cluster, node, rng);
     case 18:
     case 19:
       return Isolate(cluster, target);
@@ -140,6 +150,7 @@ void HealAll(SimCluster& cluster) {
   cluster.HealNetwork();
   for (int i = 0; i < kNemesisNodes; ++i) {
     if (!cluster.up(i)) cluster.Restart(i);
+    cluster.Step(i, OwnHealth{});
   }
   Settle(cluster);
   // Everybody votes again: out of a joint configuration, into one with all, and out of that.
