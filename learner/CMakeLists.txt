@@ -8,5 +8,5 @@ coppice_binary(coppice-learner
   DEPS learner allocator)
 
 coppice_test(learner_test
-  SOURCES affiliation_file_test.cc kept_stores_test.cc
+  SOURCES affiliation_file_test.cc kept_stores_test.cc upstream_contact_test.cc
   DEPS learner)

@@ -11,6 +11,7 @@
 #include "learner/affiliation_file.h"
 #include "learner/alternates.h"
 #include "learner/find_cluster.h"
+#include "learner/upstream_contact.h"
 
 namespace coppice::learner {
 
@@ -102,7 +103,7 @@ void Learner::Wire(std::unique_ptr<mvcc::Store> store) {
   options.hello = OwnHello();
   options.storage = storage_;
   options.place = place_;
-  options.core.ready_max_staleness = options_.ready_max_staleness;
+  options.core.judge_contact = UpstreamContact(options_.ready_max_staleness);
   options.core.apply.floor = floor_.get();
   options.core.apply.mark = mark_.get();
   options.core.gate.election_timeout = options_.election_timeout;

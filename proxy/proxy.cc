@@ -79,8 +79,8 @@ void ProxyLoop::AddGauges(metrics::Registry& registry) {
 
 rpc::HttpHandler ProxyLoop::Http(bool client_port) {
   api::HttpSources sources{.client_port = client_port};
-  sources.condition = [this] {
-    api::Condition condition;
+  sources.health = [this] {
+    api::HealthStatus condition;
     condition.has_leader = pool().HasLeader();
     condition.joining = !reached_data_ && !ready();
     condition.alarms = pool().alarms();

@@ -68,6 +68,7 @@ coppice_library(voter
 coppice_test(voter_test
   SOURCES
     apply_backlog_test.cc
+    leader_contact_test.cc
     proposals_test.cc
     raft_driver_sync_test.cc
     raft_driver_test.cc

@@ -16,6 +16,7 @@
 #include "voter/bootstrap/new_cluster.h"
 #include "voter/bootstrap/recover_members.h"
 #include "voter/bootstrap/restored_state.h"
+#include "voter/leader_contact.h"
 #include "voter/maintenance/initial_check.h"
 #include "voter/membership/member_rules.h"
 #include "voter/membership/outdated.h"
@@ -295,6 +296,7 @@ node::StoreTier::Options Voter::TierOptions() const {
   options.place = place_;
   options.core.quota_bytes = options_.quota_bytes;
   options.core.refresh_alone = kRefreshAlone;
+  options.core.judge_contact = LeaderContact(options_.election_timeout, kRefreshAlone);
   options.core.gate.election_timeout = options_.election_timeout;
   options.core.apply.stall_max = options_.election_timeout;
   options.core.apply.floor = floor_.get();

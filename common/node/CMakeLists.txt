@@ -1,6 +1,8 @@
 # What the tiers that hold a store share.
 coppice_library(node
   SOURCES
+    condition.cc
+    condition_views.cc
     io_node.cc
     io_services.cc
     store_metrics.cc
@@ -74,6 +76,7 @@ coppice_library(node
 coppice_test(node_test
   SOURCES
     access_control_test.cc
+    condition_test.cc
     core/compaction_hasher_test.cc
     core/enrollment_test.cc
     core/erase_pace_test.cc

@@ -25,8 +25,9 @@ class AccessControlTest : public testing::Test {
   }
   void SetFacts(bool has_leader) {
     Facts facts;
-    facts.is_leader = facts.has_state = true;
-    facts.confirmed = has_leader;
+    facts.is_leader = true;
+    facts.condition.data = Condition::Data::kPresent;
+    facts.condition.confirmed = has_leader;
     facts.term = Term(1);
     facts.version = std::make_shared<const replica::ClusterVersion>(
         replica::ClusterVersion{.storage = kOwnVersion});
@@ -120,7 +121,7 @@ TEST_F(AccessControlTest, OnlyStatusSucceedsWhileTheRulesAreInDoubt) {
 TEST_F(AccessControlTest, AVoterThatReplaysItsLogGivesItsStatusButNoBackup) {
   Make();
   Facts facts;
-  facts.reached_floor = facts.below_mark = true;
+  facts.condition.data = Condition::Data::kBelowMark;
   node->FactsChanged(std::make_shared<const Facts>(facts));
   const Client& status = Ask(api::Method::kStatus, "", {});
   EXPECT_EQ(status.answers, 1);

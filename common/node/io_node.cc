@@ -6,7 +6,6 @@
 #include "common/api/errors.h"
 #include "common/api/methods.h"
 #include "common/api/wire/parse.h"
-#include "common/node/core/progress_check.h"
 #include "common/node/services/response.h"
 
 namespace coppice::node {
@@ -21,9 +20,9 @@ StateAccess::Options StateOptions(StateAccess::Options options, api::Node& node)
 // for the state, and writes go to the leader.
 bool NeedsState(api::Method method, const Facts& facts) {
   // A voter knows the members from its configuration.
-  if (method == api::Method::kClusterStatus) return facts.learner && !facts.below_mark;
+  if (method == api::Method::kClusterStatus) return facts.learner && !facts.condition.below_mark();
   // A voter is about to replay the missing entries from its log. A learner may never get them.
-  if (method == api::Method::kSnapshot) return !(facts.learner && facts.below_mark);
+  if (method == api::Method::kSnapshot) return !(facts.learner && facts.condition.below_mark());
   return method == api::Method::kHash || method == api::Method::kHashKv ||
          method == api::Method::kKeyUsage || method == api::Method::kTop;
 }
@@ -31,11 +30,8 @@ bool NeedsState(api::Method method, const Facts& facts) {
 // Writes and logins reach an attached etcd even while a load holds up all ReadIndex rounds. The
 // request keeps `hasleader`, so a leader that cannot reach etcd still refuses it.
 bool HasLeaderFor(const api::Request& request, const Facts& facts) {
-  if (facts.serves_hasleader()) return true;
-  if (!facts.attached || facts.leader == NodeId()) return false;
-  if (facts.learner && facts.parent == NodeId()) return false;
-  if (facts.stalled != nullptr && std::string_view(facts.stalled) != ProgressCheck::kAwaitsEtcd)
-    return false;
+  if (facts.condition.serves_hasleader()) return true;
+  if (!facts.condition.relays_to_etcd) return false;
   const api::MethodInfo* const info = api::FindMethod(request.method);
   return request.method == api::Method::kAuthenticate ||
          (info != nullptr && info->writes && !api::OnlyReads(request.method, request.bytes));
@@ -83,7 +79,7 @@ void IoNode::Serve(const api::Request& request, std::unique_ptr<api::Replier> re
   if (request.consistency.require_leader && !HasLeaderFor(request, *state_.facts())) {
     return replier->Fail(api::ToStatus(api::EtcdError::kNoLeader));
   }
-  if (!state_.facts()->has_state && NeedsState(request.method, *state_.facts())) {
+  if (!state_.facts()->condition.has_data() && NeedsState(request.method, *state_.facts())) {
     return replier->Fail(request.method == api::Method::kSnapshot ? WhyNoState(*state_.facts())
                                                                   : NoStateYet());
   }

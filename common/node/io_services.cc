@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/node/core/facts_board.h"
+#include "common/node/condition_views.h"
 #include "common/node/core/wait_tracker.h"
 #include "common/node/tracing/node_tracing.h"
 #include "common/replica/replica_wire.h"
@@ -59,13 +59,6 @@ double ReserveOf(const Facts& facts) {
   return facts.is_leader ? 0.5 : 0.2;
 }
 
-// Whether proxies are told the same of this node by both. What else changes can wait for a tick.
-bool SayTheSame(const Facts& a, const Facts& b) {
-  return a.node == b.node && a.learner == b.learner && a.leader == b.leader && a.term == b.term &&
-         a.ready == b.ready && a.draining == b.draining && a.alarms == b.alarms &&
-         a.attach_mode == b.attach_mode && a.has_state == b.has_state;
-}
-
 }  // namespace
 
 IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mvcc::Store& store,
@@ -78,7 +71,7 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
       waits_(*settings.waits),
       metrics_(metrics),
       rules_([this, none = std::make_shared<const auth::Rules>()]() -> const auth::RulesPtr& {
-        return facts_->withholds_data() ? none : store_.View(index_).rules;
+        return facts_->condition.withholds_data() ? none : store_.View(index_).rules;
       }),
       requests_(loop, node_, &watches_, settings.frontend.server.memory),
       transport_(
@@ -97,7 +90,10 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
                  watches_.edge(),
                  metrics_,
                  meter_,
-                 [this] { return facts_->ready && !facts_->draining && host_.hang().empty(); },
+                 [this] {
+                   const Condition& condition = facts_->condition;
+                   return condition.ready() && !condition.stopping && host_.hang().empty();
+                 },
                  settings.host->MakeOffload(loop, "json")},
                 metrics),
       grant_(settings.tuning.read_grant),
@@ -159,10 +155,11 @@ void IoServices::ViewPublished(Revision revision, const std::vector<mvcc::EventB
 }
 
 void IoServices::FactsChanged(const FactsPtr& facts) {
-  const bool news = !SayTheSame(*facts_, *facts);
+  const bool news = replica::EncodeNodeState(NodeStateOf(*facts)) !=
+                    replica::EncodeNodeState(NodeStateOf(*facts_));
   facts_ = facts;
   // What a node replays before it is ready did not happen now.
-  if (index_ == 0 && !facts->learner && facts->ready && facts->members != nullptr) {
+  if (index_ == 0 && !facts->learner && facts->condition.ready() && facts->members != nullptr) {
     event_log_.Observe(loop_.now(),
                        {facts->leader, facts->term.value(), AlarmBitsOf(*facts), facts->members});
   }
@@ -184,20 +181,21 @@ void IoServices::UpdateFigures() {
   figures_.busy.store(grant_.busy(), std::memory_order_relaxed);
   figures_.watchers.store(watches_.hub().watchers(), std::memory_order_relaxed);
   figures_.slow_watchers.store(watches_.hub().behind(), std::memory_order_relaxed);
-  if (facts_->ready) figures_.ready.store(true, std::memory_order_release);
+  if (facts_->condition.ready()) figures_.ready.store(true, std::memory_order_release);
 }
 
 // The hung thread may be the core loop, so the facts cannot tell of a hang.
 void IoServices::UpdateHealth() {
+  const Condition& condition = facts_->condition;
   // etcd's clients require a leader for keep-alives, which a detour can still deliver.
-  const bool lost_leader = !facts_->confirmed && !facts_->learner && figures_.ready.load();
+  const bool lost_leader = !condition.confirmed && !facts_->learner && figures_.ready.load();
   // They also reach an attached etcd during a load, when no ReadIndex round completes.
-  const bool awaits_etcd = !facts_->confirmed && facts_->attached && facts_->parent != NodeId() &&
+  const bool awaits_etcd = !condition.confirmed && facts_->attached && facts_->parent != NodeId() &&
                            facts_->leader != NodeId();
   const bool detour = awaits_etcd || (lost_leader && forwarder_.FindDetour(0));
   // A learner reports the loss only after three election timeouts without a ReadIndex round.
-  frontend_.leader().Update(facts_->confirmed || detour, facts_->learner ? 0 : kNever,
-                            detour || facts_->stalled != nullptr || !host_.hang().empty());
+  frontend_.leader().Update(condition.confirmed || detour, facts_->learner ? 0 : kNever,
+                            detour || condition.stalled() || !host_.hang().empty());
   frontend_.health().Update();
 }
 
@@ -260,23 +258,13 @@ std::uint32_t IoServices::ReadsMax() {
 
 std::string IoServices::StateBytes() {
   const mvcc::ReadView& view = store_.View(index_);
-  replica::NodeState state;
-  state.id = facts_->node;
-  state.role = facts_->learner ? NodeRole::kLearner : NodeRole::kVoter;
-  state.ready = facts_->ready;
-  state.draining = facts_->draining;
-  state.leader = facts_->leader;
-  state.term = facts_->term;
+  replica::NodeState state = NodeStateOf(*facts_);
   state.applied = view.applied;
   state.revision = view.revision;
   state.staleness = view.fresh_as_of == 0 ? -1 : loop_.Refresh() - view.fresh_as_of;
   state.registry_version = registry_.version();
-  state.commit_stalled = facts_->commit_stalled;
-  state.attached = facts_->attached;
-  state.alarms = AlarmBitsOf(*facts_);
   state.reads_max = ReadsMax();
   state.busy = grant_.busy();
-  state.has_state = facts_->has_readable_state();
   state.overloaded = loop_.now() < overloaded_until_;
   state.waits = waits_.Report(loop_.now());
   state.loop = static_cast<std::uint32_t>(index_);

@@ -9,6 +9,7 @@
 #include "common/base/ids.h"
 #include "common/base/time.h"
 #include "common/mvcc/store.h"
+#include "common/node/condition.h"
 #include "common/node/etcd_question.h"
 #include "common/replica/lessor.h"
 #include "common/replica/membership.h"
@@ -27,47 +28,38 @@ class ReadLeaseBoard;
 // A member of the cluster as the registry and the configuration show it.
 using Members = std::vector<replica::Registration>;
 
-// What the core knows and io loops answer from, published when it changes. Immutable.
-struct Facts {
-  std::uint64_t cluster_id = 0;
-  NodeId node;
+// The part of Facts that the core loop derives in every turn.
+struct TurnFacts {
+  Condition condition;
   NodeId leader;           // 0 = unknown
   bool is_leader = false;  // this process is it: writes are proposed here
-  bool confirmed = true;   // a read round completed within 3 election timeouts (`hasleader`)
-  bool learner = false;    // this process is a read learner
-  // The store holds the cluster's data, though perhaps not the newest. False at a new node until it
-  // has installed a snapshot or applied the log up to when it joined, and while withholds_data().
-  bool has_state = false;
-  bool joining = false;        // it lacks has_state only because it is new
-  bool reached_floor = false;  // its rules are as new as any that it has enforced (ADR 0040)
-  bool below_mark = false;  // it lacks has_state only because it has served newer data (ADR 0054)
-  bool ready = false;
-  bool draining = false;
-  bool commit_stalled = false;    // as in Log::Standing; reads still work
-  const char* stalled = nullptr;  // why the node makes no progress (ProgressCheck); a literal
-  bool low_on_disk = false;       // of a voter
+  Term term;               // the highest seen
+  NodeId parent;           // whose log this learner tails; 0 = none
+  bool attached = false;   // keys and leases belong to an etcd (ADR 0044), or may
   // While compacted rows are being erased, the size of the index before; otherwise 0.
   std::uint64_t unerased_index_bytes = 0;
-  bool attached = false;  // keys and leases belong to an etcd (ADR 0044), or may
+
+  bool operator==(const TurnFacts&) const = default;
+};
+
+// What the core knows and io loops answer from, published when it changes. Immutable.
+struct Facts : TurnFacts {
+  std::uint64_t cluster_id = 0;
+  NodeId node;
+  bool learner = false;  // this process is a read learner
   mvcc::AttachMode attach_mode = mvcc::AttachMode::kNone;
-  Term term;  // the highest seen
-  Index commit;
+  Index commit;                            // the newest committed entry it has heard of
+  std::uint64_t leader_changes = 0;        // the first leader included
   std::shared_ptr<const Members> members;  // voters and what is registered
   std::uint64_t registry_version = 0;
   replica::MembershipPtr membership{};  // without members: it has never changed
-  NodeId parent;                        // whose log this learner tails; 0 = none
-  Index known_commit;                   // the newest committed entry it has heard of
   std::vector<std::pair<NodeId, mvcc::AlarmType>> alarms;
   std::uint64_t quota_bytes = 0;  // --quota-backend-bytes; 0: the default
   replica::ClusterVersionPtr version = std::make_shared<const replica::ClusterVersion>();
-  std::shared_ptr<ReadLeaseBoard> read_leases{};  // null until the core has started
+  MinorVersion cluster_version = kUnknownVersion;  // version->Current()
+  std::shared_ptr<ReadLeaseBoard> read_leases{};   // null until the core has started
 
-  // Before its restart the node may have enforced newer rules, or served newer data, than its store
-  // has. Reads wait until it reaches its rules floor and served mark, or completes a round.
-  bool withholds_data() const { return !has_state && !joining; }
-  bool rules_in_doubt() const { return withholds_data() && !reached_floor; }
-  bool serves_hasleader() const { return confirmed && stalled == nullptr; }
-  bool has_readable_state() const { return has_state && attach_mode != mvcc::AttachMode::kLoading; }
+  bool operator==(const Facts&) const = default;
 };
 using FactsPtr = std::shared_ptr<const Facts>;
 

@@ -70,7 +70,7 @@ void StatusPage::Start(rpc::HttpHandler http, NodeRole role) {
   // One poller keeps the cost linear. While there is no leader, each voter stands in for it.
   capacity_.emplace(tier_.io(0).loop(), gatherer_, tier_.metrics(), [this] {
     const Facts& facts = *tier_.io(0).node().state().facts();
-    return !facts.draining && (facts.is_leader || facts.leader == NodeId());
+    return !facts.condition.stopping && (facts.is_leader || facts.leader == NodeId());
   });
 }
 
@@ -206,7 +206,7 @@ ui::Roster StatusPage::MakeRoster() const {
 Status StatusPage::CheckRules() const {
   StateAccess& state = tier_.io(0).node().state();
   // Until it has caught up, a new node may not know that authentication is on.
-  if (!state.facts()->has_state) return NoStateYet();
+  if (!state.facts()->condition.has_data()) return NoStateYet();
   if (!RulesAreStale(state.view(), flags_.auth, tier_.io(0).loop().now())) return OkStatus();
   return MakeStatus(StatusCode::kUnavailable,
                     "this node's users and roles are older than --auth-max-staleness allows");

@@ -7,6 +7,7 @@
 #include "common/mvcc/engine_figures.h"
 #include "common/mvcc/leases.h"
 #include "common/mvcc/quota.h"
+#include "common/node/condition_views.h"
 
 namespace coppice::node {
 namespace {
@@ -104,14 +105,14 @@ void StoreMetrics::AddConditionMetrics(metrics::Registry& registry) {
                                     std::pair(mvcc::AlarmType::kCorrupt, R"(type="CORRUPT")")}) {
     registry.AddGauge("coppice_alarm", "1 while any member has raised this alarm", label,
                       [&board, bit = api::BitOf(type)] {
-                        return (board.condition().alarms & bit) != 0 ? 1.0 : 0.0;
+                        return (AlarmBitsOf(*board.Latest()) & bit) != 0 ? 1.0 : 0.0;
                       });
   }
-  registry.AddGauge(
-      "coppice_ready", "1 if this node has a leader and serves clients", {}, [&board] {
-        const api::Condition condition = board.condition();
-        return condition.not_serving.empty() && condition.no_quorum.empty() ? 1.0 : 0.0;
-      });
+  registry.AddGauge("coppice_ready", "1 if this node has a leader and serves clients", {},
+                    [&board] {
+                      const api::HealthStatus health = HealthStatusOf(*board.Latest());
+                      return health.not_serving.empty() && health.no_quorum.empty() ? 1.0 : 0.0;
+                    });
 }
 
 void StoreMetrics::Tick() {

@@ -7,6 +7,7 @@
 
 #include "common/base/log.h"
 #include "common/io/loop.h"
+#include "common/node/condition_views.h"
 #include "common/node/status_page.h"
 #include "common/node/tracing/node_tracing.h"
 #include "common/process/flags/peer_trust.h"
@@ -176,24 +177,14 @@ IoSettings StoreTier::Settings() {
 
 rpc::HttpHandler StoreTier::Http(bool client_port) {
   api::HttpSources sources{.client_port = client_port};
-  sources.condition = [this] {
-    api::Condition condition = core_.board().condition();
-    condition.hang = runtime_.host().hang();
-    condition.memory = store_->MemoryShortage();
-    if (condition.stalled && !condition.memory.empty()) {
-      condition.not_serving = condition.memory;
-    }
-    if (const std::string reason = why_unready_ ? why_unready_() : ""; !reason.empty()) {
-      condition.not_serving = reason;
-      // The status page and coppicectl show only the first check that fails.
-      if (!condition.no_quorum.empty()) condition.no_quorum = reason;
-    }
+  sources.health = [this] {
     // Whoever sees that it is ready finds its gauges, which another loop writes.
-    if (condition.not_serving.empty() && condition.no_quorum.empty() &&
-        !ios_.front()->figures().ready.load(std::memory_order_acquire)) {
-      condition.not_serving = "starting";
-    }
-    return condition;
+    const bool starting = !ios_.front()->figures().ready.load(std::memory_order_acquire);
+    return HealthStatusOf(*core_.board().Latest(), {.hang = runtime_.host().hang(),
+                                                    .memory = store_->MemoryShortage(),
+                                                    .join = core_.board().join_progress(),
+                                                    .obstacle = why_unready_ ? why_unready_() : "",
+                                                    .starting = starting});
   };
   sources.metrics = &metrics_;
   return api::MakeHttpHandler(std::move(sources));
@@ -208,12 +199,12 @@ void StoreTier::AddGauges() {
   core_.read_leases().AddMetrics(metrics_, runtime_.host().clock());
   const FactsBoard& board = core_.board();
   add("etcd_server_has_leader", "1 if a leader is known",
-      [&board] { return board.has_leader() ? 1.0 : 0.0; });
+      [&board] { return board.Latest()->condition.has_leader ? 1.0 : 0.0; });
   add("etcd_server_is_leader", "1 if this voter leads",
-      [&board] { return board.is_leader() ? 1.0 : 0.0; });
-  metrics_.AddCounterFunction("etcd_server_leader_changes_seen_total",
-                              "Leaders heard of, the first one included", {},
-                              [&board] { return static_cast<double>(board.leader_changes()); });
+      [&board] { return board.Latest()->is_leader ? 1.0 : 0.0; });
+  metrics_.AddCounterFunction(
+      "etcd_server_leader_changes_seen_total", "Leaders heard of, the first one included", {},
+      [&board] { return static_cast<double>(board.Latest()->leader_changes); });
   metrics_.AddCounterFunction("etcd_server_proposals_committed_total",
                               "The last log entry known to be committed", {},
                               [&board] { return static_cast<double>(board.commit()); });
@@ -235,9 +226,9 @@ void StoreTier::AddGauges() {
         return static_cast<double>(options_.flags.memory.LimitFor(use.demand()));
       });
   add("coppice_cluster_version", "N of the release 0.N whose features the cluster may use",
-      [&board] { return static_cast<double>(board.cluster_version()); });
+      [&board] { return static_cast<double>(board.Latest()->cluster_version); });
   add("coppice_raft_term", "The highest raft term seen",
-      [&board] { return static_cast<double>(board.term()); });
+      [&board] { return static_cast<double>(board.Latest()->term.value()); });
   const ViewFigures& view = ios_.front()->figures();
   add("coppice_applied_index", "The last log entry applied",
       [&view] { return static_cast<double>(view.applied.load(std::memory_order_relaxed)); });
@@ -280,7 +271,8 @@ void StoreTier::AddIoGauges() {
 io::Transport* StoreTier::ChooseLoop(const io::Hello& hello) {
   if (hello.connection_class == io::ConnectionClass::kSnapshot) {
     // To a voter that was rolled back, a learner of the abandoned history only seems to be ahead.
-    const bool cut_off = facts().learner && !(facts().ready && facts().confirmed);
+    const Condition& condition = facts().condition;
+    const bool cut_off = facts().learner && !(condition.ready() && condition.confirmed);
     if (cut_off && hello.role == NodeRole::kVoter) return nullptr;
     // One loop knows all states that are being sent: a lost connection finds its own again.
     return &ios_.front()->transport().inner();

@@ -65,8 +65,8 @@ class ProbesOnly final : public io::StreamFilter {
 
 rpc::HttpHandler StartupPages(const std::string& why) {
   api::HttpSources sources;
-  sources.condition = [&why] {
-    return api::Condition{.has_leader = false, .no_quorum = "no leader", .not_serving = why};
+  sources.health = [&why] {
+    return api::HealthStatus{.has_leader = false, .no_quorum = "no leader", .not_serving = why};
   };
   return [pages = api::MakeHttpHandler(std::move(sources))](
              std::string_view path, std::string_view query) -> rpc::HttpResponse {

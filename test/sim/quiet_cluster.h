@@ -64,7 +64,7 @@ class QuietCluster {
     ASSERT_NE(leader(), nullptr);
     for (const auto& machine : machines_) {
       node::StoreTier* const tier = machine->tier_of_store();
-      ASSERT_TRUE(tier == nullptr || tier->facts().ready) << machine->name();
+      ASSERT_TRUE(tier == nullptr || tier->facts().condition.ready()) << machine->name();
     }
   }
   void Run(Micros time) {

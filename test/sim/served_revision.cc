@@ -25,7 +25,7 @@ std::string ServedRevision::Turned(Machine& machine, const Plan& plan) {
     return {};
   }
   node::StoreTier& tier = *machine.tier_of_store();
-  if (!tier.facts().has_state) return {};
+  if (!tier.facts().condition.has_data()) return {};
   const bool cut_off =
       learner != nullptr && !learner->tail().sink().rooted() && now - started_at_ >= kCutOffMin;
   if (!std::exchange(serving_, true) && cut_off) Forget();

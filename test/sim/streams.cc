@@ -41,15 +41,15 @@ LeaderSample SampleLeader(Machine& machine, const io::Loop& loop, bool keep_aliv
   node::StoreTier& tier = *machine.tier_of_store();
   while (&tier.io(index).loop() != &loop) ++index;
   // A pause may come between the core's turn and the one in which the loop hears of it.
-  const node::Facts& at_loop = *tier.io(index).node().state().facts();
-  const bool stalled =
-      !keep_alive && (tier.facts().stalled != nullptr || at_loop.stalled != nullptr);
-  const bool known = tier.facts().confirmed && at_loop.confirmed && !stalled;
+  const node::Condition& at_core = tier.facts().condition;
+  const node::Condition& at_loop = tier.io(index).node().state().facts()->condition;
+  const bool stalled = !keep_alive && (at_core.stalled() || at_loop.stalled());
+  const bool known = at_core.confirmed && at_loop.confirmed && !stalled;
   // A changing version restarts the time without a leader.
   if (keep_alive && !known && tier.io(index).forwarder().has_detour()) {
     return {now, false, now, static_cast<std::uint64_t>(now)};
   }
-  if (machine.voter() != nullptr) return {now, known, now, tier.core().board().leader_changes()};
+  if (machine.voter() != nullptr) return {now, known, now, tier.facts().leader_changes};
   const Time seen_at = stalled ? 0 : tier.core().gate().last_confirmed();
   return {now, known, seen_at, static_cast<std::uint64_t>(seen_at)};
 }

@@ -61,7 +61,7 @@ bool World::Converged(std::string* why) {
       if (why != nullptr) *why = machine->name() + " has not rejoined";
       return false;
     }
-    if (tier != nullptr && !tier->facts().ready) {
+    if (tier != nullptr && !tier->facts().condition.ready()) {
       if (why != nullptr) *why = machine->name() + " is not ready";
       return false;
     }

@@ -48,23 +48,23 @@ rpc::HttpResponse Version() {
                               kEtcdVersion, kEtcdVersion, BuildVersion())};
 }
 
-std::string WhyUnhealthy(const Condition& condition, std::string_view query) {
-  if (!condition.hang.empty()) return condition.hang;
-  if ((condition.alarms & kDivergedBit) != 0) return kDivergedReason;
+std::string WhyUnhealthy(const HealthStatus& health, std::string_view query) {
+  if (!health.hang.empty()) return health.hang;
+  if ((health.alarms & kDivergedBit) != 0) return kDivergedReason;
   for (const auto& [type, name] : kAlarms) {
-    const bool raised = (condition.alarms & BitOf(type)) != 0;
+    const bool raised = (health.alarms & BitOf(type)) != 0;
     if (!raised || Has(query, "exclude", name)) continue;
-    const bool by_memory = type == AlarmType::kNoSpace && !condition.memory.empty();
-    return fmt::format("ALARM {}{}", name, by_memory ? ": " + condition.memory : "");
+    const bool by_memory = type == AlarmType::kNoSpace && !health.memory.empty();
+    return fmt::format("ALARM {}{}", name, by_memory ? ": " + health.memory : "");
   }
   if (Has(query, "serializable", "true")) return "";
-  if (condition.stalled) return condition.not_serving;
-  if (!condition.has_leader) return "RAFT NO LEADER";
-  return condition.joining ? kNoDataYet : condition.no_quorum;
+  if (health.stalled) return health.not_serving;
+  if (!health.has_leader) return "RAFT NO LEADER";
+  return health.joining ? kNoDataYet : health.no_quorum;
 }
 
-rpc::HttpResponse Healthy(const Condition& condition, std::string_view query) {
-  const std::string reason = WhyUnhealthy(condition, query);
+rpc::HttpResponse Healthy(const HealthStatus& health, std::string_view query) {
+  const std::string reason = WhyUnhealthy(health, query);
   return {.status = reason.empty() ? 200 : 503,
           .content_type = "application/json",
           .body = fmt::format(R"({{"health":"{}","reason":"{}"}})", reason.empty(), reason)};
@@ -72,33 +72,33 @@ rpc::HttpResponse Healthy(const Condition& condition, std::string_view query) {
 
 struct Check {
   std::string_view name;
-  std::string (*failure)(const Condition& condition);
+  std::string (*failure)(const HealthStatus& health);
 };
 
 // A hang is the only fault that a restart fixes.
 constexpr Check kNotHung = {"serializable_read",
-                            [](const Condition& condition) { return condition.hang; }};
+                            [](const HealthStatus& health) { return health.hang; }};
 constexpr Check kLivez[] = {kNotHung};
 
 constexpr Check kReadyz[] = {
     {"data_corruption",
-     [](const Condition& condition) {
-       if ((condition.alarms & kDivergedBit) != 0) return std::string(kDivergedReason);
-       const bool corrupt = (condition.alarms & BitOf(AlarmType::kCorrupt)) != 0;
+     [](const HealthStatus& health) {
+       if ((health.alarms & kDivergedBit) != 0) return std::string(kDivergedReason);
+       const bool corrupt = (health.alarms & BitOf(AlarmType::kCorrupt)) != 0;
        return std::string(corrupt ? "alarm activated: CORRUPT" : "");
      }},
     kNotHung,
-    {"linearizable_read", [](const Condition& condition) { return condition.no_quorum; }},
-    {"serving", [](const Condition& condition) { return condition.not_serving; }},
+    {"linearizable_read", [](const HealthStatus& health) { return health.no_quorum; }},
+    {"serving", [](const HealthStatus& health) { return health.not_serving; }},
 };
 
-rpc::HttpResponse Run(std::span<const Check> checks, const Condition& condition,
+rpc::HttpResponse Run(std::span<const Check> checks, const HealthStatus& health,
                       std::string_view query) {
   std::string report;
   bool passed = true;
   for (const Check& check : checks) {
     if (Has(query, "exclude", check.name)) continue;
-    const std::string failure = check.failure(condition);
+    const std::string failure = check.failure(health);
     passed = passed && failure.empty();
     report += failure.empty() ? fmt::format("[+]{} ok\n", check.name)
                               : fmt::format("[-]{} failed: {}\n", check.name, failure);
@@ -111,13 +111,13 @@ rpc::HttpResponse Run(std::span<const Check> checks, const Condition& condition,
 
 // `below`: what follows /livez or /readyz in the path.
 rpc::HttpResponse Probe(std::span<const Check> checks, std::string_view below,
-                        const Condition& condition, std::string_view query) {
-  if (below.empty()) return Run(checks, condition, query);
+                        const HealthStatus& health, std::string_view query) {
+  if (below.empty()) return Run(checks, health, query);
   const auto found = std::find_if(checks.begin(), checks.end(), [below](const Check& check) {
     return below.substr(0, 1) == "/" && below.substr(1) == check.name;
   });
   if (found == checks.end()) return {404, "text/plain", "404 page not found\n"};
-  return Run({found, 1}, condition, Has(query, "verbose") ? "verbose" : "");
+  return Run({found, 1}, health, Has(query, "verbose") ? "verbose" : "");
 }
 
 }  // namespace
@@ -127,19 +127,17 @@ rpc::HttpHandler MakeHttpHandler(HttpSources sources) {
                                         std::string_view query) -> rpc::HttpResponse {
     constexpr std::string_view kLive = "/livez";
     constexpr std::string_view kReady = "/readyz";
-    const auto condition = [&sources] {
-      return sources.condition ? sources.condition() : Condition();
-    };
+    const auto health = [&sources] { return sources.health ? sources.health() : HealthStatus(); };
     if (path == "/version") {
-      if (!sources.client_port || !condition().joining) return Version();
+      if (!sources.client_port || !health().joining) return Version();
       return {503, "text/plain", fmt::format("this node is joining: {}\n", kNoDataYet)};
     }
-    if (path == "/health") return Healthy(condition(), query);
+    if (path == "/health") return Healthy(health(), query);
     if (path.starts_with(kLive)) {
-      return Probe(kLivez, path.substr(kLive.size()), condition(), query);
+      return Probe(kLivez, path.substr(kLive.size()), health(), query);
     }
     if (path.starts_with(kReady)) {
-      return Probe(kReadyz, path.substr(kReady.size()), condition(), query);
+      return Probe(kReadyz, path.substr(kReady.size()), health(), query);
     }
     if (path == "/metrics" && sources.metrics != nullptr) {
       return {.status = 200,

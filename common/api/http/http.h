@@ -24,7 +24,7 @@ constexpr const char* kCommitStalled = "the leader cannot commit writes: check t
 constexpr const char* kNoDataYet = "it does not have the cluster's data yet";
 
 // How a process is, for whoever asks by HTTP. The reasons are one line each, empty if all is well.
-struct Condition {
+struct HealthStatus {
   bool has_leader = true;
   AlarmBits alarms = 0;          // raised by any member
   std::string no_quorum = {};    // why linearizable reads would not be answered
@@ -37,7 +37,7 @@ struct Condition {
 
 // Where the answers come from; called on the loop that serves the request.
 struct HttpSources {
-  std::function<Condition()> condition = {};   // null: all is well
+  std::function<HealthStatus()> health = {};   // null: all is well
   const metrics::Registry* metrics = nullptr;  // null: no /metrics
   bool client_port = false;
 };

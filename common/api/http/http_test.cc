@@ -17,11 +17,11 @@ TEST(Http, VersionIsEtcdsJsonAndOurOwn) {
 }
 
 TEST(Http, HealthSaysWhyNot) {
-  Condition condition;
-  const auto handler = MakeHttpHandler({.condition = [&condition] { return condition; }});
+  HealthStatus health;
+  const auto handler = MakeHttpHandler({.health = [&health] { return health; }});
   EXPECT_EQ(handler("/health", "").status, 200);
   EXPECT_EQ(handler("/health", "").body, R"({"health":"true","reason":""})");
-  condition.has_leader = false;
+  health.has_leader = false;
   EXPECT_EQ(handler("/health", "").status, 503);
   EXPECT_EQ(handler("/health", "").body, R"({"health":"false","reason":"RAFT NO LEADER"})");
 }
@@ -29,55 +29,55 @@ TEST(Http, HealthSaysWhyNot) {
 // A kubelet asks so whether to restart a voter: that would not bring the quorum back.
 TEST(Http, HealthOfTheProcessAloneNeedsNoLeader) {
   const auto handler =
-      MakeHttpHandler({.condition = [] { return Condition{.has_leader = false}; }});
+      MakeHttpHandler({.health = [] { return HealthStatus{.has_leader = false}; }});
   EXPECT_EQ(handler("/health", "serializable=true").status, 200);
   EXPECT_EQ(handler("/health", "exclude=NOSPACE&serializable=true").status, 200);
   EXPECT_EQ(handler("/health", "serializable=false").status, 503);
 }
 
 TEST(Http, AJoiningNodeIsAliveButNotHealthy) {
-  const auto joining = [] { return Condition{.joining = true}; };
-  const auto handler = MakeHttpHandler({.condition = joining, .client_port = true});
+  const auto joining = [] { return HealthStatus{.joining = true}; };
+  const auto handler = MakeHttpHandler({.health = joining, .client_port = true});
   EXPECT_EQ(handler("/health", "").status, 503);
   EXPECT_EQ(handler("/version", "").status, 503);
   EXPECT_EQ(handler("/health", "serializable=true").status, 200);
   EXPECT_EQ(handler("/livez", "").status, 200);
-  EXPECT_EQ(MakeHttpHandler({.condition = joining})("/version", "").status, 200);
+  EXPECT_EQ(MakeHttpHandler({.health = joining})("/version", "").status, 200);
 }
 
 TEST(Http, HealthNamesAnAlarmThatIsNotExcluded) {
-  Condition condition{.alarms = BitOf(AlarmType::kNoSpace)};
-  const auto handler = MakeHttpHandler({.condition = [&condition] { return condition; }});
+  HealthStatus health{.alarms = BitOf(AlarmType::kNoSpace)};
+  const auto handler = MakeHttpHandler({.health = [&health] { return health; }});
   EXPECT_EQ(handler("/health", "").status, 503);
   EXPECT_EQ(handler("/health", "").body, R"({"health":"false","reason":"ALARM NOSPACE"})");
   EXPECT_EQ(handler("/health", "serializable=true").status, 503);
   EXPECT_EQ(handler("/health", "exclude=CORRUPT").status, 503);
   EXPECT_EQ(handler("/health", "exclude=NOSPACE").status, 200);
-  condition.alarms |= BitOf(AlarmType::kCorrupt);
+  health.alarms |= BitOf(AlarmType::kCorrupt);
   EXPECT_THAT(handler("/health", "exclude=NOSPACE").body, HasSubstr("ALARM CORRUPT"));
   EXPECT_EQ(handler("/health", "exclude=&exclude=NOSPACE&exclude=CORRUPT").status, 200);
 }
 
 TEST(Http, ProbesAnswerOkOrTheChecks) {
-  Condition condition;
-  const auto handler = MakeHttpHandler({.condition = [&condition] { return condition; }});
+  HealthStatus health;
+  const auto handler = MakeHttpHandler({.health = [&health] { return health; }});
   EXPECT_EQ(handler("/livez", "").body, "ok\n");
   EXPECT_EQ(handler("/livez", "verbose").body, "[+]serializable_read ok\nok\n");
   EXPECT_EQ(handler("/readyz", "exclude=nothing").body, "ok\n");
-  condition.no_quorum = "no leader";
+  health.no_quorum = "no leader";
   EXPECT_EQ(handler("/livez", "").status, 200);
   EXPECT_EQ(handler("/readyz", "").status, 503);
   EXPECT_EQ(handler("/readyz", "").body,
             "[+]data_corruption ok\n[+]serializable_read ok\n"
             "[-]linearizable_read failed: no leader\n[+]serving ok\n");
   EXPECT_EQ(handler("/readyz", "verbose&exclude=linearizable_read").status, 200);
-  condition.not_serving = "staleness is 9s";
+  health.not_serving = "staleness is 9s";
   EXPECT_THAT(handler("/readyz", "exclude=linearizable_read").body,
               HasSubstr("[-]serving failed: staleness is 9s"));
 }
 
 TEST(Http, AHangFailsEveryEndpoint) {
-  const auto handler = MakeHttpHandler({.condition = [] { return Condition{.hang = "loop io0"}; }});
+  const auto handler = MakeHttpHandler({.health = [] { return HealthStatus{.hang = "loop io0"}; }});
   for (const char* path : {"/livez", "/readyz", "/health"}) {
     EXPECT_EQ(handler(path, "serializable=true").status, 503) << path;
     EXPECT_THAT(handler(path, "").body, HasSubstr("loop io0")) << path;
@@ -85,17 +85,17 @@ TEST(Http, AHangFailsEveryEndpoint) {
 }
 
 TEST(Http, OnlyCorruptionIsAnAlarmToReadyz) {
-  Condition condition{.alarms = BitOf(AlarmType::kNoSpace)};
-  const auto handler = MakeHttpHandler({.condition = [&condition] { return condition; }});
+  HealthStatus health{.alarms = BitOf(AlarmType::kNoSpace)};
+  const auto handler = MakeHttpHandler({.health = [&health] { return health; }});
   EXPECT_EQ(handler("/readyz", "").status, 200) << "reads go on";
-  condition.alarms = BitOf(AlarmType::kCorrupt);
+  health.alarms = BitOf(AlarmType::kCorrupt);
   EXPECT_THAT(handler("/readyz", "").body, HasSubstr("[-]data_corruption failed"));
   EXPECT_EQ(handler("/livez", "").status, 200);
 }
 
 TEST(Http, EachCheckHasAPath) {
   const auto handler =
-      MakeHttpHandler({.condition = [] { return Condition{.no_quorum = "no leader"}; }});
+      MakeHttpHandler({.health = [] { return HealthStatus{.no_quorum = "no leader"}; }});
   EXPECT_EQ(handler("/livez/serializable_read", "").body, "ok\n");
   EXPECT_EQ(handler("/readyz/data_corruption", "verbose").body, "[+]data_corruption ok\nok\n");
   EXPECT_EQ(handler("/readyz/linearizable_read", "").status, 503);

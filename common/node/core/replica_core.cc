@@ -74,7 +74,7 @@ void ReplicaCore::Start() {
 
 void ReplicaCore::Drain() {
   Facts next = board_.facts();
-  next.draining = true;
+  next.condition.stopping = true;
   if (board_.Set(std::move(next))) SendFacts();
   read_leases_.Drain();
   turns_.Now();
@@ -217,7 +217,8 @@ void ReplicaCore::OnTurn(Time now) {
   caches_.Step(now, *log_);
   if (status_.had_round()) applier_.LowerFloor();
   upkeep_.FlushThrough(std::max(applier_.floor(), log_->standing().flush_through));
-  upkeep_.Hurry((!board_.facts().ready && !applier_.caught_up()) || board_.facts().low_on_disk);
+  const Condition& condition = board_.facts().condition;
+  upkeep_.Hurry((!condition.ready() && !applier_.caught_up()) || condition.low_on_disk);
   upkeep_.Step(now, applied(), applier_.lent());
   turns_.At(NextDeadline());
   if (installs) snapshots_.BeginMove(*log_, *catch_up_);
@@ -292,7 +293,7 @@ void ReplicaCore::StepLog(Time now) {
   enrollment_.StepVersion(now, board_.facts(), published_term_, *machine_.terms(), to_log_);
   StepLessor(now);
   StepSessions(now);
-  to_log_.version = board_.cluster_version();
+  to_log_.version = board_.facts().cluster_version;
   to_log_.stuck = applier_.stuck();
   to_log_.failing = applier_.failing();
   to_log_.behind = applier_.behind();
@@ -483,7 +484,7 @@ Time ReplicaCore::NextDeadline() const {
                         lessor_.NextDeadline(), sessions_.NextDeadline(), upkeep_.NextDeadline()});
   if (catch_up_ != nullptr) next = std::min(next, catch_up_->NextDeadline());
   return std::min(
-      {next, status_.NextDeadline(*log_), caches_.NextDeadline(), read_leases_.NextDeadline()});
+      {next, status_.NextDeadline(), caches_.NextDeadline(), read_leases_.NextDeadline()});
 }
 
 }  // namespace coppice::node

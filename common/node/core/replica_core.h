@@ -41,6 +41,9 @@ namespace coppice::node {
 class ReplicaCore final : public CorePort, private io::TurnTask {
  public:
   struct Options : StatusPublisher::Options {
+    replica::ReadGateConfig gate;
+    // A voter without learners that follow it keeps itself this fresh; 0: as any.
+    Micros refresh_alone = 0;
     Micros token_ttl = 300 * kSecond;
     replica::TailSourceConfig tail;
     Applier::Options apply;

@@ -383,7 +383,7 @@ TEST_F(CachingReplicaCoreTest, ASubscriberGetsEachEntryOnceAcrossATrim) {
 
 TEST_F(ReplicaCoreTest, ANewNodeHasNoStateUntilItHasAppliedItsOwnRegistration) {
   Commit(5);
-  EXPECT_FALSE(core_->board().facts().has_state);
+  EXPECT_FALSE(core_->board().facts().condition.has_data());
   replica::Registration own;
   own.id = NodeId(1);
   own.name = "own";
@@ -391,7 +391,7 @@ TEST_F(ReplicaCoreTest, ANewNodeHasNoStateUntilItHasAppliedItsOwnRegistration) {
                                      replica::EncodeRegistryChange(replica::RegistryJoin{own})));
   log_.committed.push_back(log_.entries.back());
   Commit(1);
-  EXPECT_TRUE(core_->board().facts().has_state);
+  EXPECT_TRUE(core_->board().facts().condition.has_data());
 }
 
 TEST_F(ReplicaCoreTest, EntriesQueuedBeyondASnapshotAreAppliedAfterIt) {

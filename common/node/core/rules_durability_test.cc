@@ -168,11 +168,11 @@ class UpgradedDirectoryTest : public RulesDurabilityTest {
 TEST_F(UpgradedDirectoryTest, ItsRulesAreInDoubtUntilTheFirstRound) {
   CommitChanges(auth::RootAndAlice());
   RunWorker();
-  EXPECT_TRUE(core_->board().facts().rules_in_doubt());
+  EXPECT_TRUE(core_->board().facts().condition.rules_in_doubt());
   EXPECT_EQ(FloorOfNextStart(), RulesFloor::kUnknown);
   Answer(replica::ReadGate::UpstreamUp{});
   Answer(replica::ReadGate::UpstreamAnswer{log_.rounds.back(), Index(7)});
-  EXPECT_TRUE(core_->board().facts().has_state);
+  EXPECT_TRUE(core_->board().facts().condition.has_data());
   RunWorker();
   EXPECT_EQ(FloorOfNextStart(), Index(7));
 }

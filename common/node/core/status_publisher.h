@@ -1,10 +1,12 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
 
+#include "common/node/condition.h"
 #include "common/node/core/applier.h"
 #include "common/node/core/crash_recovery.h"
 #include "common/node/core/enrollment.h"
@@ -21,21 +23,17 @@ namespace coppice::node {
 
 class CatchUp;
 
-// StatusPublisher derives the node's status, such as its leader and whether it is ready, from the
-// other parts of the ReplicaCore, and puts it on the FactsBoard. Thread: the core loop's.
+// StatusPublisher collects the evidence for DecideCondition from the other parts of the
+// ReplicaCore, and puts the result on the FactsBoard with the other facts. Thread: the core loop's.
 class StatusPublisher {
  public:
   struct Options {
     std::uint64_t cluster_id = 0;
     NodeId self;
-    bool learner = false;
+    bool learner = false;           // for Facts
     bool from_snapshot = false;     // the store was restored, or fetched from another node
     std::uint64_t quota_bytes = 0;  // for Facts
-    // A learner is ready while it is at most so stale.
-    Micros ready_max_staleness = 5 * kSecond;
-    replica::ReadGateConfig gate;
-    // A voter without learners that follow it keeps itself this fresh; 0: as any.
-    Micros refresh_alone = 0;
+    std::function<Contact(const ContactEvidence&)> judge_contact;  // the role's
   };
   struct Sources {
     const state::Machine& machine;
@@ -62,25 +60,17 @@ class StatusPublisher {
   // Returns true if the board has a new status, which the I/O loops must be told.
   bool Update(Time now, const Log& log, bool needs_snapshot);
   // When the status changes without any event.
-  Time NextDeadline(const Log& log) const;
+  Time NextDeadline() const { return deadline_; }
 
  private:
-  // When a voter counts as cut off from the leader, unless it reaches it before.
-  struct CutOff {
-    Time at = kNever;
-    const char* why = nullptr;
-  };
-
   void StepRecovery(Time now, const Log& log, bool receives_snapshot);
   SnapshotProgress ReplayProgress(const Log& log);
-  CutOff NextCutOff(const Log& log) const;
-  bool IsReady(Time now, NodeId leader) const;
-  bool IsRegistered() const { return from_.machine.registry().Find(options_.self) != nullptr; }
-  bool ReachedFloor() const { return had_round_ || from_.applier.applied() >= start_floor_; }
-  bool WithholdsData() const { return recovery_.pending() || !ReachedFloor(); }
-  void CheckRefusal();
-  const char* CheckProgress(Time now, const Log::Standing& standing, bool needs_snapshot);
-  bool HasLeader(const Log::Standing& standing) const;
+  Contact JudgeContact(Time now, const Log& log, const Log::Standing& standing) const;
+  const char* CheckProgress(Time now, const Log::Standing& standing, const Contact& contact,
+                            bool needs_snapshot);
+  Evidence Collect(Time now, const Log& log, const Log::Standing& standing, bool needs_snapshot);
+  bool Publish(const TurnFacts& turn, Index commit);
+  void LogChange(const Condition& before, const Facts& next);
   std::uint64_t UnerasedIndexBytes() const;
 
   const Options& options_;
@@ -93,12 +83,14 @@ class StatusPublisher {
   bool had_round_ = false;     // a ReadIndex round has completed since the start
   bool said_ready_ = false;
   bool caught_up_once_ = options_.from_snapshot;
-  std::string refusal_;  // why the registry refuses this learner, if it does
+  std::string refusal_;  // why the registry refuses this node, if it does
   Time told_at_ = 0;
+  Time deadline_ = kNever;
   ProgressCheck progress_;
   JoinProgress join_;
   std::optional<Index> replay_from_;     // while ReplayProgress reports a replay
   std::map<int, Time> forwarding_down_;  // since when, by I/O loop
+  Time forwarding_down_since_ = kNever;  // the earliest of them
 };
 
 }  // namespace coppice::node

@@ -36,7 +36,8 @@ class ReadLeaseLoopTest : public testing::Test {
     options.host = &host_;
     node_.emplace(loop_, options, *store_, core_, forwarder_);
     Facts facts;
-    facts.is_leader = facts.has_state = true;
+    facts.is_leader = true;
+    facts.condition.data = Condition::Data::kPresent;
     facts.read_leases = board_;
     node_->FactsChanged(std::make_shared<const Facts>(facts));
   }

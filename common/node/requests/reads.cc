@@ -70,7 +70,8 @@ Reads::~Reads() {
 }
 
 void Reads::SetFacts(FactsPtr facts) {
-  const bool gains_state = facts->has_state && facts_ != nullptr && !facts_->has_state;
+  const bool gains_state =
+      facts->condition.has_data() && facts_ != nullptr && !facts_->condition.has_data();
   facts_ = std::move(facts);
   if (gains_state) ViewPublished(io_loop_.now());  // serializable reads may be waiting for it
 }
@@ -119,7 +120,7 @@ void Reads::AddSurvey(const api::Request& request, Survey survey,
 
 replica::ViewFacts Reads::FactsOf(const mvcc::ReadView& view) const {
   return {view.revision + (COPPICE_MUTANT(kAdmitByAnotherView) ? 1 : 0), view.fresh_as_of,
-          facts_->has_state};
+          facts_->condition.has_data()};
 }
 
 void Reads::OnTurn(Time now) {

@@ -163,7 +163,7 @@ class Reads {
 // Returns whether a round should confirm the rules before the caller is refused. Without a leader
 // that would only delay the refusal, but a token must never be called invalid for lack of news.
 inline bool ShouldConfirm(mvcc::Error refusal, const Facts& facts) {
-  return facts.confirmed || refusal == mvcc::Error::kInvalidToken;
+  return facts.condition.confirmed || refusal == mvcc::Error::kInvalidToken;
 }
 
 // Returns whether --auth-max-staleness forbids relying on the rules of the view.

@@ -78,8 +78,8 @@ Status ResultDropped() {
 // Whether a restarted node holds the call. An operator who has lost the quorum needs each node's
 // status, which shows no keys, and a backup from the best one.
 bool AwaitsRecovery(api::Method method, const Facts& facts) {
-  if (!facts.withholds_data() || method == api::Method::kStatus) return false;
-  return facts.rules_in_doubt() ||
+  if (!facts.condition.withholds_data() || method == api::Method::kStatus) return false;
+  return facts.condition.rules_in_doubt() ||
          (method != api::Method::kSnapshot && method != api::Method::kClusterStatus);
 }
 

@@ -43,11 +43,11 @@ void AdminService::ClusterStatus(const api::Request& request,
       node.set_term(facts.term.value());
       node.set_revision(view.revision);
       node.set_applied_index(view.applied.value());
-      const Index known = std::max(facts.known_commit, view.applied);
+      const Index known = std::max(facts.commit, view.applied);
       node.set_lag_entries(known - view.applied);
       node.set_staleness_us(view.fresh_as_of == 0 ? -1 : loop_.now() - view.fresh_as_of);
       if (requests_per_second_) node.set_requests_per_second(requests_per_second_());
-      node.set_healthy(facts.ready);
+      node.set_healthy(facts.condition.ready());
       if (facts.parent != NodeId()) node.set_parent(facts.parent.value());
     }
   }

@@ -8,11 +8,11 @@
 #include <variant>
 
 #include "common/api/errors.h"
-#include "common/api/http/http.h"
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
 #include "common/base/version.h"
 #include "common/mvcc/quota.h"
+#include "common/node/condition_views.h"
 #include "common/node/services/response.h"
 
 namespace coppice::node {
@@ -39,12 +39,6 @@ const replica::Member* ConfiguredMember(const Facts& facts, NodeId id) {
 bool IsAnyLearner(const Facts& facts) {
   const replica::Member* const self = ConfiguredMember(facts, facts.node);
   return facts.learner || (self != nullptr && self->learner);
-}
-
-// An AlarmMember in protobuf's text format.
-std::string AlarmText(NodeId member, mvcc::AlarmType type) {
-  const char* const alarm = type == mvcc::AlarmType::kNoSpace ? "alarm:NOSPACE" : "alarm:CORRUPT";
-  return member == NodeId() ? alarm : fmt::format("memberID:{} {}", member.value(), alarm);
 }
 
 Status TooMany() {
@@ -95,12 +89,7 @@ void MaintenanceService::ReportStatus(const api::Request& /*request*/,
   const MinorVersion target = facts.version->downgrade;
   response.mutable_downgradeinfo()->set_enabled(target != 0);
   if (target != 0) response.mutable_downgradeinfo()->set_targetversion(VersionName(target) + ".0");
-  if (facts.leader == NodeId()) response.add_errors("etcdserver: no leader");
-  if (!facts.has_state) response.add_errors(std::string(MessageOf(WhyNoState(facts))));
-  for (const auto& [member, type] : facts.alarms) response.add_errors(AlarmText(member, type));
-  if (facts.stalled != nullptr) response.add_errors(facts.stalled);
-  if (facts.commit_stalled) response.add_errors(api::kCommitStalled);
-  if (facts.low_on_disk) response.add_errors("this voter is low on disk space");
+  for (std::string& error : StatusErrorsOf(facts)) response.add_errors(std::move(error));
   if (std::string shortage = state_.store().MemoryShortage(); !shortage.empty()) {
     response.add_errors(std::move(shortage));
   }

@@ -30,7 +30,8 @@ class MaintenanceTest : public testing::Test {
     }
     auto facts = std::make_shared<Facts>();
     facts->node = facts->leader = kLeader;
-    facts->is_leader = facts->joining = true;
+    facts->is_leader = true;
+    facts->condition.data = Condition::Data::kJoining;
     facts->members = members;
     node.FactsChanged(facts);
   }

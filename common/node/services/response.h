@@ -26,7 +26,7 @@ inline api::Served ServedBy(const Facts& facts) {
   return served;
 }
 
-// The refusal of a node without Facts::has_state. Unavailable, so that clients try another node.
+// The refusal of a node without the cluster's data. Unavailable, so that clients try another node.
 inline Status NoStateYet() {
   return MakeStatus(StatusCode::kUnavailable,
                     "coppice: this node has not received the cluster's data yet, or must reach a "
@@ -34,16 +34,16 @@ inline Status NoStateYet() {
                     "endpoint");
 }
 
-// Explains the lack of Facts::has_state to an operator who asks for the status or a backup.
+// Explains the lack of that data to an operator who asks for the status or a backup.
 inline Status WhyNoState(const Facts& facts) {
-  if (facts.rules_in_doubt()) {
+  if (facts.condition.rules_in_doubt()) {
     // Not Unavailable: etcdctl would retry a backup for minutes.
     return MakeStatus(StatusCode::kFailedPrecondition,
                       "coppice: this node's users and roles may be outdated after an upgrade or a "
                       "crash, so it must reach a leader first; for a backup without one, stop it "
                       "and run `coppicectl snapshot save --data-dir=DIR FILE`");
   }
-  if (!facts.below_mark) return NoStateYet();
+  if (!facts.condition.below_mark()) return NoStateYet();
   return MakeStatus(
       StatusCode::kUnavailable,
       facts.learner ? "coppice: this learner lost its newest writes in a crash; reads wait for "

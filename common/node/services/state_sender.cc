@@ -172,7 +172,7 @@ void StateSender::MakeRoom(std::uint64_t fetcher) {
 
 Micros StateSender::KeptFor(const Pinned& pinned) {
   if (pinned.engine != state_.store().engine().get()) return kReplacedKept;
-  if (!pinned.resumes || pinned.sent || state_.facts()->low_on_disk) return kKept;
+  if (!pinned.resumes || pinned.sent || state_.facts()->condition.low_on_disk) return kKept;
   return pinned.files ? kTransferSilenceMax : kRowsKept;
 }
 

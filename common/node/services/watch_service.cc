@@ -176,7 +176,7 @@ void WatchService::OnTurn(Time now) {
   ReadHistory();
   edge_.Poll(now);
   ReadHistory();
-  if (!state_.facts()->withholds_data()) {
+  if (!state_.facts()->condition.withholds_data()) {
     for (auto& [id, peer] : peers_) peer->watches.OnTurn(now, view.rules->revision);
   }
   ReadHistory();
@@ -219,7 +219,7 @@ void WatchService::ReadBeside(const replica::NeedHistory& need) {
 Time WatchService::NextTurn() const {
   Time next = hub_.watchers() > 0 ? ticked_at_ + kHubTick : kNever;
   if (hub_.paused()) next = loop_.now() + kHubPause;
-  if (state_.facts()->withholds_data()) return next;
+  if (state_.facts()->condition.withholds_data()) return next;
   for (const auto& [id, peer] : peers_) next = std::min(next, peer->watches.NextDeadline());
   return next;
 }

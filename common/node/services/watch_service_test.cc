@@ -27,7 +27,7 @@ class WatchServiceTest : public testing::Test {
 
   void SetHasState(bool has_state) {
     const auto facts = std::make_shared<Facts>();
-    facts->has_state = has_state;
+    facts->condition.data = has_state ? Condition::Data::kPresent : Condition::Data::kRulesInDoubt;
     state.FactsChanged(facts);
     watches.SetFacts(facts);
   }

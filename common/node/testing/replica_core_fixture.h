@@ -177,6 +177,7 @@ class ReplicaCoreTest : public testing::Test {
     ReplicaCore::Options options;
     options.apply.pipeline_entries = pipeline_entries;
     options.self = NodeId(1);
+    options.judge_contact = [](const ContactEvidence&) { return Contact{.has_leader = true}; };
     options.apply.waiting_bytes_max = waiting_bytes_max;
     options.apply.stall_max = kSecond;
     options.apply.keys_max = 40;

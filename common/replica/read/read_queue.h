@@ -16,7 +16,7 @@ namespace coppice::replica {
 struct ViewFacts {
   Revision revision = 0;
   Time fresh_as_of = 0;    // 0 = no round has completed since the process started
-  bool has_state = false;  // node::Facts::has_state: serializable reads need no round
+  bool has_state = false;  // node::Condition::has_data: serializable reads need no round
 };
 
 enum class ReadVerdict : std::uint8_t {

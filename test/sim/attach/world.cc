@@ -290,7 +290,8 @@ class AttachWorld {
       if (tier == nullptr) return machine->name() + " does not run";
       AttachMode has{};
       tier->core().store().Visit([&has](const auto& view) { has = mvcc::ModeOf(view.attachment); });
-      if (has == mode && (mode == AttachMode::kDiverged || tier->facts().ready)) continue;
+      if (has == mode && (mode == AttachMode::kDiverged || tier->facts().condition.ready()))
+        continue;
       return fmt::format("{} is not ready, in mode {}; the operator heard: {}", machine->name(),
                          static_cast<int>(has), told_);
     }
