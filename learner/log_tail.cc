@@ -122,6 +122,7 @@ void LogTail::TakeReply(Time now, const replica::ReadRoundReply& reply, Output& 
   if (sent == sent_rounds_.end() || reply.index >= sent->last_index) {
     if (sent != sent_rounds_.end()) sent_rounds_.erase(sent);
     output.rounds.emplace_back(ReadGate::UpstreamAnswer{reply.id, reply.index});
+    output.answer = reply;
     return;
   }
   COPPICE_LOG(kError,

@@ -50,8 +50,9 @@ void LeaderLink::OnFrame(links::Link& link, const io::Frame& frame) {
     return link.Close(MakeStatus(StatusCode::kDataLoss, "malformed answer to a read round"));
   }
   commit_stalled_ = reply.commit_stalled;
-  if (reply.ok) return Arrived(ReadGate::UpstreamAnswer{reply.id, reply.index});
-  Arrived(ReadGate::UpstreamRefused{reply.id});
+  if (!reply.ok) return Arrived(ReadGate::UpstreamRefused{reply.id});
+  answer_ = reply;
+  Arrived(ReadGate::UpstreamAnswer{reply.id, reply.index});
 }
 
 void LeaderLink::Send(io::FrameType type, std::string_view payload) {
@@ -62,8 +63,13 @@ void LeaderLink::Send(io::FrameType type, std::string_view payload) {
   link_->connection()->Send(frame);
 }
 
-void LeaderLink::SendRound(const ReadGate::SendRound& round, Term term) {
-  const replica::ReadRound request{round.id, round.relaxed, term, std::string(round.traces)};
+void LeaderLink::SendRound(const ReadGate::SendRound& round, Term term, Index applied) {
+  replica::ReadRound request{round.id, round.relaxed, term, std::string(round.traces)};
+  // In every round it would cost each read an allocation.
+  if (const Time now = turns_.loop().now(); now >= report_at_) {
+    request.applied = applied;
+    report_at_ = now + 100 * kMillisecond;
+  }
   Send(io::FrameType::kReadRound, replica::EncodeReadRound(request));
 }
 

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -12,6 +13,7 @@
 #include "common/replica/read/read_gate.h"
 #include "common/replica/read_lease/messages.h"
 #include "common/replica/registry/registration.h"
+#include "common/replica/replica_wire.h"
 #include "voter/membership/cluster.h"
 
 namespace coppice::voter {
@@ -27,12 +29,14 @@ class LeaderLink final : public links::Link::Observer {
   // Connects to that voter; null: to nobody.
   void SetLeader(const PeerAddress* leader);
   bool up() const { return link_ != nullptr && link_->connection() != nullptr; }
-  void SendRound(const replica::ReadGate::SendRound& round, Term term);  // this voter's, now
+  // `term` and `applied` are this voter's, now.
+  void SendRound(const replica::ReadGate::SendRound& round, Term term, Index applied);
   void SendRenewals(const replica::RenewBundle& bundle);
   void SendReadLease(const replica::ToGrantor& message);
   // What became of read rounds since the last call, and whether the connection came or went.
   std::vector<replica::ReadGate::Input> TakeArrived() { return std::exchange(arrived_, {}); }
   std::vector<replica::ToHolder> TakeReadLeases() { return std::exchange(read_leases_, {}); }
+  std::optional<replica::ReadRoundReply> TakeAnswer() { return std::exchange(answer_, {}); }
   bool HasArrived() const { return !arrived_.empty() || !read_leases_.empty(); }
   bool commit_stalled() const { return commit_stalled_; }  // by the last reply
   void Stop() { link_.reset(); }
@@ -50,7 +54,9 @@ class LeaderLink final : public links::Link::Observer {
   std::unique_ptr<links::Link> link_;
   std::vector<replica::ReadGate::Input> arrived_;
   std::vector<replica::ToHolder> read_leases_;
+  std::optional<replica::ReadRoundReply> answer_;  // the newest
   bool commit_stalled_ = false;
+  Time report_at_ = 0;  // when a round next carries the applied index
 };
 
 }  // namespace coppice::voter

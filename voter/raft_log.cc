@@ -152,6 +152,7 @@ void RaftLog::Step(Time now, Input input, Output& output) {
         output.way_changed || std::holds_alternative<ReadGate::UpstreamUp>(arrived);
     output.rounds.push_back(arrived);
   }
+  output.answer = leader_link_.TakeAnswer();
   output.read_leases = leader_link_.TakeReadLeases();
   for (node::MemberAnswer& answer : changes_.Take()) output.members.push_back(std::move(answer));
   if (done_.fetch_snapshot && !std::exchange(has_unreported_snapshot_, false)) {
@@ -380,7 +381,8 @@ bool RaftLog::ProposeOwn(RecordKind kind, std::string payload) {
 }
 
 void RaftLog::SendRound(const ReadGate::SendRound& round) {
-  if (leader_ != cluster_.self) return leader_link_.SendRound(round, driver_.core().status().term);
+  if (leader_ != cluster_.self)
+    return leader_link_.SendRound(round, driver_.core().status().term, applied_);
   attach_.RoundBegan(round.id);
   driver_.Input(
       raft::ReadRoundRequest{round.id, round.relaxed, round.witness.voter, round.witness.term});

@@ -82,6 +82,7 @@ coppice_test(node_test
     core/erase_pace_test.cc
     core/idle_trim_test.cc
     core/join_progress_test.cc
+    core/pace_check_test.cc
     core/peer_admission_test.cc
     core/crash_recovery_test.cc
     core/progress_check_test.cc

@@ -21,10 +21,11 @@ std::pair<Condition::State, const char*> DecideState(const Evidence& in, const C
   if (in.stall != nullptr) return {State::kStalled, in.stall};
   const bool caught_up = in.had_round && in.registered && in.contact.current && !in.apply_blocked &&
                          !known.withholds_data();
-  if (caught_up) return {State::kReady, nullptr};
+  const char* const too_slow = in.slow ? Condition::kTooSlow : nullptr;
+  if (caught_up) return {in.slow ? State::kSlow : State::kReady, too_slow};
   if (!known.has_leader) return {State::kNoLeader, Condition::kNoLeader};
   if (in.contact.cut_off != nullptr) return {State::kCutOff, in.contact.cut_off};
-  return {State::kCatchingUp, nullptr};
+  return {State::kCatchingUp, too_slow};
 }
 
 }  // namespace

@@ -30,7 +30,7 @@ struct ContactEvidence {
   Time confirmed_at = 0;
   Time fresh_as_of = 0;
   Time forwarding_down_since = kNever;  // on any I/O loop
-  bool caught_up = false;               // it is ready already, or has applied what it was given
+  bool caught_up = false;               // it had caught up, or has applied what it was given
   std::string_view refusal{};           // why the registry refuses it
 };
 
@@ -41,6 +41,7 @@ struct Condition {
     kNoLeader,
     kCutOff,      // it knows the leader, but cannot use it
     kCatchingUp,  // it is behind, too stale, or not in the registry
+    kSlow,        // it would be ready, but applies too slowly for linearizable reads (PaceCheck)
     kReady,
   };
   // What the store is good for. Before a restart the node may have enforced newer rules (ADR 0040)
@@ -53,6 +54,8 @@ struct Condition {
     kPresent,           // it has the cluster's data, though perhaps not the newest
   };
   static constexpr const char* kNoLeader = "no leader";
+  static constexpr const char* kTooSlow =
+      "this node applies entries too slowly, and is seconds behind the others";
 
   State state = State::kNoLeader;
   const char* fault = kNoLeader;  // why a linearizable read would not be answered
@@ -66,6 +69,7 @@ struct Condition {
   bool stopping = false;
 
   bool ready() const { return state == State::kReady; }
+  bool slow() const { return state == State::kSlow; }
   bool stalled() const { return state == State::kStalled; }
   bool serves_hasleader() const { return confirmed && !stalled(); }
   bool has_data() const { return data == Data::kPresent; }
@@ -85,6 +89,7 @@ struct Evidence {
   bool below_rules_floor = false;
   bool below_served_mark = false;
   const char* stall = nullptr;  // ProgressCheck's verdict
+  bool slow = false;            // PaceCheck's
   bool apply_blocked = false;   // the store takes no entries, or the node needs a snapshot
   bool attached = false;
   bool recent_round = false;  // within the time that a slow etcd may delay one

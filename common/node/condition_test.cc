@@ -38,7 +38,7 @@ void ForAllEvidence(const std::function<void(const Evidence&)>& visit) {
   const std::vector<bool*> flags = {
       &in.contact.has_leader, &in.contact.current, &in.knows_leader,      &in.had_round,
       &in.registered,         &in.had_data,        &in.below_rules_floor, &in.below_served_mark,
-      &in.apply_blocked,      &in.commit_stalled,  &in.stopping};
+      &in.apply_blocked,      &in.commit_stalled,  &in.stopping,          &in.slow};
   for (unsigned bits = 0; bits < 4U << flags.size(); ++bits) {
     for (std::size_t i = 0; i < flags.size(); ++i) *flags[i] = (bits >> (i + 2) & 1) != 0;
     in.stall = (bits & 1) != 0 ? "stall" : nullptr;
@@ -66,6 +66,9 @@ TEST(Condition, EachCauseHasItsStateAndItsReasons) {
       {[](Evidence& in) { in.stopping = true; }, State::kReady, "", "stopping"},
       // A learner that has lost its upstream is ready until it is too stale.
       {[](Evidence& in) { in.contact.has_leader = false; }, State::kReady, "", ""},
+      {[](Evidence& in) { in.slow = true; }, State::kSlow, Condition::kTooSlow, ""},
+      {[](Evidence& in) { in.slow = in.apply_blocked = true; }, State::kCatchingUp,
+       Condition::kTooSlow, kNotCaughtUp},
       {[](Evidence& in) { in.contact.current = false; }, State::kCatchingUp, "", kNotCaughtUp},
       {[](Evidence& in) { in.had_round = false; }, State::kCatchingUp, "", kNotCaughtUp},
       {[](Evidence& in) { in.registered = false; }, State::kCatchingUp, "", kNotCaughtUp},
@@ -116,6 +119,7 @@ TEST(Condition, AllViewsAgreeOnAnyEvidence) {
     EXPECT_EQ(health.hang, "") << "no condition fails /livez";
     EXPECT_EQ(condition.withholds_data(), in.below_rules_floor || in.below_served_mark);
     EXPECT_FALSE(condition.withholds_data() && (told.ready || told.has_state));
+    EXPECT_FALSE(in.slow && !in.stopping && health.no_quorum.empty());
     EXPECT_EQ(condition.stalled(), in.stall != nullptr);
     if (!condition.stalled()) return;
     EXPECT_FALSE(health.has_leader || condition.serves_hasleader());

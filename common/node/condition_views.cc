@@ -79,6 +79,7 @@ replica::NodeState NodeStateOf(const Facts& facts) {
   state.attached = facts.attached;
   state.alarms = AlarmBitsOf(facts);
   state.ready = facts.condition.ready();
+  state.slow = facts.condition.slow();
   state.draining = facts.condition.stopping;
   state.has_state = facts.condition.has_readable_data();
   state.commit_stalled = facts.condition.commit_stalled;
@@ -91,7 +92,7 @@ std::vector<std::string> StatusErrorsOf(const Facts& facts) {
   if (facts.leader == NodeId()) errors.emplace_back("etcdserver: no leader");
   if (!condition.has_data()) errors.emplace_back(MessageOf(WhyNoState(facts)));
   for (const auto& [member, type] : facts.alarms) errors.push_back(AlarmText(member, type));
-  if (condition.stalled()) errors.emplace_back(condition.fault);
+  if (condition.stalled() || condition.slow()) errors.emplace_back(condition.fault);
   if (condition.commit_stalled) errors.emplace_back(api::kCommitStalled);
   if (condition.low_on_disk) errors.emplace_back("this voter is low on disk space");
   return errors;

@@ -185,6 +185,7 @@ std::string EncodeReadRound(const ReadRound& m) {
   PutIntField(out, 2, m.relaxed ? 1 : 0);
   PutIntField(out, 3, m.term.value());
   PutBytesField(out, 4, m.traces);
+  if (m.applied != Index(0)) PutIntField(out, 5, m.applied.value());
   return out;
 }
 
@@ -194,6 +195,7 @@ bool DecodeReadRound(std::string_view bytes, ReadRound& out) {
     if (field == 1) out.id = value;
     if (field == 2) out.relaxed = value != 0;
     if (field == 3) out.term = Term(value);
+    if (field == 5) out.applied = Index(value);
     return true;
   };
   return ForEachField(bytes, number, [&](std::uint32_t field, std::string_view value) {
@@ -208,6 +210,7 @@ std::string EncodeReadRoundReply(const ReadRoundReply& m) {
   PutIntField(out, 2, m.ok ? 1 : 0);
   PutIntField(out, 3, m.index.value());
   if (m.commit_stalled) PutIntField(out, 4, 1);
+  if (m.unapplied != 0) PutIntField(out, 5, m.unapplied);
   return out;
 }
 
@@ -218,6 +221,7 @@ bool DecodeReadRoundReply(std::string_view bytes, ReadRoundReply& out) {
     if (field == 2) out.ok = value != 0;
     if (field == 3) out.index = Index(value);
     if (field == 4) out.commit_stalled = value != 0;
+    if (field == 5) out.unapplied = value;
     return true;
   });
 }
@@ -311,6 +315,7 @@ std::string EncodeNodeState(const NodeState& m) {
   for (const Wait& wait : m.waits) PutIntField(out, 20, PackWait(wait));
   PutIntField(out, 21, m.loop);
   PutIntField(out, 22, m.loops);
+  if (m.slow) PutIntField(out, 23, 1);
   return out;
 }
 
@@ -338,6 +343,7 @@ bool DecodeNodeState(std::string_view bytes, NodeState& out) {
     if (field == 20 && out.waits.size() < kWaitsMax) UnpackWait(value, out.waits);
     if (field == 21) out.loop = static_cast<std::uint32_t>(value);
     if (field == 22) out.loops = static_cast<std::uint32_t>(value);
+    if (field == 23) out.slow = value != 0;
     return true;
   });
   if (!ok || role < 1 || role > 3) return false;

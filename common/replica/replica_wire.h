@@ -67,12 +67,15 @@ struct ReadRound {  // kReadRound
   bool relaxed = false;  // an idle refresh
   Term term{};           // of a voter that asks, when it sent this; else 0
   std::string traces{};  // contexts of the traced reads that wait for it (trace::EncodeContexts)
+  Index applied{};       // by a voter that asks; 0 in most rounds, and before 0.16
 };
 struct ReadRoundReply {  // kReadRoundReply
   std::uint64_t id = 0;
   bool ok = false;
   Index index;
   bool commit_stalled = false;  // the leader has entries that it cannot commit
+  // Entries up to `index` that, as far as the sender knows, no voter has applied; 0 before 0.16.
+  std::uint64_t unapplied = 0;
 };
 
 // kNodeState: learner or voter -> proxy, about the event loop at which the connection ends.
@@ -98,6 +101,7 @@ struct NodeState {
   std::vector<Wait> waits{};    // with the report as time 0, in whole milliseconds; from 0.14
   std::uint32_t loop = 0;       // the index of this I/O loop
   std::uint32_t loops = 0;      // how many the node has; 0 before 0.15
+  bool slow = false;  // it is unready only because it applies slowly, and still takes writes
 };
 
 // kRegistryFollow: proxy -> learner or voter, which from then on sends what changes in the

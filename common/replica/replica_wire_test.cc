@@ -77,8 +77,11 @@ TEST(ReplicaWire, RoundsStatesAndRenewalsRoundTrip) {
   EXPECT_EQ(ask.id, UINT64_MAX);
   ASSERT_TRUE(DecodeReadRound(EncodeReadRound({.id = 1, .traces = "contexts"}), ask));
   EXPECT_EQ(ask.traces, "contexts");
+  ASSERT_TRUE(DecodeReadRound(EncodeReadRound({.id = 1, .applied = Index(7)}), ask));
+  EXPECT_EQ(ask.applied, Index(7));
   ReadRoundReply reply;
-  ASSERT_TRUE(DecodeReadRoundReply(EncodeReadRoundReply({5, true, Index(6)}), reply));
+  ASSERT_TRUE(DecodeReadRoundReply(EncodeReadRoundReply({5, true, Index(6), false, 2}), reply));
+  EXPECT_EQ(reply.unapplied, 2U);
   EXPECT_TRUE(reply.ok);
   std::uint32_t credit = 0;
   ASSERT_TRUE(DecodeTailCredit(EncodeTailCredit(70000), credit));

@@ -166,7 +166,7 @@ class CapacityFinder {
     if (figures.memory_needed_bytes > 0) stores_.push_back(&node);
     if (node.voter() && figures.nonvoter == 0) voters_.push_back(&node);
     // A node that is catching up is busy but takes no load. Without a leader, no node is ready.
-    const bool in_service = figures.state->ready || leader_id_ == NodeId();
+    const bool in_service = figures.state->ready || figures.state->slow || leader_id_ == NodeId();
     if (!in_service || figures.state->draining) return;
     has_learners_ = has_learners_ || node.role == NodeRole::kLearner;
     has_followers_ = has_followers_ || (node.voter() && !leads);

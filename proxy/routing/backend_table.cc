@@ -73,7 +73,7 @@ void BackendTable::Update(Time now) {
     row->quiet_for = std::max<Micros>(now - row->heard_at, 0);
     row->silent = row->heard && row->quiet_for > silence_max_;
     if (row->serves() && !row->outlier.ejected()) nearest_ = std::min(nearest_, row->round_trip);
-    if (!row->leads() || !row->usable() || !row->voter()) continue;
+    if (!row->leads() || !row->takes_writes() || !row->voter()) continue;
     if (!leader_ || row->state.term > rows_[*leader_]->state.term) leader_ = row->id;
   }
   std::size_t ejected = 0;

@@ -80,6 +80,7 @@ struct Backend {
   bool leads() const { return state.leader == state.id && state.id != NodeId(); }
   bool present() const { return heard && !state.draining; }
   bool usable() const { return present() && state.ready; }
+  bool takes_writes() const { return present() && (state.ready || state.slow); }
   bool serves() const { return usable() && !silent && fresh(); }
   bool heard_lately() const { return heard && quiet_for <= kFreshFor; }
   Time active_at() const { return std::max(heard_at, answered_at); }

@@ -16,7 +16,7 @@ std::optional<BackendId> ChooseForWrite(const BackendTable& table, std::optional
     // A leader whose log is stalled is not ready, but still renews leases.
     const bool renews = each.leads() && each.fresh();
     const bool relays_to_etcd = each.state.attached && !each.silent;
-    return each.state.ready || renews || relays_to_etcd;
+    return each.takes_writes() || renews || relays_to_etcd;
   });
 }
 

@@ -14,6 +14,18 @@ TEST_F(RoutingTest, WritesGoToTheVoterThatSaysItLeads) {
   EXPECT_EQ(ChooseForWrite(table), leader);
 }
 
+TEST_F(RoutingTest, ASlowLeaderGetsTheWritesButNoLinearizableRead) {
+  const BackendId leader = Voter(1);
+  const BackendId follower = Voter(2);
+  NodeState state = State(leader);
+  state.ready = false;
+  state.slow = true;
+  Say(leader, state);
+  EXPECT_EQ(ChooseForWrite(table), leader);
+  table.Down(follower);
+  EXPECT_EQ(Read(Linearizable()), std::nullopt);
+}
+
 TEST_F(RoutingTest, OfTwoThatSayTheyLeadTheHigherTermIsRight) {
   const BackendId old_leader = Voter(1);
   const BackendId new_leader = Voter(2);

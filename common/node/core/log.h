@@ -19,6 +19,7 @@
 #include "common/replica/read/read_gate.h"
 #include "common/replica/read_lease/messages.h"
 #include "common/replica/registry/registration.h"
+#include "common/replica/replica_wire.h"
 #include "common/replica/tail/tail_source.h"
 
 namespace coppice::node {
@@ -55,9 +56,10 @@ class Log {
   };
   // What the log has for the turn.
   struct Output {
-    std::vector<EntryPtr> committed;               // in order, each once
-    std::vector<replica::ReadGate::Input> rounds;  // what became of read rounds
-    std::vector<replica::TailSource::Input> tail;  // what subscribers are to know
+    std::vector<EntryPtr> committed;                // in order, each once
+    std::vector<replica::ReadGate::Input> rounds;   // what became of read rounds
+    std::optional<replica::ReadRoundReply> answer;  // the newest that another node has given
+    std::vector<replica::TailSource::Input> tail;   // what subscribers are to know
     std::vector<MemberAnswer> members;
     std::vector<EtcdAnswer> etcd;
     std::vector<replica::ToHolder> read_leases;  // from the upstream, in order

@@ -218,16 +218,18 @@ void ReplicaCore::OnTurn(Time now) {
   if (status_.had_round()) applier_.LowerFloor();
   upkeep_.FlushThrough(std::max(applier_.floor(), log_->standing().flush_through));
   const Condition& condition = board_.facts().condition;
-  upkeep_.Hurry((!condition.ready() && !applier_.caught_up()) || condition.low_on_disk);
+  const bool replays = applier_.behind() || (!condition.ready() && !applier_.caught_up());
+  upkeep_.Hurry(replays || condition.low_on_disk);
   upkeep_.Step(now, applied(), applier_.lent());
   turns_.At(NextDeadline());
   if (installs) snapshots_.BeginMove(*log_, *catch_up_);
 }
 
-// From the learners that follow this node.
+// From the learners that follow this node, and from followers if it leads.
 void ReplicaCore::TakeArrived(Time now) {
   TailServer::Arrived arrived = tail_.BeginTurn();
   std::move(arrived.rounds.begin(), arrived.rounds.end(), std::back_inserter(to_gate_));
+  if (arrived.applied != Index(0)) status_.VoterApplied(now, arrived.applied);
   for (const replica::RenewBundle& bundle : arrived.renewals) enrollment_.Received(now, bundle);
   read_leases_.BeginTurn(now, std::move(arrived.read_leases));
 }
@@ -305,6 +307,8 @@ void ReplicaCore::StepLog(Time now) {
     enrollment_.WayChanged(now, *log_);
     status_.StateChanged();
   }
+  if (from_log_.answer) status_.RoundAnswered(now, *from_log_.answer);
+  from_log_.answer.reset();
   std::move(from_log_.rounds.begin(), from_log_.rounds.end(), std::back_inserter(to_gate_));
   from_log_.rounds.clear();
   for (TailSource::Input& input : from_log_.tail) tail_.Add(std::move(input));
@@ -419,7 +423,7 @@ void ReplicaCore::StepGate(Time now) {
     audience_.ReadsServed(serve.loop);
     OnIo(serve.loop, [slot = serve.slot](IoPort& io) { io.ServeAsked(slot); });
   }
-  tail_.Answer(now, *log_, out);
+  tail_.Answer(now, *log_, out, status_.applied_anywhere());
   to_log_.rounds = std::move(out.send);
 }
 

@@ -24,6 +24,10 @@ void StatusPublisher::ForwardingDown(int loop, Time since) {
   }
 }
 
+void StatusPublisher::RoundAnswered(Time now, const replica::ReadRoundReply& answer) {
+  pace_.Reported(now, answer.index - std::min(answer.unapplied, answer.index.value()));
+}
+
 void StatusPublisher::StepJoin(Time now, const Log& log, const CatchUp* catch_up) {
   StepRecovery(now, log, catch_up != nullptr && catch_up->receiving());
   const SnapshotProgress replay = ReplayProgress(log);
@@ -64,6 +68,7 @@ void StatusPublisher::StepRecovery(Time now, const Log& log, bool receives_snaps
 
 Contact StatusPublisher::JudgeContact(Time now, const Log& log,
                                       const Log::Standing& standing) const {
+  const Condition& before = board_.facts().condition;
   return options_.judge_contact(
       {.now = now,
        .knows_leader = standing.leader != NodeId(),
@@ -74,8 +79,8 @@ Contact StatusPublisher::JudgeContact(Time now, const Log& log,
        .confirmed_at = from_.gate.last_confirmed(),
        .fresh_as_of = from_.gate.fresh_as_of(),
        .forwarding_down_since = forwarding_down_since_,
-       // A node that is ready stays so while it applies a large command.
-       .caught_up = board_.facts().condition.ready() || from_.applier.keeps_up(),
+       // Once it has caught up, only PaceCheck judges its backlog.
+       .caught_up = before.ready() || before.slow() || from_.applier.keeps_up(),
        .refusal = refusal_});
 }
 
@@ -116,7 +121,8 @@ Evidence StatusPublisher::Collect(Time now, const Log& log, const Log::Standing&
           .below_rules_floor = !had_round_ && applier.applied() < start_floor_,
           .below_served_mark = recovery_.pending(),
           .stall = CheckProgress(now, standing, contact, needs_snapshot),
-          .apply_blocked = applier.stuck() || applier.behind() || needs_snapshot,
+          .slow = pace_.Step(now, applier.applied(), said_ready_),
+          .apply_blocked = applier.stuck() || needs_snapshot,
           .attached = standing.attached || mvcc::IsAttached(from_.machine.attachment()),
           .recent_round = now < from_.gate.last_confirmed() + kSlowEtcdMax,
           .loading = mvcc::ModeOf(from_.machine.attachment()) == mvcc::AttachMode::kLoading,
@@ -177,6 +183,11 @@ void StatusPublisher::LogChange(const Condition& before, const Facts& next) {
     COPPICE_LOG(kWarn, "refusing calls that require a leader: {}", after.fault);
   } else if (before.stalled() && !after.stalled()) {
     COPPICE_LOG(kInfo, "this node is making progress again");
+  }
+  if (after.slow() && !before.slow()) {
+    COPPICE_LOG(kWarn, "not ready: {}", after.fault);
+  } else if (before.slow() && after.ready()) {
+    COPPICE_LOG(kInfo, "this node keeps up again");
   }
   if (!after.ready() || std::exchange(said_ready_, true)) return;
   if (next.attach_mode == mvcc::AttachMode::kDiverged) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -13,6 +14,7 @@
 #include "common/node/core/facts_board.h"
 #include "common/node/core/join_progress.h"
 #include "common/node/core/log.h"
+#include "common/node/core/pace_check.h"
 #include "common/node/core/progress_check.h"
 #include "common/node/read_lease/read_leases.h"
 #include "common/process/host.h"
@@ -54,6 +56,10 @@ class StatusPublisher {
   void FirstRoundCompleted() { had_round_ = state_changed_ = true; }
   bool had_round() const { return had_round_; }
   void ForwardingDown(int loop, Time since);  // as in CorePort
+  void RoundAnswered(Time now, const replica::ReadRoundReply& answer);
+  void VoterApplied(Time now, Index applied) { pace_.Reported(now, applied); }
+  // The newest entry that this node or, as far as it knows, a voter has applied.
+  Index applied_anywhere() const { return std::max(from_.applier.applied(), pace_.front()); }
 
   // Before each Update. `catch_up` may be null.
   void StepJoin(Time now, const Log& log, const CatchUp* catch_up);
@@ -87,6 +93,7 @@ class StatusPublisher {
   Time told_at_ = 0;
   Time deadline_ = kNever;
   ProgressCheck progress_;
+  PaceCheck pace_;
   JoinProgress join_;
   std::optional<Index> replay_from_;     // while ReplayProgress reports a replay
   std::map<int, Time> forwarding_down_;  // since when, by I/O loop

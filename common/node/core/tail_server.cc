@@ -79,6 +79,7 @@ bool TailServer::Handle(io::Connection& connection, const io::Frame& frame) {
       if (tracing_ != nullptr && !request.traces.empty()) {
         tracing_->rounds.AddChild(id, request.id, request.traces);
       }
+      arrived_.applied = std::max(arrived_.applied, request.applied);
       arrived_.rounds.emplace_back(ReadGate::ChildRound{id, request.id, request.relaxed,
                                                         WitnessOf(connection.peer(), request)});
       turns_.Now();
@@ -167,14 +168,15 @@ std::size_t TailServer::ReadLog(Time now, const TailSource::ReadWal& wanted, con
   return bytes;
 }
 
-void TailServer::Answer(Time now, const Log& log, const ReadGate::Output& rounds) {
+void TailServer::Answer(Time now, const Log& log, const ReadGate::Output& rounds, Index applied) {
   for (const ReadGate::AnswerChild& answer : rounds.answer) {
     source_.Step(now, TailSource::BeforeAnswer{answer.child}, out_);
     Perform(now, log);
     // Such a subscriber would serve at once, from entries that nobody has compared with the
     // leader's. A higher index makes it wait for ours, and a lower one shows it the divergence.
     const bool ok = source_.AheadAt(answer.child) != answer.index;
-    Answer(answer.child, {answer.child_id, ok, answer.index, log.standing().commit_stalled});
+    Answer(answer.child, {answer.child_id, ok, answer.index, log.standing().commit_stalled,
+                          answer.index - std::min(applied, answer.index)});
   }
   for (const ReadGate::RefuseChild& refuse : rounds.refuse) {
     Answer(refuse.child, {refuse.child_id, false, Index()});

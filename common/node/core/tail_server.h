@@ -28,6 +28,7 @@ class TailServer final : public io::ConnectionHandler {
     std::vector<replica::ReadGate::Input> rounds;
     std::vector<replica::RenewBundle> renewals;
     std::vector<replica::FromChild> read_leases;
+    Index applied;  // the highest that a voter has reported; 0: none has
   };
 
   // `turns` are those of whoever steps it.
@@ -42,7 +43,8 @@ class TailServer final : public io::ConnectionHandler {
   void Step(Time now, const Log& log);
   Time NextDeadline() const { return source_.NextDeadline(); }
   // Answers read rounds of those below. The entries that a round needs go out before the answer.
-  void Answer(Time now, const Log& log, const replica::ReadGate::Output& rounds);
+  // `applied` is StatusPublisher::applied_anywhere.
+  void Answer(Time now, const Log& log, const replica::ReadGate::Output& rounds, Index applied);
   void SendReadLease(const replica::ToChild& to);
   void Trim(std::size_t bytes_max) { source_.TrimWindow(bytes_max); }
 
