@@ -1,5 +1,6 @@
 #include "proxy/status_page.h"
 
+#include <algorithm>
 #include <cstddef>
 #include <utility>
 
@@ -17,6 +18,14 @@ Status CheckRules(const Pool& pool, NodeId self) {
   return MakeStatus(StatusCode::kUnavailable,
                     "this proxy has not joined the cluster yet; check its --upstream, and that "
                     "the voters have a leader");
+}
+
+Index AppliedByVoters(const BackendTable& table) {
+  Index newest;
+  for (const Backend* backend : table.order()) {
+    if (backend->heard && backend->voter()) newest = std::max(newest, backend->state.applied);
+  }
+  return newest;
 }
 
 }  // namespace
@@ -57,8 +66,10 @@ void StatusPage::CountLoop(int index, const ui::LoopFigures& times, ui::LoadCoun
 std::unique_ptr<rpc::Server> StatusPage::MakeServer(std::function<replica::Registration()> own,
                                                     const process::CommonFlags& flags) {
   ProxyLoop& first = proxy_.loop(0);
-  gatherer_.emplace(first.loop(), first.transport(), sampler_,
-                    [this, own = std::move(own)] { return MakeRoster(own()); });
+  gatherer_.emplace(
+      first.loop(), first.transport(), sampler_,
+      [this, own = std::move(own)] { return MakeRoster(own()); },
+      [&first] { return AppliedByVoters(first.pool().table()); });
   page_ = std::make_unique<ui::PageServer>(
       first.loop(),
       ui::PageServer::Source{first.loop(), first.node(), *gatherer_,

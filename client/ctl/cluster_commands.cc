@@ -189,8 +189,9 @@ class ClusterCommand final : public Command {
     }
   }
 
-  // A node knows only its own figures, so each row is what its node says of itself. Afterwards,
-  // `findings.unready` has the nodes that answer but are not ready.
+  // A node knows only its own figures, so each row is what its node says of itself, but for the lag
+  // of which it has not heard. Afterwards, `findings.unready` has the nodes that answer but are not
+  // ready.
   static void AskOthers(Context& context, coppice::ClusterStatusResponse& reply,
                         ClusterFindings& findings) {
     std::vector<coppice::Node*> unanswered;
@@ -203,6 +204,7 @@ class ClusterCommand final : public Command {
       if (!answers && !node.client_urls().empty())
         answers =
             proxy ? AskHealth(context, node) : AskRow(context, reply.cluster_id(), node, findings);
+      if (answers) node.set_lag_entries(std::max(node.lag_entries(), findings.LagOf(node.id())));
       if (!answers) {
         findings.unready.erase(node.id());
         if (findings.problems.size() == problems_before) unanswered.push_back(&node);
@@ -241,7 +243,7 @@ class ClusterCommand final : public Command {
           node->set_term(state.at("term").get<std::uint64_t>());
           node->set_revision(state.at("revision").get<std::int64_t>());
           node->set_applied_index(state.at("applied").get<std::uint64_t>());
-          node->set_lag_entries(fresh->newest_applied - node->applied_index());
+          node->set_lag_entries(fresh->LagOf(node->id()));
           node->set_staleness_us(state.at("staleness_us").get<std::int64_t>());
         }
         node->set_requests_per_second(-1);
@@ -267,7 +269,6 @@ class ClusterCommand final : public Command {
     node.set_term(found->second.term);
     node.set_revision(found->second.revision);
     node.set_applied_index(found->second.applied);
-    node.set_lag_entries(findings.newest_applied - found->second.applied);
     return true;
   }
 

@@ -29,11 +29,12 @@ struct ClusterFindings {
     std::uint64_t applied = 0;
   };
   std::map<std::uint64_t, Position> joining;     // by node ID
-  std::uint64_t newest_applied = 0;              // of all nodes
+  std::map<std::uint64_t, std::uint64_t> lag;    // in entries, by node ID
   std::map<std::uint64_t, std::string> unready;  // the reason, by node ID
   // Learners whose peer port the server cannot reach, as "URLS (REASON)".
   std::map<std::uint64_t, std::string> unreachable_at;
 
+  std::uint64_t LagOf(std::uint64_t id) const { return lag.contains(id) ? lag.at(id) : 0; }
   std::string UtilizationLine() const;
 };
 

@@ -47,7 +47,7 @@ IoNode::IoNode(io::Loop& loop, const Options& options, mvcc::Store& store, CoreP
       cluster_(loop, {options.index, options.seed + 1, options.authenticates_peers}, state_, core),
       maintenance_(loop, state_, core),
       top_(state_),
-      admin_(loop, state_, top_, options.requests_per_second),
+      admin_(loop, state_, core, top_, options.requests_per_second),
       passwords_(loop, options.host),
       auth_(state_, passwords_, options.host),
       logins_(state_, core, passwords_, options.host),

@@ -48,7 +48,6 @@ struct Facts : TurnFacts {
   NodeId node;
   bool learner = false;  // this process is a read learner
   mvcc::AttachMode attach_mode = mvcc::AttachMode::kNone;
-  Index commit;                            // the newest committed entry it has heard of
   std::uint64_t leader_changes = 0;        // the first leader included
   std::shared_ptr<const Members> members;  // voters and what is registered
   std::uint64_t registry_version = 0;
@@ -139,6 +138,10 @@ class CorePort {
   virtual void SessionsUsed(std::vector<std::uint64_t> /*sessions*/) {}
   // The usual duration of a ReadIndex round; 0: unknown.
   virtual Micros round_trip() const { return 0; }
+  // The newest committed entry that this node's log has heard of.
+  virtual Index commit() const { return {}; }
+  // The same, or the index of a later ReadIndex round, which tells of entries that were not sent.
+  virtual Index leader_commit() const { return {}; }
   // A loop's clients have begun to read a prefix (ReadLeaseBoard::Admission).
   virtual void ReadLeaseWanted() {}
   // Since when that loop has tried in vain to connect to the leader for writes; kNever: it is over.

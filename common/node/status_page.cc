@@ -45,8 +45,9 @@ StatusPage::StatusPage(StoreTier& tier, const process::CommonFlags& flags, NodeI
       flags_(flags),
       self_(self),
       sampler_(self, tier.runtime().host().clock().UnixMicros(), tier.metrics()),
-      gatherer_(tier.io(0).loop(), tier.io(0).transport(), sampler_,
-                [this] { return MakeRoster(); }) {
+      gatherer_(
+          tier.io(0).loop(), tier.io(0).transport(), sampler_, [this] { return MakeRoster(); },
+          [&tier] { return tier.io(0).node().state().view().applied; }) {
   if (!tier.runtime().one_loop()) {
     sampler_.AddLoop(
         tier.runtime().core(), nullptr,
@@ -144,7 +145,9 @@ void StatusPage::ReadLoop(int index, ui::Sample& sample, bool with_proxies) {
   const Facts& facts = *io.node().state().facts();
   ui::Figures& own = sample.own;
   if (index == 0) {
+    const Index commit = tier_.core().leader_commit();  // before the view, which then is no older
     replica::DecodeNodeState(io.StateBytes(), own.state.emplace());
+    own.unapplied_entries = commit - std::min(commit, own.state->applied);
     own.parent = facts.parent;
     if (kept_) own.SetKeptStores(kept_());
     for (const auto& [member, type] : facts.alarms) {

@@ -75,6 +75,8 @@ struct Figures {
   std::uint64_t nonvoters = 0;    // members that have no vote yet
   std::uint64_t nonvoter = 0;     // 1 if this is one of them
 
+  std::uint64_t unapplied_entries = 0;  // that a voter or learner knows to be committed
+
   std::uint64_t kept_stores = 0;        // at a learner
   std::vector<std::string> kept_paths;  // of the oldest of them
 
@@ -100,7 +102,7 @@ struct FigureField {
   std::string_view name;
   std::uint64_t Figures::*member;
 };
-constexpr std::array<FigureField, 30> kFigureFields = {{
+constexpr std::array<FigureField, 31> kFigureFields = {{
     {16, "started_us", &Figures::started_us},
     {17, "clock_us", &Figures::clock_us},
     {18, "own_alarms", &Figures::own_alarms},
@@ -131,6 +133,7 @@ constexpr std::array<FigureField, 30> kFigureFields = {{
     {40, "nonvoter", &Figures::nonvoter},
     {41, "memory_needed_bytes", &Figures::memory_needed_bytes},
     {42, "kept_stores", &Figures::kept_stores},
+    {44, "unapplied_entries", &Figures::unapplied_entries},
 }};
 
 // The payload of frame kFigures: the sender's figures, and those of the proxies it was asked for.

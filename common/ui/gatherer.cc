@@ -38,8 +38,12 @@ bool Gatherer::Peer::Answers() const {
 }
 
 Gatherer::Gatherer(io::Loop& loop, io::Transport& transport, Sampler& sampler,
-                   std::function<Roster()> roster)
-    : loop_(loop), transport_(transport), sampler_(sampler), roster_(std::move(roster)) {}
+                   std::function<Roster()> roster, std::function<Index()> applied)
+    : loop_(loop),
+      transport_(transport),
+      sampler_(sampler),
+      roster_(std::move(roster)),
+      applied_(std::move(applied)) {}
 
 Gatherer::~Gatherer() {
   if (round_timer_ != 0) loop_.Cancel(round_timer_);
@@ -158,7 +162,10 @@ void Gatherer::Ask(const Peer& peer) {
   const bool relays =
       peer.voter && relays_wanted_ > 0 && report_.Responsive(loop_.now(), NodeId(peer.link->tag));
   if (relays) --relays_wanted_;
-  RequestFigures(*peer.link->connection(), {.with_proxies = relays});
+  io::Connection& connection = *peer.link->connection();
+  report_.SetApplied(applied_());
+  report_.OnAsked(loop_.now(), NodeId(peer.link->tag), connection.round_trip());
+  RequestFigures(connection, {.with_proxies = relays});
 }
 
 void Gatherer::OnUp(links::Link& link, io::Connection& connection) {
@@ -209,6 +216,7 @@ void Gatherer::WarnIfUnreachable(NodeId id, const Status& reason) {
 }
 
 void Gatherer::OnSample(Sample sample) {
+  report_.SetApplied(applied_());
   // The sender comes last, so that the round cannot end before its proxies are recorded.
   sample.proxies.push_back(std::move(sample.own));
   for (Figures& figures : sample.proxies) {
@@ -229,6 +237,7 @@ void Gatherer::EndRound() {
   last_ = nullptr;
   if (on_capacity_) std::exchange(on_capacity_, nullptr)(FindCapacity(report_.Views(loop_.now())));
   if (waiting_.empty()) return;
+  report_.SetApplied(applied_());
   last_ = std::make_shared<const Round>(
       Round{report_.Json(loop_.now(), round_), report_.SumUsage(loop_.now())});
   for (const Done& done : std::exchange(waiting_, {})) done(last_);

@@ -43,8 +43,9 @@ class Gatherer final : private links::Link::Observer {
   using RoundPtr = std::shared_ptr<const Round>;
   using Done = std::function<void(RoundPtr round)>;
 
+  // `applied` is for Report::SetApplied.
   Gatherer(io::Loop& loop, io::Transport& transport, Sampler& sampler,
-           std::function<Roster()> roster);
+           std::function<Roster()> roster, std::function<Index()> applied);
   ~Gatherer() override;
   Gatherer(const Gatherer&) = delete;
   Gatherer& operator=(const Gatherer&) = delete;
@@ -88,6 +89,7 @@ class Gatherer final : private links::Link::Observer {
   io::Transport& transport_;
   Sampler& sampler_;
   const std::function<Roster()> roster_;
+  const std::function<Index()> applied_;
   Report report_;
   std::map<NodeId, Peer> peers_;
   RoundPtr last_;  // null while idle, or if nobody asked for the last round's

@@ -52,7 +52,8 @@ class GathererTest : public testing::Test {
     sampler.AddLoop(loop, [](Sample& sample, bool) { sample.own.state.emplace(); });
     roster.self = NodeId(1);
     roster.nodes.emplace_back().id = NodeId(1);
-    gatherer.emplace(loop, *transport, sampler, [this] { return roster; });
+    gatherer.emplace(
+        loop, *transport, sampler, [this] { return roster; }, [] { return Index(); });
   }
   ~GathererTest() override {
     gatherer.reset();

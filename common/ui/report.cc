@@ -166,6 +166,40 @@ Report::News* Report::Find(NodeId id) {
   return found == news_.end() ? nullptr : &found->second;
 }
 
+Index Report::NewestApplied(Time now) const {
+  Index newest = applied_;
+  for (const replica::Registration& node : roster_.nodes) {
+    if (node.role != NodeRole::kVoter) break;
+    const News& news = news_.at(node.id);
+    if (!news.figures || !news.figures->state || now - news.heard_at >= kFreshFor) continue;
+    newest = std::max(newest, news.figures->state->applied);
+  }
+  return newest;
+}
+
+// The node took its sample when the question had crossed the network, or later.
+Index Report::NewestWhenSampled(Time now, const Question& asked) const {
+  const auto since = static_cast<double>(std::max(NewestApplied(now), asked.newest) - asked.newest);
+  const auto waited = static_cast<double>(std::max({now - asked.at, asked.round_trip, Micros{1}}));
+  return asked.newest +
+         static_cast<std::uint64_t>(since * static_cast<double>(asked.round_trip) / 2 / waited);
+}
+
+// A node behind a slow link does not know what it lacks, so it is also compared with the voters.
+// Only what they had before its sample counts: otherwise every node would lag while there are
+// writes.
+std::uint64_t Report::LagOf(Time now, NodeId id, const News& news) const {
+  const Index applied = news.figures->state->applied;
+  const std::uint64_t seen =
+      id == roster_.self ? NewestApplied(now) - applied_ : std::max(news.newest, applied) - applied;
+  return std::max(seen, news.figures->unapplied_entries);
+}
+
+void Report::OnAsked(Time now, NodeId id, Micros round_trip) {
+  News* const news = Find(id);
+  if (news != nullptr && !news->asked) news->asked = {now, round_trip, NewestApplied(now)};
+}
+
 void Report::OnFigures(Time now, Figures figures) {
   News* const news = Find(figures.id);
   if (news == nullptr) return;
@@ -185,8 +219,10 @@ void Report::OnFigures(Time now, Figures figures) {
     return;
   }
   const Time load_at = news->load_at;
+  const Index newest = news->asked ? NewestWhenSampled(now, *news->asked) : news->newest;
   *news = {};
   news->load_at = load_at;
+  news->newest = newest;
   news->heard_at = now;
   news->older = !figures.state;
   news->figures = std::move(figures);
@@ -248,8 +284,9 @@ std::vector<NodeView> Report::Views(Time now) const {
   return views;
 }
 
-void Report::AppendNode(const NodeView& view, const replica::Registration& node, const News& news,
-                        std::string& out) {
+void Report::AppendNode(Time now, const NodeView& view, const replica::Registration& node,
+                        std::string& out) const {
+  const News& news = news_.at(node.id);
   const bool fresh = view.figures != nullptr;
   const NodeId parent = fresh && !news.older ? news.figures->parent : node.parent;
   out += fmt::format(
@@ -266,6 +303,9 @@ void Report::AppendNode(const NodeView& view, const replica::Registration& node,
     out += R"(,"peer_urls":)" + JsonString(fmt::format("{}", fmt::join(node.peer_urls, ",")));
   }
   if (news.figures) out += R"(,"version":)" + JsonString(news.figures->version);
+  if (fresh && node.role != NodeRole::kProxy) {
+    out += fmt::format(R"(,"lag":{})", LagOf(now, node.id, news));
+  }
   if (fresh) AppendState(*news.figures->state, out);
   if (fresh && !news.older) AppendFigures(*news.figures, out);
   out += '}';
@@ -291,7 +331,7 @@ std::string Report::Json(Time now, std::uint64_t round) const {
   const std::vector<NodeView> views = Views(now);
   for (std::size_t i = 0; i < views.size(); ++i) {
     if (i > 0) out += ',';
-    AppendNode(views[i], roster_.nodes[i], news_.at(views[i].id), out);
+    AppendNode(now, views[i], roster_.nodes[i], out);
   }
   out += ']';
   AppendProblems(views, omitted_, out);

@@ -41,7 +41,12 @@ class Report {
   // After a pause in polling: a node that was not asked has not failed to answer.
   void Resume(Time now);
 
+  // What this process has applied by now. For a proxy: what it knows a voter to have applied.
+  void SetApplied(Index applied) { applied_ = applied; }
+
   // These ignore nodes that are not in the roster.
+  // `round_trip` is that of the network to the node; 0: unknown.
+  void OnAsked(Time now, NodeId id, Micros round_trip);
   void OnFigures(Time now, Figures figures);
   // A node of an older release has sent its status, which is all that it can tell.
   void OnOlderNode(Time now, NodeId id, MinorVersion version, const replica::NodeState& state);
@@ -59,8 +64,15 @@ class Report {
   ClusterUsage SumUsage(Time now) const;
 
  private:
+  struct Question {
+    Time at = 0;
+    Micros round_trip = 0;
+    Index newest;  // NewestApplied then
+  };
   struct News {
-    Time heard_at = 0;  // or when the wait for it began
+    std::optional<Question> asked;  // the oldest that is not answered
+    Index newest;                   // NewestApplied when `figures` were sampled, or less
+    Time heard_at = 0;              // or when the wait for it began
     std::optional<Figures> figures;
     Time load_at = 0;    // when `figures` last came with a load
     bool older = false;  // `figures` has a version, and at most a state
@@ -70,11 +82,15 @@ class Report {
 
   News* Find(NodeId id);
   static Contact ContactOf(Time now, const News& news);
-  static void AppendNode(const NodeView& view, const replica::Registration& node, const News& news,
-                         std::string& out);
+  Index NewestApplied(Time now) const;
+  Index NewestWhenSampled(Time now, const Question& asked) const;
+  std::uint64_t LagOf(Time now, NodeId id, const News& news) const;
+  void AppendNode(Time now, const NodeView& view, const replica::Registration& node,
+                  std::string& out) const;
 
   Roster roster_;
   std::size_t omitted_ = 0;
+  Index applied_;
   std::map<NodeId, News> news_;  // of each node in the roster
 };
 

@@ -95,6 +95,64 @@ TEST(Report, LeasedReadsAndReadLeasesHaveTheirOwnNames) {
   EXPECT_THAT(json, HasSubstr(R"("read_leases_held":2,)"));
 }
 
+// Node 1 is a learner, and node 2 a voter that serves the page.
+struct ReportLagTest : testing::Test {
+  ReportLagTest() {
+    roster.nodes[1].role = NodeRole::kVoter;
+    roster.self = NodeId(2);
+    report.SetRoster(kSecond, roster);
+    report.SetApplied(Index(1000));
+  }
+  void Answer(std::uint64_t id, std::uint64_t applied, std::uint64_t unapplied = 0) {
+    Figures figures = FiguresAt(1, 50);
+    figures.id = NodeId(id);
+    figures.state->applied = Index(applied);
+    figures.unapplied_entries = unapplied;
+    report.OnFigures(kAnswered, figures);
+  }
+  std::string Json() const { return report.Json(kAnswered, 1); }
+
+  static constexpr Time kAnswered = kSecond + 200 * kMillisecond;
+  Roster roster = RosterOfLearners(2);
+  Report report;
+};
+
+TEST_F(ReportLagTest, WritesAfterTheQuestionAreNoLag) {
+  report.OnAsked(kSecond, NodeId(1), 0);
+  report.SetApplied(Index(5000));
+  Answer(1, 1000);
+  Answer(2, 5000);
+  EXPECT_THAT(Json(), Not(testing::ContainsRegex(R"("lag":[1-9])")));
+}
+
+TEST_F(ReportLagTest, ANodeLagsByWhatItKnowsOf) {
+  report.OnAsked(kSecond, NodeId(1), 0);
+  Answer(1, 990, 70);
+  EXPECT_THAT(Json(), HasSubstr(R"("lag":70,)"));
+}
+
+TEST_F(ReportLagTest, ANodeLagsByWhatItHasNotHeardOf) {
+  report.OnAsked(kSecond, NodeId(1), 0);
+  Answer(1, 400);
+  EXPECT_THAT(Json(), HasSubstr(R"("lag":600,)"));
+}
+
+TEST_F(ReportLagTest, ADistantNodeLagsByWhatWasWrittenWhileTheQuestionTravelled) {
+  report.OnAsked(kSecond, NodeId(1), 200 * kMillisecond);
+  report.SetApplied(Index(1200));
+  Answer(1, 1000);
+  EXPECT_THAT(Json(), HasSubstr(R"("lag":100,)"));
+}
+
+TEST_F(ReportLagTest, TheNodeThatServesThePageLagsByWhatItStillLacks) {
+  roster.self = NodeId(1);
+  report.SetRoster(kSecond, roster);
+  Answer(1, 1000);
+  Answer(2, 1500);
+  report.SetApplied(Index(1200));
+  EXPECT_THAT(Json(), HasSubstr(R"("lag":300,)"));
+}
+
 TEST(Report, LearnersAreLeftOutFirst) {
   Roster roster = RosterOfLearners(Report::kNodesMax + 2);
   roster.nodes.back().role = NodeRole::kVoter;

@@ -29,7 +29,7 @@ def made_up_node(name, role, parent, seconds, reads, busy):
     latency = [0] * 7 + [served // 10, served // 2, served // 3, served // 15] if proxy else []
     return {
         "id": name, "name": name, "role": role, "zone": "", "url": "", "parent": parent, "contact": "ok",
-        "version": "0.3.0", "status": "ready", "level": "ok",
+        "version": "0.3.0", "status": "ready", "level": "ok", **({} if proxy else {"lag": 0}),
         "state": {"ready": True, "draining": False, "leader": None if proxy else "v1", "term": 0 if proxy else 2,
                   "applied": 0 if proxy else int(seconds * 100), "revision": int(seconds * 100),
                   "staleness_us": -1 if proxy else 2000, "alarms": 0},

@@ -11,8 +11,8 @@ async () => {
   expect('median within a bucket', percentile([0, 0, 0, 10], 0.5), 6);
   expect('p99 in the tail', percentile([0, 98, 0, 0, 2], 0.99), 12);
 
-  const node = (id, role, seconds, {started = 1, direct = 0, forwarded = 0, applied = 10, ...state} = {}) => ({
-    id, name: id, role, contact: 'ok',
+  const node = (id, role, seconds, {started = 1, direct = 0, forwarded = 0, applied = 10, lag, ...state} = {}) => ({
+    id, name: id, role, contact: 'ok', lag,
     state: {ready: true, leader: 'v', term: 1, applied, staleness_us: 0, alarms: 0, ...state},
     figures: {
       started_us: started, clock_us: seconds * 1e6, forwarded_reads: forwarded, errors: 0, merged_reads: 0,
@@ -28,7 +28,7 @@ async () => {
   let view = update(node('l', 'learner', 1), node('p', 'proxy', 50), node('v', 'voter', 9));
   expect('rates need two samples', column(view, 'reads'), [null, null, null]);
   const proxy = node('p', 'proxy', 51, {direct: 300});
-  view = update(node('l', 'learner', 3, {forwarded: 600, applied: 7}), proxy, node('v', 'voter', 10, {direct: 100}));
+  view = update(node('l', 'learner', 3, {forwarded: 600, lag: 3}), proxy, node('v', 'voter', 10, {direct: 100, lag: 0}));
   expect('rates by each node\'s clock', column(view, 'reads'), [300, 300, 100]);
   expect('shares', column(view, 'share'), [0.75, 1, 0.25]);
   expect('a forwarded read counts once', view.totals.reads.rate, 400);

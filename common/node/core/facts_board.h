@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <memory>
@@ -34,11 +35,15 @@ class FactsBoard {
   void SetCommit(Index index) {
     if (index.value() > commit()) commit_.store(index.value(), std::memory_order_relaxed);
   }
+  void SetRoundIndex(Index index) { round_index_.store(index.value(), std::memory_order_relaxed); }
 
   // Any thread:
   FactsPtr Latest() const;
   std::string join_progress() const;
   std::uint64_t commit() const { return commit_.load(std::memory_order_relaxed); }
+  std::uint64_t leader_commit() const {
+    return std::max(commit(), round_index_.load(std::memory_order_relaxed));
+  }
 
  private:
   std::shared_ptr<const Members> AllMembers() const;
@@ -47,6 +52,7 @@ class FactsBoard {
   Members static_members_;
   replica::MembershipPtr membership_ = std::make_shared<const replica::Membership>();
   std::atomic<std::uint64_t> commit_{0};
+  std::atomic<std::uint64_t> round_index_{0};  // of the latest ReadIndex round
   mutable std::mutex mutex_;  // protects the rest; the core loop, which writes, reads without it
   FactsPtr facts_ = std::make_shared<const Facts>();
   std::string join_progress_;

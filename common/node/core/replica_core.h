@@ -90,6 +90,8 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void AskEtcd(std::vector<EtcdQuestion> questions) override;
   void SessionsUsed(std::vector<std::uint64_t> sessions) override;
   Micros round_trip() const override { return round_trip_.load(std::memory_order_relaxed); }
+  Index commit() const override { return Index(board_.commit()); }
+  Index leader_commit() const override { return Index(board_.leader_commit()); }
   void ReadLeaseWanted() override;
   void ForwardingDown(int loop, Time since) override;
   void Renewals(int loop, replica::RenewBundle bundle) override;

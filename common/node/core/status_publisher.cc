@@ -9,8 +9,7 @@
 namespace coppice::node {
 namespace {
 
-constexpr Micros kTellCommit = 50 * kMillisecond;  // how far a learner is behind is told so often
-constexpr Micros kRoundUnapplied = 5 * kSecond;    // longer than any round takes
+constexpr Micros kRoundUnapplied = 5 * kSecond;  // longer than any round takes
 constexpr Micros kSlowEtcdMax = 5 * kSecond;
 
 }  // namespace
@@ -25,6 +24,7 @@ void StatusPublisher::ForwardingDown(int loop, Time since) {
 }
 
 void StatusPublisher::RoundAnswered(Time now, const replica::ReadRoundReply& answer) {
+  board_.SetRoundIndex(answer.index);
   pace_.Reported(now, answer.index - std::min(answer.unapplied, answer.index.value()));
 }
 
@@ -148,27 +148,19 @@ bool StatusPublisher::Update(Time now, const Log& log, bool needs_snapshot) {
                        .parent = standing.parent,
                        .attached = evidence.attached,
                        .unerased_index_bytes = UnerasedIndexBytes()};
-  const TurnFacts& told = board_.facts();
-  if (board_.facts().read_leases != from_.read_leases.board()) StateChanged();
-  const bool tells_commit = turn.parent != NodeId() && standing.commit != board_.facts().commit;
-  const Time commit_due = tells_commit ? told_at_ + kTellCommit : kNever;
   deadline_ = std::min(evidence.contact.changes_at, recovery_.NextDeadline());
-  if (!state_changed_ && turn == told && now < commit_due) {
-    deadline_ = std::min(deadline_, commit_due);
-    return false;
-  }
-  told_at_ = now;
-  return Publish(turn, standing.commit);
+  if (board_.facts().read_leases != from_.read_leases.board()) StateChanged();
+  const TurnFacts& told = board_.facts();
+  return (state_changed_ || turn != told) && Publish(turn);
 }
 
-bool StatusPublisher::Publish(const TurnFacts& turn, Index commit) {
+bool StatusPublisher::Publish(const TurnFacts& turn) {
   Facts next = board_.facts();
   static_cast<TurnFacts&>(next) = turn;
   next.cluster_id = options_.cluster_id;
   next.node = options_.self;
   next.learner = options_.learner;
   next.attach_mode = mvcc::ModeOf(from_.machine.attachment());
-  next.commit = commit;
   next.quota_bytes = options_.quota_bytes;
   next.version = from_.machine.version();
   next.read_leases = from_.read_leases.board();

@@ -75,7 +75,7 @@ class StatusPublisher {
   const char* CheckProgress(Time now, const Log::Standing& standing, const Contact& contact,
                             bool needs_snapshot);
   Evidence Collect(Time now, const Log& log, const Log::Standing& standing, bool needs_snapshot);
-  bool Publish(const TurnFacts& turn, Index commit);
+  bool Publish(const TurnFacts& turn);
   void LogChange(const Condition& before, const Facts& next);
   std::uint64_t UnerasedIndexBytes() const;
 
@@ -90,7 +90,6 @@ class StatusPublisher {
   bool said_ready_ = false;
   bool caught_up_once_ = options_.from_snapshot;
   std::string refusal_;  // why the registry refuses this node, if it does
-  Time told_at_ = 0;
   Time deadline_ = kNever;
   ProgressCheck progress_;
   PaceCheck pace_;

@@ -20,6 +20,7 @@ void AdminService::ClusterStatus(const api::Request& request,
     return top_.Top(request, std::move(replier));
   }
   const Facts& facts = *state_.facts();
+  const Index commit = core_.leader_commit();  // before the view, which then is no older
   const mvcc::ReadView& view = state_.view();
   coppice::ClusterStatusResponse response;
   response.set_cluster_id(facts.cluster_id);
@@ -43,8 +44,7 @@ void AdminService::ClusterStatus(const api::Request& request,
       node.set_term(facts.term.value());
       node.set_revision(view.revision);
       node.set_applied_index(view.applied.value());
-      const Index known = std::max(facts.commit, view.applied);
-      node.set_lag_entries(known - view.applied);
+      node.set_lag_entries(commit - std::min(commit, view.applied));
       node.set_staleness_us(view.fresh_as_of == 0 ? -1 : loop_.now() - view.fresh_as_of);
       if (requests_per_second_) node.set_requests_per_second(requests_per_second_());
       node.set_healthy(facts.condition.ready());

@@ -16,10 +16,11 @@ namespace coppice::node {
 class AdminService {
  public:
   // `requests_per_second`: of the whole node; null: not counted.
-  AdminService(io::Loop& loop, StateAccess& state, TopService& top,
+  AdminService(io::Loop& loop, StateAccess& state, const CorePort& core, TopService& top,
                std::function<double()> requests_per_second)
       : loop_(loop),
         state_(state),
+        core_(core),
         top_(top),
         requests_per_second_(std::move(requests_per_second)) {}
   void Register(MethodTable& table);
@@ -29,6 +30,7 @@ class AdminService {
 
   io::Loop& loop_;
   StateAccess& state_;
+  const CorePort& core_;
   TopService& top_;
   const std::function<double()> requests_per_second_;
 };

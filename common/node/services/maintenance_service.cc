@@ -79,7 +79,7 @@ void MaintenanceService::ReportStatus(const api::Request& /*request*/,
   // Tools read the difference as space that only a defragmentation frees. RocksDB needs none.
   response.set_dbsizeinuse(response.dbsize());
   response.set_leader(facts.leader.value());
-  response.set_raftindex(std::max(facts.commit, view.applied).value());
+  response.set_raftindex(std::max(core_.commit(), view.applied).value());
   response.set_raftappliedindex(view.applied.value());
   response.set_raftterm(facts.term.value());
   response.set_islearner(IsAnyLearner(facts));

@@ -65,7 +65,7 @@ export function rates(before, after) {
   };
 }
 
-function describeNode(node, nodeRates, leader, newestApplied) {
+function describeNode(node, nodeRates, leader) {
   const proxy = node.role === 'proxy';
   const voterTier = node.id === leader ? 'leader' : 'follower';
   const load = node.figures?.load;
@@ -81,7 +81,7 @@ function describeNode(node, nodeRates, leader, newestApplied) {
     // Only the node's own figure includes its read workers.
     busy: nodeRates && Math.max(nodeRates.busy, (node.state?.busy ?? 0) / 100, (load?.cpu ?? 0) / 100),
     writeStage: load?.write_stage && !proxy ? {name: load.write_stage, busy: load[load.write_stage] / 100} : null,
-    lag: node.figures && !proxy ? newestApplied - node.state.applied : null,
+    lag: node.lag ?? null,
     staleness: node.state?.staleness_us >= 0 ? node.state.staleness_us : null,
     leases: node.figures && !proxy ? node.figures.read_leases_held ?? 0 : null,
   };
@@ -173,8 +173,7 @@ export class Model {
     this.#cluster = report.cluster;
     this.#tracks = new Map(report.nodes.map((node) => [node.id, this.#track(node)]));
 
-    const applied = max(report.nodes.filter((node) => node.figures).map((node) => node.state.applied));
-    const nodes = report.nodes.map((node) => describeNode(node, this.#ratesOf(node), report.leader, applied));
+    const nodes = report.nodes.map((node) => describeNode(node, this.#ratesOf(node), report.leader));
     nodes.sort((a, b) => compareText(a.name, b.name));
     assignShares(nodes);
     for (const node of nodes) {
