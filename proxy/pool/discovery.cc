@@ -1,15 +1,35 @@
 #include "proxy/pool/discovery.h"
 
+#include <algorithm>
 #include <string>
 
 #include "common/api/urls.h"
-#include "common/replica/replica_wire.h"
 
 namespace coppice::proxy {
+namespace {
+
+// The first source is the node that answers first, which is the same for all proxies of a site.
+// By this time the others have answered, and another draw spreads the proxies over them.
+constexpr Micros kRedrawSourceAfter = kSecond;
+
+}  // namespace
+
+void Discovery::Heard(Time now, std::uint64_t connection, const replica::NodeState& state) {
+  follower_.Heard(now, connection, state.registry_version);
+  if (informed() || !state.ready) return;
+  awaited_version_ = std::min(awaited_version_, state.registry_version);
+  if (follower_.source_version() < awaited_version_) follower_.Redraw();
+  CheckInformed(now);
+}
+
+void Discovery::CheckInformed(Time now) {
+  if (!informed() && registry().version() >= awaited_version_) informed_at_ = now;
+}
 
 bool Discovery::OnFrame(Time now, std::uint64_t connection, const io::Frame& frame) {
   const bool more = (frame.flags & io::kFlagMore) != 0;
   if (!follower_.OnFrame(now, connection, frame.payload, more)) return false;
+  CheckInformed(now);
   voters_.clear();
   for (const auto& [id, node] : registry().nodes()) {
     if (node.registration.role == NodeRole::kVoter) AddAddresses(id, voters_);
@@ -18,6 +38,10 @@ bool Discovery::OnFrame(Time now, std::uint64_t connection, const io::Frame& fra
 }
 
 void Discovery::Poll(Time now, const Dialer& dialer) {
+  if (!redrawn_ && informed() && now - informed_at_ >= kRedrawSourceAfter) {
+    redrawn_ = true;
+    follower_.Redraw();
+  }
   std::vector<replica::RegistryFollower::Ask> asks;
   follower_.Poll(now, asks);
   for (const auto& ask : asks) {

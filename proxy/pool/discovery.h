@@ -9,6 +9,7 @@
 #include "common/io/transport/frame.h"
 #include "common/replica/registry/registry.h"
 #include "common/replica/registry/registry_follower.h"
+#include "common/replica/replica_wire.h"
 #include "proxy/pool/dialer.h"
 #include "proxy/routing/address.h"
 
@@ -21,16 +22,16 @@ class Discovery {
   // `zone`: the proxy's own; empty if it has none.
   Discovery(std::string zone, Rng rng) : zone_(std::move(zone)), follower_(rng) {}
 
-  // A backend has reported which version of the registry it has.
-  void Heard(Time now, std::uint64_t connection, std::uint64_t version) {
-    follower_.Heard(now, connection, version);
-  }
+  // A backend has reported its status, which has its version of the registry.
+  void Heard(Time now, std::uint64_t connection, const replica::NodeState& state);
   void Lost(std::uint64_t connection) { follower_.Lost(connection); }
   // Takes a kRegistry frame. True if the registry has changed.
   bool OnFrame(Time now, std::uint64_t connection, const io::Frame& frame);
   // Subscribes, or moves the subscription to another connection, if that is due.
   void Poll(Time now, const Dialer& dialer);
 
+  // Whether the registry has been as new as that of a ready backend. It stays true.
+  bool informed() const { return informed_at_ != kNever; }
   const replica::Registry& registry() const { return follower_.registry(); }
   const Addresses& voters() const { return voters_; }
   std::vector<NodeId> Learners() const;  // ascending
@@ -39,9 +40,14 @@ class Discovery {
   void AddAddresses(NodeId node, Addresses& out) const;
 
  private:
+  void CheckInformed(Time now);
+
   const std::string zone_;
   replica::RegistryFollower follower_;
   Addresses voters_;
+  std::uint64_t awaited_version_ = UINT64_MAX;  // the lowest that a ready backend has reported
+  Time informed_at_ = kNever;
+  bool redrawn_ = false;
 };
 
 }  // namespace coppice::proxy

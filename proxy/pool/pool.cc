@@ -327,7 +327,8 @@ void Pool::OnNodeState(Entry& entry, const replica::NodeState& state) {
   table_[entry.id].other_zone = !discovery_.InOwnZone(entry.node);
   table_.Heard(entry.id, state, loop_.wake_time());
   waits_.Heard(table_[entry.id], /*reported=*/true);
-  discovery_.Heard(loop_.now(), entry.connection, state.registry_version);
+  discovery_.Heard(loop_.now(), entry.connection, state);
+  if (!discovery_.informed()) discovery_.Poll(loop_.now(), dialer_);
   term_ = std::max(term_, state.term);
   diverged_ = diverged_ || (state.alarms & api::kDivergedBit) != 0;
   const Micros age = state.role == NodeRole::kVoter ? 0 : state.staleness;

@@ -115,6 +115,8 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   bool HasLeader() const { return table_.First(&Backend::knows_leader).has_value(); }
   bool AnyMakesProgress() const;  // knows a leader, and is ready
   bool AnyReady() const;
+  // Whether the pool has had the registry, and so can do without the nodes of --upstream.
+  bool informed() const { return discovery_.informed(); }
   bool AnyHasData() const;  // for a serializable read
   // When a backend last had evidence of a leader; 0: never.
   Time leader_seen_at() const { return leader_seen_at_; }

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <set>
 #include <string>
 #include <vector>
 
@@ -109,6 +110,70 @@ TEST_F(PoolTest, ALearnerIsDialedForAWatchAndKeptWhileItHasWatches) {
   events.watched.clear();
   Until([&] { return other_learner.server().connections() == 0; });
   proxy->pool().SetWatches(nullptr);
+}
+
+class ProxyStartTest : public TimedClusterTest {
+ protected:
+  void StartWithUpstreams(const std::vector<std::uint16_t>& ports) {
+    for (const std::uint16_t port : ports) options.pool.upstreams.push_back({"node", port});
+    proxy = std::make_unique<ProxyNode>(network.loop(), network, options);
+    proxy->Start();
+    proxy->pool().Follow({77});
+  }
+  Micros RunUntilReady() {
+    const Time start = network.Now();
+    while (!proxy->ready() && network.Now() < start + 10 * kSecond) network.RunFor(50);
+    return network.Now() - start;
+  }
+};
+
+TEST_F(ProxyStartTest, AReadyProxyKnowsTheLearners) {
+  AddLearner();
+  Register();
+  StartWithUpstreams({1});
+  EXPECT_LT(RunUntilReady(), 10 * kMillisecond);
+  EXPECT_NE(proxy->pool().registry().Find(NodeId(4)), nullptr);
+}
+
+TEST_F(ProxyStartTest, AnOldRegistryAtTheNearestNodeNeitherCountsNorDelays) {
+  Register();
+  const replica::Registry old = registry;
+  TimedNode& stale = AddLearner();
+  AddLearner();
+  Register();
+  stale.SetRegistry(old);
+  stale.state.ready = false;
+  Node(1).host.round_trip = 2 * kMillisecond;
+  StartWithUpstreams({4, 1});
+  EXPECT_LT(RunUntilReady(), 50 * kMillisecond);
+  EXPECT_NE(proxy->pool().registry().Find(NodeId(5)), nullptr);
+}
+
+TEST_F(ProxyStartTest, AnEmptyRegistryIsNotWaitedFor) {
+  StartWithUpstreams({1});
+  EXPECT_LT(RunUntilReady(), 10 * kMillisecond);
+}
+
+TEST_F(ProxyStartTest, ALearnerAloneMakesItReady) {
+  AddLearner();
+  Register();
+  for (std::size_t voter = 1; voter <= 3; ++voter) Node(voter).StopFor(60 * kSecond);
+  StartWithUpstreams({1, 4});
+  EXPECT_LT(RunUntilReady(), 10 * kMillisecond);
+}
+
+TEST_F(ProxyStartTest, ProxiesDoNotStayWithTheFirstSourceOfTheRegistry) {
+  Register();
+  std::set<NodeId> sources;
+  for (options.seed = 1; options.seed <= 20; ++options.seed) {
+    options.pool.upstreams.clear();
+    StartWithUpstreams({1});
+    network.RunFor(2 * kSecond);
+    for (const TimedNode& node : nodes) {
+      if (node.registry_followers() > 0) sources.insert(node.state.id);
+    }
+  }
+  EXPECT_EQ(sources.size(), 3U);
 }
 
 TEST_F(TimedClusterTest, SlowVotersMakeProgressButStalledOnesDoNot) {

@@ -73,7 +73,7 @@ class ProxyNode final : public api::Node,
   const api::DelaySource& delays() const { return delays_; }
   Pool& pool() { return pool_; }
   const Pool& pool() const { return pool_; }
-  bool ready() const { return pool_.AnyReady(); }
+  bool ready() const { return pool_.informed() && pool_.AnyReady(); }
   std::size_t waiting() const { return coalescer_.requests(); }
 
  private:

@@ -82,6 +82,7 @@ class TimedNode final : public api::Node {
     host.runs_at = [end = network_.Now() + stop](Time time) { return std::max(time, end); };
   }
   std::size_t connections() const { return server_.connections(); }
+  std::size_t registry_followers() const { return registry_.followers(); }
 
   TimedNetwork::Host host;
   replica::NodeState state;

@@ -53,9 +53,10 @@ void RegistryFollower::Refuse(Time now) {
 
 void RegistryFollower::Poll(Time now, std::vector<Ask>& out) {
   const bool late = waiting_since_ != kNever && now - waiting_since_ >= kLateAfter;
-  if (source_ == 0 || late) {
-    const std::uint64_t next = ChooseSource();
-    if (next == 0) return;
+  const bool draws = std::exchange(redraw_, false) || source_ == 0 || late;
+  const std::uint64_t next = draws ? ChooseSource(/*another=*/late) : source_;
+  if (next == 0) return;
+  if (next != source_ || late) {
     if (source_ != 0 && source_ != next) out.push_back({source_, {0, true}});
     source_ = next;
     in_parts_ = false;
@@ -66,13 +67,13 @@ void RegistryFollower::Poll(Time now, std::vector<Ask>& out) {
   out.push_back({source_, {wants_whole_ ? 0 : registry_.version(), false}});
 }
 
-// One of those that have the newest version, else any; another one than now, if there is. Drawn, so
-// that a cluster's proxies spread.
-std::uint64_t RegistryFollower::ChooseSource() {
+// One of those that have the newest version, else any; with `another`, not the present one if there
+// is a choice. Drawn, so that a cluster's proxies spread.
+std::uint64_t RegistryFollower::ChooseSource(bool another) {
   std::vector<std::uint64_t> newest;
   std::vector<std::uint64_t> others;
   for (const auto& [connection, version] : said_) {
-    if (connection == source_) continue;
+    if (another && connection == source_) continue;
     (version >= newest_ ? newest : others).push_back(connection);
   }
   const std::vector<std::uint64_t>& from = newest.empty() ? others : newest;

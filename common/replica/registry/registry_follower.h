@@ -36,11 +36,15 @@ class RegistryFollower {
   void Lost(std::uint64_t connection);
   // A kRegistry frame; `more`: kFlagMore. True if the registry is another one now.
   bool OnFrame(Time now, std::uint64_t connection, std::string_view payload, bool more);
+  // Makes the next Poll draw the source anew, among the nodes that have the most.
+  void Redraw() { redraw_ = true; }
+  // The version that the source has said; 0 if there is none.
+  std::uint64_t source_version() const { return source_ == 0 ? 0 : said_.at(source_); }
   // To be called now and then: whom to ask for what.
   void Poll(Time now, std::vector<Ask>& out);
 
  private:
-  std::uint64_t ChooseSource();
+  std::uint64_t ChooseSource(bool another);
   void Refuse(Time now);
 
   Rng rng_;
@@ -52,7 +56,8 @@ class RegistryFollower {
   std::uint64_t source_ = 0;                     // the connection that is followed; 0: none
   bool wants_whole_ = false;                     // as something was refused
   bool ask_ = false;                             // for it, now
-  Time waiting_since_ = kNever;                  // for what the source should have sent
+  bool redraw_ = false;
+  Time waiting_since_ = kNever;  // for what the source should have sent
 };
 
 }  // namespace coppice::replica
