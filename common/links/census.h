@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <string>
 #include <vector>
 
 #include "common/base/ids.h"
@@ -17,6 +18,7 @@ struct Sighting {
   PeerAddress address{};
   NodeId registered{};            // the voter that the registry has at this address; 0: none
   bool upstream = false;          // the address is in --upstream, not only in the registry
+  std::string ip{};               // at which it was asked, if its host is a name
   std::uint64_t cluster_id = 0;   // 0: nobody answered
   std::uint64_t forced_from = 0;  // as io::Hello::replaced_cluster
   bool restored = false;          // from a backup
@@ -52,7 +54,7 @@ struct Tally {
 // HistoryGroup is the nodes that share one history. It points into the sightings.
 struct HistoryGroup {
   std::uint64_t cluster_id = 0;
-  replica::Lineage lineage{};  // all that its members know
+  replica::Lineage lineage{};  // all that its members know, with `forced_from` as a predecessor
   std::uint64_t forced_from = 0;
   bool restored = false;
   bool has_leader = false;
@@ -70,7 +72,8 @@ struct Census {
 
 // A node that could still become part of several histories is in no group. Nor is one without
 // entries, such as a founder that waits for the others, unless there are only such nodes to choose
-// from.
+// from. A node counts once, at however many addresses it answers or is silent. A name is taken to
+// lead to as many nodes as it has IPv4 or IPv6 addresses, whichever are more, or as have answered.
 Census TakeCensus(const Standing& own, std::span<const Sighting> sightings);
 
 }  // namespace coppice::links

@@ -23,7 +23,8 @@ bool IsMost(std::size_t part, std::size_t whole) {
 }
 
 std::string AddressOf(const Sighting& node) {
-  return fmt::format("{}:{}", node.address.first, node.address.second);
+  const std::string address = fmt::format("{}:{}", node.address.first, node.address.second);
+  return node.ip.empty() ? address : fmt::format("{} ({})", address, node.ip);
 }
 
 // The text does not depend on the order of the groups or their members, which changes with writes.
@@ -47,19 +48,45 @@ bool HasTerm(const HistoryGroup& group, std::uint64_t id) {
   return std::ranges::count(*group.lineage.terms, id, &replica::TermStart::id) > 0;
 }
 
+bool DescendsFrom(const HistoryGroup& group, std::uint64_t cluster_id) {
+  return std::ranges::count(group.lineage.predecessors, cluster_id) > 0;
+}
+
 bool Succeeds(const HistoryGroup& group, const HistoryGroup& predecessor) {
   const std::uint64_t first_term = FirstTermId(predecessor.lineage);
-  return group.forced_from != 0 && group.forced_from == predecessor.cluster_id &&
+  return DescendsFrom(group, predecessor.cluster_id) &&
          (first_term == 0 || group.lineage.terms->empty() || HasTerm(group, first_term));
 }
 
-bool IsAbandoned(const Affiliation& own, const HistoryGroup& group) {
-  // Only --force-new-cluster carries terms over to another cluster ID. This protects a node that
-  // has never met the forced voter itself.
-  const bool related =
-      group.cluster_id != own.cluster_id && HasTerm(group, FirstTermId(own.lineage));
-  if (related && group.forced_from == 0) return true;
-  return std::ranges::any_of(own.abandoned, [&group](const Predecessor& old) {
+// Whether one of the two may have been forced from the other, and nobody knows which. Only
+// --force-new-cluster carries terms over to another cluster ID. A node that names no predecessor
+// proves nothing, whatever its release: the survivor may have left before the upgrade to 0.16.
+bool IsKinOfUnknownOrder(const HistoryGroup& ours, const HistoryGroup& group) {
+  if (group.cluster_id == ours.cluster_id || !HasTerm(group, FirstTermId(ours.lineage))) {
+    return false;
+  }
+  const auto shared = [&group](std::uint64_t id) { return DescendsFrom(group, id); };
+  return !shared(ours.cluster_id) && std::ranges::none_of(ours.lineage.predecessors, shared);
+}
+
+void AbandonPredecessors(const replica::Lineage& lineage, std::vector<Predecessor>& abandoned) {
+  for (const std::uint64_t cluster_id : lineage.predecessors) {
+    const Predecessor old{cluster_id, FirstTermId(lineage)};
+    if (std::ranges::count(abandoned, old) > 0) continue;
+    if (abandoned.size() >= kAbandonedMax) abandoned.erase(abandoned.begin());
+    abandoned.push_back(old);
+  }
+}
+
+// Includes what the node has learned since it chose its cluster.
+std::vector<Predecessor> AbandonedBy(const Standing& own, const Census& census) {
+  std::vector<Predecessor> abandoned = own.affiliation.abandoned;
+  AbandonPredecessors(census.own.lineage, abandoned);
+  return abandoned;
+}
+
+bool IsAmong(const std::vector<Predecessor>& abandoned, const HistoryGroup& group) {
+  return std::ranges::any_of(abandoned, [&group](const Predecessor& old) {
     return old.cluster_id == group.cluster_id &&
            (old.first_term_id == 0 || HasTerm(group, old.first_term_id));
   });
@@ -79,7 +106,8 @@ const HistoryGroup* Favorite(const Census& census, const Groups& rivals) {
   Groups successors = rivals;
   std::erase_if(successors, [&](const auto* it) { return !LeaderlessPredecessor(census, *it); });
   for (const HistoryGroup* rival : rivals) {
-    std::erase(successors, LeaderlessPredecessor(census, *rival));
+    std::erase_if(successors,
+                  [&](const auto* it) { return Succeeds(*rival, *it) && !it->has_leader; });
   }
   const Groups& candidates = successors.empty() ? rivals : successors;
   std::size_t nodes = 0;
@@ -92,7 +120,7 @@ const HistoryGroup* Favorite(const Census& census, const Groups& rivals) {
 
 // Whether a cluster at a minority of the addresses is more than a voter that was reinstalled.
 bool IsDeliberate(const Census& census, const HistoryGroup& group) {
-  if (group.restored || group.forced_from != 0) return true;
+  if (group.restored || !group.lineage.predecessors.empty()) return true;
   if (IsMost(group.share.voter_addresses, census.asked.voter_addresses)) return true;
   const bool stray = group.share.nodes == 1 && group.share.voter_addresses > 0;
   return !stray &&
@@ -121,15 +149,14 @@ Choice Adopt(const Standing& own, const Census& census, const HistoryGroup& grou
   const bool certain =
       Succeeds(group, census.own) || (formed && IsMost(group.share.nodes, census.asked.nodes));
   Replacement next{
-      {group.cluster_id, group.lineage, group.forced_from, !certain, own.affiliation.abandoned}};
-  const Predecessor old{group.forced_from, FirstTermId(group.lineage)};
-  if (old.cluster_id != 0 && std::ranges::count(next.abandoned, old) == 0) {
-    if (next.abandoned.size() >= kAbandonedMax) next.abandoned.erase(next.abandoned.begin());
-    next.abandoned.push_back(old);
-  }
+      {group.cluster_id, group.lineage, group.forced_from, !certain, AbandonedBy(own, census)}};
+  AbandonPredecessors(group.lineage, next.abandoned);
   // Relays of the old cluster are about to switch too, and so still lead to the new one.
   if (group.share.upstreams == 0 && census.own.share.upstreams < census.asked.upstreams) {
-    for (const Sighting* node : group.members) next.addresses.push_back(node->address);
+    for (const Sighting* node : group.members) {
+      if (std::ranges::count(next.addresses, node->address) > 0) continue;
+      next.addresses.push_back(node->address);
+    }
   }
   return {switches ? Choice::Action::kSwitch : Choice::Action::kFollow, std::move(next)};
 }
@@ -144,8 +171,24 @@ Choice ChooseWithoutHistory(const Standing& own, const Census& census, const His
                   Describe({&best}), Describe({old})));
 }
 
+// Either cluster may be the live one, so no number of nodes decides, and the advice stops neither.
+Choice ChooseBetweenKin(const Standing& own, const Census& census, const HistoryGroup& kin) {
+  const bool working = census.own.has_leader || !own.unserved;
+  if (!working && own.deserted && census.own.voter == nullptr && kin.has_leader) {
+    return Adopt(own, census, kin);
+  }
+  Choice choice = working ? Stay(own, census) : Wait();
+  choice.advice = fmt::format(
+      "{} and cluster {:x} share a history, but no node tells which of them was made with "
+      "--force-new-cluster: this node switches if that cluster has a leader, and the voters of its "
+      "own have been silent for a minute",
+      Describe({&kin}), census.own.cluster_id);
+  return choice;
+}
+
 Choice ChooseWithHistory(const Standing& own, const Census& census, const HistoryGroup& best) {
   const HistoryGroup& ours = census.own;
+  if (IsKinOfUnknownOrder(ours, best)) return ChooseBetweenKin(own, census, best);
   const bool successor = Succeeds(best, ours);
   const bool working = ours.has_leader || !own.unserved;
   if (own.affiliation.provisional) {
@@ -183,8 +226,9 @@ Choice ChooseWithHistory(const Standing& own, const Census& census, const Histor
 Choice ChooseAmongGroups(const Standing& own, const Census& census) {
   Groups rivals;
   Groups abandoned;
+  const std::vector<Predecessor> predecessors = AbandonedBy(own, census);
   for (const HistoryGroup& group : census.others) {
-    (IsAbandoned(own.affiliation, group) ? abandoned : rivals).push_back(&group);
+    (IsAmong(predecessors, group) ? abandoned : rivals).push_back(&group);
   }
   if (const HistoryGroup* const best = Favorite(census, rivals)) {
     return own.has_history ? ChooseWithHistory(own, census, *best)

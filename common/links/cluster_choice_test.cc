@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "common/replica/testing/lineages.h"
@@ -21,6 +22,7 @@ using testing::HasSubstr;
 //   F  forced from A                G  also forced from A
 //   R  restored from a backup       S  any other cluster, such as a stray voter
 //   e  an empty founder             -  silence
+// H is forced from F, and is not part of the enumerations.
 constexpr std::string_view kStates = "AaBbFfGRrSse-";
 
 char ClusterOf(char state) {
@@ -32,7 +34,13 @@ Affiliation AffiliationOf(char cluster) {
   const auto grown = [](const replica::Lineage& from, std::uint64_t term_id) {
     return replica::Written(replica::Elected(from, term_id), 9);
   };
-  if (cluster == 'F' || cluster == 'G') return {id, grown(grown({}, 'A'), id), 'A'};
+  if (cluster == 'F' || cluster == 'G' || cluster == 'H') {
+    const Affiliation from = AffiliationOf(cluster == 'H' ? 'F' : 'A');
+    Affiliation forced{id, grown(from.lineage, id), from.cluster_id};
+    forced.lineage.predecessors = from.lineage.predecessors;
+    forced.lineage.predecessors.push_back(from.cluster_id);
+    return forced;
+  }
   return {cluster == 'B' ? std::uint64_t{'A'} : id, grown({}, id)};
 }
 
@@ -55,6 +63,30 @@ std::vector<Sighting> Seen(std::string_view states, std::size_t registered = 3) 
     node.has_leader = state == ClusterOf(state);
   }
   return sightings;
+}
+
+// As voters of 0.15 that were added after the recovery.
+std::vector<Sighting> Untold(std::vector<Sighting> sightings) {
+  for (Sighting& node : sightings) {
+    node.forced_from = 0;
+    node.lineage.predecessors.clear();
+  }
+  return sightings;
+}
+
+// The voters of `states` as they are found at the addresses of one name in --upstream.
+std::vector<Sighting> Named(std::string_view states, const std::string& ip_prefix = "10.0.0.") {
+  std::vector<Sighting> sightings = Seen(states, 0);
+  for (Sighting& node : sightings) {
+    node.ip = ip_prefix + node.address.first.substr(1);
+    node.address.first = "voters";
+  }
+  return sightings;
+}
+
+std::vector<Sighting> operator+(std::vector<Sighting> a, const std::vector<Sighting>& b) {
+  a.insert(a.end(), b.begin(), b.end());
+  return a;
 }
 
 Standing Outage(const Affiliation& own, int seconds) {
@@ -144,11 +176,12 @@ TEST(ThreeUpstreams, AnUncontestedReplacementIsFollowed) {
 TEST(ThreeUpstreams, NoNodeReturnsFromAForcedClusterOrLeavesAHealthyOneForItsCopy) {
   const Affiliation switched = ChooseCluster(Outage(AffiliationOf('A'), 10), Seen("F--")).next;
   const Affiliation started = ChooseCluster({}, Seen("F--", 0)).next;
-  const Affiliation untold{'F', switched.lineage};
+  const Affiliation told_later{'F', switched.lineage};
+  const Affiliation forced_twice = ChooseCluster({}, Seen("H--", 0)).next;
   const Affiliation moved_on = ChooseCluster(Outage(switched, 10), Seen("RRR")).next;
   const Affiliation provisional = ChooseCluster({}, Seen("A--", 0)).next;
   for (const std::string& states : AllStatesOfThree()) {
-    for (const Affiliation& own : {switched, started, untold, moved_on}) {
+    for (const Affiliation& own : {switched, started, told_later, forced_twice, moved_on}) {
       EXPECT_NE(Target(Outage(own, 60), Seen(states, 1)), 'A') << states;
     }
     const int seconds = Leads('A', states) ? 60 : 9;
@@ -156,6 +189,74 @@ TEST(ThreeUpstreams, NoNodeReturnsFromAForcedClusterOrLeavesAHealthyOneForItsCop
   }
   EXPECT_EQ(Target(Outage(switched, 10), Seen("BBB")), 'B') << "the old ID, but a new history";
   EXPECT_EQ(Target(Outage(switched, 60), Seen("-G-")), 'G') << "a better survivor was forced";
+}
+
+TEST(ThreeUpstreams, KinOfUnknownOrderIsFollowedOnlyAfterAMinuteOfSilence) {
+  for (const std::string& states : AllStatesOfThree()) {
+    if (NodesOf('A', states) + NodesOf('F', states) + NodesOf('-', states) < 3) continue;
+    for (const auto& [ours, kin] : {std::pair('A', 'F'), std::pair('F', 'A')}) {
+      Affiliation own{static_cast<unsigned char>(ours), AffiliationOf(ours).lineage};
+      own.lineage.predecessors.clear();
+      for (const int seconds : {0, 10, 59, 60}) {
+        for (const bool provisional : {false, true}) {
+          own.provisional = provisional;
+          const Standing standing = Outage(own, seconds);
+          const std::vector<Sighting> seen = Untold(Seen(states));
+          const bool switches = seconds == 60 && Leads(kin, states) && NodesOf(ours, states) == 0;
+          EXPECT_EQ(Target(standing, seen), switches ? kin : '-') << ours << " sees " << states;
+          EXPECT_THAT(ChooseCluster(standing, seen).advice, testing::Not(HasSubstr("stop")));
+        }
+      }
+    }
+  }
+}
+
+TEST(ClusterChoice, AnyMemberCanTellThePredecessors) {
+  std::vector<Sighting> seen = Untold(Seen("-FF"));
+  seen[2].lineage.predecessors = {'A'};
+  EXPECT_EQ(Target(Outage(AffiliationOf('A'), 10), seen), 'F');
+  EXPECT_EQ(Target(Outage(AffiliationOf('A'), 10), Seen("H--")), 'H') << "it has missed F";
+  EXPECT_EQ(Target(Outage(AffiliationOf('A'), 10), Seen("ffH")), 'H');
+  seen = Untold(Seen("-FF"));
+  seen[2].forced_from = 'A';
+  EXPECT_EQ(Target(Outage(AffiliationOf('A'), 10), seen), 'F') << "a survivor of 0.15";
+}
+
+TEST(ClusterChoice, APredecessorThatWasLearnedLaterStaysAbandonedAfterASwitch) {
+  const Affiliation own{'F', AffiliationOf('F').lineage};
+  const Affiliation restored = ChooseCluster(Outage(own, 10), Seen("RRR")).next;
+  EXPECT_THAT(ChooseCluster(Outage(restored, 60), Seen("AAA")).advice, HasSubstr("was abandoned"));
+}
+
+TEST(ThreeUpstreams, OneNameDecidesAsThreeAddressesDo) {
+  for (const std::string& states : AllStatesOfThree()) {
+    const std::vector<Sighting> ipv4 = Named(states);
+    std::vector<Sighting> registry = Seen(states);
+    for (std::size_t i = 0; i < registry.size(); ++i) {
+      registry[i].upstream = false;
+      registry[i].ip = ipv4[i].ip;
+    }
+    for (const auto& seen : {ipv4, ipv4 + Named(states, "fd00::"), Named("---", "fd00::") + ipv4}) {
+      EXPECT_EQ(Target({}, seen), Target({}, Seen(states, 0))) << states;
+      EXPECT_EQ(ChooseCluster({}, seen).next.provisional,
+                ChooseCluster({}, Seen(states, 0)).next.provisional)
+          << states;
+      for (const int seconds : {10, 60}) {
+        const Standing own = Outage(AffiliationOf('A'), seconds);
+        EXPECT_EQ(Target(own, seen + registry), Target(own, Seen(states))) << states;
+        EXPECT_EQ(TakeCensus(own, seen + registry).asked.nodes, 3U) << states;
+      }
+    }
+  }
+}
+
+TEST(ClusterChoice, ANodeWithAnIpv4AndAnIpv6AddressCountsOnce) {
+  EXPECT_FALSE(ChooseCluster({}, Named("A") + Named("-", "::")).next.provisional);
+  EXPECT_EQ(Target({}, Named("S") + Named("S", "::") + Seen("-A", 0)), '-');
+}
+
+TEST(ClusterChoice, AdviceTellsTheNodesOfOneNameApart) {
+  EXPECT_THAT(ChooseCluster({}, Named("SA-")).advice, HasSubstr("at voters:1 (10.0.0.2)"));
 }
 
 TEST(ClusterChoice, ANodeThatReachedOnlyAStrayCorrectsItselfWhileServed) {

@@ -50,15 +50,16 @@ void ClusterFinder::At(Time time, void (ClusterFinder::*step)()) {
 
 void ClusterFinder::Decide() {
   const Time now = loop_.now();
+  const std::vector<Sighting> sightings = survey_->sightings();
   // Only an unchanged wait counts, or an election during a long tie would decide it.
-  Choice choice = ChooseCluster({}, survey_->sightings());
+  Choice choice = ChooseCluster({}, sightings);
   if (choice.advice == advice_ && now - kUnservedAfter >= advice_since_) {
-    choice = ChooseCluster({.unserved = true}, survey_->sightings());
+    choice = ChooseCluster({.unserved = true}, sightings);
   }
   const bool follows = choice.action == Choice::Action::kFollow;
   // A majority without a leader may have a forced successor at a slower address.
   const bool settled = follows && !choice.next.provisional &&
-                       std::ranges::any_of(survey_->sightings(), [&](const Sighting& node) {
+                       std::ranges::any_of(sightings, [&](const Sighting& node) {
                          return node.has_leader && node.cluster_id == choice.next.cluster_id;
                        });
   if (!settled && !survey_->complete() && now < decide_by_) {

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <optional>
 #include <string_view>
 #include <utility>
 
@@ -11,6 +12,9 @@ namespace coppice::links {
 namespace {
 
 constexpr Micros kLineageTimeout = 5 * kSecond;  // as for the Hello
+// Longer than any dialer waits for a node that does not serve it.
+constexpr Micros kEndedEarlyWithin = 30 * kSecond;
+constexpr std::size_t kRotationsMax = 4096;
 
 }  // namespace
 
@@ -21,9 +25,18 @@ class LineageTransport::Dialed final : public io::ConnectionHandler {
       : transport_(transport), handler_(handler), on_failure_(std::move(on_failure)) {}
   ~Dialed() override { CancelTimer(); }
 
+  void RotateIfEndedEarly(Route route, std::size_t rotation) {
+    route_ = std::move(route);
+    rotation_ = rotation;
+  }
+
   void OnOpen(io::Connection& connection) override {
     const io::Hello& peer = connection.peer();
-    checks_ = transport_.Covers(peer) && transport_.own_.cluster_id() == peer.cluster_id;
+    const bool same_cluster = transport_.own_.cluster_id() == peer.cluster_id;
+    // A survivor that runs 0.15 tells its cluster's predecessor only here.
+    if (same_cluster) transport_.own_.SetForcedFrom(peer.replaced_cluster);
+    opened_at_ = transport_.loop_.now();
+    checks_ = transport_.Covers(peer) && same_cluster;
     if (is_proxy() && COPPICE_MUTANT(kProxyIgnoresHistory)) checks_ = false;
     if (!is_proxy() && COPPICE_MUTANT(kLearnerIgnoresHistory)) checks_ = false;
     // A snapshot counts as relayed, so that the entries spooled for it are of the same history.
@@ -58,6 +71,10 @@ class LineageTransport::Dialed final : public io::ConnectionHandler {
   }
 
   void OnClosed(io::Connection& connection, const Status& reason) override {
+    if (route_ && transport_.loop_.now() - opened_at_ < kEndedEarlyWithin) {
+      if (transport_.rotations_.size() >= kRotationsMax) transport_.rotations_.clear();
+      transport_.rotations_[*route_] = rotation_ + 1;
+    }
     if (!open_) return Fail({reason});
     const auto self = transport_.handlers_.extract(this);
     CancelTimer();
@@ -120,6 +137,9 @@ class LineageTransport::Dialed final : public io::ConnectionHandler {
   LineageTransport& transport_;
   io::ConnectionHandler& handler_;
   const OnFailure on_failure_;
+  std::optional<Route> route_;
+  std::size_t rotation_ = 0;
+  Time opened_at_ = 0;
   OwnLineage::Peer peer_;
   replica::TermStartsPtr relayed_;  // the peer's terms at its last reply
   std::uint64_t checked_ = 0;       // the own lineage's version at the last check
@@ -223,7 +243,12 @@ void LineageTransport::DialAny(const io::Destination& destination,
   auto owned = std::make_unique<Dialed>(*this, handler, std::move(on_failure));
   Dialed* const dialed = owned.get();
   handlers_.emplace(dialed, std::move(owned));
-  inner_->DialAny(destination, connection_class, *dialed,
+  const io::HostPort& first = destination.addresses.front();
+  Route route{first.host, first.port, connection_class};
+  io::Destination rotated = destination;
+  if (const auto it = rotations_.find(route); it != rotations_.end()) rotated.rotation = it->second;
+  if (destination.node_id == 0) dialed->RotateIfEndedEarly(std::move(route), rotated.rotation);
+  inner_->DialAny(rotated, connection_class, *dialed,
                   [dialed](const io::DialFailure& failure) { dialed->Fail(failure); });
 }
 

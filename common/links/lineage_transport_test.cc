@@ -15,7 +15,8 @@ using replica::Written;
 
 // LineageNode is a process with at most one connection.
 struct LineageNode final : io::ConnectionHandler {
-  LineageNode(io::Loop& loop, io::MemoryNetwork& network, NodeRole role, std::uint16_t own_port)
+  LineageNode(io::Loop& loop, io::MemoryNetwork& network, NodeRole role, std::uint16_t own_port,
+              std::uint64_t replaced_cluster = 0)
       : port(own_port),
         transport(
             loop, lineage, role,
@@ -23,6 +24,7 @@ struct LineageNode final : io::ConnectionHandler {
               io::TransportOptions options;
               options.hello.cluster_id = lineage.cluster_id();
               options.hello.role = role;
+              options.hello.replaced_cluster = replaced_cluster;
               options.hello.features |= io::kFeatureLineage;
               auto joined = network.Join(options);
               network.Listen(*joined, "host", port, std::move(accept));
@@ -69,6 +71,7 @@ class LineageTransportTest : public testing::Test {
   LineageNode second_voter_{loop_, network_, NodeRole::kVoter, 2};
   LineageNode learner_{loop_, network_, NodeRole::kLearner, 3};
   LineageNode proxy_{loop_, network_, NodeRole::kProxy, 4};
+  LineageNode survivor_{loop_, network_, NodeRole::kVoter, 5, /*replaced_cluster=*/6};
 };
 
 TEST_F(LineageTransportTest, AConnectionToAnotherHistoryNeverOpens) {
@@ -124,6 +127,22 @@ TEST_F(LineageTransportTest, ALaggingNodePassesNoReplyIntoAnotherHistory) {
     EXPECT_EQ(proxy_.received, "");
     EXPECT_EQ(lagging->lineage.Get().last, image_.last);
   }
+}
+
+TEST_F(LineageTransportTest, PredecessorsPassFromTheSurvivorToEveryRole) {
+  ASSERT_TRUE(Connects(voter_, survivor_));
+  EXPECT_EQ(voter_.lineage.forced_from(), 6U);
+  ASSERT_TRUE(Connects(learner_, voter_));
+  ASSERT_TRUE(Connects(proxy_, learner_));
+  EXPECT_EQ(proxy_.lineage.Get().predecessors, replica::Predecessors{6});
+
+  std::string record;
+  replica::AttachPredecessors(record, {5});
+  const EntryPtr entry = Entry::Make(Term(1), Index(1), RecordKind::kRegistry, record);
+  learner_.lineage.Committed({&entry, 1});
+  ASSERT_TRUE(Connects(proxy_, learner_));
+  EXPECT_EQ(proxy_.lineage.Get().predecessors, (replica::Predecessors{6, 5}));
+  EXPECT_EQ(learner_.lineage.forced_from(), 6U) << "the direct one";
 }
 
 TEST_F(LineageTransportTest, VotersDoNotCheckEachOther) {

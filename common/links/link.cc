@@ -21,7 +21,7 @@ class Link::Impl final : public io::ConnectionHandler, public std::enable_shared
     timer = 0;
     refused = false;
     self = shared_from_this();  // until the dial has ended one way or the other
-    io::Destination destination{options.alternates, options.node_id};
+    io::Destination destination{options.alternates, options.node_id, options.ip};
     destination.addresses.insert(destination.addresses.begin(), {options.host, options.port});
     transport.DialAny(destination, options.connection_class, *this,
                       [this](const io::DialFailure& failure) {

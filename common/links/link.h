@@ -38,6 +38,7 @@ class Link {
     std::uint64_t node_id = 0;                  // see io::Destination
     // The pause before the first dial. An owner that rotates addresses passes its backoff on here.
     Micros first_pause = 0;
+    std::string ip = {};  // see io::Destination
   };
 
   Link(io::Loop& loop, io::Transport& transport, Options options, Observer& observer, Rng rng);

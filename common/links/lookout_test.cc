@@ -2,9 +2,14 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <atomic>
 #include <deque>
+#include <mutex>
 
 #include "common/io/transport/asio_transport.h"
+#include "common/links/lineage_transport.h"
+#include "common/links/link.h"
 #include "common/replica/replica_wire.h"
 
 namespace coppice::links {
@@ -16,7 +21,8 @@ constexpr std::uint64_t kOther = 78;
 // Somebody who answers at an address.
 class Node final : public io::ConnectionHandler {
  public:
-  Node(io::Loop& loop, NodeRole role, std::uint64_t cluster_id, std::uint64_t replaced)
+  Node(io::Loop& loop, NodeRole role, std::uint64_t cluster_id, std::uint64_t replaced,
+       const io::HostPort& address = {"127.0.0.1", 0})
       : role_(role) {
     io::TransportOptions options;
     options.hello.cluster_id = cluster_id;
@@ -31,7 +37,7 @@ class Node final : public io::ConnectionHandler {
         });
     listener_ = std::make_unique<io::PeerListener>(
         loop, options, [this](const io::Hello&) { return transport_.get(); });
-    port = *listener_->Listen("127.0.0.1", 0);
+    port = *listener_->Listen(address.host, address.port);
   }
   void OnOpen(io::Connection& connection) override {
     const std::string state = replica::EncodeNodeState(State());
@@ -57,6 +63,26 @@ class Node final : public io::ConnectionHandler {
   std::unique_ptr<io::PeerListener> listener_;
 };
 
+// SharedName is a name service in which every name has the same addresses.
+class SharedName {
+ public:
+  void Add(const std::string& ip) {
+    const std::lock_guard lock(mutex_);
+    ips_.push_back(boost::asio::ip::make_address(ip));
+  }
+  io::Resolved Lookup() {
+    const std::lock_guard lock(mutex_);
+    if (!exists) return MakeStatus(StatusCode::kNotFound, "no such name");
+    return ips_;
+  }
+
+  std::atomic<bool> exists = true;
+
+ private:
+  std::mutex mutex_;
+  std::vector<boost::asio::ip::address> ips_;
+};
+
 class LookoutTest : public testing::Test, public Lookout::Owner {
  protected:
   Node& Add(std::uint64_t cluster_id, std::uint64_t replaced = 0,
@@ -64,6 +90,28 @@ class LookoutTest : public testing::Test, public Lookout::Owner {
     Node& node = nodes_.emplace_back(loop_, role, cluster_id, replaced);
     addresses_.push_back({{"127.0.0.1", node.port}});
     return node;
+  }
+  // At the next address of the name "voters".
+  Node& AddNamed(std::uint64_t cluster_id) {
+    const std::string ip = "127.0.0." + std::to_string(nodes_.size() + 1);
+    const std::uint16_t port = nodes_.empty() ? 0 : nodes_.front().port;
+    Node& node =
+        nodes_.emplace_back(loop_, NodeRole::kVoter, cluster_id, 0, io::HostPort{ip, port});
+    name_->Add(ip);
+    addresses_ = {{{"voters", node.port}, /*upstream=*/true}};
+    return node;
+  }
+  // It runs one step longer, in which the connections that were closed are released.
+  void RunUntil(const std::function<bool()>& done) {
+    bool ended = false;
+    const Time deadline = loop_.Refresh() + 20 * kSecond;
+    const std::function<void()> check = [&] {
+      if (ended) return loop_.Stop();
+      ended = done() || loop_.now() > deadline;
+      loop_.RunAt(loop_.now() + kMillisecond, check);
+    };
+    loop_.Post(check);
+    loop_.Run();
   }
   // At an address where nobody is any more.
   void AddDead() {
@@ -101,7 +149,9 @@ class LookoutTest : public testing::Test, public Lookout::Owner {
   }
 
   io::Loop loop_{"test"};
-  io::AsioTransport transport_{loop_, {}, nullptr};
+  std::shared_ptr<SharedName> name_ = std::make_shared<SharedName>();
+  io::Resolver resolver_{[name = name_](const std::string&) { return name->Lookup(); }};
+  io::AsioTransport transport_{loop_, {}, nullptr, resolver_};
   OwnLineage own_{kOwn};
   std::deque<Node> nodes_;
   std::vector<Lookout::Place> addresses_;
@@ -147,6 +197,66 @@ TEST_F(LookoutTest, AnotherLearnerThatWasLeftBehindDoesNot) {
   const Node& survivor = Add(kOther, kOwn);
   Add(kOwn, 0, NodeRole::kLearner);
   EXPECT_EQ(Look(survivor), kOther);
+}
+
+TEST_F(LookoutTest, EachAddressOfANameIsAsked) {
+  const Node& stray = AddNamed(kOther + 1);
+  AddNamed(kOther);
+  EXPECT_EQ(Look(stray), 0U);
+  AddNamed(kOther);
+  EXPECT_EQ(Look(stray), kOther);
+}
+
+TEST_F(LookoutTest, ASurveyThatRedialsLooksANameUpAgain) {
+  struct Failures final : Survey::Observer {
+    void OnProgress() override {}
+    void OnUnreachable(const PeerAddress& /*address*/, const Status& reason) override {
+      last = MessageOf(reason);
+    }
+    std::string last;
+  } failures;
+  const std::uint16_t port = AddNamed(kOther).port;
+  AddNamed(kOwn);
+  name_->exists = false;
+  const Survey survey(loop_, transport_, addresses_, /*redial=*/true, failures);
+  RunUntil([&] { return !failures.last.empty(); });
+  EXPECT_EQ(failures.last, "cannot reach voters:" + std::to_string(port) + ": no such name");
+  name_->exists = true;
+  RunUntil([&] { return survey.complete(); });
+  const std::vector<Sighting> seen = survey.sightings();
+  ASSERT_EQ(seen.size(), 2U);
+  EXPECT_EQ(seen[0].cluster_id, kOther);
+  EXPECT_EQ(seen[1].cluster_id, kOwn);
+}
+
+TEST_F(LookoutTest, ALinkMovesPastTheAddressOfANodeThatItsOwnerRefuses) {
+  struct Refuser final : Link::Observer {
+    void OnUp(Link& link, io::Connection& connection) override {
+      clusters.push_back(connection.peer().cluster_id);
+      link.Close(MakeStatus(StatusCode::kFailedPrecondition, "refused"));
+    }
+    void OnFrame(Link& /*link*/, const io::Frame& /*frame*/) override {}
+    void OnDown(Link& /*link*/, const Status& /*reason*/) override { ++closed; }
+    std::vector<std::uint64_t> clusters;
+    int closed = 0;
+  } refuser;
+  const Node& stray = AddNamed(kOther);
+  AddNamed(kOwn);
+  LineageTransport transport(
+      loop_, own_, NodeRole::kProxy,
+      [&](const io::Accept&) {
+        return std::make_unique<io::AsioTransport>(loop_, io::TransportOptions(), nullptr,
+                                                   resolver_);
+      },
+      nullptr);
+  for (int dial = 1; dial <= 2 && std::ranges::count(refuser.clusters, kOwn) == 0; ++dial) {
+    Link link(loop_, transport, {.host = "voters", .port = stray.port, .redial = false}, refuser,
+              Rng(0));
+    loop_.Post([&] { link.Start(); });
+    RunUntil([&] { return refuser.closed == dial; });
+  }
+  ASSERT_FALSE(refuser.clusters.empty());
+  EXPECT_EQ(refuser.clusters.back(), kOwn);
 }
 
 TEST_F(LookoutTest, NobodyIsAskedWhileTheLeaderIsHeard) {

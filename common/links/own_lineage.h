@@ -25,6 +25,9 @@ class OwnLineage {
   // `entries` are not empty, and continue what was added.
   void Committed(std::span<const EntryPtr> entries);
 
+  // Adds the Hello::replaced_cluster of a node of this cluster, which may be 0.
+  void SetForcedFrom(std::uint64_t cluster_id);
+
   // Adds the terms of a node whose reply this one passes on, unless the two diverge.
   void AddTermsOf(const replica::Lineage& peer);
 
@@ -42,14 +45,18 @@ class OwnLineage {
 
   replica::Lineage Get() const;
   std::uint64_t cluster_id() const { return cluster_id_.load(); }
+  // For Hello::replaced_cluster: the direct predecessor, as far as it is known; 0: none.
+  std::uint64_t forced_from() const { return forced_from_.load(); }
   // Rises with each change of Get(); never 0.
   std::uint64_t version() const { return version_.load(std::memory_order_acquire); }
   bool has_met_foreign() const { return has_met_foreign_.load(); }
 
  private:
   void Advance(replica::TermStartsPtr terms, replica::LogPosition last);
+  void AddPredecessors(const replica::Predecessors& more);
 
   std::atomic<std::uint64_t> cluster_id_;
+  std::atomic<std::uint64_t> forced_from_{0};
   std::atomic<std::uint64_t> version_{1};
   std::atomic<bool> has_met_foreign_{false};
   mutable std::mutex mutex_;

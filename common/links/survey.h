@@ -9,8 +9,9 @@
 
 namespace coppice::links {
 
-// Survey asks several addresses at once which node is there, and what history it has. Destroying
-// it ends the open questions. Thread: its loop's.
+// Survey asks several addresses at once which node is there, and what history it has. A name may
+// lead to several nodes, so each of its IP addresses is asked, up to the limit of a dial.
+// Destroying the survey ends the open questions. Thread: its loop's.
 class Survey {
  public:
   struct Place {
@@ -24,26 +25,29 @@ class Survey {
    public:
     virtual ~Observer() = default;
     virtual void OnProgress() = 0;  // a sighting has changed, or a question has ended
+    // No IP address of the place has answered.
     virtual void OnUnreachable(const PeerAddress& address, const Status& reason) = 0;
   };
 
-  // With `redial`, a question ends only when the node has sent its status. `transport` checks no
-  // lineage; its Hello has io::kFeatureLineage and no cluster ID.
+  // With `redial`, a question ends only when the node has sent its status, and names are looked
+  // up again until then. `transport` checks no lineage; its Hello has io::kFeatureLineage and no
+  // cluster ID.
   Survey(io::Loop& loop, io::Transport& transport, std::vector<Place> places, bool redial,
          Observer& observer);
   ~Survey();
 
   bool complete() const;
-  const std::vector<Sighting>& sightings() const { return sightings_; }  // one for each place
+  std::vector<Sighting> sightings() const;  // at least one for each place
 
  private:
   class Question;
+  class Inquiry;
 
   io::Loop& loop_;
   io::Transport& transport_;
+  const bool redial_;
   Observer& observer_;
-  std::vector<Sighting> sightings_;
-  std::vector<std::unique_ptr<Question>> questions_;
+  std::vector<std::unique_ptr<Inquiry>> inquiries_;
 };
 
 }  // namespace coppice::links

@@ -113,6 +113,7 @@ StoreTier::StoreTier(process::Runtime& runtime, std::unique_ptr<mvcc::Store> sto
           [this](const io::Hello& hello) { return ChooseLoop(hello); })),
       catch_up_(core_.turns(), runtime.host(), core_transport_, *store_, CatchUpOptions(options_)) {
   core_.SetCatchUp(catch_up_, source_finder_);
+  core_.lineage().SetForcedFrom(options_.hello.replaced_cluster);
   const IoSettings settings = Settings();
   for (int i = 0; i < runtime_.io_count(); ++i) {
     ios_.push_back(
@@ -137,6 +138,7 @@ StoreTier::~StoreTier() = default;
 io::TransportOptions StoreTier::PeerTransport() const {
   io::TransportOptions transport = process::PeerTransport(options_.flags, options_.hello);
   transport.gate = peer_gate_;
+  transport.replaced_cluster = [this] { return core_.lineage().forced_from(); };
   transport.hello.features |= io::kFeatureLineage;
   return transport;
 }

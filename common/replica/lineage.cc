@@ -9,7 +9,9 @@
 namespace coppice::replica {
 namespace {
 
-constexpr std::uint32_t kTermStartsField = 5;  // of a cluster version record
+// Fields of a cluster version record.
+constexpr std::uint32_t kTermStartsField = 5;
+constexpr std::uint32_t kPredecessorsField = 6;
 
 // An index has one term, and terms never fall along a log.
 bool FitOneLog(LogPosition a, LogPosition b) {
@@ -80,6 +82,41 @@ void AttachTermStarts(std::string& version_record, const TermStarts& terms) {
   PutBytesField(version_record, kTermStartsField, EncodeTermStarts(terms));
 }
 
+bool AddPredecessors(Predecessors& known, const Predecessors& more) {
+  const std::size_t before = known.size();
+  for (const std::uint64_t id : more) {
+    if (id != 0 && std::ranges::count(known, id) == 0) known.push_back(id);
+  }
+  const bool added = known.size() > before;
+  if (known.size() > kPredecessorsMax) known.erase(known.begin(), known.end() - kPredecessorsMax);
+  return added;
+}
+
+void AttachPredecessors(std::string& version_record, const Predecessors& predecessors) {
+  if (predecessors.empty()) return;
+  PutBytesField(version_record, kPredecessorsField, EncodePredecessors(predecessors));
+}
+
+Predecessors PredecessorsIn(const Entry& entry) {
+  if (entry.kind() != RecordKind::kRegistry) return {};
+  return DecodePredecessors(BytesFieldOf(entry.payload(), kPredecessorsField));
+}
+
+std::string EncodePredecessors(const Predecessors& predecessors) {
+  std::string bytes;
+  for (const std::uint64_t id : predecessors) PutLe(bytes, id);
+  return bytes;
+}
+
+Predecessors DecodePredecessors(std::string_view bytes) {
+  Predecessors predecessors;
+  WireReader reader(bytes);
+  for (std::uint64_t id = 0; predecessors.size() < kPredecessorsMax && reader.Fixed(id);) {
+    predecessors.push_back(id);
+  }
+  return predecessors;
+}
+
 std::string EncodeTermStarts(const TermStarts& terms) {
   std::string bytes;
   for (const TermStart& start : terms) {
@@ -112,6 +149,9 @@ std::string EncodeLineage(const Lineage& lineage, const TermStarts* known) {
   PutIntField(bytes, 1, lineage.last.index.value());
   PutIntField(bytes, 2, lineage.last.term.value());
   if (lineage.terms.get() != known) PutBytesField(bytes, 3, EncodeTermStarts(*lineage.terms));
+  if (!lineage.predecessors.empty()) {
+    PutBytesField(bytes, 4, EncodePredecessors(lineage.predecessors));
+  }
   return bytes;
 }
 
@@ -123,8 +163,9 @@ bool DecodeLineage(std::string_view bytes, Lineage& lineage) {
         if (field == 2) lineage.last.term = Term(number);
         return true;
       },
-      [&lineage](std::uint32_t field, std::string_view terms) {
-        if (field == 3) lineage.terms = DecodeTermStarts(terms);
+      [&lineage](std::uint32_t field, std::string_view list) {
+        if (field == 3) lineage.terms = DecodeTermStarts(list);
+        if (field == 4) lineage.predecessors = DecodePredecessors(list);
         return true;
       });
 }

@@ -35,11 +35,18 @@ using TermStartsPtr = std::shared_ptr<const TermStarts>;  // never null
 constexpr std::size_t kTermStartsMax = 128;
 constexpr std::string_view kTermStartsKey = "raft/terms";  // in the store's meta rows
 
+// The IDs of the clusters from which one descends by --force-new-cluster (ADR 0027), in the order
+// in which they became known. Any may be missing: releases before 0.16 do not replicate them.
+using Predecessors = std::vector<std::uint64_t>;
+constexpr std::size_t kPredecessorsMax = 64;
+constexpr std::string_view kPredecessorsKey = "cluster/predecessors";  // in the store's meta rows
+
 // Lineage is what a process knows of its cluster's committed log. Raft never changes a committed
 // entry, so two lineages of one history cannot contradict each other, whatever they lack.
 struct Lineage {
   TermStartsPtr terms = std::make_shared<const TermStarts>();
   LogPosition last{};
+  Predecessors predecessors{};
 };
 
 // Whether a log with this lineage cannot have an entry at `position`. Takes logarithmic time.
@@ -57,6 +64,15 @@ TermStartsPtr Extended(const TermStartsPtr& terms, const Entry& entry, Term prev
 
 // Adds `terms` to a cluster version record, for nodes that applied them with an older release.
 void AttachTermStarts(std::string& version_record, const TermStarts& terms);
+
+// Appends those of `more` that are new, and drops the oldest beyond the limit. False: none was new.
+bool AddPredecessors(Predecessors& known, const Predecessors& more);
+// The leader replicates what it knows with each cluster version record.
+void AttachPredecessors(std::string& version_record, const Predecessors& predecessors);
+Predecessors PredecessorsIn(const Entry& entry);
+
+std::string EncodePredecessors(const Predecessors& predecessors);
+Predecessors DecodePredecessors(std::string_view bytes);
 
 std::string EncodeTermStarts(const TermStarts& terms);
 // Malformed input gives an empty list, which contradicts nothing.

@@ -66,11 +66,15 @@ bool ChangesAttachment(const Entry& entry) {
 }
 
 replica::Lineage LineageOf(const mvcc::Generation& snapshot, replica::LogPosition last) {
-  std::string row;
-  // An older release's snapshot may lack the row. Install reports any other error.
-  (void)static_cast<const mvcc::GenerationImpl&>(snapshot).engine->Get(
-      mvcc::KvEngine::Family::kMeta, replica::kTermStartsKey, row);
-  return {replica::DecodeTermStarts(row), last};
+  const auto read = [&snapshot](std::string_view key) {
+    std::string row;
+    // A snapshot may lack the row. Install reports any other error.
+    (void)static_cast<const mvcc::GenerationImpl&>(snapshot).engine->Get(
+        mvcc::KvEngine::Family::kMeta, key, row);
+    return row;
+  };
+  return {replica::DecodeTermStarts(read(replica::kTermStartsKey)), last,
+          replica::DecodePredecessors(read(replica::kPredecessorsKey))};
 }
 
 Status Machine::Load() {
@@ -79,6 +83,8 @@ Status Machine::Load() {
   COPPICE_ASSIGN_OR_RETURN(membership_, MembershipOf(configuration));
   COPPICE_ASSIGN_OR_RETURN(const std::string terms, store_.GetMeta(replica::kTermStartsKey));
   terms_ = replica::DecodeTermStarts(terms);
+  COPPICE_ASSIGN_OR_RETURN(const std::string earlier, store_.GetMeta(replica::kPredecessorsKey));
+  predecessors_ = replica::DecodePredecessors(earlier);
   COPPICE_RETURN_IF_ERROR(LoadVersion());
   COPPICE_RETURN_IF_ERROR(LoadLeasedPrefixes());
   return store_.ScanMeta(replica::Registry::kPrefix,
@@ -150,6 +156,15 @@ replica::TermStartsPtr Machine::PlanTerms(std::span<const EntryPtr> entries,
   return terms;
 }
 
+// They have a row of their own, because the next version record may be an older leader's.
+replica::Predecessors Machine::PlanPredecessors(const Entry& entry,
+                                                std::vector<mvcc::MetaWrite>& rows) const {
+  replica::Predecessors all = predecessors_;
+  if (!replica::AddPredecessors(all, replica::PredecessorsIn(entry))) return {};
+  rows.push_back({std::string(replica::kPredecessorsKey), replica::EncodePredecessors(all)});
+  return all;
+}
+
 void Machine::SetVersion(replica::ClusterVersionPtr version) {
   version_ = std::move(version);
   store_.upkeep().ReserveForOldRelease(version_->HasReleaseBefore(kCheapDeletesVersion));
@@ -177,6 +192,7 @@ Status Machine::Apply(mvcc::ApplyInput input, Output& out) {
       replica::DecodeClusterVersion(last.payload(), version)) {
     rows.push_back({std::string(kClusterVersionKey), std::string(last.payload())});
     out.terms = PlanTerms(input.entries, rows);
+    out.predecessors = PlanPredecessors(last, rows);
     input.meta = rows;
     version.storage = std::max(version.storage, version_->storage);
     out.version = std::make_shared<const replica::ClusterVersion>(std::move(version));
@@ -215,6 +231,7 @@ Status Machine::Apply(mvcc::ApplyInput input, Output& out) {
     out.membership = nullptr;
     out.version = nullptr;
     out.terms = nullptr;
+    out.predecessors.clear();
     out.rules_changed = false;
     return status;
   }
@@ -237,6 +254,7 @@ replica::RegistryChangesPtr Machine::Took(Output& out) {
   for (const mvcc::MetaWrite& row : out.rows) registry_.Take(row);
   if (out.version != nullptr) SetVersion(std::move(out.version));
   if (out.terms != nullptr) terms_ = std::move(out.terms);
+  if (!out.predecessors.empty()) predecessors_ = std::move(out.predecessors);
   if (!out.store.leases.empty()) RaiseStorage(kLeasesVersion);
   if (out.rules_changed) {
     RaiseStorage(kAuthVersion);

@@ -62,6 +62,7 @@ class Machine {
     replica::MembershipPtr membership{};   // null: unchanged
     replica::ClusterVersionPtr version{};  // null: unchanged
     replica::TermStartsPtr terms{};        // null: unchanged
+    replica::Predecessors predecessors{};  // empty: unchanged
     // Set if the last entry was an mvcc::ReadLeaseOp, even if it changed nothing.
     replica::LeasedPrefixesPtr leased_prefixes{};
     replica::Registry::Outcome registry;
@@ -85,6 +86,7 @@ class Machine {
   const replica::ClusterVersionPtr& version() const { return version_; }
   const replica::LeasedPrefixesPtr& leased_prefixes() const { return leased_prefixes_; }
   const replica::TermStartsPtr& terms() const { return terms_; }
+  const replica::Predecessors& predecessors() const { return predecessors_; }
   // As of the last batch that Took has seen.
   const auth::RulesPtr& rules() const { return rules_; }
   const mvcc::AttachmentPtr& attachment() const { return attachment_; }
@@ -101,6 +103,8 @@ class Machine {
   PrefixChange PlanPrefixChange(const Entry& entry, std::vector<mvcc::MetaWrite>& rows) const;
   replica::TermStartsPtr PlanTerms(std::span<const EntryPtr> entries,
                                    std::vector<mvcc::MetaWrite>& rows) const;
+  replica::Predecessors PlanPredecessors(const Entry& entry,
+                                         std::vector<mvcc::MetaWrite>& rows) const;
   void SetVersion(replica::ClusterVersionPtr version);
   void RaiseStorage(MinorVersion needed);
 
@@ -109,6 +113,7 @@ class Machine {
   auth::RulesPtr rules_ = std::make_shared<const auth::Rules>();
   mvcc::AttachmentPtr attachment_;
   replica::TermStartsPtr terms_ = std::make_shared<const replica::TermStarts>();
+  replica::Predecessors predecessors_;
   replica::MembershipPtr membership_ = std::make_shared<const replica::Membership>();
   replica::ClusterVersionPtr version_ = std::make_shared<const replica::ClusterVersion>();
   replica::LeasedPrefixesPtr leased_prefixes_ = std::make_shared<const replica::LeasedPrefixes>();

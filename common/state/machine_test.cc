@@ -115,6 +115,27 @@ TEST_F(MachineTest, ATermIdIsStoredWithoutAChangeOfFormat) {
   EXPECT_EQ(*store_->GetMeta(mvcc::kMetaFormat), "1");
 }
 
+TEST_F(MachineTest, PredecessorsOutliveOlderLeadersRecordsRestartsAndSnapshots) {
+  for (const replica::Predecessors& told : {replica::Predecessors{7}, {8, 7}, {}}) {
+    std::string record = replica::EncodeClusterVersion({Term(1)});
+    replica::AttachPredecessors(record, told);
+    ASSERT_TRUE(Apply({Make(RecordKind::kRegistry, record)}).ok());
+    machine_.Took(out_);
+  }
+  const replica::Predecessors expected = {7, 8};
+  Machine restarted(*store_);
+  ASSERT_TRUE(restarted.Load().ok());
+  EXPECT_EQ(restarted.predecessors(), expected);
+  EXPECT_EQ(*store_->GetMeta(mvcc::kMetaFormat), "1");
+
+  ASSERT_TRUE(store_->upkeep().Flush().ok());
+  const auto other = *mvcc::Store::Open(
+      std::make_unique<mvcc::MemoryEngine>(std::make_shared<mvcc::MemoryDisk>()), {});
+  const auto snapshot = other->snapshots().Prepare(std::make_unique<mvcc::MemoryEngine>(disk_));
+  ASSERT_TRUE(snapshot.ok()) << snapshot.status();
+  EXPECT_EQ(LineageOf(**snapshot, {}).predecessors, expected);
+}
+
 TEST_F(MachineTest, TheFirstUseOfANewFeatureMarksTheStoreForGood) {
   for (const auto& [url, format] :
        {std::pair{"http://a:1", "1"}, {"unix://a:1", "2"}, {"http://a:1", "2"}}) {

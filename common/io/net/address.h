@@ -34,6 +34,11 @@ struct Destination {
   std::vector<HostPort> addresses;  // in order of preference; at least one
   // If not 0 and there are several addresses, one at which another node answers is skipped.
   std::uint64_t node_id = 0;
+  // If set, the first host is not looked up, but reached here. Its certificate still needs its
+  // name.
+  std::string ip = {};
+  // A name's IP addresses are tried from this position on, and wrap around.
+  std::size_t rotation = 0;
 };
 
 struct ListenOptions {

@@ -23,7 +23,6 @@ constexpr Micros kHeadStartMin = 10 * kMillisecond;
 // A process that refuses is probably restarting, and a silent address must not delay the next dial
 // for long. This leaves time for one retransmitted SYN.
 constexpr Micros kWaitAfterRefusal = 2 * kSecond;
-constexpr std::size_t kAddressesPerHostMax = 64;
 
 int PendingErrorOf(int socket) {
   int error = 0;
@@ -37,8 +36,12 @@ class Connector::Race : public std::enable_shared_from_this<Race> {
  public:
   Race(Loop& loop, Events events) : loop_(loop), events_(std::move(events)) {}
 
-  void Start(Resolver& resolver, const std::vector<HostPort>& addresses, Micros timeout) {
-    for (const HostPort& address : addresses) AddHost(resolver, address);
+  void Start(Resolver& resolver, const Destination& destination, Micros timeout) {
+    rotation_ = destination.rotation;
+    for (const HostPort& address : destination.addresses) {
+      const bool pinned = hosts_.empty() && !destination.ip.empty();
+      AddHost(resolver, address, pinned ? destination.ip : address.host);
+    }
     const bool hopeless = attempts_.empty() && !Resolving();
     ExpireWithin(hopeless ? 0 : timeout);
     if (!hopeless) Advance();
@@ -76,11 +79,11 @@ class Connector::Race : public std::enable_shared_from_this<Race> {
     std::unique_ptr<Connecting> socket = nullptr;  // while it connects
   };
 
-  void AddHost(Resolver& resolver, const HostPort& address) {
+  void AddHost(Resolver& resolver, const HostPort& address, const std::string& ip_or_name) {
     Host& host = hosts_.emplace_back(Host{address});
     const std::string path(SocketPathOf(address.host));
     boost::system::error_code is_name;
-    const auto literal = boost::asio::ip::make_address(address.host, is_name);
+    const auto literal = boost::asio::ip::make_address(ip_or_name, is_name);
     if (path.size() > kSocketPathBytesMax) {
       host.cause = "the socket path is too long";
     } else if (!path.empty()) {
@@ -97,8 +100,10 @@ class Connector::Race : public std::enable_shared_from_this<Race> {
   void OnResolved(Host& host, const Resolved& ips) {
     host.lookup.reset();
     if (ips.ok()) {
-      for (std::size_t i = 0; i < std::min(ips->size(), kAddressesPerHostMax); ++i) {
-        attempts_.push_back({&host, boost::asio::ip::tcp::endpoint((*ips)[i], host.address.port)});
+      const std::size_t count = std::min(ips->size(), kAddressesPerHostMax);
+      for (std::size_t i = 0; i < count; ++i) {
+        const boost::asio::ip::address& ip = (*ips)[(rotation_ + i) % count];
+        attempts_.push_back({&host, boost::asio::ip::tcp::endpoint(ip, host.address.port)});
       }
     } else {
       host.cause = MessageOf(ips.status());
@@ -186,6 +191,7 @@ class Connector::Race : public std::enable_shared_from_this<Race> {
   // Deques, because callbacks refer to the elements.
   std::deque<Host> hosts_;
   std::deque<Attempt> attempts_;
+  std::size_t rotation_ = 0;
   std::size_t begun_ = 0;  // attempts
   int handshakes_ = 0;     // streams that the owner has not rejected
   bool stopped_ = false;
@@ -197,11 +203,15 @@ class Connector::Race : public std::enable_shared_from_this<Race> {
   Loop::TimerId deadline_timer_ = 0;
 };
 
+Connector::Connector(Loop& loop, Resolver& resolver, const Destination& destination, Micros timeout,
+                     Events events)
+    : race_(std::make_shared<Race>(loop, std::move(events))) {
+  race_->Start(resolver, destination, timeout);
+}
+
 Connector::Connector(Loop& loop, Resolver& resolver, const std::vector<HostPort>& addresses,
                      Micros timeout, Events events)
-    : race_(std::make_shared<Race>(loop, std::move(events))) {
-  race_->Start(resolver, addresses, timeout);
-}
+    : Connector(loop, resolver, Destination{addresses}, timeout, std::move(events)) {}
 
 Connector::~Connector() {
   race_->Stop();

@@ -29,7 +29,11 @@ class Connector {
     std::function<void(const Failure&)> on_failed;
   };
 
+  static constexpr std::size_t kAddressesPerHostMax = 64;  // further ones are ignored
+
   // No event comes from within. `timeout` covers look-ups and connecting, but not handshakes.
+  Connector(Loop& loop, Resolver& resolver, const Destination& destination, Micros timeout,
+            Events events);
   Connector(Loop& loop, Resolver& resolver, const std::vector<HostPort>& addresses, Micros timeout,
             Events events);
   ~Connector();

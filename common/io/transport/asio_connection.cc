@@ -47,6 +47,12 @@ std::string EndReason(const Stream& stream, bool dialing) {
   return reason;
 }
 
+Hello CurrentHello(const TransportOptions& options) {
+  Hello hello = options.hello;
+  if (options.replaced_cluster) hello.replaced_cluster = options.replaced_cluster();
+  return hello;
+}
+
 }  // namespace
 
 AsioConnection::AsioConnection(Loop& loop, Stream stream, const TransportOptions& options,
@@ -136,7 +142,7 @@ std::string AsioConnection::local_host() const {
 }
 
 void AsioConnection::SendHello(ConnectionClass connection_class, std::string proof) {
-  Hello hello = options_.hello;
+  Hello hello = CurrentHello(options_);
   if (nonce_ == 0) nonce_ = RandomNonce();
   hello.nonce = nonce_;
   if (!options_.peer_secret.empty()) hello.features |= kFeatureSecret;
@@ -367,7 +373,7 @@ void AsioConnection::HandleHello(const Frame& frame) {
     }
     return Close(MakeStatus(StatusCode::kPermissionDenied, why));
   }
-  if (const std::string refusal = RefusalOf(options_.hello, hello); !refusal.empty()) {
+  if (const std::string refusal = RefusalOf(CurrentHello(options_), hello); !refusal.empty()) {
     // Whoever dialed says why itself; it has to hear who is here for that.
     if (!acceptor_) return Close(MakeStatus(StatusCode::kFailedPrecondition, refusal));
     if (state_ == State::kAwaitHello) SendHello(hello.connection_class, {});

@@ -22,6 +22,38 @@ constexpr std::size_t kGreetingMax = 256;
 constexpr int kAcceptedAtOnceMax = 64;
 constexpr Micros kSayEvery = 10 * kSecond;
 
+// TimedLookup gives a request to the resolver the deadline of a dial.
+class TimedLookup final : public Transport::Lookup {
+ public:
+  TimedLookup(Loop& loop, Resolver& resolver, const std::string& name, Transport::OnResolved done)
+      : loop_(loop),
+        done_(std::move(done)),
+        request_(resolver.Resolve(loop, name, [this](const Resolved& ips) { Finish(ips); })),
+        timer_(loop.RunAt(loop.Refresh() + kDialTimeout, [this] {
+          timer_ = 0;
+          Finish(MakeStatus(StatusCode::kUnavailable, "the DNS look-up timed out"));
+        })) {}
+  ~TimedLookup() override { loop_.Cancel(timer_); }
+
+ private:
+  void Finish(const Resolved& resolved) {
+    loop_.Cancel(std::exchange(timer_, 0));
+    request_.reset();
+    const Transport::OnResolved done = std::move(done_);
+    if (!resolved.ok()) return done(resolved.status());
+    std::vector<std::string> ips;
+    for (const boost::asio::ip::address& ip : *resolved) {
+      if (ips.size() < Connector::kAddressesPerHostMax) ips.push_back(ip.to_string());
+    }
+    done(ips);
+  }
+
+  Loop& loop_;
+  Transport::OnResolved done_;
+  std::unique_ptr<Resolver::Request> request_;
+  Loop::TimerId timer_;
+};
+
 }  // namespace
 
 struct AsioTransport::Dialing {
@@ -41,8 +73,9 @@ struct AsioTransport::Dialing {
   Status rejection;  // of the first handshake that failed: it says more than a failed connect
 };
 
-AsioTransport::AsioTransport(Loop& loop, TransportOptions options, Accept accept)
-    : loop_(loop), options_(std::move(options)), accept_(std::move(accept)) {}
+AsioTransport::AsioTransport(Loop& loop, TransportOptions options, Accept accept,
+                             Resolver& resolver)
+    : loop_(loop), options_(std::move(options)), accept_(std::move(accept)), resolver_(resolver) {}
 
 AsioTransport::~AsioTransport() = default;
 
@@ -77,8 +110,15 @@ void AsioTransport::DialAny(const Destination& destination, ConnectionClass conn
         MakeStatus(StatusCode::kUnavailable, "cannot reach " + failure.causes));
     failed->on_failure({failed->rejection, failure.refused});
   };
-  dialing.connector.emplace(loop_, Resolver::System(), destination.addresses, kDialTimeout,
-                            std::move(events));
+  dialing.connector.emplace(loop_, resolver_, destination, kDialTimeout, std::move(events));
+}
+
+std::unique_ptr<Transport::Lookup> AsioTransport::Resolve(const std::string& host,
+                                                          const OnResolved& done) {
+  boost::system::error_code is_name;
+  boost::asio::ip::make_address(host, is_name);
+  if (!is_name || !SocketPathOf(host).empty()) return nullptr;
+  return std::make_unique<TimedLookup>(loop_, resolver_, host, done);
 }
 
 void AsioTransport::BeginHandshake(std::uint64_t dial, Stream stream, const HostPort& address) {

@@ -8,6 +8,7 @@
 
 #include "common/io/listen.h"
 #include "common/io/loop.h"
+#include "common/io/net/resolver.h"
 #include "common/io/stream.h"
 #include "common/io/transport/asio_connection.h"
 #include "common/io/transport/transport.h"
@@ -17,13 +18,16 @@ namespace coppice::io {
 // A loop's connections with other processes over TCP or Unix domain sockets.
 class AsioTransport final : public Transport {
  public:
-  AsioTransport(Loop& loop, TransportOptions options, Accept accept);
+  // `resolver` outlives it.
+  AsioTransport(Loop& loop, TransportOptions options, Accept accept,
+                Resolver& resolver = Resolver::System());
   ~AsioTransport() override;
 
   void Dial(const std::string& host, std::uint16_t port, ConnectionClass connection_class,
             ConnectionHandler& handler, OnFailure on_failure) override;
   void DialAny(const Destination& destination, ConnectionClass connection_class,
                ConnectionHandler& handler, OnFailure on_failure) override;
+  std::unique_ptr<Lookup> Resolve(const std::string& host, const OnResolved& done) override;
   // A connection whose Hellos were exchanged on another loop (PeerListener).
   void Adopt(Stream stream, const Hello& peer);
   Loop& loop() { return loop_; }
@@ -38,6 +42,7 @@ class AsioTransport final : public Transport {
   Loop& loop_;
   TransportOptions options_;
   Accept accept_;
+  Resolver& resolver_;
   std::unordered_map<std::uint64_t, std::shared_ptr<AsioConnection>> connections_;
   std::unordered_map<std::uint64_t, std::unique_ptr<Dialing>> dials_;
   std::uint64_t last_dial_ = 0;

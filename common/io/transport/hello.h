@@ -44,8 +44,7 @@ struct Hello {
   NodeRole role = NodeRole::kVoter;
   ConnectionClass connection_class = ConnectionClass::kRequest;
   std::string proof;
-  // Of a voter that was made a new cluster of its own (--force-new-cluster): the id of the one
-  // whose place that took. Else 0, as of releases before this field.
+  // The cluster from which the sender's was made with --force-new-cluster. 0: none, or unknown.
   std::uint64_t replaced_cluster = 0;
   // Releases before 0.3 do not send this. ReadHello tells them apart by where their Hello ends.
   MinorVersion version = kOwnVersion;

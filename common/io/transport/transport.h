@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "common/base/status.h"
 #include "common/base/time.h"
@@ -91,6 +92,8 @@ struct TransportOptions {
   ListenOptions listen = {};
   std::shared_ptr<PeerGate> gate = nullptr;  // null: authentication refuses no peer
   SendStage send_stage = {};
+  // Overrides hello.replaced_cluster, which a node may learn after its start. Any thread.
+  std::function<std::uint64_t()> replaced_cluster = nullptr;
 };
 
 // Who takes an accepted connection; null refuses it.
@@ -111,6 +114,19 @@ class Transport {
                        ConnectionHandler& handler, OnFailure on_failure) {
     const HostPort& first = destination.addresses.front();
     Dial(first.host, first.port, connection_class, handler, std::move(on_failure));
+  }
+
+  // Destroying a look-up cancels it, also from within its callback.
+  class Lookup {
+   public:
+    virtual ~Lookup() = default;
+  };
+  using OnResolved = std::function<void(const StatusOr<std::vector<std::string>>& ips)>;
+  // Finds the IP addresses that a dial of `host` would try, for Destination::ip. Calls `done` once,
+  // never from within. Returns null instead if `host` is not a name, or the network is simulated.
+  [[nodiscard]] virtual std::unique_ptr<Lookup> Resolve(const std::string& /*host*/,
+                                                        const OnResolved& /*done*/) {
+    return nullptr;
   }
 };
 

@@ -55,13 +55,16 @@ void Enrollment::Step(Time now, const Log& log, Log::Input& to_log) {
 }
 
 void Enrollment::StepVersion(Time now, const Facts& facts, Term applied_term,
-                             const replica::TermStarts& terms, Log::Input& to_log) {
+                             const replica::TermStarts& terms, const links::OwnLineage& lineage,
+                             Log::Input& to_log) {
   keeper_.SetMembership(facts.membership);
   if (!versions_ || versions_->term() != applied_term || facts.members == nullptr) return;
   const std::size_t before = to_log.registry.size();
   versions_->Step(now, *facts.version, *facts.members, to_log.registry);
+  if (to_log.registry.size() == before) return;
   // Each upgrade of a node causes a record, from which it learns the IDs that it has skipped.
-  if (to_log.registry.size() > before) replica::AttachTermStarts(to_log.registry.back(), terms);
+  replica::AttachTermStarts(to_log.registry.back(), terms);
+  replica::AttachPredecessors(to_log.registry.back(), lineage.Get().predecessors);
 }
 
 void Enrollment::StateChanged() {

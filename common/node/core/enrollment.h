@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "common/base/time.h"
+#include "common/links/own_lineage.h"
 #include "common/node/core/log.h"
 #include "common/replica/lineage.h"
 #include "common/replica/registry/registry_keeper.h"
@@ -29,7 +30,8 @@ class Enrollment {
   void Step(Time now, const Log& log, Log::Input& to_log);
   // Follows Step. `applied_term` is the term of the last entry that `facts` reflect.
   void StepVersion(Time now, const Facts& facts, Term applied_term,
-                   const replica::TermStarts& terms, Log::Input& to_log);
+                   const replica::TermStarts& terms, const links::OwnLineage& lineage,
+                   Log::Input& to_log);
   // The registry, the members or the cluster version record have changed.
   void StateChanged();
   void SetDowngrade(MinorVersion target);  // CorePort::SetDowngrade

@@ -61,7 +61,7 @@ void ReplicaCore::Start() {
     COPPICE_LOG(kError, "the store cannot be read, so this process exits: {}", MessageOf(status));
     runtime_.host().EndProcess(EX_IOERR);
   }
-  lineage_.Add({machine_.terms(), {applied(), applied_term()}});
+  lineage_.Add({machine_.terms(), {applied(), applied_term()}, machine_.predecessors()});
   admission_.Applied(applied(), machine_.rules().get());
   board_.SetMembership(machine_.membership());
   TellRegistry(std::make_shared<const replica::RegistryChanges>(registry().Contents()));
@@ -292,7 +292,8 @@ bool ReplicaCore::HasWork() const {
 
 void ReplicaCore::StepLog(Time now) {
   enrollment_.Step(now, *log_, to_log_);
-  enrollment_.StepVersion(now, board_.facts(), published_term_, *machine_.terms(), to_log_);
+  enrollment_.StepVersion(now, board_.facts(), published_term_, *machine_.terms(), lineage_,
+                          to_log_);
   StepLessor(now);
   StepSessions(now);
   to_log_.version = board_.facts().cluster_version;

@@ -100,6 +100,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   io::Turns& turns() { return turns_; }  // for the log's parts
   mvcc::Store& store() { return machine_.store(); }
   links::OwnLineage& lineage() { return lineage_; }
+  const links::OwnLineage& lineage() const { return lineage_; }
   WaitTracker& waits() { return waits_; }
   TailServer& tail() { return tail_; }
   ReadLeases& read_leases() { return read_leases_; }
