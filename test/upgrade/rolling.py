@@ -14,9 +14,10 @@ import subprocess
 import sys
 import tempfile
 import threading
+import time
 
 from harness import BIN_DIR, LOADGEN, ROOT, Results, coppice, eventually
-from support import snapshots
+from support import recovery, snapshots
 from support.load import forwarded
 from support.releases import (add_unix_member, ctl, downgrade, grant, leased_read, make_leader, overview, post,
                               read_lease, try_ctl, try_read_lease)
@@ -246,6 +247,56 @@ def from_format_3(commit, version):
         check_backup_restores_with(old, backup)
 
 
+def check_unknown_predecessor_delays_the_switch(old):
+    """Voters of 0.15 that were added to a forced cluster do not know its predecessor."""
+    with coppice(3, 1, 1) as cluster:
+        recovery.put(cluster, "p1", "real")
+        recovery.follow(cluster, "real")
+        lost_at = time.monotonic()
+        cluster.stop(ORDER[:3])
+        cluster.bin_dir = old
+        recovery.add_voters(cluster, recovery.force_elsewhere(cluster, "v1"), ["v2", "v3"])
+        for name in ("l1", "p1"):
+            recovery.follow(cluster, "forced", [name])
+            assert time.monotonic() - lost_at > 55
+        assert "stop i" not in cluster.log_text("l1", "p1")
+
+
+def check_predecessor_survives_upgrade_and_rollback(old):
+    with coppice(3, bin_dir=old) as cluster:
+        cluster.stop(ORDER[:3])
+        survivor = recovery.force_elsewhere(cluster, "v1")
+        added = [cluster.add("v"), cluster.add("v")]
+        recovery.add_voters(cluster, survivor, added)
+
+        def restart(programs):
+            cluster.stop(added)
+            cluster.bin_dir = programs
+            recovery.start(cluster, added)
+            recovery.put(cluster, added[0], "forced")
+
+        restart(BIN_DIR)  # the survivor is never upgraded
+        make_leader(cluster, added[0])
+        recovery.retire(cluster, survivor, added[0])
+        restart(old)
+        restart(BIN_DIR)
+        tier = [cluster.add(kind) for kind in "lp"]
+        recovery.start(cluster, tier, recovery.upstream(*(cluster.node(name).peer for name in ["v2", "v3", *added])))
+        recovery.follow(cluster, "forced", tier)
+        cluster.stop(added)
+        cluster.bin_dir = old
+        recovery.start(cluster, ["v2", "v3"])
+        for name in tier:
+            eventually(lambda: "was abandoned with --force-new-cluster" in cluster.log_text(name), 60)
+
+
+def from_e38b4941():
+    from_format_3("e38b4941", "0.15")
+    old = build("e38b4941", "coppicectl")
+    check_unknown_predecessor_delays_the_switch(old)
+    check_predecessor_survives_upgrade_and_rollback(old)
+
+
 def from_fc24daec():
     snapshots.check_transfers_with(build("fc24daec", "coppicectl"), "rows")
     from_format_3("fc24daec", "0.14")
@@ -308,7 +359,8 @@ def from_a464c51():
 
 
 def main():
-    cases = {"fc24daec": ("upgrades in either order and rolls back, also between elections", from_fc24daec),
+    cases = {"e38b4941": ("upgrades in either order and rolls back, also after --force-new-cluster", from_e38b4941),
+             "fc24daec": ("upgrades in either order and rolls back, also between elections", from_fc24daec),
              "4c45e3b1": ("upgrades, rolls back and upgrades again between elections",
                           lambda: between_elections("4c45e3b1", "0.13")),
              "e46c1b23": ("upgrades in either order and rolls back", lambda: from_format_3("e46c1b23", "0.13")),
