@@ -8,15 +8,23 @@ namespace {
 
 constexpr std::size_t kStepBytesMin = 32U << 10;
 constexpr Micros kSlowAfter = 500 * kMillisecond;
+// A holder of the receiving pool is too slow if it needs more periods of kSlowAfter than this.
+constexpr std::size_t kPeriodsLeftMax = 4;
+// More than the initial window, which a sender of any pace may deliver at once.
+constexpr std::size_t kFastStartBytes = 256U << 10;
+// A holder that overstays must send this many times as much as others to avoid eviction.
+constexpr std::uint64_t kOverstayPace = 32;
 // Slow senders share one flow of the receiving pool, which lets the others pass. This is a
 // multicast network, so no client has it.
 constexpr io::Origin kSlowSenders{.high = UINT64_MAX, .low = 0, .port = 1};
 
 // Limits on the steps of all uploads, as divisors of the budget. Up to the first, a request gets
-// its whole size in one step, which saves round trips. Slow senders stop at the second.
+// its whole size in one step, which saves round trips. Slow senders stop at the second. The
+// last is only for those that bring their grant along when they leave the receiving pool.
 constexpr std::size_t kWholeStepsPart = 16;
 constexpr std::size_t kSlowStepsPart = 8;
 constexpr std::size_t kStepsPart = 4;
+constexpr std::size_t kSlowedStepsPart = 2;
 // Likewise for delayed requests. One client's refusals leave memory for another's delays.
 constexpr std::size_t kRefusedPart = 8;
 constexpr std::size_t kDelayedPart = 4;
@@ -29,7 +37,7 @@ Upload::Upload(io::Loop& loop, Budget* budget, Sender& sender, const Size& size)
       sender_(sender),
       size_(size),
       granted_(budget == nullptr ? size.bytes : std::min(size.free, size.bytes)) {
-  if (size.exact && granted_ < size.bytes) TakeSteps(size.bytes, budget->limit() / kWholeStepsPart);
+  if (size.exact && granted_ < size.bytes) Extend(size.bytes, budget->limit() / kWholeStepsPart);
 }
 
 Upload::~Upload() {
@@ -40,27 +48,63 @@ Upload::~Upload() {
 void Upload::OnReceived(std::size_t bytes) {
   if (bytes / kPaceBytes > received_ / kPaceBytes) advanced_at_ = loop_.now();
   received_ = bytes;
-  if (state_ != State::kStepping || received_ < granted_ || granted_ == size_.bytes) return;
+  if (state_ != State::kStepping && state_ != State::kReserved) return;
   sending_for_ += loop_.now() - std::exchange(counted_at_, loop_.now());
-  if (!Step()) AwaitRest();
+  if (!slow()) fast_bytes_ = received_;
+  if (state_ == State::kReserved && !queued_as_slow_) CheckPace();
+  if (received_ < granted_ || granted_ == size_.bytes) return;
+  if (state_ == State::kReserved) {
+    granted_ = NextGrant();
+  } else if (!Step()) {
+    AwaitRest();
+  }
+}
+
+bool Upload::slow() const {
+  return sending_for_ >= kSlowAfter;
+}
+
+std::size_t Upload::NextGrant() const {
+  const std::size_t step = std::max(kStepBytesMin, slow() ? received_ / 4 : received_);
+  return std::clamp(received_ + step, granted_, size_.bytes);
+}
+
+// A slow holder would block the fast senders of its flow. Credit cannot be taken back, so it can
+// leave the pool only if steps cover what it was granted.
+void Upload::CheckPace() {
+  const Micros elapsed = loop_.now() - measured_at_;
+  if (elapsed < kSlowAfter) return;
+  const std::size_t sent = received_ - std::min(received_, measured_bytes_);
+  const std::size_t left = size_.bytes - std::min(size_.bytes, received_);
+  measured_at_ = loop_.now();
+  measured_bytes_ = received_;
+  overstays_ = false;
+  if (left <= kPeriodsLeftMax * sent / static_cast<std::size_t>(elapsed / kSlowAfter)) return;
+  if (!TakeSteps(granted_, budget_->limit() / kSlowedStepsPart)) {
+    overstays_ = fast_bytes_ >= kFastStartBytes;
+    return;
+  }
+  receiving_.reset();
+  state_ = State::kStepping;
 }
 
 bool Upload::Step() {
-  const bool slow = sending_for_ >= kSlowAfter;
-  const std::size_t step = std::max(kStepBytesMin, slow ? received_ / 4 : received_);
-  return TakeSteps(std::clamp(received_ + step, granted_, size_.bytes),
-                   budget_->limit() / (slow ? kSlowStepsPart : kStepsPart));
+  return Extend(NextGrant(), budget_->limit() / (slow() ? kSlowStepsPart : kStepsPart));
 }
 
-bool Upload::TakeSteps(std::size_t granted, std::size_t total_max) {
+bool Upload::Extend(std::size_t granted, std::size_t total_max) {
+  if (!TakeSteps(granted - granted_, total_max)) return false;
+  granted_ = granted;
+  return true;
+}
+
+bool Upload::TakeSteps(std::size_t bytes, std::size_t total_max) {
   std::atomic<std::size_t>& total = budget_->inbound().step_bytes;
-  const std::size_t more = granted - granted_;
-  if (total.fetch_add(more) + more > total_max) {
-    total -= more;
+  if (total.fetch_add(bytes) + bytes > total_max) {
+    total -= bytes;
     return false;
   }
-  step_bytes_ += more;
-  granted_ = granted;
+  step_bytes_ += bytes;
   return true;
 }
 
@@ -69,14 +113,16 @@ void Upload::ReturnSteps() {
 }
 
 void Upload::AwaitRest() {
-  const io::Origin flow = sending_for_ >= kSlowAfter ? kSlowSenders : sender_.origin();
+  queued_as_slow_ = slow();
+  const io::Origin flow = queued_as_slow_ ? kSlowSenders : sender_.origin();
   receiving_ = std::make_unique<io::Reservation>(loop_, budget_, flow, Budget::Pool::kReceiving);
   const bool granted = receiving_->Acquire(
       size_.bytes, [this] { Resume(State::kReserved); }, [this] { RetryStep(); });
   Enter(granted ? State::kReserved : State::kAwaitsRest);
   receiving_->EvictIfStalled(
-      [this] {
-        return state_ == State::kReserved ? std::optional(sender_.received_bytes()) : std::nullopt;
+      [this]() -> std::optional<std::uint64_t> {
+        if (state_ != State::kReserved) return std::nullopt;
+        return sender_.received_bytes() / (overstays_ ? kOverstayPace : 1);
       },
       [this](const Status& status) { sender_.OnUploadStalled(status); });
 }
@@ -118,7 +164,11 @@ void Upload::OnDelayed() {
 void Upload::Enter(State state) {
   state_ = state;
   counted_at_ = advanced_at_ = loop_.now();
-  if (state == State::kReserved) granted_ = size_.bytes;
+  if (state == State::kReserved) {
+    granted_ = queued_as_slow_ ? size_.bytes : NextGrant();
+    measured_at_ = loop_.now();
+    measured_bytes_ = received_;
+  }
   if (state == State::kWorking) receiving_.reset();
   if (state == State::kReserved || state == State::kWorking) ReturnSteps();
 }

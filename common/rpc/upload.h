@@ -15,8 +15,8 @@ namespace coppice::rpc {
 //
 // A request gets memory step by step as it arrives. Steps are never waited for, because incomplete
 // requests could hold all of them. A request that is denied one queues for its whole size in the
-// receiving pool. A complete request queues for the working pool, whose holders wait for no client.
-// Thread: the loop's.
+// receiving pool, and goes back to steps if it is slow there. A complete request queues for the
+// working pool, whose holders wait for no client. Thread: the loop's.
 class Upload {
  public:
   static constexpr std::size_t kExemptBytes = 16U << 10;  // requests up to this need none
@@ -72,7 +72,7 @@ class Upload {
   enum class State : std::uint8_t {
     kStepping,    // holds steps
     kAwaitsRest,  // holds steps, and queues for the receiving pool
-    kReserved,    // holds its whole size in the receiving pool
+    kReserved,    // holds its whole size in the receiving pool, and is granted it in steps
     kAwaitsWork,  // keeps what it held, and queues for the working pool
     kWorking,     // holds kCopies times its size in the working pool
     kDelayed,     // holds kDelayedCopies times its size outside of the pools
@@ -82,8 +82,12 @@ class Upload {
   static constexpr std::size_t kDelayedCopies = 2;
   static constexpr std::size_t kPaceBytes = 128U << 10;
 
+  bool slow() const;
+  std::size_t NextGrant() const;
+  void CheckPace();
   bool Step();
-  bool TakeSteps(std::size_t granted, std::size_t total_max);
+  bool TakeSteps(std::size_t bytes, std::size_t total_max);
+  bool Extend(std::size_t granted, std::size_t total_max);
   void ReturnSteps();
   void AwaitRest();
   void RetryStep();
@@ -103,6 +107,11 @@ class Upload {
   Micros sending_for_ = 0;  // up to counted_at_, without its waits
   Time counted_at_ = loop_.now();
   Time advanced_at_ = loop_.now();
+  std::size_t fast_bytes_ = 0;  // what it sent before it became slow
+  bool queued_as_slow_ = false;
+  bool overstays_ = false;  // it started fast and slowed down, but cannot go back to steps
+  Time measured_at_ = 0;    // by CheckPace
+  std::size_t measured_bytes_ = 0;
 };
 
 }  // namespace coppice::rpc

@@ -86,6 +86,51 @@ TEST_F(UploadTest, SlowSendersFarBeyondTheBudgetAllFinishAndNeverDelayAFastOne) 
   EXPECT_EQ(budget.inbound().step_bytes, 0U);
 }
 
+// The budget holds what 32 of them were granted, beside the 9 in the receiving pool.
+TEST_F(UploadTest, SendersThatSlowDownLeaveThePoolToFastOnesAndFinish) {
+  for (int i = 0; i < 35; ++i) Add().Send(550'000);
+  ASSERT_GT(budget.waiting_requests(), 0U);
+  for (int second = 0; second < 5; ++second) {
+    for (Client& client : clients)
+      client.Send(550'000 - std::min<std::size_t>(client.sent, 550'000));
+    SendSlowlyForASecond();
+  }
+  EXPECT_TRUE(Client(*this, 1'000'000).Send());
+  for (int seconds = 0; !clients.empty(); ++seconds) {
+    ASSERT_LT(seconds, 100);
+    SendSlowlyForASecond();
+  }
+  EXPECT_EQ(budget.inbound().step_bytes, 0U);
+}
+
+TEST_F(UploadTest, SendersThatSlowDownBeyondHalfTheBudgetGiveWay) {
+  Add(200);
+  for (Client& client : clients) client.Send(550'000);
+  Client fast(*this, 1'000'000);
+  for (int seconds = 0; !fast.Send(); ++seconds) {
+    ASSERT_LT(seconds, 10);
+    Advance(kSecond);
+    clients.remove_if([](const Client& client) { return client.evicted; });
+    for (Client& client : clients)
+      client.Send(client.sent < 550'000 ? 550'000 - client.sent : 10'000);
+    EXPECT_LE(budget.inbound().step_bytes, budget.limit() / 2);
+  }
+}
+
+TEST_F(UploadTest, ACrowdThatWaitedBeforeItProvedSlowIsNotEvictedAndLetsAFastOnePass) {
+  Add(600);
+  for (Client& client : clients) client.Send(70'000);
+  Client fast(*this, 1'000'000);
+  for (int seconds = 0; !fast.Send(); ++seconds) {
+    ASSERT_LT(seconds, 5);
+    SendSlowlyForASecond();
+  }
+  for (int seconds = 0; !clients.empty(); ++seconds) {
+    ASSERT_LT(seconds, 5000);
+    SendSlowlyForASecond();
+  }
+}
+
 TEST_F(UploadTest, AFastSenderPassesSlowOnesInTheReceivingPool) {
   UseUpSteps();
   const Client& last = Add(20);
