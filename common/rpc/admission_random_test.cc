@@ -21,6 +21,7 @@ struct ModelCall final : CallMemory::Owner {
 
   ModelCall(io::Loop& on, ConnectionAdmission& admission, Rng& random) : the_loop(on), rng(random) {
     memory.Open(admission);
+    memory.TrackWindow(send_window, rng.Chance(0.3));
     memory.CountRequest(sent);
     if (size > sent) memory.AwaitWindow({plain ? kModelMessageMax : size, !plain, kModelWindow});
   }
@@ -55,7 +56,12 @@ struct ModelCall final : CallMemory::Owner {
     if (phase == Phase::kResponds) memory.OnResponseBegun();
   }
   void Respond() {
-    ready -= std::min(ready, pace);
+    const std::size_t taken = std::min({ready, pace, send_window});
+    ready -= taken;
+    send_window -= taken;
+    memory.OnSent(taken);
+    memory.CountResponse({.ready = ready, .unary = true});
+    if (send_window == 0 && rng.Chance(0.7)) memory.OnWindowUpdate(send_window = pace);
     if (phase != Phase::kResponds || ready > 0) return;
     if (unwritten == 0) {
       phase = Phase::kDone;
@@ -103,6 +109,7 @@ struct ModelCall final : CallMemory::Owner {
   std::size_t window = kModelWindow;
   std::size_t sent = std::min(size, window);
   std::size_t ready = 0;
+  std::size_t send_window = rng.Chance(0.5) ? 65'535 : 1U << 20;
   Phase phase = Phase::kSends;
   CallMemory memory{*this};
 };
@@ -141,7 +148,8 @@ struct ModelConnection {
       EXPECT_FALSE(admission.any_waits());
       EXPECT_EQ(admission.uploads().small | admission.uploads().large |
                     admission.uploads().covered | admission.responses().held |
-                    admission.responses().unsent | admission.responses().large,
+                    admission.responses().unsent | admission.responses().large |
+                    admission.stalled(false) | admission.stalled(true),
                 0U);
     }
     return uploaded;
@@ -192,6 +200,32 @@ TEST(ConnectionAdmission, SmallCallsThatKeepTheAccountBusyDoNotStarveALargeOne) 
     EXPECT_EQ(admission.Next(round), nullptr);
     for (int i = 0; i < 256; ++i) EXPECT_TRUE(admission.TryTurn({}));
     EXPECT_EQ(admission.Next(round), &large);
+  }
+}
+
+// Stall makes `entry` hold `bytes` for a stream that has no window left.
+void Stall(ConnectionAdmission& admission, ConnectionAdmission::Entry& entry, std::size_t bytes,
+           bool streams) {
+  admission.SetWindow(entry, 0, streams);
+  admission.SetResponse(entry, {.held = bytes, .unsent = bytes, .ready = bytes});
+}
+
+TEST(ConnectionAdmission, StalledBytesHoldBackOnlyTheirKindAndOnlyBeyondTwoAccounts) {
+  constexpr std::size_t kAccount = 64U << 20;
+  for (const bool streams : {true, false}) {
+    ConnectionAdmission admission(
+        std::make_shared<Account>(std::make_shared<Share>(nullptr, kAccount)), [] {});
+    ConnectionAdmission::Entry unread;
+    ConnectionAdmission::Entry same;
+    ConnectionAdmission::Entry other;
+    admission.SetWindow(same, 65'535, streams);
+    admission.SetWindow(other, 65'535, !streams);
+    Stall(admission, unread, kAccount, streams);
+    EXPECT_TRUE(admission.MayRespond(same, 5000) && admission.MaySend(same));
+    EXPECT_FALSE(admission.MayRespond(same, 100'000)) << "it would stall too";
+    Stall(admission, unread, 2 * kAccount + 1, streams);
+    EXPECT_FALSE(admission.TryTurn(same) || admission.MaySend(same));
+    EXPECT_TRUE(admission.MayRespond(other, 1'000'000) && admission.MaySend(other));
   }
 }
 

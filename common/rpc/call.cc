@@ -19,6 +19,8 @@ constexpr std::size_t kPathShown = 200;
 constexpr Micros kExpiredSilence = kSecond;
 // Beyond a request's size, so that padding fits and a longer request is noticed.
 constexpr std::size_t kWindowSlack = 4U << 10;
+// A unary response up to this size is assumed to fit its stream's window.
+constexpr std::size_t kUntrackedBytesMax = 16U << 10;
 
 }  // namespace
 
@@ -118,6 +120,7 @@ void ServerCall::Start(const RequestHead& head) {
   }
   if (!unary()) {
     heard_ = true;
+    TrackWindow(/*streams=*/true);
     if (plain()) return StartPlain(*this, head, session_->encrypted());
     method_->handler->OnStart(*this);
   }
@@ -277,6 +280,7 @@ void ServerCall::Dispatch() {
 
 bool ServerCall::Postpone(std::size_t bytes, bool shared) {
   if (finished() || !half_closed() || !(unary() || plain())) return false;
+  if (bytes > kUntrackedBytesMax || plain()) TrackWindow(/*streams=*/false);
   const bool waits = memory_.Postpone(bytes, shared, plain());
   Count();
   return waits;
@@ -294,6 +298,7 @@ void ServerCall::BeginMessage(std::size_t size) {
 }
 
 void ServerCall::Flush() {
+  if (writer_.size() > kUntrackedBytesMax && !memory_.tracks_window()) TrackWindow(!unary());
   CountResponse();
   writer_.Flush();
   session_->WakeFlush();
@@ -360,6 +365,7 @@ void ServerCall::CompleteMessage(const Status& status) {
 COPPICE_FLATTEN void ServerCall::TakeInto(std::string& frame, std::size_t size,
                                           Insertions* insertions) {
   if (writer_.MoveTo(frame, size, insertions)) session_->AddDrained(id_);
+  memory_.OnSent(size);
   CountResponse();
 }
 

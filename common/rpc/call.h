@@ -74,6 +74,10 @@ class ServerCall final : public Call,
   void ResetMalformed() { input_.ResetMalformed(); }
   // Arranges for the client to get more window if it needs some.
   [[gnu::noinline]] void EnsureWindow();
+  // The client has changed what this stream may send.
+  void OnSendWindow() {
+    if (memory_.tracks_window()) memory_.OnWindowUpdate(writer_.window());
+  }
   // As ResponseWriter::MoveTo.
   void TakeInto(std::string& frame, std::size_t size, Insertions* insertions);
   void OnDrained() override {
@@ -145,6 +149,9 @@ class ServerCall final : public Call,
   void Dispatch();
   void BeginMessage(std::size_t size);
   void Flush();
+  [[gnu::noinline]] void TrackWindow(bool streams) {
+    memory_.TrackWindow(writer_.window(), streams);
+  }
   [[gnu::noinline]] void CompleteMessage(const Status& status);
   [[gnu::noinline]] void Truncate();
   [[gnu::noinline]] void NotifyDone();

@@ -116,8 +116,8 @@ bool CallMemory::Reserve(std::size_t bytes, bool shared) {
   reservation_->TryResize(shared ? 0 : bytes);
   reservation_->EvictIfStalled(
       [this]() -> std::optional<std::uint64_t> {
-        if (response.ready == 0 && !owner_.finished() && want != Want::kDrained)
-          return std::nullopt;
+        const bool muted = want == Want::kDrained || awaits_send_window_;
+        if (response.ready == 0 && !owner_.finished() && !muted) return std::nullopt;
         // A paced response needs only this buffer, and as much again at its source.
         reservation_->Shrink(std::max(response.ready, Call::kHighWater) + Call::kHighWater);
         return owner_.delivered_bytes();
@@ -132,7 +132,18 @@ void CallMemory::OnPartsBegun(std::size_t total, bool unary) {
   if (reservation_ != nullptr) reservation_->Shrink(buffered);
 }
 
+void CallMemory::OnWindowUpdate(std::size_t bytes) {
+  admission_->SetWindow(*this, bytes, streams);
+  if (!awaits_send_window_ || window <= response.ready) return;
+  awaits_send_window_ = false;
+  if (want == Want::kNothing && !owner_.finished()) admission_->Wait(*this, Want::kDrained, 0);
+}
+
 bool CallMemory::MaySend() {
+  if (admission_->NeedsWindow(*this)) {
+    awaits_send_window_ = true;
+    return false;
+  }
   if (admission_->MaySend(*this)) return true;
   if (want == Want::kNothing) admission_->Wait(*this, Want::kDrained, 0);
   return false;

@@ -53,6 +53,8 @@ class CallMemory final : private ConnectionAdmission::Entry, private Upload::Sen
   void Open(ConnectionAdmission& admission) {
     admission_ = &admission;
     state_ = State::kUnadmitted;
+    window = ConnectionAdmission::kUntracked;
+    streams = awaits_send_window_ = false;
   }
   void Close() {
     Finish();
@@ -113,6 +115,15 @@ class CallMemory final : private ConnectionAdmission::Entry, private Upload::Sen
                                     .large = large ? unsent : 0,
                                     .ready = output.ready});
   }
+  // Once the owner has reported its stream's send window, it reports every change.
+  bool tracks_window() const { return window != ConnectionAdmission::kUntracked; }
+  void TrackWindow(std::size_t bytes, bool streaming) {
+    admission_->SetWindow(*this, bytes, streaming);
+  }
+  void OnWindowUpdate(std::size_t bytes);
+  void OnSent(std::size_t bytes) {
+    if (tracks_window()) window -= std::min(window, bytes);
+  }
   // As Call's. A plain call reserves from the sending pool by itself.
   bool Postpone(std::size_t bytes, bool shared, bool plain);
   // A client that does not read its response must not keep others from sending.
@@ -150,8 +161,9 @@ class CallMemory final : private ConnectionAdmission::Entry, private Upload::Sen
   Owner& owner_;
   ConnectionAdmission* admission_ = nullptr;
   State state_ = State::kUnadmitted;
-  Upload::Size size_;         // of a request that needs more window
-  std::size_t reserved_ = 0;  // in the account, for a response whose size is known
+  bool awaits_send_window_ = false;  // MaySend has returned false for the lack of one
+  Upload::Size size_;                // of a request that needs more window
+  std::size_t reserved_ = 0;         // in the account, for a response whose size is known
   std::unique_ptr<Upload> upload_;
   std::unique_ptr<io::Reservation> reservation_;  // of a large response to a read
 };

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -13,7 +14,11 @@ namespace coppice::rpc {
 
 // ConnectionAdmission sums up what the calls of one HTTP/2 connection hold, charges it to the
 // connection's account, and decides which waiting call goes next. Sizes are in bytes.
-// Invariant: each sum equals that of the entries. Pure.
+//
+// Response bytes beyond their stream's window are stalled: they stay for as long as the client does
+// not read that stream. Those of streaming calls never count against unary calls, nor the reverse.
+// Within one kind they count against a call that would stall too, and against the others only
+// beyond one account's worth. Invariant: each sum equals that of the entries. Pure.
 class ConnectionAdmission {
  public:
   struct RequestUsage {
@@ -36,6 +41,7 @@ class ConnectionAdmission {
     std::size_t ready = 0;   // can be sent now
   };
   static constexpr std::size_t kLargeResponse = 256U << 10;
+  static constexpr std::size_t kUntracked = SIZE_MAX;
 
   enum class Want : std::uint8_t {
     kNothing,
@@ -51,7 +57,10 @@ class ConnectionAdmission {
     RequestUsage request;
     UploadUsage upload;
     ResponseUsage response;
+    std::size_t window = kUntracked;  // what its stream may send; small responses do not track it
+    std::size_t stalled = 0;
     std::size_t wanted = 0;
+    bool streams = false;  // it may send several messages
     Want want = Want::kNothing;
   };
 
@@ -70,6 +79,7 @@ class ConnectionAdmission {
   const RequestUsage& requests() const { return requests_; }
   const UploadUsage& uploads() const { return uploads_; }
   const ResponseUsage& responses() const { return responses_; }
+  std::size_t stalled(bool streams) const { return stalled_[streams ? 1 : 0]; }
 
   void SetRequest(Entry& entry, const RequestUsage& now) {
     const RequestUsage before = std::exchange(entry.request, now);
@@ -87,6 +97,11 @@ class ConnectionAdmission {
     responses_.large += now.large - before.large;
     responses_.ready += now.ready - before.ready;
     account_->Change(before.held - before.shared, now.held - now.shared);
+    if (entry.window != kUntracked) CountStalled(entry, entry.streams);
+  }
+  void SetWindow(Entry& entry, std::size_t window, bool streams) {
+    entry.window = window;
+    CountStalled(entry, streams);
   }
   [[gnu::noinline]] void SetUpload(Entry& entry, const UploadUsage& now);
 
@@ -99,9 +114,9 @@ class ConnectionAdmission {
   bool MayRespond(const Entry& entry, std::size_t bytes) const {
     return Fits(entry, bytes) && MayQueue(entry, bytes);
   }
-  bool MaySend(const Entry& entry) const {
-    return responses_.ready - entry.response.ready <= account_->max();
-  }
+  bool MaySend(const Entry& entry) const;
+  // Whether so much is stalled already that this call must wait for its own window.
+  bool NeedsWindow(const Entry& entry) const;
 
   // Replaces any earlier wait. `bytes` is the size of the request, or for a turn the response.
   [[gnu::noinline]] void Wait(Entry& entry, Want want, std::size_t bytes);
@@ -125,11 +140,17 @@ class ConnectionAdmission {
   bool Fits(const Entry& entry, std::size_t bytes) const {
     const std::size_t others = account_->held() + responses_.shared - requests_.open -
                                requests_.queued - entry.request.admitted - entry.response.held;
-    const std::size_t max = account_->max();
-    if (others + bytes <= max) return true;
-    const std::size_t covered = entry.want == Want::kUpload ? 0 : uploads_.covered;
-    return others + bytes <= max + covered || others <= max / 2 + covered;
+    return others + bytes <= account_->max() || FitsBeside(entry, bytes, others);
   }
+  [[gnu::noinline]] bool FitsBeside(const Entry& entry, std::size_t bytes,
+                                    std::size_t others) const;
+  [[gnu::noinline]] void CountStalled(Entry& entry, bool streams);
+  // The stalled bytes of its own kind that do not count against a call with a response of `bytes`.
+  std::size_t ExcusedOfKind(const Entry& entry, std::size_t bytes) const;
+  std::size_t Excused(const Entry& entry, std::size_t bytes) const {
+    return stalled(!entry.streams) + ExcusedOfKind(entry, bytes);
+  }
+  WaitList& ListOf(const Entry& entry);
   bool MayQueue(const Entry& entry, std::size_t bytes) const;
   bool IsOverdue(const WaitList& list) const;
   bool MayServe(WaitList& list);
@@ -140,9 +161,13 @@ class ConnectionAdmission {
   RequestUsage requests_;
   UploadUsage uploads_;
   ResponseUsage responses_;
-  WaitList muted_;      // kDrained
-  WaitList uploading_;  // kUpload
-  WaitList queued_;     // the other wants
+  std::array<std::size_t, 2> stalled_{};  // of unary and of streaming calls
+  // Calls that different stalled bytes count against must not wait behind each other.
+  std::array<WaitList, 2> muted_;  // kDrained, likewise by kind
+  WaitList uploading_;             // kUpload
+  WaitList streaming_;             // the other wants of streaming calls
+  WaitList stalling_;              // turns for a response that exceeds its window
+  WaitList queued_;                // the rest
   std::size_t waiters_ = 0;
   std::uint64_t turns_ = 0;  // requests admitted so far
 };

@@ -40,6 +40,11 @@ class ResponseWriter {
   std::size_t trailer_bytes() const { return 2 * trailers_.size(); }  // nghttp2 has a copy
   std::uint64_t parts_left() const { return parts_left_; }
   bool has_backlog() const { return out_.size() > promised_; }
+  std::size_t window() const {  // what the client lets this stream send now
+    const std::int32_t bytes =
+        nghttp2_session_get_stream_remote_window_size(wire_->session, stream_id_);
+    return bytes < 0 ? 0 : static_cast<std::size_t>(bytes);
+  }
 
   void BeginMessage(std::size_t size, bool streams);
   void ExpectParts(std::size_t total) { parts_left_ = total; }

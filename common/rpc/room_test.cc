@@ -3,6 +3,7 @@
 #include <nghttp2/nghttp2.h>
 
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -135,6 +136,70 @@ TEST_F(RoomTest, OfLargeAnswersThatAreNotReadOnlyAFewAreMade) {
   }
   EXPECT_TRUE(TestServer::Eventually([&] { return server.counts().messages >= 20; }));
   EXPECT_LT(plenty.used(), 5 * kMiB);
+}
+
+std::string BigEndian(std::uint32_t value) {
+  return {static_cast<char>(value >> 24), static_cast<char>(value >> 16),
+          static_cast<char>(value >> 8), static_cast<char>(value)};
+}
+
+// StalledClient reads its connection, but gives a stream more than 16 KiB only on request.
+struct StalledClient : RawClient {
+  explicit StalledClient(const TestServer& server) : RawClient(server.port()) {
+    Handshake();
+    SendFrame(NGHTTP2_SETTINGS, 0, 0, std::string("\0\4", 2) + BigEndian(16 * kKiB));
+    SendFrame(NGHTTP2_WINDOW_UPDATE, 0, 0, BigEndian(1U << 30));
+  }
+  std::int32_t Start(const std::string& method, std::size_t size, std::uint32_t more_window = 0) {
+    last += 2;
+    SendRequest(last, "/test.Echo/" + method, false);
+    if (more_window > 0) SendFrame(NGHTTP2_WINDOW_UPDATE, 0, last, BigEndian(more_window));
+    SendMessage(last, std::to_string(size), true);
+    return last;
+  }
+  // Reads these streams to their ends, and returns how many did end.
+  std::size_t Drain(std::set<std::int32_t> ids) {
+    const std::size_t all = ids.size();
+    for (const std::int32_t id : ids) SendFrame(NGHTTP2_WINDOW_UPDATE, 0, id, BigEndian(16 * kKiB));
+    while (!ids.empty()) {
+      const auto frame = ReadFrame();
+      if (!frame || frame->type == NGHTTP2_RST_STREAM) break;
+      if (!ids.contains(frame->stream_id)) continue;
+      if (frame->type == NGHTTP2_HEADERS && (frame->flags & kEndsStream) != 0) {
+        ids.erase(frame->stream_id);
+      } else if (frame->type == NGHTTP2_DATA && !frame->payload.empty()) {
+        SendFrame(NGHTTP2_WINDOW_UPDATE, 0, frame->stream_id,
+                  BigEndian(static_cast<std::uint32_t>(frame->payload.size())));
+      }
+    }
+    return all - ids.size();
+  }
+  std::int32_t last = -1;
+};
+
+TEST_F(RoomTest, UnreadStreamsHoldBackNoOtherCallAndGoOnOnceTheyAreRead) {
+  TestServer server(options_);
+  StalledClient client(server);
+  std::set<std::int32_t> unread;
+  while (unread.size() < 200) unread.insert(client.Start("Flood", 300'000));
+  ASSERT_EQ(client.Drain({client.Start("Large", 5000)}), 1U);
+  ASSERT_EQ(client.Drain({client.Start("Large", 2 * kMiB)}), 1U);
+  ASSERT_EQ(client.Drain({client.Start("Flood", 2 * kMiB)}), 1U);
+  ASSERT_EQ(client.Drain({*unread.rbegin()}), 1U);
+  EXPECT_LT(budget_.used(), 2 * kMiB + kKept);
+  unread.erase(*unread.rbegin());
+  EXPECT_EQ(client.Drain(unread), unread.size());
+  EXPECT_TRUE(Freed());
+}
+
+TEST_F(RoomTest, UnreadAnswersHoldBackOnlyThoseThatExceedTheirWindowToo) {
+  TestServer server(options_);
+  StalledClient client(server);
+  for (int i = 0; i < 50; ++i) client.Start("Large", 400'000);
+  EXPECT_EQ(client.AwaitAnswer(client.Start("Large", 15'000))["grpc-status"], "0");
+  EXPECT_EQ(client.AwaitAnswer(client.Start("Large", 400'000, kMiB))["grpc-status"], "0");
+  EXPECT_EQ(client.Drain({client.Start("Flood", 2 * kMiB)}), 1U);
+  EXPECT_LT(budget_.used(), 2 * kMiB + kKept);
 }
 
 TEST_F(RoomTest, HeadersThatAreSmallOnTheWireAreCountedAndFreed) {

@@ -24,6 +24,12 @@ std::string DescribeGoAway(std::uint32_t error, std::string_view reason) {
       .append(reason);
 }
 
+bool SetsInitialWindow(const nghttp2_settings& settings) {
+  return std::any_of(settings.iv, settings.iv + settings.niv, [](const auto& entry) {
+    return entry.settings_id == NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE;
+  });
+}
+
 }  // namespace
 
 // nghttp2's callbacks: C functions that find the session and pass on.
@@ -284,8 +290,9 @@ void ServerSession::OnFrame(const nghttp2_frame& frame) {
       OnReset(frame.hd.stream_id);
       return;
     case NGHTTP2_SETTINGS:
-      if ((frame.hd.flags & NGHTTP2_FLAG_ACK) != 0) OnSettingsAck();
-      push_disabled_ = push_disabled_ || DisablesPush(frame.settings);
+      return OnSettings(frame.settings);
+    case NGHTTP2_WINDOW_UPDATE:
+      if (ServerCall* call = CallOf(frame.hd.stream_id); call != nullptr) call->OnSendWindow();
       return;
     case NGHTTP2_PING:
       OnPing(frame);
@@ -397,7 +404,13 @@ void ServerSession::SubmitSetting(std::int32_t id, std::uint32_t value) {
   host_.WakeFlush();
 }
 
-void ServerSession::OnSettingsAck() {
+void ServerSession::OnSettings(const nghttp2_settings& settings) {
+  push_disabled_ = push_disabled_ || DisablesPush(settings);
+  if (SetsInitialWindow(settings)) {
+    for (ServerCall* call = calls_; call != nullptr; call = call->session_next)
+      call->OnSendWindow();
+  }
+  if ((settings.hd.flags & NGHTTP2_FLAG_ACK) == 0) return;
   --settings_unacknowledged_;
   if (windows_.stream() == kStreamWindow) return;
   for (ServerCall* call = calls_; call != nullptr; call = call->session_next) call->EnsureWindow();

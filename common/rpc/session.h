@@ -119,7 +119,7 @@ class ServerSession {
   void ReleaseProbeAck();
   [[gnu::noinline]] void OnReset(std::int32_t stream_id);
   void SubmitSetting(std::int32_t id, std::uint32_t value);
-  [[gnu::noinline]] void OnSettingsAck();
+  [[gnu::noinline]] void OnSettings(const nghttp2_settings& settings);
   bool AdjustWindows();  // true: a WINDOW_UPDATE is queued
   ReceiveWindows::Load WindowLoad() const;
   void ScheduleStreamLimit();
