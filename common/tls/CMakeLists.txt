@@ -9,5 +9,5 @@ coppice_library(tls_test_authority
   DEPS tls)
 
 coppice_test(tls_test
-  SOURCES certificate_test.cc context_test.cc credentials_test.cc pem_files_test.cc
+  SOURCES certificate_test.cc context_test.cc credentials_test.cc pem_files_test.cc reload_retry_test.cc
   DEPS tls_test_authority)

@@ -103,6 +103,9 @@ Status Context::Make() {
     COPPICE_ASSIGN_OR_RETURN(server_, MakeSide(true, made));
   }
   COPPICE_ASSIGN_OR_RETURN(client_, MakeSide(false, made));
+  // Last, so that a reload that keeps failing does not repeat the warning.
+  if (server_ != nullptr) SayIfExpired(*server_, options_.cert_file);
+  if (!options_.client_cert_file.empty()) SayIfExpired(*client_, options_.client_cert_file);
   return OkStatus();
 }
 
@@ -180,7 +183,6 @@ Status Context::Show(SSL_CTX& context, bool server) const {
     good = SSL_CTX_add1_chain_cert(&context, chain[i].get()) == 1;
   }
   if (!good) return Bad(certificate + ": cannot use the certificate: " + LastError());
-  SayIfExpired(context, certificate);
   return OkStatus();
 }
 

@@ -2,6 +2,8 @@
 
 #include <sys/stat.h>
 
+#include <algorithm>
+#include <chrono>
 #include <mutex>
 #include <tuple>
 #include <utility>
@@ -9,17 +11,28 @@
 #include "common/base/log.h"
 #include "common/tls/context.h"
 #include "common/tls/filter.h"
+#include "common/tls/reload_retry.h"
 
 namespace coppice::tls {
 namespace {
 
 // Tells one version of a file from the next.
-using Stamp = std::tuple<ino_t, off_t, time_t, long>;
+using Stamp = std::tuple<mode_t, uid_t, gid_t, ino_t, off_t, time_t, long>;
 
 Stamp StampOf(const std::string& path) {
   struct stat found {};
   if (path.empty() || stat(path.c_str(), &found) != 0) return {};
-  return {found.st_ino, found.st_size, found.st_mtim.tv_sec, found.st_mtim.tv_nsec};
+  return {found.st_mode, found.st_uid,         found.st_gid,         found.st_ino,
+          found.st_size, found.st_mtim.tv_sec, found.st_mtim.tv_nsec};
+}
+
+bool IsPipe(const Stamp& stamp) {
+  return S_ISFIFO(std::get<0>(stamp));
+}
+
+Time SteadyNow() {
+  const auto now = std::chrono::steady_clock::now().time_since_epoch();
+  return std::chrono::duration_cast<std::chrono::microseconds>(now).count();
 }
 
 // The context of the files as they are now.
@@ -48,14 +61,17 @@ class Credentials {
   // Costs a hundredth of the handshake that follows.
   void Look() {
     std::vector<Stamp> stamps = Stamps();
-    if (stamps == stamps_) return;
-    // One that is being replaced is looked at again once it is there.
+    const Time began = SteadyNow();
+    // Reading a pipe again could block for ever.
+    if (stamps == stamps_ && (!retry_.IsDue(began) || std::ranges::any_of(stamps, IsPipe))) return;
     stamps_ = std::move(stamps);
     StatusOr<std::shared_ptr<const Context>> read = Context::Read(options_);
+    const Time ended = SteadyNow();
     if (read.ok()) {
+      retry_.OnSuccess();
       context_ = *std::move(read);
       COPPICE_LOG(kInfo, "tls: reloaded the changed certificate files");
-    } else {
+    } else if (retry_.OnFailure(ended, ended - began, MessageOf(read.status()))) {
       COPPICE_LOG(kError, "tls: reload failed; still using the previous certificates and CRLs: {}",
                   MessageOf(read.status()));
     }
@@ -65,6 +81,7 @@ class Credentials {
   std::mutex mutex_;
   std::shared_ptr<const Context> context_;
   std::vector<Stamp> stamps_;
+  ReloadRetry retry_;
 };
 
 }  // namespace
