@@ -9,6 +9,7 @@
 #include "absl/strings/ascii.h"
 #include "client/ctl/attach_text.h"
 #include "client/ctl/command.h"
+#include "client/ctl/input_text.h"
 #include "client/ctl/text.h"
 
 // The attach commands. The leader runs a cutover, which goes on if the command is interrupted.
@@ -117,6 +118,7 @@ Outcome ConfirmCutover() {
   if (!answered) {
     return Error("no answer on standard input; pass --yes to cut over without confirmation");
   }
+  if (Outcome failed = DropBom(line)) return failed;
   const std::string answer = absl::AsciiStrToLower(absl::StripAsciiWhitespace(line));
   if (answer == "y" || answer == "yes") return {};
   return Error("the cutover was not confirmed; nothing has changed");

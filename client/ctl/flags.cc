@@ -6,8 +6,10 @@
 #include <cstdlib>
 #include <limits>
 
+#include "client/ctl/input_text.h"
 #include "client/ctl/text.h"
 #include "common/base/duration.h"
+#include "common/base/stray_text.h"
 #include "common/process/flags/flag_values.h"
 
 namespace coppice::ctl {
@@ -55,6 +57,10 @@ std::string FlagSet::Flag::Value() const {
   return is_duration ? GoDuration(std::min(number, kMicrosMax) * 1000) : std::to_string(number);
 }
 
+bool FlagSet::Flag::IsTrimmed() const {
+  return trims || !suggestions.empty() || !std::holds_alternative<std::string*>(target);
+}
+
 const FlagSet::Flag* FlagSet::Find(std::string_view name) const {
   for (const Flag& flag : flags_) {
     if (flag.name == name) return &flag;
@@ -74,23 +80,30 @@ Outcome FlagSet::Set(const Flag& flag, const std::string& value) {
     return BadArgs(fmt::format("--{} is {}; give it one value, or omit it", flag.name,
                                flag.given ? "repeated" : "empty"));
   }
+  const std::string_view trimmed = process::TrimValue(value);
   bool good = true;
   std::string_view wanted;
   if (auto* flag_bool = std::get_if<bool*>(&flag.target)) {
-    good = ParseBool(value, **flag_bool);
+    good = ParseBool(trimmed, **flag_bool);
     wanted = "true or false";
   } else if (auto* number = std::get_if<std::int64_t*>(&flag.target)) {
-    good = flag.is_duration ? ParseDuration(value, **number, kToolDurationMax)
+    good = flag.is_duration ? ParseDuration(trimmed, **number, kToolDurationMax)
                             : ParseInt(value, **number);
     wanted = flag.is_duration ? "a duration such as 250ms or 5s" : "a whole number";
   } else {
     std::string& text = *std::get<std::string*>(flag.target);
-    text = flag.is_list && flag.given ? text + "," + value : value;
+    const std::string taken(flag.IsTrimmed() ? trimmed : value);
+    text = flag.is_list && flag.given ? text + "," + taken : taken;
+    if (flag.name.ends_with("-dir")) {
+      WarnOfStrayCharacters("--" + flag.name, taken);
+    } else if (!flag.is_list) {
+      WarnOfBomOrCr("--" + flag.name, taken);
+    }
   }
   flag.given = true;
   if (good) return {};
-  return Error(
-      fmt::format("invalid argument \"{}\" for \"--{}\": expecting {}", value, flag.name, wanted));
+  return Error(fmt::format("invalid argument \"{}\" for \"--{}\": expecting {}{}", value, flag.name,
+                           wanted, StrayCharactersHint("it", trimmed)));
 }
 
 Outcome FlagSet::ParseLong(std::span<const std::string> words, std::size_t& at) const {
@@ -160,6 +173,7 @@ Outcome FlagSet::ReadEnvironment(std::string_view prefix) const {
     std::replace(name.begin(), name.end(), '-', '_');
     const char* const value = std::getenv(name.c_str());
     if (value == nullptr || *value == '\0') continue;
+    if (flag.IsTrimmed() && process::TrimValue(value).empty()) continue;
     if (const Outcome failed = Set(flag, value)) return Error(name + ": " + failed->message);
     flag.given = false;  // The command line replaces a list from the environment.
   }

@@ -32,6 +32,8 @@ class FlagSet {
   void Group(std::string heading) { headings_.emplace_back(flags_.size(), std::move(heading)); }
   // Gives the flag added last the values that a shell offers for it.
   void Suggest(std::vector<std::string> values) { flags_.back().suggestions = std::move(values); }
+  // The text flag added last holds a number or a duration, so whitespace around it is dropped.
+  void Trim() { flags_.back().trims = true; }
   // Makes the flag added last refuse an empty or a second value.
   void RequireSingleValue() { flags_.back().single_value = true; }
   // Once `arguments` arguments precede the flag added last, it takes no next word and sets `bare`.
@@ -57,12 +59,14 @@ class FlagSet {
     bool is_duration;
     bool is_list = false;
     bool single_value = false;
+    bool trims = false;
     std::size_t bare_after = 0;
     bool* bare = nullptr;
     std::vector<std::string> suggestions{};
     mutable bool given = false;  // on the command line
 
     std::string Value() const;
+    bool IsTrimmed() const;  // numbers, durations, booleans and choices are
   };
   const std::vector<Flag>& all() const { return flags_; }
   // Null if there is no such flag.

@@ -101,5 +101,15 @@ TEST_F(FlagsTest, EmptyValueDoesNotConsumeTheNextArgument) {
   EXPECT_THAT(arguments, ElementsAre("key"));
 }
 
+TEST_F(FlagsTest, NumbersDurationsAndBooleansAreTrimmedButTextIsNot) {
+  EXPECT_FALSE(Parse({"--prefix=true\r", "--limit= 3", "--dial-timeout=2s ", "-w", " a ", "k "}));
+  EXPECT_TRUE(prefix);
+  EXPECT_EQ(limit, 3);
+  EXPECT_EQ(timeout, 2 * kSecond);
+  EXPECT_EQ(format, " a ");
+  EXPECT_THAT(arguments, ElementsAre("k "));
+  EXPECT_THAT(Parse({"--limit=\ufeff3"})->message, testing::HasSubstr("byte order mark"));
+}
+
 }  // namespace
 }  // namespace coppice::ctl

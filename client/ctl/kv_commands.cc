@@ -8,6 +8,7 @@
 #include "client/ctl/requests.h"
 #include "client/ctl/text.h"
 #include "client/ctl/unused_flags.h"
+#include "common/process/flags/flag_values.h"
 
 namespace coppice::ctl {
 namespace {
@@ -129,7 +130,7 @@ class CompactionCommand final : public Command {
   }
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     if (arguments.size() != 1) return BadArgs("compaction command needs 1 argument");
-    const std::string& text = arguments[0];
+    const std::string_view text = process::TrimValue(arguments[0]);
     std::int64_t revision = 0;
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), revision);
     if (error != std::errc() || end != text.data() + text.size()) {
@@ -153,8 +154,10 @@ class CompactionCommand final : public Command {
 void AddConsistencyFlags(FlagSet& flags, Options& options) {
   flags.Text("max-staleness", &options.max_staleness,
              "with --consistency=bounded: how old at most, for example 250ms");
+  flags.Trim();
   flags.Text("min-revision", &options.min_revision,
              "not older than this revision: [<cluster id in hex>/]<revision>");
+  flags.Trim();
 }
 
 void AddKvCommands(Commands& out) {

@@ -11,6 +11,7 @@
 #include "client/ctl/requests.h"
 #include "client/ctl/text.h"
 #include "client/retry.h"
+#include "common/process/flags/flag_values.h"
 
 namespace coppice::ctl {
 namespace {
@@ -42,7 +43,7 @@ class GrantCommand final : public Command {
   std::string summary() const override { return "Creates a lease"; }
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     if (arguments.size() != 1) return BadArgs("lease grant command needs TTL argument");
-    const std::string& text = arguments[0];
+    const std::string_view text = process::TrimValue(arguments[0]);
     std::int64_t ttl = 0;
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), ttl);
     if (error != std::errc() || end != text.data() + text.size()) {

@@ -7,6 +7,7 @@
 
 #include "client/ctl/command.h"
 #include "client/ctl/text.h"
+#include "common/process/flags/flag_values.h"
 
 namespace coppice::ctl {
 namespace {
@@ -106,7 +107,7 @@ class MoveLeaderCommand final : public Command {
   }
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     if (arguments.size() != 1) return BadArgs("move-leader takes one member ID");
-    const std::string& text = arguments[0];
+    const std::string_view text = process::TrimValue(arguments[0]);
     std::uint64_t target = 0;
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), target, 16);
     if (error != std::errc() || end != text.data() + text.size()) {

@@ -10,6 +10,7 @@
 #include <cstdio>
 #include <system_error>
 
+#include "client/ctl/input_text.h"
 #include "common/process/signals.h"
 
 namespace coppice::ctl {
@@ -73,6 +74,7 @@ Outcome ReadPasswordLine(std::string& line) {
   }
   line.erase(line.find_last_not_of(kWhitespace) + 1);
   line.erase(0, line.find_first_not_of(kWhitespace));
+  WarnOfBomOrCr("the password", line);
   return {};
 }
 

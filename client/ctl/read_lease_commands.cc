@@ -3,6 +3,7 @@
 #include "client/ctl/command.h"
 #include "client/ctl/text.h"
 #include "common/base/duration.h"
+#include "common/process/flags/flag_values.h"
 
 // The read-lease commands (docs/using/read-leases.md). The server checks prefixes and limits.
 
@@ -86,7 +87,8 @@ class ReadLeaseDurationCommand final : public Command {
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     if (arguments.size() != 1) return BadArgs("read-lease duration needs one argument, such as 2s");
     Micros duration = 0;
-    if (!ParseDuration(arguments[0], duration, kToolDurationMax) || duration % kMillisecond != 0) {
+    if (!ParseDuration(process::TrimValue(arguments[0]), duration, kToolDurationMax) ||
+        duration % kMillisecond != 0) {
       return BadArgs(
           fmt::format("bad duration {}: expecting whole milliseconds, such as 500ms or 2s",
                       Quote(arguments[0])));

@@ -8,8 +8,11 @@
 #include <iterator>
 #include <optional>
 
+#include "client/ctl/input_text.h"
 #include "client/ctl/text.h"
 #include "client/ctl/unused_flags.h"
+#include "common/base/stray_text.h"
+#include "common/process/flags/flag_values.h"
 
 namespace coppice::ctl {
 namespace {
@@ -18,6 +21,7 @@ using etcdserverpb::Compare;
 using etcdserverpb::RangeRequest;
 
 bool ParseNumber(std::string_view text, int base, std::int64_t& out) {
+  text = process::TrimValue(text);
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), out, base);
   return error == std::errc() && end == text.data() + text.size();
 }
@@ -199,6 +203,7 @@ Outcome GetFlags::Build(std::span<const std::string> arguments, RangeRequest& ou
 
 void PutFlags::Add(FlagSet& flags) {
   flags.Text("lease", &lease, "lease ID (in hexadecimal) to attach to the key");
+  flags.Trim();
   flags.Bool("prev-kv", &prev_kv, "return the previous key-value pair");
   flags.Bool("ignore-value", &ignore_value, "keep the key's current value");
   flags.Bool("ignore-lease", &ignore_lease, "keep the key's current lease");
@@ -219,6 +224,7 @@ Outcome PutFlags::Build(std::span<const std::string> arguments, bool from_stdin,
   } else {
     if (from_stdin) {
       out.set_value(std::string(std::istreambuf_iterator<char>(std::cin), {}));
+      if (out.value().starts_with(kUtf8Bom)) WarnOfBomOrCr("the value", out.value());
     }
     if (out.value().empty()) return BadArgs(kArguments);
   }

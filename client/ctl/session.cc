@@ -11,6 +11,7 @@
 #include "client/ctl/text.h"
 #include "client/ctl/tls_probe.h"
 #include "common/base/pem_text.h"
+#include "common/base/stray_text.h"
 
 namespace coppice::ctl {
 namespace {
@@ -52,8 +53,10 @@ Outcome ReadTls(Options& options) {
     if (path->empty()) continue;
     std::ifstream file(*path, std::ios::binary);
     *text = NormalizePem(std::string(std::istreambuf_iterator<char>(file), {}));
-    if (text->empty())
-      return BadArgs(fmt::format("{} {}: cannot be read, or is empty", flag, *path));
+    if (text->empty()) {
+      return BadArgs(fmt::format("{} {}: cannot be read, or is empty{}", flag, *path,
+                                 StrayCharactersHint("the path", *path)));
+    }
   }
   if (options.cert.empty() != options.key.empty()) {
     return BadArgs("--cert and --key go together: give both or none");

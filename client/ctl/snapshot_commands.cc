@@ -15,6 +15,7 @@
 
 #include "client/ctl/command.h"
 #include "client/ctl/history/extract.h"
+#include "client/ctl/input_text.h"
 #include "client/ctl/offline/stopped_node.h"
 #include "client/ctl/progress_bar.h"
 #include "client/ctl/restore.h"
@@ -38,6 +39,7 @@ Outcome FileOf(const std::vector<std::string>& arguments, std::string_view comma
     return BadArgs(fmt::format("snapshot {} expects one argument <filename>", command));
   }
   path = arguments[0];
+  WarnOfStrayCharacters("the file name", path);
   return {};
 }
 

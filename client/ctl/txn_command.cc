@@ -3,6 +3,7 @@
 #include <iostream>
 
 #include "client/ctl/command.h"
+#include "client/ctl/input_text.h"
 #include "client/ctl/requests.h"
 
 namespace coppice::ctl {
@@ -13,6 +14,7 @@ namespace {
 Outcome ReadBlock(std::istream& in, const std::function<Outcome(const std::string&)>& each) {
   std::string line;
   while (std::getline(in, line) && !in.eof()) {
+    if (Outcome failed = DropBom(line)) return failed;
     const std::size_t first = line.find_first_not_of(" \t\r");
     if (first == std::string::npos) return {};
     line = line.substr(first, line.find_last_not_of(" \t\r") - first + 1);

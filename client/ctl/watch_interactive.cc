@@ -11,6 +11,7 @@
 #include <optional>
 #include <thread>
 
+#include "client/ctl/input_text.h"
 #include "client/ctl/server_probe.h"
 #include "client/ctl/text.h"
 #include "client/ctl/watch.h"
@@ -32,7 +33,7 @@ class CommandInput {
       if (const std::size_t end = buffer_.find('\n'); end != std::string::npos) {
         line = buffer_.substr(0, end);
         buffer_.erase(0, end + 1);
-        break;
+        return DropBom(*line);
       }
       if (buffer_.size() > kCommandLineBytesMax) return InputError("the line is longer than 4 MiB");
       pollfd input{STDIN_FILENO, POLLIN, 0};

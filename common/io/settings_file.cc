@@ -5,12 +5,15 @@
 #include <fstream>
 #include <system_error>
 
+#include "common/base/stray_text.h"
+
 namespace coppice::io {
 
 StatusOr<std::string> ReadSettingsFile(const std::string& path) {
   constexpr std::size_t kSettingsBytesMax = std::size_t{256} << 20;
   const auto failure = [&path](const std::string& cause) {
-    return MakeStatus(StatusCode::kInvalidArgument, "cannot read " + path + ": " + cause);
+    return MakeStatus(StatusCode::kInvalidArgument,
+                      "cannot read " + path + ": " + cause + StrayCharactersHint("the path", path));
   };
   std::ifstream file(path, std::ios::binary);
   std::string contents;

@@ -10,6 +10,7 @@
 #include <optional>
 
 #include "common/base/duration.h"
+#include "common/base/stray_text.h"
 #include "common/process/flags/flag_values.h"
 
 namespace coppice::loadgen {
@@ -72,7 +73,8 @@ namespace {
 
 Status Bad(std::string_view option, std::string_view value, std::string_view accepted) {
   return MakeStatus(StatusCode::kInvalidArgument,
-                    fmt::format("{}: '{}' is not {}", option, value, accepted));
+                    fmt::format("{}: '{}' is not {}{}", option, value, accepted,
+                                StrayCharactersHint("it", process::TrimValue(value))));
 }
 
 std::vector<std::string> Split(std::string_view text, char separator) {
@@ -87,6 +89,7 @@ std::vector<std::string> Split(std::string_view text, char separator) {
 
 template <typename Number>
 std::optional<Number> ParseNumber(std::string_view text, Number min, Number max) {
+  text = process::TrimValue(text);
   Number value{};
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
   if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
@@ -104,14 +107,14 @@ Status SetNumber(std::string_view option, std::string_view text, Number min, Num
 }
 
 Status SetDuration(std::string_view option, std::string_view text, Micros& field) {
-  if (ParseDuration(text, field, kToolDurationMax)) return OkStatus();
+  if (ParseDuration(process::TrimValue(text), field, kToolDurationMax)) return OkStatus();
   return Bad(option, text, "a duration such as 250ms, 2s or 5m");
 }
 
 template <typename Enum>
 Status SetName(std::string_view option, std::string_view text,
                const std::map<std::string_view, Enum>& names, Enum& field) {
-  const auto it = names.find(text);
+  const auto it = names.find(process::TrimValue(text));
   std::string accepted;
   for (const auto& [name, value] : names) {
     accepted += (accepted.empty() ? "" : ", ") + std::string(name);
@@ -134,7 +137,7 @@ Status SetValueSize(const std::string& text, Options& options) {
 Status SetTargets(std::string_view option, std::string_view text, std::vector<Endpoint>& targets) {
   targets.clear();
   for (const std::string& part : Split(text, ',')) {
-    std::string_view address = part;
+    std::string_view address = process::TrimValue(part);
     for (const std::string_view scheme : {"http://", "https://"}) {
       if (address.starts_with(scheme)) address.remove_prefix(scheme.size());
     }

@@ -62,5 +62,14 @@ TEST(Options, ListRatioIsAShareOfTheReads) {
   EXPECT_FALSE(ParseRun({"mixed", "--target=a:1", "--list-ratio=0.1", "--record=f"}).ok());
 }
 
+TEST(Options, NumbersAndDurationsAreTrimmedButThePrefixIsNot) {
+  const auto options =
+      ParseRun({"put", "--target=a:1\r", "--keys= 7 ", "--duration=2s\r", "--prefix=p "});
+  ASSERT_TRUE(options.ok()) << options.status();
+  EXPECT_EQ(options->keys, 7U);
+  EXPECT_EQ(options->duration, 2 * kSecond);
+  EXPECT_EQ(options->prefix, "p ");
+}
+
 }  // namespace
 }  // namespace coppice::loadgen

@@ -3,13 +3,17 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <filesystem>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "common/base/duration.h"
+#include "common/base/printable.h"
+#include "common/base/stray_text.h"
 #include "common/io/cgroup.h"
 #include "common/io/disk/posix_disk.h"
+#include "common/process/flags/flag_values.h"
 #include "common/process/flags/flags.h"
 #include "common/process/flags/memory_flags.h"
 #include "common/process/flags/peer_trust.h"
@@ -59,6 +63,29 @@ Status SetAutoCompaction(VoterOptions& options, const Raw& raw) {
   return OkStatus();
 }
 
+bool HasEntries(const std::string& directory) {
+  std::error_code error;
+  return std::filesystem::is_directory(directory, error) &&
+         !std::filesystem::is_empty(directory, error);
+}
+
+// The directory is `given` + `suffix`. If a stray character has crept into that, the voter would
+// start an empty cluster beside its data.
+Status CheckNewDirectory(std::string_view flag, const std::string& given,
+                         const std::string& suffix = "") {
+  const std::string path = given + suffix;
+  const std::string meant = std::string(WithoutStrayCharacters(given)) + suffix;
+  std::error_code error;
+  if (meant == path || std::filesystem::exists(path, error) || !HasEntries(meant)) {
+    return OkStatus();
+  }
+  return MakeStatus(
+      StatusCode::kInvalidArgument,
+      fmt::format("{} {}, so it names \"{}\", which does not exist, instead of \"{}\"; correct the "
+                  "value, or create that directory if you mean it",
+                  flag, DescribeStrayCharacters(given), Printable(path), Printable(meant)));
+}
+
 void AddFlags(process::CommandLine& line, VoterOptions& options, Raw& raw) {
   process::AddCommonFlags(line, options.flags);
   process::AddStoreFlags(line, options.flags);
@@ -90,8 +117,12 @@ void AddFlags(process::CommandLine& line, VoterOptions& options, Raw& raw) {
              "Store size that raises the NOSPACE alarm; 0: 2 GiB; negative: no quota");
   line.Choice("--auto-compaction-mode", raw.compaction_mode, {"periodic", "revision"},
               "Whether --auto-compaction-retention is a time or a number of revisions");
-  line.Text("--auto-compaction-retention", raw.compaction_retention,
-            "History to keep: hours, a duration such as 30m, or a number of revisions; 0: all");
+  line.Parsed("--auto-compaction-retention", "TEXT",
+              "History to keep: hours, a duration such as 30m, or a number of revisions; 0: all",
+              [&raw](const std::string& text) {
+                raw.compaction_retention = process::TrimValue(text);
+                return std::string();
+              });
   AddCorruptionFlags(line, options, raw);
   AddDiscoveryFlags(line, options);
   options.attach_flags.Add(line);
@@ -121,6 +152,10 @@ Status Check(VoterOptions& options, const Raw& raw) {
       static_cast<std::uint64_t>(raw.quota_bytes < 0 ? INT64_MAX : raw.quota_bytes);
   if (options.flags.name.empty()) options.flags.name = "default";
   options.data_dir_is_default = options.data_dir.empty();
+  COPPICE_RETURN_IF_ERROR(options.data_dir_is_default
+                              ? CheckNewDirectory("--name", options.flags.name, ".coppice")
+                              : CheckNewDirectory("--data-dir", options.data_dir));
+  COPPICE_RETURN_IF_ERROR(CheckNewDirectory("--wal-dir", options.wal_dir));
   if (options.data_dir.empty()) options.data_dir = options.flags.name + ".coppice";
   if (options.listen_peer_urls.empty()) options.listen_peer_urls = {{"localhost", 2380}};
   options.initial_urls_given = !raw.initial_cluster.empty() || !options.advertise_peer_urls.empty();

@@ -5,6 +5,7 @@
 
 #include "common/api/duration.h"
 #include "common/base/log.h"
+#include "common/base/stray_text.h"
 
 namespace coppice::voter {
 namespace {
@@ -57,7 +58,8 @@ StatusOr<AutoCompactor::Options> ParseAutoCompaction(const std::string& mode,
     return MakeStatus(StatusCode::kInvalidArgument,
                       "--auto-compaction-retention: \"" + retention + "\" is no " +
                           (mode == "periodic" ? "number of hours, nor a duration such as 30m"
-                                              : "number of revisions"));
+                                              : "number of revisions") +
+                          StrayCharactersHint("it", retention));
   }
   return options;
 }

@@ -7,6 +7,7 @@
 
 #include "client/ctl/text.h"
 #include "common/base/printable.h"
+#include "common/process/flags/flag_values.h"
 
 namespace coppice::ctl {
 
@@ -46,6 +47,7 @@ void AddRepair(const KeyRepair& repair, std::string value, etcdserverpb::TxnRequ
 
 bool ParseRevisions(std::string_view text, Revision& first, Revision& last) {
   const auto parse = [](std::string_view part, Revision& out) {
+    part = process::TrimValue(part);
     const auto [end, error] = std::from_chars(part.data(), part.data() + part.size(), out);
     return error == std::errc() && end == part.data() + part.size();
   };

@@ -11,6 +11,7 @@
 
 #include "client/ctl/progress_bar.h"
 #include "client/ctl/text.h"
+#include "common/process/flags/flag_values.h"
 #include "common/process/signals.h"
 
 namespace coppice::ctl {
@@ -33,7 +34,8 @@ Outcome AskToProceed() {
   fmt::print(stderr, "Proceed? [y/N] ");
   std::string answer;
   std::getline(std::cin, answer);
-  if (Upper(answer) == "Y" || Upper(answer) == "YES") return {};
+  answer = Upper(std::string(process::TrimValue(answer)));
+  if (answer == "Y" || answer == "YES") return {};
   return Error("canceled; nothing was written");
 }
 

@@ -81,7 +81,7 @@ StatusOr<std::shared_ptr<const auth::Jwt>> LoadJwt(std::string_view flag, TokenO
   };
   auth::Jwt::Options options{.method = take("sign-method")};
   std::vector<std::string> files;
-  COPPICE_RETURN_IF_ERROR(ParseJwtTtl(take("ttl"), options.ttl, warnings));
+  COPPICE_RETURN_IF_ERROR(ParseJwtTtl(TrimValue(take("ttl")), options.ttl, warnings));
   COPPICE_RETURN_IF_ERROR(ReadJwtKey("priv-key", take("priv-key"), options.private_key, files));
   COPPICE_RETURN_IF_ERROR(ReadJwtKey("pub-key", take("pub-key"), options.public_key, files));
   for (const auto& [name, value] : given) {

@@ -15,6 +15,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "common/base/check.h"
+#include "common/base/stray_text.h"
 #include "common/process/flags/config_file.h"
 #include "common/process/flags/flag_values.h"
 
@@ -50,6 +51,14 @@ struct CommandLine::Flag {
   std::string shown_default = {};
   std::string alias_of = {};
   bool required = false;
+
+  // Numbers, sizes, durations, booleans and choices are trimmed. All other values keep their bytes.
+  bool trimmed() const {
+    static constexpr std::string_view kTypes[] = {"NUMBER", "SIZE",  "DURATION", "SECONDS",
+                                                  "YEARS",  "LEVEL", "FORMAT",   "VERSION"};
+    if (kind != Kind::kValue) return kind == Kind::kSwitch;
+    return std::ranges::count(kTypes, type) > 0 || type.find('|') != std::string::npos;
+  }
 };
 
 CommandLine::CommandLine(std::string_view description, std::string_view program)
@@ -277,17 +286,27 @@ void CommandLine::ReadArguments(std::vector<std::string> words, std::vector<Sett
   }
 }
 
-void CommandLine::ReadEnvironment(std::vector<Setting>& settings) const {
+void CommandLine::ReadEnvironment(std::vector<Setting>& settings) {
   for (const std::string& prefix : prefixes_) {
     for (char** variable = environ; *variable != nullptr; ++variable) {
       const std::string text(*variable);
       const std::size_t end = text.find('=');
       // As in etcd, an empty variable counts as unset.
-      if (!text.starts_with(prefix + "_") || end >= text.size() - 1) continue;
+      if (end >= text.size() - 1) continue;
+      if (text.starts_with(std::string(kUtf8Bom) + prefix + "_")) {
+        warnings_.push_back(fmt::format(
+            "{} has no effect: its name begins with a byte order mark (BOM); save the environment "
+            "file without one",
+            absl::CHexEscape(text.substr(kUtf8Bom.size(), end - kUtf8Bom.size()))));
+      }
+      if (!text.starts_with(prefix + "_")) continue;
       const std::string name = absl::CHexEscape(text.substr(0, end));
       std::string flag = "--" + absl::AsciiStrToLower(name.substr(prefix.size() + 1));
       std::replace(flag.begin(), flag.end(), '_', '-');
-      settings.push_back({std::move(flag), text.substr(end + 1), name});
+      const std::string value = text.substr(end + 1);
+      const Flag* const known = Find(flag);
+      if (known != nullptr && known->trimmed() && TrimValue(value).empty()) continue;
+      settings.push_back({std::move(flag), value, name});
     }
   }
 }
@@ -315,6 +334,15 @@ Status CommandLine::SubstituteConfigFile(std::vector<Setting>& settings) {
   return OkStatus();
 }
 
+void CommandLine::HandleStrayCharacters(Setting& setting) {
+  const Flag& flag = *Find(setting.flag);
+  if (flag.trimmed()) setting.value = std::string(TrimValue(setting.value));
+  const std::string stray = DescribeStrayCharacters(setting.value);
+  if (flag.kind == Kind::kText && flag.type == "TEXT" && !stray.empty()) {
+    warnings_.push_back(fmt::format("{} {}, and is used as it is", setting.origin, stray));
+  }
+}
+
 // Maps old names to new ones, and drops settings that are unknown, overridden or lack a time unit.
 // A flag that is repeated on the command line keeps its values, because --feature-gates accumulates
 // them.
@@ -327,6 +355,7 @@ std::vector<Setting> CommandLine::Resolve(std::vector<Setting> settings) {
       continue;
     }
     if (!flag->alias_of.empty()) setting.flag = flag->alias_of;
+    HandleStrayCharacters(setting);
     // Only the servers, which have a configuration file, log warnings. Tools refuse the value.
     if (Find(kConfigFileFlag) != nullptr && Find(setting.flag)->type == "DURATION" &&
         LacksTimeUnit(setting.value)) {

@@ -33,7 +33,8 @@ struct HelpPlace {
 //
 // A flag writes to a variable that holds its default and outlives the CommandLine. The last of
 // several values wins. An empty value ("--flag=") clears a Text flag, is an error for a Switch, and
-// selects the default for all others. Thread: main's.
+// selects the default for all others. Whitespace around a number, a duration, a boolean or a choice
+// is dropped. A Text flag keeps it, with a warning. Thread: main's.
 class CommandLine {
  public:
   CommandLine(std::string_view description, std::string_view program);
@@ -104,7 +105,8 @@ class CommandLine {
   void DeclareOptions();
   void AdaptArguments(std::vector<std::string>& words);
   void ReadArguments(std::vector<std::string> words, std::vector<Setting>& settings);
-  void ReadEnvironment(std::vector<Setting>& settings) const;
+  void ReadEnvironment(std::vector<Setting>& settings);
+  void HandleStrayCharacters(Setting& setting);
   Status SubstituteConfigFile(std::vector<Setting>& settings);
   std::vector<Setting> Resolve(std::vector<Setting> settings);
   std::string Apply(const std::vector<Setting>& settings) const;

@@ -208,5 +208,38 @@ TEST(ConfigFile, ErrorsNameTheCause) {
   }
 }
 
+TEST(CommandLine, TrimsNumbersDurationsBooleansAndChoices) {
+  TestProgram program;
+  setenv("LINETEST_SHUTDOWN_DELAY", "2s\r", 1);
+  setenv("LINETEST_MAX_TXN_OPS", "\r", 1);
+  setenv("LINETEST_AUTO_TLS", " ", 1);
+  EXPECT_EQ(program.Parse({"--threads= 3 ", "--ui-show-names=true\r", "--tls-min-version=TLS1.3 ",
+                           "--self-signed-cert-validity=0 "}),
+            "");
+  for (const char* name :
+       {"LINETEST_SHUTDOWN_DELAY", "LINETEST_MAX_TXN_OPS", "LINETEST_AUTO_TLS"}) {
+    unsetenv(name);
+  }
+  EXPECT_EQ(program.flags.shutdown_delay, 2 * kSecond);
+  EXPECT_EQ(program.flags.threads, 3);
+  EXPECT_TRUE(program.flags.listen.ui_show_names);
+  EXPECT_EQ(program.flags.tls.client.min_version, "TLS1.3");
+  EXPECT_THAT(program.line.warnings(), ElementsAre());
+}
+
+TEST(CommandLine, NamesStrayCharactersThatItKeeps) {
+  TestProgram program;
+  setenv("\xef\xbb\xbfLINETEST_THREADS", "2", 1);
+  EXPECT_EQ(program.Parse({"--name=a\r"}), "");
+  unsetenv("\xef\xbb\xbfLINETEST_THREADS");
+  EXPECT_EQ(program.flags.name, "a\r");
+  EXPECT_THAT(program.line.warnings(),
+              ElementsAre(HasSubstr("LINETEST_THREADS has no effect: its name begins with a byte"),
+                          HasSubstr("--name ends with a carriage return")));
+  EXPECT_THAT(TestProgram().Parse({"--threads=\ufeff2"}), HasSubstr("byte order mark"));
+  EXPECT_THAT(TestProgram().Parse({"--peer-secret-file=/dev/null "}),
+              HasSubstr("the path ends with a space"));
+}
+
 }  // namespace
 }  // namespace coppice::process

@@ -15,6 +15,7 @@
 #include "absl/strings/strip.h"
 #include "common/base/duration.h"
 #include "common/base/status.h"
+#include "common/base/stray_text.h"
 
 namespace coppice::process {
 namespace {
@@ -120,7 +121,8 @@ std::vector<std::string> SplitListValue(std::string_view text) {
 }
 
 std::string InvalidValue(std::string_view value, std::string_view expected) {
-  return fmt::format("\"{}\" is not {}", absl::CHexEscape(ToAbsl(value)), expected);
+  return fmt::format("\"{}\" is not {}{}", absl::CHexEscape(ToAbsl(value)), expected,
+                     StrayCharactersHint("it", TrimValue(value)));
 }
 
 }  // namespace coppice::process

@@ -34,7 +34,7 @@ std::optional<Micros> ParseDurationOrNanos(std::string_view text);
 // Splits at commas, trims the items and drops empty ones.
 std::vector<std::string> SplitListValue(std::string_view text);
 
-// Returns the error text `"VALUE" is not EXPECTED`.
+// Returns the error text `"VALUE" is not EXPECTED`, and names a stray character such as a BOM.
 std::string InvalidValue(std::string_view value, std::string_view expected);
 
 }  // namespace coppice::process

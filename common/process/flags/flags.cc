@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/log.h"
+#include "common/base/stray_text.h"
 #include "common/base/version.h"
 #include "common/io/settings_file.h"
 #include "common/io/transport/figure_frames.h"
@@ -28,8 +29,7 @@ std::string ReadSecret(std::string_view flag, const std::string& path, std::stri
   out = *std::move(contents);
   while (out.ends_with('\n') || out.ends_with('\r')) out.pop_back();
   // These bytes are not stripped: every release must derive the same secret from the same file.
-  if (out.starts_with("\xef\xbb\xbf") || out.starts_with("\xff\xfe") ||
-      out.starts_with("\xfe\xff") || TrimValue(out) != out) {
+  if (out.starts_with(kUtf8Bom) || StartsWithUtf16Bom(out) || TrimValue(out) != out) {
     warnings.push_back(
         fmt::format("{}: {} has a byte order mark or surrounding whitespace, which "
                     "counts as part of the secret; use an identical file on every node",

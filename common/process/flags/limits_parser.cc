@@ -16,6 +16,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
 #include "common/base/printable.h"
+#include "common/base/stray_text.h"
 #include "common/process/flags/flag_values.h"
 
 namespace coppice::process {
@@ -163,9 +164,8 @@ std::optional<load::Network> ParseNetwork(std::string_view text) {
 }
 
 StatusOr<std::vector<load::Limit>> ParseLimits(std::string_view text) {
-  constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
-  if (text.starts_with(kByteOrderMark)) text.remove_prefix(kByteOrderMark.size());
-  if (text.starts_with("\xFF\xFE") || text.starts_with("\xFE\xFF")) {
+  if (text.starts_with(kUtf8Bom)) text.remove_prefix(kUtf8Bom.size());
+  if (StartsWithUtf16Bom(text)) {
     return BadLimit("line 1: the file is UTF-16; save it as UTF-8");
   }
   std::vector<load::Limit> limits;
