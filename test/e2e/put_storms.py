@@ -180,6 +180,43 @@ def a_fast_put_passes_slow_senders(cluster, rounds=5):
         finish(cluster, slow, len(slow) + 1)
 
 
+def put_beside_fading_senders(address, count, way="gRPC"):
+    """Each sender delivers 550 kB as fast as it may, and then 10 kB/s. Returns them, and what closes them."""
+    with contextlib.ExitStack() as stack, stubs.channel(address) as channel:
+        crowd = [stack.enter_context(contextlib.closing(WAYS_IN[way](address))) for _ in range(count)]
+        fast_until = len(crowd[0].unsent) - 550_000
+
+        def send():
+            for sender in crowd:
+                with contextlib.suppress(ConnectionError):
+                    sender.send(max(len(sender.unsent) - fast_until, 1000))
+
+        for _ in range(15):
+            send()
+            time.sleep(0.1)
+        put = start_put(channel)
+        harness.eventually(lambda: send() or put.done(), 30, 0.1)
+        put.result()
+        assert any(sender.unsent for sender in crowd), "the put has waited for all of them"
+        return crowd, stack.pop_all()
+
+
+def senders_that_slow_down_block_no_fast_one(cluster):
+    """Half of the budget holds what they were granted, so they all finish too."""
+    crowd, stack = put_beside_fading_senders(cluster.node("p1").client, 30)
+    with stack:
+        finish(cluster, crowd, len(crowd) + 1)
+
+
+def too_many_senders_that_slow_down_give_way(cluster, way):
+    put_beside_fading_senders(cluster.node("p1").client, 130, way)[1].close()
+
+
+def etcd_passes_senders_that_slow_down():
+    with harness.etcd() as etcd:
+        put_beside_fading_senders(etcd["client"], 30)[1].close()
+
+
 def small_calls_pass_a_put_that_waits(cluster):
     with contextlib.ExitStack() as stack:
         crowd = senders(stack, cluster, CROWD)
@@ -300,6 +337,8 @@ def protocol_cases(results, limits):
     for way in WAYS_IN:
         results.case(f"{way}: 500 puts in step", run, storm_in_step, way, 500)
         results.case(f"{way}: stalled senders give way", run, stalled_senders_give_way, way)
+        results.case(f"{way}: too many senders that slow down give way", run,
+                     too_many_senders_that_slow_down_give_way, way)
         results.case(f"{way}: rate-limited puts leave the pool", lambda way=way: run(
             rate_limited_puts_leave_the_pool, way, proxy_flags=[f"--limits-file={limits}", "--memory-budget=8MiB"]))
 
@@ -322,7 +361,9 @@ def main():
         for way in ("JSON over HTTP/2", "WebSocket"):
             results.case(f"{way}: {CROWD} puts in step", run, storm_in_step, way, CROWD)
         results.each((a_fast_put_passes_slow_senders, small_calls_pass_a_put_that_waits, stalled_senders_give_way,
-                      idle_connections_leave_a_writer_its_window), through=run)
+                      idle_connections_leave_a_writer_its_window, senders_that_slow_down_block_no_fast_one),
+                     through=run)
+        results.each([etcd_passes_senders_that_slow_down])
     return results.close()
 
 
