@@ -20,6 +20,9 @@ Outcome ReadBlock(std::istream& in, const std::function<Outcome(const std::strin
     line = line.substr(first, line.find_last_not_of(" \t\r") - first + 1);
     if (Outcome failed = each(line)) return failed;
   }
+  if (line.find('\r') < line.rfind('\r')) {
+    return Failure{kExitInvalidInput, "EOF: lines must end with LF or CR LF, not with CR alone"};
+  }
   return Failure{kExitInvalidInput,
                  "EOF: a transaction is three blocks, each ended by an empty line"};
 }

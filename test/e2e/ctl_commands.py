@@ -98,6 +98,27 @@ def move_leader(ctl, cluster):
     harness.eventually(lambda: cluster.leader() == new)
 
 
+def numbers_are_trimmed_and_data_is_not(ctl, _cluster):
+    lease = ctl.ok("COPPICECTL_COMMAND_TIMEOUT='30s ' COPPICECTL_DEBUG='\r' lease grant '60\r'").split()[1]
+    revision = ctl.json(f"put --lease='{lease}\r' ' t ' ' v\r'")["header"]["revision"]
+    assert ctl.ok(f"get ' t ' --min-revision='{revision}\r' --keys-only='false ' -w 'simple\r'") == " t \n v\r\n"
+    ctl.ok(f"lease revoke ' {lease}'")
+
+
+def a_bom_is_named(ctl, _cluster):
+    for line in ("txn < \ufeff\r\nput bom 1\r\n\r\n\r\n", "put bom2 < \ufeff2",
+                 "user add bom --interactive=false < \ufeffsecret\r\n"):
+        done = ctl.fails(line, 0, "byte order mark")
+        assert "secret" not in done.stderr, done
+    ctl.ok("user delete bom")
+    assert ctl.ok("get bom --prefix") == "bom\n1\nbom2\n\ufeff2\n"
+    done = harness.coppicectl.run(ctl.endpoints, "txn", stdin="\nput bom 3\n\n\n".encode("utf-16"))
+    assert done.returncode == 3 and "UTF-16" in done.stderr, done
+    ctl.fails("txn < \rput bom 3\r\r\r", 3, "CR alone")
+    with ctl.background("watch -i < \ufeffwatch bom --rev 1\r\n") as watch:
+        watch.expect("^PUT\nbom\n1\n$")
+
+
 def interactive_watch(ctl, _cluster):
     start = ctl.json("put i/a 1")["header"]["revision"]
     with ctl.background(f"watch -i < nonsense\nwatch i/a --rev {start}\n") as watch:
@@ -226,6 +247,7 @@ def main():
     with harness.coppice(2, 0, 1, extra={"voter": ["--election-timeout=3000"]}) as cluster:
         ctl = Tool(cluster.node("v1").client)
         results.each((revision_filters_and_streams, range_deletion_warns_first, formats,
+                      numbers_are_trimmed_and_data_is_not, a_bom_is_named,
                       health_counts_every_endpoint_and_alarms, downgrade, interactive_watch,
                       watches_leave_a_frozen_server, snapshots_show_progress_on_a_terminal, check_perf,
                       interactive_watch_logs_in_again, move_leader), ctl, cluster)

@@ -41,12 +41,12 @@ class Node:
         self.data = pathlib.Path(name + ".coppice")
         self.log = pathlib.Path(name + ".log")
 
-    def start(self, *flags, program=VOTER):
+    def start(self, *flags, program=VOTER, env=None):
         with self.log.open("w") as log:
             self.process = subprocess.Popen(
                 [program, f"--name={self.name}", f"--listen-client-urls={self.client}",
                  f"--advertise-client-urls={self.client}", f"--listen-peer-urls={self.peer}", *flags],
-                stdout=log, stderr=log)
+                stdout=log, stderr=log, env=env)
         CLEANUP.callback(self.process.wait)
         CLEANUP.callback(self.process.kill)
         return self
@@ -175,6 +175,30 @@ def missing_or_foreign_disks_are_refused():
     node.start("--wal-dir=fast").has("1")
 
 
+def a_stray_character_starts_no_empty_cluster():
+    node = Node("a")
+    node.start("--data-dir=data", "--wal-dir=wal").put("kept").stop()
+    Node("b").start().ready().stop()
+    for flags, variables, cause in (
+            (["--wal-dir=wal"], {"COPPICE_DATA_DIR": "data "}, "--data-dir ends with a space"),
+            (["--wal-dir=wal"], {"ETCD_DATA_DIR": "data\r"}, "--data-dir ends with a carriage return"),
+            (['--data-dir="data"'], {}, "--data-dir is enclosed in quotes"),
+            (["--data-dir=data", "--wal-dir=wal\r"], {}, "--wal-dir ends with a carriage return"),
+            (["--name=b\r"], {}, "--name ends with a carriage return")):
+        before = sorted(os.listdir())
+        assert node.start(*flags, env=os.environ | variables).process.wait(TIMEOUT_S) == 2, cause
+        assert cause in node.log.read_text() and sorted(os.listdir()) == before, node.log.read_text()
+    node.start("--data-dir=data", "--wal-dir=wal", "--auto-compaction-retention=1h ").has("kept")
+
+
+def a_directory_with_a_stray_character_keeps_working():
+    node, env = Node("a"), os.environ | {"COPPICE_DATA_DIR": "data\r"}
+    node.start(env=env).put("kept").stop()
+    node.start("--data-dir=data").put("other").stop()
+    node.start(env=env).has("kept")
+    harness.eventually(lambda: "COPPICE_DATA_DIR ends with a carriage return" in node.log.read_text())
+
+
 def data_and_backups_are_private():
     pathlib.Path("backup.db.part").touch()
     save_backup()
@@ -212,6 +236,7 @@ def main():
     for case in (changed_initial_flags_are_ignored, listening_elsewhere_without_initial_flags_does_not_warn,
                  members_given_to_restore_form_one_cluster,
                  wal_dir_can_be_added_changed_and_dropped, missing_or_foreign_disks_are_refused,
+                 a_stray_character_starts_no_empty_cluster, a_directory_with_a_stray_character_keeps_working,
                  data_and_backups_are_private, printed_command_migrates_etcds_directory):
         with tempfile.TemporaryDirectory(prefix="coppice-e2e-") as folder, contextlib.chdir(folder), CLEANUP:
             results.case(case.__name__.replace("_", " "), case)

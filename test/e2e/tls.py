@@ -6,6 +6,8 @@ import os
 import subprocess
 import sys
 import tempfile
+import time
+from pathlib import Path
 
 import harness
 from harness import coppicectl, etcdctl
@@ -102,16 +104,36 @@ def shows_its_file(cluster):
     assert shown_by(cluster.node("p1")).count("BEGIN CERTIFICATE") == 1
 
 
+def subject_of(node):
+    return shown_by(node).partition("subject=")[2].splitlines()[0]
+
+
+def retries_a_failed_reload(cluster):
+    """The key's file is repaired without a change that stat shows, since permissions do not stop root."""
+    authority, node = cluster.authority, cluster.node("p1")
+    (certificate, key), (new_certificate, new_key) = authority.certify("p1"), authority.certify("retried")
+    good = Path(new_key).read_bytes()
+    Path(key).write_bytes(bytes(len(good)))
+    os.replace(new_certificate, certificate)
+    broken, until = os.stat(key), time.monotonic() + 2.5  # for several attempts
+    while time.monotonic() < until:
+        assert "p1" in subject_of(node)
+        time.sleep(0.2)
+    logged = harness.eventually(lambda: cluster.log_text("p1").count("no valid private key"))
+    assert logged <= 2, "once for the client port, and once for peers"
+    with open(key, "r+b") as file:
+        file.write(good)
+    os.utime(key, ns=(broken.st_atime_ns, broken.st_mtime_ns))
+    harness.eventually(lambda: "retried" in subject_of(node))
+
+
 def changes_certificates(cluster):
     """New files are shown to who connects next, without a restart."""
     authority, node = cluster.authority, cluster.node("v1")
-
-    def subject():
-        return shown_by(node).partition("subject=")[2].splitlines()[0]
-    assert "v1" in subject()
+    assert "v1" in subject_of(node)
     for new, old in zip(authority.certify("renewed"), authority.certify("v1")):
         os.replace(new, old)
-    assert "renewed" in subject()
+    assert "renewed" in subject_of(node)
     etcdctl("https://" + node.client, *cluster.client_flags(), "get", "tls")
 
 
@@ -150,6 +172,7 @@ def main():
         results.case("plain text and TLS are told apart", plain_text, cluster)
         results.case("a server shows what its certificate's file has", shows_its_file, cluster)
         results.case("certificates change without a restart", changes_certificates, cluster)
+        results.case("a failed reload is retried", retries_a_failed_reload, cluster)
     results.case("peer ports are closed to strangers", strangers_at_peer_ports)
     results.case("certificates made at the start", made_at_the_start)
     return results.close()
