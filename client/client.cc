@@ -107,8 +107,9 @@ void Client::RunAttempt(const Send& send, Mailbox& mailbox, const Attempt& attem
   const grpc::Status status = attempt(stubs, context, header);
   driver_.SetRunning(mailbox, nullptr);
   if (!status.ok()) return driver_.Fail(FailedBy(send, status, stubs), *token);
+  const SessionRevision session = driver_.CheckCluster(send, mailbox, *token, header.cluster_id);
   if (header.read_keys) {
-    const Status met = CheckMinRevision(send.metadata, header);
+    const Status met = CheckMinRevision(send.metadata, header, session);
     if (!met.ok()) return driver_.Put(Failed{send.id, send.attempt, met});
   }
   ReadTrailer(context, "coppice-served-by", result.served.by);

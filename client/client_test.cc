@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <functional>
 #include <future>
 #include <map>
 #include <mutex>
@@ -37,6 +38,10 @@ class FakeEtcd final : public etcdserverpb::KV::Service, public etcdserverpb::Wa
     seen_.clear();
     for (const auto& [name, value] : context->client_metadata()) {
       seen_[{name.data(), name.size()}] = {value.data(), value.size()};
+    }
+    if (attached && seen_["coppice-min-revision"].starts_with("e7/")) {
+      return {grpc::StatusCode::FAILED_PRECONDITION,
+              "cluster e7 is the attached etcd; continue the session with cluster c0"};
     }
     FillHeader(*reply->mutable_header());
     if (request->serializable()) reply->mutable_header()->set_revision(revision - lag);
@@ -91,10 +96,12 @@ class FakeEtcd final : public etcdserverpb::KV::Service, public etcdserverpb::Wa
   grpc::Status fail_reads, fail_puts;
   std::int64_t watch_until = 0;
   bool watch_breaks = false;
+  std::uint64_t cluster = 0xc0;
+  bool attached = false;  // to the cluster e7
 
  private:
   void FillHeader(etcdserverpb::ResponseHeader& header) const {
-    header.set_cluster_id(0xc0);
+    header.set_cluster_id(cluster);
     header.set_revision(revision);
   }
   static void AddEvent(etcdserverpb::WatchResponse& response, std::int64_t revision,
@@ -214,6 +221,46 @@ TEST(Client, ManyThreadsShareOne) {
   EXPECT_EQ(ok, 400);
   EXPECT_EQ(etcd.puts, 400);
   EXPECT_EQ(client.session().revision(), 410);
+}
+
+// Each kind of call can be the first that reaches the attached cluster.
+TEST(Client, ASessionContinuesOnlyAtAClusterThatIsAttachedToItsEtcd) {
+  const CallOptions there{.endpoint = 1, .retry = false};
+  const std::function<bool(Client&)> calls[] = {
+      [&](Client& client) { return client.Range({}, there).ok(); },
+      [&](Client& client) { return client.Put({}, there).ok(); },
+      [&](Client& client) {
+        etcdserverpb::WatchResponse response;
+        return client.Watch({}, there)->Next(response);
+      }};
+  for (const bool attached : {true, false}) {
+    for (const auto& call : calls) {
+      FakeEtcd etcd;
+      FakeEtcd other;
+      etcd.cluster = 0xe7;
+      other.attached = attached;
+      Client client(InOrder({etcd.endpoint(), other.endpoint()}));
+      ASSERT_TRUE(client.Range({}, {.endpoint = 0}).ok());
+      EXPECT_EQ(call(client), attached);
+      EXPECT_LE(other.puts, 1);
+      EXPECT_EQ(client.session().cluster_id(), attached ? 0xc0U : 0xe7U);
+      EXPECT_EQ(client.session().revision(), attached ? other.revision.load() : 10);
+      etcd.revision = other.revision.load();
+      EXPECT_TRUE(client.Range({}, {.endpoint = 0}).ok());
+    }
+  }
+}
+
+TEST(Client, ACallersOwnTokenForTheAttachedEtcdIsNotRepeated) {
+  FakeEtcd etcd;
+  FakeEtcd other;
+  etcd.cluster = 0xe7;
+  other.attached = true;
+  Client client(InOrder({etcd.endpoint(), other.endpoint()}));
+  ASSERT_TRUE(client.Range({}, {.endpoint = 0}).ok());
+  const CallOptions own{.endpoint = 1, .metadata = {{"coppice-min-revision", "e7/1"}}};
+  EXPECT_EQ(client.Range({}, own).status.code(), StatusCode::kFailedPrecondition);
+  EXPECT_EQ(other.ranges, 1);
 }
 
 TEST(Client, AWatchGoesOnElsewhereWhereItStopped) {

@@ -79,6 +79,9 @@ void Core::On(const Failed& failed) {
   request.tried[request.endpoint] = true;  // even if its stream stood for long
   request.last = failed.status;
   if (failed.new_token) return RetryWithNewToken(entry);
+  if (SendsSessionToken(request.options) && session_.ContinueAfter(failed.status)) {
+    return SendTo(entry, request.endpoint);
+  }
   Verdict verdict = Judge(request.kind, failed);
   // The attempt's own deadline, not the request's.
   const bool late = failed.status.code() == StatusCode::kDeadlineExceeded;
@@ -140,6 +143,10 @@ void Core::On(const EndpointUp& up) {
 }
 void Core::On(const EndpointDown& down) {
   endpoints_.Ill(now_, down.endpoint);
+}
+
+void Core::On(const SessionRefused& refused) {
+  session_.ContinueAfter(refused.status);
 }
 
 void Core::On(const CancelRequest& cancel) {
@@ -218,6 +225,7 @@ void Core::SendTo(Entry entry, std::size_t endpoint) {
                                                : std::min(request.deadline, request.attempt_until);
   send.metadata = MetadataFor(request.options, session_);
   send.watch_start = request.watch.next();
+  send.in_session = request.options.in_session;
   out_->push_back(std::move(send));
 }
 

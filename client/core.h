@@ -85,6 +85,7 @@ class Core {
   void On(const WatchReceived& received);
   void On(const EndpointUp& up);
   void On(const EndpointDown& down);
+  void On(const SessionRefused& refused);
   void On(const CancelRequest& cancel);
   void On(const Timer& timer);
 

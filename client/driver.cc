@@ -3,6 +3,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 
@@ -102,6 +103,26 @@ void Driver::SetRunning(Mailbox& mailbox, grpc::ClientContext* context) {
 SessionRevision Driver::session() {
   absl::MutexLock lock(&mutex_);
   return core_.session();
+}
+
+SessionRevision Driver::CheckCluster(const Send& send, Mailbox& mailbox, const Token& token,
+                                     std::uint64_t cluster_id) {
+  const SessionRevision before = session();
+  if (!send.in_session || before.Accepts(cluster_id)) return before;
+  grpc::ClientContext context;
+  const Time deadline = std::min(send.deadline, Now() + attempt_timeout_);
+  Prepare({.deadline = deadline, .metadata = MetadataForProbe(before)}, context, token);
+  etcdserverpb::RangeRequest request;
+  request.set_key(std::string(1, '\0'));
+  request.set_count_only(true);
+  request.set_serializable(true);
+  etcdserverpb::RangeResponse reply;
+  const Stubs& server = stubs(send.endpoint);
+  SetRunning(mailbox, &context);
+  const grpc::Status status = server.kv->Range(&context, request, &reply);
+  SetRunning(mailbox, nullptr);
+  Put(SessionRefused{FailedBy(send, status, server).status});
+  return session();
 }
 
 void Driver::RunTimer() {

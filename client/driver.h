@@ -56,6 +56,11 @@ class Driver {
   std::optional<Token> TokenFor(const Send& send, Mailbox& mailbox);
   // Tells the core of a failed attempt that sent `token`, and drops the token if it was the cause.
   void Fail(Failed failed, const Token& token);
+  // Call it before the core gets a reply. Writes do not check the session's token, so if the reply
+  // is another cluster's, this asks with a read whether that cluster is attached to the session's.
+  // Returns the session after that.
+  SessionRevision CheckCluster(const Send& send, Mailbox& mailbox, const Token& token,
+                               std::uint64_t cluster_id);
   // Nothing if a login must come first.
   std::optional<Token> token();
 

@@ -6,6 +6,7 @@
 #include <charconv>
 #include <optional>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace coppice::client {
@@ -65,15 +66,39 @@ std::optional<ReplyHeader> ParseMinRevision(std::string_view text) {
   return out;
 }
 
+bool HasKey(const Metadata& metadata, std::string_view name) {
+  return std::any_of(metadata.begin(), metadata.end(),
+                     [name](const auto& pair) { return pair.first == name; });
+}
+
 }  // namespace
 
 bool SessionRevision::Observe(const ReplyHeader& header) {
-  if (header.cluster_id != 0) {
-    if (cluster_id_ == 0) cluster_id_ = header.cluster_id;
-    if (cluster_id_ != header.cluster_id) return false;
-  }
+  if (!Accepts(header.cluster_id)) return false;
+  if (cluster_id_ == 0) cluster_id_ = header.cluster_id;
   revision_ = std::max(revision_, header.revision);
   return true;
+}
+
+bool SessionRevision::Accepts(std::uint64_t cluster_id) const {
+  return cluster_id == 0 || cluster_id_ == 0 || cluster_id == cluster_id_ ||
+         cluster_id == etcd_cluster_id_;
+}
+
+bool SessionRevision::ContinueAfter(const Status& refusal) {
+  if (refusal.code() != StatusCode::kFailedPrecondition) return false;
+  const std::uint64_t first = etcd_cluster_id_ != 0 ? etcd_cluster_id_ : cluster_id_;
+  const std::string advice =
+      fmt::format("cluster {:x} is the attached etcd; continue the session with cluster ", first);
+  const std::string_view message = MessageOf(refusal);
+  const std::size_t found = message.find(advice);
+  std::uint64_t named = 0;
+  if (found == std::string_view::npos ||
+      !ParseEntireInteger(message.substr(found + advice.size()), 16, named)) {
+    return false;
+  }
+  if (etcd_cluster_id_ == 0) etcd_cluster_id_ = std::exchange(cluster_id_, named);
+  return cluster_id_ == named;
 }
 
 std::string SessionRevision::Token() const {
@@ -85,14 +110,20 @@ std::string SessionRevision::Token() const {
 Metadata MetadataFor(const CallOptions& options, const SessionRevision& session) {
   Metadata out = options.metadata;
   const auto add = [&](std::string_view name, std::string value) {
-    const bool given = std::any_of(out.begin(), out.end(),
-                                   [name](const auto& pair) { return pair.first == name; });
-    if (!given && !value.empty()) out.emplace_back(name, std::move(value));
+    if (!HasKey(out, name) && !value.empty()) out.emplace_back(name, std::move(value));
   };
   if (options.mode) add(kConsistency, std::string(NameOf(*options.mode)));
   if (options.max_staleness) add(kMaxStaleness, fmt::format("{}us", *options.max_staleness));
   if (options.in_session) add(kMinRevision, session.Token());
   return out;
+}
+
+bool SendsSessionToken(const CallOptions& options) {
+  return options.in_session && !HasKey(options.metadata, kMinRevision);
+}
+
+Metadata MetadataForProbe(const SessionRevision& session) {
+  return {{std::string(kMinRevision), fmt::format("{:x}/0", session.cluster_id())}};
 }
 
 Revision MinRevisionOf(const Metadata& metadata) {
@@ -103,7 +134,8 @@ Revision MinRevisionOf(const Metadata& metadata) {
   return highest;
 }
 
-Status CheckMinRevision(const Metadata& sent, const ReplyHeader& header) {
+Status CheckMinRevision(const Metadata& sent, const ReplyHeader& header,
+                        const SessionRevision& session) {
   for (const std::string_view value : MinRevisionValues(sent)) {
     const std::optional<ReplyHeader> wanted = ParseMinRevision(value);
     if (!wanted) {
@@ -111,8 +143,10 @@ Status CheckMinRevision(const Metadata& sent, const ReplyHeader& header) {
           StatusCode::kInvalidArgument,
           fmt::format("{}: \"{}\" is not [<cluster id in hex>/]<revision>", kMinRevision, value));
     }
+    const bool shared = session.cluster_id() != 0 && session.Accepts(wanted->cluster_id) &&
+                        session.Accepts(header.cluster_id);
     if (wanted->cluster_id != 0 && header.cluster_id != 0 &&
-        wanted->cluster_id != header.cluster_id) {
+        wanted->cluster_id != header.cluster_id && !shared) {
       return MakeStatus(StatusCode::kFailedPrecondition, "etcdserver: cluster ID mismatch");
     }
     if (header.revision < wanted->revision) {

@@ -16,6 +16,11 @@ class SessionRevision {
  public:
   // False if the reply is another cluster's: its revisions mean something else.
   bool Observe(const ReplyHeader& header);
+  // Whether Observe would return true for a reply of that cluster.
+  bool Accepts(std::uint64_t cluster_id) const;
+  // Returns true if `refusal` names the session's cluster as the server's attached etcd. The two
+  // share their revisions, so the session then belongs to the server's cluster, and accepts both.
+  bool ContinueAfter(const Status& refusal);
 
   Revision revision() const { return revision_; }
   std::uint64_t cluster_id() const { return cluster_id_; }
@@ -24,11 +29,18 @@ class SessionRevision {
 
  private:
   std::uint64_t cluster_id_ = 0;
+  std::uint64_t etcd_cluster_id_ = 0;  // where the session began, once it has moved
   Revision revision_ = 0;
 };
 
 // The metadata of one attempt.
 Metadata MetadataFor(const CallOptions& options, const SessionRevision& session);
+
+// Whether MetadataFor sends the session's token, and not one of the caller's or none.
+bool SendsSessionToken(const CallOptions& options);
+
+// The metadata of a read that a cluster other than the session's refuses.
+Metadata MetadataForProbe(const SessionRevision& session);
 
 // Returns the highest coppice-min-revision in `metadata`, or 0. Malformed values count as 0.
 Revision MinRevisionOf(const Metadata& metadata);
@@ -36,8 +48,9 @@ Revision MinRevisionOf(const Metadata& metadata);
 // Checks the reply to a read of keys against the coppice-min-revision that was sent with it,
 // because etcd ignores that metadata. Fails as Coppice would have: with kOutOfRange if the reply is
 // older, kFailedPrecondition if it is another cluster's, and kInvalidArgument for a malformed
-// value.
-Status CheckMinRevision(const Metadata& sent, const ReplyHeader& header);
+// value. The clusters that `session` has moved between count as one.
+Status CheckMinRevision(const Metadata& sent, const ReplyHeader& header,
+                        const SessionRevision& session = {});
 // Whether CheckMinRevision returned `status` because the reply was older.
 bool IsBehindMinRevision(const Status& status);
 

@@ -21,6 +21,40 @@ TEST(SessionRevision, AnotherClustersRevisionIsNotTaken) {
   EXPECT_EQ(session.Token(), "1/7");
 }
 
+Status NamingAttached(const std::string& etcd, const std::string& own) {
+  return MakeStatus(StatusCode::kFailedPrecondition,
+                    "coppice-min-revision names another cluster's id: cluster " + etcd +
+                        " is the attached etcd; continue the session with cluster " + own);
+}
+
+TEST(SessionRevision, ContinuesAtAClusterThatIsAttachedToItsOwn) {
+  SessionRevision session;
+  session.Observe({0xe7, 7});
+  EXPECT_TRUE(session.ContinueAfter(NamingAttached("e7", "c1")));
+  EXPECT_TRUE(session.ContinueAfter(NamingAttached("e7", "c1")));  // a call that was in flight
+  EXPECT_EQ(session.Token(), "c1/7");
+  EXPECT_TRUE(session.Observe({0xc1, 8}));
+  EXPECT_TRUE(session.Observe({0xe7, 9}));
+  EXPECT_EQ(session.Token(), "c1/9");
+  const Metadata sent = MetadataFor({}, session);
+  EXPECT_TRUE(CheckMinRevision(sent, {0xe7, 9}, session).ok());
+  EXPECT_TRUE(IsBehindMinRevision(CheckMinRevision(sent, {0xe7, 8}, session)));
+  EXPECT_EQ(CheckMinRevision(sent, {0xc2, 9}, session).code(), StatusCode::kFailedPrecondition);
+}
+
+// A cluster that was recovered from the attached one names the same etcd, and may lack writes.
+TEST(SessionRevision, MovesOnlyOnceAndOnlyFromItsOwnCluster) {
+  SessionRevision session;
+  session.Observe({0xe7, 7});
+  EXPECT_FALSE(session.ContinueAfter(NamingAttached("1e7", "c1")));
+  EXPECT_FALSE(session.ContinueAfter(NamingAttached("e7", "")));
+  EXPECT_FALSE(session.ContinueAfter(OkStatus()));
+  EXPECT_TRUE(session.ContinueAfter(NamingAttached("e7", "c1")));
+  EXPECT_FALSE(session.ContinueAfter(NamingAttached("e7", "c2")));
+  EXPECT_FALSE(session.Observe({0xc2, 9}));
+  EXPECT_EQ(session.Token(), "c1/7");
+}
+
 TEST(SessionRevision, WithoutAClusterIdTheRevisionStandsAlone) {
   SessionRevision session;
   EXPECT_TRUE(session.Observe({0, 7}));

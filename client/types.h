@@ -101,13 +101,17 @@ struct EndpointUp {
 struct EndpointDown {
   std::size_t endpoint = 0;
 };
+// A cluster that has answered, and is not the session's, has refused the session's token.
+struct SessionRefused {
+  Status status;
+};
 struct CancelRequest {
   RequestId id = 0;
 };
 struct Timer {};  // NextDeadline has come
 
 using Input = std::variant<Begin, Answered, Failed, WatchReceived, EndpointUp, EndpointDown,
-                           CancelRequest, Timer>;
+                           CancelRequest, Timer, SessionRefused>;
 
 // --- Effects, in the order in which they are to be done.
 
@@ -118,6 +122,7 @@ struct Send {
   Time deadline = kNever;  // of the attempt
   Metadata metadata{};
   Revision watch_start = 0;
+  bool in_session = false;  // the reply must be of the session's cluster
 };
 // Nobody waits for that attempt any more: cancel the call.
 struct Abandon {

@@ -131,6 +131,10 @@ void Watcher::Read() {
     return driver_.Fail(Failed{attempt_.id, attempt_.attempt, *refusal}, token_);
   }
   const WatchReply reply = Summary(response);
+  if (reply.created) {
+    driver_.CheckCluster(attempt_, mailbox_, token_, reply.header.cluster_id);
+    driver_.SetRunning(mailbox_, context_.get());
+  }
   if (!held_.events().empty()) {
     held_.mutable_events()->MergeFrom(response.events());
     response.mutable_events()->Swap(held_.mutable_events());

@@ -1,5 +1,7 @@
 #include "common/node/requests/reads.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -22,13 +24,26 @@ constexpr std::int64_t kStepsPerLook = 800;  // at the clock: about 50 us
 constexpr std::int64_t kOneKeySteps = 100;   // to find it, and for a value of up to some 80 KiB
 constexpr std::int64_t kStepsOfRow = 40;     // of a value that may not be in memory
 
-Status StatusOf(replica::ReadVerdict verdict) {
+// A session of the attached etcd is refused too: a client that ignores the headers of other
+// clusters would miss its own writes here. Clients parse the advice for that case, so its wording
+// is fixed.
+Status OtherCluster(std::uint64_t session, std::uint64_t own,
+                    const mvcc::AttachmentPtr& attachment) {
+  std::string advice = "this cluster was restored or is another one; start a new session";
+  if (attachment != nullptr && attachment->etcd_cluster == session &&
+      attachment->mode != mvcc::AttachMode::kDiverged) {
+    advice = fmt::format(
+        "cluster {:x} is the attached etcd; continue the session with cluster {:x}", session, own);
+  }
+  return MakeStatus(StatusCode::kFailedPrecondition,
+                    "coppice-min-revision names another cluster's id: " + advice);
+}
+
+[[gnu::noinline]] Status StatusOf(replica::ReadVerdict verdict, const replica::ReadNode& read,
+                                  std::uint64_t cluster_id, const mvcc::ReadView& view) {
   switch (verdict) {
     case replica::ReadVerdict::kOtherCluster:
-      return MakeStatus(
-          StatusCode::kFailedPrecondition,
-          "coppice-min-revision names another cluster's id: this cluster was restored "
-          "or is another one; start a new session");
+      return OtherCluster(read.consistency.session_cluster, cluster_id, view.attachment);
     case replica::ReadVerdict::kFutureRevision:
       return api::ToStatus(api::EtcdError::kFutureRev);
     default:
@@ -267,7 +282,10 @@ void Reads::Answer(replica::ReadNode& node, replica::ReadVerdict verdict) {
       return options_.wake();
     }
   }
-  if (verdict != replica::ReadVerdict::kServe) return read->replier->Fail(StatusOf(verdict));
+  if (verdict != replica::ReadVerdict::kServe) {
+    return read->replier->Fail(
+        StatusOf(verdict, *read, options_.cluster_id, store_.View(options_.loop)));
+  }
   if (ready_.empty() && !TurnIsOver()) return Serve(std::move(read));
   // A later view serves it as well: it has all that this one has.
   ready_.push_back(std::move(read));
