@@ -7,6 +7,7 @@
 #include <string>
 
 #include "common/api/duration.h"
+#include "common/api/via.h"
 #include "common/api/wire/prefixes.h"
 #include "common/base/crc32c.h"
 #include "common/rpc/server.h"
@@ -200,6 +201,9 @@ Status AddPrefix(std::string_view value, ListenerDefault& out) {
 }
 
 Status SetScope(ListenerDefault& out) {
+  if (out.scope != 0 && out.mode != ReadMode::kLinearizable) {
+    return Invalid("via needs a linearizable listener; its clients can choose per request");
+  }
   std::vector<std::string>& prefixes = out.prefixes;
   if (prefixes.empty()) return OkStatus();
   if (out.mode == ReadMode::kLinearizable) {
@@ -289,9 +293,13 @@ Status ParseListenerDefault(std::string_view query, ListenerDefault& out,
       COPPICE_RETURN_IF_ERROR(ParseStaleness(key, value, out));
     } else if (key == "prefix") {
       COPPICE_RETURN_IF_ERROR(AddPrefix(value, out));
+    } else if (key == "via") {
+      if (value.empty()) return Invalid("via is empty; give it the host of an advertised URL");
+      const bool bracketed = value.starts_with('[') && value.ends_with(']');
+      out.scope = ViaOf(bracketed ? value.substr(1, value.size() - 2) : value);
     } else {
       return Invalid("unknown listener option \"" + std::string(key) +
-                     "\"; accepted are consistency, max-staleness and prefix");
+                     "\"; accepted are consistency, max-staleness, prefix and via");
     }
     if (warnings != nullptr) WarnOfOption(key, value, *warnings);
   }

@@ -8,6 +8,8 @@
 #include <string_view>
 #include <utility>
 
+#include "common/api/via.h"
+#include "coppice.pb.h"
 #include "etcd/rpc.pb.h"
 
 namespace coppice::links {
@@ -48,11 +50,15 @@ void KeepWeaker(std::optional<ListenerDefault>& kept, const ListenerDefault& oth
 std::optional<ListenerDefault> DefaultByAddress(const api::Url& url,
                                                 const std::vector<api::ListenUrl>& listeners,
                                                 std::vector<bool>& claimed) {
+  enum class Match : std::uint8_t { kVia, kAddress, kPort };
   std::optional<ListenerDefault> found;
-  for (const bool any_host : {false, true}) {
+  for (const Match match : {Match::kVia, Match::kAddress, Match::kPort}) {
     for (std::size_t i = 0; i < listeners.size(); ++i) {
       const api::Url& own = listeners[i].url;
-      if (!(any_host ? url.port != 0 && url.port == own.port : url.SameSocket(own))) continue;
+      const std::uint32_t via = api::ViaOf(listeners[i].default_consistency);
+      if (match == Match::kVia && via != api::ViaOf(url.host)) continue;
+      if (match == Match::kAddress && !url.SameSocket(own)) continue;
+      if (match == Match::kPort && (url.port == 0 || url.port != own.port)) continue;
       claimed[i] = true;
       KeepWeaker(found, listeners[i].default_consistency);
     }
@@ -92,6 +98,13 @@ std::vector<PublishedUrl> UrlsOfTier(const std::vector<const replica::Registrati
   return urls;
 }
 
+void KeepSameVia(std::vector<PublishedUrl>& urls, const ListenerDefault& asked) {
+  const auto other = [&](const PublishedUrl& each) {
+    return api::ViaOf(each.read_default) != api::ViaOf(asked);
+  };
+  if (!std::all_of(urls.begin(), urls.end(), other)) std::erase_if(urls, other);
+}
+
 std::vector<PublishedUrl> MatchingUrls(std::vector<PublishedUrl> urls,
                                        const ListenerDefault& wanted) {
   const auto same = [&](const PublishedUrl& each) {
@@ -102,6 +115,7 @@ std::vector<PublishedUrl> MatchingUrls(std::vector<PublishedUrl> urls,
   std::erase_if(urls, [&](const PublishedUrl& each) {
     return any_same ? !same(each) : MayBeWeaker(each.read_default, wanted);
   });
+  KeepSameVia(urls, wanted);
   return urls;
 }
 
@@ -154,6 +168,23 @@ void ChooseClientUrls(const std::vector<const replica::Registration*>& nodes, No
     for (const PublishedUrl& each : MatchingUrls(std::move(own), wanted)) {
       member.add_clienturls(std::string(each.url));
     }
+  }
+}
+
+void ChooseClientUrls(const std::vector<const replica::Registration*>& nodes,
+                      const ListenerDefault& asked, ClusterStatusResponse& status) {
+  std::map<NodeId, const replica::Registration*> by_id;
+  for (const replica::Registration* node : nodes) by_id[node->id] = node;
+  for (coppice::Node& row : *status.mutable_nodes()) {
+    const auto found = by_id.find(NodeId(row.id()));
+    if (found == by_id.end()) continue;
+    const replica::Registration& node = *found->second;
+    // A proxy's registry may lag behind the response.
+    if (!std::ranges::equal(node.client_urls, row.client_urls())) continue;
+    std::vector<PublishedUrl> urls = UrlsOfTier({&node}, node.role);
+    KeepSameVia(urls, asked);
+    row.clear_client_urls();
+    for (const PublishedUrl& each : urls) row.add_client_urls(std::string(each.url));
   }
 }
 

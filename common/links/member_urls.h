@@ -7,6 +7,9 @@
 #include "common/base/node_role.h"
 #include "common/replica/registry/registration.h"
 
+namespace coppice {
+class ClusterStatusResponse;
+}
 namespace etcdserverpb {
 class MemberListResponse;
 }
@@ -17,9 +20,9 @@ namespace coppice::links {
 
 // Returns Registration::read_defaults for a node that publishes `advertised`, or else `listeners`.
 //
-// An advertised URL stands for the listener with its address, or else with its port. The remaining
-// URLs stand for the remaining listeners, in order. If that leaves several listeners or none, the
-// URL has the weakest default in question.
+// An advertised URL stands for the listener whose `via` is its host, or else for the one with its
+// address, or else with its port. The remaining URLs stand for the remaining listeners, in order.
+// If that leaves several listeners or none, the URL has the weakest default in question.
 std::vector<ListenerDefault> ReadDefaultsOf(const std::vector<api::Url>& advertised,
                                             const std::vector<api::ListenUrl>& listeners);
 
@@ -29,12 +32,18 @@ std::vector<ListenerDefault> ReadDefaultsOf(const std::vector<api::Url>& adverti
 // At a learner or proxy, each started voter gets the URLs of that whole tier. At a voter, members
 // keep their own. Only URLs with the default `wanted` are listed. If the tier or member has none,
 // stricter ones are listed, and failing that the voters'. A weaker one is never listed.
-// A default for other prefixes, or for all keys, is weaker than one with prefixes.
+// A default for other prefixes, or for all keys, is weaker than one with prefixes. URLs with
+// another `via` than the client's listener are listed only if there are no others.
 //
 // Releases before 0.5 do not publish their defaults. Such a node is assumed to be configured like
 // the nodes of its tier that publish as many URLs. Without those, a single URL is assumed to be
 // linearizable, and several to be serializable.
 void ChooseClientUrls(const std::vector<const replica::Registration*>& nodes, NodeRole tier,
                       const ListenerDefault& wanted, etcdserverpb::MemberListResponse& list);
+
+// Leaves each node of `status` the client URLs with the `via` of the listener that was asked, if it
+// has any.
+void ChooseClientUrls(const std::vector<const replica::Registration*>& nodes,
+                      const ListenerDefault& asked, ClusterStatusResponse& status);
 
 }  // namespace coppice::links

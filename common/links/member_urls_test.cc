@@ -6,6 +6,7 @@
 #include <string>
 
 #include "common/api/metadata.h"
+#include "coppice.pb.h"
 #include "etcd/rpc.pb.h"
 
 namespace coppice::links {
@@ -69,6 +70,51 @@ TEST_F(MemberUrlsTest, EachTierListsItsListenersWithTheSameDefaultAndBound) {
   EXPECT_EQ(Listed(NodeRole::kLearner, kMinuteOld), "l2m ;l2m ;");
   EXPECT_EQ(Listed(NodeRole::kProxy, ""), "lb ;lb ;");
   EXPECT_EQ(Listed(NodeRole::kProxy, kHalfSecond), "p1b ;p1b ;");
+}
+
+TEST_F(MemberUrlsTest, AListenerGetsTheUrlsWithItsViaIfThereAreAny) {
+  constexpr char kVia[] = "via=127.0.0.1";
+  Add(NodeRole::kVoter, {"host1", "v1"}, {kVia, ""});
+  Add(NodeRole::kVoter, {"v2"}, {""});
+  Add(NodeRole::kProxy, {"host2", "p1", "p1s"}, {kVia, "", kAnyAge});
+  EXPECT_EQ(Listed(NodeRole::kVoter, kVia), "host1 ;v2 ;");
+  EXPECT_EQ(Listed(NodeRole::kVoter, ""), "v1 ;v2 ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, kVia), "host2 ;host2 ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, kHalfSecond), "p1 ;p1 ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, "via=other"), "host2 p1 ;host2 p1 ;");
+
+  for (const auto& [query, expected] :
+       {std::pair{kVia, "host1 v2 host2 "}, std::pair{"", "v1 v2 p1 p1s "}}) {
+    ClusterStatusResponse status;
+    std::vector<const replica::Registration*> nodes;
+    for (const replica::Registration& node : nodes_) {
+      nodes.push_back(&node);
+      coppice::Node& row = *status.add_nodes();
+      row.set_id(node.id.value());
+      for (const std::string& url : node.client_urls) row.add_client_urls(url);
+    }
+    ChooseClientUrls(nodes, DefaultOf(query), status);
+    std::string text;
+    for (const coppice::Node& row : status.nodes()) {
+      for (const std::string& url : row.client_urls()) text += url + " ";
+    }
+    EXPECT_EQ(text, expected);
+  }
+}
+
+TEST(ReadDefaultsOf, ViaClaimsAUrlThatHasAnotherListenersPort) {
+  for (const std::string host : {"127.0.0.1", "[::1]", "localhost"}) {
+    const auto advertised = api::ParseUrls("", "http://" + host + ":2379,http://0.0.0.0:2379");
+    const auto listeners =
+        api::ParseListenUrls("", "http://0.0.0.0:2379,http://0.0.0.0:2378?via=" + host);
+    ASSERT_TRUE(advertised.ok() && listeners.ok()) << host;
+    EXPECT_EQ(ReadDefaultsOf(*advertised, *listeners),
+              (std::vector{DefaultOf("via=" + host), DefaultOf("")}));
+  }
+  ListenerDefault refused;
+  for (const char* query : {"via=", "via=a&consistency=serializable", "via=a&prefix=b"}) {
+    EXPECT_FALSE(api::ParseListenerDefault(query, refused).ok()) << query;
+  }
 }
 
 TEST_F(MemberUrlsTest, AnUnadvertisedDefaultGetsStricterUrlsAndNeverWeakerOnes) {

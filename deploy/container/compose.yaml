@@ -9,12 +9,16 @@ x-container: &container
   security_opt: ["no-new-privileges:true"]
 
 x-environment: &environment
-  COPPICE_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
   COPPICE_LISTEN_METRICS_URLS: http://0.0.0.0:2381
   COPPICE_PEER_SECRET_FILE: /etc/coppice/peer-secret
   COPPICE_LOG_FORMAT: text
   # By default each node would size itself for the whole machine.
   COPPICE_THREADS: "1"
+
+# Containers connect to port 2379, and the host's published ports lead to 2378. A client that syncs endpoints gets the
+# advertised URLs of the port that it asked.
+x-published: &published
+  COPPICE_LISTEN_CLIENT_URLS: http://0.0.0.0:2379,http://0.0.0.0:2378?via=127.0.0.1
 
 x-server: &server
   <<: *container
@@ -36,7 +40,7 @@ x-server: &server
 x-voter: &voter
   <<: *server
   environment:
-    <<: *environment
+    <<: [*environment, *published]
     COPPICE_DATA_DIR: /var/lib/coppice/data
     COPPICE_LISTEN_PEER_URLS: http://0.0.0.0:2380
     COPPICE_INITIAL_CLUSTER: voter-1=http://voter-1:2380,voter-2=http://voter-2:2380,voter-3=http://voter-3:2380
@@ -47,10 +51,10 @@ x-upstream: &upstream
 x-proxy: &proxy
   <<: *server
   environment:
-    <<: [*environment, *upstream]
+    <<: [*environment, *published, *upstream]
   volumes: ["secret:/etc/coppice:ro"]
 
-# Clients need no login, so ports are published on loopback only. Nodes advertise those ports, for clients on the host.
+# Clients need no login, so ports are published on loopback only.
 services:
   # Generates the peer secret at the first start.
   secret:
@@ -64,20 +68,20 @@ services:
   voter-1:
     <<: *voter
     command: [coppice-voter, --name=voter-1, "--initial-advertise-peer-urls=http://voter-1:2380",
-              "--advertise-client-urls=http://127.0.0.1:22379"]
-    ports: ["127.0.0.1:22379:2379"]
+              "--advertise-client-urls=http://127.0.0.1:22379,http://0.0.0.0:2379"]
+    ports: ["127.0.0.1:22379:2378"]
     volumes: ["secret:/etc/coppice:ro", "voter-1:/var/lib/coppice"]
   voter-2:
     <<: *voter
     command: [coppice-voter, --name=voter-2, "--initial-advertise-peer-urls=http://voter-2:2380",
-              "--advertise-client-urls=http://127.0.0.1:23379"]
-    ports: ["127.0.0.1:23379:2379"]
+              "--advertise-client-urls=http://127.0.0.1:23379,http://0.0.0.0:2379"]
+    ports: ["127.0.0.1:23379:2378"]
     volumes: ["secret:/etc/coppice:ro", "voter-2:/var/lib/coppice"]
   voter-3:
     <<: *voter
     command: [coppice-voter, --name=voter-3, "--initial-advertise-peer-urls=http://voter-3:2380",
-              "--advertise-client-urls=http://127.0.0.1:24379"]
-    ports: ["127.0.0.1:24379:2379"]
+              "--advertise-client-urls=http://127.0.0.1:24379,http://0.0.0.0:2379"]
+    ports: ["127.0.0.1:24379:2378"]
     volumes: ["secret:/etc/coppice:ro", "voter-3:/var/lib/coppice"]
 
   # Replicas cannot have a named volume each, and `down` would orphan anonymous ones. So they share a volume, in which
@@ -95,18 +99,19 @@ services:
         exit 1
     environment:
       <<: [*environment, *upstream]
+      COPPICE_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
       COPPICE_LISTEN_PEER_URLS: http://0.0.0.0:2380
     volumes: ["secret:/etc/coppice:ro", "learners:/var/lib/coppice"]
     deploy: {replicas: 2}
 
   proxy-1:
     <<: *proxy
-    command: [coppice-proxy, --name=proxy-1, "--advertise-client-urls=http://127.0.0.1:2379"]
-    ports: ["127.0.0.1:2379:2379", "127.0.0.1:2381:2381"]
+    command: [coppice-proxy, --name=proxy-1, "--advertise-client-urls=http://127.0.0.1:2379,http://0.0.0.0:2379"]
+    ports: ["127.0.0.1:2379:2378", "127.0.0.1:2381:2381"]
   proxy-2:
     <<: *proxy
-    command: [coppice-proxy, --name=proxy-2, "--advertise-client-urls=http://127.0.0.1:12379"]
-    ports: ["127.0.0.1:12379:2379", "127.0.0.1:12381:2381"]
+    command: [coppice-proxy, --name=proxy-2, "--advertise-client-urls=http://127.0.0.1:12379,http://0.0.0.0:2379"]
+    ports: ["127.0.0.1:12379:2378", "127.0.0.1:12381:2381"]
 
 volumes:
   learners:

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "common/links/member_urls.h"
+#include "coppice.pb.h"
 #include "etcd/rpc.pb.h"
 
 namespace coppice::proxy {
@@ -13,10 +14,16 @@ bool ShowProxies(const api::Request& request, std::span<const std::string_view> 
   if (request.listener_default == nullptr) return false;
   std::string bytes;
   for (const std::string_view piece : response) bytes += piece;
-  etcdserverpb::MemberListResponse list;
-  if (!list.ParseFromString(bytes)) return false;
   std::vector<const replica::Registration*> nodes;
   for (const auto& [id, node] : registry.nodes()) nodes.push_back(&node.registration);
+  if (request.method == api::Method::kClusterStatus) {
+    ClusterStatusResponse status;
+    if (!status.ParseFromString(bytes) || status.nodes().empty()) return false;
+    links::ChooseClientUrls(nodes, *request.listener_default, status);
+    return status.SerializeToString(&out);
+  }
+  etcdserverpb::MemberListResponse list;
+  if (!list.ParseFromString(bytes)) return false;
   // The proxy's copy of the registry may lag behind the response.
   std::deque<replica::Registration> unregistered;
   for (const etcdserverpb::Member& member : list.members()) {

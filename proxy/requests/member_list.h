@@ -10,8 +10,9 @@
 namespace coppice::proxy {
 
 // Writes to `out` the MemberListResponse that the client of `request` gets: with the client URLs
-// that keep it on the proxies and at its listener's default (links::ChooseClientUrls). Returns
-// false if `response` is to be passed on as it is.
+// that keep it on the proxies and at its listener's default (links::ChooseClientUrls). A
+// ClusterStatusResponse gets the URLs with that listener's `via`. Returns false if `response` is to
+// be passed on as it is.
 bool ShowProxies(const api::Request& request, std::span<const std::string_view> response,
                  const replica::Registry& registry, std::string& out);
 

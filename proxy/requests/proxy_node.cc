@@ -335,8 +335,9 @@ void ProxyNode::Answered(GroupId id, std::span<const std::string_view> pieces,
     gathered = nullptr;
   }
   std::string shown;
-  if ((request->method == api::Method::kMemberList &&
-       ShowProxies(*request, pieces, pool_.registry(), shown)) ||
+  const bool has_urls =
+      request->method == api::Method::kMemberList || request->method == api::Method::kClusterStatus;
+  if ((has_urls && ShowProxies(*request, pieces, pool_.registry(), shown)) ||
       (COPPICE_MUTANT(kRewriteHeader) && ShowLeadersRevision(pieces, pool_.table(), shown))) {
     const std::string_view piece = shown;
     return coalescer_.Ok(id, {&piece, 1}, served);

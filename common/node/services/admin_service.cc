@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "common/base/coding.h"
+#include "common/links/member_urls.h"
 #include "common/node/services/response.h"
 #include "coppice.pb.h"
 
@@ -50,6 +52,12 @@ void AdminService::ClusterStatus(const api::Request& request,
       node.set_healthy(facts.condition.ready());
       if (facts.parent != NodeId()) node.set_parent(facts.parent.value());
     }
+  }
+  // A proxy chooses the URLs for its own clients.
+  if (facts.members != nullptr && request.listener_default != nullptr) {
+    std::vector<const replica::Registration*> nodes;
+    for (const replica::Registration& node : *facts.members) nodes.push_back(&node);
+    links::ChooseClientUrls(nodes, *request.listener_default, response);
   }
   Reply(*replier, response, ServedBy(facts));
 }

@@ -1,0 +1,23 @@
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <string_view>
+
+#include "common/base/crc32c.h"
+#include "common/base/listener_default.h"
+
+// The listener option via=HOST marks a listener that clients reach through a port that HOST
+// forwards. Its checksum is kept as the scope of a linearizable default, which has no prefixes.
+namespace coppice::api {
+
+inline std::uint32_t ViaOf(std::string_view host) {
+  return std::max(Crc32c(0, host), 1U);
+}
+
+// Returns 0 for a listener without the option.
+inline std::uint32_t ViaOf(const ListenerDefault& listener) {
+  return listener.mode == ReadMode::kLinearizable ? listener.scope : 0;
+}
+
+}  // namespace coppice::api
