@@ -5,13 +5,15 @@
         await client.get(b"colour")
     print(reads.served)
 
-A `with` block applies to the attached clients' reads in its thread or task, and in tasks that it creates.
+A `with` block applies to the attached clients' reads in its thread or task, and in tasks that it creates. If a
+generator yields inside a block, the block applies only to that generator's own reads.
 Outside any block, the listener's default applies. etcd serves all four consistencies as linearizable, except for
 a read in serializable() that also passes serializable=True.
 """
 
 from ._attach import attach
-from ._blocks import Reads, Served, bounded, leased, linearizable, record, serializable, without_session
+from ._blocks import bounded, leased, linearizable, record, serializable, without_session
+from ._scope import Reads, Served
 from ._session import Session, SessionError
 
 __all__ = ["Reads", "Served", "Session", "SessionError", "attach", "bounded", "leased", "linearizable", "record",

@@ -10,7 +10,7 @@ import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Any, TypeVar
 
-from ._blocks import Metadata
+from ._scope import Metadata
 from ._session import Read, Session, ranges_of
 
 Client = TypeVar("Client")

@@ -6,7 +6,7 @@ import re
 import threading
 from typing import Any
 
-from ._blocks import CONSISTENCY, MAX_STALENESS, SCOPE, Metadata, Served
+from ._scope import CONSISTENCY, MAX_STALENESS, Metadata, Served, current_scope
 
 
 class SessionError(Exception):
@@ -70,7 +70,7 @@ class Read:
     """Read prepares one read and checks its response. Send `request` with `metadata` until accept() returns True."""
 
     def __init__(self, session: Session, request: Any, metadata: Metadata) -> None:
-        self._session, self._scope = session, SCOPE.get()
+        self._session, self._scope = session, current_scope()
         self._cluster, self._revision = session.position() if self._scope.in_session else (0, 0)
         if self._scope.choice:  # It replaces the client's own, and keeps the rest, such as the login token.
             kept = [pair for pair in metadata if pair[0].replace("_", "-") not in (CONSISTENCY, MAX_STALENESS)]
