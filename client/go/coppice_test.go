@@ -165,6 +165,17 @@ func TestAnotherClusterFailsReads(t *testing.T) {
 	}
 }
 
+// The other cluster may be attached to this etcd, so its response may be that of a write here.
+func TestANewerResponseOfAnotherClusterMakesEtcdCatchUp(t *testing.T) {
+	session := new(Session)
+	lagging, other := connect(t, "ETCD_LAGGING", session), connect(t, "ETCD_CURRENT", nil)
+	must(lagging.Get(background, "/app/key"))
+	session.observe(&etcdserverpb.ResponseHeader{ClusterId: 1, Revision: 99999999})
+	if !reads["range"](Serializable(background), lagging, putNew(t, other)) {
+		t.Fatal("the read missed the write")
+	}
+}
+
 func TestRecordDescribesEachConsistency(t *testing.T) {
 	client := connect(t, "COPPICE_CURRENT", new(Session))
 	outer, servedOuter := Record(background)

@@ -28,10 +28,20 @@ func (s *Session) unary(ctx context.Context, method string, request, response an
 		return err
 	}
 	minimum := s.minimum(ctx)
-	ctx = metadata.AppendToOutgoingContext(ctx, minRevisionKey, minimum.token())
+	strict = strict || minimum.mayBeBehind
 	var trailer metadata.MD
 	options = append([]grpc.CallOption{grpc.Trailer(&trailer)}, options...)
-	send := func(request any) error { return invoke(ctx, method, request, response, conn, options...) }
+	sendOnce := func(request any) error {
+		return invoke(withMinimum(ctx, minimum), method, request, response, conn, options...)
+	}
+	send := func(request any) error {
+		err := sendOnce(request)
+		if s.follow(minimum, err) {
+			minimum = s.minimum(ctx)
+			err = sendOnce(request)
+		}
+		return err
+	}
 
 	if strict {
 		request = withoutSerializable(request)
@@ -68,13 +78,23 @@ func (s *Session) stream(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.
 	if err != nil {
 		return nil, err
 	}
-	minimum := s.minimum(ctx)
-	stream, err := open(metadata.AppendToOutgoingContext(ctx, minRevisionKey, minimum.token()),
-		desc, conn, method, options...)
-	if err != nil {
+	r := &rangeStream{observedStream: observedStream{session: s}, ctx: ctx, strict: strict}
+	r.open = func() error {
+		r.minimum = s.minimum(ctx)
+		stream, err := open(withMinimum(ctx, r.minimum), desc, conn, method, options...)
+		if err == nil {
+			r.ClientStream = stream
+		}
+		return err
+	}
+	if err := r.open(); err != nil {
 		return nil, err
 	}
-	return &rangeStream{observedStream: observedStream{stream, s}, ctx: ctx, strict: strict, minimum: minimum}, nil
+	return r, nil
+}
+
+func withMinimum(ctx context.Context, minimum minimum) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, minRevisionKey, minimum.token())
 }
 
 // observedStream advances the session with each response, such as a watch event.
@@ -97,19 +117,39 @@ type rangeStream struct {
 	observedStream
 	ctx     context.Context
 	strict  bool
-	minimum position
+	open    func() error
+	minimum minimum
+	request any // nil once a part has arrived
 	header  *etcdserverpb.ResponseHeader
 }
 
 func (r *rangeStream) SendMsg(request any) error {
-	if r.strict {
+	if r.strict || r.minimum.mayBeBehind {
 		request = withoutSerializable(request)
 	}
+	r.request = request
 	return r.ClientStream.SendMsg(request)
+}
+
+// reopen sends the request again, with the session's current position.
+func (r *rangeStream) reopen() error {
+	if err := r.open(); err != nil {
+		return err
+	}
+	if err := r.ClientStream.SendMsg(r.request); err != nil && err != io.EOF { // RecvMsg has the cause of io.EOF.
+		return err
+	}
+	return r.CloseSend()
 }
 
 func (r *rangeStream) RecvMsg(response any) error {
 	err := r.observedStream.RecvMsg(response)
+	if r.request != nil && r.session.follow(r.minimum, err) {
+		if err = r.reopen(); err == nil {
+			err = r.observedStream.RecvMsg(response)
+		}
+	}
+	r.request = nil
 	if err == io.EOF {
 		record(r.ctx, r.header, r.Trailer())
 	}

@@ -3,6 +3,9 @@ package coppice
 import (
 	"context"
 	"fmt"
+	"math"
+	"regexp"
+	"strconv"
 	"sync"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -22,13 +25,25 @@ func New(config clientv3.Config) (*clientv3.Client, error) {
 //
 // If the cluster no longer has that revision, a read fails with rpctypes.ErrFutureRev, or at etcd
 // with codes.OutOfRange. At any other cluster than the first that answered, such as a restored one,
-// it fails with codes.FailedPrecondition.
+// it fails with codes.FailedPrecondition. The session can move once, to a Coppice that names that
+// cluster as its attached etcd, and then accepts both.
 //
 // The zero value is ready to use, and goroutines can share it.
 type Session struct {
 	mutex sync.Mutex
 	seen  position
+	// etcd is the cluster where the session began, once it has moved.
+	etcd uint64
+	// Until then, other tracks the newer responses of another cluster. Only a read can tell whether
+	// that one is attached.
+	other position
 }
+
+// severalClusters stands in for the ID in Session.other.
+const severalClusters = math.MaxUint64
+
+var attachedPattern = regexp.MustCompile(
+	`cluster ([0-9a-f]{1,16}) is the attached etcd; continue the session with cluster ([0-9a-f]{1,16})`)
 
 // New is clientv3.New for a client that shares this session.
 func (s *Session) New(config clientv3.Config) (*clientv3.Client, error) {
@@ -51,30 +66,74 @@ func WithoutSession(ctx context.Context) context.Context {
 }
 
 // minimum returns the oldest position that a read may return.
-func (s *Session) minimum(ctx context.Context) position {
+func (s *Session) minimum(ctx context.Context) minimum {
 	if ctx.Value(withoutSessionKey{}) != nil {
-		return position{}
+		return minimum{}
 	}
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	return s.seen
+	return minimum{s.seen, s.etcd, s.other.revision > s.seen.revision}
 }
 
 func (s *Session) observe(header *etcdserverpb.ResponseHeader) {
+	cluster, revision := header.GetClusterId(), header.GetRevision()
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	if s.seen.cluster == 0 {
-		s.seen.cluster = header.GetClusterId()
+		s.seen.cluster = cluster
 	}
-	if header.GetClusterId() == s.seen.cluster && header.GetRevision() > s.seen.revision {
-		s.seen.revision = header.GetRevision()
+	switch {
+	case cluster == 0 || revision <= s.seen.revision:
+	case cluster == s.seen.cluster || cluster == s.etcd:
+		s.seen.revision = revision
+	case s.etcd == 0:
+		if s.other.cluster != 0 && s.other.cluster != cluster {
+			cluster = severalClusters
+		}
+		s.other.cluster = cluster
+		if revision > s.other.revision {
+			s.other.revision = revision
+		}
 	}
+}
+
+// follow reports whether a read must be repeated, because its server has named the cluster that
+// the read sent as its attached etcd, and the session now belongs to that server's cluster.
+func (s *Session) follow(sent minimum, err error) bool {
+	if status.Code(err) != codes.FailedPrecondition {
+		return false
+	}
+	found := attachedPattern.FindStringSubmatch(status.Convert(err).Message())
+	if found == nil {
+		return false
+	}
+	etcd, _ := strconv.ParseUint(found[1], 16, 64)
+	coppice, _ := strconv.ParseUint(found[2], 16, 64)
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	// A recovered cluster names the same etcd, but may lack what its predecessor has acknowledged.
+	if s.etcd == 0 && s.seen.cluster == etcd && (s.other.cluster == 0 || s.other.cluster == coppice) {
+		s.etcd, s.seen.cluster = etcd, coppice
+		if s.other.revision > s.seen.revision {
+			s.seen.revision = s.other.revision
+		}
+	}
+	return sent.cluster == etcd && s.etcd == etcd && s.seen.cluster == coppice
 }
 
 // position is a revision of one cluster.
 type position struct {
 	cluster  uint64
 	revision int64
+}
+
+// minimum is what the session requires of one read.
+type minimum struct {
+	position
+	// etcd is another cluster that may answer, or 0.
+	etcd uint64
+	// mayBeBehind says that the revision may lack writes that went through an attached Coppice.
+	mayBeBehind bool
 }
 
 // token returns the value of coppice-min-revision. "0" asks only for the trailers.
@@ -87,8 +146,8 @@ func (p position) token() string {
 
 // check fails as Coppice would have if a read's response is not at or after p. etcd needs this,
 // because it ignores coppice-min-revision.
-func (p position) check(header *etcdserverpb.ResponseHeader) error {
-	if p.cluster != 0 && header.GetClusterId() != p.cluster {
+func (p minimum) check(header *etcdserverpb.ResponseHeader) error {
+	if p.cluster != 0 && header.GetClusterId() != p.cluster && (p.etcd == 0 || header.GetClusterId() != p.etcd) {
 		return status.Errorf(codes.FailedPrecondition,
 			"coppice: the session belongs to cluster %x, but cluster %x answered", p.cluster, header.GetClusterId())
 	}

@@ -129,6 +129,12 @@ class OnEtcd(Sessions, Case):
         self.assertEqual((reads.served.consistency, reads.served.staleness), (None, math.inf))
         self.assertGreater(int(reads.served.by, 16), 0)
 
+    async def test_a_newer_response_of_another_cluster_makes_etcd_catch_up(self):
+        """That cluster may be attached to this etcd."""
+        self.session.observe(types.SimpleNamespace(header=types.SimpleNamespace(cluster_id=1, revision=99999999)))
+        with coppice.serializable():
+            self.assertTrue(await in_range(self.lagging, await put_new(self.connect("ETCD_CURRENT"))))
+
 
 class OnCoppice(Sessions, Case):
     system = "COPPICE"
@@ -160,6 +166,18 @@ class OnCoppice(Sessions, Case):
         client = self.connect("COPPICE_CURRENT")  # not yet connected, if it is aetcd's
         names = ["serializable", "linearizable"] * 4
         self.assertEqual(await asyncio.gather(*map(read, names)), names)
+
+    async def test_a_generators_block_does_not_reach_its_caller(self):
+        async def consistencies():
+            with coppice.serializable():
+                while True:
+                    yield (await self.served(coppice.record())).consistency
+
+        with self.assertWarnsRegex(RuntimeWarning, "can yield inside"):
+            async for consistency in consistencies():
+                break
+        self.assertEqual((consistency, (await self.served(coppice.record())).consistency),
+                         ("serializable", "linearizable"))
 
     async def test_the_listeners_bound_holds(self):
         client = self.connect("COPPICE_TIGHT")

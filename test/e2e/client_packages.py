@@ -5,6 +5,7 @@
   test/e2e/client_packages.py install    follows the manual in empty folders, with today's clients from the registries
 """
 
+import contextlib
 import os
 import re
 import shutil
@@ -14,15 +15,18 @@ import tempfile
 import textwrap
 from pathlib import Path
 
+import attach_rig
 import harness
-from support import lagging
+from support import attached, lagging
 from support.docs_pages import ROOT, Page
 
 MANUAL = Page("docs/using/clients.md")
 PYTHON_TESTS = ROOT / "test/clients/python_package.py"
+ATTACHED_TESTS = ROOT / "test/clients/python_attached.py"
 # The module has the soak client's versions, so with these settings the two share Go's build cache.
 GO_SETTINGS = {"CGO_ENABLED": "0", "GOFLAGS": "-buildvcs=false", "GOTOOLCHAIN": "local"}
 LATEST_GO_CLIENT_NEEDS = (1, 26)
+GITHUB_PATH = "github.com/team/coppice"  # Git maps it to a folder.
 MANUAL_PROXIES = "10.0.2.1:2379 10.0.2.2:2379"
 README_PROGRAM = """package main
 import ("context"; "fmt"; "os"; "time"; "coppice.example/coppice"; clientv3 "go.etcd.io/etcd/client/v3")
@@ -95,6 +99,47 @@ def python_package_passes_its_tests(rig):
             PYTHONPATH=str(ROOT / "client/python"))
 
 
+def python_blocks_apply_to_the_right_reads(rig):
+    rig.run(ROOT, "/usr/bin/python3 test/clients/python_blocks.py", PYTHONPATH=str(ROOT / "client/python"))
+
+
+@contextlib.contextmanager
+def attached_clusters():
+    """Yields an etcd, a cluster that is attached to it, and the variables that describe these and a second one."""
+    with attach_rig.source(attached.etcd_program("3.5")) as etcd, attach_rig.attached_to(etcd) as first, \
+            attach_rig.attached_to(etcd, (1, 0, 0)) as second:
+        nodes = {"ETCD": etcd.node("v1"), "VOTER": first.node("v1"), "LEARNER": first.node("l1"),
+                 "PROXY": first.node("p1"), "SECOND": second.node("v1")}
+        yield etcd, first, {f"ATTACHED_{name}": node.client for name, node in nodes.items()}
+
+
+def sessions_move_from_etcd_to_an_attached_cluster(rig):
+    script = f"PYTHONPATH=client/python /usr/bin/python3 {ATTACHED_TESTS} etcd3"
+    if shutil.which("go"):
+        script += "\ncd client/go; go test -count=1 -vet=off -timeout=5m -run=^TestAttached"
+    with attached_clusters() as (etcd, cluster, variables):
+        rig.run(ROOT, script, **variables)
+        tool, direct = cluster.coppicectl(), etcd.client("v1")
+        header = direct.call("Put", key=b"watched", value=b"at etcd")["header"]
+        token = f"--min-revision={int(header['cluster_id']):x}/{header['revision']}"
+        # A client that does not move its session would ignore the revisions of its own writes here.
+        assert "is the attached etcd" in tool.fails(variables["ATTACHED_PROXY"], "get", "watched", token)
+        assert "start a new session" in tool.fails(variables["ATTACHED_PROXY"], "get", "watched", "--min-revision=1/1")
+
+        with tempfile.NamedTemporaryFile("w+") as output, \
+                tool.start(f"{variables['ATTACHED_ETCD']},{variables['ATTACHED_PROXY']}", "watch", "watched",
+                           f"--rev={header['revision']}", stdout=output, stderr=output) as watch:
+            try:
+                harness.eventually(lambda: "at etcd" in Path(output.name).read_text())
+                attached.cut_over(cluster, "--force")
+                rig.run(ROOT, script, **variables, CUT_OVER="1")
+                etcd.kill("v1")
+                cluster.client("p1").put(b"watched", b"at Coppice")
+                harness.eventually(lambda: "at Coppice" in Path(output.name).read_text())
+            finally:
+                watch.kill()
+
+
 def coppicectl_enforces_the_minimum_revision_at_etcd(rig):
     tool, variables = rig.coppice.coppicectl(), rig.environment
     flags = rig.etcd.client_ca.client_flags("root")  # a login with a password would wait for the lagging member
@@ -125,7 +170,7 @@ def commit_packages(folder):
                    shell=True, cwd=clone, check=True)
     # Go takes only a path with a host name. Git maps that to the folder, and may use no other protocol.
     settings = {f"url.file://{folder}/.insteadOf": "https://coppice.example/", "protocol.allow": "never",
-                "protocol.file.allow": "always"}
+                f"url.file://{clone}.insteadOf": f"https://{GITHUB_PATH}", "protocol.file.allow": "always"}
     variables = {"COPPICE_GIT_URL": f"file://localhost{clone}", "COPPICE_GIT_PATH": "coppice.example/clone.git",
                  "GIT_CONFIG_COUNT": str(len(settings))}
     for i, (key, value) in enumerate(settings.items()):
@@ -156,6 +201,8 @@ def go_program_installs_from_a_checkout(rig, folder):
 
 def go_program_installs_from_git(rig, folder):
     run_go_manual(rig, folder, "$COPPICE_GIT_PATH")
+    install = "rm -f go.mod go.sum\n" + snippet("sh", "GOPRIVATE")
+    rig.run(folder, install + "\ngo build -o /dev/null", COPPICE_GIT_PATH=GITHUB_PATH)
 
 
 def go_package_passes_its_tests_with_newer_clients(rig, folder):
@@ -196,6 +243,8 @@ def python_program_installs_from_a_checkout(rig, folder):
     outputs = (run("python3 unshared.py " + " ".join(rig.proxies)) for _ in range(10))
     assert any("3 serializable" not in output for output in outputs), "the second proxy does not lag"
     run(f"python3 {PYTHON_TESTS} aetcd")
+    with attached_clusters() as (_, _, variables):
+        rig.run(folder, f"venv/bin/python3 {ATTACHED_TESTS} aetcd", **variables)
     # The installed package's types must reach its users.
     (folder / "mistake.py").write_text("import coppice\ncoppice.bounded()  # type: ignore[call-arg]\n")
     run("/usr/bin/python3 -m mypy --strict --python-executable=venv/bin/python3 mistake.py")
@@ -240,6 +289,7 @@ def main():
                           go_package_passes_its_tests_with_newer_clients), rig, through=in_an_empty_folder)
         else:
             results.each((go_package_passes_its_tests, python_package_passes_its_tests,
+                          python_blocks_apply_to_the_right_reads, sessions_move_from_etcd_to_an_attached_cluster,
                           coppicectl_enforces_the_minimum_revision_at_etcd), rig)
     return results.close()
 

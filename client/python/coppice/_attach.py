@@ -59,8 +59,13 @@ def _unary(session: Session, method: Any, request: Any, timeout: float | None = 
         return session.observe(method(request, timeout=timeout, metadata=metadata, **options))
     read, begun = Read(session, request, tuple(metadata or ())), time.monotonic()
     while True:
-        response, call = method.with_call(read.request, timeout=_time_left(timeout, begun), metadata=read.metadata,
-                                          **options)
+        try:
+            response, call = method.with_call(read.request, timeout=_time_left(timeout, begun), metadata=read.metadata,
+                                              **options)
+        except Exception as error:
+            if read.follow(error):
+                continue
+            raise
         if read.accept(response, tuple(call.trailing_metadata() or ())):
             return response
 
@@ -76,7 +81,12 @@ async def _async_unary(session: Session, method: Any, request: Any, timeout: flo
     read, begun = Read(session, request, tuple(metadata or ())), time.monotonic()
     while True:
         call = method(read.request, timeout=_time_left(timeout, begun), metadata=read.metadata, **options)
-        response = await call
+        try:
+            response = await call
+        except Exception as error:
+            if read.follow(error):
+                continue
+            raise
         if read.accept(response, tuple(await call.trailing_metadata() or ())):
             return response
 

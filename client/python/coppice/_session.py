@@ -8,6 +8,9 @@ from typing import Any
 
 from ._scope import CONSISTENCY, MAX_STALENESS, Metadata, Served, current_scope
 
+_ATTACHED = re.compile(r"cluster ([0-9a-f]+) is the attached etcd; continue the session with cluster ([0-9a-f]+)")
+_SEVERAL = -1  # in place of a cluster ID
+
 
 class SessionError(Exception):
     """A server that ignores the session, such as etcd, answered from older data or from another cluster."""
@@ -17,13 +20,18 @@ class Session:
     """Session gives its clients read-your-writes and monotonic reads, at any consistency.
 
     It tracks the highest revision of all responses, and no later read returns an older one. It stays bound to the
-    first cluster that answers, so reads from a restored cluster fail. Threads, tasks and clients can share it.
+    first cluster that answers, so reads from a restored cluster fail. It can move once, to a Coppice that names
+    that cluster as its attached etcd, and then accepts both. Threads, tasks and clients can share it.
     """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._cluster = 0
         self._revision = 0
+        self._etcd = 0  # where the session began, once it has moved
+        # Until then, the newer responses of another cluster. Only a read can tell whether that one is attached.
+        self._other_cluster = 0
+        self._other_revision = 0
 
     def position(self) -> tuple[int, int]:
         """Returns the cluster ID and the highest revision seen. Both are 0 before the first response."""
@@ -32,11 +40,32 @@ class Session:
 
     def observe(self, response: Any) -> Any:
         """Advances the session to a response's header, and returns the response."""
+        cluster, revision = response.header.cluster_id, response.header.revision
         with self._lock:
-            self._cluster = self._cluster or response.header.cluster_id
-            if response.header.cluster_id == self._cluster:
-                self._revision = max(self._revision, response.header.revision)
+            self._cluster = self._cluster or cluster
+            if self._accepts(cluster):
+                self._revision = max(self._revision, revision)
+            elif cluster and not self._etcd and revision > self._revision:
+                self._other_cluster = cluster if self._other_cluster in (0, cluster) else _SEVERAL
+                self._other_revision = max(self._other_revision, revision)
         return response
+
+    def _accepts(self, cluster: int) -> bool:
+        return cluster == self._cluster or 0 != cluster == self._etcd
+
+    def _may_be_behind(self) -> bool:
+        """Whether the session's revision may lack writes that went through an attached Coppice."""
+        with self._lock:
+            return not self._etcd and self._other_revision > self._revision
+
+    def _move(self, etcd: int, coppice: int) -> bool:
+        """Returns whether the session now belongs to `coppice`, which has named `etcd` as its attached etcd."""
+        with self._lock:
+            # A recovered cluster names the same etcd, but may lack what its predecessor has acknowledged.
+            if not self._etcd and self._cluster == etcd and self._other_cluster in (0, coppice):
+                self._etcd, self._cluster = etcd, coppice
+                self._revision = max(self._revision, self._other_revision)
+            return (self._etcd, self._cluster) == (etcd, coppice)
 
 
 def ranges_of(request: Any) -> list[Any] | None:
@@ -71,7 +100,6 @@ class Read:
 
     def __init__(self, session: Session, request: Any, metadata: Metadata) -> None:
         self._session, self._scope = session, current_scope()
-        self._cluster, self._revision = session.position() if self._scope.in_session else (0, 0)
         if self._scope.choice:  # It replaces the client's own, and keeps the rest, such as the login token.
             kept = [pair for pair in metadata if pair[0].replace("_", "-") not in (CONSISTENCY, MAX_STALENESS)]
             metadata = (*kept, *self._scope.choice)
@@ -79,19 +107,33 @@ class Read:
         if "bounded" in consistencies and not _values(metadata, MAX_STALENESS):
             # Beside the minimum revision, a server would accept this and serve data of any age.
             raise ValueError("a bounded read needs a maximum staleness; use coppice.bounded()")
-        # A minimum of 0 asks only for the trailers.
-        minimum = f"{self._cluster:x}/{self._revision}" if self._cluster else "0"
-        self.metadata = (*metadata, ("coppice-min-revision", minimum))
+        self._given = metadata
+        may_be_behind = self._scope.in_session and session._may_be_behind()
+        self._take_position()
         self.request = copy.deepcopy(request)
-        self._strict = bool(consistencies - {"serializable"})
+        self._strict = bool(consistencies - {"serializable"}) or may_be_behind
         self._repeated = self._padded = False
         if self._strict:
             self._clear_serializable()
 
+    def _take_position(self) -> None:
+        self._cluster, self._revision = self._session.position() if self._scope.in_session else (0, 0)
+        # A minimum of 0 asks only for the trailers.
+        minimum = f"{self._cluster:x}/{self._revision}" if self._cluster else "0"
+        self.metadata = (*self._given, ("coppice-min-revision", minimum))
+
+    def follow(self, error: Any) -> bool:
+        """Returns True, at most once, if gRPC's error has moved the session, and the read must be repeated."""
+        found = _ATTACHED.search(error.details() or "") if hasattr(error, "details") else None
+        if not found or int(found[1], 16) != self._cluster or not self._session._move(self._cluster, int(found[2], 16)):
+            return False
+        self._take_position()
+        return True
+
     def accept(self, response: Any, trailers: Metadata) -> bool:
         """Returns False, at most once, if the read must be repeated. Raises SessionError if that cannot help."""
         header, said = response.header, dict(trailers)
-        if self._cluster and header.cluster_id != self._cluster:
+        if self._cluster and not self._session._accepts(header.cluster_id):
             raise SessionError(f"the session belongs to cluster {self._cluster:x}, "
                                f"but cluster {header.cluster_id:x} answered")
         behind = header.revision < self._revision
