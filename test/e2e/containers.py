@@ -115,6 +115,19 @@ def the_host_sees_a_healthy_cluster_and_can_sync_endpoints(host):
         assert "//127.0.0.1:" in url and "world" in host.run(f"etcdctl --endpoints={url} get hello"), url
 
 
+def containers_can_sync_endpoints(host):
+    """A learner's container stands in for an application's, which serves none of the advertised URLs itself."""
+    tool = "docker compose exec learner coppicectl"
+    for asked, count in (("proxy-1:2379", 2), ("voter-1:2379", 3)):
+        members = json.loads(host.run(f"{tool} --endpoints={asked} member list -w json"))["members"]
+        urls = {url for member in members for url in member["clientURLs"]}
+        assert len(urls) == count and not any("//127." in url for url in urls), urls
+        for url in urls:
+            assert "world" in host.run(f"{tool} --endpoints={url} get hello"), url
+        assert len(json.loads(host.run(f"{tool} --endpoints={asked} endpoint status --cluster -w json"))) == 3
+    host.run("docker compose exec proxy-1 coppicectl endpoint health --cluster")
+
+
 def scaling_adds_learners(host):
     host.follow("--scale")
     await_healthy(host, "docker compose exec proxy-1 coppicectl", 4)
@@ -147,7 +160,7 @@ def every_example_was_run(host):
 # Each case continues from the one before.
 CASES = [the_image_builds, the_default_command_serves_as_an_unprivileged_user, variables_override_the_default_command,
          an_arbitrary_user_starts_with_a_mounted_secret, compose_starts_all_tiers_on_loopback,
-         the_host_sees_a_healthy_cluster_and_can_sync_endpoints, scaling_adds_learners,
+         the_host_sees_a_healthy_cluster_and_can_sync_endpoints, containers_can_sync_endpoints, scaling_adds_learners,
          a_voter_without_a_quorum_is_unhealthy, down_keeps_data_and_logins_and_orphans_no_volume, every_example_was_run]
 
 

@@ -49,6 +49,23 @@ def syncing_keeps_the_tier_and_the_default(nodes):
         assert [each["Endpoint"] for each in checked] == list(urls["v1"].values()), checked
 
 
+def syncing_keeps_the_side_of_a_forwarded_port(nodes):
+    """As in the Compose file, each node has a second listener for the clients that reach it through another host."""
+    peer, urls = network.url(), {}
+    for role, name in (("voter", "v1"), ("proxy", "p1"), ("proxy", "p2")):
+        direct, forwarded = network.url(), network.url()
+        urls[name] = direct, forwarded.replace(harness.HOST, "localhost")
+        nodes.start(role, name, listen_client_urls=f"{direct},{forwarded}?via=localhost",
+                    advertise_client_urls=",".join(urls[name][::-1]),
+                    **{"listen_peer_urls" if role == "voter" else "upstream": peer})
+        network.serves(direct)
+    for side in (0, 1):
+        voter, *proxies = (each[side] for each in urls.values())
+        for asked, wanted in ((voter, [voter]), (proxies[0], sorted(proxies))):
+            harness.eventually(lambda: listed(asked) == wanted)
+            assert [each["Endpoint"] for each in Tool(asked).json("endpoint status --cluster")] == [voter]
+
+
 def the_consistency_that_is_asked_for_is_sent(nodes):
     strict, bounded = network.url(), network.url()
     nodes.start("voter", "v1", listen_client_urls=f"{strict},{bounded}{QUERIES['bounded']}")
@@ -126,8 +143,9 @@ def a_voter_without_a_client_url_fails_the_check(nodes):
 
 def main():
     results = harness.Results()
-    results.each((syncing_keeps_the_tier_and_the_default, the_consistency_that_is_asked_for_is_sent,
-                  a_voter_without_a_client_url_fails_the_check), through=network.run)
+    results.each((syncing_keeps_the_tier_and_the_default, syncing_keeps_the_side_of_a_forwarded_port,
+                  the_consistency_that_is_asked_for_is_sent, a_voter_without_a_client_url_fails_the_check),
+                 through=network.run)
     for case, voters in ((the_term_never_falls, 1), (cluster_commands_reach_the_voters, 3)):
         with harness.coppice(voters, 1, 1, {"proxy": ["--threads=2", "--connections-per-thread=1"]}) as cluster:
             results.case(case.__name__.replace("_", " "), case, cluster)
