@@ -41,6 +41,7 @@ REJECTED = {
     "learners.replicas=many": "replicas",
     "voters.bootstrap=existing": "bootstrap",
     "voters.storage.size=8GB": "size",
+    "learners.storage.ephemeralRequest=8GB": "ephemeralRequest",
     "backup.keep=0": "keep",
     "backup.schedule=hourly": "schedule",
     "tls.client.users={Ann}": "users",
@@ -116,6 +117,18 @@ def autoscaled_proxies_serve_the_clients(helm):
     # An older chart's values have no proxies.autoscaling.
     assert proxies("proxies.autoscaling=null,flags.max-connection-age=0") == (2, False, "proxy")
     assert proxies("proxies.autoscaling=null,proxies.replicas=0") == (0, False, "learner")
+
+
+def ephemeral_storage_has_a_value_of_its_own(helm):
+    for values, wanted in {"storage.size=100Gi": "8Gi", "storage.ephemeralRequest=20Gi": "20Gi",
+                           "storage.ephemeralRequest=": None, "storage.ephemeralRequest=null": "8Gi",
+                           "storage.persistent=true": None, "resources.requests.ephemeral-storage=1Gi": "1Gi",
+                           "resources.limits.ephemeral-storage=2Gi": "2Gi"}.items():
+        done = render(helm, "-s", "templates/learners.yaml", "--set", f"learners.{values}")
+        assert done.returncode == 0, done.stderr
+        container, = yaml.safe_load(done.stdout)["spec"]["template"]["spec"]["containers"]
+        requests = container["resources"]["requests"]
+        assert (requests.get("ephemeral-storage"), requests["memory"]) == (wanted, "1Gi"), (values, requests)
 
 
 def a_read_target_replaces_the_cpu_target(helm):
@@ -249,7 +262,7 @@ def versions_match_the_project(_helm):
 CASES = [lint_finds_nothing, bad_values_are_named, flags_reach_their_tiers, the_reference_lists_every_value,
          changing_voters_leaves_the_pod_template_alone, versions_match_the_project,
          voters_rejoin_unless_that_is_turned_off, only_voters_attach_and_backups_wait_for_the_cutover,
-         a_read_target_replaces_the_cpu_target,
+         a_read_target_replaces_the_cpu_target, ephemeral_storage_has_a_value_of_its_own,
          spreading_keeps_the_users_affinity, generated_keys_are_pkcs8, no_upgrade_in_the_manual_can_time_out,
          rate_limits_change_only_their_config_map, autoscaled_proxies_serve_the_clients,
          a_cpu_limit_lowers_the_default_request]

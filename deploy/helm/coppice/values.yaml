@@ -77,9 +77,11 @@ learners:
   storage:
     # Without a persistent volume, a new pod copies the data from another node.
     persistent: false
-    # The size of that volume, or else the pod's request for ephemeral storage.
+    # The size and class of that volume.
     size: 8Gi
     className: ""
+    # Without that volume, the pod's request for ephemeral storage. Empty requests none.
+    ephemeralRequest: 8Gi
   resources:
     requests: {cpu: 1000m, memory: 1Gi}
     limits: {memory: 2Gi}

@@ -4,8 +4,12 @@
 {{- if not $learners.storage.persistent }}
 {{- /* The cluster autoscaler would never remove a node with an emptyDir. It still obeys the disruption budget. */}}
 {{- $annotations := dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" "data" }}
-{{- $size := dig "limits" "ephemeral-storage" $learners.storage.size ($learners.resources | default dict) }}
-{{- $learners = mergeOverwrite (dict "podAnnotations" $annotations "resources" (dict "requests" (dict "ephemeral-storage" $size))) $learners }}
+{{- $learners = mergeOverwrite (dict "podAnnotations" $annotations) $learners }}
+{{- /* With --reuse-values, an older chart's values lack the key. */}}
+{{- $request := dig "ephemeralRequest" "8Gi" $learners.storage }}
+{{- with dig "limits" "ephemeral-storage" $request ($learners.resources | default dict) }}
+{{- $learners = mergeOverwrite (dict "resources" (dict "requests" (dict "ephemeral-storage" .))) $learners }}
+{{- end }}
 {{- end -}}
 # A StatefulSet gives each learner a DNS name that the certificates cover.
 {{ include "coppice.scalable" (list . "learner" "StatefulSet" $learners) }}
