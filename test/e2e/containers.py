@@ -125,7 +125,6 @@ def containers_can_sync_endpoints(host):
         for url in urls:
             assert "world" in host.run(f"{tool} --endpoints={url} get hello"), url
         assert len(json.loads(host.run(f"{tool} --endpoints={asked} endpoint status --cluster -w json"))) == 3
-    host.run("docker compose exec proxy-1 coppicectl endpoint health --cluster")
 
 
 def scaling_adds_learners(host):
