@@ -39,10 +39,7 @@ class FakeEtcd final : public etcdserverpb::KV::Service, public etcdserverpb::Wa
     for (const auto& [name, value] : context->client_metadata()) {
       seen_[{name.data(), name.size()}] = {value.data(), value.size()};
     }
-    if (attached && seen_["coppice-min-revision"].starts_with("e7/")) {
-      return {grpc::StatusCode::FAILED_PRECONDITION,
-              "cluster e7 is the attached etcd; continue the session with cluster c0"};
-    }
+    if (NamesAttached(*context)) return {grpc::StatusCode::FAILED_PRECONDITION, kContinue};
     FillHeader(*reply->mutable_header());
     if (request->serializable()) reply->mutable_header()->set_revision(revision - lag);
     context->AddTrailingMetadata("coppice-served-by", "b1");
@@ -66,6 +63,10 @@ class FakeEtcd final : public etcdserverpb::KV::Service, public etcdserverpb::Wa
     etcdserverpb::WatchResponse response;
     FillHeader(*response.mutable_header());
     response.set_created(true);
+    if (NamesAttached(*context)) {
+      response.set_canceled(true);
+      response.set_cancel_reason(kContinue);
+    }
     stream->Write(response);
     for (std::int64_t at = start != 0 ? start : revision + 1; at <= watch_until; ++at) {
       response.Clear();
@@ -100,6 +101,13 @@ class FakeEtcd final : public etcdserverpb::KV::Service, public etcdserverpb::Wa
   bool attached = false;  // to the cluster e7
 
  private:
+  static constexpr char kContinue[] =
+      "cluster e7 is the attached etcd; continue the session with cluster c0";
+
+  bool NamesAttached(const ServerContext& context) const {
+    const auto token = context.client_metadata().find("coppice-min-revision");
+    return attached && token != context.client_metadata().end() && token->second.starts_with("e7/");
+  }
   void FillHeader(etcdserverpb::ResponseHeader& header) const {
     header.set_cluster_id(cluster);
     header.set_revision(revision);

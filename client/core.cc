@@ -109,6 +109,12 @@ void Core::On(const WatchReceived& received) {
   const Entry entry = FindAttempt(received.id, received.attempt);
   if (entry == requests_.end()) return;
   Request& request = entry->second;
+  if (received.reply.canceled && SendsSessionToken(request.options) &&
+      session_.ContinueAfter(
+          MakeStatus(StatusCode::kFailedPrecondition, received.reply.cancel_reason))) {
+    EndAttempt(entry, true);
+    return SendTo(entry, request.endpoint);
+  }
   if (request.options.in_session && !session_.Observe(received.reply.header)) {
     EndAttempt(entry, true);
     return FinishWith(entry, Outcome::kNotDone,
