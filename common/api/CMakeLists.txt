@@ -97,11 +97,18 @@ coppice_library(api_frontend
     frontend.cc
     range_stream.cc
     snapshot_stream.cc
+    lock/bid.cc
     lock/contender.cc
     lock/lock_service.cc
     lock/observer.cc
+    lock/release.cc
+    lock/releaser.cc
     lock/withdrawal.cc
   DEPS api api_gateway)
+
+coppice_test(api_lock_test LONG
+  SOURCES lock/interleavings_test.cc
+  DEPS api_frontend mvcc_model)
 
 coppice_test(range_stream_test
   SOURCES range_stream_test.cc

@@ -1,5 +1,6 @@
 #include "common/api/lock/lock_service.h"
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -8,6 +9,8 @@
 #include "common/api/identity.h"
 #include "common/api/lock/contender.h"
 #include "common/api/lock/observer.h"
+#include "common/api/lock/releaser.h"
+#include "common/api/lock/steps.h"
 #include "common/api/methods.h"
 #include "common/api/own_request.h"
 #include "common/api/own_writes.h"
@@ -17,8 +20,6 @@
 
 namespace coppice::api {
 namespace {
-
-using etcdserverpb::Compare;
 
 Status NotLeader() {
   return MakeStatus(StatusCode::kUnknown, "election: not leader");
@@ -44,11 +45,11 @@ void EncodeElected(const etcdserverpb::ResponseHeader& header, const Place& plac
   response.AppendToString(&out);
 }
 
-std::string_view ValueOf(const v3lockpb::LockRequest& /*request*/) {
-  return {};
+Bid BidOf(const v3lockpb::LockRequest& request) {
+  return {request.name(), request.lease(), std::nullopt};
 }
-std::string_view ValueOf(const v3electionpb::CampaignRequest& request) {
-  return request.value();
+Bid BidOf(const v3electionpb::CampaignRequest& request) {
+  return {request.name(), request.lease(), request.value()};
 }
 
 // A proclamation or resignation that does not say whose it is, in etcd's words.
@@ -60,16 +61,39 @@ Status CheckLeader(const Request& request) {
   return request.leader().key().empty() ? ToStatus(EtcdError::kEmptyKey) : OkStatus();
 }
 
-// Only whoever leads by that key may.
-etcdserverpb::TxnRequest IfLeads(const v3electionpb::LeaderKey& leader) {
-  etcdserverpb::TxnRequest txn;
-  auto& leads = *txn.add_compare();
-  leads.set_key(leader.key());
-  leads.set_target(Compare::CREATE);
-  leads.set_result(Compare::EQUAL);
-  leads.set_create_revision(leader.rev());
-  return txn;
+StatusOr<Release> ReleaseOf(const v3lockpb::UnlockRequest& request) {
+  return Release(request.key(), std::nullopt);
 }
+StatusOr<Release> ReleaseOf(const v3electionpb::ResignRequest& request) {
+  COPPICE_RETURN_IF_ERROR(CheckLeader(request));
+  return Release(request.leader().key(), request.leader().rev());
+}
+
+// Unlock and Resign.
+template <typename Request>
+class ReleaseHandler final : public StreamHandler {
+ public:
+  explicit ReleaseHandler(Arena& arena) : arena_(arena) {}
+
+  void OnMessage(rpc::Call& call, std::string_view message) override {
+    Request request;
+    if (const Status status = ParseMessage(message, request); !status.ok()) {
+      return call.Finish(status);
+    }
+    StatusOr<Release> release = ReleaseOf(request);
+    if (!release.ok()) return call.Finish(release.status());
+    auto* const releaser = new Releaser(arena_, call, std::move(*release));
+    call.context = releaser;
+    releaser->Begin();
+  }
+  void OnDone(rpc::Call& call) override {
+    if (call.context == nullptr) return;
+    static_cast<Releaser*>(std::exchange(call.context, nullptr))->OnDone();
+  }
+
+ private:
+  Arena& arena_;
+};
 
 // --- Calls that are one request to the node: what it is, and what its response says.
 
@@ -79,30 +103,14 @@ struct Translation {
   Status (*answer)(std::string_view response, std::string& out);
 };
 
-constexpr Translation kUnlock = {Method::kDeleteRange,
-                                 [](std::string_view message, std::string& request) {
-                                   v3lockpb::UnlockRequest unlock;
-                                   COPPICE_RETURN_IF_ERROR(ParseMessage(message, unlock));
-                                   etcdserverpb::DeleteRangeRequest erase;
-                                   erase.set_key(unlock.key());
-                                   request = erase.SerializeAsString();
-                                   return OkStatus();
-                                 },
-                                 [](std::string_view response, std::string& out) {
-                                   etcdserverpb::DeleteRangeResponse erased;
-                                   COPPICE_RETURN_IF_ERROR(ParseMessage(response, erased));
-                                   v3lockpb::UnlockResponse unlocked;
-                                   *unlocked.mutable_header() = erased.header();
-                                   out = unlocked.SerializeAsString();
-                                   return OkStatus();
-                                 }};
-
 constexpr Translation kProclaim = {Method::kTxn,
                                    [](std::string_view message, std::string& request) {
                                      v3electionpb::ProclaimRequest proclaim;
                                      COPPICE_RETURN_IF_ERROR(ParseMessage(message, proclaim));
                                      COPPICE_RETURN_IF_ERROR(CheckLeader(proclaim));
-                                     etcdserverpb::TxnRequest txn = IfLeads(proclaim.leader());
+                                     etcdserverpb::TxnRequest txn;
+                                     RequireCreatedAt(txn, proclaim.leader().key(),
+                                                      proclaim.leader().rev());
                                      auto& put = *txn.add_success()->mutable_request_put();
                                      put.set_key(proclaim.leader().key());
                                      put.set_value(proclaim.value());
@@ -119,26 +127,6 @@ constexpr Translation kProclaim = {Method::kTxn,
                                      out = proclaimed.SerializeAsString();
                                      return OkStatus();
                                    }};
-
-constexpr Translation kResign = {
-    Method::kTxn,
-    [](std::string_view message, std::string& request) {
-      v3electionpb::ResignRequest resign;
-      COPPICE_RETURN_IF_ERROR(ParseMessage(message, resign));
-      COPPICE_RETURN_IF_ERROR(CheckLeader(resign));
-      etcdserverpb::TxnRequest txn = IfLeads(resign.leader());
-      txn.add_success()->mutable_request_delete_range()->set_key(resign.leader().key());
-      request = txn.SerializeAsString();
-      return OkStatus();
-    },
-    [](std::string_view response, std::string& out) {
-      etcdserverpb::TxnResponse done;
-      COPPICE_RETURN_IF_ERROR(ParseMessage(response, done));
-      v3electionpb::ResignResponse resigned;  // also of one that leads no more, as etcd
-      *resigned.mutable_header() = done.header();
-      out = resigned.SerializeAsString();
-      return OkStatus();
-    }};
 
 constexpr Translation kLeader = {Method::kRange,
                                  [](std::string_view message, std::string& request) {
@@ -172,11 +160,7 @@ class LockService::Contest final : public StreamHandler {
     if (const Status status = ParseMessage(message, request); !status.ok()) {
       return call.Finish(status);
     }
-    Place place;
-    place.name = request.name();
-    place.lease = request.lease();
-    auto* const contender =
-        new Contender(arena_, call, std::move(place), std::string(ValueOf(request)), encode_);
+    auto* const contender = new Contender(arena_, call, BidOf(request), encode_);
     call.context = contender;
     contender->Begin();
   }
@@ -273,13 +257,13 @@ LockService::LockService(Arena arena) : arena_(std::move(arena)) {
     handlers_.emplace_back(method, std::move(handler));
   };
   add(Method::kLock, std::make_unique<Contest<v3lockpb::LockRequest>>(arena_, EncodeLocked));
-  add(Method::kUnlock, std::make_unique<Exchange>(arena_, kUnlock));
+  add(Method::kUnlock, std::make_unique<ReleaseHandler<v3lockpb::UnlockRequest>>(arena_));
   add(Method::kCampaign,
       std::make_unique<Contest<v3electionpb::CampaignRequest>>(arena_, EncodeElected));
   add(Method::kProclaim, std::make_unique<Exchange>(arena_, kProclaim));
   add(Method::kLeader, std::make_unique<Exchange>(arena_, kLeader));
   add(Method::kObserve, std::make_unique<Observe>(arena_));
-  add(Method::kResign, std::make_unique<Exchange>(arena_, kResign));
+  add(Method::kResign, std::make_unique<ReleaseHandler<v3electionpb::ResignRequest>>(arena_));
 }
 
 LockService::~LockService() = default;

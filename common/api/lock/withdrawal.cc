@@ -16,16 +16,16 @@ constexpr Micros kWithdrawalPause = 500 * kMillisecond;
 // Withdrawal is owned by its request while that is in flight, and by a timer between two attempts.
 class Withdrawal final : public OwnAnswers {
  public:
-  Withdrawal(io::Loop& loop, Node& node, std::string txn)
-      : loop_(loop), node_(node), txn_(std::move(txn)) {}
+  Withdrawal(io::Loop& loop, Node& node, StepRequest request)
+      : loop_(loop), node_(node), request_(std::move(request)) {}
 
   static void Send(std::unique_ptr<Withdrawal> owned) {
     Withdrawal& self = *owned.release();
     Request request;
-    request.method = Method::kTxn;
+    request.method = self.request_.method;
     request.principal = kClusterPrincipal;
     request.deadline = self.loop_.now() + kDefaultTimeout;
-    MakeOwnRequest(self.node_, request, self.txn_, self);
+    MakeOwnRequest(self.node_, request, self.request_.bytes, self);
   }
 
   void OnAnswer(const Status& status, std::string_view /*response*/) override {
@@ -39,13 +39,13 @@ class Withdrawal final : public OwnAnswers {
  private:
   io::Loop& loop_;
   Node& node_;
-  const std::string txn_;
+  const StepRequest request_;
 };
 
 }  // namespace
 
-void Withdraw(io::Loop& loop, Node& node, std::string txn) {
-  Withdrawal::Send(std::make_unique<Withdrawal>(loop, node, std::move(txn)));
+void Withdraw(io::Loop& loop, Node& node, StepRequest request) {
+  Withdrawal::Send(std::make_unique<Withdrawal>(loop, node, std::move(request)));
 }
 
 }  // namespace coppice::api
