@@ -111,9 +111,19 @@ Status Contender::CheckIdle() const {
   return MakeStatus(StatusCode::kFailedPrecondition, "mutex: already locked by this object");
 }
 
+std::string Contender::UsualKey() const {
+  return fmt::format("{}{:x}", QueueBegin(name_), session_.lease());
+}
+
 Status Contender::ClaimKey(const CallOptions& options) {
   Sweeper& sweeper = *session_.sweeper_;
-  const std::string usual = fmt::format("{}{:x}", QueueBegin(name_), session_.lease());
+  const std::string usual = UsualKey();
+  if (std::optional<KeptKey> kept = sweeper.TakeKept(usual)) {
+    key_ = std::move(kept->key);
+    fate_ = kept->fate;
+    may_be_held_ = true;
+    return OkStatus();
+  }
   std::optional<std::string> adopted;
   if (sweeper.MustInherit(usual)) {
     etcdserverpb::RangeRequest range = QueueHead(name_);
@@ -130,6 +140,7 @@ Status Contender::ClaimKey(const CallOptions& options) {
   }
   key_ = adopted ? *adopted : sweeper.Claim(usual);
   fate_ = {.may_exist = adopted.has_value()};
+  may_be_held_ = adopted.has_value();
   return OkStatus();
 }
 
@@ -147,19 +158,21 @@ StatusOr<bool> Contender::Enqueue(const std::string& value, CallOptions options)
   Attempts attempts;
   const auto reply = RepeatableTxn(session_.client(), txn, options, attempts);
   if (attempts.answered || attempts.uncertain) fate_.may_exist = true;
-  fate_.late_create = attempts.uncertain;
+  if (attempts.uncertain) fate_.late_create = true;
   if (reply.status().code() == StatusCode::kNotFound) session_.renewer_->ReportLeaseGone();
   if (!reply.ok()) return reply.status();
 
   // The key exists already after a retry, or if the session took over another process's lease.
   const mvccpb::KeyValue* existing = KeyReadBy(*reply, 0);
   revision_ = existing != nullptr ? existing->create_revision() : reply->header().revision();
+  const mvccpb::KeyValue* head = KeyReadBy(*reply, 1);
+  const bool oldest = head != nullptr && head->key() == key_;
+  if (existing == nullptr || !oldest) may_be_held_ = false;
   if (existing != nullptr && existing->value() != value) {
     COPPICE_ASSIGN_OR_RETURN(const bool published, Publish(value, options));
     if (!published) return KeyDeleted(existing->key());
   }
-  const mvccpb::KeyValue* head = KeyReadBy(*reply, 1);
-  return head != nullptr && head->key() == key_;
+  return oldest;
 }
 
 Status Contender::AwaitTurn(Time deadline, const std::stop_token& stop) {
@@ -199,7 +212,14 @@ Status Contender::AwaitDelete(const std::string& key, Revision after, Time deadl
 Status Contender::Settle(const Status& status) {
   Status result = session_.status();
   if (result.ok()) result = status;
-  if (!result.ok()) Release({.timeout = kWithdrawTimeout}).IgnoreError();
+  const bool may_be_held = std::exchange(may_be_held_, false);
+  if (result.ok()) return result;
+  if (may_be_held && !key_.empty()) {
+    session_.sweeper_->Keep(UsualKey(), {std::exchange(key_, {}), std::exchange(fate_, {})});
+    revision_ = 0;
+  } else {
+    Release({.timeout = kWithdrawTimeout}).IgnoreError();
+  }
   return result;
 }
 

@@ -41,6 +41,7 @@ class Contender {
 
  private:
   Status CheckIdle() const;
+  std::string UsualKey() const;
   // Chooses the key, which on a resumed lease may be one that the earlier session left.
   Status ClaimKey(const CallOptions& options);
   // Creates the key. Returns whether it is the oldest.
@@ -49,7 +50,8 @@ class Contender {
   // Returns OK when the queue should be read again.
   Status AwaitDelete(const std::string& key, Revision after, Time deadline,
                      const std::stop_token& stop);
-  // Ends an acquisition, and gives up the key unless both it and the session are good.
+  // Ends an acquisition, and gives up the key unless both it and the session are good. A key that
+  // the earlier session may have held stays for the next acquisition.
   Status Settle(const Status& status);
 
   Session& session_;
@@ -57,6 +59,7 @@ class Contender {
   std::string key_;
   Revision revision_ = 0;  // the key's create revision
   KeyFate fate_;
+  bool may_be_held_ = false;  // the key is inherited, and was not seen to have a predecessor
 };
 
 // Returns OK if a watch ended only because its time was up or its start was compacted.

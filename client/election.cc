@@ -17,7 +17,8 @@ Status NotLeader() {
   return MakeStatus(StatusCode::kFailedPrecondition, "election: not leader");
 }
 
-// LeaderObserver alternates between reading the leader and watching its key.
+// LeaderObserver watches the leader's key. When that is deleted, it reads the successor at the
+// revision of the delete, so that it misses no leader.
 class LeaderObserver {
  public:
   LeaderObserver(Client& client, const std::string& name,
@@ -29,41 +30,71 @@ class LeaderObserver {
         stop_(options.stop) {}
 
   Status Run() {
-    while (!done_) {
-      const auto head =
-          client_.Range(QueueHead(name_), LinearizableRead(CallUntil(deadline_, stop_)));
-      if (!head.ok()) return head.status;
-      std::string key;
-      if (!head.reply.kvs().empty()) {
-        key = head.reply.kvs(0).key();
-        Report(head.reply.kvs(0));
-      }
-      if (!done_) COPPICE_RETURN_IF_ERROR(Follow(key, head.reply.header().revision()));
-    }
+    COPPICE_RETURN_IF_ERROR(ReadLeader(0));
+    while (!done_) COPPICE_RETURN_IF_ERROR(Follow());
     return OkStatus();
   }
 
  private:
-  // Reports the values of `key` until it is deleted. If `key` is empty, the queue is empty too, and
-  // the first key to appear leads.
-  Status Follow(std::string key, Revision after) {
+  Result<etcdserverpb::RangeResponse> Head(Revision revision) {
+    etcdserverpb::RangeRequest range = QueueHead(name_);
+    range.set_revision(revision);
+    return client_.Range(range, LinearizableRead(CallUntil(deadline_, stop_)));
+  }
+
+  // Reports the leader at `revision`, or the current one if that is 0 or compacted.
+  Status ReadLeader(Revision revision) {
+    auto head = Head(revision);
+    if (head.status.code() == StatusCode::kOutOfRange) head = Head(revision = 0);
+    if (!head.ok()) return head.status;
+    through_ = revision != 0 ? revision : head.reply.header().revision();
+    key_ = head.reply.kvs().empty() ? "" : head.reply.kvs(0).key();
+    if (!key_.empty()) Report(head.reply.kvs(0));
+    return OkStatus();
+  }
+
+  // Reports the puts of the leader's key, until the leader changes or it is time for a recheck.
+  Status Follow() {
     etcdserverpb::WatchCreateRequest create;
-    create.set_key(key.empty() ? QueueBegin(name_) : key);
-    if (key.empty()) create.set_range_end(QueueEnd(name_));
-    create.set_start_revision(after + 1);
+    create.set_key(key_.empty() ? QueueBegin(name_) : key_);
+    if (key_.empty()) create.set_range_end(QueueEnd(name_));
+    create.set_start_revision(through_ + 1);
     const auto watcher =
         client_.Watch(create, CallUntil(std::min(deadline_, Now() + kQueueRecheckMax), stop_));
     etcdserverpb::WatchResponse response;
     while (watcher->Next(response)) {
       for (const mvccpb::Event& event : response.events()) {
-        if (key.empty()) key = event.kv().key();
-        if (event.kv().key() != key) continue;
-        if (event.type() == mvccpb::Event::DELETE) return OkStatus();
+        through_ = event.kv().mod_revision();
+        if (event.type() == mvccpb::Event::DELETE) return ReadLeader(through_);
+        if (key_.empty()) return Elect(response);
         Report(event.kv());
         if (done_) return OkStatus();
       }
     }
-    return WatchFailure(*watcher);
+    if (watcher->compact_revision() != 0) return ReadLeader(watcher->compact_revision());
+    COPPICE_RETURN_IF_ERROR(WatchFailure(*watcher));
+    return Recheck();
+  }
+
+  // The queue was empty, so its first key leads, unless one transaction has changed several.
+  Status Elect(const etcdserverpb::WatchResponse& response) {
+    if (response.events_size() > 1 && response.events(1).kv().mod_revision() == through_) {
+      return ReadLeader(through_);
+    }
+    key_ = response.events(0).kv().key();
+    Report(response.events(0).kv());
+    return OkStatus();
+  }
+
+  // The read moves the client away from a hung endpoint. Changes are left to the next watch.
+  Status Recheck() {
+    const auto head = Head(0);
+    if (!head.ok()) return head.status;
+    const auto& kvs = head.reply.kvs();
+    if (!kvs.empty() && std::pair(kvs[0].key(), kvs[0].mod_revision()) == reported_) {
+      through_ = std::max<Revision>(through_, head.reply.header().revision());
+    }
+    return OkStatus();
   }
 
   void Report(const mvccpb::KeyValue& kv) {
@@ -78,6 +109,8 @@ class LeaderObserver {
   const std::function<bool(const Leader&)>& on_leader_;
   const Time deadline_;
   const std::stop_token stop_;
+  std::string key_;       // the leader's; empty: there is none
+  Revision through_ = 0;  // all changes up to this revision were reported
   std::pair<std::string, Revision> reported_;
   bool done_ = false;
 };

@@ -62,7 +62,7 @@ StatusOr<Leader> GetLeader(Client& client, const std::string& name,
                            const CallOptions& options = {});
 
 // Calls `on_leader` with the current leader, and then with each new leader or value, in order and
-// on the caller's thread. It can skip one that is replaced quickly, but never the latest. Returns
+// on the caller's thread. It skips only those that are compacted before it gets them. Returns
 // OK when `on_leader` returns false. Needs no session. Thread: any.
 Status ObserveLeader(Client& client, const std::string& name,
                      const std::function<bool(const Leader&)>& on_leader,

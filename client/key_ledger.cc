@@ -52,6 +52,12 @@ std::string KeyLedger::Claim(const std::string& usual) {
   return *claimed_.insert(safe ? usual : usual + "-" + std::to_string(++last_suffix_)).first;
 }
 
+std::optional<KeptKey> KeyLedger::TakeKept(const std::string& usual) {
+  auto kept = kept_.extract(usual);
+  if (kept.empty()) return std::nullopt;
+  return std::move(kept.mapped());
+}
+
 void KeyLedger::Release(Time now, const std::string& key, const KeyFate& fate) {
   claimed_.erase(key);
   if (fate.may_exist || fate.late_create || fate.late_delete) reuse_keys_ = false;

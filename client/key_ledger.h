@@ -2,9 +2,11 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/base/time.h"
@@ -16,6 +18,11 @@ struct KeyFate {
   bool may_exist = false;    // no deletion was acknowledged
   bool late_create = false;  // an unanswered request may still create it
   bool late_delete = false;  // an unanswered request may still delete it
+};
+
+struct KeptKey {
+  std::string key{};
+  KeyFate fate{};
 };
 
 // KeyLedger names the lock and election keys of one session, and schedules the removal of those
@@ -43,6 +50,10 @@ class KeyLedger {
                                      const std::vector<std::string>& keys);
   // Returns `usual`, which is etcd's name for the key, if that is safe; otherwise `usual`-N.
   std::string Claim(const std::string& usual);
+  // Takes back an inherited key that its contender could not confirm. The earlier session may have
+  // held it, so it is not removed, but waits for the next claim of `usual`.
+  void Keep(const std::string& usual, KeptKey kept) { kept_[usual] = std::move(kept); }
+  std::optional<KeptKey> TakeKept(const std::string& usual);
   void Release(Time now, const std::string& key, const KeyFate& fate);
 
   // Returns a key to delete if it exists. The caller reports the result to Swept.
@@ -64,8 +75,9 @@ class KeyLedger {
   const bool resumed_;
   std::set<std::string> inherited_;  // the usual keys that Inherit has seen
   std::set<std::string> claimed_;
-  std::vector<Suspect> suspects_;  // oldest first
-  bool reuse_keys_ = true;         // until the first release with an uncertain fate
+  std::map<std::string, KeptKey> kept_;  // by usual key; they stay claimed
+  std::vector<Suspect> suspects_;        // oldest first
+  bool reuse_keys_ = true;               // until the first release with an uncertain fate
   std::uint64_t last_suffix_ = 0;
 };
 

@@ -73,6 +73,19 @@ TEST(KeyLedger, AResumedSessionAdoptsTheOldestKeyAndSweepsTheRest) {
   EXPECT_FALSE(ledger.MustInherit("n/7"));
 }
 
+TEST(KeyLedger, KeepsAnUnconfirmedInheritedKeyForTheNextClaim) {
+  KeyLedger ledger(true);
+  ASSERT_EQ(ledger.Inherit(0, "m/7", {"m/7"}), "m/7");
+  ledger.Keep("m/7", {"m/7", {.may_exist = true, .late_create = true}});
+  EXPECT_EQ(ledger.suspects(), 0U);
+  EXPECT_FALSE(ledger.TakeKept("n/7").has_value());
+  const KeptKey kept = ledger.TakeKept("m/7").value_or(KeptKey());
+  EXPECT_EQ(kept.key, "m/7");
+  EXPECT_TRUE(kept.fate.late_create);
+  EXPECT_FALSE(ledger.TakeKept("m/7").has_value());
+  EXPECT_EQ(ledger.Claim("m/7"), "m/7-1");
+}
+
 TEST(KeyLedger, ForgetsOnlyAbsentKeysWhenItIsFull) {
   KeyLedger ledger;
   ledger.Release(0, ledger.Claim("stuck/7"), {.may_exist = true});

@@ -31,6 +31,16 @@ std::string Sweeper::Claim(const std::string& usual) {
   return ledger_.Claim(usual);
 }
 
+void Sweeper::Keep(const std::string& usual, KeptKey kept) {
+  const absl::MutexLock lock(&mutex_);
+  ledger_.Keep(usual, std::move(kept));
+}
+
+std::optional<KeptKey> Sweeper::TakeKept(const std::string& usual) {
+  const absl::MutexLock lock(&mutex_);
+  return ledger_.TakeKept(usual);
+}
+
 void Sweeper::Release(const std::string& key, const KeyFate& fate) {
   const absl::MutexLock lock(&mutex_);
   ledger_.Release(Now(), key, fate);

@@ -32,6 +32,8 @@ class Sweeper {
   std::optional<std::string> Inherit(const std::string& usual,
                                      const std::vector<std::string>& keys);
   std::string Claim(const std::string& usual);
+  void Keep(const std::string& usual, KeptKey kept);
+  std::optional<KeptKey> TakeKept(const std::string& usual);
   void Release(const std::string& key, const KeyFate& fate);
 
  private:

@@ -65,6 +65,21 @@ def a_session_closes_or_hands_over_its_lease(scene):
     second.fails("mutex lock handed", "ABORTED: session closed")
 
 
+def a_successor_keeps_a_held_key_when_its_lock_fails(scene):
+    relay = scene.relay()
+    first, second = scene.shell(), scene.shell(relay.address)
+    held = first.ok("mutex lock inherited")
+    first.ok("session orphan")
+    second.ok(f"session resume {first.lease}")
+    relay.blocked = {"Txn"}
+    second.fails("mutex lock inherited 1000", "")
+    second.ok("mutex destroy inherited")
+    relay.blocked = set()
+    assert second.ok("mutex lock inherited") == held
+    second.ok("mutex unlock inherited")
+    assert not scene.keys("inherited/")
+
+
 def a_successor_adopts_a_key_with_a_suffix(scene):
     relay = scene.relay()
     first, second = scene.shell(relay.address), scene.shell()
@@ -266,6 +281,21 @@ def elections_are_shared_with_etcdctl(scene):
     assert not candidate.says("election leading vote") and not scene.keys("vote/")
 
 
+def a_late_observer_gets_every_leader_and_value(scene):
+    relay = scene.relay()
+    candidate, observer = scene.shell(), scene.shell(relay.address)
+    candidate.ok("election campaign every one")
+    relay.blocked = {"Watch"}
+    observer.send("leader observe every five")
+    assert observer.answer() == ["one"]
+    for command in ("proclaim every two", "resign every", "campaign every three", "proclaim every four",
+                    "resign every", "campaign every five"):
+        candidate.ok(f"election {command}")
+    relay.blocked = set()
+    for value in ("two", "three", "four", "five"):
+        assert observer.answer() == [value], value
+
+
 def an_observer_survives_a_compaction(scene):
     relay = scene.relay()
     candidate, observer = scene.shell(), scene.shell(relay.address)
@@ -387,7 +417,8 @@ CASES = [lease_calls, a_session_closes_or_hands_over_its_lease, a_revocation_end
          the_owner_learns_of_a_loss_before_the_lock_moves, a_paused_owner_knows_of_the_loss_when_it_resumes,
          a_waiter_survives_a_silent_watch, the_lease_example_registers_a_key, the_lock_example_counts_under_the_lock,
          the_election_example_follows_etcdctl, elections_are_shared_with_etcdctl,
-         a_successor_adopts_a_key_with_a_suffix]
+         a_successor_adopts_a_key_with_a_suffix, a_successor_keeps_a_held_key_when_its_lock_fails,
+         a_late_observer_gets_every_leader_and_value]
 
 
 def run(case, cluster):
