@@ -128,6 +128,10 @@ constexpr CoverageLine kLines[] = {
     {"leases-expired", "a lease with a key ended by itself"},
     {"lease-checkpoints", "the log was told how much time a lease has left"},
     {"lease-checkpoints-taken-back", "... and that it was renewed after all"},
+    {"locks-acquired", "Lock or Campaign returned a key that it had created"},
+    {"locks-acquired-after-a-claim", "... or one that had been written again"},
+    {"lock-calls-abandoned", "... or failed, timed out or was canceled"},
+    {"leaders-observed", "responses of Observe"},
     {"events-beside-a-full-watcher", "events that were due, and came, past one that was full"},
     // Of runs with authentication (checks/check_auth.cc, process.cc).
     {"auth-enabled", "authentication was enabled"},

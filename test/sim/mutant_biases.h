@@ -311,4 +311,9 @@ inline void PipelinedCrashes(Plan& plan) {
   plan.wal_segment_bytes = 1U << 10;
 }
 
+// Clients contend for a lock, and observe it.
+inline void Locks(Plan& plan) {
+  plan.lock_contenders = 3;
+}
+
 }  // namespace coppice::sim

@@ -34,6 +34,7 @@ thread_local void (*t_bias)(Plan&) = nullptr;
 void Plain(Plan& plan) {
   plan.value_cache = 0;
   plan.stream_probes = 0;
+  plan.lock_contenders = 0;
   plan.corrupt_check_interval = 0;
   if (t_bias != nullptr) t_bias(plan);
 }

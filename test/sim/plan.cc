@@ -55,6 +55,7 @@ enum Stream : std::uint64_t {
   kEventMemory,
   kSnapshotFiles,
   kPipeline,
+  kLocks,
 };
 
 void DrawTree(Plan& plan, double share_at_voters) {
@@ -257,7 +258,7 @@ void DrawReadLeases(Plan& plan, int forced) {
 void FocusOnReadLeases(Plan& plan) {
   plan.operations_per_second = 6;
   plan.lease_holders = 1;
-  plan.stream_probes = plan.stalled_watchers = 0;
+  plan.stream_probes = plan.stalled_watchers = plan.lock_contenders = 0;
   plan.rocksdb = false;
   plan.auth.enable_after /= 3;
   plan.auth.request_pause = kSecond;
@@ -319,6 +320,7 @@ WorkloadOptions Plan::OptionsOfWorkload() const {
   options.operations_per_second = operations_per_second;
   options.stalled_watchers = stalled_watchers;
   options.lease_holders = lease_holders;
+  options.lock_contenders = lock_contenders;
   options.auth = auth;
   options.read_leases = read_leases;
   // A lease ages by a ReadIndex round and by the way down the tree, and loses a margin at each hop.
@@ -361,13 +363,13 @@ std::string Plan::ToString() const {
   if (!parents.empty()) parents.pop_back();
   return fmt::format(
       "{} voters, {} learners ({}), {} proxies, {} clients; heartbeat {} ms, election {} ms, "
-      "{} threads, latency {} us{}{}{}{}{}{}; faults: {}",
+      "{} threads, latency {} us{}{}{}{}{}{}{}; faults: {}",
       voters, learners, parents, proxies, clients, heartbeat / kMillisecond,
       election_timeout / kMillisecond, threads, latency, regions.ToString(),
       rocksdb ? ", RocksDB" : "", spare_voters > 0 ? ", members change" : "",
       auth.on ? fmt::format(", auth with a TTL of {} s", auth.token_ttl / kSecond) : "",
-      read_leases.on ? ", read leases" : "", constant_skew != 0 ? ", skewed clocks" : "",
-      kinds.empty() ? "none" : kinds);
+      lock_contenders > 0 ? ", locks" : "", read_leases.on ? ", read leases" : "",
+      constant_skew != 0 ? ", skewed clocks" : "", kinds.empty() ? "none" : kinds);
 }
 
 Plan MakePlan(std::uint64_t seed, const PlanChanges& changes) {
@@ -408,6 +410,7 @@ Plan MakePlan(std::uint64_t seed, const PlanChanges& changes) {
   Rng comparisons(seed, kComparisons);
   if (comparisons.Chance(0.25)) plan.corrupt_check_interval = comparisons.Between(1, 10) * kSecond;
   DrawMembers(plan);
+  if (Rng(seed, kLocks).Below(3) == 0) plan.lock_contenders = 3;
   DrawAuth(plan, changes.auth);
   DrawReadLeases(plan, changes.read_leases);
   if (focused) FocusOnReadLeases(plan);

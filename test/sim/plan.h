@@ -92,9 +92,10 @@ struct Plan {
   // Watch streams that nobody reads from some time after healing until the end, each beside one
   // that is read, while clients write much (W13). Then `healed_for` is long enough to judge.
   int stalled_watchers = 0;
-  int lease_holders = 2;  // of the clients
-  int stream_probes = 2;  // long-lived streams of each kind (streams.h)
-  int spare_voters = 0;   // machines that are added to the cluster, where others are removed
+  int lease_holders = 2;    // of the clients
+  int lock_contenders = 0;  // likewise
+  int stream_probes = 2;    // long-lived streams of each kind (streams.h)
+  int spare_voters = 0;     // machines that are added to the cluster, where others are removed
   Micros replace_after = 60 * kSecond;  // the silence after which a leader replaces a member
   AuthOptions auth;
   ReadLeaseOptions read_leases;

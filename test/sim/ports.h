@@ -128,7 +128,8 @@ struct WorkloadOptions {
   double operations_per_second = 60;
   // Watch streams that stay unread to the end (plan.h).
   int stalled_watchers = 0;
-  int lease_holders = 2;  // the first of the clients
+  int lease_holders = 2;    // the first of the clients
+  int lock_contenders = 0;  // likewise
   AuthOptions auth;
   ReadLeaseOptions read_leases;
   // What `--shrink` left out: operations whose number is not below this are not begun.

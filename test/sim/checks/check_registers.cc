@@ -48,7 +48,7 @@ void AddLeaseEnds(const Evidence& evidence, History& out) {
   for (const Oracle::Mutation& done : evidence.oracle.mutations()) {
     if (!done.changed() || !ends.contains(done.after)) continue;
     for (const auto& change : evidence.oracle.model().At(done.after)) {
-      if (change.kv.key.starts_with(kLeasedKeys)) continue;
+      if (change.kv.key.starts_with(kLeasedKeys) || IsLockKey(change.kv.key)) continue;
       Record& record = out.emplace_back();
       record.kind = RecordKind::kDelete;
       record.invoke = evidence.committed_at[done.index.value() - 1];

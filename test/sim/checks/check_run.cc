@@ -107,6 +107,7 @@ std::vector<Violation> CheckRun(const RunHistory& history, const Aftermath& afte
   CheckWatches(evidence, findings, coverage);
   CheckRegisters(evidence, findings);
   CheckLeases(evidence, findings, coverage);
+  CheckLocks(evidence, findings, coverage);
   CheckStores(*oracle, aftermath, findings);
   return findings.Take();
 }

@@ -82,6 +82,8 @@ void CheckWatches(const Evidence& evidence, Findings& findings, Coverage& covera
 void CheckRegisters(const Evidence& evidence, Findings& findings);
 // E1 and E2. That leases end (E4) is waited for before the run does.
 void CheckLeases(const Evidence& evidence, Findings& findings, Coverage& coverage);
+// K1 and K2.
+void CheckLocks(const Evidence& evidence, Findings& findings, Coverage& coverage);
 // auth-read, auth-watch, auth-write, auth-login, auth-refusal, auth-revoked.
 void CheckAuth(const Evidence& evidence, Findings& findings, Coverage& coverage);
 // leased-read, leased-trailer.

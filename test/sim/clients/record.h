@@ -178,11 +178,42 @@ struct LeaseRecord {
   std::vector<LeaseCall> calls;  // one after the other
 };
 
+// The one lock and election that clients contend for. No operation writes its keys.
+constexpr std::string_view kLockName = "job";
+inline bool IsLockKey(std::string_view key) {
+  return key.starts_with(kLockName);
+}
+
+// One call of a client that contends for it.
+struct LockCall {
+  enum class Kind : std::uint8_t { kGrant, kAcquire, kProclaim, kRelease, kRevoke };
+  Kind kind = Kind::kGrant;
+  std::int64_t lease = 0;
+  std::string endpoint;
+  Time sent = 0;
+  Time end = 0;
+  bool ok = false;
+  Revision revision = 0;  // in the header of an acquisition
+};
+
+// One Observe call.
+struct ObserveRecord {
+  struct Leader {
+    Time at = 0;
+    Revision revision = 0;  // of the header
+    Kv kv;
+  };
+  std::string endpoint;
+  std::vector<Leader> leaders;
+};
+
 struct RunHistory {
   std::vector<std::unique_ptr<OpRecord>> ops;
   std::vector<std::unique_ptr<StreamRecord>> streams;
   std::vector<std::unique_ptr<LeaseRecord>> leases;
   std::vector<std::unique_ptr<LoginRecord>> logins;
+  std::vector<std::unique_ptr<LockCall>> lock_calls;
+  std::vector<std::unique_ptr<ObserveRecord>> observers;
   Time healed_at = 0;    // 0: never
   Time settling_at = 0;  // clients began nothing from here on; 0: never
 };

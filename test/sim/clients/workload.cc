@@ -8,6 +8,7 @@
 
 #include "test/sim/checks/checks.h"
 #include "test/sim/clients/leasing.h"
+#include "test/sim/clients/locking.h"
 #include "test/sim/clients/prefix_clients.h"
 #include "test/sim/clients/requests.h"
 #include "test/sim/clients/shared.h"
@@ -44,12 +45,18 @@ class Client {
     if (world.index() < shared.options.lease_holders) {
       leasing_ = std::make_unique<LeaseLoop>(world, shared);
     }
+    if (world.index() < shared.options.lock_contenders) {
+      locking_ = std::make_unique<LockLoop>(world, shared);
+      observing_ = std::make_unique<ObserveLoop>(world, shared);
+    }
   }
 
   void Start() {
     for (const auto& loop : unary_) loop->Start();
     for (const auto& loop : watching_) loop->Start();
     if (leasing_ != nullptr) leasing_->Start();
+    if (locking_ != nullptr) locking_->Start();
+    if (observing_ != nullptr) observing_->Start();
   }
   void WriteMuch() { draw_.WriteMuch(); }
   void WatchAt(const WatchLoop::Place& place) {
@@ -63,7 +70,8 @@ class Client {
     return std::all_of(unary_.begin(), unary_.end(), [](const auto& l) { return l->idle(); }) &&
            std::all_of(watching_.begin(), watching_.end(),
                        [](const auto& l) { return l->Settled(); }) &&
-           (leasing_ == nullptr || leasing_->Settled());
+           (leasing_ == nullptr || leasing_->Settled()) &&
+           (locking_ == nullptr || locking_->Settled());
   }
   std::string Unsettled() const {
     for (const auto& loop : unary_) {
@@ -72,6 +80,7 @@ class Client {
     for (const auto& loop : watching_) {
       if (std::string what = loop->Unsettled(); !what.empty()) return what;
     }
+    if (locking_ != nullptr && !locking_->Settled()) return "a lock's lease is not revoked";
     return leasing_ == nullptr ? "" : leasing_->Unsettled();
   }
 
@@ -82,7 +91,9 @@ class Client {
   RequestDraw draw_;
   std::vector<std::unique_ptr<UnaryLoop>> unary_;
   std::vector<std::unique_ptr<WatchLoop>> watching_;
-  std::unique_ptr<LeaseLoop> leasing_;  // null: none
+  std::unique_ptr<LeaseLoop> leasing_;      // null: none
+  std::unique_ptr<LockLoop> locking_;       // likewise
+  std::unique_ptr<ObserveLoop> observing_;  // likewise
 };
 
 class Clients final : public Workload {
