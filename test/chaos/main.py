@@ -34,6 +34,7 @@ import hostile_reads
 import hostile_store
 import hostile_together
 import hostile_watch
+import lock_faults
 import long_life
 import network_faults
 import process_faults
@@ -50,7 +51,7 @@ HOSTILE = (hostile_apply.SCENARIOS + hostile_edge.SCENARIOS + hostile_misc.SCENA
            + hostile_reads.SCENARIOS + hostile_store.SCENARIOS + hostile_watch.SCENARIOS)
 HOSTILE += [hostile_together.together(HOSTILE)]
 FAULTS = (process_faults.SCENARIOS + read_lease_faults.SCENARIOS + network_faults.SCENARIOS + disk_faults.SCENARIOS
-          + client_faults.SCENARIOS + crash_faults.SCENARIOS + replaced_voters.SCENARIOS)
+          + client_faults.SCENARIOS + crash_faults.SCENARIOS + replaced_voters.SCENARIOS + lock_faults.SCENARIOS)
 SCENARIOS = FAULTS + long_life.SCENARIOS + HOSTILE
 
 

@@ -9,7 +9,6 @@ watch must outlive; auth_cluster.py explains how to run that against etcd.
 """
 
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -19,49 +18,17 @@ import harness
 from support import auth_cluster
 from support.auth_client import password_of
 from support.relayed import relayed
+from support.toolchains import CLIENTS, LeftOut, built, go, java, tool
 
-CLIENTS = os.path.join(harness.ROOT, "test", "clients")
 NAMES = ("python", "etcdctl", "go", "old_go", "java", "rust")
 OLD_GO_RELEASES = ("3.5.0", "3.5.1", "3.5.9")  # etcdctl has the client of 3.4
-BUILD_S = 600
 TOKEN_TTL_S = 3
 WAIT_S = 8  # longer than the token and than the lease of 5 s that each program holds
-
-
-class LeftOut(Exception):
-    """Why a client cannot be had here."""
 
 
 def run(*command):
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode == 0, (done.stdout + done.stderr)[-3000:]
-
-
-def tool(name, wanted, *version):
-    """Its path, if it is there and new enough."""
-    path = shutil.which(name)
-    if path is None:
-        raise LeftOut(f"there is no {name}")
-    said = subprocess.run([path, *version], capture_output=True, text=True, check=False, env=environment())
-    found = re.search(r"(\d+)\.(\d+)", said.stdout + said.stderr)
-    if found is None or tuple(map(int, found.groups())) < wanted:
-        raise LeftOut(f"{name} is too old, or does not say how old: " + (said.stdout + said.stderr)[:80])
-    return path
-
-
-def environment():
-    return dict(os.environ, GOTOOLCHAIN="local", GOFLAGS="-mod=mod", MAVEN_OPTS="-XX:+UseSerialGC")
-
-
-def built(source, *commands):
-    """Runs them in `source`. The first fetches: that it fails is nobody's fault here."""
-    for command in commands:
-        done = subprocess.run(command, cwd=source, capture_output=True, text=True, timeout=BUILD_S,
-                              check=False, env=environment())
-        said = (done.stdout + done.stderr).strip()
-        if done.returncode != 0 and command is commands[0]:
-            raise LeftOut("its packages cannot be fetched: " + (said.splitlines() or ["?"])[-1])
-        assert done.returncode == 0, said[-3000:]
 
 
 def python(_folder):
@@ -72,24 +39,10 @@ def etcdctl(_folder):
     return [sys.executable, os.path.join(CLIENTS, "etcdctl.py")]
 
 
-def go(source):
-    path = tool("go", (1, 24), "version")
-    built(source, [path, "mod", "tidy"], [path, "build", "-o", "clients", "."])
-    return [os.path.join(source, "clients")]
-
-
 def old_go(source, release):
     path = tool("go", (1, 19), "version")
     built(source, [path, "get", f"go.etcd.io/etcd/client/v3@v{release}"], [path, "build", "-o", "clients", "."])
     return [os.path.join(source, "clients")]
-
-
-def java(source):
-    tool("java", (11, 0), "-version")
-    maven = [tool("mvn", (3, 6), "-version"), "-q", "-B"]
-    built(source, [*maven, "dependency:copy-dependencies", "-DoutputDirectory=jars"],
-          ["javac", "-cp", "jars/*", "-d", "classes", "src/main/java/Clients.java"])
-    return ["java", "-cp", f"{source}/classes:{source}/jars/*", "Clients"]
 
 
 def rust(source):

@@ -29,7 +29,7 @@ PATHS = ["leader change", "snapshot into a running voter", "snapshot into a runn
          "compaction", "NOSPACE and recovery", "certificate reload", "idle trim", "token expiry", "read lease",
          "relaying"]
 CHECKS = ["writes", "conflicts", "linearizable reads", "leased reads", "bounded reads", "serializable reads", "lists",
-          "watch responses", "watch moves", "lock holders", "lease expiries"]
+          "watch responses", "watch moves", "lock holders", "repeated locks", "lease expiries"]
 
 
 class Recovery(NamedTuple):

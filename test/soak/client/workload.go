@@ -101,6 +101,9 @@ func (w *workload) start() {
 		w.every(time.Second, func(rng *rand.Rand) { w.contend(pick(rng, w.nodes), rng) })
 		w.every(time.Second, func(rng *rand.Rand) { w.outliveLease(pick(rng, w.nodes), rng) })
 	}
+	for i := 0; i < 2; i++ {
+		w.unlessQuiet(time.Second, w.contendImpatiently)
+	}
 	previous := w.check.modelRevision()
 	w.unlessQuiet(30*time.Second, func(*rand.Rand) { // like Kubernetes, it keeps one interval of history
 		if w.storming.Load() {
