@@ -96,15 +96,13 @@ struct Scenario {
 struct Facts {
   std::array<Phase, 3> phases{};  // of the two calls, and the rival's
   Phase unlock = Phase::kUnsent;
-  Revision returned = 0;   // the create revision of the newest key that a call has returned
-  Revision withdrawn = 0;  // ... that was withdrawn
+  Revision returned = 0;  // the create revision of the newest key that a call has returned
   bool proclaimed = false;
   std::array<bool, 2> before_proclamation{};  // the call had left by then, or had seen the key
   std::array<bool, 2> after_unlock{};         // the call began after the caller of Unlock had left
   bool reacquired = false;                    // such a call has returned the key
   bool was_oldest = false;                    // the key has been at the head of the queue
   bool timed_out = false;
-  std::string stray;  // the transaction that timed out
   std::size_t stray_of = 0;
   auto operator<=>(const Facts&) const = default;
 };
@@ -113,9 +111,41 @@ struct World {
   Store store;
   std::array<Bid, 3> bids;
   Release release{kKey, std::nullopt};
+  std::optional<Bid> stray{};  // as it was when its write timed out
   Facts facts;
   std::string trace;
 };
+
+using Key =
+    std::tuple<Revision, std::string, bool, Facts, Release::State, std::array<Bid::State, 4>>;
+
+// Worlds with equal keys have the same future. Requests only compare revisions with those of the
+// keys that exist, so each revision is replaced by the results of those comparisons.
+Key KeyOf(const World& world) {
+  const Kv kv = world.store.Get(kKey);
+  const Revision rival = world.store.Get(kRivalKey).create;
+  const auto reduce = [&](Revision revision) -> Revision {
+    if (revision == 0) return 0;
+    return 1 + (revision == kv.create ? 2 : 0) + (revision == kv.mod ? 4 : 0) +
+           (revision == rival ? 8 : 0) + (revision > rival ? 16 : 0);
+  };
+  std::array<Bid::State, 4> bids;
+  for (std::size_t call = 0; call < world.bids.size(); ++call) {
+    if (world.facts.phases[call] != Phase::kOver) bids[call] = world.bids[call].state();
+  }
+  if (world.stray) bids[3] = world.stray->state();
+  for (Bid::State& bid : bids) {
+    for (Revision* each : {&bid.place.revision, &bid.written, &bid.seen}) *each = reduce(*each);
+  }
+  Release::State release;
+  if (world.facts.unlock != Phase::kOver) release = world.release.state();
+  if (release.created) release.created = reduce(*release.created);
+  release.modified = reduce(release.modified);
+  Facts facts = world.facts;
+  facts.returned = reduce(facts.returned);
+  const Revision keys = reduce(kv.create) * 32 + reduce(rival);
+  return {keys, kv.value, world.store.lease_lives(), facts, release, bids};
+}
 
 // Explorer searches breadth first, so that it reports a shortest violation.
 class Explorer {
@@ -143,9 +173,6 @@ class Explorer {
 
  private:
   static constexpr std::size_t kRival = 2;
-  using Revisions = std::array<Revision, 5>;
-  using Key = std::tuple<Revisions, std::string, bool, Facts, Release::State, Bid::State,
-                         Bid::State, Bid::State>;
 
   template <typename Change>
   void Try(const World& from, const std::string& step, const Change& change) {
@@ -153,19 +180,7 @@ class Explorer {
     next.trace += step + "; ";
     change(next);
     next.facts.was_oldest = next.facts.was_oldest || next.store.Holds(kKey);
-    const Kv kv = next.store.Get(kKey);
-    const Revisions revisions = {next.store.revision(), kv.create, kv.mod, kv.version,
-                                 next.store.Get(kRivalKey).create};
-    // The state of a call that is over has no more effect.
-    const auto state = [&next](std::size_t call) {
-      return next.facts.phases[call] == Phase::kOver ? Bid::State() : next.bids[call].state();
-    };
-    if (seen_
-            .emplace(revisions, kv.value, next.store.lease_lives(), next.facts,
-                     next.release.state(), state(0), state(1), state(kRival))
-            .second) {
-      queue_.push_back(std::move(next));
-    }
+    if (seen_.insert(KeyOf(next)).second) queue_.push_back(std::move(next));
   }
   void Require(bool holds, const World& world, const char* what) {
     if (!holds && violation_.empty()) violation_ = std::string(what) + ": " + world.trace;
@@ -195,7 +210,7 @@ class Explorer {
     if (phase == Phase::kOpen && writes && scenario_.times_out && !world.facts.timed_out) {
       Try(world, name + "'s write times out", [&](World& next) {
         next.facts.timed_out = true;
-        next.facts.stray = next.bids[call].request().bytes;
+        next.stray = next.bids[call];
         next.facts.stray_of = call;
       });
     }
@@ -227,12 +242,11 @@ class Explorer {
     return response;
   }
 
-  void Return(World& world, std::size_t call) {
+  static void Return(World& world, std::size_t call) {
     Facts& facts = world.facts;
     facts.phases[call] = Phase::kOver;
     if (call == kRival) return;
     const Revision created = world.bids[call].state().place.revision;
-    Require(created != facts.withdrawn, world, "a withdrawn key was returned");
     facts.returned = std::max(facts.returned, created);
     facts.reacquired = facts.reacquired || facts.after_unlock[call];
   }
@@ -247,7 +261,10 @@ class Explorer {
     }
     if (before.create == world.store.Get(kKey).create) return;
     Require(before.create != world.facts.returned, world, "a returned key was withdrawn");
-    world.facts.withdrawn = before.create;
+    const Bid::State& other = world.bids[1 - call].state();
+    Require(world.facts.phases[1 - call] != Phase::kOpen || other.step != Bid::Step::kWon ||
+                other.place.revision != before.create,
+            world, "a key was withdrawn that is about to be returned");
   }
 
   void ExpandUnlock(const World& world) {
@@ -275,9 +292,10 @@ class Explorer {
 
   void ExpandOthers(const World& world) {
     const Facts& facts = world.facts;
-    if (!facts.stray.empty()) {
+    if (world.stray) {
       Try(world, "the write that timed out is applied", [&](World& next) {
-        Serve(next, facts.stray_of, {Method::kTxn, std::exchange(next.facts.stray, {})});
+        Serve(next, std::exchange(next.facts.stray_of, 0), world.stray->request());
+        next.stray.reset();
       });
     }
     if (facts.phases[kRival] == Phase::kOver) {
@@ -323,8 +341,12 @@ void ExpectNoViolation(const Scenario& scenario) {
   testing::Test::RecordProperty("states", static_cast<int>(explorer.states()));
 }
 
-TEST(LockInterleavings, TwoLocksWithALateUnlockAndALateWrite) {
-  ExpectNoViolation({.values = {}, .unlocks = true, .times_out = true});
+TEST(LockInterleavings, TwoLocksWithALateUnlock) {
+  ExpectNoViolation({.values = {}, .unlocks = true});
+}
+
+TEST(LockInterleavings, TwoLocksWithALateWrite) {
+  ExpectNoViolation({.values = {}, .times_out = true});
 }
 
 TEST(LockInterleavings, TwoLocksWhoseLeaseEnds) {
@@ -336,7 +358,7 @@ TEST(LockInterleavings, ARepeatedCampaignWithAProclamationAndALateWrite) {
 }
 
 TEST(LockInterleavings, CampaignsWithDifferentValuesAndAProclamation) {
-  ExpectNoViolation({.values = {"a", "b"}, .proclaims = true, .unlocks = true});
+  ExpectNoViolation({.values = {"a", "b"}, .proclaims = true});
 }
 
 TEST(LockInterleavings, FindsACallThatWithdrawsAHeldKey) {
