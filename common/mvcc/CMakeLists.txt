@@ -76,6 +76,7 @@ coppice_library(mvcc_rocksdb
     rocksdb/garbage_collector.cc
     rocksdb/large_write.cc
     rocksdb/merges.cc
+    rocksdb/open_snapshots.cc
     rocksdb/reclaim.cc
     rocksdb/space_keeper.cc
     rocksdb/private_files.cc rocksdb/rocksdb_engine.cc

@@ -13,6 +13,7 @@
 
 #include "common/base/rng.h"
 #include "common/mvcc/rocksdb/rocksdb_engine.h"
+#include "common/mvcc/rocksdb/space_keeper.h"
 #include "common/mvcc/testing/harness.h"
 
 namespace coppice::mvcc {
@@ -77,6 +78,15 @@ class FullDiskTest : public ::testing::Test {
       return rng_.Next() % n == 0 && engine_->Apply({{{kRows, key, "", true}}}).ok();
     });
   }
+  void EraseFrom(int row) {
+    for (auto it = live_.lower_bound(std::to_string(row)); it != live_.end();
+         it = live_.erase(it)) {
+      ASSERT_TRUE(engine_->Apply({{{kRows, *it, "", true}}}).ok());
+    }
+  }
+  static Status ScanStatus(const KvSnapshot& snapshot) {
+    return snapshot.Scan(kRows, "", "", [](auto, auto) { return true; });
+  }
   static std::set<std::string> RowsOf(const auto& source) {
     std::set<std::string> rows;
     EXPECT_TRUE(
@@ -135,15 +145,105 @@ TEST_F(FullDiskTest, ACompactionThatRunsOutOfSpaceFreesWhatItTook) {
   EXPECT_EQ(RowsOf(*engine_), live_);
 }
 
+TEST(HoldsNeededSpace, TheFullerTheDiskTheLessMayBeHeld) {
+  const auto holds = [](std::uint64_t held_kib, std::uint64_t free_mib, std::uint64_t flush_mib) {
+    return HoldsNeededSpace(held_kib << 10, free_mib << 20, flush_mib << 20);
+  };
+  EXPECT_FALSE(holds(1'000'000, 64, 0));
+  EXPECT_TRUE(holds(1'000'000, 64, 1));
+  EXPECT_FALSE(holds(10'000, 60, 0));
+  EXPECT_TRUE(holds(10'000, 30, 0));
+  EXPECT_TRUE(holds(10'000, 60, 30));
+  EXPECT_TRUE(holds(1024, 10, 30));
+  EXPECT_FALSE(holds(1000, 0, 30));
+}
+
 TEST_F(FullDiskTest, ASnapshotKeepsItsRows) {
-  AddTables(2);
-  LeaveFree(16);
+  AddTables(4);
+  LeaveFree(90);  // too little for a compaction
+  EraseOneIn(2);  // so the files are rewritten
   const std::set<std::string> before = live_;
   const auto snapshot = engine_->TakeSnapshot();
   EraseOneIn(2);
   ASSERT_TRUE(engine_->Flush().ok());
   EXPECT_TRUE(engine_->CompactRange("", "").ok());
   EXPECT_EQ(RowsOf(*snapshot), before);
+}
+
+TEST_F(FullDiskTest, ASnapshotHoldsNoRowsThatItCannotSee) {
+  AddTables(3);
+  LeaveFree(20);
+  EraseFrom(next_row_ - 128);
+  const std::set<std::string> before = live_;
+  const auto snapshot = engine_->TakeSnapshot();
+  for (int round = 0; round < 12; ++round) {
+    AddTables(1);
+    EraseFrom(next_row_ - 64);
+  }
+  ASSERT_TRUE(engine_->Flush().ok());
+  EXPECT_TRUE(engine_->CompactRange("", "").ok());
+  while (Used() > 5 * kMebibyte) std::this_thread::yield();
+  EXPECT_EQ(RowsOf(*snapshot), before);
+}
+
+TEST_F(FullDiskTest, AFlushCancelsOnlyTheSnapshotThatHoldsItsSpace) {
+  const auto earlier = engine_->TakeSnapshot();
+  AddTables(3);
+  const auto holding = engine_->TakeSnapshot();
+  EraseOneIn(1);
+  ASSERT_TRUE(engine_->Flush().ok());
+  const auto later = engine_->TakeSnapshot();
+  Put(128);
+  LeaveFree(8);
+  EXPECT_EQ(engine_->Flush(), OkStatus());
+  EXPECT_EQ(ScanStatus(*holding).code(), StatusCode::kResourceExhausted);
+  EXPECT_NE(MessageOf(ScanStatus(*holding)).find("nearly full"), std::string::npos);
+  EXPECT_EQ(ScanStatus(*earlier), OkStatus());
+  EXPECT_EQ(ScanStatus(*later), OkStatus());
+  EXPECT_EQ(RowsOf(*engine_), live_);
+}
+
+TEST_F(FullDiskTest, ASnapshotStaysIfThereIsNoRoomToFreeWhatItHolds) {
+  AddTables(3);
+  LeaveFree(2);
+  const std::set<std::string> before = live_;
+  const auto snapshot = engine_->TakeSnapshot();
+  EraseOneIn(3);
+  ASSERT_TRUE(engine_->Flush().ok());
+  Put(64);
+  EXPECT_EQ(engine_->Flush().code(), StatusCode::kResourceExhausted);
+  EXPECT_EQ(RowsOf(*snapshot), before);
+}
+
+// As a hash does, which reads all rows in one call.
+TEST_F(FullDiskTest, ARunningScanEndsAndLetsGoOfItsFiles) {
+  AddTables(5);
+  const auto snapshot = engine_->TakeSnapshot();
+  LeaveFree(16);
+  EraseOneIn(1);
+  int rows = 0;
+  const Status status = snapshot->Scan(kRows, "", "", [&](auto, auto) {
+    if (++rows > 1) return true;
+    EXPECT_TRUE(engine_->Flush().ok());
+    while (ScanStatus(*snapshot).ok()) std::this_thread::yield();
+    return true;
+  });
+  EXPECT_EQ(status.code(), StatusCode::kResourceExhausted);
+  EXPECT_LT(rows, 100);
+  while (Used() > kMebibyte) std::this_thread::yield();
+}
+
+TEST_F(FullDiskTest, RowsThatWereFlushedWithTheirErasuresAreFreedAfterTheSnapshot) {
+  LeaveFree(90);  // too little for a compaction
+  Put(256);
+  auto snapshot = engine_->TakeSnapshot();
+  EraseOneIn(1);
+  ASSERT_TRUE(engine_->Flush().ok());
+  EXPECT_EQ(RowsOf(*snapshot).size(), 256U);
+  LeaveFree(80);
+  snapshot = nullptr;
+  EXPECT_TRUE(engine_->CompactRange("", "").ok());
+  while (Used() > kMebibyte) std::this_thread::yield();
 }
 
 TEST_F(FullDiskTest, ACrashUndoesAllUnflushedErasures) {

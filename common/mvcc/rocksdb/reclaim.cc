@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/mvcc/rocksdb/rocksdb_merger.h"
@@ -12,10 +13,11 @@
 namespace coppice::mvcc {
 namespace {
 
-// ErasedRows drops the rows that an erasure in another SST file hides.
+// ErasedRows drops the rows that an erasure in another SST file hides, unless a snapshot sees them.
 class ErasedRows final : public rocksdb::CompactionFilter {
  public:
-  ErasedRows(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family) : db_(db), family_(family) {
+  ErasedRows(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family, const OpenSnapshots& snapshots)
+      : db_(db), family_(family), snapshots_(snapshots) {
     // A crash undoes the erasures in the memtable, and the compaction revision with them.
     read_.read_tier = rocksdb::kPersistedTier;
   }
@@ -25,20 +27,17 @@ class ErasedRows final : public rocksdb::CompactionFilter {
   // taken after the lookup sees the erasure too.
   bool Filter(int /*level*/, const rocksdb::Slice& key, const rocksdb::Slice& /*value*/,
               std::string* /*new_value*/, bool* /*changed*/) const override {
-    return Has(key) && !HasSnapshots();
+    return Has(key) && snapshots_.Seeing(family_, key).empty();
   }
   bool Has(const rocksdb::Slice& key) const {
     rocksdb::PinnableSlice value;
     return db_.Get(read_, &family_, key, &value).IsNotFound();
   }
-  bool HasSnapshots() const {
-    std::uint64_t count = 0;
-    return !db_.GetIntProperty(rocksdb::DB::Properties::kNumSnapshots, &count) || count > 0;
-  }
 
  private:
   rocksdb::DB& db_;
   rocksdb::ColumnFamilyHandle& family_;
+  const OpenSnapshots& snapshots_;
   rocksdb::ReadOptions read_;
 };
 
@@ -54,52 +53,77 @@ class ErasedRowsFactory final : public rocksdb::CompactionFilterFactory {
   }
 };
 
-struct SparseTable {
+// What one SST file consists of, in bytes on disk.
+struct TableUse {
   std::string name;
   int level = 0;
-  std::uint64_t live_bytes = 0;
+  double size = 0;
+  double garbage = 0;  // erased rows that no snapshot sees
+  double held = 0;     // the other erased rows
+  std::map<OpenSnapshots::Id, double> held_by{};
+
+  void AddErased(double bytes, const std::vector<OpenSnapshots::Id>& holders) {
+    (holders.empty() ? garbage : held) += bytes;
+    for (const OpenSnapshots::Id id : holders) held_by[id] += bytes;
+  }
+  std::uint64_t Without(double bytes) const {
+    return static_cast<std::uint64_t>(std::max(size - bytes, 0.0));
+  }
+  std::uint64_t needed_bytes() const { return Without(garbage); }
+  std::uint64_t live_bytes() const { return Without(garbage + held); }
 };
 
 // Returns nothing if the file cannot be read, usually because a compaction has removed it.
-std::optional<double> ErasedShare(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family,
-                                  const rocksdb::SstFileMetaData& file,
-                                  const std::atomic<bool>& stop) {
+std::optional<TableUse> MeasureTable(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family,
+                                     const OpenSnapshots& snapshots,
+                                     const rocksdb::SstFileMetaData& file,
+                                     const std::atomic<bool>& stop) {
   rocksdb::SstFileReader reader{rocksdb::Options()};
   if (!reader.Open(file.db_path + file.name).ok()) return std::nullopt;
   rocksdb::ReadOptions read;
   read.fill_cache = false;
   const std::unique_ptr<rocksdb::Iterator> row(reader.NewIterator(read));
-  std::uint64_t bytes = 0;
+  TableUse use{.name = file.name, .size = static_cast<double>(file.size)};
+  std::uint64_t unseen = reader.GetTableProperties()->raw_value_size;
+  const double scale = use.size / static_cast<double>(std::max<std::uint64_t>(unseen, 1));
   // Walking the live rows alongside spares a lookup for each of them.
   const std::string end = file.largestkey + '\0';
   const rocksdb::Slice upper_bound(end);
   read.iterate_upper_bound = &upper_bound;
   const std::unique_ptr<rocksdb::Iterator> live(db.NewIterator(read, &family));
-  const ErasedRows erased(db, family);
+  const ErasedRows erased(db, family, snapshots);
   row->SeekToFirst();
   if (row->Valid()) live->Seek(row->key());
   for (; row->Valid() && !stop; row->Next()) {
+    const std::uint64_t bytes = row->value().size();
+    unseen -= std::min(unseen, bytes);
     while (live->Valid() && live->key().compare(row->key()) < 0) live->Next();
-    if (live->Valid() && live->key() == row->key()) continue;
-    if (erased.Has(row->key())) bytes += row->value().size();
+    if ((live->Valid() && live->key() == row->key()) || !erased.Has(row->key())) continue;
+    use.AddErased(scale * static_cast<double>(bytes), snapshots.Seeing(family, row->key()));
   }
-  if (!row->status().ok()) return std::nullopt;
-  const std::uint64_t all = reader.GetTableProperties()->raw_value_size;
-  return bytes == 0 ? 0 : static_cast<double>(bytes) / static_cast<double>(std::max(all, bytes));
+  if (!row->status().ok() || stop) return std::nullopt;
+  // The iterator skips a row whose erasure is in the same file. RocksDB kept it for a snapshot.
+  if (unseen > 0) {
+    use.AddErased(scale * static_cast<double>(unseen),
+                  snapshots.Between(file.smallest_seqno, file.largest_seqno));
+  }
+  return use;
 }
 
-void RewriteTable(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family, CompactionSpace& space,
-                  const SparseTable& table, Reclaimed& result) {
-  bool fits = space.Fits(table.live_bytes, table.live_bytes);
+void RewriteTable(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family,
+                  const OpenSnapshots& snapshots, CompactionSpace& space, const TableUse& table,
+                  Reclaimed& result) {
+  const std::uint64_t bytes = table.needed_bytes();
+  bool fits = space.Fits(bytes, bytes);
   rocksdb::Status status;
   if (fits) {
-    next_filter = std::make_unique<ErasedRows>(db, family);
+    next_filter = std::make_unique<ErasedRows>(db, family, snapshots);
     status = space.CompactFiles(db, family, {table.name}, table.level);
     next_filter.reset();
     fits = !LacksRoom(status);
   }
   if (!fits) {
-    if (result.needed_bytes == 0) result.needed_bytes = table.live_bytes + kLogMarginBytes;
+    if (result.needed_bytes == 0) result.needed_bytes = bytes + kLogMarginBytes;
   } else if (TakenByAnother(status)) {
     result.postponed = true;
   } else {
@@ -107,33 +131,49 @@ void RewriteTable(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family, Compacti
   }
 }
 
+// Plays through the pass that would follow if there were no snapshots.
+void CountHeldBytes(std::vector<TableUse> tables, const CompactionSpace& space, double share_min,
+                    Reclaimed& result) {
+  std::sort(tables.begin(), tables.end(),
+            [](const auto& a, const auto& b) { return a.live_bytes() < b.live_bytes(); });
+  std::uint64_t freed = 0;
+  for (const TableUse& table : tables) {
+    const std::uint64_t live = table.live_bytes();
+    // This pass has dropped the garbage if there was enough of it.
+    const double gone = table.garbage > share_min * table.size ? table.garbage : 0;
+    const bool rewritten = table.garbage - gone + table.held > share_min * (table.size - gone) &&
+                           space.Fits(live - std::min(live, freed), live);
+    if (rewritten) freed += static_cast<std::uint64_t>(table.held);
+    for (const auto& [id, bytes] : table.held_by) {
+      result.held_bytes[id] += rewritten ? static_cast<std::uint64_t>(bytes) : 0;
+    }
+  }
+}
+
 }  // namespace
 
 Reclaimed ReclaimTables(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family,
-                        CompactionSpace& space, double share_min, const std::atomic<bool>& stop) {
-  const ErasedRows erased(db, family);
+                        const OpenSnapshots& snapshots, CompactionSpace& space, double share_min,
+                        const std::atomic<bool>& stop) {
   Reclaimed result;
-  result.postponed = erased.HasSnapshots();
-  if (result.postponed) return result;
   rocksdb::ColumnFamilyMetaData metadata;
   db.GetColumnFamilyMetaData(&family, &metadata);
-  std::vector<SparseTable> tables;
+  std::vector<TableUse> tables;
   for (const rocksdb::LevelMetaData& level : metadata.levels) {
     for (const rocksdb::SstFileMetaData& file : level.files) {
-      const std::optional<double> share = ErasedShare(db, family, file, stop);
-      if (!share) result.postponed = true;
-      if (!share || *share <= share_min) continue;
-      const auto live = static_cast<std::uint64_t>((1 - *share) * static_cast<double>(file.size));
-      tables.push_back({file.name, level.level, live});
+      std::optional<TableUse> use = MeasureTable(db, family, snapshots, file, stop);
+      if (!use) result.postponed = true;
+      if (use) tables.emplace_back(*std::move(use)).level = level.level;
     }
   }
   // Each makes room for the next.
   std::sort(tables.begin(), tables.end(),
-            [](const auto& a, const auto& b) { return a.live_bytes < b.live_bytes; });
-  for (const SparseTable& table : tables) {
-    if (!stop && result.status.ok()) RewriteTable(db, family, space, table, result);
+            [](const auto& a, const auto& b) { return a.needed_bytes() < b.needed_bytes(); });
+  for (const TableUse& table : tables) {
+    if (stop || !result.status.ok() || table.garbage <= share_min * table.size) continue;
+    RewriteTable(db, family, snapshots, space, table, result);
   }
-  if (erased.HasSnapshots()) result.postponed = true;
+  CountHeldBytes(std::move(tables), space, share_min, result);
   if (stop) result.status = rocksdb::Status::Busy("the store is closing");
   return result;
 }

@@ -19,6 +19,7 @@
 #include "common/mvcc/rocksdb/flush_thread.h"
 #include "common/mvcc/rocksdb/garbage_collector.h"
 #include "common/mvcc/rocksdb/large_write.h"
+#include "common/mvcc/rocksdb/open_snapshots.h"
 #include "common/mvcc/rocksdb/private_files.h"
 #include "common/mvcc/rocksdb/reclaim.h"
 #include "common/mvcc/rocksdb/rocksdb_activity.h"
@@ -40,6 +41,7 @@ namespace coppice::mvcc {
 namespace {
 
 constexpr std::size_t kKeptBatchBytes = 4U << 20;  // a larger write batch frees its buffer
+constexpr std::size_t kIteratorBytes = 4U << 20;   // that a snapshot reads with one iterator
 constexpr std::chrono::seconds kTryFlushTimeout{1};
 
 rocksdb::Slice ToSlice(std::string_view s) {
@@ -110,25 +112,42 @@ std::uint64_t TableFiles(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family) {
   return files;
 }
 
+// Scan returns ResourceExhausted once SpaceKeeper has canceled the snapshot.
 class RocksDbSnapshot final : public KvSnapshot {
  public:
-  RocksDbSnapshot(rocksdb::DB& db, const Handles& families) : db_(db), families_(families) {
-    read_.snapshot = db_.GetSnapshot();
-    read_.fill_cache = false;  // each row is read once
-  }
-  ~RocksDbSnapshot() override { db_.ReleaseSnapshot(read_.snapshot); }
+  RocksDbSnapshot(rocksdb::DB& db, const Handles& families, OpenSnapshots& snapshots)
+      : db_(db), families_(families), snapshots_(snapshots), id_(snapshots.Open()) {}
+  ~RocksDbSnapshot() override { snapshots_.Close(id_); }
   RocksDbSnapshot(const RocksDbSnapshot&) = delete;
   RocksDbSnapshot& operator=(const RocksDbSnapshot&) = delete;
 
+  // An iterator keeps every file that it could read on the disk, so a long scan takes several.
   Status Scan(KvEngine::Family family, std::string_view begin, std::string_view end,
               const VisitRow& visit) const override {
-    return ScanRows(db_, *HandleOf(families_, family), read_, begin, end, visit);
+    std::optional<std::string> next(begin);
+    while (next) {
+      const std::string from = *std::exchange(next, std::nullopt);
+      COPPICE_ASSIGN_OR_RETURN(const OpenSnapshots::Snapshot snapshot, snapshots_.Find(id_));
+      rocksdb::ReadOptions read;
+      read.snapshot = snapshot.get();
+      read.fill_cache = false;  // each row is read once
+      std::size_t bytes = 0;
+      const auto visit_some = [&](std::string_view key, std::string_view value) {
+        if (bytes >= kIteratorBytes) next = key;
+        bytes += key.size() + value.size();
+        return !next && visit(key, value);
+      };
+      COPPICE_RETURN_IF_ERROR(
+          ScanRows(db_, *HandleOf(families_, family), read, from, end, visit_some));
+    }
+    return snapshots_.Find(id_).status();
   }
 
  private:
   rocksdb::DB& db_;
   const Handles& families_;
-  rocksdb::ReadOptions read_;
+  OpenSnapshots& snapshots_;
+  const OpenSnapshots::Id id_;
 };
 
 class RocksDbEngine final : public KvEngine, public MeasuredEngine {
@@ -152,8 +171,8 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
         LargeTableBytes(memory_.options()));
     disk_.flusher->Start([this] { return FlushHere(); });
     keeper_.emplace(SpaceKeeper::Environment{*db_, *Handle(Family::kRev), *Handle(Family::kMeta),
-                                             *disk_.compactions, *disk_.space, *disk_.flusher,
-                                             *collector_, stop_compacting_},
+                                             snapshots_, *disk_.compactions, *disk_.space,
+                                             *disk_.flusher, *collector_, stop_compacting_},
                     disk_.reserve);
   }
 
@@ -235,7 +254,7 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
   }
 
   std::unique_ptr<KvSnapshot> TakeSnapshot() const override {
-    return std::make_unique<RocksDbSnapshot>(*db_, families_);
+    return std::make_unique<RocksDbSnapshot>(*db_, families_, snapshots_);
   }
 
   Status TryFlush() override {
@@ -309,7 +328,17 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
                           [this] { return Flush(); });
   }
 
-  Status VerifyChecksums() const override { return ToStatus(db_->VerifyChecksum()); }
+  // VerifyChecksum skips the blob files of early releases. Reading a value checks its checksum.
+  Status VerifyChecksums() const override {
+    COPPICE_RETURN_IF_ERROR(ToStatus(db_->VerifyChecksum()));
+    for (const Family family : {Family::kRev, Family::kMeta}) {
+      std::uint64_t blob_files = 0;
+      db_->GetIntProperty(Handle(family), rocksdb::DB::Properties::kNumBlobFiles, &blob_files);
+      if (blob_files == 0) continue;
+      COPPICE_RETURN_IF_ERROR(Scan(family, "", "", [](auto, auto) { return true; }));
+    }
+    return OkStatus();
+  }
 
  private:
   // It checks first, so that concurrent readers do not contend for the cache line.
@@ -348,6 +377,7 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
   EngineMemory memory_;
   const std::unique_ptr<rocksdb::DB> db_;
   const Handles families_;
+  mutable OpenSnapshots snapshots_{*db_};
   const rocksdb::SequenceNumber opened_at_ = db_->GetLatestSequenceNumber();
   rocksdb::WriteOptions write_;
   rocksdb::ReadOptions read_;

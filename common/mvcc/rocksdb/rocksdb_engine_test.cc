@@ -6,6 +6,7 @@
 #include <atomic>
 #include <cstdlib>
 #include <filesystem>
+#include <fstream>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -215,6 +216,29 @@ class FilesTest : public ::testing::Test {
   }
   // RocksDB's keys ascend as ours do.
   static std::string Row(int i) { return std::to_string(1'000'000 + i); }
+  // A store as the earliest releases wrote it, with one blob file for each row.
+  void WriteBlobFiles(int rows, const std::string& value) const {
+    rocksdb::Options options;
+    options.create_if_missing = true;
+    options.create_missing_column_families = true;
+    options.atomic_flush = true;
+    options.enable_blob_files = true;
+    options.min_blob_size = 4096;
+    std::vector<rocksdb::ColumnFamilyHandle*> handles;
+    rocksdb::DB* raw = nullptr;
+    ASSERT_TRUE(
+        rocksdb::DB::Open(
+            options, Store(),
+            {{rocksdb::kDefaultColumnFamilyName, options}, {"rev", options}, {"meta", options}},
+            &handles, &raw)
+            .ok());
+    const std::unique_ptr<rocksdb::DB> db(raw);
+    for (int i = 0; i < rows; ++i) {
+      ASSERT_TRUE(db->Put({}, handles[1], Row(i), value).ok());
+      ASSERT_TRUE(db->Flush({}, handles).ok());
+    }
+    for (auto* handle : handles) ASSERT_TRUE(db->DestroyColumnFamilyHandle(handle).ok());
+  }
 
   std::string path_ = ::testing::TempDir() + "coppice-files-XXXXXX";
 };
@@ -271,28 +295,7 @@ TEST_F(FilesTest, TheirFormatAndLevelsDoNotDependOnTheRocksDbVersion) {
 TEST_F(FilesTest, AnOlderReleasesManyFilesBecomeFew) {
   constexpr int kFlushes = 80;
   const std::string value(5000, 'v');
-  {
-    rocksdb::Options options;
-    options.create_if_missing = true;
-    options.create_missing_column_families = true;
-    options.atomic_flush = true;
-    options.enable_blob_files = true;
-    options.min_blob_size = 4096;
-    std::vector<rocksdb::ColumnFamilyHandle*> handles;
-    rocksdb::DB* raw = nullptr;
-    ASSERT_TRUE(
-        rocksdb::DB::Open(
-            options, Store(),
-            {{rocksdb::kDefaultColumnFamilyName, options}, {"rev", options}, {"meta", options}},
-            &handles, &raw)
-            .ok());
-    const std::unique_ptr<rocksdb::DB> db(raw);
-    for (int i = 0; i < kFlushes; ++i) {
-      ASSERT_TRUE(db->Put({}, handles[1], Row(i), value).ok());
-      ASSERT_TRUE(db->Flush({}, handles).ok());
-    }
-    for (auto* handle : handles) ASSERT_TRUE(db->DestroyColumnFamilyHandle(handle).ok());
-  }
+  WriteBlobFiles(kFlushes, value);
   ASSERT_GE(Files(".blob"), kFlushes);
   const auto engine = OpenRocksDb(Store()).value();
   // What is at level 0 goes down when RocksDB compacts it: soon, on its own threads.
@@ -307,6 +310,15 @@ TEST_F(FilesTest, AnOlderReleasesManyFilesBecomeFew) {
     ASSERT_TRUE(engine->Get(KvEngine::Family::kRev, Row(i), read).ok());
     EXPECT_EQ(read, value);
   }
+}
+
+TEST_F(FilesTest, ChecksumsOfBlobFilesAreVerified) {
+  WriteBlobFiles(1, std::string(5000, 'v'));
+  EXPECT_EQ(OpenRocksDb(Store()).value()->VerifyChecksums(), OkStatus());
+  for (const auto& file : std::filesystem::directory_iterator(Store())) {
+    if (file.path().extension() == ".blob") std::fstream(file.path()).seekp(2500).put('?');
+  }
+  EXPECT_EQ(OpenRocksDb(Store()).value()->VerifyChecksums().code(), StatusCode::kDataLoss);
 }
 
 // A simulated node has no threads for compactions: its flushes merge all there is.

@@ -1,13 +1,16 @@
 #include "common/mvcc/rocksdb/space_keeper.h"
 
+#include <fmt/format.h>
 #include <pthread.h>
 
+#include <algorithm>
 #include <string>
 #include <thread>
 #include <utility>
 
 #include "common/base/disk_quota.h"
 #include "common/base/log.h"
+#include "common/base/memory_plan.h"
 #include "common/mvcc/rocksdb/rocksdb_merger.h"
 
 namespace coppice::mvcc {
@@ -24,8 +27,15 @@ constexpr std::uint64_t kReclaimFreeBytes = 256U << 20;
 constexpr std::uint64_t kReclaimFirstBytes = 64U << 20;
 constexpr double kReclaimShareMin = 0.25;
 constexpr int kPasses = 5;  // for a caller that needs the space, while files are in use
+constexpr std::uint64_t kHeldBytesMin = 1U << 20;  // less is never worth a backup
 
 }  // namespace
+
+bool HoldsNeededSpace(std::uint64_t held_bytes, std::uint64_t free_bytes,
+                      std::uint64_t flush_bytes) {
+  const std::uint64_t left = free_bytes - std::min(free_bytes, flush_bytes);
+  return left < kReclaimFirstBytes && held_bytes >= std::max(left / 4, kHeldBytesMin);
+}
 
 SpaceKeeper::SpaceKeeper(const Environment& environment, std::optional<DiskReserve> reserve)
     : env_(environment), reserve_(std::move(reserve)), thread_([this] { Run(); }) {
@@ -45,7 +55,7 @@ SpaceKeeper::~SpaceKeeper() {
 Reclaimed SpaceKeeper::ReclaimNow() {
   const std::lock_guard lock(reclaiming_);
   for (int pass = 1;; ++pass) {
-    Reclaimed result = ReclaimTables(env_.db, env_.rev, env_.space, 0, env_.stop_reclaiming);
+    Reclaimed result = RunPass(0);
     if (!result.postponed || !result.status.ok() || pass == kPasses) return result;
     std::this_thread::sleep_for(pass * 2 * kStarvedCheckInterval);
   }
@@ -87,7 +97,7 @@ bool SpaceKeeper::CheckStarved() {
 void SpaceKeeper::ReclaimIfDue() {
   const Clock::time_point now = Clock::now();
   const std::unique_lock lock(reclaiming_, std::try_to_lock);
-  if (!lock || now < rested_at_ || (!env_.space.TakeErased() && now < retry_at_)) return;
+  if (!lock || now < rested_at_ || (!TakeWork() && now < retry_at_)) return;
   // Others may wait for this pass. The hang detector knows the engine's work by this prefix.
   pthread_setname_np(pthread_self(), "rocksdb:reclaim");
   Reclaim(kReclaimShareMin);
@@ -97,12 +107,11 @@ void SpaceKeeper::ReclaimIfDue() {
 // A running flush keeps all SST files from being deleted. Once it waits for space, rewriting them
 // would only take more.
 void SpaceKeeper::BeforeFlush() {
-  std::uint64_t bytes = 0;
-  env_.db.GetIntProperty(&env_.rev, rocksdb::DB::Properties::kCurSizeAllMemTables, &bytes);
+  const std::uint64_t bytes = FlushBytes();
   for (int pass = 1; pass <= kPasses && WaitForCompactionsIfShort(bytes); ++pass) {
     const std::lock_guard lock(reclaiming_);
     const bool fits = env_.space.Fits(bytes, bytes);
-    if (!env_.space.TakeErased() && fits) return;
+    if (!TakeWork() && fits) return;
     const Reclaimed result = Reclaim(fits ? kReclaimShareMin : 0);
     if (!result.postponed || !result.status.ok() || env_.space.Fits(bytes, bytes)) return;
     std::this_thread::sleep_for(kStarvedCheckInterval);
@@ -119,11 +128,55 @@ bool SpaceKeeper::WaitForCompactionsIfShort(std::uint64_t flush_bytes) const {
   return false;
 }
 
+std::uint64_t SpaceKeeper::FlushBytes() const {
+  std::uint64_t bytes = 0;
+  env_.db.GetIntProperty(&env_.rev, rocksdb::DB::Properties::kCurSizeAllMemTables, &bytes);
+  return bytes;
+}
+
+Reclaimed SpaceKeeper::RunPass(double share_min) const {
+  return ReclaimTables(env_.db, env_.rev, env_.snapshots, env_.space, share_min,
+                       env_.stop_reclaiming);
+}
+
+// Whether a pass could free more than the last one did.
+bool SpaceKeeper::TakeWork() {
+  const auto yields = [this](const auto& held) {
+    return !env_.snapshots.IsOpen(held.first) ||
+           HoldsNeededSpace(held.second, env_.space.FreeBytes(), FlushBytes());
+  };
+  return env_.space.TakeErased() || std::any_of(held_bytes_.begin(), held_bytes_.end(), yields);
+}
+
+bool SpaceKeeper::ReleaseSnapshots() {
+  const std::uint64_t free = env_.space.FreeBytes();
+  bool released = false;
+  for (const auto& [id, bytes] : held_bytes_) {
+    // Once a flush waits, nothing can be freed: see BeforeFlush.
+    if (env_.wait.waiting() || !HoldsNeededSpace(bytes, free, FlushBytes())) continue;
+    released = true;
+    if (!env_.snapshots.IsOpen(id)) continue;  // it was closed during the pass
+    const std::string reason = fmt::format(
+        "the disk is nearly full ({} free): canceled a backup, snapshot transfer or hash that kept "
+        "{} of compacted history on it",
+        FormatMiB(free), FormatMiB(bytes));
+    COPPICE_LOG(kWarn, "{}", reason);
+    env_.snapshots.Cancel(id, MakeStatus(StatusCode::kResourceExhausted,
+                                         "coppice: " + reason + ". Retry, or use another node"));
+  }
+  return released;
+}
+
 // A pass reads the whole store, so the pauses after it follow its duration.
 Reclaimed SpaceKeeper::Reclaim(double share_min) {
   if (env_.stop_reclaiming) return {};
   const Clock::time_point began = Clock::now();
-  Reclaimed result = ReclaimTables(env_.db, env_.rev, env_.space, share_min, env_.stop_reclaiming);
+  Reclaimed result;
+  for (int pass = 1; pass <= kPasses; ++pass) {
+    result = RunPass(share_min);
+    held_bytes_ = result.held_bytes;
+    if (!result.status.ok() || !ReleaseSnapshots()) break;
+  }
   if (!result.status.ok() && !env_.stop_reclaiming) {
     COPPICE_LOG(kError, "cannot reclaim the store's unused space: {}", result.status.ToString());
   }

@@ -1,5 +1,6 @@
 #include "common/node/services/backup_service.h"
 
+#include <algorithm>
 #include <atomic>
 #include <functional>
 #include <string>
@@ -16,7 +17,9 @@ namespace {
 constexpr int kBackupsMax = 2;
 constexpr std::size_t kPartBytes = 512U << 10;
 constexpr Micros kUnreadMax = 60 * kSecond;  // a piece that is ready
-constexpr std::int64_t kSteps = 100'000;     // as SideWork orders work: after what is shorter
+// A replaced store keeps its files and its index, and the node can install no further snapshot.
+constexpr Micros kReplacedStoreKept = 30 * kSecond;
+constexpr std::int64_t kSteps = 100'000;  // as SideWork orders work: after what is shorter
 
 Status TooManyBackups() {
   return MakeStatus(StatusCode::kResourceExhausted,
@@ -26,6 +29,12 @@ Status TooManyBackups() {
 Status Unread() {
   return MakeStatus(StatusCode::kDeadlineExceeded,
                     "the backup was given up, as nobody has read it for a minute: ask again");
+}
+
+Status StoreReplaced() {
+  return MakeStatus(StatusCode::kUnavailable,
+                    "the backup was canceled, because this node has installed a snapshot and must "
+                    "free its previous store: retry");
 }
 
 }  // namespace
@@ -64,9 +73,14 @@ class BackupService::Making final : public SideJob {
 
 class BackupService::Parts final : public api::PartSource {
  public:
-  Parts(io::Loop& loop, std::shared_ptr<Backup> backup, SideWork& side, const io::Origin& client,
+  Parts(BackupService& service, std::shared_ptr<Backup> backup, const io::Origin& client,
         const api::Served& served)
-      : loop_(loop), backup_(std::move(backup)), side_(side), client_(client), served_(served) {
+      : loop_(service.loop_),
+        store_(service.state_.store()),
+        backup_(std::move(backup)),
+        side_(*service.side_),
+        client_(client),
+        served_(served) {
     piece_->parts = this;
     AwaitClient();
   }
@@ -77,8 +91,9 @@ class BackupService::Parts final : public api::PartSource {
 
   Next Take(std::string& out) override {
     if (making_) return Next::kWait;
-    if (backup_ == nullptr) return Next::kLost;
     if (give_up_ != 0) loop_.Cancel(std::exchange(give_up_, 0));
+    if (backup_ != nullptr && KeepsReplacedStore()) GiveUp(StoreReplaced());
+    if (backup_ == nullptr) return Next::kLost;
     if (!std::exchange(made_, false)) {
       Make();
       return Next::kWait;
@@ -110,12 +125,21 @@ class BackupService::Parts final : public api::PartSource {
   void AwaitClient() {
     give_up_ = loop_.RunAt(loop_.now() + kUnreadMax, [this] {
       give_up_ = 0;
-      backup_ = nullptr;
-      piece_->more = Unread();
+      GiveUp(Unread());
     });
+  }
+  void GiveUp(const Status& reason) {
+    backup_ = nullptr;
+    piece_->more = reason;
+  }
+  bool KeepsReplacedStore() {
+    if (backup_->engine == store_.engine()) return false;
+    replaced_at_ = std::min(replaced_at_, loop_.now());
+    return loop_.now() - replaced_at_ >= kReplacedStoreKept;
   }
 
   io::Loop& loop_;
+  mvcc::Store& store_;
   std::shared_ptr<Backup> backup_;  // null: given up
   SideWork& side_;
   const io::Origin client_;
@@ -125,6 +149,7 @@ class BackupService::Parts final : public api::PartSource {
   bool making_ = false;
   bool made_ = false;
   io::Loop::TimerId give_up_ = 0;
+  Time replaced_at_ = kNever;  // when Take first saw that
 };
 
 void BackupService::Making::Done() {
@@ -155,8 +180,8 @@ class BackupService::Measuring final : public SideJob {
     const mvcc::Error refusal = state.AccessOf(state.view(), request_).CheckRoot();
     if (refusal != mvcc::Error::kNone) return state.Refuse(refusal, request_, *replier_);
     replier_->Parts(backup_->file->bytes(),
-                    std::make_unique<Parts>(service_.loop_, backup_, *service_.side_,
-                                            request_.origin, ServedBy(*service_.state_.facts())));
+                    std::make_unique<Parts>(service_, backup_, request_.origin,
+                                            ServedBy(*service_.state_.facts())));
   }
 
  private:

@@ -13,7 +13,8 @@ namespace coppice::node {
 // BackupService answers Maintenance/Snapshot: the whole store as a file in etcd's format
 // (backup::EtcdFile), made beside the loop as fast as its client takes it. The file is that of one
 // moment, and keeps what is erased meanwhile on the disk: so there are few at a time, and one that
-// its client leaves unread for a minute is given up.
+// its client leaves unread for a minute is given up. A backup also fails if the disk needs the
+// space that it holds (ADR 0014), or if it outlasts its store, which a snapshot has replaced.
 // Thread: its loop's.
 class BackupService {
  public:

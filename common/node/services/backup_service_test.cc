@@ -87,5 +87,24 @@ TEST_F(BackupServiceTest, GivesUpWhatIsReadOnlyInPart) {
   EXPECT_TRUE(service.idle());
 }
 
+TEST_F(BackupServiceTest, ABackupKeepsAReplacedStoreOnlyForAWhile) {
+  Client client;
+  Ask(client);
+  mvcc::testing::Harness ahead{std::make_unique<mvcc::testing::MemoryPlace>()};
+  ahead.Follow(h);
+  ahead.Put("k", "v");
+  ASSERT_TRUE(h.Install(ahead, h.Prepare(ahead).value()).ok());
+  const auto take_after = [&](Micros time) {
+    while (host.Work()) Pass(0);
+    Pass(time);
+    return client.source->Take(client.body);
+  };
+  EXPECT_EQ(take_after(0), Next::kWait);
+  EXPECT_EQ(take_after(29 * kSecond), Next::kMore);
+  EXPECT_EQ(take_after(2 * kSecond), Next::kLost);
+  EXPECT_EQ(client.source->status().code(), StatusCode::kUnavailable);
+  EXPECT_TRUE(service.idle());
+}
+
 }  // namespace
 }  // namespace coppice::node
