@@ -47,7 +47,7 @@ ReplicaCore::Options CoreOptions(const process::Runtime& runtime, const StoreTie
   core.apply.waiting_bytes_max = tuning.unapplied_bytes;
   core.apply.keys_max = tuning.apply_keys;
   core.apply.pipeline_entries = PipelineEntries(runtime, options.flags, tuning);
-  core.upkeep = {tuning.flush_interval, tuning.flush_bytes};
+  core.upkeep = {tuning.flush_interval, tuning.flush_bytes, options.flags.memory};
   core.peers = {std::move(gate),
                 process::IsPeerPortUnprotected(options.flags, options.listen_peer_urls)};
   core.tracing = core.apply.tracing = tracing;

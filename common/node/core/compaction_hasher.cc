@@ -9,7 +9,7 @@ CompactionHasher::CompactionHasher(io::Turns& turns, process::Host& host, mvcc::
       store_(store),
       worker_(host.MakeWorker(turns.loop(), "compact-hash", process::Host::Urgency::kOneWaits)) {}
 
-void CompactionHasher::Step(Time now, bool awaited) {
+void CompactionHasher::Step(Time now, Micros delay_max) {
   if (!store_.upkeep().HasUnhashedCompactions() || worker_ == nullptr) return;
   if (effort_ == nullptr) {
     began_ = now;
@@ -20,7 +20,7 @@ void CompactionHasher::Step(Time now, bool awaited) {
                           turns_.Now();
                         });
   }
-  if (now - began_ < (awaited ? kAwaitedDelayMax : kDelayMax)) return;
+  if (now - began_ < delay_max) return;
   COPPICE_LOG(kInfo,
               "hashing a compaction has taken {} s; skipping it to free the space. HashKV will not "
               "remember this compaction",

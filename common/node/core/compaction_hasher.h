@@ -22,9 +22,9 @@ class CompactionHasher {
   CompactionHasher(io::Turns& turns, process::Host& host, mvcc::Store& store);
   ~CompactionHasher() { Stop(); }
 
-  // To be called in every turn, and at least once a second. `awaited`: a client waits until the
-  // rows are erased.
-  void Step(Time now, bool awaited);
+  // To be called in every turn, and at least once a second. `delay_max` is how long erasing may
+  // wait for hashes: kAwaitedDelayMax if a client waits until the rows are erased.
+  void Step(Time now, Micros delay_max);
   void Stop();
 
  private:

@@ -48,7 +48,7 @@ class CompactionHasherTest : public testing::Test, private io::TurnTask {
     return h.store().upkeep().Erased();
   }
   void Settle() {
-    hasher.Step(clock.now, /*awaited=*/false);
+    hasher.Step(clock.now, CompactionHasher::kDelayMax);
     EXPECT_FALSE(Erases());
     EXPECT_TRUE(host.Work());
     EXPECT_TRUE(Erases());
@@ -96,14 +96,13 @@ TEST_F(CompactionHasherTest, OnlyTheLastTenAreRemembered) {
 }
 
 TEST_F(CompactionHasherTest, ASlowHashIsSkippedSoThatSpaceIsFreed) {
-  for (const bool awaited : {false, true}) {
+  for (const Micros limit : {CompactionHasher::kDelayMax, CompactionHasher::kAwaitedDelayMax}) {
     const Revision revision = h.Put("k", "v");
     h.Compact(revision);
-    const Micros limit = awaited ? CompactionHasher::kAwaitedDelayMax : CompactionHasher::kDelayMax;
-    hasher.Step(clock.now, awaited);
-    hasher.Step(clock.now + limit - 1, awaited);
+    hasher.Step(clock.now, limit);
+    hasher.Step(clock.now + limit - 1, limit);
     EXPECT_FALSE(Erases());
-    hasher.Step(clock.now + limit, awaited);
+    hasher.Step(clock.now + limit, limit);
     EXPECT_TRUE(Erases());
     EXPECT_TRUE(host.Work());
     EXPECT_EQ(HashAt(revision), HashAt(0));

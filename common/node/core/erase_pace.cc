@@ -18,16 +18,21 @@ double SpareShare(double others) {
   return std::clamp(1.6 - 15 * others, 0.0, 1.0);
 }
 
+std::uint64_t Headroom(const MemoryPlan& plan, const MemoryDemand& demand) {
+  const std::uint64_t spare = plan.Spare(demand);
+  return spare - std::min(spare, plan.margin_bytes);
+}
+
 }  // namespace
 
-void ErasePace::Erased(const EraseSlice& slice) {
+void ErasePace::Erased(const EraseSlice& slice, double share_min) {
   if (began_ == 0) {
     began_ = std::max<Time>(slice.ended.now, 1);
     next_ = slice.ended.now + kFirstLook;
   } else {
     Measure(slice);
     const Micros cost = std::max<Micros>(slice.ended.now - slice.began.now, 1);
-    const double period = static_cast<double>(cost) / Share(slice.ended.now);
+    const double period = static_cast<double>(cost) / std::max(Share(slice.ended.now), share_min);
     next_ = slice.began.now + static_cast<Micros>(period);
   }
   last_ = slice.ended;
@@ -52,6 +57,16 @@ double ErasePace::Share(Time now) const {
   const double doublings = static_cast<double>(now - began_) / kDoubling;
   const double least = std::min(kLeastShare * std::exp2(doublings), kMostShareWhenBusy);
   return std::max(SpareShare(others_), least);
+}
+
+ErasePressure::Level ErasePressure::Step(const MemoryPlan& plan, const MemoryDemand& demand) {
+  const std::uint64_t headroom = Headroom(plan, demand);
+  headroom_max_ = std::max(headroom_max_, headroom);
+  // A nearly full store has no time to wait for its headroom to halve.
+  const std::uint64_t usual = std::max({headroom_max_, Headroom(plan, {}) / 4, std::uint64_t{1}});
+  const double lost = 1 - static_cast<double>(headroom) / static_cast<double>(usual);
+  // Squared, so that the ordinary growth between two compactions changes nothing.
+  return {.share_min = std::min(4 * lost * lost, 1.0), .skips_hash = headroom < headroom_max_ / 2};
 }
 
 }  // namespace coppice::node

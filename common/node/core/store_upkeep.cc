@@ -65,10 +65,7 @@ void StoreUpkeep::Stop() {
 
 void StoreUpkeep::Step(Time now, Index applied, bool lent) {
   lent_ = lent;
-  const bool awaited = erasing_awaited_ || defragment_;
-  const bool urgent = !store_.upkeep().Erased() && (hurry_ || !store_.MemoryShortage().empty());
-  hasher_.Step(now, awaited || urgent);
-  writer_.SetUnpaced(awaited || urgent);
+  const bool urgent = SetUrgency(now);
   if (!lent) {
     turns_.loop().Doing({"garbage collection"});
     const WriterUpkeep::Pending pending = writer_.Step(now);
@@ -85,6 +82,24 @@ void StoreUpkeep::Step(Time now, Index applied, bool lent) {
   const bool defragment =
       defragment_ && std::max<Revision>(store_.upkeep().ErasedThrough(), 0) >= defragment_after_;
   if (!flushing_ && (defragment || FlushDue(now, applied))) BeginFlush(now, defragment);
+}
+
+// Tells the hasher and the writer. Returns whether erasing comes before the loop's connections.
+bool StoreUpkeep::SetUrgency(Time now) {
+  ErasePressure::Level level;
+  bool urgent = false;
+  if (store_.upkeep().Erased()) {
+    pressure_.Finished();
+  } else {
+    level = pressure_.Step(options_.memory.Current(), store_.Memory().demand());
+    urgent = hurry_ || !store_.MemoryShortage().empty();
+  }
+  const bool unpaced = urgent || erasing_awaited_ || defragment_;
+  const Micros delay = unpaced ? CompactionHasher::kAwaitedDelayMax : CompactionHasher::kDelayMax;
+  hasher_.Step(now, level.skips_hash ? 0 : delay);
+  writer_.SetUnpaced(unpaced);
+  writer_.SetShareMin(level.share_min);
+  return urgent;
 }
 
 Time StoreUpkeep::NextDeadline() const {

@@ -4,6 +4,7 @@
 #include <memory>
 #include <optional>
 
+#include "common/base/memory_plan.h"
 #include "common/io/turns.h"
 #include "common/mvcc/store.h"
 #include "common/node/core/compaction_hasher.h"
@@ -20,6 +21,7 @@ class StoreUpkeep {
   struct Options {
     Micros flush_interval = 30 * kSecond;  // at most
     std::size_t flush_bytes = 64U << 20;
+    MemoryPlan memory{};  // the store's
   };
 
   // `turns` are those of whoever steps it.
@@ -49,6 +51,7 @@ class StoreUpkeep {
   void Stop();
 
  private:
+  bool SetUrgency(Time now);
   Micros DrawInterval();
   bool FlushDue(Time now, Index applied) const;
   void BeginFlush(Time now, bool defragment);
@@ -61,6 +64,7 @@ class StoreUpkeep {
   Options options_;
   CompactionHasher hasher_;
   WriterUpkeep writer_;
+  ErasePressure pressure_;
   bool lent_ = false;  // as of the last Step; who has it says when it is back
   bool erasing_awaited_ = false;
   bool erased_ = false;

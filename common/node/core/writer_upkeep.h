@@ -1,6 +1,7 @@
 #pragma once
 
 #include <atomic>
+#include <cstdint>
 
 #include "common/base/clock.h"
 #include "common/io/loop.h"
@@ -24,12 +25,15 @@ class WriterUpkeep {
 
   // While set, rows are erased without ErasePace's pauses. Thread: any.
   void SetUnpaced(bool unpaced) { unpaced_.store(unpaced, std::memory_order_relaxed); }
-  // Does a few milliseconds of work at most.
+  // As ErasePressure::Level::share_min. Thread: any.
+  void SetShareMin(double share) { share_min_.store(share, std::memory_order_relaxed); }
+  // Does a few milliseconds of work at most, or about as much as the writes since the last call.
   Pending Step(Time now);
   Time NextDeadline() const { return pace_.next() == 0 ? kNever : pace_.next(); }
 
  private:
-  void ErasePaced(Time now);
+  bool EraseUnpaced(bool keeps_up);  // true if there is more to do at once
+  void ErasePaced(Time now, double share_min);
   EraseSlice::Moment MomentNow() const;
 
   io::Loop& core_;
@@ -37,6 +41,8 @@ class WriterUpkeep {
   mvcc::Store& store_;
   ErasePace pace_;
   std::atomic<bool> unpaced_{false};
+  std::atomic<double> share_min_{0};
+  std::uint64_t index_bytes_ = UINT64_MAX;  // after the last step, if that had to keep up
 };
 
 }  // namespace coppice::node
