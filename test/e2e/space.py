@@ -130,9 +130,41 @@ def the_current_segment_yields_to_a_full_disk():
         wait(lambda: space.request(cluster, "v1", "kv/put", {"key": "aw=="}).status == 200)
 
 
+def a_backup_is_canceled_only_if_it_holds_space_that_the_disk_needs():
+    names = ["v1", "l1"]
+    with space.on_volumes(1, 300, learners=1) as cluster:
+        for i in range(30):
+            space.put(cluster, "v1", f"a/{i}", os.urandom(space.MIB))
+        space.assert_recovers(cluster, names)
+        for name in names:
+            space.defragment(cluster, name)
+        wait(lambda: [space.fill(cluster, name, 20) for name in names] and space.alarms(cluster, "v1"))
+        harmless = [space.begin_backup(cluster, name) for name in names]
+        holding = {name: space.begin_backup(cluster, name) for name in names}
+        for name, stream in zip(names, harmless):
+            space.defragment(cluster, name)
+            assert '"error"' not in space.end_of(stream)
+        revision = space.delete(cluster, "v1")["header"]["revision"]
+        space.call(cluster, "v1", "kv/compaction", {"revision": revision, "physical": True})
+        for name in names:
+            # The filler takes the space that the log frees.
+            harness.eventually(lambda name=name: space.fill(cluster, name, 20)
+                               or space.defragment(cluster, name) or space.table_mib(cluster, name) < 1, 30, 0.2)
+            assert "the disk is nearly full" in space.end_of(holding[name])
+            space.unfill(cluster, name)
+        wait(lambda: not space.alarms(cluster, "v1"))
+        space.assert_recovers(cluster, names)
+
+
+def compacted_keys_are_erased_before_memory_runs_short():
+    space.churn(16, physical=False)
+
+
 if __name__ == "__main__":
     sys.exit(space.run([writes_go_on_while_a_quorum_has_disk_space, only_the_disk_alarm_clears_itself,
                         a_disarmed_quota_alarm_returns_only_with_a_refused_write,
                         learners_without_memory_stall_and_recover, a_new_learner_does_not_replay_data_that_is_gone,
                         the_current_segment_yields_to_a_full_disk,
+                        a_backup_is_canceled_only_if_it_holds_space_that_the_disk_needs,
+                        compacted_keys_are_erased_before_memory_runs_short,
                         a_voter_without_memory_skips_to_a_snapshot_and_keeps_its_log, the_log_yields_to_a_small_disk]))

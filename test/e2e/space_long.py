@@ -167,10 +167,54 @@ def a_snapshot_is_installed_on_a_slow_disk_without_a_hang():
         space.assert_recovers(cluster, VOTERS)
 
 
+def a_stalled_backup_fills_no_disk():
+    """Without the backup, more than 100 MiB stay free."""
+    with space.on_volumes(3, 340, "--memory-limit=1GiB") as cluster:
+        stream = None
+        for _ in range(8):
+            for i in range(60):
+                wait(lambda i=i: space.request(cluster, "p1", "kv/put", {
+                    "key": b64(f"a/{i}"), "value": b64(os.urandom(1_000_000))}).status == 200)
+            space.compact(cluster, "p1")
+            stream = stream or space.begin_backup(cluster, "v3")
+            for _ in range(64):  # too slow to finish, but not unread
+                stream.readline()
+            time.sleep(1.5)
+        space.assert_recovers(cluster, VOTERS)
+        end = space.end_of(stream)
+        assert '"error"' not in end or "the disk is nearly full" in end, end
+
+
+def a_slow_snapshot_transfer_yields_to_a_full_disk():
+    with space.on_volumes(1, 300, "--memory-limit=256MiB", learners=1) as cluster:
+        cluster.stop(["l1"])
+        for i in range(40):
+            space.put(cluster, "v1", f"a/{i}", os.urandom(MIB))
+        space.defragment(cluster, "v1")
+        wait(lambda: space.fill(cluster, "v1", 20) or space.alarms(cluster, "v1")
+             and cluster.scrape("v1").sum("coppice_log_bytes") < 9 * MIB)
+        cluster.config["extra"]["learner"] = [f"--snapshot-rate-bytes={MIB}"]
+        cluster.start("l1")
+        wait(lambda: "sending a snapshot to" in cluster.log_text("v1"))
+        revision = space.delete(cluster, "v1")["header"]["revision"]
+        space.call(cluster, "v1", "kv/compaction", {"revision": revision, "physical": True})
+        space.defragment(cluster, "v1")
+        wait(lambda: "canceled a backup, snapshot transfer" in cluster.log_text("v1"))
+        wait(lambda: not space.alarms(cluster, "v1"))
+        space.assert_recovers(cluster, ["v1", "l1"])
+
+
+def compacted_keys_raise_no_alarm_for_many_rounds():
+    for physical in (False, True):
+        space.churn(60, physical)
+
+
 if __name__ == "__main__":
     sys.exit(space.run([one_full_disk_heals, all_full_disks_heal, equal_voters_that_run_out_of_memory_can_delete,
                         a_returning_follower_raises_no_alarm, a_returning_follower_stays_within_its_limit,
                         the_log_has_a_limit_in_bytes, a_slow_disk_ends_no_watch_but_a_stalled_one_does,
                         leases_are_renewed_while_the_log_is_stalled,
                         a_learner_with_a_full_disk_recovers_when_the_data_shrinks,
-                        a_snapshot_is_installed_on_a_slow_disk_without_a_hang]))
+                        a_snapshot_is_installed_on_a_slow_disk_without_a_hang, a_stalled_backup_fills_no_disk,
+                        a_slow_snapshot_transfer_yields_to_a_full_disk,
+                        compacted_keys_raise_no_alarm_for_many_rounds]))

@@ -1,6 +1,7 @@
 """Clusters that are short of disk space or memory, and the calls that the tests make to them."""
 
 import contextlib
+import glob
 import json
 import os
 import subprocess
@@ -120,6 +121,46 @@ def watch(cluster, name):
     stream = gateway.stream(cluster.node(name).client, "/v3/watch", {"create_request": {"key": b64("k")}},
                             {"Grpc-Metadata-hasleader": "true"}, timeout_s=40)
     return stream, json.loads(stream.readline())
+
+
+def defragment(cluster, name):
+    """Erases compacted rows and flushes first. It may fail for lack of space after that."""
+    request(cluster, name, "maintenance/defragment", {})
+
+
+def begin_backup(cluster, name):
+    """Returns the stream of a backup, of which only the first message has been read."""
+    stream = gateway.stream(cluster.node(name).client, "/v3/maintenance/snapshot", {}, timeout_s=PATIENCE_S)
+    assert b"blob" in stream.readline()
+    return stream
+
+
+def end_of(stream):
+    """Reads the rest of a stream, and returns the end of its text."""
+    return stream.read()[-500:].decode()
+
+
+def table_mib(cluster, name):
+    total = 0
+    for path in glob.glob(volume(cluster, name) + "/member/store*/*.sst"):
+        with contextlib.suppress(FileNotFoundError):
+            total += os.path.getsize(path)
+    return total / MIB
+
+
+def churn(rounds, physical):
+    """Puts, deletes and compacts 20,000 keys in each round. That takes an eighth of the room for the index."""
+    flags = [SMALL, "--max-txn-ops=2000"]
+    with harness.coppice(3, 1, 0, {"voter": flags, "learner": flags}) as cluster:
+        leader = harness.leader(cluster)
+        for turn in range(rounds):
+            for part in range(10):
+                put_many(cluster, leader, [f"a/{'x' * 80}/{turn}/{part}/{i}" for i in range(2000)])
+            revision = delete(cluster, leader)["header"]["revision"]
+            request(cluster, leader, "kv/compaction", {"revision": revision, "physical": physical})
+        assert_recovers(cluster, cluster.config["names"])
+        for name in cluster.config["names"]:
+            assert "out of memory" not in cluster.log_text(name), f"{name} ran short of memory"
 
 
 def assert_stalled(cluster, name, stream):
