@@ -247,8 +247,8 @@ def main():
     with harness.coppice(2, 0, 1, extra={"voter": ["--election-timeout=3000"]}) as cluster:
         ctl = Tool(cluster.node("v1").client)
         results.each((revision_filters_and_streams, range_deletion_warns_first, formats,
-                      numbers_are_trimmed_and_data_is_not, a_bom_is_named,
-                      health_counts_every_endpoint_and_alarms, downgrade, interactive_watch,
+                      numbers_are_trimmed_and_data_is_not, health_counts_every_endpoint_and_alarms,
+                      downgrade, a_bom_is_named, interactive_watch,  # a user would prevent the downgrade
                       watches_leave_a_frozen_server, snapshots_show_progress_on_a_terminal, check_perf,
                       interactive_watch_logs_in_again, move_leader), ctl, cluster)
         if names:

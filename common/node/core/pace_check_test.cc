@@ -35,7 +35,7 @@ TEST_F(PaceCheckTest, ANodeIsSlowUntilItHasKeptUpForAWhile) {
   Pass(kSecond, 1000, 10);
   Pass(4 * kSecond, 0, 10);
   EXPECT_FALSE(slow);
-  Pass(6 * kSecond, 0, 10);
+  Pass(8 * kSecond, 0, 10);
   EXPECT_TRUE(slow);
   Pass(4 * kSecond, 0, 100000);
   EXPECT_TRUE(slow);

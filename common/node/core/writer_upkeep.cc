@@ -9,9 +9,9 @@ namespace {
 
 constexpr int kEraseSlices = 4;  // in one step
 // To keep up with the writes, a step erases one more slice for each so many bytes that they have
-// added to the index. A slice frees about three times as much.
+// added to the index. A slice frees about twice as much.
 constexpr std::uint64_t kGrowthPerSlice = 4U << 10;
-constexpr std::uint64_t kExtraSlicesMax = 48;  // enough for the largest batch of puts
+constexpr std::uint64_t kExtraSlicesMax = 128;  // enough for the largest batch of puts
 
 }  // namespace
 
