@@ -105,6 +105,8 @@ enum class Mutant : std::uint8_t {
   kFlushPastQueue,         // ...or a flush does
   kSendPastQueue,          // a frame overtakes those that wait for the send stage
   kKeepOlderAnswer,        // a proxy returns a read that is older than its connection's last one
+  kWithdrawHeldKey,        // a canceled Lock withdraws a key that another call may have returned
+  kObserveByReading,       // Observe sends the newest leader after an event, not the event's
   kEnd,
 };
 

@@ -451,6 +451,14 @@ constexpr Planted kPlanted[] = {
      .by = "connection-reads",
      .known = 1,
      .bias = SpreadReads},
+    {.mutant = Mutant::kWithdrawHeldKey,
+     .name = "locks: withdraw a key that another call has returned",
+     .by = "K1",
+     .bias = Locks},
+    {.mutant = Mutant::kObserveByReading,
+     .name = "locks: observe by reading after each event",
+     .by = "K2",
+     .bias = Locks},
 };
 static_assert(std::size(kPlanted) == static_cast<std::size_t>(Mutant::kEnd));
 
