@@ -13,11 +13,16 @@ namespace {
 
 constexpr Micros kWithdrawalPause = 500 * kMillisecond;
 
-// Withdrawal is owned by its request while that is in flight, and by a timer between two attempts.
+// Withdrawal is owned by its request while that is in flight, and by a timer before each attempt.
 class Withdrawal final : public OwnAnswers {
  public:
   Withdrawal(io::Loop& loop, Node& node, StepRequest request)
       : loop_(loop), node_(node), request_(std::move(request)) {}
+
+  static void SendAfter(Micros delay, std::unique_ptr<Withdrawal> self) {
+    io::Loop& loop = self->loop_;
+    loop.RunAt(loop.now() + delay, [self = std::move(self)]() mutable { Send(std::move(self)); });
+  }
 
   static void Send(std::unique_ptr<Withdrawal> owned) {
     Withdrawal& self = *owned.release();
@@ -32,8 +37,7 @@ class Withdrawal final : public OwnAnswers {
     std::unique_ptr<Withdrawal> self(this);
     // It is refused if it was proposed just before authentication was enabled.
     if (!IsTransient(status) && !IsAuthRefusal(status)) return;
-    loop_.RunAt(loop_.now() + kWithdrawalPause,
-                [self = std::move(self)]() mutable { Send(std::move(self)); });
+    SendAfter(kWithdrawalPause, std::move(self));
   }
 
  private:
@@ -45,7 +49,8 @@ class Withdrawal final : public OwnAnswers {
 }  // namespace
 
 void Withdraw(io::Loop& loop, Node& node, StepRequest request) {
-  Withdrawal::Send(std::make_unique<Withdrawal>(loop, node, std::move(request)));
+  // Not at once: the caller may be handling a request that the node fails as it is destroyed.
+  Withdrawal::SendAfter(0, std::make_unique<Withdrawal>(loop, node, std::move(request)));
 }
 
 }  // namespace coppice::api
