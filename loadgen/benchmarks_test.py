@@ -60,6 +60,15 @@ class Pages(unittest.TestCase):
         self.assertEqual(pages.ratio(run, "read", "cpu_us"), "inconclusive")
         self.assertEqual(pages.both(run, "read", "cpu_us")[1], "145, inconclusive")
 
+    def test_a_noisy_control_does_not_hide_the_size_of_a_loss(self):
+        self.assertEqual(pages.ratio(run_of([24] * 5, NOISY), "read", "cpu_us"), "**2.0**, inconclusive")
+
+    def test_a_win_of_grpc_proxy_is_marked(self):
+        run = run_of([2], [9])
+        for theirs, cell in ((1, "**1.00**, better than Coppice"), (3, "3.00")):
+            run["rows"]["read"]["rounds"][0]["proxied"] = {"cpu_us": theirs}
+            self.assertEqual(pages.proxied(run, "read", "cpu_us"), cell)
+
     def test_our_own_noise_does_not_excuse_a_loss(self):
         self.assertEqual(pages.ratio(run_of(NOISY, [6] * 5), "read", "cpu_us"), "**2.0**")
         self.assertEqual(pages.ratio(run_of(NOISY, [24] * 5, "per_s"), "read", "per_s"), "**0.50**")
@@ -71,7 +80,7 @@ class Pages(unittest.TestCase):
     def test_the_readme_names_the_commit_of_an_updated_row(self):
         run = run_of(STEADY, STEADY, "seconds", "outage")
         run["rows"]["outage"]["provenance"] = {"commit": "abc"}
-        self.assertIn("hangs, s (commit `abc`) | 12.0 |", pages.summary(run))
+        self.assertIn("timeouts, s (commit `abc`) | 12.0 |", pages.summary(run))
 
     def test_any_row_that_etcd_wins_is_listed_as_a_loss(self):
         lost, won = run_of(STEADY, [6] * 5), run_of(STEADY, [24] * 5)

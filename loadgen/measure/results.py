@@ -48,7 +48,7 @@ def provenance() -> Json:
 
 
 def describe_build(found: Json) -> str:
-    return f"Commit `{found['commit']}`" + (", built as for the packages" if found.get("optimized") else "")
+    return f"Commit `{found['commit']}`" + (", with profile-guided optimization" if found.get("optimized") else "")
 
 
 def describe(found: Json) -> str:

@@ -56,13 +56,11 @@ def headline(report: Json) -> str:
     sentences = []
     if len(curve := figures.curve(report)) > 1:
         first, last = curve[0], curve[-1]
-        sentences.append(f"From {first.cell.layout.learners} to {last.cell.layout.learners} learners, "
-                         f"{first.cell.row.lower()} go from {first.label} to {last.label} "
+        small, large = (one.cell.layout.name.replace(", ", " and ") for one in (first, last))
+        sentences.append(f"From {small} to {large}, {first.cell.row.lower()} go from {first.label} to {last.label} "
                          f"({figures.ratio(last, first)}).")
-        if first.cell.layout.proxies != last.cell.layout.proxies:
-            sentences.append(f"That takes {first.cell.layout.proxies} to {last.cell.layout.proxies} proxies.")
         if gain := quotient(figures.limit(report, last), figures.limit(report, first)):
-            sentences.append(f"At a real core's cost per read, the gain would be {number(gain, 2)}x (dashed).")
+            sentences.append(f"For real cores, the estimate is {number(gain, 2)}x (dashed).")
     sentences += [f"On {etcd.cores:g} cores, etcd serves {etcd.label}." for etcd in figures.curve(report, "etcd")]
     return " ".join(sentences)
 

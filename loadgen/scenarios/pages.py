@@ -30,14 +30,17 @@ FIGURES = {"cpu_us": "Server CPU, µs", "voter_us": "- voters", "learner_us": "-
            "joiner_s": "Learner's CPU for the join, s", "restart_s": "Restart, to the first read, s",
            "restart_cpu_s": "Learner's CPU for the restart, s", "written": "Bytes written per byte put",
            "store_mib": "Largest store after a cycle, MiB"}
-TIERS = "5 voters, 5 learners, 2 proxies; 5 etcd members"
+TIERS = "5 voters, 5 learners{}; 5 etcd members"
 TRIO = "3 voters, 1 learner, {}; 3 etcd members"
 # The README's table: the text, row, figure and layout of each line.
-HEADLINES = (("Linearizable reads/s of 10,000 keys, through proxies", "read-spread", "per_s", TIERS),
+HEADLINES = (("Linearizable reads/s of 10,000 keys, through proxies", "read-spread", "per_s",
+              TIERS.format(", 2 proxies")),
              ("Server CPU per read in that load, µs", "read-spread", "cpu_us", "The same"),
-             ("Server CPU per read of one key, directly at learners, µs", "read-learners", "cpu_us", "The same"),
+             ("Server CPU per read of one key, directly at learners, µs", "read-learners", "cpu_us",
+              TIERS.format("")),
              ("Puts/s, sustained with compaction", "put-sustained", "per_s", TRIO.format("1 proxy")),
-             ("Write outage when the leader hangs, s", "outage", "seconds", TRIO.format("2 proxies")))
+             ("Write outage when the leader hangs, with default timeouts, s", "outage", "seconds",
+              TRIO.format("2 proxies")))
 # What the README calls a row that etcd wins, if not by its label.
 TOPICS = {"watch-now": "opening a watch without a start revision", "handshake": "TLS handshakes",
           "program-size": "program size", "compaction": "compaction"}
@@ -95,7 +98,9 @@ def relative(run: Json, name: str, value: str, side: str = "coppice") -> float |
 def ratio(run: Json, name: str, value: str, side: str = "coppice", unit: str = "") -> str:
     found = relative(run, name, value, side)
     text = number(found, 3 if found and 0.95 < found < 1.05 else 2) + unit * (found is not None)
-    return bold_if_worse("inconclusive" if inconclusive(rounds_of(run, name), value) else text, found, value)
+    if inconclusive(rounds_of(run, name), value):
+        return f"**{text}**, inconclusive" if is_worse(found, value) else "inconclusive"
+    return bold_if_worse(text, found, value)
 
 
 def both(run: Json, name: str, value: str, side: str = "coppice") -> list[str]:
@@ -122,13 +127,19 @@ def scale_out_fields(run: Json) -> Json:
     return scale_out_sections.fields(run[SCALE_OUT] if has_scale_out(run) else None)
 
 
+def proxied(run: Json, name: str, value: str) -> str:
+    """Returns grpc-proxy's median, marked if it beats Coppice's."""
+    ours, theirs = (median(values(rounds_of(run, name), side, value)) for side in ("coppice", "proxied"))
+    return f"**{number(theirs)}**, better than Coppice" if is_worse(quotient(ours, theirs), value) else number(theirs)
+
+
 def attach_section(run: Json) -> str:
     if left_out(run):
         return LEFT_OUT.format(**run)
     lines = [(label(run, name), name, ROWS[name].value) for name in ("attach-reads", "attach-total", "attach-watchers")]
     lines.insert(1, (f"Reads/s served, of {10 * run['plan']['low_rate']:,} offered", "attach-tenfold", "per_s"))
     return filled("attach.md.in", {"attach": table(["Measurement", "Coppice", "etcd alone", "grpc-proxy"], [
-        [text, *both(run, name, value), middle(run, name, "proxied", value)] for text, name, value in lines])}).rstrip()
+        [text, *both(run, name, value), proxied(run, name, value)] for text, name, value in lines])}).rstrip()
 
 
 def standalone_losses(run: Json) -> list[str]:
@@ -158,8 +169,13 @@ def losses_table(run: Json) -> str:
 
 def losses_sentence(run: Json) -> str:
     topics = [TOPICS.get(name, f'"{label(run, name)}"') for name in standalone_losses(run)]
+    if is_worse(relative(run, "far-reader", "write_ms", "leased"), "write_ms"):
+        topics.append("writes under a read lease")
     listed = " and ".join(filter(None, (", ".join(topics[:-1]), *topics[-1:])))
-    return f"\netcd [does better](docs/benchmarks.md#where-it-loses) at {listed}." if topics else ""
+    text = f"\netcd [does better](docs/benchmarks.md#where-it-loses) at {listed}." if topics else ""
+    if is_worse(relative(run, "attach-cutover", "max_ms"), "max_ms"):
+        text += "\nRunning Coppice in front of etcd adds latency, and the cutover from etcd pauses writes."
+    return text
 
 
 def updates(run: Json) -> str:
@@ -200,8 +216,9 @@ def summary(run: Json) -> str:
         own = run["rows"].get(name, {}).get("provenance")
         return f" (commit `{own['commit']}`)" if own else ""
 
-    return table(["On real cores", "Coppice", run["peer"], "Ratio", "Layout"],
-                 [[text + source(name), *brief(run, name, value), layout] for text, name, value, layout in HEADLINES])
+    return table(["On real cores", "Coppice", run["peer"], "Ratio", "Better is", "Layout"],
+                 [[text + source(name), *brief(run, name, value), "Higher" if value == "per_s" else "Lower", layout]
+                  for text, name, value, layout in HEADLINES])
 
 
 def tables(run: Json) -> Json:
@@ -232,6 +249,7 @@ def fields(run: Json, cores: Json | None) -> Json:
     light = [found for name in names_in("latency") if (found := relative(run, name, "cpu_us"))]
     return {
         "light_load": f"{number(min(light), 2)}x to {number(max(light), 2)}x" if light else "not measured",
+        "many_connections": ratio(run, "read-connections", "cpu_us", unit="x"),
         **tables(run), **scale_out_fields(run), "attach": attach_section(run), "warnings": warnings(run),
         "many_cores": scale_out_sections.cores_section(cores), "cluster_rate": scale_out_sections.cluster_rate(cores),
         "provenance": provenance(run), "build": results.describe_build(run), "peer": run["peer"],

@@ -139,7 +139,7 @@ SECTIONS = (
               SPREAD),
         front("attach-tenfold", "etcd's cores at ten times that rate", attach.paced(SPREAD_READS, 10), "etcd_cores",
               SPREAD),
-        front("attach-total", "Total CPU per read, µs", SPREAD_READS.measure, "cpu_us", SPREAD),
+        front("attach-total", "Total CPU per read at full load, µs", SPREAD_READS.measure, "cpu_us", SPREAD),
         front("attach-watchers", "etcd's CPU per write with 10,000 watchers, ms", attach.fan_out, "etcd_ms"),
         front("attach-delay", "Event delay at {low_rate:,} writes/s, p99, ms", attach.watch_delay, "p99_ms"),
         front("attach-lag", "Lag behind a direct watcher, p99, ms", attach.watch_lag, "p99_ms"),

@@ -18,6 +18,10 @@ EMULATION = (
     "same factor, and rates are counted in that slower time. That [leaves out](operating/scale-out.md#limits-of-the-"
     "method) network delay and contention between cores. A request also costs more than on a real core, which lowers "
     "the rates and can overstate the gains. etcd's clock cannot be slowed, so it is not compared here.")
+BALANCED = "On the HAProxy line, a TCP balancer replaces the proxies, and only learners serve reads."
+ESTIMATE = (
+    "The estimate is calculated from a read's CPU at one voter and one proxy on real cores. It assumes that this cost "
+    "stays the same and that reads spread evenly, so the gain follows the number of servers in the busiest tier.")
 
 
 def emulated(report: Json) -> bool:
@@ -49,8 +53,9 @@ def cluster_rate(report: Json | None) -> str:
     cores = f"{report['args']['cores']} **emulated** cores each" if emulated(report) else "real cores"
     return (f"\n\nOn {cores}, {layout.voters} voters and {layout.learners} learners serve "
             f"[{one.label} requests/s](docs/benchmarks.md#machines-with-many-cores): linearizable reads with 20% "
-            f"writes.\nThat comes from samples of {number(one.median_result['seconds'], 2)} s at commit "
-            f"`{report['commit']}`, with {cores_conditions(report)}.")
+            "writes. That is the cluster's total, not a gain from learners.\n"
+            f"It comes from samples of {number(one.median_result['seconds'], 2)} s at commit `{report['commit']}`, "
+            f"with {cores_conditions(report)}.")
 
 
 def busiest_server(one: Figure) -> str:
@@ -71,7 +76,7 @@ def cores_section(report: Json | None) -> str:
     return "\n\n" + text.paragraphs(
         "### Machines with many cores",
         f"Each server has {cores}. {cores_page.rounds_text(found)} Samples last {number(seconds[0], 2)} to "
-        f"{number(seconds[-1], 2)} s, with {cores_conditions(report)}.",
+        f"{number(seconds[-1], 2)} s after a warm-up, with {cores_conditions(report)}.",
         table(["Measurement", "Layout", "Rate", "p99, ms", "Busiest server", "Rate with one core"], rows),
         "The mixed loads go directly to the learners, and were not measured without them. The other writes go to the "
         "leader. A gain can exceed the number of cores, because a busier server works in larger batches. "
@@ -100,16 +105,19 @@ def fields(report: Json | None) -> dict[str, str]:
     notice = ("**These rates are [emulated](docs/benchmarks.md#how-it-scales):** one machine plays every server, each "
               "with one slowed core and clock, and without network delay." if emulated(report) else machines)
     proxies = text.curve_table(report, "proxies")
+    headline = text.headline(report) + f"\n{BALANCED}" * bool(figures.curve(report, "haproxy"))
+    estimated = any(figures.limit(report, one) for one in figures.curve(report))
     return {
         "scale_out_machines": "Emulated machines, without etcd" if emulated(report) else "Real cores",
         "scale_out": text.paragraphs(
             EMULATION * emulated(report), "[Measure scale-out](operating/scale-out.md) on your own machines before you "
-            "rely on a gain.", "### Read scale-out", f"{load} {machines}", PLOT.format(""), text.headline(report),
+            "rely on a gain.", "### Read scale-out", f"{load} {machines}", PLOT.format(""), headline,
+            ESTIMATE * estimated,
             "Every learner applies every write, so the gain shrinks as the share of writes grows. Samples last "
             f"{args['seconds']:g} s, and the machine's speed varies between rows, so compare rates only within a row.",
             gains_table(report), describe(report), text.caveats(report)),
         "scale_out_summary": text.paragraphs(
-            PLOT.format("docs/"), f"{notice}\n{load}\n{text.headline(report)} {describe_build(report)}."),
+            PLOT.format("docs/"), f"{notice}\n{load}\n{headline} {describe_build(report)}."),
         "scale_out_details": text.paragraphs(
             describe(report), text.method(report), text.curve_table(report, "reads", "haproxy", "etcd"),
             proxies and f"![{text.PLOTS['proxies']}]({PROXIES_PLOT})", proxies, text.workloads_table(report),

@@ -86,7 +86,8 @@ def gain(report):
 
 def a_ratio_equals_its_columns_or_is_inconclusive():
     report = report_of([900, 1004, 1004, 1100, 1200], [2496] * 5)
-    assert "5 learners, linearizable reads/s go from 1,000 to 2,500 (2.50x)" in results_page.headline(report)
+    assert results_page.headline(report).startswith("From 0 learners and 2 proxies to 5 learners and 2 proxies, "
+                                                    "linearizable reads/s go from 1,000 to 2,500 (2.50x)")
     assert "| 1,000 (900 to 1,200) |" in results_page.curve_table(report, "reads")
     for control in ([1000] * 4, [490] + [1000] * 4, [0] * 5):
         assert gain(report_of(control, [2000] * 5)) == "inconclusive", control
