@@ -200,7 +200,12 @@ bool RaftDriver::Perform(Time now, Output& output) {
 }
 
 void RaftDriver::Send(std::vector<raft::Outbound>& messages) {
-  for (raft::Outbound& outbound : messages) sender_.Send(outbound.to, std::move(outbound.message));
+  for (raft::Outbound& outbound : messages) {
+    if (std::holds_alternative<raft::TimeoutNow>(outbound.message)) {
+      COPPICE_LOG(kInfo, "handing leadership over to {:x}", outbound.to.value());
+    }
+    sender_.Send(outbound.to, std::move(outbound.message));
+  }
   messages.clear();
 }
 

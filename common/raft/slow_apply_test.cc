@@ -111,6 +111,19 @@ TEST_F(SlowApplyTest, ASlowLeaderWaitsLongerAfterEachAttempt) {
   EXPECT_EQ(attempts, (std::vector<Micros>{0, 10, 30, 70}));
 }
 
+TEST_F(SlowApplyTest, AVoterThatIsElectedWhileSlowHandsOverWithoutAPause) {
+  Lead(3);
+  ApplySlowly(kSecond);
+  ASSERT_EQ(Successors().size(), 1U);
+  From(2, FromLeader(1, 1, 2, {}));
+  From(2, TimeoutNow{Term(2)});
+  From(2, VoteReply{Term(3), true});
+  Step(Appended{Term(3), Index(2)});
+  Accept(2, 2);
+  Heartbeat();
+  EXPECT_EQ(Successors().size(), 2U);
+}
+
 TEST_F(SlowApplyTest, AppendsPauseWhileTheBacklogIsFullAndOthersCommit) {
   Lead(3);
   WritePastVoter2(20);

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <optional>
 
 #include "common/raft/core.h"
@@ -34,6 +35,8 @@ class HandOverBackoff {
  public:
   bool Allows(Time now) const { return now >= allowed_at_; }
   void Attempted(Time now, Micros election_timeout);
+  // The voter was slow before it was elected, so leading is not the cause.
+  void ElectedWhileSlow(Time now) { allowed_at_ = std::min(allowed_at_, now); }
 
  private:
   Time allowed_at_ = 0;

@@ -80,7 +80,7 @@ def successor_keeps_up(cluster):
 def slow_leader_hands_over(cluster):
     arm(cluster, "v1", SLOW)
     eventually(lambda: put(cluster, "v2", 400) or harness.leader(cluster) != "v1", 30)
-    assert "ms to be applied" in cluster.log_text("v1")
+    assert "ms to be applied" in cluster.log_text("v1") and "handing leadership over" in cluster.log_text("v1")
 
 
 def equally_slow_voters_keep_their_leader(cluster):
