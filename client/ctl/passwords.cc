@@ -122,6 +122,7 @@ Outcome CompleteCredentials(std::string_view prompt, client::Credentials& creden
   if (colon == 0) return BadArgs("empty user name is not allowed");
   credentials.password = credentials.user.substr(colon + 1);
   credentials.user.resize(colon);
+  WarnOfBomOrCr("the password", credentials.password);
   return {};
 }
 

@@ -1,6 +1,7 @@
 #include <fmt/format.h>
 
 #include "client/ctl/auth_call.h"
+#include "client/ctl/input_text.h"
 #include "client/ctl/passwords.h"
 
 namespace coppice::ctl {
@@ -22,12 +23,14 @@ class UserAddCommand final : public Command {
       return BadArgs("user add command requires user name as its argument");
     }
     user_ = arguments[0];
+    WarnOfBomOrCr("the user name", std::string_view(user_).substr(0, user_.find(':')));
     if (no_password_ || !password_.empty()) return {};
     const std::size_t colon = user_.find(':');
     if (colon == std::string::npos) return ReadNewPassword(user_, interactive_, password_);
     if (colon == 0) return BadArgs("empty user name is not allowed");
     password_ = user_.substr(colon + 1);
     user_.resize(colon);
+    WarnOfBomOrCr("the password", password_);
     return {};
   }
   Outcome Run(Context& context, const std::vector<std::string>& /*arguments*/) override {

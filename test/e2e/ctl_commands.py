@@ -107,10 +107,11 @@ def numbers_are_trimmed_and_data_is_not(ctl, _cluster):
 
 def a_bom_is_named(ctl, _cluster):
     for line in ("txn < \ufeff\r\nput bom 1\r\n\r\n\r\n", "put bom2 < \ufeff2",
-                 "user add bom --interactive=false < \ufeffsecret\r\n"):
+                 "user add bom --interactive=false < \ufeffsecret\r\n", "user add bom2:\ufeffsecret"):
         done = ctl.fails(line, 0, "byte order mark")
         assert "secret" not in done.stderr, done
     ctl.ok("user delete bom")
+    ctl.ok("user delete bom2")
     assert ctl.ok("get bom --prefix") == "bom\n1\nbom2\n\ufeff2\n"
     done = harness.coppicectl.run(ctl.endpoints, "txn", stdin="\nput bom 3\n\n\n".encode("utf-16"))
     assert done.returncode == 3 and "UTF-16" in done.stderr, done
