@@ -195,6 +195,7 @@ def a_directory_with_a_stray_character_keeps_working():
     node, env = Node("a"), os.environ | {"COPPICE_DATA_DIR": "data\r"}
     node.start(env=env).put("kept").stop()
     node.start("--data-dir=data").put("other").stop()
+    assert "beside it has files, and its name ends with a carriage return" in node.log.read_text()
     node.start(env=env).has("kept")
     harness.eventually(lambda: "COPPICE_DATA_DIR ends with a carriage return" in node.log.read_text())
 

@@ -86,6 +86,24 @@ Status CheckNewDirectory(std::string_view flag, const std::string& given,
                   flag, DescribeStrayCharacters(given), Printable(path), Printable(meant)));
 }
 
+// The reverse case: the value was corrected, and the directory was not renamed.
+void WarnOfMisnamedSibling(const std::string& directory, std::vector<std::string>& warnings) {
+  if (HasEntries(directory)) return;
+  const std::filesystem::path path(directory);
+  const std::string name = path.filename();
+  std::error_code error;
+  std::filesystem::directory_iterator sibling(path.parent_path() / ".", error);
+  for (; !error && sibling != std::filesystem::directory_iterator(); sibling.increment(error)) {
+    const std::string other = sibling->path().filename();
+    if (WithoutStrayCharacters(other) != name || !HasEntries(sibling->path())) continue;
+    warnings.push_back(
+        fmt::format("the data directory \"{}\" is new, but \"{}\" beside it has files, and its "
+                    "name {}; if that "
+                    "is this voter's data, stop the voter and put it in the new one's place",
+                    Printable(directory), Printable(other), DescribeStrayCharacters(other)));
+  }
+}
+
 void AddFlags(process::CommandLine& line, VoterOptions& options, Raw& raw) {
   process::AddCommonFlags(line, options.flags);
   process::AddStoreFlags(line, options.flags);
@@ -157,6 +175,7 @@ Status Check(VoterOptions& options, const Raw& raw) {
                               : CheckNewDirectory("--data-dir", options.data_dir));
   COPPICE_RETURN_IF_ERROR(CheckNewDirectory("--wal-dir", options.wal_dir));
   if (options.data_dir.empty()) options.data_dir = options.flags.name + ".coppice";
+  WarnOfMisnamedSibling(options.data_dir, options.flags.warnings);
   if (options.listen_peer_urls.empty()) options.listen_peer_urls = {{"localhost", 2380}};
   options.initial_urls_given = !raw.initial_cluster.empty() || !options.advertise_peer_urls.empty();
   if (options.advertise_peer_urls.empty()) options.advertise_peer_urls = options.listen_peer_urls;
