@@ -3,8 +3,6 @@
 unready. The argument `long` runs the cases that CI leaves out."""
 
 import contextlib
-import os
-import pathlib
 import statistics
 import subprocess
 import sys
@@ -14,6 +12,7 @@ import harness
 from harness import coppicectl, eventually, http_get
 from cluster import gateway
 from cluster.gateway import b64
+from support.failpoints import arm, start_all
 from support.relayed import relayed
 
 SLOW = "apply.before delay=1000"  # for each batch of up to 512 entries
@@ -25,28 +24,16 @@ READ_CHECKS = ("/readyz", "/readyz/linearizable_read", "/health")
 PATIENCE_S = 60
 
 
-def arm(cluster, name, line):
-    path = os.path.join(cluster.folder, name + ".failpoints")
-    pathlib.Path(path + ".new").write_text(line + "\n", encoding="utf-8")
-    os.replace(path + ".new", path)
-    return path
-
-
 @contextlib.contextmanager
 def running(voters, learners):
     """Apply has its own thread, so a delay there does not hold up Raft."""
     extra = dict.fromkeys(("voter", "learner"), ["--write-pipeline=always"])
     with harness.coppice(voters, learners, 1, extra, started=["p1"], ready=False) as cluster:
-        cluster.launch = lambda node: ([], dict(harness.server_environment(),
-                                                COPPICE_FAILPOINTS=arm(cluster, node.name, "")))
-        names = cluster.config["names"]
-        for name in names:
-            cluster.start(name)
-        cluster.wait_ready(names)
+        start_all(cluster)
         try:
             yield cluster
         finally:
-            for name in names:
+            for name in cluster.config["names"]:
                 arm(cluster, name, "")
 
 

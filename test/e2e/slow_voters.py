@@ -2,17 +2,16 @@
 """A voter that applies slowly does not lead, and its log stays bounded. `long` runs the cases that write much."""
 
 import contextlib
-import os
-import pathlib
 import subprocess
 import sys
 
 import harness
 from harness import etcdctl, eventually
+from support.failpoints import arm, start_all
 from support.releases import make_leader
 
 VOTERS = ["v1", "v2", "v3"]
-SLOW = "apply.before delay=500\n"
+SLOW = "apply.before delay=500"
 MIB = 1 << 20
 
 
@@ -22,23 +21,13 @@ def running(*flags, learners=0):
     extra = {"voter": ["--write-pipeline=always", *flags]}
     with harness.coppice(3, learners, 0, extra, started=["v1"], ready=False) as cluster:
         cluster.kill("v1")
-        cluster.launch = lambda node: ([], dict(
-            os.environ, COPPICE_FAILPOINTS=os.path.join(cluster.folder, node.name + ".failpoints")))
         try:
-            for name in cluster.config["names"]:
-                cluster.start(name)
-            cluster.wait_ready(cluster.config["names"])
+            start_all(cluster)
             make_leader(cluster, "v1")
             yield cluster
         finally:
             for name in filter(cluster.pid, cluster.config["names"]):
                 cluster.kill(name)
-
-
-def arm(cluster, name, failpoints):
-    new = pathlib.Path(cluster.folder, "failpoints.new")
-    new.write_text(failpoints, encoding="utf-8")
-    new.replace(pathlib.Path(cluster.folder, name + ".failpoints"))
 
 
 def metric(cluster, name, series):
@@ -109,7 +98,7 @@ def log_is_bounded(cluster):
 
 
 def paused_voter_replaces_a_dead_one(cluster):
-    arm(cluster, "v2", "apply.before delay=4000\n")
+    arm(cluster, "v2", "apply.before delay=4000")
     eventually(lambda: put(cluster, "v1", 200, 100000) or
                metric(cluster, "v1", "coppice_log_entries") > metric(cluster, "v2", "coppice_log_entries") + 150)
     cluster.kill("v3")
