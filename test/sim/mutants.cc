@@ -454,10 +454,12 @@ constexpr Planted kPlanted[] = {
     {.mutant = Mutant::kWithdrawHeldKey,
      .name = "locks: withdraw a key that another call has returned",
      .by = "K1",
+     .known = 2,
      .bias = Locks},
     {.mutant = Mutant::kObserveByReading,
      .name = "locks: observe by reading after each event",
      .by = "K2",
+     .known = 1,
      .bias = Locks},
 };
 static_assert(std::size(kPlanted) == static_cast<std::size_t>(Mutant::kEnd));
