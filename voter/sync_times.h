@@ -6,8 +6,9 @@
 
 namespace coppice::voter {
 
-// SyncTimes tracks how slow the log's disk is. Its results are rounded down to a multiple of
-// `step`, so they stay 0 on a healthy disk and seldom change on a slow one. Pure.
+// SyncTimes tracks how long log syncs take, one at a time. ApplyBacklog uses it for the waits of
+// committed entries too. Its results are rounded down to a multiple of `step`, so they stay 0 on a
+// healthy voter and seldom change on a slow one. Pure.
 class SyncTimes {
  public:
   // Disks that were slow together do not recover in the same instant.

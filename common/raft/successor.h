@@ -9,7 +9,7 @@
 namespace coppice::raft {
 
 // Successors chooses the voter that a leader hands over to. It is a view of the leader's state at
-// one moment (docs/internals/adr/0009-log-syncs.md). Pure.
+// one moment (ADR 0009 for slow disks, ADR 0060 for slow apply). Pure.
 struct Successors {
   // Nothing unless that member has answered within an election timeout.
   std::optional<Health> HealthOf(NodeId member) const;
