@@ -5,11 +5,13 @@ import argparse
 import contextlib
 import io
 import json
+import os
 import shutil
 import subprocess
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
 import clang_tidy
 import lint
@@ -67,6 +69,8 @@ class LintTest(unittest.TestCase):
         (root / "build/compile_commands.json").write_text(json.dumps([
             {"directory": str(root), "file": str(root / name), "command": f"c++ -I{root} -c {root / name}"}
             for name in files if name.endswith(".cc")]))
+        # With the user's cache, a second run would find the files clean without looking at them.
+        self.enterContext(mock.patch.dict(os.environ, XDG_CACHE_HOME=str(root / "build/cache")))
         with contextlib.redirect_stdout(io.StringIO()) as printed:
             args = argparse.Namespace(build=root / "build", jobs=1, files=[])
             return clang_tidy.check(args, Tree(root), "clang-tidy-14"), printed.getvalue()
