@@ -55,7 +55,8 @@ class WatchEdge::Stream final : public WatchOut,
                   .min_revision = consistency_.min_revision,
                   .seed = number,
                   .rights = edge.options_.authenticator == nullptr ? nullptr : this,
-                  .shared_bytes_min = edge.options_.events.limits().shared},
+                  .shared_bytes_min = edge.options_.events.limits().shared,
+                  .watchers_sum = &edge.watchers_},
                  edge.source_, edge.header_, *this, edge.loop_.now()) {
     if (edge.options_.memory != nullptr) held_ = Held(*edge.options_.memory);
   }
@@ -523,12 +524,6 @@ void WatchEdge::ArmTimer() {
   if (armed_ || streams_.empty()) return;
   armed_ = true;
   timer_ = loop_.RunAt(loop_.now() + kTickInterval, [this] { Tick(); });
-}
-
-std::size_t WatchEdge::watchers() const {
-  std::size_t count = 0;
-  for (const std::shared_ptr<Stream>& stream : streams_) count += stream->session().watchers();
-  return count;
 }
 
 }  // namespace coppice::api

@@ -104,7 +104,7 @@ class WatchEdge final : public StreamHandler {
   // Answers what waited for the source; after each of its steps.
   void Poll(Time now);
   std::size_t streams() const { return streams_.size(); }
-  std::size_t watchers() const;
+  std::size_t watchers() const { return watchers_; }
 
  private:
   class Stream;
@@ -135,6 +135,7 @@ class WatchEdge final : public StreamHandler {
   load::LimitsView limits_{options_.rate_limits};
   WatchHeader header_;
   std::uint64_t next_stream_ = 0;
+  std::size_t watchers_ = 0;  // of all streams, including those in closing_
   struct ByNumber {
     bool operator()(const std::shared_ptr<Stream>& a, const std::shared_ptr<Stream>& b) const;
   };

@@ -204,6 +204,7 @@ void WatchSession::Refuse(std::string_view reason) {
 
 void WatchSession::OnOpened(mvcc::Watcher& watcher, Revision at) {
   watchers_.emplace(watcher.id, &watcher);
+  UpdateSum();
   if ((watcher.flags & kNotify) != 0 && ++notified_ == 1) ScheduleProgress();
   const WatchCreate& create = opening_->request.create;
   const Revision start = create.start;
@@ -250,8 +251,14 @@ void WatchSession::OnCanceled(mvcc::Watcher& watcher, Revision compact_revision,
                       .cancel_reason = reason});
 }
 
+void WatchSession::UpdateSum() {
+  if (options_.watchers_sum == nullptr) return;
+  *options_.watchers_sum += watchers_.size() - std::exchange(summed_, watchers_.size());
+}
+
 void WatchSession::Forget(mvcc::Watcher& watcher) {
   watchers_.erase(watcher.id);
+  UpdateSum();
   guard_.Forget(watcher.id);
   writer_.Forget(watcher);
   if ((watcher.flags & kNotify) != 0) --notified_;
@@ -330,6 +337,7 @@ bool WatchSession::Close(std::size_t max) {
     source_.Close(*it->second);
   }
   watchers_.erase(watchers_.begin(), it);
+  UpdateSum();
   return pending_.empty() && watchers_.empty();
 }
 

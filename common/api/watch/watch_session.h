@@ -31,6 +31,7 @@ struct WatchSessionOptions {
   std::uint64_t seed = 0;                    // of the jitter
   WatchRights* rights = nullptr;             // outlives the session; null: no checks
   std::size_t shared_bytes_min = 1U << 10;   // smaller events are copied
+  std::size_t* watchers_sum = nullptr;       // includes this session's watchers; outlives it
 };
 
 // One Watch stream of a client: requests in, response bytes out, as etcd's
@@ -148,6 +149,7 @@ class WatchSession final : public mvcc::WatchSink {
 
   void Cancel(std::int64_t id);
   void Forget(mvcc::Watcher& watcher);
+  void UpdateSum();
   void TryStreamProgress();
   Revision ProgressNeeded() const;
   void SendProgress(mvcc::Watcher* watcher, Revision complete);
@@ -163,6 +165,7 @@ class WatchSession final : public mvcc::WatchSink {
   Rng rng_;
   Time now_;
   WatchersById watchers_;
+  std::size_t summed_ = 0;  // its size, as in the options' sum
   std::deque<Pending> pending_;
   const Pending* opening_ = nullptr;  // what TryOpen is called for
   Time open_by_ = kNever;             // of the first pending create, once TryOpen has failed
