@@ -1,8 +1,8 @@
 #pragma once
 
 #include <cstddef>
-#include <deque>
 #include <functional>
+#include <list>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -81,8 +81,8 @@ class RequestStream final : private io::TurnTask {
   std::size_t repliers_ = 0;   // that the node holds
   std::size_t in_flight_ = 0;  // requests at the node or in retries_
   std::size_t in_flight_bytes_ = 0;
-  std::deque<Retry> retries_;
-  std::string backlog_;  // messages, each behind its size (u32)
+  std::list<Retry> retries_;  // an empty deque would take half a kilobyte
+  std::string backlog_;       // messages, each behind its size (u32)
   Charge backlog_charge_;
   bool half_closed_ = false;
   bool finished_ = false;

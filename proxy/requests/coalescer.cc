@@ -43,7 +43,9 @@ void ShareSpan(const trace::SpanRef& joining, trace::SpanRef& of_group) {
 
 }  // namespace
 
-Coalescer::Coalescer(const Options& options) : options_(options), table_(kFirstTableSize, kNone) {}
+Coalescer::Coalescer(const Options& options) : options_(options), table_(kFirstTableSize, kNone) {
+  paced_keep_alives_.pacer.SetLatency(replica::Pacer::kPauseMax);
+}
 
 Coalescer::~Coalescer() {
   for (Waiter& waiter : waiters_) {
@@ -87,7 +89,7 @@ COPPICE_FLATTEN GroupId Coalescer::Add(Time now, const api::Request& request,
     return {found, group.generation};
   }
   const bool paced = ReadsKeys(request) && request.consistency.mode == ReadMode::kLinearizable;
-  const std::uint32_t slot = NewGroup(now, request, paced);
+  const std::uint32_t slot = NewGroup(now, request, paced ? &paced_reads_ : nullptr);
   Group& group = *groups_[slot];
   group.hash = hash;
   if (found != kNone) {
@@ -100,11 +102,12 @@ COPPICE_FLATTEN GroupId Coalescer::Add(Time now, const api::Request& request,
 }
 
 void Coalescer::Take(Time now, std::size_t outstanding, std::vector<GroupId>& out) {
-  if (!paced_.empty() && now >= pacer_.Due()) {
-    pacer_.Sent(now);
-    for (const std::uint32_t slot : paced_) groups_[slot]->paced = false;
-    gathering_.insert(gathering_.end(), paced_.begin(), paced_.end());
-    paced_.clear();
+  for (Paced* const paced : {&paced_keep_alives_, &paced_reads_}) {
+    if (paced->slots.empty() || now < paced->pacer.Due()) continue;
+    paced->pacer.Sent(now);
+    for (const std::uint32_t slot : paced->slots) groups_[slot]->paced = nullptr;
+    gathering_.insert(gathering_.end(), paced->slots.begin(), paced->slots.end());
+    paced->slots.clear();
   }
   std::size_t kept = 0;
   for (const std::uint32_t slot : gathering_) {
@@ -130,7 +133,10 @@ void Coalescer::Sent(GroupId id) {
 }
 
 Time Coalescer::NextDeadline() const {
-  Time next = paced_.empty() ? kNever : pacer_.Due();
+  Time next = kNever;
+  for (const Paced* const paced : {&paced_keep_alives_, &paced_reads_}) {
+    if (!paced->slots.empty()) next = std::min(next, paced->pacer.Due());
+  }
   for (const std::uint32_t slot : gathering_) {
     next = std::min(next, groups_[slot]->began + options_.gather_max);
   }
@@ -246,7 +252,8 @@ api::Request Coalescer::RequestOf(std::uint32_t waiter) const {
 
 GroupId Coalescer::AddAlone(Time now, const api::Request& request,
                             std::unique_ptr<api::Replier> replier) {
-  const std::uint32_t slot = NewGroup(now, request, /*paced=*/false);
+  const bool paced = request.method == api::Method::kLeaseKeepAlive;
+  const std::uint32_t slot = NewGroup(now, request, paced ? &paced_keep_alives_ : nullptr);
   AddWaiter(now, slot, request, std::move(replier));
   return {slot, groups_[slot]->generation};
 }
@@ -266,7 +273,7 @@ void Coalescer::Fail(GroupId id, const Status& status, bool not_proposed) {
   }
 }
 
-std::uint32_t Coalescer::NewGroup(Time now, const api::Request& request, bool paced) {
+std::uint32_t Coalescer::NewGroup(Time now, const api::Request& request, Paced* paced) {
   std::uint32_t slot = 0;
   if (free_groups_.empty()) {
     slot = static_cast<std::uint32_t>(groups_.size());
@@ -283,7 +290,7 @@ std::uint32_t Coalescer::NewGroup(Time now, const api::Request& request, bool pa
   group.request = request;
   group.request.CopyTo(group.kept);
   group.paced = paced;
-  (paced ? paced_ : gathering_).push_back(slot);
+  (paced != nullptr ? paced->slots : gathering_).push_back(slot);
   return slot;
 }
 
@@ -303,7 +310,7 @@ void Coalescer::AddWaiter(Time now, std::uint32_t slot, const api::Request& requ
                      request.seen,       slot,
                      group.last,         kNone,
                      group.paced};
-  if (group.paced) pacer_.Arrived(now, ConnectionOf(request));
+  if (group.paced != nullptr) group.paced->pacer.Arrived(now, ConnectionOf(request));
   const auto id = std::bit_cast<std::uint64_t>(GroupId{slot, group.generation});
   if (!waiters_[index].replier->OnGrouped(id)) due_.Add(index, request.deadline);
   ++group.sharers;
@@ -317,7 +324,7 @@ std::uint32_t Coalescer::TakeWaiters(GroupId id) {
   Group& group = *groups_[id.slot];
   if (group.in_table) Leave(id.slot);
   if (group.state == Group::State::kGathering)
-    std::erase(group.paced ? paced_ : gathering_, id.slot);
+    std::erase(group.paced != nullptr ? group.paced->slots : gathering_, id.slot);
   const std::uint32_t first = group.first;
   group.first = group.last = kNone;
   group.state = Group::State::kFree;
@@ -330,7 +337,7 @@ std::uint32_t Coalescer::TakeWaiters(GroupId id) {
 std::unique_ptr<api::Replier> Coalescer::FreeWaiter(std::uint32_t index, std::uint32_t& next) {
   next = waiters_[index].next;
   due_.Remove(index);
-  if (waiters_[index].paced) pacer_.Ended();
+  if (Paced* const paced = waiters_[index].paced) paced->pacer.Ended();
   free_waiters_.push_back(index);
   return std::move(waiters_[index].replier);
 }

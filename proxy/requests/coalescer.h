@@ -34,7 +34,8 @@ struct GroupId {
 // in it arrived, and a linearizable one stays linearizable. Within a turn identical ones always
 // meet. Beyond it only while more than `share_above` are outstanding: then a group that is like
 // one in flight gathers until that one returns, or for `gather_max`.
-// Linearizable reads of keys also wait for the Pacer, and can be joined meanwhile.
+// Linearizable reads of keys also wait for the Pacer, and can be joined meanwhile. Keep-alives
+// wait for another one, so that those of a large fleet share system calls and wake-ups.
 // Each waiter has its own deadline. That of a client's call is left to the edge, unless it is
 // extended. A waiter that gives up changes nothing for the others.
 //
@@ -110,8 +111,9 @@ class Coalescer {
   template <typename Why>
   bool Expire(Time now, Why why);
 
-  bool gathering() const { return !gathering_.empty() || !paced_.empty(); }  // some are unwritten
-  replica::Pacer& pacer() { return pacer_; }
+  // Whether some reads are unwritten.
+  bool gathering() const { return !gathering_.empty() || !paced_reads_.slots.empty(); }
+  replica::Pacer& pacer() { return paced_reads_.pacer; }
   std::size_t groups() const { return groups_.size() - free_groups_.size(); }
   std::size_t requests() const { return waiters_.size() - free_waiters_.size(); }
 
@@ -121,6 +123,10 @@ class Coalescer {
   // Bounds the work of a turn: all get a small answer at once.
   static constexpr std::uint32_t kSharersMax = 1024;
 
+  struct Paced {
+    replica::Pacer pacer;
+    std::vector<std::uint32_t> slots;  // groups that join gathering_ when the pacer says so
+  };
   struct Waiter {
     std::unique_ptr<api::Replier> replier;
     api::Principal principal;  // the replier keeps its strings
@@ -130,19 +136,19 @@ class Coalescer {
     std::uint32_t group = kNone;
     std::uint32_t previous = kNone;
     std::uint32_t next = kNone;
-    bool paced = false;  // the pacer counts it
+    Paced* paced = nullptr;  // whose pacer counts it
   };
   struct Group {
     enum class State : std::uint8_t { kFree, kGathering, kHeld, kWritten };
     State state = State::kFree;
     bool in_table = false;
-    bool paced = false;  // it is in paced_
     std::uint32_t generation = 1;
     std::uint32_t first = kNone;
     std::uint32_t last = kNone;
     std::uint32_t sharers = 0;  // waiters that have joined it, gone ones too
     std::uint64_t hash = 0;
-    GroupId behind;  // an identical one that was in flight when this one began
+    Paced* paced = nullptr;  // whose slots it is in
+    GroupId behind;          // an identical one that was in flight when this one began
     Time began = 0;
     api::Request request;  // its views point into `kept`
     std::string kept;
@@ -151,7 +157,7 @@ class Coalescer {
 
   static std::uint64_t HashOf(const api::Request& request);
   static bool Same(const Group& group, const api::Request& request);
-  std::uint32_t NewGroup(Time now, const api::Request& request, bool paced);
+  std::uint32_t NewGroup(Time now, const api::Request& request, Paced* paced);
   void AddWaiter(Time now, std::uint32_t slot, const api::Request& request,
                  std::unique_ptr<api::Replier> replier);
   api::Request RequestOf(std::uint32_t waiter) const;
@@ -179,8 +185,8 @@ class Coalescer {
   std::vector<std::uint32_t> free_waiters_;
   DueQueue due_;              // the deadlines that are not left to the edge
   std::uint32_t looked_ = 0;  // DropUnawaited goes on at this waiter
-  replica::Pacer pacer_;
-  std::vector<std::uint32_t> paced_;  // groups that join gathering_ when the pacer says so
+  Paced paced_reads_;
+  Paced paced_keep_alives_;
   std::vector<std::uint32_t> gathering_;
   std::vector<std::uint32_t> table_;  // slots of groups; kNone = empty
   std::size_t entered_ = 0;

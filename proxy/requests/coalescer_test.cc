@@ -411,5 +411,24 @@ TEST_F(CoalescerTest, OnlyLinearizableReadsWaitForThePacer) {
   EXPECT_EQ(coalescer.NextDeadline(), kNever);
 }
 
+TEST_F(CoalescerTest, KeepAlivesOfManyConnectionsLeaveTogether) {
+  api::Request renewal = Range("lease");
+  renewal.method = api::Method::kLeaseKeepAlive;
+  for (renewal.origin.port = 1; renewal.origin.port <= 50; ++renewal.origin.port) {
+    Add(renewal, /*shareable=*/false);
+    ASSERT_EQ(Take(0).size(), 1U) << "the crowd is not known yet";
+  }
+  now += replica::Pacer::kWindow;
+  Add(renewal, /*shareable=*/false);
+  ASSERT_EQ(Take(0).size(), 1U);
+
+  const std::vector<GroupId> waiting = {Add(renewal, false), Add(renewal, false)};
+  const GroupId read = Add(Range("key"));
+  EXPECT_EQ(Take(0), std::vector{read});
+  EXPECT_EQ(coalescer.NextDeadline(), now + replica::Pacer::kPauseMax);
+  now += replica::Pacer::kPauseMax;
+  EXPECT_EQ(Take(0), waiting);
+}
+
 }  // namespace
 }  // namespace coppice::proxy
