@@ -52,7 +52,8 @@ ProxyLoop::ProxyLoop(io::Loop& loop, Settings settings)
                  metrics_,
                  meter_,
                  [this] { return ready() && settings_.host->hang().empty(); },
-                 settings_.host->MakeOffload(loop, "json")},
+                 settings_.host->MakeOffload(loop, "json"),
+                 settings_.host->NewcomerWorkers(loop, "handshakes")},
                 *settings_.node.metrics) {
   meter_.SetDelaySource(node_.delays());
   frontend_.leader().Update(false);

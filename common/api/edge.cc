@@ -27,6 +27,12 @@ void MakeOwnershipReadLinearizable(Request& request) {
   consistency.max_staleness.reset();
 }
 
+// Clients' own recipes release a lock or resign with DeleteRange or Txn.
+bool MayCleanUp(Method method) {
+  return method == Method::kLeaseRevoke || method == Method::kUnlock || method == Method::kResign ||
+         method == Method::kDeleteRange || method == Method::kTxn;
+}
+
 }  // namespace
 
 // A unary method that goes to the node, with the calls that the node has not answered.
@@ -170,6 +176,8 @@ std::vector<rpc::MethodSpec> Edge::Methods(std::vector<StreamMethod> streams,
     }
     specs.push_back({std::string(info.path), info.client_streams, info.server_streams, handler});
     specs.back().blocks = info.method == Method::kLock || info.method == Method::kCampaign;
+    specs.back().keeps_alive = info.method == Method::kLeaseKeepAlive;
+    specs.back().cleans_up = MayCleanUp(info.method);
   }
   return specs;
 }

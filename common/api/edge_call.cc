@@ -172,6 +172,11 @@ COPPICE_FLATTEN PendingCall::~PendingCall() {
   if (call_ != nullptr) PendingCall::Fail(ToStatus(EtcdError::kStopped));
 }
 
+// A client that exits often cannot wait for its revocation, and a late one harms nobody.
+bool PendingCall::OutlivesCall() const {
+  return method_ == Method::kLeaseRevoke && loop_.now() < arrived_ + kDefaultTimeout;
+}
+
 // The call, for its one answer; null if it is over.
 rpc::Call* PendingCall::Take() {
   PendingCalls::Remove(*this);

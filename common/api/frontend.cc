@@ -7,6 +7,8 @@
 namespace coppice::api {
 namespace {
 
+constexpr std::size_t kHandshakesWaitingMax = 1U << 17;
+
 EdgeOptions WithObserver(EdgeOptions options, EdgeObserver& observer) {
   options.observer = &observer;
   return options;
@@ -34,7 +36,10 @@ Frontend::Frontend(const Options& options, Tier tier, metrics::Registry& metrics
                                                 {Method::kHealthWatch, &health_.watch()}},
                                                locks_.methods()))),
       gateway_(std::move(tier.json_worker)),
-      grpc_metrics_(metrics, tier.observer) {
+      grpc_metrics_(metrics, tier.observer),
+      handshakes_(loop_, std::move(tier.handshake_workers), kHandshakesWaitingMax) {
+  handshakes_.AddMetrics(metrics, "handshakes", "TLS handshakes of clients");
+  server_options_.handshakes = &handshakes_;
   server_options_.message_bytes_max = options.edge.limits.request_bytes_max + rpc::kMessageSlack;
   server_options_.healthy = [this, serving = std::move(tier.serving)] {
     return serving() && leader().has_leader();

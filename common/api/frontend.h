@@ -24,7 +24,7 @@ class Frontend {
   // The same for all loops of a process.
   struct Options {
     EdgeOptions edge;           // without `observer`
-    rpc::ServerOptions server;  // without `transcoder`, `healthy` and `auth_enabled`
+    rpc::ServerOptions server;  // without `transcoder`, `healthy`, `auth_enabled` and `handshakes`
     load::Settings load;
   };
   // What the loop's tier provides.
@@ -35,6 +35,7 @@ class Frontend {
     Meter& meter;
     std::function<bool()> serving;  // for gRPC health checks
     Gateway::Beside json_worker;
+    io::NewcomerWork::Workers handshake_workers;
   };
 
   Frontend(const Options& options, Tier tier, metrics::Registry& metrics);
@@ -62,6 +63,7 @@ class Frontend {
   const std::vector<rpc::MethodSpec> methods_;
   Gateway gateway_;
   GrpcMetrics grpc_metrics_;
+  io::NewcomerWork handshakes_;
   std::unique_ptr<rpc::Server> server_;
 };
 

@@ -14,6 +14,8 @@ coppice_library(io
     hang_finder.cc
     listen.cc
     loop.cc
+    newcomer_work.cc
+    service_order.cc
     settings_file.cc
     reservation.cc
     standby_threads.cc
@@ -55,6 +57,8 @@ coppice_test(io_test
     hang_finder_test.cc
     listen_test.cc
     loop_test.cc
+    newcomer_test.cc
+    service_order_test.cc
     stream_test.cc
     thread_cpu_test.cc
     watchdog_test.cc

@@ -27,34 +27,31 @@ AsioContext::~AsioContext() {
 }
 
 std::size_t AsioContext::Collect(bool block) {
-  if (dispatched_ < batch_.size()) return batch_.size() - dispatched_;
-  batch_.clear();
-  dispatched_ = 0;
   // run_one also returns for a replaced timer, and for input that nothing waits for.
-  while (block && batch_.empty() && due_.empty()) io_.run_one();
+  while (block && events_.size() == 0 && due_.empty()) io_.run_one();
   // This ends, because no handler starts another wait. Nothing may stay in Asio's queue: timers
   // would overtake that input, and Asio would report a closed socket's event to the next new one.
   io_.poll();
-  for (Event& event : due_) batch_.push_back(std::move(event));
+  for (auto& [priority, event] : due_) events_.Push(priority, std::move(event));
   due_.clear();
-  return batch_.size();
+  return events_.size();
 }
 
 bool AsioContext::DispatchOne() {
-  if (dispatched_ == batch_.size()) return false;
-  std::exchange(batch_[dispatched_++], nullptr)();
+  if (events_.size() == 0) return false;
+  events_.Pop()();
   return true;
 }
 
 void AsioContext::SetTimer(Micros delay) {
   timer_.expires_after(std::chrono::microseconds(delay));
   timer_.async_wait([this](const boost::system::error_code& replaced) {
-    if (!replaced) batch_.emplace_back([this] { on_timer_(); });
+    if (!replaced) events_.Push(Priority::kPeer, [this] { on_timer_(); });
   });
 }
 
 void AsioContext::Interrupt() {
-  boost::asio::post(io_, [this] { batch_.emplace_back([] {}); });
+  boost::asio::post(io_, [this] { events_.Push(Priority::kPeer, [] {}); });
 }
 
 }  // namespace coppice::io

@@ -10,8 +10,8 @@
 #include <unordered_set>
 #include <vector>
 
-#include "absl/functional/any_invocable.h"
 #include "common/base/time.h"
+#include "common/io/service_order.h"
 
 namespace coppice::io {
 
@@ -25,16 +25,18 @@ class DescriptorWaits;
 // Thread: its loop's, except Interrupt.
 class AsioContext {
  public:
-  using Event = absl::AnyInvocable<void()>;
+  using Event = ServiceOrder::Event;
 
   // Aborts if the process is out of descriptors.
   static std::unique_ptr<AsioContext> Create(Event on_timer);
   ~AsioContext();  // destroys the tasks that still wait
 
-  // Collects a batch of events, unless some of the last batch are left. Returns how many there are.
+  // Queues the events that Asio has completed, and returns how many are queued in all. With `block`
+  // it waits until there is one.
   std::size_t Collect(bool block);
-  // Runs the next event of the batch. Returns false if there is none.
+  // Runs the next event. Returns false if there is none.
   bool DispatchOne();
+  ServiceOrder& events() { return events_; }
 
   void SetTimer(Micros delay);  // replaces the previous setting
   void Interrupt();             // ends a blocking Collect, or the next one; any thread
@@ -50,9 +52,8 @@ class AsioContext {
       io_.get_executor()};
   boost::asio::steady_timer timer_{io_};
   Event on_timer_;
-  std::vector<Event> batch_;
-  std::size_t dispatched_ = 0;  // of batch_
-  std::vector<Event> due_;      // need no wait, and go last in the next batch
+  ServiceOrder events_;
+  std::vector<std::pair<Priority, Event>> due_;  // need no wait, and go last in the next Collect
   std::unordered_set<DescriptorWaits*> waits_;
 };
 

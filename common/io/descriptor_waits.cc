@@ -45,11 +45,14 @@ void DescriptorWaits::Await(Task task, bool ready) {
   auto event = [state = state_] {
     if (state->socket) std::exchange(state->task(Write), nullptr)();
   };
-  if (ready || !Register(Write)) return context_.due_.push_back(std::move(event));
+  if (ready || !Register(Write)) {
+    context_.due_.emplace_back(priority_, std::move(event));
+    return;
+  }
   state_->socket->async_wait(
       Write ? State::Socket::wait_write : State::Socket::wait_read,
-      [&batch = context_.batch_, event = std::move(event)](
-          const boost::system::error_code&) mutable { batch.emplace_back(std::move(event)); });
+      [&events = context_.events_, priority = priority_, event = std::move(event)](
+          const boost::system::error_code&) mutable { events.Push(priority, std::move(event)); });
 }
 
 bool DescriptorWaits::Register(bool write) {

@@ -3,6 +3,7 @@
 #include <memory>
 
 #include "absl/functional/any_invocable.h"
+#include "common/io/service_order.h"
 
 namespace coppice::io {
 
@@ -28,6 +29,7 @@ class DescriptorWaits {
   // `ready`: the caller has buffered input, so the task is due whatever the kernel reports.
   void AwaitReadable(Task task, bool ready = false);
   void AwaitWritable(Task task);
+  void SetPriority(Priority priority) { priority_ = priority; }  // of the waits that begin later
   bool awaits_readable() const;
   bool awaits_writable() const;
 
@@ -42,6 +44,7 @@ class DescriptorWaits {
 
   AsioContext& context_;
   const int descriptor_;
+  Priority priority_ = Priority::kPeer;
   bool reports_writable_ = false;  // there has been a write wait since the registration
   std::shared_ptr<State> state_;   // shared with the pending waits; null once cancelled
 };

@@ -138,9 +138,11 @@ int ListenSocket::Accept() const {
   return ::accept4(descriptor_, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
 }
 
-void ListenSocket::AwaitConnection(AsioContext& context, DescriptorWaits::Task task) {
+void ListenSocket::AwaitConnection(AsioContext& context, Priority priority,
+                                   DescriptorWaits::Task task) {
   if (!is_open()) return;
   if (waits_ == nullptr) waits_ = std::make_unique<DescriptorWaits>(context, descriptor_);
+  waits_->SetPriority(priority);
   waits_->AwaitReadable(std::move(task));
 }
 

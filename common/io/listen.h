@@ -25,7 +25,7 @@ class ListenSocket {
   // Returns the descriptor of a new connection, or -1 and sets errno, to EAGAIN if there is none.
   int Accept() const;
   // Runs `task` once a connection may have arrived, unless the socket is closed before.
-  void AwaitConnection(AsioContext& context, DescriptorWaits::Task task);
+  void AwaitConnection(AsioContext& context, Priority priority, DescriptorWaits::Task task);
 
   bool is_open() const { return descriptor_ >= 0; }
   int descriptor() const { return descriptor_; }

@@ -21,6 +21,8 @@ constexpr Micros kTurnMax = 200;
 constexpr std::size_t kCollectAgainFrom = 4;
 // One event may bring thousands of requests (a socket's 256 KiB): after so long no more are taken.
 constexpr Micros kLongTurn = 5 * kMillisecond;
+// During a backlog. Polling in every turn would split the batches of a loop that is merely busy.
+constexpr Micros kPollInterval = 2 * kMillisecond;
 constexpr Micros kTimerGrid = 10 * kMillisecond;
 constexpr Micros kGriddedFrom = 20 * kMillisecond;
 
@@ -133,6 +135,7 @@ void Loop::Turn() {
   watch_->Begin();
   HandleEvents(collected);
   FinishTurn();
+  NoteBacklog();
   ArmTimer();
   if (quiesce_) quiesce_(false);
   watch_->End();
@@ -145,7 +148,7 @@ std::size_t Loop::AwaitEvents() {
     if (quiesce_) quiesce_(true);
     blocked_at_ = clock_.Now();
   }
-  const std::size_t collected = context_->Collect(block);
+  const std::size_t collected = polls_ ? context_->Collect(block) : context_->events().size();
   may_block_.store(false, std::memory_order_relaxed);
   return collected;
 }
@@ -158,6 +161,7 @@ std::size_t Loop::AwaitEvents() {
 void Loop::HandleEvents(std::size_t collected) {
   const Time began_before = blocked_at_ == kNever ? wake_time_ : kNever;
   Woke();
+  if (polls_) polled_at_ = wake_time_;
   const Micros before = wake_time_ - std::min(began_before, wake_time_);
   const Micros time_max = before < kLongTurn / 2 ? kTurnMax : std::min(before / 2, kLongTurn);
   bool time_is_up = false;
@@ -171,6 +175,19 @@ void Loop::HandleEvents(std::size_t collected) {
     }
     if (time_is_up || collected < kCollectAgainFrom) return;
   }
+}
+
+// New events may have a higher priority than those that are left.
+void Loop::NoteBacklog() {
+  polls_ = context_->events().size() == 0;
+  if (polls_) return;
+  const Time now = clock_.Now();
+  context_->events().EndTurn(wake_time_, now);
+  polls_ = now - polled_at_ >= kPollInterval;
+}
+
+Micros Loop::event_delay() const {
+  return wake_time_ - std::min(context_->events().passed_over_at(), wake_time_);
 }
 
 void Loop::Woke() {

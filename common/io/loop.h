@@ -39,10 +39,10 @@ class TurnTask {
   bool queued_ = false;
 };
 
-// One thread's event loop. A turn: wait for events and handle them (at most 256 events or 200 us),
-// run what was posted, then the woken cores, then the woken flushers; cores may wake flushers and
-// cores, and the turn ends when none is left. Thread: everything but Post and Stop is called on the
-// loop's own thread (or before Run).
+// One thread's event loop. A turn: wait for events and handle them (at most 256 events or 200 us,
+// by their Priority), run what was posted, then the woken cores, then the woken flushers; cores may
+// wake flushers and cores, and the turn ends when none is left. Thread: everything but Post and
+// Stop is called on the loop's own thread (or before Run).
 //
 // A driven loop has no thread, descriptors or io_context of its own: its time comes from a given
 // clock, and its owner turns it (DriveWake, DriveTurn). The simulator's loops are such.
@@ -87,6 +87,9 @@ class Loop {
   // that the machine keeps from running in the middle of a turn does not wait.
   Micros idle_time() const { return idle_time_; }
 
+  // During a socket's event: for how long earlier turns have had no time for it.
+  Micros event_delay() const;
+
   // `task` acts at the end of this turn, once however often it is woken.
   void Wake(TurnTask& task, Phase phase);
   // Called before `task` dies, if it may be queued.
@@ -109,6 +112,7 @@ class Loop {
   void Interrupt();
   void Woke();
   void FinishTurn();
+  void NoteBacklog();
   bool RunPosted();  // whether there was anything
   void RunWoken();
   void ArmTimer();
@@ -124,6 +128,8 @@ class Loop {
   Time now_ = 0;
   Time blocked_at_ = kNever;  // kNever: it has not waited since the last turn
   Micros idle_time_ = 0;
+  Time polled_at_ = 0;  // the start of the last turn that collected events
+  bool polls_ = true;   // whether the next one does
   std::vector<Task> own_posted_;
   std::vector<TurnTask*> cores_;
   std::vector<TurnTask*> flushers_;

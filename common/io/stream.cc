@@ -4,6 +4,7 @@
 #include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -126,6 +127,14 @@ Stream::Input Stream::Read(std::span<char> into) {
     return {.bytes = scratch.plain, .more = true};
   }
   if (into.empty() || filtered_ != nullptr) into = scratch.in;
+  const Input wire = Receive(into);
+  if (filtered_ == nullptr || wire.bytes.empty()) return wire;
+  Input input = Decode(wire.bytes);
+  input.more = wire.more;
+  return input;
+}
+
+Stream::Input Stream::Receive(std::span<char> into) {
   ssize_t size = 0;
   do {
     size = ::recv(descriptor_, into.data(), into.size(), MSG_DONTWAIT);
@@ -136,10 +145,41 @@ Stream::Input Stream::Read(std::span<char> into) {
     return {.ended = true};
   }
   const std::string_view wire(into.data(), static_cast<std::size_t>(size));
-  Input input = filtered_ == nullptr ? Input{.bytes = wire} : Decode(wire);
   // Less than was asked for: the kernel has no more, and asking would cost as much as waiting.
-  input.more = wire.size() == into.size();
-  return input;
+  return {.bytes = wire, .more = wire.size() == into.size()};
+}
+
+Stream::HandshakeStep Stream::BeginHandshakeStep() {
+  const Input wire = Receive(ThreadScratch().in);
+  HandshakeStep step;
+  step.wire_ = wire.bytes;
+  step.ended_ = wire.ended;
+  if (!wire.bytes.empty()) step.filter_ = std::move(filtered_->filter);
+  return step;
+}
+
+void Stream::HandshakeStep::Run() {
+  if (filter_ != nullptr) state_ = filter_->Receive(wire_, plain_, answer_);
+}
+
+Stream::Input Stream::EndHandshakeStep(HandshakeStep& step) {
+  if (step.filter_ == nullptr) return {.ended = step.ended_};
+  filtered_->filter = std::move(step.filter_);
+  return AfterDecode(step.state_, step.plain_, step.answer_);
+}
+
+bool Stream::in_handshake() const {
+  return filtered_ != nullptr && filtered_->state == State::kHandshake;
+}
+
+bool Stream::HasUnreadInput() const {
+  int bytes = 0;
+  return !unread_.empty() || (::ioctl(descriptor_, SIOCINQ, &bytes) == 0 && bytes > 0);
+}
+
+bool Stream::PeerHasClosed() const {
+  pollfd socket{.fd = descriptor_, .events = POLLRDHUP, .revents = 0};
+  return ::poll(&socket, 1, 0) > 0;  // errors are always reported
 }
 
 std::optional<std::string> Stream::PeekByte() const {
@@ -151,19 +191,23 @@ std::optional<std::string> Stream::PeekByte() const {
 }
 
 Stream::Input Stream::Decode(std::string_view wire) {
-  const State before = filtered_->state;
-  if (before == State::kEnded || before == State::kFailed) return {};
+  if (filtered_->state == State::kEnded || filtered_->state == State::kFailed) return {};
   StreamScratch& scratch = ThreadScratch();
   scratch.plain.clear();
   scratch.wire.clear();
-  filtered_->state = filtered_->filter->Receive(wire, scratch.plain, scratch.wire);
-  Transmit(scratch.wire);
+  const State state = filtered_->filter->Receive(wire, scratch.plain, scratch.wire);
+  return AfterDecode(state, scratch.plain, scratch.wire);
+}
+
+Stream::Input Stream::AfterDecode(State state, std::string_view plain, std::string_view answer) {
+  const State before = std::exchange(filtered_->state, state);
+  Transmit(answer);
   if (filtered_->held.size() > 2 * kHeldMax) {
     filtered_->takes_nothing = true;
     filtered_->state = State::kFailed;
   }
   const State now = filtered_->state;
-  return {.bytes = scratch.plain,
+  return {.bytes = plain,
           .opened = before == State::kHandshake && now == State::kOpen,
           .held = HoldsBytes(),
           .ended = now == State::kEnded || now == State::kFailed,
@@ -284,8 +328,7 @@ std::string Stream::end_reason() const {
     if (filtered_->state == State::kFailed) return filtered_->filter->failure();
   }
   if (error_ != 0) return std::strerror(error_);
-  const bool early = filtered_ != nullptr && filtered_->state == State::kHandshake;
-  return early ? "closed by the peer during the handshake" : "closed by the peer";
+  return in_handshake() ? "closed by the peer during the handshake" : "closed by the peer";
 }
 
 void Stream::NoticeLoss() {
@@ -301,7 +344,8 @@ Micros Stream::round_trip() const {
 
 std::size_t Stream::held_bytes() const {
   if (filtered_ == nullptr) return unread_.size();
-  return unread_.size() + filtered_->held.capacity() + filtered_->filter->held_bytes();
+  const std::size_t of_filter = filter() == nullptr ? 0 : filter()->held_bytes();
+  return unread_.size() + filtered_->held.capacity() + of_filter;
 }
 
 std::size_t Stream::unacknowledged_bytes() const {

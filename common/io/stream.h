@@ -36,6 +36,21 @@ class Stream {
     bool refused = false;  // it ended because our filter refuses the peer, who is still there
   };
 
+  // One step of a filter's handshake, which any thread may run. It owns the filter meanwhile.
+  class HandshakeStep {
+   public:
+    void Run();
+
+   private:
+    friend class Stream;
+    std::unique_ptr<StreamFilter> filter_;  // null if there was nothing to read
+    std::string wire_;
+    std::string plain_;
+    std::string answer_;
+    StreamFilter::State state_ = StreamFilter::State::kHandshake;
+    bool ended_ = false;
+  };
+
   Stream();                         // closed
   explicit Stream(int descriptor);  // of no loop yet
   ~Stream();
@@ -48,6 +63,10 @@ class Stream {
   bool refuses() const;  // the filter has ended the connection: end_reason() says what the peer did
 
   void Attach(AsioContext& context);  // unless it has a loop
+  // Of the waits that begin later, on this loop.
+  void SetPriority(Priority priority) {
+    if (waits_ != nullptr) waits_->SetPriority(priority);
+  }
   // Leaves the loop and this object, which is closed then. Waits that are out end without a word.
   Stream Detach();
   // Gives back bytes that were read and not used: the next Read brings them.
@@ -59,6 +78,14 @@ class Stream {
 
   // Without a filter, the kernel copies straight to `into`, if that is not empty.
   Input Read(std::span<char> into = {});
+  // These two replace a Read while in_handshake(). Between them there is no filter(), and the
+  // stream must not be read. The input's bytes lie in `step`.
+  HandshakeStep BeginHandshakeStep();
+  Input EndHandshakeStep(HandshakeStep& step);
+  bool in_handshake() const;
+  // These two make a system call, and also work while another thread writes.
+  bool HasUnreadInput() const;
+  bool PeerHasClosed() const;  // even if its last bytes are unread
   // Returns the next byte on the wire without taking it: empty if none has arrived yet, and nothing
   // if the connection has ended.
   std::optional<std::string> PeekByte() const;
@@ -119,7 +146,9 @@ class Stream {
   bool HoldsBytes() const;
   bool FlushFilter();
   bool SendHeld();
+  Input Receive(std::span<char> into);
   Input Decode(std::string_view wire);
+  Input AfterDecode(StreamFilter::State state, std::string_view plain, std::string_view answer);
   std::optional<std::size_t> Encode(std::string_view bytes);
   void Transmit(std::string_view wire);
   std::optional<std::size_t> Send(std::string_view wire);

@@ -214,7 +214,10 @@ TEST(PasswordWork, AFloodFromOneClientLeavesRoomAndATurnForAnother) {
   for (std::size_t i = 0; i < PasswordWork::kWaitingMax + 2; ++i) add(1);
   EXPECT_EQ(clients.back().status.code(), StatusCode::kResourceExhausted);
   const Client& other = add(2);
-  for (int i = 0; i < 3; ++i) host.Work();
+  for (int i = 0; i < 3; ++i) {
+    loop.DriveTurn([] {});
+    host.Work();
+  }
   EXPECT_TRUE(other.answers == 1 && other.status.ok());
 }
 

@@ -48,6 +48,7 @@ class IoNode final : public api::Node {
 
   // For services that are streams, and for the core's answers.
   StateAccess& state() { return state_; }
+  PasswordWork& passwords() { return passwords_; }
   TopService& top() { return top_; }
   KvService& kv() { return kv_; }
   LeaseService& leases() { return leases_; }

@@ -94,12 +94,14 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
                    const Condition& condition = facts_->condition;
                    return condition.ready() && !condition.stopping && host_.hang().empty();
                  },
-                 settings.host->MakeOffload(loop, "json")},
+                 settings.host->MakeOffload(loop, "json"),
+                 settings.host->NewcomerWorkers(loop, "handshakes")},
                 metrics),
       grant_(settings.tuning.read_grant),
       quota_time_(loop, *settings.host, settings.cpu_quota, index == 0),
       all_per_second_(settings.requests_per_second) {
   node_.state().reads().SetMeter(meter_);
+  node_.passwords().AddMetrics(metrics);
   meter_.SetDelaySource(*this);
   requests_.SetRegistry(&registry_);
   requests_.SetRules(&rules_);

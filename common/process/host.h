@@ -12,6 +12,7 @@
 #include "common/base/status.h"
 #include "common/io/disk/disk.h"
 #include "common/io/loop.h"
+#include "common/io/newcomer_work.h"
 #include "common/io/transport/transport.h"
 #include "common/io/watchdog.h"
 
@@ -30,6 +31,7 @@ constexpr int kThreadsMax = 64;
 // before the loops run; the rest any.
 class Host {
  public:
+  explicit Host(int cpus = 1) : newcomer_cpus_(std::make_shared<io::NewcomerCpus>(cpus)) {}
   virtual ~Host() = default;
   virtual const Clock& clock() = 0;
   virtual std::uint64_t RandomId() = 0;  // never 0; for ids, boot nonces and seeds
@@ -82,6 +84,10 @@ class Host {
       worker->Run(std::move(work), std::move(done));
     };
   }
+  // For a loop's handshakes or logins. All of them share the process's CPUs.
+  io::NewcomerWork::Workers NewcomerWorkers(io::Loop& loop, const std::string& name) {
+    return {[this, &loop, name] { return MakeOffload(loop, name); }, newcomer_cpus_};
+  }
   // The time that the busiest worker called `name` has spent in `work`, blocked or not, since the
   // last call with that name. 0 if there is no such worker.
   virtual Micros TakeWorkerTime(std::string_view /*name*/) { return 0; }
@@ -94,6 +100,9 @@ class Host {
   virtual std::uint64_t stalls(io::Stall /*kind*/) const { return 0; }
   // Says in one line which loop or worker thread is hung (io::HangDetector). Empty if none is.
   virtual std::string hang() const { return {}; }
+
+ private:
+  const std::shared_ptr<io::NewcomerCpus> newcomer_cpus_;
 };
 
 // Where a process keeps its data.

@@ -54,7 +54,8 @@ void PrepareStandbyThread() {
 }  // namespace
 
 PosixHost::PosixHost(Micros hang_timeout, void (*on_loop_start)())
-    : on_loop_start_(on_loop_start),
+    : Host(io::UsableCpus()),
+      on_loop_start_(on_loop_start),
       hangs_({.timeout = hang_timeout, .engine_prefix = "rocksdb:", .log = &LogWithoutAllocating}),
       standby_(kStandbyThreads, PrepareStandbyThread) {
   io::Resolver::System().StartStandbyThread();

@@ -95,6 +95,7 @@ void AddBuildMetrics(NodeRole role, metrics::Registry& metrics) {
 rpc::ServerOptions MetricsServerOptions(Runtime& runtime) {
   rpc::ServerOptions options;
   options.memory = &runtime.memory();
+  options.urgent = true;
   return options;
 }
 

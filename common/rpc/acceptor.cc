@@ -76,8 +76,13 @@ class Acceptor::Impl {
     std::string header = {};  // so far
   };
 
+  // Accepting is cheap, and a client that the kernel's backlog refuses retries only after seconds.
+  io::Priority priority() const {
+    return servers_.front().second->urgent() ? io::Priority::kKeepAlive : io::Priority::kClient;
+  }
+
   void Wait(const std::shared_ptr<Door>& door) {
-    door->socket->AwaitConnection(loop_.context(), [this, door] { AcceptSome(door); });
+    door->socket->AwaitConnection(loop_.context(), priority(), [this, door] { AcceptSome(door); });
   }
 
   void AcceptSome(const std::shared_ptr<Door>& door) {
@@ -118,6 +123,7 @@ class Acceptor::Impl {
       return Assign(std::move(stream), peer, options.listener, options.filter);
     }
     stream.Attach(loop_.context());
+    stream.SetPriority(priority());
     const std::uint64_t id = ++last_sniffing_;
     const auto timer = loop_.RunAt(loop_.now() + kSniffTimeout, [this, id] {
       const Sniffing& late = *sniffing_.at(id);

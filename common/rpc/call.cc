@@ -97,6 +97,7 @@ void ServerCall::Start(const RequestHead& head) {
     kind_ = method_->client_streams   ? Kind::kClientStream
             : method_->server_streams ? Kind::kServerStream
                                       : Kind::kUnary;
+    if (method_->keeps_alive) session_->CountKeepAlives(1);
     if (head.post() && head.grpc()) observer_ = method_->observer;
   } else if (IsPlain(session_->core(), head)) {
     kind_ = Kind::kPlain;
@@ -147,6 +148,8 @@ void ServerCall::Start(const RequestHead& head) {
            accept);
   } else if (head.bad_timeout()) {
     Fail(StatusCode::kInternal, "malformed grpc-timeout");
+  } else if (session_->abandoned() && !method_->cleans_up && !plain()) {
+    Fail(StatusCode::kCancelled, "the client closed its connection before the call began");
   } else {
     return false;
   }
@@ -464,6 +467,7 @@ COPPICE_FLATTEN void ServerCall::Close() {
   writer_.Finish();
   ReportUnanswered(StatusCode::kCancelled);
   if (std::exchange(heard_, false)) method_->handler->OnDone(*this);
+  if (method_ != nullptr && method_->keeps_alive) session_->CountKeepAlives(-1);
   memory_.Close();
   core.open_calls.Remove(*this);
   reader_.Release(core.buffers);

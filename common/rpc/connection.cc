@@ -19,6 +19,7 @@ constexpr Micros kSayRefusedEvery = 10 * kSecond;
 // Of an idle connection: nghttp2's session and ours, the socket.
 constexpr std::size_t kConnectionBytes = 28U << 10;
 constexpr std::size_t kOutputMin = 16U << 10;  // produced even if the kernel has no room
+constexpr std::size_t kKeepAliveInputMax = 1U << 10;
 
 }  // namespace
 
@@ -48,6 +49,33 @@ ServerConnection::~ServerConnection() {
   core_.share->Change(counted_, 0);
 }
 
+void ServerConnection::Start() {
+  if (io::NewcomerWork* const handshakes = core_.options.handshakes) {
+    // Addresses take turns. A connection has only one handshake.
+    socket_->QueueHandshake(*handshakes, {io::FlowOf(origin_)[0]});
+  }
+  socket_->Start();
+}
+
+// What the next input holds is unknown until it is read, so the last one stands for it.
+io::Priority ServerConnection::priority() const {
+  if (core_.options.urgent) return io::Priority::kKeepAlive;
+  if (session_ != nullptr) {
+    return session_->keeps_alive() && !busy_ ? io::Priority::kKeepAlive : io::Priority::kClient;
+  }
+  const bool begun =
+      http1_ != nullptr || socket_->began_handshake() || (encrypted() && socket_->stream().ready());
+  return begun ? io::Priority::kClient : io::Priority::kNewcomer;
+}
+
+bool ServerConnection::ReceiveHttp2(std::string_view bytes) {
+  if (abandoned_) session_->Abandon();
+  const std::int32_t before = session_->last_stream();
+  const bool more = session_->Receive(bytes);
+  busy_ = session_->last_stream() != before || bytes.size() > kKeepAliveInputMax;
+  return more;
+}
+
 // The session's calls count themselves, in the account. This stays out of it: with TLS it can
 // exceed what a connection may hold under a full budget, and no call would ever start.
 void ServerConnection::Count() {
@@ -59,14 +87,14 @@ void ServerConnection::Count() {
 
 bool ServerConnection::OnBytes(std::string_view bytes) {
   last_received_ = core_.loop.wake_time();
-  if (session_ != nullptr) return session_->Receive(bytes);
+  if (session_ != nullptr) return ReceiveHttp2(bytes);
   if (http1_ == nullptr) {
     first_bytes_.append(bytes);
     if (!ChooseProtocol()) return false;
     bytes = first_bytes_;
   }
   bool more = true;
-  if (session_ != nullptr) more = session_->Receive(bytes);
+  if (session_ != nullptr) more = ReceiveHttp2(bytes);
   if (http1_ != nullptr) {
     if (http1_->unread_bytes() == 0) page_asked_ = last_received_;
     more = http1_->Receive(bytes, http1_out_) && (!draining_ || http1_->busy());

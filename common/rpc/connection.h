@@ -30,7 +30,7 @@ class ServerConnection final : public Socket::User,
                    const io::Origin& origin);
   ~ServerConnection() override;
 
-  void Start() { socket_->Start(); }
+  void Start();
   void Drain();
   void End();  // in order (GOAWAY), for one that has no call
   // Whether it is an HTTP/2 connection that has had input since then, and can be sent a GOAWAY.
@@ -45,6 +45,8 @@ class ServerConnection final : public Socket::User,
   Time idle_since() const;
   void Tick(Time now);  // keep-alive and idle limits, now and then
 
+  void OnAbandoned() override { abandoned_ = true; }
+  io::Priority priority() const override;
   bool OnBytes(std::string_view bytes) override;
   // HTTP/1.x limits the number of responses to each piece.
   bool TakesPieces() const override { return http1_ == nullptr || http1_->upgraded(); }
@@ -69,6 +71,7 @@ class ServerConnection final : public Socket::User,
 
  private:
   bool ChooseProtocol();
+  bool ReceiveHttp2(std::string_view bytes);
   bool TakesTooLong(Time now) const;
   void Count();
   void OnAged();
@@ -91,6 +94,8 @@ class ServerConnection final : public Socket::User,
   Time ends_at_ = kNever;
   bool draining_ = false;
   bool retired_ = false;
+  bool abandoned_ = false;
+  bool busy_ = false;                     // its last input was large, or began a call
   std::int32_t stream_seen_ = INT32_MAX;  // the newest one at the last try to retire
   io::Loop::TimerId age_timer_ = 0;
 };

@@ -208,6 +208,10 @@ LoopLoad Server::load() const {
   return impl_->load();
 }
 
+bool Server::urgent() const {
+  return impl_->core().options.urgent;
+}
+
 void Server::Shed() {
   impl_->Shed();
 }

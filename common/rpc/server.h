@@ -18,6 +18,7 @@
 #include "common/io/activity.h"
 #include "common/io/loop.h"
 #include "common/io/net/address.h"
+#include "common/io/newcomer_work.h"
 #include "common/io/stream.h"
 #include "common/rpc/connection_options.h"
 #include "common/rpc/http/access.h"
@@ -155,6 +156,8 @@ struct MethodSpec {
   CallHandler* handler = nullptr;    // outlives the server; null: Unimplemented
   CallObserver* observer = nullptr;  // outlives the server; null: calls are not counted
   bool blocks = false;               // a call may wait for other clients, as Lock does
+  bool keeps_alive = false;  // a connection with such a call open has io::Priority::kKeepAlive
+  bool cleans_up = false;    // a call may release something, so it runs even if its client has left
 
   bool long_lived() const { return client_streams || server_streams || blocks; }
 };
@@ -201,6 +204,10 @@ struct ServerOptions {
   // if the whole cluster is in trouble, a load balancer would refuse the new connections.
   std::shared_ptr<ConnectionCensus> census = nullptr;
   std::function<bool()> healthy = nullptr;
+  // Runs the TLS handshakes; outlives the server. Null: they run on the loop.
+  io::NewcomerWork* handshakes = nullptr;
+  // The server has few clients, such as health probes, which an overloaded loop serves early.
+  bool urgent = false;
 };
 
 // gRPC over HTTP/2 (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md) on one loop:
@@ -235,6 +242,7 @@ class Server {
   // From now on, measures once a second how busy the loop is. Any thread.
   void MeasureLoad();
   LoopLoad load() const;  // any thread
+  bool urgent() const;    // any thread
 
   class Impl;
   std::unique_ptr<Impl> impl_;

@@ -77,6 +77,13 @@ class ServerSession {
   // Counts as input for the keep-alive: the client was taking our output at that time.
   void NoteAlive(Time at) { last_received_ = std::max(last_received_, at); }
 
+  // The client has closed the connection, so only those of its further calls start that clean up.
+  void Abandon() { abandoned_ = true; }
+  bool abandoned() const { return abandoned_; }
+  // Whether a call of a MethodSpec::keeps_alive method is open.
+  bool keeps_alive() const { return keep_alives_ > 0; }
+  void CountKeepAlives(int change) { keep_alives_ += change; }
+
   ServerCore& core() { return core_; }
   ResponseWriter::Wire& wire() { return wire_; }
   int listener() const { return listener_; }
@@ -168,10 +175,12 @@ class ServerSession {
   Draining draining_ = Draining::kNo;
   bool calls_shut_down_ = false;
   bool push_disabled_ = false;
+  bool abandoned_ = false;
   bool closed_ = false;  // by CloseSoon
   io::Loop::TimerId close_timer_ = 0;
   bool broken_ = false;
   int ticks_broken_ = 0;
+  int keep_alives_ = 0;
   Time last_received_;
   Time ping_sent_ = kNever;  // our own, unanswered
   Time last_ping_ = -kNever;

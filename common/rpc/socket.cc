@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/base/free_memory.h"
+#include "common/rpc/handshake_job.h"
 
 namespace coppice::rpc {
 namespace {
@@ -22,6 +23,10 @@ constexpr std::size_t kBytesPerLook = 2U << 10;  // at the clock
 // A burst of hundreds of ordinary requests stays one batch; input that goes on gets less.
 constexpr Micros kInputPerTurn = 1500;
 constexpr Micros kInputPerTurnBehind = 200;
+// After such a delay, a system call that may save serving the input is worth its cost.
+constexpr Micros kOverloadDelay = 100 * kMillisecond;
+// A handshake has two or three steps, and more if its messages arrive in pieces.
+constexpr int kStepsPerAdmission = 8;
 
 // Shared by the connections of a thread: it holds bytes only for the length of a call.
 std::string& ThreadOut() {
@@ -41,6 +46,10 @@ Socket::Socket(io::Loop& loop, io::Stream stream, User& user, Side side)
 }
 
 Socket::~Socket() = default;
+
+void Socket::QueueHandshake(io::NewcomerWork& work, const io::Flow& flow) {
+  if (stream_.in_handshake()) handshake_ = std::make_unique<Handshake>(Handshake{work, flow});
+}
 
 void Socket::Start() {
   WakeFlush();
@@ -71,6 +80,8 @@ void Socket::Fail(std::string_view reason) {
 }
 
 void Socket::WaitReadable() {
+  if (handshake_ != nullptr && handshake_->queued) return;
+  if (user_ != nullptr) stream_.SetPriority(user_->priority());
   stream_.AwaitReadable(shared_from_this(), [](Socket& self) { self.OnReadable(); });
 }
 
@@ -85,7 +96,30 @@ void Socket::WaitWritable() {
 
 void Socket::OnReadable() {
   if (user_ == nullptr && !lingering_) return;
-  const io::Stream::Input input = stream_.Read();
+  if (handshake_ != nullptr) return QueueHandshakeStep();
+  if (loop_.event_delay() >= kOverloadDelay && user_ != nullptr && stream_.PeerHasClosed()) {
+    user_->OnAbandoned();
+  }
+  OnInput(stream_.Read());
+}
+
+void Socket::QueueHandshakeStep() {
+  handshake_->queued = true;
+  auto job = std::make_unique<HandshakeJob>(weak_from_this());
+  if (handshake_->steps++ % kStepsPerAdmission != 0) {
+    return handshake_->work.Continue(std::move(job));
+  }
+  handshake_->work.Add(handshake_->flow, std::move(job));
+}
+
+void Socket::EndHandshakeStep(io::Stream::HandshakeStep& step) {
+  const io::Stream::Input input = stream_.EndHandshakeStep(step);
+  handshake_->queued = false;
+  if (!stream_.in_handshake()) handshake_.reset();
+  OnInput(input);
+}
+
+void Socket::OnInput(const io::Stream::Input& input) {
   if (lingering_) return input.ended ? Fail("finished") : WaitReadable();
   if (input.opened) {
     user_->OnReady();

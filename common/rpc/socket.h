@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "common/io/loop.h"
+#include "common/io/newcomer_work.h"
 #include "common/io/stream.h"
 #include "common/rpc/insertions.h"
 
@@ -21,6 +22,10 @@ class Socket final : public io::TurnTask, public std::enable_shared_from_this<So
     virtual ~User() = default;
     // The stream's filter has ended its handshake; not called without one.
     virtual void OnReady() {}
+    // The peer has closed while its bytes waited for an overloaded loop. They still follow.
+    virtual void OnAbandoned() {}
+    // Of the next wait for the socket.
+    virtual io::Priority priority() const { return io::Priority::kPeer; }
     // Bytes came. Returns false if no more are wanted: what Produce has is sent, then closed.
     virtual bool OnBytes(std::string_view bytes) = 0;
     // Whether bytes cost it no more in small pieces than in one.
@@ -47,6 +52,8 @@ class Socket final : public io::TurnTask, public std::enable_shared_from_this<So
   Socket(io::Loop& loop, io::Stream stream, User& user, Side side);
   ~Socket() override;
 
+  // Before Start: the filter's handshake runs there, where it waits as `flow`, not on the loop.
+  void QueueHandshake(io::NewcomerWork& work, const io::Flow& flow);
   void Start();
   void WakeFlush();
   void ReadOn();  // waits, unless it is not to read now
@@ -61,12 +68,24 @@ class Socket final : public io::TurnTask, public std::enable_shared_from_this<So
   std::size_t held_bytes() const { return pending_.capacity() + stream_.held_bytes(); }
   std::size_t unsent_bytes() const { return pending_.size() - pending_sent_; }
   std::uint64_t delivered_bytes() const { return written_ - stream_.unacknowledged_bytes(); }
+  bool began_handshake() const { return handshake_ != nullptr && handshake_->steps > 0; }
   Time refused_since() const { return refused_since_; }  // kNever: it takes what it is given
 
  private:
+  friend class HandshakeJob;
+  struct Handshake {
+    io::NewcomerWork& work;
+    const io::Flow flow;
+    int steps = 0;
+    bool queued = false;  // a step waits or runs
+  };
+
   void WaitReadable();
   void WaitWritable();
   void OnReadable();
+  void QueueHandshakeStep();
+  void EndHandshakeStep(io::Stream::HandshakeStep& step);
+  void OnInput(const io::Stream::Input& input);
   // Gives the user the bytes that this turn has time for. False: that time is over.
   bool Deliver(const io::Stream::Input& input);
   void ReadInNextTurn();
@@ -82,8 +101,9 @@ class Socket final : public io::TurnTask, public std::enable_shared_from_this<So
   io::Loop& loop_;
   const Side side_;
   io::Stream stream_;
-  User* user_;                     // null once closed
-  User* finished_user_ = nullptr;  // while it awaits delivery
+  User* user_;                            // null once closed
+  User* finished_user_ = nullptr;         // while it awaits delivery
+  std::unique_ptr<Handshake> handshake_;  // until it is over
   std::string pending_;
   std::size_t pending_sent_ = 0;
   std::uint64_t written_ = 0;

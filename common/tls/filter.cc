@@ -67,20 +67,20 @@ int Filter::WriteWire(BIO* bio, const char* bytes, int size) {
 }
 
 Filter::Filter(std::shared_ptr<const Context> context, const std::string& host)
-    : context_(std::move(context)),
-      server_(host.empty()),
-      ssl_(SSL_new(server_ ? &context_->server() : &context_->client())) {
+    : context_(std::move(context)), server_(host.empty()) {
+  if (server_) return;  // a client that waits for its handshake costs no memory
+  Create();
+  SSL_set_connect_state(ssl_);
+  Name(host);
+}
+
+void Filter::Create() {
+  ssl_ = SSL_new(server_ ? &context_->server() : &context_->client());
   COPPICE_CHECK(ssl_ != nullptr, "memory for a connection");
   BIO* const bio = BIO_new(Method());
   BIO_set_data(bio, this);
   BIO_set_init(bio, 1);
   SSL_set_bio(ssl_, bio, bio);
-  if (server_) {
-    SSL_set_accept_state(ssl_);
-  } else {
-    SSL_set_connect_state(ssl_);
-    Name(host);
-  }
 }
 
 Filter::~Filter() {
@@ -106,12 +106,16 @@ void Filter::Name(const std::string& host) {
 }
 
 Filter::State Filter::Receive(std::string_view wire, std::string& plain, std::string& answer) {
-  if (server_ && !began_ && !wire.empty() && wire.front() != kHandshakeRecord) {
-    answer += kNotTls;
-    failure_ = "speaks plain text to an address with TLS";
-    return state_ = State::kFailed;
+  if (ssl_ == nullptr) {
+    if (wire.empty()) return state_;
+    if (wire.front() != kHandshakeRecord) {
+      answer += kNotTls;
+      failure_ = "speaks plain text to an address with TLS";
+      return state_ = State::kFailed;
+    }
+    Create();
+    SSL_set_accept_state(ssl_);
   }
-  began_ = began_ || !wire.empty();
   in_ = wire;
   out_ = &answer;
   ERR_clear_error();
@@ -197,10 +201,12 @@ void Filter::End(std::string& wire) {
 }
 
 std::size_t Filter::held_bytes() const {
+  if (ssl_ == nullptr) return 0;
   return kIdleBytes + (SSL_has_pending(ssl_) == 1 ? kRecordBytes : 0);
 }
 
 std::string_view Filter::protocol() const {
+  if (ssl_ == nullptr) return {};
   const unsigned char* name = nullptr;
   unsigned int size = 0;
   SSL_get0_alpn_selected(ssl_, &name, &size);

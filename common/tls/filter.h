@@ -30,6 +30,7 @@ class Filter final : public io::StreamFilter {
   static int ReadWire(BIO* bio, char* out, int size);
   static int WriteWire(BIO* bio, const char* bytes, int size);
 
+  void Create();
   void Name(const std::string& host);
   void Shake();
   void Read(std::string& plain);
@@ -39,9 +40,8 @@ class Filter final : public io::StreamFilter {
 
   const std::shared_ptr<const Context> context_;
   const bool server_;
-  SSL* ssl_;
+  SSL* ssl_ = nullptr;  // a server has none until the client speaks
   State state_ = State::kHandshake;
-  bool began_ = false;          // the peer has said something
   std::string_view in_;         // during a call
   std::string* out_ = nullptr;  // during a call
   std::string peer_name_;

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/base/free_memory.h"
 #include "common/base/log.h"
 #include "common/io/transport/handshake_failures.h"
 #include "common/io/transport/peer_gate.h"
@@ -34,19 +35,6 @@ std::uint64_t RandomNonce() {
   return nonce | 1;
 }
 
-// Returns why the stream ended. If only one side speaks TLS, a dialer's reason says so.
-std::string EndReason(const Stream& stream, bool dialing) {
-  std::string reason = stream.end_reason();
-  if (!dialing || stream.filter() == nullptr) return reason;
-  if (reason == "does not speak TLS") {
-    reason += ", and this node does: check the port, and whether it needs http://";
-  } else if (reason.ends_with("during the handshake")) {
-    // Releases before 0.5 close a plain peer port's connection without an answer.
-    reason += ": this node speaks TLS, and the peer may not";
-  }
-  return reason;
-}
-
 Hello CurrentHello(const TransportOptions& options) {
   Hello hello = options.hello;
   if (options.replaced_cluster) hello.replaced_cluster = options.replaced_cluster();
@@ -63,6 +51,7 @@ AsioConnection::AsioConnection(Loop& loop, Stream stream, const TransportOptions
       events_(std::move(events)),
       id_(++g_last_id) {
   stream_.Attach(loop.context());
+  stream_.SetPriority(Priority::kKeepAlive);  // until it is open: it may be a stranger's
   stream_.NoticeLoss();
 }
 
@@ -101,6 +90,7 @@ void AsioConnection::BeginAdopted(const Hello& peer) {
 void AsioConnection::Start(ConnectionHandler& handler) {
   COPPICE_CHECK(state_ == State::kReady);
   state_ = State::kOpen;
+  stream_.SetPriority(Priority::kPeer);
   handler_ = &handler;
   if ((options_.hello.features & peer_.features & kFeaturePings) != 0) {
     liveness_.emplace(options_.liveness_tick, loop_.now());
@@ -182,6 +172,9 @@ void AsioConnection::AwaitTick() {
 
 void AsioConnection::Tick() {
   tick_timer_ = 0;
+  if (!liveness_->received() && HasUnreadInput()) liveness_->Received();
+  writer_.FreeUnused();
+  if (!std::exchange(in_used_, false) && in_size_ == 0) FreeMemory(in_);
   const Liveness::Act act = liveness_->Tick(loop_.now());
   if (act == Liveness::Act::kGiveUp) {
     const double silent_s =
@@ -256,7 +249,7 @@ void AsioConnection::ReadSome() {
       Take(input.bytes);
     }
     if (input.ended) {
-      const std::string reason = EndReason(stream_, !dialed_.empty());
+      const std::string reason = ExplainEnd(stream_, !dialed_.empty());
       if (input.refused) return FailWith(StatusCode::kUnavailable, reason);
       return Close(MakeStatus(StatusCode::kUnavailable, reason));
     }
@@ -289,6 +282,7 @@ void AsioConnection::Take(std::string_view bytes) {
 // Appends to the kept bytes. `bytes` may lie in in_, at or behind the place where they belong.
 void AsioConnection::Keep(std::string_view bytes) {
   if (bytes.empty()) return;
+  in_used_ = true;
   if (in_.size() < in_size_ + bytes.size()) in_.resize(in_size_ + bytes.size());
   char* const place = in_.data() + in_size_;
   if (bytes.data() != place) std::memmove(place, bytes.data(), bytes.size());

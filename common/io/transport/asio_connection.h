@@ -43,6 +43,8 @@ class AsioConnection final : public Connection,
   // Gives the stream away after on_ready, with what was read beyond the Hellos; a closed one if the
   // connection has ended since.
   Stream Release();
+  // Whether the peer has sent bytes that this loop has had no time for. It is not silent then.
+  bool HasUnreadInput() const { return stream_.HasUnreadInput(); }
 
   const Hello& peer() const override { return peer_; }
   std::string& BeginFrame(const Frame& frame, std::size_t payload_size) override;
@@ -102,6 +104,7 @@ class AsioConnection final : public Connection,
   std::string remote_host_;    // of an accepted connection
   std::string in_;             // starts with the part of a packet that has come...
   std::size_t in_size_ = 0;    // ...which is so long
+  bool in_used_ = false;       // since the last tick
   std::string_view unparsed_;  // during Take
   FrameWriter writer_{[this](std::string_view bytes) { return stream_.Write(bytes); },
                       options_.send_stage};

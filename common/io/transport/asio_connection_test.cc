@@ -6,7 +6,9 @@
 
 #include <functional>
 #include <utility>
+#include <vector>
 
+#include "common/io/asio_context.h"
 #include "common/io/testing/fake_filter.h"
 #include "common/io/testing/test_stream.h"
 
@@ -165,6 +167,20 @@ TEST_F(PingingPeer, ThatFallsSilentIsGivenUp) {
   EXPECT_EQ(handler.why.code(), StatusCode::kUnavailable);
   EXPECT_NE(MessageOf(handler.why).find("sent nothing for 0.05 s"), std::string::npos)
       << MessageOf(handler.why);
+}
+
+// The loop's timers run, but it has no time for its sockets.
+TEST_F(PingingPeer, IsNotSilentWhileItsBytesAreUnread) {
+  std::vector<ServiceOrder::Event> held;
+  ASSERT_EQ(write(far, "x", 1), 1);
+  for (const Time until = loop.Refresh() + 200 * kMillisecond; loop.Refresh() < until;) {
+    loop.Post([this] { loop.Stop(); });
+    loop.context().Collect(/*block=*/false);
+    for (ServiceOrder& events = loop.context().events(); events.size() > 0;)
+      held.push_back(events.Pop());
+    loop.Run();
+  }
+  EXPECT_EQ(handler.closed, 0) << handler.why;
 }
 
 TEST_F(PingingPeer, IsPingedWhenThereIsNothingToSay) {

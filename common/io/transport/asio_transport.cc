@@ -54,12 +54,29 @@ class TimedLookup final : public Transport::Lookup {
   Loop::TimerId timer_;
 };
 
+void CloseIfSilent(Loop& loop, const std::weak_ptr<AsioConnection>& greeting) {
+  loop.RunAt(loop.now() + kHelloTimeout, [&loop, greeting] {
+    const auto silent = greeting.lock();
+    if (silent == nullptr) return;
+    if (silent->HasUnreadInput()) return CloseIfSilent(loop, greeting);
+    silent->Close(MakeStatus(StatusCode::kUnavailable, "no Hello within 5 s"));
+  });
+}
+
 }  // namespace
 
 struct AsioTransport::Dialing {
   explicit Dialing(Loop& owner) : loop(owner) {}
   ~Dialing() {
     for (const Loop::TimerId timer : hello_timers) loop.Cancel(timer);
+  }
+  void AwaitHello(const std::weak_ptr<AsioConnection>& weak) {
+    hello_timers.push_back(loop.RunAt(loop.Refresh() + kHelloTimeout, [this, weak] {
+      const auto late = weak.lock();
+      if (late == nullptr) return;
+      if (late->HasUnreadInput()) return AwaitHello(weak);
+      late->Close(MakeStatus(StatusCode::kUnavailable, "the peer did not answer the Hello in 5 s"));
+    }));
   }
 
   Loop& loop;
@@ -133,13 +150,8 @@ void AsioTransport::BeginHandshake(std::uint64_t dial, Stream stream, const Host
   }
   const auto connection = Make(std::move(stream), std::move(events));
   Dialing& dialing = *dials_.at(dial);
-  const std::weak_ptr<AsioConnection> weak = connection;
-  dialing.handshakes.push_back(weak);
-  dialing.hello_timers.push_back(loop_.RunAt(loop_.Refresh() + kHelloTimeout, [weak] {
-    if (const auto late = weak.lock()) {
-      late->Close(MakeStatus(StatusCode::kUnavailable, "the peer did not answer the Hello in 5 s"));
-    }
-  }));
+  dialing.handshakes.push_back(connection);
+  dialing.AwaitHello(connection);
   connection->BeginAsDialer(dialing.connection_class);
 }
 
@@ -203,8 +215,10 @@ void PeerListener::Close() {
 }
 
 void PeerListener::AcceptNext(std::size_t index) {
-  acceptors_[index]->AwaitConnection(loop_.context(), [this, index] {
+  acceptors_[index]->AwaitConnection(loop_.context(), Priority::kKeepAlive, [this, index] {
     for (int i = 0; i < kAcceptedAtOnceMax; ++i) {
+      // The oldest waits for this loop, not for its peer. The others wait in the kernel meanwhile.
+      if (greeting_.size() >= kGreetingMax && greeting_.begin()->second->HasUnreadInput()) break;
       const int descriptor = acceptors_[index]->Accept();
       if (descriptor >= 0) {
         Greet(Stream(descriptor));
@@ -235,19 +249,11 @@ void PeerListener::Greet(Stream stream) {
   auto connection =
       std::make_shared<AsioConnection>(loop_, std::move(stream), options_, std::move(events));
   if (greeting_.size() >= kGreetingMax) {
-    const auto oldest =
-        std::min_element(greeting_.begin(), greeting_.end(),
-                         [](const auto& a, const auto& b) { return a.first < b.first; });
-    const std::shared_ptr<AsioConnection> stranger = oldest->second;
+    const std::shared_ptr<AsioConnection> stranger = greeting_.begin()->second;
     stranger->Close(MakeStatus(StatusCode::kUnavailable, "too many wait to say Hello"));
   }
   greeting_.emplace(connection->id(), connection);
-  std::weak_ptr<AsioConnection> weak = connection;
-  loop_.RunAt(loop_.now() + kHelloTimeout, [weak] {
-    if (const auto silent = weak.lock()) {
-      silent->Close(MakeStatus(StatusCode::kUnavailable, "no Hello within 5 s"));
-    }
-  });
+  CloseIfSilent(loop_, connection);
   connection->BeginAsAcceptor();
 }
 

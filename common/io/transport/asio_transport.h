@@ -1,6 +1,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <unordered_map>
@@ -68,7 +69,7 @@ class PeerListener final : public Listener {
   TransportOptions options_;
   Choose choose_;
   std::vector<std::unique_ptr<ListenSocket>> acceptors_;
-  std::unordered_map<std::uint64_t, std::shared_ptr<AsioConnection>> greeting_;
+  std::map<std::uint64_t, std::shared_ptr<AsioConnection>> greeting_;  // oldest first
   Time say_at_ = 0;  // that nobody can be accepted
 };
 

@@ -12,6 +12,7 @@ namespace {
 constexpr std::size_t kPacketTarget = 64U << 10;  // a turn's frames beyond this start a new packet
 constexpr std::size_t kSentKeptMax = 256U << 10;  // at the front of the buffer
 constexpr std::size_t kBufferKeptMax = 1U << 20;
+constexpr std::size_t kIdleBufferBytes = 2U << 10;
 
 }  // namespace
 
@@ -77,6 +78,7 @@ void FrameWriter::Write(const std::vector<Deferred>& frames) {
   }
   EndPacket();
   if (out_.empty() || failed_) return;
+  used_bytes_ = std::max(used_bytes_, out_.size());
   const auto sent = sink_(std::string_view(out_).substr(sent_));
   failed_ = !sent.has_value();
   sent_ += sent.value_or(0);
@@ -90,6 +92,12 @@ void FrameWriter::Write(const std::vector<Deferred>& frames) {
     out_.erase(0, sent_);
     sent_ = 0;
   }
+}
+
+void FrameWriter::FreeUnused() {
+  if (lent()) return;
+  const std::size_t used = std::max(std::exchange(used_bytes_, 0), out_.size());
+  if (out_.capacity() > std::max(4 * used, kIdleBufferBytes)) out_.shrink_to_fit();
 }
 
 void FrameWriter::Lend(std::function<void()> done) {

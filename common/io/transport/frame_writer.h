@@ -43,6 +43,8 @@ class FrameWriter {
   void Lend(std::function<void()> done);
   // Completes a lent write now, here if the worker has not begun it. A write never blocks.
   void Reclaim();
+  // Frees the buffer if the writes since the last call have needed little of it.
+  void FreeUnused();
 
   bool lent() const { return job_ != nullptr; }
   std::size_t unsent_bytes() const {
@@ -80,6 +82,7 @@ class FrameWriter {
   // The worker's while lent().
   std::string out_;
   std::size_t sent_ = 0;
+  std::size_t used_bytes_ = 0;              // the most of out_ since FreeUnused
   std::size_t packet_ = std::string::npos;  // offset in out_ of the packet that is open
   bool failed_ = false;
 };

@@ -1,6 +1,20 @@
 #include "common/io/transport/handshake_failures.h"
 
+#include "common/io/stream.h"
+
 namespace coppice::io {
+
+std::string ExplainEnd(const Stream& stream, bool dialing) {
+  std::string reason = stream.end_reason();
+  if (!dialing || stream.filter() == nullptr) return reason;
+  if (reason == "does not speak TLS") {
+    reason += ", and this node does: check the port, and whether it needs http://";
+  } else if (reason.ends_with("during the handshake")) {
+    // Releases before 0.5 close a plain peer port's connection without an answer.
+    reason += ": this node speaks TLS, and the peer may not";
+  }
+  return reason;
+}
 
 HandshakeFailures& HandshakeFailures::OfProcess() {
   static auto* const kFailures = new HandshakeFailures;  // Loops may still run during exit.

@@ -10,6 +10,11 @@
 
 namespace coppice::io {
 
+class Stream;
+
+// Returns why the stream ended. If only one side speaks TLS, a dialer's reason says so.
+std::string ExplainEnd(const Stream& stream, bool dialing);
+
 // HandshakeFailures remembers why handshakes have failed. Dialers retry several times a second on
 // every loop, and neither side should log each attempt. Thread: any.
 class HandshakeFailures {

@@ -22,6 +22,7 @@ class Liveness {
 
   void Sent() { sent_ = true; }
   void Received() { received_ = true; }
+  bool received() const { return received_; }  // since the last tick
   // A tick that comes late by half a tick or more says nothing about the peer: this process did not
   // run, and what came meanwhile may lie unread.
   Act Tick(Time now);

@@ -3,15 +3,16 @@
 #include <cstddef>
 #include <functional>
 #include <memory>
+#include <string>
 
 #include "common/api/node.h"
 #include "common/io/loop.h"
-#include "common/node/requests/side_work.h"
+#include "common/io/newcomer_work.h"
 #include "common/process/host.h"
 
 namespace coppice::node {
 
-// PasswordWork hashes passwords on a worker thread. Clients share its queue fairly.
+// PasswordWork hashes passwords on worker threads. Clients share its queue fairly.
 // Thread: its I/O loop's.
 class PasswordWork {
  public:
@@ -21,6 +22,7 @@ class PasswordWork {
     std::function<void()> begin;  // on the loop, right before `work`
     std::function<void()> work;   // on the worker thread
     std::function<void(std::unique_ptr<api::Replier>)> done;
+    std::string key{};  // as io::NewcomerWork::Job's
   };
 
   // `host` is null in a test that hashes nothing.
@@ -28,12 +30,13 @@ class PasswordWork {
 
   // A full queue fails a request of its heaviest client. One whose client leaves is dropped.
   void Add(const io::Origin& client, std::unique_ptr<api::Replier> replier, Steps steps);
-  bool idle() const { return side_ == nullptr || side_->idle(); }
+  bool idle() const { return work_.idle(); }
+  void AddMetrics(metrics::Registry& registry);
 
  private:
   class Job;
 
-  std::unique_ptr<SideWork> side_;
+  io::NewcomerWork work_;
 };
 
 }  // namespace coppice::node

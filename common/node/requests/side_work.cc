@@ -12,9 +12,8 @@ constexpr Micros kWatchInterval = 10 * kMillisecond;
 
 }  // namespace
 
-SideWork::SideWork(io::Loop& loop, std::unique_ptr<process::Host::Worker> worker,
-                   std::size_t waiting_max)
-    : loop_(loop), worker_(std::move(worker)), waiting_max_(waiting_max) {}
+SideWork::SideWork(io::Loop& loop, std::unique_ptr<process::Host::Worker> worker)
+    : loop_(loop), worker_(std::move(worker)) {}
 
 SideWork::~SideWork() {
   if (timer_ != 0) loop_.Cancel(timer_);
@@ -26,9 +25,7 @@ SideWork::~SideWork() {
 
 void SideWork::Add(std::unique_ptr<SideJob> job, const io::Origin& client, std::int64_t steps) {
   steps = std::max<std::int64_t>(steps, 1);
-  const std::size_t weight = waiting_max_ == SIZE_MAX ? 0 : 1;
-  turns_.Push(++last_id_, {{std::move(job), steps}, io::FlowOf(client), weight}, steps);
-  if (const auto evicted = turns_.Evict(waiting_max_)) evicted->first->Refuse();
+  turns_.Push(++last_id_, {{std::move(job), steps}, io::FlowOf(client)}, steps);
   if (!working_) Next();
 }
 

@@ -23,7 +23,6 @@ class SideJob {
   virtual void Work() = 0;
   virtual void Cancel() {}  // during Work: it is to end soon
   virtual void Done() = 0;
-  virtual void Refuse() {}  // instead of all these: a full queue has evicted it
 };
 
 // SideWork does the jobs of an event loop beside it, one or a few small ones at a time. Each client
@@ -31,8 +30,7 @@ class SideJob {
 // Thread: the loop's.
 class SideWork {
  public:
-  SideWork(io::Loop& loop, std::unique_ptr<process::Host::Worker> worker,
-           std::size_t waiting_max = SIZE_MAX);
+  SideWork(io::Loop& loop, std::unique_ptr<process::Host::Worker> worker);
   ~SideWork();  // cancels and drops what there is
   SideWork(const SideWork&) = delete;
   SideWork& operator=(const SideWork&) = delete;
@@ -54,7 +52,6 @@ class SideWork {
 
   io::Loop& loop_;
   std::unique_ptr<process::Host::Worker> worker_;
-  const std::size_t waiting_max_;
   io::FairQueue<std::pair<std::unique_ptr<SideJob>, std::int64_t>> turns_;  // with their steps
   std::uint64_t last_id_ = 0;
   const std::shared_ptr<Jobs> jobs_ = std::make_shared<Jobs>();  // being done

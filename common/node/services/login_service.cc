@@ -16,8 +16,8 @@
 namespace coppice::node {
 namespace {
 
-constexpr std::size_t kComparedPasswordBytes = 72;  // bcrypt ignores the rest
-constexpr std::size_t kRememberedLoginsMax = 1U << 16;
+constexpr std::size_t kComparedPasswordBytes = 72;      // bcrypt ignores the rest
+constexpr std::size_t kRememberedLoginsMax = 1U << 17;  // more users than the rules can hold
 
 }  // namespace
 
@@ -104,6 +104,7 @@ void LoginService::Verify(const AttemptPtr& attempt, const auth::Rules& rules,
   const auth::Settings& settings = state_.authenticator().settings();
   PasswordWork::Steps steps;
   // A login that waited behind an identical one needs no hash of its own.
+  steps.key = attempt->digest;
   steps.begin = [this, attempt] {
     attempt->correct = attempt->by_etcd || remembered_.contains(attempt->digest);
   };
