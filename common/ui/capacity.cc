@@ -20,6 +20,9 @@ constexpr double kNodeSaturated = 90;
 constexpr double kStarvedWait = 25;
 constexpr double kHelpShareMin = 0.1;     // of all reads
 constexpr double kQueuedShareMin = 0.05;  // of the proxies' reads
+// About half a second of one CPU, with RSA-2048 and with bcrypt's default cost.
+constexpr double kHandshakesBacklog = 250;
+constexpr double kLoginsBacklog = 10;
 constexpr std::size_t kNamedNodesMax = 4;
 
 using Tier = std::vector<const NodeView*>;
@@ -127,6 +130,25 @@ std::optional<Limit> HotReaders(const Tier& tier) {
                hot};
 }
 
+double HandshakesWaiting(const NodeView& node) {
+  return static_cast<double>(node.figures->handshakes_waiting);
+}
+
+double LoginsWaiting(const NodeView& node) {
+  return static_cast<double>(node.figures->logins_waiting);
+}
+
+std::optional<Limit> Backlog(const Tier& tier, Measure waiting, double threshold,
+                             std::string_view of, std::string_view remedy) {
+  const Tier behind = Reaching(tier, waiting, threshold);
+  if (behind.empty()) return std::nullopt;
+  return Limit{
+      behind.front()->role == NodeRole::kProxy ? kProxies : kLearners,
+      fmt::format("{} at {}", of, ListNodes(behind)),
+      fmt::format("{:.0f} waiting", *MeanOf(behind, waiting) * static_cast<double>(behind.size())),
+      fmt::format("clients are arriving together. If it lasts, add CPUs, or {}", remedy)};
+}
+
 class CapacityFinder {
  public:
   explicit CapacityFinder(NodeViews nodes)
@@ -145,8 +167,13 @@ class CapacityFinder {
     if (leader_id_ == NodeId()) return capacity;
     // The first one wins. Limits that more nodes cannot lift precede the advice to add one.
     for (const auto& found :
-         {Memory(100), Leader(kNodeSaturated), Applying(kLearners, learners_, "learners"),
-          BusierTier(), Leader(kTierSaturated), Disks(), Applying(kLeader, followers_, "voters"),
+         {Memory(100),
+          Backlog(measured_, HandshakesWaiting, kHandshakesBacklog, "TLS handshakes",
+                  "use ECDSA certificates"),
+          Backlog(measured_, LoginsWaiting, kLoginsBacklog, "logins",
+                  "identify clients by certificate"),
+          Leader(kNodeSaturated), Applying(kLearners, learners_, "learners"), BusierTier(),
+          Leader(kTierSaturated), Disks(), Applying(kLeader, followers_, "voters"),
           HotProxies(proxies_), HotLoops(kLeader, leader_, kNodeSaturated),
           HotLoops(kLearners, serving_, kNodeSaturated), HotReaders(serving_),
           Memory(kNodeSaturated)}) {

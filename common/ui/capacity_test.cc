@@ -32,6 +32,18 @@ TEST_F(CapacityTest, NamesTheBusierSaturatedTier) {
   EXPECT_EQ(Text(), "Limited by the proxies (94% busy): add a proxy.");
 }
 
+TEST_F(CapacityTest, ABacklogOfNewcomersPrecedesTheBusyTimeThatItCauses) {
+  Node("p1").handshakes_waiting = 249;
+  Node("l1").logins_waiting = 9;
+  EXPECT_EQ(Text(), "");
+  Reads("l1", 99);
+  Node("l1").logins_waiting = 60;
+  EXPECT_THAT(Text(), HasSubstr("Limited by logins at l1 (60 waiting)"));
+  Node("p1").handshakes_waiting = 1200;
+  EXPECT_THAT(Text(), HasSubstr("Limited by TLS handshakes at p1 (1200 waiting)"));
+  EXPECT_EQ(FindCapacity(views()).verdict.value_or(Verdict{kDisks, ""}).resource, kProxies);
+}
+
 TEST_F(CapacityTest, LearnersAreFullOnceReadsOverflowToTheVoters) {
   Reads("l1", 76);
   Reads("v2", 20);

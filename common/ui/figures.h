@@ -76,6 +76,8 @@ struct Figures {
   std::uint64_t nonvoter = 0;     // 1 if this is one of them
 
   std::uint64_t unapplied_entries = 0;  // that a voter or learner knows to be committed
+  std::uint64_t handshakes_waiting = 0;
+  std::uint64_t logins_waiting = 0;  // at a voter or learner
 
   std::uint64_t kept_stores = 0;        // at a learner
   std::vector<std::string> kept_paths;  // of the oldest of them
@@ -102,7 +104,7 @@ struct FigureField {
   std::string_view name;
   std::uint64_t Figures::*member;
 };
-constexpr std::array<FigureField, 31> kFigureFields = {{
+constexpr std::array<FigureField, 33> kFigureFields = {{
     {16, "started_us", &Figures::started_us},
     {17, "clock_us", &Figures::clock_us},
     {18, "own_alarms", &Figures::own_alarms},
@@ -134,6 +136,8 @@ constexpr std::array<FigureField, 31> kFigureFields = {{
     {41, "memory_needed_bytes", &Figures::memory_needed_bytes},
     {42, "kept_stores", &Figures::kept_stores},
     {44, "unapplied_entries", &Figures::unapplied_entries},
+    {45, "handshakes_waiting", &Figures::handshakes_waiting},
+    {46, "logins_waiting", &Figures::logins_waiting},
 }};
 
 // The payload of frame kFigures: the sender's figures, and those of the proxies it was asked for.

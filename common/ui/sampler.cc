@@ -30,6 +30,8 @@ void AddGaugeFigures(const metrics::Registry& metrics, Figures& own) {
   own.memory_needed_bytes = whole("coppice_memory_needed_bytes");
   own.quota_used_bytes = whole("coppice_quota_used_bytes");
   own.quota_bytes = whole("etcd_server_quota_backend_bytes");
+  own.handshakes_waiting = whole("coppice_handshakes_waiting");
+  own.logins_waiting = whole("coppice_logins_waiting");
   own.attach_mode = whole("coppice_attach_mode");
   own.attach_connected = whole("coppice_attach_connected");
   own.attach_lag_us = whole("coppice_attach_lag_seconds", kSecond);
