@@ -11,7 +11,7 @@ set(fuzz_deps_registry replica read_lease_wire ui mvcc_types)
 set(fuzz_deps_keys api mvcc_types trace io process_values)
 set(fuzz_deps_requests api api_watch auth mvcc proxy_core coppice_proto)
 set(fuzz_deps_tls tls io)
-set(fuzz_deps_tokens auth_tokens)
+set(fuzz_deps_tokens auth auth_tokens)
 
 set(sources_edge edge.cc edge_http1.cc edge_node.cc reply_checker.cc)
 set(sources_transport transport.cc frame_checks.cc lease_feed.cc)

@@ -1,14 +1,19 @@
-// Tokens and password hashes. The first byte selects a parser. Half of the choices sign the input
-// first, because the fuzzer cannot guess a MAC and the parsers check it before anything else.
+// Tokens, password hashes and a proxy's updates of the rules. The first byte selects a parser. Some
+// choices sign the input first, because the fuzzer cannot guess a MAC and the parsers check it
+// before anything else.
 
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/escaping.h"
 #include "common/auth/base64url.h"
+#include "common/auth/change.h"
 #include "common/auth/jwt.h"
 #include "common/auth/password.h"
+#include "common/auth/rules_wire.h"
+#include "common/auth/sessions_delta.h"
 #include "common/auth/simple_token.h"
 #include "common/base/check.h"
 #include "fuzz/input.h"
@@ -19,8 +24,17 @@ namespace {
 
 using auth::EncodeBase64Url;
 
-enum TokenParser : char { kSimpleText, kSimpleBody, kJwtText, kJwtJson, kHashText, kHashBytes };
-constexpr int kTokenParsers = kHashBytes + 1;
+enum TokenParser : char {
+  kSimpleText,
+  kSimpleBody,
+  kJwtText,
+  kJwtJson,
+  kHashText,
+  kHashBytes,
+  kRulesUpdates,
+  kSessionsDeltas
+};
+constexpr int kTokenParsers = kSessionsDeltas + 1;
 constexpr char kTokenKey[] = "0123456789abcdef0123456789abcdef";
 
 const auth::Jwt& HmacJwt() {
@@ -65,6 +79,74 @@ void CheckHashedPassword(std::string_view base64) {
   if (cost == "04") COPPICE_CHECK(!auth::VerifyPassword("not the seed's password", *hash, 4));
 }
 
+// Each chunk is an update, on one of two connections.
+void CheckRulesUpdates(Input& input) {
+  auth::RulesPtr rules;
+  auth::ReceivedRules connections[2];
+  while (!input.done()) {
+    auth::ReceivedRules& connection = connections[input.Flag() ? 1 : 0];
+    const auth::RulesPtr before = rules;
+    const auth::RulesPtr base = connection.base;
+    if (!auth::ApplyRulesUpdate(input.Chunk(), rules, connection)) {
+      COPPICE_CHECK(rules == before && connection.base == base, "a refusal changes nothing");
+      continue;
+    }
+    COPPICE_CHECK(rules->index >= connection.index);
+    COPPICE_CHECK(before == nullptr || rules == before || rules->index > before->index);
+  }
+}
+
+void CheckSessionsDeltas(Input& input) {
+  auth::Sessions base;
+  while (!input.done()) {
+    auth::Sessions next;
+    if (!auth::DecodeSessionsDelta(input.Chunk(), base, next)) return;
+    for (std::size_t i = 1; i < next.renewed.size(); ++i) {
+      COPPICE_CHECK(next.renewed[i - 1].session < next.renewed[i].session);
+    }
+    auth::Sessions again;
+    COPPICE_CHECK(auth::DecodeSessionsDelta(auth::EncodeSessionsDelta(base, next), base, again));
+    COPPICE_CHECK(again == next);
+    base = std::move(next);
+  }
+}
+
+// One connection gets deltas, and the other the updates of an older backend.
+std::string RulesUpdatesSeed() {
+  using Kind = auth::Change::Kind;
+  const std::vector<auth::Change> changes = {
+      {Kind::kAddUser, "root"},
+      {Kind::kGrantRole, "root", "root"},
+      {Kind::kAddUser, "ann"},
+      {Kind::kAddRole, "", "a"},
+      {.kind = Kind::kGrantPermission, .role = "a", .permission = {.key = "a"}},
+      {.kind = Kind::kEnable, .token_key = kTokenKey, .ttl = 8},
+      {.kind = Kind::kTick, .ttl = 8},
+      {.kind = Kind::kTick, .ttl = 8, .clock = 1, .used = {7, 9}},
+      {Kind::kDeleteUser, "ann"}};
+  std::string seed;
+  auth::RulesPtr rules = std::make_shared<const auth::Rules>();
+  for (const auth::Change& change : changes) {
+    const auth::RulesPtr sent = rules;
+    auth::ApplyChange(change, rules->index + 1, rules);
+    const bool delta_first = rules->index.value() % 3 != 0;
+    for (const bool delta : {delta_first, !delta_first}) {
+      seed += delta ? '\1' : '\0';
+      PutChunk(seed,
+               (delta ? auth::EncodeRulesDelta : auth::EncodeRulesUpdate)(sent.get(), *rules));
+    }
+  }
+  return seed;
+}
+
+std::string SessionsDeltasSeed() {
+  const auth::Sessions first{20, 5, 2, {{1, 18}, {2, 10}, {3, 6}, {4, 18}}};
+  std::string seed;
+  PutChunk(seed, auth::EncodeSessionsDelta({}, first));
+  PutChunk(seed, auth::EncodeSessionsDelta(first, {22, 7, 2, {{1, 20}, {4, 18}, {300, 20}}}));
+  return seed;
+}
+
 void RunTokens(std::string_view bytes) {
   Input input(bytes);
   switch (input.Byte() % kTokenParsers) {
@@ -84,6 +166,10 @@ void RunTokens(std::string_view bytes) {
     }
     case kHashText:
       return CheckHashedPassword(input.Rest());
+    case kRulesUpdates:
+      return CheckRulesUpdates(input);
+    case kSessionsDeltas:
+      return CheckSessionsDeltas(input);
     default:
       return CheckHashedPassword(absl::Base64Escape(ToAbsl(input.Rest())));
   }
@@ -102,6 +188,8 @@ std::vector<std::string> TokenSeeds() {
       seed(kJwtJson, header + R"({"username":"\u00e9\"","revision":3e0,"nbf":-1.5,"x":[{}]})"),
       seed(kHashText, absl::Base64Escape(hash)),
       seed(kHashBytes, hash),
+      seed(kRulesUpdates, RulesUpdatesSeed()),
+      seed(kSessionsDeltas, SessionsDeltasSeed()),
   };
 }
 

@@ -54,6 +54,12 @@ Authenticator::~Authenticator() {
   if (timer_ != 0) loop_.Cancel(timer_);
 }
 
+std::uint64_t Authenticator::policy_version() const {
+  const auth::Rules* const newest = rules();
+  if (!auth::IsEnabled(newest)) return 0;
+  return std::max(auth::PolicyVersion(newest), std::min(newest->revision, awaited_revision_) + 1);
+}
+
 bool Authenticator::Screen(Principal& principal) {
   if (!IsUnscreened(principal)) return true;
   const std::string_view token = WithoutBearer(principal.token);
@@ -81,7 +87,7 @@ void Authenticator::ScreenLater(std::string_view token, const io::Origin& origin
 
 // This does not ask whether authentication is on: the view that serves the request may be newer.
 bool Authenticator::ScreenRequest(const Request& request, std::unique_ptr<Replier>& replier) {
-  if (request.method == Method::kAuthenticate) return false;  // its token is ignored
+  if (request.method == Method::kAuthenticate) return false;  // it needs no valid token
   Principal principal = request.principal;
   const bool known = Screen(principal);
   if (known && IsUnscreened(principal)) return false;
@@ -192,13 +198,32 @@ mvcc::Actor Authenticator::ActorOf(const auth::Rules* rules, const Principal& pr
 
 std::shared_ptr<void> Authenticator::Hold(std::string_view token) {
   const Login* const login = FindLogin(WithoutBearer(token));
+  if (login == nullptr) return nullptr;
   // A JWT from newer rules may belong to a password that this node does not know yet.
-  if (login == nullptr || (login->jwt && login->epoch > followed_.revision)) return nullptr;
+  if (login->jwt && login->epoch > followed_.revision) {
+    awaited_revision_ = std::max(awaited_revision_, login->epoch);
+    return nullptr;
+  }
   Use* const use = login->jwt ? nullptr : NoteUse(login->session);
   if (use == nullptr) return std::make_shared<char>();
   std::shared_ptr<void> holder = use->holder.lock();
   if (holder == nullptr) use->holder = holder = std::make_shared<char>();
   return holder;
+}
+
+std::optional<std::uint64_t> Authenticator::ContinueSession(const auth::Rules& rules,
+                                                            std::string_view user,
+                                                            std::string_view token) {
+  token = WithoutBearer(token);
+  if (token.empty() || auth::LooksLikeJwt(token)) return std::nullopt;
+  Follow(rules);
+  const Login* const login = FindLogin(token);
+  if (login == nullptr || login->user != user ||
+      !rules.sessions->CanContinue(login->session, auth::TtlSeconds(settings().token_ttl)) ||
+      ResolveLogin(*login).user() == nullptr) {
+    return std::nullopt;
+  }
+  return login->session;
 }
 
 StatusOr<std::string> Authenticator::NewPageSession(std::string_view user) const {

@@ -51,6 +51,8 @@ class Authenticator {
 
   const auth::Rules* rules() const { return options_.rules(); }
   const auth::Settings& settings() const { return options_.settings; }
+  // As auth::PolicyVersion, but it also changes once the rules can bind a call that Hold could not.
+  std::uint64_t policy_version() const;
 
   // Node::Serve begins with this. True: it has taken the request, and passes it to the node again
   // with its token screened, now or later.
@@ -82,6 +84,10 @@ class Authenticator {
   // The token, which AccessOf has just accepted, counts as in use while the result lives. Returns
   // null if the rules here are too old to bind a call to this login.
   std::shared_ptr<void> Hold(std::string_view token);
+  // `user` has given its password, and `token` came with that login. Returns the token's session
+  // if it is a valid simple token of that user which the login may continue, and counts a use.
+  std::optional<std::uint64_t> ContinueSession(const auth::Rules& rules, std::string_view user,
+                                               std::string_view token);
 
   // Logs the refusal, and returns etcd's error.
   Status Refuse(mvcc::Error error, const Principal& principal, const io::Activity& activity);
@@ -129,6 +135,7 @@ class Authenticator {
   std::uint64_t resolving_ = 1;
   absl::flat_hash_map<std::string, Login> logins_;  // by token
   std::size_t login_bytes_ = 0;
+  std::uint64_t awaited_revision_ = 0;        // of the newest JWT that was too new for Hold
   absl::btree_map<std::uint64_t, Use> uses_;  // by session
   io::Loop::TimerId timer_ = 0;
   Time audit_until_ = 0;

@@ -3,7 +3,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <array>
 #include <optional>
+#include <utility>
 
 #include "common/api/identity.h"
 #include "common/api/testing/driven_loop.h"
@@ -81,6 +83,72 @@ TEST_F(AuthenticatorTest, ASimpleTokenLivesWhileItIsUsedOrAStreamIsOpen) {
   stream.reset();
   for (int i = 0; i < 11; ++i) PassTick();
   EXPECT_EQ(Use(held), mvcc::Error::kInvalidToken);
+}
+
+TEST_F(AuthenticatorTest, AClientThatLogsInForEveryStreamKeepsOneSession) {
+  Make({.token_ttl = 8 * kSecond});
+  const std::string token = Login(1);
+  const std::uint64_t session = rules.now->sessions->NewSession(1);
+  const std::string other_client = Login(2);
+  FakeCall call;
+  call.metadata_.token = token;
+  for (int reconnects = 0; reconnects < 4; ++reconnects) {
+    std::array<std::optional<Identity>, 2> streams;
+    for (std::optional<Identity>& stream : streams) {
+      ASSERT_EQ(authenticator->ContinueSession(*rules.now, "alice", token), session);
+      stream.emplace(&*authenticator, call);
+    }
+    for (int i = 0; i < 3; ++i) PassTick();
+    for (std::optional<Identity>& stream : streams) stream.reset();
+    for (int i = 0; i < 6; ++i) PassTick();
+    EXPECT_EQ(rules.now->sessions->renewed.size(), 1U);
+  }
+  EXPECT_EQ(Use(other_client), mvcc::Error::kInvalidToken);
+}
+
+TEST_F(AuthenticatorTest, ALoginThatContinuesASessionRenewsIt) {
+  Make({.token_ttl = 8 * kSecond});
+  const std::string token = Login();
+  PassTick();
+  ASSERT_TRUE(authenticator->ContinueSession(*rules.now, "alice", "Bearer " + token));
+  for (int i = 0; i < 8; ++i) PassTick();
+  ASSERT_TRUE(authenticator->ContinueSession(*rules.now, "alice", token));
+  for (int i = 0; i < 9; ++i) PassTick();
+  EXPECT_FALSE(authenticator->ContinueSession(*rules.now, "alice", token)) << "about to expire";
+  EXPECT_EQ(Use(token), mvcc::Error::kNone);
+}
+
+TEST_F(AuthenticatorTest, ALoginContinuesOnlyAValidTokenOfItsOwnUser) {
+  Make();
+  const std::string token = Login();
+  const std::string page = *authenticator->NewPageSession("alice");
+  EXPECT_FALSE(authenticator->ContinueSession(*rules.now, "root", token));
+  for (const std::string& other : {std::string(), token.substr(1), page, std::string("a.b.c")}) {
+    EXPECT_FALSE(authenticator->ContinueSession(*rules.now, "alice", other)) << other;
+  }
+  EXPECT_TRUE(authenticator->ContinueSession(*rules.now, "alice", token));
+  rules.Apply({{auth::Change::Kind::kSetPassword, "alice"}});
+  EXPECT_FALSE(authenticator->ContinueSession(*rules.now, "alice", token));
+}
+
+TEST_F(AuthenticatorTest, AnAdditionRechecksStreamsOnlyWhileAJwtIsAheadOfTheRules) {
+  const auto jwt = *auth::Jwt::Make({.method = "HS256", .private_key = "secret"});
+  Make({.jwt = jwt});
+  std::uint64_t version = authenticator->policy_version();
+  const auto rechecks = [&](const auth::Change& change) {
+    rules.Apply({change});
+    return std::exchange(version, authenticator->policy_version()) !=
+           authenticator->policy_version();
+  };
+  EXPECT_FALSE(rechecks(auth::AddUser("bob")));
+  const std::string token = *jwt->Sign("alice", rules.now->revision + 1, unix_seconds);
+  FakeCall call;
+  call.metadata_.token = token;
+  const Identity stream(&*authenticator, call);
+  version = authenticator->policy_version();
+  EXPECT_TRUE(rechecks(auth::AddUser("carol")));
+  EXPECT_FALSE(rechecks(auth::AddUser("dave")));
+  EXPECT_TRUE(rechecks(auth::RevokeRole("alice", "a")));
 }
 
 TEST_F(AuthenticatorTest, ACachedTokenEndsWithItsPasswordOrKeyButNotWithOtherChanges) {

@@ -13,13 +13,24 @@ using mvcc::Error;
 
 template <typename Entry>
 std::size_t BytesOf(const Table<Entry>& table) {
-  std::size_t bytes = 0;
-  for (const auto& [name, entry] : table) bytes += entry->bytes + kRowOverhead;
-  return bytes;
+  return table.bytes() + table.size() * kRowOverhead;
 }
 
 bool SameRange(const Permission& a, const Permission& b) {
   return a.key == b.key && a.range_end == b.range_end;
+}
+
+// Whether every open stream keeps its login and its rights after this successful change.
+bool OnlyAdds(const Change& change, const Rules& before) {
+  using Kind = Change::Kind;
+  if (change.kind == Kind::kGrantPermission) {
+    return std::ranges::none_of(
+        before.FindRole(change.role)->permissions,
+        [&change](const Permission& held) { return SameRange(held, change.permission); });
+  }
+  return change.kind == Kind::kAddUser || change.kind == Kind::kAddRole ||
+         change.kind == Kind::kGrantRole || change.kind == Kind::kTick ||
+         change.kind == Kind::kSetTokenKey;
 }
 
 // Editor makes the next version of the rules. `changed` tells whether there is one.
@@ -251,6 +262,7 @@ Error ApplyChange(const Change& change, Index index, RulesPtr& rules) {
   const Error error = editor.Run();
   if (error != Error::kNone || !editor.changed) return error;
   editor.next.index = index;
+  if (!OnlyAdds(change, *rules)) editor.next.revoked_at = editor.next.revision;
   rules = std::make_shared<const Rules>(std::move(editor.next));
   return Error::kNone;
 }

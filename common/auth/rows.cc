@@ -29,20 +29,6 @@ std::string BigEndian(std::uint64_t number) {
   return bytes;
 }
 
-// Calls `visit(name, entry)` for each entry that differs, with null for one that is gone.
-template <typename Entry, typename Visit>
-void VisitChanged(const Table<Entry>& before, const Table<Entry>& after, Visit visit) {
-  if (&before == &after) return;
-  auto old = before.begin();
-  for (const auto& [name, entry] : after) {
-    for (; old != before.end() && old->first < name; ++old) visit(old->first, nullptr);
-    const bool existed = old != before.end() && old->first == name;
-    if (!existed || old->second != entry) visit(name, entry.get());
-    if (existed) ++old;
-  }
-  for (; old != before.end(); ++old) visit(old->first, nullptr);
-}
-
 // RulesLoader collects the rows under `auth/` first, and then those under `etcd/`.
 struct RulesLoader {
   bool TakeOwn(std::string_view key, std::string_view value) {
@@ -231,11 +217,11 @@ void WriteChangedRows(const Rules& before, const Rules& after,
   if (before.sessions != after.sessions) {
     write(std::string(kSessionsRow), EncodeSessions(*after.sessions));
   }
-  VisitChanged(*before.users, *after.users, [&](std::string_view name, const User* user) {
+  after.users->VisitChangesSince(*before.users, [&](std::string_view name, const User* user) {
     write(RowKey(kUserRows, name), user == nullptr ? "" : EncodeUser(*user));
     write(RowKey(kEpochRows, name), user == nullptr ? "" : BigEndian(user->epoch));
   });
-  VisitChanged(*before.roles, *after.roles, [&](std::string_view name, const Role* role) {
+  after.roles->VisitChangesSince(*before.roles, [&](std::string_view name, const Role* role) {
     write(RowKey(kRoleRows, name), role == nullptr ? "" : EncodeRole(*role));
   });
 }
@@ -254,6 +240,7 @@ StatusOr<RulesPtr> LoadRules(
     return MakeStatus(StatusCode::kDataLoss, "store: a user, role or session is malformed");
   }
   if (rules.index == Index()) rules.base_epoch = rules.revision;
+  rules.revoked_at = rules.revision;
   rules.users = loader.users;
   rules.roles = loader.roles;
   rules.sessions = loader.sessions;

@@ -9,13 +9,13 @@
 #include <utility>
 #include <vector>
 
-#include "absl/container/btree_map.h"
 #include "common/auth/range_set.h"
 #include "common/auth/sessions.h"
+#include "common/auth/table.h"
 #include "common/base/ids.h"
 
 // Users, roles and the token key (ADR 0032). Everything here is immutable once it is shared, so any
-// thread may read it. A change copies only the tables and entries that it touches.
+// thread may read it. A change copies only the parts of tables that it touches.
 namespace coppice::auth {
 
 constexpr std::string_view kRoot = "root";  // both the user and the role
@@ -56,23 +56,6 @@ struct User {
   }
 };
 
-// The keys point to the names in the entries.
-template <typename Entry>
-using Table = absl::btree_map<std::string_view, std::shared_ptr<const Entry>>;
-
-template <typename Entry>
-void PutEntry(Table<Entry>& table, std::shared_ptr<const Entry> entry) {
-  const std::string_view name = entry->name;
-  table.erase(name);
-  table.emplace(name, std::move(entry));
-}
-
-template <typename Entry>
-const Entry* FindEntry(const Table<Entry>& table, std::string_view name) {
-  const auto found = table.find(name);
-  return found == table.end() ? nullptr : found->second.get();
-}
-
 struct Rules {
   bool enabled = false;
   std::uint64_t revision = 1;           // etcd's auth revision
@@ -80,6 +63,9 @@ struct Rules {
   Index index{};                        // of the last entry that changed anything here
   std::string token_key{};              // signs simple tokens
   std::uint64_t token_key_cluster = 0;  // the key is valid in this cluster only
+  // No change after this revision has taken a right away or ended a login. It is not stored, so a
+  // node that has loaded its rules may have a later one than other nodes.
+  std::uint64_t revoked_at = 1;
   std::shared_ptr<const Table<User>> users = std::make_shared<const Table<User>>();
   std::shared_ptr<const Table<Role>> roles = std::make_shared<const Table<Role>>();
   std::shared_ptr<const Sessions> sessions = std::make_shared<const Sessions>();
@@ -103,7 +89,7 @@ inline bool IsEnabled(const Rules* rules) {
 // Returns 0 while authentication is off, and otherwise a number that changes whenever a client may
 // have lost a right.
 inline std::uint64_t PolicyVersion(const Rules* rules) {
-  return IsEnabled(rules) ? rules->revision + 1 : 0;
+  return IsEnabled(rules) ? rules->revoked_at + 1 : 0;
 }
 
 }  // namespace coppice::auth

@@ -32,8 +32,11 @@ TEST(RulesWire, AnUpdateFitsEveryVersionThatAnotherConnectionMayHaveBrought) {
       const std::string update = EncodeRulesUpdate(history[sent].get(), *history[next]);
       for (std::size_t has = sent; has < history.size(); ++has) {
         RulesPtr proxy;
-        ASSERT_TRUE(ApplyRulesUpdate(EncodeRulesUpdate(nullptr, *history[has]), proxy));
-        ASSERT_TRUE(ApplyRulesUpdate(update, proxy));
+        ReceivedRules other;
+        ReceivedRules connection;
+        ASSERT_TRUE(ApplyRulesUpdate(EncodeRulesUpdate(nullptr, *history[has]), proxy, other));
+        ASSERT_TRUE(ApplyRulesUpdate(update, proxy, connection));
+        EXPECT_EQ(connection.index, history[next]->index);
         EXPECT_EQ(EncodeRulesUpdate(nullptr, *proxy),
                   EncodeRulesUpdate(nullptr, *history[std::max(has, next)]));
       }
@@ -43,13 +46,16 @@ TEST(RulesWire, AnUpdateFitsEveryVersionThatAnotherConnectionMayHaveBrought) {
 
 TEST(RulesWire, CarriesNoPasswordHash) {
   EXPECT_EQ(EncodeRulesUpdate(nullptr, *History().back()).find("hash of"), std::string::npos);
+  EXPECT_EQ(EncodeRulesDelta(nullptr, *History().back()).find("hash of"), std::string::npos);
 }
 
 TEST(RulesWire, AnUpdateThatNamesAnUnknownEntryChangesNothing) {
   const std::vector<RulesPtr> history = History();
   RulesPtr proxy;
-  EXPECT_FALSE(ApplyRulesUpdate(EncodeRulesUpdate(history[6].get(), *history[7]), proxy));
-  EXPECT_FALSE(ApplyRulesUpdate("", proxy));
+  ReceivedRules connection;
+  EXPECT_FALSE(
+      ApplyRulesUpdate(EncodeRulesUpdate(history[6].get(), *history[7]), proxy, connection));
+  EXPECT_FALSE(ApplyRulesUpdate("", proxy, connection));
   EXPECT_EQ(proxy, nullptr);
 }
 

@@ -12,6 +12,12 @@ std::uint32_t Sessions::LastUse(std::uint64_t session) const {
   return static_cast<std::uint32_t>(session >> 32);
 }
 
+bool Sessions::CanContinue(std::uint64_t session, std::uint32_t ttl) const {
+  const std::uint32_t used = LastUse(session);
+  const bool in_table = used != session >> 32;
+  return used >= oldest && used <= clock && clock - used <= (in_table ? ttl : step);
+}
+
 Sessions Sessions::AfterTick(std::uint32_t ttl, const std::vector<std::uint64_t>& used) const {
   Sessions next{.clock = clock + step, .oldest = oldest, .step = TickSeconds(ttl)};
   // A use counts as of the start of its tick, and may take another tick to reach the leader.

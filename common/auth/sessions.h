@@ -33,6 +33,9 @@ struct Sessions {
   }
   std::uint32_t LastUse(std::uint64_t session) const;
   bool IsLive(std::uint64_t session) const { return LastUse(session) >= oldest; }
+  // Whether a login may continue the session instead of beginning one. That counts as a use, so the
+  // session must outlive the next tick, and must not be one that found the table full.
+  bool CanContinue(std::uint64_t session, std::uint32_t ttl) const;
   // Returns the state after a tick. `used` is ascending. An expired session is not revived.
   Sessions AfterTick(std::uint32_t ttl, const std::vector<std::uint64_t>& used) const;
 

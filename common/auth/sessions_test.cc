@@ -31,6 +31,28 @@ TEST(Sessions, AFullTableStillRenewsThoseInIt) {
   EXPECT_EQ(sessions.LastUse(kRenewedSessionsMax), 2U);
 }
 
+TEST(Sessions, OneThatALoginMayContinueOutlivesTheNextTick) {
+  for (const std::uint32_t ttl : {1U, 2U, 80U, 300U}) {
+    Sessions sessions{.step = TickSeconds(ttl)};
+    const std::uint64_t session = sessions.NewSession(1);
+    for (int i = 0; i < 3; ++i) {
+      ASSERT_TRUE(sessions.CanContinue(session, ttl));
+      sessions = sessions.AfterTick(ttl, {session});
+    }
+    while (sessions.CanContinue(session, ttl)) sessions = sessions.AfterTick(ttl, {});
+    EXPECT_TRUE(sessions.IsLive(session));
+    EXPECT_GT(sessions.clock - sessions.LastUse(session), ttl);
+  }
+}
+
+TEST(Sessions, ALoginDoesNotContinueOneThatWasNeverRenewed) {
+  Sessions sessions{.step = TickSeconds(80)};
+  const std::uint64_t session = sessions.NewSession(1);
+  sessions = sessions.AfterTick(80, {}).AfterTick(80, {});
+  EXPECT_TRUE(sessions.IsLive(session));
+  EXPECT_FALSE(sessions.CanContinue(session, 80));
+}
+
 TEST(SessionKeeper, ANewLeaderTicksWhenTheOldOneWouldHaveAndADuplicateIsIgnored) {
   TestRules rules;
   rules.Apply(RootAndAlice());

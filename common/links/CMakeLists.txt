@@ -6,5 +6,5 @@ coppice_library(links
 
 coppice_test(links_test
   SOURCES backend_parts_test.cc backend_test.cc backend_window_test.cc link_test.cc cluster_choice_test.cc
-          member_urls_test.cc lineage_transport_test.cc lookout_test.cc
+          member_urls_test.cc lineage_transport_test.cc lookout_test.cc rules_sender_test.cc
   DEPS links)

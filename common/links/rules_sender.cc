@@ -3,6 +3,7 @@
 #include <string>
 
 #include "common/auth/rules_wire.h"
+#include "common/base/version.h"
 
 namespace coppice::links {
 
@@ -33,7 +34,10 @@ void RulesSender::UpdateAll() {
     }
     all = all && proxy.sent == rules;
   }
-  if (all) all_have_ = rules;
+  if (!all) return;
+  all_have_ = rules;
+  encoded_.clear();
+  encoded_for_ = nullptr;
 }
 
 void RulesSender::Send(Proxy& proxy, const auth::RulesPtr& rules) {
@@ -43,8 +47,22 @@ void RulesSender::Send(Proxy& proxy, const auth::RulesPtr& rules) {
       rules->roles->empty()) {
     return;  // the cluster has never used authentication
   }
-  const std::string update = auth::EncodeRulesUpdate(before.get(), *rules);
+  const std::string& update =
+      Encode(before, rules, /*delta=*/proxy.connection->peer().version >= kFleetVersion);
   proxy.connection->Send({.type = io::FrameType::kAuthRules, .stream = {}, .payload = update});
+}
+
+const std::string& RulesSender::Encode(const auth::RulesPtr& before, const auth::RulesPtr& rules,
+                                       bool delta) {
+  constexpr std::size_t kEncodedMax = 8;
+  if (std::exchange(encoded_for_, rules) != rules) encoded_.clear();
+  for (const Encoded& each : encoded_) {
+    if (each.before == before && each.delta == delta) return each.payload;
+  }
+  if (encoded_.size() == kEncodedMax) encoded_.erase(encoded_.begin());
+  const auto encode = delta ? auth::EncodeRulesDelta : auth::EncodeRulesUpdate;
+  encoded_.push_back({before, delta, encode(before.get(), *rules)});
+  return encoded_.back().payload;
 }
 
 }  // namespace coppice::links

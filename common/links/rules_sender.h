@@ -3,7 +3,9 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "common/auth/rules.h"
 #include "common/io/transport/transport.h"
@@ -12,7 +14,8 @@ namespace coppice::links {
 
 // RulesSender keeps the proxies on an I/O loop's request connections up to date with the users and
 // roles. The loop calls Update before it sends a reply or an event, so a proxy never holds data
-// that is newer than its rules. Outlives the connections. Thread: its loop's.
+// that is newer than its rules. Connections that lack the same changes share one encoding of them.
+// Outlives the connections. Thread: its loop's.
 class RulesSender {
  public:
   // `newest` returns the rules of the store's newest view.
@@ -31,11 +34,20 @@ class RulesSender {
     io::Connection* connection = nullptr;
     auth::RulesPtr sent{};
   };
-  static void Send(Proxy& proxy, const auth::RulesPtr& rules);
+  struct Encoded {
+    auth::RulesPtr before;
+    bool delta = false;
+    std::string payload;
+  };
+  void Send(Proxy& proxy, const auth::RulesPtr& rules);
+  // The result is valid until the next call.
+  const std::string& Encode(const auth::RulesPtr& before, const auth::RulesPtr& rules, bool delta);
 
   const std::function<const auth::RulesPtr&()> newest_;
   std::map<std::uint64_t, Proxy> proxies_;  // by connection
   auth::RulesPtr all_have_;
+  auth::RulesPtr encoded_for_;
+  std::vector<Encoded> encoded_;  // the latest updates that lead to `encoded_for_`
 };
 
 }  // namespace coppice::links

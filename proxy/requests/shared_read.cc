@@ -5,7 +5,6 @@
 
 #include "common/api/methods.h"
 #include "common/api/wire/parse.h"
-#include "common/auth/rules_wire.h"
 
 namespace coppice::proxy {
 namespace {
@@ -43,7 +42,7 @@ class SharedRead {
 }  // namespace
 
 bool SharedReadCheck::TakeRules(std::uint64_t connection, std::string_view update) {
-  return auth::ApplyRulesUpdate(update, rules_, &sent_rules_[connection]);
+  return auth::ApplyRulesUpdate(update, rules_, sent_rules_[connection]);
 }
 
 std::vector<GroupId> SharedReadCheck::DetachUnauthorized(Time now, Coalescer& coalescer,
@@ -58,7 +57,7 @@ std::vector<GroupId> SharedReadCheck::DetachUnauthorized(Time now, Coalescer& co
 
 bool SharedReadCheck::HasNewestRules(const io::Connection* backend) const {
   const auto sent = backend == nullptr ? sent_rules_.end() : sent_rules_.find(backend->id());
-  return (sent == sent_rules_.end() ? Index() : sent->second) >= rules_->index;
+  return (sent == sent_rules_.end() ? Index() : sent->second.index) >= rules_->index;
 }
 
 Status SharedReadCheck::Recheck(const api::Request& request, bool reads_keys) {

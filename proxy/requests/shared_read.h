@@ -7,6 +7,7 @@
 
 #include "common/api/authenticator.h"
 #include "common/auth/rules.h"
+#include "common/auth/rules_wire.h"
 #include "common/io/transport/transport.h"
 #include "proxy/requests/coalescer.h"
 
@@ -46,7 +47,7 @@ class SharedReadCheck {
  private:
   api::Authenticator& authenticator_;
   auth::RulesPtr rules_;
-  std::map<std::uint64_t, Index> sent_rules_;  // the last Rules::index sent on each connection
+  std::map<std::uint64_t, auth::ReceivedRules> sent_rules_;  // by connection
 };
 
 }  // namespace coppice::proxy

@@ -88,6 +88,23 @@ def logs_no_entry(cluster):
         assert entries < 10, f"{entries} entries for {logins} logins"
 
 
+def login_continues_a_session(cluster):
+    """The Go client logs in before every stream, and sends its token with that request."""
+    root = with_ann(cluster)
+
+    def login(node, token, password=password_of("ann")):
+        return cluster.client(node, token).call("Authenticate", name="ann", password=password)["token"]
+    token = login(cluster.front(), None)
+    for tier, node in cluster.tiers().items():
+        assert login(node, token) == token, tier
+        assert len({token, root.token, login(node, None), login(node, root.token), login(node, "junk")}) == 5, tier
+        expect(cluster.client(node, token).status("Authenticate", name="ann", password=password_of("second")),
+               LOGIN_FAILED, f"a valid token and a wrong password at the {tier}")
+    root.call("UserChangePassword", name="ann", password=password_of("second"))
+    everywhere(cluster, login(cluster.front(), token, password_of("second")), OK, "a login with a revoked token")
+    everywhere(cluster, token, BAD_TOKEN, "the revoked token")
+
+
 def wait_for_expiry(cluster, meanwhile):
     """Returns once a token issued now has expired. A probe is a use, so each probe takes another token."""
     node, begun = cluster.front(), time.monotonic()
@@ -191,6 +208,7 @@ CASES = [
     case("a token survives a leader change", survives_the_leader),
     case("a token survives restarts of all nodes", survives_restarts, ours=True),
     case("a login adds no log entry, unlike in etcd", logs_no_entry, voters=1),
+    case("a login that brings its user's token gets it back", login_continues_a_session, ours=True, voters=1),
     case("an unused token expires; used ones and open streams go on", expiry_slides, f"--auth-token-ttl={TTL_S}"),
     case("a password change, a deletion and AuthDisable end a token", ends),
     case("other changes end no token and no watch", survives_other_changes, voters=1),

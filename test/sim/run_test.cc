@@ -104,7 +104,9 @@ TEST(Run, TheSameSeedDoesTheSameWithAuthentication) {
   const RunResult first = RunSeed(options);
   EXPECT_EQ(first.trace_hash, RunSeed(options).trace_hash);
   EXPECT_FALSE(first.failed());
-  EXPECT_GT(first.coverage.Get("logins"), 0U);
+  for (const char* line : {"logins", "sessions-continued", "rules-deltas", "rules-tables"}) {
+    EXPECT_GT(first.coverage.Get(line), 0U) << line;
+  }
 }
 
 TEST(Run, TheSameSeedDoesTheSameWithReadLeases) {

@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "common/auth/rules_wire.h"
 #include "common/base/check.h"
 #include "common/io/transport/frame_writer.h"
 #include "common/replica/replica_wire.h"
@@ -52,6 +53,8 @@ void CountFrame(Coverage& coverage, const io::Frame& frame) {
       return coverage.Add("watches-shared");
     case Type::kWatchCanceled:
       return coverage.Add("watches-upstream-canceled");
+    case Type::kAuthRules:
+      return coverage.Add(auth::IsRulesDelta(frame.payload) ? "rules-deltas" : "rules-tables");
     case Type::kRegistry:
       return coverage.Add("registry-changes");
     case Type::kRegistryFollow: {
@@ -278,6 +281,7 @@ class SimConnection final : public io::Connection,
     if (const std::string refusal = io::RefusalOf(options_.hello, peer_); !refusal.empty()) {
       return Close(MakeStatus(StatusCode::kFailedPrecondition, refusal));
     }
+    if (IsOlderProxy()) peer_.version = kFleetVersion - 1;
     if (acceptor_) {
       class_ = peer_.connection_class;
       SendHello();
@@ -286,9 +290,14 @@ class SimConnection final : public io::Connection,
     state_ = State::kReady;
     if (on_ready) on_ready();
   }
+  bool IsOlderProxy() {
+    return process().fabric().older_proxies && options_.hello.role == NodeRole::kProxy &&
+           process().host_id() % 2 == 0;
+  }
   void SendHello() {
     io::Hello hello = options_.hello;
     hello.connection_class = class_;
+    if (IsOlderProxy()) hello.version = kFleetVersion - 1;
     std::string bytes;
     io::PutHello(bytes, hello);
     io::Frame frame;

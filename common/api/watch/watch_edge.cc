@@ -138,9 +138,7 @@ class WatchEdge::Stream final : public WatchOut,
                      session_.paused() ? events_limit_.NextCheck(checked_at_) : kNever});
   }
 
-  std::uint64_t version() const override {
-    return auth::PolicyVersion(edge_.options_.authenticator->rules());
-  }
+  std::uint64_t version() const override { return edge_.options_.authenticator->policy_version(); }
   mvcc::Error Check(const mvcc::KeyRange& range) override {
     return identity_.access().CheckRange(auth::Right::kRead, range);
   }
@@ -469,7 +467,7 @@ void WatchEdge::Admit(Stream& stream, WatchSession::Admission admission,
 
 void WatchEdge::RecheckSome() {
   if (options_.authenticator == nullptr) return;
-  const std::uint64_t version = auth::PolicyVersion(options_.authenticator->rules());
+  const std::uint64_t version = options_.authenticator->policy_version();
   if (to_recheck_.empty() && std::exchange(rules_version_, version) != version) {
     to_recheck_.assign(streams_.begin(), streams_.end());
   }

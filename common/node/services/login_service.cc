@@ -1,6 +1,7 @@
 #include "common/node/services/login_service.h"
 
 #include <cstdint>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -16,8 +17,9 @@
 namespace coppice::node {
 namespace {
 
-constexpr std::size_t kComparedPasswordBytes = 72;      // bcrypt ignores the rest
 constexpr std::size_t kRememberedLoginsMax = 1U << 17;  // more users than the rules can hold
+constexpr std::size_t kComparedPasswordBytes = 72;      // bcrypt ignores the rest
+constexpr std::size_t kSimpleTokenBytesMax = 2 * auth::kNameBytesMax;
 
 }  // namespace
 
@@ -25,6 +27,7 @@ struct LoginService::Attempt {
   std::string user;
   std::string password;
   io::Activity activity;
+  std::string previous_token{};  // the one that came with the request, if any
   // From the rules that the round confirmed. An unknown user has no hash.
   std::string hash{};
   std::uint64_t epoch = 0;
@@ -49,11 +52,12 @@ void LoginService::Authenticate(const api::Request& request,
   const auto attempt = std::make_shared<Attempt>(
       Attempt{parsed.name().substr(0, auth::kNameBytesMax + 1),
               parsed.password().substr(0, kComparedPasswordBytes), api::ActivityOf(request)});
+  attempt->previous_token = request.principal.token.substr(0, kSimpleTokenBytesMax);
   if (state_.facts()->attached) {
     return AskEtcd(request, attempt, *state_.view().rules, std::move(replier));
   }
   api::Request round = request;
-  round.principal = api::kClusterPrincipal;  // a token that comes with a login is ignored
+  round.principal = api::kClusterPrincipal;  // a login needs no valid token
   round.consistency.mode = ReadMode::kLinearizable;
   Question verify = [this, request, attempt](const mvcc::ReadView& view,
                                              std::unique_ptr<api::Replier> to,
@@ -161,9 +165,12 @@ StatusOr<std::string> LoginService::NewSimpleToken(const Attempt& attempt,
     return MakeStatus(StatusCode::kUnavailable,
                       "coppice: the restored cluster has no token key yet; try again");
   }
-  const auto random = static_cast<std::uint32_t>(host_->RandomId());
-  return auth::EncodeSimpleToken({attempt.user, attempt.epoch, rules.sessions->NewSession(random)},
-                                 key);
+  // The Go client logs in before every stream and sends its token along. With a new session each
+  // time, a fleet would fill the table of sessions.
+  std::optional<std::uint64_t> session =
+      state_.authenticator().ContinueSession(rules, attempt.user, attempt.previous_token);
+  if (!session) session = rules.sessions->NewSession(static_cast<std::uint32_t>(host_->RandomId()));
+  return auth::EncodeSimpleToken({attempt.user, attempt.epoch, *session}, key);
 }
 
 void LoginService::SessionsUsed(const api::Request& request,

@@ -93,6 +93,7 @@ class AuthChecker {
   }
   bool Justified(Window window, Time end, const LoginRecord* login, const Needs& needs,
                  Verdict refusal);
+  const LoginRecord& FirstWithToken(const LoginRecord& login) const;
   bool MayHaveExpired(const LoginRecord& login, Time end) const;
   bool Matches(const LoginRecord& login, const AuthState& state);
 
@@ -163,6 +164,13 @@ bool AuthChecker::Justified(Window window, Time end, const LoginRecord* login, c
   return true;
 }
 
+const LoginRecord& AuthChecker::FirstWithToken(const LoginRecord& login) const {
+  for (const auto& other : evidence_.history.logins) {
+    if (!login.token.empty() && other->token == login.token) return *other;
+  }
+  return login;
+}
+
 // A fault can lose a node's report of a use, so only uses in a healthy cluster count.
 bool AuthChecker::MayHaveExpired(const LoginRecord& login, Time end) const {
   if (evidence_.token_ttl == 0) return false;
@@ -171,7 +179,8 @@ bool AuthChecker::MayHaveExpired(const LoginRecord& login, Time end) const {
   if (evidence_.clocks_jump && evidence_.token_ttl <= kTtlWithinJumps) return true;
   const Time healed = evidence_.history.healed_at;
   const Time healthy = evidence_.faultless ? 0 : (healed == 0 ? kNever : healed + kHealthyAfter);
-  Time used = login.invoke;
+  // A login that continues a session is such a use too.
+  Time used = login.invoke < healthy ? FirstWithToken(login).invoke : login.invoke;
   for (const auto& op : evidence_.history.ops) {
     if (op->login != &login || op->outcome != Outcome::kOk || !NamesKeys(*op)) continue;
     if (op->invoke < healthy || op->end > end) continue;
@@ -231,6 +240,7 @@ void AuthChecker::CheckLogin(const LoginRecord& login) {
     if (off ? !enabled : enabled && Matches(login, states_[state]) == ok) fitting.push_back(state);
   }
   if (!off) coverage_.Add(ok ? "logins" : "logins-refused");
+  if (ok && &FirstWithToken(login) != &login) coverage_.Add("sessions-continued");
   // A password that changes while it is verified is refused, even if it is set to the same again.
   if (!fitting.empty() || (wrong && window.first < window.last)) return;
   Fail("auth-login", login.end, "no state during the login explains its result", window, &login,

@@ -24,7 +24,7 @@ Account::Account(ClientWorld& world, Shared& shared, std::string user, Rng rng)
 
 const LoginRecord* Account::Pick() {
   if (is_root() || earlier_.empty()) return current_;
-  if (rng_.Chance(0.005)) LogIn();
+  if (rng_.Chance(0.04)) LogIn(/*with_token=*/rng_.Chance(0.85));
   return rng_.Chance(0.03) ? earlier_[rng_.Below(earlier_.size())] : current_;
 }
 
@@ -35,7 +35,7 @@ bool Account::OnError(const LoginRecord* used, std::string_view error) {
   return true;
 }
 
-void Account::LogIn() {
+void Account::LogIn(bool with_token) {
   if (call_ != nullptr || world_.LocalNow() < retry_at_) return;
   const auto endpoint = rng_.Below(world_.endpoints().size());
   attempt_ = shared_.history.logins.emplace_back(std::make_unique<LoginRecord>()).get();
@@ -49,6 +49,7 @@ void Account::LogIn() {
   CallOptions options;
   options.path = "/etcdserverpb.Auth/Authenticate";
   options.timeout = kLoginTimeout;
+  if (with_token && current_ != nullptr) options.token = current_->token;
   call_ = world_.Open(static_cast<int>(endpoint), options, *this);
   call_->Send(request.SerializeAsString());
   call_->HalfClose();
@@ -64,7 +65,8 @@ void Account::OnEnd(const CallEnd& end) {
   attempt_->status = end.status;
   shared_.Mix(attempt_->token);
   if (end.status.ok()) {
-    earlier_.push_back(current_ = attempt_);
+    if (current_ == nullptr || current_->token != attempt_->token) earlier_.push_back(attempt_);
+    current_ = attempt_;
   } else if (end.status == api::ToStatus(api::EtcdError::kAuthNotEnabled)) {
     current_ = nullptr;
   } else if (end.status == api::ToStatus(api::EtcdError::kAuthFailed)) {

@@ -27,7 +27,8 @@ class Account final : private CallEvents {
   const LoginRecord* Pick();
   // Returns whether `error` says that the call's login, `used`, was missing or invalid.
   bool OnError(const LoginRecord* used, std::string_view error);
-  void LogIn();
+  // `with_token`: it sends its current token along, as the Go client does.
+  void LogIn(bool with_token = true);
 
  private:
   void OnMessage(std::string_view message) override;
