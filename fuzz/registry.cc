@@ -138,6 +138,8 @@ void CheckDecoders(std::string_view bytes) {
   CheckStable<Registration>(bytes, replica::ReadRegistration, EncodeRegistration);
   CheckStable<RenewBundle>(bytes, DecodeRenewBundle, EncodeRenewBundle);
   CheckStable<NodeState>(bytes, replica::DecodeNodeState, replica::EncodeNodeState);
+  CheckStable<replica::RegistryFollow>(bytes, replica::DecodeRegistryFollow,
+                                       replica::EncodeRegistryFollow);
   CheckStable<ui::Sample>(bytes, ui::DecodeSample, ui::EncodeSample);
   CheckStable<replica::Lineage>(bytes, replica::DecodeLineage, [](const replica::Lineage& lineage) {
     return EncodeLineage(lineage);
@@ -292,6 +294,8 @@ std::vector<std::string> Seeds() {
       odd + replica::EncodeNodeState(state),
       odd + EncodeLineage(replica::Elected(replica::Elected({}, 1), 2)),
       odd + registry.EncodeContents(),
+      odd + replica::RegistryChanges{0, 1, registry.Contents().fields, true}.Frame(),
+      odd + replica::EncodeRegistryFollow({7, false, true, "p1"}),
       odd + ui::EncodeSample(figures),
       odd + replica::EncodeLeasedPrefixes(*replica::ListOf({"a/", "b\xff", "\xff"})),
       even + StepWith(0, joined) + StepWith(0, expire) + StepWith(0, joined) + StepWith(0, remove),

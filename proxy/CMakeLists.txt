@@ -29,5 +29,5 @@ coppice_test(proxy_core_test
 coppice_test(proxy_test
   SOURCES requests/hedging_test.cc requests/member_calls_test.cc pool/pool_test.cc requests/proxy_node_test.cc
           requests/regions_test.cc routing/bursts_test.cc routing/costly_reads_test.cc requests/term_floor_test.cc
-          requests/revision_gate_test.cc pool/extra_links_test.cc
+          requests/revision_gate_test.cc pool/extra_links_test.cc pool/many_proxies_test.cc
   DEPS proxy)

@@ -68,7 +68,10 @@ std::unique_ptr<rpc::Server> StatusPage::MakeServer(std::function<replica::Regis
   ProxyLoop& first = proxy_.loop(0);
   gatherer_.emplace(
       first.loop(), first.transport(), sampler_,
-      [this, own = std::move(own)] { return MakeRoster(own()); },
+      [this, &first, own = std::move(own)] {
+        first.pool().NeedAllProxies();  // at the latest for the next round
+        return MakeRoster(own());
+      },
       [&first] { return AppliedByVoters(first.pool().table()); });
   page_ = std::make_unique<ui::PageServer>(
       first.loop(),

@@ -1,6 +1,7 @@
 #include <gtest/gtest.h>
 
 #include "common/links/backend_fixture.h"
+#include "common/replica/replica_wire.h"
 
 namespace coppice::links {
 namespace {
@@ -29,7 +30,7 @@ TEST_F(BackendTest, RequestAndAnswerTravelWithAllThatBelongsToThem) {
 
 TEST_F(BackendTest, AServerThatGoesAwayWaitsForARequestThatIsOnItsWay) {
   Connect();
-  server.Broadcast(io::FrameType::kNodeState, "");
+  server.SendStatus({});
   network.DeliverAll();
   server.GoAway();
   EXPECT_GT(server.outstanding(), 0U);
@@ -44,7 +45,7 @@ TEST_F(BackendTest, AServerThatGoesAwayWaitsForARequestThatIsOnItsWay) {
 TEST_F(BackendTest, ANewConnectionToAServerThatGoesAwayNeverAccepts) {
   server.GoAway();
   Connect();
-  server.Broadcast(io::FrameType::kNodeState, "");
+  server.SendStatus({});
   network.DeliverAll();
   EXPECT_FALSE(backend->accepting());
   EXPECT_EQ(server.outstanding(), 0U);

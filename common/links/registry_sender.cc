@@ -14,6 +14,12 @@ void RegistrySender::SendChanges() {
   for (const auto& [id, connection] : old_proxies_) SendContents(*connection);
 }
 
+void RegistrySender::Describe(replica::NodeState& state) const {
+  state.registry_version = version();
+  state.registry_sent = feed_.sent_version();
+  state.proxies = feed_.registry().proxies();
+}
+
 void RegistrySender::OnOpen(io::Connection& connection) {
   const io::Hello& peer = connection.peer();
   if (peer.role != NodeRole::kProxy || peer.version != kFirstVersion) return;
@@ -37,7 +43,12 @@ void RegistrySender::OnFollow(io::Connection& connection, std::string_view paylo
   if (follow.end) return OnClosed(connection);
   followers_[connection.id()] = &connection;
   std::vector<RegistryFeed::Message> messages;
-  feed_.Follow(connection.id(), follow.version, messages);
+  if (follow.partial) {
+    feed_.FollowPartially(connection.id(), follow.version,
+                          {NodeId(connection.peer().node_id), std::move(follow.name)}, messages);
+  } else {
+    feed_.Follow(connection.id(), follow.version, messages);
+  }
   Send(messages);
 }
 

@@ -9,6 +9,7 @@
 
 #include "common/io/transport/transport.h"
 #include "common/replica/registry/registry_feed.h"
+#include "common/replica/replica_wire.h"
 
 namespace coppice::links {
 
@@ -29,6 +30,8 @@ class RegistrySender {
   void OnClosed(const io::Connection& connection);
 
   std::uint64_t version() const { return feed_.version(); }
+  // Sets the fields of a status that are about the registry.
+  void Describe(replica::NodeState& state) const;
   std::size_t followers() const { return followers_.size(); }
 
  private:

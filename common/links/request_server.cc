@@ -2,7 +2,7 @@
 
 #include <algorithm>
 #include <array>
-#include <deque>
+#include <list>
 #include <memory>
 #include <optional>
 #include <span>
@@ -24,6 +24,7 @@
 #include "common/io/reservation.h"
 #include "common/io/transport/envelope.h"
 #include "common/io/transport/figure_frames.h"
+#include "common/replica/replica_wire.h"
 
 namespace coppice::links {
 namespace {
@@ -53,9 +54,10 @@ constexpr std::size_t kTurnBytes = 2U
                                    << 20;  // a reply sends this much before it yields to the others
 constexpr std::size_t kSmall = 4U << 10;   // requests and answers that are not counted
 constexpr std::size_t kPeerBytesMax = std::size_t{32} << 20;  // of a connection, thus of a proxy
-constexpr Micros kInUseFor = 10 * kSecond;     // after a request: longer than most take
-constexpr std::uint32_t kSlotsMax = 1U << 18;  // streams whose cancellation is heard
-constexpr std::size_t kStatusBytesMax = 1024;  // in flight on a connection without replies
+constexpr Micros kInUseFor = 10 * kSecond;         // after a request: longer than most take
+constexpr Micros kIdleAfter = 200 * kMillisecond;  // without a request, if none is unanswered
+constexpr std::uint32_t kSlotsMax = 1U << 18;      // streams whose cancellation is heard
+constexpr std::size_t kStatusBytesMax = 1024;      // in flight on a connection without replies
 constexpr MinorVersion kHeldFrameVersion = 5;
 constexpr MinorVersion kGoAwayEchoVersion = 12;
 
@@ -117,7 +119,7 @@ struct RequestServer::Sending {
 
 // One connection, and the requests that came over it.
 struct RequestServer::Peer {
-  using Repliers = std::deque<std::unique_ptr<StreamReplier>>;
+  using Repliers = std::list<std::unique_ptr<StreamReplier>>;  // an empty deque would allocate
   // Limits the answers to reads that wait for the connection. Each size class has a lane, so
   // small ones do not queue behind lists.
   struct Lane {
@@ -172,6 +174,9 @@ struct RequestServer::Peer {
   std::size_t canceled = 0;  // since those of them that nobody awaits were dropped
   std::uint64_t places = 0;  // given out so far
   Time asked_at = 0;         // when the last request came
+  std::uint64_t number = 0;  // spreads the idle connections' statuses over the ticks
+  bool may_idle = false;     // it is a proxy that understands NodeState::idle
+  bool told_idle = false;    // by the last status
   bool waking = false;       // ServePostponed is on its way
   bool owes_echo = false;    // of kGoAway
 };
@@ -441,6 +446,9 @@ void RequestServer::OnOpen(io::Connection& connection) {
     lane.admitted->SetOnLess([this, &peer = *peer] { WakePostponed(peer); });
   }
   peer->connection = &connection;
+  peer->number = opened_++;
+  peer->may_idle =
+      connection.peer().role == NodeRole::kProxy && connection.peer().version >= kFleetVersion;
   if (going_away_) peer->GoAway();  // before the greeting, which lets the peer send
   peers_.emplace(connection.id(), std::move(peer));
   if (greet_) greet_(connection);
@@ -662,12 +670,23 @@ void RequestServer::OnClosed(io::Connection& connection, const Status& /*reason*
   if (watches_ != nullptr) watches_->OnWatchClosed(connection);
 }
 
-void RequestServer::Broadcast(io::FrameType type, std::string_view payload, To to) {
-  io::Frame frame;
-  frame.type = type;
-  frame.payload = payload;
+void RequestServer::SendStatus(replica::NodeState state, To to, bool crowded) {
+  constexpr std::uint64_t kUnusedTicks = replica::kStatusInterval / kStatusTick;
+  constexpr std::uint64_t kIdleTicks = replica::kIdleStatusInterval / kStatusTick;
+  const std::string usual = replica::EncodeNodeState(state);
+  // Proxies route to a node that is not ready by its exact staleness.
+  state.idle = crowded && state.ready;
+  const std::string when_idle = state.idle ? replica::EncodeNodeState(state) : std::string();
+  if (to == To::kDue) ++status_ticks_;
   for (auto& [id, peer] : peers_) {
-    if (to == To::kAll || InUse(*peer)) peer->connection->Send(frame);
+    const bool idle = state.idle && IsIdle(*peer);
+    const bool its_tick =
+        idle ? (status_ticks_ + peer->number) % kIdleTicks == 0 : status_ticks_ % kUnusedTicks == 0;
+    const bool changed = std::exchange(peer->told_idle, idle) != idle;
+    if (to == To::kAll || changed || (to == To::kDue && its_tick) || (!idle && InUse(*peer))) {
+      peer->connection->Send(
+          {.type = io::FrameType::kNodeState, .stream = {}, .payload = idle ? when_idle : usual});
+    }
   }
 }
 
@@ -679,6 +698,13 @@ void RequestServer::GoAway() {
 bool RequestServer::InUse(const Peer& peer) const {
   return loop_.now() - peer.asked_at < kInUseFor ||
          (watches_ != nullptr && watches_->HasWatches(*peer.connection));
+}
+
+bool RequestServer::IsIdle(const Peer& peer) const {
+  const auto unanswered = [](const StreamReplier* replier) { return replier != nullptr; };
+  return peer.may_idle && loop_.now() - peer.asked_at >= kIdleAfter && peer.sending.empty() &&
+         std::none_of(peer.waiting.begin(), peer.waiting.end(), unanswered) &&
+         (watches_ == nullptr || !watches_->HasWatches(*peer.connection));
 }
 
 std::size_t RequestServer::TakeMostOutstanding() {

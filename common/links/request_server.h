@@ -15,6 +15,9 @@
 #include "common/links/registry_sender.h"
 #include "common/links/rules_sender.h"
 
+namespace coppice::replica {
+struct NodeState;
+}
 namespace coppice::trace {
 class Tracer;
 }
@@ -69,10 +72,12 @@ class RequestServer final : public io::ConnectionHandler {
   }
   io::Connection* FindConnection(std::uint64_t connection_id);  // null once it is closed
   void ForEachConnection(const std::function<void(io::Connection&)>& visit);
-  // Sends one frame to every connection (kNodeState), or to those alone that are in use:
-  // they have watches, or have asked for something in the last 10 s.
-  enum class To { kAll, kInUse };
-  void Broadcast(io::FrameType type, std::string_view payload, To to = To::kAll);
+  // Sends kNodeState to all connections, to those in use, or to those whose status is due, for
+  // which it must be called every kStatusTick. `crowded`: there are so many that idle proxies get
+  // it less often (README.md, "Status frames").
+  enum class To { kAll, kInUse, kDue };
+  static constexpr Micros kStatusTick = 100 * kMillisecond;
+  void SendStatus(replica::NodeState state, To to = To::kAll, bool crowded = false);
   // Asks all present and future peers to send no more requests. Those that arrive are still served.
   void GoAway();
   // Counts requests that are not answered in full, and connections that are still delivering
@@ -107,6 +112,7 @@ class RequestServer final : public io::ConnectionHandler {
   void CutSlow();
   Peer* Find(std::uint64_t connection_id);
   bool InUse(const Peer& peer) const;
+  bool IsIdle(const Peer& peer) const;
 
   io::Loop& loop_;
   api::Node& node_;
@@ -121,6 +127,8 @@ class RequestServer final : public io::ConnectionHandler {
   std::unordered_map<std::uint64_t, std::unique_ptr<Peer>> peers_;
   io::Loop::TimerId timer_ = 0;  // while an answer leaves in parts
   bool going_away_ = false;
+  std::uint64_t status_ticks_ = 0;
+  std::uint64_t opened_ = 0;  // connections so far
   std::size_t outstanding_ = 0;
   std::size_t most_outstanding_ = 0;
   std::uint64_t received_ = 0;

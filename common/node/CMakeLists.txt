@@ -79,6 +79,7 @@ coppice_test(node_test
     condition_test.cc
     core/compaction_hasher_test.cc
     core/enrollment_test.cc
+    core/facts_board_test.cc
     core/erase_pace_test.cc
     core/idle_trim_test.cc
     core/join_progress_test.cc

@@ -12,8 +12,8 @@ namespace coppice::node {
 namespace {
 
 constexpr Micros kDrainCheck = 30 * kMillisecond;
-constexpr Micros kStateInterval = 100 * kMillisecond;
-constexpr int kUnusedEvery = 5;  // intervals: who does not use this node hears of it less often
+constexpr Micros kStateInterval = links::RequestServer::kStatusTick;
+constexpr std::size_t kRenewalsHeldMax = 1024;
 // Long enough for all proxies to hear of it, and for what they open elsewhere to stay there.
 constexpr Micros kOverloadedFor = 10 * kSecond;
 
@@ -67,6 +67,8 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
       host_(*settings.host),
       index_(index),
       loops_(settings.loops),
+      crowd_(settings.tuning.crowd_connections),
+      core_(core),
       store_(store),
       waits_(*settings.waits),
       metrics_(metrics),
@@ -107,12 +109,8 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
   requests_.SetRules(&rules_);
   if (settings.tracing != nullptr) requests_.SetTracer(&settings.tracing->tracer);
   requests_.SetGreeting([this](io::Connection& connection) { Greet(connection); });
-  requests_.SetRenewals([this, &core](const io::Hello& from, std::string_view payload) {
-    replica::RenewBundle bundle;
-    if (!replica::DecodeRenewBundle(payload, bundle)) return;
-    bundle.SetSenderVersion(NodeId(from.node_id), from.version, from.unverified);
-    core.Renewals(index_, std::move(bundle));
-  });
+  requests_.SetRenewals(
+      [this](const io::Hello& from, std::string_view payload) { OnRenewals(from, payload); });
   loop_.SetQuiescence([this](bool blocking) { store_.Quiesce(index_, blocking); });
 }
 
@@ -150,7 +148,7 @@ void IoServices::ViewPublished(Revision revision, const std::vector<mvcc::EventB
   // If apply has blocked this loop, proxies must learn why it was silent before they get answers.
   if (waits_.unblocked_at() > reported_at_ + 2 * kStateInterval) {
     reported_at_ = waits_.unblocked_at();
-    requests_.Broadcast(io::FrameType::kNodeState, StateBytes(), links::RequestServer::To::kInUse);
+    SendStatus(links::RequestServer::To::kInUse);
   }
   node_.state().ViewPublished();
   watches_.OnEvents(revision, events);
@@ -169,8 +167,26 @@ void IoServices::FactsChanged(const FactsPtr& facts) {
   watches_.SetFacts(facts);
   UpdateHealth();
   UpdateFigures();  // whoever sees that it is ready finds them
-  if (!news || requests_.connections() == 0) return;
-  requests_.Broadcast(io::FrameType::kNodeState, StateBytes());
+  if (news) SendStatus(links::RequestServer::To::kAll);
+}
+
+void IoServices::SendStatus(links::RequestServer::To to) {
+  if (requests_.connections() > 0) requests_.SendStatus(State(), to, Crowded());
+}
+
+// The heartbeats of many proxies share one turn of the core loop.
+void IoServices::OnRenewals(const io::Hello& from, std::string_view payload) {
+  replica::RenewBundle bundle;
+  if (!replica::DecodeRenewBundle(payload, bundle)) return;
+  bundle.SetSenderVersion(NodeId(from.node_id), from.version, from.unverified);
+  if (!Crowded() || !bundle.joins.empty()) return core_.Renewals(index_, std::move(bundle));
+  std::vector<replica::Renewal>& held = renewals_.renewals;
+  held.insert(held.end(), bundle.renewals.begin(), bundle.renewals.end());
+  if (held.size() >= kRenewalsHeldMax) FlushRenewals();
+}
+
+void IoServices::FlushRenewals() {
+  if (!renewals_.empty()) core_.Renewals(index_, std::exchange(renewals_, {}));
 }
 
 void IoServices::UpdateFigures() {
@@ -207,12 +223,9 @@ void IoServices::Tick() {
   UpdateHealth();
   reported_at_ = loop_.now();
   pauses_.Seen(loop_.now());
-  if (requests_.connections() > 0) {
-    const bool all = ++ticks_ % kUnusedEvery == 0;
-    requests_.Broadcast(io::FrameType::kNodeState, StateBytes(),
-                        all ? links::RequestServer::To::kAll : links::RequestServer::To::kInUse);
-  }
   registry_.SendChanges();
+  SendStatus(links::RequestServer::To::kDue);
+  FlushRenewals();
   rules_.UpdateAll();
   UpdateFigures();
   const Micros since = loop_.now() - counted_at_;
@@ -259,19 +272,23 @@ std::uint32_t IoServices::ReadsMax() {
 }
 
 std::string IoServices::StateBytes() {
+  return replica::EncodeNodeState(State());
+}
+
+replica::NodeState IoServices::State() {
   const mvcc::ReadView& view = store_.View(index_);
   replica::NodeState state = NodeStateOf(*facts_);
   state.applied = view.applied;
   state.revision = view.revision;
   state.staleness = view.fresh_as_of == 0 ? -1 : loop_.Refresh() - view.fresh_as_of;
-  state.registry_version = registry_.version();
+  registry_.Describe(state);
   state.reads_max = ReadsMax();
   state.busy = grant_.busy();
   state.overloaded = loop_.now() < overloaded_until_;
   state.waits = waits_.Report(loop_.now());
   state.loop = static_cast<std::uint32_t>(index_);
   state.loops = static_cast<std::uint32_t>(loops_);
-  return replica::EncodeNodeState(state);
+  return state;
 }
 
 load::Delays IoServices::Explain(WaitPath path, std::uint64_t /*group*/, Time from,

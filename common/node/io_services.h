@@ -123,6 +123,11 @@ class IoServices final : public IoPort, private api::DelaySource {
   load::Delays Explain(WaitPath path, std::uint64_t group, Time from, Time now) const override;
   std::string_view NodeName(NodeId node) const override;
 
+  replica::NodeState State();
+  bool Crowded() const { return requests_.connections() > crowd_; }
+  void SendStatus(links::RequestServer::To to);
+  void OnRenewals(const io::Hello& from, std::string_view payload);
+  void FlushRenewals();
   void Tick();
   void UpdateHealth();
   void UpdateFigures();
@@ -136,6 +141,9 @@ class IoServices final : public IoPort, private api::DelaySource {
   const process::Host& host_;
   const int index_;
   const int loops_;
+  const std::size_t crowd_;  // Tuning::crowd_connections
+  CorePort& core_;
+  replica::RenewBundle renewals_;  // for the core loop, at the next tick
   mvcc::Store& store_;
   WaitTracker& waits_;
   load::Gaps pauses_{WaitStage::kPause};
@@ -158,7 +166,6 @@ class IoServices final : public IoPort, private api::DelaySource {
   std::optional<io::RunnableTime> runnable_;  // of the loop's thread; a driven loop has none
   std::uint64_t answered_before_ = 0;
   Time overloaded_until_ = 0;
-  std::uint64_t ticks_ = 0;
   io::Loop::TimerId timer_ = 0;
   // For requests per second: counts at the last full second.
   Time counted_at_ = 0;

@@ -316,6 +316,9 @@ std::string EncodeNodeState(const NodeState& m) {
   PutIntField(out, 21, m.loop);
   PutIntField(out, 22, m.loops);
   if (m.slow) PutIntField(out, 23, 1);
+  PutIntField(out, 24, m.registry_sent);
+  PutIntField(out, 25, m.proxies);
+  if (m.idle) PutIntField(out, 26, 1);
   return out;
 }
 
@@ -344,6 +347,9 @@ bool DecodeNodeState(std::string_view bytes, NodeState& out) {
     if (field == 21) out.loop = static_cast<std::uint32_t>(value);
     if (field == 22) out.loops = static_cast<std::uint32_t>(value);
     if (field == 23) out.slow = value != 0;
+    if (field == 24) out.registry_sent = value;
+    if (field == 25) out.proxies = value;
+    if (field == 26) out.idle = value != 0;
     return true;
   });
   if (!ok || role < 1 || role > 3) return false;
@@ -355,16 +361,25 @@ std::string EncodeRegistryFollow(const RegistryFollow& m) {
   std::string out;
   PutIntField(out, 1, m.version);
   PutIntField(out, 2, m.end ? 1 : 0);
+  if (m.partial) PutIntField(out, 3, 1);
+  if (!m.name.empty()) PutBytesField(out, 4, m.name);
   return out;
 }
 
 bool DecodeRegistryFollow(std::string_view bytes, RegistryFollow& out) {
   out = {};
-  return ForEachNumber(bytes, [&](std::uint32_t field, std::uint64_t value) {
-    if (field == 1) out.version = value;
-    if (field == 2) out.end = value != 0;
-    return true;
-  });
+  return ForEachField(
+      bytes,
+      [&](std::uint32_t field, std::uint64_t value) {
+        if (field == 1) out.version = value;
+        if (field == 2) out.end = value != 0;
+        if (field == 3) out.partial = value != 0;
+        return true;
+      },
+      [&](std::uint32_t field, std::string_view value) {
+        if (field == 4) out.name = value.substr(0, kRegistrationNameMax);
+        return true;
+      });
 }
 
 }  // namespace coppice::replica

@@ -102,13 +102,24 @@ struct NodeState {
   std::uint32_t loop = 0;       // the index of this I/O loop
   std::uint32_t loops = 0;      // how many the node has; 0 before 0.15
   bool slow = false;  // it is unready only because it applies slowly, and still takes writes
+  // From 0.16. Partial copies of the registry have been sent all their changes up to this version.
+  std::uint64_t registry_sent = 0;
+  std::uint64_t proxies = 0;  // that are registered; 0 before 0.16
+  bool idle = false;  // until the connection is used, the next status may take kIdleStatusInterval
 };
+
+// The longest time between two kNodeState frames, and the same after one with NodeState::idle.
+constexpr Micros kStatusInterval = 500 * kMillisecond;
+constexpr Micros kIdleStatusInterval = 2 * kSecond;
+constexpr Micros kIdleStatusDelay = kIdleStatusInterval - kStatusInterval;
 
 // kRegistryFollow: proxy -> learner or voter, which from then on sends what changes in the
 // registry.
 struct RegistryFollow {
   std::uint64_t version = 0;  // that the proxy has; 0: none, so it needs the whole contents
   bool end = false;           // nothing more, please
+  bool partial = false;       // for a partial copy (Registry::partial); from 0.16
+  std::string name{};         // the proxy's, with `partial`
 };
 
 std::string EncodeTailSubscribe(const TailSubscribe& message);

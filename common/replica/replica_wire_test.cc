@@ -31,6 +31,25 @@ TailEntries TwoEntries() {
            Entry::Make(Term(3), Index(8), RecordKind::kNoop, "")}};
 }
 
+TEST(ReplicaWire, BytesOfPartialCopiesAndIdleStatuses) {
+  const std::string follow = "\x08\x07\x18\x01\x22\x02p1";
+  EXPECT_EQ(EncodeRegistryFollow({7, false, true, "p1"}), follow);
+  EXPECT_EQ(EncodeRegistryFollow({7, false}), "\x08\x07") << "as before 0.16";
+  RegistryFollow read;
+  ASSERT_TRUE(DecodeRegistryFollow(follow, read));
+  EXPECT_EQ(EncodeRegistryFollow(read), follow);
+  EXPECT_EQ((RegistryChanges{7, 9, "", true}.Frame()), "\x08\x09\x28\x07\x30\x01");
+
+  NodeState state;
+  const std::string added = "\xc0\x01\x09\xc8\x01\x41\xd0\x01\x01";
+  const std::string status = EncodeNodeState(state) + added;
+  ASSERT_TRUE(DecodeNodeState(status, state));
+  EXPECT_EQ(state.registry_sent, 9U);
+  EXPECT_EQ(state.proxies, 65U);
+  EXPECT_TRUE(state.idle);
+  EXPECT_EQ(EncodeNodeState(state), status);
+}
+
 TEST(ReplicaWire, TailMessagesRoundTrip) {
   TailSubscribe subscribe;
   ASSERT_TRUE(DecodeTailSubscribe(EncodeTailSubscribe({9, NodeId(1), Index(2), Term(3), 4, true}),
@@ -125,7 +144,7 @@ TEST(ReplicaWire, NoBytesCrashADecoder) {
       EncodeTailRefused({TailRefusal::kUseFollower, {"a:1"}}),
       EncodeRenewBundle({{{NodeId(1), 2, 3}}, {Learner()}}),
       EncodeNodeState({}),
-      EncodeRegistryFollow({7, true}),
+      EncodeRegistryFollow({7, true, true, "p1"}),
       EncodeRegistryChange(RegistryJoin{Learner()}),
       EncodeRegistryChange(RegistryRemove{NodeId(3), "gone"}),
       registry.EncodeContents(),

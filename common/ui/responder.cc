@@ -13,9 +13,10 @@ constexpr Micros kProxyAskInterval = 500 * kMillisecond;
 
 // A proxy has a connection for each of its loops.
 void AddOnce(const Figures& figures, Sample& sample) {
+  if (sample.proxies.size() >= kProxiesMax) return;
   const bool known = std::any_of(sample.proxies.begin(), sample.proxies.end(),
                                  [&](const Figures& other) { return other.id == figures.id; });
-  if (!known && sample.proxies.size() < kProxiesMax) sample.proxies.push_back(figures);
+  if (!known) sample.proxies.push_back(figures);
 }
 
 }  // namespace
@@ -56,6 +57,9 @@ void Responder::AddProxies(Sample& sample) {
   for (const auto& [id, answer] : answers_) AddOnce(answer.figures, sample);
   const bool ask = now >= ask_at_;
   if (ask) ask_at_ = now + kProxyAskInterval;
+  // Only answers that will be kept are asked for. A proxy answers on one of its connections,
+  // and some may be hung, so the limit is generous.
+  std::size_t newcomers = answers_.size() < kProxiesMax ? 4 * kProxiesMax : 0;
   requests_.ForEachConnection([&](io::Connection& connection) {
     const io::Hello& peer = connection.peer();
     if (peer.role != NodeRole::kProxy) return;
@@ -64,7 +68,10 @@ void Responder::AddProxies(Sample& sample) {
       older.id = NodeId(peer.node_id);
       older.version = VersionName(peer.version);
       AddOnce(older, sample);
-    } else if (ask) {
+    } else if (ask && answers_.contains(NodeId(peer.node_id))) {
+      RequestFigures(connection, {});
+    } else if (ask && newcomers > 0) {
+      --newcomers;
       RequestFigures(connection, {});
     }
   });

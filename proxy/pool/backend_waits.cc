@@ -10,7 +10,7 @@ constexpr Micros kWaitsKeptFor = 600 * kSecond;  // after a node was last heard
 void BackendWaits::Heard(const Backend& backend, bool reported) {
   if (!backend.heard) return;
   Node& node = nodes_[backend.state.id];
-  node.silences.Seen(backend.heard_at);
+  node.silences.Seen(backend.state.idle ? backend.quiet_since() : backend.heard_at);
   if (!reported) return;
   for (Wait wait : backend.state.waits) {
     wait.began += backend.heard_at;

@@ -21,6 +21,7 @@ struct ConnectionPlanOptions {
   Micros wait_max = 100 * kMillisecond;  // that a watch waits for its learner's connection
   std::size_t surveyed_at_once = 16;     // learners that are dialed only to measure the round trip
   std::size_t added_at_once = 4;         // when reads need more learners
+  std::size_t proxies_max = 64;  // of more, Discovery gets the others' records only on demand
 };
 
 // ConnectionPlan decides to which learners one loop of a proxy is connected. A few learners are all

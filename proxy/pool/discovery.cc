@@ -15,7 +15,7 @@ constexpr Micros kRedrawSourceAfter = kSecond;
 }  // namespace
 
 void Discovery::Heard(Time now, std::uint64_t connection, const replica::NodeState& state) {
-  follower_.Heard(now, connection, state.registry_version);
+  follower_.Heard(now, connection, state);
   if (informed() || !state.ready) return;
   awaited_version_ = std::min(awaited_version_, state.registry_version);
   if (follower_.source_version() < awaited_version_) follower_.Redraw();
@@ -23,7 +23,7 @@ void Discovery::Heard(Time now, std::uint64_t connection, const replica::NodeSta
 }
 
 void Discovery::CheckInformed(Time now) {
-  if (!informed() && registry().version() >= awaited_version_) informed_at_ = now;
+  if (!informed() && follower_.version() >= awaited_version_) informed_at_ = now;
 }
 
 bool Discovery::OnFrame(Time now, std::uint64_t connection, const io::Frame& frame) {
@@ -54,6 +54,12 @@ void Discovery::Poll(Time now, const Dialer& dialer) {
     frame.payload = payload;
     connection->Send(frame);
   }
+}
+
+bool Discovery::NeedAllProxies(Time now, const Dialer& dialer) {
+  follower_.NeedComplete(now);
+  Poll(now, dialer);
+  return !registry().partial();
 }
 
 std::vector<NodeId> Discovery::Learners() const {

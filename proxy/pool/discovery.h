@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <string>
 #include <utility>
@@ -19,8 +20,15 @@ namespace coppice::proxy {
 // learners in it with their addresses. Thread: its loop's.
 class Discovery {
  public:
-  // `zone`: the proxy's own; empty if it has none.
-  Discovery(std::string zone, Rng rng) : zone_(std::move(zone)), follower_(rng) {}
+  // `zone`: the proxy's own; empty if it has none. `proxies_max`: as in RegistryFollower.
+  Discovery(std::string zone, std::size_t proxies_max, Rng rng)
+      : zone_(std::move(zone)), follower_(rng, proxies_max) {}
+
+  void SetOwnName(std::string name) { follower_.SetOwnName(std::move(name)); }
+  // Returns whether the registry lists all proxies. If not, it will soon, and then for some
+  // minutes.
+  bool NeedAllProxies(Time now, const Dialer& dialer);
+  bool many_proxies() const { return follower_.many_proxies(); }
 
   // A backend has reported its status, which has its version of the registry.
   void Heard(Time now, std::uint64_t connection, const replica::NodeState& state);

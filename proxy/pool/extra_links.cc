@@ -48,7 +48,8 @@ void ExtraLinks::ForEach(std::optional<std::uint64_t> main,
 
 bool ExtraLinks::Silent(const Extra& extra) const {
   const Time since = extra.state ? extra.backend->received_at() : extra.used_at;
-  return loop_.now() - since > BackendTable::kSilenceMax;
+  const Micros delay = extra.state && extra.state->idle ? replica::kIdleStatusDelay : 0;
+  return loop_.now() - since > BackendTable::kSilenceMax + delay;
 }
 
 bool ExtraLinks::Usable(const Extra& extra) const {

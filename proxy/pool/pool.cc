@@ -29,7 +29,7 @@ Pool::Pool(io::Loop& loop, io::Transport& transport, const Options& options, Rng
       guard_(*lineage_, options.replaced_after / 10),
       lookout_(loop, options.lookout_transport != nullptr ? *options.lookout_transport : transport,
                *lineage_, {options.replaced_after, options.replaced_after / 10}, *this),
-      discovery_(options.zone, Rng(rng.Next())),
+      discovery_(options.zone, options.connections.proxies_max, Rng(rng.Next())),
       plan_(options.connections),
       dialer_(loop, transport, table_, *this, rng),
       extras_(loop, transport, owner),
@@ -60,7 +60,7 @@ void Pool::Follow(const links::Affiliation& cluster) {
 }
 
 std::size_t Pool::BeginTurn(Time now) {
-  if (now >= table_.now() + kTableKept) table_.Update(now);
+  if (now >= table_.now() + kTableKept) UpdateTable(now);
   reads_.BeginTurn();
   std::size_t total = 0;
   for (const auto& [address, entry] : dialer_.entries()) {
@@ -341,6 +341,25 @@ void Pool::OnNodeState(Entry& entry, const replica::NodeState& state) {
   owner_.OnChange();
 }
 
+// While this loop did not run, the backends' reports may have arrived and lie unread.
+void Pool::UpdateTable(Time now) {
+  if (const Micros pause = now - table_.now() - kTick; pause > kTickLate) table_.Excuse(pause, now);
+  table_.Update(now);
+}
+
+void Pool::UpdateRow(const Entry& entry, io::Connection& connection) {
+  Backend& row = table_[entry.id];
+  row.round_trip = connection.round_trip();
+  row.heard_at = std::max(row.heard_at, entry.backend->received_at());
+  row.other_zone = !discovery_.InOwnZone(entry.node);
+  if (row.state.idle && !row.silent && entry.backend->outstanding() == 0 &&
+      !watches_->HasWatches(entry.connection)) {
+    const Time limit = std::min(loop_.now(), row.heard_at + replica::kIdleStatusDelay);
+    row.excused_until = std::max(row.excused_until, limit);
+  }
+  waits_.Heard(row, /*reported=*/false);
+}
+
 void Pool::UpdatePlan() {
   const Time now = loop_.now();
   for (auto& [address, entry] : dialer_.entries()) {
@@ -413,21 +432,15 @@ void Pool::Tick() {
   TickAt(loop_.now() + kTick);
   dialer_.DestroyRetired();
   for (auto& [address, entry] : dialer_.entries()) {
-    if (io::Connection* connection = entry.backend->connection()) {
-      Backend& row = table_[entry.id];
-      row.round_trip = connection->round_trip();
-      row.heard_at = std::max(row.heard_at, entry.backend->received_at());
-      row.other_zone = !discovery_.InOwnZone(entry.node);
-      waits_.Heard(row, /*reported=*/false);
-    }
+    if (io::Connection* connection = entry.backend->connection()) UpdateRow(entry, *connection);
   }
   waits_.Tick(loop_.now());
-  table_.Update(loop_.now());
+  UpdateTable(loop_.now());
   discovery_.Poll(loop_.now(), dialer_);
   UpdatePlan();
   if (std::exchange(reconcile_, false)) Reconcile();
   for (auto& [address, entry] : dialer_.entries()) UpdateStatus(entry);
-  if (watches_ != &no_watches_) placement_.Tick(loop_.now(), registry(), *watches_);
+  if (watches_ != &no_watches_) placement_.Tick(loop_.now(), discovery_, *watches_);
   GiveUpHung();
   if (lateness <= kTickLate) extras_.Tick(dialer_, table_);
   // After a pause of this process, what others said meanwhile may be unread.

@@ -110,7 +110,11 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   io::Connection* FindConnection(std::uint64_t connection) const;
   std::optional<BackendId> FindBackend(std::uint64_t connection) const;
 
+  // Of many proxies, it lists only this one and its namesake, unless NeedAllProxies returns true.
   const replica::Registry& registry() const { return discovery_.registry(); }
+  // If this returns false, Owner::OnChange follows once they have arrived.
+  bool NeedAllProxies() { return discovery_.NeedAllProxies(loop_.now(), dialer_); }
+  void SetOwnName(std::string name) { discovery_.SetOwnName(std::move(name)); }  // before Follow
   std::size_t usable() const { return table_.Count(&Backend::usable); }
   bool HasLeader() const { return table_.First(&Backend::knows_leader).has_value(); }
   bool AnyMakesProgress() const;  // knows a leader, and is ready
@@ -150,6 +154,8 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   void LetGo(const Address& address, Entry& entry);
   void Disconnected(Entry& entry);
   void OnNodeState(Entry& entry, const replica::NodeState& state);
+  void UpdateTable(Time now);
+  void UpdateRow(const Entry& entry, io::Connection& connection);
   void UpdatePlan();
   void UpdateStatus(const Entry& entry);
   void GiveUpHung();

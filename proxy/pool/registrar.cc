@@ -16,7 +16,9 @@ constexpr Micros kPauseMin = 100 * kMillisecond;
 }  // namespace
 
 Registrar::Registrar(io::Loop& loop, Pool& pool, Options options)
-    : loop_(loop), pool_(pool), options_(std::move(options)), renewer_(pool.registry()) {}
+    : loop_(loop), pool_(pool), options_(std::move(options)), renewer_(pool.registry()) {
+  pool_.SetOwnName(options_.self.name);
+}
 
 Registrar::~Registrar() {
   if (timer_ != 0) loop_.Cancel(timer_);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/crc32c.h"
+
 namespace coppice::proxy {
 namespace {
 
@@ -38,10 +40,16 @@ void WatchPlacement::Update(const Dialer::Entry& entry, WatchEvents& watches) {
   }
 }
 
-bool WatchPlacement::UpdatePlace(const replica::Registry& registry) {
-  if (std::exchange(registry_version_, registry.version()) == registry.version()) return false;
+bool WatchPlacement::UpdatePlace(const Discovery& discovery) {
+  const replica::Registry& registry = discovery.registry();
   const replica::Registry::Node* const self = registry.Find(self_);
   if (self == nullptr) return false;
+  if (discovery.many_proxies() || registry.partial()) {
+    registry_version_ = 0;
+    const std::size_t hashed = Crc32c(0, self->registration.name);
+    return std::exchange(place_, hashed) != hashed;
+  }
+  if (std::exchange(registry_version_, registry.version()) == registry.version()) return false;
   std::size_t place = 0;
   for (const auto& [id, node] : registry.nodes()) {
     const replica::Registration& other = node.registration;
@@ -59,9 +67,9 @@ bool WatchPlacement::Misplaced(const WatchEvents& watches) {
   });
 }
 
-void WatchPlacement::Tick(Time now, const replica::Registry& registry, WatchEvents& watches) {
+void WatchPlacement::Tick(Time now, const Discovery& discovery, WatchEvents& watches) {
   const bool reordered = table_.TakeOrderChanged();
-  const bool shifted = UpdatePlace(registry);
+  const bool shifted = UpdatePlace(discovery);
   if (plan_.TakeWatchesMoved() || reordered || shifted ||
       (now >= review_at_ && Misplaced(watches))) {
     review_at_ = now + kReviewInterval;

@@ -4,9 +4,9 @@
 #include <optional>
 #include <unordered_set>
 
-#include "common/replica/registry/registry.h"
 #include "proxy/pool/connection_plan.h"
 #include "proxy/pool/dialer.h"
+#include "proxy/pool/discovery.h"
 #include "proxy/routing/watch_chooser.h"
 
 namespace coppice::proxy {
@@ -49,12 +49,13 @@ class WatchPlacement {
   void Update(const Dialer::Entry& entry, WatchEvents& watches);
   void Lost(std::uint64_t connection) { fresh_.erase(connection); }
   // Call it every 100 ms, after the plan's update.
-  void Tick(Time now, const replica::Registry& registry, WatchEvents& watches);
-  // This proxy's position among the proxies of its zone, ordered by name: WatchWant::place.
+  void Tick(Time now, const Discovery& discovery, WatchEvents& watches);
+  // This proxy's position among the proxies of its zone, ordered by name: WatchWant::place. Among
+  // many it is a hash of the name, which spreads them without a list of the others.
   std::size_t place() const { return place_; }
 
  private:
-  bool UpdatePlace(const replica::Registry& registry);
+  bool UpdatePlace(const Discovery& discovery);
   bool Misplaced(const WatchEvents& watches);
 
   const Dialer& dialer_;

@@ -11,7 +11,6 @@ namespace coppice::proxy {
 
 bool ShowProxies(const api::Request& request, std::span<const std::string_view> response,
                  const replica::Registry& registry, std::string& out) {
-  if (request.listener_default == nullptr) return false;
   std::string bytes;
   for (const std::string_view piece : response) bytes += piece;
   std::vector<const replica::Registration*> nodes;

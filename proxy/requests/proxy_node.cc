@@ -188,6 +188,7 @@ ProxyNode::Routed ProxyNode::Route(GroupId id, Time now) {
   std::optional<BackendId> backend = pool_.Choose(trip.want, trip.avoid);
   // An attached cluster serves logins while it loads, as it does writes.
   if (!backend && trip.want.hash) backend = pool_.Choose({.leader = true}, trip.avoid);
+  if (ListsProxies(*request) && !pool_.NeedAllProxies()) backend.reset();
   if (!backend) {
     if (!trip.leg.stranded()) delays_.Move(trip, now, {NodeId(), now});
     const Time give_up_at = trip.hurried ? trip.leg.since + HurriedWait(trip.want) : kNever;
@@ -335,9 +336,7 @@ void ProxyNode::Answered(GroupId id, std::span<const std::string_view> pieces,
     gathered = nullptr;
   }
   std::string shown;
-  const bool has_urls =
-      request->method == api::Method::kMemberList || request->method == api::Method::kClusterStatus;
-  if ((has_urls && ShowProxies(*request, pieces, pool_.registry(), shown)) ||
+  if ((ListsProxies(*request) && ShowProxies(*request, pieces, pool_.registry(), shown)) ||
       (COPPICE_MUTANT(kRewriteHeader) && ShowLeadersRevision(pieces, pool_.table(), shown))) {
     const std::string_view piece = shown;
     return coalescer_.Ok(id, {&piece, 1}, served);

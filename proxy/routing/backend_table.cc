@@ -65,12 +65,17 @@ void BackendTable::Down(BackendId id) {
   Update(now_);
 }
 
+void BackendTable::Excuse(Micros pause, Time now) {
+  for (const auto& row : rows_) row->excused_until = std::min(row->quiet_since() + pause, now);
+}
+
 void BackendTable::Update(Time now) {
   now_ = now;
   nearest_ = kNever;
   leader_.reset();
   for (const auto& row : rows_) {
-    row->quiet_for = std::max<Micros>(now - row->heard_at, 0);
+    row->quiet_for = std::max<Micros>(now - row->quiet_since(), 0);
+    row->excused_for = row->quiet_since() - row->heard_at;
     row->silent = row->heard && row->quiet_for > silence_max_;
     if (row->serves() && !row->outlier.ejected()) nearest_ = std::min(nearest_, row->round_trip);
     if (!row->leads() || !row->takes_writes() || !row->voter()) continue;

@@ -46,6 +46,8 @@ struct Backend {
   // When bytes last arrived. On a narrow link the next report queues behind them, so the last one
   // still counts as current. The backend itself enforces each read's consistency.
   Time heard_at = 0;
+  // Silence counts only from here: before, the connection was idle or this loop did not run.
+  Time excused_until = 0;
   Micros round_trip = 0;  // of the network; 0 is unknown, and counts as near
   bool other_zone = false;
   std::uint32_t other_loop_busy = 100;  // the lowest utilization that its ExtraLinks reach
@@ -68,7 +70,8 @@ struct Backend {
 
   // BackendTable::Update derives these.
   Micros quiet_for = 0;
-  bool silent = false;  // its connection stands, but it hangs or is cut off
+  Micros excused_for = 0;  // before that
+  bool silent = false;     // its connection stands, but it hangs or is cut off
   bool far = false;
   Health health = Health::kAbsent;
   std::uint32_t rank = 0;  // lower is preferred; backends of one rank form a tier
@@ -82,9 +85,10 @@ struct Backend {
   bool usable() const { return present() && state.ready; }
   bool takes_writes() const { return present() && (state.ready || state.slow); }
   bool serves() const { return usable() && !silent && fresh(); }
-  bool heard_lately() const { return heard && quiet_for <= kFreshFor; }
+  bool heard_lately() const { return heard && excused_for + quiet_for <= kFreshFor; }
+  Time quiet_since() const { return std::max(heard_at, excused_until); }
   Time active_at() const { return std::max(heard_at, answered_at); }
-  bool QuietSince(Time time) const { return active_at() <= time; }
+  bool QuietSince(Time time) const { return std::max(active_at(), excused_until) <= time; }
   bool knows_leader() const {
     return heard_lately() && state.leader != NodeId() && (fresh() || voter());
   }
@@ -109,7 +113,7 @@ struct Backend {
 // other. Pure. Thread: its loop's.
 class BackendTable {
  public:
-  static constexpr Micros kSilenceMax = kSecond;  // backends report at least twice a second
+  static constexpr Micros kSilenceMax = kSecond;  // twice replica::kStatusInterval
 
   explicit BackendTable(Micros silence_max = kSilenceMax) : silence_max_(silence_max) {}
 
@@ -117,6 +121,8 @@ class BackendTable {
   void Remove(BackendId id);
   void Heard(BackendId id, const replica::NodeState& state, Time at);
   void Down(BackendId id);
+  // This loop has not run for `pause`, which counts as nobody's silence. Update must follow.
+  void Excuse(Micros pause, Time now);
   // Derives the order. Call it as time passes, and after changing a field that it depends on.
   void Update(Time now);
   // True once after a backend was ejected or readmitted, or became far or near.

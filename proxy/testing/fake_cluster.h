@@ -77,7 +77,7 @@ class FakeBackend final : public api::Node {
   void AnswerHeld() {
     for (auto& replier : std::exchange(held_, {})) Reply(*replier);
   }
-  void Say() { server_.Broadcast(io::FrameType::kNodeState, replica::EncodeNodeState(state)); }
+  void Say() { server_.SendStatus(state); }
   void Lead(Term term) {
     state.leader = state.id;
     state.term = term;

@@ -61,7 +61,7 @@ class TimedNode final : public api::Node {
     network_.OnHost(host, done, [this, key, keys] {
       std::string body;
       if (headers) api::EncodeHeaderOnly({77, state.id, state.revision, state.term}, body);
-      body += std::to_string(state.id.value()) + padding;
+      body += reply.empty() ? std::to_string(state.id.value()) + padding : reply;
       const std::string_view piece = body;
       pending_.extract(key).mapped()->Ok({&piece, 1}, {.by = state.id, .keys = keys});
     });
@@ -70,7 +70,8 @@ class TimedNode final : public api::Node {
   void SetRegistry(const replica::Registry& registry) {
     registry_.Changed(std::make_shared<const replica::RegistryChanges>(registry.Contents()));
     registry_.SendChanges();
-    state.registry_version = registry_.version();
+    registry_.Describe(state);
+    if (host.hello.version < kFleetVersion) state.registry_sent = state.proxies = 0;
   }
   // From now on it is stopped for `stop` at the start of every `period`.
   void Stutter(Micros stop, Micros period) {
@@ -91,19 +92,25 @@ class TimedNode final : public api::Node {
   Status refusal;      // of every request, unless OK
   std::string zone;
   std::string padding;
-  int asked = 0;  // by clients
+  std::string reply;     // if not empty, in place of its ID
+  bool crowded = false;  // by other proxies
+  int asked = 0;         // by clients
   int probes = 0;
   bool headers = false;   // its responses begin with one
   bool measures = false;  // state.busy follows its work, as a real node's does
 
  private:
-  void Say() { server_.Broadcast(io::FrameType::kNodeState, replica::EncodeNodeState(state)); }
+  void Say() { server_.SendStatus(state); }
   void Report() {
     network_.OnHost(host, network_.Now() + 100 * kMillisecond, [this] {
       const Micros queued = std::max<Micros>(busy_until_ - network_.Now(), 0);
       const Micros percent = (std::exchange(work_, queued) - queued) / kMillisecond;
       if (measures) state.busy = (2 * state.busy + percent + 1) / 3;
-      Say();
+      if (crowded) {
+        server_.SendStatus(state, links::RequestServer::To::kDue, crowded);
+      } else {
+        Say();
+      }
       Report();
     });
   }

@@ -39,6 +39,9 @@ class TimedNetwork final : public Clock, public io::Transport {
   Time Now() const override { return now_; }
   std::int64_t UnixMicros() const override { return now_; }
   io::Loop& loop() { return loop_; }
+  io::Hello& proxy_hello() { return proxy_; }
+  // Time passes without a turn of the loop.
+  void Freeze(Micros duration) { now_ += duration; }
 
   // Several hosts on one port accept connections in rotation, as a node's loops do.
   void Listen(std::uint16_t port, Host& host) { hosts_[port].push_back(&host); }

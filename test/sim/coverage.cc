@@ -94,6 +94,8 @@ constexpr CoverageLine kLines[] = {
     {"watch-streams-full", "a process held for a watch stream as much as it may"},
     {"registry-changes", "a proxy was sent the registry, or what changed"},
     {"registry-followed-elsewhere", "... and went on from there at another node"},
+    {"registry-followed-partially", "a proxy asked for the registry without the other proxies"},
+    {"statuses-of-idle-connections", "a proxy was told that its next status comes later"},
     {"learners-dialed-for-watches", "a proxy connected to a learner as a range is watched there"},
     {"learners-let-go", "a proxy closed the connection to a learner that it did not use"},
     {"reads-coalesced-by-a-proxy", "a read shared the upstream read of an identical one"},

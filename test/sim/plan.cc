@@ -158,10 +158,17 @@ void DrawReads(Plan& plan) {
   if (rng.Chance(0.5)) plan.tuning.read_grant = {.first = 1, .min = 1, .max = 2};
 }
 
-// In half the worlds a proxy takes more than one learner for many.
+// In half the worlds a proxy takes more than one learner for many. In some, one or two proxies are
+// many too.
 void DrawConnections(Plan& plan) {
   Rng rng(plan.seed, kConnections);
-  if (rng.Chance(0.5)) return;
+  const bool few_learners = rng.Chance(0.5);
+  if (Rng fleet(Mix64(plan.seed), kConnections); fleet.Chance(0.4)) {
+    plan.connections.proxies_max = fleet.Below(2);
+    plan.tuning.crowd_connections = 0;
+    plan.older_registries = fleet.Chance(0.4);
+  }
+  if (few_learners) return;
   plan.connections.all_max = 1;
   plan.connections.first = 1;
   plan.connections.spare = rng.Below(2);

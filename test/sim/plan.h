@@ -71,6 +71,7 @@ struct Plan {
   Micros hesitation_max = 200;
   node::Tuning tuning;
   proxy::ConnectionPlanOptions connections;
+  bool older_registries = false;  // half of the processes know only complete copies, as 0.15
   std::uint64_t wal_segment_bytes = 256U << 10;
   std::size_t raft_window_bytes = 64U << 10;
   std::uint64_t log_entries_kept = UINT64_MAX;

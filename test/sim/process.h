@@ -42,6 +42,7 @@ struct Fabric {
   Streams* streams = nullptr;  // null: their lifetimes are not checked
   // Half of the proxies and their backends take each other for the release before kFleetVersion.
   bool older_proxies = false;
+  bool older_registries = false;  // as in Plan
 };
 
 // One event loop of a simulated process: its input, and when it turns.

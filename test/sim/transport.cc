@@ -62,11 +62,27 @@ void CountFrame(Coverage& coverage, const io::Frame& frame) {
       if (replica::DecodeRegistryFollow(frame.payload, follow) && follow.version != 0) {
         coverage.Add("registry-followed-elsewhere");
       }
+      if (follow.partial) coverage.Add("registry-followed-partially");
+      return;
+    }
+    case Type::kNodeState: {
+      replica::NodeState state;
+      if (replica::DecodeNodeState(frame.payload, state) && state.idle) {
+        coverage.Add("statuses-of-idle-connections");
+      }
       return;
     }
     default:
       return;
   }
+}
+
+// Half of the nodes report like a release that has no partial copies of the registry.
+std::string AsOfOlderRegistry(std::string_view status) {
+  replica::NodeState state;
+  COPPICE_CHECK(replica::DecodeNodeState(status, state));
+  if (Mix64(state.id.value()) % 2 == 0) state.registry_sent = state.proxies = 0;
+  return replica::EncodeNodeState(state);
 }
 
 }  // namespace
@@ -263,6 +279,10 @@ class SimConnection final : public io::Connection,
         if (process().fabric().trace.text != nullptr) WriteFrame(frame);
         if (frame.type == io::FrameType::kRaft && process().fabric().raft_taken) {
           process().fabric().raft_taken(process(), NodeId(peer_.node_id), frame.payload);
+        }
+        std::string older;
+        if (frame.type == io::FrameType::kNodeState && process().fabric().older_registries) {
+          frame.payload = older = AsOfOlderRegistry(frame.payload);
         }
         handler_->OnFrame(*this, frame);
       } else {

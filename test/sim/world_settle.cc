@@ -6,6 +6,38 @@
 #include "test/sim/world.h"
 
 namespace coppice::sim {
+namespace {
+
+// What even a partial copy of the registry must have, and the other proxies if `complete`.
+std::string RecordsFor(const replica::Registry& registry, const std::string& proxy, bool complete) {
+  if (complete) return registry.Contents().fields;
+  std::string fields;
+  registry.AppendBackends(fields);
+  if (const auto* own = registry.FindNamesake(proxy, NodeId())) {
+    replica::Registry::AppendNode(*own, fields);
+  }
+  return fields;
+}
+
+std::string RegistriesDiffer(World& world) {
+  const replica::Registry* stored = nullptr;
+  for (std::size_t i = 0; i < world.machines() && stored == nullptr; ++i) {
+    node::StoreTier* const tier = world.machine(i).tier_of_store();
+    if (tier != nullptr && world.machine(i).expected()) stored = &tier->core().registry();
+  }
+  for (std::size_t i = 0; i < world.machines() && stored != nullptr; ++i) {
+    Machine& machine = world.machine(i);
+    if (machine.proxy() == nullptr || !machine.expected()) continue;
+    const replica::Registry& copy = machine.proxy()->loop(0).pool().registry();
+    if (RecordsFor(copy, machine.name(), !copy.partial()) !=
+        RecordsFor(*stored, machine.name(), !copy.partial())) {
+      return machine.name() + " has another registry";
+    }
+  }
+  return {};
+}
+
+}  // namespace
 
 // A holder that missed a recall gets no leases for five durations, so this may take a while.
 void World::AwaitReadLeases() {
@@ -83,7 +115,8 @@ bool World::Converged(std::string* why) {
     return false;
   }
   if (first != nullptr && first->applied >= safety_.highest_commit()) {
-    const std::string differ = MembersDiffer(*this);
+    std::string differ = MembersDiffer(*this);
+    if (differ.empty()) differ = RegistriesDiffer(*this);
     if (why != nullptr) *why = differ;
     return differ.empty();
   }

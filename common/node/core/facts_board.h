@@ -28,7 +28,9 @@ class FactsBoard {
   // Of the newest configuration that is applied. In place of the static ones, if it has any.
   void SetMembership(const replica::MembershipPtr& membership) { membership_ = membership; }
   // True if there is something new, which io loops are to be told.
-  bool Set(Facts next);
+  // In a large registry, changes of proxies reach Facts::members together, from members_due() on.
+  bool Set(Facts next, Time now = kNever);
+  Time members_due() const;  // kNever: they are up to date
   // JoinProgress::text, which the health checks give as the reason why the node is not ready.
   void SetJoinProgress(std::string text);
   // In every turn: the commit index moves more often than facts are set. It never falls.
@@ -50,6 +52,9 @@ class FactsBoard {
 
   const replica::Registry& registry_;
   Members static_members_;
+  // Of Facts::members: Registry::backend_changes, and when it may be built again.
+  std::uint64_t backend_changes_ = 0;
+  Time members_kept_until_ = 0;
   replica::MembershipPtr membership_ = std::make_shared<const replica::Membership>();
   std::atomic<std::uint64_t> commit_{0};
   std::atomic<std::uint64_t> round_index_{0};  // of the latest ReadIndex round

@@ -436,7 +436,10 @@ void ReplicaCore::TellRegistry(const replica::RegistryChangesPtr& changes) {
 
 void ReplicaCore::TellFacts(Time now) {
   status_.StepJoin(now, *log_, catch_up_);
+  const std::uint64_t registry_version = board_.facts().registry_version;
   if (status_.Update(now, *log_, catch_up_ != nullptr && catch_up_->needed())) SendFacts();
+  // Facts::members may follow the registry with a delay.
+  if (board_.facts().registry_version != registry_version) enrollment_.StateChanged();
 }
 
 void ReplicaCore::SendFacts() {

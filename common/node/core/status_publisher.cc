@@ -148,13 +148,16 @@ bool StatusPublisher::Update(Time now, const Log& log, bool needs_snapshot) {
                        .parent = standing.parent,
                        .attached = evidence.attached,
                        .unerased_index_bytes = UnerasedIndexBytes()};
-  deadline_ = std::min(evidence.contact.changes_at, recovery_.NextDeadline());
   if (board_.facts().read_leases != from_.read_leases.board()) StateChanged();
   const TurnFacts& told = board_.facts();
-  return (state_changed_ || turn != told) && Publish(turn);
+  const bool news =
+      (state_changed_ || turn != told || board_.members_due() <= now) && Publish(now, turn);
+  deadline_ =
+      std::min({evidence.contact.changes_at, recovery_.NextDeadline(), board_.members_due()});
+  return news;
 }
 
-bool StatusPublisher::Publish(const TurnFacts& turn) {
+bool StatusPublisher::Publish(Time now, const TurnFacts& turn) {
   Facts next = board_.facts();
   static_cast<TurnFacts&>(next) = turn;
   next.cluster_id = options_.cluster_id;
@@ -166,7 +169,7 @@ bool StatusPublisher::Publish(const TurnFacts& turn) {
   next.read_leases = from_.read_leases.board();
   if (std::exchange(state_changed_, false)) next.alarms = from_.machine.store().Alarms();
   LogChange(board_.facts().condition, next);
-  return board_.Set(std::move(next));
+  return board_.Set(std::move(next), now);
 }
 
 void StatusPublisher::LogChange(const Condition& before, const Facts& next) {

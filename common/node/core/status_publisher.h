@@ -75,7 +75,7 @@ class StatusPublisher {
   const char* CheckProgress(Time now, const Log::Standing& standing, const Contact& contact,
                             bool needs_snapshot);
   Evidence Collect(Time now, const Log& log, const Log::Standing& standing, bool needs_snapshot);
-  bool Publish(const TurnFacts& turn);
+  bool Publish(Time now, const TurnFacts& turn);
   void LogChange(const Condition& before, const Facts& next);
   std::uint64_t UnerasedIndexBytes() const;
 

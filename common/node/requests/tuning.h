@@ -35,6 +35,8 @@ struct Tuning {
   void (*on_load_thread)() = nullptr;             // likewise
 
   std::optional<mvcc::EventLimits> event_limits{};  // none: they follow the budget
+  // With more connections at an io loop, idle proxies get its status less often.
+  std::size_t crowd_connections = 64;
 
   void Follow(const MemoryPlan& plan) {
     flush_bytes = unapplied_bytes = tail_window_bytes = event_ring_bytes = plan.buffer_bytes;

@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <span>
 #include <utility>
 
@@ -88,10 +87,12 @@ constexpr std::uint32_t kNodeField = 2;
 constexpr std::uint32_t kBanField = 3;
 constexpr std::uint32_t kGoneField = 4;
 constexpr std::uint32_t kFromField = 5;
+constexpr std::uint32_t kPartialField = 6;
 
 struct DecodedFrame {
   std::uint64_t from = 0;
   std::uint64_t to = 0;
+  bool partial = false;
   // In the frame's order: a node, a ban, or the id of a node that is gone.
   std::vector<std::variant<Registry::Node, std::pair<NodeId, Registry::Ban>, NodeId>> changes;
 };
@@ -102,6 +103,7 @@ bool DecodeFrame(std::string_view bytes, DecodedFrame& out) {
       [&](std::uint32_t field, std::uint64_t value) {
         if (field == kVersionField) out.to = value;
         if (field == kFromField) out.from = value;
+        if (field == kPartialField) out.partial = value != 0;
         if (field == kGoneField) out.changes.emplace_back(NodeId(value));
         return true;
       },
@@ -138,6 +140,7 @@ std::string RegistryChanges::Frame() const {
   out.reserve(fields.size() + 24);
   PutIntField(out, kVersionField, to);
   PutIntField(out, kFromField, from);
+  if (partial) PutIntField(out, kPartialField, 1);
   return out + fields;
 }
 
@@ -202,7 +205,41 @@ bool DecodeRegistryChange(std::string_view bytes, RegistryChange& out) {
 }
 
 void Registry::Clear() {
+  const std::uint64_t changes = backend_changes_;
   *this = {};
+  backend_changes_ = changes + 1;
+}
+
+void Registry::Put(Node node) {
+  const NodeId id = node.registration.id;
+  Erase(id);
+  names_.emplace(node.registration.name, id);
+  if (node.registration.role == NodeRole::kProxy) {
+    ++proxies_;
+  } else {
+    ++backend_changes_;
+  }
+  nodes_.emplace(id, std::move(node));
+}
+
+void Registry::Erase(NodeId id) {
+  const auto found = nodes_.find(id);
+  if (found == nodes_.end()) return;
+  const Registration& node = found->second.registration;
+  names_.erase({node.name, id});
+  if (node.role == NodeRole::kProxy) {
+    --proxies_;
+  } else {
+    ++backend_changes_;
+  }
+  nodes_.erase(found);
+}
+
+void Registry::EraseProxies() {
+  for (auto it = nodes_.begin(); it != nodes_.end() && proxies_ > 0;) {
+    const auto& [id, node] = *it++;
+    if (node.registration.role == NodeRole::kProxy) Erase(id);
+  }
 }
 
 bool Registry::LoadRow(std::string_view key, std::string_view value) {
@@ -214,7 +251,7 @@ bool Registry::LoadRow(std::string_view key, std::string_view value) {
   if (const NodeId id = IdOf(key, kNodeKey); id != NodeId(0)) {
     Node node;
     if (!DecodeNode(value, node) || node.registration.id != id) return false;
-    nodes_[id] = std::move(node);
+    Put(std::move(node));
     return true;
   }
   if (const NodeId id = IdOf(key, kBanKey); id != NodeId(0)) {
@@ -237,11 +274,19 @@ const Registry::Ban* Registry::FindBan(NodeId id) const {
   return found == bans_.end() ? nullptr : &found->second;
 }
 
+const Registry::Node* Registry::FindNamesake(const std::string& name, NodeId except) const {
+  for (auto it = names_.lower_bound({name, NodeId()}); it != names_.end() && it->first == name;
+       ++it) {
+    if (it->second != except) return Find(it->second);
+  }
+  return nullptr;
+}
+
 void Registry::Take(const mvcc::MetaWrite& row) {
   if (!row.value.empty()) {
     COPPICE_CHECK(LoadRow(row.key, row.value), "a plan's rows are well formed");
   } else if (const NodeId id = IdOf(row.key, kNodeKey); id != NodeId(0)) {
-    nodes_.erase(id);
+    Erase(id);
   }
 }
 
@@ -282,11 +327,10 @@ std::string Registry::WhyRefused(const Registration& r) const {
   if (const Node* known = Find(r.id); known != nullptr && known->registration.boot > r.boot) {
     return "a newer process has this node's id";
   }
-  for (const auto& [id, node] : nodes_) {
-    if (id != r.id && node.registration.name == r.name && node.registration.boot >= r.boot) {
-      return fmt::format("the name \"{}\" belongs to node {:x}, which started later", r.name,
-                         id.value());
-    }
+  const Node* const holder = FindNamesake(r.name, r.id);
+  if (holder != nullptr && holder->registration.boot >= r.boot) {
+    return fmt::format("the name \"{}\" belongs to node {:x}, which started later", r.name,
+                       holder->registration.id.value());
   }
   return {};
 }
@@ -296,10 +340,9 @@ Registry::Outcome Registry::PlanJoin(Index index, const RegistryJoin& join,
   const Registration& r = join.registration;
   if (std::string why = WhyRefused(r); !why.empty()) return {false, std::move(why)};
   if (const Node* known = Find(r.id); known != nullptr && known->registration == r) return {};
-  const auto same_name = std::find_if(nodes_.begin(), nodes_.end(), [&](const auto& item) {
-    return item.first != r.id && item.second.registration.name == r.name;
-  });
-  if (same_name != nodes_.end()) rows.push_back({KeyOf(kNodeKey, same_name->first), {}});
+  if (const Node* const holder = FindNamesake(r.name, r.id)) {
+    rows.push_back({KeyOf(kNodeKey, holder->registration.id), {}});
+  }
   rows.push_back({KeyOf(kNodeKey, r.id), EncodeNode({r, index.value()})});
   return {true, {}};
 }
@@ -330,6 +373,26 @@ RegistryChanges Registry::Contents() const {
   return out;
 }
 
+void Registry::AppendNode(const Node& node, std::string& fields) {
+  PutBytesField(fields, kNodeField, EncodeNode(node));
+}
+
+void Registry::AppendBackends(std::string& fields) const {
+  for (const auto& [id, node] : nodes_) {
+    if (node.registration.role != NodeRole::kProxy) AppendNode(node, fields);
+  }
+  for (const auto& [id, ban] : bans_) PutBytesField(fields, kBanField, EncodeBan(id, ban));
+}
+
+void Registry::AppendBackend(NodeId id, std::string& fields) const {
+  const Node* const node = Find(id);
+  if (node != nullptr && node->registration.role != NodeRole::kProxy) {
+    return AppendNode(*node, fields);
+  }
+  if (const Ban* const ban = FindBan(id)) PutBytesField(fields, kBanField, EncodeBan(id, *ban));
+  PutIntField(fields, kGoneField, id.value());
+}
+
 std::string Registry::EncodeContents() const {
   return EncodeFrames(SIZE_MAX).front();
 }
@@ -353,20 +416,30 @@ bool Registry::LoadContents(std::string_view frame) {
   return true;
 }
 
-bool Registry::Update(std::string_view frame) {
+bool Registry::Update(std::string_view frame, std::vector<Registration>* touched) {
   DecodedFrame update;
   if (!DecodeFrame(frame, update)) return false;
   const bool next_part = update.from == 0 && update.to == version_;
   if (update.from != version_ && !next_part) return false;
   if (update.from != 0 && update.to <= update.from) return false;
+  if (update.partial != partial_ && version_ != 0) return false;
+  partial_ = update.partial;
+  if (partial_) EraseProxies();
+  const auto note = [&](NodeId id) {
+    const Node* const node = touched == nullptr ? nullptr : Find(id);
+    if (node != nullptr) touched->push_back(node->registration);
+  };
   for (auto& change : update.changes) {
     if (auto* node = std::get_if<Node>(&change)) {
       const NodeId id = node->registration.id;
-      nodes_[id] = std::move(*node);
+      note(id);
+      Put(std::move(*node));
+      note(id);
     } else if (auto* ban = std::get_if<std::pair<NodeId, Ban>>(&change)) {
       bans_[ban->first] = std::move(ban->second);
     } else {
-      nodes_.erase(std::get<NodeId>(change));
+      note(std::get<NodeId>(change));
+      Erase(std::get<NodeId>(change));
     }
   }
   version_ = update.to;

@@ -1,12 +1,15 @@
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -41,7 +44,8 @@ bool DecodeRegistryChange(std::string_view bytes, RegistryChange& out);
 struct RegistryChanges {
   std::uint64_t from = 0;  // 0: from nothing, so these are the whole contents
   std::uint64_t to = 0;
-  std::string fields;  // of the frame, without the versions
+  std::string fields;    // of the frame, without the versions
+  bool partial = false;  // for a partial copy (Registry::partial)
   std::string Frame() const;
 };
 using RegistryChangesPtr = std::shared_ptr<const RegistryChanges>;
@@ -94,6 +98,11 @@ class Registry {
   const Nodes& nodes() const { return nodes_; }
   const Node* Find(NodeId id) const;
   const Ban* FindBan(NodeId id) const;
+  // The node that has this name, unless its ID is `except`.
+  const Node* FindNamesake(const std::string& name, NodeId except) const;
+  std::size_t proxies() const { return proxies_; }
+  // Rises whenever the record of a voter or learner may have changed. Local to this object.
+  std::uint64_t backend_changes() const { return backend_changes_; }
   // Why this node may not join as things are; empty if it may.
   std::string WhyRefused(const Registration& registration) const;
   std::uint64_t version() const { return version_; }  // index of the last entry that changed it
@@ -107,9 +116,23 @@ class Registry {
   bool LoadContents(std::string_view frame);
   // Adds what a frame says: changes since this version, or, where this began empty, the next part
   // of whole contents. False, and unchanged, if it is malformed or of another version.
-  bool Update(std::string_view frame);
+  // `touched` gets each record that is added or removed; a changed one is both.
+  bool Update(std::string_view frame, std::vector<Registration>* touched = nullptr);
+
+  // --- Partial copies, which have the voters, learners and bans, but only the proxies of the last
+  // frame. Frames for complete copies and for partial ones do not follow each other.
+  bool partial() const { return partial_; }
+  // Nothing in this copy has changed up to `version`.
+  void SkipTo(std::uint64_t version) { version_ = std::max(version_, version); }
+  // These append to RegistryChanges::fields: all but the proxies, or what is known about one ID.
+  void AppendBackends(std::string& fields) const;
+  void AppendBackend(NodeId id, std::string& fields) const;
+  static void AppendNode(const Node& node, std::string& fields);
 
  private:
+  void Put(Node node);
+  void Erase(NodeId id);
+  void EraseProxies();
   Outcome PlanJoin(Index index, const RegistryJoin& join, std::vector<mvcc::MetaWrite>& rows) const;
   Outcome PlanExpire(const RegistryExpire& expire, std::vector<mvcc::MetaWrite>& rows) const;
   Outcome PlanRemove(const RegistryRemove& remove, std::vector<mvcc::MetaWrite>& rows) const;
@@ -117,6 +140,10 @@ class Registry {
   Nodes nodes_;
   std::map<NodeId, Ban> bans_;
   std::uint64_t version_ = 0;
+  std::set<std::pair<std::string, NodeId>> names_;  // of nodes_
+  std::size_t proxies_ = 0;
+  std::uint64_t backend_changes_ = 0;
+  bool partial_ = false;
 };
 
 }  // namespace coppice::replica

@@ -28,6 +28,33 @@ RegistryChange Join(std::uint64_t id, std::int64_t boot = 100) {
   return RegistryJoin{r};
 }
 
+RegistryChange JoinProxy(std::uint64_t id, std::uint64_t name, std::int64_t boot = 100) {
+  RegistryChange change = Join(name, boot);
+  Registration& r = std::get<RegistryJoin>(change).registration;
+  r.id = NodeId(id);
+  r.role = NodeRole::kProxy;
+  return change;
+}
+
+constexpr std::uint64_t kSelf = 30;  // the following proxy, whose name is "n30"
+
+NodeState StatusAt(std::uint64_t version) {
+  NodeState state;
+  state.registry_version = version;
+  return state;
+}
+
+// What a partial copy of `registry` must have.
+std::string PartOf(const Registry& registry) {
+  std::string fields;
+  registry.AppendBackends(fields);
+  for (const auto& [id, node] : registry.nodes()) {
+    const bool own = id == NodeId(kSelf) || node.registration.name == "n30";
+    if (own && node.registration.role == NodeRole::kProxy) Registry::AppendNode(node, fields);
+  }
+  return fields;
+}
+
 // A voter or learner: its registry, as its log makes it, and what it tells proxies.
 struct Node {
   explicit Node(const RegistryFeed::Options& options = {}) : feed(options) { Restart(); }
@@ -39,8 +66,21 @@ struct Node {
     if (!outcome.changed) return;
     feed.Changed(std::make_shared<const RegistryChanges>(std::move(outcome.changes)));
   }
+  NodeState Status() const {
+    NodeState state = StatusAt(feed.version());
+    if (old) return state;
+    state.registry_sent = feed.sent_version();
+    state.proxies = registry.proxies();
+    return state;
+  }
+  void Take(const RegistryFollower::Ask& ask, Messages& out) {
+    if (ask.follow.end) return feed.Leave(ask.connection);
+    if (old || !ask.follow.partial) return feed.Follow(ask.connection, ask.follow.version, out);
+    feed.FollowPartially(ask.connection, ask.follow.version, {NodeId(kSelf), ask.follow.name}, out);
+  }
   Registry registry;
   RegistryFeed feed;
+  bool old = false;  // a release that knows no partial copies
 };
 
 std::size_t BytesOf(const Messages& messages) {
@@ -65,19 +105,21 @@ int Deliver(Time now, const Messages& messages, std::uint64_t connection, Regist
 
 // A proxy's copy that follows one node over connection 1.
 struct Followed {
-  explicit Followed(const RegistryFeed::Options& options = {}) : node(options) {}
+  explicit Followed(const RegistryFeed::Options& options = {}) : node(options) {
+    copy.SetOwnName("n30");
+  }
   void Ask() {
     Asks asks;
     copy.Poll(now, asks);
     for (const auto& ask : asks) {
       asked.push_back(ask.follow.version);
       Messages out;
-      node.feed.Follow(ask.connection, ask.follow.version, out);
+      node.Take(ask, out);
       Deliver(now, out, 1, copy);
     }
   }
   void Begin() {
-    copy.Heard(now, 1, node.feed.version());
+    copy.Heard(now, 1, node.Status());
     Ask();
   }
   Messages Changes() {
@@ -88,7 +130,7 @@ struct Followed {
   bool Same() const { return copy.registry().EncodeContents() == node.registry.EncodeContents(); }
   Time now = 100 * kSecond;
   Node node;
-  RegistryFollower copy{Rng(1)};
+  RegistryFollower copy{Rng(1), /*proxies_max=*/4};
   std::vector<std::uint64_t> asked;
 };
 
@@ -157,7 +199,7 @@ TEST(RegistryFeed, WhoIsAheadOfThisNodeGetsWhatFollows) {
 TEST(RegistryFeed, LargeContentsCountOnceAllTheirFramesAreThere) {
   Followed f({.frame_bytes = 500});
   for (std::uint64_t id = 1; id <= 100; ++id) f.node.Apply(id, Join(id));
-  f.copy.Heard(f.now, 1, 100);
+  f.copy.Heard(f.now, 1, StatusAt(100));
   Asks asks;
   f.copy.Poll(f.now, asks);
   Messages out;
@@ -197,7 +239,7 @@ TEST(RegistryFollower, GoesOnFromAnotherConnectionWhenItsOwnIsLostOrLate) {
   Followed f;
   f.node.Apply(1, Join(1));
   f.Begin();
-  f.copy.Heard(f.now, 2, 1);
+  f.copy.Heard(f.now, 2, StatusAt(1));
   f.copy.Lost(1);
   Asks asks;
   f.copy.Poll(f.now, asks);
@@ -205,7 +247,7 @@ TEST(RegistryFollower, GoesOnFromAnotherConnectionWhenItsOwnIsLostOrLate) {
   EXPECT_EQ(asks[0].connection, 2U);
   EXPECT_EQ(asks[0].follow.version, 1U);
 
-  f.copy.Heard(f.now, 3, 5);
+  f.copy.Heard(f.now, 3, StatusAt(5));
   asks.clear();
   f.copy.Poll(f.now + kSecond, asks);
   EXPECT_TRUE(asks.empty()) << "it may be on its way";
@@ -217,11 +259,103 @@ TEST(RegistryFollower, GoesOnFromAnotherConnectionWhenItsOwnIsLostOrLate) {
   EXPECT_FALSE(asks[1].follow.end);
 }
 
+// A proxy among a thousand, with one learner.
+class PartialCopy : public testing::Test {
+ protected:
+  PartialCopy() {
+    Apply(Join(5000));
+    for (std::uint64_t id = 1; id <= 1000; ++id) Apply(JoinProxy(id, id));
+    f.Changes();
+    f.Begin();
+  }
+  void Apply(const RegistryChange& change) { f.node.Apply(++index, change); }
+  // Returns the bytes that the node has sent.
+  std::size_t Tick() {
+    f.now += 100 * kMillisecond;
+    const Messages changes = f.Changes();
+    Deliver(f.now, changes, 1, f.copy);
+    f.Begin();
+    return BytesOf(changes);
+  }
+  const Registry& copy() const { return f.copy.registry(); }
+
+  Followed f;
+  std::uint64_t index = 0;
+};
+
+TEST_F(PartialCopy, OtherProxiesChangesCostNothing) {
+  EXPECT_EQ(copy().nodes().size(), 2U);
+  for (std::uint64_t id = 100; id < 200; ++id) {
+    Apply(JoinProxy(id + 2000, id, 200));
+    EXPECT_EQ(Tick(), 0U);
+  }
+  EXPECT_EQ(f.copy.version(), index);
+  EXPECT_EQ(f.asked.size(), 1U) << "the source was never taken for late";
+}
+
+TEST_F(PartialCopy, HasLearnersBansItsOwnRecordAndItsNamesake) {
+  for (const RegistryChange& change :
+       {Join(5001), RegistryChange(RegistryRemove{NodeId(7), "gone"}), JoinProxy(3000, kSelf, 200),
+        RegistryChange(RegistryExpire{NodeId(3000), index + 3}), JoinProxy(kSelf, kSelf)}) {
+    Apply(change);
+    EXPECT_LT(Tick(), 150U);
+    EXPECT_EQ(copy().version(), index);
+    EXPECT_EQ(PartOf(copy()), PartOf(f.node.registry));
+    EXPECT_LE(copy().proxies(), 1U);
+  }
+}
+
+TEST_F(PartialCopy, IsCompleteForAWhileOnceThatIsNeeded) {
+  f.copy.NeedComplete(f.now);
+  Tick();
+  EXPECT_TRUE(f.Same());
+  Apply(JoinProxy(3000, 3000));
+  Tick();
+  EXPECT_TRUE(f.Same());
+  EXPECT_TRUE(f.copy.many_proxies());
+  f.now += RegistryFollower::kCompleteFor;
+  Tick();
+  EXPECT_EQ(copy().nodes().size(), 2U);
+}
+
+TEST_F(PartialCopy, IsNotReplacedByOlderContents) {
+  Messages out;
+  f.node.feed.Follow(2, 0, out);  // the feed keeps these contents
+  f.node.feed.Leave(2);
+  Apply(Join(5001));
+  Tick();
+  f.copy.NeedComplete(f.now);
+  Asks asks;
+  f.copy.Poll(f.now, asks);
+  out.clear();
+  f.node.Take(asks.at(0), out);
+  ASSERT_EQ(out.size(), 2U);
+  EXPECT_EQ(Deliver(f.now, {out[0]}, 1, f.copy), 0);
+  EXPECT_EQ(Deliver(f.now, {out[1]}, 1, f.copy), 1);
+  EXPECT_TRUE(f.Same());
+}
+
+TEST_F(PartialCopy, DoesNotReplaceACompleteOneThatIsNeededAgain) {
+  f.copy.NeedComplete(f.now);
+  Tick();
+  f.now += RegistryFollower::kCompleteFor;
+  Asks asks;
+  f.copy.Poll(f.now, asks);
+  Messages on_its_way;
+  f.node.Take(asks.at(0), on_its_way);
+  f.copy.NeedComplete(f.now);
+  f.Ask();
+  EXPECT_EQ(Deliver(f.now, on_its_way, 1, f.copy), 0);
+  EXPECT_TRUE(f.Same());
+}
+
 // Three nodes that apply the same log, each at its pace, restart, and lose connections with all
 // that is on its way; a proxy that follows one of them at a time.
 class FollowedCluster {
  public:
-  explicit FollowedCluster(std::uint64_t seed) : rng_(seed), copy_(Rng(seed + 1)) {
+  explicit FollowedCluster(std::uint64_t seed) : rng_(seed), copy_(Rng(seed + 1), seed % 8) {
+    copy_.SetOwnName("n30");
+    nodes_[2].old = seed % 3 == 0;
     for (std::size_t i = 0; i < nodes_.size(); ++i) Connect(i);
   }
 
@@ -229,13 +363,17 @@ class FollowedCluster {
     for (int step = 0; step < 400; ++step) Step();
     for (std::size_t i = 0; i < nodes_.size(); ++i) Advance(i, log_.size());
     for (int i = 0; i < 100; ++i) Turn();
+    EXPECT_EQ(copy_.version(), nodes_[0].registry.version());
+    EXPECT_EQ(PartOf(copy_.registry()), PartOf(nodes_[0].registry));
+    copy_.NeedComplete(now_);
+    for (int i = 0; i < 100; ++i) Turn();
     EXPECT_EQ(copy_.registry().EncodeContents(), nodes_[0].registry.EncodeContents());
   }
 
  private:
   void Step() {
     const std::size_t i = rng_.Below(nodes_.size());
-    switch (rng_.Below(8)) {
+    switch (rng_.Below(10)) {
       case 0:
         Connect(i);
         break;
@@ -251,6 +389,13 @@ class FollowedCluster {
         log_.push_back(rng_.Chance(0.3)
                            ? RegistryChange(RegistryRemove{NodeId(rng_.Below(40)), "r"})
                            : Join(1 + rng_.Below(40), static_cast<int>(log_.size())));
+        break;
+      case 5:
+        log_.push_back(
+            JoinProxy(25 + rng_.Below(20), 25 + rng_.Below(20), static_cast<int>(log_.size())));
+        break;
+      case 6:  // for up to a second
+        copy_.NeedComplete(now_ - RegistryFollower::kCompleteFor + rng_.Between(0, kSecond));
         break;
       default:
         Turn();
@@ -273,23 +418,19 @@ class FollowedCluster {
     for (std::size_t i = 0; i < nodes_.size(); ++i) {
       Messages out;
       for (const auto& ask : asks) {
-        if (ask.connection != connections_[i]) continue;
-        if (ask.follow.end) {
-          nodes_[i].feed.Leave(ask.connection);
-        } else {
-          nodes_[i].feed.Follow(ask.connection, ask.follow.version, out);
-        }
+        if (ask.connection == connections_[i]) nodes_[i].Take(ask, out);
       }
       nodes_[i].feed.SendChanges(out);
       Deliver(now_, out, connections_[i], copy_);
-      copy_.Heard(now_, connections_[i], nodes_[i].feed.version());
+      copy_.Heard(now_, connections_[i], nodes_[i].Status());
     }
   }
 
   Rng rng_;
   Time now_ = 1000 * kSecond;
   std::vector<RegistryChange> log_;
-  std::array<Node, 3> nodes_{Node({.history_bytes = 2000, .frame_bytes = 300}), Node(), Node()};
+  std::array<Node, 3> nodes_{
+      Node({.history_bytes = 2000, .frame_bytes = 300, .backend_changes = 4}), Node(), Node()};
   std::array<std::size_t, 3> applied_{};
   std::array<std::uint64_t, 3> connections_{};
   std::uint64_t last_connection_ = 0;

@@ -46,11 +46,9 @@ bool TakesOverAddresses(const Registry& registry, const Registration& join,
 
 // Returns the other node that has the name of `join` and may still be running, or null.
 const Registration* RivalOf(const Registry& registry, const Registration& join) {
-  for (const auto& [id, node] : registry.nodes()) {
-    if (id == join.id || node.registration.name != join.name) continue;
-    return TakesOverAddresses(registry, join, node.registration) ? nullptr : &node.registration;
-  }
-  return nullptr;
+  const Registry::Node* const node = registry.FindNamesake(join.name, join.id);
+  if (node == nullptr || TakesOverAddresses(registry, join, node->registration)) return nullptr;
+  return &node->registration;
 }
 
 }  // namespace
