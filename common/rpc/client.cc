@@ -16,7 +16,8 @@ constexpr Micros kConnectWithin = 10 * kSecond;
 
 class ClientConnection::Impl final : public Socket::User, public ClientSession::Host {
  public:
-  explicit Impl(io::Loop& loop) : session(loop, *this), loop_(loop) {}
+  Impl(io::Loop& loop, std::shared_ptr<ClientPool> pool)
+      : session(loop, *this, std::move(pool)), loop_(loop) {}
   ~Impl() override {
     *alive_ = false;
     loop_.Cancel(timer_);
@@ -28,8 +29,8 @@ class ClientConnection::Impl final : public Socket::User, public ClientSession::
     SetName(host + ":" + std::to_string(port), std::move(on_state));
     const io::HostPort address{host, port};
     if (filter) filter_ = filter(address.ServerName());
-    timer_ =
-        loop_.RunAt(loop_.now() + kConnectWithin, [this] { ConnectFailed(name_ + ": timed out"); });
+    timer_ = loop_.RunAt(loop_.now() + connect_timeout,
+                         [this] { ConnectFailed(name_ + ": timed out"); });
     io::Connector::Events events;
     events.on_connected = [this](io::Stream stream, const io::HostPort& /*address*/) {
       connector_.reset();
@@ -39,7 +40,7 @@ class ClientConnection::Impl final : public Socket::User, public ClientSession::
     events.on_failed = [this](const io::Connector::Failure& failure) {
       ConnectFailed(failure.causes);
     };
-    connector_.emplace(loop_, io::Resolver::System(), std::vector{address}, kConnectWithin,
+    connector_.emplace(loop_, io::Resolver::System(), std::vector{address}, connect_timeout,
                        std::move(events));
   }
 
@@ -76,6 +77,7 @@ class ClientConnection::Impl final : public Socket::User, public ClientSession::
   }
 
   ClientSession session;
+  Micros connect_timeout = kConnectWithin;
 
  private:
   void SetName(const std::string& name, std::function<void(const Status&)> on_state) {
@@ -119,9 +121,14 @@ class ClientConnection::Impl final : public Socket::User, public ClientSession::
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
 
-ClientConnection::ClientConnection(io::Loop& loop) : impl_(std::make_unique<Impl>(loop)) {}
+ClientConnection::ClientConnection(io::Loop& loop, std::shared_ptr<ClientPool> pool)
+    : impl_(std::make_unique<Impl>(loop, std::move(pool))) {}
 
 ClientConnection::~ClientConnection() = default;
+
+void ClientConnection::SetConnectTimeout(Micros timeout) {
+  impl_->connect_timeout = timeout;
+}
 
 void ClientConnection::Connect(const std::string& host, std::uint16_t port,
                                std::function<void(const Status&)> on_state,

@@ -18,6 +18,11 @@ namespace coppice::rpc {
 
 using Header = std::pair<std::string, std::string>;
 
+// ClientPool holds the memory and the deadlines of connections. One pool takes about 50 KiB and
+// four memory mappings, so thousands of connections should share it. Thread: its loop's.
+struct ClientPool;
+std::shared_ptr<ClientPool> MakeClientPool(io::Loop& loop);
+
 // One HTTP/2 connection to a gRPC server, light enough for a load generator: no locks, no per-call
 // allocation once warm. Thread: its loop's.
 class ClientConnection {
@@ -34,8 +39,12 @@ class ClientConnection {
   };
   using CallHandle = std::int32_t;  // the stream id; -1 if the call could not be started
 
-  explicit ClientConnection(io::Loop& loop);
+  // Without a pool, the connection makes its own.
+  explicit ClientConnection(io::Loop& loop, std::shared_ptr<ClientPool> pool = nullptr);
   ~ClientConnection();
+
+  // Limits the TCP and TLS handshakes of a later Connect. The default is 10 s.
+  void SetConnectTimeout(Micros timeout);
 
   // `on_state` is called with OK once connected and the filter's handshake is over, and with the
   // reason whenever the connection is lost or could not be made. There is no reconnecting: make
@@ -60,8 +69,8 @@ class ClientConnection {
   using Template = std::uint32_t;
   Template Prepare(std::string_view path, std::span<const Header> metadata, Micros timeout = 0);
 
-  // Gives a header of the prepared metadata another value for the calls that follow. One that is
-  // to change is set before the template's first call, too.
+  // Gives ":path", or a header of the prepared metadata, another value for the calls that follow.
+  // One that is to change is set before the template's first call, too.
   void Set(Template headers, std::string_view name, std::string_view value);
 
   // Sends one message and half-closes. The bytes are copied.

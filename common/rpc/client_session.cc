@@ -94,19 +94,29 @@ struct ClientSession::Callbacks {
   }
 };
 
-ClientSession::ClientSession(io::Loop& loop, Host& host)
-    : loop_(loop), host_(host), deadlines_(loop, [this](DeadlineNode& node) {
-        auto& call = static_cast<ClientCall&>(node);
+ClientPool::ClientPool(io::Loop& loop)
+    : deadlines(loop, [](DeadlineNode& node) {
+        auto& call = static_cast<ClientSession::ClientCall&>(node);
         call.timed_out = true;
-        Reset(call);
-      }) {
+        call.session->Reset(call);
+      }) {}
+
+std::shared_ptr<ClientPool> MakeClientPool(io::Loop& loop) {
+  return std::make_shared<ClientPool>(loop);
+}
+
+ClientSession::ClientSession(io::Loop& loop, Host& host, std::shared_ptr<ClientPool> pool)
+    : loop_(loop),
+      host_(host),
+      pool_(pool != nullptr ? std::move(pool) : MakeClientPool(loop)),
+      buffers_(pool_->buffers) {
   nghttp2_option* options = nullptr;
   COPPICE_CHECK(nghttp2_option_new(&options) == 0);
   nghttp2_option_set_no_auto_window_update(options, 1);
   nghttp2_option_set_no_closed_streams(options, 1);
   AllowLateFrames(options);
-  COPPICE_CHECK(
-      nghttp2_session_client_new3(&session_, Callbacks::Get(), this, options, memory_.get()) == 0);
+  COPPICE_CHECK(nghttp2_session_client_new3(&session_, Callbacks::Get(), this, options,
+                                            pool_->memory.get()) == 0);
   nghttp2_option_del(options);
   const nghttp2_settings_entry settings[] = {
       {NGHTTP2_SETTINGS_ENABLE_PUSH, 0},
@@ -118,6 +128,7 @@ ClientSession::ClientSession(io::Loop& loop, Host& host)
 }
 
 ClientSession::~ClientSession() {
+  for (const auto& [id, call] : by_id_) Deadlines::Remove(*call);
   nghttp2_session_del(session_);
 }
 
@@ -174,6 +185,7 @@ ClientSession::CallHandle ClientSession::Start(Template headers, const std::stri
   nghttp2_nv& authority = prepared.fields[kAuthority];
   SetText(authority.value, authority.valuelen, authority_);
   ClientCall& call = NewCall();
+  call.session = this;
   call.tag = tag;
   call.observer = &observer;
   if (message != nullptr) {
@@ -191,7 +203,7 @@ ClientSession::CallHandle ClientSession::Start(Template headers, const std::stri
     return -1;
   }
   by_id_.emplace(call.stream_id, &call);
-  if (prepared.timeout > 0) deadlines_.Add(call, loop_.now() + prepared.timeout);
+  if (prepared.timeout > 0) pool_->deadlines.Add(call, loop_.now() + prepared.timeout);
   host_.WakeFlush();
   return call.stream_id;
 }

@@ -18,6 +18,14 @@
 
 namespace coppice::rpc {
 
+struct ClientPool {
+  explicit ClientPool(io::Loop& loop);
+
+  Nghttp2Memory memory;
+  BufferPool buffers;
+  Deadlines deadlines;
+};
+
 // The HTTP/2 side of a ClientConnection, without its socket. Thread: the loop's. Receive, Produce
 // and the destructor are never called from within an observer.
 class ClientSession {
@@ -32,7 +40,7 @@ class ClientSession {
     virtual void WakeFlush() = 0;
   };
 
-  ClientSession(io::Loop& loop, Host& host);
+  ClientSession(io::Loop& loop, Host& host, std::shared_ptr<ClientPool> pool = nullptr);
   ~ClientSession();  // without a word to the observers
   ClientSession(const ClientSession&) = delete;
   ClientSession& operator=(const ClientSession&) = delete;
@@ -58,8 +66,10 @@ class ClientSession {
   void FailAll(const Status& status);
 
  private:
+  friend struct ClientPool;
   struct Callbacks;
   struct ClientCall : DeadlineNode {
+    ClientSession* session = nullptr;
     std::int32_t stream_id = -1;
     std::uint64_t tag = 0;
     Observer* observer = nullptr;
@@ -100,9 +110,8 @@ class ClientSession {
 
   io::Loop& loop_;
   Host& host_;
-  Nghttp2Memory memory_;
-  BufferPool buffers_;
-  Deadlines deadlines_;
+  const std::shared_ptr<ClientPool> pool_;
+  BufferPool& buffers_;  // the pool's
   nghttp2_session* session_ = nullptr;
   std::string authority_;
   std::deque<Headers> templates_;

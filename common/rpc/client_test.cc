@@ -170,6 +170,31 @@ TEST(Client, DeadlineEndsTheCallOnBothSides) {
   FAIL() << "the call never reached the server";
 }
 
+TEST(Client, ASharedPoolExpiresOnlyTheCallsOfLivingConnections) {
+  struct Ends : ClientConnection::Observer {
+    void OnMessage(std::uint64_t /*tag*/, std::string_view /*message*/) override {}
+    void OnFinish(std::uint64_t tag, const Status& status) override {
+      if (status.code() == StatusCode::kDeadlineExceeded) expired.push_back(tag);
+      loop.Stop();
+    }
+    io::Loop loop{"test"};
+    std::vector<std::uint64_t> expired;
+  } ends;
+  TestServer server;
+  const auto pool = MakeClientPool(ends.loop);
+  const auto call = [&](std::uint64_t tag, Micros timeout) {
+    auto connection = std::make_unique<ClientConnection>(ends.loop, pool);
+    connection->Connect("127.0.0.1", server.port(), nullptr);
+    connection->Unary(connection->Prepare("/test.Echo/Never", {}, timeout), "", tag, ends);
+    return connection;
+  };
+  auto destroyed = call(1, 10 * kMillisecond);
+  const auto kept = call(2, 50 * kMillisecond);
+  destroyed.reset();
+  ends.loop.Run();
+  EXPECT_THAT(ends.expired, ElementsAre(2U));
+}
+
 TEST(Client, DeadlineEndsAReplyThatNobodyTakes) {
   TestServer server;
   TestClient client(server.port());
