@@ -35,6 +35,7 @@ nav:
       - operating/disk.md
       - operating/threads.md
       - operating/scale-out.md
+      - operating/fleet.md
       - operating/security.md
       - operating/peer-changes.md
       - operating/users.md

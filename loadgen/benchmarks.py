@@ -5,6 +5,8 @@ Without options it replaces docs/benchmarks.md, its plot, the README's figures a
 --redo, --update and --redraw. With any option that changes what is measured, it writes them to --out or a new temporary
 folder. It saves after each row, goes on after a failure, and then exits with status 1.
 
+The section about a fleet of agents has a saved run of its own, which only --fleet replaces.
+
 COPPICE_BIN_DIR names Coppice's programs, and COPPICE_ETCD etcd's. Needs Go.
 """
 
@@ -27,7 +29,7 @@ from measure import clients, results
 from measure.rounds import FAILURES, Json, compare, failure, progress
 from measure.systems import BIN, Store, etcd
 from scale_out import benchmark, figures
-from scenarios import pages
+from scenarios import fleet_section, pages
 from scenarios.rows import ROWS, SCALE_OUT, SECTIONS, Row
 from scenarios.setups import Pair, Plan
 
@@ -154,6 +156,7 @@ def parse() -> tuple[argparse.Namespace, Plan]:
     what("--update", type=names_of, metavar="NAME[,NAME]", help="like --redo, for another commit or machine")
     what("--resume", action="store_true", help="measure the saved run's missing and failed rows, with its plan")
     what("--redraw", action="store_true", help="write the pages from the saved run, without measuring")
+    what("--fleet", action="store_true", help="measure only the fleet's section, which takes three minutes")
     add("--out", type=Path, metavar="DIR", help="write below this folder, in the checkout's layout")
     add("--quick", action="store_true", help="tiny sizes, to test the setup")
     add("--against", metavar="BIN_DIR", help="compare with these Coppice programs, not etcd")
@@ -176,6 +179,8 @@ def parse() -> tuple[argparse.Namespace, Plan]:
         parser.error("numbers must be positive, and --cap at most 1")
     if (args.redo or args.resume or args.redraw) and (args.quick or set(given) - {"cap"}):
         parser.error("--redo, --update, --resume and --redraw keep the plan of the saved run")
+    if args.fleet and (given or args.quick and not args.out):
+        parser.error("--fleet has fixed sizes, and with --quick it needs --out")
     if args.cap and (args.redraw or args.resume or args.redo and SCALE_OUT not in args.redo):
         parser.error("--cap needs the section scale-out")
     for folder in () if args.redraw else filter(None, (BIN, plan.against)):
@@ -210,10 +215,25 @@ def open_run(args: argparse.Namespace, plan: Plan) -> tuple[Json, Path]:
     return run, root
 
 
+def measure_fleet(root: Path, quick: bool) -> int:
+    """Replaces the fleet's saved run, and writes the pages with the saved figures of the other sections."""
+    try:
+        others = json.loads((root / pages.RESULTS / "run.json").read_bytes())
+        run = fleet_section.measure(quick)
+    except FAILURES as error:
+        sys.exit(f"benchmarks.py: {error}")
+    results.write(root / pages.FLEET_RUN, results.to_json(run))
+    pages.write_pages(others, root)
+    print(fleet_section.text(root / pages.FLEET_RUN))
+    return 1 if run["failures"] else 0
+
+
 def main() -> int:
     args, plan = parse()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the clusters are stopped
     clients.raise_file_limit()
+    if args.fleet:
+        return measure_fleet(args.out or ROOT, args.quick)
     names = [] if args.redraw else args.redo or args.only or ORDER
     try:
         run, root = open_run(args, plan)

@@ -4,7 +4,8 @@ import dataclasses
 import unittest
 
 from measure import clients, rounds, stats, tables
-from scenarios import pages
+from rehearsal import steps
+from scenarios import fleet_section, pages
 from scenarios.setups import Plan
 
 STEADY, NOISY = [10, 11, 12, 13, 20], [10, 11, 12, 13, 21]
@@ -95,6 +96,20 @@ class Pages(unittest.TestCase):
     def test_too_few_rounds_are_disclosed(self):
         self.assertIn("fewer than 5", pages.warnings(run_of([1] * 4, STEADY)))
         self.assertNotIn("fewer than 5", pages.warnings(run_of([1] * 5, STEADY)))
+
+
+class Fleet(unittest.TestCase):
+    def test_lateness_comes_from_the_histogram(self):
+        self.assertEqual(steps.lateness({9000: 1, 1000: 50, 2000: 49}), {"p50_ms": 1, "p99_ms": 2, "max_ms": 9})
+        self.assertEqual(steps.lateness({}), {})
+
+    def test_a_row_counts_overdue_leases_as_lost_and_omits_the_memory_of_a_small_fleet(self):
+        found = {"system": "etcd", "kind": "password", "agents": 100,
+                 "start": {"lost": 1, "overdue": 0, "agent_kib": 900.0, "idle_cores": 0.02},
+                 "kill": {"lost": 2, "overdue": 4, "moves": 33, "cpu_us": 500.0, "back_s": 1.5}}
+        self.assertEqual(fleet_section.line({"peer": "etcd 3.7.1", "agents": 3000}, found),
+                         ["Plain, shared password", "etcd 3.7.1", "33 of 100", "500", "2,000", "1.5", "7",
+                          "n/a", "n/a"])
 
 
 class EtcdBenchmark(unittest.TestCase):

@@ -221,9 +221,10 @@ class Etcd:
         if not self.authority:
             return []
         certificate, key = self.authority.certify(name)
-        return [f"--{peer}{flag}" for peer in ("", "peer-")
-                for flag in (f"cert-file={certificate}", f"key-file={key}", "client-cert-auth",
-                             f"trusted-ca-file={self.authority.path('ca.pem')}")]
+        own = [f"cert-file={certificate}", f"key-file={key}"]
+        checks = ["client-cert-auth", f"trusted-ca-file={self.authority.path('ca.pem')}"]
+        return [f"--{flag}" for flag in (own + checks if self.authority.mutual else own)] + [
+            f"--peer-{flag}" for flag in own + checks]
 
     def _start(self, member):
         with open(member.data_dir + ".log", "wb") as log:
@@ -252,6 +253,16 @@ class Etcd:
         """After stop(). Does not wait until they are ready."""
         self._processes = [self._start(member) for member in self.members]
         self.pids = [p.pid for p in self._processes]
+
+    def end_member(self, index: int, number: int) -> None:
+        """Sends one member a signal, and waits until it has exited."""
+        self._processes[index].send_signal(number)
+        self._processes[index].wait(READY_TIMEOUT_S)
+
+    def start_member(self, index: int) -> None:
+        """After end_member(). Does not wait until it is ready."""
+        self._processes[index] = self._start(self.members[index])
+        self.pids[index] = self._processes[index].pid
 
     def stop(self):
         for process in self._processes:

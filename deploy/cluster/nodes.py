@@ -300,7 +300,8 @@ class Cluster:
             return []
         return [f"--{prefix}{flag}={path}" for prefix, ca in (("", self.authority), ("peer-", self.peer_authority))
                 for flag, path in zip(("cert-file", "key-file", "trusted-ca-file"),
-                                      (*ca.certify(node.name), ca.path("ca.pem")))]
+                                      (*ca.certify(node.name), ca.path("ca.pem")))
+                if ca.mutual or flag != "trusted-ca-file"]
 
     def launch(self, _node):
         """(words before the command, environment or None for ours); the fault tests have their own."""

@@ -7,7 +7,7 @@ coppice_library(loadgen_keys
 coppice_library(loadgen
   SOURCES channel.cc control.cc cpu.cc effects.cc engine.cc existing_keys.cc histogram.cc kube_run.cc lease_run.cc
           login.cc options.cc outputs.cc probe.cc read_modes.cc report.cc run.cc threads.cc watchers.cc wire.cc
-          workload.cc
+          workload.cc fleet/agent.cc fleet/fleet.cc fleet/fleet_run.cc fleet/publisher.cc fleet/setup.cc
   DEPS checkers client_core loadgen_keys process_signals process_values coppice_proto rpc tls io base Boost::headers)
 
 coppice_binary(coppice-loadgen
@@ -16,7 +16,7 @@ coppice_binary(coppice-loadgen
 
 coppice_test(loadgen_test
   SOURCES effects_test.cc histogram_test.cc login_test.cc options_test.cc read_modes_test.cc report_test.cc
-          threads_test.cc
+          threads_test.cc fleet/outages_test.cc fleet/prefix_view_test.cc fleet/redial_test.cc
   DEPS loadgen)
 
 # g++ 12 with sanitizers sees an uninitialized boost::optional in property_tree that is none.

@@ -18,7 +18,8 @@ namespace coppice::loadgen {
 namespace {
 
 constexpr Micros kInterruptPoll = 100 * kMillisecond;
-constexpr std::string_view kStopLine = "stop\n";
+constexpr Micros kLinePoll = 10 * kMillisecond;
+constexpr std::size_t kLineMax = 64;
 
 std::atomic<int> g_interrupt{0};
 std::atomic<Time> g_signaled_at{0};
@@ -50,14 +51,16 @@ void CatchInterrupts() {
 struct InterruptPoll {
   io::Loop* loop;
   std::function<void()> stop;
+  std::function<void(std::string_view)> on_line;
   bool reads_input;
-  std::string input{};  // its last few bytes
+  std::string line{};  // the start of an incomplete line
 
   void operator()() {
     if (reads_input) ReadInput();
     if (g_interrupt != 0) return stop();
     io::Loop& owner = *loop;
-    owner.RunAt(owner.now() + kInterruptPoll, std::move(*this));
+    const Time next = owner.now() + (reads_input && on_line ? kLinePoll : kInterruptPoll);
+    owner.RunAt(next, std::move(*this));
   }
 
   void ReadInput() {
@@ -67,9 +70,21 @@ struct InterruptPoll {
     const ssize_t size = read(STDIN_FILENO, bytes, sizeof bytes);
     reads_input = size > 0;
     if (!reads_input) return;
-    input.append(bytes, static_cast<std::size_t>(size));
-    if (input.find(kStopLine) != std::string::npos) g_interrupt = SIGINT;
-    if (input.size() > kStopLine.size()) input.erase(0, input.size() - kStopLine.size());
+    for (const char byte : std::string_view(bytes, static_cast<std::size_t>(size))) {
+      if (byte == '\n') {
+        OnLine(std::exchange(line, {}));
+      } else if (line.size() < kLineMax) {
+        line += byte;
+      }
+    }
+  }
+
+  void OnLine(const std::string& text) const {
+    if (text == "stop") {
+      g_interrupt = SIGINT;
+    } else if (on_line) {
+      on_line(text);
+    }
   }
 };
 
@@ -84,12 +99,13 @@ Status AwaitStartLine() {
   return MakeStatus(StatusCode::kCancelled, "--await-start: standard input was closed");
 }
 
-void OnInterrupt(io::Loop& loop, const Options& options, std::function<void()> stop) {
+void OnInterrupt(io::Loop& loop, const Options& options, std::function<void()> stop,
+                 std::function<void(std::string_view)> on_line) {
   static std::once_flag caught;
   std::call_once(caught, CatchInterrupts);
-  loop.RunAt(
-      loop.now() + kInterruptPoll,
-      InterruptPoll{&loop, std::move(stop), options.await_start && options.thread.index == 0});
+  loop.RunAt(loop.now() + kInterruptPoll,
+             InterruptPoll{&loop, std::move(stop), std::move(on_line),
+                           options.await_start && options.thread.index == 0});
 }
 
 int InterruptSignal() {

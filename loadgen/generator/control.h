@@ -3,6 +3,7 @@
 // Starting and stopping a run from outside: by signals, and with --await-start by standard input.
 
 #include <functional>
+#include <string_view>
 
 #include "common/base/status.h"
 #include "common/io/loop.h"
@@ -20,7 +21,9 @@ Status AwaitStartLine();
 // "stop" counts as SIGINT, because ssh forwards no signals. Each thread calls this when its load
 // starts; until then a signal ends the process. So does a further signal, a second or more after
 // the first. A signal that the process inherited as ignored stays ignored.
-void OnInterrupt(io::Loop& loop, const Options& options, std::function<void()> stop);
+// `on_line` gets the other lines of standard input, within 10 ms.
+void OnInterrupt(io::Loop& loop, const Options& options, std::function<void()> stop,
+                 std::function<void(std::string_view)> on_line = nullptr);
 
 // Returns the signal that interrupted the run, or 0. Thread: any.
 int InterruptSignal();

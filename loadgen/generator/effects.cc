@@ -20,6 +20,10 @@ bool UsesKeySpace(const Options& o) {
   return UsesEngine(o.scenario);
 }
 
+bool IsFleet(const Options& o) {
+  return o.scenario == Scenario::kFleet;
+}
+
 // Every option is listed. The first row that does not apply gives the reason. Combinations that
 // ParseRun refuses need no row of their own.
 const std::vector<Effect>& Effects() {
@@ -29,9 +33,22 @@ const std::vector<Effect>& Effects() {
         "--cpu-of", "--json", "--quiet"},
        [](const Options&) { return true; },
        ""},
-      {{"--prefix", "--preload", "--distribution", "--consistency", "--max-staleness",
-        "--min-revision", "--sessions", "--timeout", "--record", "--watchers", "--watch-streams",
-        "--watch-connections"},
+      {{"--agents", "--first-agent", "--group-size", "--start-rate", "--ttl"},
+       IsFleet,
+       "only fleet uses it"},
+      {{"--connections", "--streams", "--warmup", "--preload", "--distribution", "--consistency",
+        "--max-staleness", "--min-revision", "--sessions", "--record", "--watchers",
+        "--watch-streams", "--watch-connections"},
+       [](const Options& o) { return !IsFleet(o); },
+       "fleet does not use it"},
+      {{"--rate"},
+       [](const Options& o) { return !IsFleet(o) || o.first_agent == 0; },
+       "only the generator with agent 0 publishes"},
+      {{"--prefix", "--timeout"},
+       [](const Options& o) { return UsesKeySpace(o) || IsFleet(o); },
+       "grant, keepalive and kube do not use it"},
+      {{"--preload", "--distribution", "--consistency", "--max-staleness", "--min-revision",
+        "--sessions", "--record", "--watchers", "--watch-streams", "--watch-connections"},
        UsesKeySpace,
        "grant, keepalive and kube do not use it"},
       {{"--keys"},
@@ -56,12 +73,13 @@ const std::vector<Effect>& Effects() {
        "it needs list, or mixed with --list-ratio"},
       {{"--value-size"},
        [](const Options& o) {
+         if (IsFleet(o)) return true;
          return UsesKeySpace(o) ? ReadShare(o) < 1 || o.preload : o.scenario == Scenario::kKube;
        },
        "this run writes no values"},
       {{"--seed"},
        [](const Options& o) {
-         return o.scenario == Scenario::kKube || o.scenario == Scenario::kMixed ||
+         return o.scenario == Scenario::kKube || o.scenario == Scenario::kMixed || IsFleet(o) ||
                 (UsesKeySpace(o) && o.distribution != Distribution::kHot);
        },
        "this run makes no random choices"},
@@ -92,7 +110,7 @@ std::string_view WhyNoEffect(const Options& options, std::string_view option) {
 
 void AddTargetWarnings(const Options& options, std::vector<std::string>& warnings) {
   const auto used = static_cast<std::size_t>(options.connections);
-  if (used < options.targets.size()) {
+  if (used < options.targets.size() && !IsFleet(options)) {
     warnings.push_back(fmt::format("only {} of {} targets get requests; raise --connections", used,
                                    options.targets.size()));
   }

@@ -44,6 +44,8 @@ TEST(Effects, OptionsWithoutEffectAreNamed) {
   EXPECT_EQ(WarnedOf("kube --prefix=p --rate=1 --record=f --timeout=1s"),
             "--prefix --rate --record --timeout");
   EXPECT_EQ(WarnedOf("grant --keys=1 --preload --seed=2"), "--keys --preload --seed");
+  EXPECT_EQ(WarnedOf("put --agents=5 --ttl=5s"), "--agents --ttl");
+  EXPECT_EQ(WarnedOf("fleet --connections=2 --first-agent=5 --rate=2"), "--connections --rate");
 }
 
 TEST(Effects, OptionsWithEffectAreNot) {
@@ -51,6 +53,7 @@ TEST(Effects, OptionsWithEffectAreNot) {
        {"range --preload --value-size=1KiB --consistency=serializable,bounded --max-staleness=1s",
         "mixed --read-ratio=0.5 --list-ratio=0.1 --list-keys=5 --value-size=64 --sessions=1",
         "watch --watch-streams=2 --rate=1 --send-interval=1ms --json=- --histograms",
+        "fleet --keys=1 --rate=2 --prefix=p --timeout=1s --value-size=64 --seed=2 --ttl=5s",
         "keepalive --keys=1 --rate=1", "kube --keys=1 --value-size=64 --seed=2"}) {
     EXPECT_EQ(WarnedOf(line), "") << line;
   }

@@ -21,8 +21,6 @@ namespace {
 using rpc::ClientConnection;
 
 constexpr std::int64_t kTtlSeconds = 3600;  // none ends while something is measured
-constexpr std::size_t kGrantSeries = 4;
-constexpr std::size_t kRenewalSeries = 5;
 constexpr Micros kTick = kMillisecond;
 
 // The ID and TTL of a reply, which both kinds have as fields 2 and 3. False: it has none.

@@ -12,8 +12,6 @@ namespace coppice::loadgen {
 namespace {
 
 constexpr std::size_t kLoginsInFlight = 4;
-// For one call, and for retries while the server is busy or has no leader.
-constexpr Micros kLoginTimeout = 15 * kSecond;
 constexpr Micros kLoginRetryAfter = 50 * kMillisecond;
 
 std::size_t UserCount(const Options& options) {
@@ -61,7 +59,7 @@ class FirstLogins {
     if (!token.ok()) {
       const StatusCode code = token.status().code();
       const bool busy = code == StatusCode::kUnavailable || code == StatusCode::kResourceExhausted;
-      if (!busy || loop_.now() - progressed_ > kLoginTimeout) {
+      if (!busy || loop_.now() - progressed_ > Login::kTimeout) {
         return Fail(Annotate(token.status(), "cannot log in as " + UserName(options_, lane.user)));
       }
       loop_.RunAt(loop_.now() + kLoginRetryAfter, [this, &lane] { Start(lane); });
@@ -110,8 +108,8 @@ StatusOr<std::vector<std::string>> LogInAll(const Options& options) {
   return std::make_unique<FirstLogins>(options)->Run();
 }
 
-rpc::ClientConnection::Template Login::Prepare(rpc::ClientConnection& connection) {
-  return connection.Prepare("/etcdserverpb.Auth/Authenticate", {}, kLoginTimeout);
+rpc::ClientConnection::Template Login::Prepare(rpc::ClientConnection& connection, Micros timeout) {
+  return connection.Prepare("/etcdserverpb.Auth/Authenticate", {}, timeout);
 }
 
 bool Login::Start(rpc::ClientConnection& connection, rpc::ClientConnection::Template headers,

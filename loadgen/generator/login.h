@@ -27,7 +27,11 @@ class Login final : public rpc::ClientConnection::Observer {
   using Done = std::function<void(const StatusOr<std::string>& token)>;
   explicit Login(Done done) : done_(std::move(done)) {}
 
-  static rpc::ClientConnection::Template Prepare(rpc::ClientConnection& connection);
+  // For one call, and for retries while the server is busy or has no leader.
+  static constexpr Micros kTimeout = 15 * kSecond;
+
+  static rpc::ClientConnection::Template Prepare(rpc::ClientConnection& connection,
+                                                 Micros timeout = kTimeout);
   // Returns false if the call could not be started; `done` is then not called.
   bool Start(rpc::ClientConnection& connection, rpc::ClientConnection::Template headers,
              const Options& options, std::size_t user);

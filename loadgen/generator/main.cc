@@ -12,6 +12,7 @@
 #include "loadgen/generator/control.h"
 #include "loadgen/generator/effects.h"
 #include "loadgen/generator/existing_keys.h"
+#include "loadgen/generator/fleet/setup.h"
 #include "loadgen/generator/login.h"
 #include "loadgen/generator/options.h"
 #include "loadgen/generator/outputs.h"
@@ -73,6 +74,7 @@ void Warn(const Options& options, const std::vector<std::string>& warnings) {
 
 // Completes the options with what only the servers can tell.
 Status SetUp(Options& options) {
+  if (options.scenario == Scenario::kFleet) return SetUpFleet(options);
   COPPICE_ASSIGN_OR_RETURN(options.tokens, LogInAll(options));
   COPPICE_RETURN_IF_ERROR(ProbeTargets(options));
   return options.existing_keys ? FindExistingKeys(options) : OkStatus();
@@ -93,6 +95,7 @@ int Publish(const Options& options, const RunResult& result, Outputs& outputs) {
   if (const std::uint64_t reads = result.Sum(&Series::wrong_consistency); reads > 0) {
     return Fail(1, fmt::format("{} reads did not get the consistency that they asked for", reads));
   }
+  if (!result.fleet.clean()) return Fail(1, "leases were lost, or not renewed in time");
   if (result.ok() == 0) return Fail(1, "no request was answered without an error");
   if (!result.watch.clean()) return Fail(1, "watches were not served right");
   return 0;

@@ -12,6 +12,7 @@
 #include "common/base/duration.h"
 #include "common/base/stray_text.h"
 #include "common/process/flags/flag_values.h"
+#include "loadgen/generator/fleet/setup.h"
 
 namespace coppice::loadgen {
 
@@ -23,6 +24,7 @@ scenarios
   watch                    --watchers on --keys, written at --rate; order, gaps and repeats are checked
   grant | keepalive        leases: granted; --keys of them renewed, each reply checked
   kube                     what a kube-apiserver does, on --keys objects
+  fleet                    --agents with a connection, a lease, a key and two watches each
   read-scale-out           the headline run; `run read-scale-out --help` has its own options
 what is asked for
   --endpoints ADDR[,ADDR]  the same as --target
@@ -59,6 +61,11 @@ how
 watches (watch, txn, and mixed with --record)
   --watchers N             watch: 1000; single keys in turn; otherwise: 0; all keys
   --watch-streams N  --watch-connections N    8, 8
+fleet (10 --keys are its configuration, which is written at --rate 1)
+  --agents N               1000, started at --start-rate R per second (1000)
+  --first-agent N          0; several generators share a fleet, and the one with agent 0 publishes
+  --group-size N           10 agents watch each other's keys
+  --ttl D                  of the leases: 30s
 what comes out
   --cpu-of NAME=PID[+PID][,NAME=...]  CPU of processes, in tiers
   --json FILE              the result; `coppice-loadgen report FILE...` prints it again;
@@ -257,6 +264,11 @@ const std::map<std::string_view, Setter>& Setters() {
       {"--send-interval", kDuration("--send-interval", &Options::send_interval)},
       {"--warmup", kDuration("--warmup", &Options::warmup)},
       {"--timeout", kDuration("--timeout", &Options::timeout)},
+      {"--agents", kNumber("--agents", 1, 1'000'000, &Options::agents)},
+      {"--first-agent", kNumber("--first-agent", 0, 10'000'000, &Options::first_agent)},
+      {"--group-size", kNumber("--group-size", 1, 10000, &Options::group_size)},
+      {"--start-rate", kNumber("--start-rate", 1.0, 1e6, &Options::start_rate)},
+      {"--ttl", kDuration("--ttl", &Options::ttl)},
       {"--user", SetUser},
       {"--users", kNumber("--users", 1, 10000, &Options::users)},
       {"--cacert", kTls(&tls::Options::trusted_ca_file)},
@@ -322,9 +334,13 @@ Status Validate(Options& options) {
   };
   if (options.targets.empty()) return fail("--target ADDR[,ADDR] is required");
   if (options.etcd && NeedsCoppice(options)) return fail(fmt::format("--etcd: {}", kEtcdLacks));
-  if ((options.await_start || options.send_interval > 0) && !UsesEngine(options.scenario)) {
-    return fail(
-        "--await-start and --send-interval: only with put, txn, range, mixed, list or watch");
+  const bool fleet = options.scenario == Scenario::kFleet;
+  if (fleet) COPPICE_RETURN_IF_ERROR(CompleteFleetOptions(options));
+  if (options.await_start && !fleet && !UsesEngine(options.scenario)) {
+    return fail("--await-start: only with put, txn, range, mixed, list, watch or fleet");
+  }
+  if (options.send_interval > 0 && !UsesEngine(options.scenario)) {
+    return fail("--send-interval: only with put, txn, range, mixed, list or watch");
   }
   if (options.operations > 0 &&
       (!UsesEngine(options.scenario) || options.scenario == Scenario::kWatch)) {
@@ -346,7 +362,7 @@ Status Validate(Options& options) {
   options.watch_streams = std::min(options.watch_streams, std::max(options.watchers, 1));
   options.watch_connections = std::min(options.watch_connections, options.watch_streams);
   if (options.users > 0 && options.user.empty()) return fail("--users: needs --user NAME:PASSWORD");
-  if (options.users > std::max(options.connections, options.watch_connections)) {
+  if (!fleet && options.users > std::max(options.connections, options.watch_connections)) {
     return fail(
         "--users: each user needs a connection; raise --connections, or --watchers, "
         "--watch-streams and --watch-connections");
@@ -360,7 +376,8 @@ StatusOr<Options> ParseRun(const std::vector<std::string>& args) {
   static const std::map<std::string_view, Scenario> kScenarios = {
       {"put", Scenario::kPut},     {"range", Scenario::kRange}, {"mixed", Scenario::kMixed},
       {"watch", Scenario::kWatch}, {"grant", Scenario::kGrant}, {"keepalive", Scenario::kKeepAlive},
-      {"kube", Scenario::kKube},   {"list", Scenario::kList},   {"txn", Scenario::kTxn}};
+      {"kube", Scenario::kKube},   {"list", Scenario::kList},   {"txn", Scenario::kTxn},
+      {"fleet", Scenario::kFleet}};
   Options options;
   if (args.empty()) return MakeStatus(StatusCode::kInvalidArgument, "run: the scenario is missing");
   COPPICE_RETURN_IF_ERROR(SetName("run", args[0], kScenarios, options.scenario));
@@ -410,7 +427,7 @@ StatusOr<Options> ParseRun(const std::vector<std::string>& args) {
 
 bool UsesEngine(Scenario scenario) {
   return scenario != Scenario::kGrant && scenario != Scenario::kKeepAlive &&
-         scenario != Scenario::kKube;
+         scenario != Scenario::kKube && scenario != Scenario::kFleet;
 }
 
 double ReadShare(const Options& options) {
@@ -420,6 +437,7 @@ double ReadShare(const Options& options) {
     case Scenario::kWatch:
     case Scenario::kGrant:
     case Scenario::kKeepAlive:
+    case Scenario::kFleet:
       return 0;
     case Scenario::kRange:
     case Scenario::kList:
@@ -448,7 +466,7 @@ bool NeedsCoppice(const Options& options) {
 
 const char* ScenarioName(Scenario scenario) {
   static constexpr const char* kNames[] = {"put",       "range", "mixed", "watch", "grant",
-                                           "keepalive", "kube",  "list",  "txn"};
+                                           "keepalive", "kube",  "list",  "txn",   "fleet"};
   return kNames[static_cast<int>(scenario)];
 }
 

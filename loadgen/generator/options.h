@@ -24,7 +24,8 @@ enum class Scenario : std::uint8_t {
   kKeepAlive,
   kKube,
   kList,
-  kTxn
+  kTxn,
+  kFleet
 };
 enum class Distribution : std::uint8_t { kUniform, kZipf, kHot };
 
@@ -116,6 +117,13 @@ struct Options {
   int watch_streams = 8;
   int watch_connections = 8;
 
+  // Of a fleet. This process plays the agents from `first_agent` on.
+  std::size_t agents = 1000;
+  std::size_t first_agent = 0;
+  std::size_t group_size = 10;
+  Micros ttl = 30 * kSecond;
+  double start_rate = 1000;  // agents per second
+
   std::vector<CpuGroup> cpu_of;
   std::string json_path;  // "-": standard output
   bool histograms = false;
@@ -129,7 +137,7 @@ extern const char kRunUsage[];
 // accepted.
 StatusOr<Options> ParseRun(const std::vector<std::string>& args);
 
-// Whether the scenario runs on an Engine, with the keys of --prefix: all but the leases and kube.
+// Whether the scenario runs on an Engine, with the keys of --prefix: not leases, kube or fleet.
 bool UsesEngine(Scenario scenario);
 double ReadShare(const Options& options);  // of the requests; it includes lists
 double ListShare(const Options& options);  // of the reads; not the pages of kube

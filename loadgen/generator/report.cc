@@ -29,6 +29,7 @@ double BusyShare(const RunResult& result) {
 // At a low rate, the measured time can cut off one request of each thread. It can also cut off the
 // last batch of --send-interval.
 bool MissedRate(const Options& options, const RunResult& result) {
+  if (options.scenario == Scenario::kFleet) return false;  // its rate is only the publisher's
   const double seconds = result.seconds - static_cast<double>(options.send_interval) / kSecond;
   return HasEffect(options, "--rate") && static_cast<double>(result.ok()) + options.threads <
                                              kRateShareMin * options.rate * seconds;
@@ -91,6 +92,28 @@ std::string WatchJson(const WatchSummary& watch, double seconds, bool histogram)
       watch.watchers, watch.events, static_cast<double>(watch.events) / seconds, watch.gaps,
       watch.repeats, watch.wrong, watch.canceled, watch.behind, watch.resumed,
       LatencyJson(watch.latency), histogram ? HistogramJson(watch.latency) : "");
+}
+
+std::string ErrorJson(const std::pair<const std::string, std::uint64_t>& error) {
+  return fmt::format("{{\"message\": {}, \"count\": {}}}", Quoted(error.first), error.second);
+}
+
+// Returns a member of the result, or nothing for other scenarios.
+std::string FleetJson(const Options& options, const FleetSummary& fleet) {
+  if (options.scenario != Scenario::kFleet) return "";
+  std::string outages;
+  for (const Outage& outage : fleet.outages) {
+    outages += fmt::format(
+        "{}\n    {{\"began_us\": {}, \"lasted_us\": {}, \"agents\": {}, \"ended\": {}}}",
+        outages.empty() ? "" : ",", outage.began, outage.lasted, outage.agents, outage.ended);
+  }
+  return fmt::format(
+      "  \"fleet\": {{\"agents\": {}, \"first_agent\": {}, \"group_size\": {}, \"ttl_s\": {}, "
+      "\"startup_us\": {}, \"lost\": {}, \"overdue\": {}, \"unconfirmed\": {}, "
+      "\"longest_unrenewed_us\": {}, \"relists\": {}, \"outage_count\": {}, \"outages\": [{}]}},\n",
+      options.agents, options.first_agent, options.group_size, options.ttl / kSecond, fleet.startup,
+      fleet.lost, fleet.overdue, fleet.unconfirmed, fleet.longest_unrenewed, fleet.relists,
+      fleet.outage_count, outages);
 }
 
 const char* ServerName(const std::vector<Endpoint>& targets) {
@@ -165,6 +188,24 @@ std::string WatchTable(const Tree& watch, std::size_t width) {
       watch.get<std::string>("resumed"));
 }
 
+std::string FleetTable(const Tree& tree) {
+  const Tree& fleet = tree.get_child("fleet");
+  const auto count = [&fleet](const char* name) { return fleet.get<std::uint64_t>(name); };
+  std::string out = fmt::format(
+      "  {} leases lost, {} overdue, {} unconfirmed at the end; at most {:.1f} s between renewals\n"
+      "  {} outages, {} moves, {} lists after a compaction\n",
+      count("lost"), count("overdue"), count("unconfirmed"),
+      fleet.get<double>("longest_unrenewed_us") / 1e6, count("outage_count"),
+      tree.get<std::string>("reconnects"), count("relists"));
+  for (const auto& [unused, outage] : fleet.get_child("outages")) {
+    out += fmt::format("  outage at {:.1f} s: {} agents, {} back after {:.2f} s\n",
+                       outage.get<double>("began_us") / 1e6, outage.get<std::string>("agents"),
+                       outage.get<bool>("ended") ? "all" : "not all",
+                       outage.get<double>("lasted_us") / 1e6);
+  }
+  return out;
+}
+
 std::string LeaseShare(const Tree& series) {
   const auto ok = series.get<double>("ok");
   if (ok == 0 || !series.get<std::string>("name").ends_with("leased")) return "";
@@ -190,6 +231,15 @@ std::string Heading(const Tree& tree) {
   const auto run = [&tree](const std::string& name) {
     return tree.get<std::string>("run." + name);
   };
+  const std::string targets =
+      run("targets") + (tree.get<std::string>("run.server", "") == "etcd" ? " (etcd)" : "");
+  const std::string time = fmt::format("{:.1f} s{}", tree.get<double>("seconds"),
+                                       tree.get("partial", false) ? ", partial" : "");
+  if (run("scenario") == "fleet") {
+    return fmt::format("fleet on {}: {} agents, TTL {} s, {}\n", targets,
+                       tree.get<std::string>("fleet.agents"), tree.get<std::string>("fleet.ttl_s"),
+                       time);
+  }
   std::string data;
   if (run("scenario") == "keepalive") {
     data = run("keys") + " leases, ";
@@ -198,11 +248,8 @@ std::string Heading(const Tree& tree) {
                        tree.get("run.existing_keys", false) ? "existing " : "", SizesText(tree),
                        run("distribution"));
   }
-  return fmt::format("{} {} on {}{}: {}{} x {} in flight, {:.1f} s{}\n", run("scenario"),
-                     run("consistency"), run("targets"),
-                     tree.get<std::string>("run.server", "") == "etcd" ? " (etcd)" : "", data,
-                     run("connections"), run("streams"), tree.get<double>("seconds"),
-                     tree.get("partial", false) ? ", partial" : "");
+  return fmt::format("{} {} on {}: {}{} x {} in flight, {}\n", run("scenario"), run("consistency"),
+                     targets, data, run("connections"), run("streams"), time);
 }
 
 std::string Table(const Tree& tree) {
@@ -224,6 +271,7 @@ std::string Table(const Tree& tree) {
   }
   if (tree.get<std::uint64_t>("watch.watchers") > 0)
     out += WatchTable(tree.get_child("watch"), width);
+  if (tree.count("fleet") > 0) out += FleetTable(tree);
   for (const auto& [unused, error] : tree.get_child("errors")) {
     out += fmt::format("  {} x {}\n", error.get<std::string>("count"),
                        error.get<std::string>("message"));
@@ -327,21 +375,27 @@ std::string ToJson(const Options& options, const RunResult& result) {
   return fmt::format(
       "{{\n  \"run\": {},\n  \"seconds\": {:.3f},\n  \"requests_per_s\": {:.1f},\n  \"bad\": {},\n"
       "  \"reconnects\": {},\n  \"unit\": \"{}\",\n  \"series\": [\n{}\n  ],\n"
-      "  \"watch\": {},\n  \"errors\": [\n{}\n  ],\n  \"cpu\": [\n{}\n  ],\n"
+      "  \"watch\": {},\n{}  \"errors\": [\n{}\n  ],\n  \"cpu\": [\n{}\n  ],\n"
       "  \"missed_rate\": {},\n  \"generator_busy\": {:.3f},\n  \"generator_saturated\": {},\n"
       "  \"partial\": {},\n  \"warnings\": [\n{}\n  ]\n}}\n",
       RunJson(options, result), seconds, static_cast<double>(result.ok()) / seconds, result.bad(),
       result.reconnects, events ? "event" : "request", series,
-      WatchJson(result.watch, seconds, options.histograms),
-      Joined(result.errors,
-             [](const auto& error) {
-               return fmt::format("    {{\"message\": {}, \"count\": {}}}", Quoted(error.first),
-                                  error.second);
-             }),
+      WatchJson(result.watch, seconds, options.histograms), FleetJson(options, result.fleet),
+      Joined(result.errors, [](const auto& error) { return "    " + ErrorJson(error); }),
       Joined(result.cpu, [&](const CpuUse& use) { return CpuJson(use, seconds, units); }),
       MissedRate(options, result), BusyShare(result), BusyShare(result) >= kSaturatedFrom,
       result.partial,
       Joined(warnings, [](const std::string& text) { return "    " + Quoted(text); }));
+}
+
+std::string FleetStatusJson(std::string_view state, const RunResult& result) {
+  std::string errors;
+  for (const auto& error : result.errors) errors += (errors.empty() ? "" : ", ") + ErrorJson(error);
+  return fmt::format(
+      "{{{}, \"moves\": {}, \"lost\": {}, \"overdue\": {}, \"gaps\": {}, \"repeats\": {}, "
+      "\"errors\": [{}]{}}}",
+      state, result.reconnects, result.fleet.lost, result.fleet.overdue, result.watch.gaps,
+      result.watch.repeats, errors, HistogramJson(result.watch.latency));
 }
 
 StatusOr<std::string> TableOf(const std::string& json) {

@@ -8,6 +8,7 @@
 
 #include "common/base/status.h"
 #include "loadgen/generator/cpu.h"
+#include "loadgen/generator/fleet/outages.h"
 #include "loadgen/generator/histogram.h"
 #include "loadgen/generator/options.h"
 #include "loadgen/generator/value_sizes.h"
@@ -32,6 +33,9 @@ constexpr std::array<const char*, 13> kSeriesNames = {
     "put",          "linearizable",      "bounded",    "serializable", "grant",
     "keepalive",    "guarded update",    "list page",  "leased",       "list linearizable",
     "list bounded", "list serializable", "list leased"};
+constexpr std::size_t kPutSeries = 0;
+constexpr std::size_t kGrantSeries = 4;
+constexpr std::size_t kRenewalSeries = 5;
 constexpr std::size_t kLeasedSeries = 8;
 constexpr std::size_t kMixedListSeries = 9;  // the lists of `mixed`, in the order of ReadMode
 
@@ -49,6 +53,19 @@ struct WatchSummary {
   bool clean() const { return gaps + repeats + wrong + canceled + behind == 0; }
 };
 
+struct FleetSummary {
+  std::uint64_t lost = 0;         // leases that the server no longer had
+  std::uint64_t overdue = 0;      // leases that survived, but were not renewed within their TTL
+  std::uint64_t unconfirmed = 0;  // agents that could not renew when the run ended
+  std::uint64_t relists = 0;      // lists after a compaction
+  Micros longest_unrenewed = 0;   // between two replies for one lease
+  Micros startup = 0;             // until all agents were first up
+  std::uint64_t outage_count = 0;
+  std::vector<Outage> outages;  // the first of them
+
+  bool clean() const { return lost + overdue + unconfirmed == 0; }
+};
+
 struct RunResult {
   double seconds = 0;
   bool partial = false;  // the run was interrupted
@@ -57,6 +74,7 @@ struct RunResult {
   std::uint64_t reconnects = 0;
   std::vector<CpuUse> cpu;
   WatchSummary watch;
+  FleetSummary fleet;
   double busy = 0;  // the largest share of the time in which one thread did not wait for events
 
   // Adds the result of a thread that ran at the same time.
@@ -70,6 +88,8 @@ struct RunResult {
 // generator, or reads of missing keys. The report has these after the SetupWarnings.
 std::vector<std::string> Warnings(const Options& options, const RunResult& result);
 std::string ToJson(const Options& options, const RunResult& result);
+// Returns a fleet's counts so far as one line of JSON, which begins with the members in `state`.
+std::string FleetStatusJson(std::string_view state, const RunResult& result);
 // The table of a result as ToJson wrote it.
 StatusOr<std::string> TableOf(const std::string& json);
 

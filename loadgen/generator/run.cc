@@ -15,6 +15,7 @@
 #include "loadgen/generator/control.h"
 #include "loadgen/generator/cpu.h"
 #include "loadgen/generator/engine.h"
+#include "loadgen/generator/fleet/fleet_run.h"
 #include "loadgen/generator/kube_run.h"
 #include "loadgen/generator/lease_run.h"
 #include "loadgen/generator/threads.h"
@@ -432,6 +433,7 @@ StatusOr<RunResult> Execute(const Options& options, HistoryWriter* history) {
     return ExecuteLeases(options);
   }
   if (options.scenario == Scenario::kKube) return ExecuteKube(options);
+  if (options.scenario == Scenario::kFleet) return ExecuteFleet(options);
   SharedRun shared{RunId(), Barrier(options.threads),
                    PutLog(options.watchers > 0 ? options.keys : 0)};
   std::vector<StatusOr<RunResult>> results(static_cast<std::size_t>(options.threads));

@@ -12,12 +12,13 @@ from measure.stats import ROUNDS_MIN
 from measure.tables import number, quotient, spread, table
 from scale_out import benchmark, results_page
 
-from . import joining, scale_out_sections
+from . import fleet_section, joining, scale_out_sections
 from .rows import ROWS, SCALE_OUT, SECTIONS
 from .setups import ROUND_TRIP_MS
 
 RESULTS = Path("results", "benchmarks")
 CORES_RUN = RESULTS / "cores" / "run.json"  # from read-scale-out --only cores --name benchmarks/cores
+FLEET_RUN = RESULTS / "fleet" / "run.json"  # from benchmarks.py --fleet
 README_PART = re.compile(r"(?<=<!-- loadgen/benchmarks.py writes from here -->\n).*?(?=<!-- to here -->)", re.S)
 README_TEMPLATES = ("README.md.in", "README-scale-out.md.in")  # one for each part, in order
 LEFT_OUT = "The section `attach` is left out: it needs etcd 3.5.18 or newer, and the peer is {peer}."
@@ -282,19 +283,24 @@ def filled(template: str, found: Json) -> str:
     return string.Template(Path(__file__).with_name(template).read_text(encoding="utf-8")).substitute(found)
 
 
-def publish(run: Json, root: Path) -> bool:
-    """Writes the files below `root`, in the checkout's layout. Returns False if the plot could not be drawn."""
+def write_pages(run: Json, root: Path) -> None:
+    """Writes the text files below `root`, in the checkout's layout."""
     results.write(root / RESULTS / "README.md", details(run))
     if not run["plan"]["against"]:  # the manual is about etcd
         cores, readme = None, root / "README.md"
         if (saved := root / CORES_RUN).exists():
             cores = scale_out_sections.without_baseline(json.loads(saved.read_bytes()))
             results.write(saved.with_name("README.md"), results_page.page(cores, ()))
-        found = fields(run, cores)
+        found = fields(run, cores) | {"fleet": fleet_section.text(root / FLEET_RUN)}
         results.write(root / "docs" / "benchmarks.md", filled("benchmarks.md.in", found))
         if readme.exists():
             parts = (f"\n{filled(template, found)}\n" for template in README_TEMPLATES)
             results.write(readme, README_PART.sub(lambda _: next(parts), readme.read_text(encoding="utf-8")))
+
+
+def publish(run: Json, root: Path) -> bool:
+    """Writes the pages and their plots. Returns False if a plot could not be drawn."""
+    write_pages(run, root)
     if not has_scale_out(run):
         return True
     benchmark.draw(run[SCALE_OUT], "proxies", root / RESULTS / scale_out_sections.PROXIES_PLOT)

@@ -86,6 +86,18 @@ def the_manual_is_what_the_saved_run_gives(out):
         assert (out / name).read_text() == (ROOT / name).read_text(), f"{name} was edited: change its template"
 
 
+def the_fleet_is_measured_without_touching_other_sections(out):
+    def others(root):
+        before, _, rest = (root / "docs/benchmarks.md").read_text().partition("### A fleet of agents")
+        return before, rest.partition("### Read leases")[2]
+
+    shutil.copytree(ROOT / "results/benchmarks", out / "results/benchmarks")
+    run("benchmarks.py", "--fleet", "--quick", "--out", out)
+    page = (out / "docs/benchmarks.md").read_text()
+    assert others(out) == others(ROOT) and saved(out) == saved(ROOT)
+    assert page.count("| Coppice | 20 of 60 |") == 5 and page.count("| Plain, shared password |") == 2, page
+
+
 def a_failed_setup_is_recorded_and_the_run_goes_on(out):
     (out / "bin").mkdir()
     (out / "bin/coppice-voter").symlink_to(Path(harness.BIN_DIR, "coppice-voter").resolve())
@@ -134,7 +146,8 @@ def main():
     results = harness.Results()
     for case in (a_quick_run_fills_every_table, a_row_is_redone_only_into_a_run_of_the_same_commit,
                  a_stopped_run_resumes_with_the_rows_that_it_lacks, updated_rows_name_their_own_commit,
-                 the_manual_is_what_the_saved_run_gives, a_failed_setup_is_recorded_and_the_run_goes_on,
+                 the_manual_is_what_the_saved_run_gives, the_fleet_is_measured_without_touching_other_sections,
+                 a_failed_setup_is_recorded_and_the_run_goes_on,
                  an_old_etcd_leaves_out_the_section_that_attaches, earlier_scripts_forward_and_leave_the_manual_alone,
                  every_part_of_the_scale_out_benchmark_runs):
         name = case.__name__.replace("_", " ")

@@ -1,0 +1,60 @@
+#!/usr/bin/env python3
+"""The load generator's fleet survives a killed proxy, and notices when it does not. Nothing asserts a time."""
+
+import os
+import resource
+import subprocess
+import sys
+
+import harness
+
+sys.path.append(os.path.join(harness.ROOT, "loadgen"))
+
+from rehearsal import sites, steps  # noqa: E402
+from rehearsal.agents import FAULTS, Plan, agents_of  # noqa: E402
+
+AGENTS = 300
+
+
+def a_killed_proxy_costs_no_lease_and_no_event(site):
+    rows = []
+    failures = steps.rehearse(site, Plan(AGENTS, 60, processes=2, idle_s=0.1), ["kill"], rows.append)
+    assert not failures and not any(row[name] for row in rows for name in FAULTS), (failures, rows)
+    assert [row["moves"] for row in rows] == [0, AGENTS // 2] and "max_ms" in rows[1], rows
+
+
+def a_revoked_lease_is_reported_and_compacted_watches_list_again(site):
+    with agents_of(site, Plan(20, 60, rate=0)) as agents:
+        address = site.fronts["p2"]
+        agents.start()
+        key = harness.coppicectl.json(address, "get", f"{sites.PREFIX}groups/1/3")["kvs"][0]
+        harness.coppicectl(address, "lease", "revoke", f"{int(key['lease']):x}")
+        assert agents.check().counts["lost"] == 1
+        for _ in range(2):
+            revision = harness.coppicectl.json(address, "put", "other", "key")["header"]["revision"]
+        harness.coppicectl(address, "compaction", str(revision))
+        site.end("p1", gracefully=True)
+        agents.wait_for("the moves", lambda status: status.all_up and status.at == [0, 20])
+        failure, = agents.end()
+    for text in ("status 1", "1 leases lost, 0 overdue, 0 unconfirmed", "10 agents, all back after",
+                 "0 gaps, 0 repeats, 0 wrong, 0 canceled, 0 behind", "10 moves, 20 lists after a compaction"):
+        assert text in failure, failure
+
+
+def too_few_open_files_are_named(site):
+    done = subprocess.run([harness.LOADGEN, "run", "fleet", f"--target={site.fronts['p2']}", "--agents=500"],
+                          preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (100, 100)),
+                          capture_output=True, text=True, timeout=60, check=False)
+    assert done.returncode == 1 and "the limit is 100 (ulimit -Hn)" in done.stderr, done
+
+
+def main():
+    results = harness.Results()
+    with sites.site_of("coppice", sites.Layout(voters=1, proxies=2), sites.Kind()) as site:
+        results.each([a_killed_proxy_costs_no_lease_and_no_event,
+                      a_revoked_lease_is_reported_and_compacted_watches_list_again, too_few_open_files_are_named], site)
+    return results.close()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
