@@ -138,6 +138,7 @@ def a_backup_is_canceled_only_if_it_holds_space_that_the_disk_needs():
         space.assert_recovers(cluster, names)
         for name in names:
             space.defragment(cluster, name)
+            wait(lambda name=name: space.table_mib(cluster, name) >= 30)
         wait(lambda: [space.fill(cluster, name, 20) for name in names] and space.alarms(cluster, "v1"))
         harmless = [space.begin_backup(cluster, name) for name in names]
         holding = {name: space.begin_backup(cluster, name) for name in names}
@@ -148,8 +149,8 @@ def a_backup_is_canceled_only_if_it_holds_space_that_the_disk_needs():
         space.call(cluster, "v1", "kv/compaction", {"revision": revision, "physical": True})
         for name in names:
             # The filler takes the space that the log frees.
-            harness.eventually(lambda name=name: space.fill(cluster, name, 20)
-                               or space.defragment(cluster, name) or space.table_mib(cluster, name) < 1, 30, 0.2)
+            wait(lambda name=name: space.fill(cluster, name, 20) or space.defragment(cluster, name)
+                 or ("canceled a backup" in cluster.log_text(name) and space.table_mib(cluster, name) < 1))
             assert "the disk is nearly full" in space.end_of(holding[name])
             space.unfill(cluster, name)
         wait(lambda: not space.alarms(cluster, "v1"))

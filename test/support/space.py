@@ -142,7 +142,7 @@ def end_of(stream):
 
 def table_mib(cluster, name):
     total = 0
-    for path in glob.glob(volume(cluster, name) + "/member/store*/*.sst"):
+    for path in glob.glob(volume(cluster, name) + "/**/store*/*.sst", recursive=True):
         with contextlib.suppress(FileNotFoundError):
             total += os.path.getsize(path)
     return total / MIB
