@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/failpoint.h"
 #include "common/base/free_memory.h"
 #include "common/rpc/handshake_job.h"
 
@@ -97,6 +98,7 @@ void Socket::WaitWritable() {
 void Socket::OnReadable() {
   if (user_ == nullptr && !lingering_) return;
   if (handshake_ != nullptr) return QueueHandshakeStep();
+  if (side_ == Side::kServer) failpoint::Pass("client.read");
   if (loop_.event_delay() >= kOverloadDelay && user_ != nullptr && stream_.PeerHasClosed()) {
     user_->OnAbandoned();
   }
