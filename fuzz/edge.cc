@@ -15,6 +15,7 @@
 
 #include "common/api/health.h"
 #include "common/api/http/gateway.h"
+#include "common/api/metadata.h"
 #include "common/base/check.h"
 #include "common/base/coding.h"
 #include "common/rpc/framing.h"
@@ -41,6 +42,7 @@ constexpr std::size_t kHttp1OutMax = (1U << 20) + 2 * kPagesBytes;
 
 rpc::ServerOptions Options(bool small, rpc::Transcoder& transcoder) {
   rpc::ServerOptions options;
+  options.keys = api::kMetadataKeys;
   options.transcoder = &transcoder;
   options.http_access.emplace();
   if (!small) return options;

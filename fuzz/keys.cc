@@ -82,12 +82,14 @@ void CheckConsistency(const Consistency& c) {
 void CheckMetadata(Input& input) {
   rpc::Metadata metadata;
   const std::uint8_t flags = input.Byte();
-  metadata.consistency = input.Chunk();
-  metadata.max_staleness = input.Chunk();
-  metadata.min_revision = input.Chunk();
-  metadata.unknown_coppice = (flags & 1) != 0 ? input.Chunk() : std::string_view();
-  metadata.any_coppice = !metadata.consistency.empty() || !metadata.max_staleness.empty() ||
-                         !metadata.min_revision.empty() || !metadata.unknown_coppice.empty();
+  metadata.values[api::kConsistencyKey] = input.Chunk();
+  metadata.values[api::kMaxStalenessKey] = input.Chunk();
+  metadata.values[api::kMinRevisionKey] = input.Chunk();
+  metadata.unknown_key = (flags & 1) != 0 ? input.Chunk() : std::string_view();
+  metadata.any_key = !metadata.values[api::kConsistencyKey].empty() ||
+                     !metadata.values[api::kMaxStalenessKey].empty() ||
+                     !metadata.values[api::kMinRevisionKey].empty() ||
+                     !metadata.unknown_key.empty();
   metadata.has_leader = (flags & 2) != 0;
   ListenerDefault by_listener;
   if (!api::ParseListenerDefault(input.Chunk(), by_listener).ok()) by_listener = {};
@@ -96,8 +98,8 @@ void CheckMetadata(Input& input) {
   const Status status = api::ResolveConsistency(metadata, (flags & 4) != 0, by_listener, out);
   if (!status.ok()) return CheckOneLine(status);
   CheckConsistency(out);
-  COPPICE_CHECK(metadata.unknown_coppice.empty());
-  COPPICE_CHECK(out.trailers == metadata.any_coppice && out.require_leader == metadata.has_leader);
+  COPPICE_CHECK(metadata.unknown_key.empty());
+  COPPICE_CHECK(out.trailers == metadata.any_key && out.require_leader == metadata.has_leader);
 }
 
 void CheckLine(const Status& status) {

@@ -15,6 +15,7 @@
 #include "common/api/errors.h"
 #include "common/api/health.h"
 #include "common/api/http/http.h"
+#include "common/api/metadata.h"
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
 #include "common/base/check.h"
@@ -150,7 +151,7 @@ class EdgeEndToEnd : public testing::Test {
       loop.Post([this, &loop] { edge_->Expire(loop.now() + kDefaultTimeout); });
     };
     server_ =
-        std::make_unique<rpc::Server>(thread_.loop(), rpc::ServerOptions(),
+        std::make_unique<rpc::Server>(thread_.loop(), rpc::ServerOptions{.keys = kMetadataKeys},
                                       edge_->Methods({{Method::kHealthCheck, &health_.check()},
                                                       {Method::kHealthWatch, &health_.watch()}}),
                                       MakeHttpHandler({}));

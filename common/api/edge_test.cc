@@ -171,8 +171,8 @@ TEST_F(EdgeTest, AClientsOwnDeadlineIsNotOurs) {
 }
 
 TEST_F(EdgeTest, TrailersSayWhatServedThoseWhoAsked) {
-  call_.metadata_.consistency = "serializable";
-  call_.metadata_.any_coppice = true;
+  call_.metadata_.values[kConsistencyKey] = "serializable";
+  call_.metadata_.any_key = true;
   Range().OnMessage(call_, RangeBytes());
   EXPECT_EQ(Last().consistency.mode, ReadMode::kSerializable);
   Answer(0, {.by = NodeId(0xabc), .mode = ReadMode::kSerializable, .staleness = 12'000});
@@ -182,8 +182,8 @@ TEST_F(EdgeTest, TrailersSayWhatServedThoseWhoAsked) {
 }
 
 TEST_F(EdgeTest, AWritesTrailersOnlySayWho) {
-  call_.metadata_.min_revision = "5";
-  call_.metadata_.any_coppice = true;
+  call_.metadata_.values[kMinRevisionKey] = "5";
+  call_.metadata_.any_key = true;
   Handler("/etcdserverpb.KV/Put").OnMessage(call_, "");
   EXPECT_EQ(Last().consistency.min_revision, 5);
   Answer(0, {.by = NodeId(1)});
@@ -236,11 +236,11 @@ TEST_F(EdgeTest, ADefaultWithPrefixesHoldsOnlyForReadsWithinThem) {
   EXPECT_EQ(mode_of(range, outside + "\x38\x01", {}), ReadMode::kSerializable);
   EXPECT_EQ(mode_of("/etcdserverpb.Cluster/MemberList", "\x08\x01", {}), ReadMode::kLinearizable);
   rpc::Metadata metadata;
-  metadata.any_coppice = true;
-  metadata.max_staleness = "5ms";
+  metadata.any_key = true;
+  metadata.values[kMaxStalenessKey] = "5ms";
   EXPECT_EQ(mode_of(range, outside, metadata), ReadMode::kLinearizable);
   EXPECT_FALSE(Last().consistency.max_staleness);
-  metadata.consistency = "bounded";
+  metadata.values[kConsistencyKey] = "bounded";
   EXPECT_EQ(mode_of(range, outside, metadata), ReadMode::kBounded);
 }
 
@@ -270,8 +270,8 @@ TEST_F(EdgeTest, AWeakReadCarriesTheNewestRevisionThatItsConnectionHasRead) {
 TEST_F(EdgeTest, AMemberListIsNeverLeased) {
   const auto mode_of = [this](std::string_view path, std::string_view bytes) {
     FakeCall call;
-    call.metadata_.consistency = "leased";
-    call.metadata_.any_coppice = true;
+    call.metadata_.values[kConsistencyKey] = "leased";
+    call.metadata_.any_key = true;
     Handler(path).OnMessage(call, bytes);
     Handler(path).OnDone(call);
     return Last().consistency.mode;
@@ -281,8 +281,8 @@ TEST_F(EdgeTest, AMemberListIsNeverLeased) {
 }
 
 TEST_F(EdgeTest, BadMetadataAndBadBytesNeverReachTheNode) {
-  call_.metadata_.consistency = "strong";
-  call_.metadata_.any_coppice = true;
+  call_.metadata_.values[kConsistencyKey] = "strong";
+  call_.metadata_.any_key = true;
   Range().OnMessage(call_, RangeBytes());
   EXPECT_EQ(call_.status_.code(), StatusCode::kInvalidArgument);
   FakeCall bad;
@@ -364,8 +364,8 @@ TEST_F(EdgeTest, AClientThatReadsAFewBytesAtATimeLosesTheRestOfItsAnswer) {
 }
 
 TEST_F(EdgeTest, TheStalenessThatIsToldHoldsWhenTheAnswerLeaves) {
-  call_.metadata_.consistency = "serializable";
-  call_.metadata_.any_coppice = true;
+  call_.metadata_.values[kConsistencyKey] = "serializable";
+  call_.metadata_.any_key = true;
   Range().OnMessage(call_, RangeBytes());
   const Served served{.by = NodeId(1), .staleness = 2'000, .at = clock_.now};
   After(6 * kSecond);
@@ -375,8 +375,8 @@ TEST_F(EdgeTest, TheStalenessThatIsToldHoldsWhenTheAnswerLeaves) {
 }
 
 TEST_F(EdgeTest, TrailersWaitForASlowClient) {
-  call_.metadata_.consistency = "serializable";
-  call_.metadata_.any_coppice = true;
+  call_.metadata_.values[kConsistencyKey] = "serializable";
+  call_.metadata_.any_key = true;
   Range().OnMessage(call_, RangeBytes());
   const Served served{.by = NodeId(1), .staleness = 0, .at = clock_.now};
   auto all_at_once = [](std::string& out) {

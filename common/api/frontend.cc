@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "common/api/authenticator.h"
+#include "common/api/metadata.h"
 
 namespace coppice::api {
 namespace {
@@ -39,6 +40,7 @@ Frontend::Frontend(const Options& options, Tier tier, metrics::Registry& metrics
       grpc_metrics_(metrics, tier.observer),
       handshakes_(loop_, std::move(tier.handshake_workers), kHandshakesWaitingMax) {
   handshakes_.AddMetrics(metrics, "handshakes", "TLS handshakes of clients");
+  server_options_.keys = kMetadataKeys;
   server_options_.handshakes = &handshakes_;
   server_options_.message_bytes_max = options.edge.limits.request_bytes_max + rpc::kMessageSlack;
   server_options_.healthy = [this, serving = std::move(tier.serving)] {

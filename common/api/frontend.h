@@ -24,7 +24,7 @@ class Frontend {
   // The same for all loops of a process.
   struct Options {
     EdgeOptions edge;           // without `observer`
-    rpc::ServerOptions server;  // without `transcoder`, `healthy`, `auth_enabled` and `handshakes`
+    rpc::ServerOptions server;  // without the keys, and what belongs to one loop
     load::Settings load;
   };
   // What the loop's tier provides.

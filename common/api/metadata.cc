@@ -31,8 +31,9 @@ struct Names {
   std::string_view max_staleness;
   std::string_view min_revision;
 };
-constexpr Names kMetadataNames{"coppice-consistency", "coppice-max-staleness",
-                               "coppice-min-revision"};
+constexpr Names kMetadataNames{kMetadataKeys.names[kConsistencyKey],
+                               kMetadataKeys.names[kMaxStalenessKey],
+                               kMetadataKeys.names[kMinRevisionKey]};
 constexpr Names kQueryNames{"consistency", "max-staleness", ""};
 
 Status ParseMode(std::string_view key, std::string_view value, ReadMode& out) {
@@ -158,28 +159,28 @@ Status ParseHighestRevision(std::string_view list, Consistency& out) {
 }
 
 Status ApplyMetadata(const rpc::Metadata& metadata, Consistency& out) {
-  if (!metadata.unknown_coppice.empty()) {
-    return Invalid("unknown metadata " + std::string(metadata.unknown_coppice.substr(0, 64)) +
+  if (!metadata.unknown_key.empty()) {
+    return Invalid("unknown metadata " + std::string(metadata.unknown_key.substr(0, 64)) +
                    "; accepted are coppice-consistency, coppice-max-staleness and "
                    "coppice-min-revision");
   }
-  if (metadata.consistency.empty() && metadata.max_staleness.empty() &&
-      metadata.min_revision.empty()) {
+  const std::string_view modes = metadata.values[kConsistencyKey];
+  const std::string_view bounds = metadata.values[kMaxStalenessKey];
+  const std::string_view revisions = metadata.values[kMinRevisionKey];
+  if (modes.empty() && bounds.empty() && revisions.empty()) {
     return Invalid("a coppice-* metadata key has no value");
   }
   bool any_bounded = false;
-  if (!metadata.consistency.empty()) {
-    COPPICE_RETURN_IF_ERROR(ParseStrictestMode(metadata.consistency, out.mode, any_bounded));
+  if (!modes.empty()) {
+    COPPICE_RETURN_IF_ERROR(ParseStrictestMode(modes, out.mode, any_bounded));
     out.max_staleness.reset();  // a bound of the listener goes with the listener's mode
   }
-  if (!metadata.max_staleness.empty()) {
-    COPPICE_RETURN_IF_ERROR(ParseLowestStaleness(metadata.max_staleness, out));
+  if (!bounds.empty()) {
+    COPPICE_RETURN_IF_ERROR(ParseLowestStaleness(bounds, out));
     // The mode that overrode `bounded` meets any bound.
     if (any_bounded && out.mode != ReadMode::kBounded) out.max_staleness.reset();
   }
-  if (!metadata.min_revision.empty()) {
-    COPPICE_RETURN_IF_ERROR(ParseHighestRevision(metadata.min_revision, out));
-  }
+  if (!revisions.empty()) COPPICE_RETURN_IF_ERROR(ParseHighestRevision(revisions, out));
   return CheckBounds(kMetadataNames, out);
 }
 
@@ -263,14 +264,14 @@ Status ResolveConsistency(const rpc::Metadata& metadata, bool serializable,
     out = listener_default;
   }
   out.require_leader = metadata.has_leader;
-  out.trailers = metadata.any_coppice;
-  return metadata.any_coppice ? ApplyMetadata(metadata, out) : OkStatus();
+  out.trailers = metadata.any_key;
+  return metadata.any_key ? ApplyMetadata(metadata, out) : OkStatus();
 }
 
 void LimitToPrefixes(const rpc::Metadata& metadata, const ListenerDefault& listener_default,
                      Method method, std::string_view request, Consistency& out) {
   const std::vector<std::string>& prefixes = listener_default.prefixes;
-  if (prefixes.empty() || !metadata.consistency.empty()) return;
+  if (prefixes.empty() || !metadata.values[kConsistencyKey].empty()) return;
   if (method == Method::kRange && RangeIsWithin(request, prefixes)) return;
   if (method == Method::kTxn && TxnIsWithin(request, prefixes)) return;
   out.mode = ReadMode::kLinearizable;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -8,12 +9,20 @@
 #include "common/base/consistency.h"
 #include "common/base/listener_default.h"
 #include "common/base/status.h"
+#include "common/rpc/metadata_keys.h"
 
 namespace coppice::rpc {
 struct Metadata;
 }
 
 namespace coppice::api {
+
+// Coppice's metadata, for rpc::ServerOptions. MetadataKey indexes rpc::Metadata::values.
+enum MetadataKey : std::uint8_t { kConsistencyKey, kMaxStalenessKey, kMinRevisionKey };
+constexpr rpc::MetadataKeys kMetadataKeys{
+    .names = {"coppice-consistency", "coppice-max-staleness", "coppice-min-revision"},
+    .prefix = "coppice-",
+    .varying_trailer = "coppice-staleness"};
 
 // What a request may be served from, by docs/using/consistency.md: its own coppice-* metadata
 // first, then etcd's `serializable` flag, then the listener's default. Metadata that bounds without

@@ -26,11 +26,11 @@ struct Given {
 
 Status Resolve(const Given& given, Consistency& out) {
   rpc::Metadata metadata;
-  if (given.consistency) metadata.consistency = *given.consistency;
-  if (given.max_staleness) metadata.max_staleness = *given.max_staleness;
-  if (given.min_revision) metadata.min_revision = *given.min_revision;
-  metadata.unknown_coppice = given.unknown;
-  metadata.any_coppice =
+  if (given.consistency) metadata.values[kConsistencyKey] = *given.consistency;
+  if (given.max_staleness) metadata.values[kMaxStalenessKey] = *given.max_staleness;
+  if (given.min_revision) metadata.values[kMinRevisionKey] = *given.min_revision;
+  metadata.unknown_key = given.unknown;
+  metadata.any_key =
       given.consistency || given.max_staleness || given.min_revision || !given.unknown.empty();
   return ResolveConsistency(metadata, given.serializable, given.listener, out);
 }
@@ -218,10 +218,10 @@ TEST(Consistency, WhateverTheBytesItIsValidOrInvalidArgument) {
                                  : std::string(NameOf(static_cast<ReadMode>(rng.Below(4))));
     const std::string staleness = FromAlphabet(rng, "0123456789usm-h.", 6);
     const std::string revision = FromAlphabet(rng, "0123456789af/-x", 24);
-    if (rng.Chance(0.7)) metadata.consistency = mode;
-    if (rng.Chance(0.5)) metadata.max_staleness = staleness;
-    if (rng.Chance(0.5)) metadata.min_revision = revision;
-    metadata.any_coppice = rng.Chance(0.9);
+    if (rng.Chance(0.7)) metadata.values[kConsistencyKey] = mode;
+    if (rng.Chance(0.5)) metadata.values[kMaxStalenessKey] = staleness;
+    if (rng.Chance(0.5)) metadata.values[kMinRevisionKey] = revision;
+    metadata.any_key = rng.Chance(0.9);
     Consistency out;
     const Status status = ResolveConsistency(metadata, rng.Chance(0.5), kBoundedListener, out);
     if (!status.ok()) {

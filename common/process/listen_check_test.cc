@@ -59,7 +59,7 @@ TEST(ListenCheck, TwoSchemesShareAPortOnlyWithinOneFlagAndConsistency) {
   flags.listen_client_urls.back().default_consistency.mode = ReadMode::kSerializable;
   EXPECT_EQ(CheckListening(flags, {}).code(), StatusCode::kInvalidArgument);
   flags = ClientsOn(secure);
-  flags.listen.client_http_urls = {plain};
+  flags.listen.client_http_urls = {{plain, {}}};
   EXPECT_EQ(CheckListening(flags, {}).code(), StatusCode::kInvalidArgument);
 }
 

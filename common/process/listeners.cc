@@ -17,23 +17,28 @@ using LoopServers = std::vector<std::pair<io::Loop*, rpc::Server*>>;
 // Monitoring has few connections, which clients cannot take away from it.
 constexpr std::size_t kMetricsClientsMax = 32;
 
-void AddBinding(std::vector<Binding>& bindings, const api::Url& url, int listener,
-                bool proxy_protocol = false) {
+void AddBinding(std::vector<Binding>& bindings, const Binding& added) {
   const auto twin = std::find_if(bindings.begin(), bindings.end(), [&](const Binding& other) {
-    return !other.plain_too && other.listener == listener && other.url.tls != url.tls &&
-           other.proxy_protocol == proxy_protocol && other.url.SameSocket(url);
+    return !other.plain_too && other.listener == added.listener && other.url.tls != added.url.tls &&
+           other.proxy_protocol == added.proxy_protocol && other.url.SameSocket(added.url);
   });
-  if (twin == bindings.end()) return bindings.push_back({url, listener, false, proxy_protocol});
+  if (twin == bindings.end()) return bindings.push_back(added);
   twin->url.tls = true;
   twin->plain_too = true;
 }
 
-// Indexed by rpc::Call::listener().
-std::vector<api::ListenUrl> GrpcUrls(const CommonFlags& flags) {
+// Indexed by rpc::Call::listener(). Those that serve no gRPC come last.
+std::vector<api::ListenUrl> ListenersOf(const CommonFlags& flags) {
   std::vector<api::ListenUrl> urls = flags.listen_client_urls;
-  const std::vector<api::ListenUrl>& proxied = flags.listen.proxy_protocol_urls;
-  urls.insert(urls.end(), proxied.begin(), proxied.end());
+  for (const auto* more : {&flags.listen.proxy_protocol_urls, &flags.listen.client_http_urls}) {
+    urls.insert(urls.end(), more->begin(), more->end());
+  }
   return urls;
+}
+
+int FirstHttpOnly(const CommonFlags& flags) {
+  return static_cast<int>(flags.listen_client_urls.size() +
+                          flags.listen.proxy_protocol_urls.size());
 }
 
 StatusOr<std::vector<api::Url>> Bind(rpc::Acceptor& acceptor, const std::vector<Binding>& bindings,
@@ -48,7 +53,7 @@ StatusOr<std::vector<api::Url>> Bind(rpc::Acceptor& acceptor, const std::vector<
       options.filter = flags.tls.FilterFor(url);
     }
     COPPICE_ASSIGN_OR_RETURN(url.port, acceptor.Listen(url.Address(), options));
-    if (binding.listener == rpc::kHttpOnlyListener || binding.proxy_protocol) continue;
+    if (binding.http_only || binding.proxy_protocol) continue;
     bound.push_back(url);
     if (binding.plain_too) bound.push_back({url.host, url.port, /*tls=*/false});
   }
@@ -59,25 +64,27 @@ StatusOr<std::vector<api::Url>> Bind(rpc::Acceptor& acceptor, const std::vector<
 
 std::vector<Binding> ClientBindings(const CommonFlags& flags) {
   std::vector<Binding> bindings;
-  const std::vector<api::ListenUrl> urls = GrpcUrls(flags);
-  for (std::size_t i = 0; i < urls.size(); ++i) {
-    const api::ListenUrl& listen = urls[i];
-    // The index only selects the default consistency, so URLs that agree on it can share a socket.
-    const auto first = std::find_if(urls.begin(), urls.end(), [&](const api::ListenUrl& other) {
-      return other.default_consistency == listen.default_consistency;
-    });
-    AddBinding(bindings, listen.url, static_cast<int>(first - urls.begin()),
-               /*proxy_protocol=*/i >= flags.listen_client_urls.size());
-  }
-  for (const api::Url& url : flags.listen.client_http_urls) {
-    AddBinding(bindings, url, rpc::kHttpOnlyListener);
+  const std::vector<api::ListenUrl> urls = ListenersOf(flags);
+  const auto first_http = urls.begin() + FirstHttpOnly(flags);
+  const auto first_proxied = urls.begin() + std::ssize(flags.listen_client_urls);
+  for (auto listen = urls.begin(); listen != urls.end(); ++listen) {
+    const bool http_only = listen >= first_http;
+    // The tag only selects the options, so URLs that agree on them can share a socket.
+    const auto first = std::find_if(
+        http_only ? first_http : urls.begin(), listen, [&](const api::ListenUrl& other) {
+          return other.default_consistency == listen->default_consistency;
+        });
+    AddBinding(bindings, {.url = listen->url,
+                          .listener = static_cast<int>(first - urls.begin()),
+                          .proxy_protocol = listen >= first_proxied && !http_only,
+                          .http_only = http_only});
   }
   return bindings;
 }
 
 std::vector<Binding> MetricsBindings(const CommonFlags& flags) {
   std::vector<Binding> bindings;
-  for (const api::Url& url : flags.listen_metrics_urls) AddBinding(bindings, url, 0);
+  for (const api::Url& url : flags.listen_metrics_urls) AddBinding(bindings, {url});
   for (std::size_t i = 0; i < bindings.size(); ++i) {
     bindings[i].listener = static_cast<int>(i);
     bindings[i].skips_proxy_header = true;
@@ -107,10 +114,11 @@ std::string DefaultName(const api::Url& listening) {
 api::Frontend::Options FrontendOptions(const CommonFlags& flags, Runtime& runtime) {
   api::Frontend::Options options;
   options.edge.limits = flags.limits;
-  for (const api::ListenUrl& url : GrpcUrls(flags)) {
+  for (const api::ListenUrl& url : ListenersOf(flags)) {
     options.edge.listener_defaults.push_back(url.default_consistency);
   }
   options.load = flags.load;
+  options.server.first_http_only_listener = FirstHttpOnly(flags);
   options.server.memory = &runtime.memory();
   options.server.http_access = flags.http_access;
   options.server.connection = flags.client_connection;

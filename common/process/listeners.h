@@ -22,6 +22,7 @@ struct Binding {
   int listener = 0;        // rpc::Call::listener() of its calls
   bool plain_too = false;  // clients choose whether to use TLS
   bool proxy_protocol = false;
+  bool http_only = false;
   bool skips_proxy_header = false;  // which some balancers also send with their health checks
 };
 

@@ -134,7 +134,7 @@ void ServerCall::Start(const RequestHead& head) {
     Fail(StatusCode::kResourceExhausted, kTooMuch);
   } else if (!plain() && !(head.post() && head.grpc())) {
     writer_.FinishHttp(head.post() ? "415" : "405");
-  } else if (!plain() && session_->listener() == kHttpOnlyListener) {
+  } else if (!plain() && session_->listener() >= core().options.first_http_only_listener) {
     Fail(StatusCode::kUnimplemented,
          "this address serves no gRPC; use one of --listen-client-urls");
   } else if (method_ == nullptr || method_->handler == nullptr) {

@@ -5,7 +5,6 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "common/base/status.h"
-#include "common/rpc/metadata_keys.h"
 
 namespace coppice::rpc {
 namespace {
@@ -97,7 +96,7 @@ struct HeaderField::Rule {
   std::uint32_t (*value_flags)(std::string_view) = TextFlags;
 };
 
-const HeaderField::Rule& HeaderField::RuleFor(std::string_view name) {
+const HeaderField::Rule& HeaderField::Classify(std::string_view name, const MetadataKeys& keys) {
   static constexpr Rule kHttp[] = {
       {":method", Use::kOtherMethod, kHasMethod, MethodFlags},
       {":scheme", Use::kNone, kHasScheme, SchemeFlags},
@@ -123,32 +122,34 @@ const HeaderField::Rule& HeaderField::RuleFor(std::string_view name) {
       {"authorization", Use::kAuthorization},
       {"hasleader", Use::kNone, 0, HasLeaderFlags},
       {"traceparent", Use::kTraceparent},
-      {"coppice-consistency", Use::kConsistency, kCoppice},
-      {"coppice-max-staleness", Use::kMaxStaleness, kCoppice},
-      {"coppice-min-revision", Use::kMinRevision, kCoppice},
   };
   static constexpr Rule kBadName{"", Use::kNone, kInvalid};
-  static constexpr Rule kOtherCoppice{"", Use::kUnknownCoppice, kCoppice};
+  static constexpr Rule kKey{"", Use::kKey, kAnyKey};
+  static constexpr Rule kUnknownKey{"", Use::kUnknownKey, kAnyKey};
   static constexpr Rule kOther{""};
   for (const Rule& rule : kHttp) {
     if (rule.name == name) return rule;
   }
-  const std::string_view key = CanonicalKey(WithoutGatewayPrefix(name));
+  const std::string_view key = WithoutGatewayPrefix(name);
   for (const Rule& rule : kMetadata) {
     if (rule.name == key) return rule;
   }
+  if (const std::optional<std::size_t> place = keys.Find(key)) {
+    key_ = static_cast<std::uint8_t>(*place);
+    return kKey;
+  }
   if (!Passes(nghttp2_check_header_name, name) || name.front() == ':') return kBadName;
-  return key.starts_with("coppice-") ? kOtherCoppice : kOther;
+  return keys.HasPrefix(key) ? kUnknownKey : kOther;
 }
 
 // Some clients send a header as a literal each time, as nghttp2 does with :path.
-void HeaderField::Assign(nghttp2_rcbuf* name, nghttp2_rcbuf* value) {
+void HeaderField::Assign(nghttp2_rcbuf* name, nghttp2_rcbuf* value, const MetadataKeys& keys) {
   const std::string_view text = View(value);
   bool same_name = name == name_buffer_;
   if (!same_name) {
     same_name = name_buffer_ != nullptr && View(name) == View(name_buffer_);
     Retain(name_buffer_, name);
-    if (!same_name) rule_ = &RuleFor(View(name));
+    if (!same_name) rule_ = &Classify(View(name), keys);
   }
   const bool same = same_name && text == value_;
   Retain(value_buffer_, value);

@@ -6,6 +6,8 @@
 #include <cstdint>
 #include <string_view>
 
+#include "common/rpc/metadata_keys.h"
+
 namespace coppice::rpc {
 
 // HeaderField validates and classifies one request header (RFC 9113, sections 8.2 and 8.3), and
@@ -30,10 +32,8 @@ class HeaderField {
     kToken,
     kAuthorization,
     kTraceparent,
-    kConsistency,
-    kMaxStaleness,
-    kMinRevision,
-    kUnknownCoppice,
+    kKey,  // one of the MetadataKeys
+    kUnknownKey,
   };
   // What a field says about its request. A header block's flags are the union of its fields'.
   enum Flag : std::uint32_t {
@@ -53,7 +53,7 @@ class HeaderField {
     kAsteriskPath = 1U << 13,
     kGrpc = 1U << 14,
     kNeedsLeader = 1U << 15,
-    kCoppice = 1U << 16,
+    kAnyKey = 1U << 16,
     kGrpcOnly = 1U << 17,  // HTTP forbids the value, but etcd's gRPC server accepts it
   };
   static constexpr std::uint32_t kPseudo = kHasMethod | kHasScheme | kHasPath | kHasAuthority;
@@ -67,7 +67,7 @@ class HeaderField {
   bool Holds(const nghttp2_rcbuf* name, const nghttp2_rcbuf* value) const {
     return name == name_buffer_ && value == value_buffer_;
   }
-  void Assign(nghttp2_rcbuf* name, nghttp2_rcbuf* value);
+  void Assign(nghttp2_rcbuf* name, nghttp2_rcbuf* value, const MetadataKeys& keys);
   void IgnoreRepeats() { use_ = Use::kNone; }  // until the name or value changes
   void Clear();                                // releases the buffers
 
@@ -75,6 +75,7 @@ class HeaderField {
   std::string_view value() const { return value_; }
   std::size_t size() const { return size_; }  // as SETTINGS_MAX_HEADER_LIST_SIZE counts it
   Use use() const { return use_; }
+  std::size_t key() const { return key_; }  // with Use::kKey: its place
   std::uint32_t flags() const { return flags_; }
   // The block is malformed if it has one of these flags before this field.
   std::uint32_t conflicts() const { return conflicts_; }
@@ -82,7 +83,7 @@ class HeaderField {
  private:
   struct Rule;
 
-  static const Rule& RuleFor(std::string_view name);
+  const Rule& Classify(std::string_view name, const MetadataKeys& keys);  // also sets key_
 
   nghttp2_rcbuf* name_buffer_ = nullptr;
   nghttp2_rcbuf* value_buffer_ = nullptr;
@@ -92,6 +93,7 @@ class HeaderField {
   std::uint32_t flags_ = 0;
   std::uint32_t conflicts_ = 0;
   Use use_ = Use::kNone;
+  std::uint8_t key_ = 0;
 };
 
 }  // namespace coppice::rpc

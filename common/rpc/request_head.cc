@@ -29,9 +29,8 @@ void RequestHead::Clear() {
   content_length_.reset();
   encoding_ = Encoding::kIdentity;
   timeout_.reset();
-  consistency_ = max_staleness_ = min_revision_ = token_ = authorization_ = unknown_coppice_ =
-      Field();
-  traceparent_ = Field();
+  values_ = {};
+  token_ = authorization_ = unknown_key_ = traceparent_ = Field();
 }
 
 bool RequestHead::IsWellFormed() const {
@@ -46,14 +45,14 @@ bool RequestHead::IsWellFormed() const {
 
 bool RequestHead::IsValidTrailer(nghttp2_rcbuf* name, nghttp2_rcbuf* value) {
   HeaderField field;
-  field.Assign(name, value);
+  field.Assign(name, value, MetadataKeys());
   return (field.flags() &
           (HeaderField::kInvalid | HeaderField::kGrpcOnly | HeaderField::kUnique)) == 0;
 }
 
 bool RequestHead::AddValue(HeaderField& field, nghttp2_rcbuf* name, nghttp2_rcbuf* value,
                            std::string& text) {
-  if (!field.Holds(name, value)) field.Assign(name, value);
+  if (!field.Holds(name, value)) field.Assign(name, value, core_.options.keys);
   const bool worth_decoding = Count(field);
   if (!too_large()) UseValue(field, text);
   if (field.size() > kKeptFieldBytesMax) field.Clear();
@@ -96,14 +95,10 @@ bool RequestHead::AddValue(HeaderField& field, nghttp2_rcbuf* name, nghttp2_rcbu
       return Keep(authorization_, value, text);
     case Use::kTraceparent:
       return Keep(traceparent_, value, text);
-    case Use::kConsistency:
-      return Join(consistency_, value, text);
-    case Use::kMaxStaleness:
-      return Join(max_staleness_, value, text);
-    case Use::kMinRevision:
-      return Join(min_revision_, value, text);
-    case Use::kUnknownCoppice:
-      return Keep(unknown_coppice_, field.name(), text);
+    case Use::kKey:
+      return Join(values_[field.key()], value, text);
+    case Use::kUnknownKey:
+      return Keep(unknown_key_, field.name(), text);
   }
 }
 
@@ -139,10 +134,11 @@ void RequestHead::Join(Field& field, std::string_view value, std::string& text) 
   const std::size_t end = field.offset + field.size;
   text.insert(end, value).insert(end, 1, ',');
   field.size += value.size() + 1;
-  for (Field* other : {&consistency_, &max_staleness_, &min_revision_, &token_, &authorization_,
-                       &unknown_coppice_, &traceparent_}) {
-    if (other->offset >= end) other->offset += value.size() + 1;
-  }
+  const auto shift = [&](Field& other) {
+    if (other.offset >= end) other.offset += value.size() + 1;
+  };
+  for (Field& other : values_) shift(other);
+  for (Field* other : {&token_, &authorization_, &unknown_key_, &traceparent_}) shift(*other);
 }
 
 // The first value counts where a header comes more than once, as in etcd.
@@ -154,15 +150,15 @@ void RequestHead::Keep(Field& field, std::string_view value, std::string& text) 
 
 void RequestHead::Resolve(const std::string& text, Metadata& metadata) const {
   metadata.has_leader = Has(HeaderField::kNeedsLeader);
-  metadata.any_coppice = Has(HeaderField::kCoppice);
+  metadata.any_key = Has(HeaderField::kAnyKey);
   if (text.empty()) return;
   const std::string_view all = text;
-  metadata.consistency = all.substr(consistency_.offset, consistency_.size);
-  metadata.max_staleness = all.substr(max_staleness_.offset, max_staleness_.size);
-  metadata.min_revision = all.substr(min_revision_.offset, min_revision_.size);
+  for (std::size_t i = 0; i < values_.size(); ++i) {
+    metadata.values[i] = {all.data() + values_[i].offset, values_[i].size};
+  }
   const Field& token = token_.size > 0 ? token_ : authorization_;
   metadata.token = all.substr(token.offset, token.size);
-  metadata.unknown_coppice = all.substr(unknown_coppice_.offset, unknown_coppice_.size);
+  metadata.unknown_key = all.substr(unknown_key_.offset, unknown_key_.size);
   metadata.SetTraceparent(all.substr(traceparent_.offset, traceparent_.size));
 }
 

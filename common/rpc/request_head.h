@@ -103,8 +103,8 @@ class RequestHead {
   bool bad_timeout_ = false;
   std::optional<std::int64_t> content_length_;
   std::optional<Micros> timeout_;
-  Field consistency_, max_staleness_, min_revision_, token_, authorization_, unknown_coppice_;
-  Field traceparent_;
+  std::array<Field, MetadataKeys::kMax> values_;
+  Field token_, authorization_, unknown_key_, traceparent_;
 };
 
 }  // namespace coppice::rpc

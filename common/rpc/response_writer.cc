@@ -153,10 +153,11 @@ COPPICE_FLATTEN std::span<const nghttp2_nv> ResponseWriter::StatusFields(
   for (std::string_view rest = trailers_; !rest.empty();) {
     const auto packed = GetLe<PackedTrailer>(rest.data());
     const std::string_view name(packed.name, packed.name_size);
-    // Values that differ from reply to reply would only wash out the HPACK table. The first
-    // staleness is indexed all the same, so that later ones can refer to its name.
-    const bool varies = name == "grpc-message" || (name == "coppice-staleness" &&
-                                                   std::exchange(wire_->staleness_indexed, true));
+    // Values that differ from reply to reply would only wash out the HPACK table. The owner's
+    // first is indexed all the same, so that later ones can refer to its name.
+    const bool varies =
+        name == "grpc-message" || (name == wire_->core.options.keys.varying_trailer &&
+                                   std::exchange(wire_->varying_indexed, true));
     const auto indexing = varies ? NGHTTP2_NV_FLAG_NO_INDEX : NGHTTP2_NV_FLAG_NONE;
     fields.push_back(Nv(name, rest.substr(sizeof(packed), packed.value_size),
                         NGHTTP2_NV_FLAG_NO_COPY_NAME | indexing));

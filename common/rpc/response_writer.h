@@ -23,7 +23,7 @@ class ResponseWriter {
   struct Wire {
     ServerCore& core;
     nghttp2_session* session = nullptr;
-    bool staleness_indexed = false;  // our HPACK table has that trailer's name
+    bool varying_indexed = false;  // our HPACK table has MetadataKeys::varying_trailer
   };
 
   // nghttp2 reaches Read and MoveTo through `provider`.

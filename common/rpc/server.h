@@ -1,5 +1,7 @@
 #pragma once
 
+#include <array>
+#include <climits>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -23,6 +25,7 @@
 #include "common/rpc/connection_options.h"
 #include "common/rpc/http/access.h"
 #include "common/rpc/loop_choice.h"
+#include "common/rpc/metadata_keys.h"
 
 namespace coppice::rpc {
 
@@ -30,17 +33,15 @@ class CallObserver;
 class ConnectionCensus;
 class Transcoder;
 
-// The headers of a call that Coppice looks at; others are accepted and dropped.
-// Views live as long as the call. The values of a repeated coppice-* header are joined by commas.
+// Metadata holds the headers of a call that a handler may want; others are accepted and dropped.
+// Views live as long as the call.
 struct Metadata {
-  std::string_view consistency;    // coppice-consistency
-  std::string_view max_staleness;  // coppice-max-staleness
-  std::string_view min_revision;   // coppice-min-revision
-  std::string_view token;          // token, or authorization
-  std::string_view
-      unknown_coppice;      // the name of a coppice-* header that is not known; empty if none
-  bool has_leader = false;  // hasleader: true
-  bool any_coppice = false;
+  // By place in ServerOptions::keys. The values of a repeated header are joined by commas.
+  std::array<std::string_view, MetadataKeys::kMax> values{};
+  std::string_view token{};        // token, or authorization
+  std::string_view unknown_key{};  // the name of another header with those keys' prefix, if any
+  bool has_leader = false;         // hasleader: true
+  bool any_key = false;            // one of the keys or an unknown one came, even without a value
   // Every call has a Metadata, so this view is split to keep its size in the padding above.
   std::uint8_t traceparent_size = 0;
   const char* traceparent_data = nullptr;
@@ -92,7 +93,7 @@ class Call {
   virtual CallId id() const = 0;
   virtual const Metadata& metadata() const = 0;
   virtual Time deadline() const = 0;  // kNever if the client gave none
-  virtual int listener() const = 0;   // index of the address the client came in by (Server::Listen)
+  virtual int listener() const = 0;   // the tag of the address that the client came in by
   virtual Time opened_at() const { return kNever; }  // when its headers came; kNever: unknown
   virtual io::Origin origin() const { return {}; }
   // Shared by the connection's calls. Null if it is gone, or carries no other call.
@@ -208,6 +209,9 @@ struct ServerOptions {
   io::NewcomerWork* handshakes = nullptr;
   // The server has few clients, such as health probes, which an overloaded loop serves early.
   bool urgent = false;
+  MetadataKeys keys = {};
+  // Listeners with this tag or a higher one serve plain HTTP requests, but no gRPC calls.
+  int first_http_only_listener = INT_MAX;
 };
 
 // gRPC over HTTP/2 (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md) on one loop:
@@ -248,9 +252,6 @@ class Server {
   std::unique_ptr<Impl> impl_;
 };
 
-// The listener index of addresses that serve plain HTTP requests but no gRPC calls.
-constexpr int kHttpOnlyListener = -1;
-
 // Listens and gives each connection to the loop with the fewest connections, or fills the loops. Of
 // at most `connections_max`: when nearly all are taken, idle ones are ended to make room; when all
 // are in use, a new one is closed at once, so that its client tries another address. Both are
@@ -258,7 +259,7 @@ constexpr int kHttpOnlyListener = -1;
 class Acceptor {
  public:
   struct Options {
-    int listener = 0;
+    int listener = 0;  // a tag of the owner's choice, for Call::listener()
     io::MakeStreamFilter filter = nullptr;
     // If set, a connection that begins with a TLS handshake gets this filter instead.
     io::MakeStreamFilter filter_if_tls = nullptr;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/api/metadata.h"
 #include "common/base/check.h"
 #include "common/base/coding.h"
 #include "common/mvcc/types/event_memory.h"
@@ -220,14 +221,15 @@ GrpcPort::ServerCall::ServerCall(Channel& channel, std::uint32_t number, std::st
     : channel_(channel), number_(number), headers_(headers) {
   std::string_view left = headers_;
   path_ = TakeText(left);
-  metadata_.consistency = TakeText(left);
-  metadata_.max_staleness = TakeText(left);
-  metadata_.min_revision = TakeText(left);
+  metadata_.values[api::kConsistencyKey] = TakeText(left);
+  metadata_.values[api::kMaxStalenessKey] = TakeText(left);
+  metadata_.values[api::kMinRevisionKey] = TakeText(left);
   metadata_.token = TakeText(left);
   metadata_.has_leader = left[0] != 0;
   const auto timeout = static_cast<Micros>(GetLe<std::uint64_t>(left.data() + 1));
-  metadata_.any_coppice = !metadata_.consistency.empty() || !metadata_.max_staleness.empty() ||
-                          !metadata_.min_revision.empty();
+  metadata_.any_key = !metadata_.values[api::kConsistencyKey].empty() ||
+                      !metadata_.values[api::kMaxStalenessKey].empty() ||
+                      !metadata_.values[api::kMinRevisionKey].empty();
   if (timeout > 0) due_ = channel_.loop().Refresh() + timeout;
 }
 

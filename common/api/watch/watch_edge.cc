@@ -31,7 +31,7 @@ constexpr Micros kRulesAgeStep = 100 * kMillisecond;
 // Whether the client itself asks for freshness. A listener's default does not count.
 bool AsksForFreshness(const rpc::Metadata& metadata, const Consistency& resolved) {
   return resolved.mode != ReadMode::kSerializable &&
-         (!metadata.consistency.empty() || !metadata.max_staleness.empty());
+         (!metadata.values[kConsistencyKey].empty() || !metadata.values[kMaxStalenessKey].empty());
 }
 
 }  // namespace

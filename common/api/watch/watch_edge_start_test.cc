@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/api/errors.h"
+#include "common/api/metadata.h"
 #include "common/api/testing/driven_loop.h"
 #include "common/api/testing/fake_call.h"
 #include "common/api/testing/watch_session_fixture.h"
@@ -29,9 +30,9 @@ class WatchStartTest : public testing::Test, private WatchAdmitter {
   ~WatchStartTest() override { edge_.OnDone(call_); }
 
   void Ask(std::string_view consistency, std::string_view max_staleness = "") {
-    call_.metadata_.consistency = consistency;
-    call_.metadata_.max_staleness = max_staleness;
-    call_.metadata_.any_coppice = true;
+    call_.metadata_.values[kConsistencyKey] = consistency;
+    call_.metadata_.values[kMaxStalenessKey] = max_staleness;
+    call_.metadata_.any_key = true;
   }
   void EnableAuthAndLogIn() {
     rules_.Apply(auth::RootAndAlice());
@@ -117,8 +118,8 @@ TEST_F(WatchStartTest, AStreamThatAsksForABoundKeepsIt) {
 
 TEST_F(WatchStartTest, AListenersBoundDoesNotApplyButAMinimumRevisionDoes) {
   call_.listener_ = 1;
-  call_.metadata_.min_revision = "7/9";
-  call_.metadata_.any_coppice = true;
+  call_.metadata_.values[kMinRevisionKey] = "7/9";
+  call_.metadata_.any_key = true;
   Create(5);
   const Consistency asked = Answer();
   EXPECT_EQ(asked.mode, ReadMode::kSerializable);

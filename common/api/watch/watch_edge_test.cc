@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/api/errors.h"
+#include "common/api/metadata.h"
 #include "common/api/testing/fake_call.h"
 #include "common/api/testing/fake_watch_source.h"
 #include "etcd/rpc.pb.h"
@@ -67,8 +68,8 @@ class WatchEdgeTest : public testing::Test {
 };
 
 TEST_F(WatchEdgeTest, ALeasedWatchIsAdmittedAsLinearizable) {
-  call_.metadata_.consistency = "leased";
-  call_.metadata_.any_coppice = true;
+  call_.metadata_.values[kConsistencyKey] = "leased";
+  call_.metadata_.any_key = true;
   edge_.OnStart(call_);
   edge_.OnMessage(call_, Create("k"));
   EXPECT_TRUE(Response(0).created());
@@ -148,8 +149,8 @@ TEST_F(WatchEdgeTest, NobodyResumesAWatchOfAClusterThatWasReplaced) {
 }
 
 TEST_F(WatchEdgeTest, BadMetadataIsRefused) {
-  call_.metadata_.consistency = "sometimes";
-  call_.metadata_.any_coppice = true;
+  call_.metadata_.values[kConsistencyKey] = "sometimes";
+  call_.metadata_.any_key = true;
   edge_.OnStart(call_);
   EXPECT_EQ(call_.status_.code(), StatusCode::kInvalidArgument);
   edge_.OnMessage(call_, Create("k"));

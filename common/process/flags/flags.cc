@@ -280,8 +280,8 @@ void AddListenFlags(CommandLine& line, ListenFlags& flags) {
               [&flags](const std::string& text) {
                 return ParseNetworks(text, flags.proxy_protocol_networks);
               });
-  line.Urls("--listen-client-http-urls", flags.client_http_urls,
-            "Addresses that serve the JSON gateway, /health and /metrics, but not gRPC");
+  AddListenUrls(line, "--listen-client-http-urls", flags.client_http_urls,
+                "Addresses that serve the JSON gateway, /health and /metrics, but not gRPC");
   line.Switch("--socket-reuse-port", flags.sockets.reuse_port,
               "Set SO_REUSEPORT, which lets several processes listen on one port");
   line.Switch("--socket-reuse-address", flags.reuse_address,
@@ -393,7 +393,7 @@ void AddStoreFlags(CommandLine& line, CommonFlags& flags) {
 Status OpenTls(CommonFlags& flags, const std::vector<api::Url>& peers) {
   std::vector<api::Url> clients = flags.listen_metrics_urls;
   for (const api::ListenUrl& listen : flags.listen_client_urls) clients.push_back(listen.url);
-  for (const api::Url& url : flags.listen.client_http_urls) clients.push_back(url);
+  for (const auto& listen : flags.listen.client_http_urls) clients.push_back(listen.url);
   for (const auto& listen : flags.listen.proxy_protocol_urls) clients.push_back(listen.url);
   COPPICE_RETURN_IF_ERROR(CheckProxyProtocol(flags.listen));
   COPPICE_RETURN_IF_ERROR(flags.tls.Open(clients, peers, flags.warnings));

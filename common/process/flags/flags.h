@@ -26,7 +26,7 @@ namespace coppice::process {
 
 // ListenFlags holds the listeners that are not advertised and the socket options of a process.
 struct ListenFlags {
-  std::vector<api::Url> client_http_urls;
+  std::vector<api::ListenUrl> client_http_urls;
   std::vector<api::ListenUrl> proxy_protocol_urls;
   std::vector<load::Network> proxy_protocol_networks;
   io::ListenOptions sockets;

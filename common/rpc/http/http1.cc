@@ -9,7 +9,6 @@
 #include "common/rpc/framing.h"
 #include "common/rpc/http/websocket.h"
 #include "common/rpc/http/websocket_handshake.h"
-#include "common/rpc/metadata_keys.h"
 #include "common/rpc/server_core.h"
 
 namespace coppice::rpc {
@@ -28,36 +27,19 @@ void AppendHeaderLines(const PlainCall::Fields& fields, std::string& out) {
   }
 }
 
-void AddCoppiceHeader(std::string_view name, std::string_view value, PlainHeaders& headers) {
-  headers.any_coppice = true;
-  const auto join = [value](std::string& list) {
-    list.append(list.empty() ? "" : ",").append(value);
-  };
-  if (name == "coppice-consistency") {
-    join(headers.consistency);
-  } else if (name == "coppice-max-staleness") {
-    join(headers.max_staleness);
-  } else if (name == "coppice-min-revision") {
-    join(headers.min_revision);
-  } else {
-    headers.unknown_coppice = name;
-  }
-}
-
-Status ReadCallHeaders(const Http1Request& request, io::Loop& loop, PlainHeaders& headers) {
+Status ReadCallHeaders(const Http1Request& request, ServerCore& core, PlainHeaders& headers) {
   constexpr std::string_view kGatewayPrefix = "grpc-metadata-";
   std::string_view authorization;
   for (const auto& [key, value] : request.headers) {
     std::string_view name = key;
     if (name.starts_with(kGatewayPrefix)) name.remove_prefix(kGatewayPrefix.size());
-    name = CanonicalKey(name);
     if (name == "grpc-timeout" && !value.empty()) {
       const std::optional<Micros> timeout = ParseTimeout(value);
       if (!timeout) {
         return MakeStatus(StatusCode::kInvalidArgument,
                           "invalid grpc-timeout: give a number and a unit, such as 5S or 500m");
       }
-      headers.deadline = loop.Refresh() + *timeout;
+      headers.deadline = core.loop.Refresh() + *timeout;
     } else if (name == "hasleader") {
       headers.has_leader = headers.has_leader || value == "true";
     } else if (name == "token") {
@@ -66,8 +48,13 @@ Status ReadCallHeaders(const Http1Request& request, io::Loop& loop, PlainHeaders
       if (authorization.empty()) authorization = value;
     } else if (name == "traceparent") {
       if (headers.traceparent.empty()) headers.traceparent = value;
-    } else if (name.starts_with("coppice-")) {
-      AddCoppiceHeader(name, value, headers);
+    } else if (const std::optional<std::size_t> place = core.options.keys.Find(name)) {
+      std::string& list = headers.values[*place];
+      list.append(list.empty() ? "" : ",").append(value);
+      headers.any_key = true;
+    } else if (core.options.keys.HasPrefix(name)) {
+      headers.unknown_key = name;
+      headers.any_key = true;
     }
   }
   if (headers.token.empty()) headers.token = authorization;
@@ -230,7 +217,7 @@ void Http1Session::Dispatch(const Http1Request& request) {
 
 void Http1Session::StartCall(const Http1Request& request) {
   PlainHeaders headers;
-  if (const Status status = ReadCallHeaders(request, core_->loop, headers); !status.ok()) {
+  if (const Status status = ReadCallHeaders(request, *core_, headers); !status.ok()) {
     return PlainCall::SendError(*options().transcoder, *this, status);
   }
   if (route_->kind == HttpRoute::Kind::kWebSocket) return Upgrade(request, std::move(headers));

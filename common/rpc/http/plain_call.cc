@@ -63,14 +63,12 @@ PlainCall::PlainCall(io::Loop& loop, Client& client, Transcoder& transcoder,
       transcoder_(transcoder),
       method_(method),
       headers_(std::move(headers)),
-      metadata_{.consistency = headers_.consistency,
-                .max_staleness = headers_.max_staleness,
-                .min_revision = headers_.min_revision,
-                .token = headers_.token,
-                .unknown_coppice = headers_.unknown_coppice,
+      metadata_{.token = headers_.token,
+                .unknown_key = headers_.unknown_key,
                 .has_leader = headers_.has_leader,
-                .any_coppice = headers_.any_coppice},
+                .any_key = headers_.any_key},
       messages_(std::move(messages)) {
+  std::copy(headers_.values.begin(), headers_.values.end(), metadata_.values.begin());
   metadata_.SetTraceparent(headers_.traceparent);
   for (const std::string& message : messages_) held_ += sizeof(std::string) + message.size();
   observed_ = method_.observer != nullptr;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <deque>
 #include <memory>
@@ -22,14 +23,12 @@ class Upload;
 
 // What a plain HTTP client's request says beside its path and body.
 struct PlainHeaders {
-  std::string consistency{};  // these six as in Metadata
-  std::string max_staleness{};
-  std::string min_revision{};
+  std::array<std::string, MetadataKeys::kMax> values{};  // these six as in Metadata
   std::string token{};
-  std::string unknown_coppice{};
+  std::string unknown_key{};
   std::string traceparent{};
   bool has_leader = false;
-  bool any_coppice = false;
+  bool any_key = false;
   Time deadline = kNever;
 };
 

@@ -71,15 +71,14 @@ class PlainStream final : private PlainCall::Client {
  private:
   PlainHeaders Headers() const {
     const Metadata& said = call_.metadata();
-    return {.consistency = std::string(said.consistency),
-            .max_staleness = std::string(said.max_staleness),
-            .min_revision = std::string(said.min_revision),
-            .token = std::string(said.token),
-            .unknown_coppice = std::string(said.unknown_coppice),
-            .traceparent = std::string(said.traceparent()),
-            .has_leader = said.has_leader,
-            .any_coppice = said.any_coppice,
-            .deadline = call_.deadline()};
+    PlainHeaders headers{.token = std::string(said.token),
+                         .unknown_key = std::string(said.unknown_key),
+                         .traceparent = std::string(said.traceparent()),
+                         .has_leader = said.has_leader,
+                         .any_key = said.any_key,
+                         .deadline = call_.deadline()};
+    std::copy(said.values.begin(), said.values.end(), headers.values.begin());
+    return headers;
   }
   void SendPage(const HttpResponse& page) {
     Begin(page.status, page.content_type, {}, page.body.size());

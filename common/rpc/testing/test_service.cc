@@ -50,10 +50,10 @@ class Unary final : public Counting {
     }
     if (message == "metadata") {
       const Metadata& m = call.metadata();
-      std::string text(m.consistency);
-      text.append("|").append(m.max_staleness).append("|").append(m.min_revision);
-      text.append("|").append(m.token).append("|").append(m.unknown_coppice);
-      text.append(m.has_leader ? "|leader" : "|").append(m.any_coppice ? "|any" : "|");
+      std::string text(m.values[0]);
+      text.append("|").append(m.values[1]).append("|").append(m.values[2]);
+      text.append("|").append(m.token).append("|").append(m.unknown_key);
+      text.append(m.has_leader ? "|leader" : "|").append(m.any_key ? "|any" : "|");
       Reply(call, text);
       const std::pair<std::string_view, std::string_view> trailers[] = {
           {"coppice-served-by", "test"}, {"coppice-staleness", "12ms"}};
@@ -211,8 +211,10 @@ std::vector<MethodSpec> TestService::Methods() {
 TestServer::TestServer(const ServerOptions& options, std::size_t connections_max,
                        const io::MakeStreamFilter& filter)
     : thread_("server") {
+  ServerOptions with_keys = options;
+  with_keys.keys = kTestKeys;
   server_ = std::make_unique<Server>(
-      thread_.loop(), options, service_.Methods(),
+      thread_.loop(), with_keys, service_.Methods(),
       [](std::string_view path, std::string_view query) {
         if (path == "/health")
           return HttpResponse{200, "application/json", "{\"health\":\"true\"}"};

@@ -41,6 +41,12 @@ class LoopThread {
   std::thread thread_;
 };
 
+// The keys that the method Unary reports.
+constexpr MetadataKeys kTestKeys{
+    .names = {"coppice-consistency", "coppice-max-staleness", "coppice-min-revision"},
+    .prefix = "coppice-",
+    .varying_trailer = "coppice-staleness"};
+
 // What the test methods saw.
 struct TestCounts {
   std::atomic<int> started{0};
