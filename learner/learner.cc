@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/api/advertised_urls.h"
 #include "common/base/log.h"
-#include "common/links/member_urls.h"
 #include "common/process/data_dir/data_dir.h"
 #include "learner/affiliation_file.h"
 #include "learner/alternates.h"
@@ -156,8 +156,8 @@ LogTail::Options Learner::TailOptions() const {
   options.own.role = NodeRole::kLearner;
   options.own.zone = options_.flags.zone;
   options.own.boot = boot_time_;
-  options.own.read_defaults = links::ReadDefaultsOf(options_.flags.advertise_client_urls,
-                                                    options_.flags.listen_client_urls);
+  options.own.read_defaults =
+      api::ReadDefaultsOf(options_.flags.advertise_client_urls, options_.flags.listen_client_urls);
   options.advertise_client_urls = options_.flags.advertise_client_urls;
   for (const api::ListenUrl& listen : options_.flags.listen_client_urls) {
     options.listen_client_urls.push_back(listen.url);

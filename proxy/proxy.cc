@@ -2,9 +2,9 @@
 
 #include <utility>
 
+#include "common/api/advertised_urls.h"
 #include "common/api/http/http.h"
 #include "common/base/log.h"
-#include "common/links/member_urls.h"
 #include "common/process/jwt_worker.h"
 #include "common/process/memory_limit_watch.h"
 #include "common/process/process_metrics.h"
@@ -163,9 +163,8 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host, links::Affiliatio
   settings.frontend = process::FrontendOptions(options_.flags, runtime_);
   settings.frontend.edge.election_timeout = options_.election_timeout;
   settings.frontend.edge.tracer = tracing_.tracer();
-  settings.watches = {id_, WatchDefaults(settings.frontend.edge.listener_defaults),
-                      options_.watch_buffer_bytes, &runtime_.memory(),
-                      options_.flags.watch_progress_interval};
+  settings.watches = {id_, settings.frontend.edge.listener_defaults, options_.watch_buffer_bytes,
+                      &runtime_.memory(), options_.flags.watch_progress_interval};
   const auto limits =
       mvcc::EventLimits::For(runtime_.memory().limit(), 1, options_.watch_buffer_bytes);
   settings.watches.events = {options_.event_limits.value_or(limits), runtime_.memory()};
@@ -216,8 +215,8 @@ Registrar::Options Proxy::RegistrarOptions() const {
   options.advertised = options_.flags.advertise_client_urls;
   options.listening = listening;
   options.self.read_defaults =
-      links::ReadDefaultsOf(options.advertised.empty() ? listening : options.advertised,
-                            options_.flags.listen_client_urls);
+      api::ReadDefaultsOf(options.advertised.empty() ? listening : options.advertised,
+                          options_.flags.listen_client_urls);
   options.metrics = listeners_.metrics_urls();
   return options;
 }

@@ -34,7 +34,7 @@ class Watches final : public api::StreamHandler,
  public:
   struct Options {
     std::uint64_t member_id = 0;
-    std::vector<Consistency> listener_defaults;
+    std::vector<ListenerDefault> listener_defaults;
     std::size_t buffer_bytes = 0;              // for recent events of all subscriptions
     Budget* memory = nullptr;                  // for what clients' watches hold; null: not counted
     Micros progress_interval = 600 * kSecond;  // of progress_notify

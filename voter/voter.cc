@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/api/advertised_urls.h"
 #include "common/base/log.h"
 #include "common/base/mutant.h"
-#include "common/links/member_urls.h"
 #include "common/node/status_page.h"
 #include "common/process/data_dir/data_dir.h"
 #include "common/process/data_dir/initial_cluster.h"
@@ -263,8 +263,9 @@ node::Members Voter::StaticMembers() const {
       }
       member.client_urls =
           process::AdvertisedUrls(options_.flags.advertise_client_urls, listening, own_host_);
-      member.read_defaults = links::ReadDefaultsOf(options_.flags.advertise_client_urls,
-                                                   options_.flags.listen_client_urls);
+      member.read_defaults = api::ReadDefaultsOf(options_.flags.advertise_client_urls,
+                                                 options_.flags.listen_client_urls);
+      replica::SeparateNamespaces(member);
     }
     members.push_back(std::move(member));
   }

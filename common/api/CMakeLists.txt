@@ -3,8 +3,15 @@ coppice_library(api_wire
   SOURCES wire/wire_scan.cc
   DEPS base)
 
+# Moves keys into a namespace and out of it.
+coppice_library(api_namespace
+  SOURCES namespace/key_layout.cc namespace/rewrite.cc namespace/stream_stripper.cc
+          namespace/stripped_events.cc
+  DEPS api_wire mvcc_types absl::flat_hash_map base)
+
 coppice_library(api
   SOURCES
+    advertised_urls.cc
     authenticator.cc
     duration.cc
     edge.cc
@@ -32,13 +39,15 @@ coppice_library(api
     load/stream_limit.cc
     load/subject.cc
     load/throttle.cc
+    namespace/confinement.cc
+    namespace/stripped_parts.cc
     wire/encode.cc
     wire/ownership.cc
     wire/parse.cc
     wire/parse_txn.cc
     wire/prefixes.cc
     wire/validate.cc
-  DEPS api_wire auth auth_tokens absl::flat_hash_map base load mvcc_types io rpc trace coppice_proto fmt::fmt)
+  DEPS api_wire api_namespace auth auth_tokens absl::flat_hash_map base load mvcc_types io rpc trace coppice_proto fmt::fmt)
 # In a larger source, g++ 12 gives a false -Warray-bounds in Abseil's B-tree.
 set_target_properties(api PROPERTIES UNITY_BUILD_BATCH_SIZE 20)
 
@@ -114,13 +123,17 @@ coppice_test(range_stream_test
   SOURCES range_stream_test.cc
   DEPS api_frontend)
 
+coppice_test(api_namespace_test
+  SOURCES namespace/confinement_test.cc namespace/rewrite_test.cc
+  DEPS api api_gateway)
+
 coppice_test(api_load_test SOURCES load/meter_test.cc load/throttle_test.cc DEPS api)
 
 # The Watch service: a pure session, and the gRPC method on it.
 coppice_library(api_watch
   SOURCES watch/watch_header.cc watch/watch_request.cc watch/watch_session.cc
           watch/watch_guard.cc watch/watch_writer.cc
-  DEPS api_wire mvcc_types base)
+  DEPS api_wire api_namespace mvcc_types base)
 
 coppice_library(api_watch_edge
   SOURCES watch/watch_edge.cc

@@ -8,6 +8,7 @@
 #include "common/api/identity.h"
 #include "common/api/load/meter.h"
 #include "common/api/metadata.h"
+#include "common/api/namespace/confinement.h"
 #include "common/api/own_writes.h"
 #include "common/api/request_stream.h"
 #include "common/api/traced_request.h"
@@ -56,6 +57,10 @@ class Edge::Unary final : public rpc::CallHandler {
   void Expire(Time now);
 
  private:
+  [[gnu::noinline]] void ServeInNamespace(rpc::Call& call, Request& request);
+  void Refuse(rpc::Call& call, const Status& status) const;
+  // Returns the request's replier, and points the request to that one's copy of its bytes.
+  std::unique_ptr<Replier> Track(rpc::Call& call, Request& request);
   void ArmTimer();
 
   Edge& edge_;
@@ -71,6 +76,11 @@ class Edge::Stream final : public rpc::CallHandler {
       : edge_(edge), info_(info), handler_(handler) {}
 
   void OnMessage(rpc::Call& call, std::string_view message) override {
+    const ListenerDefault& listener = DefaultAt(edge_.options_.listener_defaults, call.listener());
+    if (listener.has_namespace()) {
+      if (const Status served = CheckServed(listener, info_); !served.ok())
+        return call.Finish(served);
+    }
     const bool unary = !info_.client_streams && !info_.server_streams;  // it has no OnStart
     if (unary && !edge_.leader_.Add(call)) return;
     edge_.loop_.Doing({info_.name, message.size(), call.origin()});
@@ -228,14 +238,32 @@ void Edge::Expire(Time now) {
 }
 
 void Edge::Unary::OnMessage(rpc::Call& call, std::string_view message) {
-  const EdgeOptions& options = edge_.options_;
   Request request;
   if (const Status status = edge_.MakeRequest(info_, call, message, request); !status.ok()) {
-    if (options.observer != nullptr) {
-      options.observer->OnAnswered(info_.method, status.code(), 0, nullptr);
-    }
-    return call.Finish(status);
+    return Refuse(call, status);
   }
+  if (request.listener_default->has_namespace()) return ServeInNamespace(call, request);
+  edge_.node_.Serve(request, Track(call, request));
+}
+
+// The consistency was chosen by the keys that the client sent. From here on, they are full keys.
+void Edge::Unary::ServeInNamespace(rpc::Call& call, Request& request) {
+  std::string bytes;
+  if (const Status status = ConfineRequest(edge_.options_.limits, request, bytes); !status.ok()) {
+    return Refuse(call, status);
+  }
+  edge_.node_.Serve(request, ConfineResponse(request, Track(call, request)));
+}
+
+void Edge::Unary::Refuse(rpc::Call& call, const Status& status) const {
+  EdgeObserver* const observer = edge_.options_.observer;
+  if (observer != nullptr) observer->OnAnswered(info_.method, status.code(), 0, nullptr);
+  call.Finish(status);
+}
+
+[[gnu::always_inline]] inline std::unique_ptr<Replier> Edge::Unary::Track(rpc::Call& call,
+                                                                          Request& request) {
+  const EdgeOptions& options = edge_.options_;
   AwaitOwnRevisions(call, edge_.loop_.now(), request);
   const PendingCall::Context context{call, pending_, options.observer, info_.timeout, edge_.loop_};
   std::unique_ptr<Replier> pending = edge_.meter_ != nullptr
@@ -247,7 +275,7 @@ void Edge::Unary::OnMessage(rpc::Call& call, std::string_view message) {
       pending = TraceRequest(*options.tracer, *parent, request, std::move(pending));
     }
   }
-  edge_.node_.Serve(request, std::move(pending));
+  return pending;
 }
 
 // A slice of them, as other methods have theirs: the timer, whose time is then past, comes again in

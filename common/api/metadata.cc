@@ -184,21 +184,56 @@ Status ApplyMetadata(const rpc::Metadata& metadata, Consistency& out) {
   return CheckBounds(kMetadataNames, out);
 }
 
-Status AddPrefix(std::string_view value, ListenerDefault& out) {
-  if (value.empty()) return Invalid("prefix is empty; leave it out to cover all keys");
-  std::string& prefix = out.prefixes.emplace_back();
+Status DecodeKey(std::string_view option, std::string_view value, std::string& out) {
+  if (value.empty()) {
+    return Invalid(fmt::format("{} is empty; leave it out to cover all keys", option));
+  }
   for (std::size_t i = 0; i < value.size(); ++i) {
     auto byte = static_cast<std::uint8_t>(value[i]);
     if (byte == '%') {
       const std::string_view digits = value.substr(i + 1, 2);
       if (digits.size() != 2 || !ParseWhole(digits, 16, byte)) {
-        return BadValue("prefix", value, "percent-encoded; write %25 for a percent sign");
+        return BadValue(option, value, "percent-encoded; write %25 for a percent sign");
       }
       i += 2;
     }
-    prefix += static_cast<char>(byte);
+    out += static_cast<char>(byte);
   }
   return OkStatus();
+}
+
+Status ParseListenerOption(std::string_view key, std::string_view value, ListenerDefault& out) {
+  if (key == kQueryNames.consistency) return ParseMode(key, value, out.mode);
+  if (key == kQueryNames.max_staleness) return ParseStaleness(key, value, out);
+  if (key == "prefix") return DecodeKey(key, value, out.prefixes.emplace_back());
+  if (key == "namespace") {
+    if (!out.key_namespace.empty()) return Invalid("a listener has only one namespace");
+    return DecodeKey(key, value, out.key_namespace);
+  }
+  if (key == "watch-start") {
+    out.local_watches = value == "local";
+    if (out.local_watches || value == "consistent") return OkStatus();
+    return BadValue(key, value, "local or consistent");
+  }
+  if (key != "via") {
+    return Invalid(
+        "unknown listener option \"" + std::string(key) +
+        "\"; accepted are consistency, max-staleness, namespace, prefix, via and watch-start");
+  }
+  if (value.empty()) return Invalid("via is empty; give it the host of an advertised URL");
+  const bool bracketed = value.starts_with('[') && value.ends_with(']');
+  out.scope = ViaOf(bracketed ? value.substr(1, value.size() - 2) : value);
+  return OkStatus();
+}
+
+// 64-bit FNV-1a. Nodes compare the result, so it is part of the registry's format.
+std::uint64_t NamespaceKindOf(const ListenerDefault& listener) {
+  const std::string options =
+      fmt::format("{}:{}:{}:{}", static_cast<int>(listener.mode),
+                  listener.max_staleness.value_or(0), listener.scope, listener.key_namespace);
+  std::uint64_t hash = 0xcbf29ce484222325;
+  for (const char c : options) hash = (hash ^ static_cast<std::uint8_t>(c)) * 0x100000001b3;
+  return std::max<std::uint64_t>(hash, 1);
 }
 
 Status SetScope(ListenerDefault& out) {
@@ -233,9 +268,9 @@ void WarnOfOption(std::string_view key, std::string_view value,
         "mean it",
         minutes, minutes / 60, minutes % 60));
   }
-  if (key == "prefix" && value.find('*') != std::string_view::npos) {
+  if ((key == "prefix" || key == "namespace") && value.find('*') != std::string_view::npos) {
     warnings.push_back(fmt::format(
-        "prefix={} matches only keys with a literal *; a prefix needs no wildcard", value));
+        "{0}={1} matches only keys with a literal *; a {0} needs no wildcard", key, value));
   }
 }
 
@@ -288,24 +323,22 @@ Status ParseListenerDefault(std::string_view query, ListenerDefault& out,
     const std::string_view key = pair.substr(0, equals);
     const std::string_view value =
         equals == std::string_view::npos ? std::string_view() : pair.substr(equals + 1);
-    if (key == kQueryNames.consistency) {
-      COPPICE_RETURN_IF_ERROR(ParseMode(key, value, out.mode));
-    } else if (key == kQueryNames.max_staleness) {
-      COPPICE_RETURN_IF_ERROR(ParseStaleness(key, value, out));
-    } else if (key == "prefix") {
-      COPPICE_RETURN_IF_ERROR(AddPrefix(value, out));
-    } else if (key == "via") {
-      if (value.empty()) return Invalid("via is empty; give it the host of an advertised URL");
-      const bool bracketed = value.starts_with('[') && value.ends_with(']');
-      out.scope = ViaOf(bracketed ? value.substr(1, value.size() - 2) : value);
-    } else {
-      return Invalid("unknown listener option \"" + std::string(key) +
-                     "\"; accepted are consistency, max-staleness, prefix and via");
-    }
+    COPPICE_RETURN_IF_ERROR(ParseListenerOption(key, value, out));
     if (warnings != nullptr) WarnOfOption(key, value, *warnings);
   }
   COPPICE_RETURN_IF_ERROR(CheckBounds(kQueryNames, out));
-  return SetScope(out);
+  COPPICE_RETURN_IF_ERROR(SetScope(out));
+  if (out.local_watches) out.scope = WithLocalWatches(out.scope);
+  return EncloseInNamespace({}, out);
+}
+
+Status EncloseInNamespace(std::string_view prefix, ListenerDefault& listener) {
+  listener.key_namespace.insert(0, prefix);
+  if (listener.key_namespace.size() > kNamespaceBytesMax) {
+    return Invalid(fmt::format("a namespace has at most {} bytes", kNamespaceBytesMax));
+  }
+  if (!listener.key_namespace.empty()) listener.namespace_kind = NamespaceKindOf(listener);
+  return OkStatus();
 }
 
 }  // namespace coppice::api

@@ -40,10 +40,16 @@ void LimitToPrefixes(const rpc::Metadata& metadata, const ListenerDefault& liste
                      Method method, std::string_view request, Consistency& out);
 
 // A listener's default from its URL's query: "consistency=bounded&max-staleness=500ms&prefix=/a/".
-// Empty: linearizable. `prefix` may be repeated, and is percent-decoded. InvalidArgument as above.
+// Empty: linearizable. `prefix` may be repeated. It and `namespace` are percent-decoded.
+// InvalidArgument as above.
 // Appends to `warnings`, unless it is null, what is valid but probably a mistake.
 Status ParseListenerDefault(std::string_view query, ListenerDefault& out,
                             std::vector<std::string>* warnings = nullptr);
+
+// Puts `prefix` before the listener's namespace, which may be empty. InvalidArgument if the result
+// is too long.
+constexpr std::size_t kNamespaceBytesMax = 1024;
+Status EncloseInNamespace(std::string_view prefix, ListenerDefault& listener);
 
 // "linearizable", ...
 std::string_view NameOf(ReadMode mode);

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include <optional>
+#include <set>
 #include <string>
 
 #include "common/api/duration.h"
@@ -206,6 +207,32 @@ std::string FromAlphabet(Rng& rng, std::string_view alphabet, std::size_t max) {
   std::string text(rng.Below(max + 1), '\0');
   for (char& c : text) c = alphabet[rng.Below(alphabet.size())];
   return text;
+}
+
+TEST(ListenerOptions, ANamespaceIsDecodedAndItsKindCoversAllOptions) {
+  const auto parsed = [](std::string_view query) {
+    ListenerDefault out;
+    EXPECT_TRUE(ParseListenerDefault(query, out).ok()) << query;
+    return out;
+  };
+  EXPECT_EQ(parsed("namespace=/a%26%ff").key_namespace, "/a&\xff");
+  EXPECT_FALSE(parsed("watch-start=local").has_namespace());
+  EXPECT_EQ(parsed("watch-start=consistent"), ListenerDefault());
+  std::set<std::uint64_t> kinds;
+  for (const char* query : {"namespace=/a/", "namespace=/b/", "namespace=/a/&watch-start=local",
+                            "namespace=/a/&consistency=leased", "namespace=/a/&via=h"}) {
+    EXPECT_TRUE(kinds.insert(parsed(query).namespace_kind).second) << query;
+  }
+  EXPECT_EQ(parsed("namespace=/a/").namespace_kind, 0x5f2bd54a5d485dc4U)
+      << "nodes of all releases compare it";
+  ListenerDefault inner = parsed("namespace=b/");
+  ASSERT_TRUE(EncloseInNamespace("/a/", inner).ok());
+  EXPECT_EQ(inner, parsed("namespace=/a/b/"));
+  for (const std::string& bad : std::vector<std::string>{
+           "namespace=", "namespace=a&namespace=b", "namespace=%", "watch-start=now",
+           "namespace=" + std::string(kNamespaceBytesMax + 1, 'n')}) {
+    EXPECT_EQ(ParseListenerDefault(bad, inner).code(), StatusCode::kInvalidArgument) << bad;
+  }
 }
 
 TEST(Consistency, WhateverTheBytesItIsValidOrInvalidArgument) {

@@ -11,6 +11,7 @@
 #include "common/api/load/stream_limit.h"
 #include "common/api/metadata.h"
 #include "common/api/methods.h"
+#include "common/api/namespace/rewrite.h"
 #include "common/api/own_request.h"
 #include "common/api/own_writes.h"
 #include "common/api/wire/parse.h"
@@ -53,14 +54,23 @@ Status Check(std::string_view message) {
 // One call. Destroys itself once that is over and no page is on its way.
 class RangeStream::Pages final : private OwnAnswers {
  public:
-  Pages(RangeStream& owner, rpc::Call& call, const Consistency& consistency)
+  Pages(RangeStream& owner, rpc::Call& call, const Consistency& consistency,
+        std::string_view key_namespace)
       : owner_(owner),
         call_(&call),
         identity_(owner.node_.authenticator(), call),
-        consistency_(consistency) {}
+        consistency_(consistency),
+        key_namespace_(key_namespace) {}
 
   Status Begin(std::string_view message) {
     COPPICE_RETURN_IF_ERROR(ParseMessage(message, next_));
+    if (!key_namespace_.empty()) {
+      const mvcc::KeyRange range =
+          AddNamespace(key_namespace_, mvcc::KeyRange::FromWire(next_.key(), next_.range_end()));
+      next_.set_key(range.begin);
+      if (!next_.range_end().empty())
+        next_.set_range_end(range.unbounded ? std::string(1, '\0') : range.end);
+    }
     left_ = next_.limit() > 0 ? next_.limit() : INT64_MAX;
     page_ = next_.count_only() ? left_ : kFirstPage;
     Ask();
@@ -166,6 +176,7 @@ class RangeStream::Pages final : private OwnAnswers {
     const bool last = !page.more() || left_ == 0;
     limit_.Spend(owner_.loop_.now(), last ? 0 : 1, uncharged);
     if (!last) Advance(page, response.size());
+    for (auto& kv : *page.mutable_kvs()) kv.mutable_key()->erase(0, key_namespace_.size());
     page.clear_header();
     page.clear_count();
     if (last) {
@@ -238,6 +249,7 @@ class RangeStream::Pages final : private OwnAnswers {
   Identity identity_;
   StreamLimit limit_{owner_.limits_, identity_};
   Consistency consistency_;
+  const std::string_view key_namespace_;
   etcdserverpb::RangeRequest next_;
   std::int64_t left_ = 0;  // keys that may still be sent
   std::int64_t page_ = 0;  // so many at once
@@ -267,7 +279,7 @@ void RangeStream::OnMessage(rpc::Call& call, std::string_view message) {
     LimitToPrefixes(call.metadata(), by_listener, Method::kRange, message, consistency);
   }
   consistency.mode = WithoutLease(consistency.mode);
-  auto* const pages = new Pages(*this, call, consistency);
+  auto* const pages = new Pages(*this, call, consistency, by_listener.key_namespace);
   call.context = pages;
   if (const Status begun = pages->Begin(message); !begun.ok()) call.Finish(begun);
 }

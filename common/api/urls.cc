@@ -165,11 +165,18 @@ StatusOr<std::vector<ListenUrl>> ParseListenUrls(std::string_view flag, std::str
   COPPICE_RETURN_IF_ERROR(Split(flag, text, [&](std::string_view element) -> Status {
     ListenUrl listen;
     std::string_view query;
-    if (!urls.empty() && !urls.back().default_consistency.prefixes.empty() &&
-        element.find(":/") == std::string_view::npos) {
-      return Invalid(flag, element,
-                     "a comma begins the next URL; write prefix=A&prefix=B for two prefixes, or "
-                     "%2C for a comma");
+    if (!urls.empty() && element.find(":/") == std::string_view::npos) {
+      const ListenerDefault& last = urls.back().default_consistency;
+      if (!last.prefixes.empty()) {
+        return Invalid(flag, element,
+                       "a comma begins the next URL; write prefix=A&prefix=B for two prefixes, or "
+                       "%2C for a comma");
+      }
+      if (last.has_namespace()) {
+        return Invalid(flag, element,
+                       "a comma begins the next URL; give each namespace a URL of its own, or "
+                       "write %2C for a comma");
+      }
     }
     COPPICE_RETURN_IF_ERROR(ParseWithQuery(flag, element, listen.url, query));
     const Status parsed = ParseListenerDefault(query, listen.default_consistency, warnings);

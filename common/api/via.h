@@ -9,13 +9,18 @@
 
 // The listener option via=HOST marks a listener that clients reach through a port that HOST
 // forwards. Its checksum is kept as the scope of a linearizable default, which has no prefixes.
+// watch-start=local changes any scope, so that clients of each kind stay on their own URLs.
 namespace coppice::api {
 
 inline std::uint32_t ViaOf(std::string_view host) {
   return std::max(Crc32c(0, host), 1U);
 }
 
-// Returns 0 for a listener without the option.
+inline std::uint32_t WithLocalWatches(std::uint32_t scope) {
+  return std::max(Crc32c(scope, "watch-start=local"), 1U);
+}
+
+// Returns 0 for a listener without either option.
 inline std::uint32_t ViaOf(const ListenerDefault& listener) {
   return listener.mode == ReadMode::kLinearizable ? listener.scope : 0;
 }

@@ -9,12 +9,19 @@
 
 namespace coppice {
 
-// ListenerDefault is the consistency of the requests that choose none at a listener. If it has
-// prefixes, it holds only for reads within them, and other requests are linearizable.
+// ListenerDefault holds the options of a client listener, and is the consistency of the requests
+// that choose none there. If it has prefixes, that holds only for reads within them, and other
+// requests are linearizable. The registry carries the checksums, but none of the strings.
 struct ListenerDefault : Consistency {
-  std::vector<std::string> prefixes{};  // sorted; the registry does not carry them
-  std::uint32_t scope = 0;              // a checksum of the prefixes; 0: there are none
+  std::vector<std::string> prefixes{};  // sorted
+  std::uint32_t scope = 0;  // a checksum of the prefixes, `via` and `local_watches`; 0: it has none
+  bool local_watches = false;   // watch-start=local
+  std::string key_namespace{};  // precedes every key of its clients
+  // With a namespace: a checksum of all options, and this node's URLs with those. Otherwise 0.
+  std::uint64_t namespace_kind = 0;
+  std::vector<std::string> own_urls{};
 
+  bool has_namespace() const { return namespace_kind != 0; }
   bool operator==(const ListenerDefault&) const = default;
 };
 
@@ -24,16 +31,6 @@ inline const ListenerDefault& DefaultAt(const std::vector<ListenerDefault>& defa
   static const ListenerDefault kLinearizable{};
   const auto index = static_cast<std::size_t>(listener);
   return index < defaults.size() ? defaults[index] : kLinearizable;
-}
-
-// A watch stream gets its consistency before it names any keys, so a default with prefixes does not
-// apply to it.
-inline std::vector<Consistency> WatchDefaults(const std::vector<ListenerDefault>& defaults) {
-  std::vector<Consistency> out(defaults.size());
-  for (std::size_t i = 0; i < defaults.size(); ++i) {
-    if (defaults[i].prefixes.empty()) out[i] = static_cast<const Consistency&>(defaults[i]);
-  }
-  return out;
 }
 
 }  // namespace coppice

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <utility>
 
+#include "common/api/advertised_urls.h"
 #include "common/api/via.h"
 #include "coppice.pb.h"
 #include "etcd/rpc.pb.h"
@@ -15,57 +16,9 @@
 namespace coppice::links {
 namespace {
 
-// Lower is stricter.
-std::pair<int, Micros> Weakness(const Consistency& consistency) {
-  switch (consistency.mode) {
-    case ReadMode::kLinearizable:
-      return {0, 0};
-    case ReadMode::kLeased:
-      return {1, 0};
-    case ReadMode::kBounded:
-      return {2, consistency.max_staleness.value_or(kNever)};
-    case ReadMode::kSerializable:
-      break;
-  }
-  return {3, 0};
-}
-
-// Whether `a` may be weaker than `b` for some key.
-bool MayBeWeaker(const ListenerDefault& a, const ListenerDefault& b) {
-  const bool other_keys = b.scope != 0 && a.scope != b.scope && a.mode != ReadMode::kLinearizable;
-  return other_keys || Weakness(a) > Weakness(b);
-}
-
-// Makes `kept` at least as weak as `other` for every key.
-void KeepWeaker(std::optional<ListenerDefault>& kept, const ListenerDefault& other) {
-  if (!kept || !MayBeWeaker(*kept, other)) {
-    kept = other;
-  } else if (MayBeWeaker(other, *kept)) {
-    if (Weakness(other) > Weakness(*kept)) kept = other;
-    kept->scope = 0;
-  }
-}
-
-// The weakest default of the listeners that match `url`, which are marked in `claimed`.
-std::optional<ListenerDefault> DefaultByAddress(const api::Url& url,
-                                                const std::vector<api::ListenUrl>& listeners,
-                                                std::vector<bool>& claimed) {
-  enum class Match : std::uint8_t { kVia, kAddress, kPort };
-  std::optional<ListenerDefault> found;
-  for (const Match match : {Match::kVia, Match::kAddress, Match::kPort}) {
-    for (std::size_t i = 0; i < listeners.size(); ++i) {
-      const api::Url& own = listeners[i].url;
-      const std::uint32_t via = api::ViaOf(listeners[i].default_consistency);
-      if (match == Match::kVia && via != api::ViaOf(url.host)) continue;
-      if (match == Match::kAddress && !url.SameSocket(own)) continue;
-      if (match == Match::kPort && (url.port == 0 || url.port != own.port)) continue;
-      claimed[i] = true;
-      KeepWeaker(found, listeners[i].default_consistency);
-    }
-    if (found) break;
-  }
-  return found;
-}
+using api::KeepWeaker;
+using api::MayBeWeaker;
+using api::Weakness;
 
 struct PublishedUrl {
   NodeId node;
@@ -119,34 +72,37 @@ std::vector<PublishedUrl> MatchingUrls(std::vector<PublishedUrl> urls,
   return urls;
 }
 
-}  // namespace
-
-std::vector<ListenerDefault> ReadDefaultsOf(const std::vector<api::Url>& advertised,
-                                            const std::vector<api::ListenUrl>& listeners) {
-  std::vector<ListenerDefault> defaults;
-  std::optional<ListenerDefault> weakest;
-  for (const api::ListenUrl& listener : listeners) {
-    if (advertised.empty()) defaults.push_back(listener.default_consistency);
-    KeepWeaker(weakest, listener.default_consistency);
-  }
-  std::vector<bool> claimed(listeners.size());
-  std::vector<std::optional<ListenerDefault>> by_address;
-  by_address.reserve(advertised.size());
-  for (const api::Url& url : advertised) {
-    by_address.push_back(DefaultByAddress(url, listeners, claimed));
-  }
-  std::size_t next = 0;
-  for (std::optional<ListenerDefault>& found : by_address) {
-    while (next < listeners.size() && claimed[next]) ++next;
-    if (!found && next < listeners.size()) found = listeners[next++].default_consistency;
-    defaults.push_back(found.value_or(weakest.value_or(ListenerDefault())));
-  }
-  for (ListenerDefault& each : defaults) each.prefixes.clear();
-  return defaults;
+bool IsUnstarted(const etcdserverpb::Member& member) {
+  return member.name().empty() && member.clienturls().empty();
 }
+
+void ChooseNamespaceUrls(const std::vector<const replica::Registration*>& nodes, NodeRole tier,
+                         const ListenerDefault& wanted, etcdserverpb::MemberListResponse& list) {
+  std::set<std::string_view> all;
+  std::map<NodeId, std::set<std::string_view>> by_node;
+  for (const replica::Registration* node : nodes) {
+    for (const replica::NamespaceUrl& each : node->namespace_urls) {
+      if (node->role != tier || each.kind != wanted.namespace_kind) continue;
+      all.insert(each.url);
+      if (tier == NodeRole::kVoter) by_node[node->id].insert(each.url);
+    }
+  }
+  if (all.empty()) all.insert(wanted.own_urls.begin(), wanted.own_urls.end());
+  for (etcdserverpb::Member& member : *list.mutable_members()) {
+    if (IsUnstarted(member)) continue;
+    member.clear_clienturls();
+    if (by_node.empty() && member.islearner()) continue;
+    for (const std::string_view url : by_node.empty() ? all : by_node[NodeId(member.id())]) {
+      member.add_clienturls(std::string(url));
+    }
+  }
+}
+
+}  // namespace
 
 void ChooseClientUrls(const std::vector<const replica::Registration*>& nodes, NodeRole tier,
                       const ListenerDefault& wanted, etcdserverpb::MemberListResponse& list) {
+  if (wanted.has_namespace()) return ChooseNamespaceUrls(nodes, tier, wanted, list);
   const auto of_voters = UrlsOfTier(nodes, NodeRole::kVoter);
   std::set<std::string_view> of_tier;  // proxies behind one load balancer publish the same URL
   if (tier != NodeRole::kVoter) {
@@ -155,8 +111,7 @@ void ChooseClientUrls(const std::vector<const replica::Registration*>& nodes, No
     }
   }
   for (etcdserverpb::Member& member : *list.mutable_members()) {
-    const bool unstarted = member.name().empty() && member.clienturls().empty();
-    if (unstarted) continue;
+    if (IsUnstarted(member)) continue;
     member.clear_clienturls();
     // Clients skip Raft learners, so their URLs are there for operators.
     if (!member.islearner() && !of_tier.empty()) {

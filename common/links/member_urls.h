@@ -2,7 +2,6 @@
 
 #include <vector>
 
-#include "common/api/urls.h"
 #include "common/base/listener_default.h"
 #include "common/base/node_role.h"
 #include "common/replica/registry/registration.h"
@@ -18,14 +17,6 @@ class MemberListResponse;
 // URLs that keep such a client in its tier and at its default consistency. Pure. Thread: any.
 namespace coppice::links {
 
-// Returns Registration::read_defaults for a node that publishes `advertised`, or else `listeners`.
-//
-// An advertised URL stands for the listener whose `via` is its host, or else for the one with its
-// address, or else with its port. The remaining URLs stand for the remaining listeners, in order.
-// If that leaves several listeners or none, the URL has the weakest default in question.
-std::vector<ListenerDefault> ReadDefaultsOf(const std::vector<api::Url>& advertised,
-                                            const std::vector<api::ListenUrl>& listeners);
-
 // Sets the client URLs of `list` for a client that asked a node of `tier`, at a listener with the
 // default `wanted`. `nodes` are all registered nodes.
 //
@@ -34,6 +25,9 @@ std::vector<ListenerDefault> ReadDefaultsOf(const std::vector<api::Url>& adverti
 // stricter ones are listed, and failing that the voters'. A weaker one is never listed.
 // A default for other prefixes, or for all keys, is weaker than one with prefixes. URLs with
 // another `via` than the client's listener are listed only if there are no others.
+//
+// A listener with a namespace lists only the URLs of its tier that have all its options, or else
+// its own. No other listener lists those.
 //
 // Releases before 0.5 do not publish their defaults. Such a node is assumed to be configured like
 // the nodes of its tier that publish as many URLs. Without those, a single URL is assumed to be

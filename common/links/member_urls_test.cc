@@ -5,6 +5,7 @@
 #include <deque>
 #include <string>
 
+#include "common/api/advertised_urls.h"
 #include "common/api/metadata.h"
 #include "coppice.pb.h"
 #include "etcd/rpc.pb.h"
@@ -31,6 +32,7 @@ class MemberUrlsTest : public testing::Test {
     node.role = role;
     node.client_urls = std::move(urls);
     for (const char* query : queries) node.read_defaults.push_back(DefaultOf(query));
+    replica::SeparateNamespaces(node);
   }
 
   // Each member's URLs, ended by ";".
@@ -42,9 +44,11 @@ class MemberUrlsTest : public testing::Test {
       if (node.role != NodeRole::kVoter) continue;
       etcdserverpb::Member& member = *list.add_members();
       member.set_id(node.id.value());
-      if (!node.client_urls.empty()) member.set_name("voter");
+      if (!node.client_urls.empty() || !node.namespace_urls.empty()) member.set_name("voter");
     }
-    ChooseClientUrls(nodes, tier, DefaultOf(query), list);
+    ListenerDefault wanted = DefaultOf(query);
+    wanted.own_urls = {"own"};
+    ChooseClientUrls(nodes, tier, wanted, list);
     std::string text;
     for (const etcdserverpb::Member& member : list.members()) {
       for (const std::string& url : member.clienturls()) text += url + " ";
@@ -108,7 +112,7 @@ TEST(ReadDefaultsOf, ViaClaimsAUrlThatHasAnotherListenersPort) {
     const auto listeners =
         api::ParseListenUrls("", "http://0.0.0.0:2379,http://0.0.0.0:2378?via=" + host);
     ASSERT_TRUE(advertised.ok() && listeners.ok()) << host;
-    EXPECT_EQ(ReadDefaultsOf(*advertised, *listeners),
+    EXPECT_EQ(api::ReadDefaultsOf(*advertised, *listeners),
               (std::vector{DefaultOf("via=" + host), DefaultOf("")}));
   }
   ListenerDefault refused;
@@ -136,7 +140,7 @@ TEST_F(MemberUrlsTest, ADefaultWithPrefixesIsNeverReplacedByOneForOtherKeys) {
   EXPECT_EQ(Listed(NodeRole::kProxy, kAnyAge), "p pa ph ;");
   const std::vector<api::ListenUrl> one_port = {{{"a", 1}, DefaultOf(of_a)},
                                                 {{"b", 1}, DefaultOf(of_b)}};
-  EXPECT_EQ(ReadDefaultsOf({{"c", 1}}, one_port).at(0), DefaultOf(kAnyAge));
+  EXPECT_EQ(api::ReadDefaultsOf({{"c", 1}}, one_port).at(0), DefaultOf(kAnyAge));
 }
 
 TEST_F(MemberUrlsTest, AnOlderNodeIsAssumedToBeConfiguredLikeItsTier) {
@@ -150,19 +154,61 @@ TEST_F(MemberUrlsTest, AnOlderNodeIsAssumedToBeConfiguredLikeItsTier) {
   EXPECT_EQ(Listed(NodeRole::kProxy, kHalfSecond), "p1b p2b ;");
 }
 
+TEST_F(MemberUrlsTest, ANamespaceListsItsOwnKindOrItselfAndNoOtherListsIt) {
+  Add(NodeRole::kVoter, {"v1", "v1a"}, {"", "namespace=a"});
+  Add(NodeRole::kVoter, {"v2"}, {""});
+  Add(NodeRole::kLearner, {"l1a"}, {"namespace=a"});
+  Add(NodeRole::kProxy, {"p1a", "p1b"}, {"namespace=a", "namespace=b"});
+  Add(NodeRole::kProxy, {"p2a", "p2x"}, {"namespace=a", "namespace=a&consistency=serializable"});
+  EXPECT_EQ(Listed(NodeRole::kProxy, "namespace=a"), "p1a p2a ;p1a p2a ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, "namespace=b"), "p1b ;p1b ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, "namespace=a&consistency=leased"), "own ;own ;");
+  EXPECT_EQ(Listed(NodeRole::kLearner, "namespace=b"), "own ;own ;");
+  EXPECT_EQ(Listed(NodeRole::kVoter, "namespace=a"), "v1a ;;");
+  EXPECT_EQ(Listed(NodeRole::kVoter, "namespace=b"), "own ;own ;");
+  for (const NodeRole tier : {NodeRole::kVoter, NodeRole::kLearner, NodeRole::kProxy}) {
+    EXPECT_EQ(Listed(tier, ""), "v1 ;v2 ;");
+    EXPECT_EQ(Listed(tier, kAnyAge), "v1 ;v2 ;");
+  }
+}
+
+TEST_F(MemberUrlsTest, ClientsKeepTheirKindOfWatchStart) {
+  Add(NodeRole::kVoter, {"v1"}, {""});
+  Add(NodeRole::kProxy, {"p1", "p1w"}, {"", "watch-start=local"});
+  Add(NodeRole::kProxy, {"p2w"}, {"watch-start=local"});
+  EXPECT_EQ(Listed(NodeRole::kProxy, ""), "p1 ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, "watch-start=local"), "p1w p2w ;");
+}
+
+TEST(AdvertisedUrls, MustLeaveNoDoubtAboutTheirNamespace) {
+  const ListenerDefault inside = DefaultOf("namespace=a");
+  const std::vector<api::ListenUrl> two = {{{"0.0.0.0", 1}, {}}, {{"0.0.0.0", 2}, inside}};
+  EXPECT_TRUE(api::CheckAdvertisedUrls({}, two).ok());
+  EXPECT_TRUE(api::CheckAdvertisedUrls({{"h", 1}}, two).ok());
+  EXPECT_TRUE(api::CheckAdvertisedUrls({{"lb", 80}, {"lb", 81}}, two).ok());
+  EXPECT_TRUE(api::CheckAdvertisedUrls({{"lb", 80}, {"lb", 81}}, {two[1]}).ok());
+  EXPECT_FALSE(api::CheckAdvertisedUrls({{"lb", 80}}, two).ok());
+  EXPECT_FALSE(api::CheckAdvertisedUrls({{"h", 1}, {"h", 2}, {"lb", 80}}, two).ok());
+  EXPECT_FALSE(api::CheckAdvertisedUrls({{"h", 1}}, {{{"a", 1}, {}}, {{"b", 1}, inside}}).ok());
+  using Urls = std::vector<std::string>;
+  EXPECT_EQ(api::OwnUrlsOf(inside, {}, two, "host"), Urls{"http://host:2"});
+  EXPECT_EQ(api::OwnUrlsOf(inside, {{"h", 1}}, two, "host"), Urls{"http://h:2"});
+  EXPECT_EQ(api::OwnUrlsOf(inside, {{"lb", 80}, {"lb", 81}}, two, "host"), Urls{"http://lb:81"});
+}
+
 TEST(ReadDefaultsOf, MatchesByAddressThenByPortThenInOrder) {
   const ListenerDefault strict{};
   const ListenerDefault loose = DefaultOf(kHalfSecond);
   using Defaults = std::vector<ListenerDefault>;
   const std::vector<api::ListenUrl> two = {{{"0.0.0.0", 1}, strict}, {{"0.0.0.0", 2}, loose}};
-  EXPECT_EQ(ReadDefaultsOf({}, two), (Defaults{strict, loose}));
-  EXPECT_EQ(ReadDefaultsOf({{"h", 2}, {"h", 1}}, two), (Defaults{loose, strict}));
-  EXPECT_EQ(ReadDefaultsOf({{"lb", 80}, {"lb", 81}}, two), (Defaults{strict, loose}));
-  EXPECT_EQ(ReadDefaultsOf({{"lb", 80}, {"h", 1}}, two), (Defaults{loose, strict}));
-  EXPECT_EQ(ReadDefaultsOf({{"h", 1}, {"h", 2}, {"lb", 80}}, two),
+  EXPECT_EQ(api::ReadDefaultsOf({}, two), (Defaults{strict, loose}));
+  EXPECT_EQ(api::ReadDefaultsOf({{"h", 2}, {"h", 1}}, two), (Defaults{loose, strict}));
+  EXPECT_EQ(api::ReadDefaultsOf({{"lb", 80}, {"lb", 81}}, two), (Defaults{strict, loose}));
+  EXPECT_EQ(api::ReadDefaultsOf({{"lb", 80}, {"h", 1}}, two), (Defaults{loose, strict}));
+  EXPECT_EQ(api::ReadDefaultsOf({{"h", 1}, {"h", 2}, {"lb", 80}}, two),
             (Defaults{strict, loose, loose}));
   const std::vector<api::ListenUrl> one_port = {{{"a", 1}, strict}, {{"b", 1}, loose}};
-  EXPECT_EQ(ReadDefaultsOf({{"a", 1}, {"c", 1}}, one_port), (Defaults{strict, loose}));
+  EXPECT_EQ(api::ReadDefaultsOf({{"a", 1}, {"c", 1}}, one_port), (Defaults{strict, loose}));
 }
 
 }  // namespace

@@ -41,7 +41,7 @@ WatchService::Options WatchOptions(int index, const IoSettings& settings, links:
   return {index,
           settings.cluster_id,
           settings.transport.hello.node_id,
-          WatchDefaults(settings.frontend.edge.listener_defaults),
+          settings.frontend.edge.listener_defaults,
           settings.tuning,
           settings.frontend.server.memory,
           settings.host,

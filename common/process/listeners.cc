@@ -7,6 +7,7 @@
 #include <atomic>
 #include <utility>
 
+#include "common/api/advertised_urls.h"
 #include "common/rpc/connection_census.h"
 
 namespace coppice::process {
@@ -34,6 +35,12 @@ std::vector<api::ListenUrl> ListenersOf(const CommonFlags& flags) {
     urls.insert(urls.end(), more->begin(), more->end());
   }
   return urls;
+}
+
+std::string HostName() {
+  char host[256] = {};
+  gethostname(host, sizeof host - 1);
+  return host;
 }
 
 int FirstHttpOnly(const CommonFlags& flags) {
@@ -105,8 +112,7 @@ rpc::Acceptor::Options AcceptorOptions(const Binding& binding, const ListenFlags
 }
 
 std::string DefaultName(const api::Url& listening) {
-  char host[256] = {};
-  gethostname(host, sizeof host - 1);
+  const std::string host = HostName();
   if (!io::SocketPathOf(listening.host).empty()) return fmt::format("{}:{}", host, listening.host);
   return fmt::format("{}:{}", host, listening.port);
 }
@@ -115,7 +121,11 @@ api::Frontend::Options FrontendOptions(const CommonFlags& flags, Runtime& runtim
   api::Frontend::Options options;
   options.edge.limits = flags.limits;
   for (const api::ListenUrl& url : ListenersOf(flags)) {
-    options.edge.listener_defaults.push_back(url.default_consistency);
+    ListenerDefault& listener =
+        options.edge.listener_defaults.emplace_back(url.default_consistency);
+    if (!listener.has_namespace()) continue;
+    listener.own_urls =
+        api::OwnUrlsOf(listener, flags.advertise_client_urls, flags.listen_client_urls, HostName());
   }
   options.load = flags.load;
   options.server.first_http_only_listener = FirstHttpOnly(flags);

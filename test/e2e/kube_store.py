@@ -16,7 +16,7 @@ import tempfile
 
 import harness
 from harness import etcdctl
-from support import attached, control_plane
+from support import attached, control_plane, listeners
 from support.control_plane import ApiError
 from support.kube_workload import CONFIG_MAPS, PODS, WEB, Workload, version
 
@@ -144,6 +144,24 @@ def compaction_and_leases():
         assert api.call("GET", CONFIG_MAPS + "/a") == new
 
 
+def two_api_servers_share_a_cluster():
+    """Both have the default prefix, and neither compacts: a compaction would reach the other's history too."""
+    flags = ["--etcd-compaction-interval=0"]
+    with listeners.cluster_with({"proxy": ["namespace=/east", "namespace=/west"]}, 1, 1, 1) as (cluster, addresses), \
+            control_plane.running("http://" + addresses["p1"][0], flags=flags) as east, \
+            control_plane.running("http://" + addresses["p1"][1], flags=flags) as west:
+        for plane, name in ((east, "east"), (west, "west")):
+            for each in (name, "both"):
+                plane.api.call("POST", CONFIG_MAPS, {"metadata": {"name": each}, "data": {name: "x" * 100_000}})
+        east.api.call("DELETE", CONFIG_MAPS + "/both")
+        for plane, names in ((east, ["east"]), (west, ["both", "west"])):
+            for cached in ("", "?resourceVersion=0"):
+                harness.eventually(lambda: sorted(versions(plane.api.call("GET", CONFIG_MAPS + cached)["items"])) == names)
+        assert list(west.api.call("GET", CONFIG_MAPS + "/both")["data"]) == ["west"]
+        stored_keys = etcdctl(cluster.node("v1").client, "get", "", "--prefix", "--keys-only").split()
+        assert {key.partition("/registry/")[0] for key in stored_keys} == {"/east", "/west"}
+
+
 def moves_from_etcd():
     with tempfile.TemporaryDirectory() as folder:
         backup = os.path.join(folder, "etcd.db")
@@ -193,6 +211,7 @@ def main():
         return harness.skip_suite("they need Kubernetes")
     faults(results)
     results.case("conflicts, compaction and the expiry of events", compaction_and_leases)
+    results.case("two API servers share a cluster through two namespaces", two_api_servers_share_a_cluster)
     results.case("a cluster moves from etcd with a backup", moves_from_etcd)
     results.case("a cluster cuts over from etcd with no failed request and no relist", cutover_from_etcd)
     return results.close()

@@ -1,14 +1,17 @@
 #pragma once
 
 #include <functional>
+#include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "common/api/errors.h"
 #include "common/api/node.h"
 #include "common/io/loop.h"
 #include "common/io/turns.h"
 #include "common/mvcc/types/watch_source.h"
+#include "common/rpc/server.h"
 
 namespace coppice::api {
 
@@ -21,6 +24,12 @@ struct Arena {
   // For withdrawals, which are no client's requests and may begin after `node` is gone. Null:
   // `node`.
   Node* own_node = nullptr;
+  std::vector<ListenerDefault> listener_defaults{};
+
+  // Precedes the names and keys of the call's request, and is removed from those of its responses.
+  const std::string& NamespaceOf(const rpc::Call& call) const {
+    return DefaultAt(listener_defaults, call.listener()).key_namespace;
+  }
 };
 
 // etcd's Lock and Election services report a refused caller with the code Unknown.

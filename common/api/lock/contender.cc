@@ -84,7 +84,10 @@ void Contender::Wait() {
 
 void Contender::Win() {
   returned_ = true;
-  const Place& place = bid_.state().place;
+  Place place = bid_.state().place;
+  const std::size_t prefix_bytes = arena_.NamespaceOf(*call_).size();
+  place.name.erase(0, prefix_bytes);
+  place.key.erase(0, prefix_bytes);
   RaiseOwnRevision(*call_, std::max<Revision>(bid_.header().revision(), place.revision));
   std::string response;
   encode_(bid_.header(), place, response);

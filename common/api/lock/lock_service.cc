@@ -45,6 +45,20 @@ void EncodeElected(const etcdserverpb::ResponseHeader& header, const Place& plac
   response.AppendToString(&out);
 }
 
+// Parses a request, and gives it the full name or key. An empty key stays empty, and is refused.
+template <typename Request>
+Status ParseInNamespace(std::string_view message, const std::string& prefix, Request& out) {
+  COPPICE_RETURN_IF_ERROR(ParseMessage(message, out));
+  if constexpr (requires { out.name(); }) {
+    out.mutable_name()->insert(0, prefix);
+  } else if constexpr (requires { out.key(); }) {
+    if (!out.key().empty()) out.mutable_key()->insert(0, prefix);
+  } else {
+    if (!out.leader().key().empty()) out.mutable_leader()->mutable_key()->insert(0, prefix);
+  }
+  return OkStatus();
+}
+
 Bid BidOf(const v3lockpb::LockRequest& request) {
   return {request.name(), request.lease(), std::nullopt};
 }
@@ -77,7 +91,8 @@ class ReleaseHandler final : public StreamHandler {
 
   void OnMessage(rpc::Call& call, std::string_view message) override {
     Request request;
-    if (const Status status = ParseMessage(message, request); !status.ok()) {
+    if (const Status status = ParseInNamespace(message, arena_.NamespaceOf(call), request);
+        !status.ok()) {
       return call.Finish(status);
     }
     StatusOr<Release> release = ReleaseOf(request);
@@ -99,53 +114,54 @@ class ReleaseHandler final : public StreamHandler {
 
 struct Translation {
   Method method;
-  Status (*ask)(std::string_view message, std::string& request);
-  Status (*answer)(std::string_view response, std::string& out);
+  Status (*ask)(std::string_view message, const std::string& prefix, std::string& request);
+  Status (*answer)(std::string_view response, std::size_t prefix_bytes, std::string& out);
 };
 
-constexpr Translation kProclaim = {Method::kTxn,
-                                   [](std::string_view message, std::string& request) {
-                                     v3electionpb::ProclaimRequest proclaim;
-                                     COPPICE_RETURN_IF_ERROR(ParseMessage(message, proclaim));
-                                     COPPICE_RETURN_IF_ERROR(CheckLeader(proclaim));
-                                     etcdserverpb::TxnRequest txn;
-                                     RequireCreatedAt(txn, proclaim.leader().key(),
-                                                      proclaim.leader().rev());
-                                     auto& put = *txn.add_success()->mutable_request_put();
-                                     put.set_key(proclaim.leader().key());
-                                     put.set_value(proclaim.value());
-                                     put.set_lease(proclaim.leader().lease());
-                                     request = txn.SerializeAsString();
-                                     return OkStatus();
-                                   },
-                                   [](std::string_view response, std::string& out) {
-                                     etcdserverpb::TxnResponse done;
-                                     COPPICE_RETURN_IF_ERROR(ParseMessage(response, done));
-                                     if (!done.succeeded()) return NotLeader();
-                                     v3electionpb::ProclaimResponse proclaimed;
-                                     *proclaimed.mutable_header() = done.header();
-                                     out = proclaimed.SerializeAsString();
-                                     return OkStatus();
-                                   }};
+constexpr Translation kProclaim = {
+    Method::kTxn,
+    [](std::string_view message, const std::string& prefix, std::string& request) {
+      v3electionpb::ProclaimRequest proclaim;
+      COPPICE_RETURN_IF_ERROR(ParseInNamespace(message, prefix, proclaim));
+      COPPICE_RETURN_IF_ERROR(CheckLeader(proclaim));
+      etcdserverpb::TxnRequest txn;
+      RequireCreatedAt(txn, proclaim.leader().key(), proclaim.leader().rev());
+      auto& put = *txn.add_success()->mutable_request_put();
+      put.set_key(proclaim.leader().key());
+      put.set_value(proclaim.value());
+      put.set_lease(proclaim.leader().lease());
+      request = txn.SerializeAsString();
+      return OkStatus();
+    },
+    [](std::string_view response, std::size_t /*prefix_bytes*/, std::string& out) {
+      etcdserverpb::TxnResponse done;
+      COPPICE_RETURN_IF_ERROR(ParseMessage(response, done));
+      if (!done.succeeded()) return NotLeader();
+      v3electionpb::ProclaimResponse proclaimed;
+      *proclaimed.mutable_header() = done.header();
+      out = proclaimed.SerializeAsString();
+      return OkStatus();
+    }};
 
-constexpr Translation kLeader = {Method::kRange,
-                                 [](std::string_view message, std::string& request) {
-                                   v3electionpb::LeaderRequest leader;
-                                   COPPICE_RETURN_IF_ERROR(ParseMessage(message, leader));
-                                   request = OldestBelow(leader.name()).SerializeAsString();
-                                   return OkStatus();
-                                 },
-                                 [](std::string_view response, std::string& out) {
-                                   etcdserverpb::RangeResponse found;
-                                   COPPICE_RETURN_IF_ERROR(ParseMessage(response, found));
-                                   if (found.kvs_size() == 0)
-                                     return MakeStatus(StatusCode::kUnknown, "election: no leader");
-                                   v3electionpb::LeaderResponse leader;
-                                   *leader.mutable_header() = found.header();
-                                   *leader.mutable_kv() = found.kvs(0);
-                                   out = leader.SerializeAsString();
-                                   return OkStatus();
-                                 }};
+constexpr Translation kLeader = {
+    Method::kRange,
+    [](std::string_view message, const std::string& prefix, std::string& request) {
+      v3electionpb::LeaderRequest leader;
+      COPPICE_RETURN_IF_ERROR(ParseInNamespace(message, prefix, leader));
+      request = OldestBelow(leader.name()).SerializeAsString();
+      return OkStatus();
+    },
+    [](std::string_view response, std::size_t prefix_bytes, std::string& out) {
+      etcdserverpb::RangeResponse found;
+      COPPICE_RETURN_IF_ERROR(ParseMessage(response, found));
+      if (found.kvs_size() == 0) return MakeStatus(StatusCode::kUnknown, "election: no leader");
+      v3electionpb::LeaderResponse leader;
+      *leader.mutable_header() = found.header();
+      *leader.mutable_kv() = found.kvs(0);
+      leader.mutable_kv()->mutable_key()->erase(0, prefix_bytes);
+      out = leader.SerializeAsString();
+      return OkStatus();
+    }};
 
 }  // namespace
 
@@ -157,7 +173,8 @@ class LockService::Contest final : public StreamHandler {
 
   void OnMessage(rpc::Call& call, std::string_view message) override {
     Request request;
-    if (const Status status = ParseMessage(message, request); !status.ok()) {
+    if (const Status status = ParseInNamespace(message, arena_.NamespaceOf(call), request);
+        !status.ok()) {
       return call.Finish(status);
     }
     auto* const contender = new Contender(arena_, call, BidOf(request), encode_);
@@ -182,10 +199,11 @@ class LockService::Exchange final : public StreamHandler {
 
   void OnMessage(rpc::Call& call, std::string_view message) override {
     std::string request;
-    if (const Status status = translation_.ask(message, request); !status.ok()) {
+    const std::string& prefix = arena_.NamespaceOf(call);
+    if (const Status status = translation_.ask(message, prefix, request); !status.ok()) {
       return call.Finish(status);
     }
-    auto* const waiting = new Waiting(call, translation_);
+    auto* const waiting = new Waiting(call, translation_, prefix.size());
     call.context = waiting;
     Request asked;
     asked.method = translation_.method;
@@ -200,12 +218,12 @@ class LockService::Exchange final : public StreamHandler {
 
  private:
   struct Waiting final : OwnAnswers {
-    Waiting(rpc::Call& its_call, const Translation& its_translation)
-        : call(&its_call), translation(its_translation) {}
+    Waiting(rpc::Call& its_call, const Translation& its_translation, std::size_t its_prefix_bytes)
+        : call(&its_call), translation(its_translation), prefix_bytes(its_prefix_bytes) {}
 
     void OnAnswer(const Status& status, std::string_view response) override {
       std::string out;
-      const Status done = status.ok() ? translation.answer(response, out) : status;
+      const Status done = status.ok() ? translation.answer(response, prefix_bytes, out) : status;
       if (call != nullptr) {
         call->context = nullptr;
         const std::string_view piece = out;
@@ -220,6 +238,7 @@ class LockService::Exchange final : public StreamHandler {
 
     rpc::Call* call;  // null once it is over
     const Translation& translation;
+    const std::size_t prefix_bytes;
   };
 
   Arena& arena_;
@@ -232,7 +251,8 @@ class LockService::Observe final : public StreamHandler {
 
   void OnMessage(rpc::Call& call, std::string_view message) override {
     v3electionpb::LeaderRequest request;
-    if (const Status status = ParseMessage(message, request); !status.ok()) {
+    if (const Status status = ParseInNamespace(message, arena_.NamespaceOf(call), request);
+        !status.ok()) {
       return call.Finish(status);
     }
     auto* const observer = new Observer(arena_, call, request.name());

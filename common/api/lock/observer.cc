@@ -139,6 +139,7 @@ void Observer::Send(const mvccpb::KeyValue& leader, Revision revision) {
   *response.mutable_header() = header_;
   response.mutable_header()->set_revision(revision);
   *response.mutable_kv() = leader;
+  response.mutable_kv()->mutable_key()->erase(0, arena_.NamespaceOf(*call_).size());
   const std::string bytes = response.SerializeAsString();
   const std::string_view piece = bytes;
   RaiseOwnRevision(*call_, sent_);

@@ -45,6 +45,7 @@ class WatchEdge::Stream final : public WatchOut,
       : number(number),
         asks_for_freshness(AsksForFreshness(call.metadata(), consistency)),
         has_token(!PrincipalOf(call).token.empty()),
+        listener(DefaultAt(edge.options_.listener_defaults, call.listener())),
         consistency_(std::move(consistency)),
         edge_(edge),
         call_(call),
@@ -56,7 +57,9 @@ class WatchEdge::Stream final : public WatchOut,
                   .seed = number,
                   .rights = edge.options_.authenticator == nullptr ? nullptr : this,
                   .shared_bytes_min = edge.options_.events.limits().shared,
-                  .watchers_sum = &edge.watchers_},
+                  .watchers_sum = &edge.watchers_,
+                  .key_namespace = listener.key_namespace,
+                  .stripped = &edge.stripped_},
                  edge.source_, edge.header_, *this, edge.loop_.now()) {
     if (edge.options_.memory != nullptr) held_ = Held(*edge.options_.memory);
   }
@@ -154,6 +157,12 @@ class WatchEdge::Stream final : public WatchOut,
     if (held != held_.bytes()) (void)held_.Resize(held);
   }
   void ApplyBackPressure() { call_.SetReading(!session_.backlogged()); }
+  // Returns the revision at which an admitted watch may open, given that of its read.
+  Revision EarliestStart(const WatchSession::Admission& admission, Revision read) {
+    const OwnRevisions* const own = call_.own_revisions();
+    if (!listener.local_watches || admission.has_start || own == nullptr) return read;
+    return std::max({read, own->written.revision, own->read.revision});
+  }
   Identity& identity() { return identity_; }
   WatchSession& session() { return session_; }
   const Consistency& consistency() const { return consistency_; }
@@ -168,6 +177,7 @@ class WatchEdge::Stream final : public WatchOut,
   const std::uint64_t number;
   const bool asks_for_freshness;
   const bool has_token;
+  const ListenerDefault& listener;
   std::list<WatchSession::Admission> unadmitted;  // the first may wait for a rate limit
   bool screening = false;
   bool wants_probe = false;
@@ -220,9 +230,11 @@ WatchEdge::~WatchEdge() {
 }
 
 Status WatchEdge::Resolve(const rpc::Call& call, Consistency& out) const {
-  const auto listener = static_cast<std::size_t>(call.listener());
-  const auto& defaults = options_.listener_defaults;
-  const Consistency by_listener = listener < defaults.size() ? defaults[listener] : Consistency();
+  const ListenerDefault& listener = DefaultAt(options_.listener_defaults, call.listener());
+  // A stream gets its consistency before it names any keys, so a default with prefixes does not
+  // apply.
+  Consistency by_listener;
+  if (listener.prefixes.empty()) by_listener = static_cast<const Consistency&>(listener);
   COPPICE_RETURN_IF_ERROR(
       ResolveConsistency(call.metadata(), /*serializable=*/false, by_listener, out));
   out.mode = WithoutLease(out.mode);
@@ -405,7 +417,8 @@ Micros WatchEdge::RulesAgeMax(const Stream& stream) {
 // Returns what the admission needs instead of its stream's consistency, if less will do.
 std::optional<Consistency> WatchEdge::Relaxed(const Stream& stream,
                                               const WatchSession::Admission& admission) {
-  if (!admission.has_start || stream.asks_for_freshness) return std::nullopt;
+  const bool opens_here = admission.has_start || stream.listener.local_watches;
+  if (!opens_here || stream.asks_for_freshness) return std::nullopt;
   Consistency relaxed = stream.consistency();
   const Micros age_max = RulesAgeMax(stream);
   if (age_max == kNever) {
@@ -425,7 +438,8 @@ bool WatchEdge::AdmitAtOnce(Stream& stream, const WatchSession::Admission& admis
       stream.Check(admission.range) != mvcc::Error::kNone) {
     return false;
   }
-  stream.session().OnAdmitted(loop_.now(), admission.ticket, OkStatus(), 0);
+  stream.session().OnAdmitted(loop_.now(), admission.ticket, OkStatus(),
+                              stream.EarliestStart(admission, 0));
   return true;
 }
 
@@ -443,7 +457,8 @@ void WatchEdge::OnAdmitted(Stream& stream, const WatchSession::Admission& admiss
   // If the round after a refusal fails, the session refuses this one watch, and the stream goes on.
   const bool second = mode == ReadMode::kLinearizable && mode != stream.consistency().mode;
   if (second && refusal != mvcc::Error::kInvalidToken) status = OkStatus();
-  stream.session().OnAdmitted(loop_.now(), admission.ticket, StreamStatusOf(status), revision);
+  stream.session().OnAdmitted(loop_.now(), admission.ticket, StreamStatusOf(status),
+                              stream.EarliestStart(admission, revision));
   Drive(stream);
   WakeSource();
 }
@@ -500,6 +515,7 @@ void WatchEdge::Poll(Time now) {
     stream->session().Poll(now);
     Drive(*stream);
   }
+  stripped_.Clear();
 }
 
 void WatchEdge::Tick() {

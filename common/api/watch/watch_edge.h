@@ -12,12 +12,14 @@
 #include <vector>
 
 #include "common/api/authenticator.h"
+#include "common/api/namespace/stripped_events.h"
 #include "common/api/node.h"
 #include "common/api/stream_handler.h"
 #include "common/api/watch/watch_session.h"
 #include "common/base/budget.h"
 #include "common/base/consistency.h"
 #include "common/base/ids.h"
+#include "common/base/listener_default.h"
 #include "common/base/status.h"
 #include "common/base/time.h"
 #include "common/io/loop.h"
@@ -53,8 +55,8 @@ class WatchAdmitter {
 struct WatchEdgeOptions {
   std::uint64_t cluster_id = 0;
   std::uint64_t member_id = 0;
-  std::vector<Consistency> listener_defaults{};  // by rpc::Call::listener(); missing: linearizable
-  Micros progress_interval = 600 * kSecond;      // --watch-progress-notify-interval
+  std::vector<ListenerDefault> listener_defaults{};  // for DefaultAt
+  Micros progress_interval = 600 * kSecond;          // --watch-progress-notify-interval
   std::size_t response_bytes_max = (3U << 19) + (512U << 10);
   Budget* memory = nullptr;  // of all that clients make the process hold; null: no limit in all
   // A client changed something: step the source before this turn ends. Not called from Poll.
@@ -72,7 +74,8 @@ struct WatchEdgeOptions {
 //
 // The events of a watch with a start revision do not depend on when it opens. Unless its stream
 // asks for a consistency, it is admitted as a serializable read, or with authentication as a
-// bounded one, so that the rules are fresh (ADR 0036).
+// bounded one, so that the rules are fresh (ADR 0036). With watch-start=local, so is any other
+// watch. It then opens no earlier than what its connection has seen.
 //
 // The driver, each turn in which the source stepped: edge.Poll(now), and then the source's effects
 // once more (mux.Poll, hub.PollHistory), as watchers may have opened. A timer of its own covers
@@ -134,6 +137,7 @@ class WatchEdge final : public StreamHandler {
   const WatchEdgeOptions options_;
   load::LimitsView limits_{options_.rate_limits};
   WatchHeader header_;
+  StrippedEvents stripped_{options_.events};
   std::uint64_t next_stream_ = 0;
   std::size_t watchers_ = 0;  // of all streams, including those in closing_
   struct ByNumber {

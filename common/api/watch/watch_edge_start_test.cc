@@ -19,6 +19,12 @@
 namespace coppice::api {
 namespace {
 
+ListenerDefault LocalWatches() {
+  ListenerDefault listener;
+  listener.local_watches = true;
+  return listener;
+}
+
 class WatchStartTest : public testing::Test, private WatchAdmitter {
  protected:
   using Responses = std::vector<Response>;
@@ -87,7 +93,9 @@ class WatchStartTest : public testing::Test, private WatchAdmitter {
                   *this,
                   {.cluster_id = 7,
                    .member_id = 8,
-                   .listener_defaults = {{}, {.mode = ReadMode::kBounded, .max_staleness = 5}},
+                   .listener_defaults = {{},
+                                         {{.mode = ReadMode::kBounded, .max_staleness = 5}},
+                                         LocalWatches()},
                    .authenticator = &authenticator_,
                    .marks = &marks_}};
 };
@@ -100,6 +108,47 @@ TEST_F(WatchStartTest, OnlyAWatchWithoutAStartNeedsARound) {
   EXPECT_EQ(Answer().mode, ReadMode::kLinearizable);
   EXPECT_EQ(Answer().mode, ReadMode::kSerializable);
   EXPECT_EQ(Take().size(), 3U);
+}
+
+TEST_F(WatchStartTest, ALocalStartNeedsNoRoundUnlessTheStreamAsksForOne) {
+  call_.listener_ = 2;
+  Create(0);
+  EXPECT_EQ(Answer().mode, ReadMode::kSerializable);
+  EXPECT_EQ(Take(), (Responses{{.header = 10, .created = true}}));
+  edge_.OnDone(call_);
+  started_ = false;
+  Ask("linearizable");
+  Create(0);
+  EXPECT_EQ(Answer().mode, ReadMode::kLinearizable);
+}
+
+TEST_F(WatchStartTest, ALocalStartIsNotBeforeWhatTheConnectionHasWrittenOrRead) {
+  call_.listener_ = 2;
+  OwnRevisions own{.written = {.revision = 11}, .read = {}};
+  call_.connection_ = &own;
+  at_once_ = true;
+  Create(0);
+  own.read.revision = 12;
+  at_once_ = false;
+  Create(0);
+  Answer();
+  EXPECT_EQ(Take(), Responses());
+  for (std::size_t id = 0; id < 2; ++id) {
+    mvcc::Watcher& watcher = *source_.entries.at(id).watcher;
+    ++source_.revision_;
+    watcher.sink->OnReady(watcher);
+    edge_.Poll(driven_.loop().now());
+    EXPECT_EQ(Take(), (Responses{{.header = source_.revision_,
+                                  .id = static_cast<std::int64_t>(id),
+                                  .created = true}}));
+  }
+}
+
+TEST_F(WatchStartTest, ALocalStartWithAuthenticationNeedsFreshRules) {
+  call_.listener_ = 2;
+  EnableAuthAndLogIn();
+  Create(0);
+  EXPECT_EQ(Answer().max_staleness, kSecond);
 }
 
 TEST_F(WatchStartTest, AStreamThatAsksForLinearizableKeepsItsRound) {

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/api/namespace/rewrite.h"
+#include "common/api/namespace/stripped_events.h"
 #include "common/base/check.h"
 #include "common/base/mutant.h"
 
@@ -56,7 +58,10 @@ void WatchSession::OnMessage(Time now, std::string_view message) {
   }
   switch (request.kind) {
     case WatchRequest::Kind::kCreate:
-      Enqueue(std::move(request), message.size());
+      if (!options_.key_namespace.empty()) {
+        request.create.range = AddNamespace(options_.key_namespace, request.create.range);
+      }
+      Enqueue(std::move(request), message.size() + 2 * options_.key_namespace.size());
       break;
     case WatchRequest::Kind::kCancel:
       if (pending_.empty() && writable) {
@@ -281,7 +286,9 @@ void WatchSession::OnEvents(mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr
   out_.Count(source_.RangeOf(watcher), *events);
   watcher.flags &= static_cast<std::uint8_t>(~kQuiet);
   if ((watcher.flags & kFuture) != 0) Started(watcher);
-  writer_.AddEvents(watcher, events, (watcher.flags & kFragment) != 0, source_.MoreFollows());
+  const std::string_view prefix = options_.key_namespace;
+  writer_.AddEvents(watcher, prefix.empty() ? events : options_.stripped->Of(events, prefix),
+                    (watcher.flags & kFragment) != 0, source_.MoreFollows());
 }
 
 void WatchSession::Pause(Time now) {

@@ -17,6 +17,8 @@
 
 namespace coppice::api {
 
+class StrippedEvents;
+
 struct WatchSessionOptions {
   std::size_t response_bytes_max = (3U << 19) + (512U << 10);  // beyond this `fragment` splits
   std::size_t unsent_bytes_max = 256U << 10;                   // then its watchers fall behind
@@ -32,6 +34,8 @@ struct WatchSessionOptions {
   WatchRights* rights = nullptr;             // outlives the session; null: no checks
   std::size_t shared_bytes_min = 1U << 10;   // smaller events are copied
   std::size_t* watchers_sum = nullptr;       // includes this session's watchers; outlives it
+  std::string_view key_namespace{};          // outlives the session
+  StrippedEvents* stripped = nullptr;        // required with a namespace; outlives the session
 };
 
 // One Watch stream of a client: requests in, response bytes out, as etcd's

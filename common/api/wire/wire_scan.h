@@ -33,6 +33,8 @@ class FieldScanner {
   }
   [[nodiscard]] bool failed() const { return failed_; }
 
+  [[nodiscard]] const char* position() const { return p_; }  // where the next field begins
+
   // Field number and wire type as in WireTag: a known field in another wire type is an unknown one.
   [[nodiscard]] std::uint32_t tag() const { return tag_; }
   [[nodiscard]] std::uint64_t number() const { return number_; }   // of a varint

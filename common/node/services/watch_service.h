@@ -31,7 +31,7 @@ class WatchService final : public links::WatchServer,
     int index = 0;  // of the loop
     std::uint64_t cluster_id = 0;
     std::uint64_t member_id = 0;
-    std::vector<Consistency> listener_defaults;
+    std::vector<ListenerDefault> listener_defaults;
     Tuning tuning;
     Budget* memory = nullptr;       // for what clients' watches hold; null: not counted
     process::Host* host = nullptr;  // null: of a test whose watchers read no history below the ring

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/api/advertised_urls.h"
 #include "common/base/log.h"
 #include "common/base/stray_text.h"
 #include "common/base/version.h"
@@ -243,8 +244,7 @@ void AddListenUrls(CommandLine& line, std::string_view flag, std::vector<api::Li
     out = *std::move(urls);
     return {};
   };
-  line.Parsed(flag, "URL[?consistency=..&max-staleness=..&prefix=..][,URL]", help, parse,
-              Join(defaults));
+  line.Parsed(flag, "URL[?consistency=..&namespace=..&..][,URL]", help, parse, Join(defaults));
 }
 
 std::string ParseNetworks(const std::string& text, std::vector<load::Network>& out) {
@@ -331,8 +331,9 @@ void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
       "--zone", "NAME", "Zone or region of this node; nodes prefer peers in their own zone",
       [&flags](const std::string& text) { return ParseZone(text, flags.zone); }, "");
   line.UseConfigFile();
-  AddListenUrls(line, "--listen-client-urls", flags.listen_client_urls,
-                "URLs to serve clients on; each may set a default read consistency");
+  AddListenUrls(
+      line, "--listen-client-urls", flags.listen_client_urls,
+      "URLs to serve clients on; each may set a default read consistency and a namespace");
   line.Urls("--advertise-client-urls", flags.advertise_client_urls,
             "Client URLs to publish in the member list (default: --listen-client-urls)");
   line.Urls("--listen-metrics-urls", flags.listen_metrics_urls,
@@ -396,6 +397,8 @@ Status OpenTls(CommonFlags& flags, const std::vector<api::Url>& peers) {
   for (const auto& listen : flags.listen.client_http_urls) clients.push_back(listen.url);
   for (const auto& listen : flags.listen.proxy_protocol_urls) clients.push_back(listen.url);
   COPPICE_RETURN_IF_ERROR(CheckProxyProtocol(flags.listen));
+  COPPICE_RETURN_IF_ERROR(
+      api::CheckAdvertisedUrls(flags.advertise_client_urls, flags.listen_client_urls));
   COPPICE_RETURN_IF_ERROR(flags.tls.Open(clients, peers, flags.warnings));
   WarnOfSharedCa(flags, flags.warnings);
   return CheckSecretTransition(flags, flags.warnings);

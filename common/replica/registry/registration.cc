@@ -1,6 +1,7 @@
 #include "common/replica/registry/registration.h"
 
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <utility>
 
@@ -12,6 +13,7 @@ namespace {
 // The read defaults and the zone are encoded as fragments of the metrics URL, which earlier
 // releases store, compare and forward without parsing it. They would drop a new field, and their
 // registries would then diverge from the others' (ADR 0035).
+constexpr std::string_view kNamespacesFragment = "#namespaces=";
 constexpr std::string_view kScopesFragment = "#scopes=";
 constexpr std::string_view kReadsFragment = "#reads=";
 constexpr std::string_view kZoneFragment = "#zone=";
@@ -77,9 +79,54 @@ void SplitReadDefaults(Registration& out) {
   SplitScopes(out);
 }
 
+constexpr int kKindBase = 36;
+
+std::string_view WithoutPort(std::string_view url) {
+  return url.substr(0, url.rfind(':'));
+}
+
+// Each URL is KIND=URL, or KIND:PORT if only the port differs from the one before.
+std::string NamespacesFragment(const std::vector<NamespaceUrl>& urls) {
+  std::string text;
+  std::string_view last;
+  for (const NamespaceUrl& each : urls) {
+    std::array<char, 16> kind{};
+    const bool abridged = !text.empty() && each.url.starts_with(std::string(last) + ':') &&
+                          WithoutPort(each.url) == last;
+    text += text.empty() ? kNamespacesFragment : ",";
+    text.append(kind.data(),
+                std::to_chars(kind.data(), kind.data() + kind.size(), each.kind, kKindBase).ptr);
+    text += abridged ? each.url.substr(last.size()) : "=" + each.url;
+    last = WithoutPort(each.url);
+  }
+  return text;
+}
+
+void SplitNamespaces(Registration& out) {
+  const std::size_t at = out.metrics_url.rfind(kNamespacesFragment);
+  if (at == std::string::npos) return;
+  std::vector<NamespaceUrl> urls;
+  std::string_view list = std::string_view(out.metrics_url).substr(at + kNamespacesFragment.size());
+  while (!list.empty() && out.metrics_url.size() <= kRegistrationUrlBytesMax) {
+    const std::string_view item = list.substr(0, list.find(','));
+    list.remove_prefix(std::min(list.size(), item.size() + 1));
+    NamespaceUrl each;
+    const char* const end = item.data() + item.size();
+    const char* const url = std::from_chars(item.data(), end, each.kind, kKindBase).ptr;
+    if (url == end) return;
+    const bool whole = *url == '=' || urls.empty();
+    if (!whole) each.url = WithoutPort(urls.back().url);
+    each.url.append(whole ? url + 1 : url, end);
+    urls.push_back(std::move(each));
+  }
+  if (NamespacesFragment(urls) != out.metrics_url.substr(at)) return;
+  out.namespace_urls = std::move(urls);
+  out.metrics_url.resize(at);
+}
+
 std::string JoinMetricsUrlAndZone(const Registration& r) {
-  const std::string url =
-      r.metrics_url + ScopesFragment(r.read_defaults) + ReadDefaultsFragment(r.read_defaults);
+  const std::string url = r.metrics_url + NamespacesFragment(r.namespace_urls) +
+                          ScopesFragment(r.read_defaults) + ReadDefaultsFragment(r.read_defaults);
   return r.zone.empty() ? url : url + std::string(kZoneFragment) + r.zone;
 }
 
@@ -90,7 +137,9 @@ void SplitMetricsUrlAndZone(std::string_view text, Registration& out) {
   out.metrics_url = has_zone ? text.substr(0, at) : text;
   out.zone = has_zone ? text.substr(at + kZoneFragment.size()) : std::string_view();
   out.read_defaults.clear();
+  out.namespace_urls.clear();
   SplitReadDefaults(out);
+  SplitNamespaces(out);
 }
 
 }  // namespace
@@ -102,6 +151,24 @@ bool IsZoneName(std::string_view name) {
   };
   return !name.empty() && name.size() <= kZoneNameMax &&
          std::all_of(name.begin(), name.end(), allowed);
+}
+
+void SeparateNamespaces(Registration& r) {
+  for (std::size_t i = 0; i < std::min(r.client_urls.size(), r.read_defaults.size());) {
+    if (!r.read_defaults[i].has_namespace()) {
+      ++i;
+      continue;
+    }
+    // A socket's path could look like a fragment.
+    if (r.client_urls[i].find('#') == std::string::npos) {
+      r.namespace_urls.push_back({r.read_defaults[i].namespace_kind, r.client_urls[i]});
+    }
+    r.client_urls.erase(r.client_urls.begin() + static_cast<std::ptrdiff_t>(i));
+    r.read_defaults.erase(r.read_defaults.begin() + static_cast<std::ptrdiff_t>(i));
+  }
+  while (!r.namespace_urls.empty() && JoinMetricsUrlAndZone(r).size() > kRegistrationUrlBytesMax) {
+    r.namespace_urls.pop_back();
+  }
 }
 
 void RenewBundle::SetSenderVersion(NodeId sender, MinorVersion version, bool unverified) {

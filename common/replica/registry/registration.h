@@ -13,6 +13,14 @@
 
 namespace coppice::replica {
 
+// NamespaceUrl is the client URL of a listener with a namespace. Earlier releases would list it to
+// any client, so it is kept where they do not look.
+struct NamespaceUrl {
+  std::uint64_t kind = 0;  // ListenerDefault::namespace_kind
+  std::string url;
+  bool operator==(const NamespaceUrl&) const = default;
+};
+
 // What a learner or proxy says of itself when it registers.
 struct Registration {
   NodeId id;
@@ -29,6 +37,7 @@ struct Registration {
   // The default consistency at each of client_urls, without its prefixes; empty from a release
   // before 0.5.
   std::vector<ListenerDefault> read_defaults{};
+  std::vector<NamespaceUrl> namespace_urls{};
 
   bool operator==(const Registration&) const = default;
 };
@@ -63,6 +72,10 @@ constexpr Micros kRegistrationTtlMin = 1 * kSecond;
 constexpr Micros kRegistrationTtlMax = 600 * kSecond;
 // Empty if acceptable, else what is wrong with it.
 std::string CheckRegistration(const Registration& registration);
+
+// Moves the client URLs whose default has a namespace to `namespace_urls`, and drops those for
+// which the record has no space.
+void SeparateNamespaces(Registration& registration);
 
 // A zone's name has 1 to 63 ASCII letters, digits, '-', '_' and '.', which covers the values of
 // Kubernetes labels. The rule is part of the format: every replica must decode the same zone.

@@ -28,7 +28,9 @@ bool HasOnlyLocalUrls(const Registration& node) {
            url.find("//127.") != url.npos || url.find("//[::1]:") != url.npos;
   };
   const auto& urls = node.peer_urls.empty() ? node.client_urls : node.peer_urls;
-  return std::all_of(urls.begin(), urls.end(), is_local);
+  const auto has_local_url = [&](const NamespaceUrl& each) { return is_local(each.url); };
+  return std::all_of(urls.begin(), urls.end(), is_local) &&
+         (!node.peer_urls.empty() || std::ranges::all_of(node.namespace_urls, has_local_url));
 }
 
 // Whether `join` listens where `holder` did, which shows that `holder` has stopped. Loopback
@@ -36,7 +38,7 @@ bool HasOnlyLocalUrls(const Registration& node) {
 bool TakesOverAddresses(const Registry& registry, const Registration& join,
                         const Registration& holder) {
   if (join.client_urls != holder.client_urls || join.peer_urls != holder.peer_urls ||
-      join.metrics_url != holder.metrics_url) {
+      join.metrics_url != holder.metrics_url || join.namespace_urls != holder.namespace_urls) {
     return false;
   }
   const auto is_local = [](const auto& node) { return HasOnlyLocalUrls(node.second.registration); };
@@ -137,6 +139,7 @@ Time RegistryKeeper::NextDeadline() const {
 }
 
 void RegistryRenewer::SetOwn(Registration own) {
+  SeparateNamespaces(own);
   if (has_own_ && own == own_) return;
   own_ = std::move(own);
   has_own_ = true;

@@ -110,6 +110,33 @@ TEST(Registration, ScopesAreAFragmentBeforeTheReadDefaults) {
   }
 }
 
+TEST(Registration, UrlsWithANamespaceTravelInTheMetricsUrlAsFarAsTheyFit) {
+  Registration sent = Make(1, "l1");
+  sent.client_urls = {"http://h:1", "http://h:2", "http://h:3", "unix://s"};
+  sent.read_defaults.resize(4);
+  for (std::size_t i = 1; i < 4; ++i) sent.read_defaults[i].namespace_kind = 34 + i;
+  SeparateNamespaces(sent);
+  Registration opaque = Make(1, "l1");
+  opaque.client_urls = {"http://h:1"};
+  opaque.metrics_url = "#namespaces=z=http://h:2,10:3,11=unix://s#reads=0";
+  EXPECT_EQ(Encoded(sent), Encoded(opaque));
+  Registration read;
+  ASSERT_TRUE(ReadRegistration(Encoded(sent), read));
+  EXPECT_EQ(read, sent);
+  for (const char* malformed : {"", "z", "z:1", "Z=a", "z=h:1,y=h:2", "z=a,"}) {
+    opaque.metrics_url = std::string("#namespaces=") + malformed;
+    ASSERT_TRUE(ReadRegistration(Encoded(opaque), read));
+    EXPECT_EQ(read, opaque);
+  }
+  for (std::uint64_t port = 23'000; port < 23'100; ++port) {
+    sent.client_urls.push_back("https://proxy-1.example.com:" + std::to_string(port));
+    sent.read_defaults.emplace_back().namespace_kind = UINT64_MAX - port;
+  }
+  SeparateNamespaces(sent);
+  EXPECT_EQ(CheckRegistration(sent), "");
+  EXPECT_GE(sent.namespace_urls.size(), 20U);
+}
+
 TEST(Registration, AFragmentThatIsNoZoneNameStaysInTheMetricsUrl) {
   for (const std::string& name : {std::string(), std::string("a b"), std::string(64, 'z')}) {
     Registration sent = Make(1, "l1");
