@@ -20,7 +20,7 @@ coppice_library(process
           data_dir/wal_link.cc listeners.cc startup_probes.cc flags/auth_flags.cc
           flags/peer_trust.cc tracing.cc flags/tracing_flags.cc page_logins.cc upstream_check.cc
           data_dir/rules_floor.cc data_dir/served_mark.cc flags/memory_flags.cc flags/limits_file.cc log_writers.cc
-          memory_limit_watch.cc quota_time.cc worker_times.cc
+          memory_limit_watch.cc quota_time.cc worker_times.cc flags/unsupported_flags.cc
   DEPS process_signals process_values auth_tokens replica api rpc tls trace io base CLI11::CLI11 OpenSSL::Crypto yaml-cpp)
 
 coppice_test(process_test

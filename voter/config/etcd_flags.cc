@@ -2,10 +2,9 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <string_view>
 
-#include "common/process/flags/flag_values.h"
+#include "common/process/flags/unsupported_flags.h"
 
 namespace coppice::voter {
 namespace {
@@ -23,21 +22,15 @@ constexpr std::string_view kNoRotation =
 constexpr std::string_view kLogRetention = "--snapshot-count sets how much of the log is kept";
 constexpr std::string_view kGone = "etcd ignores it too";
 
-struct EtcdFlag {
-  std::string_view name;
-  std::string_view harmless;  // comma-separated values that need neither an error nor a warning
-  std::string_view why;
-};
-
 // Ignoring these would weaken access control, misplace data or start a separate cluster.
-constexpr EtcdFlag kRefused[] = {
+constexpr process::UnsupportedFlag kRefused[] = {
     {"--discovery", "", kNoDiscovery},
     {"--discovery-endpoints", "", kNoDiscovery},
     {"--discovery-token", "", kNoDiscovery},
     {"--proxy", "off", "there is no v2 proxy mode; run coppice-proxy instead"},
 };
 
-constexpr EtcdFlag kIgnored[] = {
+constexpr process::UnsupportedFlag kIgnored[] = {
     {"--backend-batch-interval", "0", kNoBolt},
     {"--backend-batch-limit", "0", kNoBolt},
     {"--backend-bbolt-freelist-type", "map", kNoBolt},
@@ -122,43 +115,11 @@ constexpr std::string_view kFormerlyExperimental[] = {
     "watch-progress-notify-interval",
 };
 
-// Compares by meaning, so that "False" equals "false" and 20000000000 equals "20s".
-bool SameFlagValue(std::string_view known, std::string_view given) {
-  if (const auto number = process::ParseNumberValue<std::int64_t>(known)) {
-    return number == process::ParseNumberValue<std::int64_t>(given);
-  }
-  if (const auto duration = process::ParseDurationOrNanos(known)) {
-    return duration == process::ParseDurationOrNanos(given);
-  }
-  if (const auto boolean = process::ParseBoolValue(known)) {
-    return boolean == process::ParseBoolValue(given);
-  }
-  return known == process::TrimValue(given);
-}
-
-bool IsHarmless(const EtcdFlag& flag, std::string_view value) {
-  const std::vector<std::string> harmless = process::SplitListValue(flag.harmless);
-  return std::any_of(harmless.begin(), harmless.end(),
-                     [value](const std::string& known) { return SameFlagValue(known, value); });
-}
-
 }  // namespace
 
-// The messages leave the value out, because some values are credentials.
-void AddEtcdFlags(process::CommandLine& line, std::vector<std::string>& warnings) {
-  for (const EtcdFlag& flag : kRefused) {
-    line.Fallback(flag.name, [&flag](const std::string& value) {
-      return IsHarmless(flag, value) ? std::string() : fmt::format("not supported: {}", flag.why);
-    });
-  }
-  for (const EtcdFlag& flag : kIgnored) {
-    line.Fallback(flag.name, [&flag, &warnings](const std::string& value) -> std::string {
-      if (!IsHarmless(flag, value)) {
-        warnings.push_back(fmt::format("{} has no effect: {}", flag.name, flag.why));
-      }
-      return {};
-    });
-  }
+void AddEtcdFlags(process::CommandLine& line) {
+  process::AddRefusedFlags(line, kRefused);
+  process::AddIgnoredFlags(line, kIgnored);
   for (const std::string_view name : kFormerlyExperimental) {
     line.Alias(fmt::format("--experimental-{}", name), fmt::format("--{}", name));
   }

@@ -146,7 +146,7 @@ void AddFlags(process::CommandLine& line, VoterOptions& options, Raw& raw) {
   options.attach_flags.Add(line);
   line.Choice("--store-compression", options.store_compression, {"none", "lz4", "zstd"},
               "Compression of newly written store files");
-  AddEtcdFlags(line, line.warnings());
+  AddEtcdFlags(line);
 }
 
 Status Check(VoterOptions& options, const Raw& raw) {
