@@ -71,7 +71,8 @@ rpc::HttpHandler StartupPages(const std::string& why) {
   return [pages = api::MakeHttpHandler(std::move(sources))](
              std::string_view path, std::string_view query) -> rpc::HttpResponse {
     // Scripts take an answer to /version or /metrics as the sign that a node is up.
-    if (path == "/health" || path.starts_with("/livez") || path.starts_with("/readyz")) {
+    if (path == "/health" || path == "/proxy/health" || path.starts_with("/livez") ||
+        path.starts_with("/readyz")) {
       return pages(path, query);
     }
     return {.status = 503, .content_type = "text/plain", .body = std::string(kStartingText)};

@@ -132,14 +132,14 @@ rpc::HttpHandler MakeHttpHandler(HttpSources sources) {
       if (!sources.client_port || !health().joining) return Version();
       return {503, "text/plain", fmt::format("this node is joining: {}\n", kNoDataYet)};
     }
-    if (path == "/health") return Healthy(health(), query);
+    if (path == "/health" || path == "/proxy/health") return Healthy(health(), query);
     if (path.starts_with(kLive)) {
       return Probe(kLivez, path.substr(kLive.size()), health(), query);
     }
     if (path.starts_with(kReady)) {
       return Probe(kReadyz, path.substr(kReady.size()), health(), query);
     }
-    if (path == "/metrics" && sources.metrics != nullptr) {
+    if ((path == "/metrics" || path == "/proxy/metrics") && sources.metrics != nullptr) {
       return {.status = 200,
               .content_type = "text/plain; version=0.0.4; charset=utf-8",
               .body = sources.metrics->Render()};

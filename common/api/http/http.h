@@ -48,7 +48,9 @@ struct HttpSources {
 // - /livez, /readyz: text, of checks that are paths below them too (/readyz/linearizable_read).
 //   `exclude=CHECK`, repeatable; `verbose` lists them.
 // - /version: 503 on the client port of a joining node, because balancers use it as a check.
-// - /metrics. Anything else is 404.
+// - /metrics.
+// - /proxy/health, /proxy/metrics: grpc-proxy's names for /health and /metrics.
+// Anything else is 404.
 rpc::HttpHandler MakeHttpHandler(HttpSources sources);
 
 }  // namespace coppice::api
