@@ -39,6 +39,7 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, LearnerOptions&
   line.Urls("--advertise-peer-urls", options.advertise_peer_urls,
             "Peer URLs to publish to other nodes (default: --listen-peer-urls)");
   line.Urls("--upstream", options.upstream, "Peer addresses of voters or learners");
+  options.srv.Add(line, "--upstream");
   line.Duration("--ready-max-staleness", options.ready_max_staleness,
                 "/readyz fails when reads would be staler than this");
   std::int64_t election_ms = options.election_timeout / kMillisecond;
@@ -55,10 +56,10 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, LearnerOptions&
   options.flags.warnings = std::move(line.warnings());
   // An idle learner hears from the leader less often than a follower does.
   options.election_timeout = std::max(election_ms * kMillisecond, kSecond);
-  if (options.upstream.empty()) {
-    return process::FlagError(MakeStatus(
-        StatusCode::kInvalidArgument,
-        "--upstream is missing: give the peer address of one or more voters or learners"));
+  if (options.upstream.empty() && options.srv.domain.empty()) {
+    return process::FlagError(MakeStatus(StatusCode::kInvalidArgument,
+                                         "--upstream is missing: give the peer address of one or "
+                                         "more voters or learners, or use --discovery-srv"));
   }
   // The default data directory must not depend on the host name, which can change.
   if (options.flags.name.empty() && options.data_dir.empty()) {
@@ -73,8 +74,6 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, LearnerOptions&
   if (options.data_dir.empty()) options.data_dir = options.flags.name + ".coppice";
   if (options.listen_peer_urls.empty()) options.listen_peer_urls = {{"localhost", 2380}};
   WarnOfUnboundPeerPorts(options);
-  std::vector<api::Url> peers = options.upstream;
-  peers.insert(peers.end(), options.listen_peer_urls.begin(), options.listen_peer_urls.end());
   const Status memory =
       process::ResolveMemory(options.flags, NodeRole::kLearner, io::UsableMemory());
   if (!memory.ok()) return process::FlagError(memory);
@@ -82,9 +81,9 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, LearnerOptions&
   if (const Status tracing = options.flags.tracing.Check(); !tracing.ok()) {
     return process::FlagError(tracing);
   }
-  if (const Status tls = process::OpenTls(options.flags, peers); !tls.ok()) {
-    return process::FlagError(tls);
-  }
+  const Status tls = process::OpenTlsForUpstreams(options.flags, options.srv, options.upstream,
+                                                  options.listen_peer_urls);
+  if (!tls.ok()) return process::FlagError(tls);
   return std::nullopt;
 }
 

@@ -10,6 +10,7 @@
 #include "common/links/lookout.h"
 #include "common/node/requests/tuning.h"
 #include "common/node/store_tier.h"
+#include "common/process/srv_peers.h"
 #include "learner/identity_file.h"
 #include "learner/kept_store_monitor.h"
 #include "learner/kept_stores.h"
@@ -23,6 +24,7 @@ struct LearnerOptions {
   std::vector<api::Url> listen_peer_urls;
   std::vector<api::Url> advertise_peer_urls;
   std::vector<api::Url> upstream;
+  process::SrvRecords srv;  // used if there is no upstream
   Micros ready_max_staleness = 5 * kSecond;
   Micros election_timeout = kSecond;      // the voters'
   std::string store_compression = "lz4";  // mvcc::CompressionNamed

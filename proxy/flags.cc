@@ -39,8 +39,8 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, ProxyOptions& o
       "coppice-proxy");
   process::AddCommonFlags(line, options.flags);
   line.Urls("--upstream", options.upstreams,
-            "Peer addresses of voters or learners; the others are found through these",
-            /*required=*/true);
+            "Peer addresses of voters or learners; the others are found through these");
+  options.srv.Add(line, "--upstream");
   line.Bytes("--watch-buffer-bytes", options.watch_buffer_bytes,
              "Memory for recent watch events; older events are fetched from a learner (default: "
              "25% of --memory-limit, at most 256 MiB)");
@@ -69,9 +69,9 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, ProxyOptions& o
   if (const Status tracing = options.flags.tracing.Check(); !tracing.ok()) {
     return process::FlagError(tracing);
   }
-  if (const Status tls = process::OpenTls(options.flags, options.upstreams); !tls.ok()) {
-    return process::FlagError(tls);
-  }
+  const Status tls =
+      process::OpenTlsForUpstreams(options.flags, options.srv, options.upstreams, {});
+  if (!tls.ok()) return process::FlagError(tls);
   return std::nullopt;
 }
 

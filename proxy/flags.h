@@ -7,6 +7,7 @@
 #include "common/api/urls.h"
 #include "common/mvcc/types/event_memory.h"
 #include "common/process/flags/flags.h"
+#include "common/process/srv_peers.h"
 #include "proxy/pool/connection_plan.h"
 
 namespace coppice::proxy {
@@ -14,6 +15,7 @@ namespace coppice::proxy {
 struct ProxyOptions {
   process::CommonFlags flags;
   std::vector<api::Url> upstreams;                          // peer addresses of voters or learners
+  process::SrvRecords srv;                                  // used if there are no upstreams
   std::size_t watch_buffer_bytes = std::size_t{256} << 20;  // of all loops together
   bool watch_buffer_follows_limit = false;                  // no flag has set it
   Micros election_timeout = kSecond;                        // the voters'

@@ -11,6 +11,7 @@
 #include "common/node/requests/tuning.h"
 #include "common/process/data_dir/initial_cluster.h"
 #include "common/process/flags/flags.h"
+#include "common/process/srv_peers.h"
 #include "voter/attach/flags.h"
 #include "voter/attach/options.h"
 #include "voter/maintenance/auto_compactor.h"
@@ -28,8 +29,7 @@ struct VoterOptions {
   std::vector<api::Url> advertise_peer_urls;
   std::vector<std::pair<std::string, api::Url>> initial_cluster;
   process::HostLookup look_up_host;  // null: peer URLs match only if they are spelled alike
-  std::string discovery_srv;         // the domain whose SRV records replace initial_cluster
-  std::string discovery_srv_name;
+  process::SrvRecords srv;           // they replace initial_cluster
   std::string cluster_token = "etcd-cluster";
   bool joins = false;   // --initial-cluster-state existing: it was added to a running cluster
   bool rejoin = false;  // with an empty directory, it asks the cluster to replace its member

@@ -14,4 +14,8 @@ namespace coppice::process {
 Status RunBeforeStart(io::Loop& loop, const std::string& stopped,
                       const std::function<void(std::function<void()> done)>& start);
 
+// Runs `work`, which may block for long, on a thread of its own, and waits for it. Cancelled as
+// above. The thread is then abandoned, so `work` must own all that it uses.
+Status BlockBeforeStart(const std::string& stopped, std::function<void()> work);
+
 }  // namespace coppice::process

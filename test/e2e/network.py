@@ -136,6 +136,22 @@ def srv_records_count_at_the_first_start_only(nodes, names):
     assert all(member_names(client) == list(peers) for client in clients)
 
 
+def learners_and_proxies_wait_for_srv_records(nodes, names):
+    peer = url("a.up.test")
+    serves(nodes.start("voter", "a", listen_peer_urls=peer))
+    names.silent.add("_etcd-server._tcp.down.test")
+    await_ok(nodes.start("proxy", "cut-off", discovery_srv="down.test"), "/livez")
+    nodes.stop("cut-off")
+    srv = {"discovery_srv": "up.test", "discovery_srv_name": "blue"}
+    clients = [nodes.start(role, role, **srv) for role in ("learner", "proxy")]
+    secure = nodes.start("proxy", "secure", peer_auto_tls="true", **srv)
+    for client in clients:
+        harness.eventually(lambda at=client: b"has no usable SRV record" in request(at, "/readyz")[1], PATIENCE_S)
+    names.publish("_etcd-server-blue._tcp.up.test", peer)
+    serves(*clients)
+    harness.eventually(lambda: b"DNS cannot turn off" in request(secure, "/readyz")[1], PATIENCE_S)
+
+
 def main():
     names = isolate()
     results = harness.Results()
@@ -143,7 +159,7 @@ def main():
                   one_port_has_both_schemes_and_another_only_http, all_tiers_get_past_a_hung_first_url), through=run)
     for case in (wildcards_take_both_ip_versions, a_silent_name_delays_neither_dials_nor_exits,
                  a_silent_collector_name_delays_neither_requests_nor_exits,
-                 srv_records_count_at_the_first_start_only):
+                 srv_records_count_at_the_first_start_only, learners_and_proxies_wait_for_srv_records):
         if names:
             results.case(case.__name__.replace("_", " "), run, case, names)
         else:

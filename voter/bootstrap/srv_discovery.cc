@@ -3,21 +3,16 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cctype>
 #include <future>
 #include <map>
-#include <thread>
+#include <memory>
 #include <utility>
 
 #include "common/base/log.h"
-#include "common/base/thread.h"
 #include "common/process/before_start.h"
 
 namespace coppice::voter {
 namespace {
-
-constexpr std::size_t kSrvRecordsMax = 100;
-constexpr Micros kSrvPollInterval = 10 * kMillisecond;
 
 template <typename... Args>
 Status SrvError(fmt::format_string<Args...> format, Args&&... args) {
@@ -25,56 +20,20 @@ Status SrvError(fmt::format_string<Args...> format, Args&&... args) {
                     "--discovery-srv: " + fmt::format(format, std::forward<Args>(args)...));
 }
 
-std::string CanonicalDnsName(std::string name) {
-  if (name.ends_with('.')) name.pop_back();
-  for (char& c : name) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-  return name;
-}
-
-std::string SrvQuery(const VoterOptions& options, bool tls) {
-  const std::string& suffix = options.discovery_srv_name;
-  return fmt::format("_etcd-server{}{}{}._tcp.{}", tls ? "-ssl" : "", suffix.empty() ? "" : "-",
-                     suffix, options.discovery_srv);
-}
-
-StatusOr<std::vector<io::HostPort>> SrvTargets(const VoterOptions& options,
-                                               const NameService& names, bool tls) {
-  const std::string query = SrvQuery(options, tls);
-  auto targets = names.srv(query);
-  if (!targets.ok()) return SrvError("cannot look up {}: {}", query, MessageOf(targets.status()));
-  // Ignoring the members of the other scheme would found two clusters.
-  const std::string other_query = SrvQuery(options, !tls);
-  for (const io::HostPort& other : names.srv(other_query).value_or(std::vector<io::HostPort>())) {
-    if (std::find(targets->begin(), targets->end(), other) != targets->end()) continue;
-    return SrvError("{} lists {}, but this voter's peer URL is {}; use one scheme for all members",
-                    other_query, other.ToString(), tls ? "https" : "http");
-  }
-  if (targets->empty() || targets->size() > kSrvRecordsMax) {
-    return SrvError("{} has {} SRV records; publish one for each voter", query, targets->size());
-  }
-  return targets;
-}
-
 // Sorted, and without duplicates.
 StatusOr<std::vector<api::Url>> SrvPeerUrls(const VoterOptions& options, const NameService& names) {
   const bool tls = options.advertise_peer_urls.front().tls;
-  COPPICE_ASSIGN_OR_RETURN(const auto targets, SrvTargets(options, names, tls));
-  // Public CAs certify anybody's name, so a forged record must not lead out of the domain.
-  const bool public_cas =
-      options.flags.tls.peers_are_certified() && options.flags.tls.peer.trusted_ca_file.empty();
-  const std::string domain = "." + CanonicalDnsName(options.discovery_srv);
-  std::vector<api::Url> urls;
-  for (const io::HostPort& target : targets) {
-    if (public_cas && !("." + target.host).ends_with(domain)) {
-      return SrvError("{} is outside the domain; set --peer-trusted-ca-file to allow that",
-                      target.host);
-    }
-    const std::string text = (tls ? "https://" : "http://") + target.ToString();
-    COPPICE_ASSIGN_OR_RETURN(urls.emplace_back(), api::ParseUrl("--discovery-srv", text));
+  COPPICE_ASSIGN_OR_RETURN(auto urls, options.srv.PeerUrls(tls, options.flags.tls, names.srv));
+  // Ignoring the members of the other scheme would found two clusters.
+  const std::string other_query = options.srv.Query(!tls);
+  for (const io::HostPort& other : names.srv(other_query).value_or(std::vector<io::HostPort>())) {
+    if (std::ranges::count(urls, other, &api::Url::Address) > 0) continue;
+    return SrvError("{} lists {}, but this voter's peer URL is {}; use one scheme for all members",
+                    other_query, other.ToString(), tls ? "https" : "http");
   }
-  std::sort(urls.begin(), urls.end(),
-            [](const api::Url& a, const api::Url& b) { return a.ToString() < b.ToString(); });
-  urls.erase(std::unique(urls.begin(), urls.end()), urls.end());
+  if (urls.empty()) {
+    return SrvError("{} has 0 SRV records; publish one for each voter", options.srv.Query(tls));
+  }
   return urls;
 }
 
@@ -92,7 +51,7 @@ std::vector<api::Url> OwnSrvUrls(const std::vector<api::Url>& found,
     return selected;
   };
   std::vector<api::Url> by_name = select([](const std::string& mine, const std::string& target) {
-    return CanonicalDnsName(mine) == target;
+    return process::CanonicalDnsName(mine) == target;
   });
   if (!by_name.empty()) return by_name;
   std::map<std::string, std::shared_future<io::Resolved>> lookups;
@@ -111,13 +70,6 @@ std::vector<api::Url> OwnSrvUrls(const std::vector<api::Url>& found,
 
 }  // namespace
 
-void AddDiscoveryFlags(process::CommandLine& line, VoterOptions& options) {
-  line.Text("--discovery-srv", options.discovery_srv,
-            "Domain whose SRV records list the voters, in place of --initial-cluster");
-  line.Text("--discovery-srv-name", options.discovery_srv_name,
-            "Suffix of the SRV service name, for several clusters in one domain");
-}
-
 StatusOr<VoterOptions> WithSrvCluster(VoterOptions options, const NameService& names) {
   // Without --initial-cluster, the list has this voter alone.
   for (const auto& [name, url] : options.initial_cluster) {
@@ -127,7 +79,7 @@ StatusOr<VoterOptions> WithSrvCluster(VoterOptions options, const NameService& n
   const std::vector<api::Url> own = OwnSrvUrls(found, options.advertise_peer_urls, names);
   if (own.size() != 1) {
     return SrvError("{} SRV records of {} match --initial-advertise-peer-urls {}; exactly one must",
-                    own.size(), SrvQuery(options, found.front().tls),
+                    own.size(), options.srv.Query(found.front().tls),
                     options.advertise_peer_urls.front().ToString());
   }
   // Founders know each other by the records; a voter that joins is known by what `member add` said.
@@ -143,25 +95,12 @@ StatusOr<VoterOptions> WithSrvCluster(VoterOptions options, const NameService& n
 }
 
 Status DiscoverCluster(VoterOptions& options) {
-  if (options.discovery_srv.empty() || options.has_identity) return OkStatus();
-  // The thread shares only the future, so that a signal need not wait for the name server.
-  std::packaged_task<StatusOr<VoterOptions>()> task(
-      [options] { return WithSrvCluster(options, NameService()); });
-  auto result = task.get_future();
-  io::Loop loop("discovery");
-  std::function<void(const std::function<void()>&)> poll = [&](const std::function<void()>& done) {
-    if (result.wait_for(std::chrono::seconds(0)) == std::future_status::ready) return done();
-    loop.RunAt(loop.now() + kSrvPollInterval, [&poll, done] { poll(done); });
-  };
-  const auto discover = [shared = std::make_shared<decltype(task)>(std::move(task))] {
-    (*shared)();
-  };
-  COPPICE_RETURN_IF_ERROR(process::RunBeforeStart(loop, "stopped during SRV discovery",
-                                                  [&](const std::function<void()>& done) {
-                                                    StartThreadOrExit(discover).detach();
-                                                    poll(done);
-                                                  }));
-  COPPICE_ASSIGN_OR_RETURN(options, result.get());
+  if (options.srv.domain.empty() || options.has_identity) return OkStatus();
+  const auto found = std::make_shared<StatusOr<VoterOptions>>();
+  COPPICE_RETURN_IF_ERROR(process::BlockBeforeStart(
+      "stopped during SRV discovery",
+      [found, options] { *found = WithSrvCluster(options, NameService()); }));
+  COPPICE_ASSIGN_OR_RETURN(options, std::move(*found));
   for (const auto& [name, url] : options.initial_cluster) {
     COPPICE_LOG(kInfo, "SRV discovery found the voter {}", url.ToString());
   }

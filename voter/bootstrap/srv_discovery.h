@@ -1,23 +1,17 @@
 #pragma once
 
-#include <functional>
-#include <string>
-#include <vector>
-
 #include "common/base/status.h"
 #include "common/io/net/resolver.h"
 #include "common/io/net/srv.h"
-#include "common/process/flags/command_line.h"
+#include "common/process/srv_peers.h"
 #include "voter/options.h"
 
 // --discovery-srv: a new voter takes its initial cluster from DNS SRV records. Thread: main's.
 namespace coppice::voter {
 
-void AddDiscoveryFlags(process::CommandLine& line, VoterOptions& options);
-
 // Blocking look-ups, which tests replace. `addresses` is called from several threads at once.
 struct NameService {
-  std::function<StatusOr<std::vector<io::HostPort>>(const std::string&)> srv = io::LookUpSrv;
+  process::SrvLookup srv = io::LookUpSrv;
   io::Resolver::Lookup addresses = io::ResolveBlocking;
 };
 

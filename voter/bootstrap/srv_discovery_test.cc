@@ -11,7 +11,7 @@ namespace {
 struct SrvDiscovery : ::testing::Test {
   SrvDiscovery() {
     options.flags.name = "me";
-    options.discovery_srv = "db.test";
+    options.srv.domain = "db.test";
     options.advertise_peer_urls = {{"B.db.test.", 1}};
     records["_etcd-server._tcp.db.test"] = {{"b.db.test", 1}, {"a.db.test", 1}, {"a.db.test", 1}};
   }
@@ -44,7 +44,7 @@ TEST_F(SrvDiscovery, FindsItselfByNameOrAddressAndKeepsUnresolvedTargets) {
 }
 
 TEST_F(SrvDiscovery, TheSchemeAndTheSuffixSelectTheService) {
-  options.discovery_srv_name = "blue";
+  options.srv.suffix = "blue";
   options.advertise_peer_urls.front().tls = true;
   EXPECT_THAT(Discover(), ::testing::HasSubstr("_etcd-server-ssl-blue._tcp.db.test has 0 SRV"));
   records["_etcd-server-ssl-blue._tcp.db.test"] = {{"b.db.test", 1}};

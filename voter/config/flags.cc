@@ -18,7 +18,6 @@
 #include "common/process/flags/memory_flags.h"
 #include "common/process/flags/peer_trust.h"
 #include "voter/bootstrap/initial_flags.h"
-#include "voter/bootstrap/srv_discovery.h"
 #include "voter/config/etcd_flags.h"
 #include "voter/config/feature_gates.h"
 
@@ -142,7 +141,7 @@ void AddFlags(process::CommandLine& line, VoterOptions& options, Raw& raw) {
                 return std::string();
               });
   AddCorruptionFlags(line, options, raw);
-  AddDiscoveryFlags(line, options);
+  options.srv.Add(line, "--initial-cluster");
   options.attach_flags.Add(line);
   line.Choice("--store-compression", options.store_compression, {"none", "lz4", "zstd"},
               "Compression of newly written store files");
@@ -199,7 +198,7 @@ Status CheckRejoin(const VoterOptions& options, const Raw& raw) {
                       "--rejoin needs authenticated peers: give all nodes --peer-secret-file, or "
                       "peer certificates with --peer-trusted-ca-file");
   }
-  if (!raw.initial_cluster.empty() || !options.discovery_srv.empty()) return OkStatus();
+  if (!raw.initial_cluster.empty() || !options.srv.domain.empty()) return OkStatus();
   return MakeStatus(StatusCode::kInvalidArgument,
                     "--rejoin needs --initial-cluster: without it, a voter that has lost its data "
                     "directory would start a new cluster of its own");

@@ -50,7 +50,6 @@ struct CommandLine::Flag {
   Parser parse;
   std::string shown_default = {};
   std::string alias_of = {};
-  bool required = false;
 
   // Numbers, sizes, durations, booleans and choices are trimmed. All other values keep their bytes.
   bool trimmed() const {
@@ -184,15 +183,14 @@ void CommandLine::Alias(std::string_view old_name, std::string_view flag) {
   if (Find(old_name) == nullptr) Add(old_name, Kind::kFallback, "", "", nullptr).alias_of = flag;
 }
 
-void CommandLine::Urls(std::string_view flag, std::vector<api::Url>& out, std::string_view help,
-                       bool required) {
+void CommandLine::Urls(std::string_view flag, std::vector<api::Url>& out, std::string_view help) {
   auto parse = [&out, flag = std::string(flag)](const std::string& text) -> std::string {
     auto urls = api::ParseUrls(flag, text);
     if (!urls.ok()) return WithoutFlag(urls.status(), flag);
     out = *std::move(urls);
     return {};
   };
-  Add(flag, Kind::kValue, "URL[,URL]", help, std::move(parse)).required = required;
+  Add(flag, Kind::kValue, "URL[,URL]", help, std::move(parse));
 }
 
 void CommandLine::Duration(std::string_view flag, Micros& out, std::string_view help) {
@@ -236,7 +234,7 @@ void CommandLine::DeclareOptions() {
       app_->add_option(flag.name)->expected(0, 1)->default_str("true")->group("");
     } else {
       app_->add_option(flag.name)
-          ->description(flag.help + (flag.required ? " (required)" : ""))
+          ->description(flag.help)
           ->type_name(flag.type)
           ->default_str(flag.shown_default)
           ->group(section);
@@ -385,14 +383,6 @@ std::string CommandLine::Apply(const std::vector<Setting>& settings) const {
     if (setting.value.empty() && flag.kind != Kind::kText && flag.kind != Kind::kSwitch) continue;
     const std::string error = flag.parse(setting.value);
     if (!error.empty()) return fmt::format("{}: {}", setting.origin, error);
-  }
-  for (const Flag& flag : flags_) {
-    const auto sets = [&flag](const Setting& setting) {
-      return setting.flag == flag.name && !setting.value.empty();
-    };
-    if (flag.required && std::none_of(settings.begin(), settings.end(), sets)) {
-      return flag.name + " is required";
-    }
   }
   return {};
 }

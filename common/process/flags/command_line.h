@@ -72,8 +72,7 @@ class CommandLine {
   void Fallback(std::string_view flag, Parser parse);
   // Makes `old_name` a hidden name of `flag`, which is already registered.
   void Alias(std::string_view old_name, std::string_view flag);
-  void Urls(std::string_view flag, std::vector<api::Url>& out, std::string_view help,
-            bool required = false);
+  void Urls(std::string_view flag, std::vector<api::Url>& out, std::string_view help);
   void Duration(std::string_view flag, Micros& out, std::string_view help);
   // "PROGRAM VERSION" is what --version prints.
   void Version(std::string_view version);

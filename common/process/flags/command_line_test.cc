@@ -129,10 +129,10 @@ TEST(CommandLine, ByteOrderMarkInASecretIsKeptAndReported) {
   EXPECT_THAT(program.line.warnings(), ElementsAre(HasSubstr("byte order mark")));
 }
 
-TEST(ConfigFile, ReplacesOtherFlagsAndSuppliesRequiredOnes) {
+TEST(ConfigFile, ReplacesOtherFlags) {
   TestProgram program;
   std::vector<api::Url> upstream;
-  program.line.Urls("--upstream", upstream, "", /*required=*/true);
+  program.line.Urls("--upstream", upstream, "");
   ASSERT_EQ(program.ParseFile("upstream: ['http://a:1', 'http://b:1']", {"--threads=many"}), "");
   EXPECT_EQ(upstream.size(), 2U);
   EXPECT_THAT(program.line.warnings(), ElementsAre(HasSubstr("--threads")));

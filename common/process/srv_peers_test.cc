@@ -1,0 +1,59 @@
+#include "common/process/srv_peers.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <map>
+
+namespace coppice::process {
+namespace {
+
+struct SrvUpstreams : ::testing::Test {
+  // The URLs, or the error.
+  std::string Discover(const std::vector<api::Url>& own = {}) {
+    if (const Status opened = OpenTlsForUpstreams(flags, srv, {}, own); !opened.ok()) {
+      return opened.ToString();
+    }
+    const auto urls =
+        LookUpUpstreams(srv, flags.tls, [this](const std::string& name) { return records[name]; });
+    if (!urls.ok()) return urls.status().ToString();
+    std::string text;
+    for (const api::Url& url : *urls) text += url.ToString() + ",";
+    return text;
+  }
+
+  CommonFlags flags;
+  SrvRecords srv{"db.test", ""};
+  std::map<std::string, std::vector<io::HostPort>> records = {
+      {"_etcd-server._tcp.db.test", {{"b.db.test", 1}, {"a.db.test", 1}, {"c.db.test", 0}}}};
+};
+
+TEST_F(SrvUpstreams, AreTheRecordsThatCanBeDialed) {
+  EXPECT_EQ(Discover(), "http://a.db.test:1,http://b.db.test:1,");
+  srv.suffix = "blue";
+  EXPECT_THAT(Discover(), ::testing::HasSubstr("_etcd-server-blue._tcp.db.test has no usable"));
+  records["_etcd-server-ssl-blue._tcp.db.test"] = {{"a.db.test", 1}};
+  EXPECT_THAT(Discover(), ::testing::HasSubstr("this node has no --peer-cert-file"));
+}
+
+TEST_F(SrvUpstreams, PlainRecordsDoNotTurnTlsOff) {
+  flags.tls.peer_is_made = true;
+  EXPECT_THAT(Discover(), ::testing::HasSubstr("DNS cannot turn off"));
+  records["_etcd-server-ssl._tcp.db.test"] = {{"d.db.test", 2}};
+  EXPECT_EQ(Discover(), "https://d.db.test:2,");
+}
+
+TEST_F(SrvUpstreams, IncompleteTlsFlagsAreRefused) {
+  EXPECT_THAT(Discover({{"localhost", 1, true}}), ::testing::HasSubstr("needs --peer-cert-file"));
+  flags.tls.peer.trusted_ca_file = "ca.crt";
+  EXPECT_THAT(Discover(), ::testing::HasSubstr("needs --peer-cert-file"));
+}
+
+TEST_F(SrvUpstreams, GivenUpstreamsTakePrecedence) {
+  EXPECT_TRUE(OpenTlsForUpstreams(flags, srv, {{"localhost", 1}}, {}).ok());
+  EXPECT_THAT(flags.warnings, ::testing::ElementsAre(::testing::HasSubstr("has no effect")));
+  EXPECT_FALSE(OpenTlsForUpstreams(flags, {}, {}, {}).ok());
+}
+
+}  // namespace
+}  // namespace coppice::process
