@@ -73,23 +73,6 @@ Out WriteLine(Out out, LogFormat format, LogLevel level, std::int64_t unix_micro
   return fmt::format_to(WriteTime(out, unix_micros), "\",\"msg\":\"{}\"}}\n", message);
 }
 
-// Quotes, backslashes and control characters as RFC 8259 section 7 wants them.
-std::string JsonEscaped(std::string_view text) {
-  std::string out;
-  out.reserve(text.size());
-  for (const char c : text) {
-    if (c == '"' || c == '\\') {
-      out.push_back('\\');
-      out.push_back(c);
-    } else if (static_cast<unsigned char>(c) < 0x20) {
-      out += fmt::format("\\u{:04x}", static_cast<unsigned>(c));
-    } else {
-      out.push_back(c);
-    }
-  }
-  return out;
-}
-
 void WriteLogLine(LogLevel level, std::string_view message) {
   WriteToLogOutputs(FormatLogLine(g_format, level, io::SystemClock().UnixMicros(), message));
   if (failpoint::Armed()) FlushLogOutputs();  // A failpoint may raise SIGKILL next.
@@ -110,6 +93,22 @@ std::string_view FormatDropNotice(std::uint64_t count, LogLineBuffer& line) {
 }
 
 }  // namespace
+
+std::string JsonEscaped(std::string_view text) {
+  std::string out;
+  out.reserve(text.size());
+  for (const char c : text) {
+    if (c == '"' || c == '\\') {
+      out.push_back('\\');
+      out.push_back(c);
+    } else if (static_cast<unsigned char>(c) < 0x20) {
+      out += fmt::format("\\u{:04x}", static_cast<unsigned>(c));
+    } else {
+      out.push_back(c);
+    }
+  }
+  return out;
+}
 
 bool ParseLogLevel(std::string_view text, LogLevel& out) {
   const std::string lower = absl::AsciiStrToLower(std::string(text));

@@ -50,6 +50,7 @@ struct CommandLine::Flag {
   Parser parse;
   std::string shown_default = {};
   std::string alias_of = {};
+  bool in_environment = true;
 
   // Numbers, sizes, durations, booleans and choices are trimmed. All other values keep their bytes.
   bool trimmed() const {
@@ -207,6 +208,12 @@ void CommandLine::Version(std::string_view version) {
   version_ = app_->get_name() + " " + std::string(version);
 }
 
+void CommandLine::ExcludeFromEnvironment(std::string_view flag) {
+  const auto found = std::ranges::find(flags_, flag, &Flag::name);
+  COPPICE_CHECK(found != flags_.end(), "an excluded flag is registered");
+  found->in_environment = false;
+}
+
 void CommandLine::UseConfigFile() {
   // SubstituteConfigFile consumes the flag, so this parser only sees a key in the file itself.
   Parsed(
@@ -303,6 +310,11 @@ void CommandLine::ReadEnvironment(std::vector<Setting>& settings) {
       std::replace(flag.begin(), flag.end(), '_', '-');
       const std::string value = text.substr(end + 1);
       const Flag* const known = Find(flag);
+      if (known != nullptr && !known->in_environment) {
+        warnings_.push_back(
+            fmt::format("{} has no effect: {} is not read from the environment", name, flag));
+        continue;
+      }
       if (known != nullptr && known->trimmed() && TrimValue(value).empty()) continue;
       settings.push_back({std::move(flag), value, name});
     }
@@ -403,7 +415,8 @@ std::optional<int> CommandLine::Parse(int argc, const char* const* argv) {
     return usage_error(error.what());
   }
   if (const Status read = SubstituteConfigFile(settings); !read.ok()) return FlagError(read);
-  const std::string error = Apply(Resolve(std::move(settings)));
+  settings_ = Resolve(std::move(settings));
+  const std::string error = Apply(settings_);
   if (!error.empty()) return usage_error(error);
   return std::nullopt;
 }

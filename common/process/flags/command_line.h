@@ -84,6 +84,8 @@ class CommandLine {
   // Flags that are not given are looked for in the environment, as PREFIX_DATA_DIR for --data-dir;
   // of several prefixes the last counts.
   void UseEnvironment(std::vector<std::string> prefixes) { prefixes_ = std::move(prefixes); }
+  // A variable for `flag`, which is already registered, then only causes a warning.
+  void ExcludeFromEnvironment(std::string_view flag);
   // Adds --config-file. As in etcd, the file replaces all other flags and the environment.
   void UseConfigFile();
 
@@ -92,6 +94,8 @@ class CommandLine {
   std::optional<int> Parse(int argc, const char* const* argv);
   // What to log once that is set up: variables and flags without effect.
   std::vector<std::string>& warnings() { return warnings_; }
+  // After Parse: the values that were given, from all sources, under their flags' current names.
+  const std::vector<Setting>& settings() const { return settings_; }
 
  private:
   enum class Kind : std::uint8_t { kSwitch, kText, kValue, kHidden, kFallback };
@@ -116,6 +120,7 @@ class CommandLine {
   std::function<HelpPlace(std::string_view flag)> help_place_;
   std::vector<std::string> prefixes_;
   std::vector<std::string> warnings_;
+  std::vector<Setting> settings_;
 };
 
 // Returns a parser that passes a boolean value to `set`.

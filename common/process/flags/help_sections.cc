@@ -28,10 +28,10 @@ struct HelpSection {
 };
 constexpr HelpSection kHelpSections[] = {
     {"Attaching to etcd", "attach"},
-    {"Cluster", "cluster discovery election heartbeat learners rejoin upstream zone"},
+    {"Cluster", "cluster discovery election heartbeat learners rejoin resolver upstream zone"},
     {"Storage", "backend cache compaction corrupt gates snapshot store stores wal"},
     {"Client connections",
-     "connection connections cors grpc http protocol socket streams whitelist"},
+     "connection connections cors grpc http namespace protocol socket streams whitelist"},
     {"Resources and limits", "budget bytes limits memory threads txn watch"},
     {"TLS", "ca cert cipher crl key tls"},
     {"Authentication", "anonymous auth bcrypt jwt login secret token"},
