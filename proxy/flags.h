@@ -1,7 +1,9 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "common/api/urls.h"
@@ -12,10 +14,19 @@
 
 namespace coppice::proxy {
 
+// ResolverFlags says how the proxy registers for etcd's naming resolver.
+struct ResolverFlags {
+  std::string prefix;  // empty: it does not register
+  std::int64_t ttl_s = 0;
+  std::string address;  // empty: that of its first advertised client URL
+};
+
 struct ProxyOptions {
   process::CommonFlags flags;
-  std::vector<api::Url> upstreams;                          // peer addresses of voters or learners
-  process::SrvRecords srv;                                  // used if there are no upstreams
+  std::vector<api::Url> upstreams;  // peer addresses of voters or learners
+  process::SrvRecords srv;          // used if there are no upstreams
+  std::string key_namespace;        // put before every key of a request
+  ResolverFlags resolver;
   std::size_t watch_buffer_bytes = std::size_t{256} << 20;  // of all loops together
   bool watch_buffer_follows_limit = false;                  // no flag has set it
   Micros election_timeout = kSecond;                        // the voters'

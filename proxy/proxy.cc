@@ -8,6 +8,7 @@
 #include "common/process/jwt_worker.h"
 #include "common/process/memory_limit_watch.h"
 #include "common/process/process_metrics.h"
+#include "proxy/grpc_proxy/resolver_entry.h"
 #include "proxy/status_page.h"
 
 namespace coppice::proxy {
@@ -293,8 +294,30 @@ void Proxy::OnReplaced(const links::Replacement& replacement) {
   Shutdown();
 }
 
+void Proxy::PublishAddress() {
+  if (options_.resolver.prefix.empty() || resolver_entry_ != nullptr || stopping_) return;
+  ProxyLoop& first = *loops_.front();
+  const io::Connection* const upstream = registrar_->Upstream();
+  if (upstream == nullptr || !first.ready()) return;
+  std::string address = options_.resolver.address;
+  if (address.empty()) {
+    address = process::AdvertisedUrls(options_.flags.advertise_client_urls,
+                                      listeners_.client_urls(), upstream->local_host())
+                  .front();
+    // gRPC dials HOST:PORT.
+    if (address.starts_with("http")) address.erase(0, address.find("//") + 2);
+  }
+  resolver_entry_ = std::make_unique<ResolverEntry>(
+      first.loop(), first.node(),
+      ResolverEntry::Options{options_.key_namespace + options_.resolver.prefix, std::move(address),
+                             RegistrarOptions().self.name, options_.resolver.ttl_s});
+}
+
 void Proxy::OnChange(ProxyLoop& loop) {
-  if (&loop == loops_.front().get()) registrar_->OnChange();
+  if (&loop == loops_.front().get()) {
+    registrar_->OnChange();
+    PublishAddress();
+  }
   if (loop.BecameReady() && ++ready_loops_ == runtime_.io_count()) {
     COPPICE_LOG(kInfo, "ready to serve client requests");
     runtime_.host().SayReady();
@@ -304,6 +327,7 @@ void Proxy::OnChange(ProxyLoop& loop) {
 void Proxy::Shutdown() {
   if (std::exchange(stopping_, true)) return;
   const bool replaced = end_ == End::kReplaced;
+  if (resolver_entry_ != nullptr) resolver_entry_->Stop();
   for (auto& loop : loops_) {
     loop->loop().Post([replaced, &proxy_loop = *loop] { proxy_loop.AnnounceEnd(replaced); });
   }
@@ -312,6 +336,9 @@ void Proxy::Shutdown() {
                    [this, replaced](int index, process::ClientListeners::Done done) {
                      if (index == 0 && !replaced) {
                        done = [this, done] { status_page_->AnnounceStop(done); };
+                       if (resolver_entry_ != nullptr) {
+                         done = [this, done] { resolver_entry_->WhenStopped(done); };
+                       }
                      }
                      loop(index).Drain(replaced ? kReplacedGrace : rpc::kShutdownGrace,
                                        std::move(done));

@@ -26,6 +26,7 @@
 
 namespace coppice::proxy {
 
+class ResolverEntry;
 class StatusPage;
 
 // One loop of a proxy: its clients' connections, its own connection to each backend, and all
@@ -120,6 +121,7 @@ class Proxy {
   void FindCluster();
   void Follow(const links::Affiliation& cluster);
   void OnChange(ProxyLoop& loop);
+  void PublishAddress();
   void OnReplaced(const links::Replacement& replacement);
   Registrar::Options RegistrarOptions() const;
 
@@ -132,6 +134,7 @@ class Proxy {
   const std::shared_ptr<links::OwnLineage> lineage_;
   const links::Affiliation inherited_;
   TermFloor term_floor_;
+  std::unique_ptr<ResolverEntry> resolver_entry_;  // outlives the first loop's node
   std::vector<std::unique_ptr<ProxyLoop>> loops_;
   std::unique_ptr<links::ClusterFinder> finder_;
   std::unique_ptr<Registrar> registrar_;

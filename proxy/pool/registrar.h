@@ -29,9 +29,10 @@ class Registrar {
 
   // Backends or the registry changed.
   void OnChange();
+  // The connection that it sends on; null if there is none.
+  io::Connection* Upstream() const;
 
  private:
-  io::Connection* Upstream() const;
   void Describe(const io::Connection& upstream);
   void Send();
   void ArmTimer();
