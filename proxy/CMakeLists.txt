@@ -13,7 +13,7 @@ coppice_library(proxy
           requests/member_list.cc pool/pool.cc proxy.cc requests/proxy_node.cc requests/shared_answers.cc requests/shared_read.cc
           requests/hedger.cc pool/registrar.cc status_page.cc requests/term_floor.cc
           pool/watch_placement.cc requests/revision_gate.cc requests/trip_delays.cc requests/wants.cc watches.cc
-          grpc_proxy/resolver_entry.cc
+          grpc_proxy/equivalent_commands.cc grpc_proxy/flags.cc grpc_proxy/given_flags.cc grpc_proxy/resolver_entry.cc
   DEPS ui proxy_core proxy_watch api_frontend api_watch_edge links process rpc api replica io base)
 
 coppice_binary(coppice-proxy
@@ -30,5 +30,5 @@ coppice_test(proxy_core_test
 coppice_test(proxy_test
   SOURCES requests/hedging_test.cc requests/member_calls_test.cc pool/pool_test.cc requests/proxy_node_test.cc
           requests/regions_test.cc routing/bursts_test.cc routing/costly_reads_test.cc requests/term_floor_test.cc
-          requests/revision_gate_test.cc pool/extra_links_test.cc pool/many_proxies_test.cc
+          requests/revision_gate_test.cc pool/extra_links_test.cc pool/many_proxies_test.cc grpc_proxy/flags_test.cc
   DEPS proxy)

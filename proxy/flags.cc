@@ -4,9 +4,13 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <cstdio>
+#include <string_view>
 
 #include "common/io/cgroup.h"
 #include "common/process/flags/memory_flags.h"
+#include "proxy/grpc_proxy/equivalent_commands.h"
+#include "proxy/grpc_proxy/flags.h"
 
 namespace coppice::proxy {
 namespace {
@@ -28,6 +32,23 @@ Status ResolveProxyMemory(ProxyOptions& options) {
         FormatMiB(plan.flags.limit), FormatMiB(room)));
   }
   return OkStatus();
+}
+
+// Whether the command line expects the proxy to connect to etcd's client port.
+bool NamesClientPort(const GivenFlags& given, bool as_grpc_proxy) {
+  return given.Has("--endpoints") || given.HasEtcdCredentials() ||
+         (as_grpc_proxy && !given.Has("--upstream") && !given.Has("--discovery-srv"));
+}
+
+int RefuseClientPort(const GivenFlags& given) {
+  const StatusOr<std::string> commands = EquivalentCommands(given);
+  if (!commands.ok()) return process::FlagError(commands.status());
+  const int code = process::FlagError(
+      MakeStatus(StatusCode::kInvalidArgument,
+                 "coppice-proxy connects to the peer port of Coppice nodes, so grpc-proxy's "
+                 "--endpoints, --cert, --key and --cacert do not carry over"));
+  std::fputs(commands->c_str(), stderr);
+  return code;
 }
 
 }  // namespace
@@ -52,8 +73,17 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, ProxyOptions& o
   line.NumberIn<std::size_t>(
       "--connections-per-thread", options.connections_per_thread, 1, 1'000'000,
       "Client connections that a thread gets before the next one is used; 1 spreads them evenly");
+  AddGrpcProxyFlags(line, options);
   line.UseEnvironment({"COPPICE"});
-  if (const auto code = line.Parse(argc, argv)) return code;
+  const bool as_grpc_proxy =
+      argc > 2 && std::string_view(argv[1]) == "grpc-proxy" && std::string_view(argv[2]) == "start";
+  const int skipped = as_grpc_proxy ? 2 : 0;
+  if (const auto code = line.Parse(argc - skipped, argv + skipped)) return code;
+  const GivenFlags given(line.settings());
+  if (const Status applied = ApplyGrpcProxyFlags(given, options); !applied.ok()) {
+    return process::FlagError(applied);
+  }
+  if (NamesClientPort(given, as_grpc_proxy)) return RefuseClientPort(given);
   options.flags.warnings = std::move(line.warnings());
   options.election_timeout = std::max(election_ms * kMillisecond, kSecond);
   for (const api::Url& url : options.upstreams) {

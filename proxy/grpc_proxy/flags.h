@@ -1,0 +1,22 @@
+#pragma once
+
+#include <string_view>
+
+#include "common/base/status.h"
+#include "common/process/flags/command_line.h"
+#include "proxy/flags.h"
+#include "proxy/grpc_proxy/given_flags.h"
+
+// The flags of `etcd grpc-proxy start`, 3.4 to 3.7 (docs/operating/grpc-proxy.md). Thread: main's.
+namespace coppice::proxy {
+
+// Adds those that the common flags lack, so call it after registering these.
+void AddGrpcProxyFlags(process::CommandLine& line, ProxyOptions& options);
+
+// After parsing: translates grpc-proxy's listener flags, and checks the resolver's.
+Status ApplyGrpcProxyFlags(const GivenFlags& given, ProxyOptions& options);
+
+// Whether the proxy accepts `flag` only to warn that it has no effect.
+bool IsIgnoredGrpcProxyFlag(std::string_view flag);
+
+}  // namespace coppice::proxy
