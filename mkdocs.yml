@@ -51,6 +51,7 @@ nav:
       - operating/kept-stores.md
       - operating/undo.md
       - operating/attach.md
+      - operating/grpc-proxy.md
       - operating/migration.md
       - operating/kubernetes-store.md
       - operating/troubleshooting.md

@@ -43,6 +43,7 @@ NOT_RUN = {
 # Pages whose examples another suite runs.
 OTHER_SUITES = {
     "docs/operating/containers.md": "containers.py",
+    "docs/operating/grpc-proxy.md": "grpc_proxy_flags.py",
     "docs/operating/helm.md": "helm.py",
     "docs/operating/helm-backups.md": "helm.py",
     "docs/operating/install.md": "packages.py and from_source.py",

@@ -14,7 +14,7 @@ SUFFIXES = (".cc", ".h", ".py", ".sh", ".txt", ".proto", ".cmake")
 LITERAL = r'"((?:[^"\\\n]|\\.)*)"'
 # Any other code span with a space in it counts as a quoted message.
 NOT_A_MESSAGE = re.compile(
-    r"(etcdctl|etcdutl|coppicectl|coppice-(loadgen|local|voter|learner|proxy)|mkdocs"
+    r"(etcd(?= grpc-proxy)|etcdctl|etcdutl|coppicectl|coppice-(loadgen|local|voter|learner|proxy)|mkdocs"
     r"|(deploy|loadgen|build|test)/\S+) "
     r"|--\S+( \S+)?( --.*)?$"  # flags and their values
     r"|kubectl \w+$"
