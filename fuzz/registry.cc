@@ -15,6 +15,7 @@
 #include "common/replica/replica_wire.h"
 #include "common/replica/testing/leased_prefixes.h"
 #include "common/replica/testing/lineages.h"
+#include "common/replica/version/cluster_version.h"
 #include "common/ui/figures.h"
 #include "fuzz/input.h"
 #include "fuzz/stable.h"
@@ -140,6 +141,8 @@ void CheckDecoders(std::string_view bytes) {
   CheckStable<NodeState>(bytes, replica::DecodeNodeState, replica::EncodeNodeState);
   CheckStable<replica::RegistryFollow>(bytes, replica::DecodeRegistryFollow,
                                        replica::EncodeRegistryFollow);
+  CheckStable<replica::VersionDelta>(bytes, replica::DecodeVersionDelta,
+                                     replica::EncodeVersionDelta);
   CheckStable<ui::Sample>(bytes, ui::DecodeSample, ui::EncodeSample);
   CheckStable<replica::Lineage>(bytes, replica::DecodeLineage, [](const replica::Lineage& lineage) {
     return EncodeLineage(lineage);
@@ -296,6 +299,7 @@ std::vector<std::string> Seeds() {
       odd + registry.EncodeContents(),
       odd + replica::RegistryChanges{0, 1, registry.Contents().fields, true}.Frame(),
       odd + replica::EncodeRegistryFollow({7, false, true, "p1"}),
+      odd + replica::EncodeVersionDelta({{NodeId(1), replica::NodeVersion{kOwnVersion, true}}}),
       odd + ui::EncodeSample(figures),
       odd + replica::EncodeLeasedPrefixes(*replica::ListOf({"a/", "b\xff", "\xff"})),
       even + StepWith(0, joined) + StepWith(0, expire) + StepWith(0, joined) + StepWith(0, remove),

@@ -165,6 +165,26 @@ replica::Predecessors Machine::PlanPredecessors(const Entry& entry,
   return all;
 }
 
+// Returns null unless the entry is a version record or a delta. The row is always a complete
+// record, which older releases can read.
+replica::ClusterVersionPtr Machine::PlanVersion(const Entry& entry,
+                                                std::vector<mvcc::MetaWrite>& rows) const {
+  if (entry.kind() != RecordKind::kRegistry) return nullptr;
+  replica::ClusterVersion version;
+  replica::VersionDelta delta;
+  if (replica::DecodeClusterVersion(entry.payload(), version)) {
+    rows.push_back({std::string(kClusterVersionKey), std::string(entry.payload())});
+    version.storage = std::max(version.storage, version_->storage);
+  } else if (version_->decided() && replica::DecodeVersionDelta(entry.payload(), delta)) {
+    version = *version_;
+    for (const auto& [id, node] : delta) version.Set(id, node);
+    rows.push_back({std::string(kClusterVersionKey), replica::EncodeClusterVersion(version)});
+  } else {
+    return nullptr;
+  }
+  return std::make_shared<const replica::ClusterVersion>(std::move(version));
+}
+
 void Machine::SetVersion(replica::ClusterVersionPtr version) {
   version_ = std::move(version);
   store_.upkeep().ReserveForOldRelease(version_->HasReleaseBefore(kCheapDeletesVersion));
@@ -186,16 +206,12 @@ std::size_t Machine::BatchSize(std::span<const EntryPtr> entries) {
 Status Machine::Apply(mvcc::ApplyInput input, Output& out) {
   const Entry& last = *input.entries.back();
   std::vector<mvcc::MetaWrite> rows;
-  replica::ClusterVersion version;
   PrefixChange prefixes;
-  if (last.kind() == RecordKind::kRegistry &&
-      replica::DecodeClusterVersion(last.payload(), version)) {
-    rows.push_back({std::string(kClusterVersionKey), std::string(last.payload())});
+  if (replica::ClusterVersionPtr version = PlanVersion(last, rows)) {
+    out.version = std::move(version);
     out.terms = PlanTerms(input.entries, rows);
     out.predecessors = PlanPredecessors(last, rows);
     input.meta = rows;
-    version.storage = std::max(version.storage, version_->storage);
-    out.version = std::make_shared<const replica::ClusterVersion>(std::move(version));
   } else if (last.kind() == RecordKind::kRegistry) {
     out.registry = registry_.Plan(last.index(), last.payload(), out.rows);
     input.meta = out.rows;

@@ -82,7 +82,7 @@ class Machine {
   const replica::Registry& registry() const { return registry_; }
   // Of the last configuration that was applied. Without members: there was none.
   const replica::MembershipPtr& membership() const { return membership_; }
-  // The last record that was applied. Its `storage` also covers what this store holds.
+  // The last complete record and the deltas since. Its `storage` also covers what this store holds.
   const replica::ClusterVersionPtr& version() const { return version_; }
   const replica::LeasedPrefixesPtr& leased_prefixes() const { return leased_prefixes_; }
   const replica::TermStartsPtr& terms() const { return terms_; }
@@ -104,6 +104,8 @@ class Machine {
   replica::TermStartsPtr PlanTerms(std::span<const EntryPtr> entries,
                                    std::vector<mvcc::MetaWrite>& rows) const;
   replica::Predecessors PlanPredecessors(const Entry& entry,
+                                         std::vector<mvcc::MetaWrite>& rows) const;
+  replica::ClusterVersionPtr PlanVersion(const Entry& entry,
                                          std::vector<mvcc::MetaWrite>& rows) const;
   void SetVersion(replica::ClusterVersionPtr version);
   void RaiseStorage(MinorVersion needed);

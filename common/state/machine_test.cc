@@ -103,6 +103,24 @@ TEST_F(MachineTest, TheClusterVersionAndLeasesLeaveTheStoreInFormatOne) {
   EXPECT_EQ(*store_->GetMeta(mvcc::kMetaFormat), "1");
 }
 
+TEST_F(MachineTest, AVersionDeltaIsStoredAsACompleteRecord) {
+  const std::string delta = replica::EncodeVersionDelta(
+      {{NodeId(7), std::nullopt}, {NodeId(8), replica::NodeVersion{kOwnVersion, true}}});
+  const std::string first =
+      replica::EncodeClusterVersion({.term = Term(1), .nodes = {{NodeId(7), kOwnVersion}}});
+  // A delta that precedes every complete record is skipped.
+  for (const std::string& payload : {delta, first, delta}) {
+    ASSERT_TRUE(Apply({Make(RecordKind::kRegistry, payload)}).ok());
+    EXPECT_EQ(machine_.Took(out_), nullptr);
+    ASSERT_TRUE(Machine(*store_).Load().ok());
+  }
+  const replica::ClusterVersion expected{
+      .term = Term(1), .nodes = {{NodeId(8), kOwnVersion}}, .unverified = {NodeId(8)}};
+  EXPECT_EQ(*machine_.version(), expected);
+  EXPECT_EQ(*store_->GetMeta("cluster/version"), replica::EncodeClusterVersion(expected));
+  EXPECT_EQ(*store_->GetMeta(mvcc::kMetaFormat), "1");
+}
+
 TEST_F(MachineTest, ATermIdIsStoredWithoutAChangeOfFormat) {
   const EntryPtr noop = Entry::Make(Term(3), Index(2), RecordKind::kNoop, std::string(8, '\xff'));
   ASSERT_TRUE(Apply({Put("a"), noop}).ok());

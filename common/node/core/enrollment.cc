@@ -58,13 +58,27 @@ void Enrollment::StepVersion(Time now, const Facts& facts, Term applied_term,
                              const replica::TermStarts& terms, const links::OwnLineage& lineage,
                              Log::Input& to_log) {
   keeper_.SetMembership(facts.membership);
+  while (!unlisted_.empty() && unlisted_.front()->to <= facts.registry_version) {
+    for (const NodeId id : unlisted_.front()->nodes) {
+      if (versions_) versions_->NodeChanged(id);
+    }
+    unlisted_.pop_front();
+  }
   if (!versions_ || versions_->term() != applied_term || facts.members == nullptr) return;
-  const std::size_t before = to_log.registry.size();
-  versions_->Step(now, *facts.version, *facts.members, to_log.registry);
-  if (to_log.registry.size() == before) return;
-  // Each upgrade of a node causes a record, from which it learns the IDs that it has skipped.
-  replica::AttachTermStarts(to_log.registry.back(), terms);
-  replica::AttachPredecessors(to_log.registry.back(), lineage.Get().predecessors);
+  auto proposal = versions_->Step(now, *facts.version, *facts.members);
+  if (!proposal) return;
+  // Each upgrade of a voter or learner causes a complete record, from which it learns the IDs that
+  // it has skipped.
+  if (proposal->complete) replica::AttachTermStarts(proposal->payload, terms);
+  replica::AttachPredecessors(proposal->payload, lineage.Get().predecessors);
+  to_log.registry.push_back(std::move(proposal->payload));
+}
+
+void Enrollment::Applied(const Entry& last, const replica::RegistryChangesPtr& changes) {
+  if (changes != nullptr) unlisted_.push_back(changes);
+  if (!versions_) return;
+  if (last.kind() == RecordKind::kRegistry) versions_->Applied(last.payload());
+  if (last.kind() == RecordKind::kConfiguration) versions_->MembersChanged();
 }
 
 void Enrollment::StateChanged() {

@@ -1,9 +1,11 @@
 #pragma once
 
+#include <deque>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "common/base/entry.h"
 #include "common/base/time.h"
 #include "common/links/own_lineage.h"
 #include "common/node/core/log.h"
@@ -32,6 +34,8 @@ class Enrollment {
   void StepVersion(Time now, const Facts& facts, Term applied_term,
                    const replica::TermStarts& terms, const links::OwnLineage& lineage,
                    Log::Input& to_log);
+  // A batch that ends with `last` has been applied. `changes` is null if the registry is the same.
+  void Applied(const Entry& last, const replica::RegistryChangesPtr& changes);
   // The registry, the members or the cluster version record have changed.
   void StateChanged();
   void SetDowngrade(MinorVersion target);  // CorePort::SetDowngrade
@@ -43,8 +47,9 @@ class Enrollment {
  private:
   replica::RegistryKeeper keeper_;
   replica::RegistryRenewer renewer_;
-  std::optional<replica::VersionKeeper> versions_;  // while this node leads
-  std::vector<std::string> changes_;                // of the registry, to be proposed
+  std::optional<replica::VersionKeeper> versions_;    // while this node leads
+  std::vector<std::string> changes_;                  // of the registry, to be proposed
+  std::deque<replica::RegistryChangesPtr> unlisted_;  // applied, but not yet in Facts::members
   Time next_ = 0;
   Time looked_at_ = 0;
 };

@@ -355,6 +355,7 @@ void ReplicaCore::Publish(Time now, Applier::Applied& batch) {
   log_->Applied(batch.entries, batch.out);
   lessor_.Applied(now, batch.out.leases, from_lessor_);
   StepSessions(now);
+  enrollment_.Applied(*batch.entries.back(), batch.registry);
   if (batch.registry != nullptr) {
     to_log_.registry_changed = true;
     TellRegistry(batch.registry);

@@ -312,6 +312,11 @@ Registry::Outcome Registry::Plan(Index index, std::string_view payload,
   }
   if (outcome.changed) {
     outcome.changes = {version_, index.value(), FieldsOf(rows)};
+    for (const mvcc::MetaWrite& row : rows) {
+      if (const NodeId id = IdOf(row.key, kNodeKey); id != NodeId(0)) {
+        outcome.changes.nodes.push_back(id);
+      }
+    }
     std::string version;
     PutLe(version, index.value());
     rows.push_back({std::string(kVersionKey), std::move(version)});

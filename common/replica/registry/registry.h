@@ -44,8 +44,9 @@ bool DecodeRegistryChange(std::string_view bytes, RegistryChange& out);
 struct RegistryChanges {
   std::uint64_t from = 0;  // 0: from nothing, so these are the whole contents
   std::uint64_t to = 0;
-  std::string fields;    // of the frame, without the versions
-  bool partial = false;  // for a partial copy (Registry::partial)
+  std::string fields;           // of the frame, without the versions
+  bool partial = false;         // for a partial copy (Registry::partial)
+  std::vector<NodeId> nodes{};  // the records that an entry has changed; set only by Plan
   std::string Frame() const;
 };
 using RegistryChangesPtr = std::shared_ptr<const RegistryChanges>;

@@ -12,6 +12,9 @@ namespace coppice::replica {
 namespace {
 
 constexpr std::uint32_t kClusterVersionField = 4;
+constexpr std::uint32_t kVersionDeltaField = 7;
+constexpr std::uint8_t kNodeListed = 1;
+constexpr std::uint8_t kNodeUnverified = 2;
 constexpr std::size_t kNamedNodesMax = 10;
 
 // Release 0.2 reports no versions, and its clusters must keep the features that they have.
@@ -41,11 +44,44 @@ bool ReadClusterVersion(std::string_view bytes, ClusterVersion& out) {
   return true;
 }
 
+bool ReadVersionDelta(std::string_view bytes, VersionDelta& out) {
+  for (WireReader reader(bytes); !reader.done();) {
+    std::uint64_t id = 0;
+    MinorVersion version = kUnknownVersion;
+    std::uint8_t flags = 0;
+    if (!reader.Fixed(id) || !reader.Fixed(version) || !reader.Fixed(flags)) return false;
+    std::optional<NodeVersion>& node = out[NodeId(id)];
+    if ((flags & kNodeListed) != 0) node = NodeVersion{version, (flags & kNodeUnverified) != 0};
+  }
+  return true;
+}
+
+// Older releases skip the new field and see the expiry of a node that does not exist.
+std::string AsRegistryNoOp(std::uint32_t field, std::string_view body) {
+  std::string payload = EncodeRegistryChange(RegistryExpire{NodeId(0), 1});
+  PutBytesField(payload, field, body);
+  return payload;
+}
+
 }  // namespace
 
 MinorVersion ClusterVersion::Of(NodeId node) const {
   const auto found = nodes.find(node);
   return found == nodes.end() ? kUnknownVersion : found->second;
+}
+
+std::optional<NodeVersion> ClusterVersion::Find(NodeId node) const {
+  const auto found = nodes.find(node);
+  if (found == nodes.end()) return std::nullopt;
+  return NodeVersion{found->second, unverified.contains(node)};
+}
+
+void ClusterVersion::Set(NodeId node, std::optional<NodeVersion> value) {
+  nodes.erase(node);
+  unverified.erase(node);
+  if (!value) return;
+  nodes.emplace(node, value->version);
+  if (value->unverified) unverified.insert(node);
 }
 
 MinorVersion ClusterVersion::Current() const {
@@ -110,10 +146,7 @@ std::string EncodeClusterVersion(const ClusterVersion& version) {
     PutLe(body, static_cast<std::uint32_t>(version.unverified.size()));
     for (const NodeId id : version.unverified) PutLe(body, id.value());
   }
-  // Older releases skip the new field and see the expiry of a node that does not exist.
-  std::string payload = EncodeRegistryChange(RegistryExpire{NodeId(0), 1});
-  PutBytesField(payload, kClusterVersionField, body);
-  return payload;
+  return AsRegistryNoOp(kClusterVersionField, body);
 }
 
 bool DecodeClusterVersion(std::string_view payload, ClusterVersion& out) {
@@ -124,6 +157,28 @@ bool DecodeClusterVersion(std::string_view payload, ClusterVersion& out) {
         return field != kClusterVersionField || ReadClusterVersion(bytes, out);
       });
   return valid && out.decided();
+}
+
+std::string EncodeVersionDelta(const VersionDelta& delta) {
+  std::string body;
+  for (const auto& [id, node] : delta) {
+    std::uint8_t flags = node ? kNodeListed : 0;
+    if (node && node->unverified) flags |= kNodeUnverified;
+    PutLe(body, id.value());
+    PutLe(body, node ? node->version : kUnknownVersion);
+    PutLe(body, flags);
+  }
+  return AsRegistryNoOp(kVersionDeltaField, body);
+}
+
+bool DecodeVersionDelta(std::string_view payload, VersionDelta& out) {
+  out.clear();
+  const bool valid = ForEachField(
+      payload, [](std::uint32_t, std::uint64_t) { return true; },
+      [&out](std::uint32_t field, std::string_view bytes) {
+        return field != kVersionDeltaField || ReadVersionDelta(bytes, out);
+      });
+  return valid && !out.empty();
 }
 
 }  // namespace coppice::replica

@@ -2,6 +2,7 @@
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
@@ -12,6 +13,15 @@
 #include "common/replica/registry/registration.h"
 
 namespace coppice::replica {
+
+// NodeVersion is what the cluster version record says about one node.
+struct NodeVersion {
+  MinorVersion version = kUnknownVersion;
+  bool unverified = false;
+  bool operator==(const NodeVersion&) const = default;
+};
+// VersionDelta lists the nodes that have changed in the record. A node without a value has left.
+using VersionDelta = std::map<NodeId, std::optional<NodeVersion>>;
 
 // ClusterVersion is the replicated record of which release each node runs, and so of which features
 // the cluster may use (ADR 0028). The leader's VersionKeeper writes it. A plain value.
@@ -25,6 +35,8 @@ struct ClusterVersion {
 
   bool decided() const { return term != Term(); }
   MinorVersion Of(NodeId node) const;
+  std::optional<NodeVersion> Find(NodeId node) const;
+  void Set(NodeId node, std::optional<NodeVersion> value);
   // Returns the newest version whose features may be used.
   MinorVersion Current() const;
   // Returns whether a release before `version` runs or is the target of a downgrade; true if
@@ -48,5 +60,9 @@ MinorVersion VersionForPeerUrls(std::span<const std::string> urls);
 std::string EncodeClusterVersion(const ClusterVersion& version);
 // Returns false if the payload is malformed or is another kind of registry change.
 bool DecodeClusterVersion(std::string_view payload, ClusterVersion& out);
+
+// The same for a delta, which releases before kFleetVersion apply as a no-op.
+std::string EncodeVersionDelta(const VersionDelta& delta);
+bool DecodeVersionDelta(std::string_view payload, VersionDelta& out);
 
 }  // namespace coppice::replica

@@ -1,10 +1,13 @@
 #pragma once
 
+#include <deque>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
-#include <vector>
+#include <string_view>
+#include <utility>
 
 #include "common/base/ids.h"
 #include "common/base/time.h"
@@ -14,8 +17,13 @@
 namespace coppice::replica {
 
 // VersionKeeper keeps the ClusterVersion record up to date for one leader's term. It learns each
-// node's version from registry renewals. It proposes the whole record at the start of the term and
-// after each change, because a node skips these entries while it runs a release before 0.3.
+// node's version from registry renewals, and compares only the nodes that have changed.
+//
+// It proposes a VersionDelta where it can. Releases before kFleetVersion skip deltas, so it
+// proposes the complete record when a node reports such a release, while a voter or learner runs
+// one, and during a downgrade. It also does so at the start of the term, and when the storage
+// version or the downgrade target changes.
+//
 // Pure. Thread: the core loop's.
 class VersionKeeper {
  public:
@@ -23,37 +31,60 @@ class VersionKeeper {
   // renews every 2.5 s, and each relay adds up to 0.5 s.
   static constexpr Micros kFirstReportWait = 4 * kSecond;
 
+  struct Proposal {
+    std::string payload;  // of a kRegistry entry
+    bool complete = false;
+  };
+  using Members = std::span<const Registration>;  // sorted by ID
+
   VersionKeeper(Time now, NodeId self, Term term) : self_(self), term_(term), since_(now) {}
 
   void Received(Time now, const RenewBundle& bundle);
   // Holds the cluster at `target` until a voter runs that version. 0 cancels.
   void SetDowngrade(MinorVersion target);
-  // The members or the applied record have changed.
+  // A kRegistry entry has been applied.
+  void Applied(std::string_view payload);
+  // This node may have joined or left the members.
+  void NodeChanged(NodeId id);
+  // Any node may have.
+  void MembersChanged();
+  // The storage version may have risen.
   void Changed() { due_ = 0; }
 
-  // Appends the payload of a kRegistry entry to `propose` if the record is out of date. `applied`
-  // must include every entry of earlier terms.
-  void Step(Time now, const ClusterVersion& applied, std::span<const Registration> members,
-            std::vector<std::string>& propose);
+  // Returns an entry to propose if the record is out of date. `applied` must include every entry
+  // of earlier terms.
+  std::optional<Proposal> Step(Time now, const ClusterVersion& applied, Members members);
   Time NextDeadline() const;
 
   Term term() const { return term_; }
 
  private:
   struct Report {
-    MinorVersion version = kUnknownVersion;
+    NodeVersion node;
     Time at = 0;
-    bool unverified = false;
   };
-  ClusterVersion Wanted(const ClusterVersion& applied, std::span<const Registration> members);
-  bool AllReported(std::span<const Registration> members) const;
+  bool AllReported(Members members) const;
+  void MarkAll(const ClusterVersion& applied, Members members);
+  std::optional<NodeVersion> Wanted(NodeId id, const ClusterVersion& applied,
+                                    Members members) const;
+  VersionDelta Compare(Time now, const ClusterVersion& applied, Members members);
+  void ExpireReport(Time now, NodeId id);
+  bool NeedsComplete(const ClusterVersion& applied, const VersionDelta& delta) const;
+  ClusterVersion Complete(ClusterVersion record, const VersionDelta& delta, Members members);
 
   NodeId self_;
   Term term_;
   Time since_;
   std::map<NodeId, Report> reports_;
+  // The nodes that have a report but are not members, and when to look at each again.
+  std::deque<std::pair<Time, NodeId>> strangers_;
+  // Invariant: unless `mark_all_` is set, the applied record is right about every other node.
+  std::set<NodeId> marked_;
+  bool mark_all_ = true;
+  bool older_stores_ = false;  // the applied record has a voter or learner that skips deltas
   std::optional<MinorVersion> downgrade_;  // empty: as the applied record says
-  ClusterVersion proposed_;
+  MinorVersion storage_ = 0;               // of the last complete proposal
+  std::string proposed_;
   Time proposed_at_ = 0;
   Time due_ = 0;
 };

@@ -19,8 +19,9 @@ class VersionKeeperTest : public testing::Test {
     Add("p4", NodeRole::kProxy);
   }
   void Add(const std::string& name, NodeRole role) {
+    const NodeId id(members.empty() ? 1 : members.back().id.value() + 1);
     Registration& member = members.emplace_back();
-    member.id = NodeId(members.size());
+    member.id = id;
     member.name = name;
     member.role = role;
     member.boot = 1;
@@ -36,16 +37,33 @@ class VersionKeeperTest : public testing::Test {
   }
   // Steps the keeper a second later. Returns whether it proposed a record.
   bool Pass(bool commit = true) {
-    std::vector<std::string> propose;
-    keeper.Step(now += kSecond, applied, members, propose);
+    const auto proposal = keeper.Step(now += kSecond, applied, members);
     EXPECT_GT(keeper.NextDeadline(), now);
-    if (!propose.empty() && commit) {
-      EXPECT_TRUE(DecodeClusterVersion(propose.back(), applied));
-      keeper.Changed();
-    }
-    return !propose.empty();
+    if (proposal) last = *proposal;
+    if (proposal && commit) Commit(last);
+    return proposal.has_value();
   }
+  void Commit(const VersionKeeper::Proposal& proposal) {
+    VersionDelta delta;
+    ClusterVersion record;
+    EXPECT_EQ(DecodeClusterVersion(proposal.payload, record), proposal.complete);
+    EXPECT_NE(DecodeVersionDelta(proposal.payload, delta), proposal.complete);
+    if (proposal.complete) applied = record;
+    for (const auto& [id, node] : delta) applied.Set(id, node);
+    keeper.Applied(proposal.payload);
+  }
+  // Registers a node, and returns whether that causes a complete record.
+  bool Join(NodeRole role, MinorVersion version) {
+    Add("n", role);
+    Report(members.back().id.value(), version);
+    keeper.NodeChanged(members.back().id);
+    EXPECT_TRUE(Pass());
+    EXPECT_EQ(applied.Of(members.back().id), version);
+    return last.complete;
+  }
+  void ReportAllCurrent() { ReportAll(kOwnVersion, kOwnVersion, kOwnVersion); }
 
+  VersionKeeper::Proposal last;
   Time now = kSecond;
   std::vector<Registration> members;
   ClusterVersion applied;
@@ -83,6 +101,7 @@ TEST_F(VersionKeeperTest, AnOldNodeDoesNotBlockItsOwnRemoval) {
   ReportAll(1, 3, 3);
   EXPECT_EQ(applied.WhyUnavailable(2, members, NodeId(2)), "");
   members.erase(members.begin() + 1);
+  keeper.MembersChanged();
   Pass();
   EXPECT_EQ(applied.Current(), 3);
 }
@@ -160,6 +179,100 @@ TEST_F(VersionKeeperTest, AnUnverifiedNodeIsRecordedThroughRelaysAndTerms) {
   EXPECT_EQ(applied.unverified, std::set<NodeId>{NodeId(4)});
   ReportAll(3, 3, 3);
   EXPECT_TRUE(applied.unverified.empty());
+}
+
+TEST_F(VersionKeeperTest, ARestartAmongThousandsOfProxiesLogsAFewBytes) {
+  for (std::uint64_t id = 5; id <= 5000; ++id) {
+    Add("p", NodeRole::kProxy);
+    Report(id, kOwnVersion);
+  }
+  ReportAllCurrent();
+  EXPECT_FALSE(Pass());
+  members.erase(members.begin() + 3);
+  keeper.NodeChanged(NodeId(4));
+  EXPECT_FALSE(Join(NodeRole::kProxy, kOwnVersion));
+  EXPECT_LT(last.payload.size(), 40U);
+  EXPECT_EQ(applied.nodes.size(), 5000U);
+  EXPECT_FALSE(applied.Find(NodeId(4)));
+  EXPECT_FALSE(Pass());
+  keeper = VersionKeeper(now, NodeId(1), Term(2));
+  EXPECT_TRUE(Pass() && last.complete);
+  EXPECT_EQ(applied.Current(), kOwnVersion);
+}
+
+TEST_F(VersionKeeperTest, RecordsAreCompleteUntilTheLastOlderStoreHasBeenUpgraded) {
+  ReportAllCurrent();
+  EXPECT_TRUE(Join(NodeRole::kLearner, kFleetVersion - 1));
+  EXPECT_TRUE(Join(NodeRole::kProxy, kOwnVersion));
+  Report(5, kOwnVersion);
+  EXPECT_TRUE(Pass(/*commit=*/false));
+  EXPECT_TRUE(Pass() && last.complete);
+  EXPECT_FALSE(Join(NodeRole::kProxy, kOwnVersion));
+  Report(2, kFleetVersion - 1);  // a rollback without a downgrade
+  EXPECT_TRUE(Pass() && last.complete);
+}
+
+TEST_F(VersionKeeperTest, AnOlderProxyCausesOneCompleteRecord) {
+  ReportAllCurrent();
+  EXPECT_TRUE(Join(NodeRole::kProxy, kFleetVersion - 1));
+  EXPECT_FALSE(Join(NodeRole::kProxy, kOwnVersion));
+  EXPECT_EQ(applied.Current(), kFleetVersion - 1);
+  Report(5, kOwnVersion);
+  EXPECT_TRUE(Pass() && !last.complete);
+  EXPECT_EQ(applied.Current(), kOwnVersion);
+}
+
+TEST_F(VersionKeeperTest, ADowngradeOrAHigherStorageVersionNeedsCompleteRecords) {
+  ReportAllCurrent();
+  keeper.SetDowngrade(kFleetVersion - 1);
+  EXPECT_TRUE(Pass() && last.complete);
+  EXPECT_TRUE(Join(NodeRole::kProxy, kOwnVersion));
+  keeper.SetDowngrade(0);
+  EXPECT_TRUE(Pass() && last.complete);
+  EXPECT_FALSE(Join(NodeRole::kProxy, kOwnVersion));
+  applied.storage = kAuthVersion;
+  keeper.Changed();
+  EXPECT_TRUE(Pass() && last.complete);
+}
+
+TEST_F(VersionKeeperTest, ADeltaThatIsOutOfDateWhenAppliedIsCorrected) {
+  ReportAllCurrent();
+  keeper.Received(now, {{{NodeId(4), 1, 0, kOwnVersion, /*unverified=*/true}}, {}});
+  EXPECT_TRUE(Pass(/*commit=*/false));
+  Report(4, kOwnVersion);
+  EXPECT_FALSE(Pass());
+  Commit(last);
+  EXPECT_EQ(applied.unverified, std::set<NodeId>{NodeId(4)});
+  EXPECT_TRUE(Pass());
+  EXPECT_TRUE(applied.unverified.empty());
+}
+
+TEST_F(VersionKeeperTest, TheReportOfANodeThatNeverRegistersExpires) {
+  ReportAllCurrent();
+  Report(5, kOwnVersion);
+  EXPECT_FALSE(Pass());
+  now += 10 * kSecond;
+  keeper.Changed();
+  EXPECT_FALSE(Pass());
+  Add("p5", NodeRole::kProxy);
+  keeper.NodeChanged(NodeId(5));
+  EXPECT_TRUE(Pass());
+  EXPECT_EQ(applied.Find(NodeId(5)), NodeVersion());
+}
+
+TEST(VersionDelta, HasFixedBytesThatOlderReleasesApplyAsANoOp) {
+  const VersionDelta delta{{NodeId(1), NodeVersion{16, true}}, {NodeId(2), std::nullopt}};
+  const std::string payload = EncodeVersionDelta(delta);
+  EXPECT_EQ(payload, EncodeRegistryChange(RegistryExpire{NodeId(0), 1}) +
+                         std::string("\x3a\x16\1\0\0\0\0\0\0\0\x10\0\3\2\0\0\0\0\0\0\0\0\0\0", 24));
+  std::vector<mvcc::MetaWrite> rows;
+  EXPECT_EQ(Registry().Apply(Index(1), payload, rows).refused, "");
+  EXPECT_TRUE(rows.empty());
+  VersionDelta read;
+  EXPECT_TRUE(DecodeVersionDelta(payload, read) && read == delta);
+  for (std::size_t size = 0; size < payload.size(); ++size) {
+    EXPECT_FALSE(DecodeVersionDelta(payload.substr(0, size), read));
+  }
 }
 
 }  // namespace
