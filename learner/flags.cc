@@ -40,6 +40,9 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, LearnerOptions&
             "Peer URLs to publish to other nodes (default: --listen-peer-urls)");
   line.Urls("--upstream", options.upstream, "Peer addresses of voters or learners");
   options.srv.Add(line, "--upstream");
+  line.NumberIn<std::int64_t>("--relay-fan-out", options.relay_fan_out, 0, 10'000,
+                              "Without --zone, move to another voter or learner if the upstream "
+                              "feeds more learners than this; 0: never");
   line.Duration("--ready-max-staleness", options.ready_max_staleness,
                 "/readyz fails when reads would be staler than this");
   std::int64_t election_ms = options.election_timeout / kMillisecond;

@@ -150,6 +150,7 @@ LogTail::Options Learner::TailOptions() const {
       std::min(options.sink.buffer_bytes_max, options_.flags.memory.buffer_bytes);
   options.sink.served = mark_->recovered().index;
   options.upstreams = options_.upstream;
+  options.relay_fan_out = static_cast<std::size_t>(options_.relay_fan_out);
   options.data_dir = options_.data_dir;
   options.own.id = identity_.id;
   options.own.name = options_.flags.name;

@@ -25,6 +25,7 @@ struct LearnerOptions {
   std::vector<api::Url> advertise_peer_urls;
   std::vector<api::Url> upstream;
   process::SrvRecords srv;  // used if there is no upstream
+  std::int64_t relay_fan_out = replica::kRelayFanOut;
   Micros ready_max_staleness = 5 * kSecond;
   Micros election_timeout = kSecond;      // the voters'
   std::string store_compression = "lz4";  // mvcc::CompressionNamed

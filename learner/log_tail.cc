@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <set>
 #include <utility>
 
 #include "common/api/urls.h"
@@ -20,11 +21,12 @@ namespace {
 constexpr std::size_t kSentRoundsMax = 64;  // far more than are ever out at a time
 
 // Gives the candidates of --upstream the IDs under which their addresses are registered.
-void IdentifyConfigured(const replica::Registry& registry,
+void IdentifyConfigured(const replica::Registry& registry, NodeId except,
                         std::vector<TailSink::Candidate>& candidates) {
   for (TailSink::Candidate& candidate : candidates) {
     if (!candidate.configured) continue;
     for (const auto& [id, node] : registry.nodes()) {
+      if (id == except) continue;
       const std::vector<std::string>& urls = node.registration.peer_urls;
       if (std::find(urls.begin(), urls.end(), candidate.address) != urls.end()) candidate.id = id;
     }
@@ -61,7 +63,11 @@ void LogTail::Step(Time now, Input input, Output& output) {
       Take(now, std::get<TailSink::Input>(arrived), output);
     }
   }
-  if (input.registry_changed) TellCandidates(now, output);
+  // Most changes concern proxies, which are no candidates.
+  if (input.registry_changed && told_backend_changes_ != registry_.backend_changes()) {
+    told_backend_changes_ = registry_.backend_changes();
+    TellCandidates(now, output);
+  }
   if (now >= sink_.NextDeadline()) Take(now, TailSink::Timer{}, output);
   for (const ReadGate::SendRound& round : input.rounds) {
     // A relaxed round waits for the leader's next heartbeat, which would delay readiness.
@@ -171,7 +177,9 @@ void LogTail::ChangeUpstream(std::uint64_t link, Output& output) {
 void LogTail::TellCandidates(Time now, Output& output) {
   TailSink::Candidates candidates;
   TailSource::Voters voters;
+  std::set<std::string> listed;
   for (const api::Url& url : options_.upstreams) {
+    listed.insert(url.ToString());
     candidates.list.push_back({url.ToString(), NodeId(), false, true});
   }
   for (const auto& [id, node] : registry_.nodes()) {
@@ -181,13 +189,16 @@ void LogTail::TellCandidates(Time now, Output& output) {
     }
     const std::string& address = other.peer_urls.front();
     if (other.role == NodeRole::kVoter) voters.addresses.push_back(address);
-    const bool known = std::any_of(candidates.list.begin(), candidates.list.end(),
-                                   [&](const auto& c) { return c.address == address; });
-    if (known) continue;
+    if (!listed.insert(address).second) continue;
     candidates.list.push_back({address, id, other.role == NodeRole::kVoter, false});
   }
-  if (!options_.own.zone.empty()) {
-    IdentifyConfigured(registry_, candidates.list);
+  if (options_.own.zone.empty()) {
+    // Its own advertised address may be a name that it shares with its upstreams.
+    IdentifyConfigured(registry_, options_.own.id, candidates.list);
+    candidates.zone =
+        replica::PlanOverflow(registry_.nodes(), options_.own, options_.relay_fan_out);
+  } else {
+    IdentifyConfigured(registry_, NodeId(), candidates.list);
     candidates.zone = replica::PlanZone(registry_.nodes(), options_.own);
   }
   // Before the registry is here: those that this learner asks itself know more.

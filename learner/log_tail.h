@@ -30,6 +30,7 @@ class LogTail final : public node::Log, public links::Link::Observer {
   struct Options {
     replica::TailSinkConfig sink;
     std::vector<api::Url> upstreams;  // of --upstream; others are found in the registry
+    std::size_t relay_fan_out = replica::kRelayFanOut;
     std::string data_dir;
     // How this learner is registered, without its addresses and its upstream.
     replica::Registration own;
@@ -117,7 +118,8 @@ class LogTail final : public node::Log, public links::Link::Observer {
   bool heartbeats_up_ = false;
   Time heard_at_ = 0;
   Time other_history_at_ = 0;
-  std::pair<NodeId, Term> told_leader_;  // to subscribers
+  std::pair<NodeId, Term> told_leader_;                // to subscribers
+  std::optional<std::uint64_t> told_backend_changes_;  // the registry's, when the sink got it
   // By which the upstream reaches this machine; a wildcard is told as it.
   std::string local_host_ = "127.0.0.1";
   std::string complaint_;  // why the last dial failed, if none has succeeded since

@@ -33,6 +33,7 @@ coppice_test(replica_test
     tail/tail_search_test.cc
     tail/tail_sink_test.cc
     tail/tail_source_test.cc
+    tail/overflow_test.cc
     tail/zone_plan_test.cc
     tail/zone_relay_test.cc
     version/version_keeper_test.cc

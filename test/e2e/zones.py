@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Zones in a real cluster: every role publishes its --zone, and the log enters a zone through one learner."""
+"""Zones in a real cluster: every role publishes its --zone, and the log enters a zone through one learner.
+Learners without a zone form a tree once their upstream feeds too many."""
 
 import sys
 
@@ -41,6 +42,18 @@ def relays_and_takes_over(cluster):
     wait_for_upstreams(cluster, l1="l2", l2="v1", l3="l2")
 
 
+def forms_a_tree_without_zones():
+    with harness.coppice(1, 3, 0, {"learner": ["--relay-fan-out=2"]}) as cluster:
+        def relayed():
+            return [name for name, row in rows(cluster).items() if row["UPSTREAM"].startswith("l")]
+
+        assert becomes_true(lambda: len(relayed()) == 1, 120, 0.2), rows(cluster)
+        below = relayed()[0]
+        cluster.kill(rows(cluster)[below]["UPSTREAM"])
+        coppicectl(cluster.node("v1").client, "put", "key", "after the crash")
+        assert coppicectl(cluster.node(below).client, "get", "key", "--print-value-only") == "after the crash\n"
+
+
 def main():
     results = harness.Results()
     with harness.coppice(1, 3, 1, ZONES, started=["v1", "l1", "p1"]) as cluster:
@@ -49,6 +62,7 @@ def main():
             cluster.wait_ready([name])
         results.case("every role lists its zone", lists_zones, cluster)
         results.case("one learner crosses, and the next takes over", relays_and_takes_over, cluster)
+    results.case("learners without a zone form a tree", forms_a_tree_without_zones)
     return results.close()
 
 

@@ -144,6 +144,17 @@ void SplitMetricsUrlAndZone(std::string_view text, Registration& out) {
 
 }  // namespace
 
+bool HasOnlyLocalUrls(const Registration& node) {
+  const auto is_local = [](std::string_view url) {
+    return url.starts_with("unix") || url.find("//localhost:") != url.npos ||
+           url.find("//127.") != url.npos || url.find("//[::1]:") != url.npos;
+  };
+  const auto& urls = node.peer_urls.empty() ? node.client_urls : node.peer_urls;
+  const auto has_local_url = [&](const NamespaceUrl& each) { return is_local(each.url); };
+  return std::all_of(urls.begin(), urls.end(), is_local) &&
+         (!node.peer_urls.empty() || std::ranges::all_of(node.namespace_urls, has_local_url));
+}
+
 bool IsZoneName(std::string_view name) {
   const auto allowed = [](char c) {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||

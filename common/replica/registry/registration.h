@@ -77,6 +77,9 @@ std::string CheckRegistration(const Registration& registration);
 // which the record has no space.
 void SeparateNamespaces(Registration& registration);
 
+// Whether only its own host can reach the node's peer URLs, or its client URLs if it has none.
+bool HasOnlyLocalUrls(const Registration& node);
+
 // A zone's name has 1 to 63 ASCII letters, digits, '-', '_' and '.', which covers the values of
 // Kubernetes labels. The rule is part of the format: every replica must decode the same zone.
 constexpr std::size_t kZoneNameMax = 63;

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <string_view>
 #include <utility>
 
 namespace coppice::replica {
@@ -20,17 +19,6 @@ constexpr std::size_t kBundleNodesMax = 4096;
 // A node counts as stopped once it has missed two heartbeats, allowing for their relays.
 Micros SilenceOfStopped(const Registration& node) {
   return node.ttl * 2 / kRenewalsPerTtl + 2 * kRenewBundle;
-}
-
-bool HasOnlyLocalUrls(const Registration& node) {
-  const auto is_local = [](std::string_view url) {
-    return url.starts_with("unix") || url.find("//localhost:") != url.npos ||
-           url.find("//127.") != url.npos || url.find("//[::1]:") != url.npos;
-  };
-  const auto& urls = node.peer_urls.empty() ? node.client_urls : node.peer_urls;
-  const auto has_local_url = [&](const NamespaceUrl& each) { return is_local(each.url); };
-  return std::all_of(urls.begin(), urls.end(), is_local) &&
-         (!node.peer_urls.empty() || std::ranges::all_of(node.namespace_urls, has_local_url));
 }
 
 // Whether `join` listens where `holder` did, which shows that `holder` has stopped. Loopback

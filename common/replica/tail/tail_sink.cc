@@ -11,6 +11,7 @@ namespace {
 constexpr int kFailuresMax = 16;
 constexpr Micros kSearchTime = 3 * kSecond;  // after which no further node is asked
 constexpr Micros kEntriesTimeout = 2 * kSecond;
+constexpr Micros kDetourMax = 20 * kMillisecond;  // by which a handshake may take longer
 
 }  // namespace
 
@@ -32,12 +33,15 @@ void TailSink::On(Time /*now*/, const Timer& /*in*/, Output& /*out*/) {}
 
 void TailSink::On(Time now, const Candidates& in, Output& out) {
   peers_.Replace(in.list, config_.self, current_.address);
-  zone_.SetPlan(in.zone);
+  const Peer* upstream = peers_.Find(current_.address);
+  const bool stays = in.zone.overflow && upstream != nullptr && upstream->IsConfiguredRelay();
+  zone_.SetPlan(stays ? ZonePlan() : in.zone);
   if (probe_.id != 0 && peers_.Find(probe_.address) == nullptr) DropProbe(now, false, out);
 }
 
 void TailSink::On(Time now, const ConnectionUp& in, Output& /*out*/) {
-  if (in.link == probe_.id && in.link != 0) probe_.since = now;
+  if (in.link != probe_.id || in.link == 0) return;
+  probe_.handshake = now - std::exchange(probe_.since, now);
 }
 
 void TailSink::On(Time now, const ConnectionLost& in, Output& out) {
@@ -100,7 +104,8 @@ bool TailSink::Wanted(Time now, const TailState& state) const {
   }
   const NodeId id = state.path.front();
   if (newer_by <= -old) return false;
-  if (zone_.Tier(id, state.leader ? id : NodeId()) < zone_.Tier(upstream_id(), leader_))
+  const bool far = zone_.overflow() && probe_.handshake > current_.handshake + kDetourMax;
+  if (!far && zone_.Tier(id, state.leader ? id : NodeId()) < zone_.Tier(upstream_id(), leader_))
     return true;
   return RelayAt() != kNever && std::any_of(peers_.begin(), peers_.end(), [&](const Peer& peer) {
            return peer.candidate.address == probe_.address && peer.IsConfiguredRelay();
@@ -400,8 +405,9 @@ void TailSink::SetPath(Path path, Output& out) {
 // The tiers of the zone plan are below 0.
 int TailSink::Rank(Time now, const Peer& peer) const {
   if (peer.first_index > last_index_ + 1) return 50;
-  if (const int tier = zone_.TierAt(now, peer.candidate.id, leader_);
-      tier != ZonePreference::kNone) {
+  const int tier = zone_.TierAt(now, peer.candidate.id, leader_);
+  if (tier != ZonePreference::kNone &&
+      (!zone_.overflow() || (current_.id != 0 && now < StuckAt()))) {
     return tier - ZonePreference::kNone;
   }
   if (peer.unrooted) return 45;
@@ -446,9 +452,10 @@ Time TailSink::MoveAt() const {
 
 Time TailSink::RelayAt() const {
   const auto relay = [](const Peer& peer) { return peer.IsConfiguredRelay(); };
-  const bool wanted = relay_return_.due() != kNever &&
-                      zone_.Tier(upstream_id(), leader_) == ZonePreference::kNone &&
-                      std::any_of(peers_.begin(), peers_.end(), relay);
+  const bool wanted =
+      relay_return_.due() != kNever &&
+      (zone_.overflow() || zone_.Tier(upstream_id(), leader_) == ZonePreference::kNone) &&
+      std::any_of(peers_.begin(), peers_.end(), relay);
   return wanted ? relay_return_.due() : kNever;
 }
 

@@ -51,6 +51,9 @@ struct TailSinkConfig {
 // working upstream for a better one of the plan, once that one has reported a recent round.
 // Outside its plan, it returns in the same way to a configured relay that it had to leave.
 //
+// An overflow plan only causes such moves, and plays no part in replacing an upstream that has
+// failed. It yields to a configured relay, and never leads to a node that is much farther away.
+//
 // Below `served`, it tries all candidates in turn and follows any that has newer entries, even one
 // without a voter above it. It asks for a snapshot once a candidate has said Behind twice.
 //
@@ -168,6 +171,7 @@ class TailSink {
     std::string address;
     Time since = 0;  // of the attempt, then of the subscription
     Purpose purpose = Purpose::kReplace;
+    Micros handshake = 0;       // how long it took to connect, which measures the distance
     Term term{};                // of its leader
     Index backlog{};            // what the upstream had committed at the subscription
     Time entries_due = kNever;  // during a search

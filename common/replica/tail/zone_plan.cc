@@ -2,7 +2,12 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <map>
+#include <span>
+#include <tuple>
 #include <utility>
+
+#include "common/base/rng.h"
 
 namespace coppice::replica {
 namespace {
@@ -18,6 +23,95 @@ constexpr Micros kFailureSuspension = 5 * kSecond;
 constexpr Micros kAttemptMax = 2 * kSecond;  // to connect to an upstream and hear from it
 constexpr int kSuspensionDoublingsMax = 4;
 constexpr Micros kSteadyService = 60 * kSecond;  // after which earlier failures are forgotten
+
+// RelayTree is the tree that the learners without a zone have registered. Their records can be out
+// of date, so it may have cycles.
+class RelayTree {
+ public:
+  using Node = Registry::Node;
+  using Level = std::vector<const Node*>;
+
+  RelayTree(const Registry::Nodes& nodes, std::size_t fan_out) : fan_out_(fan_out) {
+    for (const auto& [id, node] : nodes) {
+      const Registration& r = node.registration;
+      if (r.role == NodeRole::kVoter) voters_.push_back(&node);
+      if (r.role == NodeRole::kLearner && r.zone.empty()) children_[r.parent].push_back(&node);
+    }
+    // A record's version is the index at which the learner registered its upstream.
+    const auto order = [this](const Node* node) {
+      const NodeId id = node->registration.id;
+      return std::tuple(!children_.contains(id), node->version, id);
+    };
+    for (auto& [parent, children] : children_) {
+      std::sort(children.begin(), children.end(),
+                [&](const Node* a, const Node* b) { return order(a) < order(b); });
+    }
+  }
+
+  const Level& voters() const { return voters_; }
+  // The learners that stay with `parent`.
+  std::span<const Node* const> Kept(NodeId parent) const {
+    const auto all = Children(parent);
+    return all.first(std::min(all.size(), fan_out_));
+  }
+  bool HasCapacity(NodeId id) const { return Children(id).size() < fan_out_; }
+  // The number of levels below `id`, but at most `limit`.
+  std::size_t Height(NodeId id, std::size_t limit) const {
+    std::size_t height = 0;
+    for (const Node* child : Children(id)) {
+      if (height < limit) height = std::max(height, 1 + Height(child->registration.id, limit - 1));
+    }
+    return height;
+  }
+
+ private:
+  std::span<const Node* const> Children(NodeId id) const {
+    const auto found = children_.find(id);
+    if (found == children_.end()) return {};
+    return found->second;
+  }
+
+  std::size_t fan_out_;
+  Level voters_;
+  std::map<NodeId, Level> children_;
+};
+
+// A learner with the default peer URL listens on loopback. That is reachable only in a cluster on
+// one host, where its upstream does so too.
+bool MayRelay(const Registration& learner, const Registration& upstream) {
+  return !learner.peer_urls.empty() && (!HasOnlyLocalUrls(learner) || HasOnlyLocalUrls(upstream));
+}
+
+// Each learner picks other relays, and keeps its pick when unrelated nodes come and go.
+void PickRelays(std::vector<NodeId>& relays, NodeId self) {
+  const auto hash = [self](NodeId id) { return Mix64(self.value() ^ Mix64(id.value())); };
+  std::sort(relays.begin(), relays.end(), [&](NodeId a, NodeId b) { return hash(a) < hash(b); });
+  relays.resize(std::min(relays.size(), kZoneRelays));
+}
+
+// The tier of each upstream is its distance from the voters.
+std::vector<ZonePlan::Upstream> UpstreamsWithCapacity(const RelayTree& tree, NodeId self) {
+  std::vector<ZonePlan::Upstream> upstreams;
+  RelayTree::Level level = tree.voters();
+  for (const Registry::Node* voter : level) {
+    const NodeId id = voter->registration.id;
+    if (tree.HasCapacity(id)) upstreams.push_back({id, kVoterFirstTier});
+  }
+  const std::size_t height = tree.Height(self, kOverflowDepthMax);
+  for (std::size_t depth = 1; depth + height < kOverflowDepthMax; ++depth) {
+    std::vector<NodeId> relays;
+    for (const Registry::Node* parent : std::exchange(level, {})) {
+      for (const Registry::Node* node : tree.Kept(parent->registration.id)) {
+        level.push_back(node);
+        const Registration& r = node->registration;
+        if (tree.HasCapacity(r.id) && MayRelay(r, parent->registration)) relays.push_back(r.id);
+      }
+    }
+    PickRelays(relays, self);
+    for (const NodeId id : relays) upstreams.push_back({id, static_cast<int>(depth)});
+  }
+  return upstreams;
+}
 
 }  // namespace
 
@@ -49,6 +143,23 @@ ZonePlan PlanZone(const Registry::Nodes& nodes, const Registration& self) {
   return plan;
 }
 
+ZonePlan PlanOverflow(const Registry::Nodes& nodes, const Registration& self, std::size_t fan_out) {
+  ZonePlan plan{.overflow = true};
+  const auto own = nodes.find(self.id);
+  if (fan_out == 0 || own == nodes.end() || own->second.registration.boot != self.boot) return plan;
+  const auto parent = nodes.find(own->second.registration.parent);
+  if (parent == nodes.end()) return plan;
+  const RelayTree tree(nodes, fan_out);
+  const auto kept = tree.Kept(parent->first);
+  if (std::find(kept.begin(), kept.end(), &own->second) == kept.end()) {
+    plan.upstreams = UpstreamsWithCapacity(tree, self.id);
+  } else if (parent->second.registration.role == NodeRole::kLearner) {
+    // It stays in the plan, so that it is suspended if it fails.
+    plan.upstreams.push_back({parent->first, kVoterFirstTier});
+  }
+  return plan;
+}
+
 void ZonePreference::SetPlan(const ZonePlan& plan) {
   std::vector<Preferred> next;
   for (const ZonePlan::Upstream& upstream : plan.upstreams) {
@@ -61,6 +172,7 @@ void ZonePreference::SetPlan(const ZonePlan& plan) {
   preferred_ = std::move(next);
   younger_ = plan.younger;
   oldest_ = plan.oldest;
+  overflow_ = plan.overflow;
 }
 
 // The leader's work must not grow with the number of learners, so it feeds one of them at most.
@@ -96,10 +208,11 @@ bool ZonePreference::IsYounger(NodeId id) const {
 void ZonePreference::Rejected(Time now, NodeId id, bool unreachable) {
   // Long enough to time out on all planned upstreams, or they would be tried in turn for ever.
   const Micros try_all = kAttemptMax * static_cast<Micros>(preferred_.size());
-  const Time until =
-      now + (unreachable ? std::max(kFailureSuspension, try_all) : kNotReadySuspension);
+  const Micros wait = unreachable ? std::max(kFailureSuspension, try_all) : kNotReadySuspension;
   for (Preferred& p : preferred_) {
-    if (p.upstream.id == id) p.suspended_until = std::max(p.suspended_until, until);
+    if (p.upstream.id != id) continue;
+    p.suspended_until = std::max(p.suspended_until, now + (overflow_ ? wait << p.failures : wait));
+    if (overflow_) p.failures = std::min(p.failures + 1, kSuspensionDoublingsMax);
   }
 }
 

@@ -7,14 +7,17 @@
 #include "common/base/time.h"
 #include "common/replica/registry/registry.h"
 
-// Which upstreams a learner prefers, so that the log enters its zone only once (ADR 0035).
+// Which upstreams a learner prefers, so that the log enters its zone only once, and no node feeds
+// many learners (ADR 0035).
 // Pure. Thread: the core loop's.
 namespace coppice::replica {
 
-constexpr std::size_t kZoneFanOut = 32;  // learners per relay, while all relays are healthy
-constexpr std::size_t kZoneRelays = 3;   // a learner's planned relay and its two substitutes
+constexpr std::size_t kZoneFanOut = 32;       // learners per relay, while all relays are healthy
+constexpr std::size_t kZoneRelays = 3;        // a learner's planned relay and its two substitutes
+constexpr std::size_t kRelayFanOut = 8;       // the default of --relay-fan-out
+constexpr std::size_t kOverflowDepthMax = 3;  // hops from a voter that a plan without a zone allows
 
-// ZonePlan lists the upstreams in a learner's own zone. It is empty for a learner without a zone.
+// ZonePlan lists the upstreams that a learner prefers.
 struct ZonePlan {
   struct Upstream {
     NodeId id;
@@ -23,6 +26,9 @@ struct ZonePlan {
   std::vector<Upstream> upstreams{};
   bool oldest = false;            // of its zone's learners; only this one may follow the leader
   std::vector<NodeId> younger{};  // the learners of its zone that started later, sorted by ID
+  // The plan is of PlanOverflow. It only moves a learner that has a working upstream, because its
+  // learners are not known to reach each other or to be close.
+  bool overflow = false;
 };
 
 // Plans for the learner `self`, which need not be registered. The zone's kZoneFanOut oldest
@@ -32,6 +38,14 @@ struct ZonePlan {
 // the registry. A relay is always older than its subscribers, so the tree has no cycles, and a
 // learner that starts or restarts displaces no other.
 ZonePlan PlanZone(const Registry::Nodes& nodes, const Registration& self);
+
+// Plans for the learner `self`, which has no zone, from the upstreams that the registry shows.
+//
+// Each node keeps `fan_out` learners without a zone: first those that relay, then those that have
+// followed it longest. Any other learner prefers the nodes that feed fewer, nearest to the voters
+// first. It prefers only learners that stay where they are, so moves form no cycles. A learner that
+// starts, stops or moves displaces no relay. The plan is empty if `fan_out` is 0.
+ZonePlan PlanOverflow(const Registry::Nodes& nodes, const Registration& self, std::size_t fan_out);
 
 // ZonePreference ranks upstreams by a ZonePlan, and suspends the preference for those that have
 // failed. A suspended upstream can still be chosen, like any node outside the zone.
@@ -50,8 +64,10 @@ class ZonePreference {
   Time BetterAt(NodeId current, NodeId leader) const;
   // Returns whether `id` is a learner of this zone that started after this one.
   bool IsYounger(NodeId id) const;
+  bool overflow() const { return overflow_; }  // as in ZonePlan
 
-  // A connection attempt did not lead to a subscription.
+  // A connection attempt did not lead to a subscription. In an overflow plan that can be permanent,
+  // so the suspension doubles each time.
   void Rejected(Time now, NodeId id, bool unreachable);
   // A subscription that had lasted `served` broke or stalled. Repeated failures double the
   // suspension, so that a learner does not flap between an unsteady relay and another zone.
@@ -68,6 +84,7 @@ class ZonePreference {
   std::vector<Preferred> preferred_;
   std::vector<NodeId> younger_;
   bool oldest_ = false;
+  bool overflow_ = false;
 };
 
 }  // namespace coppice::replica

@@ -17,17 +17,19 @@ namespace coppice::replica {
 // ZoneNetwork connects real tail sinks and sources on a fake clock, with a round trip of 2 ms
 // inside a zone and 60 ms between zones. Every 100 ms each learner sends a ReadIndex round, which
 // completes if its whole chain runs. All learners share one registry and have all voters in
-// --upstream.
+// --upstream. Those without a zone register their upstreams, and have a fan-out of kFanOut.
 class ZoneNetwork {
  public:
   enum class Health : std::uint8_t { kRuns, kHangs, kDead };
+  static constexpr std::size_t kFanOut = 3;
 
-  // Starts or restarts a node. Its address is its ID.
-  void Start(int id, NodeRole role, const std::string& zone) {
+  // Starts or restarts a node. Its address is its ID. A `relay` replaces the voters in --upstream.
+  void Start(int id, NodeRole role, const std::string& zone, int relay = 0) {
     if (nodes_.contains(id)) Kill(id);
     Registration& r = registry_[Id(id)].registration;
     r = {Id(id), "", role, {}, {std::to_string(id)}, "", NodeId(), ++now_, kSecond, zone};
     Node& node = nodes_[id] = Node{r};
+    node.relay = relay;
     node.source = std::make_unique<TailSource>(TailSourceConfig{1, r.id, role == NodeRole::kVoter});
     if (role == NodeRole::kLearner) {
       node.sink = std::make_unique<TailSink>(TailSinkConfig{1, r.id}, Rng(r.id.value()));
@@ -41,6 +43,10 @@ class ZoneNetwork {
     }
   }
   void SetHealth(int id, Health health) { nodes_.at(id).health = health; }
+  // Attempts to connect to the node get no answer.
+  void Firewall(int id) { nodes_.at(id).firewalled = true; }
+  // The node is as far from all others as another zone.
+  void MoveAway(int id) { nodes_.at(id).far = true; }
   void Expire(int id) {
     registry_.erase(Id(id));
     PublishRegistry();
@@ -66,6 +72,7 @@ class ZoneNetwork {
       for (auto& [id, node] : nodes_) {
         if (node.health == Health::kRuns) Tick(id, node);
       }
+      if (now_ >= publish_at_) PublishRegistry();
     }
   }
 
@@ -90,6 +97,7 @@ class ZoneNetwork {
     return worst;
   }
   int subscriptions() const { return subscriptions_; }
+  int connections() const { return static_cast<int>(last_conn_); }
 
  private:
   struct Node {
@@ -100,6 +108,9 @@ class ZoneNetwork {
     std::map<std::uint64_t, std::uint64_t> conns{};  // by the sink's link
     Time next_round = 0;
     Time fresh_at = 0;
+    bool firewalled = false;
+    bool far = false;
+    int relay = 0;
   };
   struct Link {
     int child = 0;
@@ -109,6 +120,7 @@ class ZoneNetwork {
 
   static NodeId Id(int id) { return NodeId(static_cast<std::uint64_t>(id)); }
   Micros Delay(int a, int b) const {
+    if (nodes_.at(a).far || nodes_.at(b).far) return 30 * kMillisecond;
     return (nodes_.at(a).self.zone == nodes_.at(b).self.zone ? 1 : 30) * kMillisecond;
   }
   // Runs `act` after `delay`, or once the node no longer hangs; never if it has died by then.
@@ -121,12 +133,17 @@ class ZoneNetwork {
   }
 
   void PublishRegistry() {
+    publish_at_ = kNever;
     for (const auto& [id, node] : nodes_) {
       if (!node.sink) continue;
-      TailSink::Candidates candidates{{}, PlanZone(registry_, node.self)};
+      TailSink::Candidates candidates{{},
+                                      node.self.zone.empty()
+                                          ? PlanOverflow(registry_, node.self, kFanOut)
+                                          : PlanZone(registry_, node.self)};
       for (const auto& [other, entry] : registry_) {
         const bool voter = entry.registration.role == NodeRole::kVoter;
-        candidates.list.push_back({entry.registration.peer_urls.front(), other, voter, voter});
+        const bool configured = node.relay == 0 ? voter : other == Id(node.relay);
+        candidates.list.push_back({entry.registration.peer_urls.front(), other, voter, configured});
       }
       At(id, 0, [this, id = id, candidates] { ToSink(id, candidates); });
     }
@@ -179,12 +196,23 @@ class ZoneNetwork {
       At(parent, Delay(id, parent), [this, parent, subscribe] { ToSource(parent, subscribe); });
     }
     if (out.path) ToSource(id, TailSource::PathChanged{out.path->nodes, out.path->rooted});
+    if (out.upstream.value_or(0) != 0 && node.self.zone.empty()) {
+      Registry::Node& record = registry_.at(Id(id));
+      record.registration.parent = node.sink->upstream_id();
+      record.version = ++registry_version_;
+      publish_at_ = std::min(publish_at_, now_ + 50 * kMillisecond);
+    }
   }
 
   void Connect(const Link& link) {
     const std::uint64_t conn = nodes_.at(link.child).conns[link.sink_link] = ++last_conn_;
     links_[conn] = link;
     if (nodes_.at(link.parent).health == Health::kDead) return Close(conn);
+    if (nodes_.at(link.parent).firewalled) return;
+    if (nodes_.at(link.child).self.zone.empty()) {
+      At(link.child, 4 * Delay(link.child, link.parent),
+         [this, link] { ToSink(link.child, TailSink::ConnectionUp{link.sink_link}); });
+    }
     At(link.parent, 3 * Delay(link.child, link.parent), [this, link, conn] {
       if (links_.contains(conn)) ToSource(link.parent, TailSource::Connected{conn});
     });
@@ -200,6 +228,8 @@ class ZoneNetwork {
 
   Time now_ = 1000 * kSecond;
   Registry::Nodes registry_;
+  std::uint64_t registry_version_ = 0;
+  Time publish_at_ = kNever;
   std::map<int, Node> nodes_;
   std::map<std::uint64_t, Link> links_;
   std::multimap<Time, std::function<void()>> events_;

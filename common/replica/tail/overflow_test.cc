@@ -1,0 +1,173 @@
+// How learners without a zone form a tree, and rearrange it after failures.
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <map>
+#include <string>
+
+#include "common/replica/testing/zone_network.h"
+
+namespace coppice::replica {
+namespace {
+
+constexpr int kOverflowFanOut = ZoneNetwork::kFanOut;
+
+// Voter 1 leads, 2 and 3 follow, and the learners have IDs from 11.
+struct PlainCluster : ZoneNetwork {
+  explicit PlainCluster(int learners) : end(11 + learners) {
+    for (int id = 1; id <= 3; ++id) Start(id, NodeRole::kVoter, "");
+    Elect(1);
+    for (int id = 11; id < end; ++id) Start(id, NodeRole::kLearner, "");
+  }
+  int Fed(int upstream) const {
+    int fed = 0;
+    for (int id = 11; id < end; ++id) fed += id != lost && UpstreamOf(id) == upstream ? 1 : 0;
+    return fed;
+  }
+  int BusiestRelay() const {
+    int best = 11;
+    for (int id = 11; id < end; ++id) best = Fed(id) > Fed(best) ? id : best;
+    return best;
+  }
+  void ExpectTree() {
+    for (int id = 1; id < end; ++id) EXPECT_LE(Fed(id), id == 1 ? 0 : kOverflowFanOut) << id;
+    for (int id = 11; id < end; ++id) {
+      int at = id;
+      for (std::size_t hop = 0; hop < kOverflowDepthMax && at > 3; ++hop) at = UpstreamOf(at);
+      EXPECT_TRUE(id == lost || at == 2 || at == 3) << id;
+    }
+    const int before = subscriptions();
+    Run(2 * kSecond);
+    EXPECT_EQ(subscriptions(), before);
+    EXPECT_LT(Staleness(), 200 * kMillisecond);
+  }
+  int end;
+  int lost = 0;  // a learner that does not count
+};
+
+TEST(Overflow, LearnersThatTheFollowersCanFeedStayWithThem) {
+  PlainCluster c(2 * kOverflowFanOut);
+  c.Run(3 * kSecond);
+  EXPECT_EQ(c.Fed(2) + c.Fed(3), 2 * kOverflowFanOut);
+  c.ExpectTree();
+}
+
+TEST(Overflow, ATreeFormsAndANewLearnerDisplacesNoOther) {
+  PlainCluster c(28);
+  c.Run(4 * kSecond);
+  c.ExpectTree();
+  std::map<int, int> before;
+  for (int id = 11; id < c.end; ++id) before[id] = c.UpstreamOf(id);
+  c.Start(c.end++, NodeRole::kLearner, "");
+  c.Run(2 * kSecond);
+  for (const auto& [id, upstream] : before) EXPECT_EQ(c.UpstreamOf(id), upstream);
+  c.ExpectTree();
+}
+
+TEST(Overflow, TheLearnersOfARelayThatDiesOrHangsFindOthers) {
+  for (const bool hangs : {false, true}) {
+    PlainCluster c(14);
+    c.Run(3 * kSecond);
+    c.lost = c.BusiestRelay();
+    hangs ? c.SetHealth(c.lost, ZoneNetwork::Health::kHangs) : c.Kill(c.lost);
+    c.Run(800 * kMillisecond);
+    EXPECT_LT(c.Staleness(), 200 * kMillisecond);
+    c.Run(3 * kSecond);
+    EXPECT_EQ(c.Fed(c.lost), 0);
+    c.ExpectTree();
+  }
+}
+
+TEST(Overflow, ARollingRestartMovesLittleMoreThanTheLearnersOfEachRelay) {
+  PlainCluster c(16);
+  c.Run(3 * kSecond);
+  for (int id = 11; id < c.end; ++id) {
+    const int before = c.subscriptions();
+    const int affected = 1 + c.Fed(id);
+    c.Start(id, NodeRole::kLearner, "");
+    c.Run(1500 * kMillisecond);
+    EXPECT_LE(c.subscriptions() - before, 4 * affected) << id;
+  }
+  c.ExpectTree();
+}
+
+TEST(Overflow, LearnersThatCannotReachEachOtherFailOverAtOnceAndRarelyRetry) {
+  PlainCluster c(8);
+  for (int id = 11; id < c.end; ++id) c.Firewall(id);
+  c.Run(40 * kSecond);
+  EXPECT_EQ(c.Fed(2) + c.Fed(3), 8);
+  const int before = c.connections();
+  c.Run(20 * kSecond);
+  EXPECT_LE(c.connections() - before, 2 * static_cast<int>(kZoneRelays));
+  c.Kill(2);
+  c.Run(400 * kMillisecond);
+  EXPECT_EQ(c.Fed(3), 8);
+  EXPECT_LT(c.Staleness(), 200 * kMillisecond);
+}
+
+TEST(Overflow, NoLearnerMovesToADistantRelay) {
+  PlainCluster c(2 * kOverflowFanOut);
+  for (int id = 11; id < c.end; ++id) c.MoveAway(id);
+  c.Run(4 * kSecond);
+  c.Start(c.end++, NodeRole::kLearner, "");
+  c.Run(4 * kSecond);
+  EXPECT_LE(c.UpstreamOf(c.end - 1), 3);
+}
+
+TEST(Overflow, LearnersStayWithAConfiguredRelay) {
+  PlainCluster c(1);
+  c.Run(kSecond);
+  while (c.end < 18) c.Start(c.end++, NodeRole::kLearner, "", /*relay=*/11);
+  c.Run(4 * kSecond);
+  EXPECT_EQ(c.Fed(11), 6);
+}
+
+// Voter 1 and learners, whose IDs are also the order of their registrations.
+struct RegisteredTree {
+  RegisteredTree() { Add(1, 0).role = NodeRole::kVoter; }
+  Registration& Add(std::uint64_t id, std::uint64_t parent) {
+    Registry::Node& node = nodes[NodeId(id)];
+    node.version = id;
+    node.registration.id = NodeId(id);
+    node.registration.parent = NodeId(parent);
+    node.registration.peer_urls = {"http://host" + std::to_string(id) + ":2380"};
+    return node.registration;
+  }
+  std::size_t Choices(std::uint64_t id, std::size_t fan_out = 1) const {
+    return PlanOverflow(nodes, nodes.at(NodeId(id)).registration, fan_out).upstreams.size();
+  }
+  Registry::Nodes nodes;
+};
+
+TEST(OverflowPlan, LeavesOutLearnersOnLoopbackOrInAZoneAndCanBeTurnedOff) {
+  RegisteredTree t;
+  Registration& relay = t.Add(2, 1);
+  t.Add(3, 1);
+  EXPECT_EQ(t.Choices(2), 0U);
+  EXPECT_EQ(t.Choices(3), 1U);
+  EXPECT_EQ(t.Choices(3, /*fan_out=*/0), 0U);
+  relay.zone = "far";
+  EXPECT_EQ(t.Choices(3), 0U);
+  relay.zone = "";
+  relay.peer_urls = {"http://localhost:2380"};
+  EXPECT_EQ(t.Choices(3), 0U);
+}
+
+TEST(OverflowPlan, CountsTheLearnersBelowTowardsTheDepthAndToleratesCycles) {
+  RegisteredTree t;
+  t.Add(2, 1);
+  t.Add(3, 2);
+  t.Add(4, 1);
+  EXPECT_EQ(t.Choices(4), 1U);
+  t.Add(5, 4);
+  EXPECT_EQ(t.Choices(4), 0U);
+  t.Add(2, 5);
+  t.Add(4, 2);
+  t.Add(6, 3);
+  EXPECT_EQ(t.Choices(4), 1U);  // the voter
+}
+
+}  // namespace
+}  // namespace coppice::replica
