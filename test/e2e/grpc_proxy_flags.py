@@ -147,7 +147,7 @@ def the_resolver_entry_follows_the_proxy(nodes):
     add_root(f"http://{store}")
     etcdctl(store, "auth", "enable")
     listen = address()
-    nodes.start("proxy", "p", upstream=peer, listen_client_urls=f"http://0.0.0.0:{listen.split(':')[1]}",
+    nodes.start("proxy", "p", upstream=peer, listen_client_urls=f"http://{listen}",
                 resolver_prefix=PREFIX, resolver_ttl=2, peer_secret_file="secret", shutdown_delay="1m")
 
     def lease():

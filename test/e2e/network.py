@@ -93,6 +93,15 @@ def wildcards_take_both_ip_versions(nodes, _names):
     serves(*(f"http://{host}:{port}" for host in ("127.0.0.1", "[::1]") for port in range(2001, 2005)))
 
 
+def a_wildcard_proxy_registers_its_own_address_for_the_resolver(nodes, _names):
+    peer = url()
+    client = nodes.start("voter", "a", listen_peer_urls=peer)
+    nodes.start("proxy", "p", upstream=peer, listen_client_urls="http://0.0.0.0:2005", resolver_prefix="r",
+                resolver_ttl=60)
+    serves(client)
+    harness.eventually(lambda: f'"Addr":"{harness.HOST}:2005"' in etcdctl(client, "get", "--prefix", "r/"), PATIENCE_S)
+
+
 def a_silent_name_delays_neither_dials_nor_exits(nodes, names):
     names.silent |= {"lost.test", "_etcd-server._tcp.lost.test"}
     peer = url("a.test")
@@ -159,7 +168,8 @@ def main():
                   one_port_has_both_schemes_and_another_only_http, all_tiers_get_past_a_hung_first_url), through=run)
     for case in (wildcards_take_both_ip_versions, a_silent_name_delays_neither_dials_nor_exits,
                  a_silent_collector_name_delays_neither_requests_nor_exits,
-                 srv_records_count_at_the_first_start_only, learners_and_proxies_wait_for_srv_records):
+                 srv_records_count_at_the_first_start_only, learners_and_proxies_wait_for_srv_records,
+                 a_wildcard_proxy_registers_its_own_address_for_the_resolver):
         if names:
             results.case(case.__name__.replace("_", " "), run, case, names)
         else:
