@@ -20,6 +20,7 @@ void CommittedLog::Take(const voter::Voter& voter, Time now) {
     entries_.insert(entries_.end(), part.begin(), part.end());
     committed_at_.resize(entries_.size(), now);
     for (const EntryPtr& entry : part) {
+      if (entry->kind() == RecordKind::kRegistry) TakeVersion(*entry);
       replica::Membership next;
       if (entry->kind() != RecordKind::kConfiguration) continue;
       if (!replica::MembershipIn(entry->payload(), next)) continue;
@@ -29,6 +30,19 @@ void CommittedLog::Take(const voter::Voter& voter, Time now) {
       changed_ = true;
       members_ = std::move(next);
     }
+  }
+}
+
+void CommittedLog::TakeVersion(const Entry& entry) {
+  if (replica::VersionDelta delta; replica::DecodeVersionDelta(entry.payload(), delta)) {
+    COPPICE_CHECK(complete_version_.term == entry.term(), "a term's first record is complete");
+    coverage_.Add("version-deltas");
+  } else if (replica::ClusterVersion record;
+             replica::DecodeClusterVersion(entry.payload(), record)) {
+    if (record.term == complete_version_.term && record.HasReleaseBefore(kFleetVersion)) {
+      coverage_.Add("version-records-for-older-nodes");
+    }
+    complete_version_ = std::move(record);
   }
 }
 

@@ -5,6 +5,7 @@
 
 #include "common/base/entry.h"
 #include "common/replica/membership.h"
+#include "common/replica/version/cluster_version.h"
 #include "test/sim/coverage.h"
 #include "voter/voter.h"
 
@@ -23,14 +24,18 @@ class CommittedLog {
   // As of the last entry; nobody before the first one.
   const replica::Membership& members() const { return members_; }
   bool members_changed() const { return changed_; }  // since the cluster began
+  // The last complete record, which is all that a release before kFleetVersion knows.
+  const replica::ClusterVersion& complete_version() const { return complete_version_; }
 
  private:
   void MembersChanged(const replica::Membership& next);
+  void TakeVersion(const Entry& entry);
 
   Coverage& coverage_;
   std::vector<EntryPtr> entries_;
   std::vector<Time> committed_at_;
   replica::Membership members_;
+  replica::ClusterVersion complete_version_;
   bool changed_ = false;
 };
 

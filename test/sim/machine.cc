@@ -301,6 +301,7 @@ void Machine::OpenLearner() {
   } else {
     options.upstream.push_back(PeerUrl(names_.upstream));
   }
+  options.relay_fan_out = plan_.relay_fan_out;
   options.tuning = plan_.tuning;
   auto learner = learner::Learner::Open(options, *process_, StorageOf());
   if (!learner.ok()) return Refuse(learner.status());

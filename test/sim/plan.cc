@@ -56,6 +56,7 @@ enum Stream : std::uint64_t {
   kSnapshotFiles,
   kPipeline,
   kLocks,
+  kFleet,
 };
 
 void DrawTree(Plan& plan, double share_at_voters) {
@@ -173,6 +174,13 @@ void DrawConnections(Plan& plan) {
   plan.connections.first = 1;
   plan.connections.spare = rng.Below(2);
   plan.connections.unused_for = rng.Between(1, 10) * kSecond;
+}
+
+// In a third of the worlds, one or two learners are all that a node should feed.
+void DrawFleet(Plan& plan) {
+  Rng rng(plan.seed, kFleet);
+  plan.older_learners = rng.Chance(0.25);
+  if (rng.Chance(0.33)) plan.relay_fan_out = rng.Chance(0.7) ? 1 : 2;
 }
 
 void DrawFaults(Plan& plan) {
@@ -410,6 +418,7 @@ Plan MakePlan(std::uint64_t seed, const PlanChanges& changes) {
   DrawEventMemory(plan);
   DrawReads(plan);
   DrawConnections(plan);
+  DrawFleet(plan);
   DrawFaults(plan);
   DrawSlowNodes(plan, changes.slow_nodes);
   DrawStalls(plan);

@@ -8,6 +8,7 @@
 
 #include "common/base/time.h"
 #include "common/node/requests/tuning.h"
+#include "common/replica/tail/zone_plan.h"
 #include "proxy/pool/connection_plan.h"
 #include "test/sim/ports.h"
 #include "test/sim/regions.h"
@@ -72,6 +73,8 @@ struct Plan {
   node::Tuning tuning;
   proxy::ConnectionPlanOptions connections;
   bool older_registries = false;  // half of the processes know only complete copies, as 0.15
+  bool older_learners = false;    // half of the learners' starts announce release 0.15
+  std::int64_t relay_fan_out = replica::kRelayFanOut;
   std::uint64_t wal_segment_bytes = 256U << 10;
   std::size_t raft_window_bytes = 64U << 10;
   std::uint64_t log_entries_kept = UINT64_MAX;

@@ -43,6 +43,7 @@ struct Fabric {
   // Half of the proxies and their backends take each other for the release before kFleetVersion.
   bool older_proxies = false;
   bool older_registries = false;  // as in Plan
+  bool older_learners = false;    // likewise
 };
 
 // One event loop of a simulated process: its input, and when it turns.

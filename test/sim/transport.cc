@@ -314,10 +314,15 @@ class SimConnection final : public io::Connection,
     return process().fabric().older_proxies && options_.hello.role == NodeRole::kProxy &&
            process().host_id() % 2 == 0;
   }
+  // Each start draws again, so a restart can be an upgrade or a rollback.
+  bool IsOlderLearner() {
+    return process().fabric().older_learners && options_.hello.role == NodeRole::kLearner &&
+           options_.hello.boot_nonce % 2 == 0;
+  }
   void SendHello() {
     io::Hello hello = options_.hello;
     hello.connection_class = class_;
-    if (IsOlderProxy()) hello.version = kFleetVersion - 1;
+    if (IsOlderProxy() || IsOlderLearner()) hello.version = kFleetVersion - 1;
     std::string bytes;
     io::PutHello(bytes, hello);
     io::Frame frame;

@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -135,6 +136,35 @@ TEST_F(TreeTest, AWriteCostsTheLeaderTheSameMessagesForEachFollower) {
 TEST_F(TreeTest, AnIdleLearnerIsFreshHoweverDeepItIs) {
   EXPECT_GT(many_.staleness, 0);
   EXPECT_LT(many_.staleness, 400 * kMillisecond);
+}
+
+// Checks the tree that the learners l1 to l`learners` have formed, apart from `lost`.
+// Returns a relay that feeds the most.
+Machine* ExpectOverflowTree(QuietCluster& cluster, int learners, const Machine* lost) {
+  std::map<NodeId, Machine*> machines;
+  std::map<NodeId, std::size_t> fed;
+  for (int i = 1; i <= learners; ++i) {
+    Machine& machine = cluster.machine("l" + std::to_string(i));
+    if (&machine == lost) continue;
+    const node::Facts& facts = machine.tier_of_store()->facts();
+    machines[facts.node] = &machine;
+    EXPECT_LE(++fed[facts.parent], replica::kRelayFanOut) << machine.name();
+    EXPECT_LT(StalenessOf(machine), 400 * kMillisecond) << machine.name();
+  }
+  EXPECT_FALSE(fed.contains(cluster.leader()->tier_of_store()->facts().node));
+  return std::max_element(machines.begin(), machines.end(),
+                          [&](const auto& a, const auto& b) { return fed[a.first] < fed[b.first]; })
+      ->second;
+}
+
+TEST(OverflowTree, SixtyLearnersFormATreeAndRepairItWhenARelayHangs) {
+  constexpr int kLearners = 60;
+  QuietCluster cluster({.voters = 3, .learner_parents = std::vector<int>(kLearners, -1)});
+  ASSERT_NO_FATAL_FAILURE(cluster.Start());
+  Machine* const relay = ExpectOverflowTree(cluster, kLearners, nullptr);
+  relay->Pause(60 * kSecond);
+  cluster.Write(cluster.leader()->name(), 100 * kMillisecond, 15 * kSecond);
+  ExpectOverflowTree(cluster, kLearners, relay);
 }
 
 }  // namespace

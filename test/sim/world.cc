@@ -14,6 +14,15 @@ namespace {
 constexpr Micros kRestartPause = 500 * kMillisecond;
 constexpr std::uint64_t kSucceededMin = 100;
 
+// Whether the learner's new upstream is a relay to which its overflow plan leads.
+bool OverflowsToRelay(learner::Learner& learner, const Plan& plan) {
+  const replica::Registration own = learner.tail().Own();
+  const replica::ZonePlan overflow = replica::PlanOverflow(
+      learner.tier().core().registry().nodes(), own, static_cast<std::size_t>(plan.relay_fan_out));
+  return std::any_of(overflow.upstreams.begin(), overflow.upstreams.end(),
+                     [&](const auto& each) { return each.id == own.parent && each.tier > 0; });
+}
+
 }  // namespace
 
 World::World(const Plan& plan, const RunOptions& options)
@@ -30,6 +39,7 @@ World::World(const Plan& plan, const RunOptions& options)
       volume_loss_(*this) {
   fabric_.older_proxies = plan.auth.on && plan.seed % 3 == 0;
   fabric_.older_registries = plan_.older_registries;
+  fabric_.older_learners = plan_.older_learners;
   fabric_.raft_sent = [this](const std::string& from, NodeId to, std::string_view message) {
     durability_.Sent(from, to, message);
     elections_.Sent(message);
@@ -283,6 +293,9 @@ void World::AfterTurn(Machine& machine) {
     const std::string now = learner->tail().sink().upstream_address();
     if (now == upstream || now.empty()) return;
     if (!upstream.empty()) coverage_.Add("relay-switches");
+    if (!plan_.regions.zones && OverflowsToRelay(*learner, plan_)) {
+      coverage_.Add("learners-moved-below-a-relay");
+    }
     upstream = now;
   }
 }

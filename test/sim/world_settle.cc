@@ -37,6 +37,30 @@ std::string RegistriesDiffer(World& world) {
   return {};
 }
 
+// The record lists exactly the members. It is the same in every store, and also for a learner that
+// skips deltas.
+std::string VersionsDiffer(World& world) {
+  const replica::ClusterVersion* first = nullptr;
+  for (std::size_t i = 0; i < world.machines(); ++i) {
+    Machine& machine = world.machine(i);
+    if (machine.tier_of_store() == nullptr || !machine.expected()) continue;
+    const node::Facts& facts = machine.tier_of_store()->facts();
+    const replica::ClusterVersion& record = *facts.version;
+    if (first == nullptr) first = &record;
+    if (record.nodes != first->nodes) return machine.name() + " has another version record";
+    if (!facts.is_leader) continue;
+    if (record.nodes.size() != facts.members->size()) return "the version record is out of date";
+    for (const replica::Registration& member : *facts.members) {
+      if (!record.Find(member.id)) return "the version record lacks " + member.name;
+      if (member.role == NodeRole::kLearner && record.Of(member.id) == kFleetVersion - 1 &&
+          record.nodes != world.log().complete_version().nodes) {
+        return member.name + " runs an older release, and has missed a version delta";
+      }
+    }
+  }
+  return {};
+}
+
 }  // namespace
 
 // A holder that missed a recall gets no leases for five durations, so this may take a while.
@@ -117,6 +141,7 @@ bool World::Converged(std::string* why) {
   if (first != nullptr && first->applied >= safety_.highest_commit()) {
     std::string differ = MembersDiffer(*this);
     if (differ.empty()) differ = RegistriesDiffer(*this);
+    if (differ.empty()) differ = VersionsDiffer(*this);
     if (why != nullptr) *why = differ;
     return differ.empty();
   }
