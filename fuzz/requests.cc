@@ -11,8 +11,6 @@
 
 #include "common/api/limits.h"
 #include "common/api/load/deleted.h"
-#include "common/api/namespace/rewrite.h"
-#include "common/api/namespace/stream_stripper.h"
 #include "common/api/watch/watch_request.h"
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
@@ -24,6 +22,7 @@
 #include "common/mvcc/store.h"
 #include "etcd/rpc.pb.h"
 #include "fuzz/input.h"
+#include "fuzz/namespace_check.h"
 #include "fuzz/target.h"
 #include "proxy/routing/read_costs.h"
 
@@ -203,43 +202,6 @@ class World {
 
   Replica first_, second_;
 };
-
-constexpr std::string_view kNamespace = "n\xff";
-
-bool InNamespace(const mvcc::KeyRange& range) {
-  return range.begin.starts_with(kNamespace) && !range.unbounded && range.end <= "o";
-}
-
-bool InNamespace(const mvcc::TxnOp& txn) {
-  const auto inside = [](const mvcc::Op& op) {
-    if (const auto* put = std::get_if<mvcc::PutOp>(&op)) return put->key.starts_with(kNamespace);
-    if (const auto* range = std::get_if<mvcc::RangeOp>(&op)) return InNamespace(range->range);
-    if (const auto* erase = std::get_if<mvcc::DeleteOp>(&op)) return InNamespace(erase->range);
-    return InNamespace(*std::get<std::unique_ptr<mvcc::TxnOp>>(op));
-  };
-  return std::all_of(txn.success.begin(), txn.success.end(), inside) &&
-         std::all_of(txn.failure.begin(), txn.failure.end(), inside) &&
-         std::all_of(txn.compares.begin(), txn.compares.end(),
-                     [](const mvcc::Compare& compare) { return InNamespace(compare.range); });
-}
-
-// A transaction has every kind of request and response within it.
-void CheckNamespace(std::string_view bytes, const api::Limits& limits, bool accepted) {
-  std::string out;
-  const bool added = api::AddNamespace(kNamespace, api::kTxnRequestKeys, bytes, SIZE_MAX, out) ==
-                     api::Rewritten::kOk;
-  mvcc::TxnOp op;
-  COPPICE_CHECK((added && api::ParseTxn(out, limits, op).ok()) == accepted);
-  COPPICE_CHECK(!accepted || InNamespace(op));
-  out.clear();
-  api::StreamStripper stripper("k", api::kTxnResponseKeys);
-  const std::size_t half = bytes.size() / 2;
-  const bool whole =
-      stripper.Append(bytes.substr(0, half), out) && stripper.Append(bytes.substr(half), out);
-  COPPICE_CHECK(out.size() <= bytes.size() &&
-                (!whole || !stripper.complete() || out.size() == bytes.size()));
-  api::StripNamespace("k", api::kTxnResponseKeys, bytes, out);
-}
 
 void World::Range(std::string_view bytes) {
   api::ParsedRange parsed;

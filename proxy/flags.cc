@@ -7,6 +7,7 @@
 #include <cstdio>
 #include <string_view>
 
+#include "common/api/metadata.h"
 #include "common/io/cgroup.h"
 #include "common/process/flags/memory_flags.h"
 #include "proxy/grpc_proxy/equivalent_commands.h"
@@ -30,6 +31,17 @@ Status ResolveProxyMemory(ProxyOptions& options) {
         "--memory-budget and --watch-buffer-bytes do not fit in the memory limit of {}: "
         "together they should be at most {}",
         FormatMiB(plan.flags.limit), FormatMiB(room)));
+  }
+  return OkStatus();
+}
+
+Status EncloseListeners(std::string_view key_namespace, process::CommonFlags& flags) {
+  for (auto* urls : {&flags.listen_client_urls, &flags.listen.proxy_protocol_urls,
+                     &flags.listen.client_http_urls}) {
+    for (api::ListenUrl& listen : *urls) {
+      const Status enclosed = api::EncloseInNamespace(key_namespace, listen.default_consistency);
+      if (!enclosed.ok()) return Annotate(enclosed, "--namespace");
+    }
   }
   return OkStatus();
 }
@@ -84,6 +96,10 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, ProxyOptions& o
     return process::FlagError(applied);
   }
   if (NamesClientPort(given, as_grpc_proxy)) return RefuseClientPort(given);
+  if (const Status enclosed = EncloseListeners(options.key_namespace, options.flags);
+      !enclosed.ok()) {
+    return process::FlagError(enclosed);
+  }
   options.flags.warnings = std::move(line.warnings());
   options.election_timeout = std::max(election_ms * kMillisecond, kSecond);
   for (const api::Url& url : options.upstreams) {
