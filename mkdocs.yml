@@ -52,6 +52,7 @@ nav:
       - operating/undo.md
       - operating/attach.md
       - operating/grpc-proxy.md
+      - operating/namespaces.md
       - operating/migration.md
       - operating/kubernetes-store.md
       - operating/troubleshooting.md

@@ -46,7 +46,7 @@ HEADLINES = (("Linearizable reads/s of 10,000 keys, through proxies", "read-spre
 TOPICS = {"watch-now": "opening a watch without a start revision", "handshake": "TLS handshakes",
           "program-size": "program size", "compaction": "compaction"}
 # The known reason for a row's loss.
-CAUSES = {"watch-now": "It waits for a ReadIndex round, unlike etcd's.",
+CAUSES = {"watch-now": "It waits for a ReadIndex round, unless the listener has `watch-start=local`.",
           "far-reader": "It waits for the lease's distant holder.",
           "attach-reads": "Each ReadIndex round asks etcd too.",
           **dict.fromkeys(("attach-delay", "attach-lag"), "Events pass through both clusters."),
@@ -229,7 +229,7 @@ def tables(run: Json) -> Json:
         "requests": table(["Request", "Coppice, per s", "etcd, per s", "Ratio", "Coppice, CPU µs", "etcd, CPU µs",
                            "Ratio"],
                           [[label(run, name), *brief(run, name, "per_s"), *brief(run, name, "cpu_us")]
-                           for name in known(run, names_in("reads", "watches", "writes", "sustained", "tls"))]),
+                           for name in known(run, names_in("reads", "watches", "local-watches", "writes", "sustained", "tls"))]),
         "latency": table(["Reads/s", "Coppice p50, ms", "etcd p50, ms", "Coppice p99, ms", "etcd p99, ms", "CPU ratio"],
                          [[label(run, name), *both(run, name, "p50_ms"), *both(run, name, "p99_ms"),
                            ratio(run, name, "cpu_us", unit="x")] for name in names_in("latency")]),

@@ -36,6 +36,7 @@ class Section:
 
 
 TIERS, TRIO, SINGLE, LARGE = shaped(5, 5, 2), shaped(3, 1, 2), shaped(1, 0, 0), shaped(1, 0, 0)
+LOCAL_WATCHES = shaped(5, 5, 2, listener_options="?watch-start=local")
 HOT, SPREAD, WATCHED = Keys("hot/", 1), Keys("spread/", 10_000), Keys("watched/", 1)
 SPREAD_READS = Load("range", SPREAD, 1000, 100)
 PAGES = Load("pages", Keys("pages/", 50_000, 1024), operations=1)
@@ -51,8 +52,8 @@ def latency(name: str, label: str, rate: str, tier: str | None = None) -> Row:
     return Row(name, label, TIERS, load.measure, SPREAD, value="p99_ms")
 
 
-def watch(name: str, label: str, keys: Keys, *flags: str) -> Row:
-    return Row(name, label, TIERS, Load("watch-open", keys, connections=10, operations=1500, flags=flags).measure)
+def watch(name: str, label: str, keys: Keys, *flags: str, setup: Setup = TIERS) -> Row:
+    return Row(name, label, setup, Load("watch-open", keys, connections=10, operations=1500, flags=flags).measure)
 
 
 def front(name: str, label: str, measure: attach.Measure, value: str, keys: Keys | None = None) -> Row:
@@ -96,6 +97,8 @@ SECTIONS = (
         Row("keepalive", "Lease keep-alive", TIERS, Load("keepalive", Keys("lease/", 500), 1000, 100).measure),
         Row("put-one", "Put, one client", TIERS, Load("put", WRITTEN).measure, WRITTEN),
         Row("put", "Put, in a short burst", TIERS, Load("put", WRITTEN, 1000, 100).measure, WRITTEN))),
+    Section("local-watches", 20, (
+        watch("watch-local", "Opening a watch without a start revision, with `watch-start=local`", WATCHED, "--from-now", setup=LOCAL_WATCHES),)),
     Section("scale-out", 3400, ()),  # runs scale_out/benchmark.py instead of rows
     Section("failover", 110, (
         Row("outage", "Write outage when the leader hangs, s", TRIO, samples.outage, value="seconds"),)),

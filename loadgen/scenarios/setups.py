@@ -4,7 +4,9 @@ import contextlib
 import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from typing import Any
 
+from cluster import Cluster
 from measure import regions
 from measure.stats import ROUNDS_MIN
 from measure.systems import BIN, Attached, Coppice, Etcd, Store
@@ -36,10 +38,16 @@ Pair = tuple[Store, Store]
 Setup = Callable[[Plan], contextlib.AbstractContextManager[Pair]]
 
 
-def shaped(voters: int, learners: int, proxies: int, tls: bool = False) -> Setup:
+def shaped(voters: int, learners: int, proxies: int, tls: bool = False, listener_options: str = "") -> Setup:
     """Returns the setup in which Coppice has this shape, and etcd as many members as it has voters."""
+    class WithOptions(Cluster):
+        def command(self, node: Any) -> list[str]:
+            words: list[str] = super().command(node)
+            words[words.index("--listen-client-urls") + 1] += listener_options
+            return words
+
     def coppice(bin_dir: str) -> Coppice:
-        return Coppice(voters, learners, proxies, tls=tls, bin_dir=bin_dir)
+        return Coppice(voters, learners, proxies, tls=tls, bin_dir=bin_dir, make_cluster=WithOptions)
 
     @contextlib.contextmanager
     def setup(plan: Plan) -> Iterator[Pair]:

@@ -135,7 +135,7 @@ def handshakes_queue_behind_established_clients_and_abandoned_ones_are_dropped()
         for newcomer in crowd:
             newcomer.sendall(hello)
         status_page = cluster.node("v1").metrics
-        eventually(lambda: "Limited by TLS handshakes at p1" in harness.http_get(status_page, "/ui/data")[1])
+        eventually(lambda: "Limited by TLS handshakes at p1" in gateway.request(status_page, "/ui/data", {}).text)
         read(established)
         assert metric(cluster, "p1", "coppice_handshakes_waiting") >= 250
         for newcomer in crowd:
