@@ -120,6 +120,12 @@ def read_leases(block, shell):
     assert "/config/" not in shell.run("coppicectl read-lease list"), "the prefix is removed"
 
 
+def share_a_cluster(block, shell):
+    shell.serve("coppice-voter --name v1 --data-dir v1")
+    shell.serve(*block("namespaces", "coppice-proxy"))
+    assert "/team-a/colour\ngreen\n/team-b/colour\nblue" in shell.run_all(block("namespaces", "put colour"))
+
+
 def local_cluster(block, shell):
     assert "green" in shell.run_all(block("getting-started", "coppice-local up")), "the value is read back"
     *commands, _down = block("getting-started", "add-learner")
@@ -323,8 +329,8 @@ def main():
         subprocess.run(["ip", "address", "add", address + "/32", "dev", "lo"], check=True)
     examples = Examples()
     results = Results()
-    results.each((one_voter, read_leases, local_cluster, maintain_and_restore, replace_and_recover, turn_on_tls,
-                  turn_on_peer_secret, add_users, migrate, attach, slow_cluster, full_quota, simulator),
+    results.each((one_voter, read_leases, share_a_cluster, local_cluster, maintain_and_restore, replace_and_recover,
+                  turn_on_tls, turn_on_peer_secret, add_users, migrate, attach, slow_cluster, full_quota, simulator),
                  examples, through=in_a_shell)
     results.case("every example is run", examples.check_all_taken)
     results.case("the servers' flags match the reference", docs_reference.server_flags)
