@@ -17,7 +17,8 @@ struct Metadata;
 
 namespace coppice::api {
 
-// Coppice's metadata, for rpc::ServerOptions. MetadataKey indexes rpc::Metadata::values.
+// Coppice's metadata, for rpc::ServerOptions. A client may also write coppice_max_staleness.
+// MetadataKey indexes rpc::Metadata::values.
 enum MetadataKey : std::uint8_t { kConsistencyKey, kMaxStalenessKey, kMinRevisionKey };
 constexpr rpc::MetadataKeys kMetadataKeys{
     .names = {"coppice-consistency", "coppice-max-staleness", "coppice-min-revision"},

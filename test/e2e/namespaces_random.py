@@ -10,6 +10,7 @@ import contextlib
 import random
 import subprocess
 import tempfile
+import threading
 import urllib.parse
 
 import grpc
@@ -88,6 +89,17 @@ def answer(channel, rpc, request):
         return error.code().name, error.details()
 
 
+def watch_all(channel, until):
+    """grpc-proxy ends a stream whose client has no more requests, so this one stays open until that event."""
+    path, _, request, response = stubs.METHODS["Watch", "Watch"]
+
+    def requests():
+        yield request(create_request={"key": b"\0", "range_end": b"\0", "prev_kv": True})
+        until.wait()
+
+    return channel.stream_stream(path, request.SerializeToString, response.FromString)(requests(), timeout=300)
+
+
 def events_until(watch, key):
     events = []
     while not events or events[-1]["kv"]["key"] != b64(key):
@@ -98,9 +110,10 @@ def events_until(watch, key):
 def compare(ours, reference, own_calls):
     print(f"     seed {harness.SEED}", flush=True)
     requests = Requests(random.Random(harness.SEED))
-    with stubs.channel(ours) as one, stubs.channel(reference) as other:
-        watches = [stubs.ask(channel, "Watch", "Watch", {"create_request": dict(ALL, prev_kv=True)}, 300)
-                   for channel in (one, other)]
+    with stubs.channel(ours) as one, stubs.channel(reference) as other, contextlib.ExitStack() as stack:
+        over = threading.Event()
+        stack.callback(over.set)
+        watches = [watch_all(channel, over) for channel in (one, other)]
         assert all(next(watch).created for watch in watches)
         calls = [each for _ in range(STEPS) for each in requests.next(own_calls)] + [("Put", {"key": b64("last")})]
         served = 0
