@@ -20,6 +20,9 @@ Outcome UseOwnClientUrls(Context& context, etcdserverpb::MemberListResponse& lis
       Kind::kRead, {}, [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
         return stubs.admin->ClusterStatus(&call, {}, &out);
       });
+  if (IsRefusedInNamespace(cluster.status)) {
+    return Error("--cluster cannot find the voters: this listener has a namespace; use one without");
+  }
   if (cluster.status.code() == StatusCode::kUnimplemented) return {};
   if (!cluster.ok()) return context.session.Report(cluster);
   for (etcdserverpb::Member& member : *list.mutable_members()) {

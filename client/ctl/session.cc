@@ -169,6 +169,10 @@ Status Session::WhyUnreached(const std::string& endpoint, Time dialed_at) const 
   return MakeStatus(StatusCode::kDeadlineExceeded, "cannot connect");  // as etcdctl says it
 }
 
+bool IsRefusedInNamespace(const Status& status) {
+  return MessageOf(status).find("this listener has a namespace") != std::string_view::npos;
+}
+
 std::string CancelReason(const etcdserverpb::WatchResponse& reply) {
   if (reply.compact_revision() != 0) {
     return "etcdserver: mvcc: required revision has been compacted";

@@ -122,6 +122,8 @@ class Session {
 
 // etcd's message for the user; what etcdctl says where gRPC has words of its own.
 std::string Explain(const Status& status);
+// Whether a call was refused because the listener has a namespace.
+bool IsRefusedInNamespace(const Status& status);
 // Why the server has ended a watch.
 std::string CancelReason(const etcdserverpb::WatchResponse& reply);
 

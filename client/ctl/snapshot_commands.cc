@@ -389,6 +389,14 @@ class RestoreCommand final : public Command {
   std::int64_t bump_ = 0;
 };
 
+bool HasNamespace(Session& session) {
+  const auto cluster = session.client().Call<coppice::ClusterStatusResponse>(
+      Kind::kRead, {}, [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+        return stubs.admin->ClusterStatus(&call, {}, &out);
+      });
+  return IsRefusedInNamespace(cluster.status);
+}
+
 class ExtractCommand final : public Command {
  public:
   std::string name() const override { return "snapshot extract"; }
@@ -411,6 +419,9 @@ class ExtractCommand final : public Command {
     if (!file.ok()) return Named(path, file.status());
     Recovery recovery(context, flags_);
     if (Outcome failed = recovery.reader().Refresh()) return failed;
+    if (HasNamespace(context.session)) {
+      return Error("a backup holds full keys, but this listener has a namespace; use one without");
+    }
     const Status planned = PlanExtraction((*file)->reader(), flags_.prefix, revision_, recovery);
     if (!planned.ok()) return Named(path, planned);
     if (Outcome failed = recovery.Check()) return failed;

@@ -74,7 +74,8 @@ def large_responses_are_whole(site):
         assert all(next(watch).created for watch in watches)
         deleted = stubs.ask(channel, "KV", "Txn", {"success": [
             {"request_txn": {"success": [{"request_delete_range": dict(ALL, prev_kv=True)}]}}]})
-        assert [kv.key for kv in deleted.responses[0].response_txn.responses[0].response_delete_range.prev_kvs] == wanted
+        inner = deleted.responses[0].response_txn.responses[0]
+        assert [kv.key for kv in inner.response_delete_range.prev_kvs] == wanted
         for watch in watches:
             responses = [next(watch)]
             while responses[-1].fragment:
@@ -100,7 +101,8 @@ def locks_and_elections_are_inside(site):
     with stubs.channel(site.a) as channel:
         observed = stubs.ask(channel, "Election", "Observe", name)
         first = next(observed).kv
-        assert call(site.b, "Proclaim", {"leader": leader, "value": b64("other")}) == ("UNKNOWN", "election: not leader")
+        refused = call(site.b, "Proclaim", {"leader": leader, "value": b64("other")})
+        assert refused == ("UNKNOWN", "election: not leader")
         assert call(site.a, "Proclaim", {"leader": leader, "value": b64("two")}) == {}
         assert [(b64(kv.key), kv.value) for kv in (first, next(observed).kv)] == [
             (leader["key"], b"one"), (leader["key"], b"two")]
@@ -128,10 +130,14 @@ def calls_about_all_keys_are_refused(site):
             except grpc.RpcError as error:
                 assert "has a namespace" in error.details(), error
     with tempfile.TemporaryDirectory() as folder:
-        for words in (["snapshot", "save", os.path.join(folder, "backup")], ["du"], ["top"], ["read-lease", "list"]):
+        backup = os.path.join(folder, "backup")
+        for words in (["snapshot", "save", backup], ["du"], ["top"], ["read-lease", "list"], ["defrag", "--cluster"]):
             done = coppicectl.run(site.a, *words)
             assert done.returncode != 0 and "has a namespace" in done.stderr, done
         assert not os.listdir(folder)
+        coppicectl(site.plain, "snapshot", "save", backup)
+        done = coppicectl.run(site.a, "snapshot", "extract", backup, "--yes")
+        assert done.returncode != 0 and "has a namespace" in done.stderr, done
 
 
 def the_tool_works_inside(site):
@@ -139,7 +145,7 @@ def the_tool_works_inside(site):
     put(site.a, "k", "new")
     history = coppicectl(site.a, "history", "", "--prefix")
     assert "old" in history and "/a/" not in history and SECRET.decode() not in history, history
-    assert site.a in coppicectl(site.a, "endpoint", "health", "--cluster")
+    assert site.a in coppicectl(site.a, "endpoint", "health")
 
 
 def listed(address):
