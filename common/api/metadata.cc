@@ -272,6 +272,12 @@ void WarnOfOption(std::string_view key, std::string_view value,
     warnings.push_back(fmt::format(
         "{0}={1} matches only keys with a literal *; a {0} needs no wildcard", key, value));
   }
+  if (key == "namespace" && value.find_first_of("?;\"'") != std::string_view::npos) {
+    warnings.push_back(fmt::format(
+        "the namespace is all of {}; separate options with &, and percent-encode a ?, ; or quote "
+        "that belongs to it",
+        value));
+  }
 }
 
 }  // namespace

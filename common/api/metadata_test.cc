@@ -198,6 +198,8 @@ TEST(Consistency, LikelyMistakesOfAListenerAreWarnedOf) {
   };
   EXPECT_THAT(warnings("500m"), testing::ElementsAre(HasSubstr("write 500ms")));
   EXPECT_THAT(warnings("1s&prefix=/config/*"), testing::ElementsAre(HasSubstr("literal *")));
+  EXPECT_THAT(warnings("1s&namespace=/a/?watch-start=local"),
+              testing::ElementsAre(HasSubstr("separate options with &")));
   for (const char* meant : {"500ms", "2m", "8h20m", "0h30m", "1s&prefix=/a/%2A"}) {
     EXPECT_THAT(warnings(meant), testing::IsEmpty()) << meant;
   }
