@@ -51,7 +51,7 @@ class Status:
 
     def __init__(self, replies: Sequence[Json]) -> None:
         self.counts = {name: sum(reply[name] for reply in replies) for name in ("agents", "up", "moves", *FAULTS)}
-        self.all_up = self.counts["up"] == self.counts["agents"]
+        self.all_up: bool = self.counts["up"] == self.counts["agents"]
         self.checking = any(reply["checking"] for reply in replies)
         self.up_since_s = max(reply["up_since_us"] for reply in replies) / 1e6  # by the wall clock
         self.at = [sum(counts) for counts in zip(*(reply["at"] for reply in replies))]  # agents, by target

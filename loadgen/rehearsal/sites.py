@@ -195,7 +195,8 @@ def site_of(system: str, layout: Layout, kind: Kind, logs: Path | None = None) -
     with contextlib.ExitStack() as stack:
         site = SYSTEMS[system](stack, layout, kind)
         if logs:
-            stack.callback(lambda: copy_logs(list(Path(site.folder).glob("*.log")), logs))
+            target = logs
+            stack.callback(lambda: copy_logs(list(Path(site.folder).glob("*.log")), target))
         if kind.password:
             site.enable_auth()
         yield site

@@ -229,7 +229,8 @@ def tables(run: Json) -> Json:
         "requests": table(["Request", "Coppice, per s", "etcd, per s", "Ratio", "Coppice, CPU µs", "etcd, CPU µs",
                            "Ratio"],
                           [[label(run, name), *brief(run, name, "per_s"), *brief(run, name, "cpu_us")]
-                           for name in known(run, names_in("reads", "watches", "local-watches", "writes", "sustained", "tls"))]),
+                           for name in known(run, names_in("reads", "watches", "local-watches", "writes", "sustained",
+                                                           "tls"))]),
         "latency": table(["Reads/s", "Coppice p50, ms", "etcd p50, ms", "Coppice p99, ms", "etcd p99, ms", "CPU ratio"],
                          [[label(run, name), *both(run, name, "p50_ms"), *both(run, name, "p99_ms"),
                            ratio(run, name, "cpu_us", unit="x")] for name in names_in("latency")]),

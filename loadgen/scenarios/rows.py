@@ -98,7 +98,8 @@ SECTIONS = (
         Row("put-one", "Put, one client", TIERS, Load("put", WRITTEN).measure, WRITTEN),
         Row("put", "Put, in a short burst", TIERS, Load("put", WRITTEN, 1000, 100).measure, WRITTEN))),
     Section("local-watches", 20, (
-        watch("watch-local", "Opening a watch without a start revision, with `watch-start=local`", WATCHED, "--from-now", setup=LOCAL_WATCHES),)),
+        watch("watch-local", "Opening a watch without a start revision, with `watch-start=local`", WATCHED,
+              "--from-now", setup=LOCAL_WATCHES),)),
     Section("scale-out", 3400, ()),  # runs scale_out/benchmark.py instead of rows
     Section("failover", 110, (
         Row("outage", "Write outage when the leader hangs, s", TRIO, samples.outage, value="seconds"),)),

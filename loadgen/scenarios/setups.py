@@ -40,7 +40,9 @@ Setup = Callable[[Plan], contextlib.AbstractContextManager[Pair]]
 
 def shaped(voters: int, learners: int, proxies: int, tls: bool = False, listener_options: str = "") -> Setup:
     """Returns the setup in which Coppice has this shape, and etcd as many members as it has voters."""
-    class WithOptions(Cluster):
+    untyped: Any = Cluster
+
+    class WithOptions(untyped):  # type: ignore[misc]
         def command(self, node: Any) -> list[str]:
             words: list[str] = super().command(node)
             words[words.index("--listen-client-urls") + 1] += listener_options

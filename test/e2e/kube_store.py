@@ -156,7 +156,8 @@ def two_api_servers_share_a_cluster():
         east.api.call("DELETE", CONFIG_MAPS + "/both")
         for plane, names in ((east, ["east"]), (west, ["both", "west"])):
             for cached in ("", "?resourceVersion=0"):
-                harness.eventually(lambda: sorted(versions(plane.api.call("GET", CONFIG_MAPS + cached)["items"])) == names)
+                harness.eventually(
+                    lambda: sorted(versions(plane.api.call("GET", CONFIG_MAPS + cached)["items"])) == names)
         assert list(west.api.call("GET", CONFIG_MAPS + "/both")["data"]) == ["west"]
         stored_keys = etcdctl(cluster.node("v1").client, "get", "", "--prefix", "--keys-only").split()
         assert {key.partition("/registry/")[0] for key in stored_keys} == {"/east", "/west"}

@@ -2,7 +2,8 @@
 """Sends the same random requests to a namespace and to a reference, and compares the responses and events.
 
 The reference is etcd's grpc-proxy with --namespace. For what that lacks or gets wrong, it is a Coppice without a
-namespace that holds no other keys: locks, RangeStream, and namespaces that end in \\xff. COPPICE_E2E_SEED sets the seed.
+namespace that holds no other keys: locks, RangeStream, and namespaces that end in \\xff.
+COPPICE_E2E_SEED sets the seed.
 """
 
 import base64
