@@ -21,7 +21,8 @@ Outcome UseOwnClientUrls(Context& context, etcdserverpb::MemberListResponse& lis
         return stubs.admin->ClusterStatus(&call, {}, &out);
       });
   if (IsRefusedInNamespace(cluster.status)) {
-    return Error("--cluster cannot find the voters: this listener has a namespace; use one without");
+    return Error(
+        "--cluster cannot find the voters: this listener has a namespace; use one without");
   }
   if (cluster.status.code() == StatusCode::kUnimplemented) return {};
   if (!cluster.ok()) return context.session.Report(cluster);
