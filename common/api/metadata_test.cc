@@ -177,7 +177,6 @@ TEST(Consistency, ListenerPrefixesAreDecodedAndTheirOrderDoesNotMatter) {
   EXPECT_EQ(one, other);
   ASSERT_TRUE(ParseListenerDefault("consistency=leased&prefix=/b=+", other).ok());
   EXPECT_NE(one.scope, other.scope);
-  EXPECT_EQ(WatchDefaults({one}).at(0), Consistency());
   for (const auto& [query, why] : {std::pair{"prefix=/a/", "prefix needs consistency="},
                                    {"consistency=leased&prefix=", "prefix is empty"},
                                    {"consistency=leased&prefix", "prefix is empty"},

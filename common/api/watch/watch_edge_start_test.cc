@@ -95,7 +95,8 @@ class WatchStartTest : public testing::Test, private WatchAdmitter {
                    .member_id = 8,
                    .listener_defaults = {{},
                                          {{.mode = ReadMode::kBounded, .max_staleness = 5}},
-                                         LocalWatches()},
+                                         LocalWatches(),
+                                         {{.mode = ReadMode::kSerializable}, {"a"}}},
                    .authenticator = &authenticator_,
                    .marks = &marks_}};
 };
@@ -108,6 +109,12 @@ TEST_F(WatchStartTest, OnlyAWatchWithoutAStartNeedsARound) {
   EXPECT_EQ(Answer().mode, ReadMode::kLinearizable);
   EXPECT_EQ(Answer().mode, ReadMode::kSerializable);
   EXPECT_EQ(Take().size(), 3U);
+}
+
+TEST_F(WatchStartTest, AListenersDefaultWithPrefixesDoesNotApply) {
+  call_.listener_ = 3;
+  Create(0);
+  EXPECT_EQ(Answer().mode, ReadMode::kLinearizable);
 }
 
 TEST_F(WatchStartTest, ALocalStartNeedsNoRoundUnlessTheStreamAsksForOne) {
