@@ -12,6 +12,7 @@
 #include "common/api/metadata.h"
 #include "common/api/schema.h"
 #include "common/api/testing/fake_call.h"
+#include "common/base/coding.h"
 #include "etcd/rpc.pb.h"
 
 namespace coppice::api {
