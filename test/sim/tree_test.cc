@@ -59,9 +59,26 @@ Micros StalenessOf(Machine& machine) {
   return machine.clock().Now() - fresh_as_of;
 }
 
+bool HasShape(QuietCluster& cluster, const Shape& shape) {
+  const auto facts = [&](int index) -> const node::Facts& {
+    return cluster.machine("l" + std::to_string(index + 1)).tier_of_store()->facts();
+  };
+  int index = 0;
+  for (const int parent : shape.learner_parents) {
+    if (parent >= 0 && facts(index).parent != facts(parent).node) return false;
+    ++index;
+  }
+  return true;
+}
+
 Measured Measure(int learners) {
-  QuietCluster cluster(TreeOf(learners));
+  const Shape shape = TreeOf(learners);
+  QuietCluster cluster(shape);
   cluster.Start();
+  // A learner that started before its relay follows a voter for a while, and moving takes time.
+  for (int second = 0; second < 60 && !HasShape(cluster, shape); ++second) cluster.Run(kSecond);
+  EXPECT_TRUE(HasShape(cluster, shape));
+  cluster.Run(kSecond);
   Measured measured;
   Machine* const leader = cluster.leader();
   if (leader == nullptr) return measured;
