@@ -7,7 +7,7 @@
 
 namespace coppice::api {
 
-// KeyLayout says where one of etcd's messages has keys.
+// KeyLayout says where one of etcd's messages has keys. Constant. Thread: any.
 struct KeyLayout {
   enum class Kind : std::uint8_t {
     kKey,
@@ -16,7 +16,7 @@ struct KeyLayout {
     kMessage,
   };
   struct Field {
-    std::uint32_t number = 0;  // 0: the place is unused
+    std::uint32_t number = 0;  // 0: this entry is unused
     Kind kind = Kind::kKey;
     const KeyLayout* nested = nullptr;  // of a kMessage
   };

@@ -7,6 +7,7 @@
 #include "common/api/part_source.h"
 #include "common/base/shared_bytes.h"
 
+// Sources for responses that leave in parts. Thread: the loop's.
 namespace coppice::api {
 
 // Returns the parts of `source` after a StreamStripper, which keeps their total size. Peek shows

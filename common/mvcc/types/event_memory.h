@@ -87,7 +87,7 @@ class EventMemory {
   EncodedEventsPtr Intern(EncodedEventsPtr events) const;
 
   // Returns Intern(make()), where `make` computes the same from `events` for the same `variant`.
-  // Of events beyond a step, the process makes one result at a time, and shares it while it lasts.
+  // Events larger than a step are derived once and shared. Other threads block meanwhile.
   EncodedEventsPtr Derive(const EncodedEventsPtr& events, std::size_t variant,
                           absl::FunctionRef<EncodedEventsPtr()> make) const;
 
