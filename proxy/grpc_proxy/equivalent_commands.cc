@@ -203,7 +203,8 @@ StatusOr<std::string> EquivalentCommands(const GivenFlags& given) {
     }
   }
   if (ignored.empty()) return text;
-  return fmt::format("{}\nLeft out, for lack of effect: {}\n", text, fmt::join(ignored, ", "));
+  return fmt::format("{}\nLeft out because they have no effect: {}\n", text,
+                     fmt::join(ignored, ", "));
 }
 
 }  // namespace coppice::proxy
