@@ -52,9 +52,18 @@ struct Proposal {           // encoded and checksummed by the io loop
   RecordKind kind = RecordKind::kCommand;
   std::string payload;
   std::uint32_t payload_crc = 0;
+  std::string note{};  // for the Preface
+};
+// Preface is an entry that precedes the accepted proposals if any of them has a note. Its payload
+// is continued with the note of each, in their order, as the protobuf field `note_field`.
+struct Preface {
+  RecordKind kind = RecordKind::kCommand;
+  std::string payload;
+  std::uint32_t note_field = 1;
 };
 struct Propose {
   std::vector<Proposal> proposals;
+  std::optional<Preface> preface{};
 };
 struct ReadRoundRequest {
   std::uint64_t id = 0;  // fresh: never used before in this process

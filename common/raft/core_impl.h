@@ -128,6 +128,8 @@ class Core::Impl {
   void Stamp(const Leader& leader, Progress& peer, Append& append);
   void AdvanceLeaderCommit(Leader& leader);
   void TellCommit(Leader& leader, bool at_once);
+  std::size_t AppendPreface(const Leader& leader, Preface preface,
+                            const std::vector<Proposal>& proposals);
   void AcceptProposal(Leader& leader, const Proposal& proposal);
   void Answer(std::uint64_t token, std::variant<Accepted, NotLeader, Busy> outcome);
 

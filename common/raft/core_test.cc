@@ -77,6 +77,25 @@ TEST_F(CoreTest, ProposalsBeyondTheUncommittedLimitAreRefused) {
   EXPECT_TRUE(std::holds_alternative<Accepted>(Take().proposed[0].outcome));
 }
 
+TEST_F(CoreTest, APrefaceListsTheAcceptedProposalsAndSharesTheirAppend) {
+  Config config;
+  config.uncommitted_bytes_max = 2 * (kRecordHeaderSize + 1);
+  Lead(3, config);
+  const auto noted = [](const std::string& value, const std::string& note) {
+    return Proposal{1, RecordKind::kCommand, value, Entry::PayloadCrc(value), note};
+  };
+  Step(raft::Propose{{noted("1", ""), noted("too large", "b"), noted("3", "c")},
+                     Preface{RecordKind::kRegistry, "p", 9}});
+  const Output out = Take();
+  ASSERT_EQ(out.append.size(), 3U);
+  EXPECT_EQ(out.append[0]->payload(), std::string("pJ\0J\1c", 6));
+  EXPECT_EQ(out.append[2]->payload(), "3");
+  ASSERT_EQ(Appends(out, 2).size(), 1U);
+  EXPECT_EQ(Appends(out, 2)[0].entries.size(), 3U);
+  Step(raft::Propose{{noted("4", "d")}, Preface{}});
+  EXPECT_TRUE(Take().append.empty());
+}
+
 TEST_F(CoreTest, ReadsOfOneTurnShareTheirProbes) {
   Lead(5);
   Step(ReadRoundRequest{1});

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/base/coding.h"
 #include "common/base/free_memory.h"
 #include "common/base/mutant.h"
 #include "common/raft/core_impl.h"
@@ -15,6 +16,10 @@ namespace {
 constexpr Micros kCommitDelayMax = kMillisecond;
 // A voter whose log syncs take this many election timeouts cannot commit writes in time.
 constexpr int kHungSyncTimeouts = 3;
+
+bool FitsUncommitted(std::size_t uncommitted, std::size_t bytes, const Config& config) {
+  return uncommitted == 0 || uncommitted + bytes <= config.uncommitted_bytes_max;
+}
 
 }  // namespace
 
@@ -94,17 +99,36 @@ void Core::Impl::On(Propose& input) {
     return;
   }
   const Index before = log_.last_index();
+  const std::size_t preface_bytes =
+      input.preface ? AppendPreface(*leads, *std::move(input.preface), input.proposals) : 0;
   for (Proposal& proposal : input.proposals) {
     AcceptProposal(*leads, proposal);
     FreeMemory(proposal.payload);  // the next entry can reuse it while it is in the CPU's cache
   }
+  leads->uncommitted_bytes += preface_bytes;  // only now, so that it changes no proposal's outcome
   if (log_.last_index() > before) SendEntriesToAll(*leads);
+}
+
+// Returns the size of the entry, or 0 if none is needed.
+std::size_t Core::Impl::AppendPreface(const Leader& leads, Preface preface,
+                                      const std::vector<Proposal>& proposals) {
+  std::size_t uncommitted = leads.uncommitted_bytes;
+  bool needed = false;
+  for (const Proposal& proposal : proposals) {
+    const std::size_t bytes = kRecordHeaderSize + proposal.payload.size();
+    if (!FitsUncommitted(uncommitted, bytes, config_)) continue;
+    uncommitted += bytes;
+    PutMessageField(preface.payload, preface.note_field, proposal.note);
+    needed = needed || !proposal.note.empty();
+  }
+  if (!needed) return 0;
+  AppendEntry(Entry::Make(term_, log_.last_index() + 1, preface.kind, preface.payload));
+  return kRecordHeaderSize + preface.payload.size();
 }
 
 void Core::Impl::AcceptProposal(Leader& leads, const Proposal& proposal) {
   const std::size_t bytes = kRecordHeaderSize + proposal.payload.size();
-  if (leads.uncommitted_bytes > 0 &&
-      leads.uncommitted_bytes + bytes > config_.uncommitted_bytes_max) {
+  if (!FitsUncommitted(leads.uncommitted_bytes, bytes, config_)) {
     Answer(proposal.token, Busy{});
     return;
   }
