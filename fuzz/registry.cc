@@ -9,6 +9,8 @@
 #include <vector>
 
 #include "common/base/check.h"
+#include "common/base/coding.h"
+#include "common/mvcc/stamps/stamp_row.h"
 #include "common/mvcc/store.h"
 #include "common/replica/read_lease/prefixes.h"
 #include "common/replica/registry/registry_keeper.h"
@@ -135,6 +137,23 @@ void CheckLeasedPrefixes(std::string_view bytes) {
   }
 }
 
+std::string EncodeStampEntry(const mvcc::StampEntry& entry) {
+  std::string payload = mvcc::BeginStampEntry(entry.time);
+  for (const std::string_view source : entry.sources) {
+    PutMessageField(payload, mvcc::kStampSourceField, source);
+  }
+  return payload;
+}
+
+std::string EncodeStampRow(const std::vector<mvcc::Stamp>& stamps) {
+  mvcc::StampRow row;
+  for (const mvcc::Stamp& stamp : stamps) {
+    row.Add(stamp.revision, {stamp.time, 0, stamp.clamped}, stamp.source,
+            std::string_view(stamp.user).substr(0, mvcc::kStampUserBytesMax));
+  }
+  return row.bytes();
+}
+
 void CheckDecoders(std::string_view bytes) {
   CheckStable<Registration>(bytes, replica::ReadRegistration, EncodeRegistration);
   CheckStable<RenewBundle>(bytes, DecodeRenewBundle, EncodeRenewBundle);
@@ -148,6 +167,8 @@ void CheckDecoders(std::string_view bytes) {
     return EncodeLineage(lineage);
   });
   CheckLeasedPrefixes(bytes);
+  CheckStable<mvcc::StampEntry>(bytes, mvcc::DecodeStampEntry, EncodeStampEntry);
+  CheckStable<std::vector<mvcc::Stamp>>(bytes, mvcc::DecodeStampRow, EncodeStampRow);
   Registry contents;
   if (contents.LoadContents(bytes)) {
     Registry again;
@@ -301,6 +322,8 @@ std::vector<std::string> Seeds() {
       odd + replica::EncodeRegistryFollow({7, false, true, "p1"}),
       odd + replica::EncodeVersionDelta({{NodeId(1), replica::NodeVersion{kOwnVersion, true}}}),
       odd + ui::EncodeSample(figures),
+      odd + EncodeStampEntry({{1000, 7, true}, {"source", "", "c"}}),
+      odd + EncodeStampRow({{33, 1000, false, "source", "u"}, {35, 1001, true, "source", "u"}}),
       odd + replica::EncodeLeasedPrefixes(*replica::ListOf({"a/", "b\xff", "\xff"})),
       even + StepWith(0, joined) + StepWith(0, expire) + StepWith(0, joined) + StepWith(0, remove),
       even + lead + StepWith(0, joined) + StepWith(1, EncodeRenewBundle(bundle)) +

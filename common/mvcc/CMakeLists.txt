@@ -1,6 +1,6 @@
 coppice_library(mvcc_types
   SOURCES types/key_range.cc types/ops.cc attach_codec.cc command_codec.cc types/waiting_watchers.cc
-          types/event_memory.cc
+          types/event_memory.cc stamps/stamp_entry.cc stamps/stamp_row.cc
   DEPS base)
 
 coppice_library(mvcc
@@ -50,6 +50,8 @@ coppice_library(mvcc
     load/row_ranges.cc
     load/slot_sort.cc
     load/tree_builder.cc
+    stamps/stamp_reader.cc
+    stamps/stamp_writer.cc
   DEPS auth mvcc_types base absl::hash)
 
 # Static, so that only what is used is mapped: an idle process stays small. The archives after it
@@ -144,6 +146,10 @@ coppice_test(mvcc_resize_test
 coppice_test(mvcc_key_usage_test
   SOURCES key_usage_test.cc
   DEPS mvcc_testing)
+
+coppice_test(mvcc_stamps_test
+  SOURCES stamps/stamps_test.cc
+  DEPS mvcc)
 
 coppice_test(mvcc_model_test LONG
   SOURCES model_test.cc

@@ -103,11 +103,13 @@ void BatchWriter::Execute(const Proposed& proposed, bool wanted, CommandResult& 
   wanted_ = wanted;
   dropped_ = false;
   const std::size_t left = result_bytes_left_;
+  const Revision before = after_.revision;
   out.error = Refusal(proposed);
   if (out.error == Error::kNone) {
     out.error = std::visit([&](const auto& op) { return Run(op, out); }, command);
     FinishRevision();
   }
+  made_revision_ = after_.revision == before + 1;
   out.revision = after_.revision;
   if (!dropped_) return;
   out.dropped = true;
@@ -141,9 +143,14 @@ bool BatchWriter::MustWait(const Command& command, bool wanted) const {
   return tree_.held().heads != 0 && ReadsFromEngine(state(), command, wanted);
 }
 
-void BatchWriter::Passed(Index index, Term term) {
-  after_.applied = index;
-  after_.term = std::max(after_.term, term);
+void BatchWriter::Passed(const EntryPtr& entry) {
+  after_.applied = entry->index();
+  after_.term = std::max(after_.term, entry->term());
+  if (std::exchange(made_revision_, false)) {
+    after_.stamps.Add(*entry, after_.revision, proposed_->actor.user, meta_);
+  } else if (IsStampEntry(*entry)) {
+    after_.stamps.Open(entry);
+  }
 }
 
 void BatchWriter::WriteMeta(std::string key, std::string value) {
@@ -461,6 +468,7 @@ void BatchWriter::FinishRevision() {
 }
 
 std::vector<KvEngine::Write> BatchWriter::TakeWrites() {
+  after_.stamps.Finish(after_.applied, meta_);
   if (large()) rows_ = std::vector<KvEngine::Write>();
   std::move(meta_.begin(), meta_.end(), std::back_inserter(rows_));
   return std::move(rows_);

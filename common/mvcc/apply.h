@@ -9,6 +9,7 @@
 #include "common/mvcc/discarded.h"
 #include "common/mvcc/lease_index.h"
 #include "common/mvcc/rows.h"
+#include "common/mvcc/stamps/stamp_writer.h"
 #include "common/mvcc/txn.h"
 
 namespace coppice::mvcc {
@@ -24,6 +25,7 @@ struct AppliedState {
   AlarmSet alarms;
   auth::RulesPtr rules;  // never null once the store is loaded
   AttachmentPtr attachment;
+  StampWriter stamps;
 };
 
 // The decoded payload of a kCommand entry.
@@ -61,7 +63,7 @@ class BatchWriter final : public TxnWriter {
   void Reserve(std::size_t commands);
   // Unless the result is wanted, `out` has the error and the revision only.
   void Execute(const Proposed& proposed, bool wanted, CommandResult& out);
-  void Passed(Index index, Term term);  // an entry, of any kind
+  void Passed(const EntryPtr& entry);  // of any kind; after Execute for a command
   void WriteMeta(std::string key, std::string value);
 
   const AppliedState& after() const { return after_; }
@@ -132,6 +134,7 @@ class BatchWriter final : public TxnWriter {
   std::size_t row_count_ = 0;
   std::size_t deleted_bytes_ = 0;  // of the rows that DeleteKey would add to rows_
   Revision loaded_ = 0;
+  bool made_revision_ = false;  // the last command, until it is passed
   std::vector<KvEngine::Write> meta_;
 };
 

@@ -411,6 +411,11 @@ bool IsReadLeaseCommand(std::string_view bytes) {
   return !bytes.empty() && static_cast<CommandTag>(bytes[0] & ~kHasActor) == CommandTag::kReadLease;
 }
 
+bool IsLeaseRevokeCommand(std::string_view bytes) {
+  return !bytes.empty() &&
+         static_cast<CommandTag>(bytes[0] & ~kHasActor) == CommandTag::kLeaseRevoke;
+}
+
 bool IsAttachCommand(std::string_view bytes) {
   return !bytes.empty() && static_cast<CommandTag>(bytes[0] & ~kHasActor) == CommandTag::kAttach;
 }

@@ -113,6 +113,7 @@ StatusOr<std::unique_ptr<GenerationImpl>> GenerationImpl::Load(std::unique_ptr<K
   auto loaded = std::make_unique<GenerationImpl>(std::move(from), options);
   COPPICE_RETURN_IF_ERROR(CheckFormat(*loaded->engine));
   COPPICE_RETURN_IF_ERROR(LoadMeta(*loaded));
+  COPPICE_RETURN_IF_ERROR(loaded->state.stamps.Load(*loaded->engine));
   COPPICE_ASSIGN_OR_RETURN(loaded->state.rules,
                            auth::LoadRules([&](auto prefix, const auto& visit) {
                              return loaded->ScanMeta(prefix, visit);

@@ -175,7 +175,7 @@ StatusOr<std::size_t> StoreImpl::Execute(const ApplyInput& input, BatchWriter& b
           proposed, wanted,
           wanted ? out.results.emplace_back(entry->index(), CommandResult()).second : ignored);
     }
-    batch.Passed(entry->index(), entry->term());
+    batch.Passed(entry);
     ++passed;
   }
   out.too_long = passed == 0 && !input.entries.empty();

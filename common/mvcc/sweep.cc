@@ -144,4 +144,13 @@ Status EraseReleased(GenerationImpl& generation) {
   return OkStatus();
 }
 
+StatusOr<bool> EraseReleasedStamps(GenerationImpl& generation) {
+  StampWriter& stamps = generation.state.stamps;
+  std::vector<KvEngine::Write> erasures = stamps.Released(generation.sweep.revision);
+  if (erasures.empty()) return false;
+  COPPICE_RETURN_IF_ERROR(generation.Write(erasures));
+  stamps.Erased(erasures.size());
+  return true;
+}
+
 }  // namespace coppice::mvcc

@@ -5,7 +5,7 @@
 
 namespace coppice::mvcc {
 
-// The two phases of Upkeep::CollectGarbage, one slice per call. Thread: the writer.
+// The phases of Upkeep::CollectGarbage, one slice per call. Thread: the writer.
 
 // Moves the released versions of the next keys from the index to the sweep's queue. Returns whether
 // the index changed.
@@ -13,5 +13,8 @@ bool SweepIndex(GenerationImpl& generation);
 // Erases the oldest rows of that queue from the engine.
 // After a failure, such as a full disk, the next call tries the same rows.
 Status EraseReleased(GenerationImpl& generation);
+// Erases some of the stamps that the sweep's compaction has released. Returns whether there were
+// any.
+StatusOr<bool> EraseReleasedStamps(GenerationImpl& generation);
 
 }  // namespace coppice::mvcc

@@ -79,7 +79,10 @@ bool Upkeep::CollectGarbage() {
   }
   if (sweep.in_index) return true;
   if (!EraseReleased(current).ok()) return false;
-  if (sweep.released.empty()) sweep.done = sweep.revision;
+  if (!sweep.released.empty()) return true;
+  const StatusOr<bool> erased_stamps = EraseReleasedStamps(current);
+  if (!erased_stamps.ok()) return false;
+  if (!*erased_stamps) sweep.done = sweep.revision;
   return sweep.done < compact;
 }
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/coding.h"
+#include "common/mvcc/stamps/stamp_entry.h"
 
 namespace coppice::replica {
 namespace {
@@ -69,6 +70,7 @@ TermStartsPtr Merged(const TermStartsPtr& terms, const TermStarts& more) {
 }
 
 TermStartsPtr Extended(const TermStartsPtr& terms, const Entry& entry, Term previous) {
+  if (mvcc::IsStampEntry(entry)) return terms;
   const std::string_view payload = entry.payload();
   if (entry.kind() == RecordKind::kRegistry) {
     return Merged(terms, *DecodeTermStarts(BytesFieldOf(payload, kTermStartsField)));
@@ -98,7 +100,7 @@ void AttachPredecessors(std::string& version_record, const Predecessors& predece
 }
 
 Predecessors PredecessorsIn(const Entry& entry) {
-  if (entry.kind() != RecordKind::kRegistry) return {};
+  if (entry.kind() != RecordKind::kRegistry || mvcc::IsStampEntry(entry)) return {};
   return DecodePredecessors(BytesFieldOf(entry.payload(), kPredecessorsField));
 }
 

@@ -12,6 +12,7 @@
 #include "common/mvcc/generation.h"
 #include "common/mvcc/leases.h"
 #include "common/mvcc/meta.h"
+#include "common/mvcc/stamps/stamp_entry.h"
 
 namespace coppice::state {
 namespace {
@@ -32,6 +33,11 @@ std::string StoreFormatOf(MinorVersion version) {
   return std::to_string(version == kAttachVersion ? 4 : version - 1);
 }
 
+// A stamp entry has the same kind, but belongs to the store.
+bool IsRegistryEntry(const Entry& entry) {
+  return entry.kind() == RecordKind::kRegistry && !mvcc::IsStampEntry(entry);
+}
+
 bool HasTermId(const Entry& entry) {
   return entry.kind() == RecordKind::kNoop && !entry.payload().empty();
 }
@@ -48,7 +54,7 @@ StatusOr<replica::MembershipPtr> MembershipOf(std::string_view configuration) {
 
 // New rules are thus published before anything that is written after them is in the store.
 bool ChangesMoreThanKeys(const Entry& entry) {
-  return entry.kind() == RecordKind::kRegistry || entry.kind() == RecordKind::kConfiguration ||
+  return IsRegistryEntry(entry) || entry.kind() == RecordKind::kConfiguration ||
          ChangesRules(entry) || ChangesLeasedPrefixes(entry) || ChangesAttachment(entry) ||
          HasTermId(entry);
 }
@@ -169,7 +175,7 @@ replica::Predecessors Machine::PlanPredecessors(const Entry& entry,
 // record, which older releases can read.
 replica::ClusterVersionPtr Machine::PlanVersion(const Entry& entry,
                                                 std::vector<mvcc::MetaWrite>& rows) const {
-  if (entry.kind() != RecordKind::kRegistry) return nullptr;
+  if (!IsRegistryEntry(entry)) return nullptr;
   replica::ClusterVersion version;
   replica::VersionDelta delta;
   if (replica::DecodeClusterVersion(entry.payload(), version)) {
@@ -212,7 +218,7 @@ Status Machine::Apply(mvcc::ApplyInput input, Output& out) {
     out.terms = PlanTerms(input.entries, rows);
     out.predecessors = PlanPredecessors(last, rows);
     input.meta = rows;
-  } else if (last.kind() == RecordKind::kRegistry) {
+  } else if (IsRegistryEntry(last)) {
     out.registry = registry_.Plan(last.index(), last.payload(), out.rows);
     input.meta = out.rows;
   } else if (last.kind() == RecordKind::kConfiguration) {

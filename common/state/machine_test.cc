@@ -8,6 +8,7 @@
 #include "common/auth/testing/test_rules.h"
 #include "common/mvcc/memory_engine.h"
 #include "common/mvcc/meta.h"
+#include "common/mvcc/stamps/stamp_entry.h"
 #include "common/raft/types.h"
 #include "common/replica/testing/leased_prefixes.h"
 
@@ -59,6 +60,11 @@ class MachineTest : public testing::Test {
   Machine::Output out_;
   std::uint64_t last_ = 0;
 };
+
+TEST_F(MachineTest, AStampEntrySharesTheBatchOfItsWrites) {
+  const std::vector entries{Make(RecordKind::kRegistry, mvcc::BeginStampEntry({1})), Put("a")};
+  EXPECT_EQ(Machine::BatchSize(entries), 2U);
+}
 
 TEST_F(MachineTest, AnEntryThatChangesMoreThanKeysEndsItsBatch) {
   const std::vector<EntryPtr> entries = {Put("a"), Join(1), Put("b"),

@@ -191,6 +191,7 @@ bool DecodeCommand(std::string_view bytes, Command& out, Actor* actor = nullptr)
 bool IsAuthCommand(std::string_view bytes);
 bool IsReadLeaseCommand(std::string_view bytes);
 bool IsAttachCommand(std::string_view bytes);
+bool IsLeaseRevokeCommand(std::string_view bytes);
 // Whether the NOSPACE alarm refuses it: it puts, in any branch, or grants a lease.
 bool NeedsSpace(const Command& command);
 
