@@ -75,6 +75,7 @@ void CheckEnvelope(std::string_view payload) {
   COPPICE_CHECK(io::ReadEnvelope(rest, again) && rest.empty());
   COPPICE_CHECK(again.consistency == envelope.consistency && again.hops == envelope.hops);
   COPPICE_CHECK(again.deadline_left == envelope.deadline_left && again.token == envelope.token);
+  COPPICE_CHECK(again.port == envelope.port && again.epoch == envelope.epoch);
 }
 
 }  // namespace

@@ -124,6 +124,8 @@ constexpr auto kMethods = Named(std::to_array<MethodInfo>({
     Routed(Route::kAnyNode, Write(Method::kAttachCutover, "/coppice.Admin/AttachCutover")),
     Routed(Route::kAnyNode, Read(Method::kTop, "/coppice.Admin/Top")),
     Routed(Route::kAnyNode, Read(Method::kKeyUsage, "/coppice.Admin/KeyUsage")),
+    Read(Method::kRevisionAt, "/coppice.Admin/RevisionAt"),
+    Routed(Route::kAnyNode, Read(Method::kStamps, "/coppice.Admin/Stamps")),
 }));
 
 constexpr std::array<const MethodInfo*, kMethodsEnd> ByNumber() {
@@ -157,6 +159,7 @@ Clearance ClearanceOf(Method method) {
     case Method::kLeaseLeases:
     case Method::kUserGet:
     case Method::kRoleGet:
+    case Method::kStamps:
       return Clearance::kByRequest;
     case Method::kAuthStatus:
     case Method::kAuthenticate:
@@ -165,6 +168,7 @@ Clearance ClearanceOf(Method method) {
     case Method::kStatus:
     case Method::kAlarm:
     case Method::kClusterStatus:
+    case Method::kRevisionAt:
       return Clearance::kUser;  // to change an alarm needs root
     case Method::kCompact:
     case Method::kMemberAdd:

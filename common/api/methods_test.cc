@@ -19,7 +19,7 @@ TEST(Methods, AreEtcdsLocksElectionsHealthAndOurOwn) {
       {"etcdserverpb.KV", 6},      {"etcdserverpb.Watch", 1},       {"etcdserverpb.Lease", 5},
       {"etcdserverpb.Cluster", 5}, {"etcdserverpb.Maintenance", 8}, {"etcdserverpb.Auth", 17},
       {"v3lockpb.Lock", 2},        {"v3electionpb.Election", 5},    {"grpc.health.v1.Health", 2},
-      {"coppice.Admin", 9}};
+      {"coppice.Admin", 11}};
   EXPECT_EQ(per_service, expected);
 }
 

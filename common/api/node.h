@@ -90,8 +90,10 @@ enum class Method : std::uint16_t {
   kAttachCutover = 134,
   kTop = 135,
   kKeyUsage = 136,
+  kRevisionAt = 137,
+  kStamps = 138,
 };
-constexpr std::size_t kMethodsEnd = static_cast<std::size_t>(Method::kKeyUsage) + 1;
+constexpr std::size_t kMethodsEnd = static_cast<std::size_t>(Method::kStamps) + 1;
 
 // Who asks, and how that is known. With neither a token nor a name the caller is anonymous.
 struct Principal {
@@ -122,13 +124,15 @@ struct Request {
   // A proxy's own: a backend has `own` already, so the read is not expected to wait.
   bool own_reached = false;
   io::Origin origin;
-  trace::SpanRef span;  // null unless the request is traced
+  io::Origin first_origin{};  // of a forwarded write, at the first node; port 0: unknown
+  trace::SpanRef span;        // null unless the request is traced
   // Of the listener that the client is connected to; null if another node sent the request.
   const ListenerDefault* listener_default = nullptr;
   // The OwnRevisions of a weak read's connection when the read arrived. They are not forwarded.
   OwnRevision own{};   // the read waits for it
   OwnRevision seen{};  // a proxy repeats the read if the answer is older
 
+  const io::Origin& client() const { return origin.port != 0 ? origin : first_origin; }
   std::size_t viewed_bytes() const {
     return bytes.size() + principal.token.size() + principal.name.size();
   }

@@ -5,6 +5,7 @@
 
 #include "common/api/authenticator.h"
 #include "common/api/errors.h"
+#include "common/api/methods.h"
 #include "common/base/coding.h"
 #include "common/base/flatten.h"
 #include "common/base/free_memory.h"
@@ -36,6 +37,14 @@ constexpr std::size_t kLookedAtOnceMax = 4096;
 std::uint64_t TagOf(const io::Origin& origin) {
   if (origin.port == 0) return origin.high;  // another node's client
   return Mix64(Mix64(origin.high + origin.port) + origin.low);
+}
+
+void SetClientAddress(const api::Request& request, io::Envelope& envelope) {
+  const api::MethodInfo* const info = api::FindMethod(request.method);
+  if (info == nullptr || !info->writes) return;
+  envelope.address_high = request.client().high;
+  envelope.address_low = request.client().low;
+  envelope.port = request.client().port;
 }
 
 // False if malformed: what reads the consistency relies on its being one.
@@ -184,6 +193,7 @@ COPPICE_FLATTEN void Backend::Send(const api::Request& request,
   }
   envelope.hops = request.hops;
   envelope.client = TagOf(request.origin);
+  if (!request.counts_as_read) SetClientAddress(request, envelope);
   if (request.span) {
     envelope.trace_high = request.span->context().trace_high;
     envelope.trace_low = request.span->context().trace_low;

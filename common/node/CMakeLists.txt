@@ -69,6 +69,7 @@ coppice_library(node
     tracing/round_tracer.cc
     tracing/write_timeline.cc
     services/key_usage_service.cc
+    services/stamp_service.cc
     services/top_service.cc
     event_feed.cc
   DEPS ui backup links process api state replica read_lease lessor watch api_frontend api_watch_edge mvcc trace io base)

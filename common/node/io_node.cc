@@ -54,6 +54,7 @@ IoNode::IoNode(io::Loop& loop, const Options& options, mvcc::Store& store, CoreP
       downgrade_(loop, state_, core),
       read_leases_(state_),
       key_usage_(state_),
+      stamps_(state_),
       sender_(loop, options.host, state_, options.tuning.state_part_bytes),
       backups_(loop, options.host, state_),
       hashes_(loop, options.host, state_) {
@@ -67,6 +68,7 @@ IoNode::IoNode(io::Loop& loop, const Options& options, mvcc::Store& store, CoreP
   downgrade_.Register(methods_);
   read_leases_.Register(methods_);
   key_usage_.Register(methods_);
+  stamps_.Register(methods_);
   top_.Register(methods_);
   sender_.Register(methods_);
   backups_.Register(methods_);

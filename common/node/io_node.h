@@ -22,6 +22,7 @@
 #include "common/node/services/maintenance_service.h"
 #include "common/node/services/method_table.h"
 #include "common/node/services/read_lease_service.h"
+#include "common/node/services/stamp_service.h"
 #include "common/node/services/state_sender.h"
 #include "common/node/services/top_service.h"
 
@@ -74,6 +75,7 @@ class IoNode final : public api::Node {
   DowngradeService downgrade_;
   ReadLeaseService read_leases_;
   KeyUsageService key_usage_;
+  StampService stamps_;
   StateSender sender_;
   BackupService backups_;
   HashService hashes_;

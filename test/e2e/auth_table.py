@@ -169,6 +169,8 @@ def cluster_rows(tier, is_etcd):
     yield Row("Health/Watch", "", EVEN_BAD_TOKENS)
     if not is_etcd:
         yield Row("ClusterStatus", "", USERS)
+        yield Row("RevisionAt", "", USERS, {"time_us": 1, "lower_bound": True})
+        yield Row("Stamps", "of no key", USERS)
         yield from read_lease_rows()
         yield admin("KeyUsage")
         yield admin("Top")

@@ -23,6 +23,7 @@ constexpr std::size_t kSharedCopiedBytesMax = 64U << 10;
 const KeyLayout* RequestKeysOf(Method method) {
   if (method == Method::kRange || method == Method::kDeleteRange) return &kRangeRequestKeys;
   if (method == Method::kPut) return &kPutRequestKeys;
+  if (method == Method::kStamps) return &kStampsRequestKeys;
   return method == Method::kTxn ? &kTxnRequestKeys : nullptr;
 }
 
@@ -136,7 +137,7 @@ Confinement ConfinementOf(Method method) {
     return std::find(methods.begin(), methods.end(), method) != methods.end();
   };
   if (is_any({kRange, kPut, kDeleteRange, kTxn, kLeaseTimeToLive, kRoleGet, kRoleGrantPermission,
-              kRoleRevokePermission})) {
+              kRoleRevokePermission, kStamps})) {
     return Confinement::kByEdge;
   }
   if (is_any({kWatch, kRangeStream, kLock, kUnlock, kCampaign, kProclaim, kLeader, kObserve,
@@ -159,7 +160,7 @@ Confinement ConfinementOf(Method method) {
               kUserGrantRole, kUserRevokeRole,
               kRoleAdd,       kRoleList,
               kRoleDelete,    kHealthCheck,
-              kHealthWatch})) {
+              kHealthWatch,   kRevisionAt})) {
     return Confinement::kNoKeys;
   }
   if (is_any({kSnapshot, kClusterStatus, kReadLeaseAdd, kReadLeaseRemove, kReadLeaseSetDuration,
@@ -199,8 +200,10 @@ Status ConfineRequest(const Limits& limits, Request& request, std::string& memor
   memory.reserve(request.bytes.size() + 2 * prefix.size());
   const Rewritten result = AddNamespace(prefix, *layout, request.bytes, bytes_max, memory);
   if (result == Rewritten::kTooLarge) return ToStatus(EtcdError::kRequestTooLarge);
-  if (result == Rewritten::kMalformed)
-    return Malformed(fmt::format("etcdserverpb.{}Request", info.name));
+  if (result == Rewritten::kMalformed) {
+    const char* const package = request.method == Method::kStamps ? "coppice" : "etcdserverpb";
+    return Malformed(fmt::format("{}.{}Request", package, info.name));
+  }
   request.bytes = memory;
   return OkStatus();
 }

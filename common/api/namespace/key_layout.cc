@@ -29,6 +29,7 @@ constexpr KeyLayout kRangeRequestKeys{{KeyAt(1), RangeEndAt(2)}};
 constexpr KeyLayout kPutRequestKeys{{KeyAt(1)}};
 constexpr KeyLayout kTxnRequestKeys{
     {MessageAt(1, kCompareKeys), MessageAt(2, kRequestOpKeys), MessageAt(3, kRequestOpKeys)}};
+constexpr KeyLayout kStampsRequestKeys{{MessageAt(1, kKeyValueKeys)}};
 
 constexpr KeyLayout kRangeResponseKeys{{MessageAt(2, kKeyValueKeys)}};
 constexpr KeyLayout kDeleteResponseKeys{{MessageAt(3, kKeyValueKeys)}};

@@ -35,6 +35,7 @@ struct KeyLayout {
 extern const KeyLayout kRangeRequestKeys;  // also of a DeleteRangeRequest
 extern const KeyLayout kPutRequestKeys;
 extern const KeyLayout kTxnRequestKeys;
+extern const KeyLayout kStampsRequestKeys;
 
 extern const KeyLayout kRangeResponseKeys;  // also of a PutResponse
 extern const KeyLayout kDeleteResponseKeys;

@@ -37,8 +37,9 @@ enum Flag : std::uint8_t {
   kHasClient = 128,
 };
 constexpr std::size_t kFixedSize = 4;
-// Of an envelope without its strings: it has up to four varints and six fixed numbers.
-constexpr std::size_t kNumbersSizeMax = 2 + kFixedSize + 4 * kVarintSizeMax + 6 * 8;
+constexpr std::size_t kAddressSize = 18;
+// Of an envelope without its strings: up to four varints, six fixed numbers and an address.
+constexpr std::size_t kNumbersSizeMax = 2 + kFixedSize + 4 * kVarintSizeMax + 6 * 8 + kAddressSize;
 constexpr std::uint64_t kNumberMax = INT64_MAX;  // of what is signed here
 
 template <typename Int>
@@ -112,7 +113,14 @@ void PutEnvelope(std::string& out, const Envelope& envelope) {
     PutShort(out, envelope.token);
   }
   if ((flags & kHasClient) != 0) p = WriteLe(p, envelope.client);
-  if (envelope.epoch != 0) p = WriteVarint(p, envelope.epoch);
+  // A reader takes whatever follows for the epoch.
+  if (envelope.authenticated_by == AuthenticatedBy::kToken &&
+      (envelope.epoch != 0 || envelope.port != 0)) {
+    p = WriteVarint(p, envelope.epoch);
+  }
+  if (envelope.port != 0) {
+    p = WriteLe(WriteLe(WriteLe(p, envelope.address_high), envelope.address_low), envelope.port);
+  }
   out.append(numbers, static_cast<std::size_t>(p - numbers));
   SetLe(out.data() + start, static_cast<std::uint16_t>(out.size() - start - 2));
 }
@@ -150,6 +158,11 @@ bool ReadEnvelope(std::string_view& data, Envelope& envelope) {
   if ((flags & kHasClient) != 0 && !reader.Fixed(envelope.client)) return false;
   const bool has_epoch = envelope.authenticated_by == AuthenticatedBy::kToken && !reader.done();
   if (has_epoch && !reader.Varint(envelope.epoch)) return false;
+  if (reader.left() >= kAddressSize) {
+    reader.Fixed(envelope.address_high);
+    reader.Fixed(envelope.address_low);
+    reader.Fixed(envelope.port);
+  }
   data.remove_prefix(2 + size);
   return true;  // what a newer sender put behind the known fields is skipped
 }

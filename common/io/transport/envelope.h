@@ -34,6 +34,10 @@ struct Envelope {
   std::uint64_t trace_high = 0;  // W3 trace context; 0 = none
   std::uint64_t trace_low = 0;
   std::uint64_t span = 0;
+  // Of a write: the client's address at the first node, as in io::Origin. Port 0 = unknown.
+  std::uint64_t address_high = 0;
+  std::uint64_t address_low = 0;
+  std::uint16_t port = 0;
 };
 
 void PutEnvelope(std::string& out, const Envelope& envelope);

@@ -25,6 +25,9 @@ Envelope Full() {
   envelope.client = 0xabcdULL << 40;
   envelope.trace_high = 1;
   envelope.span = 3;
+  envelope.address_high = 4;
+  envelope.address_low = 5;
+  envelope.port = 6;
   return envelope;
 }
 
@@ -40,6 +43,10 @@ void ExpectEqual(const Envelope& a, const Envelope& b) {
   EXPECT_EQ(a.trace_high, b.trace_high);
   EXPECT_EQ(a.trace_low, b.trace_low);
   EXPECT_EQ(a.span, b.span);
+  EXPECT_EQ(a.epoch, b.epoch);
+  EXPECT_EQ(a.address_high, b.address_high);
+  EXPECT_EQ(a.address_low, b.address_low);
+  EXPECT_EQ(a.port, b.port);
 }
 
 TEST(Envelope, RoundTripsAndLeavesTheRequest) {
