@@ -63,6 +63,8 @@ coppice_library(voter
     membership/member_rules.cc
     membership/outdated.cc
     membership/silence.cc
+    stamps/stamper.cc
+    stamps/voter_clocks.cc
   DEPS node state raft wal disk mvcc_rocksdb replica backup api rpc tls io base)
 
 coppice_test(voter_test
@@ -96,6 +98,10 @@ coppice_test(attach_test
           attach/monitor_test.cc attach/barrier_test.cc attach/users_test.cc
           attach/member_check_test.cc
   DEPS voter mvcc_testing)
+
+coppice_test(stamper_test
+  SOURCES stamps/stamper_test.cc
+  DEPS voter)
 
 coppice_test(outdated_test
   SOURCES membership/outdated_test.cc

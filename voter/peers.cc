@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "common/base/coding.h"
 #include "common/base/log.h"
 #include "common/base/mutant.h"
 
@@ -18,6 +19,7 @@ constexpr std::size_t kUnsentMax = 16U << 20;
 constexpr std::size_t kPeersMax = 200;  // that have dialed this voter; members always may
 constexpr int kReceiptVersion = 9;
 constexpr MinorVersion kApplyHealthVersion = 16;
+constexpr MinorVersion kClockVersion = 16;
 
 }  // namespace
 
@@ -64,6 +66,7 @@ class Peers::Outgoing final : public io::ConnectionHandler {
     }
     // One that was alone when the cluster began asks nobody before it starts with an empty disk.
     if (!Recognize(peers_.directories_, connection)) ++peers_.changes_;
+    peers_.SendClock(connection_);
   }
   void OnFrame(io::Connection& connection, const io::Frame& frame) override {
     // From one that does not know where to dial this voter.
@@ -195,10 +198,11 @@ class Peers::Farewell final : public io::ConnectionHandler {
 };
 
 Peers::Peers(io::Turns& turns, io::Transport& transport, std::vector<PeerAddress> peers,
-             Directories& directories, Rng rng)
+             Directories& directories, const Clock& clock, Rng rng)
     : turns_(turns),
       transport_(transport),
       directories_(directories),
+      clock_(clock),
       rng_(rng),
       farewell_(std::make_unique<Farewell>()) {
   SetMembers(peers);
@@ -217,6 +221,7 @@ void Peers::Sample(Time now, const std::function<void(NodeId, bool)>& on_change)
   std::size_t unreachable = 0;
   for (const auto& [id, peer] : outgoing_) {
     if (!peer->connected()) ++unreachable;
+    SendClock(peer->connection());
     if (peer->SampleChange()) on_change(id, peer->connected());
     if (metrics_) metrics_->NetworkRoundTrip(now, id, peer->round_trip());
   }
@@ -243,12 +248,33 @@ void Peers::SendOver(io::Connection* connection, NodeId to, raft::Message messag
   });
 }
 
+void Peers::SendClock(io::Connection* connection) {
+  if (connection == nullptr || connection->peer().version < kClockVersion ||
+      connection->unsent_bytes() > kUnsentMax) {
+    return;
+  }
+  std::string wall;
+  PutLe(wall, clock_.UnixMicros());
+  io::Frame frame;
+  frame.type = io::FrameType::kClock;
+  frame.payload = wall;
+  connection->Send(frame);
+}
+
 void Peers::Arrived(raft::Input input) {
   arrived_.push_back(std::move(input));
   turns_.Now();
 }
 
 void Peers::Take(NodeId from, const io::Frame& frame, io::Connection& connection) {
+  if (frame.type == io::FrameType::kClock) {
+    if (Micros wall = 0; WireReader(frame.payload).Fixed(wall)) {
+      const auto peer = outgoing_.find(from);
+      if (peer == outgoing_.end()) return;
+      clocks_.Heard(clock_.Now() - peer->second->round_trip() / 2, from, wall);
+    }
+    return;
+  }
   if (const auto receipt = ReadReceipt(frame)) {
     receipt_ = receipt;
     return turns_.Now();
@@ -276,6 +302,7 @@ void Peers::SetMembers(const std::vector<PeerAddress>& peers) {
     const bool stays = std::find(peers.begin(), peers.end(), it->second->address()) != peers.end();
     if (!stays) {
       it->second->Stop();
+      clocks_.Forget(it->first);
       leaving_.push_back(std::move(it->second));
     }
     it = stays ? std::next(it) : outgoing_.erase(it);

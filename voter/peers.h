@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/clock.h"
 #include "common/base/ids.h"
 #include "common/base/metrics.h"
 #include "common/base/rng.h"
@@ -21,6 +22,7 @@
 #include "voter/membership/outdated.h"
 #include "voter/peer_metrics.h"
 #include "voter/raft_driver.h"
+#include "voter/stamps/voter_clocks.h"
 
 namespace coppice::voter {
 
@@ -36,7 +38,7 @@ class Peers final : public RaftSender {
  public:
   // `turns` are those of whoever takes what arrives.
   Peers(io::Turns& turns, io::Transport& transport, std::vector<PeerAddress> peers,
-        Directories& directories, Rng rng);
+        Directories& directories, const Clock& clock, Rng rng);
   ~Peers() override;
 
   void Start();
@@ -66,9 +68,14 @@ class Peers final : public RaftSender {
   std::uint64_t changes() const { return changes_; }
   // Has `registry` show etcd's counts of Raft's traffic, for as long as this lives.
   void AddMetrics(metrics::Registry& registry);
-  // Samples the connections for those metrics, and reports each that was made or lost since the
-  // last sample. To be called about once a second.
+  // Samples the connections for those metrics, reports each that was made or lost since the
+  // last sample, and sends this voter's wall clock. To be called about once a second.
   void Sample(Time now, const std::function<void(NodeId, bool connected)>& on_change);
+  // The median of this voter's wall clock and those that the other voters have sent.
+  std::optional<VoterClocks::Median> ReadClocks(NodeId self,
+                                                const raft::Configuration& configuration) const {
+    return clocks_.Read(clock_.Now(), clock_.UnixMicros(), self, configuration);
+  }
 
  private:
   class Outgoing;
@@ -77,11 +84,14 @@ class Peers final : public RaftSender {
 
   void SendOver(io::Connection* connection, NodeId to, raft::Message message);
   void Arrived(raft::Input input);
+  void SendClock(io::Connection* connection);
   void Take(NodeId from, const io::Frame& frame, io::Connection& connection);
 
   io::Turns& turns_;
   io::Transport& transport_;
   Directories& directories_;
+  const Clock& clock_;
+  VoterClocks clocks_;
   Rng rng_;
   std::vector<raft::Input> arrived_;
   std::optional<Receipt> receipt_;

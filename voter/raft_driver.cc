@@ -91,6 +91,7 @@ bool RaftDriver::Propose(raft::Proposal proposal) {
     return false;
   }
   proposal_bytes_ += bytes;
+  has_notes_ = has_notes_ || !proposal.note.empty();
   proposals_.proposals.push_back(std::move(proposal));
   return true;
 }
@@ -159,6 +160,7 @@ void RaftDriver::StepCore(Time now) {
   }
   if (!proposals_.proposals.empty()) {
     proposal_bytes_ = 0;
+    has_notes_ = false;
     const std::size_t count = proposals_.proposals.size();
     StepCore(now, std::exchange(proposals_, {}));
     proposals_.proposals.reserve(std::min(count, kReservedProposalsMax));

@@ -69,6 +69,9 @@ class RaftDriver {
   // The same. False, and nothing is kept, if too much waits already: a log without space takes
   // nothing.
   [[nodiscard]] bool Propose(raft::Proposal proposal);
+  // Whether a proposal with a note waits for the next step, which then needs a preface.
+  bool has_notes() const { return has_notes_; }
+  void SetPreface(std::optional<raft::Preface> preface) { proposals_.preface = std::move(preface); }
   // A leader in a bad condition hands over to a voter in a better one, if there is any.
   void SetCondition(raft::Condition condition) { condition_ = condition; }
   // Beyond so many bytes of committed entries that are not applied, the leader pauses its appends.
@@ -155,6 +158,7 @@ class RaftDriver {
   Index applied_told_;  // to the core
   raft::Propose proposals_;
   std::size_t proposal_bytes_ = 0;
+  bool has_notes_ = false;
   raft::Output out_;
   raft::Output step_;  // of one input; empty between
   raft::Status status_;

@@ -7,6 +7,7 @@
 #include "common/base/log.h"
 #include "common/base/mutant.h"
 #include "common/mvcc/quota.h"
+#include "common/mvcc/stamps/stamp_reader.h"
 #include "common/mvcc/types/ops.h"
 #include "common/raft/quorum.h"
 #include "common/replica/registry/registry.h"
@@ -24,15 +25,6 @@ constexpr Micros kLookAtJoining = 20 * kMillisecond;
 constexpr std::size_t kSmallCommandBytes = 8U << 10;
 constexpr std::uint64_t kCaughtUpEntries = 1000;
 
-// With the members of the newest configuration; one that has none is that of the first members.
-Cluster ClusterAsOf(Cluster cluster, const raft::Configuration& configuration) {
-  replica::Membership members;
-  if (!configuration.members.empty() && replica::DecodeMembership(configuration.members, members)) {
-    cluster.SetMembers(std::move(members));
-  }
-  return cluster;
-}
-
 bool IsAppend(const raft::Input& input) {
   const auto* const received = std::get_if<raft::Received>(&input);
   return received != nullptr && std::holds_alternative<raft::Append>(received->message);
@@ -46,7 +38,8 @@ RaftLog::RaftLog(const Environment& environment, Options options, Rng rng,
       env_(environment),
       cluster_(ClusterAsOf(environment.cluster, core->configuration())),
       proposals_(options_.loops, options_.commands.space.memory.client_bytes),
-      peers_(env_.turns, env_.transport, cluster_.Others(), env_.directories, Rng(rng.Next())),
+      peers_(env_.turns, env_.transport, cluster_.Others(), env_.directories, env_.host.clock(),
+             Rng(rng.Next())),
       leader_link_(env_.turns, env_.transport, Rng(rng.Next())),
       driver_(env_.turns, env_.host, peers_, options_.driver, std::move(core), std::move(wal)),
       attach_({env_.turns, env_.host, env_.store, driver_}, options_.attach, cluster_.id,
@@ -56,6 +49,7 @@ RaftLog::RaftLog(const Environment& environment, Options options, Rng rng,
       budget_({options_.entries_kept, options_.bytes_kept, options_.commands.space.quota_bytes,
                options_.commands.space.memory.flags.limit}),
       silence_(options_.election_timeout) {
+  stamper_.Raise(mvcc::NewestStampTime(env_.store));
   const wal::Wal& log = driver_.wal();
   has_unreported_snapshot_ = log.last_index() != Index(0) && log.first_index() > log.last_index();
   // Of what is applied: a removal that is in the log alone may never come to be.
@@ -128,6 +122,10 @@ void RaftLog::Step(Time now, Input input, Output& output) {
   if (budget_.backlog_full() && !leads()) std::erase_if(from_peers, IsAppend);
   for (raft::Input& arrived : from_peers) driver_.Input(std::move(arrived));
   if (!keep_log) DropOldEntries(now);
+  if (driver_.has_notes()) {
+    driver_.SetPreface(
+        stamper_.Next(peers_.ReadClocks(cluster_.self, driver_.core().configuration())));
+  }
   done_.Clear();
   driver_.Step(now, done_);
   for (const raft::ProposeResult& result : done_.proposed) {
@@ -165,6 +163,7 @@ void RaftLog::Step(Time now, Input input, Output& output) {
 void RaftLog::NoteEntries(std::span<const EntryPtr> entries) {
   if (entries.empty()) return;
   attach_.Appended(entries);
+  stamper_.Appended(entries);
   newest_change_ = std::min(newest_change_, entries.front()->index() - 1);
   for (const EntryPtr& entry : entries) {
     if (state::ChangesLeasedPrefixes(*entry)) newest_change_ = entry->index();
@@ -321,6 +320,7 @@ void RaftLog::SkippedTo(Index index) {
   applied_ = index;
   driver_.Applied(index);
   proposals_.Overtaken();
+  stamper_.Raise(mvcc::NewestStampTime(env_.store));
   attach_.Applied(/*snapshot=*/true);
   replica::Membership members;
   const StatusOr<std::string> saved = env_.store.GetMeta(state::kConfigurationKey);
@@ -345,6 +345,7 @@ void RaftLog::Propose(Input::Writes writes, std::size_t refused_from_bytes) {
     proposal.token = proposals_.Add(writes.loop, intent.token, intent.cost);
     proposal.payload = std::move(intent.payload);
     proposal.payload_crc = intent.payload_crc;
+    proposal.note = std::move(intent.source);
     const std::uint64_t token = proposal.token;
     if (writes.refusal == Input::Refusal::kNotLeader || (!refused && !has_room)) {
       // Not proposed: its I/O loop keeps it, and retries until its deadline. It cannot wait here,
@@ -375,6 +376,8 @@ bool RaftLog::ProposeOwn(RecordKind kind, std::string payload) {
   raft::Proposal proposal;
   proposal.token = kNoToken;
   proposal.kind = kind;
+  const bool expiry = kind == RecordKind::kCommand && mvcc::IsLeaseRevokeCommand(payload);
+  if (expiry) proposal.note = mvcc::kSourceCluster;
   proposal.payload_crc = Entry::PayloadCrc(payload);
   proposal.payload = std::move(payload);
   return driver_.Propose(std::move(proposal));

@@ -25,6 +25,7 @@
 #include "voter/proposals.h"
 #include "voter/quota_gate.h"
 #include "voter/raft_driver.h"
+#include "voter/stamps/stamper.h"
 
 namespace coppice::voter {
 
@@ -132,6 +133,7 @@ class RaftLog final : public node::Log {
   LogBudget budget_;
   MemberChanges changes_;
   Silence silence_;
+  Stamper stamper_;
   // The voter started from a snapshot that the leader may not know of. The leader's next request to
   // fetch one is then out of date; it asks again if this voter's heartbeat reply is not enough.
   bool has_unreported_snapshot_ = false;

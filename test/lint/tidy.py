@@ -62,6 +62,7 @@ PURE = [
     *(f"client/{stem}" for stem in ("core", "credentials", "types", "endpoints", "keep_alive", "key_ledger", "retry",
                                     "session_revision", "watch_resume")),
     "proxy/grpc_proxy/resolver_lease",
+    "voter/stamps/",
     "proxy/routing/", "proxy/pool/backend_waits", "common/rpc/connection_admission", "voter/leader_contact",
     *(f"common/load/{stem}" for stem in ("accounting", "limiter", "sketch", "slow_log", "usage", "wait_history")),
     "proxy/pool/connection_plan", "proxy/requests/coalescer", "proxy/requests/waiting_groups", "proxy/watch/",

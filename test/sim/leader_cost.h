@@ -8,8 +8,8 @@ namespace coppice::sim {
 // In a second without clients, for each follower. Read rounds keep what is below it fresh. They
 // leave 25 ms apart at least, so that there are no more than 40, however many learners ask.
 constexpr double kIdleRoundsMax = 40;
-constexpr double kIdleToFollower = 10 + 10 + kIdleRoundsMax;   // heartbeats, states of the log tail
-constexpr double kIdleFromFollower = 10 + 2 + kIdleRoundsMax;  // answers, bundles of renewals
+constexpr double kIdleToFollower = 10 + 10 + 1 + kIdleRoundsMax;   // heartbeats, tail states, clock
+constexpr double kIdleFromFollower = 10 + 2 + 1 + kIdleRoundsMax;  // answers, renewals, clock
 // In a second, for each event loop of a proxy that asks the leader for nothing.
 constexpr double kIdleToProxy = 2;      // states of the node
 constexpr double kIdleFromProxy = 0.4;  // renewals

@@ -34,6 +34,14 @@ const PeerAddress* Cluster::Find(NodeId voter) const {
   return nullptr;
 }
 
+Cluster ClusterAsOf(Cluster cluster, const raft::Configuration& configuration) {
+  replica::Membership members;
+  if (!configuration.members.empty() && replica::DecodeMembership(configuration.members, members)) {
+    cluster.SetMembers(std::move(members));
+  }
+  return cluster;
+}
+
 void Cluster::SetMembers(replica::Membership now) {
   members = std::move(now);
   voters.clear();

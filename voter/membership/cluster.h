@@ -7,6 +7,7 @@
 #include "common/base/ids.h"
 #include "common/base/status.h"
 #include "common/io/disk/disk.h"
+#include "common/raft/types.h"
 #include "common/replica/membership.h"
 #include "voter/options.h"
 
@@ -45,6 +46,9 @@ struct Cluster {
   std::vector<PeerAddress> Others() const;
   const PeerAddress* Find(NodeId voter) const;  // null: no voter of this cluster
 };
+
+// Returns `cluster` with the members of the configuration. One without any has the first members.
+Cluster ClusterAsOf(Cluster cluster, const raft::Configuration& configuration);
 
 // The cluster that the data directory belongs to or, at a first start, the one that the --initial-*
 // flags describe. A cluster restored from a backup has an ID of its own (process::Restored), and so

@@ -22,6 +22,7 @@ enum class FrameType : std::uint8_t {
   // Class kRaft
   kRaft = 16,     // raft::EncodeMessage
   kKnownAs = 17,  // u64: the data directory that the acceptor knows the dialer by
+  kClock = 18,    // i64: the sender's wall clock, in microseconds since 1970
   // Class kTail: log tail and read rounds
   kTailSubscribe = 32,
   kTailEntries = 33,

@@ -1,0 +1,26 @@
+#pragma once
+
+#include <algorithm>
+#include <optional>
+#include <span>
+
+#include "common/base/entry.h"
+#include "common/raft/core.h"
+#include "voter/stamps/voter_clocks.h"
+
+namespace coppice::voter {
+
+// Stamper makes the leader's stamp entries, and keeps their times from falling. It must hear of the
+// newest time in the store, and of every entry in the log after that. Pure.
+class Stamper {
+ public:
+  void Raise(Micros time) { floor_ = std::max(floor_, time); }
+  void Appended(std::span<const EntryPtr> entries);
+  // Returns nothing without a clock.
+  std::optional<raft::Preface> Next(const std::optional<VoterClocks::Median>& clock);
+
+ private:
+  Micros floor_ = 0;
+};
+
+}  // namespace coppice::voter

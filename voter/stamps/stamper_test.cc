@@ -1,0 +1,83 @@
+#include "voter/stamps/stamper.h"
+
+#include <gtest/gtest.h>
+
+#include <vector>
+
+#include "common/mvcc/stamps/stamp_entry.h"
+#include "common/replica/registry/registry.h"
+
+namespace coppice::voter {
+namespace {
+
+constexpr Micros kTrueWall = 1'800'000'000 * kSecond;
+constexpr Micros kYear = kSecond * 365 * 24 * 3600;
+
+// As voter 1 of `count`.
+std::optional<VoterClocks::Median> MedianOf(const VoterClocks& clocks, Time now, Micros own,
+                                            std::uint64_t count = 3) {
+  raft::Configuration configuration;
+  for (std::uint64_t id = 1; id <= count; ++id) configuration.voters.emplace_back(id);
+  return clocks.Read(now, own, NodeId(1), configuration);
+}
+
+mvcc::StampTime NextTime(Stamper& stamper, Micros wall, bool disputed = false) {
+  mvcc::StampEntry entry;
+  EXPECT_TRUE(DecodeStampEntry(stamper.Next(VoterClocks::Median{wall, disputed})->payload, entry));
+  return entry.time;
+}
+
+TEST(VoterClocks, OneWrongClockOfThreeHasNoEffect) {
+  for (const Micros error : {kYear, -kYear, INT64_MAX - kTrueWall}) {
+    for (int wrong = 1; wrong <= 3; ++wrong) {
+      const auto wall = [&](int id) { return kTrueWall + (id == wrong ? error : 0); };
+      VoterClocks clocks;
+      clocks.Heard(0, NodeId(2), wall(2));
+      clocks.Heard(0, NodeId(3), wall(3));
+      EXPECT_EQ(MedianOf(clocks, 0, wall(1))->wall, kTrueWall);
+    }
+  }
+}
+
+TEST(VoterClocks, TwoThatDisagreeGiveTheEarlierOne) {
+  VoterClocks clocks;
+  clocks.Heard(0, NodeId(2), kTrueWall);
+  EXPECT_FALSE(MedianOf(clocks, 0, kTrueWall)->disputed);
+  EXPECT_TRUE(MedianOf(clocks, 0, kTrueWall + kYear)->disputed);
+  EXPECT_EQ(MedianOf(clocks, 0, kTrueWall + kYear)->wall, kTrueWall);
+}
+
+TEST(VoterClocks, OnlyASoleVoterTrustsItsOwnClockAlone) {
+  VoterClocks clocks;
+  clocks.Heard(0, NodeId(2), kTrueWall);
+  clocks.Heard(VoterClocks::kReadingLife, NodeId(9), kTrueWall);  // no voter
+  EXPECT_FALSE(MedianOf(clocks, VoterClocks::kReadingLife + 1, kTrueWall));
+  EXPECT_EQ(MedianOf(clocks, 0, kTrueWall + 7, 1)->wall, kTrueWall + 7);
+}
+
+TEST(VoterClocks, ALateMessageDoesNotSlowAClock) {
+  VoterClocks clocks;
+  clocks.Heard(0, NodeId(2), kTrueWall);
+  clocks.Heard(3 * kSecond, NodeId(2), kTrueWall + kSecond);
+  EXPECT_EQ(MedianOf(clocks, 3 * kSecond, kTrueWall + kYear)->wall, kTrueWall + 3 * kSecond);
+}
+
+TEST(Stamper, RaisesTheTimeToTheLogsAndMarksALargeStep) {
+  Stamper stamper;
+  stamper.Appended(std::vector{
+      Entry::Make(Term(1), Index(1), RecordKind::kRegistry, mvcc::BeginStampEntry({kTrueWall}))});
+  EXPECT_EQ(NextTime(stamper, kTrueWall - 9), (mvcc::StampTime{kTrueWall, 9, false}));
+  EXPECT_EQ(NextTime(stamper, kTrueWall - kSecond), (mvcc::StampTime{kTrueWall, kSecond, true}));
+  EXPECT_EQ(NextTime(stamper, kTrueWall + 1, true), (mvcc::StampTime{kTrueWall + 1, 0, true}));
+  EXPECT_FALSE(stamper.Next(std::nullopt));
+}
+
+TEST(Stamper, ItsEntryExpiresNoNodeInTheRegistry) {
+  const std::string no_op = replica::EncodeRegistryChange(replica::RegistryExpire{NodeId(0), 1});
+  replica::RegistryChange change;
+  ASSERT_TRUE(replica::DecodeRegistryChange(mvcc::BeginStampEntry({kTrueWall}), change));
+  EXPECT_EQ(replica::EncodeRegistryChange(change), no_op);
+}
+
+}  // namespace
+}  // namespace coppice::voter
