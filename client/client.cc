@@ -192,6 +192,21 @@ Result<std::string> Client::LogIn(const CallOptions& options) {
   return result;
 }
 
+Result<RevisionAtResponse> Client::RevisionAt(const RevisionAtRequest& request,
+                                              const CallOptions& options) {
+  return Call<RevisionAtResponse>(
+      Kind::kRead, options, [&](const Stubs& stubs, grpc::ClientContext& context, auto& reply) {
+        return stubs.admin->RevisionAt(&context, request, &reply);
+      });
+}
+
+Result<StampsResponse> Client::Stamps(const StampsRequest& request, const CallOptions& options) {
+  return Call<StampsResponse>(Kind::kRead, options,
+                              [&](const Stubs& stubs, grpc::ClientContext& context, auto& reply) {
+                                return stubs.admin->Stamps(&context, request, &reply);
+                              });
+}
+
 std::unique_ptr<Watcher> Client::Watch(const etcdserverpb::WatchCreateRequest& create,
                                        const CallOptions& options) {
   return std::make_unique<Watcher>(driver_, create, options, options_.dial_timeout);

@@ -97,6 +97,11 @@ class Client {
                                         const CallOptions& options = {});
   Result<etcdserverpb::CompactionResponse> Compact(const etcdserverpb::CompactionRequest& request,
                                                    const CallOptions& options = {});
+  // The revision at a time, and the stamps of changes (docs/using/stamps.md). Both are
+  // linearizable. etcd answers kUnimplemented.
+  Result<RevisionAtResponse> RevisionAt(const RevisionAtRequest& request,
+                                        const CallOptions& options = {});
+  Result<StampsResponse> Stamps(const StampsRequest& request, const CallOptions& options = {});
   std::unique_ptr<Watcher> Watch(const etcdserverpb::WatchCreateRequest& create,
                                  const CallOptions& options = {});
 

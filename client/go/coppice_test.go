@@ -290,3 +290,17 @@ func TestAStreamedRangeThatIsTooOldFails(t *testing.T) {
 		t.Fatal("expected OutOfRange, got", err)
 	}
 }
+
+func TestRevisionAt(t *testing.T) {
+	t.Parallel()
+	client := connect(t, "COPPICE_CURRENT", new(Session))
+	key := putNew(t, client)
+	at := time.Now()
+	must(client.Delete(background, key))
+	if then := must(client.Get(background, key, clientv3.WithRev(must(RevisionAt(background, client, at))))); then.Count != 1 {
+		t.Errorf("the key is missing at %v", at)
+	}
+	if _, err := RevisionAt(background, client, at.Add(time.Hour)); status.Code(err) != codes.OutOfRange {
+		t.Errorf("a future time: %v", err)
+	}
+}

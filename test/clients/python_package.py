@@ -13,7 +13,7 @@ import sys
 import types
 import unittest
 import uuid
-from datetime import timedelta
+from datetime import datetime, timedelta, timezone
 from pathlib import Path
 
 import grpc
@@ -60,6 +60,18 @@ class Case(unittest.IsolatedAsyncioTestCase):
     async def close(self, client):
         if AETCD:  # etcd3's watch thread would raise
             await client.close()
+
+
+class Stamps(Case):
+    async def test_a_time_has_a_revision(self):
+        session = coppice.Session()
+        client = self.connect("COPPICE_CURRENT", session)
+        await put_new(client)
+        written, then = session.position()[1], datetime.now(timezone.utc)
+        await put_new(client)
+        self.assertIn(await done(coppice.revision_at(client, then)), range(written, session.position()[1]))
+        with self.assertRaises(ValueError):
+            coppice.revision_at(client, datetime.now())
 
 
 class Sessions:

@@ -15,6 +15,7 @@ from ._attach import attach
 from ._blocks import bounded, leased, linearizable, record, serializable, without_session
 from ._scope import Reads, Served
 from ._session import Session, SessionError
+from ._stamps import revision_at
 
 __all__ = ["Reads", "Served", "Session", "SessionError", "attach", "bounded", "leased", "linearizable", "record",
-           "serializable", "without_session"]
+           "revision_at", "serializable", "without_session"]
