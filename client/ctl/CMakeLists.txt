@@ -17,10 +17,11 @@ coppice_library(ctl
     history/reader.cc history/recovery.cc history/replay.cc history/span_flags.cc history/spool.cc
     history/space_budget.cc history/space_guard.cc history/space_probe.cc
     history/undo_command.cc history/writer.cc
+    history/times.cc
     offline/overlay_engine.cc offline/replay_log.cc offline/stopped_node.cc input_text.cc
     # These use nlohmann::json, which is compiled once if they share a unity source.
     cluster_problems.cc du_command.cc printer_json.cc top_text.cc history/diff_command.cc
-    history/history_command.cc
+    history/history_command.cc history/summary.cc
   DEPS client backup process mvcc_rocksdb state wal disk base nlohmann_json::nlohmann_json absl::strings
        io OpenSSL::SSL)
 
@@ -35,6 +36,6 @@ coppice_test(ctl_test
   SOURCES flags_test.cc printer_test.cc requests_test.cc text_test.cc unused_flags_test.cc
           catalog_test.cc discovery_test.cc progress_bar_test.cc watch_test.cc write_load_test.cc
           attach_text_test.cc cluster_problems_test.cc printer_output_test.cc
-          top_text_test.cc history/plan_test.cc history/space_budget_test.cc
+          top_text_test.cc history/plan_test.cc history/space_budget_test.cc history/times_test.cc
           offline/overlay_engine_test.cc
   DEPS ctl)

@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "client/ctl/command.h"
+#include "client/ctl/history/times.h"
 #include "client/ctl/requests.h"
 #include "client/ctl/text.h"
 #include "client/ctl/unused_flags.h"
@@ -62,6 +63,7 @@ class GetCommand final : public Command {
   void AddFlags(FlagSet& flags) override {
     flags_.Add(flags);
     flags.Bool("print-value-only", &values_only_, "leave out the keys (simple output)");
+    AddTimeFlag(flags, "as-of", &as_of_, "read the keys as they were at this time");
   }
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     etcdserverpb::RangeRequest request;
@@ -80,6 +82,12 @@ class GetCommand final : public Command {
     if (flags_.stream && flags_.consistency == "leased") {
       WarnOfUnusedFlag("consistency=leased", "with --stream, which is then linearizable");
     }
+    if (!as_of_.empty()) {
+      if (request.revision() != 0) return BadArgs("give either --rev or --as-of");
+      Revision revision = 0;
+      if (Outcome failed = FindRevisionAt(context.session, as_of_, revision)) return failed;
+      request.set_revision(revision);
+    }
     etcdserverpb::RangeResponse reply;
     const Outcome failed = flags_.stream
                                ? StreamRange(context.session, request, reply)
@@ -89,6 +97,7 @@ class GetCommand final : public Command {
 
  private:
   GetFlags flags_;
+  std::string as_of_;
   bool values_only_ = false;
 };
 

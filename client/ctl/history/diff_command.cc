@@ -7,6 +7,7 @@
 
 #include "client/ctl/history/plan.h"
 #include "client/ctl/history/span_flags.h"
+#include "client/ctl/history/times.h"
 #include "client/ctl/text.h"
 
 namespace coppice::ctl {
@@ -24,10 +25,13 @@ class DiffCommand final : public Command {
     span_.Add(flags);
     flags.Int("rev", &from_, "the revision to compare from");
     flags.Int("to-rev", &to_, "the revision to compare to (default: the current one)");
+    AddTimeFlag(flags, "as-of", &from_time_, "instead of --rev, the time to compare from");
+    AddTimeFlag(flags, "to-time", &to_time_, "instead of --to-rev, the time to compare to");
     flags.Bool("keys-only", &keys_only_, "do not print values");
   }
 
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
+    if (Outcome failed = ResolveTimes(context.session)) return failed;
     if (from_ < 1 || to_ < 0) return BadArgs("diff needs --rev, and revisions must be positive");
     KeySpan span;
     if (Outcome failed = span_.Build(arguments, span)) return failed;
@@ -55,6 +59,15 @@ class DiffCommand final : public Command {
   }
 
  private:
+  Outcome ResolveTimes(Session& session) {
+    if (from_ != 0 && !from_time_.empty()) return BadArgs("give either --rev or --as-of");
+    if (to_ != 0 && !to_time_.empty()) return BadArgs("give either --to-rev or --to-time");
+    if (!from_time_.empty()) {
+      if (Outcome failed = FindRevisionAt(session, from_time_, from_)) return failed;
+    }
+    return to_time_.empty() ? Outcome() : FindRevisionAt(session, to_time_, to_);
+  }
+
   Outcome PrintKeys(HistoryReader& reader, const std::vector<std::string>& names,
                     const Options& options) {
     const std::vector<std::string_view> keys(names.begin(), names.end());
@@ -106,6 +119,8 @@ class DiffCommand final : public Command {
   SpanFlags span_;
   std::int64_t from_ = 0;
   std::int64_t to_ = 0;
+  std::string from_time_;
+  std::string to_time_;
   bool keys_only_ = false;
   bool printed_ = false;
 };

@@ -3,60 +3,21 @@
 #include <algorithm>
 #include <deque>
 #include <memory>
-#include <nlohmann/json.hpp>
 #include <utility>
 
 #include "client/ctl/history/plan.h"
 #include "client/ctl/history/replay.h"
 #include "client/ctl/history/span_flags.h"
+#include "client/ctl/history/summary.h"
+#include "client/ctl/history/times.h"
 #include "client/ctl/text.h"
 
 namespace coppice::ctl {
 namespace {
 
 constexpr Revision kFirstHistoryWindow = 50;
-constexpr std::size_t kValuePreviewBytes = 48;
-
-struct RevisionSummary {
-  struct Change {
-    std::string key;
-    bool put = false;
-    std::string preview;
-    std::size_t value_bytes = 0;
-  };
-  Revision revision = 0;
-  std::size_t puts = 0;
-  std::size_t deletes = 0;
-  std::vector<Change> changes{};  // the first few
-};
-
-void PrintRevisionJson(const RevisionSummary& summary) {
-  nlohmann::ordered_json out;
-  out["revision"] = summary.revision;
-  out["puts"] = summary.puts;
-  out["deletes"] = summary.deletes;
-  for (const RevisionSummary::Change& change : summary.changes) {
-    out["changes"].push_back({{"type", change.put ? "PUT" : "DELETE"},
-                              {"key", Base64(change.key)},
-                              {"value_bytes", change.value_bytes}});
-  }
-  fmt::print("{}\n", out.dump());
-}
-
-void PrintRevision(const RevisionSummary& summary, const Options& options) {
-  if (options.write_out == "json") return PrintRevisionJson(summary);
-  fmt::print("Revision {}: {} put, {} deleted\n", summary.revision, summary.puts, summary.deletes);
-  for (const RevisionSummary::Change& change : summary.changes) {
-    fmt::print("  {:<7}{}", change.put ? "put" : "delete", ShownBytes(change.key, options.hex));
-    if (change.put) fmt::print(" {}", ShownBytes(change.preview, options.hex));
-    if (change.value_bytes > change.preview.size()) {
-      fmt::print("... ({})", HumanBytes(change.value_bytes));
-    }
-    fmt::print("\n");
-  }
-  const std::size_t more = summary.puts + summary.deletes - summary.changes.size();
-  if (more > 0) fmt::print("  ... and {} more\n", more);
-}
+constexpr std::int64_t kHistoryLimitDefault = 20;
+constexpr std::int64_t kLimitNotGiven = INT64_MIN;
 
 void HintAtPrefix(const KeySpan& span, const Options& options) {
   if (!span.end.empty()) return;
@@ -77,36 +38,110 @@ class HistoryCommand final : public Command {
     span_.Add(flags);
     flags.Int("rev", &start_, "list from this revision on, instead of the newest");
     flags.Int("limit", &limit_, "list this many revisions (default 20)");
-    flags.Int("keys", &keys_, "show this many keys of each revision; 0: all (default 5)");
-    flags.Int("min-deletes", &deletes_min_, "only revisions that deleted at least this many keys");
+    flags.Int("keys", &filter_.keys, "show this many keys of each revision; 0: all (default 5)");
+    flags.Int("min-deletes", &filter_.deletes_min,
+              "only revisions that deleted at least this many keys");
     flags.Bool("force", &force_, "search all of etcd's history, even if that may stall it");
+    flags.Bool("stamps", &filter_.stamps, "show when each revision was written, and by whom");
+    AddTimeFlag(flags, "since", &since_, "list all revisions after this time");
+    flags.Text("by", &filter_.user, "only revisions that this user wrote; needs the root role");
+    flags.RequireSingleValue();
+    flags.Bool("follow", &follow_, "keep listing new revisions as they are written");
   }
 
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (limit_ < 1) return BadArgs("--limit must be positive");
-    if (start_ < 0 || keys_ < 0 || deletes_min_ < 0) {
-      return BadArgs("--rev, --keys and --min-deletes must not be negative");
-    }
+    if (Outcome failed = CheckFlags()) return failed;
     KeySpan span;
     if (Outcome failed = span_.Build(arguments, span)) return failed;
     if (Outcome failed = RequireSimpleOrJson(context.options)) return failed;
     HistoryReader reader(context, std::move(span));
     if (Outcome failed = reader.Refresh()) return failed;
-    if (start_ == 0) return ListNewest(reader, context.options);
-    if (Outcome failed = reader.RequireReadable(start_)) return failed;
-    // A compaction may have removed the deletions of its own revision.
-    const Revision first = std::max<Revision>(start_, 2);
-    if (Outcome failed = reader.RequireReadable(first - 1)) return failed;
+    if (Outcome failed = CheckStampsAreShown(reader, filter_)) return failed;
+    if (start_ == 0 && since_.empty() && !follow_) return ListNewest(reader, context.options);
+    Revision first = 0;
+    if (Outcome failed = FindFirst(context.session, reader, first)) return failed;
     std::int64_t listed = 0;
-    Outcome failed = Summarize(reader, first, reader.current(), [&](const RevisionSummary& found) {
+    const TakeSummary print = [&](const RevisionSummary& found) {
       PrintRevision(found, context.options);
-      return ++listed < limit_;
-    });
+      return ++listed < limit_ && (!follow_ || std::fflush(stdout) == 0);
+    };
+    if (follow_) return Follow(context.session, reader, first, print);
+    Outcome failed = Summarize(reader, first, reader.current(), print);
     if (!failed && listed == 0) HintAtPrefix(reader.span(), context.options);
     return failed;
   }
 
  private:
+  Outcome CheckFlags() {
+    if (limit_ == kLimitNotGiven) {
+      limit_ = follow_ || !since_.empty() ? INT64_MAX : kHistoryLimitDefault;
+    }
+    if (limit_ < 1) return BadArgs("--limit must be positive");
+    if (start_ < 0 || filter_.keys < 0 || filter_.deletes_min < 0) {
+      return BadArgs("--rev, --keys and --min-deletes must not be negative");
+    }
+    if (start_ != 0 && !since_.empty()) return BadArgs("give either --rev or --since");
+    filter_.stamps = filter_.stamps || follow_ || !since_.empty() || !filter_.user.empty();
+    return since_.empty() ? Outcome() : ReadTime(since_, since_time_);
+  }
+
+  Outcome FindFirst(Session& session, HistoryReader& reader, Revision& first) const {
+    if (!since_.empty()) {
+      Revision before = 0;
+      if (Outcome failed = FindRevisionAt(session, since_time_, before, /*lower_bound=*/true)) {
+        return failed;
+      }
+      first = before + 1;
+      if (Outcome failed = reader.Refresh()) return failed;
+      Revision oldest = 0;
+      if (Outcome failed = reader.OldestFrom(std::max<Revision>(before - 1, 1), oldest))
+        return failed;
+      if (oldest > 1 && oldest >= before)
+        fmt::print(stderr, "Revisions up to {} are compacted.\n", oldest);
+      return {};
+    }
+    first = start_ == 0 ? reader.current() + 1 : std::max<Revision>(start_, 2);
+    // A trail is resumed at the revision after its last line.
+    if (Outcome failed =
+            follow_ && first == reader.current() + 1 ? Outcome() : reader.RequireReadable(start_)) {
+      return failed;
+    }
+    // A compaction may have removed the deletions of its own revision.
+    return reader.RequireReadable(first - 1);
+  }
+
+  // A watch brings the new revisions. The replay takes over for one that is too large for it.
+  Outcome Follow(const Session& session, HistoryReader& reader, Revision next,
+                 const TakeSummary& take) const {
+    bool more = true;
+    const TakeSummary counted = [&](const RevisionSummary& found) { return more = take(found); };
+    while (true) {
+      if (Outcome failed = Summarize(reader, next, reader.current(), counted); failed || !more)
+        return failed;
+      next = std::max(next, reader.current() + 1);
+      etcdserverpb::WatchCreateRequest create;
+      create.set_key(reader.span().key);
+      create.set_range_end(reader.span().end);
+      create.set_start_revision(next);
+      const auto watcher = reader.client().Watch(create, HistoryReader::Linearizable());
+      Summarizer summarizer(reader, filter_, counted);
+      etcdserverpb::WatchResponse response;
+      while (watcher->Next(response)) {
+        for (const mvccpb::Event& event : response.events()) {
+          summarizer.Add(event);
+          next = event.kv().mod_revision() + 1;
+        }
+        if (Outcome failed = summarizer.Flush(); failed || !more) return failed;
+      }
+      if (!response.canceled()) return session.Report(*watcher);
+      if (response.cancel_reason().find("exceed the memory limit") == std::string::npos) {
+        return Error(fmt::format("the trail ends before revision {}: {}", next,
+                                 EscapeControls(CancelReason(response))));
+      }
+      if (Outcome failed = reader.Refresh()) return failed;
+    }
+  }
+
   // A watch only runs forwards, so this tries ever longer windows back from the present.
   Outcome ListNewest(HistoryReader& reader, const Options& options) const {
     const Revision reach = reader.is_coppice() || force_
@@ -146,35 +181,22 @@ class HistoryCommand final : public Command {
 
   // Calls `take` for each matching revision, until it returns false.
   Outcome Summarize(HistoryReader& reader, Revision first, Revision last,
-                    const std::function<bool(const RevisionSummary&)>& take) const {
-    RevisionSummary open;
-    const auto finish = [&] {
-      const RevisionSummary whole = std::exchange(open, {});
-      return whole.revision == 0 || std::cmp_less(whole.deletes, deletes_min_) || take(whole);
-    };
+                    const TakeSummary& take) const {
+    Summarizer summarizer(reader, filter_, take);
     const ReplayOptions replay{
         .span = reader.span(), .first = first, .last = last, .force = force_};
-    Outcome failed = ReplayHistory(reader, replay, [&](const mvccpb::Event& event) {
-      const mvccpb::KeyValue& pair = event.kv();
-      if (pair.mod_revision() != open.revision && !finish()) return false;
-      open.revision = pair.mod_revision();
-      const bool put = event.type() == mvccpb::Event::PUT;
-      ++(put ? open.puts : open.deletes);
-      if (keys_ == 0 || std::ssize(open.changes) < keys_) {
-        open.changes.push_back(
-            {pair.key(), put, pair.value().substr(0, kValuePreviewBytes), pair.value().size()});
-      }
-      return true;
-    });
-    if (!failed) finish();
-    return failed;
+    Outcome failed = ReplayHistory(
+        reader, replay, [&](const mvccpb::Event& event) { return summarizer.Add(event); });
+    return failed ? failed : summarizer.Flush();
   }
 
   SpanFlags span_;
+  SummaryFilter filter_;
   std::int64_t start_ = 0;
-  std::int64_t limit_ = 20;
-  std::int64_t keys_ = 5;
-  std::int64_t deletes_min_ = 0;
+  std::int64_t limit_ = kLimitNotGiven;
+  std::string since_;
+  Micros since_time_ = 0;
+  bool follow_ = false;
   bool force_ = false;
 };
 

@@ -7,6 +7,7 @@
 
 #include "client/ctl/history/recovery.h"
 #include "client/ctl/history/replay.h"
+#include "client/ctl/history/times.h"
 #include "client/ctl/progress_bar.h"
 
 namespace coppice::ctl {
@@ -15,25 +16,34 @@ namespace {
 class UndoCommand final : public Command {
  public:
   std::string name() const override { return "undo"; }
-  std::string usage() const override { return "<revision>[..<last revision>] [key]"; }
+  std::string usage() const override {
+    return "<revision>[..<last revision>] | <time>..<time> [key]";
+  }
   std::string summary() const override {
     return "Reverses a revision's puts and deletes, except for keys that have changed since";
   }
   void AddFlags(FlagSet& flags) override { flags_.Add(flags, &bare_prefix_); }
 
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (arguments.empty() || !ParseRevisions(arguments[0], first_, last_)) {
+    Micros from = 0;
+    Micros to = 0;
+    const bool by_time = !arguments.empty() && ParseTimeRange(arguments[0], WallClock(), from, to);
+    if (!by_time && (arguments.empty() || !ParseRevisions(arguments[0], first_, last_))) {
       return BadArgs("undo takes one revision, such as 4711, or a range, such as 4711..4720");
     }
     if (first_ == 1) return BadArgs("revision 1 is the empty store; changes start at revision 2");
     if (Outcome failed = flags_.Check()) return failed;
     if (Outcome failed = SelectKeys(arguments)) return failed;
+    if (Outcome failed = by_time ? SelectRevisions(context.session, from, to) : Outcome())
+      return failed;
     Recovery recovery(context, flags_);
     if (Outcome failed = recovery.reader().Refresh()) return failed;
     if (Outcome failed = recovery.reader().RequireReadable(last_)) return failed;
     if (Outcome failed = recovery.reader().RequireReadable(first_ - 1)) return failed;
     if (Outcome failed = FindKeys(recovery)) return failed;
-    if (recovery.repairs().empty()) return NothingChanged(arguments[0]);
+    if (recovery.repairs().empty()) {
+      return NothingChanged(by_time ? fmt::format("{}..{}", first_, last_) : arguments[0]);
+    }
     if (Outcome failed = ReadOldValues(recovery)) return failed;
     if (Outcome failed = recovery.Check()) return failed;
     checked_through_ = last_;
@@ -58,6 +68,19 @@ class UndoCommand final : public Command {
   }
 
  private:
+  // A relative time moves on between the plan and a later run, so this names the revisions.
+  Outcome SelectRevisions(Session& session, Micros from, Micros to) {
+    if (from > to) return BadArgs("give the earlier time first, as in 10m..5m");
+    if (Outcome failed = FindRevisionAt(session, from, first_)) return failed;
+    if (Outcome failed = FindRevisionAt(session, to, last_)) return failed;
+    if (++first_ > last_) {
+      return Error(fmt::format("nothing was written from {} to {}", TimeText(from), TimeText(to)));
+    }
+    fmt::print(stderr, "From {} to {}, the revisions are {}..{}.\n", TimeText(from), TimeText(to),
+               first_, last_);
+    return {};
+  }
+
   Outcome SelectKeys(const std::vector<std::string>& arguments) {
     if (arguments.size() == 1) return {};
     if (arguments.size() > 2 || !flags_.prefix.empty()) {

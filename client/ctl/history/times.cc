@@ -1,0 +1,76 @@
+#include "client/ctl/history/times.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "absl/time/clock.h"
+#include "absl/time/time.h"
+#include "client/ctl/text.h"
+#include "common/base/duration.h"
+#include "common/mvcc/stamps/stamp_entry.h"
+
+namespace coppice::ctl {
+
+Micros WallClock() {
+  return absl::ToUnixMicros(absl::Now());
+}
+
+bool ParseTime(std::string_view text, Micros now, Micros& time) {
+  Micros ago = 0;
+  absl::Time parsed;
+  // A bare number could be meant as a revision.
+  if (text == "now" || (text != "0" && ParseDuration(text, ago))) {
+    time = now - ago;
+  } else if (absl::ParseTime(absl::RFC3339_full, std::string(text), &parsed, nullptr)) {
+    time = absl::ToUnixMicros(parsed);
+  } else {
+    return false;
+  }
+  return time > 0 && time <= mvcc::kStampTimeMax;
+}
+
+bool ParseTimeRange(std::string_view text, Micros now, Micros& from, Micros& to) {
+  const std::size_t dots = text.find("..");
+  return dots != std::string_view::npos && ParseTime(text.substr(0, dots), now, from) &&
+         ParseTime(text.substr(dots + 2), now, to);
+}
+
+Outcome ReadTime(std::string_view text, Micros& time) {
+  if (ParseTime(text, WallClock(), time)) return {};
+  return BadArgs(fmt::format(
+      "{} is not a time: give one such as 2027-01-03T14:05:00Z, or 10m for ten minutes ago",
+      Quote(text)));
+}
+
+std::string TimeText(Micros time) {
+  return absl::FormatTime("%Y-%m-%dT%H:%M:%E6SZ", absl::FromUnixMicros(time), absl::UTCTimeZone());
+}
+
+void AddTimeFlag(FlagSet& flags, std::string name, std::string* value, const std::string& help) {
+  flags.Text(std::move(name), value, help + " (RFC 3339, or an age such as 10m)");
+  flags.Trim();
+  flags.RequireSingleValue();
+}
+
+Outcome FindRevisionAt(Session& session, Micros time, Revision& revision, bool lower_bound) {
+  RevisionAtRequest request;
+  request.set_time_us(time);
+  request.set_lower_bound(lower_bound);
+  const auto result = session.client().RevisionAt(request);
+  revision = result.reply.revision();
+  return result.ok() ? Outcome() : ExplainMissingStamps(result.status, session.Report(result));
+}
+
+Outcome FindRevisionAt(Session& session, std::string_view time, Revision& revision) {
+  Micros parsed = 0;
+  if (Outcome failed = ReadTime(time, parsed)) return failed;
+  return FindRevisionAt(session, parsed, revision);
+}
+
+Outcome ExplainMissingStamps(const Status& status, Outcome failed) {
+  if (status.code() != StatusCode::kUnimplemented) return failed;
+  return Error("the server has no stamps; they need Coppice 0.16 or later on every node");
+}
+
+}  // namespace coppice::ctl
