@@ -23,7 +23,12 @@ class MachineClock final : public Clock {
     if (!beside_) shown_ = now;
     return now;
   }
-  std::int64_t UnixMicros() const override { return Now() + kUnixOffset; }
+  // The wall clock is synchronized, unless it has been given an error.
+  std::int64_t UnixMicros() const override {
+    return WallAt(scheduler_.now() + spent_) + wall_error_;
+  }
+  static Micros WallAt(Time true_time) { return true_time + kUnixOffset; }
+  void SetWallError(Micros error) { wall_error_ = error; }
 
   // The first true time at which the clock shows `local` or more.
   Time TrueTimeOf(Time local) const {
@@ -75,6 +80,7 @@ class MachineClock final : public Clock {
   Time base_local_;
   std::int64_t rate_;
   Micros spent_ = 0;
+  Micros wall_error_ = 0;
   bool beside_ = false;
   mutable Time shown_ = 0;  // a rate that changes within a long turn does not take it back
 };

@@ -112,6 +112,13 @@ constexpr CoverageLine kLines[] = {
     {"silent-leaders-replaced", "a voter gave up a leader for its silence, and was elected"},
     {"requests-retried-by-a-proxy", "a request was sent to another backend"},
     {"outcomes-unknown-to-a-proxy", "a mutation's backend was lost before it answered"},
+    // Of stamps (stamp_checker.cc).
+    {"stamps-compared", "a store's stamp was compared with the log's"},
+    {"stamps-despite-a-wrong-clock", "a batch was stamped while a voter's clock was an hour off"},
+    {"stamps-clamped", "a batch's time was marked as clamped"},
+    {"times-resolved", "a node turned a time into a revision"},
+    {"times-resolved-again", "... and one was asked for the same time later"},
+    {"times-compacted", "... or refused it as compacted"},
     // Of the clients (clients/workload.cc).
     {"operations", "requests that succeeded"},
     {"reads-repeated", "a read was sent again after it failed"},

@@ -53,6 +53,7 @@ World::World(const Plan& plan, const RunOptions& options)
 World::~World() {
   faults_.reset();
   lease_faults_.reset();
+  stamps_.reset();
   streams_.reset();
   members_.reset();
   workload_.reset();
@@ -137,10 +138,12 @@ RunResult World::Run() {
   faults_ = std::make_unique<Faults>(*this);
   members_ = std::make_unique<MemberChanger>(*this, *clients_.back());
   lease_faults_ = std::make_unique<ReadLeaseFaults>(*this, fabric_, *clients_.back());
+  stamps_ = std::make_unique<StampChecker>(*this, *clients_.back());
 
   const Time start = scheduler_.now();
   workload_->OnPhase(Phase::kWarmUp);
   workload_->Start(clients);
+  stamps_->Start();
   RunUntil(start + plan_.warm_up);
   workload_->OnPhase(Phase::kFaults);
   faults_->Start();
@@ -154,6 +157,7 @@ RunResult World::Run() {
   RunUntil(start + plan_.warm_up + plan_.faults_for + plan_.healed_for);
   AwaitReadLeases();
   workload_->OnPhase(Phase::kSettling);
+  stamps_->Stop();
   RunResult result;
   if (!failed()) Settle();
   Finish(result);
@@ -414,6 +418,7 @@ void World::Finish(RunResult& result) {
       violations_.push_back(std::move(violation));
     }
   }
+  if (!failed()) stamps_->Check();
   if (!failed()) volume_loss_.LoseQuorum();
   workload_->Count(coverage_);
   result.succeeded = workload_->Succeeded();

@@ -20,6 +20,7 @@
 #include "test/sim/run.h"
 #include "test/sim/safety.h"
 #include "test/sim/snapshots.h"
+#include "test/sim/stamp_checker.h"
 #include "test/sim/streams.h"
 #include "test/sim/trace_file.h"
 #include "test/sim/volume_loss.h"
@@ -97,6 +98,7 @@ class World {
   std::unique_ptr<MemberChanger> members_;
   std::unique_ptr<Streams> streams_;
   std::unique_ptr<ReadLeaseFaults> lease_faults_;
+  std::unique_ptr<StampChecker> stamps_;
 };
 
 }  // namespace coppice::sim
