@@ -14,6 +14,7 @@ nav:
       - using/consistency.md
       - using/read-leases.md
       - using/watches.md
+      - using/stamps.md
       - using/leases-and-locks.md
       - using/clients.md
       - using/cpp-client.md
