@@ -28,7 +28,7 @@ async def _async_revision_at(client: Any, microseconds: int) -> Any:
 
 def _method(client: Any) -> Any:
     """Both messages are an int64 in field 1, like the one in protobuf's own wrappers."""
-    from google.protobuf.wrappers_pb2 import Int64Value
+    from google.protobuf.wrappers_pb2 import Int64Value  # type: ignore[import]
 
     return client.channel.unary_unary("/coppice.Admin/RevisionAt",
                                       lambda microseconds: Int64Value(value=microseconds).SerializeToString(),
