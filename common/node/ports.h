@@ -68,7 +68,7 @@ struct WriteIntent {
   std::string payload;      // mvcc::EncodeCommand
   std::uint32_t payload_crc = 0;
   mvcc::CommandCost cost{};
-  std::string source{};  // for its stamp (stamp_entry.h); empty if it cannot make a revision
+  std::string source{};  // for its stamp (stamp_entry.h)
   // For HeldWrites:
   Time deadline = kNever;
   std::uint64_t user = 0;    // a hash of the name

@@ -53,7 +53,7 @@ def reads_and_undoes_by_time(cluster: auth_cluster.Coppice) -> None:
     for name in cluster.tiers().values():
         expect(tool_at(cluster, name).ok(f"get colour --as-of={blue}"), "colour\nblue\n", name)
         expect(tool_at(cluster, name).ok("get colour --as-of=now"), "colour\nred\n", name)
-    expect(tool.ok(f"diff --as-of={blue} --to-time=now"), "- colour blue\n+ colour red\n")
+    expect(tool.ok(f"diff --as-of={blue} --to-time=now"), '- "colour" "blue"\n+ "colour" "red"\n')
     tool.ok(f"undo {blue}..now --yes")
     expect(tool.ok("get colour"), "colour\nblue\n")
     expect(tool.ok("get colour --as-of=1h"), "")

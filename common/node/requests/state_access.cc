@@ -77,14 +77,8 @@ Status ResultDropped() {
                     "large meanwhile: read the keys to see what it did");
 }
 
-std::string StampSourceOf(const mvcc::Command& command, const io::Origin& client) {
+std::string StampSourceOf(const io::Origin& client) {
   constexpr std::uint64_t kIpv4Mapped = 0xffff;
-  if (!std::holds_alternative<mvcc::PutOp>(command) &&
-      !std::holds_alternative<mvcc::TxnOp>(command) &&
-      !std::holds_alternative<mvcc::DeleteOp>(command) &&
-      !std::holds_alternative<mvcc::LeaseRevokeOp>(command)) {
-    return {};
-  }
   if (client.port == 0 || (client.high | client.low) == 0) return std::string(mvcc::kSourceUnknown);
   std::string source;
   if (client.high == 0 && client.low >> 32 == kIpv4Mapped) {
@@ -165,7 +159,7 @@ void StateAccess::Write(const api::Request& request, const mvcc::Command& comman
   }
   WriteIntent intent;
   intent.cost = cost;
-  intent.source = StampSourceOf(command, request.client());
+  intent.source = StampSourceOf(request.client());
   const mvcc::Actor actor = authenticator_.ActorOf(newest.rules.get(), request.principal);
   intent.payload = mvcc::EncodeCommand(command, actor);
   intent.deadline = request.deadline;
