@@ -15,4 +15,15 @@ Status ReplaceFile(Disk& disk, const std::string& path, std::string_view bytes) 
   return synced.ok() ? synced : MakeStatus(StatusCode::kInternal, MessageOf(synced));
 }
 
+StatusOr<std::optional<std::string>> ReadIfExists(Disk& disk, const std::string& path,
+                                                  std::size_t bytes_max,
+                                                  Status (*explain_open)(const Status&)) {
+  const auto file = disk.Open(path, Disk::Mode::kMustExist);
+  if (file.status().code() == StatusCode::kNotFound) return std::optional<std::string>();
+  if (!file.ok()) return explain_open != nullptr ? explain_open(file.status()) : file.status();
+  std::string bytes;
+  COPPICE_RETURN_IF_ERROR((*file)->ReadAt(0, bytes_max, bytes));
+  return std::optional(std::move(bytes));
+}
+
 }  // namespace coppice::io

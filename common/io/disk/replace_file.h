@@ -1,5 +1,6 @@
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -14,5 +15,11 @@ namespace coppice::io {
 // also mean that the new ones are there, and that a power cut may take them back: only a new start
 // of the process can go on from there.
 Status ReplaceFile(Disk& disk, const std::string& path, std::string_view bytes);
+
+// Returns up to `bytes_max` bytes from the start of `path`, or nothing if the file is missing.
+// `explain_open`, if given, rewrites any other error from opening the file, but no read error.
+StatusOr<std::optional<std::string>> ReadIfExists(Disk& disk, const std::string& path,
+                                                  std::size_t bytes_max,
+                                                  Status (*explain_open)(const Status&) = nullptr);
 
 }  // namespace coppice::io
