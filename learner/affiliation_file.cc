@@ -5,8 +5,8 @@
 #include <cstddef>
 #include <string_view>
 
+#include "common/base/checked_bytes.h"
 #include "common/base/coding.h"
-#include "common/base/crc32c.h"
 #include "common/io/disk/replace_file.h"
 #include "common/process/data_dir/data_dir.h"
 
@@ -17,15 +17,13 @@ constexpr std::uint64_t kAffiliationMagic = 0x316c696666414301;  // and the form
 constexpr std::size_t kAffiliationBytesMax = 16U << 10;
 
 bool DecodeAffiliation(std::string_view bytes, links::Affiliation& out) {
-  if (bytes.size() < sizeof(std::uint32_t)) return false;
-  const std::string_view summed = bytes.substr(0, bytes.size() - sizeof(std::uint32_t));
-  if (GetLe<std::uint32_t>(bytes.data() + summed.size()) != Crc32c(0, summed)) return false;
-  WireReader in(summed);
-  std::uint64_t magic = 0;
+  const auto body = CheckedBody(kAffiliationMagic, bytes);
+  if (!body) return false;
+  WireReader in(*body);
   std::uint8_t provisional = 0;
   std::string_view terms;
-  bool whole = in.Fixed(magic) && magic == kAffiliationMagic && in.Fixed(out.cluster_id) &&
-               in.Fixed(out.forced_from) && in.Fixed(provisional) && in.Bytes(terms);
+  bool whole = in.Fixed(out.cluster_id) && in.Fixed(out.forced_from) && in.Fixed(provisional) &&
+               in.Bytes(terms);
   out.provisional = provisional != 0;
   out.lineage.terms = replica::DecodeTermStarts(terms);
   while (whole && !in.done()) {
@@ -40,13 +38,11 @@ bool DecodeAffiliation(std::string_view bytes, links::Affiliation& out) {
 StatusOr<links::Affiliation> LoadAffiliation(io::Disk& disk, const std::string& directory,
                                              std::uint64_t cluster_id) {
   const std::string path = directory + "/affiliation";
-  const auto file = disk.Open(path, io::Disk::Mode::kMustExist);
-  if (file.status().code() == StatusCode::kNotFound) return links::Affiliation{cluster_id};
-  if (!file.ok()) return process::WrongDataDir(file.status());
-  std::string bytes;
-  COPPICE_RETURN_IF_ERROR((*file)->ReadAt(0, kAffiliationBytesMax, bytes));
+  COPPICE_ASSIGN_OR_RETURN(
+      const auto bytes, io::ReadIfExists(disk, path, kAffiliationBytesMax, process::WrongDataDir));
+  if (!bytes) return links::Affiliation{cluster_id};
   links::Affiliation saved;
-  if (!DecodeAffiliation(bytes, saved)) {
+  if (!DecodeAffiliation(*bytes, saved)) {
     return MakeStatus(StatusCode::kDataLoss,
                       fmt::format("{} is corrupt: delete that file, which holds no keys", path));
   }
@@ -56,20 +52,18 @@ StatusOr<links::Affiliation> LoadAffiliation(io::Disk& disk, const std::string& 
 
 Status SaveAffiliation(io::Disk& disk, const std::string& directory,
                        const links::Affiliation& affiliation) {
-  std::string bytes;
-  PutLe(bytes, kAffiliationMagic);
-  PutLe(bytes, affiliation.cluster_id);
-  PutLe(bytes, affiliation.forced_from);
-  PutLe(bytes, static_cast<std::uint8_t>(affiliation.provisional));
+  std::string body;
+  PutLe(body, affiliation.cluster_id);
+  PutLe(body, affiliation.forced_from);
+  PutLe(body, static_cast<std::uint8_t>(affiliation.provisional));
   const std::string terms = replica::EncodeTermStarts(*affiliation.lineage.terms);
-  PutVarint(bytes, terms.size());
-  bytes += terms;
+  PutVarint(body, terms.size());
+  body += terms;
   for (const links::Predecessor& old : affiliation.abandoned) {
-    PutLe(bytes, old.cluster_id);
-    PutLe(bytes, old.first_term_id);
+    PutLe(body, old.cluster_id);
+    PutLe(body, old.first_term_id);
   }
-  PutLe(bytes, Crc32c(0, bytes));
-  return io::ReplaceFile(disk, directory + "/affiliation", bytes);
+  return io::ReplaceFile(disk, directory + "/affiliation", WithChecksum(kAffiliationMagic, body));
 }
 
 }  // namespace coppice::learner

@@ -2,8 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "common/base/checked_bytes.h"
 #include "common/base/coding.h"
-#include "common/base/crc32c.h"
 #include "common/io/disk/replace_file.h"
 #include "common/process/data_dir/data_dir.h"
 
@@ -17,31 +17,25 @@ constexpr std::uint64_t kMagic = 0x31656c6f706f4301;  // and the format's versio
 
 StatusOr<Identity> LoadIdentity(io::Disk& disk, const std::string& directory, NodeId fresh_id) {
   const std::string path = directory + "/identity";
-  auto file = disk.Open(path, io::Disk::Mode::kMustExist);
-  if (!file.ok()) {
-    if (file.status().code() != StatusCode::kNotFound) return process::WrongDataDir(file.status());
-    return Identity{fresh_id, 0};
-  }
-  std::string bytes;
-  COPPICE_RETURN_IF_ERROR((*file)->ReadAt(0, kSize + 1, bytes));
-  if (bytes.size() != kSize || GetLe<std::uint64_t>(bytes.data()) != kMagic ||
-      GetLe<std::uint32_t>(bytes.data() + 24) != Crc32c(0, {bytes.data(), 24})) {
+  COPPICE_ASSIGN_OR_RETURN(const auto bytes,
+                           io::ReadIfExists(disk, path, kSize + 1, process::WrongDataDir));
+  if (!bytes) return Identity{fresh_id, 0};
+  const auto body = CheckedBody(kMagic, *bytes);
+  if (!body || bytes->size() != kSize) {
     return MakeStatus(StatusCode::kDataLoss,
                       fmt::format("{} is damaged, or not a learner's: remove the data directory to "
                                   "start this learner anew",
                                   path));
   }
-  return Identity{NodeId(GetLe<std::uint64_t>(bytes.data() + 8)),
-                  GetLe<std::uint64_t>(bytes.data() + 16)};
+  return Identity{NodeId(GetLe<std::uint64_t>(body->data())),
+                  GetLe<std::uint64_t>(body->data() + 8)};
 }
 
 Status SaveIdentity(io::Disk& disk, const std::string& directory, const Identity& identity) {
-  std::string bytes;
-  PutLe(bytes, kMagic);
-  PutLe(bytes, identity.id.value());
-  PutLe(bytes, identity.cluster_id);
-  PutLe(bytes, Crc32c(0, bytes));
-  return io::ReplaceFile(disk, directory + "/identity", bytes);
+  std::string body;
+  PutLe(body, identity.id.value());
+  PutLe(body, identity.cluster_id);
+  return io::ReplaceFile(disk, directory + "/identity", WithChecksum(kMagic, body));
 }
 
 }  // namespace coppice::learner

@@ -5,8 +5,8 @@
 #include <cstdint>
 #include <utility>
 
+#include "common/base/checked_bytes.h"
 #include "common/base/coding.h"
-#include "common/base/crc32c.h"
 #include "common/base/log.h"
 #include "common/wal/format.h"
 
@@ -14,8 +14,7 @@ namespace coppice::wal {
 namespace {
 
 constexpr std::uint64_t kSyncMarkMagic = 0x31636e7953574301;
-constexpr std::size_t kSyncMarkBodyBytes = 40;
-constexpr std::size_t kSyncMarkBytes = kSyncMarkBodyBytes + 4;
+constexpr std::size_t kSyncMarkBytes = 8 + 16 + 16 + 4;  // magic, owner, sequence and end, CRC32C
 
 }  // namespace
 
@@ -35,8 +34,7 @@ StatusOr<std::uint64_t> SyncMark::Check(const Segment& last) const {
   std::string bytes;
   COPPICE_RETURN_IF_ERROR((*file)->ReadAt(0, kSyncMarkBytes, bytes));
   if (bytes.size() != kSyncMarkBytes || !bytes.starts_with(prefix_) ||
-      GetLe<std::uint32_t>(bytes.data() + kSyncMarkBodyBytes) !=
-          Crc32c(0, {bytes.data(), kSyncMarkBodyBytes})) {
+      !CheckedBody(kSyncMarkMagic, bytes)) {
     COPPICE_LOG(kWarn, "ignoring {}: it is incomplete, corrupt or from another log", path_);
     return 0;
   }
@@ -69,7 +67,7 @@ Status SyncMark::Write(const Segment& last) {
   std::string bytes = prefix_;
   PutLe(bytes, last.sequence);
   PutLe(bytes, last.end);
-  PutLe(bytes, Crc32c(0, bytes));
+  AppendChecksum(bytes);
   return file_->WriteAt(0, bytes);
 }
 

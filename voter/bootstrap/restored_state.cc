@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "common/auth/rows.h"
-#include "common/base/coding.h"
+#include "common/base/checked_bytes.h"
 #include "common/base/crc32c.h"
 #include "common/io/disk/replace_file.h"
 #include "common/mvcc/meta.h"
@@ -20,14 +20,6 @@ namespace {
 
 constexpr std::uint64_t kRestoredStateMagic = 0x3174617453524301;  // includes the format's version
 constexpr std::size_t kRestoredStateBytesMax = 256;
-
-std::string RestoredStateFile(const io::RestoredState& state) {
-  std::string bytes;
-  PutLe(bytes, kRestoredStateMagic);
-  bytes.append(io::EncodeRestoredState(state));
-  PutLe(bytes, Crc32c(0, bytes));
-  return bytes;
-}
 
 StatusOr<io::RestoredState> SummarizeRestored(const mvcc::KvEngine& engine, std::uint64_t backup) {
   const auto scan = [&engine](std::string_view prefix, const auth::RowVisitor& visit) {
@@ -61,19 +53,17 @@ Status RecordRestoredState(const process::Storage& storage, const std::string& d
   COPPICE_ASSIGN_OR_RETURN(const auto place, process::StorePlace::Load(disk, member));
   COPPICE_ASSIGN_OR_RETURN(const auto engine, storage.open_engine(place.path()));
   COPPICE_ASSIGN_OR_RETURN(const auto state, SummarizeRestored(*engine, restored->digest()));
-  return io::ReplaceFile(disk, member + "/restored.state", RestoredStateFile(state));
+  return io::ReplaceFile(disk, member + "/restored.state",
+                         WithChecksum(kRestoredStateMagic, io::EncodeRestoredState(state)));
 }
 
 StatusOr<io::RestoredState> LoadRestoredState(io::Disk& disk, const std::string& member) {
   const std::string path = member + "/restored.state";
-  const auto file = disk.Open(path, io::Disk::Mode::kMustExist);
-  if (file.status().code() == StatusCode::kNotFound) return io::RestoredState();
-  COPPICE_RETURN_IF_ERROR(file.status());
-  std::string bytes;
-  COPPICE_RETURN_IF_ERROR((*file)->ReadAt(0, kRestoredStateBytesMax, bytes));
-  if (bytes.size() > sizeof(kRestoredStateMagic)) {
-    const auto state = io::DecodeRestoredState(bytes.substr(sizeof(kRestoredStateMagic)));
-    if (bytes == RestoredStateFile(state)) return state;
+  COPPICE_ASSIGN_OR_RETURN(const auto bytes, io::ReadIfExists(disk, path, kRestoredStateBytesMax));
+  if (!bytes) return io::RestoredState();
+  if (const auto body = CheckedBody(kRestoredStateMagic, *bytes)) {
+    const auto state = io::DecodeRestoredState(*body);
+    if (*body == io::EncodeRestoredState(state)) return state;
   }
   return MakeStatus(StatusCode::kDataLoss,
                     fmt::format("{} is corrupt: copy it from another voter of this cluster", path));

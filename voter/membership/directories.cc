@@ -2,16 +2,16 @@
 
 #include <fmt/format.h>
 
+#include "common/base/checked_bytes.h"
 #include "common/base/coding.h"
-#include "common/base/crc32c.h"
 #include "common/base/log.h"
 #include "common/base/mutant.h"
+#include "common/io/disk/replace_file.h"
 
 namespace coppice::voter {
 namespace {
 
 constexpr std::uint64_t kMagic = 0x3165636970706f02;  // and the format's version
-constexpr std::size_t kHeadSize = 8 + 8 + 8 + 8 + 1 + 2;
 constexpr std::size_t kVoterSize = 8 + 8;
 constexpr std::size_t kFileBytesMax = 1U << 20;
 
@@ -59,25 +59,18 @@ void Refuse(io::Connection& connection) {
 
 StatusOr<std::optional<Directories>> Directories::Read(io::Disk& disk, const std::string& folder) {
   const std::string path = FileIn(folder);
-  auto file = disk.Open(path, io::Disk::Mode::kMustExist);
-  if (file.status().code() == StatusCode::kNotFound) return std::optional<Directories>();
-  COPPICE_RETURN_IF_ERROR(file.status());
-  std::string bytes;
-  COPPICE_RETURN_IF_ERROR((*file)->ReadAt(0, kFileBytesMax, bytes));
-  if (bytes.size() < kHeadSize + 4) return Damaged(path);
-  const std::string_view body(bytes.data(), bytes.size() - 4);
-  WireReader reader(bytes);
+  COPPICE_ASSIGN_OR_RETURN(const auto bytes, io::ReadIfExists(disk, path, kFileBytesMax));
+  if (!bytes) return std::optional<Directories>();
+  const auto body = CheckedBody(kMagic, *bytes);
+  if (!body) return Damaged(path);
+  WireReader reader(*body);
   Directories read;
-  std::uint64_t magic = 0;
   std::uint64_t voter = 0;
   std::uint8_t stage = 0;
   std::uint16_t count = 0;
-  const bool head = reader.Fixed(magic) && reader.Fixed(read.owner_.cluster_id) &&
-                    reader.Fixed(voter) && reader.Fixed(read.own_) && reader.Fixed(stage) &&
-                    reader.Fixed(count);
-  if (!head || magic != kMagic || read.own_ == 0 || stage > 2 ||
-      body.size() != kHeadSize + count * kVoterSize ||
-      GetLe<std::uint32_t>(bytes.data() + body.size()) != Crc32c(0, body)) {
+  const bool head = reader.Fixed(read.owner_.cluster_id) && reader.Fixed(voter) &&
+                    reader.Fixed(read.own_) && reader.Fixed(stage) && reader.Fixed(count);
+  if (!head || read.own_ == 0 || stage > 2 || reader.left() != count * kVoterSize) {
     return Damaged(path);
   }
   for (std::uint16_t i = 0; i < count; ++i) {
@@ -158,22 +151,20 @@ Status Directories::Save(Stage stage, const std::map<NodeId, std::uint64_t>& oth
         fmt::format("an earlier sync of {} failed: repair the disk, then restart this voter",
                     FileIn(folder_)));
   }
-  std::string bytes;
-  PutLe(bytes, kMagic);
-  PutLe(bytes, owner_.cluster_id);
-  PutLe(bytes, owner_.voter.value());
-  PutLe(bytes, own_);
-  PutLe(bytes, static_cast<std::uint8_t>(stage));
-  PutLe(bytes, static_cast<std::uint16_t>(others.size()));
+  std::string body;
+  PutLe(body, owner_.cluster_id);
+  PutLe(body, owner_.voter.value());
+  PutLe(body, own_);
+  PutLe(body, static_cast<std::uint8_t>(stage));
+  PutLe(body, static_cast<std::uint16_t>(others.size()));
   for (const auto& [voter, id] : others) {
-    PutLe(bytes, voter.value());
-    PutLe(bytes, id);
+    PutLe(body, voter.value());
+    PutLe(body, id);
   }
-  PutLe(bytes, Crc32c(0, bytes));
   const std::string path = FileIn(folder_);
   COPPICE_ASSIGN_OR_RETURN(auto file, disk_->Open(path + ".new", io::Disk::Mode::kCreate));
   COPPICE_RETURN_IF_ERROR(file->Truncate(0));  // what a start that was cut short left
-  COPPICE_RETURN_IF_ERROR(file->WriteAt(0, bytes));
+  COPPICE_RETURN_IF_ERROR(file->WriteAt(0, WithChecksum(kMagic, body)));
   in_doubt_ = true;
   COPPICE_RETURN_IF_ERROR(file->Sync());
   COPPICE_RETURN_IF_ERROR(disk_->Rename(path + ".new", path));

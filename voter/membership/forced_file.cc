@@ -2,8 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "common/base/checked_bytes.h"
 #include "common/base/coding.h"
-#include "common/base/crc32c.h"
 #include "common/io/disk/replace_file.h"
 #include "common/process/data_dir/data_dir.h"
 
@@ -16,16 +16,13 @@ constexpr std::uint8_t kFlagWasOn = 1;
 constexpr std::uint8_t kInLog = 2;
 
 bool DecodeForced(std::string_view bytes, Forced& out) {
-  if (bytes.size() < sizeof(std::uint32_t)) return false;
-  const std::string_view summed = bytes.substr(0, bytes.size() - sizeof(std::uint32_t));
-  if (GetLe<std::uint32_t>(bytes.data() + summed.size()) != Crc32c(0, summed)) return false;
-  WireReader in(summed);
-  std::uint64_t magic = 0;
+  const auto body = CheckedBody(kForcedMagic, bytes);
+  if (!body) return false;
+  WireReader in(*body);
   std::uint8_t bits = 0;
   std::uint64_t self = 0;
   std::string_view members;
-  const bool whole = in.Fixed(magic) && magic == kForcedMagic && in.Fixed(bits) &&
-                     in.Fixed(out.cluster_id) && in.Fixed(out.replaced_cluster) &&
+  const bool whole = in.Fixed(bits) && in.Fixed(out.cluster_id) && in.Fixed(out.replaced_cluster) &&
                      in.Fixed(out.files_cluster) && in.Fixed(self) && in.Raw(in.left(), members);
   out.flag_was_on = (bits & kFlagWasOn) != 0;
   out.in_log = (bits & kInLog) != 0;
@@ -37,13 +34,11 @@ bool DecodeForced(std::string_view bytes, Forced& out) {
 
 StatusOr<Forced> LoadForced(io::Disk& disk, const std::string& folder) {
   const std::string path = folder + "/forced";
-  const auto file = disk.Open(path, io::Disk::Mode::kMustExist);
-  if (file.status().code() == StatusCode::kNotFound) return Forced();
-  if (!file.ok()) return process::WrongDataDir(file.status());
-  std::string bytes;
-  COPPICE_RETURN_IF_ERROR((*file)->ReadAt(0, kForcedBytesMax, bytes));
+  COPPICE_ASSIGN_OR_RETURN(const auto bytes,
+                           io::ReadIfExists(disk, path, kForcedBytesMax, process::WrongDataDir));
+  if (!bytes) return Forced();
   Forced forced;
-  if (DecodeForced(bytes, forced)) return forced;
+  if (DecodeForced(*bytes, forced)) return forced;
   return MakeStatus(
       StatusCode::kDataLoss,
       fmt::format("{} is damaged; it holds the cluster ID chosen by --force-new-cluster. Restore "
@@ -52,17 +47,15 @@ StatusOr<Forced> LoadForced(io::Disk& disk, const std::string& folder) {
 }
 
 Status SaveForced(io::Disk& disk, const std::string& folder, const Forced& forced) {
-  std::string bytes;
-  PutLe(bytes, kForcedMagic);
-  bytes.push_back(
+  std::string body;
+  body.push_back(
       static_cast<char>((forced.flag_was_on ? kFlagWasOn : 0) | (forced.in_log ? kInLog : 0)));
-  PutLe(bytes, forced.cluster_id);
-  PutLe(bytes, forced.replaced_cluster);
-  PutLe(bytes, forced.files_cluster);
-  PutLe(bytes, forced.self.value());
-  bytes += replica::EncodeMembership(forced.members);
-  PutLe(bytes, Crc32c(0, bytes));
-  return io::ReplaceFile(disk, folder + "/forced", bytes);
+  PutLe(body, forced.cluster_id);
+  PutLe(body, forced.replaced_cluster);
+  PutLe(body, forced.files_cluster);
+  PutLe(body, forced.self.value());
+  body += replica::EncodeMembership(forced.members);
+  return io::ReplaceFile(disk, folder + "/forced", WithChecksum(kForcedMagic, body));
 }
 
 }  // namespace coppice::voter

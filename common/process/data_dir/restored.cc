@@ -2,8 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "common/base/checked_bytes.h"
 #include "common/base/coding.h"
-#include "common/base/crc32c.h"
 #include "common/io/disk/replace_file.h"
 #include "common/process/data_dir/data_dir.h"
 
@@ -11,7 +11,6 @@ namespace coppice::process {
 namespace {
 
 constexpr std::size_t kRestoredBytes = 8 + 8 + 1 + 4;         // magic, digest, awaits_start, CRC32C
-constexpr std::size_t kRestoredSummed = kRestoredBytes - 4;   // what the CRC32C is of
 constexpr std::uint64_t kRestoredMagic = 0x3165726f74734301;  // and the format's version
 
 std::string FileIn(const std::string& member) {
@@ -23,21 +22,18 @@ std::string FileIn(const std::string& member) {
 StatusOr<Restored> Restored::Load(io::Disk& disk, const std::string& member) {
   Restored restored;
   restored.member_ = member;
-  const auto file = disk.Open(FileIn(member), io::Disk::Mode::kMustExist);
-  if (file.status().code() == StatusCode::kNotFound) return restored;
-  if (!file.ok()) return WrongDataDir(file.status());
-  std::string bytes;
-  COPPICE_RETURN_IF_ERROR((*file)->ReadAt(0, kRestoredBytes + 1, bytes));
-  if (bytes.size() != kRestoredBytes || GetLe<std::uint64_t>(bytes.data()) != kRestoredMagic ||
-      GetLe<std::uint32_t>(bytes.data() + kRestoredSummed) !=
-          Crc32c(0, {bytes.data(), kRestoredSummed})) {
+  COPPICE_ASSIGN_OR_RETURN(
+      const auto bytes, io::ReadIfExists(disk, FileIn(member), kRestoredBytes + 1, WrongDataDir));
+  if (!bytes) return restored;
+  const auto body = CheckedBody(kRestoredMagic, *bytes);
+  if (!body || bytes->size() != kRestoredBytes) {
     return MakeStatus(StatusCode::kDataLoss,
                       fmt::format("{} is damaged: it says which cluster this directory belongs to. "
                                   "Copy it from another voter of the same cluster",
                                   FileIn(member)));
   }
-  restored.digest_ = GetLe<std::uint64_t>(bytes.data() + 8);
-  restored.awaits_start_ = bytes[16] != 0;
+  restored.digest_ = GetLe<std::uint64_t>(body->data());
+  restored.awaits_start_ = (*body)[8] != 0;
   return restored;
 }
 
@@ -53,12 +49,10 @@ Status Restored::Start(io::Disk& disk) {
 
 Status Restored::Save(io::Disk& disk, const std::string& member, std::uint64_t digest,
                       bool awaits_start) {
-  std::string bytes;
-  PutLe(bytes, kRestoredMagic);
-  PutLe(bytes, digest);
-  bytes.push_back(awaits_start ? 1 : 0);
-  PutLe(bytes, Crc32c(0, bytes));
-  return io::ReplaceFile(disk, FileIn(member), bytes);
+  std::string body;
+  PutLe(body, digest);
+  body.push_back(awaits_start ? 1 : 0);
+  return io::ReplaceFile(disk, FileIn(member), WithChecksum(kRestoredMagic, body));
 }
 
 }  // namespace coppice::process

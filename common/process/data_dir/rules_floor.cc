@@ -5,8 +5,8 @@
 #include <string_view>
 #include <vector>
 
+#include "common/base/checked_bytes.h"
 #include "common/base/coding.h"
-#include "common/base/crc32c.h"
 #include "common/base/log.h"
 #include "common/io/disk/replace_file.h"
 #include "common/process/data_dir/store_place.h"
@@ -85,12 +85,9 @@ Status RulesFloor::Save(Index floor) {
 
 StatusOr<std::string> RulesFloor::Encode(Index floor) const {
   COPPICE_ASSIGN_OR_RETURN(const std::string opening, StoreOpening(disk_, folder_));
-  std::string bytes;
-  PutLe(bytes, kRulesFloorMagic);
-  PutLe(bytes, floor.value());
-  bytes.append(opening);
-  PutLe(bytes, Crc32c(0, bytes));
-  return bytes;
+  std::string body;
+  PutLe(body, floor.value());
+  return WithChecksum(kRulesFloorMagic, body + opening);
 }
 
 // The file is valid if it is what Save would write now.

@@ -2,8 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "common/base/checked_bytes.h"
 #include "common/base/coding.h"
-#include "common/base/crc32c.h"
 #include "common/base/log.h"
 #include "common/io/disk/replace_file.h"
 
@@ -23,31 +23,27 @@ StatusOr<StorePlace> StorePlace::Load(io::Disk& disk, const std::string& parent)
   StorePlace place;
   place.parent_ = parent;
   const std::string path = parent + "/store.place";
-  const auto file = disk.Open(path, io::Disk::Mode::kMustExist);
-  if (file.status().code() == StatusCode::kNotFound) return place;
-  COPPICE_RETURN_IF_ERROR(file.status());
-  std::string bytes;
-  COPPICE_RETURN_IF_ERROR((*file)->ReadAt(0, kSize + 1, bytes));
-  if (bytes.size() != kSize || GetLe<std::uint64_t>(bytes.data()) != kMagic ||
-      GetLe<std::uint32_t>(bytes.data() + 24) != Crc32c(0, {bytes.data(), 24})) {
+  COPPICE_ASSIGN_OR_RETURN(const auto bytes, io::ReadIfExists(disk, path, kSize + 1));
+  if (!bytes) return place;
+  const auto body = CheckedBody(kMagic, *bytes);
+  if (!body || bytes->size() != kSize) {
     return MakeStatus(
         StatusCode::kDataLoss,
         fmt::format("{} is damaged: it says which of the directories {}/store* has the "
                     "data. Restore it",
                     path, parent));
   }
-  place.number_ = GetLe<std::uint64_t>(bytes.data() + 8);
-  place.taken_at_ = Index(GetLe<std::uint64_t>(bytes.data() + 16));
+  place.number_ = GetLe<std::uint64_t>(body->data());
+  place.taken_at_ = Index(GetLe<std::uint64_t>(body->data() + 8));
   return place;
 }
 
 Status StorePlace::Move(io::Disk& disk, Index taken_at) {
-  std::string bytes;
-  PutLe(bytes, kMagic);
-  PutLe(bytes, number_ + 1);
-  PutLe(bytes, taken_at.value());
-  PutLe(bytes, Crc32c(0, bytes));
-  COPPICE_RETURN_IF_ERROR(io::ReplaceFile(disk, parent_ + "/store.place", bytes));
+  std::string body;
+  PutLe(body, number_ + 1);
+  PutLe(body, taken_at.value());
+  COPPICE_RETURN_IF_ERROR(
+      io::ReplaceFile(disk, parent_ + "/store.place", WithChecksum(kMagic, body)));
   ++number_;
   taken_at_ = taken_at;
   return OkStatus();
