@@ -30,6 +30,7 @@ coppice_library(api
     own_request.cc
     relayed.cc
     request_stream.cc
+    stamp_author.cc
     traced_request.cc
     urls.cc
     write_window.cc

@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "common/base/status.h"
@@ -14,6 +15,8 @@ struct CheckpointFile {
   std::string name;  // without a directory
   std::uint64_t size = 0;
 };
+// Whether a name from outside is safe to create in a directory.
+bool IsCheckpointFileName(std::string_view name);
 
 // Checkpoint is an engine's contents at one moment, as a list of byte streams. Saved as files in an
 // empty directory, they open in any engine with the same KvEngine::FileFormat. The engine's

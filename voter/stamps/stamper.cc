@@ -1,6 +1,6 @@
 #include "voter/stamps/stamper.h"
 
-#include "common/mvcc/stamps/stamp_entry.h"
+#include "common/mvcc/types/stamp_entry.h"
 
 namespace coppice::voter {
 namespace {
@@ -14,10 +14,7 @@ constexpr Micros kUnmarkedRaiseMax = 50 * kMillisecond;
 void Stamper::Appended(std::span<const EntryPtr> entries) {
   const auto last = std::find_if(entries.rbegin(), entries.rend(),
                                  [](const EntryPtr& entry) { return mvcc::IsStampEntry(*entry); });
-  mvcc::StampEntry stamps;
-  if (last != entries.rend() && mvcc::DecodeStampEntry((*last)->payload(), stamps)) {
-    Raise(stamps.time.time);
-  }
+  if (last != entries.rend()) Raise(mvcc::TimeOfStampEntry(**last));
 }
 
 std::optional<raft::Preface> Stamper::Next(const std::optional<VoterClocks::Median>& clock) {

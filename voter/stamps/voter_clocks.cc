@@ -4,7 +4,7 @@
 #include <cstdlib>
 
 #include "absl/container/inlined_vector.h"
-#include "common/mvcc/stamps/stamp_entry.h"
+#include "common/mvcc/types/stamp_entry.h"
 
 namespace coppice::voter {
 namespace {

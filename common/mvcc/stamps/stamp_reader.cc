@@ -29,10 +29,10 @@ Status MalformedStamps() {
 
 }  // namespace
 
-StatusOr<StampReader> StampReader::Open(const ReadView& view) {
+StatusOr<StampReader> StampReader::Open(const KvEngine& engine, Revision compacted) {
   StampReader reader;
-  reader.rows_ = view.rows->TakeSnapshot();
-  reader.compacted_ = std::max<Revision>(view.compact_revision, 0);
+  reader.rows_ = engine.TakeSnapshot();
+  reader.compacted_ = std::max<Revision>(compacted, 0);
   std::string row;
   COPPICE_RETURN_IF_ERROR(MetaRowAt(*reader.rows_, kMetaApplied, row));
   if (AppliedMark mark; DecodeApplied(row, mark)) reader.revision_ = mark.revision;

@@ -26,10 +26,14 @@ struct TimePosition {
 };
 
 // StampReader reads the stamps of a view, and perhaps of later revisions. It reads the disk.
-// Thread: any one. The view must outlive it.
+// Thread: any one. The view or engine must outlive it.
 class StampReader {
  public:
-  static StatusOr<StampReader> Open(const ReadView& view);
+  static StatusOr<StampReader> Open(const ReadView& view) {
+    return Open(*view.rows, view.compact_revision);
+  }
+  // Without `compacted`, it also finds the stamps that are not erased yet.
+  static StatusOr<StampReader> Open(const KvEngine& engine, Revision compacted = 0);
 
   // Returns the first stamp from `revision` on that is not compacted. Its time is 0 if there is
   // none.

@@ -6,14 +6,13 @@
 
 #include "common/api/errors.h"
 #include "common/api/relayed.h"
-#include "common/base/coding.h"
+#include "common/api/stamp_author.h"
 #include "common/base/crc32c.h"
 #include "common/base/entry.h"
 #include "common/base/mutant.h"
 #include "common/base/prefetch.h"
 #include "common/base/rng.h"
 #include "common/mvcc/leases.h"
-#include "common/mvcc/stamps/stamp_entry.h"
 #include "common/node/tracing/node_tracing.h"
 #include "common/process/jwt_worker.h"
 #include "common/trace/active_span.h"
@@ -75,20 +74,6 @@ Status ResultDropped() {
   return MakeStatus(StatusCode::kUnknown,
                     "etcdserver: the outcome of this request is unknown, as its answer became too "
                     "large meanwhile: read the keys to see what it did");
-}
-
-std::string StampSourceOf(const io::Origin& client) {
-  constexpr std::uint64_t kIpv4Mapped = 0xffff;
-  if (client.port == 0 || (client.high | client.low) == 0) return std::string(mvcc::kSourceUnknown);
-  std::string source;
-  if (client.high == 0 && client.low >> 32 == kIpv4Mapped) {
-    PutBe32(source, static_cast<std::uint32_t>(client.low));
-  } else {
-    PutBe64(source, client.high);
-    PutBe64(source, client.low);
-  }
-  PutLe(source, __builtin_bswap16(client.port));
-  return source;
 }
 
 // Whether a restarted node holds the call. An operator who has lost the quorum needs each node's
@@ -159,7 +144,7 @@ void StateAccess::Write(const api::Request& request, const mvcc::Command& comman
   }
   WriteIntent intent;
   intent.cost = cost;
-  intent.source = StampSourceOf(request.client());
+  intent.source = api::StampSourceOf(request.client());
   const mvcc::Actor actor = authenticator_.ActorOf(newest.rules.get(), request.principal);
   intent.payload = mvcc::EncodeCommand(command, actor);
   intent.deadline = request.deadline;

@@ -9,9 +9,9 @@
 #include <utility>
 
 #include "common/api/errors.h"
+#include "common/api/stamp_author.h"
 #include "common/api/wire/parse.h"
 #include "common/base/coding.h"
-#include "common/base/printable.h"
 #include "common/mvcc/stamps/stamp_reader.h"
 #include "coppice.pb.h"
 
@@ -62,14 +62,6 @@ Status WhyNoRevision(const mvcc::TimePosition& position) {
                                     : "the next stamp is ahead of the voters' clocks"));
 }
 
-// A name from an etcd backup need not be UTF-8, which the response requires.
-std::string UserAsText(const std::string& user) {
-  std::string escaped = Printable(user);
-  const auto quoted = std::ranges::count_if(user, [](char c) { return c == '\\' || c == '"'; });
-  if (std::ssize(escaped) == std::ssize(user) + quoted) return user;
-  return escaped;
-}
-
 // Parsing a message of empty fields would take many times its size.
 Status CheckFieldCount(std::string_view request) {
   int fields = 0;
@@ -79,13 +71,6 @@ Status CheckFieldCount(std::string_view request) {
   if (fields <= kStampedChangesMax) return OkStatus();
   return MakeStatus(StatusCode::kInvalidArgument,
                     fmt::format("coppice: ask for at most {} stamps at once", kStampedChangesMax));
-}
-
-std::string AddressOfSource(std::string_view source) {
-  if (source.size() != mvcc::kSourceIpv4Bytes && source.size() != mvcc::kSourceIpv6Bytes) return {};
-  const std::size_t size = source.size() - sizeof(std::uint16_t);
-  const std::uint16_t port = __builtin_bswap16(GetLe<std::uint16_t>(source.data() + size));
-  return io::Origin::FromBytes(source.substr(0, size), port).ToString();
 }
 
 // StampLookup is one call of Stamps.
@@ -106,10 +91,7 @@ struct StampLookup {
       if (stamp.revision != change.revision()) continue;
       out.set_time_us(stamp.time);
       out.set_clamped(stamp.clamped);
-      if (response.authors_hidden()) continue;
-      out.set_user(UserAsText(stamp.user));
-      out.set_address(AddressOfSource(stamp.source));
-      out.set_lease_expired(stamp.source == mvcc::kSourceCluster);
+      if (!response.authors_hidden()) api::SetAuthor(stamp.source, stamp.user, out);
     }
     return OkStatus();
   }

@@ -14,7 +14,6 @@ constexpr std::uint64_t kPartIsLast = 1;
 constexpr std::uint64_t kSenderSkips = 2;
 constexpr std::uint64_t kPartHasHistoryBytes = 4;
 constexpr std::uint64_t kPartHasChunk = 8;
-constexpr std::size_t kFileNameBytesMax = 64;
 constexpr std::uint64_t kSnapshotFilesMax = 1U << 20;
 constexpr std::uint64_t kSnapshotFileBytesMax = std::uint64_t{1} << 40;
 
@@ -30,12 +29,6 @@ void PutBytes(std::string& out, std::string_view bytes) {
   out.append(bytes);
 }
 
-bool IsFileName(std::string_view name) {
-  const auto plain = [](unsigned char c) { return std::isalnum(c) != 0 || c == '-' || c == '.'; };
-  return !name.empty() && name.size() <= kFileNameBytesMax && name.front() != '.' &&
-         std::all_of(name.begin(), name.end(), plain);
-}
-
 bool ReadChunk(WireReader& reader, StatePart::Chunk& chunk) {
   std::uint64_t files = 0;
   if (!reader.Varint(chunk.offset) || !reader.Varint(files) || files > kSnapshotFilesMax) {
@@ -45,7 +38,7 @@ bool ReadChunk(WireReader& reader, StatePart::Chunk& chunk) {
     std::string_view name;
     std::uint64_t size = 0;
     if (!reader.Bytes(name) || !reader.Varint(size)) return false;
-    if (!IsFileName(name) || size > kSnapshotFileBytesMax) return false;
+    if (!mvcc::IsCheckpointFileName(name) || size > kSnapshotFileBytesMax) return false;
     chunk.files.push_back({std::string(name), size});
   }
   std::string_view bytes;

@@ -1,4 +1,4 @@
-#include "common/mvcc/stamps/stamp_entry.h"
+#include "common/mvcc/types/stamp_entry.h"
 
 #include "common/base/coding.h"
 
@@ -26,6 +26,14 @@ std::string BeginStampEntry(const StampTime& time) {
   std::string payload(kStampEntryPrefix);
   PutVarint(payload, body.size());
   return payload + body;
+}
+
+Micros TimeOfStampEntry(const Entry& entry) {
+  if (!IsStampEntry(entry)) return 0;
+  std::string_view bytes;
+  StampTime time;
+  WireReader reader(entry.payload().substr(kStampEntryPrefix.size()));
+  return reader.Bytes(bytes) && ReadStampTime(bytes, time) ? time.time : 0;
 }
 
 bool DecodeStampEntry(std::string_view payload, StampEntry& out) {

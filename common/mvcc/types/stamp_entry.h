@@ -44,6 +44,9 @@ inline bool IsStampEntry(const Entry& entry) {
   return entry.kind() == RecordKind::kRegistry && entry.payload().starts_with(kStampEntryPrefix);
 }
 
+// Returns 0 unless it is a stamp entry with a valid time.
+Micros TimeOfStampEntry(const Entry& entry);
+
 struct StampEntry {
   StampTime time;
   std::vector<std::string_view> sources{};  // point into the payload
